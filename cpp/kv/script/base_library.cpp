@@ -195,6 +195,25 @@ int join_strings(lua_State* lua) {
   return 1;
 }
 
+// Lua's own counts in 32 bits, and writes beyond its stack when that is not enough.
+int unpack_items(lua_State* lua) {
+  constexpr std::uint64_t kMost = 8000;  // as many as a function may return
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  const lua_Integer first = luaL_optinteger(lua, 2, 1);
+  const lua_Integer last = luaL_optinteger(lua, 3, static_cast<lua_Integer>(lua_objlen(lua, 1)));
+  if (first > last) return 0;
+  const std::uint64_t more = static_cast<std::uint64_t>(last) - static_cast<std::uint64_t>(first);
+  if (more >= kMost || lua_checkstack(lua, static_cast<int>(more) + 1) == 0) {
+    return luaL_error(lua, "too many results to unpack");
+  }
+  spend(lua, more + 1);
+  for (std::uint64_t i = 0; i <= more; ++i) {
+    lua_pushnumber(lua, static_cast<lua_Number>(first) + static_cast<lua_Number>(i));
+    lua_rawget(lua, 1);
+  }
+  return static_cast<int>(more) + 1;
+}
+
 int random_number(lua_State* lua) {
   Random& random = ScriptContext::of(lua).random;
   const double fraction = static_cast<double>(random.next() >> 11U) * 0x1.0p-53;
@@ -217,7 +236,6 @@ int seed_random_numbers(lua_State* lua) {
   return 0;
 }
 
-constexpr const char* kCountedFunctions[] = {"unpack"};
 constexpr const char* kCountedCoroutineFunctions[] = {"create", "wrap"};
 
 constexpr LuaFunction kBaseFunctions[] = {
@@ -226,6 +244,7 @@ constexpr LuaFunction kBaseFunctions[] = {
     {"next", next_item},         {"print", nullptr},
     {"setfenv", nullptr},        {"tostring", to_string},
     {"loadstring", load_string}, {"collectgarbage", collect_garbage},
+    {"unpack", unpack_items},
 };
 constexpr LuaFunction kMathFunctions[] = {
     {"random", random_number},
@@ -351,7 +370,6 @@ void open_base_library(lua_State* lua) {
     lua_call(lua, 0, 0);
   }
   lua_pushvalue(lua, LUA_GLOBALSINDEX);
-  count_functions(lua, kCountedFunctions);
   set_functions(lua, kBaseFunctions);
   lua_getfield(lua, -1, "tonumber");
   lua_pushcclosure(lua, to_number, 1);

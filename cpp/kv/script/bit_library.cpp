@@ -44,8 +44,10 @@ int shifted(lua_State* lua) {
 
 int to_hex(lua_State* lua) {
   const std::uint32_t bits = check_bits(lua, 1);
-  const auto digits = static_cast<std::int32_t>(lua_isnoneornil(lua, 2) ? 8 : check_bits(lua, 2));
-  const int shown = std::min(std::abs(digits), 8);
+  const std::int32_t asked =
+      lua_isnoneornil(lua, 2) ? 8 : static_cast<std::int32_t>(check_bits(lua, 2));
+  const std::int64_t digits = asked;  // which has no opposite in 32 bits when it is the least one
+  const auto shown = std::min<std::int64_t>(std::abs(digits), 8);
   const Bytes all = digits < 0 ? fmt::format("{:08X}", bits) : fmt::format("{:08x}", bits);
   push_string(lua, BytesView(all).substr(static_cast<std::size_t>(8 - shown)));
   return 1;

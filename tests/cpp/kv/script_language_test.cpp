@@ -159,5 +159,61 @@ TEST(ScriptLanguage, TablesAreSortedAndJoined) {
             "[9 2 3]");
 }
 
+TEST(ScriptLanguage, UnpacksNoMoreThanThereIsRoomFor) {
+  EXPECT_EQ(result_of("return {unpack({1, 2, 3}, 2)}"), "[2 3]");
+  EXPECT_EQ(result_of("return {unpack({1, 2, 3}, 3, 2)}"), "[]");
+  EXPECT_EQ(result_of("return select('#', unpack({}, 1, 7000))"), "7000");
+  for (const char* range : {"-2, 2147483647", "0, 2147483647", "1, 8001", "-2^53, 2^53"}) {
+    EXPECT_EQ(error_of("return {unpack({1, 2, 3}, " + std::string(range) + ")}"),
+              "too many results to unpack")
+        << range;
+  }
+  EXPECT_EQ(result_of("return bit.tohex(65535, -2147483648)"), "\"0000FFFF\"");
+}
+
+// Each of them with three arguments out of those that are seldom thought of.
+TEST(ScriptLanguage, NoFunctionEndsTheNode) {
+  Machine machine;
+  const Reply names = [&] {
+    Bytes encoded;
+    EXPECT_TRUE(encode_words({"EVAL", R"lua(
+      local names = {}
+      for library, functions in pairs(_G) do
+        if type(functions) == 'function' then names[#names + 1] = '_G ' .. library end
+        if type(functions) == 'table' and library ~= '_G' then
+          for name, value in pairs(functions) do
+            if type(value) == 'function' then names[#names + 1] = library .. ' ' .. name end
+          end
+        end
+      end
+      return names)lua",
+                              "0"},
+                             encoded));
+    return machine.run_encoded(encoded, true);
+  }();
+  const auto& items = std::get<Array>(names.value).items;
+  ASSERT_GT(items.size(), 90U);
+  for (const Reply& item : items) {
+    const std::string name = std::get<BulkString>(item.value).bytes;
+    for (int first = 1; first <= 18; ++first) {
+      machine.run({"EVAL", R"lua(
+        local nasty = {0, 1, -1, -2, 2^31, -2^31, 2^31 - 1, 2^53, -2^53, 1/0, 0/0, '', 'a.c', '%d+*',
+                       {}, {1, 2, 3}, true, function() return 1 end}
+        local library, name = ARGV[1]:match('(%S+) (%S+)')
+        local called = _G[library][name]
+        for _, second in ipairs(nasty) do
+          for _, third in ipairs(nasty) do
+            pcall(called, nasty[tonumber(ARGV[2])], second, third)
+            pcall(called, second, third)
+          end
+        end
+        return 'done')lua",
+                   "0", name, std::to_string(first)});
+      ASSERT_EQ(machine.run({"EVAL", "return 1", "0"}), "1") << name << " " << first;
+    }
+  }
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
 }  // namespace
 }  // namespace kvcluster::kv
