@@ -30,14 +30,17 @@ inline Bytes encoded_set(std::uint64_t key_number) {
 }
 
 // Payloads of log entries, of keys drawn at random.
-inline std::vector<Bytes> set_payloads(std::size_t count) {
+template <typename Encode>
+std::vector<Bytes> payloads_of(std::size_t count, const Encode& encode) {
   Random random(1);
   std::vector<Bytes> payloads(count);
   for (Bytes& payload : payloads) {
-    kv::StateMachine::encode_entry(1'700'000'000'000, encoded_set(random.below(kMicroKeys)),
-                                   payload);
+    kv::StateMachine::encode_entry(1'700'000'000'000, encode(random.below(kMicroKeys)), payload);
   }
   return payloads;
+}
+inline std::vector<Bytes> set_payloads(std::size_t count) {
+  return payloads_of(count, encoded_set);
 }
 
 }  // namespace kvcluster::bench

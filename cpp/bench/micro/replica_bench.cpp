@@ -65,7 +65,7 @@ class Node {
     auto messages = wire::decode_frame(*head, content);
     KV_CHECK(messages, "it was just encoded");
     for (replica::PeerMessage& message : *messages) {
-      replica_->receive(now, from, std::move(message));
+      KV_CHECK(replica_->receive(now, from, std::move(message)), "a replica takes it");
     }
   }
 

@@ -63,6 +63,8 @@ void root_of_state(benchmark::State& state) {
 }
 BENCHMARK(root_of_state);
 
+constexpr std::size_t kEntriesOfAHeartbeat = 5000;
+
 template <typename Table>
 void put_all(Table& table, const std::vector<std::string>& keys, const std::string& value) {
   for (const std::string& key : keys) table.put(kv::Space::kData, key, value);
@@ -136,9 +138,9 @@ void apply_set(benchmark::State& state) {
 }
 BENCHMARK(apply_set)->Arg(0)->Arg(1);
 
-// As a node applies: its own table, entries announced before they come. All keys were written
-// before, twice, so that their revisions have their full length.
-void apply_set_on_a_node(benchmark::State& state) {
+// As a node applies: its own table, entries announced before they come, and the state hash asked
+// for now and then. All were applied before, twice, so that revisions have their full length.
+void apply_on_a_node(benchmark::State& state, const std::vector<Bytes>& payloads) {
   std::string directory = "micro-bench-XXXXXX";
   KV_CHECK(mkdtemp(directory.data()) != nullptr, "the working directory can be written");
   {
@@ -152,7 +154,6 @@ void apply_set_on_a_node(benchmark::State& state) {
     replica::ChangeRing ring(std::size_t{16} << 20U);
     machine.observe(&ring);
     machine.apply_genesis({.index = Index(1), .term = Term(1)}, some_key(), "genesis");
-    const std::vector<Bytes> payloads = set_payloads(kMicroKeys);
     const std::vector<BytesView> entries(payloads.begin(), payloads.end());
     std::size_t next = 0;
     const auto apply_next = [&] {
@@ -164,6 +165,7 @@ void apply_set_on_a_node(benchmark::State& state) {
       benchmark::DoNotOptimize(
           machine.apply({.index = machine.applied().next(), .term = Term(1)}, entries[next]));
       next = (next + 1) % entries.size();
+      if (next % kEntriesOfAHeartbeat == 0) benchmark::DoNotOptimize(machine.digests());
     };
     for (std::size_t i = 0; i < 2 * entries.size(); ++i) apply_next();
     for (auto _ : state) apply_next();
@@ -171,7 +173,34 @@ void apply_set_on_a_node(benchmark::State& state) {
   std::filesystem::remove_all(directory);
   state.SetItemsProcessed(state.iterations());
 }
+
+void apply_set_on_a_node(benchmark::State& state) {
+  apply_on_a_node(state, set_payloads(kMicroKeys));
+}
 BENCHMARK(apply_set_on_a_node);
+
+// `words`: with one that is # in the place of a random number.
+void apply_command_on_a_node(benchmark::State& state, const std::vector<std::string>& words) {
+  apply_on_a_node(state, payloads_of(kMicroKeys, [&](std::uint64_t number) {
+                    const std::string drawn = micro_key(number);
+                    std::vector<BytesView> args;
+                    for (const std::string& word : words) {
+                      args.push_back(word == "#" ? BytesView(drawn) : BytesView(word));
+                    }
+                    Bytes encoded;
+                    KV_CHECK(kv::encode_request(args, {}, encoded), "it is a request");
+                    return encoded;
+                  }));
+}
+using Words = std::vector<std::string>;
+BENCHMARK_CAPTURE(apply_command_on_a_node, hset_many_hashes, Words{"HSET", "#", "field", "value"});
+BENCHMARK_CAPTURE(apply_command_on_a_node, hset_one_hash, Words{"HSET", "h", "#", "value"});
+BENCHMARK_CAPTURE(apply_command_on_a_node, sadd_one_set, Words{"SADD", "s", "#"});
+BENCHMARK_CAPTURE(apply_command_on_a_node, zincrby_one_set, Words{"ZINCRBY", "z", "1", "#"});
+BENCHMARK_CAPTURE(apply_command_on_a_node, lpush_one_list, Words{"LPUSH", "l", "#"});
+BENCHMARK_CAPTURE(apply_command_on_a_node, rpoplpush, Words{"RPOPLPUSH", "l", "l"});
+BENCHMARK_CAPTURE(apply_command_on_a_node, eval_incr,
+                  Words{"EVAL", "return redis.call('incr', KEYS[1])", "1", "#"});
 
 }  // namespace
 }  // namespace kvcluster::bench
