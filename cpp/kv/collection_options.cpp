@@ -22,6 +22,12 @@ bool pop_fits(const Request& request) {
   return request.numbers[0] >= 0 && (request.has(flag::kCounted) || request.numbers[0] == 1);
 }
 
+std::size_t popped_values(const Request& request) {
+  constexpr std::int64_t kMany = 100;
+  return request.numbers[0] > kMany ? RequestInfo::kWholeReply
+                                    : static_cast<std::size_t>(request.numbers[0]);
+}
+
 Result<Arguments> parse_counted_keys(Arguments args, BytesView least_text, BytesView most_text,
                                      Request& request) {
   const auto count = parse_number(args[0]);

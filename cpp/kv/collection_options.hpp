@@ -17,6 +17,8 @@ enum class Aggregate : std::uint8_t { kSum, kMin, kMax };
 // How many items to take out, into the first number.
 [[nodiscard]] Status parse_pop_count(BytesView text, Request& request);
 [[nodiscard]] bool pop_fits(const Request& request);
+// RequestInfo::values of those: a client waits for many before it is given the next ones.
+[[nodiscard]] std::size_t popped_values(const Request& request);
 
 // numkeys and the keys behind it, which it appends. Returns what follows them.
 // `least_text`: for less than one.

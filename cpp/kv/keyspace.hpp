@@ -9,6 +9,7 @@
 // Thread-safety: none; one owner.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <functional>
@@ -95,6 +96,8 @@ class Keyspace {
   [[nodiscard]] Pages& pages() { return pages_; }
   // The page, and all below it, go little by little, with this entry and later ones.
   void abandon(std::uint64_t page);
+  // Of an item of a collection: see longest_value().
+  void note_length(std::uint64_t bytes) { longest_value_ = std::max(longest_value_, bytes); }
   // To be called before the state hash is looked at.
   void settle() { pages_.settle(); }
 
@@ -130,7 +133,7 @@ class Keyspace {
   [[nodiscard]] std::uint64_t changed_bytes() const {
     return changed_bytes_ + pages_.changed_bytes();
   }
-  // No value is longer, nor was any that is gone.
+  // No value is longer, and no item of a collection, nor was any that is gone.
   [[nodiscard]] std::uint64_t longest_value() const { return longest_value_; }
   // After a restore: what belongs to this table.
   void restore(std::uint64_t keys, std::uint64_t sessions, std::uint64_t longest_value,

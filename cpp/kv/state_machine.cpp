@@ -13,6 +13,7 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
+#include "kv/collection/collection.hpp"
 #include "kv/entry_work.hpp"
 #include "kv/error_line.hpp"
 #include "kv/keyspace.hpp"
@@ -325,7 +326,15 @@ std::uint64_t StateMachine::key_count() const { return impl_->keyspace.key_count
 std::uint64_t StateMachine::longest_value() const { return impl_->keyspace.longest_value(); }
 
 std::uint64_t StateMachine::value_bytes(BytesView key) const {
-  return impl_->keyspace.find(key, impl_->meta.time).record.value.size();
+  const Slot slot = impl_->keyspace.find(key, impl_->meta.time);
+  return pages_of(slot.record).empty() ? slot.record.value.size() : longest_value();
+}
+
+bool StateMachine::are_short_collections(std::span<const BytesView> keys) const {
+  return !keys.empty() && std::ranges::all_of(keys, [this](BytesView key) {
+    const Slot slot = impl_->keyspace.find(key, impl_->meta.time);
+    return !slot.live || (is_collection(slot.record.type) && pages_of(slot.record).empty());
+  });
 }
 
 Keyspace::Counters StateMachine::counters() const { return impl_->keyspace.counters(); }

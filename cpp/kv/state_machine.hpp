@@ -101,9 +101,12 @@ class StateMachine {
   [[nodiscard]] std::uint64_t work() const;
   // Nothing more is to be applied until a checkpoint has written what was changed: Table::full().
   [[nodiscard]] bool full() const;
-  // No value is longer. And how long that of a key is; 0: there is none.
+  // No value is longer, and no item of a collection. And how long that of a key may be; 0: there is
+  // none.
   [[nodiscard]] std::uint64_t longest_value() const;
   [[nodiscard]] std::uint64_t value_bytes(BytesView key) const;
+  // There are keys, and what each holds is a short hash, list, set or sorted set, or nothing.
+  [[nodiscard]] bool are_short_collections(std::span<const BytesView> keys) const;
   // Of this object, not of the state.
   [[nodiscard]] Keyspace::Counters counters() const;
 

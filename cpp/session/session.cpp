@@ -248,10 +248,10 @@ void Session::run_data(Args args) {
   if (info->block_ms) {
     begin_stream_read(BytesView(buffer).substr(begin), *info->block_ms, mode == Mode::kLocalRead);
   }
-  if (info->values > 0) expect_known_values(args);
+  const std::size_t values = values_in_reply(*info, args);
   if (client_.tracks && !info->is_write) note_held_keys(args);
   const ReplyKind kind = kind_of(*info, args[0]);
-  const std::uint64_t id = commit(mode, kind, slot, info->values);
+  const std::uint64_t id = commit(mode, kind, slot, values);
   if (kind == ReplyKind::kKeyNames) key_names_for_.emplace(id, client_.rights);
 }
 
@@ -262,13 +262,17 @@ ReplyKind Session::kind_of(const kv::RequestInfo& info, BytesView name) const {
   return tells_keys ? ReplyKind::kKeyNames : ReplyKind::kPlain;
 }
 
-// The state tells of values that are larger than usual.
-void Session::expect_known_values(Args args) {
+// The state tells of values that are larger than usual, and of collections that are short.
+std::size_t Session::values_in_reply(const kv::RequestInfo& info, Args args) {
   const kv::StateMachine* const state = context_.view.state();
-  if (state == nullptr || state->longest_value() <= kUsualValue) return;
-  for (const BytesView key : keys_of(*kv::find_data_command(args[0]), args)) {
+  if (info.values == 0 || state == nullptr) return info.values;
+  const bool is_whole = info.values == kv::RequestInfo::kWholeReply;
+  if (!is_whole && state->longest_value() <= kUsualValue) return info.values;
+  const std::vector<BytesView> keys = keys_of(*kv::find_data_command(args[0]), args);
+  for (const BytesView key : keys) {
     large_value_bytes_ = std::max<std::size_t>(large_value_bytes_, state->value_bytes(key));
   }
+  return is_whole && state->are_short_collections(keys) ? 1 : info.values;
 }
 
 // A script asks in the client's name, on all nodes.

@@ -93,7 +93,7 @@ class Session {
   void dispatch(const LocalCommand* local, Args args);
   void run_local(const LocalCommand& command, Args args);
   void run_data(Args args);
-  void expect_known_values(Args args);
+  [[nodiscard]] std::size_t values_in_reply(const kv::RequestInfo& info, Args args);
   [[nodiscard]] ReplyKind kind_of(const kv::RequestInfo& info, BytesView name) const;
   void answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, const kv::Reply& reply);
   void queue_data(Args args);

@@ -319,6 +319,7 @@ ChangingSequence::Children ChangingSequence::add_pages(const Children& children,
 void ChangingSequence::insert(const Place& place, const Item& item) {
   Bytes entry;
   kv::encode(item, entry);
+  keyspace_.note_length(entry.size());
   const BytesView old = page(place.page);
   if (old.empty()) return;  // damaged
   const Cut cut = items_ == 0            ? Cut::kInHalf
@@ -337,6 +338,7 @@ void ChangingSequence::insert(const Place& place, const Item& item) {
 void ChangingSequence::replace(const Place& place, const Item& item) {
   Bytes entry;
   kv::encode(item, entry);
+  keyspace_.note_length(entry.size());
   const BytesView old = page(place.page);
   if (old.empty()) return;  // damaged
   const std::size_t end = entry_at(old, place.offset).end();
@@ -399,6 +401,7 @@ void ChangingSequence::assign_pages(std::span<const Item> items) {
           {.key = Bytes(children.empty() ? BytesView() : shortest_between(before, item.key))});
     }
     kv::encode(item, content);
+    keyspace_.note_length(encoded_bytes(item));
     ++children.back().items;
     before = item.key;
   }
