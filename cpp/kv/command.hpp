@@ -101,7 +101,7 @@ class CommandIndex {
   [[nodiscard]] const Command* find(BytesView name) const;
 
  private:
-  std::array<const Command*, 256> buckets_{};  // open addressing
+  std::array<const Command*, 1024> buckets_{};  // open addressing
   std::uint64_t lengths_ = 0;                  // bit n: there is a name of n bytes
 };
 
