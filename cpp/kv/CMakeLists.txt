@@ -14,6 +14,7 @@ kv_layer(kv
     command.cpp
     command_syntax.cpp
     command_table.cpp
+    databases.cpp
     encode_internal.cpp
     encode_request.cpp
     entry_work.cpp
@@ -25,6 +26,7 @@ kv_layer(kv
     integer.cpp
     keyspace.cpp
     keyspace_commands.cpp
+    keyspace_databases.cpp
     keyspace_undo.cpp
     kv_commands.cpp
     list_commands.cpp
@@ -38,6 +40,7 @@ kv_layer(kv
     reply.cpp
     request_format.cpp
     scan_cursor.cpp
+    scan_marks.cpp
     scan_options.cpp
     score_range.cpp
     script/arena.cpp

@@ -7,6 +7,7 @@
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
+#include "kv/databases.hpp"
 
 namespace kvcluster::kv {
 
@@ -24,6 +25,7 @@ struct Change {
   ChangeKind kind = ChangeKind::kPut;
   BytesView key;
   BytesView value;
+  Database database = 0;
 };
 
 // Changes to be kept over a restart. What the rows hold is for who made them.
@@ -40,7 +42,8 @@ class ChangeObserver {
   // After the change of the stream that tells of it. `fields`: as the stream keeps them.
   virtual void message_added(BytesView /*stream*/, std::uint64_t /*sequence*/,
                              BytesView /*fields*/) {}
-  // All keys were deleted at once, too many to name them: a part of the entry's changes is missing.
+  // Too many keys to name were deleted or swapped at once: a part of the entry's changes is
+  // missing.
   virtual void flushed() = 0;
   virtual void applied(Index index) = 0;
   // The state is another one than before (a checkpoint, a snapshot): what changed was not told.

@@ -57,6 +57,7 @@ const OperationSpec* find_operation(Operation operation) {
 }
 
 bool needs_room(Operation operation) {
+  if (operation == Operation::kCopyToDatabase) operation = Operation::kCopy;  // the row names that
   return kTables.need_room[static_cast<std::size_t>(operation)];
 }
 

@@ -115,7 +115,7 @@ Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
   encoder.varint(watched.size());
   for (const Watched& watch : watched) {
     encoder.bytes(watch.key);
-    encoder.varint(watch.revision);
+    encoder.varint(watch.revision | (std::uint64_t{watch.database} << kWatchedDatabaseShift));
   }
   encoder.varint(encoded_commands.size());
   for (const Bytes& command : encoded_commands) {
@@ -148,8 +148,8 @@ Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence
   return info;
 }
 
-void encode_revisions(std::span<const BytesView> keys, Bytes& out) {
-  Request request{.operation = Operation::kRevisions};
+void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database database) {
+  Request request{.operation = Operation::kRevisions, .database = database};
   request.args.assign(keys.begin(), keys.end());
   encode(request, out);
 }

@@ -77,12 +77,13 @@ Status check_sizes(const Request& request, const Limits& limits) {
 
 Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, const Limits& limits,
                                  const Asker& asker, bool blocking, Bytes& out) {
-  Request request{.operation = command.operation, .flags = command.request_flags};
+  Request request{
+      .operation = command.operation, .flags = command.request_flags, .database = asker.database};
   Call call{.name = command.name, .args = args, .limits = limits, .asker = asker};
   KV_TRY(command.parse(call, request));
   KV_TRY(check_sizes(request, limits));
   if (!blocking) call.block_ms.reset();
-  if (call.block_ms) request.flags |= flag::kReadPositions;
+  if (call.block_ms && !is_write(request.operation)) request.flags |= flag::kReadPositions;
   encode(request, out);
   RequestInfo info = info_of(request);
   info.of_node = command.has(DataCommand::kOfNode);
@@ -115,17 +116,6 @@ Result<RequestInfo> encode_once(Arguments args, const Limits& limits, const Aske
 }  // namespace
 
 bool is_data_command(BytesView name) { return find_data_command(name) != nullptr; }
-
-bool runs_script(std::span<const BytesView> args) {
-  constexpr BytesView kFirstLetters = "eEkK";  // others need not be looked up
-  if (args.empty() || args[0].empty() || kFirstLetters.find(args[0][0]) == BytesView::npos) {
-    return false;
-  }
-  const DataCommand* const command = find_data_command(args[0]);
-  if (command == nullptr) return false;
-  if (command->carries_another() && args.size() > 3) return runs_script(args.subspan(3));
-  return command->parse == parse_script;
-}
 
 namespace {
 

@@ -22,11 +22,21 @@ class ChangedValues {
   [[nodiscard]] bool take(const Request& request) {
     const OperationSpec& operation = *find_operation(request.operation);
     const KeyPositions keys = operation.args.keys;
+    if (request.operation == Operation::kSwapDatabases) {
+      std::swap(partitions_[static_cast<Database>(request.numbers[0])],
+                partitions_[static_cast<Database>(request.numbers[1])]);
+    }
     if (operation.write == nullptr || keys == KeyPositions::kNone) return true;
+    database_ = request.database;
     if (request.operation == Operation::kRename || request.operation == Operation::kCopy) {
       const std::uint64_t length = length_of(request.args[0]);
       const bool moves = request.operation == Operation::kRename;
       return change(request.args[1], length) && (!moves || change(request.args[0], 0));
+    }
+    if (request.operation == Operation::kMove || request.operation == Operation::kCopyToDatabase) {
+      const std::uint64_t length = length_of(request.args[0]);
+      database_ = static_cast<Database>(request.numbers[0]);
+      return change(request.args.back(), length);
     }
     for (std::size_t i = 0; i < request.args.size(); ++i) {
       if (!is_key_at(keys, i, request.args.size())) continue;
@@ -41,9 +51,11 @@ class ChangedValues {
 
  private:
   std::uint64_t& length_of(BytesView key) {
-    const auto [at, is_new] = lengths_.try_emplace(key, 0);
+    const auto [at, is_new] = lengths_.try_emplace(std::pair(partitions_[database_], key), 0);
     if (is_new) {
-      at->second = keyspace_.find(key, now_).record.value.size();
+      at->second =
+          keyspace_.find(*keyspace_.databases().owner_of(partitions_[database_]), key, now_)
+              .record.value.size();
       // Its hash may have to be computed once more, which is half of what a change takes.
       unhashed_ += at->second / 2;
     }
@@ -59,7 +71,9 @@ class ChangedValues {
 
   const Keyspace& keyspace_;
   WallMillis now_;
-  absl::flat_hash_map<BytesView, std::uint64_t> lengths_;
+  Database database_ = 0;  // of the key at hand
+  std::array<Partition, kDatabases> partitions_ = keyspace_.databases().partitions;
+  absl::flat_hash_map<std::pair<Partition, BytesView>, std::uint64_t> lengths_;
   std::uint64_t unhashed_ = 0;  // of the next change
   std::uint64_t bytes_ = 0;
 };

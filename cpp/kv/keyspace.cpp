@@ -12,7 +12,6 @@
 #include "kv/big_endian.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/page.hpp"
-#include "kv/scan_cursor.hpp"
 #include "kv/stream.hpp"
 
 namespace kvcluster::kv {
@@ -22,8 +21,6 @@ constexpr WallMillis kNever = std::numeric_limits<WallMillis>::max();
 constexpr std::size_t kTimeBytes = sizeof(WallMillis);
 constexpr std::size_t kKeyHashBytes = 16;  // in a key of kExpiry
 constexpr WallMillis kAbandoned = 1;       // long ago
-// How many marks of deleted keys go for each new one: so there are not many more than keys.
-constexpr std::size_t kMarksPushedOut = 2;
 
 // u8 space | key
 Bytes located(Space space, BytesView key) {
@@ -49,20 +46,9 @@ WallMillis expiry_time(BytesView key) {
   return big_endian(key.substr(0, kTimeBytes));
 }
 
-// Those whose keys were deleted stand behind the others: to look for the keys would read all over
-// the disk.
-enum class MarkList : std::uint8_t { kOfKeys, kOfDeletedKeys };
-
-Bytes mark_key(std::uint32_t number, MarkList list = MarkList::kOfKeys) {
-  Bytes key;
-  append_big_endian(kNever, kTimeBytes, key);
-  append_big_endian(static_cast<std::uint64_t>(list), kKeyHashBytes - sizeof(number), key);
-  append_big_endian(number, sizeof(number), key);
-  return key;
-}
-
-std::size_t place_among_erased(BytesView key) {
-  return crc32c(key) % std::tuple_size_v<ErasedRevisions>;
+std::size_t place_among_erased(const Slot& slot) {
+  return (crc32c(slot.key) ^ std::to_underlying(slot.partition)) %
+         std::tuple_size_v<ErasedRevisions>;
 }
 
 // Empty unless the slot holds a stream.
@@ -78,8 +64,11 @@ Bytes own_key(BytesView name) { return Bytes(2, '\0').append(name); }
 
 }  // namespace
 
-Slot Keyspace::find(BytesView key, WallMillis now) const {
-  Slot slot{.key = key, .stored = table_.get_noted(Space::kData, key), .record = {}, .live = false};
+Slot Keyspace::find(Partition partition, BytesView key, WallMillis now) const {
+  Slot slot{.key = key, .stored = {}, .record = {}, .live = false, .partition = partition};
+  const TableKey place(partition, key);
+  if (place.bytes().size() <= kMaxKeyBytes)
+    slot.stored = table_.get_noted(place.space(), place.bytes());
   if (slot.stored) {
     slot.record = decode_record(slot.stored->value);
     slot.live = !slot.record.due(now);
@@ -87,72 +76,36 @@ Slot Keyspace::find(BytesView key, WallMillis now) const {
   return slot;
 }
 
-Slot Keyspace::look_up(BytesView key, WallMillis now) const {
-  Slot slot = find(key, now);
+Slot Keyspace::look_up(Database database, BytesView key, WallMillis now) const {
+  Slot slot = find(database, key, now);
   ++(slot.live ? counters_.found : counters_.missed);
   return slot;
 }
 
 std::uint64_t Keyspace::last_revision(const Slot& slot) const {
-  const std::uint64_t erased = erased_[place_among_erased(slot.key)];
-  return slot.stored ? std::max(erased, slot.record.revision) : erased;
+  const std::uint64_t erased = slot.live ? 0 : erased_[place_among_erased(slot)];
+  const std::uint64_t replaced = databases_.replaced_at[*databases_.owner_of(slot.partition)];
+  return std::max({slot.record.revision, erased, replaced});
 }
 
-void Keyspace::note_erased(BytesView key, const Record& record) {
-  std::uint64_t& newest = erased_[place_among_erased(key)];
-  newest = std::max(newest, record.revision);
+void Keyspace::note_erased(const Slot& slot) {
+  std::uint64_t& newest = erased_[place_among_erased(slot)];
+  newest = std::max(newest, slot.record.revision);
 }
 
-std::optional<BytesView> Keyspace::mark(std::uint32_t number) const {
-  const auto found = table_.get(Space::kExpiry, mark_key(number));
-  return found ? found : table_.get(Space::kExpiry, mark_key(number, MarkList::kOfDeletedKeys));
-}
-
-std::optional<Bytes> Keyspace::mark_from(std::uint32_t number) const {
-  std::optional<Bytes> found;
-  table_.scan(Space::kExpiry, mark_key(number), [&](BytesView place, BytesView key) {
-    if (place < mark_key(0, MarkList::kOfDeletedKeys)) found = Bytes(key);
-    return false;
-  });
-  return found;
-}
-
-// A number that is taken stays with its key, so that cursors keep their meaning.
-void Keyspace::add_mark(BytesView key) {
-  const std::uint32_t number = mark_number(key);
-  if (number == 0) return;
-  const auto known = mark(number);
-  if (known && *known != key) return;
-  table_.erase(Space::kExpiry, mark_key(number, MarkList::kOfDeletedKeys));
-  table_.put(Space::kExpiry, mark_key(number), key);
-  std::vector<Bytes> pushed_out;
-  table_.scan(Space::kExpiry, mark_key(number, MarkList::kOfDeletedKeys),
-              [&](BytesView place, BytesView) {
-                pushed_out.emplace_back(place);
-                return pushed_out.size() < kMarksPushedOut;
-              });
-  for (const Bytes& place : pushed_out) table_.erase(Space::kExpiry, place);
-}
-
-void Keyspace::mark_deleted(BytesView key) {
-  const std::uint32_t number = mark_number(key);
-  if (number == 0 || table_.get(Space::kExpiry, mark_key(number)) != key) return;
-  table_.erase(Space::kExpiry, mark_key(number));
-  table_.put(Space::kExpiry, mark_key(number, MarkList::kOfDeletedKeys), key);
-}
-
-void Keyspace::tell(ChangeKind kind, BytesView key, BytesView value) {
-  if (observer_ != nullptr) observer_->changed({kind, key, value});
+void Keyspace::tell(ChangeKind kind, const Slot& slot, BytesView value) {
+  const auto database = databases_.owner_of(slot.partition);
+  if (observer_ != nullptr && database) observer_->changed({kind, slot.key, value, *database});
 }
 
 void Keyspace::write(const Slot& slot, const Record& record, bool another) {
   // Before the change: the record's value may be a view that it ends.
   if (record.type == RecordType::kString) {
-    tell(ChangeKind::kPut, slot.key, record.value);
+    tell(ChangeKind::kPut, slot, record.value);
   } else if (is_collection(record.type)) {
-    tell(ChangeKind::kCollection, slot.key, type_name(record.type));
+    tell(ChangeKind::kCollection, slot, type_name(record.type));
   } else if (observer_ != nullptr) {
-    tell(ChangeKind::kStream, slot.key, stream_id(decode_stream_head(record.value).last));
+    tell(ChangeKind::kStream, slot, stream_id(decode_stream_head(record.value).last));
   }
   put(slot, record, another);
 }
@@ -165,8 +118,13 @@ void Keyspace::put(const Slot& slot, const Record& record, bool another) {
   longest_value_ = std::max(longest_value_, std::uint64_t{record.value.size()});
   fresh_.clear();
   encode(record, fresh_);
-  replace(Space::kData, slot.key, slot.stored, slot.record.expire_at_ms, fresh_,
+  const TableKey place(slot.partition, slot.key);
+  replace(place.space(), place.bytes(), slot.stored, slot.record.expire_at_ms, fresh_,
           record.expire_at_ms);
+  if (!slot.stored) {
+    ++databases_.keys[*databases_.owner_of(slot.partition)];
+    marks_.key_added(slot.partition, slot.key);
+  }
   erase_elements(slot.key, replaced.first, replaced.last + 1);
   for (const std::uint64_t page : pages) abandon(page);
 }
@@ -176,10 +134,15 @@ bool Keyspace::erase(const Slot& slot, bool without_pages) {
   const StreamHead head = head_in(slot);
   const RootPages pages = without_pages ? RootPages() : root_pages(slot);
   if (slot.stored) {
-    tell(was_live ? ChangeKind::kDelete : ChangeKind::kExpire, slot.key);
-    if (!was_live) ++counters_.expired;
-    note_erased(slot.key, slot.record);
-    remove(Space::kData, slot.key, *slot.stored, slot.record.expire_at_ms);
+    tell(was_live ? ChangeKind::kDelete : ChangeKind::kExpire, slot);
+    if (const auto database = databases_.owner_of(slot.partition)) {
+      --databases_.keys[*database];
+      if (!was_live) ++counters_.expired;
+      note_erased(slot);
+    }
+    const TableKey place(slot.partition, slot.key);
+    remove(place.space(), place.bytes(), *slot.stored, slot.record.expire_at_ms);
+    marks_.key_deleted(slot.partition, slot.key);
   }
   erase_elements(slot.key, head.first, head.last + 1);
   for (const std::uint64_t page : pages) abandon(page);
@@ -193,53 +156,14 @@ void Keyspace::abandon(std::uint64_t page) {
   index_expiry(kAbandoned, Space::kStream, Pages::key_of(page));
 }
 
-bool Keyspace::flushes_one_by_one() const {
-  constexpr std::size_t kFewRecords = 10'000;
-  return hash_.count() + pages_.unsettled() <= session_count_ + kFewRecords;
-}
-
-void Keyspace::flush(std::uint64_t revision) {
-  constexpr std::size_t kPage = 1024;
-  if (!flushes_one_by_one()) return flush_at_once(revision);
-  std::vector<Bytes> keys;
-  Bytes from;  // each page begins behind the traces that the one before has left
-  do {
-    keys.clear();
-    table_.scan(Space::kData, from, [&](BytesView key, BytesView) {
-      keys.emplace_back(key);
-      return keys.size() < kPage;
-    });
-    for (const Bytes& key : keys) erase(find(key, 0));
-    if (!keys.empty()) from = keys.back();
-  } while (!keys.empty());
-}
-
-// Leaves the same state as if they were erased one by one, and takes no longer for more of them.
-void Keyspace::flush_at_once(std::uint64_t revision) {
-  std::vector<std::pair<Bytes, Bytes>> sessions;
-  table_.scan(Space::kSession, {}, [&](BytesView client, BytesView stored) {
-    sessions.emplace_back(client, stored);
-    return true;
+void Keyspace::scan(Partition partition, BytesView from, const Visitor& visitor) const {
+  const TableKey prefix(partition, {});
+  const TableKey first(partition, from.substr(0, kMaxKeyBytes - prefix.bytes().size()));
+  table_.scan(first.space(), first.bytes(), [&](BytesView key, BytesView stored) {
+    if (!key.starts_with(prefix.bytes())) return false;
+    key.remove_prefix(prefix.bytes().size());
+    return key < from || visitor(key, decode_record(stored));
   });
-  std::vector<std::pair<Bytes, Bytes>> own;
-  scan_own_records([&](BytesView name, BytesView value) { own.emplace_back(name, value); });
-  if (observer_ != nullptr) observer_->flushed();
-  table_.clear();
-  hash_.remove_records();
-  pages_.restored();
-  key_count_ = session_count_ = longest_value_ = 0;
-  expiry_start_ = {};
-  erased_.fill(revision);  // nothing is known of each
-  for (const auto& [client, stored] : sessions) {
-    replace(Space::kSession, client, std::nullopt, 0, stored,
-            session_expiry_ms(decode_session(stored).last_used_ms));
-  }
-  for (const auto& [name, value] : own) write_own_record(name, value);
-}
-
-void Keyspace::scan(BytesView from, const Visitor& visitor) const {
-  table_.scan(Space::kData, from,
-              [&](BytesView key, BytesView stored) { return visitor(key, decode_record(stored)); });
 }
 
 std::optional<BytesView> Keyspace::own_record(BytesView name) const {
@@ -319,8 +243,8 @@ void Keyspace::replace(Space space, BytesView key, const std::optional<Table::No
   changed_bytes_ += fresh.size() + (old ? old->value.size() : 0);
   if (old) {
     unhash(space, key, *old);
-  } else {
-    ++count(space);
+  } else if (space == Space::kSession) {
+    ++session_count_;
   }
   const MultisetHash::Term term = hash_.add(space, key, fresh);
   hashed_bytes_ += fresh.size();
@@ -329,16 +253,14 @@ void Keyspace::replace(Space space, BytesView key, const std::optional<Table::No
     if (fresh_expiry != 0) index_expiry(fresh_expiry, space, key);
   }
   table_.put_noted(space, key, fresh, term);
-  if (!old && space == Space::kData) add_mark(key);
 }
 
 void Keyspace::remove(Space space, BytesView key, const Table::Noted& old, WallMillis old_expiry) {
   changed_bytes_ += old.value.size();
   unhash(space, key, old);
-  --count(space);
+  if (space == Space::kSession) --session_count_;
   if (old_expiry != 0) unindex_expiry(old_expiry, space, key);
   table_.erase(space, key);
-  if (space == Space::kData) mark_deleted(key);
 }
 
 // The table may still have the term that the record added.
@@ -403,11 +325,40 @@ void Keyspace::purge_page(BytesView key, std::size_t& work) {
   work -= std::min(work, 1 + children.size());
 }
 
+// In the expiry index a dropped partition is its number alone, which no record has as its key.
+void Keyspace::drop(Partition partition) {
+  index_expiry(kAbandoned, Space::kStream, Bytes(1, static_cast<char>(partition)));
+  purged_up_to_ = {};
+}
+
+bool Keyspace::is_dropped(Partition partition) const {
+  const Bytes place = located(Space::kStream, Bytes(1, static_cast<char>(partition)));
+  return table_.get(Space::kExpiry, expiry_key(kAbandoned, place)).has_value();
+}
+
+void Keyspace::purge_partition(Partition partition, std::size_t& work) {
+  if (purged_up_to_.first != partition) purged_up_to_ = {partition, {}};
+  const std::vector<Bytes> keys = keys_from(partition, purged_up_to_.second, work);
+  if (keys.empty())
+    unindex_expiry(kAbandoned, Space::kStream, Bytes(1, static_cast<char>(partition)));
+  for (const Bytes& key : keys) {
+    purged_up_to_.second = key;
+    if (work == 0 || !purge_record(find(partition, key, 0), work)) break;
+  }
+}
+
 bool Keyspace::purge(Space space, BytesView key, WallMillis expected_expiry, std::size_t& work) {
-  if (space == Space::kStream) {
-    if (work == 0) return false;
+  if (work == 0) return false;
+  const bool is_prefixed = space == Space::kStream;
+  const auto partition =
+      is_prefixed ? Partition{static_cast<std::uint8_t>(key[0])} : Partition::kData;
+  if (partition > Partition::kLastPrefix) {
     purge_page(key, work);
     return true;
+  }
+  if (is_prefixed && key.size() == 1) {
+    purge_partition(partition, work);
+    return false;  // it may have erased other keys that were found due
   }
   const auto stored = table_.get_noted(space, key);
   if (table_.damaged()) return true;  // index and records need not agree any more
@@ -416,14 +367,20 @@ bool Keyspace::purge(Space space, BytesView key, WallMillis expected_expiry, std
                                 ? session_expiry_ms(decode_session(stored->value).last_used_ms)
                                 : decode_record(stored->value).expire_at_ms;
   KV_CHECK(expiry == expected_expiry, "the expiry index names another time than the record");
-  if (work == 0) return false;
-  if (space != Space::kData) {
+  if (space == Space::kSession) {
     remove(space, key, *stored, expiry);
     --work;
     return true;
   }
-  const Slot slot{
-      .key = key, .stored = stored, .record = decode_record(stored->value), .live = false};
+  return purge_record({.key = key.substr(is_prefixed ? 1 : 0),
+                       .stored = stored,
+                       .record = decode_record(stored->value),
+                       .live = false,
+                       .partition = partition},
+                      work);
+}
+
+bool Keyspace::purge_record(const Slot& slot, std::size_t& work) {
   const StreamHead head = head_in(slot);
   if (head.length() < work) {
     work -= 1 + static_cast<std::size_t>(head.length());
@@ -436,7 +393,7 @@ bool Keyspace::purge(Space space, BytesView key, WallMillis expected_expiry, std
   Record record = slot.record;
   record.value = shorter;
   put(slot, record);
-  erase_elements(key, head.first, head.first + work);
+  erase_elements(slot.key, head.first, head.first + work);
   work = 0;
   return false;
 }
@@ -451,28 +408,6 @@ std::optional<WallMillis> Keyspace::expiry_deadline(WallMillis now) const {
   }
   if (expiry_start_.time == kNever) return std::nullopt;
   return expiry_start_.time;
-}
-
-void Keyspace::restore(std::uint64_t keys, std::uint64_t sessions, std::uint64_t longest_value,
-                       const ErasedRevisions& erased) {
-  longest_value_ = longest_value;
-  key_count_ = keys;
-  session_count_ = sessions;
-  erased_ = erased;
-  expiry_start_ = {};
-  pages_.restored();
-  if (mark_from(0)) return;
-  // Few keys, or a state that was saved before there were marks.
-  std::vector<Bytes> marks;
-  table_.scan(Space::kData, {}, [&](BytesView key, BytesView) {
-    if (mark_number(key) != 0) marks.emplace_back(key);
-    return true;
-  });
-  for (const Bytes& key : marks) add_mark(key);
-}
-
-std::uint64_t& Keyspace::count(Space space) {
-  return space == Space::kSession ? session_count_ : key_count_;
 }
 
 }  // namespace kvcluster::kv

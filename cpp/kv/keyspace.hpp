@@ -2,9 +2,9 @@
 // state hash, the counts and the expiry index with it.
 //
 // Invariant: kExpiry holds exactly one entry for each record and session that will expire; before
-// them, due at any time, the pages that nothing needs any more; behind them, at the time that never
-// comes, the marks to which SCAN's cursors lead back.
-// Invariant: the state hash is the hash of what is in the table.
+// them, due at any time, the pages and partitions that nothing needs any more; behind them, at the
+// time that never comes, the marks to which SCAN's cursors lead back. Invariant: the state hash is
+// the hash of what is in the table.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -15,12 +15,16 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
 #include "kv/change.hpp"
 #include "kv/collection/pages.hpp"
+#include "kv/databases.hpp"
 #include "kv/record.hpp"
+#include "kv/scan_marks.hpp"
 #include "kv/state_hash.hpp"
 #include "kv/table.hpp"
 #include "kv/undoable_table.hpp"
@@ -33,6 +37,7 @@ struct Slot {
   std::optional<Table::Noted> stored;  // also of a record that is due but not yet purged
   Record record;                       // decoded from `stored`
   bool live = false;                   // stored, and not due
+  Partition partition = Partition::kData;
 };
 
 // Of the records that were erased, the newest revision, by the checksum of their keys: enough for
@@ -53,8 +58,10 @@ class Keyspace {
   // nullptr: nobody. It must outlive the keyspace, or be taken back.
   void observe(ChangeObserver* observer) { observer_ = observer; }
 
-  // Requires: a key of 1 to 511 bytes, as everywhere here.
-  [[nodiscard]] Slot find(BytesView key, WallMillis now) const;
+  // Requires: a key that is not empty. One that is too long for the database is missing.
+  [[nodiscard]] Slot find(Database database, BytesView key, WallMillis now) const {
+    return find(partition_of(database), key, now);
+  }
   // Puts `record` in place of what `slot` holds. Its value may be a part of slot.record.value.
   // Anything but a stream takes the elements of a stream with it, and anything but a collection the
   // pages of one. A collection goes on with the pages that are there, unless it is `another` one.
@@ -62,24 +69,27 @@ class Keyspace {
   // True when a live record was erased. The elements of a stream go with it: O(elements). The pages
   // of a collection go little by little, unless they are another record's now, or gone.
   bool erase(const Slot& slot, bool without_pages = false);
-  // Erases all records of kData. Sessions stay: a flush must not let a command apply twice.
+
+  [[nodiscard]] const Databases& databases() const { return databases_; }
+  [[nodiscard]] Partition partition_of(Database database) const {
+    return databases_.partitions[database];
+  }
+  // Erases the keys of all databases. Sessions stay: a flush must not let a command apply twice.
   // `revision`: of the entry that says so.
-  void flush(std::uint64_t revision);
+  void flush_all(std::uint64_t revision);
+  // Of one database. False, and nothing changes: too many flushed ones are still being erased.
+  [[nodiscard]] bool flush(Database database, std::uint64_t revision);
   // So few that they are erased one by one, and watchers are told of each.
   [[nodiscard]] bool flushes_one_by_one() const;
+  void swap_databases(Database one, Database other, std::uint64_t revision);
 
-  // The key that is the mark of this number (scan_cursor.hpp). That of a deleted key stays for some
-  // time: it still tells a place.
-  [[nodiscard]] std::optional<BytesView> mark(std::uint32_t number) const;
-  // Of the first mark from this number on; nullopt: there is none.
-  [[nodiscard]] std::optional<Bytes> mark_from(std::uint32_t number) const;
-  // The newest revision that a key without a record may have had: of what was erased, it or one of
-  // those that share its place here.
+  [[nodiscard]] const ScanMarks& marks() const { return marks_; }
+  // The entry that last changed the key, for WATCH. For a missing key it is an upper bound.
   [[nodiscard]] std::uint64_t last_revision(const Slot& slot) const;
 
   // Ascending from the first key >= `from`; also visits records that are due.
   using Visitor = std::function<bool(BytesView key, const Record& record)>;
-  void scan(BytesView from, const Visitor& visitor) const;
+  void scan(Partition partition, BytesView from, const Visitor& visitor) const;
 
   // The elements of a stream. Whoever changes them writes the stream's record as well.
   // Requires: an element that is not there yet.
@@ -123,7 +133,7 @@ class Keyspace {
   void keep_changes();
   void undo_changes();
 
-  [[nodiscard]] std::uint64_t key_count() const { return key_count_; }
+  [[nodiscard]] std::uint64_t key_count() const { return total(databases_.keys); }
   [[nodiscard]] std::uint64_t session_count() const { return session_count_; }
   // Of all records since the start: what time was spent on.
   [[nodiscard]] std::uint64_t hashed_bytes() const {
@@ -136,7 +146,7 @@ class Keyspace {
   // No value is longer, and no item of a collection, nor was any that is gone.
   [[nodiscard]] std::uint64_t longest_value() const { return longest_value_; }
   // After a restore: what belongs to this table.
-  void restore(std::uint64_t keys, std::uint64_t sessions, std::uint64_t longest_value,
+  void restore(const KeyCounts& keys, std::uint64_t sessions, std::uint64_t longest_value,
                const ErasedRevisions& erased);
   [[nodiscard]] const ErasedRevisions& erased() const { return erased_; }
 
@@ -148,33 +158,44 @@ class Keyspace {
   };
   [[nodiscard]] const Counters& counters() const { return counters_; }
   // find(), for a read.
-  [[nodiscard]] Slot look_up(BytesView key, WallMillis now) const;
+  [[nodiscard]] Slot look_up(Database database, BytesView key, WallMillis now) const;
 
  private:
+  [[nodiscard]] Slot find(Partition partition, BytesView key, WallMillis now) const;
   void replace(Space space, BytesView key, const std::optional<Table::Noted>& old,
                WallMillis old_expiry, BytesView fresh, WallMillis fresh_expiry);
   void remove(Space space, BytesView key, const Table::Noted& old, WallMillis old_expiry);
   void unhash(Space space, BytesView key, const Table::Noted& old);
   void index_expiry(WallMillis time, Space space, BytesView key);
   void unindex_expiry(WallMillis time, Space space, BytesView key);
-  // False when `work` was used up before all of a stream was erased.
+  [[nodiscard]] std::vector<Bytes> keys_from(Partition partition, BytesView from,
+                                             std::size_t most) const;
+  void flush_one_by_one(Database database);
   void flush_at_once(std::uint64_t revision);
+  void note_replaced(Database database, std::uint64_t revision);
+  [[nodiscard]] std::optional<Partition> free_partition() const;
+  // Its keys go little by little, with later entries.
+  void drop(Partition partition);
+  [[nodiscard]] bool is_dropped(Partition partition) const;
+  // False: this entry purges nothing more.
   bool purge(Space space, BytesView key, WallMillis expected_expiry, std::size_t& work);
+  bool purge_record(const Slot& slot, std::size_t& work);
+  void purge_partition(Partition partition, std::size_t& work);
   void purge_page(BytesView key, std::size_t& work);
   void erase_element(BytesView element_key);
-  void tell(ChangeKind kind, BytesView key, BytesView value = {});
+  void tell(ChangeKind kind, const Slot& slot, BytesView value = {});
   // write() without telling of it.
   void put(const Slot& slot, const Record& record, bool another = false);
-  std::uint64_t& count(Space space);
-  void add_mark(BytesView key);
-  void mark_deleted(BytesView key);
-  void note_erased(BytesView key, const Record& record);
+  void note_erased(const Slot& slot);
 
   UndoableTable table_;
   StateHash& hash_;
   Pages pages_{table_, hash_};
   ChangeObserver* observer_ = nullptr;
-  std::uint64_t key_count_ = 0;
+  ScanMarks marks_{table_};
+  Databases databases_;
+  // Nothing of this dropped partition is left before this key: the next look begins there.
+  std::pair<Partition, Bytes> purged_up_to_;
   std::uint64_t session_count_ = 0;
   std::uint64_t hashed_bytes_ = 0;
   std::uint64_t changed_bytes_ = 0;

@@ -31,7 +31,8 @@ Reply type(const Reading& reading, const Request& request) {
 }
 
 Reply database_size(const Reading& reading, const Request& /*request*/) {
-  return Reply::integer(static_cast<std::int64_t>(reading.keyspace.key_count()));
+  return Reply::integer(
+      static_cast<std::int64_t>(reading.keyspace.databases().keys[reading.database]));
 }
 
 // --- KEYS and SCAN ---
@@ -43,7 +44,7 @@ Reply keys(const Reading& reading, const Request& request) {
   const Bytes prefix = glob_prefix(pattern);
   std::vector<Reply> found;
   Reply failure = Reply::nil();
-  reading.keyspace.scan(prefix, [&](BytesView key, const Record& record) {
+  reading.keyspace.scan(reading.partition(), prefix, [&](BytesView key, const Record& record) {
     if (!key.starts_with(prefix)) return false;
     std::size_t steps = 0;
     const bool matches = glob_matches(pattern, key, steps);
@@ -73,9 +74,10 @@ Status parse_keys(Call& call, Request& request) {
 
 // Where the page begins, and the last mark before it. A cursor whose mark is gone, or that nobody
 // gave, begins again: a scan may meet a key twice, and misses none.
-std::pair<Bytes, Mark> start_of_page(const Keyspace& keyspace, std::uint64_t cursor) {
+std::pair<Bytes, Mark> start_of_page(const Reading& reading, std::uint64_t cursor) {
   const std::uint32_t number = mark_of(cursor);
-  const auto key = number == 0 ? std::optional(BytesView()) : keyspace.mark(number);
+  const auto key = number == 0 ? std::optional(BytesView())
+                               : reading.keyspace.marks().find(reading.partition(), number);
   auto place = key ? place_of(cursor, *key) : std::nullopt;
   if (!place) return {};
   return {*std::move(place), Mark{.number = number, .key = Bytes(*key)}};
@@ -87,38 +89,38 @@ Reply scan(const Reading& reading, const Request& request) {
   if (pattern.size() > kMaxPatternBytes) return Reply::error(pattern_too_long(pattern));
   const auto most = static_cast<std::uint64_t>(request.numbers[1]);
   const Bytes prefix = glob_prefix(pattern);
-  auto [place, mark] =
-      start_of_page(reading.keyspace, static_cast<std::uint64_t>(request.numbers[0]));
+  auto [place, mark] = start_of_page(reading, static_cast<std::uint64_t>(request.numbers[0]));
   std::uint64_t next = 0;  // stays so at the end of the keys that may match
   std::uint64_t examined = 0;
   Bytes last_examined;
   Reply failure = Reply::nil();
   std::vector<Reply> found;
-  reading.keyspace.scan(std::max(place, prefix), [&](BytesView key, const Record& record) {
-    if (!key.starts_with(prefix)) return false;
-    if (const std::uint32_t number = mark_number(key);
-        number != 0 && reading.keyspace.mark(number) == key) {
-      mark = {.number = number, .key = Bytes(key)};
-    }
-    // A page ends where a cursor can lead back to.
-    if (examined >= most && place_before(key, mark) > last_examined) {
-      next = cursor_to(key, mark);
-      return false;
-    }
-    std::size_t steps = 0;
-    const bool matches = glob_matches(pattern, key, steps) && !record.due(reading.now) &&
-                         (wanted_type.empty() || wanted_type == type_name(record.type));
-    if (!look(reading.budget, record, steps)) {
-      failure = too_many_records();
-    } else if (!reading.budget.take(key.size())) {
-      failure = reply_too_large();
-    }
-    if (failure.is_error()) return false;
-    ++examined;
-    last_examined.assign(key);
-    if (matches) found.push_back(Reply::bulk(key));
-    return true;
-  });
+  reading.keyspace.scan(
+      reading.partition(), std::max(place, prefix), [&](BytesView key, const Record& record) {
+        if (!key.starts_with(prefix)) return false;
+        if (const std::uint32_t number = mark_number(key);
+            number != 0 && reading.keyspace.marks().find(reading.partition(), number) == key) {
+          mark = {.number = number, .key = Bytes(key)};
+        }
+        // A page ends where a cursor can lead back to.
+        if (examined >= most && place_before(key, mark) > last_examined) {
+          next = cursor_to(key, mark);
+          return false;
+        }
+        std::size_t steps = 0;
+        const bool matches = glob_matches(pattern, key, steps) && !record.due(reading.now) &&
+                             (wanted_type.empty() || wanted_type == type_name(record.type));
+        if (!look(reading.budget, record, steps)) {
+          failure = too_many_records();
+        } else if (!reading.budget.take(key.size())) {
+          failure = reply_too_large();
+        }
+        if (failure.is_error()) return false;
+        ++examined;
+        last_examined.assign(key);
+        if (matches) found.push_back(Reply::bulk(key));
+        return true;
+      });
   if (failure.is_error()) return failure;
   return Reply::array({Reply::bulk(std::to_string(next)), Reply::array(std::move(found))});
 }
@@ -145,8 +147,8 @@ Reply random_key(const Reading& reading, const Request& /*request*/) {
   const Keyspace& keyspace = reading.keyspace;
   Random random = random_of(reading);
   const auto number = static_cast<std::uint32_t>(random.below(kMostMarks));
-  std::uint64_t ahead =
-      random.below(std::clamp<std::uint64_t>(keyspace.key_count(), 1, kMostAhead));
+  std::uint64_t ahead = random.below(
+      std::clamp<std::uint64_t>(keyspace.databases().keys[reading.database], 1, kMostAhead));
   std::optional<Bytes> chosen;
   bool enough = false;
   const auto choose = [&](BytesView key, const Record& record) {
@@ -158,9 +160,10 @@ Reply random_key(const Reading& reading, const Request& /*request*/) {
     --ahead;
     return true;
   };
-  keyspace.scan(keyspace.mark_from(number).value_or(Bytes()), choose);
+  keyspace.scan(reading.partition(),
+                keyspace.marks().first_from(reading.partition(), number).value_or(Bytes()), choose);
   // The first key follows the last one.
-  if (!enough && (!chosen || ahead > 0)) keyspace.scan({}, choose);
+  if (!enough && (!chosen || ahead > 0)) keyspace.scan(reading.partition(), {}, choose);
   if (enough) return too_many_records();
   if (!chosen) return Reply::nil();
   return Reply::bulk(reading.find(*chosen).key);  // which is counted, so that the next one differs
@@ -179,11 +182,34 @@ Reply remove(const Writing& writing, const Request& request) {
 }
 
 Reply flush(const Writing& writing, const Request& /*request*/) {
-  writing.keyspace.flush(writing.index.value());
+  if (writing.keyspace.flush(writing.database, writing.index.value())) return Reply::ok();
+  return Reply::error("TRYAGAIN the keys of earlier flushes are still being erased");
+}
+
+Reply flush_all(const Writing& writing, const Request& /*request*/) {
+  writing.keyspace.flush_all(writing.index.value());
   return Reply::ok();
 }
 
-Status parse_flush(Call& call, Request& /*request*/) {
+Reply swap_databases(const Writing& writing, const Request& request) {
+  writing.keyspace.swap_databases(static_cast<Database>(request.numbers[0]),
+                                  static_cast<Database>(request.numbers[1]), writing.index.value());
+  return Reply::ok();
+}
+
+bool swap_fits(const Request& request) {
+  return is_database(request.numbers[0]) && is_database(request.numbers[1]);
+}
+
+Status parse_swap(Call& call, Request& request) {
+  if (!parse_number(call.args[1])) return invalid_argument("ERR invalid first DB index");
+  if (!parse_numbers(call.args.subspan(1), request))
+    return invalid_argument("ERR invalid second DB index");
+  return swap_fits(request) ? Status() : no_such_database();
+}
+
+Status parse_flush(Call& call, Request& request) {
+  if (call.asker.level < kDatabasesLevel) request.operation = Operation::kFlush;  // there is one
   const Arguments options = call.args.subspan(1);
   const bool known =
       options.empty() || is_option(options[0], "ASYNC") || is_option(options[0], "SYNC");
@@ -209,6 +235,13 @@ constexpr OperationSpec kKeyspaceOperations[] = {
     {.number = Operation::kRandomKey, .read = random_key, .args = kNoArgs},
     {.number = Operation::kDelete, .write = remove, .args = kManyKeys, .length = nothing_left},
     {.number = Operation::kFlush, .write = flush, .args = kNoArgs},
+    {.number = Operation::kFlushAll, .write = flush_all, .args = kNoArgs, .level = kDatabasesLevel},
+    {.number = Operation::kSwapDatabases,
+     .write = swap_databases,
+     .args = kNoArgs,
+     .numbers = 2,
+     .fits = swap_fits,
+     .level = kDatabasesLevel},
 };
 
 constexpr DataCommand kKeyspaceRows[] = {
@@ -218,15 +251,17 @@ constexpr DataCommand kKeyspaceRows[] = {
      Operation::kDelete},
     {"exists", "key [key ...]", kReadonly | kFast | kNoValue, "generic",
      "How many of the keys exist.", Operation::kExists},
-    {"flushall", "[ASYNC|SYNC]", kWrite | kKeyspace | kDangerous, "server", "Deletes all keys.",
-     Operation::kFlush, parse_flush},
-    {"flushdb", "[ASYNC|SYNC]", kWrite | kKeyspace | kDangerous, "server", "Deletes all keys.",
-     Operation::kFlush, parse_flush},
+    {"flushall", "[ASYNC|SYNC]", kWrite | kKeyspace | kDangerous, "server",
+     "Deletes the keys of all databases.", Operation::kFlushAll, parse_flush},
+    {"flushdb", "[ASYNC|SYNC]", kWrite | kKeyspace | kDangerous, "server",
+     "Deletes all keys of the selected database.", Operation::kFlush, parse_flush},
     {"keys", "pattern", kReadonly | kDangerous, "generic",
      "The keys that match a pattern, in order.", Operation::kKeys, parse_keys},
     {"randomkey", "", kReadonly, "generic", "One of the keys.", Operation::kRandomKey},
     {"scan", "cursor [MATCH pattern] [COUNT count] [TYPE type]", kReadonly, "generic",
      "Iterates over the keys.", Operation::kScan, parse_scan},
+    {"swapdb", "index1 index2", kWrite | kFast | kKeyspace | kDangerous, "server",
+     "Exchanges the keys of two databases.", Operation::kSwapDatabases, parse_swap},
     {"touch", "key [key ...]", kReadonly | kFast | kNoValue, "generic",
      "How many of the keys exist.", Operation::kExists},
     {"type", "key", kReadonly | kFast | kNoValue, "generic", "The type of the value of a key.",

@@ -12,19 +12,23 @@ namespace {
 class HeldChanges final : public ChangeObserver {
  public:
   void changed(const Change& change) override {
-    held_.push_back({.kind = change.kind, .key = Bytes(change.key), .value = Bytes(change.value)});
+    held_.push_back({.kind = change.kind,
+                     .key = Bytes(change.key),
+                     .value = Bytes(change.value),
+                     .database = change.database});
   }
   void message_added(BytesView stream, std::uint64_t sequence, BytesView fields) override {
     held_.push_back({.sequence = sequence, .key = Bytes(stream), .value = Bytes(fields)});
   }
-  void flushed() override {}  // that cannot be undone, and is not begun
+  void flushed() override { flushed_ = true; }
   void applied(Index /*index*/) override {}
   void restored(Index /*index*/) override {}
 
   void tell(ChangeObserver& observer) const {
+    if (flushed_) observer.flushed();
     for (const Held& held : held_) {
       if (held.kind) {
-        observer.changed({*held.kind, held.key, held.value});
+        observer.changed({*held.kind, held.key, held.value, held.database});
       } else {
         observer.message_added(held.key, held.sequence, held.value);
       }
@@ -37,15 +41,17 @@ class HeldChanges final : public ChangeObserver {
     std::uint64_t sequence = 0;
     Bytes key{};
     Bytes value{};
+    Database database = 0;
   };
   std::vector<Held> held_;
+  bool flushed_ = false;
 };
 
 }  // namespace
 
 struct Keyspace::Before {
   StateHash hash;
-  std::uint64_t key_count;
+  Databases databases;
   std::uint64_t session_count;
   std::uint64_t longest_value;
   ErasedRevisions erased;
@@ -60,7 +66,7 @@ Keyspace::~Keyspace() = default;
 
 void Keyspace::begin_undoable() {
   before_ = std::make_unique<Before>(Before{.hash = hash_,
-                                            .key_count = key_count_,
+                                            .databases = databases_,
                                             .session_count = session_count_,
                                             .longest_value = longest_value_,
                                             .erased = erased_,
@@ -84,7 +90,7 @@ void Keyspace::undo_changes() {
   table_.undo();
   pages_.undo();
   hash_ = before_->hash;
-  key_count_ = before_->key_count;
+  databases_ = before_->databases;
   session_count_ = before_->session_count;
   longest_value_ = before_->longest_value;
   erased_ = before_->erased;

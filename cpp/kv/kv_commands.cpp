@@ -69,8 +69,8 @@ Reply revisions(const Reading& reading, const Request& request) {
       return Reply::error(fmt::format("ERR a key must have 1 to {} bytes", kMaxKeyBytes));
     }
     const Slot slot = reading.find(key);
-    found.push_back(
-        number(slot.live ? slot.record.revision : kMissingSince | reading.index.value()));
+    found.push_back(number(slot.live ? reading.keyspace.last_revision(slot)
+                                     : kMissingSince | reading.index.value()));
   }
   return Reply::array(std::move(found));
 }
@@ -91,28 +91,29 @@ Reply range(const Reading& reading, const Request& request) {
   const auto most = static_cast<std::uint64_t>(request.numbers[0]);
   std::vector<Reply> found;
   Reply failure = Reply::nil();
-  reading.keyspace.scan(request.args[0], [&](BytesView key, const Record& record) {
-    if (!end.empty() && key >= end) return false;
-    if (!reading.budget.look(1 + record.value.size() / ReplyBudget::kBytesOfARecord)) {
-      failure = too_many_records();
-      return false;
-    }
-    if (record.due(reading.now) || record.type != RecordType::kString) return true;
-    if (found.size() == most) {
-      // Who gave a limit asked for a page; who gave none would take a part for the whole.
-      if (!request.has(flag::kRangeLimited)) {
-        failure = Reply::error(fmt::format("ERR more than {} keys: give a LIMIT", most));
-      }
-      return false;
-    }
-    if (!reading.budget.take(key.size() + record.value.size())) {
-      failure = reply_too_large();
-      return false;
-    }
-    found.push_back(
-        Reply::array({Reply::bulk(key), Reply::bulk(record.value), number(record.revision)}));
-    return true;
-  });
+  reading.keyspace.scan(
+      reading.partition(), request.args[0], [&](BytesView key, const Record& record) {
+        if (!end.empty() && key >= end) return false;
+        if (!reading.budget.look(1 + record.value.size() / ReplyBudget::kBytesOfARecord)) {
+          failure = too_many_records();
+          return false;
+        }
+        if (record.due(reading.now) || record.type != RecordType::kString) return true;
+        if (found.size() == most) {
+          // Who gave a limit asked for a page; who gave none would take a part for the whole.
+          if (!request.has(flag::kRangeLimited)) {
+            failure = Reply::error(fmt::format("ERR more than {} keys: give a LIMIT", most));
+          }
+          return false;
+        }
+        if (!reading.budget.take(key.size() + record.value.size())) {
+          failure = reply_too_large();
+          return false;
+        }
+        found.push_back(
+            Reply::array({Reply::bulk(key), Reply::bulk(record.value), number(record.revision)}));
+        return true;
+      });
   return failure.is_error() ? failure : Reply::array(std::move(found));
 }
 

@@ -10,7 +10,8 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 5;
+constexpr std::uint8_t kVersion = 6;
+constexpr std::uint8_t kWithoutDatabases = 5;
 constexpr std::uint8_t kWithoutUsers = 4;
 constexpr std::uint8_t kWithoutErased = 3;
 constexpr std::uint8_t kWithoutWallAhead = 2;
@@ -40,7 +41,9 @@ StateParts parts_of(const Meta& meta) {
 
 void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes& out) {
   Encoder encoder(out);
-  encoder.u8(kVersion);
+  const auto others = std::span(counts.keys).subspan(1);
+  const bool has_databases = std::ranges::max(others) > 0;
+  encoder.u8(has_databases ? kVersion : kWithoutDatabases);
   encoder.u64(meta.index.value());
   encoder.u64(meta.term.value());
   encoder.u64(meta.time);
@@ -50,13 +53,15 @@ void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes
   encoder.bytes(history);
   encoder.raw({reinterpret_cast<const char*>(hash.key().data()), hash.key().size()});
   hash.encode(out);
-  encoder.u64(counts.keys);
+  encoder.u64(counts.keys[0]);
   encoder.u64(counts.sessions);
   encode_optional(meta.genesis, encoder);
   encode_optional(meta.configuration, encoder);
   encoder.varint(counts.longest_value);
   for (const std::uint64_t revision : counts.erased) encoder.varint(revision);
   encoder.bytes(meta.users);
+  if (!has_databases) return;
+  for (const std::uint64_t keys : others) encoder.varint(keys);
 }
 
 Result<RestoredMeta> decode_meta(BytesView in) {
@@ -75,7 +80,7 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   const BytesView key = decoder.raw(sizeof(HashKey));
   const BytesView sum = decoder.raw(MultisetHash::kEncodedSize);
   Counts counts;
-  counts.keys = decoder.u64();
+  counts.keys[0] = decoder.u64();
   counts.sessions = decoder.u64();
   meta.genesis = decode_optional(decoder);
   meta.configuration = decode_optional(decoder);
@@ -84,6 +89,9 @@ Result<RestoredMeta> decode_meta(BytesView in) {
     for (std::uint64_t& revision : counts.erased) revision = decoder.varint();
   }
   if (version > kWithoutUsers) meta.users = decoder.bytes();
+  if (version > kWithoutDatabases) {
+    for (std::uint64_t& keys : std::span(counts.keys).subspan(1)) keys = decoder.varint();
+  }
   if (!decoder.finished() || !history || meta.time > kMaxTimeMs ||
       !is_wall_ahead(meta.wall_ahead)) {
     return fail(ErrorCode::kCorruption, "the saved state of the state machine is malformed");

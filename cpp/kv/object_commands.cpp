@@ -16,7 +16,7 @@ namespace {
 
 using enum Command::Flag;
 
-// --- RENAME, COPY ---
+// --- RENAME, MOVE, COPY ---
 
 // All messages would have to be written again in one entry.
 Reply stream_keeps_its_name() {
@@ -46,8 +46,47 @@ Reply rename(const Writing& writing, const Request& request) {
   return request.has(flag::kIfMissing) ? Reply::integer(1) : Reply::ok();
 }
 
+// The same entry, in the database that the request's number names.
+Writing in_other_database(Writing writing, const Request& request) {
+  writing.database = static_cast<Database>(request.numbers[0]);
+  return writing;
+}
+
+bool other_database_fits(const Request& request) {
+  return is_database(request.numbers[0]) && request.numbers[0] != request.database;
+}
+
+bool has_room_for(const Writing& writing, BytesView key) {
+  return key.size() <= writing.keyspace.databases().max_key_bytes(writing.database);
+}
+
+std::unexpected<Error> same_object() {
+  return invalid_argument("ERR source and destination objects are the same");
+}
+
+Reply move_key(const Writing& writing, const Request& request) {
+  const BytesView key = request.args[0];
+  const Writing target = in_other_database(writing, request);
+  const Slot source = writing.find(key);
+  if (!source.live || target.find(key).live) return Reply::integer(0);
+  if (!has_room_for(target, key)) return key_too_long();
+  if (source.record.type == RecordType::kStream) return stream_keeps_its_name();
+  write_again(target, source, source.record.value, key);
+  writing.keyspace.erase(writing.find(key), true);
+  return Reply::integer(1);
+}
+
+Status parse_move_key(Call& call, Request& request) {
+  const auto database = parse_database(call.args[2]);
+  if (!database) return std::unexpected(database.error());
+  request.args = {call.args[1]};
+  request.numbers[0] = *database;
+  return other_database_fits(request) ? Status() : same_object();
+}
+
+// `writing`: in the database of the copy.
 Reply copy(const Writing& writing, const Request& request) {
-  const Slot source = writing.find(request.args[0]);
+  const Slot source = writing.keyspace.find(request.database, request.args[0], writing.now);
   if (!source.live) return Reply::integer(0);
   if (request.has(flag::kIfMissing) && writing.find(request.args[1]).live) return Reply::integer(0);
   if (source.record.type == RecordType::kStream) return stream_keeps_its_name();
@@ -63,22 +102,29 @@ Reply copy(const Writing& writing, const Request& request) {
   return Reply::integer(1);
 }
 
+Reply copy_to_database(const Writing& writing, const Request& request) {
+  const Writing target = in_other_database(writing, request);
+  return has_room_for(target, request.args[1]) ? copy(target, request) : key_too_long();
+}
+
 Status parse_copy(Call& call, Request& request) {
+  request.numbers[0] = request.database;
   request.args = {call.args[1], call.args[2]};
   request.flags = flag::kIfMissing;
   for (std::size_t at = 3; at < call.args.size(); ++at) {
     if (is_option(call.args[at], "REPLACE")) {
       request.flags = 0;
     } else if (is_option(call.args[at], "DB") && at + 1 < call.args.size()) {
-      const auto database = parse_number(call.args[++at]);
+      const auto database = parse_database(call.args[++at]);
       if (!database) return std::unexpected(database.error());
-      if (*database != 0) return invalid_argument("ERR DB index is out of range");
+      request.numbers[0] = *database;
     } else {
       return syntax_error();
     }
   }
-  if (call.args[1] != call.args[2]) return {};
-  return invalid_argument("ERR source and destination objects are the same");
+  if (!other_database_fits(request)) return call.args[1] != call.args[2] ? Status() : same_object();
+  request.operation = Operation::kCopyToDatabase;
+  return {};
 }
 
 bool copy_fits(const Request& request) { return request.args[0] != request.args[1]; }
@@ -196,13 +242,27 @@ constexpr OperationSpec kObjectOperations[] = {
      .args = kTwoKeys,
      .flags = flag::kIfMissing,
      .fits = copy_fits},
+    {.number = Operation::kCopyToDatabase,
+     .write = copy_to_database,
+     .args = kTwoKeys,
+     .numbers = 1,
+     .flags = flag::kIfMissing,
+     .fits = other_database_fits,
+     .level = kDatabasesLevel},
+    {.number = Operation::kMove,
+     .write = move_key,
+     .numbers = 1,
+     .fits = other_database_fits,
+     .level = kDatabasesLevel},
 };
 
 constexpr DataCommand kObjectRows[] = {
-    {"copy", "key newkey [REPLACE]", kWrite | kDenyOom, "generic",
+    {"copy", "key newkey [DB index] [REPLACE]", kWrite | kDenyOom, "generic",
      "Writes what a key holds under another one, too.", Operation::kCopy, parse_copy},
     {"memory", "USAGE key [SAMPLES count]", kReadonly | kNoValue, "server",
      "About how many bytes a key takes.", Operation::kMemoryUsage, parse_memory},
+    {"move", "key index", kWrite | kFast | kReadsToo, "generic",
+     "Moves a key to another database, unless it is there, too.", Operation::kMove, parse_move_key},
     {"object", "ENCODING|FREQ|REFCOUNT key", kReadonly | kNoValue, "generic",
      "How Redis would keep what a key holds.", Operation::kObject, parse_object},
     {"rename", "key newkey", kWrite | kReadsToo, "generic", "Gives a key another name.",

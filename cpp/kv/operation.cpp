@@ -16,6 +16,33 @@ void Writing::put(const Slot& slot, BytesView value, WallMillis expire_at_ms) co
   }
 }
 
+Reply run_request(Reading reading, const Request& request) {
+  reading.database = request.database;
+  return find_operation(request.operation)->read(reading, request);
+}
+
+Reply run_request(Writing writing, const Request& request) {
+  const OperationSpec& operation = *find_operation(request.operation);
+  if (operation.write == nullptr) return run_request(writing.reading(), request);
+  writing.database = request.database;
+  const std::size_t longest = writing.keyspace.databases().max_key_bytes(request.database);
+  if (longest == kMaxKeyBytes) return operation.write(writing, request);
+  for (std::size_t i = 0; i < request.args.size(); ++i) {
+    const bool is_key = is_key_at(operation.args.keys, i, request.args.size());
+    if (is_key && request.args[i].size() > longest) return key_too_long();
+  }
+  // Its messages stand under the name of the key, whatever the database.
+  if (request.operation == Operation::kStreamAdd) {
+    return Reply::error("TRYAGAIN the cluster was upgraded while this command was on its way");
+  }
+  return operation.write(writing, request);
+}
+
+Reply key_too_long() {
+  return Reply::error(fmt::format("ERR a key of {} bytes: the limit in this database is {}",
+                                  kMaxKeyBytes, kMaxKeyBytes - 1));
+}
+
 Reply wrong_type() {
   return Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value");
 }

@@ -75,8 +75,10 @@ struct Reading {
   Scripts& scripts;
   // nullptr in the middle of an entry, when there is no state that another node could compare.
   const StateMachine* state;
+  Database database = 0;
 
-  [[nodiscard]] Slot find(BytesView key) const { return keyspace.look_up(key, now); }
+  [[nodiscard]] Slot find(BytesView key) const { return keyspace.look_up(database, key, now); }
+  [[nodiscard]] Partition partition() const { return keyspace.partition_of(database); }
 };
 
 struct Writing {
@@ -87,10 +89,11 @@ struct Writing {
   Scripts& scripts;
   Index index;  // of the entry: the revision of what it writes
   ReplyBudget& budget;
+  Database database = 0;
 
-  [[nodiscard]] Slot find(BytesView key) const { return keyspace.find(key, now); }
+  [[nodiscard]] Slot find(BytesView key) const { return keyspace.find(database, key, now); }
   [[nodiscard]] Reading reading() const {
-    return {keyspace, index, now, now, wall_ahead, budget, users, scripts, nullptr};
+    return {keyspace, index, now, now, wall_ahead, budget, users, scripts, nullptr, database};
   }
   // Puts a string in the place of what the slot holds; a time that is over erases it.
   void put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const;
@@ -137,6 +140,10 @@ inline std::uint64_t nothing_left(const Request& /*request*/, std::uint64_t /*ol
 // nullptr: there is none of this number that a plain request may have.
 [[nodiscard]] const OperationSpec* find_operation(Operation operation);
 
+// Runs a decoded request in its database. Requires of the first: the request only reads.
+[[nodiscard]] Reply run_request(Reading reading, const Request& request);
+[[nodiscard]] Reply run_request(Writing writing, const Request& request);
+
 // A command of this operation may take memory: Command::kDenyOom.
 [[nodiscard]] bool needs_room(Operation operation);
 
@@ -146,6 +153,8 @@ inline std::uint64_t nothing_left(const Request& /*request*/, std::uint64_t /*ol
   return slot.live && slot.record.type != RecordType::kString;
 }
 [[nodiscard]] Reply wrong_type();
+// See Databases::max_key_bytes().
+[[nodiscard]] Reply key_too_long();
 [[nodiscard]] Reply reply_too_large();
 // Of a read that has looked at as many records as it may.
 [[nodiscard]] Reply too_many_records();

@@ -20,6 +20,13 @@ Result<std::int64_t> parse_number(BytesView text) {
   return *number;
 }
 
+Result<Database> parse_database(BytesView text) {
+  const auto number = parse_number(text);
+  if (!number) return std::unexpected(number.error());
+  if (!is_database(*number)) return no_such_database();
+  return static_cast<Database>(*number);
+}
+
 Status parse_numbers(Arguments texts, Request& request) {
   for (std::size_t i = 0; i < texts.size(); ++i) {
     const auto number = parse_number(texts[i]);
@@ -48,6 +55,10 @@ std::unexpected<Error> limit_exceeded(Bytes text) {
 }
 
 std::unexpected<Error> syntax_error() { return invalid_argument("ERR syntax error"); }
+
+std::unexpected<Error> no_such_database() {
+  return invalid_argument("ERR DB index is out of range");
+}
 
 std::unexpected<Error> no_such_command(Bytes text) {
   return fail(ErrorCode::kNotFound, std::move(text));

@@ -39,6 +39,7 @@ using Parser = Status (*)(Call& call, Request& request);
 [[nodiscard]] Status parse_as_given(Call& call, Request& request);
 
 [[nodiscard]] Result<std::int64_t> parse_number(BytesView text);
+[[nodiscard]] Result<Database> parse_database(BytesView text);
 // Into request.numbers, from the first on.
 [[nodiscard]] Status parse_numbers(Arguments texts, Request& request);
 // True when `option`, in any case, is `upper_case`.
@@ -50,6 +51,7 @@ using Parser = Status (*)(Call& call, Request& request);
 [[nodiscard]] std::unexpected<Error> invalid_argument(Bytes text);
 [[nodiscard]] std::unexpected<Error> limit_exceeded(Bytes text);
 [[nodiscard]] std::unexpected<Error> syntax_error();
+[[nodiscard]] std::unexpected<Error> no_such_database();
 // What no arguments could make right, kNotFound: Redis then refuses the whole transaction.
 [[nodiscard]] std::unexpected<Error> no_such_command(Bytes text);
 [[nodiscard]] std::unexpected<Error> wrong_arity(BytesView command);

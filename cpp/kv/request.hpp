@@ -10,6 +10,7 @@
 #include "base/bytes.hpp"
 #include "base/feature_level.hpp"
 #include "base/result.hpp"
+#include "kv/databases.hpp"
 
 namespace kvcluster::kv {
 
@@ -27,6 +28,7 @@ struct Limits {
 struct Asker {
   BytesView user{};                          // empty: he may do everything
   FeatureLevel level = kKnownLevels.newest;  // of the cluster
+  Database database = 0;                     // SELECT
 };
 
 // What the owner must know of a request without decoding it.
@@ -46,8 +48,6 @@ struct RequestInfo {
 
 // True when `name` (any case) is a data command that encode_request knows.
 [[nodiscard]] bool is_data_command(BytesView name);
-// True for EVAL and its kin, also inside KV.ONCE.
-[[nodiscard]] bool runs_script(std::span<const BytesView> args);
 
 // Checks arity, options, numbers and limits of one command and appends its encoded form to `out`.
 // KV.ONCE nests the command that it carries. Nothing is appended on an error.
@@ -78,6 +78,7 @@ inline constexpr std::uint64_t kMissingSince = std::uint64_t{1} << 63U;
 struct Watched {
   Bytes key;
   std::uint64_t revision = 0;
+  Database database = 0;
 };
 
 // One request out of the queued, already encoded commands of MULTI ... EXEC. It is always a write.
@@ -94,7 +95,7 @@ struct Watched {
                                                           const Limits& limits, Bytes& out);
 
 // The revisions of keys, for WATCH: a read whose reply is an Array of integers.
-void encode_revisions(std::span<const BytesView> keys, Bytes& out);
+void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database database = 0);
 
 // Checks bytes that came from a peer. Errors: kCorruption.
 [[nodiscard]] Result<RequestInfo> inspect_request(BytesView encoded);

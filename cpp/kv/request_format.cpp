@@ -35,6 +35,16 @@ BytesView counted_bytes(Decoder& in) {
   return in.raw(static_cast<std::size_t>(size));
 }
 
+constexpr std::uint8_t kDatabaseMark = 0xF0;  // above all operations
+
+// Takes it off the front.
+Database take_database(BytesView& encoded) {
+  const auto first = static_cast<std::uint8_t>(encoded.empty() ? 0 : encoded.front());
+  if (first <= kDatabaseMark) return 0;
+  encoded.remove_prefix(1);
+  return static_cast<Database>(first - kDatabaseMark);
+}
+
 bool is_key(BytesView key) { return !key.empty() && key.size() <= kMaxKeyBytes; }
 
 bool keys_fit(KeyPositions keys, const Request& request) {
@@ -57,16 +67,18 @@ RequestInfo info_of(const Request& request) {
   return {.is_write = is_write(request.operation),
           .key = keyed ? request.args.front() : BytesView(),
           .values = operation.values == nullptr ? 0 : operation.values(request),
-          .level = operation.level};
+          .level =
+              request.database == 0 ? operation.level : std::max(operation.level, kDatabasesLevel)};
 }
 
 void encode(const Request& request, Bytes& out) {
-  std::size_t size = 2 + 10 * request.numbers.size() + 5;
+  std::size_t size = 3 + 10 * request.numbers.size() + 5;
   for (const BytesView arg : request.args) size += arg.size() + 5;
   if (out.capacity() - out.size() < size) {
     out.reserve(std::max(out.size() + size, 2 * out.capacity()));
   }
   Encoder encoder(out);
+  if (request.database != 0) encoder.u8(kDatabaseMark | request.database);
   encoder.u8(static_cast<std::uint8_t>(request.operation));
   encoder.u8(request.flags);
   const std::size_t numbers = find_operation(request.operation)->numbers;
@@ -83,6 +95,7 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out) {
 }
 
 Result<Operation> peek_operation(BytesView encoded) {
+  take_database(encoded);
   if (encoded.empty()) return malformed();
   const auto operation = static_cast<Operation>(encoded.front());
   const bool carries = operation == Operation::kOnce || operation == Operation::kTransaction;
@@ -115,8 +128,9 @@ BytesView peek_key(BytesView encoded) {
 }
 
 Result<Request> decode_request(BytesView encoded) {
+  const Database database = take_database(encoded);
   Decoder in(encoded);
-  Request request{.operation = static_cast<Operation>(in.u8())};
+  Request request{.operation = static_cast<Operation>(in.u8()), .database = database};
   const OperationSpec* operation = find_operation(request.operation);
   if (!in.ok() || operation == nullptr) return malformed();
   request.flags = in.u8();
@@ -161,7 +175,9 @@ Result<TransactionRequest> decode_transaction(BytesView encoded) {
     const BytesView key = counted_bytes(in);
     const std::uint64_t revision = shortest_varint(in);
     if (!is_key(key)) in.mark_bad();
-    transaction.watched.emplace_back(key, revision);
+    const std::uint64_t database = (revision >> kWatchedDatabaseShift) % kDatabases;
+    transaction.watched.push_back(
+        {key, revision - (database << kWatchedDatabaseShift), static_cast<Database>(database)});
   }
   const std::uint64_t count = shortest_varint(in);
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {

@@ -1,12 +1,14 @@
 // The encoded form of requests: what travels in forwarding, the log and the WAL.
 //
 // A plain request:
+//   [u8 0xF0 + database, unless that is 0]
 //   u8 operation | u8 flags | numbers, each a zigzag varint | varint count | count x bytes
 // where `bytes` is a varint length and the bytes, and the operation tells how many numbers there
 // are. KV.ONCE and transactions carry requests:
 //   u8 kOnce        | bytes client | varint sequence | request
 //   u8 kTransaction | varint watched | watched x (bytes key | varint revision)
 //                   | varint count | count x bytes request
+// where bits 59 to 62 of a revision are the database of its key.
 // Nesting: KV.ONCE carries a plain request or a transaction of plain requests; a transaction
 // outside of it may carry KV.ONCE with a plain request. Every varint is in its shortest form, so
 // that a request has one encoding.
@@ -69,7 +71,7 @@ enum class Operation : std::uint8_t {
   kExpire = 41,     // number: expiry
   kPersist = 42,
   kCompareAndSet = 43,  // KV.CAS; number: revision
-  kFlush = 44,
+  kFlush = 44,          // one database
   kStreamAdd = 45,   // numbers: sequence (0: any), MAXLEN; args: key, field, value, field, value...
   kStreamTrim = 46,  // numbers: 0, MAXLEN
   kIncrementFloat = 47,    // args: key, by how much
@@ -82,7 +84,12 @@ enum class Operation : std::uint8_t {
   kRunScript = 54,         // script_options.hpp; flag kByName
   kLoadScript = 55,
   kFlushScripts = 56,
-  kSetWallAhead = 63,  // number: Meta::wall_ahead; a leader's own, no command has it
+  kFlushAll = 57,
+  kMove = 58,            // number: database
+  kSwapDatabases = 59,   // numbers: two databases
+  kCopyToDatabase = 60,  // as kCopy; number: database
+  kConfigure = 61,       // args: name, value, name, value...
+  kSetWallAhead = 63,    // number: Meta::wall_ahead; a leader's own, no command has it
 
   kOnce = 64,
   kTransaction = 65,
@@ -201,6 +208,7 @@ struct Request {
   std::uint8_t flags = 0;
   std::array<std::int64_t, 3> numbers{};
   absl::InlinedVector<BytesView, 4> args{};
+  Database database = 0;
 
   [[nodiscard]] bool has(std::uint8_t bit) const { return (flags & bit) != 0; }
 };
@@ -211,8 +219,15 @@ struct OnceRequest {
   BytesView request;
 };
 
+inline constexpr unsigned kWatchedDatabaseShift = 59;
+
 struct TransactionRequest {
-  std::vector<std::pair<BytesView, std::uint64_t>> watched;
+  struct WatchedKey {
+    BytesView key;
+    std::uint64_t revision = 0;
+    Database database = 0;
+  };
+  std::vector<WatchedKey> watched;
   std::vector<BytesView> requests;
 };
 
@@ -260,7 +275,7 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
 // The first key of a plain request, as far as it can be had without checking the rest; empty when
 // it has none or carries other requests.
 [[nodiscard]] BytesView peek_key(BytesView encoded);
-// The first byte. Errors: kCorruption.
+// Errors: kCorruption.
 [[nodiscard]] Result<Operation> peek_operation(BytesView encoded);
 // Views into `encoded`. They accept exactly what is encoded here. Errors: kCorruption.
 [[nodiscard]] Result<Request> decode_request(BytesView encoded);

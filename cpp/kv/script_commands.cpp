@@ -54,6 +54,10 @@ class ScriptRun final : public ScriptHost {
  private:
   Reply run(std::span<const BytesView> words) {
     if (equals_ignoring_case(words[0], "time") && words.size() == 1) return time();
+    if (equals_ignoring_case(words[0], "select") && words.size() == 2 &&
+        asker_.level >= kDatabasesLevel) {
+      return select(words[1]);
+    }
     const DataCommand* const command = find_data_command(words[0]);
     if (command == nullptr) return Reply::error("ERR Unknown Redis command called from script");
     if (!command->takes(words.size())) {
@@ -64,7 +68,7 @@ class ScriptRun final : public ScriptHost {
     }
     if (const auto refusal = refuse(*command, words)) return Reply::error(*refusal);
     encoded_.clear();
-    const auto info = encode_request(words, asked_.limits, encoded_);
+    const auto info = encode_request(words, asked_.limits, encoded_, asker_);
     if (!info) return Reply::error(info.error().context);
     if (info->level > asked_.asker.level) {
       return Reply::error("ERR Unknown Redis command called from script");
@@ -74,12 +78,20 @@ class ScriptRun final : public ScriptHost {
     }
     const Request request = *decode_request(encoded_);
     if (changes_too_much(reading_.keyspace, reading_.now, {&request, 1})) return too_much_changed();
-    if (request.operation == Operation::kFlush && !reading_.keyspace.flushes_one_by_one()) {
+    const bool flushes =
+        request.operation == Operation::kFlush || request.operation == Operation::kFlushAll;
+    if (flushes && !reading_.keyspace.flushes_one_by_one()) {
       return Reply::error("ERR a script cannot flush so many keys: send FLUSHALL by itself");
     }
-    const OperationSpec& operation = *find_operation(request.operation);
-    return operation.write != nullptr ? operation.write(*writing_, request)
-                                      : operation.read(reading_, request);
+    return info->is_write ? run_request(*writing_, request) : run_request(reading_, request);
+  }
+
+  // For the rest of the script.
+  Reply select(BytesView index) {
+    const auto database = parse_database(index);
+    if (!database) return Reply::error(database.error().context);
+    asker_.database = *database;
+    return Reply::ok();
   }
 
   std::optional<Bytes> refuse(const Command& command, std::span<const BytesView> words) const {
@@ -107,6 +119,7 @@ class ScriptRun final : public ScriptHost {
   const Writing* writing_;
   const ScriptRequest& asked_;
   const UserRights* rights_;
+  Asker asker_ = asked_.asker;
   Bytes encoded_;
 };
 

@@ -112,6 +112,7 @@ ScriptRequest::ScriptRequest(const Request& request) : script(request.args[0]) {
   const Terms terms = *decode_terms(request.args[1]);
   limits = terms.limits;
   asker = terms.asker;
+  asker.database = request.database;
   const auto given = std::span(request.args).subspan(kBeforeKeys);
   const auto count = static_cast<std::size_t>(request.numbers[0]);
   keys = given.first(count);

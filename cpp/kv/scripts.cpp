@@ -81,6 +81,7 @@ void Scripts::restore() {
   known_.clear();
   loaded_bytes_ = passing_ = passing_bytes_ = 0;
   keyspace_.scan_own_records([this](BytesView sha1, BytesView record) {
+    if (sha1.starts_with('@')) return;  // no script
     Decoder in(record);
     Known known{.index = in.varint(), .is_loaded = in.boolean()};
     KV_CHECK(in.ok(), "a stored script is damaged");

@@ -94,10 +94,8 @@ Reply StateMachine::Impl::run_alone(BytesView encoded, Index index, ReplyBudget&
 }
 
 Reply StateMachine::Impl::run_plain(const Request& request, Index index, ReplyBudget& budget) {
-  const OperationSpec& operation = *find_operation(request.operation);
-  const Writing writing{keyspace, meta.time, meta.wall_ahead, users, scripts, index, budget};
-  return operation.write != nullptr ? operation.write(writing, request)
-                                    : operation.read(writing.reading(), request);
+  return run_request(Writing{keyspace, meta.time, meta.wall_ahead, users, scripts, index, budget},
+                     request);
 }
 
 // Exactly once (dissertation, 6.3): the reply of a client's last command is part of the state, and
@@ -143,7 +141,7 @@ Reply StateMachine::Impl::run_once(BytesView encoded, Index index, ReplyBudget& 
 }
 
 bool StateMachine::Impl::is_unchanged(const Slot& slot, std::uint64_t revision) const {
-  if (slot.live) return revision == slot.record.revision;
+  if (slot.live) return revision == keyspace.last_revision(slot);
   if (revision == 0) return true;  // of older logs, which did not say since when it was missing
   return (revision & kMissingSince) != 0 &&
          keyspace.last_revision(slot) <= (revision & ~kMissingSince);
@@ -151,8 +149,8 @@ bool StateMachine::Impl::is_unchanged(const Slot& slot, std::uint64_t revision) 
 
 Reply StateMachine::Impl::run_transaction(BytesView payload, Index index, ReplyBudget& budget) {
   const TransactionRequest transaction = trusted(decode_transaction(payload));
-  for (const auto& [key, revision] : transaction.watched) {
-    if (!is_unchanged(keyspace.find(key, meta.time), revision)) return Reply::nil_array();
+  for (const auto& [key, revision, database] : transaction.watched) {
+    if (!is_unchanged(keyspace.find(database, key, meta.time), revision)) return Reply::nil_array();
   }
   std::vector<Request> requests;  // what KV.ONCE carries, too
   requests.reserve(transaction.requests.size());
@@ -287,20 +285,19 @@ std::optional<std::int64_t> StateMachine::wall_ahead_in(BytesView payload) {
 Reply StateMachine::read(BytesView encoded_request, WallMillis now) const {
   const auto request = decode_request(encoded_request);
   if (!request) return Reply::error("ERR " + request.error().context);
-  const OperationSpec& operation = *find_operation(request->operation);
-  KV_CHECK(operation.read != nullptr, "a write goes through the log");
+  KV_CHECK(!is_write(request->operation), "a write goes through the log");
   ReplyBudget budget;
   const WallMillis cluster_time = impl_->meta.time;
-  Reply reply = operation.read({.keyspace = impl_->keyspace,
-                                .index = impl_->meta.index,
-                                .now = cluster_time,
-                                .shown_now = std::max(cluster_time, now),
-                                .wall_ahead = impl_->meta.wall_ahead,
-                                .budget = budget,
-                                .users = impl_->users,
-                                .scripts = impl_->scripts,
-                                .state = this},
-                               *request);
+  Reply reply = run_request(Reading{.keyspace = impl_->keyspace,
+                                    .index = impl_->meta.index,
+                                    .now = cluster_time,
+                                    .shown_now = std::max(cluster_time, now),
+                                    .wall_ahead = impl_->meta.wall_ahead,
+                                    .budget = budget,
+                                    .users = impl_->users,
+                                    .scripts = impl_->scripts,
+                                    .state = this},
+                            *request);
   impl_->looked_at += budget.looked_at();
   return reply;
 }
@@ -323,16 +320,18 @@ std::optional<WallMillis> StateMachine::expiry_deadline(WallMillis now) const {
 
 std::uint64_t StateMachine::key_count() const { return impl_->keyspace.key_count(); }
 
+const Keyspace& StateMachine::keyspace() const { return impl_->keyspace; }
+
 std::uint64_t StateMachine::longest_value() const { return impl_->keyspace.longest_value(); }
 
-std::uint64_t StateMachine::value_bytes(BytesView key) const {
-  const Slot slot = impl_->keyspace.find(key, impl_->meta.time);
+std::uint64_t StateMachine::value_bytes(Database database, BytesView key) const {
+  const Slot slot = impl_->keyspace.find(database, key, impl_->meta.time);
   return pages_of(slot.record).empty() ? slot.record.value.size() : longest_value();
 }
 
-bool StateMachine::are_short_collections(std::span<const BytesView> keys) const {
-  return !keys.empty() && std::ranges::all_of(keys, [this](BytesView key) {
-    const Slot slot = impl_->keyspace.find(key, impl_->meta.time);
+bool StateMachine::are_short_collections(Database database, std::span<const BytesView> keys) const {
+  return !keys.empty() && std::ranges::all_of(keys, [&](BytesView key) {
+    const Slot slot = impl_->keyspace.find(database, key, impl_->meta.time);
     return !slot.live || (is_collection(slot.record.type) && pages_of(slot.record).empty());
   });
 }
@@ -370,7 +369,7 @@ Digest StateMachine::recompute_state_digest() const {
 void StateMachine::encode_meta(Bytes& out) const {
   impl_->keyspace.settle();
   encode(impl_->meta,
-         {.keys = impl_->keyspace.key_count(),
+         {.keys = impl_->keyspace.databases().keys,
           .sessions = impl_->keyspace.session_count(),
           .longest_value = impl_->keyspace.longest_value(),
           .erased = impl_->keyspace.erased()},

@@ -92,6 +92,7 @@ class StateMachine {
   // When to look again: the same up to `now`; beyond, nothing expires earlier than this, which is
   // known without a look into the table. Cheap: for every turn.
   [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now) const;
+  [[nodiscard]] const Keyspace& keyspace() const;
   [[nodiscard]] std::uint64_t key_count() const;
   [[nodiscard]] std::uint64_t session_count() const;
   // Another map after every change of a user, and after every restore().
@@ -104,9 +105,10 @@ class StateMachine {
   // No value is longer, and no item of a collection. And how long that of a key may be; 0: there is
   // none.
   [[nodiscard]] std::uint64_t longest_value() const;
-  [[nodiscard]] std::uint64_t value_bytes(BytesView key) const;
+  [[nodiscard]] std::uint64_t value_bytes(Database database, BytesView key) const;
   // There are keys, and what each holds is a short hash, list, set or sorted set, or nothing.
-  [[nodiscard]] bool are_short_collections(std::span<const BytesView> keys) const;
+  [[nodiscard]] bool are_short_collections(Database database,
+                                           std::span<const BytesView> keys) const;
   // Of this object, not of the state.
   [[nodiscard]] Keyspace::Counters counters() const;
 

@@ -24,7 +24,8 @@ struct Head {
   std::uint64_t revision = 0;
   std::uint32_t key_bytes = 0;
   std::uint32_t value_bytes = 0;
-  std::uint64_t kind = 0;
+  std::uint32_t kind = 0;
+  std::uint32_t database = 0;
 };
 static_assert(std::has_unique_object_representations_v<Head>);
 
@@ -45,7 +46,7 @@ std::optional<Row> row_at(BytesView data, std::size_t offset) {
   if (end > data.size()) return std::nullopt;
   return Row{Index(head.revision),
              {static_cast<kv::ChangeKind>(head.kind), data.substr(key_at, head.key_bytes),
-              data.substr(value_at, head.value_bytes)},
+              data.substr(value_at, head.value_bytes), static_cast<kv::Database>(head.database)},
              end};
 }
 
@@ -67,7 +68,8 @@ void ChangeRing::changed(const kv::Change& change) {
   const Head head{.revision = open.value(),
                   .key_bytes = static_cast<std::uint32_t>(change.key.size()),
                   .value_bytes = static_cast<std::uint32_t>(change.value.size()),
-                  .kind = static_cast<std::uint64_t>(change.kind)};
+                  .kind = static_cast<std::uint32_t>(change.kind),
+                  .database = change.database};
   std::array<char, sizeof(Head)> raw;
   std::memcpy(raw.data(), &head, sizeof(Head));
   data.append(raw.data(), raw.size());

@@ -7,6 +7,7 @@
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
+#include "kv/databases.hpp"
 #include "kv/users.hpp"
 #include "wire/resp_encoder.hpp"
 
@@ -31,6 +32,7 @@ struct ClientState {
   std::string last_command;  // as it was typed
 
   wire::RespVersion version = wire::RespVersion::kResp2;  // HELLO
+  kv::Database database = 0;                              // SELECT
   bool authenticated = false;
   Bytes user = Bytes(kv::kDefaultUser);
   std::shared_ptr<const kv::UserRights> rights;      // nullptr: `default`, who may do everything

@@ -245,10 +245,11 @@ std::string client_line(const ClientState& client, const NodeView& view) {
     return std::chrono::duration_cast<std::chrono::seconds>(view.now() - then).count();
   };
   return fmt::format(
-      "id={} addr={} laddr={} name={} age={} idle={} flags={} db=0 sub=0 psub=0 ssub=0 multi={} "
+      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={} sub=0 psub=0 ssub=0 multi={} "
       "cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={} readonly={} min-index={}",
       client.id, client.address, view.client_address(), client.name, seconds_since(client.since),
-      seconds_since(client.last_used), flags_of(client), client.in_transaction ? 0 : -1,
+      seconds_since(client.last_used), flags_of(client), client.database,
+      client.in_transaction ? 0 : -1,
       valid_name(client.last_command) ? lower(client.last_command) : "unknown", client.user,
       static_cast<int>(client.version), client.library_name, client.library_version,
       client.readonly ? 1 : 0, client.min_index.value());

@@ -136,13 +136,6 @@ Reply run_quit(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply run_select(const LocalCall& call) {
-  const auto database = wire::parse_decimal(call.args[1]);
-  if (!database) return Reply::error("ERR value is not an integer or out of range");
-  if (*database != 0) return Reply::error("ERR DB index is out of range");
-  return Reply::ok();
-}
-
 Reply run_readonly(const LocalCall& call) {
   call.client.readonly = true;
   return Reply::ok();

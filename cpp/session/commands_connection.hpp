@@ -17,6 +17,5 @@ namespace kvcluster::session {
 [[nodiscard]] kv::Reply run_quit(const LocalCall& call);
 [[nodiscard]] kv::Reply run_readonly(const LocalCall& call);
 [[nodiscard]] kv::Reply run_readwrite(const LocalCall& call);
-[[nodiscard]] kv::Reply run_select(const LocalCall& call);
 
 }  // namespace kvcluster::session

@@ -34,7 +34,7 @@ std::string redis_text(const settings::Setting& setting, const Value& value) {
 NamesAndValues known_settings(const NodeView& view) {
   NamesAndValues known = {{"appendfsync", "always"},
                           {"appendonly", "yes"},
-                          {"databases", "1"},
+                          {"databases", std::to_string(kv::kDatabases)},
                           {"maxmemory", "0"},
                           {"maxmemory-policy", "noeviction"},
                           {"save", ""}};

@@ -136,10 +136,12 @@ void kvcluster_section(const SessionContext& context, const NodeStatus& status, 
       lease_left(context.view, status).count(), context.view.why());
 }
 
-void keyspace_section(const SessionContext&, const NodeStatus& status, std::string& out) {
-  if (status.digests.keys > 0) {
+void keyspace_section(const SessionContext& context, const NodeStatus&, std::string& out) {
+  const kv::StateMachine* const state = context.view.state();
+  for (kv::Database database = 0; state != nullptr && database < kv::kDatabases; ++database) {
+    const std::uint64_t keys = state->keyspace().databases().keys[database];
     // Clients look for all three; how many expire is not counted.
-    out += fmt::format("db0:keys={},expires=0,avg_ttl=0\r\n", status.digests.keys);
+    if (keys > 0) out += fmt::format("db{}:keys={},expires=0,avg_ttl=0\r\n", database, keys);
   }
 }
 

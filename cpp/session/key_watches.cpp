@@ -30,10 +30,13 @@ void HeldKeys::forget_all() {
   });
 }
 
-void KeyWatches::add(std::uint64_t connection, BytesView prefix, Index from) {
+void KeyWatches::add(std::uint64_t connection, BytesView prefix, Index from,
+                     kv::Database database) {
   ++added_;
-  by_connection_[connection].push_back(
-      {.prefix = Bytes(prefix), .cursor = {.next = from}, .told = Index(from.value() - 1)});
+  by_connection_[connection].push_back({.prefix = Bytes(prefix),
+                                        .cursor = {.next = from},
+                                        .told = Index(from.value() - 1),
+                                        .database = database});
 }
 
 bool KeyWatches::has(std::uint64_t connection, BytesView prefix) const {

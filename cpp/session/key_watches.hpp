@@ -46,6 +46,7 @@ struct KeyWatch {
   replica::ChangeRing::Cursor cursor;
   Index told;                        // the client knows that it knows everything up to here
   std::unique_ptr<HeldKeys> held{};  // then `prefix` has no meaning
+  kv::Database database = 0;
 };
 
 class KeyWatches {
@@ -53,7 +54,7 @@ class KeyWatches {
   static constexpr std::size_t kMaxOfConnection = 64;
 
   // Requires: `from` is 1 or more.
-  void add(std::uint64_t connection, BytesView prefix, Index from);
+  void add(std::uint64_t connection, BytesView prefix, Index from, kv::Database database = 0);
   [[nodiscard]] bool has(std::uint64_t connection, BytesView prefix) const;
   // Begins, or goes on in another mode.
   void track(std::uint64_t connection, Index from, bool opt_in);

@@ -93,7 +93,7 @@ std::uint64_t Session::connection_of(std::uint64_t completion_id) {
 
 bool Session::blocked() const {
   const settings::ClientLimits& limits = context_.options.client_limits;
-  return watching_ || catching_up_ || waiting() || held_back() ||
+  return watching_ || selecting_ || catching_up_ || waiting() || held_back() ||
          replies_.size() >= limits.max_pipeline_depth ||
          replies_.held_bytes() > limits.max_output_buffer / 2 ||
          under_way_bytes_ > limits.max_output_buffer / 2;
@@ -221,8 +221,7 @@ void Session::run_data(Args args) {
   }
   Bytes& buffer = context_.batch.begin();
   const std::size_t begin = buffer.size();
-  const auto info =
-      kv::encode_blocking_request(args, context_.options.limits, buffer, asker_of(args));
+  const auto info = kv::encode_blocking_request(args, context_.options.limits, buffer, asker());
   if (!info) {
     context_.batch.abandon();
     client_.closing = begins_http(args[0]);
@@ -235,7 +234,7 @@ void Session::run_data(Args args) {
         "ERR KV.HASH FULL looks at all keys, and the others would miss their leader meanwhile: ask "
         "a follower");
   }
-  if (const auto error = awaits_upgrade(*info)) {
+  if (const auto error = awaits_upgrade(info->level)) {
     context_.batch.abandon();
     return reply_error(*error);
   }
@@ -270,22 +269,22 @@ std::size_t Session::values_in_reply(const kv::RequestInfo& info, Args args) {
   if (!is_whole && state->longest_value() <= kUsualValue) return info.values;
   const std::vector<BytesView> keys = keys_of(*kv::find_data_command(args[0]), args);
   for (const BytesView key : keys) {
-    large_value_bytes_ = std::max<std::size_t>(large_value_bytes_, state->value_bytes(key));
+    large_value_bytes_ =
+        std::max<std::size_t>(large_value_bytes_, state->value_bytes(client_.database, key));
   }
-  return is_whole && state->are_short_collections(keys) ? 1 : info.values;
+  return is_whole && state->are_short_collections(client_.database, keys) ? 1 : info.values;
 }
 
 // A script asks in the client's name, on all nodes.
-kv::Asker Session::asker_of(Args args) const {
-  kv::Asker asker;
-  if (client_.rights != nullptr) asker.user = client_.user;
-  if (kv::runs_script(args)) asker.level = context_.view.upgrade().level;
-  return asker;
+kv::Asker Session::asker() const {
+  return {.user = client_.rights == nullptr ? BytesView() : BytesView(client_.user),
+          .level = context_.view.feature_level(),
+          .database = transaction_.selected().value_or(client_.database)};
 }
 
 void Session::queue_data(Args args) {
   Bytes encoded;
-  const auto info = kv::encode_request(args, context_.options.limits, encoded, asker_of(args));
+  const auto info = kv::encode_request(args, context_.options.limits, encoded, asker());
   if (!info) {
     // What its arguments say is wrong is told by EXEC, in its place; the others are applied.
     if (info.error().code == ErrorCode::kInvalidArgument) {
@@ -298,7 +297,7 @@ void Session::queue_data(Args args) {
     transaction_.refuse();
     return reply_error(not_in_transaction(kv::find_data_command(args[0])->name));
   }
-  auto error = awaits_upgrade(*info);
+  auto error = awaits_upgrade(info->level);
   if (!error) error = refusal(true, slot_of(info->key));
   if (error) {
     transaction_.refuse();
@@ -328,14 +327,14 @@ void Session::queue_reply(kv::Reply answer) {
   reply(kv::Reply::simple("QUEUED"));
 }
 
-std::optional<std::string> Session::awaits_upgrade(const kv::RequestInfo& info) const {
-  if (info.level <= kKnownLevels.oldest) return std::nullopt;
-  const FeatureLevel level = context_.view.upgrade().level;
-  if (info.level <= level) return std::nullopt;
+std::optional<std::string> Session::awaits_upgrade(FeatureLevel needed) const {
+  if (needed <= kKnownLevels.oldest) return std::nullopt;
+  const FeatureLevel level = context_.view.feature_level();
+  if (needed <= level) return std::nullopt;
   return fmt::format(
       "ERR this command needs feature level {}, and the cluster is at {}: 'kvcluster upgrade "
       "status' says what is missing",
-      info.level, level);
+      needed, level);
 }
 
 std::optional<std::string> Session::refusal(bool linearizable, std::uint16_t slot) const {

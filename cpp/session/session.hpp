@@ -107,6 +107,7 @@ class Session {
   void run_exec(Args args);  // also KV.ONCE client sequence EXEC
   void run_multi(Args args);
   void run_reset(Args args);
+  void run_select(Args args);
   void run_unwatch(Args args);
   void run_watch(Args args);
   // session_backup.cpp
@@ -147,9 +148,9 @@ class Session {
   // The read's own completion: true when it found nothing and the client waits now.
   [[nodiscard]] bool wait_for_stream(std::uint64_t id, const kv::Reply& answer);
 
+  [[nodiscard]] kv::Asker asker() const;
   // Why the others may not know such a request, as an error text; nullopt when they do.
-  [[nodiscard]] kv::Asker asker_of(Args args) const;
-  [[nodiscard]] std::optional<std::string> awaits_upgrade(const kv::RequestInfo& info) const;
+  [[nodiscard]] std::optional<std::string> awaits_upgrade(FeatureLevel needed) const;
   // Why this node cannot take such a request now, as an error text; nullopt when it can.
   [[nodiscard]] std::optional<std::string> refusal(bool linearizable, std::uint16_t slot) const;
   // Whether this node leads others, and has so many keys that they would miss it while it looks at
@@ -190,6 +191,12 @@ class Session {
   // WATCH whose revisions are on their way: nothing is parsed meanwhile.
   bool watching_ = false;
   std::vector<Bytes> watch_keys_;
+  // Likewise, an EXEC with a SELECT in it: that counts only when the transaction is applied.
+  struct Selecting {
+    std::uint64_t id = 0;  // of the request
+    kv::Database database = 0;
+  };
+  std::optional<Selecting> selecting_;
   // XREAD BLOCK, from the command to its reply: nothing is parsed meanwhile.
   struct StreamRead {
     Bytes request;         // encoded

@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "kv/parse_command.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {
@@ -43,6 +44,7 @@ void Session::run_exec(Args args) {
         "since MULTI; send it again");
   }
   if (ended.encoded_commands().empty() && ended.watched().empty()) {
+    client_.database = ended.selected().value_or(client_.database);
     return reply(merge_replies(kv::Reply::array({}), ended.take_local_replies()));
   }
   if (const auto error = refusal(true, 0)) return reply_error(*error);
@@ -63,7 +65,19 @@ void Session::run_exec(Args args) {
   for (const auto& [place, answer] : local) held += memory_of(answer);
   const std::uint64_t id =
       commit(Mode::kWrite, ReplyKind::kExec, slot_of(info->key), info->values, held);
+  if (ended.selected()) selecting_ = {id, *ended.selected()};
   if (!local.empty()) exec_local_replies_.emplace(id, std::move(local));
+}
+
+void Session::run_select(Args args) {
+  const auto database = kv::parse_database(args[1]);
+  const kv::Reply answer = database ? kv::Reply::ok() : kv::Reply::error(database.error().context);
+  if (transaction_.active()) {
+    if (database) transaction_.select(*database);
+    return queue_reply(answer);
+  }
+  if (database) client_.database = *database;
+  reply(answer);
 }
 
 void Session::run_watch(Args args) {
@@ -82,7 +96,9 @@ void Session::run_watch(Args args) {
   }
   const std::uint16_t slot = slot_of(keys.front());
   if (const auto error = refusal(true, slot)) return reply_error(*error);
-  kv::encode_revisions(keys, context_.batch.begin());
+  const FeatureLevel level = client_.database == 0 ? kFirstLevel : kv::kDatabasesLevel;
+  if (const auto error = awaits_upgrade(level)) return reply_error(*error);
+  kv::encode_revisions(keys, context_.batch.begin(), client_.database);
   commit(Mode::kRead, ReplyKind::kWatch, slot);
   watch_keys_.assign(keys.begin(), keys.end());
   watching_ = true;
@@ -90,13 +106,7 @@ void Session::run_watch(Args args) {
 
 void Session::run_unwatch(Args /*args*/) {
   // Between MULTI and EXEC Redis queues it, without effect: so it counts as one that is run.
-  if (transaction_.active()) {
-    if (const Status queued = transaction_.queue_local(kv::Reply::ok()); !queued) {
-      transaction_.refuse();
-      return reply_error(queued.error().context);
-    }
-    return reply(kv::Reply::simple("QUEUED"));
-  }
+  if (transaction_.active()) return queue_reply(kv::Reply::ok());
   transaction_.unwatch();
   reply_ok();
 }
@@ -124,6 +134,10 @@ kv::Reply Session::finish(const ReplyQueue::Waiting& waiting, std::uint64_t id, 
       return own_keys(key_names_for_.extract(id).mapped().get(), std::move(reply));
     case ReplyKind::kExec: {
       auto local = exec_local_replies_.extract(id);
+      if (selecting_ && selecting_->id == id) {
+        if (std::holds_alternative<kv::Array>(reply.value)) client_.database = selecting_->database;
+        selecting_.reset();
+      }
       // What a session has kept does not tell it from another nil.
       if (std::holds_alternative<kv::Nil>(reply.value)) return kv::Reply::nil_array();
       return local.empty() ? std::move(reply)
@@ -137,7 +151,7 @@ kv::Reply Session::finish(const ReplyQueue::Waiting& waiting, std::uint64_t id, 
       for (std::size_t i = 0; i < keys.size() && i < revisions->items.size(); ++i) {
         const auto* revision = std::get_if<std::int64_t>(&revisions->items[i].value);
         if (revision != nullptr) {
-          transaction_.watch(keys[i], static_cast<std::uint64_t>(*revision));
+          transaction_.watch({keys[i], static_cast<std::uint64_t>(*revision), client_.database});
         }
       }
       return kv::Reply::ok();

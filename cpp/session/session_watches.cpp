@@ -1,8 +1,8 @@
 // KV.WATCH: every change of the keys with a prefix, as RESP3 pushes, from this node's own state.
 //
 //   >4 kv.watch prefix revision [[kind key value]...]   all changes of one entry of the log; kind
-//        is put, delete, expire, stream or change, value is nil where there is none. Without any change: a
-//        mark of progress. Whoever got it knows everything up to this revision.
+//        is put, delete, expire, stream or change, value is nil where there is none. Without any
+//        change: a mark of progress. Whoever got it knows everything up to this revision.
 //   >4 kv.unwatch prefix oldest text                    the watch has ended: what would have come
 //        next is no longer kept; `oldest` is. Or the user may not watch these keys any more.
 #include <fmt/format.h>
@@ -119,7 +119,7 @@ void Session::run_key_watch(Args args) {
   }
   const Index from = asked ? Index(static_cast<std::uint64_t>(*asked)) : ring->last().next();
   if (from < ring->oldest()) return reply_error(no_longer_kept(from, ring->oldest()));
-  watches.add(client_.id, prefix, from);
+  watches.add(client_.id, prefix, from, client_.database);
   reply(kv::Reply::integer(static_cast<std::int64_t>(from.value())));
 }
 
@@ -172,7 +172,7 @@ bool Session::tell(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t
     watch_changes_.clear();
     const auto revision = ring.read(watch.cursor, [&](const kv::Change& change) {
       take_time(change, watch.prefix, revisions);
-      if (!change.key.starts_with(watch.prefix)) return;
+      if (change.database != watch.database || !change.key.starts_with(watch.prefix)) return;
       append_change(change, watch_changes_);
       ++count;
     });

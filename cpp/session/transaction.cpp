@@ -7,6 +7,7 @@ namespace kvcluster::session {
 void Transaction::clear() {
   active_ = false;
   failed_ = false;
+  selected_.reset();
   bytes_ = 0;
   commands_ = 0;
   encoded_.clear();
@@ -42,10 +43,10 @@ Status Transaction::queue_local(kv::Reply reply) {
   return {};
 }
 
-void Transaction::watch(Bytes key, std::uint64_t revision) {
-  if (!watched_keys_.insert(key).second) return;
-  watched_bytes_ += 2 * (key.size() + sizeof(kv::Watched));
-  watched_.push_back({std::move(key), revision});
+void Transaction::watch(kv::Watched key) {
+  if (!watched_keys_.emplace(key.database, key.key).second) return;
+  watched_bytes_ += 2 * (key.key.size() + sizeof(kv::Watched));
+  watched_.push_back(std::move(key));
 }
 
 void Transaction::unwatch() {

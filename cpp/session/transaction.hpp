@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
@@ -42,8 +43,12 @@ class Transaction {
   [[nodiscard]] Status queue(Bytes encoded, std::size_t keys = 1);
   [[nodiscard]] Status queue_local(kv::Reply reply);
 
+  // The database of the commands that are queued from now on.
+  void select(kv::Database database) { selected_ = database; }
+  [[nodiscard]] std::optional<kv::Database> selected() const { return selected_; }
+
   // The revision seen first counts.
-  void watch(Bytes key, std::uint64_t revision);
+  void watch(kv::Watched key);
   void unwatch();
   [[nodiscard]] std::span<const kv::Watched> watched() const { return watched_; }
 
@@ -60,12 +65,13 @@ class Transaction {
   std::size_t max_commands_;
   bool active_ = false;
   bool failed_ = false;
+  std::optional<kv::Database> selected_;
   std::size_t bytes_ = 0;
   std::size_t commands_ = 0;
   std::vector<Bytes> encoded_;
   LocalReplies local_replies_;
   std::vector<kv::Watched> watched_;
-  absl::flat_hash_set<Bytes> watched_keys_;
+  absl::flat_hash_set<std::pair<kv::Database, Bytes>> watched_keys_;
   std::size_t watched_bytes_ = 0;
 };
 

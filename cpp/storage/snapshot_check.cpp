@@ -44,7 +44,7 @@ Result<SnapshotSummary> SnapshotCheck::finish() const {
   summary.time = state.time;
   summary.wall = static_cast<WallMillis>(
       std::max<std::int64_t>(static_cast<std::int64_t>(state.time) + state.wall_ahead, 0));
-  summary.keys = claimed_->counts.keys;
+  summary.keys = kv::total(claimed_->counts.keys);
   summary.sessions = claimed_->counts.sessions;
   summary.bytes = bytes_;
   summary.history = state.history.digest();

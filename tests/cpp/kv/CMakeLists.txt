@@ -5,6 +5,7 @@ kv_test(kv
     collection_commands_test.cpp
     command_syntax_test.cpp
     command_table_test.cpp
+    databases_test.cpp
     digests_test.cpp
     encode_request_test.cpp
     entry_work_test.cpp

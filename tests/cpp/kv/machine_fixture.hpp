@@ -62,7 +62,7 @@ class Machine {
   // The reply, in its short form. A write becomes an entry at the clock's time, a read does not.
   std::string run(const Words& words) {
     Bytes encoded;
-    const auto info = encode_words(words, encoded);
+    const auto info = encode_words(words, encoded, {}, {.database = database});
     if (!info) return "-" + info.error().context;
     return shown(run_encoded(encoded, info->is_write));
   }
@@ -116,6 +116,7 @@ class Machine {
 
   MapTable table;
   StateMachine state{table};
+  Database database = 0;  // of run()
   WallMillis clock_ms = kStartMs;
 
  private:

@@ -36,7 +36,7 @@ TEST(ObjectCommands, ACopyTakesNoPlaceUnlessTold) {
   EXPECT_EQ(machine.run({"COPY", "a", "b", "DB", "0", "REPLACE"}), "1");
   EXPECT_EQ(machine.run({"MGET", "a", "b"}), "[\"1\" \"1\"]");
   EXPECT_EQ(machine.run({"COPY", "nothing", "b", "REPLACE"}), "0");
-  EXPECT_EQ(machine.run({"COPY", "a", "b", "DB", "1"}), "-ERR DB index is out of range");
+  EXPECT_EQ(machine.run({"COPY", "a", "b", "DB", "16"}), "-ERR DB index is out of range");
 }
 
 TEST(ObjectCommands, AStreamKeepsItsNameButLosesItToAString) {

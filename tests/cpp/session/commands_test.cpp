@@ -186,9 +186,9 @@ TEST_F(SessionTest, AnUnknownSubcommandIsNamedWithThoseThereAre) {
             "-ERR wrong number of arguments for 'client|id' command\r\n");
 }
 
-TEST_F(SessionTest, ThereIsOneDatabase) {
-  EXPECT_EQ(ask({"SELECT", "0"}), "+OK\r\n");
-  EXPECT_EQ(ask({"SELECT", "1"}), "-ERR DB index is out of range\r\n");
+TEST_F(SessionTest, ThereAreSixteenDatabases) {
+  EXPECT_EQ(ask({"SELECT", "15"}), "+OK\r\n");
+  EXPECT_EQ(ask({"SELECT", "16"}), "-ERR DB index is out of range\r\n");
   EXPECT_EQ(ask({"SELECT", "x"}), "-ERR value is not an integer or out of range\r\n");
 }
 

@@ -1,0 +1,119 @@
+#include <gtest/gtest.h>
+
+#include "kv/machine_fixture.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+class SeveralDatabases : public testing::Test {
+ protected:
+  std::string in(Database database, const Words& words) {
+    machine.database = database;
+    return machine.run(words);
+  }
+  // Every second key expires after a minute.
+  void fill(Database database, int keys) {
+    for (int i = 0; i < keys; i += 2) {
+      in(database, {"SET", "key" + std::to_string(i), "v"});
+      in(database, {"SET", "key" + std::to_string(i + 1), "v", "EX", "60"});
+    }
+  }
+  std::size_t records() {
+    std::size_t count = 0;
+    for (const Space space : {Space::kData, Space::kStream}) {
+      machine.table.scan(space, {}, [&](BytesView, BytesView) { return ++count > 0; });
+    }
+    return count;
+  }
+  Watched watch(Database database, const std::string& key) {
+    Bytes encoded;
+    encode_revisions(std::vector<BytesView>{key}, encoded, database);
+    const Reply reply = machine.state.read(encoded);
+    const auto revision = std::get<std::int64_t>(std::get<Array>(reply.value).items[0].value);
+    return {key, static_cast<std::uint64_t>(revision), database};
+  }
+  void restart() {
+    Bytes meta;
+    machine.state.encode_meta(meta);
+    ASSERT_TRUE(machine.state.restore(meta));
+  }
+  void TearDown() override { EXPECT_TRUE(machine.hash_is_exact()); }
+
+  Machine machine;
+};
+
+TEST_F(SeveralDatabases, EachHasItsOwnKeysAndTheyExpire) {
+  for (Database each = 0; each < kDatabases; ++each) {
+    in(each, {"SET", "k", std::to_string(each), "PX", std::to_string(10 + each)});
+  }
+  machine.pass(17);
+  restart();
+  EXPECT_EQ(in(7, {"DBSIZE"}), "0");
+  EXPECT_EQ(in(7, {"RANDOMKEY"}), "nil");
+  EXPECT_EQ(in(8, {"KEYS", "*"}), R"(["k"])");
+  EXPECT_EQ(in(15, {"GET", "k"}), R"("15")");
+  EXPECT_EQ(machine.state.key_count(), 8U);
+}
+
+TEST_F(SeveralDatabases, ALongListMovesWithItsPagesAndIsCopiedWithNewOnes) {
+  for (int i = 0; i < 100; ++i) in(1, {"RPUSH", "l", std::string(100, 'x')});
+  in(1, {"EXPIRE", "l", "100"});
+  EXPECT_EQ(in(1, {"MOVE", "l", "2"}), "1");
+  EXPECT_EQ(in(2, {"COPY", "l", "l", "DB", "0"}), "1");
+  EXPECT_EQ(in(2, {"MOVE", "l", "0"}), "0");
+  in(2, {"FLUSHDB"});
+  machine.pass(1000);
+  EXPECT_EQ(in(0, {"TTL", "l"}), "99");
+  EXPECT_EQ(in(0, {"LREM", "l", "0", std::string(100, 'x')}), "100");
+  EXPECT_EQ(machine.state.key_count(), 0U);
+}
+
+TEST_F(SeveralDatabases, ALargeOneIsEmptyAtOnceAndErasedLittleByLittle) {
+  in(1, {"SET", "kept", "v"});
+  for (const Database large : {Database{0}, Database{5}}) {
+    fill(large, 10'100);
+    EXPECT_EQ(in(large, {"FLUSHDB"}), "+OK");
+    EXPECT_GT(records(), 10'000U);
+    EXPECT_EQ(in(large, {"KEYS", "*"}), "[]");
+    in(large, {"SET", "key9999", "new"});
+    restart();
+    for (int i = 0; i < 200; ++i) machine.pass(1000);
+    EXPECT_FALSE(machine.state.next_expiry());
+    EXPECT_EQ(in(large, {"GETDEL", "key9999"}), R"("new")");
+    EXPECT_EQ(records(), 2U);  // the key that is kept, and where the databases are
+  }
+  EXPECT_EQ(machine.state.key_count(), 1U);
+}
+
+TEST_F(SeveralDatabases, WatchSeesItsOwnDatabaseAndASwap) {
+  in(1, {"EVAL", "redis.call('set','k',1) redis.call('select',2) redis.call('set','k',2)", "0"});
+  const Watched watched = watch(1, "k");
+  in(0, {"SET", "k", "0"});
+  EXPECT_EQ(machine.run_transaction({}, {watched}), "[]");
+  in(0, {"SWAPDB", "1", "2"});
+  restart();
+  EXPECT_EQ(in(1, {"GET", "k"}), R"("2")");
+  EXPECT_EQ(machine.run_transaction({}, {watched}), "nil");
+  EXPECT_EQ(machine.run_transaction({}, {watch(1, "k")}), "[]");
+}
+
+TEST_F(SeveralDatabases, AScriptThatIsCutOffHasSwappedNothing) {
+  in(1, {"SET", "k", "v"});
+  in(0, {"EVAL", "redis.call('swapdb', 0, 1) while true do end", "0"});
+  EXPECT_EQ(in(1, {"DBSIZE"}), "1");
+  EXPECT_EQ(in(0, {"GET", "k"}), "nil");
+}
+
+TEST_F(SeveralDatabases, TheLongestKeyFitsOnlyIntoTheFirst) {
+  const std::string key(kMaxKeyBytes, 'k');
+  const std::string refused = "-ERR a key of 511 bytes: the limit in this database is 510";
+  EXPECT_EQ(in(0, {"SET", key, "v"}), "+OK");
+  EXPECT_EQ(in(0, {"MOVE", key, "1"}), refused);
+  EXPECT_EQ(in(0, {"COPY", key, key, "DB", "1"}), refused);
+  EXPECT_EQ(in(1, {"MSET", "a", "v", key, "v"}), refused);
+  EXPECT_EQ(in(1, {"GET", key}), "nil");
+  EXPECT_EQ(in(1, {"KEYS", key}), "[]");
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
