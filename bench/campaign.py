@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from bench.cases import SET_P16, SET_P64, Case, main_cases, more_cases
+from bench.cases import SET_P16, SET_P64, TYPES, Case, main_cases, more_cases, type_cases
 from bench.experiments.backups import measure_backups
 from bench.experiments.checkpoints import measure_checkpoints
 from bench.experiments.digests import measure_digests
@@ -82,7 +82,7 @@ class Plan:
             rounds=3,
             warmup_s=0.5,
             duration_s=1.5,
-            cases=main_cases(),
+            cases=[*main_cases(), *type_cases()],
             trials={"SIGKILL": 12, "SIGTERM": 10, "SIGSTOP": 8, "cut link": 6, CALM: 6},
             memtable_bytes=8 << 20,
             checkpoint_runs=1,
@@ -97,7 +97,7 @@ class Plan:
             rounds=5,
             warmup_s=1,
             duration_s=3,
-            cases=[*main_cases(), *more_cases()],
+            cases=[*main_cases(), *type_cases(), *more_cases()],
             trials={**dict.fromkeys(HAPPENINGS, 100), CALM: 50},
             memtable_bytes=64 << 20,
             checkpoint_runs=5,
@@ -107,7 +107,8 @@ class Plan:
         )
 
     def names(self) -> list[str]:
-        return [*(case.name for case in self.cases), *self.experiments]
+        groups = [TYPES] if set(type_cases()) <= set(self.cases) else []
+        return [*(case.name for case in self.cases), *groups, *self.experiments]
 
     def choose(self, names: Sequence[str] | None) -> None:
         """Leaves only these parts.
@@ -125,6 +126,8 @@ class Plan:
         self.experiments = [name for name in self.experiments if name in names]
         # What is measured at a part of the peak needs the peak.
         needed = {SET_P64} if {CHECKPOINT, OPEN_LOOP} & set(names) else set()
+        if TYPES in names:
+            needed |= {case.name for case in type_cases()}
         self.cases = [case for case in self.cases if case.name in needed.union(names)]
 
 

@@ -32,7 +32,11 @@ SET_P1 = "set-c50-p1"
 SET_C1 = "set-c1-p1"
 GET_P16 = "get-c50-p16"
 
+# Chooses all of `type_cases`.
+TYPES = "types"
+
 _LONG_SECONDS = 20
+_TYPE_SECONDS = 2
 _ALL_RESP = (OURS, REDIS_ALWAYS, REDIS_WAIT, REDIS_NONE)
 
 
@@ -53,6 +57,22 @@ def main_cases() -> list[Case]:
             (OURS, REDIS_NONE),
             Load(command="get", depth=16, filled=True),
         ),
+    ]
+
+
+def type_cases() -> list[Case]:
+    """Writes to one large collection of each type, as redis-benchmark makes them, and a script."""
+    loads = {
+        "HSET": Load("hset", depth=16),
+        "LPUSH/RPOP": Load("lpush-rpop", depth=16, keys=10_000),
+        # Nearly every member is new: Redis neither logs nor syncs an SADD that adds nothing.
+        "SADD": Load("sadd", depth=16, keys=1_000_000_000),
+        "ZADD": Load("zadd", depth=16),
+        "EVAL": Load("eval", depth=16),
+    }
+    return [
+        Case(load.command, f"{title} c=50 P=16", load, (OURS, REDIS_ALWAYS), _TYPE_SECONDS)
+        for title, load in loads.items()
     ]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from bench.cases import GET_P16, SET_C1, SET_P1, SET_P16, SET_P64
+from bench.cases import GET_P16, SET_C1, SET_P1, SET_P16, SET_P64, type_cases
 from bench.experiments.backups import Backups
 from bench.experiments.checkpoints import Checkpoints
 from bench.experiments.digests import Digests
@@ -148,6 +148,10 @@ def _throughput_goals(results: Results) -> list[Goal]:
         ratio("SET c=1 / etcd put", SET_C1, ETCD, 3),
         ratio("SET c=50 P=1 / etcd put", SET_P1, ETCD, 5),
         cost("server CPU per 1000 SETs, c=50 P=1 / Redis fsync always", SET_P1, cpu, 2.5),
+        *(
+            ratio(f"{case.title} / Redis fsync always", case.name, REDIS_ALWAYS, 0.7)
+            for case in type_cases()
+        ),
     ]
 
 

@@ -29,7 +29,8 @@ class Load:
     """What clients do.
 
     Attributes:
-        command: `set`, `get`, `mix`, `fill`, or `ycsb-a` to `ycsb-f`.
+        command: `set`, `get`, `mix`, `fill`, `hset`, `lpush-rpop`, `sadd`, `zadd`, `eval`, or
+            `ycsb-a` to `ycsb-f`.
         connections: how many.
         depth: commands of a connection on the way at a time.
         rate: commands a second over all connections; 0: a closed loop.

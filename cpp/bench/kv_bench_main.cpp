@@ -32,7 +32,8 @@ constexpr const char* kFooter = R"(Examples:
 
 Closed loop (no --rate): a connection sends P commands, and the next P when all are answered.
 A scan is KV.RANGE, which Redis does not have. A read-modify-write of YCSB's F is a GET and a SET
-of one key, counted as two.
+of one key, counted as two. hset, lpush-rpop, sadd and zadd work on one collection, which grows to
+as many elements as --keys says.
 
 Exit codes:
   0  every request was answered
@@ -91,8 +92,10 @@ void declare(CLI::App& app, Settings& settings) {
       ->check(CLI::Range(0, 9))
       ->capture_default_str();
   auto* command = app.add_option("--command", settings.command,
-                                 "set, get, mix (half and half), or fill: every key once, in order")
-                      ->check(CLI::IsMember({"set", "get", "mix", "fill"}))
+                                 "set, get, mix (half and half), fill (every key once, in order), "
+                                 "hset, lpush-rpop, sadd, zadd, or eval (a small script)")
+                      ->check(CLI::IsMember({"set", "get", "mix", "fill", "hset", "lpush-rpop",
+                                             "sadd", "zadd", "eval"}))
                       ->capture_default_str();
   app.add_option("--ycsb", settings.ycsb, "One of YCSB's core workloads instead")
       ->check(CLI::IsMember({"a", "b", "c", "d", "e", "f"}))

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <iterator>
+#include <utility>
 
 #include "base/check.hpp"
 
@@ -14,11 +15,33 @@ namespace {
 constexpr std::size_t kDigits = 12;
 constexpr std::size_t kKeyBytes = 4 + kDigits;
 constexpr std::size_t kPoolBytes = 1U << 16U;
+constexpr std::uint64_t kScores = 1'000'000'000;
+constexpr std::string_view kLimiterScript =
+    "local n = redis.call('INCR', KEYS[1]) "
+    "if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end return n";
+constexpr std::array<std::pair<std::string_view, Update>, 6> kUpdates = {{
+    {"set", Update::kSet},
+    {"hset", Update::kHashSet},
+    {"lpush-rpop", Update::kPushOrPop},
+    {"sadd", Update::kSetAdd},
+    {"zadd", Update::kSortedSetAdd},
+    {"eval", Update::kScript},
+}};
 
 void append_key(std::string& out, std::uint64_t key) {
   std::array<char, kDigits> digits;
   for (std::size_t i = kDigits; i-- > 0; key /= 10) digits[i] = static_cast<char>('0' + key % 10);
   out.append("key:").append(digits.data(), digits.size());
+}
+
+void append_key_word(std::string& out, std::uint64_t key) {
+  static_assert(kKeyBytes == 16);
+  append_key(out.append("$16\r\n"), key);
+  out.append("\r\n");
+}
+
+void append_word(std::string& out, std::string_view word) {
+  out.append("$").append(std::to_string(word.size())).append("\r\n").append(word).append("\r\n");
 }
 
 std::string noise(std::size_t bytes, Random& random) {
@@ -58,9 +81,13 @@ Status use_ycsb(char letter, WorkloadOptions& options) {
 }
 
 Status use_command(std::string_view name, WorkloadOptions& options) {
-  if (name == "set") {
+  for (const auto& [known, update] : kUpdates) {
+    if (name != known) continue;
     options.mix = {.updates = 100};
-  } else if (name == "get") {
+    options.update = update;
+    return {};
+  }
+  if (name == "get") {
     options.mix = {.reads = 100};
   } else if (name == "mix") {
     options.mix = {.reads = 50, .updates = 50};
@@ -68,7 +95,8 @@ Status use_command(std::string_view name, WorkloadOptions& options) {
     options.mix = {.updates = 100};
     options.distribution = Distribution::kSequential;
   } else {
-    return fail(ErrorCode::kInvalidArgument, "the commands are set, get, mix and fill");
+    return fail(ErrorCode::kInvalidArgument,
+                "the commands are set, get, mix, fill, hset, lpush-rpop, sadd, zadd and eval");
   }
   return {};
 }
@@ -93,18 +121,61 @@ Asked Workload::append_next(std::string& out) {
     return append_set(out, key);
   }
   const Mix& mix = options_.mix;
-  if (mix.updates == 100) return append_set(out, keys_.next());
+  if (mix.updates == 100) return append_update(out, keys_.next());
   if (mix.reads == 100) return append_get(out, keys_.next());
   std::uint64_t die = random_.below(100);
   if (die < mix.reads) return append_get(out, keys_.next());
   die -= mix.reads;
-  if (die < mix.updates) return append_set(out, keys_.next());
+  if (die < mix.updates) return append_update(out, keys_.next());
   die -= mix.updates;
   if (die < mix.inserts) return append_set(out, keys_.insert());
   die -= mix.inserts;
   if (die < mix.scans) return append_scan(out, keys_.next());
   modified_ = keys_.next();
   return append_get(out, *modified_);
+}
+
+Asked Workload::append_update(std::string& out, std::uint64_t key) {
+  switch (options_.update) {
+    case Update::kSet:
+      return append_set(out, key);
+    case Update::kHashSet:
+      out.append("*4\r\n$4\r\nHSET\r\n$6\r\nmyhash\r\n");
+      append_key_word(out, key);
+      append_word(out, value());
+      break;
+    case Update::kPushOrPop:
+      append_push_or_pop(out);
+      break;
+    case Update::kSetAdd:
+      out.append("*3\r\n$4\r\nSADD\r\n$5\r\nmyset\r\n");
+      append_key_word(out, key);
+      break;
+    case Update::kSortedSetAdd:
+      out.append("*4\r\n$4\r\nZADD\r\n$6\r\nmyzset\r\n");
+      append_word(out, std::to_string(random_.below(kScores)));
+      append_key_word(out, key);
+      break;
+    case Update::kScript:
+      out.append("*5\r\n$4\r\nEVAL\r\n");
+      append_word(out, kLimiterScript);
+      append_word(out, "1");
+      append_key_word(out, key);
+      append_word(out, "60000");
+      break;
+  }
+  return Asked::kWrite;
+}
+
+void Workload::append_push_or_pop(std::string& out) {
+  if (list_length_ < options_.keys) {
+    ++list_length_;
+    out.append("*3\r\n$5\r\nLPUSH\r\n$6\r\nmylist\r\n");
+    append_word(out, value());
+  } else {
+    --list_length_;
+    out.append("*2\r\n$4\r\nRPOP\r\n$6\r\nmylist\r\n");
+  }
 }
 
 Asked Workload::append_set(std::string& out, std::uint64_t key) {

@@ -24,8 +24,20 @@ struct Mix {
   std::uint32_t read_modify_writes = 0;
 };
 
+// What an update sends. As in redis-benchmark there is one collection, and the keys are its fields
+// or members.
+enum class Update : std::uint8_t {
+  kSet,
+  kHashSet,
+  kPushOrPop,  // LPUSH until the list has an element for each key, then RPOP and LPUSH in turn
+  kSetAdd,
+  kSortedSetAdd,  // with a random score
+  kScript,        // a rate limiter: INCR, and PEXPIRE if the key is new
+};
+
 struct WorkloadOptions {
   Mix mix{.updates = 100};
+  Update update = Update::kSet;
   Distribution distribution = Distribution::kUniform;
   double skew = 0.99;
   std::uint64_t keys = 100'000;
@@ -36,7 +48,8 @@ struct WorkloadOptions {
 // What YCSB's core workloads A to F do; the distribution comes with the letter.
 // Errors: kInvalidArgument for another letter.
 [[nodiscard]] Status use_ycsb(char letter, WorkloadOptions& options);
-// "set", "get", "mix" (half and half), "fill" (every key once, in order).
+// "set", "get", "mix" (half and half), "fill" (every key once, in order); or one of the
+// other updates: "hset", "lpush-rpop", "sadd", "zadd", "eval".
 // Errors: kInvalidArgument.
 [[nodiscard]] Status use_command(std::string_view name, WorkloadOptions& options);
 
@@ -54,6 +67,8 @@ class Workload {
   Asked append_next(std::string& out);
 
  private:
+  Asked append_update(std::string& out, std::uint64_t key);
+  void append_push_or_pop(std::string& out);
   Asked append_set(std::string& out, std::uint64_t key);
   Asked append_get(std::string& out, std::uint64_t key);
   Asked append_scan(std::string& out, std::uint64_t key);
@@ -68,6 +83,7 @@ class Workload {
   std::string set_middle_;  // between key and value
   std::string get_head_;
   std::optional<std::uint64_t> modified_;  // read, and yet to be written
+  std::uint64_t list_length_ = 0;
 };
 
 }  // namespace kvcluster::bench

@@ -195,6 +195,16 @@ def test_only_named_parts_are_left_of_a_plan() -> None:
     assert plan.names() == [SET_P1, "recovery"]
 
 
+def test_the_types_are_chosen_together_and_each_has_a_goal() -> None:
+    plan = Plan.whole()
+    plan.choose(["types"])
+    assert [case.name for case in plan.cases] == ["hset", "lpush-rpop", "sadd", "zadd", "eval"]
+    assert plan.experiments == []
+    told = goals(Results([]), Singles(outages={}))
+    for case in plan.cases:
+        assert goal_named(told, f"{case.title} / Redis fsync always").bound == 0.7
+
+
 def test_a_part_that_is_none_is_refused_with_those_that_are() -> None:
     with pytest.raises(BenchError, match=r"there is no set-p1; there are: .*set-c50-p1"):
         Plan.quick().choose(["set-p1"])

@@ -31,6 +31,27 @@ def test_kv_bench_fills_every_key(calm_cluster: LocalCluster) -> None:
         assert len(client.get("key:000000000999") or b"") == 100
 
 
+@pytest.mark.parametrize(
+    ("command", "size"),
+    [
+        ("hset", "HLEN myhash"),
+        ("lpush-rpop", "LLEN mylist"),
+        ("sadd", "SCARD myset"),
+        ("zadd", "ZCARD myzset"),
+        ("eval", "DBSIZE"),
+    ],
+)
+def test_kv_bench_writes_an_element_for_each_key(
+    calm_cluster: LocalCluster, command: str, size: str
+) -> None:
+    words = ["--command", command, "--keys", "10", "-c", "1", "-P", "20", "--warmup", "0"]
+    with calm_cluster.client() as client:
+        client.execute("FLUSHALL")
+        done = kv_bench(*nodes_of(calm_cluster), *words, "--requests", "200")
+        assert done.returncode == 0, done.stdout + done.stderr
+        assert client.execute(*size.split()) == 10
+
+
 @pytest.mark.parametrize("target", ["leader", "all"])
 def test_kv_bench_counts_what_it_asked_for(
     calm_cluster: LocalCluster, tmp_path: Path, target: str

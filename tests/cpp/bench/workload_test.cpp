@@ -45,6 +45,15 @@ TEST(Workload, WritesAGet) {
   EXPECT_EQ(text, "*2\r\n$3\r\nGET\r\n$16\r\nkey:000000000000\r\n");
 }
 
+TEST(Workload, PopsOnlyWhenTheListHasAnElementForEachKey) {
+  WorkloadOptions options;
+  ASSERT_TRUE(use_command("lpush-rpop", options));
+  options.keys = 10;
+  Workload workload(options);
+  EXPECT_EQ(commands(workload, 10)["LPUSH"], 10);
+  EXPECT_EQ(commands(workload, 10)["RPOP"], 5);
+}
+
 TEST(Workload, FillsEveryKeyOnce) {
   WorkloadOptions options;
   ASSERT_TRUE(use_command("fill", options));
