@@ -40,11 +40,12 @@ BytesView name_of(const Sequence& names, const Item& item) {
 bool set_name(ChangingSequence& names, BytesView name, BytesView value) {
   Sequence::Place place = find_name(names, name);
   const bool is_new = !place.found;
-  if (names.root() == 0 && !names.is_short_with({name, value}, place)) {
-    make_long(names);
+  const bool is_short = names.root() == 0 && names.is_short_with({name, value}, place);
+  if (names.root() == 0 && !is_short) {
+    make_long(names);  // an empty one gets its first page only with the item
     place = find_name(names, name);
   }
-  const Bytes key = names.root() == 0 ? Bytes(name) : long_key(name);
+  const Bytes key = is_short ? Bytes(name) : long_key(name);
   if (is_new) {
     names.insert(place, {key, value});
   } else if (place.item.value != value) {

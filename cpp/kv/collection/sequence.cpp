@@ -9,6 +9,9 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr BytesView kEmptyPage("\0", 1);
+// A new page above the leaves takes so many children however long their keys are: otherwise a
+// level could have as many pages as the one below it.
+constexpr std::size_t kLeastChildren = 2;
 
 }  // namespace
 
@@ -164,6 +167,7 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, BytesVi
   struct Piece {
     std::size_t begin;
     std::size_t end;
+    std::size_t entries = 0;
   };
   const bool is_leaf = level_of(content) == 0;
   const std::size_t half = content.size() > 2 * kPageBytes ? kPageBytes : content.size() / 2;
@@ -174,7 +178,10 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, BytesVi
   BytesView before;
   for (PageEntry entry; reader.next(entry); before = entry.key) {
     bool cuts = pieces.empty();
-    if (!cuts && !fits) {
+    const auto leaves_enough = [&] {
+      return pieces.back().entries >= kLeastChildren && entry.end() < content.size();
+    };
+    if (!cuts && !fits && (is_leaf || leaves_enough())) {
       const std::size_t most = pieces.size() == 1 && cut == Cut::kInHalf ? half : kPageBytes;
       cuts = entry.end() - pieces.back().begin > most ||
              (cut == Cut::kBeforeLast && entry.end() == content.size()) ||
@@ -186,6 +193,7 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, BytesVi
       pieces.push_back({entry.offset, entry.end()});
     }
     pieces.back().end = entry.end();
+    ++pieces.back().entries;
     children.back().items += entry.items;
   }
   for (std::size_t i = 0; i < pieces.size(); ++i) {
@@ -299,15 +307,18 @@ void ChangingSequence::set_root(Children children, bool shrinks) {
 ChangingSequence::Children ChangingSequence::add_pages(const Children& children, unsigned level) {
   Children above;
   Bytes content;
+  std::size_t entries = 0;
   for (const Child& child : children) {
     Bytes entry;
     encode_child(child.page, child.items, child.key, entry);
-    if (above.empty() || content.size() + entry.size() > kPageBytes) {
+    if (above.empty() || (entries >= kLeastChildren && content.size() + entry.size() > kPageBytes)) {
+      entries = 0;
       if (!above.empty()) above.back().page = keyspace_.pages().add(content);
       content.assign(1, static_cast<char>(level));
       above.push_back({.key = child.key});
     }
     content.append(entry);
+    ++entries;
     above.back().items += child.items;
   }
   above.back().page = keyspace_.pages().add(content);

@@ -203,6 +203,35 @@ Words random_command(Random& random) {
   return commands[random.below(commands.size())];
 }
 
+TEST(Collections, MayBeginWithAnItemThatNeedsAPage) {
+  Machine machine;
+  const std::string large(600, 'x');
+  EXPECT_EQ(machine.run({"HSET", "h", "f", large}), "1");
+  EXPECT_EQ(machine.run({"HSTRLEN", "h", "f"}), "600");
+  EXPECT_EQ(machine.run({"HKEYS", "h"}), R"(["f"])");
+  EXPECT_EQ(machine.run({"SADD", "s", large, large}), "1");
+  EXPECT_EQ(machine.run({"SPOP", "s"}), '"' + large + '"');
+}
+
+// More members than a page's level can count, so the tree must not grow with each of them.
+TEST(Collections, TakeMembersWhoseCommonPrefixIsLongerThanAPage) {
+  constexpr int kCount = 307;
+  const auto member = [](int rank) { return fmt::format("{:01100}", rank); };
+  for (const int step : {1, kCount - 1, 100}) {  // ascending, descending, scattered
+    Machine machine;
+    for (int i = 1; i <= kCount; ++i) {
+      ASSERT_EQ(machine.run({"ZADD", "z", "0", member(i * step % kCount)}), "1");
+    }
+    ASSERT_EQ(machine.run({"ZUNIONSTORE", "copy", "1", "z"}), std::to_string(kCount));
+    for (int rank = kCount; rank-- > 0;) {
+      for (const char* key : {"z", "copy"}) {
+        ASSERT_EQ(machine.run({"ZRANK", key, member(rank)}), std::to_string(rank));
+        ASSERT_EQ(machine.run({"ZREM", key, member(rank)}), "1");
+      }
+    }
+  }
+}
+
 // One is asked for its hash all the time, the other never.
 TEST(Collections, AreTheSameOnEveryNode) {
   for (std::uint64_t seed = 1; seed <= 6; ++seed) {
