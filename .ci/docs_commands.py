@@ -35,7 +35,7 @@ def commands() -> dict[str, Command]:
             flags=frozenset(re.findall(r"\w+", row["flags"])),
         )
         for folder in FOLDERS
-        for source in sorted((ROOT / folder).glob("*.cpp"))
+        for source in sorted((ROOT / folder).rglob("*.cpp"))
         for row in ROW.finditer(source.read_text())
     }
 

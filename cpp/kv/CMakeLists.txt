@@ -1,6 +1,7 @@
 kv_layer(kv
   SOURCES
-    bit_commands.cpp
+    bitmap/bit_commands.cpp
+    bitmap/bitfield_commands.cpp
     collection/collection.cpp
     collection/dictionary.cpp
     collection/encoding.cpp
@@ -21,14 +22,22 @@ kv_layer(kv
     error_line.cpp
     expiry_commands.cpp
     expiry_options.cpp
+    geo/area.cpp
+    geo/geo_commands.cpp
+    geo/geo_options.cpp
+    geo/geohash.cpp
+    geo/trigonometry.cpp
     glob.cpp
     hash_commands.cpp
+    hyperloglog/hyperloglog.cpp
+    hyperloglog/hyperloglog_commands.cpp
     integer.cpp
     keyspace.cpp
     keyspace_commands.cpp
     keyspace_databases.cpp
     keyspace_undo.cpp
     kv_commands.cpp
+    lcs_command.cpp
     list_commands.cpp
     long_double.cpp
     map_table.cpp
@@ -59,6 +68,8 @@ kv_layer(kv
     script_options.cpp
     scripts.cpp
     set_commands.cpp
+    sort/sort_commands.cpp
+    sort/sort_options.cpp
     sorted_set_combine.cpp
     sorted_set_commands.cpp
     state_hash.cpp
@@ -73,3 +84,6 @@ kv_layer(kv
     users.cpp
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
   PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua nlohmann_json::nlohmann_json OpenSSL::Crypto)
+
+# A fused multiply-add rounds differently, and only some processors have it: replicas would diverge.
+target_compile_options(kvcluster_kv PRIVATE -ffp-contract=off)

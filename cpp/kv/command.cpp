@@ -45,11 +45,13 @@ constexpr Category kCategories[] = {
     {"@write", Command::kWrite, {}},
     {"@string", Command::kString, "string"},
     {"@bitmap", 0, "bitmap"},
+    {"@hyperloglog", 0, "hyperloglog"},
+    {"@geo", 0, "geo"},
     {"@stream", 0, "stream"},
     {"@hash", 0, "hash"},
     {"@list", 0, "list"},
-    {"@set", 0, "set"},
-    {"@sortedset", 0, "sorted-set"},
+    {"@set", Command::kSorts, "set"},
+    {"@sortedset", Command::kSorts, "sorted-set"},
     {"@admin", Command::kAdmin, {}},
     {"@blocking", Command::kBlocking, {}},
     {"@dangerous", Command::kAdmin | Command::kDangerous, {}},
@@ -121,6 +123,10 @@ Arguments counted_keys(Arguments args) {
 
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> args) {
   std::vector<BytesView> keys;
+  if (command.find_keys != nullptr) {
+    for (const KeyUse& use : command.find_keys(args)) keys.push_back(use.key);
+    return keys;
+  }
   const ArgumentCounts& counts = command.counts;
   if (command.has(Command::kMovableKeys)) {
     if (counts.has_destination) keys.push_back(args[1]);

@@ -2,6 +2,7 @@
 // the positions of keys, categories, help in every client and the documentation's table.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -25,6 +26,14 @@ struct ArgumentCounts {
   constexpr explicit ArgumentCounts(BytesView syntax);
 };
 
+// A key of a command, and the rights that a user needs for it (access::, in user.hpp).
+struct KeyUse {
+  BytesView key;
+  std::uint8_t access;
+};
+// Requires: as many arguments as the command takes, its name first.
+using KeyFinder = std::vector<KeyUse> (*)(std::span<const BytesView> args);
+
 struct Command {
   enum Flag : std::uint32_t {
     kWrite = 1U << 0U,
@@ -45,6 +54,7 @@ struct Command {
     // What it does with its keys, where the first two flags do not tell: for the rights of users.
     kReadsToo = 1U << 14U,  // a write that also tells, or moves, what was there
     kNoValue = 1U << 15U,   // a read that tells nothing of the value
+    kSorts = 1U << 16U,  // SORT: it also takes sets and sorted sets, and its patterns reach any key
   };
 
   constexpr Command(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
@@ -68,6 +78,7 @@ struct Command {
   BytesView summary;
   ArgumentCounts counts;
   BytesView admin_subcommands{};  // in small letters, with | between: also @admin and @dangerous
+  KeyFinder find_keys = nullptr;  // where syntax and flags do not tell the keys and their use
 
   [[nodiscard]] constexpr bool has(std::uint32_t flag) const { return (flags & flag) != 0; }
   [[nodiscard]] bool takes(std::size_t arguments) const {
@@ -102,7 +113,7 @@ class CommandIndex {
 
  private:
   std::array<const Command*, 1024> buckets_{};  // open addressing
-  std::uint64_t lengths_ = 0;                  // bit n: there is a name of n bytes
+  std::uint64_t lengths_ = 0;                   // bit n: there is a name of n bytes
 };
 
 // Below: what the tables of commands need while they are compiled.
@@ -118,12 +129,16 @@ constexpr ArgumentCounts::ArgumentCounts(BytesView syntax) {
     std::size_t end = at;
     std::size_t spaces = 0;
     for (int depth = 0; end < syntax.size() && (depth > 0 || syntax[end] != ' '); ++end) {
-      if (syntax[end] == '[') ++depth;
-      if (syntax[end] == ']') --depth;
+      if (syntax[end] == '[' || syntax[end] == '<') ++depth;
+      if (syntax[end] == ']' || syntax[end] == '>') --depth;
       if (syntax[end] == ' ') ++spaces;
     }
     const BytesView part = syntax.substr(at, end - at);
     at = end + 1;
+    if (part.front() == '<') {
+      words += 1 + static_cast<int>(std::ranges::count(part.substr(0, part.find('|')), ' '));
+      continue;
+    }
     if (part.front() != '[') {
       ++words;
       if (part == "destination") has_destination = true;

@@ -17,12 +17,16 @@ constexpr NamedType kTypes[] = {
     {"cursor", "integer"},
     {"decrement", "integer"},
     {"first", "integer"},
+    {"height", "double"},
     {"increment", "integer"},
     {"index", "integer"},
+    {"integer", "integer"},
     {"key", "key"},
     {"last", "integer"},
+    {"latitude", "double"},
     {"length", "integer"},
     {"limit", "integer"},
+    {"longitude", "double"},
     {"milliseconds", "integer"},
     {"newkey", "key"},
     {"node", "integer"},
@@ -30,6 +34,7 @@ constexpr NamedType kTypes[] = {
     {"numkeys", "integer"},
     {"offset", "integer"},
     {"pattern", "pattern"},
+    {"radius", "double"},
     {"rank", "integer"},
     {"replicas", "integer"},
     {"revision", "integer"},
@@ -39,6 +44,7 @@ constexpr NamedType kTypes[] = {
     {"unix-time-milliseconds", "unix-time"},
     {"unix-time-seconds", "unix-time"},
     {"weight", "double"},
+    {"width", "double"},
 };
 
 bool is_lower(char byte) { return byte >= 'a' && byte <= 'z'; }
@@ -76,8 +82,8 @@ std::vector<BytesView> split(BytesView text, char separator) {
   int depth = 0;
   std::size_t begin = 0;
   for (std::size_t at = 0; at < text.size(); ++at) {
-    if (text[at] == '[') ++depth;
-    if (text[at] == ']') --depth;
+    if (text[at] == '[' || text[at] == '<') ++depth;
+    if (text[at] == ']' || text[at] == '>') --depth;
     if (depth > 0 || text[at] != separator) continue;
     parts.push_back(text.substr(begin, at - begin));
     begin = at + 1;
@@ -121,6 +127,10 @@ std::vector<Argument> parse_syntax(BytesView syntax) {
   constexpr BytesView kAgain = " ...";
   std::vector<Argument> arguments;
   for (const BytesView part : split(syntax, ' ')) {
+    if (part.starts_with('<')) {
+      arguments.push_back(choice(part.substr(1, part.size() - 2)));
+      continue;
+    }
     if (!part.starts_with('[')) {
       arguments.push_back(part.contains('|') ? choice(part) : word(part));
       continue;

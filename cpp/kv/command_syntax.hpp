@@ -4,6 +4,7 @@
 //   name           an argument; its type follows from its name
 //   WORD           typed as it stands, in any case; what stands behind it belongs to it
 //   a|b            one of them
+//   <a b|c d e>    likewise, of several words; the shortest stands first
 //   [...]          may be left out
 //   a b [a b ...]  once or more often
 #pragma once

@@ -28,20 +28,34 @@ struct DataCommand : Command {
   [[nodiscard]] bool carries_another() const { return operation == Operation::kOnce; }
 };
 
+// The row of a command whose keys a function finds. Requires: its first argument is a key.
+[[nodiscard]] constexpr DataCommand with_keys(KeyFinder find_keys, DataCommand command) {
+  command.find_keys = find_keys;
+  if (command.has(Command::kMovableKeys)) {
+    command.counts.first_key = command.counts.last_key = command.counts.key_step = 1;
+  }
+  return command;
+}
+
 struct CommandFamily {
   std::span<const DataCommand> commands;
   std::span<const OperationSpec> operations;
 };
 extern const CommandFamily kBitCommands;
+extern const CommandFamily kBitFieldCommands;
 extern const CommandFamily kCollectionCommands;
 extern const CommandFamily kExpiryCommands;
+extern const CommandFamily kGeoCommands;
 extern const CommandFamily kHashCommands;
+extern const CommandFamily kHyperLogLogCommands;
 extern const CommandFamily kKeyspaceCommands;
 extern const CommandFamily kKvCommands;
+extern const CommandFamily kLcsCommands;
 extern const CommandFamily kListCommands;
 extern const CommandFamily kObjectCommands;
 extern const CommandFamily kScriptCommands;
 extern const CommandFamily kSetCommands;
+extern const CommandFamily kSortCommands;
 extern const CommandFamily kSortedSetCombineCommands;
 extern const CommandFamily kSortedSetCommands;
 extern const CommandFamily kStreamCommands;

@@ -38,6 +38,12 @@ class ChangedValues {
       database_ = static_cast<Database>(request.numbers[0]);
       return change(request.args.back(), length);
     }
+    if (request.operation == Operation::kBitCombine) {
+      std::uint64_t longest = 0;
+      for (const BytesView key : request.args) longest = std::max(longest, length_of(key));
+      unhashed_ = std::min(unhashed_, longest / 2);  // the sources are only read
+      return change(request.args[0], longest);
+    }
     for (std::size_t i = 0; i < request.args.size(); ++i) {
       if (!is_key_at(keys, i, request.args.size())) continue;
       const std::uint64_t old = length_of(request.args[i]);
@@ -81,7 +87,8 @@ class ChangedValues {
 // Whatever the length of the value was.
 bool may_reach_far(Operation operation) {
   return operation == Operation::kSetRange || operation == Operation::kSetBit ||
-         operation == Operation::kIncrementFloat;
+         operation == Operation::kIncrementFloat || operation == Operation::kWriteBitFields ||
+         operation == Operation::kSketchAdd || operation == Operation::kSketchMerge;
 }
 
 // Where no value is long, nor can become so, there is no need to look at each. Nearly always.

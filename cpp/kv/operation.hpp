@@ -51,6 +51,8 @@ class ReplyBudget {
     spend(records);
     return true;
   }
+  // As look(), for work that may be too much by itself.
+  [[nodiscard]] bool afford(std::size_t records) { return records <= kRecords && look(records); }
   void spend(std::size_t records) {
     (whole_ != nullptr ? whole_->looked_at_ : looked_at_) += records;
   }
@@ -110,6 +112,7 @@ inline constexpr RequestArgs kNoArgs = {0, 0, KeyPositions::kNone};
 inline constexpr RequestArgs kOneKey = {};
 inline constexpr RequestArgs kKeyAndValue = {2, 2, KeyPositions::kFirst};
 inline constexpr RequestArgs kKeyAndValues = {2, kAnyCount, KeyPositions::kFirst};
+inline constexpr RequestArgs kKeyAndAnyValues = {1, kAnyCount, KeyPositions::kFirst};
 inline constexpr RequestArgs kTwoKeys = {2, 2, KeyPositions::kEvery};
 inline constexpr RequestArgs kManyKeys = {1, kAnyCount, KeyPositions::kEvery};
 inline constexpr RequestArgs kPairs = {2, kAnyCount, KeyPositions::kEverySecond};
@@ -151,6 +154,9 @@ inline std::uint64_t nothing_left(const Request& /*request*/, std::uint64_t /*ol
 
 [[nodiscard]] inline bool is_wrong_type(const Slot& slot) {
   return slot.live && slot.record.type != RecordType::kString;
+}
+[[nodiscard]] inline BytesView string_or_empty(const Slot& slot) {
+  return slot.live ? slot.record.value : BytesView();
 }
 [[nodiscard]] Reply wrong_type();
 // See Databases::max_key_bytes().

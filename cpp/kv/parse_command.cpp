@@ -42,6 +42,11 @@ bool is_option(BytesView option, BytesView upper_case) {
   });
 }
 
+std::optional<Arguments> take_option(Arguments& words, BytesView upper_case, std::size_t values) {
+  if (words.size() <= values || !is_option(words[0], upper_case)) return std::nullopt;
+  return std::exchange(words, words.subspan(1 + values)).subspan(1, values);
+}
+
 std::int64_t value_limit(const Limits& limits) {
   return static_cast<std::int64_t>(std::min(limits.max_value_bytes, kHardMaxValueBytes));
 }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <initializer_list>
 #include <optional>
 #include <span>
 
@@ -44,6 +45,18 @@ using Parser = Status (*)(Call& call, Request& request);
 [[nodiscard]] Status parse_numbers(Arguments texts, Request& request);
 // True when `option`, in any case, is `upper_case`.
 [[nodiscard]] bool is_option(BytesView option, BytesView upper_case);
+// When `words` begin with this option and so many values: removes them, and returns the values.
+[[nodiscard]] std::optional<Arguments> take_option(Arguments& words, BytesView upper_case,
+                                                   std::size_t values = 0);
+// The value of an enum that has these names, in order; nullopt: `word` is none of them.
+template <typename Enum>
+[[nodiscard]] std::optional<Enum> parse_choice(BytesView word,
+                                               std::initializer_list<BytesView> upper_case) {
+  for (const BytesView& name : upper_case) {
+    if (is_option(word, name)) return static_cast<Enum>(&name - upper_case.begin());
+  }
+  return std::nullopt;
+}
 
 // Of a value, as far as any peer would take it.
 [[nodiscard]] std::int64_t value_limit(const Limits& limits);

@@ -116,6 +116,14 @@ enum class Operation : std::uint8_t {
   kScoreRangeStore = 85,  // args: key, then as kScoreRange
   kScoreStore = 86,       // args: key, then as kScoreCombine
   kScorePopAny = 87,      // number: how many; args: keys; flag kAtEnd
+
+  kBitCombine = 88,      // number: AND, OR, XOR or NOT, from 0; args: destination, keys...
+  kWriteBitFields = 89,  // bitmap/bitfield_commands.cpp
+  kSketchAdd = 90,       // PFADD
+  kSketchMerge = 91,
+  kGeoSearchStore = 92,  // geo/geo_options.hpp
+  kSortStore = 93,       // sort/sort_commands.cpp
+
   kLastWrite = 127,
 
   kItemCount = 128,    // number: the RecordType
@@ -136,6 +144,16 @@ enum class Operation : std::uint8_t {
   kScoreCount = 143,    // likewise
   kScoreCombine = 144,  // numbers: SetOperation, Aggregate; args: keys, weights
   kScoreCombineCount = 145,
+
+  kBitPosition = 146,  // numbers: start, end; flags kInBits, kFindOne, kHasEnd
+  kReadBitFields = 147,
+  kSketchCount = 148,
+  kGeoPoints = 149,    // args: key, members...
+  kGeoHashes = 150,    // likewise
+  kGeoDistance = 151,  // args: key, member, member, unit
+  kGeoSearch = 152,
+  kSort = 153,
+  kCommonSubsequence = 154,  // LCS; number: the shortest match to answer
 };
 
 namespace flag {
@@ -166,8 +184,10 @@ inline constexpr std::uint8_t kReadPositions = 0x01;
 // kObject
 inline constexpr std::uint8_t kReferences = 0x01;
 inline constexpr std::uint8_t kFrequency = 0x02;
-// kBitCount
+// kBitCount, kBitPosition
 inline constexpr std::uint8_t kInBits = 0x01;
+inline constexpr std::uint8_t kFindOne = 0x02;
+inline constexpr std::uint8_t kHasEnd = 0x04;
 // kReadScript, kRunScript: the first argument is the SHA-1 of the script.
 inline constexpr std::uint8_t kByName = 0x01;
 // kStreamAdd (with kIfPresent for NOMKSTREAM), kStreamTrim

@@ -5,6 +5,7 @@
 
 #include "kv/glob.hpp"
 #include "kv/parse_command.hpp"
+#include "kv/sort/sort_options.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -34,11 +35,6 @@ bool rules_allow(const std::vector<Bytes>& rules, const Command& command, BytesV
 
 // --- keys ---
 
-struct KeyUse {
-  BytesView key;
-  std::uint8_t access;
-};
-
 std::uint8_t usual_access(const Command& command) {
   using enum Command::Flag;
   if (command.has(kNoValue)) return 0;
@@ -54,6 +50,7 @@ bool asks_for_old_value(const Command& command, Arguments args) {
 }
 
 std::vector<KeyUse> keys_used(const Command& command, Arguments args) {
+  if (command.find_keys != nullptr) return command.find_keys(args);
   std::uint8_t each = usual_access(command);
   if (asks_for_old_value(command, args)) each |= access::kRead;
   std::vector<KeyUse> uses;
@@ -128,6 +125,13 @@ bool has_unnamed_keys(const Selector& selector, const Command& command, Argument
                     [&](BytesView prefix) { return watched.starts_with(prefix); });
 }
 
+// The option of SORT that the selector forbids; empty: there is none.
+BytesView forbidden_sort_option(const Selector& selector, const Command& command, Arguments args) {
+  const auto is_all = [](BytesView prefix) { return prefix.empty(); };
+  if (!command.has(Command::kSorts) || has_prefix(selector, access::kRead, is_all)) return {};
+  return sort_option_for_any_key(args.subspan(2));
+}
+
 }  // namespace
 
 UserRights::UserRights(std::vector<Selector> selectors, std::span<const Command* const> commands)
@@ -192,6 +196,9 @@ std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments
       }
     } else if (!has_unnamed_keys(selectors_[i], command, args)) {
       refusal = {.of = AccessRefusal::Of::kAllKeys, .object = Bytes(command.name)};
+    } else if (const BytesView option = forbidden_sort_option(selectors_[i], command, args);
+               !option.empty()) {
+      refusal = {.of = AccessRefusal::Of::kSortPattern, .object = Bytes(option)};
     } else {
       return std::nullopt;
     }

@@ -20,10 +20,11 @@ namespace kvcluster::kv {
 // Why a user may not do something.
 struct AccessRefusal {
   enum class Of : std::uint8_t {
-    kCommand,  // object: its name, "client|kill"
-    kKey,      // object: the key
-    kAllKeys,  // the command reaches keys that it does not name; object: its name
-    kTooLong,  // to find out would keep others waiting; object: its name
+    kCommand,      // object: its name, "client|kill"
+    kKey,          // object: the key
+    kAllKeys,      // the command reaches keys that it does not name; object: its name
+    kSortPattern,  // needs the right to read all keys; object: "BY" or "GET"
+    kTooLong,      // to find out would keep others waiting; object: its name
   };
   Of of = Of::kCommand;
   Bytes object{};

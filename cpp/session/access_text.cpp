@@ -12,6 +12,10 @@ constexpr const char* kTakesLong =
     "to match so many keys with the patterns of this user would keep others waiting: send fewer at "
     "a time";
 
+std::string sort_pattern_text(const kv::AccessRefusal& refusal) {
+  return refusal.object + " option of SORT denied due to insufficient ACL permissions.";
+}
+
 }  // namespace
 
 std::string refusal_text(const kv::AccessRefusal& refusal) {
@@ -23,6 +27,8 @@ std::string refusal_text(const kv::AccessRefusal& refusal) {
       return "NOPERM this user has no permissions to access one of the keys used as arguments";
     case kv::AccessRefusal::Of::kTooLong:
       return fmt::format("ERR {}", kTakesLong);
+    case kv::AccessRefusal::Of::kSortPattern:
+      return "ERR " + sort_pattern_text(refusal);
     case kv::AccessRefusal::Of::kAllKeys:
       break;
   }
@@ -38,6 +44,8 @@ std::string dry_run_text(const kv::AccessRefusal& refusal) {
       return fmt::format("This user has no permissions to access the '{}' key", refusal.object);
     case kv::AccessRefusal::Of::kTooLong:
       return kTakesLong;
+    case kv::AccessRefusal::Of::kSortPattern:
+      return sort_pattern_text(refusal);
     case kv::AccessRefusal::Of::kAllKeys:
       break;
   }

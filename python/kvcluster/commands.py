@@ -133,6 +133,10 @@ def optional_items(reply: Reply) -> list[bytes | None]:
     return [optional_bytes(item) for item in reply]
 
 
+def optional_float(reply: Reply) -> float | None:
+    return None if reply is None else float(reply)
+
+
 def optional_int(reply: Reply) -> int | None:
     return None if reply is None else int(reply)
 

@@ -16,6 +16,7 @@ import hiredis
 import pytest
 
 from compared_collections import UNORDERED, collection_commands, plain_score, without_order
+from compared_computed import COMPUTED_WITH_RIGHTS, computed_command
 from compared_scripts import ASKING, LUA, NOT_IN_SCRIPTS
 from kvcluster import LocalCluster
 from kvcluster.ports import ReservedPort
@@ -70,6 +71,8 @@ class Commands:
         return ["EVAL", pick(ASKING), "0", *command]
 
     def _one(self) -> list[str]:
+        if self._random.random() < 0.15:
+            return computed_command(self._random)
         pick = self._random.choice
         key, other, value, number = (
             pick(KEYS + STREAMS[:1]),
@@ -292,6 +295,26 @@ def test_every_reply_is_that_of_redis(both: Both) -> None:
     assert not found, "\n".join(found)
 
 
+@pytest.mark.parametrize("protocol", ["2", "3"])
+def test_what_is_computed_is_what_redis_computes(both: Both, protocol: str) -> None:
+    for seed in SEEDS:
+        rng = random.Random(f"{seed} {protocol}")
+        for server in both:
+            server.ask(["HELLO", protocol])
+            server.ask(["FLUSHALL"])
+        for _ in range(COMMANDS // 2):
+            command = computed_command(rng)
+            here, there = (server.ask(command) for server in both)
+            assert alike(here, there), f"{seed}: {command}: Redis {there!r}, here {here!r}"
+
+
+@pytest.mark.parametrize("count", [0, 10, 1000, 50_000])
+def test_a_hyperloglog_has_the_bytes_of_redis(both: Both, count: int) -> None:
+    commands = [["PFADD", "h", *map(str, range(count))], ["GET", "h"], ["PFCOUNT", "h"], ["PING"]]
+    here, there = (server.ask_for_bytes(commands) for server in both)
+    assert here == there
+
+
 # What is seldom right by chance, and the words of errors. A line each, in this order.
 SCRIPT = """
 SET int 12345
@@ -420,6 +443,7 @@ RULES = [
     "+@transaction", "+@hash", "+@nosuch", "+get", "-get", "+set", "-set", "+client", "-client",
     "+client|id", "-client|kill", "+client|nosuch", "+select|0", "-select|0", "+nosuch", "-del",
     "(+@all ~a*)", "(%R~k* +get)", "(+nosuch)", "clearselectors", "reset", "zz", "",
+    "+@geo", "-@geo", "+@hyperloglog", "+@bitmap", "+@list", "-@set", "+@sortedset",
 ]  # fmt: skip
 
 
@@ -430,7 +454,7 @@ def test_users_have_the_rights_that_redis_gives_them(both: Both) -> None:
         for _ in range(8):
             rules = rng.choices(RULES, k=rng.randint(1, 5))
             lines = [["ACL", "SETUSER", "bob", *rules], ["ACL", "GETUSER", "bob"]]
-            asked = rng.sample(COMMANDS_WITH_RIGHTS, 20)
+            asked = rng.sample(COMMANDS_WITH_RIGHTS + COMPUTED_WITH_RIGHTS, 25)
             lines += [["ACL", "DRYRUN", "bob", *words.split()] for words in asked]
             for line in lines:
                 here, there = (as_told(line, server.ask(line)) for server in both)

@@ -39,6 +39,7 @@ def test_commands_choices_options_and_typed_keys_are_completed(desk: ShellDesk) 
     assert complete(desk.shell, "hgeta") == ["hgetall"]
     assert complete(desk.shell, "zrange k 0 -1 w") == ["WITHSCORES"]
     assert complete(desk.shell, "zunion 1 k aggregate ") == ["SUM", "MIN", "MAX"]
+    assert complete(desk.shell, "geosearch k fromlonlat 1 2 by") == ["BYRADIUS", "BYBOX"]
     assert complete(desk.shell, "help stat") == ["status"]
     assert complete(desk.shell, "frob x") == []
 

@@ -1,4 +1,4 @@
-"""Hashes, lists, sets and sorted sets: what people use daily, by the names of Redis's commands.
+"""Hashes, lists, sets, sorted sets, bitmaps and more, by the names of Redis's commands.
 
 `Client`, `AsyncClient` and `Batch` all have these methods. Each stands here once, and shows the
 command that it makes: of a `Command[int]` a client returns the int, an `AsyncClient` when it is
@@ -12,13 +12,28 @@ They need feature level 4, as a cluster has it from the start, or after `finish_
 
 from __future__ import annotations
 
+from kvcluster.collections.algorithms import Algorithms
+from kvcluster.collections.bitmaps import Bitmaps
 from kvcluster.collections.hashes import Hashes
+from kvcluster.collections.hyperloglogs import HyperLogLogs
 from kvcluster.collections.lists import Lists
+from kvcluster.collections.places import Place, Places
 from kvcluster.collections.sets import Sets
 from kvcluster.collections.sorted_sets import SortedSets
 
-__all__ = ["Collections", "Hashes", "Lists", "Sets", "SortedSets"]
+__all__ = [
+    "Algorithms",
+    "Bitmaps",
+    "Collections",
+    "Hashes",
+    "HyperLogLogs",
+    "Lists",
+    "Place",
+    "Places",
+    "Sets",
+    "SortedSets",
+]
 
 
-class Collections(Hashes, Lists, Sets, SortedSets):
+class Collections(Hashes, Lists, Sets, SortedSets, Bitmaps, HyperLogLogs, Places, Algorithms):
     """All of them."""

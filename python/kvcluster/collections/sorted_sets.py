@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kvcluster.collections.overloaded import Bound, Scored, by_rank, by_score
-from kvcluster.commands import Command, optional_int, reading, writing
+from kvcluster.commands import Command, optional_float, optional_int, reading, writing
 from kvcluster.replies import Key, Reply, Value
 from kvcluster.shared_method import shared_method
 
@@ -79,7 +79,7 @@ class SortedSets:
     @shared_method
     def zscore(self, key: Key, member: Value) -> Command[float | None]:
         """The score of a member. None: it is not there."""
-        return reading(_optional_float, "ZSCORE", key, member)
+        return reading(optional_float, "ZSCORE", key, member)
 
     @shared_method
     def zrank(self, key: Key, member: Value, *, reverse: bool = False) -> Command[int | None]:
@@ -153,10 +153,6 @@ def _members(with_scores: bool, *words: Value) -> Command[Any]:
 def _number(value: Bound) -> str:
     """With as many digits as make the same number again."""
     return value if isinstance(value, str) else repr(float(value))
-
-
-def _optional_float(reply: Reply) -> float | None:
-    return None if reply is None else float(reply)
 
 
 def _pairs(reply: Reply) -> list[Scored]:

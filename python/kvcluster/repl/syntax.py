@@ -1,7 +1,7 @@
 """The arguments of commands as a text, and what is still to come of them.
 
 `name` must be given, `[...]` may be, `a|b` is a choice, `name [name ...]` may be repeated. Words in
-capitals are typed as they are.
+capitals are typed as they are. `<a b|c d>` is a choice of several words that must be made.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ def _written(argument: Reply) -> str:
         inner = ""
     elif kind in ("oneof", "block"):
         inner = written(parts["arguments"], "|" if kind == "oneof" else " ")
+    if kind == "oneof" and " " in inner and "optional" not in flags:
+        inner = f"<{inner}>"
     once = f"{token} {inner}".strip()
     if "optional" in flags:
         return f"[{once} ...]" if "multiple" in flags else f"[{once}]"
@@ -47,9 +49,13 @@ class Item:
         return self.text.startswith("[")
 
     @property
+    def is_bracketed(self) -> bool:
+        return self.text.startswith(("[", "<"))
+
+    @property
     def alternatives(self) -> list[list[str]]:
         """The pieces of each choice."""
-        inner = self.text[1:-1] if self.is_optional else self.text
+        inner = self.text[1:-1] if self.is_bracketed else self.text
         return [_parted(choice, " ") for choice in _parted(inner, "|")]
 
     def may_be(self, argument: str) -> bool:
@@ -90,7 +96,7 @@ def _parted(syntax: str, separator: str) -> list[str]:
     found = [""]
     depth = 0
     for sign in syntax:
-        depth += (sign == "[") - (sign == "]")
+        depth += (sign in "[<") - (sign in "]>")
         if sign == separator and depth == 0:
             found.append("")
         else:
@@ -109,7 +115,7 @@ def remaining(syntax: str, arguments: Sequence[str]) -> list[Item]:
             pending.pop(0)
             continue
         option = next((piece for piece in pieces if argument.upper() in piece.keywords), None)
-        if option is not None and option.is_optional:
+        if option is not None and option.is_bracketed:
             chosen = [c[1:] for c in option.alternatives if c[0] == argument.upper()]
             pending = [Item("|".join(words)) for words in zip(*chosen, strict=False)]
             pieces.remove(option)

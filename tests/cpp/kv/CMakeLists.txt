@@ -1,6 +1,7 @@
 kv_test(kv
   SOURCES
     bit_commands_test.cpp
+    bitfield_commands_test.cpp
     change_observer_test.cpp
     collection_commands_test.cpp
     command_syntax_test.cpp
@@ -11,9 +12,12 @@ kv_test(kv
     entry_work_test.cpp
     error_line_test.cpp
     expiry_commands_test.cpp
+    geo_test.cpp
     glob_test.cpp
+    hyperloglog_test.cpp
     inspect_request_test.cpp
     keyspace_commands_test.cpp
+    lcs_command_test.cpp
     long_double_test.cpp
     map_table_test.cpp
     object_commands_test.cpp
@@ -25,6 +29,7 @@ kv_test(kv
     script_language_test.cpp
     script_test.cpp
     session_test.cpp
+    sort_commands_test.cpp
     stream_commands_test.cpp
     string_commands_test.cpp
     transaction_test.cpp

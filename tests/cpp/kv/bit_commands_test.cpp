@@ -52,5 +52,30 @@ TEST(BitCommands, AnyRangeIsCounted) {
   EXPECT_EQ(machine.run({"BITCOUNT", "a"}), std::to_string(std::ranges::count(bits, '1')));
 }
 
+TEST(BitCommands, ZerosFollowAValueUnlessTheRangeHasAnEnd) {
+  Machine machine;
+  machine.run({"SET", "a", "\xff\xff\xff"});
+  EXPECT_EQ(machine.run_line("BITPOS a 0 1"), "24");
+  EXPECT_EQ(machine.run_line("BITPOS a 0 1 -1"), "-1");
+  EXPECT_EQ(machine.run_line("BITPOS a 1 11 13 BIT"), "11");
+}
+
+TEST(BitCommands, BitopPadsShorterValuesWithZeros) {
+  Machine machine;
+  machine.run_line("MSET a 1111111111 b 222222222");
+  EXPECT_EQ(machine.run_line("BITOP OR a a b"), "10");
+  EXPECT_EQ(machine.run_line("GET a"), R"("3333333331")");
+  EXPECT_EQ(machine.run_line("BITOP AND a a missing"), "10");
+  EXPECT_EQ(machine.run_line("BITCOUNT a"), "0");
+}
+
+TEST(BitCommands, WhatBitopMakesCountsForTheCommandsAfterIt) {
+  Machine machine;
+  machine.run_line("SETBIT long 8000000 1");
+  std::vector<Words> commands(100, {"APPEND", "new", "x"});
+  commands[0] = {"BITOP", "NOT", "new", "long"};
+  EXPECT_TRUE(machine.run_transaction(commands).starts_with("-ERR this would keep"));
+}
+
 }  // namespace
 }  // namespace kvcluster::kv

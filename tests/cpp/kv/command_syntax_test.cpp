@@ -21,6 +21,7 @@ std::string text_of(const Argument& argument) {
   const bool is_token = argument.type == "pure-token";
   std::string body = is_token ? "" : argument.name;
   if (argument.type == "oneof") body = text_of(argument.arguments, "|");
+  if (argument.type == "oneof" && !argument.optional && body.contains(' ')) body = "<" + body + ">";
   if (argument.type == "block") body = text_of(argument.arguments);
   std::string text = argument.token;
   if (!text.empty() && !is_token) text += ' ';
@@ -41,7 +42,16 @@ std::string text_of(const std::vector<Argument>& arguments, BytesView between) {
 using Words = std::vector<std::string>;
 constexpr const char* kNumber = "#";  // stands for any
 
-// Every way to give the argument, with a placeholder for each number and "1" for all else.
+std::string example_of(const Argument& argument) {
+  if (argument.type == "integer" || argument.type == "unix-time") return kNumber;
+  if (argument.name == "newkey") return "2";
+  if (argument.name == "unit") return "km";
+  if (argument.name == "encoding") return "u8";
+  if (argument.name == "operator") return "AND";
+  return argument.name.ends_with("-member") ? "[1" : "1";
+}
+
+// Every way to give the argument, with a placeholder for each number.
 std::vector<Words> ways(const Argument& argument);
 
 // The shortest way to give them all, then every other one of each of them in turn.
@@ -77,11 +87,7 @@ std::vector<Words> ways(const Argument& argument) {
   } else if (argument.type == "pure-token") {
     return {{argument.token}};
   } else {
-    const bool is_number = argument.type == "integer" || argument.type == "unix-time";
-    found = {{is_number                            ? kNumber
-              : argument.name == "newkey"          ? "2"
-              : argument.name.ends_with("-member") ? "[1"
-                                                   : "1"}};
+    found = {{example_of(argument)}};
   }
   if (!argument.token.empty()) {
     for (Words& way : found) way.insert(way.begin(), argument.token);

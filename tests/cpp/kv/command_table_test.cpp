@@ -60,6 +60,7 @@ TEST(ArgumentCounts, FollowFromTheSyntax) {
   EXPECT_EQ(counted("key [key ...] timeout"), "-3 1 -2 1");
   EXPECT_EQ(counted("key field value [field value ...]"), "-4 1 1 1");
   EXPECT_EQ(counted("[section [section ...]]"), "-1 0 0 0");
+  EXPECT_EQ(counted("key <FROM member|AT x y> [ASC]"), "-4 1 1 1");
   EXPECT_EQ(counted("STREAM key"), "-2 2 2 1") << "a subcommand and what belongs to it";
 }
 

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +27,13 @@ inline Result<RequestInfo> encode_words(const Words& words, Bytes& out, const Li
                                         const Asker& asker = {}) {
   const std::vector<BytesView> args(words.begin(), words.end());
   return encode_request(args, limits, out, asker);
+}
+
+inline Words words_in(const std::string& line) {
+  std::istringstream in(line);
+  Words words;
+  for (std::string word; in >> word;) words.push_back(word);
+  return words;
 }
 
 inline std::string shown(const Reply& reply);
@@ -66,6 +74,7 @@ class Machine {
     if (!info) return "-" + info.error().context;
     return shown(run_encoded(encoded, info->is_write));
   }
+  std::string run_line(const std::string& line) { return run(words_in(line)); }
 
   Reply run_encoded(BytesView encoded, bool is_write) {
     if (!is_write) return state.read(encoded, clock_ms);

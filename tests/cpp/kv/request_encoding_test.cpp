@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <sstream>
 
 #include "kv/command_table.hpp"
 #include "kv/machine_fixture.hpp"
@@ -23,6 +22,26 @@ const std::vector<Sample>& samples() {
     {"APPEND k v", "27008080800102016b0176"},
     {"BITCOUNT k", "1900000101016b"},
     {"BITCOUNT k 1 9 BIT", "1901021201016b"},
+    {"BITFIELD k SET u8 0 1", "590005016b0353455402753801300131"},
+    {"BITFIELD_RO k GET u8 0", "930004016b034745540275380130"},
+    {"BITOP XOR d k l", "580004030164016b016c"},
+    {"BITPOS k 1 2 9 BIT", "9207041201016b"},
+    {"GEOADD g NX 1 2 m", "521003016708c32800b145881b46016d"},
+    {"GEODIST g m n km", "9700040167016d016e026b6d"},
+    {"GEOHASH g m", "9600020167016d"},
+    {"GEOPOS g m", "9500020167016d"},
+    {"GEORADIUS g 1 2 3 km STOREDIST d", "5c010004016401670028bff0000000000000c000000000000000c0a7700000000000c0a7700000000000c08f400000000000"},
+    {"GEORADIUS_RO g 1 2 3 m WITHHASH", "9802000301670028bff0000000000000c000000000000000c008000000000000c008000000000000bff0000000000000"},
+    {"GEORADIUSBYMEMBER g m 3 m DESC", "985000030167016d2880000000000000008000000000000000c008000000000000c008000000000000bff0000000000000"},
+    {"GEORADIUSBYMEMBER_RO g m 3 m WITHCOORD", "984400030167016d2880000000000000008000000000000000c008000000000000c008000000000000bff0000000000000"},
+    {"GEOSEARCH g FROMLONLAT 1 2 BYBOX 4 6 m COUNT 2", "9888040301670028bff0000000000000c000000000000000c000000000000000c008000000000000bff0000000000000"},
+    {"GEOSEARCHSTORE d g FROMMEMBER m BYRADIUS 3 m COUNT 2 ANY", "5c60040401640167016d2880000000000000008000000000000000c008000000000000c008000000000000bff0000000000000"},
+    {"LCS k l IDX MINMATCHLEN 2", "9a020402016b016c"},
+    {"PFADD h a", "5a000201680161"},
+    {"PFCOUNT h i", "94000201680169"},
+    {"PFMERGE h i", "5b000201680169"},
+    {"SORT g BY w* STORE d", "5d00060164016702425902772a0553544f52450164"},
+    {"SORT_RO g ALPHA GET #", "990004016705414c504841034745540123"},
     {"COPY k l", "311002016b016c"},
     {"COPY k l REPLACE", "310002016b016c"},
     {"COPY k l DB 1", "3c100202016b016c"},
@@ -202,18 +221,11 @@ std::string hex(BytesView bytes) {
   return text;
 }
 
-Words words_of(const std::string& command) {
-  std::istringstream in(command);
-  Words words;
-  for (std::string word; in >> word;) words.push_back(word);
-  return words;
-}
-
 TEST(RequestEncoding, NeverChanges) {
   for (const Sample& sample : samples()) {
     Bytes encoded;
     const Limits limits = {.max_value_bytes = 1U << 20U};  // APPEND and SETRANGE carry it
-    ASSERT_TRUE(encode_words(words_of(sample.command), encoded, limits, {.level = 3}))
+    ASSERT_TRUE(encode_words(words_in(sample.command), encoded, limits, {.level = 3}))
         << sample.command;
     EXPECT_EQ(hex(encoded), sample.hex) << sample.command;
     EXPECT_TRUE(inspect_request(encoded)) << sample.command;
@@ -223,7 +235,7 @@ TEST(RequestEncoding, NeverChanges) {
 TEST(RequestEncoding, HasASampleOfEveryCommand) {
   for (const DataCommand* command : data_commands()) {
     const bool found = std::ranges::any_of(samples(), [&](const Sample& sample) {
-      std::string name = words_of(sample.command).front();
+      std::string name = words_in(sample.command).front();
       std::ranges::transform(name, name.begin(), [](unsigned char c) { return std::tolower(c); });
       return name == command->name;
     });

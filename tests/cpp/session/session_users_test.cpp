@@ -187,6 +187,24 @@ TEST_F(SessionUsers, ReadingAndWritingAreTwoRights) {
   EXPECT_TRUE(may({"XREAD", "STREAMS", "r", "b", "0", "0"}));
 }
 
+TEST_F(SessionUsers, AKeyAfterStoreNeedsTheRightToWrite) {
+  view.known.level = kKnownLevels.newest;
+  become({"allcommands", "%R~r*", "%W~w*"});
+  EXPECT_TRUE(may({"SORT", "r", "STORE", "w"}));
+  EXPECT_FALSE(may({"SORT", "r", "STORE", "w", "BY", "STORE", "STORE", "r"}));
+  EXPECT_TRUE(may({"GEORADIUSBYMEMBER", "r", "STORE", "1", "m", "STORE", "w"}));
+  EXPECT_FALSE(may({"GEORADIUS", "r", "1", "1", "1", "m", "STORE", "w", "STORE", "r"}));
+}
+
+TEST_F(SessionUsers, ThePatternsOfSortNeedTheRightToReadAllKeys) {
+  view.known.level = kKnownLevels.newest;
+  become({"allcommands", "~r*", "%W~*"});
+  EXPECT_TRUE(ask({"SORT", "r", "BY", "r*"}).starts_with("-ERR BY option of SORT denied"));
+  EXPECT_TRUE(ask({"SORT_RO", "r", "GET", "*"}).starts_with("-ERR GET option of SORT denied"));
+  become({"allcommands", "%R~*"});
+  EXPECT_EQ(told({"SORT", "r", "BY", "r*", "GET", "*"}), "*0\r\n");
+}
+
 TEST_F(SessionUsers, SubcommandsHaveRightsOfTheirOwn) {
   become({"+@all", "-@dangerous"});
   EXPECT_TRUE(ask({"CLIENT", "ID"}).starts_with(":"));

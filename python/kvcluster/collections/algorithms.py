@@ -1,0 +1,48 @@
+"""Sorting and comparing values on the node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kvcluster.commands import Command, optional_items, reading
+from kvcluster.replies import Key, Value
+from kvcluster.shared_method import shared_method
+
+
+class Algorithms:
+    """Sorting and comparing values on the node."""
+
+    @shared_method
+    def sort(
+        self,
+        key: Key,
+        *,
+        by: Key | None = None,
+        get: Key | Sequence[Key] = (),
+        alpha: bool = False,
+        reverse: bool = False,
+        offset: int = 0,
+        count: int | None = None,
+    ) -> Command[list[bytes | None]]:
+        """The elements of a list, set or sorted set, sorted as numbers.
+
+        Args:
+            by: sorts by other keys: `"age/*"`, or `"user/*->age"` for the field of a hash. The `*`
+                stands for the element.
+            get: patterns whose values are given instead of each element, None where there is none.
+                `"#"` is the element itself.
+            alpha: sorts by bytes.
+        """
+        words: list[Value] = ["LIMIT", offset, -1 if count is None else count]
+        if by is not None:
+            words += ["BY", by]
+        for pattern in [get] if isinstance(get, str | bytes) else get:
+            words += ["GET", pattern]
+        if alpha:
+            words.append("ALPHA")
+        return reading(optional_items, "SORT_RO", key, *words, "DESC" if reverse else "ASC")
+
+    @shared_method
+    def lcs(self, key: Key, other: Key) -> Command[bytes]:
+        """The longest common subsequence of two strings."""
+        return reading(bytes, "LCS", key, other)

@@ -1,0 +1,59 @@
+#include "kv/hyperloglog/hyperloglog.hpp"
+
+#include <gmock/gmock.h>
+
+#include "kv/machine_fixture.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+using testing::HasSubstr;
+
+HyperLogLog sketch_of_numbers(int count) {
+  HyperLogLog sketch;
+  for (int i = 0; i < count; ++i) sketch.add(std::to_string(i));
+  return sketch;
+}
+
+TEST(HyperLogLog, EstimatesAlikeAfterEitherEncoding) {
+  for (const int count : {0, 1, 100, 1500, 2500, 100'000}) {
+    const HyperLogLog sketch = sketch_of_numbers(count);
+    EXPECT_NEAR(static_cast<double>(sketch.estimate()), count, count * 0.03);
+    EXPECT_EQ(sketch.encode().size() == HyperLogLog::kDenseBytes, count > 2000);
+    EXPECT_EQ(HyperLogLog::decode(sketch.encode()).value().estimate(), sketch.estimate());
+  }
+}
+
+TEST(HyperLogLog, RefusesTooFewAndTooManyRegisters) {
+  const Bytes whole = sketch_of_numbers(20).encode();
+  for (std::size_t size = 0; size < whole.size(); ++size) {
+    EXPECT_FALSE(HyperLogLog::decode(whole.substr(0, size))) << size;
+  }
+  EXPECT_FALSE(HyperLogLog::decode(whole + '\x80'));
+  EXPECT_FALSE(HyperLogLog::decode(whole.substr(0, HyperLogLog::kHeaderBytes) + "\x7f\xfe\x83"));
+}
+
+TEST(HyperLogLog, SaturatesWithForgedRegisters) {
+  Bytes forged("HYLL\0", 5);
+  forged.resize(HyperLogLog::kDenseBytes, '\xff');
+  EXPECT_EQ(HyperLogLog::decode(forged).value().estimate(), INT64_MAX);
+}
+
+TEST(HyperLogLog, AMergeKeepsTheElementsAndTheExpiryOfItsDestination) {
+  Machine machine;
+  machine.run_line("PFADD a 1 2");
+  machine.run_line("PFADD b 2 3");
+  machine.run_line("PEXPIRE a 500");
+  EXPECT_EQ(machine.run_line("PFMERGE a b missing"), "+OK");
+  EXPECT_EQ(machine.run_line("PFCOUNT a"), "3");
+  EXPECT_EQ(machine.run_line("PTTL a"), "500");
+}
+
+TEST(HyperLogLog, TooManyAreNotCountedAtOnce) {
+  Words words(1002, "a");
+  words[0] = "PFCOUNT";
+  EXPECT_THAT(Machine().run(words), HasSubstr("waiting"));
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
