@@ -12,9 +12,9 @@ from pathlib import Path
 from kvcluster.wording import table
 from tests.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
 from tests.compatibility.running import run_suite
-from tests.compatibility.servers import cluster_of_three, redis_program
-from tests.compatibility.sources import FetchError
-from tests.compatibility.suites import SUITES
+from tests.compatibility.servers import redis_program
+from tests.compatibility.sources import RESP_REPOSITORY, FetchError
+from tests.compatibility.suites import SUITES, fetch_suite
 
 _ROOT = Path(__file__).resolve().parents[2]
 
@@ -33,32 +33,40 @@ def _redis_version() -> str:
 def main() -> int:
     parser = argparse.ArgumentParser(
         prog="./dev compat",
-        description="Runs the tests of Redis and redis-py against three nodes; writes a page.",
+        description="Runs other people's tests of Redis against three nodes; writes a page.",
     )
     parser.add_argument(
-        "--only", choices=SUITES, help="one suite; of the other, what its last run here has shown"
+        "--only", choices=SUITES, help="one suite; of the others, what their last run here showed"
     )
-    only = parser.parse_args().only
+    parser.add_argument(
+        "--resp-repository",
+        metavar="FOLDER",
+        default=RESP_REPOSITORY,
+        help="a local clone of resp-compatibility [%(default)s]",
+    )
+    arguments = parser.parse_args()
     place = _ROOT / "build" / "compatibility"
     place.mkdir(parents=True, exist_ok=True)
-    for name, kind in SUITES.items():
-        if only not in (None, name):
-            continue
+    troubles = []
+    for name in [arguments.only] if arguments.only else SUITES:
         _say(f"fetching {name}")
         try:
-            with cluster_of_three() as server:
-                suite = kind.fetch(place, server.port)
+            suite = fetch_suite(name, place, arguments.resp_repository)
         except FetchError as error:
-            print(error, file=sys.stderr)
-            return 1
+            troubles.append(f"{name} was not run, because it could not be fetched: {error}")
+            continue
         section = Section(suite.title, suite.version, run_suite(suite, place, _say))
         (place / f"{name}.pickle").write_bytes(pickle.dumps(section))
     kept = [file for name in SUITES if (file := place / f"{name}.pickle").exists()]
     sections = [pickle.loads(file.read_bytes()) for file in kept]
-    if len(sections) == len(SUITES):
+    if len(sections) == len(SUITES) and not troubles:
         (_ROOT / "docs" / "compatibility.md").write_text(page(_redis_version(), sections))
+    else:
+        _say("docs/compatibility.md stays as it is: it needs a run of every suite")
     _say("\n".join(table(SUMMARY_HEADINGS, summary(sections))))
-    return 0
+    for trouble in troubles:
+        print(trouble, file=sys.stderr)
+    return 1 if troubles else 0
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
-"""Fetches others' tests: Redis's from the distribution's source package, redis-py's from PyPI."""
+"""Fetches others' tests: Redis's from the distribution's source package, redis-py's from PyPI,
+resp-compatibility from GitHub."""
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -11,6 +13,8 @@ from pathlib import Path
 
 # Each suite of source packages that the machine knows as binary packages.
 _SOURCE_LINES = "deb-src $(REPO_URI) $(RELEASE) $(COMPONENT)"
+RESP_REPOSITORY = "https://github.com/tair-opensource/resp-compatibility"
+RESP_COMMIT = "ed92742275c71141e554230e68b108ea4a91b805"
 
 
 class FetchError(Exception):
@@ -56,6 +60,23 @@ def fetch_redis_py(place: Path) -> tuple[Path, Path]:
         _run([str(python), "-m", "pip", "install", "-r", str(source / "dev_requirements.txt")])
         stamp.touch()
     return source, python
+
+
+def fetch_resp_compatibility(place: Path, repository: str) -> Path:
+    """A checkout of `RESP_COMMIT`. `repository` is an address, or the folder of a clone."""
+    source = place / f"resp-compatibility-{RESP_COMMIT[:7]}"
+    if (source / "cts.json").exists():
+        return source
+    shutil.rmtree(source, ignore_errors=True)
+    try:
+        _run(["git", "clone", "--quiet", "--no-checkout", "--", repository, str(source)])
+        _run(["git", "checkout", "--quiet", RESP_COMMIT], source)
+    except FetchError as error:
+        raise FetchError(
+            f"{error}\nGet a clone of {RESP_REPOSITORY} that has commit {RESP_COMMIT[:7]}, "
+            "and name its folder: ./dev compat --only resp --resp-repository FOLDER"
+        ) from None
+    return source
 
 
 def _run(command: Sequence[str], place: Path | None = None) -> str:

@@ -1,14 +1,20 @@
-"""The two suites: how one runs a part of them against a server, and in which parts."""
+"""The suites: how one runs a part of them against a server, and in which parts."""
 
 from __future__ import annotations
 
 import subprocess
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.compatibility.servers import ask
-from tests.compatibility.sources import fetch_redis, fetch_redis_py
+from tests.compatibility.servers import ask, cluster_of_three
+from tests.compatibility.sources import (
+    RESP_COMMIT,
+    fetch_redis,
+    fetch_redis_py,
+    fetch_resp_compatibility,
+)
 
 _HERE = Path(__file__).resolve().parent
 # Stress tests, and what needs commands for the developers of Redis or a replica of its kind.
@@ -62,10 +68,6 @@ class RedisPySuite:
     python: Path
     title = "The tests of redis-py"
 
-    @classmethod
-    def fetch(cls, place: Path, _port: int) -> RedisPySuite:
-        return cls(*fetch_redis_py(place))
-
     @property
     def version(self) -> str:
         return self.source.name.replace("redis-", "redis-py ")
@@ -86,8 +88,31 @@ class RedisPySuite:
         return Command(words, self.source, environment)
 
 
-Suite = RedisSuite | RedisPySuite
-SUITES: dict[str, type[RedisSuite] | type[RedisPySuite]] = {
-    "tcl": RedisSuite,
-    "redis-py": RedisPySuite,
-}
+@dataclass(frozen=True)
+class RespSuite:
+    """The cases of tair-opensource/resp-compatibility for a single Redis 7.0."""
+
+    source: Path
+    title = "resp-compatibility for Redis 7.0"
+    version = f"commit {RESP_COMMIT[:7]}"
+
+    def parts(self) -> list[str]:
+        return ["cts.json"]
+
+    def command(self, _part: str, port: int, outcomes: Path) -> Command:
+        words = [sys.executable, str(_HERE / "resp_suite.py"), str(port), str(outcomes)]
+        return Command(words, self.source, {"PYTHONPATH": str(self.source)})
+
+
+Suite = RedisSuite | RedisPySuite | RespSuite
+SUITES = ("tcl", "redis-py", "resp")
+
+
+def fetch_suite(name: str, place: Path, resp_repository: str) -> Suite:
+    """One of `SUITES`, with its sources below `place`."""
+    if name == "resp":
+        return RespSuite(fetch_resp_compatibility(place, resp_repository))
+    if name == "redis-py":
+        return RedisPySuite(*fetch_redis_py(place))
+    with cluster_of_three() as server:
+        return RedisSuite.fetch(place, server.port)

@@ -1,5 +1,7 @@
 """How `./dev compat` counts tests, and finds the cause of those that fail."""
 
+from pathlib import Path
+
 import pytest
 
 from tests.compatibility.outcomes import (
@@ -12,6 +14,7 @@ from tests.compatibility.outcomes import (
     wanted_tests,
 )
 from tests.compatibility.page import Section, page
+from tests.compatibility.sources import FetchError, fetch_resp_compatibility
 
 OF_REDIS = """\
 begun\tunit/scan::SCAN basic\t
@@ -69,3 +72,8 @@ def test_what_redis_passes_is_counted_here() -> None:
 )
 def test_a_cause_is_found_in_the_text_of_the_error(message: str, cause: str) -> None:
     assert cause_of(Outcome("unit/scan::SCAN", "failed", message)) == cause
+
+
+def test_a_repository_that_cannot_be_cloned_is_named_with_a_remedy(tmp_path: Path) -> None:
+    with pytest.raises(FetchError, match=r"(?s)nowhere.*--resp-repository FOLDER"):
+        fetch_resp_compatibility(tmp_path, str(tmp_path / "nowhere"))

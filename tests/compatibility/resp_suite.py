@@ -1,0 +1,59 @@
+"""Runs the cases of resp-compatibility with its own runner, and writes down each outcome.
+
+    python resp_suite.py PORT OUTCOMES
+
+Its checkout is the working directory and on `PYTHONPATH`. The lines are those of `redis_suite.tcl`.
+"""
+
+from __future__ import annotations
+
+import importlib
+import json
+import sys
+from argparse import Namespace
+from pathlib import Path
+from typing import Any
+
+import redis
+
+_CASES = "cts.json"
+_REDIS_VERSION = "7.0.0"
+
+
+def _run_case(runner: Any, case: dict[str, Any], port: int) -> tuple[str, str]:
+    """The outcome and its reason."""
+    runner.g_results.clear()
+    # The cases expect raw RESP2, and some leave their connection subscribed.
+    with redis.Redis("127.0.0.1", port, protocol=2, decode_responses=True) as runner.r:
+        runner.r.response_callbacks = {}
+        try:
+            runner.run_test(case)
+        except redis.RedisError as error:  # in the FLUSHALL before the case
+            return "failed", _reason(error)
+    result = runner.g_results.get(case["since"])
+    if result is None:
+        return "left_out", f"not for a single Redis {_REDIS_VERSION}"
+    return ("failed", _reason(result.failed[0].reason)) if result.failed else ("passed", "")
+
+
+def _reason(why: str | Exception) -> str:
+    return why if isinstance(why, str) else f"{type(why).__name__}: {why}"
+
+
+def _line(*fields: str) -> str:
+    return "\t".join(field.encode("unicode_escape").decode() for field in fields) + "\n"
+
+
+def main(port: int, outcomes: Path) -> None:
+    runner: Any = importlib.import_module("resp_compatibility")
+    runner.args = Namespace(cluster=False, specific_version=_REDIS_VERSION)
+    with outcomes.open("a", buffering=1) as file:
+        for case in json.loads(Path(_CASES).read_text()):
+            name = f"{_CASES}::{case['name']}"
+            file.write(_line("begun", name, ""))
+            outcome, reason = _run_case(runner, case, port)
+            file.write(_line(outcome, name, reason))
+
+
+if __name__ == "__main__":
+    main(int(sys.argv[1]), Path(sys.argv[2]))
