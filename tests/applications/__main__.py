@@ -1,10 +1,10 @@
-"""Libraries of Node.js and Go that work on Redis, as they are, over a killed leader.
+"""Libraries that work on Redis, as they are, over a killed leader.
 
-    python -m tests.applications [node] [go]
+    python -m tests.applications [node] [go] [java] [python]
 
 Each program gets the port of a node that outlives the leader. It says when it is at work, is told
 that the leader is gone, goes on, and ends with what it has seen, or with an error. The libraries
-are installed below build/applications. Those of Python: `tests/py/test_applications.py`.
+are installed below build/applications. More of Python: `tests/py/test_applications.py`.
 """
 
 import os
@@ -42,7 +42,34 @@ def go_programs() -> Iterator[tuple[str, list[str]]]:
         yield folder.parent.name, [str(place / folder.parent.name)]
 
 
-LANGUAGES = {"node": node_programs, "go": go_programs}
+def java_programs() -> Iterator[tuple[str, list[str]]]:
+    place = BUILD / "java"
+    shutil.copytree(SOURCES / "java", place, dirs_exist_ok=True)
+    build = ["mvn", "--batch-mode", "--quiet", f"-Dmaven.repo.local={BUILD / 'maven'}"]
+    build += ["compile", "dependency:copy-dependencies"]
+    subprocess.run(build, cwd=place, check=True, stdout=sys.stderr)
+    classes = f"{place}/target/classes:{place}/target/dependency/*"
+    for program in sorted((SOURCES / "java").glob("src/main/java/programs/*.java")):
+        yield program.stem, ["java", "-cp", classes, f"programs.{program.stem}"]
+
+
+def python_programs() -> Iterator[tuple[str, list[str]]]:
+    place, sources = BUILD / "python", SOURCES / "python"
+    python = str(place / "bin" / "python")
+    subprocess.run([sys.executable, "-m", "venv", place], check=True)
+    install = [python, "-m", "pip", "install", "--quiet", "-r", "requirements.txt"]
+    subprocess.run(install, cwd=sources, check=True, stdout=sys.stderr)
+    for program in sorted(sources.glob("programs/*.py")):
+        # -P keeps a program from hiding the library that it is named after.
+        yield program.stem, ["env", f"PYTHONPATH={sources}", python, "-P", str(program)]
+
+
+LANGUAGES = {
+    "node": node_programs,
+    "go": go_programs,
+    "java": java_programs,
+    "python": python_programs,
+}
 
 
 def verdict(cluster: LocalCluster, command: list[str]) -> tuple[bool, str]:

@@ -19,8 +19,14 @@ from dogpile.cache import make_region
 from flask_limiter import Limiter
 from limits import RateLimitItemPerHour
 from limits.storage import RedisStorage
-from limits.strategies import FixedWindowRateLimiter, RateLimiter, SlidingWindowCounterRateLimiter
+from limits.strategies import (
+    FixedWindowRateLimiter,
+    MovingWindowRateLimiter,
+    RateLimiter,
+    SlidingWindowCounterRateLimiter,
+)
 from pottery import NextID, PrimitiveError, Redlock
+from redis_lock import Lock as SignallingLock
 from redlock import Redlock as PlainRedlock
 
 from kvcluster import LocalCluster
@@ -141,10 +147,24 @@ def test_a_lock_is_never_held_twice(survivor: Survivor, new_lock: Callable[..., 
     assert found_held == []
 
 
+def test_python_redis_lock_keeps_its_owner(survivor: Survivor) -> None:
+    with redis.Redis(port=survivor.port) as connection:
+        owner, rival = (SignallingLock(connection, "lock", expire=60) for _ in range(2))
+        assert owner.acquire(blocking=False)  # waiting for it needs BLPOP
+        survivor.kill_leader()
+        assert not rival.acquire(blocking=False)
+        assert rival.get_owner_id() == owner.id
+        owner.extend(120)
+        owner.release()
+        assert rival.acquire(blocking=False)
+
+
 # --- limits ---
 
 
-@pytest.mark.parametrize("strategy", [FixedWindowRateLimiter, SlidingWindowCounterRateLimiter])
+@pytest.mark.parametrize(
+    "strategy", [FixedWindowRateLimiter, MovingWindowRateLimiter, SlidingWindowCounterRateLimiter]
+)
 def test_a_limit_is_never_exceeded(survivor: Survivor, strategy: type[RateLimiter]) -> None:
     limiter = strategy(RedisStorage(survivor.url))
     limit = RateLimitItemPerHour(500)

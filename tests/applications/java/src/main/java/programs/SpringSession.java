@@ -1,0 +1,58 @@
+package programs;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
+import org.springframework.data.redis.core.RedisTemplate;
+import org.springframework.data.redis.serializer.RedisSerializer;
+import org.springframework.session.Session;
+import org.springframework.session.SessionRepository;
+import org.springframework.session.data.redis.RedisSessionRepository;
+import turns.Turns;
+
+/** Sessions outlive the leader; then each gets a new id, as at a login, and is ended. */
+public final class SpringSession {
+  private static final int SESSIONS = 100;
+
+  private static <S extends Session> String begin(SessionRepository<S> sessions, int user) {
+    S session = sessions.createSession();
+    session.setAttribute("user", user);
+    sessions.save(session);
+    return session.getId();
+  }
+
+  private static <S extends Session> boolean goesOn(
+      SessionRepository<S> sessions, String id, Integer user) {
+    S session = sessions.findById(id);
+    if (session == null) {
+      return false;
+    }
+    String newId = session.changeSessionId();
+    sessions.save(session);
+    boolean kept = user.equals(sessions.findById(newId).getAttribute("user"));
+    sessions.deleteById(newId);
+    return kept && sessions.findById(id) == null && sessions.findById(newId) == null;
+  }
+
+  public static void main(String[] arguments) throws IOException {
+    var connections = new LettuceConnectionFactory("127.0.0.1", Integer.parseInt(arguments[0]));
+    connections.start();
+    var template = new RedisTemplate<String, Object>();
+    template.setConnectionFactory(connections);
+    template.setKeySerializer(RedisSerializer.string());
+    template.setHashKeySerializer(RedisSerializer.string());
+    template.afterPropertiesSet();
+    SessionRepository<?> sessions = new RedisSessionRepository(template);
+
+    var ids = new ArrayList<String>();
+    for (int user = 0; user < SESSIONS; user++) {
+      ids.add(begin(sessions, user));
+    }
+    Turns.haveTheLeaderKilled();
+    int kept = 0;
+    for (int user = 0; user < SESSIONS; user++) {
+      kept += goesOn(sessions, ids.get(user), user) ? 1 : 0;
+    }
+    Turns.check(kept == SESSIONS, "%d of %d sessions went on".formatted(kept, SESSIONS));
+  }
+}

@@ -1,0 +1,19 @@
+"""What a program says to tests/applications/__main__.py, and hears from it."""
+
+import sys
+from typing import NoReturn
+
+HOST = "127.0.0.1"
+PORT = int(sys.argv[1])
+
+
+def have_the_leader_killed() -> None:
+    """Returns when another node leads."""
+    print("at work", flush=True)
+    sys.stdin.readline()
+
+
+def check(holds: bool, seen: str) -> NoReturn:
+    """Ends the program, with what it has seen."""
+    print(seen)
+    sys.exit(0 if holds else 1)
