@@ -1,0 +1,103 @@
+"""Collections of many pages in snapshots, backups and watches."""
+
+import itertools
+from pathlib import Path
+
+from conftest import StartCluster
+from kvcluster import Client, LocalCluster
+
+TYPES = ("hash", "list", "set", "zset")
+# Some of them are longer than a page.
+ELEMENTS = [b"%04d" % n + b"." * (3000 if n % 500 == 0 else 50) for n in range(2000)]
+SHORT_LOG = {
+    "memtable-bytes": 64 * 1024,
+    "wal-checkpoint-bytes": 64 * 1024,
+    "retained-log-bytes": 16 * 1024,
+}
+
+
+def fill(client: Client, prefix: str, elements: list[bytes]) -> None:
+    client.hset(f"{prefix}hash", {each: each[:4] for each in elements})
+    client.rpush(f"{prefix}list", *elements)
+    client.sadd(f"{prefix}set", *elements)
+    client.zadd(f"{prefix}zset", {each: -int(each[:4]) for each in elements})
+
+
+def assert_holds(client: Client, prefix: str, elements: list[bytes]) -> None:
+    assert client.hgetall(f"{prefix}hash") == {each: each[:4] for each in elements}
+    assert client.lrange(f"{prefix}list", 0, -1) == elements
+    assert client.smembers(f"{prefix}set") == set(elements)
+    assert client.zrange(f"{prefix}zset", 0, -1) == elements[::-1]
+
+
+def keep_some_and_delete_some(client: Client) -> None:
+    """The pages of the deleted collections are erased by later entries."""
+    fill(client, "kept:", ELEMENTS[:1500])
+    fill(client, "deleted:", ELEMENTS)
+    client.execute("DEL", *(f"deleted:{name}" for name in TYPES))
+
+
+def assert_goes_on(cluster: LocalCluster) -> None:
+    """The kept collections grow, and new ones meet none of the old pages."""
+    with cluster.client() as client:
+        fill(client, "kept:", ELEMENTS[1500:])
+        fill(client, "deleted:", ELEMENTS[:100])
+        assert_holds(client, "kept:", ELEMENTS)
+        assert_holds(client, "deleted:", ELEMENTS[:100])
+    cluster.wait_for_convergence()
+    cluster.assert_hashes_equal(full=True)
+
+
+def test_a_lagging_node_gets_them_in_a_snapshot(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options=SHORT_LOG)
+    lagging = next(node for node in cluster.ids if node != cluster.wait_for_leader())
+    cluster.kill(lagging)
+    with cluster.client() as client:
+        keep_some_and_delete_some(client)
+        written = max(status.last_index for status in cluster.statuses().values())
+
+        def pushed_out_of_the_logs() -> bool:
+            client.put("filler", bytes(64 * 1024))
+            return all(status.first_index > written for status in cluster.statuses().values())
+
+        cluster.wait_for(pushed_out_of_the_logs, what="compacted logs", timeout=30)
+    cluster.restart(lagging)
+    cluster.wait_for_convergence()
+    assert_goes_on(cluster)
+    assert "snapshot_installed" in {
+        each.name for each in cluster.timeline() if each.node == lagging
+    }
+
+
+def test_a_restored_cluster_has_them(start_cluster: StartCluster, tmp_path: Path) -> None:
+    with start_cluster(nodes=1, faults=False).client() as client:
+        keep_some_and_delete_some(client)
+        client.backup(tmp_path / "backup")
+    restored = start_cluster(faults=False, backup=tmp_path / "backup")
+    restored.wait_for(
+        lambda: {each.phase for each in restored.statuses().values()} == {"serving"},
+        what="the data on all nodes",
+        timeout=30,
+    )
+    assert_goes_on(restored)
+
+
+def test_a_watch_tells_of_their_keys_and_never_of_their_pages(client: Client) -> None:
+    with client.watch("") as watch:
+
+        def told(count: int) -> list[tuple[str, str]]:
+            return [(each.kind, each.key.decode()) for each in itertools.islice(watch, count)]
+
+        fill(client, "", ELEMENTS)
+        assert told(4) == [("change", name) for name in TYPES]
+        # These leave the lengths as they are.
+        client.hset("hash", {ELEMENTS[700]: "else"})
+        client.lset("list", 700, ELEMENTS[701])
+        assert told(2) == [("change", "hash"), ("change", "list")]
+        client.execute("RENAME", "set", "renamed")
+        assert sorted(told(2)) == [("change", "renamed"), ("delete", "set")]
+        client.delete("list")
+        client.execute("PEXPIRE", "zset", 1)
+        assert told(3) == [("delete", "list"), ("change", "zset"), ("expire", "zset")]
+        client.put("last", "")
+        assert told(1) == [("put", "last")]
