@@ -45,7 +45,7 @@ std::optional<Bytes> owned(const std::optional<py::bytes>& bytes) {
 
 Action action_of(const RawAction& raw) {
   const auto& [kind, key, argument, expected, expected_revision, result, succeeded, revision] = raw;
-  return {.kind = enumerator(kind, ActionKind::kAppend, "kind of action"),
+  return {.kind = enumerator(kind, ActionKind::kWriteCollection, "kind of action"),
           .key = Bytes(view(key)),
           .argument = owned(argument),
           .expected = owned(expected),

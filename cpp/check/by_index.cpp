@@ -211,16 +211,18 @@ class Replay {
       if (action.key != read.key || is_read(action.kind) || !action.succeeded) continue;
       if (action.kind == ActionKind::kAdd) {
         written = action.result;
-      } else if (action.kind == ActionKind::kAppend || action.kind == ActionKind::kDelete) {
+      } else if (action.kind == ActionKind::kAppend || action.kind == ActionKind::kDelete ||
+                 is_on_collection(action.kind)) {
         written.reset();
       } else {
         written = action.argument;
       }
     }
     if (!written || written == read.result) return std::nullopt;
-    return contradiction({write.position, position},
-                         fmt::format("revision {} of {} is {}, yet #2 read {}", write.index,
-                                     quoted(read.key), quoted(written), quoted(read.result)));
+    return contradiction(
+        {write.position, position},
+        fmt::format("revision {} of {} is {}, yet #2 read {}", write.index, in_quotes(read.key),
+                    in_quotes(written), in_quotes(read.result)));
   }
 
   const History& history_;

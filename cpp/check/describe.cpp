@@ -7,6 +7,8 @@
 #include <iterator>
 #include <vector>
 
+#include "check/words.hpp"
+
 namespace kvcluster::check {
 namespace {
 
@@ -14,9 +16,14 @@ constexpr std::size_t kShownBytes = 40;
 constexpr std::size_t kShownRows = 40;
 constexpr std::size_t kFirstRows = 4;
 
+std::string quoted_words(const std::optional<Bytes>& packed) {
+  const auto words = unpack_words(packed.value_or(Bytes()));
+  return in_quotes(words ? std::optional(fmt::format("{}", fmt::join(*words, " "))) : packed);
+}
+
 std::string call(const Action& action) {
-  const std::string key = quoted(action.key);
-  const std::string argument = quoted(action.argument);
+  const std::string key = in_quotes(action.key);
+  const std::string argument = in_quotes(action.argument);
   switch (action.kind) {
     case ActionKind::kGet:
       return "get " + key;
@@ -27,13 +34,16 @@ std::string call(const Action& action) {
     case ActionKind::kDelete:
       return "delete " + key;
     case ActionKind::kCompareAndSet:
-      return fmt::format("put {} = {} if {}", key, argument, quoted(action.expected));
+      return fmt::format("put {} = {} if {}", key, argument, in_quotes(action.expected));
     case ActionKind::kCompareRevision:
       return fmt::format("put {} = {} if at revision {}", key, argument, action.expected_revision);
     case ActionKind::kAdd:
       return fmt::format("add {} to {}", action.argument.value_or("?"), key);
     case ActionKind::kAppend:
       return fmt::format("append {} to {}", argument, key);
+    case ActionKind::kReadCollection:
+    case ActionKind::kWriteCollection:
+      return fmt::format("{} on {}", quoted_words(action.argument), key);
   }
   return "?";
 }
@@ -42,7 +52,8 @@ std::string result(const Action& action) {
   const std::string revision =
       action.revision == 0 ? "" : fmt::format(" (revision {})", action.revision);
   if (!action.succeeded) return "refused";
-  if (action.kind == ActionKind::kGet) return quoted(action.result) + revision;
+  if (is_on_collection(action.kind)) return quoted_words(action.result);
+  if (action.kind == ActionKind::kGet) return in_quotes(action.result) + revision;
   return (action.result ? *action.result : "ok") + revision;
 }
 
@@ -56,7 +67,7 @@ std::string joined(const Operation& operation, Describe describe) {
 
 }  // namespace
 
-std::string quoted(const std::optional<Bytes>& value) {
+std::string in_quotes(const std::optional<Bytes>& value) {
   if (!value) return "absent";
   std::string text = "\"";
   for (const char each : value->substr(0, kShownBytes)) {

@@ -10,7 +10,7 @@
 namespace kvcluster::check {
 
 // "text" with what is not printable escaped, cut when it is long; `absent` without a value.
-[[nodiscard]] std::string quoted(const std::optional<Bytes>& value);
+[[nodiscard]] std::string in_quotes(const std::optional<Bytes>& value);
 
 // put "x" = "1"; a transaction in braces.
 [[nodiscard]] std::string describe_call(const Operation& operation);

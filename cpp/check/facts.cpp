@@ -39,6 +39,8 @@ std::optional<ValueNumber> needed_value(Model& model, const Step& step) {
     case ActionKind::kPut:
     case ActionKind::kCompareRevision:
     case ActionKind::kAppend:
+    case ActionKind::kReadCollection:
+    case ActionKind::kWriteCollection:
       return std::nullopt;
   }
   return std::nullopt;
@@ -59,6 +61,8 @@ std::optional<ValueNumber> made_value(const Step& step, bool is_known) {
       return std::nullopt;
     case ActionKind::kGet:
     case ActionKind::kAppend:
+    case ActionKind::kReadCollection:
+    case ActionKind::kWriteCollection:
       return std::nullopt;
   }
   return std::nullopt;
@@ -134,6 +138,8 @@ void Facts::classify(const Step& step, bool is_known) {
       slot.is_opaque = slot.is_opaque || !is_known || !step.is_told || !step.delta;
       return;
     case ActionKind::kAppend:
+    case ActionKind::kReadCollection:
+    case ActionKind::kWriteCollection:
       if (is_refused) return;
       slot.is_plain = false;
       slot.is_opaque = true;

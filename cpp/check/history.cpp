@@ -26,6 +26,10 @@ std::string_view to_string(ActionKind kind) {
       return "add";
     case ActionKind::kAppend:
       return "append";
+    case ActionKind::kReadCollection:
+      return "read collection";
+    case ActionKind::kWriteCollection:
+      return "write collection";
   }
   return "?";
 }

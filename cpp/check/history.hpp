@@ -26,6 +26,10 @@ enum class ActionKind : std::uint8_t {
   kCompareRevision,  // writes `argument` if the revision is `expected_revision` (0: absent)
   kAdd,              // adds the decimal `argument` (a missing value is 0); `result` is the sum
   kAppend,           // appends `argument` (a missing value is empty); `result` is its length
+  // A command of collection.hpp. `argument` is its words without the key, and `result` the strings
+  // and numbers of its reply (none for nil), both packed (words.hpp).
+  kReadCollection,
+  kWriteCollection,
 };
 
 // One step on one key.
@@ -39,8 +43,8 @@ struct Action {
   // What the client was told; without meaning when the outcome is unknown.
   std::optional<Bytes> result = std::nullopt;  // kGet: the value, nullopt: absent. kAdd, kAppend:
                                                // decimal; nullopt: the client was not told it
-  bool succeeded = true;  // of the kinds that can fail. kGet, kAdd, kAppend: false when refused for
-                          // what the value is, which is not judged
+  bool succeeded = true;  // of the kinds that can fail. kGet, kAdd, kAppend, on collections: false
+                          // when refused for what the value is, which is not judged
   std::uint64_t revision = 0;  // of the value that was read or written; 0: not told
 
   friend bool operator==(const Action&, const Action&) = default;
@@ -74,8 +78,14 @@ struct Operation {
 using History = std::vector<Operation>;
 
 // True when the action can change nothing, whatever it finds.
-[[nodiscard]] constexpr bool is_read(ActionKind kind) { return kind == ActionKind::kGet; }
+[[nodiscard]] constexpr bool is_read(ActionKind kind) {
+  return kind == ActionKind::kGet || kind == ActionKind::kReadCollection;
+}
 [[nodiscard]] bool is_read(const Operation& operation);
+
+[[nodiscard]] constexpr bool is_on_collection(ActionKind kind) {
+  return kind == ActionKind::kReadCollection || kind == ActionKind::kWriteCollection;
+}
 
 // "put", "compare and set", ...
 [[nodiscard]] std::string_view to_string(ActionKind kind);

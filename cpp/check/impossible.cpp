@@ -90,7 +90,8 @@ class Finder {
   }
 
   std::string held(const Fact& fact) const {
-    return fmt::format("{} = {}", quoted(Bytes(model_.key(fact.slot))), model_.shown(fact.value));
+    return fmt::format("{} = {}", in_quotes(Bytes(model_.key(fact.slot))),
+                       model_.shown(fact.value));
   }
 
   template <typename... Names>
@@ -195,7 +196,7 @@ class Finder {
       if (writers(fact) == 1 && !fact.makers.empty()) ops.push_back(fact.makers.front());
     }
     const auto name = [&](std::optional<OpNumber> op) { return label(ops, op.value_or(0)); };
-    const std::string key = quoted(Bytes(model_.key(slot)));
+    const std::string key = in_quotes(Bytes(model_.key(slot)));
     const std::string from =
         zone.first ? fmt::format("from the return of #{}", name(zone.first)) : "from the start";
     const std::string witnesses =

@@ -38,7 +38,7 @@ std::string describe_stuck(Model& model, const SearchResult& found) {
   if (!stuck) return "No order explains all answers.";
   std::vector<std::string> cells;
   for (const Step& step : model.steps(*stuck)) {
-    cells.push_back(fmt::format("{} = {}", quoted(Bytes(model.key(step.slot))),
+    cells.push_back(fmt::format("{} = {}", in_quotes(Bytes(model.key(step.slot))),
                                 model.shown(model.value_at(state, step.slot))));
   }
   return fmt::format(
@@ -104,7 +104,8 @@ Verdict check_group(const History& history, std::vector<std::size_t> positions,
   } else if (found.finding == Finding::kUndecided) {
     verdict.explanation = fmt::format(
         "undecided: the search over {} operations that touch {} ended at its limits after {} steps",
-        positions.size(), quoted(history[positions.front()].actions.front().key), found.explored);
+        positions.size(), in_quotes(history[positions.front()].actions.front().key),
+        found.explored);
     verdict.piece = std::move(positions);
   }
   verdict.explored = found.explored;

@@ -5,6 +5,7 @@
 #include <tuple>
 #include <unordered_set>
 
+#include "check/collection.hpp"
 #include "check/describe.hpp"
 
 namespace kvcluster::check {
@@ -49,7 +50,9 @@ std::optional<Bytes> Model::value(ValueNumber number) const {
 }
 
 std::string Model::shown(ValueNumber number) const {
-  return number != kAbsent && number == unseen_ ? "another value" : quoted(value(number));
+  if (const auto text = describe_collection(value(number).value_or(Bytes())))
+    return in_quotes(text);
+  return number != kAbsent && number == unseen_ ? "another value" : in_quotes(value(number));
 }
 
 ValueNumber Model::intern(BytesView value) {
@@ -78,17 +81,19 @@ Step Model::compile(const Action& action) {
   const auto number = [this](const std::optional<Bytes>& value) {
     return value ? intern(*value) : kAbsent;
   };
-  return {.kind = action.kind,
-          .succeeded = action.succeeded,
-          .is_told = action.result.has_value(),
-          .same_entry = false,
-          .slot = slot_of(action.key),
-          .argument = number(action.argument),
-          .expected = number(action.expected),
-          .result = number(action.result),
-          .delta = parse_number(action.argument.value_or(Bytes())),
-          .revision = action.revision,
-          .expected_revision = action.expected_revision};
+  return {
+      .kind = action.kind,
+      .succeeded = action.succeeded,
+      .is_told = action.result.has_value(),
+      .same_entry = false,
+      .has_model = !is_on_collection(action.kind) || is_modelled(action.argument.value_or(Bytes())),
+      .slot = slot_of(action.key),
+      .argument = number(action.argument),
+      .expected = number(action.expected),
+      .result = number(action.result),
+      .delta = parse_number(action.argument.value_or(Bytes())),
+      .revision = action.revision,
+      .expected_revision = action.expected_revision};
 }
 
 void Model::compile(const Operation& operation) {
@@ -102,6 +107,7 @@ void Model::compile(const Operation& operation) {
     if (!is_known && action.kind == ActionKind::kCompareRevision && operation.actions.size() > 1) {
       is_inexact_ = true;
     }
+    if (!step.has_model) is_inexact_ = true;
     steps_.push_back(step);
   }
   const bool is_passive =
@@ -127,7 +133,8 @@ void Model::merge_unseen_values() {
     return (static_cast<std::uint64_t>(step.slot) << 32U) | value;
   };
   for (const Step& step : steps_) {
-    if (step.kind == ActionKind::kAdd || step.kind == ActionKind::kAppend) {
+    if (step.kind == ActionKind::kAdd || step.kind == ActionKind::kAppend ||
+        is_on_collection(step.kind)) {
       is_computed[step.slot] = true;
     }
     if (step.kind == ActionKind::kGet) named.insert(fact(step, step.result));
@@ -234,6 +241,9 @@ std::optional<Model::Cell> Model::after(const Step& step, const Cell& cell, bool
       return after_add(step, cell, is_known);
     case ActionKind::kAppend:
       return after_append(step, cell, is_known);
+    case ActionKind::kReadCollection:
+    case ActionKind::kWriteCollection:
+      return after_collection(step, cell, is_known);
   }
   return std::nullopt;
 }
@@ -276,6 +286,18 @@ std::optional<Model::Cell> Model::after_append(const Step& step, const Cell& cel
     return std::nullopt;
   }
   return written(step, cell, intern(text));
+}
+
+std::optional<Model::Cell> Model::after_collection(const Step& step, const Cell& cell,
+                                                   bool is_known) {
+  if (is_known && !step.succeeded) return cell;
+  if (!step.has_model) return std::nullopt;
+  const auto effect = run_on_collection(value(cell.value), texts_[step.argument - 1],
+                                        value(step.result).value_or(Bytes()));
+  if (!effect) return is_known ? std::nullopt : std::optional(cell);  // the store refuses it
+  if (is_known && step.is_told && !effect->explains_reply) return std::nullopt;
+  if (is_read(step.kind)) return cell;
+  return written(step, cell, effect->value.empty() ? kAbsent : intern(effect->value));
 }
 
 }  // namespace kvcluster::check

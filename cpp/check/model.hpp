@@ -29,6 +29,7 @@ struct Step {
   bool is_told;     // `result` was told
   bool same_entry;  // an earlier step of the operation may have written this slot, under the same
                     // revision
+  bool has_model;   // false: a command on a collection that the checker does not know
   SlotNumber slot;
   ValueNumber argument;
   ValueNumber expected;
@@ -81,8 +82,8 @@ class Model {
   // unknown outcome does what it can.
   [[nodiscard]] std::optional<State> apply(State state, OpNumber number);
 
-  // True when some unknown outcome could go two ways from one state, of which only one is tried: a
-  // search that finds nothing has then proved nothing.
+  // True when some unknown outcome could go two ways from one state, of which only one is tried,
+  // or a command has no model: a search that finds nothing has then proved nothing.
   [[nodiscard]] bool is_inexact() const { return is_inexact_; }
   [[nodiscard]] std::size_t memory_bytes() const {
     return states_.memory_bytes() + cells_.size() * kCellBytes + text_bytes_;
@@ -118,6 +119,8 @@ class Model {
                                                   bool is_known);
   [[nodiscard]] std::optional<Cell> after_add(const Step& step, const Cell& cell, bool is_known);
   [[nodiscard]] std::optional<Cell> after_append(const Step& step, const Cell& cell, bool is_known);
+  [[nodiscard]] std::optional<Cell> after_collection(const Step& step, const Cell& cell,
+                                                     bool is_known);
   [[nodiscard]] static std::optional<Cell> written(const Step& step, const Cell& cell,
                                                    ValueNumber value);
 

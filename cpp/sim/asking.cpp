@@ -1,10 +1,13 @@
 #include "sim/asking.hpp"
 
+#include <fmt/format.h>
+
 #include <optional>
 #include <string>
 #include <variant>
 
 #include "base/check.hpp"
+#include "check/words.hpp"
 #include "kv/request.hpp"
 
 namespace kvcluster::sim {
@@ -15,12 +18,30 @@ std::optional<Bytes> text_of(const kv::Reply& reply) {
   return bulk == nullptr ? std::nullopt : std::optional<Bytes>(bulk->bytes);
 }
 
+void flatten(const kv::Reply& reply, check::Words& words) {
+  if (const auto* bulk = std::get_if<kv::BulkString>(&reply.value)) {
+    words.push_back(bulk->bytes);
+  } else if (const auto* number = std::get_if<std::int64_t>(&reply.value)) {
+    words.push_back(std::to_string(*number));
+  } else if (const auto* score = std::get_if<double>(&reply.value)) {
+    words.push_back(fmt::format("{}", *score));
+  } else if (const auto* array = std::get_if<kv::Array>(&reply.value)) {
+    for (const kv::Reply& item : array->items) flatten(item, words);
+  } else if (const auto* map = std::get_if<kv::Map>(&reply.value)) {
+    for (const auto& [field, value] : map->items) {
+      flatten(field, words);
+      flatten(value, words);
+    }
+  }
+}
+
 }  // namespace
 
-Bytes encode_words(const std::vector<Bytes>& words) {
+Bytes encode_words(const std::vector<Bytes>& words, kv::Database database) {
   const std::vector<BytesView> views(words.begin(), words.end());
   Bytes out;
-  KV_CHECK(kv::encode_request(views, {}, out), "clients ask what the store knows");
+  KV_CHECK(kv::encode_request(views, {}, out, {.database = database}),
+           "clients ask what the store knows");
   return out;
 }
 
@@ -53,6 +74,13 @@ bool take_answer(check::Action& action, const kv::Reply& reply) {
     case check::ActionKind::kAppend:
       if (number != nullptr) action.result = std::to_string(*number);
       return number != nullptr;
+    case check::ActionKind::kReadCollection:
+    case check::ActionKind::kWriteCollection: {
+      check::Words words;
+      flatten(reply, words);
+      action.result = check::pack_words(words);
+      return true;
+    }
     default:
       return true;
   }

@@ -7,12 +7,13 @@
 #include "base/bytes.hpp"
 #include "base/random.hpp"
 #include "check/history.hpp"
+#include "kv/databases.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::sim {
 
 // Requires: the store knows the command.
-[[nodiscard]] Bytes encode_words(const std::vector<Bytes>& words);
+[[nodiscard]] Bytes encode_words(const std::vector<Bytes>& words, kv::Database database = 0);
 
 // Which nobody else writes: `name`, and sometimes up to `most` bytes behind it.
 [[nodiscard]] Bytes make_value(Random& random, Bytes name, std::size_t most);

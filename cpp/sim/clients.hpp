@@ -115,8 +115,9 @@ class Clients final : public CompletionSink {
 
   // workload.cpp
   [[nodiscard]] Request make_request(std::uint32_t client);
-  void encode(Request& request, std::vector<Bytes> words);
+  void encode(Request& request, std::vector<Bytes> words, kv::Database database = 0);
   void make_stream_call(Request& request, Client& client, const Bytes& prefix);
+  void make_typed_call(Request& request, Client& client, const Bytes& prefix);
   void make_transaction(Request& request, Client& client, const Bytes& prefix);
   // Takes the reply into the record. False: it is an error.
   [[nodiscard]] bool take_reply(Request& request, const kv::Reply& reply, Index index);

@@ -73,6 +73,7 @@ namespace kvcluster::sim {
   X(Expired, "the log's clock was moved for an expiry")                        \
   X(TransactionStopped, "a watched key stopped a transaction")                 \
   X(StreamTrimmed, "messages of a stream were trimmed")                        \
+  X(CollectionInPages, "a client read more of a collection than a page holds") \
   X(PeerRefused, "a node with an emptied disk was refused")                    \
   X(GenesisTaken, "an empty node took the genesis")                            \
   X(FrameCorrupt, "a corrupted frame closed a connection")                     \

@@ -132,7 +132,7 @@ void Node::format_with_backup() {
 
 bool Node::has_records_of_backup() const {
   for (std::uint64_t number = 1; number <= kBackupKeys; ++number) {
-    if (state().value_bytes(fmt::format("backup.{}", number)) == 0) return false;
+    if (state().value_bytes(0, fmt::format("backup.{}", number)) == 0) return false;
   }
   return true;
 }

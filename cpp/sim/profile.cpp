@@ -108,6 +108,15 @@ void draw_upgrades(Random random, Profile& profile) {
   profile.upgrade_interval = milliseconds(pick<std::uint64_t>(random, {1500, 5000}));
 }
 
+// The older program of a run with upgrades knows none of these types.
+void draw_types(Random random, Profile& profile) {
+  if (profile.upgrade_interval > Duration{} || !random.chance(1, 3)) return;
+  profile.typed_percent = static_cast<std::uint32_t>(random.between(20, 70));
+  profile.typed_database = pick<std::uint8_t>(random, {0, 0, 3, 15});
+  // Collections are large values: see draw_bounds.
+  profile.chunk_bytes = std::max<std::size_t>(profile.chunk_bytes, 2000);
+}
+
 void draw_beginning(Random random, Profile& profile) {
   if (!random.chance(1, 6)) return;
   profile.beginning = random.chance(1, 2) ? Beginning::kEmpty : Beginning::kRestored;
@@ -167,6 +176,7 @@ Profile draw_profile(std::uint64_t seed) {
   draw_members(stream(seed, Stream::kProfile, 11), profile);
   draw_upgrades(stream(seed, Stream::kProfile, 12), profile);
   draw_beginning(stream(seed, Stream::kProfile, 13), profile);
+  draw_types(stream(seed, Stream::kProfile, 14), profile);
   // From a state that is always a little old to one that is always new.
   profile.replica.applied_at_a_time = pick<std::size_t>(random, {1, 3, 20, 512});
   profile.replica.raft.commit_notice_entries = pick<std::uint64_t>(random, {1, 3, 64});
@@ -213,7 +223,7 @@ std::string describe(const Profile& profile) {
       "{} nodes, election timeout {}-{} ms, heartbeat {} ms, latency {}-{} us, loss {}/1000, "
       "duplicates {}/1000, reordered {}/1000, {}sync {}-{} us, segments of {}, checkpoint each {} "
       "bytes, chunks of {}, retained {}, append {}, page {}, {} clients each {} ms, {} % on "
-      "streams, {} pipelines of {}; a fault each {} ms: {}",
+      "streams, {} % on collections, {} pipelines of {}; a fault each {} ms: {}",
       profile.nodes, raft.election_timeout_min.count() / 1000,
       raft.election_timeout_max.count() / 1000, raft.heartbeat_interval.count() / 1000,
       profile.latency_min.count(), profile.latency_max.count(), profile.loss_permille,
@@ -221,7 +231,7 @@ std::string describe(const Profile& profile) {
       profile.sync_min.count(), profile.sync_max.count(), profile.wal.segment_bytes,
       profile.checkpoint_bytes, profile.chunk_bytes, raft.retained_log_bytes, raft.max_append_bytes,
       raft.max_committed_per_step, profile.clients, profile.think_time.count() / 1000,
-      profile.stream_percent, profile.pipelines, profile.pipeline_depth,
+      profile.stream_percent, profile.typed_percent, profile.pipelines, profile.pipeline_depth,
       profile.fault_interval.count() / 1000, kinds);
 }
 

@@ -76,6 +76,8 @@ struct Profile {
   std::uint8_t keys = 3;
   std::size_t value_bytes = 0;       // of the largest values; else they are a few
   std::uint32_t stream_percent = 0;  // of the requests are about streams
+  std::uint32_t typed_percent = 0;   // of the others are about collections: typed_calls.hpp
+  std::uint8_t typed_database = 0;   // where those are
   std::uint8_t pipelines = 0;        // connections that do not wait for replies
   std::uint64_t pipeline_depth = 2;  // commands in a row, at most
   Duration pipeline_pause{};         // mean, between two rows

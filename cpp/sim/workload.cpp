@@ -5,10 +5,12 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "kv/collection/sequence.hpp"
 #include "kv/request.hpp"
 #include "kv/users.hpp"
 #include "sim/asking.hpp"
 #include "sim/clients.hpp"
+#include "sim/typed_calls.hpp"
 
 namespace kvcluster::sim {
 namespace {
@@ -26,20 +28,30 @@ Bytes text_of(const kv::Reply& reply) {
   return bulk == nullptr ? Bytes() : bulk->bytes;
 }
 
+bool may_stand_in_script(BytesView command) {
+  return command != "EVAL" && command != "FCALL" && command != "FUNCTION";
+}
+
+bool read_several_pages(const Action& action) {
+  return action.kind == ActionKind::kReadCollection && action.result &&
+         action.result->size() > kv::Sequence::kPageBytes;
+}
+
 }  // namespace
 
-void Clients::encode(Request& request, std::vector<Bytes> words) {
+void Clients::encode(Request& request, std::vector<Bytes> words, kv::Database database) {
   Client& client = clients_[request.client];
   // The same, asked by a script. A cluster that begins with an older program knows none.
   const bool knows_scripts = profile_.upgrade_interval == Duration{};
-  if (request.mode == Mode::kWrite && knows_scripts && client.random.chance(1, 8)) {
+  if (request.mode == Mode::kWrite && knows_scripts && may_stand_in_script(words.front()) &&
+      client.random.chance(1, 8)) {
     words.insert(words.begin(), {"EVAL", "return redis.pcall(unpack(ARGV))", "0"});
     coverage_.hit(Path::kScriptRun);
   }
   if (request.once) {
     words.insert(words.begin(), {"KV.ONCE", client.session, std::to_string(++client.sequence)});
   }
-  request.encoded = encode_words(words);
+  request.encoded = encode_words(words, database);
 }
 
 Clients::Request Clients::make_request(std::uint32_t number) {
@@ -65,6 +77,10 @@ Clients::Request Clients::make_request(std::uint32_t number) {
   };
   if (random.below(100) < profile_.stream_percent) {
     make_stream_call(request, client, prefix);
+    return request;
+  }
+  if (profile_.typed_percent > 0 && random.below(100) < profile_.typed_percent) {
+    make_typed_call(request, client, prefix);
     return request;
   }
   const std::uint64_t choice = random.below(100);
@@ -137,6 +153,17 @@ void Clients::make_stream_call(Request& request, Client& client, const Bytes& pr
   encode(request, request.stream->words());
 }
 
+void Clients::make_typed_call(Request& request, Client& client, const Bytes& prefix) {
+  TypedCall call = draw_typed_call(client.random, prefix, fmt::format("e{}", requests_.size()));
+  request.judged = call.action.has_value();
+  if (call.action) request.record.actions.push_back(*call.action);
+  if (call.action && check::is_read(call.action->kind)) {
+    request.mode = Mode::kRead;
+    request.once = false;
+  }
+  encode(request, std::move(call.words), profile_.typed_database);
+}
+
 void Clients::make_transaction(Request& request, Client& client, const Bytes& prefix) {
   const Bytes key = "r" + prefix;
   const Bytes counter = "n" + prefix;
@@ -187,6 +214,7 @@ bool Clients::take_reply(Request& request, const kv::Reply& reply, Index index) 
     return false;
   }
   Action& last = actions.back();
+  if (read_several_pages(last)) coverage_.hit(Path::kCollectionInPages);
   // A repeat has an entry of its own; what it answers is of the first one.
   if (request.attempt == 1 && request.mode == Mode::kWrite) {
     request.record.index = index.value();

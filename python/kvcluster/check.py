@@ -41,6 +41,7 @@ from kvcluster.history import (
     delete,
     get,
     incr,
+    on_collection,
     put,
 )
 from kvcluster.recorded_client import RecordedClient
@@ -179,5 +180,6 @@ __all__ = [
     "delete",
     "get",
     "incr",
+    "on_collection",
     "put",
 ]

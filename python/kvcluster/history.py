@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from kvcluster.errors import Corruption
+from kvcluster.reading_commands import READING_COMMANDS
 from kvcluster.replies import Key, Value, Versioned
 
 
@@ -30,6 +31,8 @@ class Kind(StrEnum):
     CAS_REVISION = "cas_revision"
     INCR = "incr"
     APPEND = "append"
+    READ_COLLECTION = "read_collection"
+    WRITE_COLLECTION = "write_collection"
 
 
 class Outcome(StrEnum):
@@ -49,7 +52,8 @@ class Action:
     """One step on one key, with what the client was told of it.
 
     Attributes:
-        argument: the value written, the text appended, or the decimal number added.
+        argument: the value written, the text appended, or the decimal number added. On a
+            collection the command, each word after its length (`4:HGET1:f`), as is its result.
         expected: of `CAS`: the value that must be there; None: there must be none.
         expected_revision: of `CAS_REVISION`; 0: there must be no value.
         result: the value read; the sum or length, in decimal; None: absent, or not told.
@@ -72,6 +76,8 @@ class Action:
             return replace(self, succeeded=False)
         if isinstance(answer, Versioned):
             return replace(self, result=answer.value, revision=answer.revision)
+        if self.kind in (Kind.READ_COLLECTION, Kind.WRITE_COLLECTION):
+            return replace(self, result=_packed(answer))
         if self.kind is Kind.GET:
             return replace(self, result=None if answer is None else _bytes(answer))
         if self.kind is Kind.CAS_REVISION and answer is not None:
@@ -85,6 +91,20 @@ class Action:
 
 def _bytes(value: object) -> bytes:
     return value if isinstance(value, bytes) else str(value).encode()
+
+
+def _packed(value: object) -> bytes:
+    """The strings and numbers in it, each after its length."""
+    if value is None:
+        return b""
+    if isinstance(value, dict):
+        return _packed(list(value.items()))
+    if isinstance(value, list | tuple | set):
+        return b"".join(map(_packed, value))
+    if isinstance(value, bool) or (isinstance(value, float) and value.is_integer()):
+        value = int(value)
+    word = _bytes(value)
+    return b"%d:%b" % (len(word), word)
 
 
 def get(key: Key) -> Action:
@@ -123,6 +143,16 @@ def incr(key: Key, by: int = 1) -> Action:
 def append(key: Key, text: Value) -> Action:
     """Answered with the length."""
     return Action(Kind.APPEND, _bytes(key), _bytes(text))
+
+
+def on_collection(command: str, key: Key, *arguments: Value) -> Action:
+    """A command on a hash, list, set or sorted set; answered with its reply.
+
+    The checker knows the commands that docs/testing.md lists. With another one it is undecided.
+    """
+    name = command.upper()
+    kind = Kind.READ_COLLECTION if name in READING_COMMANDS else Kind.WRITE_COLLECTION
+    return Action(kind, _bytes(key), _packed((name, *arguments)))
 
 
 @dataclass(frozen=True, slots=True)

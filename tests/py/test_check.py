@@ -30,6 +30,7 @@ from kvcluster.check import (
     delete,
     get,
     incr,
+    on_collection,
     put,
 )
 from kvcluster.cli.app import app
@@ -291,3 +292,15 @@ def test_an_impossible_read_is_found_wherever_it_stands(
     verdict = check(operations)
     assert verdict.finding is Finding.VIOLATION
     assert verdict.piece == (wrong,)
+
+
+def test_what_a_client_is_told_of_collections_is_judged(history: History) -> None:
+    history.invoke(1, on_collection("HSET", "h", "a", 1, "b", "")).ok(2)
+    history.invoke(1, on_collection("HGETALL", "h")).ok({b"b": b"", b"a": b"1"})
+    history.invoke(1, on_collection("SISMEMBER", "s", "a")).ok(False)
+    history.invoke(1, on_collection("LPOP", "l")).ok(None)
+    history.invoke(1, on_collection("ZADD", "z", 7, "job")).unknown()
+    history.invoke(2, on_collection("ZPOPMIN", "z")).ok([(b"job", 7.0)])
+    assert_linearizable(history)
+    history.invoke(3, on_collection("ZPOPMIN", "z")).ok([(b"job", 7.0)])
+    assert check(history).finding is Finding.VIOLATION

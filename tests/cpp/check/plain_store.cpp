@@ -44,6 +44,9 @@ void perform(PlainStore& store, Action& action, std::uint64_t index) {
       write(*action.result);
       return;
     }
+    case ActionKind::kReadCollection:
+    case ActionKind::kWriteCollection:
+      break;  // never drawn
     case ActionKind::kAppend: {
       const Bytes text = (is_there ? found->second.bytes : "") + *action.argument;
       write(text);

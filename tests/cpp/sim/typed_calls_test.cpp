@@ -1,0 +1,40 @@
+#include "sim/typed_calls.hpp"
+
+#include <gtest/gtest.h>
+
+#include <map>
+#include <string>
+
+#include "check/linearizability.hpp"
+#include "kv/machine_fixture.hpp"
+#include "sim/asking.hpp"
+
+namespace kvcluster::sim {
+namespace {
+
+// A client takes an error for "not applied", so a simulation would not notice a call that always
+// fails.
+TEST(TypedCalls, AreCarriedOutByAStateMachineAsTheCheckerExpects) {
+  kv::Machine machine;
+  Random random(1);
+  check::History history;
+  std::map<Bytes, int> successes;  // by command
+  for (std::int64_t now = 0; now < 2000; ++now) {
+    TypedCall call = draw_typed_call(random, std::to_string(now / 400), std::to_string(now));
+    Bytes encoded;
+    const auto info = kv::encode_words(call.words, encoded);
+    ASSERT_TRUE(info) << info.error().context;
+    ASSERT_NE(info->is_write, call.action && check::is_read(call.action->kind)) << call.words[0];
+    const kv::Reply reply = machine.run_encoded(encoded, info->is_write);
+    successes[call.words[0]] += reply.is_error() ? 0 : 1;
+    if (!call.action) continue;
+    ASSERT_TRUE(take_answer(*call.action, reply)) << kv::shown(reply);
+    history.push_back({.invoked = now, .returned = now, .actions = {*call.action}});
+  }
+  for (const auto& [command, count] : successes) EXPECT_GT(count, 0) << command;
+  const check::Verdict verdict = check::check_linearizable(history);
+  EXPECT_TRUE(verdict.linearizable()) << verdict.explanation;
+}
+
+}  // namespace
+}  // namespace kvcluster::sim
