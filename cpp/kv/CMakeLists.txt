@@ -16,12 +16,16 @@ kv_layer(kv
     command_syntax.cpp
     command_table.cpp
     databases.cpp
+    dump_commands.cpp
     encode_internal.cpp
     encode_request.cpp
     entry_work.cpp
     error_line.cpp
     expiry_commands.cpp
     expiry_options.cpp
+    function_commands.cpp
+    function_options.cpp
+    functions.cpp
     geo/area.cpp
     geo/geo_commands.cpp
     geo/geo_options.cpp
@@ -45,6 +49,9 @@ kv_layer(kv
     object_commands.cpp
     operation.cpp
     parse_command.cpp
+    rdb/packed.cpp
+    rdb/payload.cpp
+    rdb/value.cpp
     record.cpp
     reply.cpp
     request_format.cpp
@@ -55,11 +62,15 @@ kv_layer(kv
     script/arena.cpp
     script/base_library.cpp
     script/bit_library.cpp
+    script/context.cpp
+    script/environment.cpp
     script/interpreter.cpp
     script/json_library.cpp
     script/pack_library.cpp
     script/pattern.cpp
     script/redis_library.cpp
+    script/register_function.cpp
+    script/run.cpp
     script/sha1.cpp
     script/string_library.cpp
     script/table_shape.cpp
@@ -83,7 +94,8 @@ kv_layer(kv
     user_rights.cpp
     users.cpp
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
-  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua nlohmann_json::nlohmann_json OpenSSL::Crypto)
+  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua kvcluster::dep_lzf
+                  nlohmann_json::nlohmann_json OpenSSL::Crypto)
 
 # A fused multiply-add rounds differently, and only some processors have it: replicas would diverge.
 target_compile_options(kvcluster_kv PRIVATE -ffp-contract=off)

@@ -60,6 +60,16 @@ constexpr Category kCategories[] = {
     {"@scripting", 0, "scripting"},
 };
 
+// `names`: with | between them.
+bool is_listed(BytesView subcommand, BytesView names) {
+  while (!names.empty()) {
+    const std::size_t end = std::min(names.find('|'), names.size());
+    if (equals_ignoring_case(subcommand, names.substr(0, end))) return true;
+    names.remove_prefix(std::min(end + 1, names.size()));
+  }
+  return false;
+}
+
 }  // namespace
 
 std::vector<BytesView> flag_names(const Command& command) {
@@ -76,13 +86,10 @@ std::vector<BytesView> categories(const Command& command, BytesView subcommand) 
     if (command.has(flags) || command.group == group) found.push_back(name);
   }
   found.emplace_back(command.has(Command::kFast) ? "@fast" : "@slow");
-  bool is_admin = false;
-  for (BytesView left = command.admin_subcommands; !left.empty() && !is_admin;) {
-    const std::size_t end = std::min(left.find('|'), left.size());
-    is_admin = equals_ignoring_case(subcommand, left.substr(0, end));
-    left.remove_prefix(std::min(end + 1, left.size()));
+  if (is_listed(subcommand, command.write_subcommands)) found.emplace_back("@write");
+  if (is_listed(subcommand, command.admin_subcommands)) {
+    found.insert(found.end(), {"@admin", "@dangerous"});
   }
-  if (is_admin) found.insert(found.end(), {"@admin", "@dangerous"});
   return found;
 }
 
@@ -150,6 +157,12 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
 
 bool equals_ignoring_case(BytesView text, BytesView lower_case) {
   return std::ranges::equal(text, lower_case, {}, lower);
+}
+
+Bytes lower_case(BytesView text) {
+  Bytes lowered(text);
+  for (char& byte : lowered) byte = lower(byte);
+  return lowered;
 }
 
 void CommandIndex::add(const Command& command) {

@@ -77,6 +77,7 @@ struct Command {
   BytesView group;
   BytesView summary;
   ArgumentCounts counts;
+  BytesView write_subcommands{};  // in small letters, with | between: also @write
   BytesView admin_subcommands{};  // in small letters, with | between: also @admin and @dangerous
   KeyFinder find_keys = nullptr;  // where syntax and flags do not tell the keys and their use
 
@@ -103,6 +104,7 @@ struct Command {
 
 // True when both are the same but for the case of ASCII letters. Requires: `lower` is lower case.
 [[nodiscard]] bool equals_ignoring_case(BytesView text, BytesView lower);
+[[nodiscard]] Bytes lower_case(BytesView text);
 
 // Finds a command by its name, in any case, for every request.
 class CommandIndex {

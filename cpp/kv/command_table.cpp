@@ -9,11 +9,14 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr const CommandFamily* kFamilies[] = {
-    &kBitCommands,       &kBitFieldCommands, &kCollectionCommands,  &kExpiryCommands,
-    &kGeoCommands,       &kHashCommands,     &kHyperLogLogCommands, &kKeyspaceCommands,
-    &kKvCommands,        &kLcsCommands,      &kListCommands,        &kObjectCommands,
-    &kScriptCommands,    &kSetCommands,      &kSortCommands,        &kSortedSetCombineCommands,
-    &kSortedSetCommands, &kStreamCommands,   &kStringCommands,      &kUserCommands};
+    &kBitCommands,       &kBitFieldCommands, &kCollectionCommands,
+    &kDumpCommands,      &kExpiryCommands,   &kFunctionCommands,
+    &kGeoCommands,       &kHashCommands,     &kHyperLogLogCommands,
+    &kKeyspaceCommands,  &kKvCommands,       &kLcsCommands,
+    &kListCommands,      &kObjectCommands,   &kScriptCommands,
+    &kSetCommands,       &kSortCommands,     &kSortedSetCombineCommands,
+    &kSortedSetCommands, &kStreamCommands,   &kStringCommands,
+    &kUserCommands};
 
 struct Tables {
   std::vector<const DataCommand*> by_name;

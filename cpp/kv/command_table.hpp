@@ -44,7 +44,9 @@ struct CommandFamily {
 extern const CommandFamily kBitCommands;
 extern const CommandFamily kBitFieldCommands;
 extern const CommandFamily kCollectionCommands;
+extern const CommandFamily kDumpCommands;
 extern const CommandFamily kExpiryCommands;
+extern const CommandFamily kFunctionCommands;
 extern const CommandFamily kGeoCommands;
 extern const CommandFamily kHashCommands;
 extern const CommandFamily kHyperLogLogCommands;
@@ -67,5 +69,9 @@ extern const CommandFamily kUserCommands;
 
 // nullptr when there is none of this name (any case).
 [[nodiscard]] const DataCommand* find_data_command(BytesView name);
+
+// The first half of encode_request(), with its errors. The request borrows from the call.
+// Requires: a new request; the command takes so many arguments, and carries no other.
+[[nodiscard]] Status parse_request(const DataCommand& command, Call& call, Request& request);
 
 }  // namespace kvcluster::kv

@@ -77,11 +77,9 @@ Status check_sizes(const Request& request, const Limits& limits) {
 
 Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, const Limits& limits,
                                  const Asker& asker, bool blocking, Bytes& out) {
-  Request request{
-      .operation = command.operation, .flags = command.request_flags, .database = asker.database};
+  Request request;
   Call call{.name = command.name, .args = args, .limits = limits, .asker = asker};
-  KV_TRY(command.parse(call, request));
-  KV_TRY(check_sizes(request, limits));
+  KV_TRY(parse_request(command, call, request));
   if (!blocking) call.block_ms.reset();
   if (call.block_ms && !is_write(request.operation)) request.flags |= flag::kReadPositions;
   encode(request, out);
@@ -114,6 +112,14 @@ Result<RequestInfo> encode_once(Arguments args, const Limits& limits, const Aske
 }
 
 }  // namespace
+
+Status parse_request(const DataCommand& command, Call& call, Request& request) {
+  request.operation = command.operation;
+  request.flags = command.request_flags;
+  request.database = call.asker.database;
+  KV_TRY(command.parse(call, request));
+  return check_sizes(request, call.limits);
+}
 
 bool is_data_command(BytesView name) { return find_data_command(name) != nullptr; }
 

@@ -214,7 +214,8 @@ class Keyspace {
   // What undo_changes() restores beside the table.
   struct Before;
   std::unique_ptr<Before> before_;
-  Bytes fresh_;  // kept for its memory
+  std::vector<std::pair<std::uint64_t*, std::uint64_t>> erased_before_;  // changes of erased_
+  Bytes fresh_;                                                          // kept for its memory
 };
 
 }  // namespace kvcluster::kv

@@ -1,5 +1,6 @@
 // Changes of the keyspace that may be taken back.
 #include <optional>
+#include <ranges>
 #include <utility>
 #include <vector>
 
@@ -50,11 +51,10 @@ class HeldChanges final : public ChangeObserver {
 }  // namespace
 
 struct Keyspace::Before {
-  StateHash hash;
+  MultisetHash hash;
   Databases databases;
   std::uint64_t session_count;
   std::uint64_t longest_value;
-  ErasedRevisions erased;
   ExpiryStart expiry_start;
   ChangeObserver* observer;
   HeldChanges changes;
@@ -65,11 +65,10 @@ Keyspace::Keyspace(Table& table, StateHash& hash) : table_(table), hash_(hash) {
 Keyspace::~Keyspace() = default;
 
 void Keyspace::begin_undoable() {
-  before_ = std::make_unique<Before>(Before{.hash = hash_,
+  before_ = std::make_unique<Before>(Before{.hash = hash_.sum(),
                                             .databases = databases_,
                                             .session_count = session_count_,
                                             .longest_value = longest_value_,
-                                            .erased = erased_,
                                             .expiry_start = expiry_start_,
                                             .observer = observer_,
                                             .changes = {}});
@@ -84,16 +83,17 @@ void Keyspace::keep_changes() {
   observer_ = before_->observer;
   if (observer_ != nullptr) before_->changes.tell(*observer_);
   before_.reset();
+  erased_before_.clear();
 }
 
 void Keyspace::undo_changes() {
   table_.undo();
   pages_.undo();
-  hash_ = before_->hash;
+  hash_.undo(before_->hash);
   databases_ = before_->databases;
   session_count_ = before_->session_count;
   longest_value_ = before_->longest_value;
-  erased_ = before_->erased;
+  for (const auto& [place, revision] : std::views::reverse(erased_before_)) *place = revision;
   expiry_start_ = std::move(before_->expiry_start);
   before_->changes = {};
   keep_changes();

@@ -124,6 +124,12 @@ enum class Operation : std::uint8_t {
   kGeoSearchStore = 92,  // geo/geo_options.hpp
   kSortStore = 93,       // sort/sort_commands.cpp
 
+  kRunFunction = 96,    // as kRunScript, with the function's name
+  kLoadLibraries = 97,  // number: LoadPolicy; args: texts; flag kAlone: FUNCTION LOAD
+  kDeleteLibrary = 98,
+  kFlushLibraries = 99,
+  kRestore = 100,  // numbers: expiry, the RecordType; args: key, rdb::Value::content
+
   kLastWrite = 127,
 
   kItemCount = 128,    // number: the RecordType
@@ -154,6 +160,14 @@ enum class Operation : std::uint8_t {
   kGeoSearch = 152,
   kSort = 153,
   kCommonSubsequence = 154,  // LCS; number: the shortest match to answer
+
+  kReadFunction = 158,   // as kRunFunction
+  kListLibraries = 159,  // args: pattern; flag kWithValues: with their code
+  kDumpLibraries = 160,
+  kFunctionStats = 161,
+  kFunctionHelp = 162,
+  kDump = 163,
+  kRefuseRestore = 164,  // args: key, the error to answer if it is missing
 };
 
 namespace flag {

@@ -70,10 +70,8 @@ Result<ScriptHead> script_head(BytesView text) {
       return invalid_argument(fmt::format("ERR Unknown lua shebang option: {}", word));
     }
     for (const absl::string_view flag : absl::StrSplit(part.substr(6), ',', absl::SkipEmpty())) {
-      constexpr BytesView kFlags[] = {"no-writes", "allow-oom", "allow-stale", "no-cluster",
-                                      "allow-cross-slot-keys"};
       const BytesView name(flag.data(), flag.size());
-      if (std::ranges::find(kFlags, name) == std::end(kFlags)) {
+      if (std::ranges::find(kScriptFlags, name) == kScriptFlags.end()) {
         return invalid_argument(fmt::format("ERR Unexpected flag in script shebang: {}", name));
       }
       if (name == "no-writes") head.writes = false;
@@ -86,13 +84,15 @@ Status parse_script(Call& call, Request& request) {
   const BytesView script = call.args[1];
   KV_TRY(check_script(script));
   const auto count = parse_number(call.args[2]);
+  const bool is_function = call.name.starts_with("fcall");
+  if (!count && is_function) return invalid_argument("ERR Bad number of keys provided");
   if (!count) return std::unexpected(count.error());
   if (*count > std::ssize(call.args) - 3) {
     return invalid_argument("ERR Number of keys can't be greater than number of args");
   }
   if (*count < 0) return invalid_argument("ERR Number of keys can't be negative");
   const auto head = script_head(script);
-  if (head && !head->writes && !request.has(flag::kByName)) {
+  if (head && !head->writes && !request.has(flag::kByName) && !is_function) {
     request.operation = Operation::kReadScript;  // no entry
   }
   call.made = encode_terms(call.limits, call.asker);

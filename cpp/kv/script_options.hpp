@@ -1,5 +1,5 @@
 // What a script is run with, and the form in which the log carries it:
-//   args: the text, or its SHA-1 | the terms | keys... | arguments...
+//   args: the text, its SHA-1 or a function's name | the terms | keys... | arguments...
 //   terms: varint x 4 Limits | u8 Asker::level | Asker::user to the end
 #pragma once
 

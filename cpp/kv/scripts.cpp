@@ -6,8 +6,7 @@
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
-#include "kv/command_table.hpp"
-#include "kv/script/interpreter.hpp"
+#include "kv/script/run.hpp"
 #include "kv/user_rights.hpp"
 
 namespace kvcluster::kv {
@@ -16,25 +15,21 @@ Scripts::Scripts(Keyspace& keyspace) : keyspace_(keyspace) {}
 
 Scripts::~Scripts() = default;
 
-std::optional<Bytes> Scripts::text(BytesView sha1) const {
-  if (!has(sha1)) return std::nullopt;
-  const auto record = keyspace_.own_record(sha1);
-  if (!record) return std::nullopt;  // damaged: what is computed from here on is thrown away
-  Decoder in(*record);
-  in.varint();
-  in.u8();
-  return Bytes(in.raw(in.remaining()));
+std::optional<BytesView> Scripts::text(BytesView sha1) const {
+  const auto known = known_.find(sha1);
+  if (known == known_.end()) return std::nullopt;
+  return known->second.text;
 }
 
-void Scripts::add(BytesView sha1, BytesView text, const Known& known) {
+void Scripts::add(BytesView sha1, Known known) {
   Bytes record;
   Encoder encoder(record);
   encoder.varint(known.index);
   encoder.boolean(known.is_loaded);
-  encoder.raw(text);
+  encoder.raw(known.text);
   keyspace_.write_own_record(sha1, record);
-  known_.insert_or_assign(Bytes(sha1), known);
   count(known, 1);
+  known_.insert_or_assign(Bytes(sha1), std::move(known));
 }
 
 void Scripts::remove(Iterator script) {
@@ -44,7 +39,7 @@ void Scripts::remove(Iterator script) {
 }
 
 void Scripts::count(const Known& known, int by) {
-  const auto bytes = static_cast<std::ptrdiff_t>(known.bytes) * by;
+  const auto bytes = std::ssize(known.text) * by;
   if (known.is_loaded) {
     loaded_bytes_ += bytes;
   } else {
@@ -55,7 +50,7 @@ void Scripts::count(const Known& known, int by) {
 
 void Scripts::pass(BytesView sha1, BytesView text, Index index) {
   if (has(sha1)) return;
-  add(sha1, text, {.index = index.value(), .is_loaded = false, .bytes = text.size()});
+  add(sha1, {.index = index.value(), .is_loaded = false, .text = Bytes(text)});
   while (passing_ > kMaxPassing || passing_bytes_ > kMaxPassingBytes) {
     // Of one entry there may be several: then the first by name goes.
     remove(std::ranges::min_element(known_, {}, [](const auto& script) {
@@ -69,7 +64,7 @@ bool Scripts::load(BytesView sha1, BytesView text, Index index) {
   if (known != known_.end() && known->second.is_loaded) return true;
   if (loaded_bytes_ + static_cast<std::ptrdiff_t>(text.size()) > kMaxLoadedBytes) return false;
   if (known != known_.end()) remove(known);
-  add(sha1, text, {.index = index.value(), .is_loaded = true, .bytes = text.size()});
+  add(sha1, {.index = index.value(), .is_loaded = true, .text = Bytes(text)});
   return true;
 }
 
@@ -81,14 +76,15 @@ void Scripts::restore() {
   known_.clear();
   loaded_bytes_ = passing_ = passing_bytes_ = 0;
   keyspace_.scan_own_records([this](BytesView sha1, BytesView record) {
-    if (sha1.starts_with('@')) return;  // no script
+    if (sha1.starts_with('@') || sha1.starts_with('#')) return;  // other state, or a library
     Decoder in(record);
     Known known{.index = in.varint(), .is_loaded = in.boolean()};
     KV_CHECK(in.ok(), "a stored script is damaged");
-    known.bytes = in.remaining();
-    known_.emplace(sha1, known);
+    known.text = in.raw(in.remaining());
     count(known, 1);
+    known_.emplace(sha1, std::move(known));
   });
+  functions_.restore();
 }
 
 std::shared_ptr<const UserRights> Scripts::rights_of(const std::shared_ptr<const UserMap>& users,
@@ -99,16 +95,15 @@ std::shared_ptr<const UserRights> Scripts::rights_of(const std::shared_ptr<const
   if (user == users->end()) return nullptr;
   auto& rights = rights_[Bytes(name)];
   if (rights == nullptr) {
-    const auto commands = data_commands();
-    rights = std::make_shared<const UserRights>(
-        user->second.selectors, std::vector<const Command*>(commands.begin(), commands.end()));
+    rights = std::make_shared<const UserRights>(user->second.selectors, commands_of_scripts());
   }
   return rights;
 }
 
-Interpreter& Scripts::interpreter() {
-  if (interpreter_ == nullptr) interpreter_ = std::make_unique<Interpreter>();
-  return *interpreter_;
+Interpreter& Scripts::interpreter(FeatureLevel level) {
+  auto& chosen = level < kFunctionsLevel ? older_interpreter_ : interpreter_;
+  if (chosen == nullptr) chosen = std::make_unique<Interpreter>(level);
+  return *chosen;
 }
 
 }  // namespace kvcluster::kv

@@ -12,12 +12,12 @@
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
+#include "kv/functions.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/users.hpp"
 
 namespace kvcluster::kv {
 
-class Interpreter;
 class UserRights;
 
 class Scripts {
@@ -34,8 +34,8 @@ class Scripts {
   Scripts(const Scripts&) = delete;
   Scripts& operator=(const Scripts&) = delete;
 
-  // By the SHA-1 of its text, in small letters; nullopt: it is not known.
-  [[nodiscard]] std::optional<Bytes> text(BytesView sha1) const;
+  // By the SHA-1 of its text, in small letters; nullopt: it is not known. Valid until a change.
+  [[nodiscard]] std::optional<BytesView> text(BytesView sha1) const;
   [[nodiscard]] bool has(BytesView sha1) const { return known_.contains(sha1); }
   // Of EVAL.
   void pass(BytesView sha1, BytesView text, Index index);
@@ -51,16 +51,18 @@ class Scripts {
       const std::shared_ptr<const UserMap>& users, BytesView name);
 
   // What runs them, made when it is needed first.
-  [[nodiscard]] Interpreter& interpreter();
+  [[nodiscard]] Interpreter& interpreter(FeatureLevel level);
+
+  [[nodiscard]] Functions& functions() { return functions_; }
 
  private:
   struct Known {
     std::uint64_t index = 0;  // of the entry that brought it
     bool is_loaded = false;
-    std::size_t bytes = 0;
+    Bytes text{};
   };
   using Iterator = std::map<Bytes, Known, std::less<>>::iterator;
-  void add(BytesView sha1, BytesView text, const Known& known);
+  void add(BytesView sha1, Known known);
   void remove(Iterator script);
   void count(const Known& known, int by);
 
@@ -69,7 +71,9 @@ class Scripts {
   std::ptrdiff_t loaded_bytes_ = 0;
   std::ptrdiff_t passing_ = 0;
   std::ptrdiff_t passing_bytes_ = 0;
+  Functions functions_{keyspace_};
   std::unique_ptr<Interpreter> interpreter_;
+  std::unique_ptr<Interpreter> older_interpreter_;  // below kFunctionsLevel
   std::shared_ptr<const UserMap> users_;
   std::map<Bytes, std::shared_ptr<const UserRights>, std::less<>> rights_;  // of some of them
 };

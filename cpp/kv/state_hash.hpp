@@ -55,6 +55,9 @@ class StateHash {
   void add(const StateParts& parts);
   // All records, however many there are.
   void remove_records() { sum_ = parts_; }
+  // Goes back to an earlier sum(). Requires: only records have changed since.
+  void undo(const MultisetHash& earlier) { sum_ = earlier; }
+  [[nodiscard]] const MultisetHash& sum() const { return sum_; }
 
   [[nodiscard]] const HashKey& key() const { return key_; }
   [[nodiscard]] std::uint64_t count() const { return sum_.count(); }

@@ -125,8 +125,9 @@ Reply StateMachine::Impl::run_once(BytesView encoded, Index index, ReplyBudget& 
     reply = run_alone(once.request, index, is_write(carried) ? budget : kept_budget);
   }
   encode_kept(reply, kept);
-  const bool may_answer_much =
-      carried == Operation::kTransaction || carried == Operation::kRunScript;
+  const bool may_answer_much = carried == Operation::kTransaction ||
+                               carried == Operation::kRunScript ||
+                               carried == Operation::kRunFunction;
   if (may_answer_much && kept.size() > ReplyBudget::kKeptBytes) {
     kept.clear();
     encode_kept(Reply::error(error_line("APPLIED", {{"index", index.value()}},

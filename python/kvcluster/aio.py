@@ -15,7 +15,9 @@ from kvcluster.certificates import Tls, context_of
 from kvcluster.collections import Collections
 from kvcluster.commands import Command
 from kvcluster.directory import Address, Sessions, directory_of, parse_address
+from kvcluster.dumps import Dumps
 from kvcluster.errors import CommandError, Unavailable, raise_first
+from kvcluster.functions import Functions
 from kvcluster.pool import Pool
 from kvcluster.replies import (
     Key,
@@ -37,7 +39,7 @@ from kvcluster.watch import AsyncWatch, Pursuit
 T = TypeVar("T")
 
 
-class AsyncClient(Collections):
+class AsyncClient(Collections, Dumps, Functions):
     """`Client` for asyncio: the same calls, the same promises, awaited. Tasks may share one, and so
     may event loops that run one after another.
 

@@ -15,7 +15,9 @@ from kvcluster.collections import Collections
 from kvcluster.commands import Command
 from kvcluster.connection import Connection
 from kvcluster.directory import Address, Sessions, directory_of, parse_address
+from kvcluster.dumps import Dumps
 from kvcluster.errors import CommandError, Unavailable, raise_first
+from kvcluster.functions import Functions
 from kvcluster.pool import Pool
 from kvcluster.replies import (
     Key,
@@ -42,7 +44,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class Client(Collections):
+class Client(Collections, Dumps, Functions):
     """Talks to a cluster: finds the leader, follows it over elections, applies each write once.
 
     A write goes out inside a session of this client, so that it is sent again after a lost

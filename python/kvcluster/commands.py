@@ -204,6 +204,11 @@ def expire(key: Key, ttl: float) -> Command[bool]:
     return writing(is_one, "PEXPIRE", key, _milliseconds(ttl))
 
 
+def restore(key: Key, payload: bytes, *, ttl: float | None, replace: bool) -> Command[None]:
+    ttl_ms = 0 if ttl is None else _milliseconds(ttl)
+    return writing(done, "RESTORE", key, ttl_ms, payload, *(["REPLACE"] if replace else []))
+
+
 def ttl(key: Key) -> Command[float | None]:
     return reading(_seconds_left, "PTTL", key)
 
@@ -276,6 +281,12 @@ def evalsha(
     sha1: str, keys: Sequence[Key], args: Sequence[Value], *, read_only: bool
 ) -> Command[Any]:
     return _script("EVALSHA", sha1, keys, args, read_only)
+
+
+def fcall(
+    function: str, keys: Sequence[Key], args: Sequence[Value], *, read_only: bool
+) -> Command[Any]:
+    return _script("FCALL", function, keys, args, read_only)
 
 
 def _script(

@@ -7,6 +7,7 @@ kv_fuzz(wal DEPENDS storage)
 kv_fuzz(wal_damage DEPENDS storage)
 kv_fuzz(snapshot DEPENDS storage)
 kv_fuzz(command DEPENDS kv)
+kv_fuzz(restore DEPENDS kv)
 kv_fuzz(session DEPENDS session)
 kv_fuzz(http DEPENDS server)
 

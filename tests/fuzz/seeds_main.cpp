@@ -108,7 +108,7 @@ void snapshots(Seeds& seeds) {
 // For the targets whose input is a row of choices.
 void choices(Seeds& seeds) {
   Random random(1);
-  for (const char* const target : {"wal", "wal_damage", "command"}) {
+  for (const char* const target : {"wal", "wal_damage", "command", "restore"}) {
     for (std::size_t size = 16; size <= 1024; size *= 2) {
       seeds.put(target, "", random_bytes(random, size));
     }

@@ -8,8 +8,8 @@ ASKING = [
     "return type(redis.pcall(unpack(ARGV)))",
     "local done, result = pcall(redis.call, unpack(ARGV)) return {tostring(done), result}",
 ]
-# Not alike in any two servers, or about the connection.
-NOT_IN_SCRIPTS = {"XADD", "KEYS", "SCAN", "ECHO", "PING"}
+# Not alike in any two servers.
+NOT_IN_SCRIPTS = {"XADD", "KEYS", "SCAN"}
 # What Lua makes of a value, a number and a key.
 LUA = [
     "return ARGV[1] .. ARGV[2]",
@@ -42,6 +42,9 @@ LUA = [
     "error({err = 'MY ' .. ARGV[1]})",
     "return nosuch",
     "nosuch = 1",
+    "redis.call = nil",
+    "return {set = {only = true}}",
+    "return _G['cj' .. 'son'].encode(ARGV[1])",
     "return ARGV[1] + 1",
     "return ARGV[9].x",
     "return 1 +",

@@ -17,6 +17,7 @@ import pytest
 
 from compared_collections import UNORDERED, collection_commands, plain_score, without_order
 from compared_computed import COMPUTED_WITH_RIGHTS, computed_command
+from compared_functions import dumped_values, function_command
 from compared_scripts import ASKING, LUA, NOT_IN_SCRIPTS
 from kvcluster import LocalCluster
 from kvcluster.ports import ReservedPort
@@ -65,6 +66,8 @@ class Commands:
 
     def _scripted(self) -> list[str]:
         pick = self._random.choice
+        if self._random.random() < 0.3:
+            return function_command(self._random, pick(KEYS), pick(VALUES), pick(NUMBERS))
         command = self._one()
         if command[0] in NOT_IN_SCRIPTS | UNORDERED or self._random.random() < 0.5:
             return ["EVAL", pick(LUA), "1", pick(KEYS), pick(VALUES), pick(NUMBERS)]
@@ -285,6 +288,7 @@ def both(cluster_address: tuple[str, int], redis_address: tuple[str, int]) -> It
     servers = Server(cluster_address), Server(redis_address)
     for server in servers:
         server.ask(["FLUSHALL"])
+        server.ask(["FUNCTION", "FLUSH"])
     yield servers
     for server in servers:
         server.close()
@@ -388,6 +392,25 @@ def test_each_of_these_replies_is_that_of_redis(both: Both) -> None:
     assert not found, "\n".join(found)
 
 
+def test_payloads_of_keys_go_both_ways(both: Both) -> None:
+    for source, target in (both, both[::-1]):
+        for write, read in dumped_values():
+            source.ask(["DEL", "k"])
+            source.ask(write)
+            payload = source.ask(["DUMP", "k"])
+            assert target.ask(["RESTORE", "k", "0", payload, "REPLACE"]) == b"OK", write[:4]
+            assert target.ask(read) == source.ask(read)
+
+
+def test_payloads_of_functions_go_both_ways(both: Both) -> None:
+    for name, (source, target) in {"ours": both, "theirs": both[::-1]}.items():
+        code = f"redis.register_function('{name}', function() return '{name * 50}' end)"
+        source.ask(["FUNCTION", "LOAD", f"#!lua name={name}\n{code}"])
+        payload = source.ask(["FUNCTION", "DUMP"])
+        assert target.ask(["FUNCTION", "RESTORE", payload, "REPLACE"]) == b"OK"
+        assert target.ask(["FCALL", name, "0"]) == name.encode() * 50
+
+
 def test_a_nil_inside_exec_is_that_of_redis(both: Both) -> None:
     commands = [
         ["MULTI"],
@@ -430,6 +453,7 @@ COMMANDS_WITH_RIGHTS = [
     "COPY a1 k1", "GETBIT k1 1", "SETBIT k1 1 1", "BITCOUNT a1", "OBJECT ENCODING k1",
     "OBJECT FREQ a1", "MEMORY USAGE k1", "XADD k1 * f v", "XLEN k1", "XRANGE a1 - +",
     "XREVRANGE k1 + -", "XTRIM k1 MAXLEN 1", "XINFO STREAM k1", "XREAD STREAMS k1 a1 0 0",
+    "DUMP k1", "RESTORE k1 0 x", "FUNCTION LOAD x", "FUNCTION LIST", "FCALL f 0",
     "WATCH k1", "MULTI", "EXEC", "PING", "ECHO x", "SELECT 0", "SELECT 1", "DBSIZE", "CLIENT ID",
     "CLIENT LIST", "CLIENT KILL ID 1", "CLIENT GETNAME", "CONFIG GET x", "ACL WHOAMI", "ACL LIST",
     "ACL SETUSER x", "INFO", "COMMAND", "AUTH x", "NOSUCH", "GET", "TIME", "ROLE", "READONLY",

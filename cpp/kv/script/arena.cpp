@@ -29,7 +29,7 @@ Size size_for(std::size_t bytes) {
   const std::size_t last = std::max(bytes, kLeastBlock) - 1;
   const auto width = static_cast<std::size_t>(std::bit_width(last));
   const std::size_t step = std::max(kLeastBlock, std::size_t{1} << (width - 3));
-  const std::size_t rounded = (last / step + 1) * step;
+  const std::size_t rounded = (last | (step - 1)) + 1;
   return {.bytes = rounded, .number = 4 * width + (((rounded - 1) >> (width - 3)) & 3U)};
 }
 

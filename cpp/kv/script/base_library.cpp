@@ -8,85 +8,9 @@
 #include <span>
 
 #include "kv/script/context.hpp"
+#include "kv/script/environment.hpp"
 
 namespace kvcluster::kv {
-
-void spend(lua_State* lua, std::uint64_t steps) {
-  if (!ScriptContext::of(lua).work.spend(steps)) luaL_error(lua, "the script took too long");
-}
-
-BytesView check_string(lua_State* lua, int argument) {
-  std::size_t size = 0;
-  const char* const data = luaL_checklstring(lua, argument, &size);
-  return {data, size};
-}
-
-BytesView string_at(lua_State* lua, int index) {
-  std::size_t size = 0;
-  const char* const data = lua_tolstring(lua, index, &size);
-  return {data, size};
-}
-
-void push_string(lua_State* lua, BytesView bytes) {
-  spend_on_bytes(lua, bytes.size());
-  ScriptContext& context = ScriptContext::of(lua);
-  context.work.saw_string(bytes);
-  context.makes_string = true;
-  lua_pushlstring(lua, bytes.data(), bytes.size());
-  context.makes_string = false;
-}
-
-void push_first_key(lua_State* lua) {
-  spend(lua, ScriptContext::of(lua).work.steps_of_jump());
-  lua_pushnil(lua);
-}
-
-void append(lua_State* lua, BytesView part, Bytes& out) {
-  spend_on_bytes(lua, part.size());
-  if (out.size() + part.size() > Arena::kBytes) luaL_error(lua, "not enough memory");
-  // A node without memory ends: with an error of Lua's it would go on, and differ from the others.
-  [&]() noexcept { out += part; }();
-}
-
-void set_functions(lua_State* lua, std::span<const LuaFunction> functions) {
-  for (const auto& [name, function] : functions) {
-    if (function == nullptr) {
-      lua_pushnil(lua);
-    } else {
-      lua_pushcfunction(lua, function);
-    }
-    lua_setfield(lua, -2, name);
-  }
-}
-
-namespace {
-
-// Lua's own function, which stands behind this one; what it answers is counted.
-int call_counted(lua_State* lua) {
-  constexpr std::uint64_t kStepsOfACall = 20;
-  spend(lua, kStepsOfACall);
-  const int results = lua_tocfunction(lua, lua_upvalueindex(1))(lua);
-  ScriptWork& work = ScriptContext::of(lua).work;
-  work.saw_values(static_cast<std::size_t>(results));
-  for (int i = 1; i <= results; ++i) {
-    if (lua_type(lua, -i) != LUA_TSTRING) continue;
-    const BytesView text = string_at(lua, -i);
-    spend_on_bytes(lua, text.size());
-    work.saw_string(text);
-  }
-  return results;
-}
-
-}  // namespace
-
-void count_functions(lua_State* lua, std::span<const char* const> names) {
-  for (const char* const name : names) {
-    lua_getfield(lua, -1, name);
-    lua_pushcclosure(lua, call_counted, 1);
-    lua_setfield(lua, -2, name);
-  }
-}
-
 namespace {
 
 // Where a table stands in memory is the same on every node, but for the upper half.
@@ -130,6 +54,7 @@ std::uint64_t told_by(lua_State* lua, int index) {
 int next_item(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   lua_settop(lua, 2);
+  look_through_view(lua, 1);
   ScriptContext& context = ScriptContext::of(lua);
   const void* const table = lua_topointer(lua, 1);
   auto& last = context.traversals.at(reinterpret_cast<std::uintptr_t>(table) / 16 %
@@ -149,20 +74,31 @@ int next_item(lua_State* lua) {
 int to_number(lua_State* lua) {
   constexpr std::size_t kDigitsOfAStep = 4;
   if (lua_type(lua, 1) == LUA_TSTRING) spend(lua, lua_objlen(lua, 1) / kDigitsOfAStep);
-  return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+  return call_wrapped(lua);
 }
 
-// Compiled code could do anything to the interpreter: Lua 5.1 does not check it.
+// For functions that catch errors: an exception of C++ takes microseconds.
+int count_failure(lua_State* lua) {
+  constexpr std::uint64_t kStepsOfAnError = 400;
+  const int results = call_wrapped(lua);
+  if (lua_toboolean(lua, -results) == 0) spend(lua, kStepsOfAnError);
+  return results;
+}
+
+void count_failures(lua_State* lua) {
+  lua_pushvalue(lua, LUA_GLOBALSINDEX);
+  for (const char* name : {"pcall", "xpcall", "loadstring"})
+    wrap_function(lua, name, count_failure);
+  lua_getfield(lua, -1, "coroutine");
+  wrap_function(lua, "resume", count_failure);
+  lua_pop(lua, 2);
+}
+
 int load_string(lua_State* lua) {
   const BytesView text = check_string(lua, 1);
   spend(lua, 2 * text.size());
   const char* const name = luaL_optstring(lua, 2, text.data());
-  if (text.starts_with(LUA_SIGNATURE[0])) {
-    lua_pushnil(lua);
-    push_string(lua, "compiled code cannot be loaded");
-    return 2;
-  }
-  if (luaL_loadbuffer(lua, text.data(), text.size(), name) == 0) return 1;
+  if (compile_text(lua, text, name)) return 1;
   lua_pushnil(lua);
   lua_insert(lua, -2);
   return 2;
@@ -371,9 +307,7 @@ void open_base_library(lua_State* lua) {
   }
   lua_pushvalue(lua, LUA_GLOBALSINDEX);
   set_functions(lua, kBaseFunctions);
-  lua_getfield(lua, -1, "tonumber");
-  lua_pushcclosure(lua, to_number, 1);
-  lua_setfield(lua, -2, "tonumber");
+  wrap_function(lua, "tonumber", to_number);
   lua_getfield(lua, -1, "coroutine");
   count_functions(lua, kCountedCoroutineFunctions);
   lua_getfield(lua, -2, "table");
@@ -381,6 +315,7 @@ void open_base_library(lua_State* lua) {
   lua_getfield(lua, -3, "math");
   set_functions(lua, kMathFunctions);
   lua_pop(lua, 4);
+  if (ScriptContext::of(lua).level >= kFunctionsLevel) count_failures(lua);
   run_text(lua, kInLua);
 }
 

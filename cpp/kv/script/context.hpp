@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <lua5.1/lua.hpp>
 #include <span>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/random.hpp"
@@ -15,12 +16,23 @@
 
 namespace kvcluster::kv {
 
+// What a script can set in cjson.
+struct JsonSettings {
+  static constexpr int kMaxDepth = 1000;
+  int encode_depth = kMaxDepth;
+  int decode_depth = kMaxDepth;
+  bool encodes_invalid_numbers = false;
+};
+
 struct ScriptContext {
+  FeatureLevel level = kFunctionsLevel;
   Arena arena;
   ScriptWork work;
   Random random{0};
   const ScriptCall* call = nullptr;
   ScriptHost* host = nullptr;
+  std::vector<LibraryFunction>* registered = nullptr;  // while a library loads
+  JsonSettings json;
   bool resp3 = false;         // redis.setresp(3)
   void* joined = nullptr;     // where Lua joins strings (..)
   std::size_t watch_for = 0;  // a block of so many bytes is that place
@@ -39,10 +51,22 @@ struct ScriptContext {
   }
 };
 
+// Where the registry has a function of the library. A script is function 0.
+[[nodiscard]] inline int entry_point(std::size_t function) {
+  return 1 + static_cast<int>(function);
+}
+
+// Raises an error that no handler of xpcall sees.
+void stop_script(lua_State* lua);
 // Raises an error when the script has used up what it may; nobody can catch that for long.
 void spend(lua_State* lua, std::uint64_t steps);
 inline void spend_on_bytes(lua_State* lua, std::size_t bytes) {
   spend(lua, 1 + bytes / ScriptWork::kBytesOfAStep);
+}
+
+// For work that was not counted below kFunctionsLevel.
+inline void spend_from_level_four(lua_State* lua, std::uint64_t steps) {
+  if (ScriptContext::of(lua).level >= kFunctionsLevel) spend(lua, steps);
 }
 
 // The argument at this place, a string or a number. Errors: as luaL_checklstring.
@@ -55,12 +79,18 @@ void push_first_key(lua_State* lua);
 // To a string that is being made.
 void append(lua_State* lua, BytesView part, Bytes& out);
 
+// Pushes a function. False: pushes the text of an error instead.
+[[nodiscard]] bool compile_text(lua_State* lua, BytesView text, const char* name);
+
 // Into the table on top of the stack.
 struct LuaFunction {
   const char* name;
   lua_CFunction function;  // nullptr: there is none of this name any more
 };
 void set_functions(lua_State* lua, std::span<const LuaFunction> functions);
+// Replaces one of its functions by `wrapper`, which reaches the original by call_wrapped().
+void wrap_function(lua_State* lua, const char* name, lua_CFunction wrapper);
+int call_wrapped(lua_State* lua);
 // From now on, what these functions of it answer is counted.
 void count_functions(lua_State* lua, std::span<const char* const> names);
 
@@ -74,5 +104,9 @@ void open_pack_library(lua_State* lua);    // cmsgpack, struct
 void open_redis_library(lua_State* lua);   // redis
 // No new globals from here on.
 void close_globals(lua_State* lua);
+
+// Pushes the table of the few globals that a library has while it loads.
+void push_loading_globals(lua_State* lua);
+int register_function(lua_State* lua);
 
 }  // namespace kvcluster::kv

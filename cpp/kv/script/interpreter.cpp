@@ -3,24 +3,33 @@
 #include <fmt/format.h>
 
 #include <clocale>
-#include <cmath>
-#include <limits>
 #include <utility>
 #include <vector>
 
 #include "base/check.hpp"
 #include "kv/script/context.hpp"
+#include "kv/script/environment.hpp"
 #include "kv/script/values.hpp"
 
 namespace kvcluster::kv {
+
+// The whole state of an interpreter.
+struct ScriptImage {
+  Bytes memory;  // Arena::content()
+  void* joined;  // ScriptContext::joined
+  ScriptWork work;
+};
+
 namespace {
 
 constexpr int kHookInterval = 100;  // instructions
-constexpr int kScript = 1;          // where the registry has it
 // Beyond, the prepared interpreters of older scripts are thrown away.
 constexpr std::size_t kMostLoadedBytes = std::size_t{16} << 20U;
 // To compile takes some twenty nanoseconds a byte.
 constexpr std::uint64_t kStepsOfAByte = 2;
+// Of the image of a library. The first is low to bound the memory that all of them take.
+constexpr std::size_t kBytesSavedInAStep = 8;
+constexpr std::size_t kBytesRestoredInAStep = 128;
 
 // Numbers are written and read, and strings compared, as the C locale has it, whatever the process
 // has set.
@@ -58,47 +67,87 @@ void count_instructions(lua_State* lua, lua_Debug* /*where*/) {
   ScriptContext& context = ScriptContext::of(lua);
   if (context.work.spend(context.work.steps_of(kHookInterval))) return;
   lua_sethook(lua, count_instructions, LUA_MASKCOUNT, 1);  // whoever caught it gets it again
-  luaL_error(lua, "the script took too long");
+  stop_script(lua);
 }
 
 int open_all(lua_State* lua) {
   lua_sethook(lua, count_instructions, LUA_MASKCOUNT, kHookInterval);
-  open_base_library(lua);
-  open_string_library(lua);
-  open_json_library(lua);
-  open_bit_library(lua);
-  open_pack_library(lua);
-  open_redis_library(lua);
-  close_globals(lua);
-  // Lua has one place where it joins strings. It is found by a length that nothing else has.
-  constexpr std::size_t kOddLength = 12'347;
-  ScriptContext& context = ScriptContext::of(lua);
-  context.watch_for = kOddLength;
-  push_string(lua, Bytes(kOddLength - 1, ' '));
-  push_string(lua, "x");
-  lua_concat(lua, 2);
-  context.watch_for = 0;
+  open_environment(lua, *static_cast<const Packages*>(lua_touserdata(lua, 1)));
   return 0;
 }
 
-int compile(lua_State* lua) {
-  const auto& text = *static_cast<const BytesView*>(lua_touserdata(lua, 1));
-  if (luaL_loadbuffer(lua, text.data(), text.size(), "@user_script") != 0) return lua_error(lua);
-  lua_rawseti(lua, LUA_REGISTRYINDEX, kScript);
-  return 0;
+// Otherwise the collector would start early in every run, because images are small.
+void postpone_collection(lua_State* lua) {
+  constexpr int kUsualPause = 200;  // percent of the memory in use
+  constexpr int kFreeKilobytes = 256;
+  const int pause = kUsualPause + 100 * kFreeKilobytes / (1 + lua_gc(lua, LUA_GCCOUNT, 0));
+  lua_gc(lua, LUA_GCSETPAUSE, pause);
+  lua_gc(lua, LUA_GCCOLLECT, 0);
+  lua_gc(lua, LUA_GCSETPAUSE, kUsualPause);
 }
 
-// What the script raised, as the text of a reply.
-int describe_error(lua_State* lua) {
-  Bytes text;
-  if (lua_istable(lua, 1)) {
-    lua_pushliteral(lua, "err");
-    lua_rawget(lua, 1);
-    text = lua_isstring(lua, -1) != 0 ? Bytes(string_at(lua, -1)) : "ERR unknown error";
-  } else {
-    text = fmt::format(
-        "ERR {}", lua_isstring(lua, 1) != 0 ? string_at(lua, 1) : BytesView(luaL_typename(lua, 1)));
+void push_list(lua_State* lua, std::span<const BytesView> strings) {
+  lua_createtable(lua, static_cast<int>(strings.size()), 0);
+  for (std::size_t i = 0; i < strings.size(); ++i) {
+    push_string(lua, strings[i]);
+    lua_rawseti(lua, -2, static_cast<int>(i + 1));
   }
+}
+
+void set_lists(lua_State* lua, const ScriptCall& call) {
+  lua_pushvalue(lua, LUA_GLOBALSINDEX);
+  look_through_view(lua, lua_gettop(lua));
+  lua_pushliteral(lua, "KEYS");
+  push_list(lua, call.keys);
+  lua_rawset(lua, -3);
+  lua_pushliteral(lua, "ARGV");
+  push_list(lua, call.arguments);
+  lua_rawset(lua, -3);
+  lua_pop(lua, 1);
+}
+
+int compile_script(lua_State* lua) {
+  const auto& code = *static_cast<const BytesView*>(lua_touserdata(lua, 1));
+  if (!compile_text(lua, code, "@user_script")) return lua_error(lua);
+  lua_rawseti(lua, LUA_REGISTRYINDEX, entry_point(0));
+  if (ScriptContext::of(lua).level >= kFunctionsLevel) {
+    set_lists(lua, {});  // so that no run has to grow the table of globals
+    postpone_collection(lua);
+  }
+  return 0;
+}
+
+// What was raised, as the text of a reply.
+Bytes raised_text(lua_State* lua, int index) {
+  if (!lua_istable(lua, index)) {
+    const bool is_text = lua_isstring(lua, index) != 0;
+    return fmt::format("ERR {}", is_text ? string_at(lua, index) : luaL_typename(lua, index));
+  }
+  lua_pushliteral(lua, "err");
+  lua_rawget(lua, index);
+  return lua_isstring(lua, -1) != 0 ? Bytes(string_at(lua, -1)) : "ERR unknown error";
+}
+
+// Raises the text of the reply.
+int run_library(lua_State* lua) {
+  const auto& code = *static_cast<const BytesView*>(lua_touserdata(lua, 1));
+  push_loading_globals(lua);
+  exchange_globals(lua);
+  if (!compile_text(lua, code, "@user_function")) {
+    return luaL_error(lua, "ERR Error compiling function: %s", lua_tostring(lua, -1));
+  }
+  if (lua_pcall(lua, 0, 0, 0) != 0) {
+    push_string(lua, "ERR Error registering functions: " + raised_text(lua, lua_gettop(lua)));
+    return lua_error(lua);
+  }
+  exchange_globals(lua);
+  postpone_collection(lua);
+  return 0;
+}
+
+// Adds where it was raised.
+int describe_error(lua_State* lua) {
+  Bytes text = raised_text(lua, 1);
   lua_Debug place{};
   int level = 1;
   bool known = false;
@@ -106,30 +155,25 @@ int describe_error(lua_State* lua) {
     known = lua_getstack(lua, level, &place) != 0 && lua_getinfo(lua, "Sl", &place) != 0;
     ++level;
   } while (known && *place.source != '@');  // in C, or in the libraries
-  text += fmt::format(" script: {}", ScriptContext::of(lua).call->sha1);
+  text += fmt::format(" script: {}", ScriptContext::of(lua).call->program.name);
   if (known) text += fmt::format(", on {}:{}.", place.source, place.currentline);
   push_string(lua, text);
   return 1;
 }
 
-void set_list(lua_State* lua, const char* name, std::span<const BytesView> strings) {
-  lua_pushstring(lua, name);
-  lua_createtable(lua, static_cast<int>(strings.size()), 0);
-  for (std::size_t i = 0; i < strings.size(); ++i) {
-    push_string(lua, strings[i]);
-    lua_rawseti(lua, -2, static_cast<int>(i + 1));
-  }
-  lua_rawset(lua, LUA_GLOBALSINDEX);
-}
-
 int execute(lua_State* lua) {
   auto& reply = *static_cast<Reply*>(lua_touserdata(lua, 1));
   const ScriptCall& call = *ScriptContext::of(lua).call;
-  set_list(lua, "KEYS", call.keys);
-  set_list(lua, "ARGV", call.arguments);
+  const bool is_function = call.program.library != nullptr;
+  if (!is_function) set_lists(lua, call);
   lua_pushcfunction(lua, describe_error);
-  lua_rawgeti(lua, LUA_REGISTRYINDEX, kScript);
-  const int status = lua_pcall(lua, 0, 1, -2);
+  const int handler = lua_gettop(lua);
+  lua_rawgeti(lua, LUA_REGISTRYINDEX, entry_point(call.program.function));
+  if (is_function) {
+    push_list(lua, call.keys);
+    push_list(lua, call.arguments);
+  }
+  const int status = lua_pcall(lua, is_function ? 2 : 0, 1, handler);
   reply = status == 0 ? reply_at(lua, -1) : Reply::error(Bytes(string_at(lua, -1)));
   return 0;
 }
@@ -142,65 +186,127 @@ Reply cut_off() {
 
 }  // namespace
 
-Interpreter::Interpreter() : context_(std::make_unique<ScriptContext>()) {
-  const CLocale locale;
-  lua_ = lua_newstate(allocate, context_.get());
-  KV_CHECK(
-      lua_ != nullptr && lua_cpcall(lua_, open_all, nullptr) == 0 && context_->joined != nullptr,
-      "an empty interpreter has room for its libraries");
-  lua_gc(lua_, LUA_GCCOLLECT, 0);
-  empty_ = {.memory = Bytes(context_->arena.content()), .joined = context_->joined};
+Interpreter::Interpreter(FeatureLevel level)
+    : context_(std::make_unique<ScriptContext>()), lua_(lua_newstate(allocate, context_.get())) {
+  KV_CHECK(lua_ != nullptr, "an empty arena has room for an interpreter");
+  context_->level = level;
+  blank_ = save();
 }
 
 Interpreter::~Interpreter() = default;  // with the arena all is gone
 
-void Interpreter::restore(const Image& image) {
-  context_->arena.restore(image.memory);
-  context_->joined = image.joined;
+Interpreter::Image Interpreter::save() const {
+  return std::make_shared<const ScriptImage>(ScriptImage{.memory = Bytes(context_->arena.content()),
+                                                         .joined = context_->joined,
+                                                         .work = context_->work});
 }
 
-std::optional<Bytes> Interpreter::load(BytesView text, BytesView sha1) {
-  if (const auto known = loaded_.find(sha1); known != loaded_.end()) {
-    restore(known->second);
-    return std::nullopt;
-  }
-  restore(empty_);
+void Interpreter::restore(const ScriptImage& image) {
+  ScriptContext& context = *context_;
+  context.arena.restore(image.memory);
+  context.joined = image.joined;
+  context.work = image.work;
+  context.resp3 = false;
+  context.json = {};
+  context.makes_string = false;
+  context.traversals = {};
+}
+
+void Interpreter::prepare_globals(BytesView code) {
+  Packages packages = packages_for(code);
+  Image& image = environments_[packages];
+  if (image != nullptr) return restore(*image);
+  restore(*blank_);
+  KV_CHECK(lua_cpcall(lua_, open_all, &packages) == 0 && context_->joined != nullptr,
+           "an empty interpreter has room for its libraries");
+  lua_gc(lua_, LUA_GCCOLLECT, 0);
   context_->work = ScriptWork();
-  if (lua_cpcall(lua_, compile, &text) != 0) {
-    return fmt::format("ERR Error compiling script (new function): {}", string_at(lua_, -1));
-  }
-  Image image{.memory = Bytes(context_->arena.content()), .joined = context_->joined};
-  loaded_bytes_ += image.memory.size();
-  if (loaded_bytes_ > kMostLoadedBytes) {
-    loaded_.clear();
-    loaded_bytes_ = image.memory.size();
-  }
-  loaded_.emplace(sha1, std::move(image));
-  return std::nullopt;
+  image = save();
 }
 
-std::optional<Bytes> Interpreter::check(BytesView text, BytesView sha1) {
+Status Interpreter::prepare_script(const Program& script) {
+  if (const auto known = scripts_.find(script.name); known != scripts_.end()) {
+    restore(*known->second);
+    return {};
+  }
+  BytesView code = script.code;
+  prepare_globals(code);
+  if (lua_cpcall(lua_, compile_script, &code) != 0) {
+    return fail(ErrorCode::kInvalidArgument,
+                fmt::format("ERR Error compiling script (new function): {}", string_at(lua_, -1)));
+  }
+  context_->work = ScriptWork();
+  Image image = save();
+  script_bytes_ += image->memory.size();
+  if (script_bytes_ > kMostLoadedBytes) {
+    scripts_.clear();
+    script_bytes_ = image->memory.size();
+  }
+  scripts_.emplace(script.name, std::move(image));
+  return {};
+}
+
+Status Interpreter::check(const Program& script) {
   const CLocale locale;
-  return load(text, sha1);
+  return prepare_script(script);
+}
+
+Status Interpreter::load(Library& library, std::uint64_t most_steps) {
+  const CLocale locale;
+  ScriptContext& context = *context_;
+  BytesView code = BytesView(library.text).substr(library.text.find('\n'));
+  prepare_globals(code);
+  context.work.restart(most_steps);
+  context.registered = &library.functions;
+  const bool loaded = context.work.spend(kStepsOfAByte * library.text.size()) &&
+                      lua_cpcall(lua_, run_library, &code) == 0 &&
+                      context.work.spend(context.arena.content().size() / kBytesSavedInAStep);
+  context.registered = nullptr;
+  library.steps = context.work.spent();
+  if (context.work.has_ended()) {
+    return fail(ErrorCode::kInvalidArgument,
+                "ERR Error registering functions: ERR FUNCTION LOAD timeout");
+  }
+  if (!loaded) return fail(ErrorCode::kInvalidArgument, Bytes(string_at(lua_, -1)));
+  library.image = save();
+  return {};
+}
+
+// What it costs must not depend on what this node has cached.
+Status Interpreter::prepare(const ScriptCall& call) {
+  const Library* const library = call.program.library;
+  if (library != nullptr && library->image == nullptr) {
+    Library again{.text = library->text};
+    KV_TRY(load(again, ScriptWork::kMostSteps));
+    library->image = std::move(again.image);
+  }
+  const std::uint64_t steps = library != nullptr
+                                  ? library->image->memory.size() / kBytesRestoredInAStep
+                                  : kStepsOfAByte * call.program.code.size();
+  if (steps < call.most_steps || context_->level < kFunctionsLevel) {
+    if (library != nullptr) {
+      restore(*library->image);
+    } else {
+      KV_TRY(prepare_script(call.program));
+    }
+  }
+  context_->work.restart(call.most_steps);
+  static_cast<void>(context_->work.spend(steps));  // run() sees whether any are left
+  return {};
 }
 
 ScriptResult Interpreter::run(const ScriptCall& call, ScriptHost& host) {
   const CLocale locale;
-  const std::uint64_t to_compile = kStepsOfAByte * call.text.size();
-  if (auto error = load(call.text, call.sha1)) {
-    return {.reply = Reply::error(*std::move(error)), .steps = to_compile};
+  if (const Status prepared = prepare(call); !prepared) {
+    return {.reply = Reply::error(prepared.error().context),
+            .steps = kStepsOfAByte * call.program.code.size()};
   }
   ScriptContext& context = *context_;
-  context.work = ScriptWork(call.most_steps);
   context.random = Random(call.seed);
   context.call = &call;
   context.host = &host;
-  context.resp3 = false;
-  context.makes_string = false;
-  context.traversals = {};
   ScriptResult result;
-  const bool compiled = context.work.spend(to_compile);
-  const int status = compiled ? lua_cpcall(lua_, execute, &result.reply) : 0;
+  const int status = context.work.has_ended() ? 0 : lua_cpcall(lua_, execute, &result.reply);
   result.steps = context.work.spent();
   result.cut_off = context.work.has_ended();
   if (result.cut_off) {

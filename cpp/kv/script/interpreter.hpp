@@ -13,13 +13,19 @@
 #include <span>
 
 #include "base/bytes.hpp"
+#include "base/feature_level.hpp"
+#include "base/result.hpp"
 #include "kv/reply.hpp"
+#include "kv/script/library.hpp"
 
 struct lua_State;
 
 namespace kvcluster::kv {
 
 struct ScriptContext;
+
+// Brought functions, read-only globals and more commands to scripts, and counts more of their work.
+inline constexpr FeatureLevel kFunctionsLevel = 4;
 
 // What a script can ask for.
 class ScriptHost {
@@ -33,9 +39,16 @@ class ScriptHost {
   ~ScriptHost() = default;
 };
 
+// A script, or a function of a library.
+struct Program {
+  BytesView name{};  // of a script: its SHA-1, in lower case
+  BytesView code{};  // of a script
+  const Library* library = nullptr;
+  std::size_t function = 0;  // which of the library's
+};
+
 struct ScriptCall {
-  BytesView text;
-  BytesView sha1;  // of the text, 40 small hexadecimal digits
+  Program program;
   std::span<const BytesView> keys;
   std::span<const BytesView> arguments;
   std::uint64_t seed = 0;  // of its random numbers
@@ -50,30 +63,34 @@ struct ScriptResult {
 
 class Interpreter {
  public:
-  Interpreter();
+  // Behaves as every node does at this level.
+  explicit Interpreter(FeatureLevel level);
   ~Interpreter();
   Interpreter(const Interpreter&) = delete;
   Interpreter& operator=(const Interpreter&) = delete;
 
   [[nodiscard]] ScriptResult run(const ScriptCall& call, ScriptHost& host);
-  // The text of the error; nullopt: it can be run.
-  [[nodiscard]] std::optional<Bytes> check(BytesView text, BytesView sha1);
+  // Compiles a script. Errors: kInvalidArgument, with the text of the reply.
+  [[nodiscard]] Status check(const Program& script);
+  // Runs the text of a library, and fills in the other members but its name. Errors: as check();
+  // `steps` is set then, too.
+  [[nodiscard]] Status load(Library& library, std::uint64_t most_steps);
 
  private:
-  // Puts the interpreter into the state in which the script begins.
-  [[nodiscard]] std::optional<Bytes> load(BytesView text, BytesView sha1);
-
-  struct Image {
-    Bytes memory;  // Arena::content()
-    void* joined;  // ScriptContext::joined
-  };
-  void restore(const Image& image);
+  using Image = std::shared_ptr<const ScriptImage>;
+  [[nodiscard]] Image save() const;
+  void restore(const ScriptImage& image);
+  // These put the interpreter into the state in which code is compiled, or a program starts.
+  void prepare_globals(BytesView code);
+  [[nodiscard]] Status prepare_script(const Program& script);
+  [[nodiscard]] Status prepare(const ScriptCall& call);
 
   std::unique_ptr<ScriptContext> context_;
   lua_State* lua_;
-  Image empty_;                                 // before any script
-  std::map<Bytes, Image, std::less<>> loaded_;  // by sha1: with the script, ready to be called
-  std::size_t loaded_bytes_ = 0;
+  Image blank_;                                  // without any globals
+  std::map<std::uint8_t, Image> environments_;   // by their Packages
+  std::map<Bytes, Image, std::less<>> scripts_;  // by SHA-1: compiled, ready to be called
+  std::size_t script_bytes_ = 0;
 };
 
 }  // namespace kvcluster::kv

@@ -1,6 +1,7 @@
 // cjson: tables as JSON text and back.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 #include <nlohmann/json.hpp>
@@ -11,8 +12,6 @@
 
 namespace kvcluster::kv {
 namespace {
-
-constexpr int kJsonDepth = 1000;
 
 // --- to text ---
 
@@ -41,9 +40,11 @@ void append_quoted(lua_State* lua, BytesView text, Bytes& out) {
 }
 
 void append_json_number(lua_State* lua, int index, Bytes& out) {
-  if (!std::isfinite(lua_tonumber(lua, index))) {
+  const double number = lua_tonumber(lua, index);
+  if (!std::isfinite(number) && !ScriptContext::of(lua).json.encodes_invalid_numbers) {
     luaL_error(lua, "Cannot serialise number: must not be NaN or Inf");
   }
+  if (std::isnan(number)) return append(lua, "nan", out);  // its sign depends on the processor
   lua_pushvalue(lua, index);
   append(lua, string_at(lua, -1), out);
   lua_pop(lua, 1);
@@ -101,7 +102,9 @@ void append_json(lua_State* lua, int index, int depth, Bytes& out) {
     default:
       luaL_error(lua, "Cannot serialise %s: type not supported", luaL_typename(lua, index));
   }
-  if (depth == kJsonDepth) luaL_error(lua, "Cannot serialise, excessive depth (%d)", depth + 1);
+  if (depth == ScriptContext::of(lua).json.encode_depth) {
+    luaL_error(lua, "Cannot serialise, excessive depth (%d)", depth + 1);
+  }
   luaL_checkstack(lua, 4, "JSON");
   const TableShape shape = shape_of(lua, index);
   if (!shape.is_array || shape.last == 0) return append_json_object(lua, index, depth + 1, out);
@@ -162,8 +165,9 @@ class TableMaker {
   static constexpr int kObject = -1;
 
   bool begin(int place) {
-    if (places_.size() == kJsonDepth) {
-      luaL_error(lua_, "Found too many nested data structures (%d)", kJsonDepth + 1);
+    const int max_depth = ScriptContext::of(lua_).json.decode_depth;
+    if (std::ssize(places_) == max_depth) {
+      luaL_error(lua_, "Found too many nested data structures (%d)", max_depth + 1);
     }
     luaL_checkstack(lua_, 4, "JSON");
     lua_createtable(lua_, 0, 0);
@@ -209,14 +213,35 @@ int keep_setting(lua_State* lua) {
   return 1;
 }
 
+template <int JsonSettings::* kDepth>
+int set_json_depth(lua_State* lua) {
+  ScriptContext& context = ScriptContext::of(lua);
+  if (context.level < kFunctionsLevel) return keep_setting(lua);
+  const double depth = luaL_optnumber(lua, 1, context.json.*kDepth);
+  luaL_argcheck(lua, depth >= 1, 1, "expected integer between 1 and 2147483647");
+  context.json.*kDepth = static_cast<int>(std::min<double>(depth, JsonSettings::kMaxDepth));
+  lua_pushinteger(lua, context.json.*kDepth);
+  return 1;
+}
+
+int set_invalid_numbers(lua_State* lua) {
+  ScriptContext& context = ScriptContext::of(lua);
+  if (context.level < kFunctionsLevel) return keep_setting(lua);
+  bool& encodes = context.json.encodes_invalid_numbers;
+  if (lua_isboolean(lua, 1)) encodes = lua_toboolean(lua, 1) != 0;
+  if (lua_type(lua, 1) == LUA_TSTRING) encodes = string_at(lua, 1) == "on";
+  lua_pushboolean(lua, encodes ? 1 : 0);
+  return 1;
+}
+
 constexpr LuaFunction kJsonFunctions[] = {
     {"decode", decode_json},
     {"decode_invalid_numbers", keep_setting},
-    {"decode_max_depth", keep_setting},
+    {"decode_max_depth", set_json_depth<&JsonSettings::decode_depth>},
     {"encode", encode_json},
-    {"encode_invalid_numbers", keep_setting},
+    {"encode_invalid_numbers", set_invalid_numbers},
     {"encode_keep_buffer", keep_setting},
-    {"encode_max_depth", keep_setting},
+    {"encode_max_depth", set_json_depth<&JsonSettings::encode_depth>},
     {"encode_number_precision", keep_setting},
     {"encode_sparse_array", keep_setting},
 };

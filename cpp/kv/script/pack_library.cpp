@@ -263,7 +263,9 @@ struct Item {
 
 class Format {
  public:
-  Format(lua_State* lua, BytesView text) : lua_(lua), text_(text) {}
+  Format(lua_State* lua, BytesView text) : lua_(lua), text_(text) {
+    spend_from_level_four(lua, text.size());
+  }
 
   // The next item of what is `at` bytes long so far; nullopt: the end.
   std::optional<Item> next(std::size_t at) {

@@ -1,11 +1,12 @@
 // redis: what a script asks of the store.
+#include <absl/container/inlined_vector.h>
 #include <fmt/format.h>
 
 #include <array>
 #include <cstdio>
-#include <vector>
 
 #include "kv/script/context.hpp"
+#include "kv/script/environment.hpp"
 #include "kv/script/sha1.hpp"
 #include "kv/script/values.hpp"
 
@@ -16,9 +17,11 @@ namespace {
 constexpr const char* kRedisVersion = "7.0.0";
 constexpr int kRedisVersionNumber = 0x070000;
 
+using CallWords = absl::InlinedVector<BytesView, 8>;
+
 // Makes words of all arguments. Numbers stand on the stack as strings afterwards. Errors: the
 // reply.
-std::optional<Reply> take_words(lua_State* lua, std::vector<BytesView>& words) {
+std::optional<Reply> take_words(lua_State* lua, CallWords& words) {
   const int count = lua_gettop(lua);
   if (count == 0) {
     return Reply::error("ERR Please specify at least one argument for this redis lib call");
@@ -40,24 +43,22 @@ std::optional<Reply> take_words(lua_State* lua, std::vector<BytesView>& words) {
 // redis.call, which raises an error, and redis.pcall, which returns it.
 template <bool kRaises>
 int call_command(lua_State* lua) {
-  std::vector<BytesView> words;
+  CallWords words;
   std::optional<Reply> reply = take_words(lua, words);
   if (!reply) {
     std::uint64_t steps = 0;
     reply = ScriptContext::of(lua).host->call(words, steps);
     spend(lua, steps);
   }
+  // The arguments may have filled the stack.
+  if (ScriptContext::of(lua).level >= kFunctionsLevel) lua_settop(lua, 0);
   push_reply(lua, *reply);
-  if (kRaises && reply->is_error()) {
-    words = {};
-    reply.reset();
-    return lua_error(lua);
-  }
+  if (kRaises && reply->is_error()) return lua_error(lua);
   return 1;
 }
 
 int may_call(lua_State* lua) {
-  std::vector<BytesView> words;
+  CallWords words;
   std::optional<Reply> refusal = take_words(lua, words);
   if (!refusal) refusal = ScriptContext::of(lua).host->may_call(words);
   push_reply(lua, *refusal);
@@ -102,7 +103,7 @@ int set_resp(lua_State* lua) {
   return 0;
 }
 
-// Every node runs the whole script: there is do_nothing to choose.
+// Every node runs the whole script: there is nothing to choose.
 int answer_yes(lua_State* lua) {
   lua_pushboolean(lua, 1);
   return 1;
@@ -128,18 +129,35 @@ constexpr std::pair<const char*, int> kRedisNumbers[] = {
     {"REPL_ALL", 3},   {"REDIS_VERSION_NUM", kRedisVersionNumber},
 };
 
-}  // namespace
-
-void open_redis_library(lua_State* lua) {
-  lua_createtable(lua, 0, 24);
-  set_functions(lua, kRedisFunctions);
+void set_redis_constants(lua_State* lua) {
   for (const auto& [name, number] : kRedisNumbers) {
     lua_pushinteger(lua, number);
     lua_setfield(lua, -2, name);
   }
   lua_pushstring(lua, kRedisVersion);
   lua_setfield(lua, -2, "REDIS_VERSION");
+}
+
+}  // namespace
+
+void open_redis_library(lua_State* lua) {
+  lua_createtable(lua, 0, 24);
+  set_functions(lua, kRedisFunctions);
+  set_redis_constants(lua);
   lua_setglobal(lua, "redis");
+}
+
+void push_loading_globals(lua_State* lua) {
+  constexpr LuaFunction kWhileLoading[] = {{"log", do_nothing},
+                                           {"register_function", register_function}};
+  lua_createtable(lua, 0, 1);
+  lua_createtable(lua, 0, 16);
+  set_functions(lua, kWhileLoading);
+  set_redis_constants(lua);
+  refuse_missing_fields(lua);
+  make_view(lua);
+  lua_setfield(lua, -2, "redis");
+  refuse_missing_fields(lua);
 }
 
 }  // namespace kvcluster::kv

@@ -38,6 +38,7 @@ int search(lua_State* lua) {
   const BytesView text = check_string(lua, 1);
   BytesView wanted = check_string(lua, 2);
   std::size_t start = std::min(check_start(lua, 3, text.size()), text.size());
+  spend_from_level_four(lua, wanted.size() / 4);
   const bool is_plain =
       lua_toboolean(lua, 4) != 0 || wanted.find_first_of(kOfPatterns) == BytesView::npos;
   if (kFind && is_plain) return find_plain(lua, text, wanted, start);
@@ -181,9 +182,8 @@ constexpr const char* kCountedStringFunctions[] = {"byte",    "char", "format", 
                                                    "reverse", "sub",  "upper"};
 
 constexpr LuaFunction kStringFunctions[] = {
-    {"dump", nullptr},       {"find", search<true>},    {"gfind", all_matches},
-    {"gmatch", all_matches}, {"gsub", replace_matches}, {"match", search<false>},
-    {"rep", repeat_string},
+    {"find", search<true>},    {"gfind", all_matches},   {"gmatch", all_matches},
+    {"gsub", replace_matches}, {"match", search<false>}, {"rep", repeat_string},
 };
 
 }  // namespace
@@ -193,6 +193,11 @@ void open_string_library(lua_State* lua) {
   lua_call(lua, 0, 0);
   lua_getglobal(lua, "string");
   count_functions(lua, kCountedStringFunctions);
+  if (ScriptContext::of(lua).level < kFunctionsLevel) {
+    set_functions(lua, {{{"dump", nullptr}}});
+  } else {
+    count_functions(lua, {{"dump"}});  // nothing can load the result
+  }
   set_functions(lua, kStringFunctions);
   lua_pop(lua, 1);
 }

@@ -48,19 +48,42 @@ Reply reply_of_map(lua_State* lua, int depth) {
   return Reply::map(std::move(items));
 }
 
+Reply reply_of_set(lua_State* lua, int depth) {
+  std::vector<Reply> members;
+  const int set = lua_gettop(lua);
+  for (push_first_key(lua); lua_next(lua, set) != 0; lua_pop(lua, 1)) {
+    members.push_back(reply_of(lua, lua_gettop(lua) - 1, depth + 1));
+  }
+  return Reply::set(std::move(members));
+}
+
+// Of the string on top of the stack. One table may stand in a reply many times.
+Bytes reply_line(lua_State* lua) {
+  spend_from_level_four(lua, lua_objlen(lua, -1) / ScriptWork::kBytesOfAStep);
+  return Bytes(string_at(lua, -1));
+}
+
 Reply reply_of_table(lua_State* lua, int index, int depth) {
-  if (depth == kReplyDepth)
+  const FeatureLevel level = ScriptContext::of(lua).level;
+  // One level is left for the array of a transaction.
+  if (level >= kFunctionsLevel && depth == kReplyDepth - 1) {
+    return Reply::error("ERR reached lua stack limit");
+  }
+  if (depth == kReplyDepth) {
     luaL_error(lua, "the reply is nested deeper than %d levels", kReplyDepth);
+  }
   luaL_checkstack(lua, 4, "a reply");
   Reply reply;
   if (push_field(lua, index, "err", LUA_TSTRING)) {
-    reply = Reply::error(Bytes(string_at(lua, -1)));
+    reply = Reply::error(reply_line(lua));
   } else if (push_field(lua, index, "ok", LUA_TSTRING)) {
-    reply = Reply::simple(Bytes(string_at(lua, -1)));
+    reply = Reply::simple(reply_line(lua));
   } else if (push_field(lua, index, "double", LUA_TNUMBER)) {
     reply = {lua_tonumber(lua, -1)};
   } else if (push_field(lua, index, "map", LUA_TTABLE)) {
     reply = reply_of_map(lua, depth);
+  } else if (level >= kFunctionsLevel && push_field(lua, index, "set", LUA_TTABLE)) {
+    reply = reply_of_set(lua, depth);
   } else {
     std::vector<Reply> items;
     for (int place = 1;; ++place) {

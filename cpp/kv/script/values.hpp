@@ -8,7 +8,7 @@
 namespace kvcluster::kv {
 
 // What is on the stack, as a client gets it. A table is an array up to its first nil, or tells by a
-// field what it is: err, ok, double, map. Raises an error when it is nested too deep.
+// field what it is: err, ok, double, map, set. What is nested too deep becomes an error.
 [[nodiscard]] Reply reply_at(lua_State* lua, int index);
 
 // An array, or a table with one field for what Lua has no value of its own; nil is false unless the

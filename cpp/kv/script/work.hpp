@@ -21,6 +21,12 @@ class ScriptWork {
 
   explicit ScriptWork(std::uint64_t most_steps = kMostSteps) : left_(most_steps) {}
 
+  // Counts from zero again, but remembers the strings and tables that it saw.
+  void restart(std::uint64_t most_steps) {
+    left_ = most_steps;
+    spent_ = 0;
+  }
+
   // False: all was spent, or is now. It stays so.
   [[nodiscard]] bool spend(std::uint64_t steps) {
     spent_ += std::min(steps, left_);

@@ -8,10 +8,12 @@ kv_test(kv
     command_table_test.cpp
     databases_test.cpp
     digests_test.cpp
+    dump_commands_test.cpp
     encode_request_test.cpp
     entry_work_test.cpp
     error_line_test.cpp
     expiry_commands_test.cpp
+    function_test.cpp
     geo_test.cpp
     glob_test.cpp
     hyperloglog_test.cpp

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "kv/command_table.hpp"
+#include "kv/rdb/payload.hpp"
 #include "kv/request.hpp"
 
 namespace kvcluster::kv {
@@ -43,6 +44,11 @@ using Words = std::vector<std::string>;
 constexpr const char* kNumber = "#";  // stands for any
 
 std::string example_of(const Argument& argument) {
+  if (argument.name == "payload") {
+    Bytes empty_string(2, '\0');
+    rdb::seal(empty_string);
+    return empty_string;
+  }
   if (argument.type == "integer" || argument.type == "unix-time") return kNumber;
   if (argument.name == "newkey") return "2";
   if (argument.name == "unit") return "km";

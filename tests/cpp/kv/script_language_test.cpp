@@ -1,4 +1,6 @@
 // What Lua gives to scripts, and where it ends them.
+#include <sstream>
+
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {
@@ -50,7 +52,6 @@ TEST(ScriptLanguage, NothingTellsNodesApart) {
                           "variable '") +
                   name + "'");
   }
-  EXPECT_EQ(result_of("return string.dump == nil"), "1");
 }
 
 TEST(ScriptLanguage, WhatANodeHasRunBeforeMakesNoDifference) {
@@ -78,6 +79,7 @@ TEST(ScriptLanguage, NoScriptGoesOnForEver) {
   expect_cut_off("while true do end");
   expect_cut_off("while true do pcall(function() while true do end end) end");
   expect_cut_off("while true do coroutine.wrap(function() end)() end");
+  expect_cut_off("local function spin() while true do end end xpcall(spin, spin)");
   expect_cut_off("while true do pcall(error) end");
   expect_cut_off("local t = {} while true do t[#t + 1] = {} end");
   expect_cut_off("return ('x'):rep(1e9)");
@@ -89,6 +91,9 @@ TEST(ScriptLanguage, NoFunctionTakesLongerThanItCounts) {
   expect_cut_off("return ('x'):rep(100000):find(('x-'):rep(50) .. 'y')");
   expect_cut_off("local s = ('a'):rep(1e6) while true do local joined = s .. 'b' end");
   expect_cut_off("local s = ('1'):rep(1e6) while true do local sum = s + 1 end");
+  expect_cut_off("local s = ('<'):rep(1e6) while true do struct.size(s) end");
+  expect_cut_off("local s = ('a'):rep(1e6) while true do string.match('', s) end");
+  expect_cut_off("local t = {{ok = ('a'):rep(1e6)}} for i = 2, 1000 do t[i] = t[1] end return t");
   expect_cut_off("while true do collectgarbage() end");
   expect_cut_off("local s = ('z'):rep(1e6) while true do local less = s < s end");
   expect_cut_off("local s = ('z'):rep(1e6) while true do tonumber(s, 36) end");
@@ -103,13 +108,61 @@ TEST(ScriptLanguage, DeepRecursionIsAnError) {
   EXPECT_EQ(error_of("return string.find(('a'):rep(1000), ('a?'):rep(1000))"),
             "-ERR user_script:1: pattern too complex");
   EXPECT_EQ(result_of("local t = {} t[1] = t return t"),
-            "-ERR the reply is nested deeper than 8 levels");
+            "[[[[[[[-ERR reached lua stack limit]]]]]]]");
 }
 
 TEST(ScriptLanguage, CompiledCodeIsNotLoaded) {
   EXPECT_EQ(result_of("local code, why = loadstring('\\27Lua') return why"),
             "\"compiled code cannot be loaded\"");
   EXPECT_EQ(result_of("return loadstring('return 1 + 1')()"), "2");
+  const std::string quoted = result_of("return string.dump(function() return 1 end)");
+  EXPECT_EQ(result_of(quoted.substr(1, quoted.size() - 2)),
+            "-ERR Error compiling script (new function): compiled code cannot be loaded");
+}
+
+TEST(ScriptLanguage, GlobalsAndPackagesAreReadOnly) {
+  for (const char* script : {"x = 1", "redis = 1", "cjson.encode = 1", "rawset(_G, 'x', 1)",
+                             "setmetatable(_G, {})", "getmetatable('').__index = 1"}) {
+    EXPECT_TRUE(error_of(script).ends_with("Attempt to modify a readonly table")) << script;
+  }
+  EXPECT_EQ(result_of("return {rawget(_G, 'redis') == redis, rawget(_G, 'x') == nil}"), "[1 1]");
+}
+
+TEST(ScriptLanguage, EveryGlobalIsThereForAScriptThatNamesNoOther) {
+  std::istringstream names(
+      result_of(
+          "local all = '' for name in pairs(_G) do all = all .. ' ' .. name end return {ok = all}")
+          .substr(1));
+  int count = 0;
+  for (std::string name; names >> name; ++count) {
+    EXPECT_EQ(result_of("return " + name + " ~= nil"), "1") << name;
+  }
+  EXPECT_GT(count, 30);
+  EXPECT_EQ(result_of("return loadstring('return b' .. 'it.bnot(0)')()"), "-1");
+}
+
+TEST(ScriptLanguage, LevelThreeKeepsItsAnswers) {
+  Machine machine;
+  const auto at_level_three = [&machine](const char* script) {
+    Bytes encoded;
+    EXPECT_TRUE(encode_words({"EVAL", script, "0"}, encoded, {}, {.level = 3}));
+    return shown(machine.run_encoded(encoded, true));
+  };
+  EXPECT_EQ(at_level_three("redis.mine = 1 return {redis.mine, string.dump == nil}"), "[1 1]");
+  EXPECT_EQ(at_level_three("local t = {} t[1] = t return t"),
+            "-ERR the reply is nested deeper than 8 levels");
+  EXPECT_EQ(at_level_three("return redis.call('flushall')"), "+OK");
+  for (const char* script : {"return redis.pcall('ping')", "return redis.pcall('dump')"}) {
+    EXPECT_EQ(at_level_three(script), "-ERR Unknown Redis command called from script");
+  }
+}
+
+TEST(ScriptLanguage, SettingsOfJsonLastForOneRun) {
+  Machine machine;
+  const std::string script =
+      "if ARGV[1] then cjson.encode_max_depth(1) end return cjson.encode({{1}})";
+  EXPECT_TRUE(machine.run({"EVAL", script, "0", "set"}).contains("excessive depth (2)"));
+  EXPECT_EQ(machine.run({"EVAL", script, "0"}), "\"[[1]]\"");
 }
 
 TEST(ScriptLanguage, PatternsAreLuas) {
@@ -165,7 +218,7 @@ TEST(ScriptLanguage, UnpacksNoMoreThanThereIsRoomFor) {
   EXPECT_EQ(result_of("return select('#', unpack({}, 1, 7000))"), "7000");
   for (const char* range : {"-2, 2147483647", "0, 2147483647", "1, 8001", "-2^53, 2^53"}) {
     EXPECT_EQ(error_of("return {unpack({1, 2, 3}, " + std::string(range) + ")}"),
-              "too many results to unpack")
+              "-ERR user_script:1: too many results to unpack")
         << range;
   }
   EXPECT_EQ(result_of("return bit.tohex(65535, -2147483648)"), "\"0000FFFF\"");

@@ -1,0 +1,101 @@
+// listpack: u32 size | u16 count | entries | 0xFF;           entry: tag | data | size of those two
+// ziplist:  u32 size | u32 tail | u16 count | entries | 0xFF; entry: previous size | tag | data
+// intset:   u32 size of an integer | u32 count | integers
+// We only read forwards, so the fields for reading backwards are skipped.
+#include "kv/rdb/packed.hpp"
+
+#include <array>
+#include <cstdint>
+#include <string>
+
+#include "base/codec.hpp"
+#include "kv/big_endian.hpp"
+#include "kv/rdb/payload.hpp"
+
+namespace kvcluster::kv::rdb {
+namespace {
+
+Bytes integer_text(Decoder& in, std::size_t bytes) {
+  return std::to_string(read_signed(in, bytes));
+}
+
+Bytes listpack_element(Decoder& in) {
+  constexpr std::array<std::size_t, 4> kIntegerBytes = {2, 3, 4, 8};
+  const unsigned tag = in.u8();
+  if (tag < 0x80) return std::to_string(tag);
+  if (tag < 0xC0) return Bytes(in.raw(tag & 0x3FU));
+  if (tag < 0xE0) {  // 13 bits with a sign
+    const auto bits = static_cast<int>(((tag & 0x1FU) << 8U) | in.u8());
+    return std::to_string(bits < 0x1000 ? bits : bits - 0x2000);
+  }
+  if (tag < 0xF0) return Bytes(in.raw(((tag & 0x0FU) << 8U) | in.u8()));
+  if (tag == 0xF0) return Bytes(in.raw(in.u32()));
+  if (tag <= 0xF4) return integer_text(in, kIntegerBytes.at(tag - 0xF1));
+  in.mark_bad();
+  return {};
+}
+
+Bytes listpack_entry(Decoder& in) {
+  const std::size_t before = in.remaining();
+  Bytes element = listpack_element(in);
+  const std::size_t size = before - in.remaining();
+  // The size takes one more byte from each of these on. The last three are not powers of two.
+  for (const std::size_t from : {0U, 128U, 16'383U, 2'097'151U, 268'435'455U}) {
+    if (size >= from) in.u8();
+  }
+  return element;
+}
+
+Bytes ziplist_entry(Decoder& in) {
+  if (in.u8() == 0xFE) in.u32();
+  const unsigned tag = in.u8();
+  if (tag < 0x40) return Bytes(in.raw(tag));
+  if (tag < 0x80) return Bytes(in.raw(((tag & 0x3FU) << 8U) | in.u8()));
+  if (tag < 0xC0) return Bytes(in.raw(big_endian(in.raw(4))));
+  if (tag == 0xC0) return integer_text(in, 2);
+  if (tag == 0xD0) return integer_text(in, 4);
+  if (tag == 0xE0) return integer_text(in, 8);
+  if (tag == 0xF0) return integer_text(in, 3);
+  if (tag == 0xFE) return integer_text(in, 1);
+  if (tag > 0xF0 && tag < 0xFE) return std::to_string(tag - 0xF1);
+  in.mark_bad();
+  return {};
+}
+
+// From the count to the end.
+bool unpack_entries(Decoder& in, Bytes (*read_entry)(Decoder&), const ElementVisitor& visitor) {
+  constexpr std::uint16_t kTooManyToCount = 0xFFFF;
+  const std::uint16_t count = in.u16();
+  std::size_t seen = 0;
+  for (; in.remaining() > 1; ++seen) {
+    const Bytes element = read_entry(in);
+    if (!in.ok() || !visitor(element)) return false;
+  }
+  return in.u8() == 0xFF && (count == seen || count == kTooManyToCount);
+}
+
+}  // namespace
+
+bool unpack_listpack(BytesView packed, const ElementVisitor& visitor) {
+  Decoder in(packed);
+  return in.u32() == packed.size() && unpack_entries(in, listpack_entry, visitor);
+}
+
+bool unpack_ziplist(BytesView packed, const ElementVisitor& visitor) {
+  Decoder in(packed);
+  if (in.u32() != packed.size()) return false;
+  return in.u32() < packed.size() && unpack_entries(in, ziplist_entry, visitor);
+}
+
+bool unpack_intset(BytesView packed, const ElementVisitor& visitor) {
+  Decoder in(packed);
+  const std::size_t bytes = in.u32();
+  const std::size_t count = in.u32();
+  if ((bytes != 2 && bytes != 4 && bytes != 8) || count * bytes != in.remaining()) return false;
+  while (in.remaining() > 0) {
+    if (!visitor(integer_text(in, bytes))) return false;
+  }
+  return in.ok();
+}
+
+}  // namespace kvcluster::kv::rdb

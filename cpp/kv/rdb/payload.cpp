@@ -1,0 +1,126 @@
+#include "kv/rdb/payload.hpp"
+
+#include <liblzf/lzf.h>
+
+#include <array>
+#include <string>
+
+#include "kv/big_endian.hpp"
+
+namespace kvcluster::kv::rdb {
+namespace {
+
+constexpr std::uint16_t kVersion = 10;  // of Redis 7.0
+constexpr std::size_t kFooterBytes = sizeof(kVersion) + sizeof(std::uint64_t);
+
+// The first byte of a length or a string. Below kLength14 it is the length itself.
+constexpr std::uint8_t kLength14 = 0x40;
+constexpr std::uint8_t kLength32 = 0x80;
+constexpr std::uint8_t kLength64 = 0x81;
+constexpr std::uint8_t kInteger8 = 0xC0;  // 16 bits are next
+constexpr std::uint8_t kInteger32 = 0xC2;
+constexpr std::uint8_t kCompressed = 0xC3;
+
+// CRC-64/REDIS, eight bytes at a time: table n is for a byte that n others follow.
+constexpr auto kCrcTables = [] {
+  constexpr std::uint64_t kReflectedPolynomial = 0x95AC9329AC4BC9B5;
+  std::array<std::array<std::uint64_t, 256>, 8> tables{};
+  for (std::size_t byte = 0; byte < 256; ++byte) {
+    std::uint64_t crc = byte;
+    for (auto& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1U) ^ ((crc & 1U) * kReflectedPolynomial);
+      table[byte] = crc;
+    }
+  }
+  return tables;
+}();
+
+std::uint64_t crc64(BytesView bytes) {
+  std::uint64_t crc = 0;
+  Decoder in(bytes);
+  while (in.remaining() >= sizeof(crc)) {
+    const std::uint64_t word = crc ^ in.u64();
+    crc = 0;
+    for (std::size_t i = 0; i < 8; ++i) crc ^= kCrcTables[7 - i][(word >> (8 * i)) & 0xFFU];
+  }
+  while (in.remaining() > 0) crc = kCrcTables[0][(crc ^ in.u8()) & 0xFFU] ^ (crc >> 8U);
+  return crc;
+}
+
+}  // namespace
+
+void append_length(std::uint64_t length, Bytes& body) {
+  constexpr std::uint64_t kEnd14 = std::uint64_t{kLength14} << 8U;
+  if (length < kLength14) return append_big_endian(length, 1, body);
+  if (length < kEnd14) return append_big_endian(kEnd14 | length, 2, body);
+  const bool is_long = length > UINT32_MAX;
+  Encoder(body).u8(is_long ? kLength64 : kLength32);
+  append_big_endian(length, is_long ? 8 : 4, body);
+}
+
+void append_string(BytesView text, Bytes& body) {
+  append_length(text.size(), body);
+  body += text;
+}
+
+void seal(Bytes& body) {
+  Encoder out(body);
+  out.u16(kVersion);
+  out.u64(crc64(body));
+}
+
+Result<BytesView> body_of(BytesView payload) {
+  if (payload.size() >= kFooterBytes) {
+    const std::size_t size = payload.size() - kFooterBytes;
+    Decoder footer(payload.substr(size));
+    const BytesView checked = payload.substr(0, size + sizeof(kVersion));
+    if (footer.u16() <= kVersion && footer.u64() == crc64(checked)) return payload.substr(0, size);
+  }
+  return fail(ErrorCode::kInvalidArgument, "ERR DUMP payload version or checksum are wrong");
+}
+
+std::int64_t read_signed(Decoder& in, std::size_t bytes) {
+  std::uint64_t bits = 0;
+  for (std::size_t i = 0; i < bytes; ++i) bits = (bits >> 8U) | (std::uint64_t{in.u8()} << 56U);
+  return static_cast<std::int64_t>(bits) >> (64 - 8 * bytes);
+}
+
+std::uint64_t Reader::length_from(std::uint8_t first) {
+  if (first < kLength14) return first;
+  if (first < kLength32) return ((first & 0x3FU) << 8U) | u8();
+  if (first > kLength64) mark_bad();
+  return big_endian(raw(first == kLength32 ? 4 : 8));
+}
+
+BytesView Reader::string() {
+  const std::uint8_t first = u8();
+  if (first == kCompressed) return decompress();
+  if (first < kInteger8 || first > kInteger32) return raw(length_from(first));
+  buffer_ = std::to_string(read_signed(*this, std::size_t{1} << (first - kInteger8)));
+  return buffer_;
+}
+
+BytesView Reader::decompress() {
+  constexpr std::uint64_t kBestRatio = 88;  // of LZF: three bytes stand for 264
+  const std::uint64_t compressed_size = length();
+  const std::uint64_t size = length();
+  const BytesView compressed = raw(compressed_size);
+  if (size == 0 || size > kBestRatio * compressed.size()) mark_bad();
+  if (size > max_expanded_bytes_ - expanded_bytes_) mark_too_large();
+  if (!ok()) return {};
+  expanded_bytes_ += size;
+  buffer_.resize(size);
+  if (lzf_decompress(compressed.data(), static_cast<unsigned>(compressed.size()), buffer_.data(),
+                     static_cast<unsigned>(size)) == size) {
+    return buffer_;
+  }
+  mark_bad();
+  return {};
+}
+
+void Reader::mark_too_large() {
+  if (ok()) is_too_large_ = true;
+  mark_bad();
+}
+
+}  // namespace kvcluster::kv::rdb

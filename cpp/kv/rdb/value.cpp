@@ -1,0 +1,165 @@
+#include "kv/rdb/value.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cmath>
+#include <limits>
+#include <utility>
+
+#include "kv/collection/collection.hpp"
+#include "kv/collection/sorted_set.hpp"
+#include "kv/rdb/packed.hpp"
+
+namespace kvcluster::kv::rdb {
+namespace {
+
+enum class Layout : std::uint8_t {
+  kString,
+  kPlain,        // a count, then strings; scores are doubles
+  kTextScores,   // the same, but scores are text
+  kPacked,       // one packed string
+  kNodes,        // a count, then packed strings
+  kTaggedNodes,  // the same, but a node may be one large element
+};
+
+struct Encoding {
+  std::uint8_t number;  // the first byte of the body
+  RecordType type;
+  Layout layout;
+  bool (*unpack)(BytesView, const ElementVisitor&) = nullptr;
+};
+
+// We write the first one of each type.
+constexpr Encoding kEncodings[] = {
+    {0, RecordType::kString, Layout::kString},
+    {1, RecordType::kList, Layout::kPlain},
+    {10, RecordType::kList, Layout::kPacked, unpack_ziplist},
+    {14, RecordType::kList, Layout::kNodes, unpack_ziplist},
+    {18, RecordType::kList, Layout::kTaggedNodes, unpack_listpack},
+    {2, RecordType::kSet, Layout::kPlain},
+    {11, RecordType::kSet, Layout::kPacked, unpack_intset},
+    {4, RecordType::kHash, Layout::kPlain},
+    {13, RecordType::kHash, Layout::kPacked, unpack_ziplist},
+    {16, RecordType::kHash, Layout::kPacked, unpack_listpack},
+    {5, RecordType::kSortedSet, Layout::kPlain},
+    {3, RecordType::kSortedSet, Layout::kTextScores},
+    {12, RecordType::kSortedSet, Layout::kPacked, unpack_ziplist},
+    {17, RecordType::kSortedSet, Layout::kPacked, unpack_listpack},
+};
+
+void write_item(RecordType type, const Sequence& items, const Item& item, Bytes& body) {
+  if (type == RecordType::kSortedSet) {
+    const auto [member, score] = scored(item);
+    append_string(member, body);
+    Encoder(body).u64(std::bit_cast<std::uint64_t>(score));
+    return;
+  }
+  if (type != RecordType::kList) append_string(name_of(items, item), body);
+  if (type != RecordType::kSet) append_string(item.value, body);
+}
+
+class CollectionReader {
+ public:
+  CollectionReader(Reader& in, const Encoding& encoding) : in_(in), encoding_(encoding) {
+    value_.type = encoding.type;
+  }
+
+  Value read() && {
+    const std::uint64_t parts = encoding_.layout == Layout::kPacked ? 1 : in_.length();
+    for (std::uint64_t i = 0; i < parts && in_.ok(); ++i) {
+      if (encoding_.unpack == nullptr) {
+        read_item();
+      } else {
+        read_node();
+      }
+    }
+    if (value_.elements == 0 || value_.elements % elements_of_an_item() != 0) in_.mark_bad();
+    return std::move(value_);
+  }
+
+ private:
+  [[nodiscard]] std::size_t elements_of_an_item() const { return has_pairs(value_.type) ? 2 : 1; }
+
+  void read_item() {
+    add(in_.string());
+    if (value_.type == RecordType::kHash) add(in_.string());
+    if (value_.type == RecordType::kSortedSet) add_score(read_score());
+  }
+
+  std::optional<double> read_score() {
+    constexpr std::uint8_t kNotANumber = 253;
+    constexpr std::uint8_t kPlusInfinity = 254;  // and 255 is minus infinity
+    constexpr double kInfinity = std::numeric_limits<double>::infinity();
+    if (encoding_.layout == Layout::kPlain) return std::bit_cast<double>(in_.u64());
+    const std::uint8_t size = in_.u8();
+    if (size < kNotANumber) return parse_score(in_.raw(size));
+    if (size == kNotANumber) return std::nullopt;
+    return size == kPlusInfinity ? kInfinity : -kInfinity;
+  }
+
+  void read_node() {
+    constexpr std::uint64_t kOneElement = 1;
+    constexpr std::uint64_t kPackedElements = 2;
+    const auto tag = encoding_.layout == Layout::kTaggedNodes ? in_.length() : kPackedElements;
+    if (tag == kOneElement) return add(in_.string());
+    const auto take = [this](BytesView element) {
+      if (value_.type == RecordType::kSortedSet && value_.elements % 2 == 1) {
+        add_score(parse_score(element));
+      } else {
+        add(element);
+      }
+      return in_.ok();
+    };
+    if (tag != kPackedElements || !encoding_.unpack(in_.string(), take)) in_.mark_bad();
+  }
+
+  void add_score(std::optional<double> score) {
+    if (!score || std::isnan(*score)) return in_.mark_bad();
+    add(score_key(*score));
+  }
+
+  void add(BytesView element) {
+    if (++value_.elements > kMaxItems * elements_of_an_item()) return in_.mark_too_large();
+    Encoder(value_.content).bytes(element);
+  }
+
+  Reader& in_;
+  const Encoding& encoding_;
+  Value value_;
+};
+
+}  // namespace
+
+std::optional<Bytes> write_value(const Reading& reading, const Record& record) {
+  Bytes body;
+  Encoder(body).u8(std::ranges::find(kEncodings, record.type, &Encoding::type)->number);
+  if (record.type == RecordType::kString) {
+    if (!reading.budget.look(record.value.size() / kBytesOfARecord)) return std::nullopt;
+    append_string(record.value, body);
+    return body;
+  }
+  const Sequence items(reading.keyspace, record.value);
+  if (!may_look_at(reading.budget, items.size())) return std::nullopt;
+  append_length(items.size(), body);
+  bool in_budget = true;
+  items.visit(Direction::kForward, 0, [&](const Item& item) {
+    const std::size_t paid = body.size() / kBytesOfARecord;
+    write_item(record.type, items, item, body);
+    in_budget = reading.budget.look(body.size() / kBytesOfARecord - paid);
+    return in_budget;
+  });
+  if (!in_budget) return std::nullopt;
+  return body;
+}
+
+Value read_value(Reader& in) {
+  const auto* const encoding = std::ranges::find(kEncodings, in.u8(), &Encoding::number);
+  if (encoding == std::end(kEncodings)) {
+    in.mark_bad();
+    return {};
+  }
+  if (encoding->layout == Layout::kString) return {.content = Bytes(in.string())};
+  return CollectionReader(in, *encoding).read();
+}
+
+}  // namespace kvcluster::kv::rdb

@@ -1,0 +1,104 @@
+// tests/py/test_redis_differences.py exchanges payloads with Redis itself.
+#include "kv/machine_fixture.hpp"
+#include "kv/rdb/value.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+using namespace std::string_literals;
+
+Bytes payload_of(Bytes body) {
+  rdb::seal(body);
+  return body;
+}
+
+std::string restore_body(Machine& machine, const Bytes& body) {
+  return machine.run({"RESTORE", "k", "0", payload_of(body), "REPLACE"});
+}
+
+// "a", 5, "b", -300
+Bytes small_ziplist() { return "\x17\x17\0\0\0\x12\0\0\0\4\0\0\1a\3\xF6\2\1b\3\xC0\xD4\xFE\xFF"s; }
+
+TEST(Dump, WritesThePlainEncoding) {
+  Machine machine;
+  EXPECT_EQ(machine.run({"DUMP", "k"}), "nil");
+  machine.run({"RPUSH", "k", "a", "10"});
+  EXPECT_EQ(machine.run({"DUMP", "k"}), '"' + payload_of("\1\2\1a\00210") + '"');
+}
+
+TEST(Restore, TakesTheExampleOfRedisButNoOtherChecksum) {
+  Machine machine;
+  Bytes payload = "\0\xC0\n\n\0n\x9FWE\x0E\xAE\x63\xBB"s;
+  EXPECT_EQ(machine.run({"RESTORE", "k", "0", payload}), "+OK");
+  EXPECT_EQ(machine.run({"GET", "k"}), "\"10\"");
+  ++payload.back();
+  EXPECT_EQ(machine.run({"RESTORE", "k", "0", payload}),
+            "-BUSYKEY Target key name already exists.");
+  EXPECT_EQ(machine.run({"RESTORE", "l", "0", payload}),
+            "-ERR DUMP payload version or checksum are wrong");
+}
+
+TEST(Restore, ReadsTheEncodingsOfOlderVersions) {
+  Machine machine;
+  for (const char* const list : {"\x0A", "\x0E\1"}) {
+    EXPECT_EQ(restore_body(machine, list + small_ziplist()), "+OK");
+    EXPECT_EQ(machine.run({"LRANGE", "k", "0", "-1"}), R"(["a" "5" "b" "-300"])");
+  }
+  EXPECT_EQ(restore_body(machine, "\x0D" + small_ziplist()), "+OK");
+  EXPECT_EQ(machine.run({"HGET", "k", "b"}), "\"-300\"");
+  for (const Bytes& sorted_set : {"\x0C" + small_ziplist(), "\3\2\1a\xFE\1b\0031.5"s}) {
+    EXPECT_EQ(restore_body(machine, sorted_set), "+OK");
+    EXPECT_EQ(machine.run({"ZRANGE", "k", "0", "-1"}), R"(["b" "a"])");
+  }
+}
+
+TEST(Restore, AMalformedBodyChangesNothing) {
+  Machine machine;
+  machine.run({"SET", "k", "old"});
+  const Bytes bodies[] = {
+      ""s,
+      "\x63\1a"s,                                 // an unknown type
+      "\0\1ab"s,                                  // bytes after the end
+      "\1\0"s,                                    // an empty list
+      "\1\x81\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF"s,  // a count without elements
+      "\2\2\1a\1a"s,                              // a member twice
+      "\5\1\1a\0\0\0\0\0\0\xF8\x7F"s,             // NaN as a score
+      "\x10\x09\x09\0\0\0\1\0\5\1\xFF"s,          // a field without a value
+      "\0\xC3\2\x80\x7F\xFF\xFF\xFF\0a"s,         // 2 GiB out of two bytes
+      "\0\xC3\2\3\x20\5"s,                        // LZF refers to before its start
+  };
+  for (const Bytes& body : bodies) {
+    EXPECT_EQ(restore_body(machine, body), "-ERR Bad data format") << testing::PrintToString(body);
+  }
+  EXPECT_EQ(machine.run({"GET", "k"}), "\"old\"");
+}
+
+TEST(Restore, BoundsWhatAPayloadExpandsTo) {
+  Machine machine;
+  Bytes list = "\1";
+  rdb::append_length(rdb::kMaxItems + 1, list);
+  list.append(rdb::kMaxItems + 1, '\0');
+  EXPECT_TRUE(restore_body(machine, list).starts_with("-ERR a payload may hold at most"));
+  Bytes compressed = "\0\xC3"s;
+  rdb::append_length(300'000, compressed);
+  rdb::append_length(20'000'000, compressed);
+  compressed.append(300'000, '\xFF');
+  EXPECT_TRUE(restore_body(machine, compressed).starts_with("-ERR a payload may hold at most"));
+}
+
+TEST(Restore, SetsTheExpiryAndLeavesNoPagesOfTheOldValue) {
+  Machine machine;
+  for (int i = 0; i < 300; ++i) machine.run({"ZADD", "k", "1", std::to_string(i)});
+  const Bytes set = payload_of("\2\1\1a");
+  EXPECT_EQ(machine.run({"RESTORE", "k", "500", set, "REPLACE"}), "+OK");
+  EXPECT_EQ(machine.run({"PTTL", "k"}), "500");
+  EXPECT_EQ(machine.run({"RESTORE", "k", "500", set, "REPLACE", "ABSTTL"}), "+OK");
+  EXPECT_EQ(machine.run({"DBSIZE"}), "0");
+  std::size_t records = 0;
+  machine.table.scan(Space::kStream, {}, [&](BytesView, BytesView) { return ++records > 0; });
+  EXPECT_EQ(records, 1U) << "the counter of pages";
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
