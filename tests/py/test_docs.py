@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+from html import escape
 from pathlib import Path
 
 import pytest
@@ -75,7 +76,7 @@ def test_the_protocol_page_has_every_command_of_a_node(
     assert read.keys() == known
     page = (site / "protocol.html").read_text()
     usages = [f"{name.upper()} {command.syntax}".rstrip() for name, command in read.items()]
-    assert [usage for usage in usages if f"<code>{usage}</code>" not in page] == []
+    assert [usage for usage in usages if f"<code>{escape(usage)}</code>" not in page] == []
 
 
 def test_the_page_of_settings_has_every_flag_of_a_node(site: Path, repository: Path) -> None:

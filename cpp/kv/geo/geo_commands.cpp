@@ -17,6 +17,8 @@ namespace {
 
 using enum Command::Flag;
 
+// To decode a place and measure its distance takes as long as a look at so many records.
+constexpr std::size_t kRecordsOfAPlace = 2;
 // A search copies so many bytes of members in the time of a look at one record.
 constexpr std::size_t kMemberBytesOfARecord = 128;
 
@@ -41,7 +43,7 @@ template <Reply (*describe)(std::optional<double>)>
 Reply describe_members(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kSortedSet)) return wrong_type();
-  if (!reading.budget.afford(2 * request.args.size())) return too_many_items();
+  if (!reading.budget.afford(kRecordsOfAPlace * request.args.size())) return too_many_items();
   const SortedSet set(reading.keyspace, collection_in(slot));
   std::vector<Reply> replies;
   for (const BytesView member : std::span(request.args).subspan(1)) {
@@ -85,9 +87,8 @@ std::expected<Hits, Reply> scan_area(const Sequence& order, const Search& search
       if (score >= end || hits.size() == most) return false;
       if (const auto distance = search.area.distance_inside_m(point_of(score))) {
         hits.push_back({Bytes(member), score, *distance / search.unit_m, hits.size()});
-        budget.spend(1);
       }
-      may_go_on = budget.look(1 + member.size() / kMemberBytesOfARecord);
+      may_go_on = budget.look(kRecordsOfAPlace + member.size() / kMemberBytesOfARecord);
       return may_go_on;
     });
     if (!may_go_on) return std::unexpected(too_many_items());

@@ -42,6 +42,12 @@ std::uint64_t murmur_hash(BytesView bytes) {
   return fold(fold(hash) * kFactor);
 }
 
+// The lowest first.
+unsigned three_bytes_at(const char* bytes) {
+  const auto byte = [bytes](int i) -> unsigned { return static_cast<std::uint8_t>(bytes[i]); };
+  return byte(0) | (byte(1) << 8U) | (byte(2) << 16U);
+}
+
 Bytes sketch_header(BytesView magic) {
   Bytes header(magic);
   header.resize(HyperLogLog::kHeaderBytes);
@@ -112,7 +118,18 @@ bool HyperLogLog::add(BytesView element) {
 
 void HyperLogLog::merge(const HyperLogLog& other) {
   dense_ = dense_ || other.dense_;
-  for (std::size_t index = 0; index < kRegisters; ++index) raise(index, other.get(index));
+  // Four registers fill three bytes. This is several times as fast as raise() for each.
+  for (std::size_t at = 0; at < kRegisterBytes; at += 3) {
+    char* const group = &registers_[at];
+    const unsigned ours = three_bytes_at(group);
+    const unsigned theirs = three_bytes_at(&other.registers_[at]);
+    const auto higher = [&](unsigned place) {
+      const unsigned mask = kRegisterMask << (place * kRegisterBits);
+      return std::max(ours & mask, theirs & mask);
+    };
+    const unsigned merged = higher(0) | higher(1) | higher(2) | higher(3);
+    for (unsigned i = 0; i < 3; ++i) group[i] = static_cast<char>(merged >> (8 * i));
+  }
 }
 
 std::int64_t HyperLogLog::estimate() const {

@@ -13,7 +13,7 @@ namespace {
 using enum Command::Flag;
 
 // A pass over all registers takes as long as a look at so many records.
-constexpr std::size_t kRecordsOfASketch = 100;
+constexpr std::size_t kRecordsOfASketch = 250;
 
 std::expected<HyperLogLog, Reply> sketch_in(const Slot& slot) {
   if (!slot.live) return HyperLogLog();
@@ -41,7 +41,7 @@ std::expected<HyperLogLog, Reply> union_of_sketches(const Reading& reading, Argu
 }
 
 Reply sketch_add(const Writing& writing, const Request& request) {
-  writing.budget.spend(kRecordsOfASketch / 4);  // it skips the empty registers
+  writing.budget.spend(kRecordsOfASketch / 10);  // it skips the empty registers
   const Slot slot = writing.find(request.args[0]);
   auto sketch = sketch_in(slot);
   if (!sketch) return sketch.error();

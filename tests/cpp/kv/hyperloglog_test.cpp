@@ -50,7 +50,7 @@ TEST(HyperLogLog, AMergeKeepsTheElementsAndTheExpiryOfItsDestination) {
 }
 
 TEST(HyperLogLog, TooManyAreNotCountedAtOnce) {
-  Words words(1002, "a");
+  Words words(402, "a");
   words[0] = "PFCOUNT";
   EXPECT_THAT(Machine().run(words), HasSubstr("waiting"));
 }
