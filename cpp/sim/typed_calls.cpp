@@ -13,7 +13,7 @@ namespace kvcluster::sim {
 namespace {
 
 // A command with blanks: #x is the key x, ? one of the judged keys, %m a member, %v a new value,
-// %n a small number, %t a time in milliseconds.
+// %n a small number, %t a time in milliseconds, %l a new version of kLibrary.
 struct CallPattern {
   BytesView words;
   BytesView repeated{};  // follows once, or many times
@@ -74,13 +74,31 @@ constexpr auto kUnjudgedCalls = std::to_array<CallPattern>({
     {"MOVE #any 2"},
     {"SWAPDB 1 2"},
     {"EVAL redis.call('SELECT',2);redis.call('FLUSHDB') 0"},
+    {"SORT #set ALPHA LIMIT 0 20 STORE #queue"},
+    {"SORT #zset BY nosort STORE #any"},
+    {"SETBIT #bits %t 1"},
+    {"BITFIELD #bits OVERFLOW SAT", "INCRBY i13 %t %t"},
+    {"BITOP XOR #mask #mask #bits"},
+    {"PFADD #visitors", "%v"},
+    {"PFMERGE #audience #visitors"},
+    {"GEOADD #places", "%n %n %m"},
+    {"GEOSEARCHSTORE #ranks #places FROMLONLAT %n %n BYRADIUS %t km STOREDIST"},
+    {"FUNCTION LOAD REPLACE %l"},
+    {"FCALL push 1 #queue %m"},
 });
 
 // Scripts that take the collection KEYS[1] away and bring it back, which must leave it as it was.
 constexpr auto kRoundTrips = std::to_array<BytesView>({
     "redis.call('RENAME', KEYS[1], 'away') redis.call('RENAME', 'away', KEYS[1])",
     "redis.call('COPY', KEYS[1], 'away') redis.call('RENAME', 'away', KEYS[1])",
+    "redis.call('RESTORE', KEYS[1], 0, redis.call('DUMP', KEYS[1]), 'REPLACE')",
 });
+
+// Each version writes its own name, so a node that runs an outdated one gets another state hash.
+constexpr BytesView kLibrary =
+    "#!lua name=queues\n"
+    "redis.register_function('push', function(keys, args) "
+    "return redis.call('RPUSH', keys[1], args[1], '{}', math.random(100)) end)";
 
 // Answers like DEL; the collection lives on under another key until it expires.
 constexpr BytesView kRetireScript =
@@ -157,6 +175,7 @@ class CallDrawer {
     if (blank == "%n") return std::to_string(random_.below(10));
     if (blank == "%t") return std::to_string(random_.between(1, 3000));
     if (blank == "%v") return fmt::format("{}-{}", unique_, ++values_).append(kElementPadding, '.');
+    if (blank == "%l") return fmt::format(kLibrary, unique_);
     if (blank != "%m") return Bytes(blank);
     const std::uint64_t member = random_.below(kMembers);
     return fmt::format("m{}", member).append(member == 0 ? kLongPadding : kElementPadding, '.');
