@@ -149,15 +149,16 @@ void add_reads(CLI::App& app, const WordsPtr& words, Request& chosen) {
 
 void add_streams(CLI::App& app, const WordsPtr& words, Request& chosen) {
   auto* add = app.add_subcommand("xadd", "Append a message to the stream KEY; prints its id");
-  add->add_option("key", words->key, "1 to 501 bytes")->required();
+  add->add_option("key", words->key, "1 to 511 bytes")->required();
   add->add_option("fields", words->many, "FIELD VALUE, one pair or more")->required();
   add->add_option("--maxlen", words->limit, "keep only the newest so many messages")
       ->check(at_least(0));
+  add->add_option("--id", words->value, "'*' for an id by time; by default 0-1, 0-2...");
   add->callback([words, &chosen] {
     check_pairs(words->many, "FIELD VALUE");
     chosen = write({"XADD", words->key});
     append_option("MAXLEN", words->limit, chosen);
-    chosen.args.emplace_back("*");
+    chosen.args.push_back(words->value.empty() ? "0-*" : words->value);
     chosen.args.insert(chosen.args.end(), words->many.begin(), words->many.end());
   });
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "kv/error_line.hpp"
-#include "kv/stream_options.hpp"
+#include "kv/stream/read_options.hpp"
 
 namespace kvcluster::client {
 namespace {

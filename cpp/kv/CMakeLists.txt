@@ -85,9 +85,22 @@ kv_layer(kv
     sorted_set_commands.cpp
     state_hash.cpp
     state_machine.cpp
-    stream.cpp
-    stream_commands.cpp
-    stream_options.cpp
+    stream/claim_commands.cpp
+    stream/delivery_commands.cpp
+    stream/group.cpp
+    stream/group_commands.cpp
+    stream/id.cpp
+    stream/info_commands.cpp
+    stream/legacy_options.cpp
+    stream/legacy_record.cpp
+    stream/parsing.cpp
+    stream/read_commands.cpp
+    stream/read_options.cpp
+    stream/replies.cpp
+    stream/stream.cpp
+    stream/stream_record.cpp
+    stream/write_commands.cpp
+    stream/write_options.cpp
     string_commands.cpp
     undoable_table.cpp
     user.cpp

@@ -8,6 +8,7 @@
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
 #include "kv/databases.hpp"
+#include "kv/stream/id.hpp"
 
 namespace kvcluster::kv {
 
@@ -15,7 +16,7 @@ enum class ChangeKind : std::uint8_t {
   kPut = 0,     // a string was written, or its expiry changed; value: the string
   kDelete = 1,  // no value
   kExpire = 2,  // its time was over, and it is gone now; no value
-  kStream = 3,  // a message was added, or the stream trimmed or its expiry changed; value: last id
+  kStream = 3,  // the messages, the groups or the expiry of a stream changed; value: last id
   // A hash, a list, a set or a sorted set was changed, or its expiry; value: which of them.
   kCollection = 4,
 };
@@ -40,8 +41,7 @@ class ChangeObserver {
   // In order; those of one entry come before applied() with its index.
   virtual void changed(const Change& change) = 0;
   // After the change of the stream that tells of it. `fields`: as the stream keeps them.
-  virtual void message_added(BytesView /*stream*/, std::uint64_t /*sequence*/,
-                             BytesView /*fields*/) {}
+  virtual void message_added(BytesView /*stream*/, StreamId /*id*/, BytesView /*fields*/) {}
   // Too many keys to name were deleted or swapped at once: a part of the entry's changes is
   // missing.
   virtual void flushed() = 0;

@@ -22,7 +22,7 @@ RecordType type_in(const Request& request) { return static_cast<RecordType>(requ
 
 bool has_collection_type(const Request& request) {
   return request.numbers[0] >= static_cast<std::int64_t>(RecordType::kHash) &&
-         request.numbers[0] <= static_cast<std::int64_t>(kLastRecordType);
+         request.numbers[0] <= static_cast<std::int64_t>(RecordType::kSortedSet);
 }
 
 bool has_named_type(const Request& request) {

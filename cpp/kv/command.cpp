@@ -4,7 +4,7 @@
 
 #include "base/check.hpp"
 #include "kv/integer.hpp"
-#include "kv/stream_options.hpp"
+#include "kv/stream/read_options.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -121,7 +121,8 @@ class CommandIndex {
 // Below: what the tables of commands need while they are compiled.
 
 constexpr ArgumentCounts::ArgumentCounts(BytesView syntax) {
-  if (!syntax.empty() && syntax.front() >= 'A' && syntax.front() <= 'Z') {
+  const bool begins_with_option = syntax.starts_with("GROUP ");  // XREADGROUP
+  if (!syntax.empty() && syntax.front() >= 'A' && syntax.front() <= 'Z' && !begins_with_option) {
     arity = -2;  // a subcommand, and what belongs to it
   }
   int words = 0;  // outside of brackets

@@ -9,14 +9,15 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr const CommandFamily* kFamilies[] = {
-    &kBitCommands,       &kBitFieldCommands, &kCollectionCommands,
-    &kDumpCommands,      &kExpiryCommands,   &kFunctionCommands,
-    &kGeoCommands,       &kHashCommands,     &kHyperLogLogCommands,
-    &kKeyspaceCommands,  &kKvCommands,       &kLcsCommands,
-    &kListCommands,      &kObjectCommands,   &kScriptCommands,
-    &kSetCommands,       &kSortCommands,     &kSortedSetCombineCommands,
-    &kSortedSetCommands, &kStreamCommands,   &kStringCommands,
-    &kUserCommands};
+    &kBitCommands,         &kBitFieldCommands,    &kCollectionCommands,
+    &kDumpCommands,        &kExpiryCommands,      &kFunctionCommands,
+    &kGeoCommands,         &kHashCommands,        &kHyperLogLogCommands,
+    &kKeyspaceCommands,    &kKvCommands,          &kLcsCommands,
+    &kListCommands,        &kObjectCommands,      &kScriptCommands,
+    &kSetCommands,         &kSortCommands,        &kSortedSetCombineCommands,
+    &kSortedSetCommands,   &kStreamClaimCommands, &kStreamDeliveryCommands,
+    &kStreamGroupCommands, &kStreamInfoCommands,  &kStreamReadCommands,
+    &kStreamWriteCommands, &kStringCommands,      &kUserCommands};
 
 struct Tables {
   std::vector<const DataCommand*> by_name;
@@ -39,6 +40,10 @@ struct Tables {
                  "the number of an operation tells whether it writes");
         place = &operation;
       }
+    }
+    // No row names these: a parser chooses them.
+    for (const Operation chosen : {Operation::kMessageAdd, Operation::kConsumerCreate}) {
+      need_room[static_cast<std::size_t>(chosen)] = true;
     }
     std::ranges::sort(by_name, {}, [](const DataCommand* command) { return command->name; });
   }

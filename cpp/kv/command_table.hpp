@@ -1,4 +1,4 @@
-// All data commands. Each type has a file of its own (string_commands.cpp, stream_commands.cpp...)
+// All data commands. Each type has a file of its own (string_commands.cpp, list_commands.cpp...)
 // with its functions, their operations and their commands; here they come together.
 #pragma once
 
@@ -60,7 +60,12 @@ extern const CommandFamily kSetCommands;
 extern const CommandFamily kSortCommands;
 extern const CommandFamily kSortedSetCombineCommands;
 extern const CommandFamily kSortedSetCommands;
-extern const CommandFamily kStreamCommands;
+extern const CommandFamily kStreamClaimCommands;
+extern const CommandFamily kStreamDeliveryCommands;
+extern const CommandFamily kStreamGroupCommands;
+extern const CommandFamily kStreamInfoCommands;
+extern const CommandFamily kStreamReadCommands;
+extern const CommandFamily kStreamWriteCommands;
 extern const CommandFamily kStringCommands;
 extern const CommandFamily kUserCommands;
 

@@ -10,6 +10,7 @@
 #include "kv/integer.hpp"
 #include "kv/request.hpp"
 #include "kv/request_format.hpp"
+#include "kv/stream/id.hpp"
 #include "kv/table.hpp"
 
 namespace kvcluster::kv {
@@ -154,22 +155,25 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
   encode(request, out);
 }
 
-void encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions, Bytes& out) {
+bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions, Bytes& out) {
   auto request = decode_request(encoded);
-  KV_CHECK(request && request->operation == Operation::kStreamRead, "it is a read of streams");
-  KV_CHECK(2 * positions.size() == request->args.size(), "every stream has its position");
-  request->flags = 0;
-  std::vector<std::string> texts;
-  texts.reserve(positions.size());  // the arguments are views into them
-  for (std::size_t i = 0; i < positions.size(); ++i) {
-    request->args[2 * i + 1] = texts.emplace_back(std::to_string(positions[i]));
+  KV_CHECK(request, "it is a read of streams");
+  const bool legacy = request->operation == Operation::kStreamRead;
+  std::vector<Bytes> ids(request->args.size() / 2);  // the arguments are views into them
+  if (positions.size() != (legacy ? 1 : 2) * ids.size()) return false;
+  request->flags = legacy ? std::uint8_t{0} : flag::kResumed;
+  for (std::size_t i = 0; i < ids.size(); ++i) {
+    ids[i] = legacy ? std::to_string(positions[i])
+                    : StreamId{.ms = positions[2 * i], .sequence = positions[2 * i + 1]}.text();
+    request->args[2 * i + 1] = ids[i];
   }
   encode(*request, out);
+  return true;
 }
 
 std::vector<BytesView> streams_of_read(BytesView encoded) {
   const auto request = decode_request(encoded);
-  KV_CHECK(request && request->operation == Operation::kStreamRead, "it is a read of streams");
+  KV_CHECK(request, "it is a read of streams");
   std::vector<BytesView> keys;
   for (std::size_t i = 0; i < request->args.size(); i += 2) keys.push_back(request->args[i]);
   return keys;

@@ -12,7 +12,8 @@
 #include "kv/big_endian.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/page.hpp"
-#include "kv/stream.hpp"
+#include "kv/stream/legacy_record.hpp"
+#include "kv/stream/stream_record.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -51,10 +52,10 @@ std::size_t place_among_erased(const Slot& slot) {
          std::tuple_size_v<ErasedRevisions>;
 }
 
-// Empty unless the slot holds a stream.
+// Empty unless the slot holds a legacy stream.
 StreamHead head_in(const Slot& slot) {
-  const bool is_stream = slot.stored && slot.record.type == RecordType::kStream;
-  return is_stream ? decode_stream_head(slot.record.value) : StreamHead{};
+  const bool is_legacy = slot.stored && slot.record.type == RecordType::kStream;
+  return is_legacy ? decode_stream_head(slot.record.value) : StreamHead{};
 }
 
 RootPages root_pages(const Slot& slot) { return slot.stored ? pages_of(slot.record) : RootPages(); }
@@ -103,10 +104,10 @@ void Keyspace::write(const Slot& slot, const Record& record, bool another) {
   // Before the change: the record's value may be a view that it ends.
   if (record.type == RecordType::kString) {
     tell(ChangeKind::kPut, slot, record.value);
-  } else if (is_collection(record.type)) {
+  } else if (!is_stream(record.type)) {
     tell(ChangeKind::kCollection, slot, type_name(record.type));
   } else if (observer_ != nullptr) {
-    tell(ChangeKind::kStream, slot, stream_id(decode_stream_head(record.value).last));
+    tell(ChangeKind::kStream, slot, decode_stream(record).last_id.text());
   }
   put(slot, record, another);
 }
@@ -195,7 +196,10 @@ void Keyspace::add_element(BytesView key, std::uint64_t sequence, BytesView valu
   changed_bytes_ += value.size();
   hash_.add(Space::kStream, element, value);
   table_.put(Space::kStream, element, value);
-  if (observer_ != nullptr) observer_->message_added(key, sequence, value);
+}
+
+void Keyspace::announce_message(BytesView key, StreamId id, BytesView fields) {
+  if (observer_ != nullptr) observer_->message_added(key, id, fields);
 }
 
 void Keyspace::erase_element(BytesView element_key) {

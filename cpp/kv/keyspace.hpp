@@ -91,7 +91,10 @@ class Keyspace {
   using Visitor = std::function<bool(BytesView key, const Record& record)>;
   void scan(Partition partition, BytesView from, const Visitor& visitor) const;
 
-  // The elements of a stream. Whoever changes them writes the stream's record as well.
+  // Tells the observer of a message, after the record of its stream was written.
+  void announce_message(BytesView key, StreamId id, BytesView fields);
+
+  // The elements of a legacy stream. Whoever changes them writes the stream's record as well.
   // Requires: an element that is not there yet.
   void add_element(BytesView key, std::uint64_t sequence, BytesView value);
   // Requires: all from `first` up to `end`, which is excluded, are there.

@@ -18,8 +18,8 @@ class HeldChanges final : public ChangeObserver {
                      .value = Bytes(change.value),
                      .database = change.database});
   }
-  void message_added(BytesView stream, std::uint64_t sequence, BytesView fields) override {
-    held_.push_back({.sequence = sequence, .key = Bytes(stream), .value = Bytes(fields)});
+  void message_added(BytesView stream, StreamId id, BytesView fields) override {
+    held_.push_back({.id = id, .key = Bytes(stream), .value = Bytes(fields)});
   }
   void flushed() override { flushed_ = true; }
   void applied(Index /*index*/) override {}
@@ -31,7 +31,7 @@ class HeldChanges final : public ChangeObserver {
       if (held.kind) {
         observer.changed({*held.kind, held.key, held.value, held.database});
       } else {
-        observer.message_added(held.key, held.sequence, held.value);
+        observer.message_added(held.key, held.id, held.value);
       }
     }
   }
@@ -39,7 +39,7 @@ class HeldChanges final : public ChangeObserver {
  private:
   struct Held {
     std::optional<ChangeKind> kind{};  // nullopt: a message of a stream
-    std::uint64_t sequence = 0;
+    StreamId id{};
     Bytes key{};
     Bytes value{};
     Database database = 0;

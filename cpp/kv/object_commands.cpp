@@ -9,7 +9,7 @@
 #include "kv/command_table.hpp"
 #include "kv/error_line.hpp"
 #include "kv/integer.hpp"
-#include "kv/stream.hpp"
+#include "kv/stream/stream.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -18,7 +18,7 @@ using enum Command::Flag;
 
 // --- RENAME, MOVE, COPY ---
 
-// All messages would have to be written again in one entry.
+// Of a legacy stream: all messages would have to be written again in one entry.
 Reply stream_keeps_its_name() {
   return Reply::error("ERR a stream cannot be renamed or copied: add its messages to another one");
 }
@@ -184,20 +184,19 @@ Reply memory_usage(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(key);
   if (!slot.live) return Reply::nil();
   std::uint64_t bytes = kBesides + key.size() + slot.record.value.size();
-  if (slot.record.type == RecordType::kStream) {
-    const StreamHead head = decode_stream_head(slot.record.value);
+  if (is_stream(slot.record.type)) {
+    const Stream stream(reading.keyspace, slot);
     const auto most = static_cast<std::uint64_t>(request.numbers[0]);
     std::uint64_t seen = 0;
     std::uint64_t seen_bytes = 0;
     bool enough = false;
-    reading.keyspace.scan_elements(key, head.first, head.last,
-                                   [&](std::uint64_t /*sequence*/, BytesView message) {
-                                     seen_bytes += kBesides + key.size() + message.size();
-                                     enough = !reading.budget.look();
-                                     return !enough && ++seen < most;
-                                   });
+    stream.visit({.count = stream.size()}, [&](StreamId /*id*/, BytesView message) {
+      seen_bytes += kBesides + key.size() + message.size();
+      enough = !reading.budget.look();
+      return !enough && ++seen < most;
+    });
     if (enough) return too_many_records();
-    if (seen > 0) bytes += seen_bytes * head.length() / seen;
+    if (seen > 0) bytes += seen_bytes * stream.size() / seen;
   }
   return Reply::integer(static_cast<std::int64_t>(bytes));
 }

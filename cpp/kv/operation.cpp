@@ -32,9 +32,7 @@ Reply run_request(Writing writing, const Request& request) {
     if (is_key && request.args[i].size() > longest) return key_too_long();
   }
   // Its messages stand under the name of the key, whatever the database.
-  if (request.operation == Operation::kStreamAdd) {
-    return Reply::error("TRYAGAIN the cluster was upgraded while this command was on its way");
-  }
+  if (request.operation == Operation::kStreamAdd) return upgraded_meanwhile();
   return operation.write(writing, request);
 }
 
@@ -45,6 +43,10 @@ Reply key_too_long() {
 
 Reply wrong_type() {
   return Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value");
+}
+
+Reply upgraded_meanwhile() {
+  return Reply::error("TRYAGAIN the cluster was upgraded while this command was on its way");
 }
 
 Reply reply_too_large() { return Reply::error("ERR the reply is too large: ask for less"); }

@@ -29,6 +29,7 @@ struct Asker {
   BytesView user{};                          // empty: he may do everything
   FeatureLevel level = kKnownLevels.newest;  // of the cluster
   Database database = 0;                     // SELECT
+  bool is_script = false;
 };
 
 // What the owner must know of a request without decoding it.
@@ -66,8 +67,9 @@ struct RequestInfo {
                                                           const Asker& asker = {});
 // How such an XREAD goes on, on any state at that index or later: `encoded` is what
 // encode_blocking_request made, `positions` are those of its answer. A read whose reply is nil
-// while there is nothing newer.
-void encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions, Bytes& out);
+// while there is nothing newer. False: they are not the positions of this read.
+[[nodiscard]] bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions,
+                                       Bytes& out);
 // The streams that it reads, as views into `encoded`.
 [[nodiscard]] std::vector<BytesView> streams_of_read(BytesView encoded);
 

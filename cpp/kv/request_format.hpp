@@ -130,6 +130,20 @@ enum class Operation : std::uint8_t {
   kFlushLibraries = 99,
   kRestore = 100,  // numbers: expiry, the RecordType; args: key, rdb::Value::content
 
+  // Streams. Unless noted, the arguments are the command's own (stream/parsing.hpp).
+  kMessageAdd = 104,
+  kMessageTrim = 105,
+  kMessageDelete = 106,
+  kStreamSetId = 107,
+  kGroupSet = 108,  // XGROUP SETID; with kIfMissing, CREATE
+  kGroupDestroy = 109,
+  kConsumerCreate = 110,
+  kConsumerDelete = 111,
+  kGroupRead = 112,  // stream/read_options.hpp; flag kNoAck
+  kGroupAcknowledge = 113,
+  kGroupClaim = 114,
+  kGroupAutoClaim = 115,
+
   kLastWrite = 127,
 
   kItemCount = 128,    // number: the RecordType
@@ -168,6 +182,15 @@ enum class Operation : std::uint8_t {
   kFunctionHelp = 162,
   kDump = 163,
   kRefuseRestore = 164,  // args: key, the error to answer if it is missing
+
+  kMessageRange = 166,    // number: limit; args: key, start, end; flags as kStreamRange
+  kMessageRead = 167,     // stream/read_options.hpp; flags kReadPositions, kResumed
+  kStreamFullInfo = 168,  // number: most rows of each list, or 0
+  kGroupInfo = 169,
+  kConsumerInfo = 170,
+  kGroupPending = 171,
+  kStreamInfoHelp = 172,
+  kGroupHelp = 173,
 };
 
 namespace flag {
@@ -193,8 +216,12 @@ inline constexpr std::uint8_t kRangeLimited = 0x01;
 // kStreamRange
 inline constexpr std::uint8_t kReverse = 0x02;
 // kStreamRead: where there is nothing new, the reply is the state's index and then the positions,
-// as integers, instead of nil.
+// as integers, instead of nil. kMessageRead likewise, with two integers for each position.
 inline constexpr std::uint8_t kReadPositions = 0x01;
+// kMessageRead: the client waits already, and goes on waiting if a key has another type now.
+inline constexpr std::uint8_t kResumed = 0x02;
+// kGroupRead
+inline constexpr std::uint8_t kNoAck = 0x02;
 // kObject
 inline constexpr std::uint8_t kReferences = 0x01;
 inline constexpr std::uint8_t kFrequency = 0x02;

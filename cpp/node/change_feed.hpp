@@ -15,8 +15,8 @@ struct ChangeFeed final : kv::ChangeObserver {
     ring.changed(change);
     streams.changed(change);
   }
-  void message_added(BytesView stream, std::uint64_t sequence, BytesView fields) override {
-    messages.delivered(stream, sequence, fields);
+  void message_added(BytesView stream, kv::StreamId id, BytesView fields) override {
+    messages.delivered(stream, id, fields);
   }
   void flushed() override {
     ring.flushed();

@@ -14,7 +14,7 @@ constexpr std::size_t kLongestShown = 500;  // bytes of a message
 
 }  // namespace
 
-void MessageLog::delivered(BytesView stream, std::uint64_t sequence, BytesView fields) {
+void MessageLog::delivered(BytesView stream, kv::StreamId id, BytesView fields) {
   if (!log_.wants(LogLevel::kDebug)) return;
   std::vector<std::pair<BytesView, BytesView>> pairs;
   Decoder in(fields);
@@ -24,7 +24,11 @@ void MessageLog::delivered(BytesView stream, std::uint64_t sequence, BytesView f
   }
   // As python/kvcluster/chat/message.py stores it.
   const bool chat = pairs.size() == 2 && pairs[0].first == "from" && pairs[1].first == "text";
-  std::string line = fmt::format("{} [seq={}]", stream, sequence);
+  // A stream that counts its messages has the ids 0-n, or n-0 if it is a legacy stream.
+  const std::uint64_t sequence = id.ms == 0 ? id.sequence : id.ms;
+  const bool is_number = id.ms == 0 || id.sequence == 0;
+  std::string line =
+      fmt::format("{} [seq={}]", stream, is_number ? std::to_string(sequence) : id.text());
   if (chat) {
     line += fmt::format(" node_{}: {}", pairs[0].second, pairs[1].second);
   } else {

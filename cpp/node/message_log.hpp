@@ -2,9 +2,8 @@
 // (--log-level debug).
 #pragma once
 
-#include <cstdint>
-
 #include "base/bytes.hpp"
+#include "kv/stream/id.hpp"
 #include "node/event_log.hpp"
 
 namespace kvcluster::node {
@@ -16,8 +15,8 @@ class MessageLog {
 
   // "chat:lobby [seq=1] node_9999: Hello" for what the chat says, "key [seq=1] field=value ..." for
   // all else.
-  // `fields` are as the stream keeps them (kv/stream.hpp).
-  void delivered(BytesView stream, std::uint64_t sequence, BytesView fields);
+  // `fields` are as the stream keeps them (kv/stream/stream_record.hpp).
+  void delivered(BytesView stream, kv::StreamId id, BytesView fields);
 
  private:
   EventLog& log_;

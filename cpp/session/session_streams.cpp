@@ -47,8 +47,9 @@ bool Session::wait_for_stream(std::uint64_t id, const kv::Reply& answer) {
   read.parked = true;
   const std::vector<std::uint64_t> found = integers_of(*nothing_new);
   const std::vector<BytesView> streams = kv::streams_of_read(read.request);
-  if (found.size() != 1 + streams.size()) {  // a peer made it
-    end_stream_read(kv::Reply::error("ERR a reply was malformed"));
+  if (found.empty() ||
+      !kv::encode_resumed_read(read.request, std::span(found).subspan(1), read.resumed)) {
+    end_stream_read(kv::Reply::error("ERR a reply was malformed"));  // a peer made it
     return true;
   }
   read.read_at = Index(found.front());
@@ -56,7 +57,6 @@ bool Session::wait_for_stream(std::uint64_t id, const kv::Reply& answer) {
     end_stream_read(kv::Reply::error(refusal_text(*refusal)));
     return true;
   }
-  kv::encode_resumed_read(read.request, std::span(found).subspan(1), read.resumed);
   if (read.ending || read.deadline <= context_.view.now()) {
     end_stream_read(kv::Reply::nil());
     return true;

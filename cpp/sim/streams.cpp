@@ -5,16 +5,18 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/stream.hpp"
+#include "kv/stream/id.hpp"
 
 namespace kvcluster::sim {
 namespace {
 
-// 0, which no message has: there is none.
+// The n of 0-n, or of a legacy stream's n-0. For any other reply 0, which no message has.
 std::uint64_t id_in(const kv::Reply& reply) {
   const auto* text = std::get_if<kv::BulkString>(&reply.value);
-  const auto id = text == nullptr ? std::nullopt : kv::parse_stream_id(text->bytes);
-  return id && !id->beyond ? id->sequence : 0;
+  if (text == nullptr) return 0;
+  const kv::StreamId id = kv::parse_stream_id(text->bytes).value_or(kv::StreamId());
+  if (id.ms == 0) return id.sequence;
+  return id.sequence == 0 ? id.ms : 0;
 }
 
 }  // namespace
@@ -22,7 +24,7 @@ std::uint64_t id_in(const kv::Reply& reply) {
 std::vector<Bytes> StreamCall::words() const {
   switch (kind) {
     case Kind::kAdd:
-      return {"XADD", key, "*", "m", message};
+      return {"XADD", key, "0-*", "m", message};
     case Kind::kRange:
       return {"XRANGE", key, "-", "+"};
     case Kind::kLength:
@@ -77,7 +79,7 @@ void Streams::told(std::uint8_t node, const Bytes& key, std::uint64_t id, const 
   const auto& [of, place] = *stream.ids.try_emplace(message, id).first;
   if (id != 0 && first == message && place == id) return;
   invariants_.report(Check::kStreams, node,
-                     fmt::format("{} has {} as {}-0, where {} stood; {} was {}-0", key, message, id,
+                     fmt::format("{} has {} as #{}, where {} stood; {} was #{}", key, message, id,
                                  first, of, place));
 }
 
@@ -90,7 +92,7 @@ void Streams::shown(std::uint8_t node, const StreamCall& call, const kv::Array& 
     told(node, call.key, id, std::get<kv::BulkString>(fields.at(1).value).bytes);
     if (last != 0 && id != last + 1) {
       invariants_.report(Check::kStreams, node,
-                         fmt::format("{} has {}-0 after {}-0", call.key, id, last));
+                         fmt::format("{} has #{} after #{}", call.key, id, last));
     }
     last = id;
   }
@@ -98,7 +100,7 @@ void Streams::shown(std::uint8_t node, const StreamCall& call, const kv::Array& 
   if (last >= call.newest && messages.items.size() >= least) return;
   invariants_.report(
       Check::kStreams, node,
-      fmt::format("{} has {} messages up to {}-0; {}-0 was there before, and {} must be left",
+      fmt::format("{} has {} messages up to #{}; #{} was there before, and {} must be left",
                   call.key, messages.items.size(), last, call.newest, least));
 }
 

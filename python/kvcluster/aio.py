@@ -33,7 +33,7 @@ from kvcluster.replies import (
 )
 from kvcluster.retry import NO_TIME_LEFT, Attempt, Outcome, Pause, Policy, Step, run
 from kvcluster.scripts import AsyncScript
-from kvcluster.streams import Position, Wait, by_key, is_missing
+from kvcluster.streams import NO_ID, Position, Wait, by_key, id_of, is_missing, needs_last_id
 from kvcluster.watch import AsyncWatch, Pursuit
 
 T = TypeVar("T")
@@ -158,14 +158,15 @@ class AsyncClient(Collections, Dumps, Functions):
     async def xrange(
         self,
         key: Key,
-        start: int = 1,
-        end: int | None = None,
+        start: Position = "-",
+        end: Position | None = None,
         *,
         count: int | None = None,
         reverse: bool = False,
     ) -> list[StreamEntry]:
         """As `Client.xrange`."""
-        return await self._one(commands.xrange(key, start, end, count, reverse))
+        first, last = await self._ids(key, start, "+" if end is None else end)
+        return await self._one(commands.xrange(key, first, last, count, reverse))
 
     async def xread(
         self,
@@ -177,8 +178,7 @@ class AsyncClient(Collections, Dumps, Functions):
         """As `Client.xread`."""
         wait = Wait(block, self._policy.one_attempt, time.monotonic)
         positions = {
-            key: position if isinstance(position, int) else await self._newest(key)
-            for key, position in by_key(after).items()
+            key: (await self._ids(key, position))[0] for key, position in by_key(after).items()
         }
         while True:
             found = await self._one(commands.xread(positions, count, wait.next_ms()))
@@ -189,12 +189,16 @@ class AsyncClient(Collections, Dumps, Functions):
         """As `Client.xinfo`."""
         return await self._one(commands.xinfo(key))
 
-    async def _newest(self, key: bytes) -> int:
+    async def _ids(self, key: Key, *positions: Position) -> list[str]:
+        last_id = await self._last_id(key) if any(map(needs_last_id, positions)) else NO_ID
+        return [id_of(position, last_id) for position in positions]
+
+    async def _last_id(self, key: Key) -> str:
         try:
-            return (await self.xinfo(key)).last_sequence
+            return (await self.xinfo(key)).last_id
         except CommandError as error:
             if is_missing(error):
-                return 0
+                return NO_ID
             raise
 
     def watch(self, prefix: Key = "", *, from_revision: int | None = None) -> AsyncWatch:

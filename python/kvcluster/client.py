@@ -33,7 +33,7 @@ from kvcluster.replies import (
 )
 from kvcluster.retry import NO_TIME_LEFT, Attempt, Outcome, Pause, Policy, Step, run
 from kvcluster.scripts import Script
-from kvcluster.streams import Position, Wait, by_key, is_missing
+from kvcluster.streams import NO_ID, Position, Wait, by_key, id_of, is_missing, needs_last_id
 from kvcluster.watch import Pursuit, Watch
 
 if TYPE_CHECKING:
@@ -181,9 +181,11 @@ class Client(Collections, Dumps, Functions):
     ) -> int:
         """Adds a message to the stream `key`; its number, 1 for the first one ever.
 
+        Its id is `0-n`. `xadd_with_id` gives ids by time instead.
+
         Args:
             fields: what the message says, one at least.
-            sequence: the number that it must get; with any other the node refuses it.
+            sequence: the number that it gets; the node refuses it unless it is above all before.
             maxlen: how many messages are kept; the oldest are forgotten.
         """
         return self._one(commands.xadd(key, fields, sequence=sequence, maxlen=maxlen))
@@ -195,14 +197,15 @@ class Client(Collections, Dumps, Functions):
     def xrange(
         self,
         key: Key,
-        start: int = 1,
-        end: int | None = None,
+        start: Position = "-",
+        end: Position | None = None,
         *,
         count: int | None = None,
         reverse: bool = False,
     ) -> list[StreamEntry]:
         """The messages `start` to `end`, both included, at most `count`; the last ones first."""
-        return self._one(commands.xrange(key, start, end, count, reverse))
+        first, last = self._ids(key, start, "+" if end is None else end)
+        return self._one(commands.xrange(key, first, last, count, reverse))
 
     def xread(
         self,
@@ -211,10 +214,11 @@ class Client(Collections, Dumps, Functions):
         count: int | None = None,
         block: float | None = None,
     ) -> dict[bytes, list[StreamEntry]]:
-        """The messages that come after a number in each of some streams; empty: there are none.
+        """The messages that come after a position in each of some streams, if any.
 
         Args:
-            after: by stream: the last number that was seen, or "$" for whatever is newest now.
+            after: by stream: the last id or number that was seen, or "$" for whatever is newest
+                now. An id saves a round trip.
             count: at most so many a stream.
             block: seconds to wait for a message when there is none; None does not wait,
                 `math.inf` does for ever.
@@ -223,10 +227,7 @@ class Client(Collections, Dumps, Functions):
         twice.
         """
         wait = Wait(block, self._policy.one_attempt, time.monotonic)
-        positions = {
-            key: position if isinstance(position, int) else self._newest(key)
-            for key, position in by_key(after).items()
-        }
+        positions = {key: self._ids(key, position)[0] for key, position in by_key(after).items()}
         while True:
             found = self._one(commands.xread(positions, count, wait.next_ms()))
             if found or wait.over:
@@ -240,12 +241,16 @@ class Client(Collections, Dumps, Functions):
         """
         return self._one(commands.xinfo(key))
 
-    def _newest(self, key: bytes) -> int:
+    def _ids(self, key: Key, *positions: Position) -> list[str]:
+        last_id = self._last_id(key) if any(map(needs_last_id, positions)) else NO_ID
+        return [id_of(position, last_id) for position in positions]
+
+    def _last_id(self, key: Key) -> str:
         try:
-            return self.xinfo(key).last_sequence
+            return self.xinfo(key).last_id
         except CommandError as error:
             if is_missing(error):
-                return 0
+                return NO_ID
             raise
 
     def watch(self, prefix: Key = "", *, from_revision: int | None = None) -> Watch:

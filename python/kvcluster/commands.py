@@ -234,7 +234,7 @@ def xadd(
     words: list[Value] = ["XADD", key]
     if maxlen is not None:
         words += ["MAXLEN", maxlen]
-    words.append("*" if sequence is None else sequence)
+    words.append("0-*" if sequence is None else f"0-{sequence}")
     for name, value in fields.items():
         words += [name, value]
     return writing(replies.sequence, *words)
@@ -245,19 +245,16 @@ def xlen(key: Key) -> Command[int]:
 
 
 def xrange(
-    key: Key, start: int, end: int | None, count: int | None, reverse: bool
+    key: Key, start: str, end: str, count: int | None, reverse: bool
 ) -> Command[list[StreamEntry]]:
-    last: Value = "+" if end is None else end
-    words: list[Value] = (
-        ["XREVRANGE", key, last, start] if reverse else ["XRANGE", key, start, last]
-    )
+    words: list[Value] = ["XREVRANGE", key, end, start] if reverse else ["XRANGE", key, start, end]
     if count is not None:
         words += ["COUNT", count]
     return reading(replies.stream_entries, *words)
 
 
 def xread(
-    after: Mapping[bytes, int], count: int | None, block_ms: int | None
+    after: Mapping[bytes, str], count: int | None, block_ms: int | None
 ) -> Command[dict[bytes, list[StreamEntry]]]:
     words: list[Value] = ["XREAD"]
     if count is not None:

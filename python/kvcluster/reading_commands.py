@@ -66,6 +66,7 @@ READING_COMMANDS = frozenset(
         "TYPE",
         "XINFO",
         "XLEN",
+        "XPENDING",
         "XRANGE",
         "XREVRANGE",
         "ZCARD",

@@ -39,26 +39,30 @@ class StreamEntry:
     """A message of a stream.
 
     Attributes:
-        sequence: 1 for the first message that was ever added, and one more for each; a gap means
-            that messages were trimmed.
+        id: as Redis writes it, such as "0-7" or "1700000000000-0".
         fields: what it says, by name.
     """
 
-    sequence: int
+    id: str
     fields: Mapping[bytes, bytes]
 
     @property
-    def id(self) -> str:
-        """As Redis writes it."""
-        return f"{self.sequence}-0"
+    def sequence(self) -> int:
+        """Its number, in a stream that `xadd` fills: 1 for the first message, and so on."""
+        return sequence(self.id)
 
 
 @dataclass(frozen=True, slots=True)
 class StreamInfo:
-    """What a stream holds: `length` messages, the newest of which is, or was, `last_sequence`."""
+    """What a stream holds: `length` messages, the newest of which is, or was, `last_id`."""
 
     length: int
-    last_sequence: int
+    last_id: str
+
+    @property
+    def last_sequence(self) -> int:
+        """The number of the newest message, in a stream that `xadd` fills."""
+        return sequence(self.last_id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,14 +264,17 @@ def versioned(reply: Reply) -> Versioned | None:
 
 
 def sequence(reply: Reply) -> int:
-    """Of an id `n-0`."""
-    return int(text(reply).split("-", 1)[0])
+    """Of an id `0-n`, or `n-0` in a stream from before feature level 4."""
+    first, second = map(int, text(reply).split("-"))
+    return first or second
 
 
 def stream_entries(reply: Reply) -> list[StreamEntry]:
     """The answer to XRANGE."""
     return [
-        StreamEntry(sequence(entry), dict(zip(fields[::2], fields[1::2], strict=True)))
+        StreamEntry(
+            text(entry), dict(zip(fields[::2], fields[1::2], strict=True)) if fields else {}
+        )
         for entry, fields in reply
     ]
 
@@ -283,4 +290,4 @@ def streams(reply: Reply) -> dict[bytes, list[StreamEntry]]:
 def stream_info(reply: Reply) -> StreamInfo:
     """The answer to XINFO STREAM."""
     fields = mapping(reply)
-    return StreamInfo(int(fields["length"]), sequence(fields["last-generated-id"]))
+    return StreamInfo(int(fields["length"]), text(fields["last-generated-id"]))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeAlias
 
@@ -11,7 +12,22 @@ from kvcluster.replies import Key
 
 # Stands for the newest message at the time of asking.
 NEWEST: Final = "$"
+# The last id of a stream that never had a message.
+NO_ID: Final = "0-0"
+# The number of a message, or its id.
 Position: TypeAlias = int | str
+
+
+def needs_last_id(position: Position) -> bool:
+    """Whether the result of `id_of` depends on the stream."""
+    return position != 0 if isinstance(position, int) else position == NEWEST
+
+
+def id_of(position: Position, last_id: str) -> str:
+    """Message n has the id 0-n, or n-0 in a stream from before feature level 4."""
+    if isinstance(position, str):
+        return last_id if position == NEWEST else position
+    return f"0-{position}" if last_id.startswith("0-") else f"{position}-0"
 
 
 def is_missing(error: CommandError) -> bool:
@@ -23,11 +39,11 @@ def by_key(after: Mapping[Any, Position]) -> dict[bytes, Position]:
     """The positions under the keys as replies have them.
 
     Raises:
-        ValueError: a position is neither a number nor `NEWEST`.
+        ValueError: a position is not a number, an id or `NEWEST`.
     """
     for position in after.values():
-        if isinstance(position, str) and position != NEWEST:
-            raise ValueError(f'a position is a number or "{NEWEST}", not {position!r}')
+        if isinstance(position, str) and not re.fullmatch(r"\$|\d+-\d+", position):
+            raise ValueError(f'a position is a number, an id or "{NEWEST}", not {position!r}')
     return {_bytes(key): position for key, position in after.items()}
 
 

@@ -9,7 +9,7 @@ ASKING = [
     "local done, result = pcall(redis.call, unpack(ARGV)) return {tostring(done), result}",
 ]
 # Not alike in any two servers.
-NOT_IN_SCRIPTS = {"XADD", "KEYS", "SCAN"}
+NOT_IN_SCRIPTS = {"KEYS", "SCAN"}
 # What Lua makes of a value, a number and a key.
 LUA = [
     "return ARGV[1] .. ARGV[2]",

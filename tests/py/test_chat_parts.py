@@ -24,7 +24,7 @@ from kvcluster.replies import StreamEntry
 
 
 def entry(seq: int, text: str = "Hello", sender: str = "9999") -> StreamEntry:
-    return StreamEntry(seq, {b"from": sender.encode(), b"text": text.encode()})
+    return StreamEntry(f"0-{seq}", {b"from": sender.encode(), b"text": text.encode()})
 
 
 def test_a_delivery_is_shown_with_its_number_and_its_sender() -> None:
@@ -51,8 +51,8 @@ def test_letters_of_all_languages_and_joined_signs_are_shown_as_they_are() -> No
 
 
 def test_what_others_put_into_the_stream_is_shown_all_the_same() -> None:
-    assert delivery_of(StreamEntry(2, {b"n": b"1"})).line == "[seq=2] node_unknown: "
-    assert delivery_of(StreamEntry(3, {b"text": b"\xff"})).text == "\ufffd"
+    assert delivery_of(StreamEntry("0-2", {b"n": b"1"})).line == "[seq=2] node_unknown: "
+    assert delivery_of(StreamEntry("0-3", {b"text": b"\xff"})).text == "\ufffd"
 
 
 def test_a_message_is_one_line_of_bounded_length() -> None:

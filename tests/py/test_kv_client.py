@@ -54,7 +54,7 @@ def place_of(client: "subprocess.Popen[str]") -> str:
 
 
 def test_messages_are_added_counted_and_read(calm_cluster: LocalCluster) -> None:
-    assert run(calm_cluster, "xadd", "orders", "item", "tea", "pieces", "2") == (0, "1-0\n")
+    assert run(calm_cluster, "xadd", "orders", "item", "tea", "pieces", "2") == (0, "0-1\n")
     assert (
         run(calm_cluster, "--client-id", "till", "--seq", "1", "xadd", "orders", "n", "1")[0] == 0
     )
@@ -62,12 +62,12 @@ def test_messages_are_added_counted_and_read(calm_cluster: LocalCluster) -> None
         run(calm_cluster, "--client-id", "till", "--seq", "1", "xadd", "orders", "n", "1")[0] == 0
     )
     assert run(calm_cluster, "xlen", "orders") == (0, "2\n")
-    assert run(calm_cluster, "xrange", "orders") == (0, "1-0 item tea pieces 2\n2-0 n 1\n")
-    assert run(calm_cluster, "xrange", "orders", "--reverse", "--count", "1") == (0, "2-0 n 1\n")
-    assert run(calm_cluster, "xread", "orders", "1") == (0, "orders:\n  2-0 n 1\n")
+    assert run(calm_cluster, "xrange", "orders") == (0, "0-1 item tea pieces 2\n0-2 n 1\n")
+    assert run(calm_cluster, "xrange", "orders", "--reverse", "--count", "1") == (0, "0-2 n 1\n")
+    assert run(calm_cluster, "xread", "orders", "0-1") == (0, "orders:\n  0-2 n 1\n")
     assert run(calm_cluster, "xread", "orders", "2") == (1, "(nil)\n")
-    code, line = run(calm_cluster, "--json", "xread", "orders", "1", "none", "0")
-    assert (code, json.loads(line)["result"]) == (0, {"orders": [["2-0", ["n", "1"]]]})
+    code, line = run(calm_cluster, "--json", "xread", "orders", "0-1", "none", "0")
+    assert (code, json.loads(line)["result"]) == (0, {"orders": [["0-2", ["n", "1"]]]})
 
 
 def test_status_fits_a_screen_and_has_all_fields_where_they_are_wanted(
@@ -175,8 +175,8 @@ def test_a_reader_waits_for_a_message_over_the_loss_of_its_node(cluster: LocalCl
             timeout=SECONDS,
         )
         cluster.kill(1)
-        assert run(cluster, "xadd", "room", "text", "new") == (0, "2-0\n")
-        assert [line_of(reader), line_of(reader)] == ["room:", "  2-0 text new"]
+        assert run(cluster, "xadd", "room", "text", "new") == (0, "0-2\n")
+        assert [line_of(reader), line_of(reader)] == ["room:", "  0-2 text new"]
         assert reader.wait(SECONDS) == 0
 
 
@@ -192,7 +192,7 @@ def test_a_watch_outlives_its_node_and_ends_with_an_interrupt(cluster: LocalClus
         run(cluster, "xadd", "user:stream", "n", "1")
         assert place_of(watch) != first
         assert line_of(watch).split()[1:] == ["delete", "user:1"]
-        assert line_of(watch).split()[1:] == ["stream", "user:stream", "1-0"]
+        assert line_of(watch).split()[1:] == ["stream", "user:stream", "0-1"]
         watch.send_signal(signal.SIGINT)
         assert watch.communicate(timeout=SECONDS) == ("", "")
         assert watch.returncode == 0

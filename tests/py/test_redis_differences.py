@@ -19,6 +19,7 @@ from compared_collections import UNORDERED, collection_commands, plain_score, wi
 from compared_computed import COMPUTED_WITH_RIGHTS, computed_command
 from compared_functions import dumped_values, function_command
 from compared_scripts import ASKING, LUA, NOT_IN_SCRIPTS
+from compared_streams import TIMED, stream_commands, without_times
 from kvcluster import LocalCluster
 from kvcluster.ports import ReservedPort
 from kvcluster.resp import pack
@@ -45,10 +46,6 @@ BITS = ["0", "1", "7", "8", "100", "-1", "x", "4294967296"]
 SECONDS = ["0", "-1", "100", "1000", "x", "9223372036854775807"]
 
 
-# Ids are contiguous here: Redis is given the one that the cluster has chosen.
-NEXT_ID = "*"
-
-
 class Commands:
     """Draws commands. What it draws next depends on nothing that a server answers."""
 
@@ -59,7 +56,7 @@ class Commands:
         """One command, or a transaction."""
         if self._random.random() < 0.05:
             inside = [self._one() for _ in range(self._random.randint(0, 4))]
-            unlike = {"XADD", "KEYS", "SCAN"} | UNORDERED
+            unlike = {"KEYS", "SCAN"} | UNORDERED | TIMED
             inside = [command for command in inside if command[0] not in unlike]
             return [["MULTI"], *inside, [self._random.choice(["EXEC", "EXEC", "DISCARD"])]]
         return [self._scripted() if self._random.random() < 0.2 else self._one()]
@@ -69,7 +66,7 @@ class Commands:
         if self._random.random() < 0.3:
             return function_command(self._random, pick(KEYS), pick(VALUES), pick(NUMBERS))
         command = self._one()
-        if command[0] in NOT_IN_SCRIPTS | UNORDERED or self._random.random() < 0.5:
+        if command[0] in NOT_IN_SCRIPTS | UNORDERED | TIMED or self._random.random() < 0.5:
             return ["EVAL", pick(LUA), "1", pick(KEYS), pick(VALUES), pick(NUMBERS)]
         return ["EVAL", pick(ASKING), "0", *command]
 
@@ -134,7 +131,7 @@ class Commands:
             ["ECHO", value],
             ["PING", *pick([[], [value]])],
             [pick(["NOSUCH", "GET", "SET", "INCRBY", "MSET"]), *[value or key] * pick([0, 1, 4])],
-            *self._of_streams(),
+            *self._random.sample(stream_commands(self._random, STREAMS), 12),
         ]
         # As often as all others, and often of one key, so that something comes together.
         if self._random.random() < 0.5:
@@ -157,29 +154,6 @@ class Commands:
             for option in self._random.sample(options, pick([0, 0, 0, 1, 2]))
             for word in option
         ]
-
-    def _of_streams(self) -> list[list[str]]:
-        pick = self._random.choice
-        stream = pick(STREAMS)
-        ends = ["-", "+", "1", "(2", "3-0", "2-5", "x", "0", "4-18446744073709551615"]
-        return [
-            self._add(stream),
-            self._add(stream),
-            ["XLEN", stream],
-            [
-                "XRANGE",
-                stream,
-                pick(ends),
-                pick(ends),
-                *pick([[], ["COUNT", pick(["1", "2", "0", "-1"])]]),
-            ],
-            ["XREVRANGE", stream, pick(ends), pick(ends)],
-            ["XTRIM", stream, "MAXLEN", pick(["2", "1", "100", "-1", "x"])],
-            ["XREAD", "COUNT", pick(["1", "3"]), "STREAMS", stream, pick(["0", "1", "2-0", "$"])],
-        ]
-
-    def _add(self, stream: str) -> list[str]:
-        return ["XADD", stream, NEXT_ID, "field", self._random.choice(VALUES)]
 
 
 class Server:
@@ -218,6 +192,8 @@ class Server:
 def comparable(command: list[str], reply: Any) -> Any:
     if isinstance(reply, hiredis.ReplyError):
         return f"error: {reply}"
+    if command[:1] and command[0] in TIMED:
+        return without_times(reply)
     if isinstance(reply, list):
         items = [comparable([], item) for item in reply]
         if command[:1] and command[0] in UNORDERED:
@@ -265,10 +241,7 @@ def play(seed: int, cluster: Server, redis: Server) -> list[str]:
     for _ in range(COMMANDS):
         for command in commands.draw():
             here = cluster.ask(command)
-            same = command
-            if command[0] == "XADD" and isinstance(here, bytes):
-                same = [*command[:2], here.decode(), *command[3:]]
-            there = redis.ask(same)
+            there = redis.ask(command)
             if not alike(here, there):
                 found.append(f"{' '.join(map(repr, command))}: Redis {there!r}, here {here!r}")
     return found
@@ -317,6 +290,23 @@ def test_a_hyperloglog_has_the_bytes_of_redis(both: Both, count: int) -> None:
     commands = [["PFADD", "h", *map(str, range(count))], ["GET", "h"], ["PFCOUNT", "h"], ["PING"]]
     here, there = (server.ask_for_bytes(commands) for server in both)
     assert here == there
+
+
+@pytest.mark.parametrize("protocol", ["2", "3"])
+def test_streams_and_their_groups_answer_as_in_redis(both: Both, protocol: str) -> None:
+    for seed in SEEDS:
+        rng = random.Random(f"{seed} {protocol}")
+        commands = [rng.choice(stream_commands(rng, STREAMS)) for _ in range(COMMANDS)]
+        commands.insert(
+            COMMANDS // 2, rng.choice([["RENAME", *STREAMS], ["COPY", *STREAMS, "REPLACE"]])
+        )
+        for server in both:
+            server.ask(["HELLO", protocol])
+            server.ask(["FLUSHALL"])
+            server.send(commands)
+        for command in commands:
+            here, there = (comparable(command, server.receive()) for server in both)
+            assert here == there, f"seed {seed}: {command}"
 
 
 # What is seldom right by chance, and the words of errors. A line each, in this order.
@@ -454,6 +444,7 @@ COMMANDS_WITH_RIGHTS = [
     "OBJECT FREQ a1", "MEMORY USAGE k1", "XADD k1 * f v", "XLEN k1", "XRANGE a1 - +",
     "XREVRANGE k1 + -", "XTRIM k1 MAXLEN 1", "XINFO STREAM k1", "XREAD STREAMS k1 a1 0 0",
     "DUMP k1", "RESTORE k1 0 x", "FUNCTION LOAD x", "FUNCTION LIST", "FCALL f 0",
+    "XDEL k1 1", "XSETID a1 1", "XGROUP CREATE k1 g 0", "XACK k1 g 1", "XPENDING a1 g",
     "WATCH k1", "MULTI", "EXEC", "PING", "ECHO x", "SELECT 0", "SELECT 1", "DBSIZE", "CLIENT ID",
     "CLIENT LIST", "CLIENT KILL ID 1", "CLIENT GETNAME", "CONFIG GET x", "ACL WHOAMI", "ACL LIST",
     "ACL SETUSER x", "INFO", "COMMAND", "AUTH x", "NOSUCH", "GET", "TIME", "ROLE", "READONLY",

@@ -52,8 +52,8 @@ def test_errors_are_shown_and_end_nothing(desk: ShellDesk) -> None:
 
 
 def test_a_wait_of_years_is_no_error(desk: ShellDesk) -> None:
-    desk.run("XADD s * a 1")
-    assert '"1-0"' in desk.run("XREAD BLOCK 99999999999999 STREAMS s 0")
+    desk.run("XADD s 0-* a 1")
+    assert '"0-1"' in desk.run("XREAD BLOCK 99999999999999 STREAMS s 0")
 
 
 def test_a_transaction_stays_on_one_connection(desk: ShellDesk) -> None:
@@ -163,7 +163,7 @@ def test_the_hints_are_those_of_the_node(desk: ShellDesk) -> None:
     entries = desk.route.book.entries
     assert entries["DBSIZE"].syntax == ""
     assert entries["MSET"].syntax == "key value [key value ...]"
-    assert entries["XTRIM"].syntax == "key MAXLEN [=|~] count"
+    assert entries["XTRIM"].syntax == "key MAXLEN|MINID [=|~] threshold"
     assert [entry.name for entry in entries.values() if "argument" in entry.syntax] == ["KV.ONCE"]
 
 

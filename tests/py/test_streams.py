@@ -31,17 +31,17 @@ def test_numbers_count_the_messages(kv: Client) -> None:
     assert [kv.xadd("room", {"text": f"m{i}"}) for i in range(3)] == [1, 2, 3]
     assert kv.xlen("room") == 3
     assert kv.xrange("room", 2) == [
-        StreamEntry(2, {b"text": b"m1"}),
-        StreamEntry(3, {b"text": b"m2"}),
+        StreamEntry("0-2", {b"text": b"m1"}),
+        StreamEntry("0-3", {b"text": b"m2"}),
     ]
-    assert [entry.id for entry in kv.xrange("room", count=2, reverse=True)] == ["3-0", "2-0"]
+    assert [entry.id for entry in kv.xrange("room", count=2, reverse=True)] == ["0-3", "0-2"]
     assert kv.xrange("room", 5) == []
 
 
 def test_a_number_may_be_demanded(kv: Client) -> None:
     assert kv.xadd("room", {"a": "b"}, sequence=1) == 1
-    with pytest.raises(CommandError, match="next id of this stream is 2-0"):
-        kv.xadd("room", {"a": "b"}, sequence=5)
+    with pytest.raises(CommandError, match="equal or smaller"):
+        kv.xadd("room", {"a": "b"}, sequence=1)
 
 
 def test_maxlen_forgets_the_oldest(kv: Client) -> None:
@@ -56,7 +56,7 @@ def test_a_read_that_does_not_wait(kv: Client) -> None:
     assert kv.xread({"room": 0}) == {}
     kv.xadd("room", {"n": 1})
     kv.xadd("room", {"n": 2})
-    assert kv.xread({"room": 1, "other": 0}) == {b"room": [StreamEntry(2, {b"n": b"2"})]}
+    assert kv.xread({"room": 1, "other": 0}) == {b"room": [StreamEntry("0-2", {b"n": b"2"})]}
     assert kv.xread({"room": "$"}) == {}
 
 
@@ -99,7 +99,7 @@ def test_a_wait_longer_than_an_attempt_misses_nothing(
         assert time.monotonic() - began >= 0.7
         kv.xadd("gate", {"n": 1})
         reader.join(30)
-    assert found == {b"gate": [StreamEntry(1, {b"n": b"1"})]}
+    assert found == {b"gate": [StreamEntry("0-1", {b"n": b"1"})]}
 
 
 def test_a_batch_takes_messages(kv: Client) -> None:
@@ -124,15 +124,15 @@ def test_redis_py_reads_every_shape(calm_cluster: LocalCluster, protocol: int) -
     host, port = calm_cluster.nodes[1].rsplit(":", 1)
     with redis.Redis(host=host, port=int(port), protocol=protocol, decode_responses=True) as r:
         r.flushall()
-        assert r.xadd("room", {"a": "1"}) == "1-0"
-        assert r.xadd("room", {"a": "2"}, maxlen=10) == "2-0"
+        assert r.xadd("room", {"a": "1"}, "0-*") == "0-1"
+        assert r.xadd("room", {"a": "2"}, "0-*", maxlen=10) == "0-2"
         assert r.xlen("room") == 2
-        assert r.xrange("room") == [("1-0", {"a": "1"}), ("2-0", {"a": "2"})]
-        assert r.xrevrange("room", count=1) == [("2-0", {"a": "2"})]
-        read = r.xread({"room": "1-0"}, block=10)
+        assert r.xrange("room") == [("0-1", {"a": "1"}), ("0-2", {"a": "2"})]
+        assert r.xrevrange("room", count=1) == [("0-2", {"a": "2"})]
+        read = r.xread({"room": "0-1"}, block=10)
         pairs = list(read.items()) if isinstance(read, dict) else read
         assert pairs[0][0] == "room"
-        assert "2-0" in str(pairs[0][1])
+        assert "0-2" in str(pairs[0][1])
         assert r.xread({"room": "$"}, block=10) in ([], {}, None)
         assert r.xinfo_stream("room")["length"] == 2
         assert r.xtrim("room", maxlen=1, approximate=False) == 1

@@ -103,7 +103,7 @@ def test_every_kind_of_change_is_seen_in_order(kv: Client) -> None:
         ("put", b"a:1", b"x"),
         ("put", b"a:n", b"5"),
         ("delete", b"a:1", None),
-        ("stream", b"a:room", b"1-0"),
+        ("stream", b"a:room", b"0-1"),
         ("put", b"a:soon", b"y"),
         ("expire", b"a:soon", None),
     ]

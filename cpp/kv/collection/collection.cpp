@@ -6,12 +6,34 @@
 #include "base/codec.hpp"
 #include "kv/collection/sequence.hpp"
 #include "kv/operation.hpp"
+#include "kv/stream/stream_record.hpp"
 
 namespace kvcluster::kv {
+namespace {
+
+// A stream is two sequences. Each is stored as a list is.
+Record part_of_stream(BytesView sequence) { return {.type = RecordType::kList, .value = sequence}; }
+
+RootPages pages_of_stream(const StreamRecord& stream) {
+  RootPages pages = pages_of(part_of_stream(stream.messages));
+  for (const std::uint64_t page : pages_of(part_of_stream(stream.groups))) pages.push_back(page);
+  return pages;
+}
+
+Bytes copy_of_stream(const Writing& writing, StreamRecord stream) {
+  stream.messages = copy_of_collection(writing, part_of_stream(stream.messages));
+  stream.groups = copy_of_collection(writing, part_of_stream(stream.groups));
+  Bytes value;
+  encode(stream, value);
+  return value;
+}
+
+}  // namespace
 
 RootPages pages_of(const Record& record) {
   RootPages pages;
-  if (!is_collection(record.type)) return pages;
+  if (!is_collection(record.type) || record.value.empty()) return pages;
+  if (is_stream(record.type)) return pages_of_stream(decode_stream(record));
   Decoder in(record.value);
   in.varint();
   const std::uint64_t root = in.varint();
@@ -22,7 +44,11 @@ RootPages pages_of(const Record& record) {
   return pages;
 }
 
-std::uint64_t items_of(const Record& record) { return Decoder(record.value).varint(); }
+std::uint64_t items_of(const Record& record) {
+  if (!is_stream(record.type)) return record.value.empty() ? 0 : Decoder(record.value).varint();
+  const StreamRecord stream = decode_stream(record);
+  return items_of(part_of_stream(stream.messages)) + items_of(part_of_stream(stream.groups));
+}
 
 bool is_other_type(const Slot& slot, RecordType wanted) {
   return slot.live && slot.record.type != wanted;
@@ -57,6 +83,7 @@ void replace_all(const Writing& writing, BytesView key) {
 Bytes copy_of_collection(const Writing& writing, const Record& record) {
   const RootPages pages = pages_of(record);
   if (pages.empty()) return Bytes(record.value);
+  if (is_stream(record.type)) return copy_of_stream(writing, decode_stream(record));
   Bytes value;
   Encoder encoder(value);
   encoder.varint(items_of(record));

@@ -27,12 +27,14 @@ bool all_of(const Sequence& items, std::uint64_t most, const Predicate& predicat
 
 BytesView encoding_of(const Keyspace& keyspace, const Record& record) {
   constexpr std::size_t kShort = 44;  // in Redis one piece of memory with its head
-  const Sequence items(keyspace, is_collection(record.type) ? record.value : BytesView());
+  const bool is_sequence = is_collection(record.type) && !is_stream(record.type);
+  const Sequence items(keyspace, is_sequence ? record.value : BytesView());
   switch (record.type) {
     case RecordType::kString:
       if (parse_integer(record.value)) return "int";
       return record.value.size() <= kShort ? "embstr" : "raw";
     case RecordType::kStream:
+    case RecordType::kPagedStream:
       return "stream";
     case RecordType::kList:
       return "quicklist";

@@ -194,7 +194,10 @@ class ScriptRun final : public ScriptHost {
   const Writing* writing_;
   const ScriptRequest& asked_;
   const UserRights* rights_;
-  Asker asker_ = asked_.asker;
+  Asker asker_{.user = asked_.asker.user,
+               .level = asked_.asker.level,
+               .database = asked_.asker.database,
+               .is_script = true};
 };
 
 }  // namespace

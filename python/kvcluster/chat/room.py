@@ -13,7 +13,7 @@ from kvcluster.chat.message import Delivery, Forgotten, client_id, fields_of, ro
 from kvcluster.chat.order import Order
 from kvcluster.errors import CommandError, KvError
 from kvcluster.replies import sequence
-from kvcluster.streams import is_missing
+from kvcluster.streams import Position, is_missing
 
 Deliver: TypeAlias = Callable[[Delivery | Forgotten], None]
 Tell: TypeAlias = Callable[[str], None]
@@ -46,6 +46,7 @@ class Room:
         self._deliver = deliver
         self._tell = tell
         self._order = Order()
+        self._after: Position = 0  # where reading goes on
         self._hindered = False
         self._delivered = asyncio.Condition()
         self._sending = asyncio.Lock()  # what one person says stays in the order of saying
@@ -73,6 +74,7 @@ class Room:
             break
         self._free()
         self._order = Order(max(newest - history, 0))
+        self._after = self.last
         while self.last < newest:
             if await self._read(block=None) == 0:
                 return  # somebody has deleted the stream
@@ -98,7 +100,7 @@ class Room:
             async with self._sending:
                 self._requests += 1
                 once = ("KV.ONCE", self._session, self._requests)
-                self._stored = await self._store(*once, "XADD", self._key, "*", *said)
+                self._stored = await self._store(*once, "XADD", self._key, "0-*", *said)
                 return self._stored
         finally:
             self.waiting -= 1
@@ -127,7 +129,7 @@ class Room:
     async def _read(self, block: float | None) -> int | None:
         """Delivers what there is; how much. None: the cluster did not answer."""
         try:
-            found = await self._client.xread({self._key: self.last}, count=_PAGE, block=block)
+            found = await self._client.xread({self._key: self._after}, count=_PAGE, block=block)
         except CommandError:
             raise
         except KvError as error:
@@ -135,6 +137,8 @@ class Room:
             return None
         self._free()
         entries = found.get(self._key.encode(), [])
+        if entries:
+            self._after = entries[-1].id
         for delivery in self._order.take(entries):
             self._deliver(delivery)
         async with self._delivered:

@@ -20,6 +20,7 @@ from kvcluster.collections.lists import Lists
 from kvcluster.collections.places import Place, Places
 from kvcluster.collections.sets import Sets
 from kvcluster.collections.sorted_sets import SortedSets
+from kvcluster.collections.stream_groups import StreamGroups
 
 __all__ = [
     "Algorithms",
@@ -32,8 +33,11 @@ __all__ = [
     "Places",
     "Sets",
     "SortedSets",
+    "StreamGroups",
 ]
 
 
-class Collections(Hashes, Lists, Sets, SortedSets, Bitmaps, HyperLogLogs, Places, Algorithms):
+class Collections(
+    Hashes, Lists, Sets, SortedSets, Bitmaps, HyperLogLogs, Places, Algorithms, StreamGroups
+):
     """All of them."""

@@ -335,9 +335,9 @@ def _ask_each(
 
 
 def _block_ms(words: Sequence[bytes]) -> int | None:
-    """How long an XREAD asks to wait; 0: for ever; None: not at all."""
+    """How long a read of streams asks to wait; 0: for ever; None: not at all."""
     upper = [word.upper() for word in words]
-    if upper[0] != b"XREAD" or b"BLOCK" not in upper[:-1]:
+    if upper[0] not in (b"XREAD", b"XREADGROUP") or b"BLOCK" not in upper[:-1]:
         return None
     wait = upper[upper.index(b"BLOCK") + 1]
     return int(wait) if wait.isdigit() else None

@@ -59,8 +59,9 @@ TEST(KvClientCommands, RangeEndsWithTheLastKeyUnlessTold) {
 TEST(KvClientCommands, XaddTakesPairsAndMayTrim) {
   const Request request = parse("xadd s item tea pieces 2 --maxlen 100");
   EXPECT_THAT(request.args,
-              ElementsAre("XADD", "s", "MAXLEN", "100", "*", "item", "tea", "pieces", "2"));
+              ElementsAre("XADD", "s", "MAXLEN", "100", "0-*", "item", "tea", "pieces", "2"));
   EXPECT_TRUE(request.is_write());
+  EXPECT_THAT(parse("xadd s a b --id 5-1").args, ElementsAre("XADD", "s", "5-1", "a", "b"));
   EXPECT_THROW(parse("xadd s item"), CLI::ParseError);
   EXPECT_THROW(parse("xadd s item tea pieces"), CLI::ParseError);
 }

@@ -20,6 +20,7 @@ kv_test(kv
     inspect_request_test.cpp
     keyspace_commands_test.cpp
     lcs_command_test.cpp
+    legacy_stream_test.cpp
     long_double_test.cpp
     map_table_test.cpp
     object_commands_test.cpp
@@ -32,7 +33,7 @@ kv_test(kv
     script_test.cpp
     session_test.cpp
     sort_commands_test.cpp
-    stream_commands_test.cpp
+    stream_test.cpp
     string_commands_test.cpp
     transaction_test.cpp
     users_test.cpp

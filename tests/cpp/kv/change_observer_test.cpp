@@ -69,11 +69,12 @@ TEST_F(ChangeObserverTest, TellsOfExpiries) {
 }
 
 TEST_F(ChangeObserverTest, TellsOfStreams) {
-  EXPECT_EQ(changes_of({"XADD", "room", "*", "f", "v"}), "stream room=1-0");
-  EXPECT_EQ(changes_of({"XADD", "room", "MAXLEN", "1", "*", "f", "v"}), "stream room=2-0");
-  EXPECT_EQ(changes_of({"XTRIM", "room", "MAXLEN", "0"}), "stream room=2-0");
+  EXPECT_EQ(changes_of({"XADD", "room", "0-*", "f", "v"}), "stream room=0-1");
+  EXPECT_EQ(changes_of({"XADD", "room", "MAXLEN", "1", "0-*", "f", "v"}), "stream room=0-2");
+  EXPECT_EQ(changes_of({"XTRIM", "room", "MAXLEN", "0"}), "stream room=0-2");
   EXPECT_EQ(changes_of({"SET", "room", "x"}), "put room=x");
-  for (int i = 0; i < 100; ++i) changes_of({"XADD", "long", "*", "f", "v"});
+  machine.level = 3;  // a legacy stream expires piece by piece
+  for (int i = 0; i < 100; ++i) changes_of({"XADD", "long", "0-*", "f", "v"});
   changes_of({"PEXPIRE", "long", "10"});
   machine.pass(10);
   EXPECT_EQ(recorder.entry, "") << "only a part of it is purged";
@@ -82,8 +83,8 @@ TEST_F(ChangeObserverTest, TellsOfStreams) {
 }
 
 TEST_F(ChangeObserverTest, ATransactionIsOneEntry) {
-  machine.run_transaction({{"SET", "a", "1"}, {"GET", "a"}, {"XADD", "s", "*", "f", "v"}});
-  EXPECT_EQ(recorder.entry, "put a=1 stream s=1-0");
+  machine.run_transaction({{"SET", "a", "1"}, {"GET", "a"}, {"XADD", "s", "0-*", "f", "v"}});
+  EXPECT_EQ(recorder.entry, "put a=1 stream s=0-1");
   EXPECT_EQ(changes_of({"FLUSHALL"}), "delete a delete s");
 }
 
@@ -136,7 +137,7 @@ TEST(ChangeObserverHistory, TheChangesMakeTheState) {
                                            {"DEL", key},
                                            {"INCR", key},
                                            {"PEXPIRE", key, number},
-                                           {"XADD", key, "MAXLEN", "9", "*", "f", number}};
+                                           {"XADD", key, "MAXLEN", "9", "0-*", "f", number}};
       machine.run(commands[random.below(commands.size())]);
     }
     for (int i = 0; i < 50; ++i) machine.pass(0);  // until nothing that is due is left

@@ -131,6 +131,8 @@ std::string shown(const DataCommand& command, const Words& words) {
 // KV.ONCE is followed by another command, whose arguments are that one's; a script by as many keys
 // as its second argument says; and what the range of a ZRANGE is, an option tells.
 bool depends_on_itself(const DataCommand& command) {
+  // Each of their subcommands has its own arguments.
+  if (command.name == "xgroup" || command.name == "xinfo") return true;
   return command.carries_another() || command.group == "scripting" || command.name == "zrange" ||
          command.name == "zrangestore";
 }

@@ -70,7 +70,7 @@ class Machine {
   // The reply, in its short form. A write becomes an entry at the clock's time, a read does not.
   std::string run(const Words& words) {
     Bytes encoded;
-    const auto info = encode_words(words, encoded, {}, {.database = database});
+    const auto info = encode_words(words, encoded, {}, {.level = level, .database = database});
     if (!info) return "-" + info.error().context;
     return shown(run_encoded(encoded, info->is_write));
   }
@@ -127,6 +127,7 @@ class Machine {
   StateMachine state{table};
   Database database = 0;  // of run()
   WallMillis clock_ms = kStartMs;
+  FeatureLevel level = kKnownLevels.newest;  // of the cluster, for run()
 
  private:
   [[nodiscard]] Index next() const { return state.applied().next(); }

@@ -39,8 +39,9 @@ TEST(ObjectCommands, ACopyTakesNoPlaceUnlessTold) {
   EXPECT_EQ(machine.run({"COPY", "a", "b", "DB", "16"}), "-ERR DB index is out of range");
 }
 
-TEST(ObjectCommands, AStreamKeepsItsNameButLosesItToAString) {
+TEST(ObjectCommands, ALegacyStreamKeepsItsNameButLosesItToAString) {
   Machine machine;
+  machine.level = 3;
   machine.run({"XADD", "s", "*", "f", "v"});
   machine.run({"SET", "a", "1"});
   EXPECT_TRUE(machine.run({"RENAME", "s", "t"}).starts_with("-ERR a stream cannot"));

@@ -5,7 +5,7 @@
 #include "base/random.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/record.hpp"
-#include "kv/stream.hpp"
+#include "kv/stream/legacy_record.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -156,7 +156,9 @@ void expect_elements_of_streams_only(const Machine& machine) {
     return true;
   });
   std::uint64_t held = 0;
-  machine.table.scan(Space::kStream, "", [&](BytesView, BytesView) { return ++held > 0; });
+  machine.table.scan(Space::kStream, "", [&](BytesView key, BytesView) {
+    return key < Pages::key_of(0) && ++held > 0;
+  });
   EXPECT_EQ(held, named);
   EXPECT_GT(held, 0U);
 }
@@ -173,7 +175,9 @@ std::vector<Bytes> random_payloads(std::uint64_t seed) {
   while (payloads.size() < kCommands) {
     clock_ms += random_step(random);
     Bytes encoded;
-    const auto info = encode_words(random_command(random), encoded);
+    // Both types of streams meet the operations of both levels.
+    const Asker asker = random.chance(1, 4) ? Asker() : Asker{.level = 3};
+    const auto info = encode_words(random_command(random), encoded, {}, asker);
     EXPECT_TRUE(info) << "seed " << seed;
     if (!info || !info->is_write) continue;
     StateMachine::encode_entry(clock_ms, encoded, payloads.emplace_back());

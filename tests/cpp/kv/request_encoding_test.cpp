@@ -178,12 +178,24 @@ const std::vector<Sample>& samples() {
     {"XADD k * f v", "2d00000003016b01660176"},
     {"XADD k NOMKSTREAM MAXLEN ~ 9 5 f v", "2d230a1203016b01660176"},
     {"XADD k MAXLEN ~ 9 LIMIT 5 * f v", "2d07001203016b01660176"},
+    {"XACK k g 1", "710003016b01670131"},
+    {"XAUTOCLAIM k g c 5 0", "730005016b0167016301350130"},
+    {"XCLAIM k g c 5 1", "720005016b0167016301350131"},
+    {"XDEL k 1-2", "6a0002016b03312d32"},
+    {"XGROUP CREATE k g $", "6c1003016b01670124"},
+    {"XGROUP CREATECONSUMER k g c", "6e0003016b01670163"},
+    {"XGROUP DELCONSUMER k g c", "6f0003016b01670163"},
+    {"XGROUP DESTROY k g", "6d0002016b0167"},
+    {"XGROUP SETID k g 0", "6c0003016b01670130"},
     {"XINFO STREAM k", "130001016b"},
     {"XLEN k", "100001016b"},
     {"XRANGE k - + COUNT 2", "110100feffffffffffffffff010401016b"},
     {"XRANGE k 3 5", "1100060aa09c0101016b"},
     {"XREAD COUNT 2 STREAMS k l 0 $", "12000404016b0130016c0124"},
     {"XREVRANGE k + -", "110200feffffffffffffffff01a09c0101016b"},
+    {"XPENDING k g", "ab0002016b0167"},
+    {"XREADGROUP GROUP g c COUNT 2 NOACK STREAMS k >", "70020402016b0601670163013e"},
+    {"XSETID k 5", "6b0002016b0135"},
     {"XTRIM k MAXLEN 9", "2e01001201016b"},
     {"ZADD z 1.5 a 2 b", "520005017a08bff8000000000000016108c0000000000000000162"},
     {"ZADD z XX GT CH 1 a", "526103017a08bff00000000000000161"},
@@ -241,6 +253,24 @@ TEST(RequestEncoding, NeverChanges) {
   }
 }
 
+TEST(RequestEncoding, OfStreamsFromLevelFourOnNeverChanges) {
+  const std::vector<Sample> streams = {
+      {"XADD k * f v", "680004016b012a01660176"},
+      {"XINFO CONSUMERS k g", "aa0002016b0167"},
+      {"XINFO GROUPS k", "a90001016b"},
+      {"XINFO STREAM k FULL", "a8001401016b"},
+      {"XREAD COUNT 2 STREAMS k 1-2", "a7000402016b03312d32"},
+      {"XREVRANGE k + - COUNT 2", "a6030403016b012d012b"},
+      {"XTRIM k MINID 5", "690003016b054d494e49440135"},
+  };
+  for (const Sample& sample : streams) {
+    Bytes encoded;
+    ASSERT_TRUE(encode_words(words_in(sample.command), encoded)) << sample.command;
+    EXPECT_EQ(hex(encoded), sample.hex) << sample.command;
+    EXPECT_TRUE(inspect_request(encoded)) << sample.command;
+  }
+}
+
 TEST(RequestEncoding, HasASampleOfEveryCommand) {
   for (const DataCommand* command : data_commands()) {
     const bool found = std::ranges::any_of(samples(), [&](const Sample& sample) {
@@ -260,11 +290,11 @@ TEST(RequestEncoding, OfWhatTheNodeAsksItselfNeverChanges) {
 
   const std::vector<BytesView> xread = {"XREAD", "BLOCK", "5", "STREAMS", "k", "$"};
   Bytes blocking;
-  ASSERT_TRUE(encode_blocking_request(xread, {}, blocking));
+  ASSERT_TRUE(encode_blocking_request(xread, {}, blocking, {.level = 3}));
   EXPECT_EQ(hex(blocking), "1201a09c0102016b0124");
   const std::vector<std::uint64_t> positions = {5};
   Bytes resumed;
-  encode_resumed_read(blocking, positions, resumed);
+  ASSERT_TRUE(encode_resumed_read(blocking, positions, resumed));
   EXPECT_EQ(hex(resumed), "1200a09c0102016b0135");
 }
 

@@ -341,7 +341,7 @@ TEST_F(NodeCluster, TheLogTellsOfHeartbeatsMessagesAndCatchingUp) {
   const std::uint64_t leading = leader();
   const std::uint64_t away = follower();
   RespClient client(port(leading));
-  EXPECT_EQ(client.text({"XADD", "chat:main", "*", "from", "9999", "text", "Hello"}), "1-0");
+  EXPECT_EQ(client.text({"XADD", "chat:main", "0-*", "from", "9999", "text", "Hello"}), "0-1");
   for (std::uint64_t id = 1; id <= 3; ++id) {
     EXPECT_TRUE(eventually([&] { return log_of(id).contains("[seq=1] node_9999: Hello\n"); }));
   }

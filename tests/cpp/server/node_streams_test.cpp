@@ -34,7 +34,7 @@ class NodeStreams : public testing::NodeClusterTest {
 
   void expect_wait_ends(RespClient& waiting, std::uint64_t writer_node, const std::string& text) {
     RespClient writer(port(writer_node));
-    EXPECT_NE(writer.text({"XADD", "room", "*", "text", text}), "(closed)");
+    EXPECT_NE(writer.text({"XADD", "room", "0-*", "text", text}), "(closed)");
     EXPECT_EQ(message_in(waiting.receive()), text);
   }
 };
@@ -45,7 +45,7 @@ TEST_F(NodeStreams, AFollowerAnswersWhoWaitsOnIt) {
   const std::uint64_t other = follower();
   RespClient waiting(port(other));
   for (int i = 1; i <= 20; ++i) {
-    const std::string after = std::to_string(i - 1);
+    const std::string after = "0-" + std::to_string(i - 1);
     ASSERT_TRUE(waiting.send({"XREAD", "BLOCK", "0", "STREAMS", "room", after}));
     expect_wait_ends(waiting, leading, "m" + std::to_string(i));
   }
@@ -57,12 +57,12 @@ TEST_F(NodeStreams, AWaitOutlivesTheLeader) {
   RespClient waiting(port(follower()));
   RespClient local(port(follower()));
   EXPECT_EQ(local.text({"READONLY"}), "OK");
-  EXPECT_EQ(waiting.text({"XADD", "room", "*", "text", "first"}), "1-0");
-  ASSERT_TRUE(waiting.send({"XREAD", "BLOCK", "0", "STREAMS", "room", "1"}));
-  ASSERT_TRUE(local.send({"XREAD", "BLOCK", "0", "STREAMS", "room", "1"}));
+  EXPECT_EQ(waiting.text({"XADD", "room", "0-*", "text", "first"}), "0-1");
+  ASSERT_TRUE(waiting.send({"XREAD", "BLOCK", "0", "STREAMS", "room", "0-1"}));
+  ASSERT_TRUE(local.send({"XREAD", "BLOCK", "0", "STREAMS", "room", "0-1"}));
   kill(leading);
   RespClient writer(port(leader()));
-  EXPECT_EQ(writer.text({"XADD", "room", "*", "text", "second"}), "2-0");
+  EXPECT_EQ(writer.text({"XADD", "room", "0-*", "text", "second"}), "0-2");
   EXPECT_EQ(message_in(waiting.receive()), "second");
   EXPECT_EQ(message_in(local.receive()), "second");
 }
@@ -99,7 +99,7 @@ TEST_F(NodeStreams, NumbersGoOnAfterARestartFromACheckpoint) {
     RespClient client(port(1));
     const std::string text(1000, 'x');
     for (int i = 1; i <= 300; ++i) {
-      ASSERT_EQ(client.text({"XADD", "room", "*", "text", text}), std::to_string(i) + "-0");
+      ASSERT_EQ(client.text({"XADD", "room", "0-*", "text", text}), "0-" + std::to_string(i));
     }
     EXPECT_TRUE(eventually([&] { return status(1).storage.checkpoints > 0; }));
   }
@@ -109,7 +109,7 @@ TEST_F(NodeStreams, NumbersGoOnAfterARestartFromACheckpoint) {
   ASSERT_EQ(leader(), 1U);
   RespClient client(port(1));
   EXPECT_EQ(client.text({"XLEN", "room"}), "300");
-  EXPECT_EQ(client.text({"XADD", "room", "*", "text", "after"}), "301-0");
+  EXPECT_EQ(client.text({"XADD", "room", "0-*", "text", "after"}), "0-301");
   EXPECT_EQ(status(1).digests.keys, before.keys);
 }
 
@@ -126,8 +126,8 @@ TEST_F(NodeStreams, ASnapshotBringsStreamsToWhoWasAway) {
     RespClient client(port(leader()));
     const std::string text(2000, 'x');
     for (int i = 1; i <= 1500; ++i) {
-      ASSERT_EQ(client.text({"XADD", "room", "MAXLEN", "1000", "*", "text", text}),
-                std::to_string(i) + "-0");
+      ASSERT_EQ(client.text({"XADD", "room", "MAXLEN", "1000", "0-*", "text", text}),
+                "0-" + std::to_string(i));
     }
   }
   start(away);

@@ -41,12 +41,12 @@ TEST_F(SessionStreams, AReadThatDoesNotWaitAnswersTheNilOfAnArray) {
 }
 
 TEST_F(SessionStreams, WhatIsThereIsAnsweredAtOnce) {
-  apply({"XADD", "room", "*", "f", "v"});
+  apply({"XADD", "room", "0-*", "f", "v"});
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "0"});
   EXPECT_TRUE(session().waiting());
   answer_from_state();
   EXPECT_EQ(received(),
-            "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
+            "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
   EXPECT_FALSE(session().waiting());
 }
 
@@ -59,10 +59,10 @@ TEST_F(SessionStreams, ANewMessageEndsTheWait) {
   EXPECT_TRUE(session().blocked());
   session().retry_stream_read();
   EXPECT_EQ(received(), "") << "nothing has come yet";
-  apply({"XADD", "room", "*", "f", "v"});
+  apply({"XADD", "room", "0-*", "f", "v"});
   session().retry_stream_read();
   EXPECT_EQ(received(),
-            "%1\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
+            "%1\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
   EXPECT_TRUE(session().idle());
 }
 
@@ -70,7 +70,7 @@ TEST_F(SessionStreams, WhatCameBetweenReadAndWaitIsNotMissed) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   const Request request = only_request();
   kv::Reply nothing = state.read(request.encoded, view.wall());
-  apply({"XADD", "room", "*", "f", "v"});
+  apply({"XADD", "room", "0-*", "f", "v"});
   reply(request.id, std::move(nothing));
   EXPECT_TRUE(received().starts_with("*1\r\n*2\r\n$4\r\nroom"));
 }
@@ -80,10 +80,10 @@ TEST_F(SessionStreams, ANodeThatIsBehindTheReadAnswersNothingOlder) {
   kv::MapTable leaders_table;
   kv::StateMachine leader(leaders_table);
   leader.apply_genesis({.index = Index(1), .term = Term(1)}, {}, "");
-  const std::vector<std::vector<BytesView>> log = {{"XADD", "room", "*", "f", "deleted"},
-                                                   {"XADD", "room", "*", "f", "deleted"},
+  const std::vector<std::vector<BytesView>> log = {{"XADD", "room", "0-*", "f", "deleted"},
+                                                   {"XADD", "room", "0-*", "f", "deleted"},
                                                    {"DEL", "room"},
-                                                   {"XADD", "room", "*", "f", "read"}};
+                                                   {"XADD", "room", "0-*", "f", "read"}};
   for (const auto& words : log) apply_to(leader, words);
   apply(log[0]);
   apply(log[1]);
@@ -95,10 +95,10 @@ TEST_F(SessionStreams, ANodeThatIsBehindTheReadAnswersNothingOlder) {
   apply(log[3]);
   session().retry_stream_read();
   EXPECT_EQ(received(), "");
-  apply({"XADD", "room", "*", "f", "new"});
+  apply({"XADD", "room", "0-*", "f", "new"});
   session().retry_stream_read();
   EXPECT_EQ(received(),
-            "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n2-0\r\n*2\r\n$1\r\nf\r\n$3\r\nnew\r\n");
+            "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-2\r\n*2\r\n$1\r\nf\r\n$3\r\nnew\r\n");
 }
 
 TEST_F(SessionStreams, LaterCommandsOfThePipelineWait) {
@@ -106,7 +106,7 @@ TEST_F(SessionStreams, LaterCommandsOfThePipelineWait) {
   answer_from_state();
   send({"PING"});
   EXPECT_EQ(received(), "");
-  apply({"XADD", "room", "*", "f", "v"});
+  apply({"XADD", "room", "0-*", "f", "v"});
   session().retry_stream_read();
   resume();
   EXPECT_TRUE(received().ends_with("+PONG\r\n"));
@@ -118,7 +118,7 @@ TEST_F(SessionStreams, EarlierCommandsOfThePipelineAreAnsweredFirst) {
   const auto both = requests();
   ASSERT_EQ(both.size(), 2U);
   reply(both[1].id, state.read(both[1].encoded, view.wall()));
-  apply({"XADD", "room", "*", "f", "v"});
+  apply({"XADD", "room", "0-*", "f", "v"});
   session().retry_stream_read();
   EXPECT_EQ(received(), "");
   reply(both[0].id, kv::Reply::nil());

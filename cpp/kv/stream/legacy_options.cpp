@@ -1,4 +1,4 @@
-#include "kv/stream_options.hpp"
+#include "kv/stream/legacy_options.hpp"
 
 #include <fmt/format.h>
 
@@ -7,15 +7,32 @@
 #include <optional>
 
 #include "kv/integer.hpp"
-#include "kv/stream.hpp"
+#include "kv/stream/legacy_record.hpp"
+#include "kv/stream/parsing.hpp"
+#include "kv/stream/read_options.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 constexpr std::int64_t kHighestSequence = std::numeric_limits<std::int64_t>::max();
+constexpr BytesView kHighestDigits = "9223372036854775807";
+// How many messages an entry trims at most when it was told "about so many" (MAXLEN ~ n).
+constexpr std::int64_t kMaxTrimSome = 64;
 
-std::unexpected<Error> invalid_id() {
-  return invalid_argument("ERR Invalid stream ID specified as stream command argument");
+// "n" or "n-m", without leading zeros.
+struct LegacyId {
+  std::uint64_t sequence = 0;  // n, up to kHighestSequence
+  bool beyond = false;         // m > 0
+  BytesView digits;            // of the sequence
+};
+
+std::optional<LegacyId> parse_legacy_id(BytesView text) {
+  const auto id = parse_stream_id(text);
+  if (!id || (text != id->text() && text != std::to_string(id->ms))) return std::nullopt;
+  const auto sequence = std::min<std::uint64_t>(id->ms, kHighestSequence);
+  return LegacyId{.sequence = sequence,
+                  .beyond = id->sequence > 0,
+                  .digits = sequence < id->ms ? kHighestDigits : text.substr(0, text.find('-'))};
 }
 
 // MAXLEN [=|~] n and LIMIT n, in any order.
@@ -80,8 +97,8 @@ Result<std::int64_t> range_start(BytesView text) {
   if (text == "-") return 0;
   if (text == "+") return kHighestSequence;
   const bool exclusive = text.starts_with('(');
-  const auto id = parse_stream_id(text.substr(exclusive ? 1 : 0));
-  if (!id) return invalid_id();
+  const auto id = parse_legacy_id(text.substr(exclusive ? 1 : 0));
+  if (!id) return invalid_stream_id();
   const auto sequence = static_cast<std::int64_t>(id->sequence);
   if (!exclusive && !id->beyond) return sequence;
   if (sequence < kHighestSequence) return sequence + 1;
@@ -96,8 +113,8 @@ Result<std::int64_t> range_end(BytesView text) {
   if (text == "-") return -1;
   if (text == "+") return kHighestSequence;
   const bool exclusive = text.starts_with('(');
-  const auto id = parse_stream_id(text.substr(exclusive ? 1 : 0));
-  if (!id) return invalid_id();
+  const auto id = parse_legacy_id(text.substr(exclusive ? 1 : 0));
+  if (!id) return invalid_stream_id();
   const bool leaves_out = exclusive && text.contains('-') && !id->beyond;
   return static_cast<std::int64_t>(id->sequence) - (leaves_out ? 1 : 0);
 }
@@ -108,8 +125,8 @@ Result<BytesView> read_position(BytesView text) {
   if (text == ">") {
     return invalid_argument("ERR The > ID can be specified only when calling XREADGROUP");
   }
-  const auto id = parse_stream_id(text);
-  if (!id) return invalid_id();
+  const auto id = parse_legacy_id(text);
+  if (!id) return invalid_stream_id();
   return id->digits;
 }
 
@@ -122,7 +139,7 @@ bool trim_fits(const Request& request) {
 
 }  // namespace
 
-Status parse_stream_add(Call& call, Request& request) {
+Status parse_legacy_add(Call& call, Request& request) {
   const Arguments args = call.args;
   TrimOptions trim;
   std::size_t at = 2;
@@ -140,10 +157,12 @@ Status parse_stream_add(Call& call, Request& request) {
   if (at == args.size()) return odd_arguments(call.name);
   KV_TRY(trim.apply(request));
   BytesView id_text = args[at++];
+  // Clients count messages with "0-*" and "0-n" at every level.
+  if (!call.asker.is_script && id_text.starts_with("0-")) id_text.remove_prefix(2);
   if (id_text.ends_with("-*")) id_text.remove_suffix(2);  // the second part is 0 anyway
   if (id_text != "*") {
-    const auto id = parse_stream_id(id_text);
-    if (!id) return invalid_id();
+    const auto id = parse_legacy_id(id_text);
+    if (!id) return invalid_stream_id();
     if (id->sequence == 0) {
       return invalid_argument("ERR The ID specified in XADD must be greater than 0-0");
     }
@@ -154,12 +173,7 @@ Status parse_stream_add(Call& call, Request& request) {
   }
   const Arguments fields = args.subspan(at);
   if (fields.empty() || fields.size() % 2 != 0) return odd_arguments(call.name);
-  std::size_t bytes = 0;
-  for (const BytesView field : fields) bytes += field.size();
-  const auto limit = static_cast<std::size_t>(value_limit(call.limits));
-  if (bytes > limit) {
-    return limit_exceeded(fmt::format("ERR a message of {} bytes: the limit is {}", bytes, limit));
-  }
+  KV_TRY(check_message_size(fields, call.limits));
   if (args[1].size() > kMaxStreamKeyBytes) {
     return limit_exceeded(fmt::format("ERR a stream's key of {} bytes: the limit is {}",
                                       args[1].size(), kMaxStreamKeyBytes));
@@ -169,7 +183,7 @@ Status parse_stream_add(Call& call, Request& request) {
   return {};
 }
 
-Status parse_stream_trim(Call& call, Request& request) {
+Status parse_legacy_trim(Call& call, Request& request) {
   const Arguments args = call.args;
   request.args.push_back(args[1]);
   TrimOptions trim;
@@ -183,7 +197,7 @@ Status parse_stream_trim(Call& call, Request& request) {
   return request.has(flag::kTrim) ? Status() : syntax_error();
 }
 
-Status parse_stream_range(Call& call, Request& request) {
+Status parse_legacy_range(Call& call, Request& request) {
   const Arguments args = call.args;
   const bool reverse = request.has(flag::kReverse);
   request.args.push_back(args[1]);
@@ -199,7 +213,7 @@ Status parse_stream_range(Call& call, Request& request) {
   return parse_count(args[5], request.numbers[2]);
 }
 
-Status parse_stream_read(Call& call, Request& request) {
+Status parse_legacy_read(Call& call, Request& request) {
   const Arguments args = call.args;
   const auto most = static_cast<std::int64_t>(call.limits.max_range_items);
   request.numbers[0] = most;
@@ -240,7 +254,7 @@ Status parse_stream_read(Call& call, Request& request) {
   return {};
 }
 
-Status parse_stream_info(Call& call, Request& request) {
+Status parse_legacy_info(Call& call, Request& request) {
   if (call.args.size() != 3 || !is_option(call.args[1], "STREAM")) {
     return no_such_command("ERR of XINFO there is only XINFO STREAM key");
   }
@@ -248,36 +262,53 @@ Status parse_stream_info(Call& call, Request& request) {
   return {};
 }
 
-NamedKeys stream_read_keys(Arguments args) {
-  for (std::size_t at = 1; at < args.size(); at += 2) {
-    if (!is_option(args[at], "STREAMS")) continue;
-    const std::size_t rest = args.size() - at - 1;
-    return rest % 2 == 0 ? NamedKeys{at + 1, rest / 2} : NamedKeys{};
-  }
-  return {};
-}
-
-bool stream_add_fits(const Request& request) {
+bool legacy_add_fits(const Request& request) {
   return trim_fits(request) && request.numbers[0] >= 0 && request.args.size() % 2 == 1 &&
          request.args[0].size() <= kMaxStreamKeyBytes;
 }
 
-bool stream_trim_fits(const Request& request) {
+bool legacy_trim_fits(const Request& request) {
   return trim_fits(request) && request.numbers[0] == 0 && request.has(flag::kTrim);
 }
 
-bool stream_range_fits(const Request& request) {
+bool legacy_range_fits(const Request& request) {
   const auto& [first, last, limit] = request.numbers;
   return first >= 0 && last >= -1 &&
          (limit > 0 || (limit == 0 && request.has(flag::kRangeLimited)));
 }
 
-bool stream_read_fits(const Request& request) {
+bool legacy_read_fits(const Request& request) {
   if (request.numbers[0] <= 0) return false;
   for (std::size_t i = 1; i < request.args.size(); i += 2) {
     if (request.args[i] != "$" && parse_integer(request.args[i]).value_or(-1) < 0) return false;
   }
   return true;
+}
+
+StreamAdd legacy_add_options(const Request& request) {
+  StreamAdd options{.creates_stream = !request.has(flag::kIfPresent),
+                    .trim = legacy_trim_options(request),
+                    .fields = Arguments(request.args).subspan(1)};
+  if (request.numbers[0] != 0) options.ms = static_cast<std::uint64_t>(request.numbers[0]);
+  return options;
+}
+
+StreamTrim legacy_trim_options(const Request& request) {
+  StreamTrim options{.approximate = request.has(flag::kTrimSome)};
+  if (request.has(flag::kTrim)) options.max_length = static_cast<std::uint64_t>(request.numbers[1]);
+  if (request.has(flag::kTrimOne)) options.limit = 1;
+  return options;
+}
+
+IdRange legacy_range(const Request& request) {
+  if (request.numbers[1] < 0) return {.last = {}};
+  return {.first = {.ms = static_cast<std::uint64_t>(request.numbers[0])},
+          .last = {.ms = static_cast<std::uint64_t>(request.numbers[1]), .sequence = UINT64_MAX}};
+}
+
+std::uint64_t legacy_trim_step(std::uint64_t limit) {
+  if (limit == 0) return UINT64_MAX;
+  return limit < kMaxTrimSome ? 1 : kMaxTrimSome;
 }
 
 }  // namespace kvcluster::kv

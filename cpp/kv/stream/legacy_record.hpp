@@ -1,5 +1,5 @@
-// A stream: messages in the order in which they were added. Ids are contiguous: the n-th message
-// that was ever added has the id n-0, so a reader who meets a gap knows that something was trimmed.
+// A legacy stream: one that was created below feature level 4. Its messages stand under the name of
+// its key, and the n-th message that was ever added has the id n-0.
 //
 // In the table a stream is one record of kData, whose value is varint first | varint last, and in
 // kStream one element a message that is kept:
@@ -9,20 +9,14 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 
 #include "base/bytes.hpp"
-#include "base/result.hpp"
-#include "kv/reply.hpp"
-#include "kv/request_format.hpp"
 #include "kv/table.hpp"
 
 namespace kvcluster::kv {
 
 // What stands around a stream's key in the key of an element leaves it less room than others have.
 inline constexpr std::size_t kMaxStreamKeyBytes = kMaxKeyBytes - 2 - 8;
-// Of one XREAD.
-inline constexpr std::size_t kMaxReadStreams = 256;
 
 struct StreamHead {
   std::uint64_t first = 1;
@@ -38,16 +32,5 @@ void encode(const StreamHead& head, Bytes& out);
 [[nodiscard]] Bytes stream_element_key(BytesView key, std::uint64_t sequence);
 // Requires: a key that stream_element_key() made.
 [[nodiscard]] std::uint64_t stream_sequence(BytesView element_key);
-
-// "n-0"
-[[nodiscard]] Bytes stream_id(std::uint64_t sequence);
-
-// The sequence in "n" or "n-m", and whether m is above 0; nullopt: no id.
-struct StreamIdText {
-  std::uint64_t sequence = 0;
-  bool beyond = false;  // after n-0, before (n+1)-0
-  BytesView digits;     // of the sequence
-};
-[[nodiscard]] std::optional<StreamIdText> parse_stream_id(BytesView text);
 
 }  // namespace kvcluster::kv

@@ -1,8 +1,8 @@
-// XADD, XLEN, XRANGE, XREVRANGE, XREAD, XTRIM, XINFO, and what other commands do to streams.
+// Streams below feature level 4, and what other commands do to them.
 #include <algorithm>
 
 #include "kv/machine_fixture.hpp"
-#include "kv/stream.hpp"
+#include "kv/stream/legacy_record.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -10,9 +10,10 @@ namespace {
 constexpr const char* kWrongType =
     "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
-class StreamCommands : public ::testing::Test {
+class LegacyStreams : public ::testing::Test {
  public:
-  ~StreamCommands() override { EXPECT_TRUE(machine.hash_is_exact()); }
+  LegacyStreams() { machine.level = 3; }
+  ~LegacyStreams() override { EXPECT_TRUE(machine.hash_is_exact()); }
 
  protected:
   std::string run(const Words& words) { return machine.run(words); }
@@ -27,7 +28,7 @@ class StreamCommands : public ::testing::Test {
   Machine machine;
 };
 
-TEST_F(StreamCommands, IdsCountTheMessages) {
+TEST_F(LegacyStreams, IdsCountTheMessages) {
   EXPECT_EQ(run({"XADD", "room", "*", "text", "hello"}), "\"1-0\"");
   EXPECT_EQ(run({"XADD", "room", "*", "text", "again", "from", "ann"}), "\"2-0\"");
   EXPECT_EQ(run({"XLEN", "room"}), "2");
@@ -36,7 +37,7 @@ TEST_F(StreamCommands, IdsCountTheMessages) {
             "[[\"1-0\" [\"text\" \"hello\"]] [\"2-0\" [\"text\" \"again\" \"from\" \"ann\"]]]");
 }
 
-TEST_F(StreamCommands, AnIdIsTheNextOneOrAnError) {
+TEST_F(LegacyStreams, AnIdIsTheNextOneOrAnError) {
   EXPECT_EQ(run({"XADD", "room", "1", "a", "b"}), "\"1-0\"");
   EXPECT_EQ(run({"XADD", "room", "2-0", "a", "b"}), "\"2-0\"");
   EXPECT_TRUE(run({"XADD", "room", "4-0", "a", "b"})
@@ -49,7 +50,7 @@ TEST_F(StreamCommands, AnIdIsTheNextOneOrAnError) {
   EXPECT_EQ(run({"XLEN", "room"}), "2");
 }
 
-TEST_F(StreamCommands, FieldsComeInPairs) {
+TEST_F(LegacyStreams, FieldsComeInPairs) {
   const char* const arity = "-ERR wrong number of arguments for 'xadd' command";
   EXPECT_EQ(run({"XADD", "room", "*", "a", "b", "c"}), arity);
   EXPECT_EQ(run({"XADD", "room", "MAXLEN", "3", "*"}), arity);
@@ -57,14 +58,14 @@ TEST_F(StreamCommands, FieldsComeInPairs) {
   EXPECT_EQ(run({"XRANGE", "room", "1", "1"}), "[[\"1-0\" [\"\" \"\"]]]");
 }
 
-TEST_F(StreamCommands, NoMkStreamLeavesAMissingStreamMissing) {
+TEST_F(LegacyStreams, NoMkStreamLeavesAMissingStreamMissing) {
   EXPECT_EQ(run({"XADD", "room", "NOMKSTREAM", "*", "a", "b"}), "nil");
   EXPECT_EQ(run({"EXISTS", "room"}), "0");
   add("room", 1);
   EXPECT_EQ(run({"XADD", "room", "NOMKSTREAM", "*", "a", "b"}), "\"2-0\"");
 }
 
-TEST_F(StreamCommands, MaxlenTrimsTheOldest) {
+TEST_F(LegacyStreams, MaxlenTrimsTheOldest) {
   add("room", 10);
   EXPECT_EQ(run({"XADD", "room", "MAXLEN", "3", "*", "n", "x"}), "\"11-0\"");
   EXPECT_EQ(run({"XLEN", "room"}), "3");
@@ -78,7 +79,7 @@ TEST_F(StreamCommands, MaxlenTrimsTheOldest) {
   EXPECT_TRUE(run({"XADD", "room", "MINID", "3", "*", "n", "x"}).starts_with("-ERR MINID is not"));
 }
 
-TEST_F(StreamCommands, AboutSoManyTrimsABoundedNumberAtATime) {
+TEST_F(LegacyStreams, AboutSoManyTrimsABoundedNumberAtATime) {
   add("room", 200);
   EXPECT_EQ(run({"XTRIM", "room", "MAXLEN", "~", "10"}), "64");
   EXPECT_EQ(run({"XADD", "room", "MAXLEN", "~", "10", "*", "n", "x"}), "\"201-0\"");
@@ -93,7 +94,7 @@ TEST_F(StreamCommands, AboutSoManyTrimsABoundedNumberAtATime) {
   EXPECT_EQ(elements(), 5U);
 }
 
-TEST_F(StreamCommands, RangesAreInclusiveUnlessTheySayOtherwise) {
+TEST_F(LegacyStreams, RangesAreInclusiveUnlessTheySayOtherwise) {
   add("room", 5);
   const auto ids = [&](const Words& words) {
     const std::string shown_reply = run(words);
@@ -131,14 +132,14 @@ TEST_F(StreamCommands, RangesAreInclusiveUnlessTheySayOtherwise) {
             "-ERR invalid start ID for the interval");
 }
 
-TEST_F(StreamCommands, ARangeOfTooManyAsksForACount) {
+TEST_F(LegacyStreams, ARangeOfTooManyAsksForACount) {
   add("room", 5);
   Bytes encoded;
   ASSERT_TRUE(encode_words({"XRANGE", "room", "-", "+"}, encoded, {.max_range_items = 4}));
   EXPECT_EQ(shown(machine.state.read(encoded, 0)), "-ERR more than 4 messages: give a COUNT");
 }
 
-TEST_F(StreamCommands, ReadGoesOnAfterAnId) {
+TEST_F(LegacyStreams, ReadGoesOnAfterAnId) {
   add("a", 3);
   add("b", 1);
   EXPECT_EQ(run({"XREAD", "STREAMS", "a", "1"}),
@@ -150,13 +151,13 @@ TEST_F(StreamCommands, ReadGoesOnAfterAnId) {
   EXPECT_EQ(run({"XREAD", "BLOCK", "100", "STREAMS", "a", "99"}), "nil") << "as without BLOCK";
 }
 
-TEST_F(StreamCommands, ReadAfterATrimBeginsWithTheOldestThatIsLeft) {
+TEST_F(LegacyStreams, ReadAfterATrimBeginsWithTheOldestThatIsLeft) {
   add("room", 9);
   run({"XTRIM", "room", "MAXLEN", "1"});
   EXPECT_EQ(run({"XREAD", "STREAMS", "room", "2"}), "{\"room\":[[\"9-0\" [\"n\" \"8\"]]]}");
 }
 
-TEST_F(StreamCommands, MalformedReadsAreRefused) {
+TEST_F(LegacyStreams, MalformedReadsAreRefused) {
   EXPECT_TRUE(run({"XREAD", "STREAMS", "a", "b", "0"}).starts_with("-ERR Unbalanced 'xread'"));
   EXPECT_EQ(run({"XREAD", "COUNT", "1", "a", "0"}), "-ERR syntax error");
   EXPECT_EQ(run({"XREAD", "BLOCK", "-1", "STREAMS", "a", "0"}), "-ERR timeout is negative");
@@ -170,25 +171,25 @@ TEST_F(StreamCommands, MalformedReadsAreRefused) {
   EXPECT_EQ(run(many), "-ERR an XREAD of 257 streams: the limit is 256");
 }
 
-TEST_F(StreamCommands, ABlockingReadAnswersWithItsPositions) {
+TEST_F(LegacyStreams, ABlockingReadAnswersWithItsPositions) {
   add("a", 3);
   const Words words = {"XREAD", "BLOCK", "0", "COUNT", "7", "STREAMS", "a", "b", "$", "5"};
   Bytes encoded;
-  const auto info =
-      encode_blocking_request(std::vector<BytesView>(words.begin(), words.end()), {}, encoded);
+  const auto info = encode_blocking_request(std::vector<BytesView>(words.begin(), words.end()), {},
+                                            encoded, {.level = 3});
   ASSERT_TRUE(info);
   EXPECT_EQ(info->block_ms, 0);
   EXPECT_EQ(info->key, "a");
   EXPECT_EQ(shown(machine.state.read(encoded, 0)), "[" + std::to_string(machine.index()) + " 3 5]");
   EXPECT_EQ(streams_of_read(encoded), (std::vector<BytesView>{"a", "b"}));
   Bytes resumed;
-  encode_resumed_read(encoded, std::vector<std::uint64_t>{3, 5}, resumed);
+  ASSERT_TRUE(encode_resumed_read(encoded, std::vector<std::uint64_t>{3, 5}, resumed));
   EXPECT_EQ(shown(machine.state.read(resumed, 0)), "nil");
   add("a", 1);
   EXPECT_EQ(shown(machine.state.read(resumed, 0)), "{\"a\":[[\"4-0\" [\"n\" \"0\"]]]}");
 }
 
-TEST_F(StreamCommands, AReplyIsBoundedAndTheReaderGoesOn) {
+TEST_F(LegacyStreams, AReplyIsBoundedAndTheReaderGoesOn) {
   const std::string megabyte(1U << 20U, 'x');
   for (int i = 0; i < 6; ++i) run({"XADD", "room", "*", "data", megabyte.substr(0, 1'000'000)});
   Bytes encoded;
@@ -202,7 +203,7 @@ TEST_F(StreamCommands, AReplyIsBoundedAndTheReaderGoesOn) {
   EXPECT_TRUE(refused.error().context.starts_with("ERR a message of"));
 }
 
-TEST_F(StreamCommands, StreamsAndStringsDoNotMix) {
+TEST_F(LegacyStreams, StreamsAndStringsDoNotMix) {
   run({"SET", "string", "1"});
   add("room", 2);
   for (const Words& words : std::vector<Words>{{"XADD", "string", "*", "a", "b"},
@@ -225,7 +226,7 @@ TEST_F(StreamCommands, StreamsAndStringsDoNotMix) {
   EXPECT_EQ(run({"XLEN", "room"}), "2");
 }
 
-TEST_F(StreamCommands, KeysCountStreamsNotMessages) {
+TEST_F(LegacyStreams, KeysCountStreamsNotMessages) {
   add("room", 7);
   run({"SET", "string", "1"});
   EXPECT_EQ(run({"DBSIZE"}), "2");
@@ -233,7 +234,7 @@ TEST_F(StreamCommands, KeysCountStreamsNotMessages) {
   EXPECT_EQ(run({"SCAN", "0", "TYPE", "stream"}), "[\"0\" [\"room\"]]");
 }
 
-TEST_F(StreamCommands, WhatEndsAStreamTakesItsMessages) {
+TEST_F(LegacyStreams, WhatEndsAStreamTakesItsMessages) {
   const auto ends = [&](const Words& words) {
     add("room", 5);
     run(words);
@@ -250,7 +251,7 @@ TEST_F(StreamCommands, WhatEndsAStreamTakesItsMessages) {
   EXPECT_EQ(run({"XADD", "room", "*", "a", "b"}), "\"1-0\"") << "another stream of the same name";
 }
 
-TEST_F(StreamCommands, AnExpiryStaysWithTheStream) {
+TEST_F(LegacyStreams, AnExpiryStaysWithTheStream) {
   add("room", 2);
   EXPECT_EQ(run({"PEXPIRE", "room", "1000"}), "1");
   add("room", 1);
@@ -264,7 +265,7 @@ TEST_F(StreamCommands, AnExpiryStaysWithTheStream) {
   EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
 }
 
-TEST_F(StreamCommands, ALongStreamExpiresOverSeveralEntries) {
+TEST_F(LegacyStreams, ALongStreamExpiresOverSeveralEntries) {
   add("room", 200);
   run({"PEXPIRE", "room", "10"});
   machine.pass(10);
@@ -281,7 +282,7 @@ TEST_F(StreamCommands, ALongStreamExpiresOverSeveralEntries) {
   EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
 }
 
-TEST_F(StreamCommands, AWriteToAHalfPurgedStreamBeginsANewOne) {
+TEST_F(LegacyStreams, AWriteToAHalfPurgedStreamBeginsANewOne) {
   add("room", 200);
   run({"PEXPIRE", "room", "10"});
   machine.pass(10);
@@ -295,7 +296,7 @@ TEST_F(StreamCommands, AWriteToAHalfPurgedStreamBeginsANewOne) {
   EXPECT_EQ(elements(), 1U);
 }
 
-TEST_F(StreamCommands, KeysAreShorterThanOthers) {
+TEST_F(LegacyStreams, KeysAreShorterThanOthers) {
   const std::string longest(kMaxStreamKeyBytes, 'k');
   EXPECT_EQ(run({"XADD", longest, "*", "a", "b"}), "\"1-0\"");
   EXPECT_EQ(run({"XADD", longest + "k", "*", "a", "b"}),
@@ -304,7 +305,7 @@ TEST_F(StreamCommands, KeysAreShorterThanOthers) {
 }
 
 // Elements of one stream must not be taken for those of another whose key is a prefix.
-TEST_F(StreamCommands, KeysThatBeginAlikeStayApart) {
+TEST_F(LegacyStreams, KeysThatBeginAlikeStayApart) {
   const std::string zeros(8, '\0');
   add("a", 3);
   add("a" + zeros, 2);
@@ -315,7 +316,7 @@ TEST_F(StreamCommands, KeysThatBeginAlikeStayApart) {
   EXPECT_EQ(run({"XRANGE", "a" + zeros, "-", "+", "COUNT", "1"}), "[[\"1-0\" [\"n\" \"0\"]]]");
 }
 
-TEST_F(StreamCommands, ExactlyOnceAndInTransactions) {
+TEST_F(LegacyStreams, ExactlyOnceAndInTransactions) {
   EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "room", "*", "text", "hi"}), "\"1-0\"");
   EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "room", "*", "text", "hi"}), "\"1-0\"");
   EXPECT_EQ(run({"XLEN", "room"}), "1");
@@ -329,7 +330,7 @@ TEST_F(StreamCommands, ExactlyOnceAndInTransactions) {
   EXPECT_EQ(run({"KV.ONCE", "ann", "2", "XREAD", "BLOCK", "0", "STREAMS", "room", "$"}), "nil");
 }
 
-TEST_F(StreamCommands, InfoTellsTheEnds) {
+TEST_F(LegacyStreams, InfoTellsTheEnds) {
   EXPECT_EQ(run({"XINFO", "STREAM", "room"}), "-ERR no such key");
   add("room", 3);
   run({"XTRIM", "room", "MAXLEN", "2"});
@@ -347,7 +348,7 @@ TEST_F(StreamCommands, InfoTellsTheEnds) {
   EXPECT_TRUE(run({"XINFO", "GROUPS", "room"}).starts_with("-ERR of XINFO there is only"));
 }
 
-TEST_F(StreamCommands, EachMessageMovesTheRevision) {
+TEST_F(LegacyStreams, EachMessageMovesTheRevision) {
   add("room", 1);
   const std::uint64_t seen = machine.index();
   EXPECT_EQ(machine.run_transaction({{"XLEN", "room"}}, {{"room", seen}}), "[1]");

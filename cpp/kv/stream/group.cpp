@@ -1,0 +1,224 @@
+#include "kv/stream/group.hpp"
+
+#include <algorithm>
+#include <vector>
+
+#include "base/check.hpp"
+#include "base/codec.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+Bytes group_key(BytesView name) { return Bytes(1, '\0').append(name); }
+
+// Requires: the prefix does not end in 0xFF.
+Part ranks_of_prefix(const Sequence& items, Bytes prefix) {
+  const std::uint64_t first = items.find(prefix).rank;
+  prefix.back() = static_cast<char>(prefix.back() + 1);
+  return {.first = first, .count = std::max(first, items.find(prefix).rank) - first};
+}
+
+PendingMessage decode_pending(const Item& item) {
+  Decoder in(item.value);
+  PendingMessage message{.id = StreamId::from_key(item.key),
+                         .delivered_at_ms = static_cast<std::int64_t>(in.varint()),
+                         .deliveries = in.varint()};
+  message.consumer = in.raw(in.remaining());
+  KV_CHECK(in.ok(), "a stored pending message is damaged");
+  return message;
+}
+
+// What the counters of a stream tell about the place of an id among all messages ever added.
+class AddedMessages {
+ public:
+  explicit AddedMessages(const Stream& stream)
+      : record_(stream.record()), size_(stream.size()), first_(stream.first_id()) {}
+
+  [[nodiscard]] bool has_gap_from(StreamId id) const {
+    return size_ > 0 && record_.max_deleted_id >= std::max(first_, id);
+  }
+
+  [[nodiscard]] std::optional<std::uint64_t> up_to(StreamId id) const {
+    if (id > record_.last_id) return std::nullopt;
+    if (id == record_.last_id || size_ == 0) return record_.added;
+    if (id > first_ || has_gap_from(first_)) return std::nullopt;
+    return record_.added - size_ + (id == first_ ? 1 : 0);
+  }
+
+ private:
+  const StreamRecord& record_;
+  std::uint64_t size_;
+  StreamId first_;
+};
+
+}  // namespace
+
+// --- reading ---
+
+Group::Group(const Stream& stream, BytesView name) : stream_(stream), name_(name) {
+  const Sequence::Place place = stream.groups().find(group_key(name));
+  if (!place.found) return;
+  Decoder in(place.item.value);
+  number_ = in.varint();
+  position_.last_delivered = {.ms = in.varint(), .sequence = in.varint()};
+  if (const std::uint64_t stored = in.varint(); stored > 0) position_.read = stored - 1;
+  KV_CHECK(in.finished(), "a stored group is damaged");
+}
+
+std::uint64_t Group::count(const Stream& stream) {
+  return ranks_of_prefix(stream.groups(), group_key({})).count;
+}
+
+void Group::visit_all(const Stream& stream, const std::function<bool(const Group&)>& visitor) {
+  visit_ranks(stream.groups(), {.count = count(stream)},
+              [&](const Item& item) { return visitor(Group(stream, item.key.substr(1))); });
+}
+
+Bytes Group::prefix() const {
+  Bytes key;
+  Encoder(key).varint(number_);
+  return key;
+}
+
+Bytes Group::consumer_key(BytesView consumer) const { return (prefix() + 'c').append(consumer); }
+
+Bytes Group::pending_prefix(Owner owner) const {
+  Bytes key = prefix() + (owner ? 'o' : 'p');
+  if (owner) Encoder(key).bytes(*owner);
+  return key;
+}
+
+Part Group::unread() const { return stream_.ranks(IdRange::after(position_.last_delivered)); }
+
+std::optional<std::uint64_t> Group::lag() const {
+  if (stream_.record().added == 0) return 0;
+  const AddedMessages added(stream_);
+  auto passed = position_.read;
+  if (!passed || added.has_gap_from(position_.last_delivered)) {
+    passed = added.up_to(position_.last_delivered);
+  }
+  return passed ? std::optional(stream_.record().added - *passed) : std::nullopt;
+}
+
+std::uint64_t Group::consumer_count() const {
+  return ranks_of_prefix(stream_.groups(), consumer_key({})).count;
+}
+
+bool Group::has_consumer(BytesView consumer) const {
+  return stream_.groups().find(consumer_key(consumer)).found;
+}
+
+void Group::visit_consumers(const ConsumerVisitor& visitor) const {
+  const Sequence items = stream_.groups();
+  const Bytes start = consumer_key({});
+  visit_ranks(items, ranks_of_prefix(items, start), [&](const Item& item) {
+    return visitor(item.key.substr(start.size()),
+                   static_cast<std::int64_t>(Decoder(item.value).varint()));
+  });
+}
+
+std::uint64_t Group::pending_count(Owner owner) const {
+  return ranks_of_ids(stream_.groups(), pending_prefix(owner), {}).count;
+}
+
+std::optional<PendingMessage> Group::pending(StreamId id) const {
+  const Sequence::Place place = stream_.groups().find(pending_prefix() + id.key());
+  return place.found ? std::optional(decode_pending(place.item)) : std::nullopt;
+}
+
+IdRange Group::pending_ends() const {
+  const Sequence items = stream_.groups();
+  const Part all = ranks_of_ids(items, pending_prefix(), {});
+  const auto id_at = [&](std::uint64_t rank) {
+    const Sequence::Place place = items.at(rank);
+    return place.found ? StreamId::from_key(place.item.key) : StreamId();  // else damaged
+  };
+  return {.first = id_at(all.first), .last = id_at(all.first + all.count - 1)};
+}
+
+void Group::visit_pending(Owner owner, IdRange range, const PendingVisitor& visitor) const {
+  const Sequence items = stream_.groups();
+  visit_ranks(items, ranks_of_ids(items, pending_prefix(owner), range), [&](const Item& item) {
+    if (!owner) return visitor(decode_pending(item));
+    const auto message = pending(StreamId::from_key(item.key));
+    return message && visitor(*message);
+  });
+}
+
+// --- changing ---
+
+void ChangingGroup::erase_item(BytesView key) {
+  const Sequence::Place place = stream_.groups().find(key);
+  if (place.found) changing_.erase_group_items({.first = place.rank, .count = 1});
+}
+
+void ChangingGroup::move_to(const GroupPosition& target) {
+  if (!exists()) number_ = changing_.next_group_number();
+  position_ = target;
+  Bytes value;
+  Encoder encoder(value);
+  encoder.varint(number_);
+  encoder.varint(target.last_delivered.ms);
+  encoder.varint(target.last_delivered.sequence);
+  encoder.varint(target.read ? *target.read + 1 : 0);
+  changing_.put_group_item({.key = group_key(name_), .value = value});
+}
+
+void ChangingGroup::advance_over(std::span<const StreamId> ids) {
+  if (ids.empty()) return;
+  const AddedMessages added(stream_);
+  auto passed = position_.read;
+  for (const StreamId id : ids) {
+    passed = passed && !added.has_gap_from(id) ? *passed + 1 : added.up_to(id);
+  }
+  move_to({.last_delivered = ids.back(), .read = passed});
+}
+
+void ChangingGroup::destroy() {
+  changing_.erase_group_items(ranks_of_prefix(stream_.groups(), prefix()));
+  erase_item(group_key(name_));
+  number_ = 0;
+}
+
+void ChangingGroup::touch_consumer(BytesView consumer, std::int64_t now_ms) {
+  Bytes value;
+  Encoder(value).varint(static_cast<std::uint64_t>(now_ms));
+  changing_.put_group_item({.key = consumer_key(consumer), .value = value});
+}
+
+void ChangingGroup::remove_consumer(BytesView consumer) {
+  const Part owned = ranks_of_ids(stream_.groups(), pending_prefix(consumer), {});
+  std::vector<StreamId> ids;
+  visit_ranks(stream_.groups(), owned, [&](const Item& item) {
+    ids.push_back(StreamId::from_key(item.key));
+    return true;
+  });
+  changing_.erase_group_items(owned);
+  for (const StreamId id : ids) erase_item(pending_prefix() + id.key());
+  erase_item(consumer_key(consumer));
+}
+
+void ChangingGroup::set_pending(const PendingMessage& message) {
+  const Bytes id = message.id.key();
+  const auto old = pending(message.id);
+  if (!old || old->consumer != message.consumer) {
+    if (old) erase_item(pending_prefix(old->consumer) + id);
+    changing_.put_group_item({.key = pending_prefix(message.consumer) + id, .value = {}});
+  }
+  Bytes value;
+  Encoder encoder(value);
+  encoder.varint(static_cast<std::uint64_t>(message.delivered_at_ms));
+  encoder.varint(message.deliveries);
+  encoder.raw(message.consumer);
+  changing_.put_group_item({.key = pending_prefix() + id, .value = value});
+}
+
+bool ChangingGroup::acknowledge(StreamId id) {
+  const auto message = pending(id);
+  if (!message) return false;
+  erase_item(pending_prefix(message->consumer) + id.key());
+  erase_item(pending_prefix() + id.key());
+  return true;
+}
+
+}  // namespace kvcluster::kv

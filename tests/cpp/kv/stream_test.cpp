@@ -1,0 +1,213 @@
+// Streams and their groups: what the comparison with Redis cannot see.
+#include <gmock/gmock.h>
+
+#include "kv/command_table.hpp"
+#include "kv/machine_fixture.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+using testing::HasSubstr;
+
+class Streams : public ::testing::Test {
+ public:
+  ~Streams() override { EXPECT_TRUE(machine.hash_is_exact()); }
+
+ protected:
+  std::string run(const std::string& line) { return machine.run_line(line); }
+  void add(int count) {
+    for (int i = 0; i < count; ++i) machine.run({"XADD", "s", "0-*", "f", "v"});
+  }
+  void add_legacy(int count) {
+    machine.level = 3;
+    add(count);
+    machine.level = kKnownLevels.newest;
+  }
+  void deliver(int count) {
+    add(count);
+    run("XGROUP CREATE s g 0");
+    while (run("XREADGROUP GROUP g ann STREAMS s >").starts_with('{')) continue;
+  }
+  // Pages and legacy elements after all purging, without the counter of the pages.
+  std::uint64_t stored() {
+    while (machine.state.next_expiry()) machine.pass(1000);
+    std::uint64_t count = 0;
+    machine.table.scan(Space::kStream, "", [&](BytesView, BytesView) { return ++count > 0; });
+    return count - 1;
+  }
+  Machine machine;
+};
+
+TEST_F(Streams, IdsFollowTheWallClockAndNeverGoBack) {
+  EXPECT_EQ(run("XADD s * f v"), "\"1700000000000-0\"");
+  EXPECT_EQ(run("XADD s * f v"), "\"1700000000000-1\"");
+  machine.pass(5);
+  EXPECT_EQ(run("XADD s * f v"), "\"1700000000005-0\"");
+  Bytes step_back;
+  StateMachine::encode_wall_ahead_entry(machine.clock_ms, -1000, step_back);
+  machine.apply(step_back);
+  EXPECT_EQ(run("XADD s * f v"), "\"1700000000005-1\"");
+  EXPECT_EQ(run("XADD t * f v"), "\"1699999999005-0\"");
+}
+
+TEST_F(Streams, IdsRunOut) {
+  run("XADD s 18446744073709551615-18446744073709551615 f v");
+  EXPECT_THAT(run("XADD s * f v"), HasSubstr("exhausted"));
+  EXPECT_EQ(run("XREAD STREAMS s $"), "nil");
+}
+
+TEST_F(Streams, AnApproximateTrimTakesWholeBlocks) {
+  add(450);
+  EXPECT_EQ(run("XTRIM s MAXLEN ~ 351"), "0");
+  EXPECT_EQ(run("XTRIM s MAXLEN ~ 0 LIMIT 150"), "100");
+  EXPECT_EQ(run("XTRIM s MINID ~ 0-333"), "200");
+  EXPECT_EQ(run("XTRIM s MAXLEN ~ 0"), "150");
+  EXPECT_EQ(run("XADD s 0-* f v"), "\"0-451\"");
+}
+
+TEST_F(Streams, CopiesAndNewNamesHaveTheGroups) {
+  deliver(300);
+  const std::string before = run("XINFO STREAM s FULL COUNT 0");
+  EXPECT_EQ(run("COPY s copy"), "1");
+  EXPECT_EQ(run("RENAME s moved"), "+OK");
+  EXPECT_EQ(run("XINFO STREAM moved FULL COUNT 0"), before);
+  run("DEL moved");
+  EXPECT_GT(stored(), 0U);
+  EXPECT_EQ(run("MOVE copy 5"), "1");
+  machine.database = 5;
+  EXPECT_EQ(run("XINFO STREAM copy FULL COUNT 0"), before);
+}
+
+TEST_F(Streams, WhatEndsAStreamFreesItsPages) {
+  for (const char* end : {"DEL s", "PEXPIRE s 5", "SET s x"}) {
+    deliver(300);
+    run(end);
+    EXPECT_EQ(stored(), 0U) << end;
+  }
+}
+
+TEST_F(Streams, AWaitingReadKeepsBothPartsOfItsPosition) {
+  run("XADD s 7-3 f v");
+  Bytes encoded;
+  const std::vector<BytesView> words = {"XREAD", "BLOCK", "0", "STREAMS", "s", "$"};
+  ASSERT_TRUE(encode_blocking_request(words, {}, encoded));
+  EXPECT_EQ(shown(machine.state.read(encoded, 0)), "[2 7 3]");
+  Bytes resumed;
+  EXPECT_FALSE(encode_resumed_read(encoded, std::vector<std::uint64_t>{7}, resumed));
+  ASSERT_TRUE(encode_resumed_read(encoded, std::vector<std::uint64_t>{7, 3}, resumed));
+  run("XADD s 7-* f v");
+  EXPECT_EQ(shown(machine.state.read(resumed, 0)), R"({"s":[["7-4" ["f" "v"]]]})");
+  run("SET s x");
+  EXPECT_EQ(shown(machine.state.read(resumed, 0)), "nil");
+}
+
+TEST_F(Streams, ALegacyStreamGoesOnNumbering) {
+  add_legacy(2);
+  EXPECT_EQ(run("XADD s * f v"), "\"3-0\"");
+  EXPECT_EQ(run("XADD s MINID 2-1 0-* f v"), "\"4-0\"");
+  EXPECT_THAT(run("XADD s 9-9 f v"), HasSubstr("the next id of this stream is 5-0"));
+  EXPECT_EQ(run("XRANGE s - (4-0"), R"([["3-0" ["f" "v"]]])");
+  EXPECT_EQ(run("XINFO GROUPS s"), "[]");
+}
+
+TEST_F(Streams, ALegacyStreamIsConvertedWhenItMustBe) {
+  for (const char* change : {"XDEL s 0", "XSETID s 200", "XGROUP CREATE s g 0"}) {
+    add_legacy(200);
+    run("PEXPIRE s 50");
+    const std::string before = run("XRANGE s - +");
+    EXPECT_THAT(run("RENAME s t"), HasSubstr("cannot be renamed"));
+    run(change);
+    EXPECT_EQ(run("RENAME s t"), "+OK") << change;
+    EXPECT_EQ(run("XRANGE t - +"), before);
+    EXPECT_EQ(run("XADD t * f v"), "\"201-0\"");
+    EXPECT_EQ(stored(), 0U) << "it has expired";
+  }
+}
+
+TEST_F(Streams, ALongLegacyStreamIsTrimmedBeforeItIsConverted) {
+  add_legacy(20'000);
+  EXPECT_THAT(run("XGROUP CREATE s g 0"), HasSubstr("shorten it with XTRIM"));
+  run("XTRIM s MAXLEN 100");
+  EXPECT_EQ(run("XGROUP CREATE s g 0"), "+OK");
+}
+
+TEST_F(Streams, ARequestFromBeforeTheUpgradeMayMeetANewStream) {
+  add(2);
+  machine.level = 3;
+  EXPECT_EQ(run("XTRIM s MAXLEN 1"), "1");
+  EXPECT_THAT(run("XRANGE s 0-2 +"), HasSubstr("TRYAGAIN"));
+  EXPECT_THAT(run("XREAD STREAMS s 0-2"), HasSubstr("TRYAGAIN"));
+  EXPECT_EQ(run("XADD s * f v"), "\"0-3\"");
+  run("SWAPDB 0 1");
+  EXPECT_THAT(run("XADD s * f v"), HasSubstr("TRYAGAIN"));
+}
+
+TEST_F(Streams, ScriptsOfOldLogsGetTheOldAnswers) {
+  machine.level = 3;
+  EXPECT_THAT(run("EVAL return(redis.call('xadd','s','0-*','f','v')) 0"), HasSubstr("than 0-0"));
+  EXPECT_EQ(run("EVAL return(redis.call('xadd','s','*','f','v')) 0"), "\"1-0\"");
+}
+
+TEST_F(Streams, MessagesBecomeIdleByClusterTime) {
+  deliver(1);
+  machine.pass(99);
+  EXPECT_EQ(run("XPENDING s g - + 9"), R"([["0-1" "ann" 99 1]])");
+  EXPECT_EQ(run("XCLAIM s g bob 100 0-1 JUSTID"), "[]");
+  machine.pass(1);
+  EXPECT_EQ(run("XCLAIM s g bob 100 0-1 JUSTID IDLE 7"), R"(["0-1"])");
+  EXPECT_EQ(run("XPENDING s g - + 9"), R"([["0-1" "bob" 7 1]])");
+  EXPECT_EQ(run("XINFO CONSUMERS s g"),
+            R"([{"name":"ann" "pending":0 "idle":100} {"name":"bob" "pending":1 "idle":0}])");
+}
+
+TEST_F(Streams, ALongPendingListIsWorkedOnInParts) {
+  deliver(20'000);
+  const std::uint64_t before = machine.state.work();
+  EXPECT_EQ(run("XPENDING s g"), R"([20000 "0-1" "0-20000" [["ann" "20000"]]])");
+  EXPECT_THAT(run("XGROUP DELCONSUMER s g ann"), HasSubstr("claim them first"));
+  EXPECT_EQ(run("XACK s g 0-10000"), "1");
+  EXPECT_LT(machine.state.work() - before, 10'000U) << "a few pages";
+  EXPECT_TRUE(run("XAUTOCLAIM s g bob 0 - COUNT 99999 JUSTID").starts_with("[\"0-5884\""));
+  EXPECT_EQ(run("XGROUP DESTROY s g"), "1");
+  run("XTRIM s MAXLEN 0");
+  EXPECT_EQ(stored(), 0U);
+}
+
+TEST_F(Streams, WhatDoesNotFitIntoAReplyIsNotDelivered) {
+  run("XGROUP CREATE s g $ MKSTREAM");
+  for (int i = 0; i < 2; ++i) machine.run({"XADD", "s", "0-*", "f", std::string(3'000'000, 'v')});
+  run("XREADGROUP GROUP g ann STREAMS s >");
+  EXPECT_EQ(run("XPENDING s g"), R"([1 "0-1" "0-1" [["ann" "1"]]])");
+}
+
+TEST_F(Streams, ManyGroupsWithLongNamesStayApart) {
+  add(3);
+  const std::string name(253, 'n');
+  const auto group = [&](int number) { return name + std::to_string(number); };
+  for (int i = 0; i < 300; ++i) {
+    machine.run({"XGROUP", "CREATE", "s", group(i), "0"});
+    machine.run({"XREADGROUP", "GROUP", group(i), name, "STREAMS", "s", ">"});
+  }
+  for (int i = 0; i < 300; ++i) {
+    EXPECT_EQ(machine.run({"XGROUP", "DELCONSUMER", "s", group(i), name}), "3");
+    EXPECT_EQ(machine.run({"XGROUP", "DESTROY", "s", group(i)}), "1");
+  }
+  EXPECT_EQ(stored(), 0U);
+  EXPECT_THAT(machine.run({"XGROUP", "CREATE", "s", group(1000), "0"}), HasSubstr("limit is 256"));
+}
+
+TEST_F(Streams, AGroupCalledStreamsHidesNoKey) {
+  const std::vector<BytesView> words = {"xreadgroup", "NOACK",   "GROUP",  "STREAMS",
+                                        "STREAMS",    "STREAMS", "secret", ">"};
+  EXPECT_THAT(keys_of(*find_data_command("xreadgroup"), words), testing::ElementsAre("secret"));
+}
+
+TEST_F(Streams, AFullDiskRefusesMessagesButNotTheirRemoval) {
+  EXPECT_TRUE(needs_room(Operation::kMessageAdd));
+  EXPECT_TRUE(needs_room(Operation::kStreamAdd));
+  EXPECT_FALSE(needs_room(Operation::kMessageTrim));
+  EXPECT_FALSE(needs_room(Operation::kGroupDestroy));
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
