@@ -2,6 +2,7 @@ kv_layer(kv
   SOURCES
     bitmap/bit_commands.cpp
     bitmap/bitfield_commands.cpp
+    cluster_settings.cpp
     collection/collection.cpp
     collection/dictionary.cpp
     collection/encoding.cpp

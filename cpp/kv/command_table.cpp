@@ -9,15 +9,35 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr const CommandFamily* kFamilies[] = {
-    &kBitCommands,         &kBitFieldCommands,    &kCollectionCommands,
-    &kDumpCommands,        &kExpiryCommands,      &kFunctionCommands,
-    &kGeoCommands,         &kHashCommands,        &kHyperLogLogCommands,
-    &kKeyspaceCommands,    &kKvCommands,          &kLcsCommands,
-    &kListCommands,        &kObjectCommands,      &kScriptCommands,
-    &kSetCommands,         &kSortCommands,        &kSortedSetCombineCommands,
-    &kSortedSetCommands,   &kStreamClaimCommands, &kStreamDeliveryCommands,
-    &kStreamGroupCommands, &kStreamInfoCommands,  &kStreamReadCommands,
-    &kStreamWriteCommands, &kStringCommands,      &kUserCommands};
+    &kBitCommands,
+    &kBitFieldCommands,
+    &kCollectionCommands,
+    &kDumpCommands,
+    &kExpiryCommands,
+    &kFunctionCommands,
+    &kGeoCommands,
+    &kHashCommands,
+    &kHyperLogLogCommands,
+    &kKeyspaceCommands,
+    &kKvCommands,
+    &kLcsCommands,
+    &kListCommands,
+    &kObjectCommands,
+    &kScriptCommands,
+    &kSetCommands,
+    &kSettingCommands,
+    &kSortCommands,
+    &kSortedSetCombineCommands,
+    &kSortedSetCommands,
+    &kStreamClaimCommands,
+    &kStreamDeliveryCommands,
+    &kStreamGroupCommands,
+    &kStreamInfoCommands,
+    &kStreamReadCommands,
+    &kStreamWriteCommands,
+    &kStringCommands,
+    &kUserCommands,
+};
 
 struct Tables {
   std::vector<const DataCommand*> by_name;

@@ -58,6 +58,7 @@ extern const CommandFamily kObjectCommands;
 extern const CommandFamily kScriptCommands;
 extern const CommandFamily kSetCommands;
 extern const CommandFamily kSortCommands;
+extern const CommandFamily kSettingCommands;
 extern const CommandFamily kSortedSetCombineCommands;
 extern const CommandFamily kSortedSetCommands;
 extern const CommandFamily kStreamClaimCommands;

@@ -17,8 +17,8 @@ class UserRights;
 
 namespace kvcluster::session {
 
-// Whether a handler needs to know the newest users of the cluster.
-enum class UserNews : std::uint8_t {
+// Whether a handler needs to know the newest state of the cluster.
+enum class CatchUp : std::uint8_t {
   kNone,
   kWanted,  // it is to be run again when they are here
   kHere,    // as far as could be had
@@ -37,7 +37,7 @@ struct ClientState {
   Bytes user = Bytes(kv::kDefaultUser);
   std::shared_ptr<const kv::UserRights> rights;      // nullptr: `default`, who may do everything
   std::shared_ptr<const kv::UserMap> assumed_users;  // he logged in by these, which may be old
-  UserNews news = UserNews::kNone;
+  CatchUp catch_up = CatchUp::kNone;
   std::string name;  // CLIENT SETNAME
   std::string library_name;
   std::string library_version;

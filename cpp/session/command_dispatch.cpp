@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "session/commands_acl.hpp"
 #include "session/commands_client.hpp"
 #include "session/commands_connection.hpp"
 #include "session/commands_introspection.hpp"
@@ -29,7 +30,7 @@ std::span<const LocalCommand> local_commands() {
       {"acl",
        "CAT|DELUSER|DRYRUN|GENPASS|GETUSER|HELP|LIST|LOAD|LOG|SAVE|SETUSER|USERS|WHOAMI [value "
        "[value ...]]",
-       0, "server", "The users of the cluster, and what they may do.", &Session::run_acl,
+       0, "server", "The users of the cluster, and what they may do.", answer_acl,
        InTransaction::kForbid, "deluser|dryrun|getuser|list|load|log|save|setuser|users"},
       {"auth", "[username] password", kFast | kNoAuth, "connection",
        "Authenticates the connection.", run_auth},
@@ -43,8 +44,8 @@ std::span<const LocalCommand> local_commands() {
       {"command", "[COUNT|DOCS|GETKEYS|INFO] [name [name ...]]", kConnection, "server",
        "The commands of this server, their arity and the positions of their keys.", run_command,
        kQueue},
-      {"config", "GET pattern [pattern ...]", kAdmin, "server",
-       "Settings of this node; they are read only.", run_config, kQueue},
+      {"config", "GET|SET name [value [value ...]]", kAdmin, "server",
+       "Shows the settings of this node, and changes those of the cluster.", run_config, kQueue},
       {"discard", "", kFast, "transactions", "Forgets the queued commands and the watched keys.",
        &Session::run_discard, kRun},
       {"echo", "message", kFast, "connection", "Answers with its argument.", run_echo, kQueue},

@@ -26,6 +26,21 @@ struct LocalCall {
 };
 using LocalHandler = kv::Reply (*)(const LocalCall& call);
 
+// Of commands that may change the cluster's state: the reply; or a request for the log, whose reply
+// it will be.
+struct LogRequest {
+  Bytes encoded;
+};
+using Answer = std::variant<kv::Reply, LogRequest>;
+using ClusterHandler = Answer (*)(const LocalCall& call);
+
+// False: the handler is called again when this node's state is as new as the cluster's, and what it
+// answers now has no meaning.
+[[nodiscard]] inline bool has_caught_up(ClientState& client) {
+  if (client.catch_up != CatchUp::kHere) client.catch_up = CatchUp::kWanted;
+  return client.catch_up == CatchUp::kHere;
+}
+
 // Of commands that shape the session: they answer by themselves.
 class Session;  // NOLINT(bugprone-forward-declaration-namespace): that of kv is a client's memory
 using SessionHandler = void (Session::*)(Args args);
@@ -38,7 +53,7 @@ enum class InTransaction : std::uint8_t {
 };
 
 struct LocalCommand : kv::Command {
-  using Handler = std::variant<LocalHandler, SessionHandler>;
+  using Handler = std::variant<LocalHandler, ClusterHandler, SessionHandler>;
   constexpr LocalCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
                          BytesView group_in, BytesView summary_in, Handler handler_in,
                          InTransaction in_transaction_in = InTransaction::kForbid,
@@ -47,6 +62,12 @@ struct LocalCommand : kv::Command {
         handler(handler_in),
         in_transaction(in_transaction_in) {
     admin_subcommands = admin_subcommands_in;
+  }
+
+  // Requires: no SessionHandler.
+  [[nodiscard]] Answer answer(const LocalCall& call) const {
+    if (const auto* const local = std::get_if<LocalHandler>(&handler)) return (*local)(call);
+    return std::get<ClusterHandler>(handler)(call);
   }
 
   Handler handler;

@@ -35,10 +35,7 @@ bool is_category(BytesView name) {
 
 // False: the newest users are wanted first.
 bool has_newest_users(const LocalCall& call) {
-  if (call.client.news != UserNews::kHere) {
-    call.client.news = UserNews::kWanted;
-    return false;
-  }
+  if (!has_caught_up(call.client)) return false;
   call.context.access.refresh(call.context.view.state());
   return true;
 }
@@ -52,7 +49,7 @@ Reply names_reply(const std::vector<Bytes>& names) {
 
 // --- who there is ---
 
-AclAnswer acl_list(const LocalCall& call) {
+Answer acl_list(const LocalCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   const AccessControl& access = call.context.access;
   std::vector<Bytes> lines;
@@ -62,7 +59,7 @@ AclAnswer acl_list(const LocalCall& call) {
   return names_reply(lines);
 }
 
-AclAnswer acl_users(const LocalCall& call) {
+Answer acl_users(const LocalCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   std::vector<Bytes> names;
   for (const auto& [name, user] : *call.context.access.users()) names.push_back(name);
@@ -75,7 +72,7 @@ std::vector<std::pair<Reply, Reply>> selector_fields(const kv::Selector& selecto
           {Reply::bulk("channels"), Reply::bulk(kv::describe_channels(selector))}};
 }
 
-AclAnswer acl_get_user(const LocalCall& call) {
+Answer acl_get_user(const LocalCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   const kv::User* const user = call.context.access.find(call.args[2]);
   if (user == nullptr) return Reply::nil();
@@ -93,7 +90,7 @@ AclAnswer acl_get_user(const LocalCall& call) {
   return Reply::map(std::move(fields));
 }
 
-AclAnswer acl_who_am_i(const LocalCall& call) { return Reply::bulk(call.client.user); }
+Answer acl_who_am_i(const LocalCall& call) { return Reply::bulk(call.client.user); }
 
 // --- changes ---
 
@@ -143,7 +140,7 @@ Bytes without_clear_password(const Bytes& rule) {
   return rule;
 }
 
-AclAnswer acl_set_user(const LocalCall& call) {
+Answer acl_set_user(const LocalCall& call) {
   const BytesView name = call.args[2];
   if (!kv::is_user_name(name)) {
     return Reply::error("ERR Usernames can't contain spaces or null characters");
@@ -172,7 +169,7 @@ AclAnswer acl_set_user(const LocalCall& call) {
   return request;
 }
 
-AclAnswer acl_delete_users(const LocalCall& call) {
+Answer acl_delete_users(const LocalCall& call) {
   const Args names = call.args.subspan(2);
   if (std::ranges::find(names, kv::kDefaultUser) != names.end()) {
     return Reply::error("ERR The 'default' user cannot be removed");
@@ -190,7 +187,7 @@ AclAnswer acl_delete_users(const LocalCall& call) {
 
 // --- what they may do ---
 
-AclAnswer acl_categories(const LocalCall& call) {
+Answer acl_categories(const LocalCall& call) {
   if (call.args.size() == 2) {
     return names_reply({kAllCategories.begin(), kAllCategories.end()});
   }
@@ -214,7 +211,7 @@ AclAnswer acl_categories(const LocalCall& call) {
   return names_reply(members);
 }
 
-AclAnswer acl_dry_run(const LocalCall& call) {
+Answer acl_dry_run(const LocalCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   AccessControl& access = call.context.access;
   if (access.find(call.args[2]) == nullptr) {
@@ -232,7 +229,7 @@ AclAnswer acl_dry_run(const LocalCall& call) {
   return refusal ? Reply::bulk(dry_run_text(*refusal)) : Reply::ok();
 }
 
-AclAnswer acl_make_password(const LocalCall& call) {
+Answer acl_make_password(const LocalCall& call) {
   constexpr std::int64_t kMostBits = 4096;
   std::int64_t bits = 256;
   if (call.args.size() > 3) return wrong_arity("acl|genpass");
@@ -256,7 +253,7 @@ AclAnswer acl_make_password(const LocalCall& call) {
   return Reply::bulk(password);
 }
 
-AclAnswer acl_log(const LocalCall& call) {
+Answer acl_log(const LocalCall& call) {
   AccessLog& log = call.context.access_log;
   if (call.args.size() > 3) return wrong_arity("acl|log");
   std::int64_t count = 10;
@@ -273,14 +270,14 @@ AclAnswer acl_log(const LocalCall& call) {
 }
 
 // As Redis without an ACL file. The users are in every checkpoint, whoever asks.
-AclAnswer acl_file(const LocalCall& /*call*/) {
+Answer acl_file(const LocalCall& /*call*/) {
   return Reply::error(
       "ERR This Redis instance is not configured to use an ACL file. You may want to specify users "
       "via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
       "configuration file set) in order to store users in the Redis configuration.");
 }
 
-AclAnswer acl_help(const LocalCall& /*call*/) {
+Answer acl_help(const LocalCall& /*call*/) {
   constexpr const char* kLines[] = {
       "ACL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
       "CAT [<category>]",
@@ -313,11 +310,11 @@ AclAnswer acl_help(const LocalCall& /*call*/) {
 
 }  // namespace
 
-AclAnswer answer_acl(const LocalCall& call) {
+Answer answer_acl(const LocalCall& call) {
   struct Subcommand {
     BytesView name;
     int arity;  // as kv::ArgumentCounts has it
-    AclAnswer (*run)(const LocalCall&);
+    Answer (*run)(const LocalCall&);
   };
   static constexpr Subcommand kSubcommands[] = {
       {"cat", -2, acl_categories},   {"deluser", -3, acl_delete_users},

@@ -24,8 +24,8 @@ bool authenticate(const LocalCall& call, BytesView user, BytesView password) {
   AccessControl& access = call.context.access;
   access.refresh(call.context.view.state());
   const bool known = access.accepts(user, password);
-  if ((!known || !access.confirmed()) && call.client.news != UserNews::kHere) {
-    call.client.news = UserNews::kWanted;
+  if ((!known || !access.confirmed()) && call.client.catch_up != CatchUp::kHere) {
+    call.client.catch_up = CatchUp::kWanted;
     return false;
   }
   if (known) {

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/cluster_settings.hpp"
 #include "kv/glob.hpp"
 #include "session/command_docs.hpp"
 #include "session/info_text.hpp"
@@ -45,6 +46,13 @@ NamesAndValues known_settings(const NodeView& view) {
       known.emplace_back(setting.details.redis, redis_text(setting, value));
   };
   settings::for_each_setting(view.options(), add);
+  const kv::StateMachine* const state = view.state();
+  for (const kv::ClusterSetting& setting : kv::cluster_settings()) {
+    const BytesView value =
+        state == nullptr ? setting.initial : kv::setting_text(state->keyspace(), setting.name);
+    known.emplace_back(setting.name, value);
+    if (!setting.old_name.empty()) known.emplace_back(setting.old_name, value);
+  }
   // As bound, which --port 0 does not tell.
   const std::string& address = view.client_address();
   for (auto& [name, value] : known) {
@@ -64,6 +72,9 @@ Reply config_get(const LocalCall& call) {
         return Reply::error("ERR the pattern is too long");
       }
       if (!equals_ignoring_case(pattern, name) && !kv::glob_matches(pattern, name, steps)) continue;
+      const bool is_replicated = kv::find_cluster_setting(name) != nullptr;
+      if (is_replicated && !call.client.in_transaction && !has_caught_up(call.client))
+        return Reply::nil();
       found.emplace_back(Reply::bulk(name), Reply::bulk(value));
       break;
     }
@@ -71,17 +82,31 @@ Reply config_get(const LocalCall& call) {
   return Reply::map(std::move(found));
 }
 
+Answer config_set(const LocalCall& call) {
+  const Args pairs = call.args.subspan(2);
+  if (pairs.empty() || pairs.size() % 2 != 0) return wrong_arity("config|set");
+  for (const auto& [name, value] : known_settings(call.context.view)) {
+    for (std::size_t at = 0; at < pairs.size(); at += 2) {
+      if (!equals_ignoring_case(pairs[at], name) || kv::find_cluster_setting(name) != nullptr)
+        continue;
+      return Reply::error(fmt::format(
+          "ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config",
+          name));
+    }
+  }
+  auto encoded = kv::encode_settings(pairs);
+  if (!encoded) return Reply::error(encoded.error().context);
+  return LogRequest{*std::move(encoded)};
+}
+
 }  // namespace
 
-Reply run_config(const LocalCall& call) {
+Answer run_config(const LocalCall& call) {
   if (equals_ignoring_case(call.args[1], "get")) {
     return call.args.size() < 3 ? wrong_arity("config|get") : config_get(call);
   }
-  if (equals_ignoring_case(call.args[1], "set")) {
-    return Reply::error(
-        "ERR CONFIG SET is not supported: settings are given to kvstore when it starts");
-  }
-  return unknown_subcommand("CONFIG", call.args[1], std::array<BytesView, 1>{"get"});
+  if (equals_ignoring_case(call.args[1], "set")) return config_set(call);
+  return unknown_subcommand("CONFIG", call.args[1], std::array<BytesView, 2>{"get", "set"});
 }
 
 Reply run_command(const LocalCall& call) {

@@ -183,7 +183,7 @@ void Session::run_local(const LocalCommand& command, Args args) {
     return reply(wrong_arity(command.name));
   }
   const auto* const shapes = std::get_if<SessionHandler>(&command.handler);
-  if (shapes == nullptr && args.size() > kMostLocalArguments) {
+  if (std::holds_alternative<LocalHandler>(command.handler) && args.size() > kMostLocalArguments) {
     if (transaction_.active()) transaction_.refuse();
     return reply_error(
         fmt::format("ERR more than {} arguments for '{}'", kMostLocalArguments - 1, command.name));
@@ -202,17 +202,27 @@ void Session::run_local(const LocalCommand& command, Args args) {
   if (shapes != nullptr) return (this->**shapes)(args);
   const auto rights = client_.rights;
   // Encoded in the version that HELLO chooses, so after it has run.
-  kv::Reply answer;
+  Answer answer;
   do {
-    answer = std::get<LocalHandler>(command.handler)({args, client_, context_});
+    answer = command.answer({args, client_, context_});
   } while (runs_again());
   if (catching_up_) return;
+  if (const auto* const request = std::get_if<LogRequest>(&answer)) return propose(*request);
   apply_limits();
   // HELLO 2: no push may follow.
   if (client_.version == wire::RespVersion::kResp2) context_.key_watches.remove(client_.id);
   // AUTH, as somebody who may do less.
   if (client_.rights != rights && client_.rights != nullptr) end_forbidden_watches();
-  reply(answer);
+  reply(std::get<kv::Reply>(answer));
+}
+
+void Session::propose(const LogRequest& request) {
+  if (const auto error = refusal(true, 0)) return reply_error(*error);
+  const auto info = kv::inspect_request(request.encoded);
+  if (!info) return reply_error("ERR " + info.error().context);
+  if (const auto error = awaits_upgrade(info->level)) return reply_error(*error);
+  context_.batch.begin().append(request.encoded);
+  commit(Mode::kWrite, ReplyKind::kPlain, 0);
 }
 
 void Session::run_data(Args args) {
@@ -313,7 +323,10 @@ void Session::queue_data(Args args) {
 
 // It runs at once, so it changes nothing.
 void Session::queue_local(const LocalCommand& command, Args args) {
-  kv::Reply answer = std::get<LocalHandler>(command.handler)({args, client_, context_});
+  Answer given = command.answer({args, client_, context_});
+  kv::Reply answer = std::holds_alternative<LogRequest>(given)
+                         ? kv::Reply::error(not_in_transaction(full_name(command, args[1])))
+                         : std::get<kv::Reply>(std::move(given));
   if (!answer.is_error()) return queue_reply(std::move(answer));
   transaction_.refuse();
   reply(answer);

@@ -92,6 +92,7 @@ class Session {
   void execute(Args args);
   void dispatch(const LocalCommand* local, Args args);
   void run_local(const LocalCommand& command, Args args);
+  void propose(const LogRequest& request);
   void run_data(Args args);
   [[nodiscard]] std::size_t values_in_reply(const kv::RequestInfo& info, Args args);
   [[nodiscard]] ReplyKind kind_of(const kv::RequestInfo& info, BytesView name) const;
@@ -125,7 +126,6 @@ class Session {
                  std::size_t& revisions, Bytes& out);
 
   // session_users.cpp
-  void run_acl(Args args);
   void execute_as_user(const LocalCommand* local, Args args);
   [[nodiscard]] bool asks_cluster(const kv::Command& command) const;
   [[nodiscard]] bool admit(const kv::Command& command, Args args);

@@ -13,7 +13,6 @@
 #include "kv/error_line.hpp"
 #include "session/access_text.hpp"
 #include "session/client_errors.hpp"
-#include "session/commands_acl.hpp"
 #include "session/commands_client.hpp"
 #include "session/session.hpp"
 
@@ -73,8 +72,8 @@ bool Session::asks_cluster(const kv::Command& command) const {
 // False: it was answered, or waits.
 bool Session::admit(const kv::Command& command, Args args) {
   const bool confirmed = context_.access.confirmed();
-  if ((!confirmed || client_.news != UserNews::kNone) && asks_cluster(command)) {
-    const bool waited = std::exchange(client_.news, UserNews::kNone) != UserNews::kNone;
+  if ((!confirmed || client_.catch_up != CatchUp::kNone) && asks_cluster(command)) {
+    const bool waited = std::exchange(client_.catch_up, CatchUp::kNone) != CatchUp::kNone;
     if (!confirmed && !refusal(true, 0)) {
       if (waited) {
         reply(behind_);
@@ -153,7 +152,7 @@ void Session::caught_up(std::uint64_t id, const ReplyQueue::Waiting& waiting, kv
     behind_ = std::move(reply);
   }
   catching_up_ = false;
-  client_.news = UserNews::kHere;
+  client_.catch_up = CatchUp::kHere;
   request_bytes_ -= waiting.request_bytes;
   under_way_bytes_ -= waiting.bytes;
   static_cast<void>(replies_.fill(id, kNumberMask));  // nothing: the command itself comes again
@@ -161,8 +160,8 @@ void Session::caught_up(std::uint64_t id, const ReplyQueue::Waiting& waiting, kv
 }
 
 bool Session::runs_again() {
-  if (client_.news != UserNews::kWanted) {
-    client_.news = UserNews::kNone;
+  if (client_.catch_up != CatchUp::kWanted) {
+    client_.catch_up = CatchUp::kNone;
     return false;
   }
   // A node that may not ask the cluster goes by what it has.
@@ -170,7 +169,7 @@ bool Session::runs_again() {
     catch_up();
     return false;
   }
-  client_.news = UserNews::kHere;
+  client_.catch_up = CatchUp::kHere;
   return true;
 }
 
@@ -180,18 +179,6 @@ bool Session::has_newest_state() const {
   const kv::StateMachine* const state = view.state();
   return context_.access.confirmed() && view.leads() && replies_.empty() &&
          (state == nullptr || state->applied() >= view.status().core.commit_index);
-}
-
-void Session::run_acl(Args args) {
-  AclAnswer answer = kv::Reply::nil();
-  do {
-    answer = answer_acl({args, client_, context_});
-  } while (runs_again());
-  if (catching_up_) return;
-  if (const auto* const known = std::get_if<kv::Reply>(&answer)) return reply(*known);
-  if (const auto error = refusal(true, 0)) return reply_error(*error);
-  context_.batch.begin().append(std::get<LogRequest>(answer).encoded);
-  commit(Mode::kWrite, ReplyKind::kPlain, 0);
 }
 
 // --- changed rights ---

@@ -1,5 +1,8 @@
 #include "kv/collection/encoding.hpp"
 
+#include <algorithm>
+
+#include "kv/cluster_settings.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
 #include "kv/integer.hpp"
@@ -7,14 +10,12 @@
 namespace kvcluster::kv {
 namespace {
 
-// Redis's *-max-listpack-entries, *-max-listpack-value and set-max-intset-entries.
-constexpr std::uint64_t kFewItems = 128;
-constexpr std::size_t kShortItem = 64;
-constexpr std::uint64_t kFewIntegers = 512;
+// Whatever the settings say, a longer collection is not looked through.
+constexpr std::uint64_t kMostPackedItems = 10'000;
 
 template <typename Predicate>
 bool all_of(const Sequence& items, std::uint64_t most, const Predicate& predicate) {
-  if (items.size() > most) return false;
+  if (items.size() > std::min(most, kMostPackedItems)) return false;
   bool all = true;
   items.visit(Direction::kForward, 0, [&](const Item& item) {
     all = predicate(item);
@@ -29,6 +30,7 @@ BytesView encoding_of(const Keyspace& keyspace, const Record& record) {
   constexpr std::size_t kShort = 44;  // in Redis one piece of memory with its head
   const bool is_sequence = is_collection(record.type) && !is_stream(record.type);
   const Sequence items(keyspace, is_sequence ? record.value : BytesView());
+  const auto setting = [&](BytesView name) { return setting_count(keyspace, name); };
   switch (record.type) {
     case RecordType::kString:
       if (parse_integer(record.value)) return "int";
@@ -42,21 +44,22 @@ BytesView encoding_of(const Keyspace& keyspace, const Record& record) {
       const auto is_integer = [&](const Item& item) {
         return parse_integer(name_of(items, item)).has_value();
       };
-      return all_of(items, kFewIntegers, is_integer) ? "intset" : "hashtable";
+      return all_of(items, setting("set-max-intset-entries"), is_integer) ? "intset" : "hashtable";
     }
     case RecordType::kHash: {
-      const auto is_short = [&](const Item& item) {
-        return name_of(items, item).size() <= kShortItem && item.value.size() <= kShortItem;
+      const auto is_short = [&, most = setting("hash-max-listpack-value")](const Item& item) {
+        return name_of(items, item).size() <= most && item.value.size() <= most;
       };
-      return all_of(items, kFewItems, is_short) ? "listpack" : "hashtable";
+      return all_of(items, setting("hash-max-listpack-entries"), is_short) ? "listpack"
+                                                                           : "hashtable";
     }
     case RecordType::kSortedSet:
       break;
   }
-  const auto is_short = [&](const Item& item) {
-    return item.key.size() <= kShortItem + sizeof(double);
+  const auto is_short = [most = setting("zset-max-listpack-value")](const Item& item) {
+    return item.key.size() <= most + sizeof(double);
   };
-  return all_of(items, kFewItems, is_short) ? "listpack" : "skiplist";
+  return all_of(items, setting("zset-max-listpack-entries"), is_short) ? "listpack" : "skiplist";
 }
 
 }  // namespace kvcluster::kv

@@ -1,4 +1,5 @@
-// How Redis 7.0 would keep a value, by its usual settings: clients ask for it (OBJECT ENCODING).
+// How Redis 7.0 would keep a value, by the cluster's settings: clients ask for it (OBJECT
+// ENCODING).
 #pragma once
 
 #include "base/bytes.hpp"

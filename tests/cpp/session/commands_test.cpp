@@ -181,7 +181,7 @@ TEST_F(SessionTest, AnUnknownSubcommandIsNamedWithThoseThereAre) {
   EXPECT_EQ(ask({"CLUSTER", "MEET"}),
             "-ERR unknown subcommand 'MEET'. CLUSTER has info, keyslot, myid, nodes, shards, "
             "slots.\r\n");
-  EXPECT_EQ(ask({"CONFIG", "HELP"}), "-ERR unknown subcommand 'HELP'. CONFIG has get.\r\n");
+  EXPECT_EQ(ask({"CONFIG", "HELP"}), "-ERR unknown subcommand 'HELP'. CONFIG has get, set.\r\n");
   EXPECT_EQ(ask({"CLIENT", "ID", "x"}),
             "-ERR wrong number of arguments for 'client|id' command\r\n");
 }
@@ -315,7 +315,7 @@ TEST_F(SessionTest, ConfigGetAnswersWhatBenchmarksAsk) {
   EXPECT_EQ(ask({"CONFIG", "GET", "save"}), "*2\r\n$4\r\nsave\r\n$0\r\n\r\n");
   EXPECT_EQ(ask({"CONFIG", "GET", "appendonly"}), "*2\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n");
   EXPECT_EQ(ask({"CONFIG", "GET", "nosuch"}), "*0\r\n");
-  EXPECT_TRUE(ask({"CONFIG", "SET", "save", "1"}).starts_with("-ERR CONFIG SET is not supported"));
+  EXPECT_TRUE(ask({"CONFIG", "SET", "save", "1"}).ends_with("can't set immutable config\r\n"));
 }
 
 TEST_F(SessionTest, ConfigGetTellsSettingsByTheirOwnNamesAndByRedis) {
