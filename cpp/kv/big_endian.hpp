@@ -1,17 +1,18 @@
 // Numbers inside keys: big-endian, so that the order of the bytes is the order of the numbers.
 #pragma once
 
+#include <array>
+#include <bit>
 #include <cstdint>
 
 #include "base/bytes.hpp"
 
 namespace kvcluster::kv {
 
-// Appends the lowest `size` bytes of `number`.
+// Appends the lowest `size` bytes of `number`. Requires: at most 8.
 inline void append_big_endian(std::uint64_t number, std::size_t size, Bytes& out) {
-  for (std::size_t shift = 8 * size; shift != 0; shift -= 8) {
-    out.push_back(static_cast<char>(static_cast<std::uint8_t>(number >> (shift - 8))));
-  }
+  const auto bytes = std::bit_cast<std::array<char, sizeof(number)>>(std::byteswap(number));
+  out.append(bytes.data() + bytes.size() - size, size);
 }
 
 // Requires: at most 8 bytes.

@@ -154,7 +154,7 @@ bool Keyspace::erase(const Slot& slot, bool without_pages) {
 void Keyspace::abandon(std::uint64_t page) {
   const BytesView content = pages_.get(page);
   if (content.empty()) return;  // damaged
-  if (level_of(content) == 0) return pages_.erase(page);
+  if (Page(content).is_leaf()) return pages_.erase(page);
   index_expiry(kAbandoned, Space::kStream, Pages::key_of(page));
 }
 
@@ -323,8 +323,8 @@ void Keyspace::purge_page(BytesView key, std::size_t& work) {
   const std::uint64_t number = Pages::number_in(key);
   unindex_expiry(kAbandoned, Space::kStream, key);
   std::vector<std::uint64_t> children;
-  PageReader reader(pages_.get(number));
-  for (PageEntry entry; reader.next(entry);) children.push_back(entry.page);
+  const Page page(pages_.get(number));
+  for (std::size_t at = 0; at < page.size(); ++at) children.push_back(page.child(at));
   pages_.erase(number);
   for (const std::uint64_t child : children) abandon(child);
   work -= std::min(work, 1 + children.size());

@@ -38,14 +38,13 @@ BytesView name_of(const Sequence& names, const Item& item) {
 }
 
 bool set_name(ChangingSequence& names, BytesView name, BytesView value) {
-  Sequence::Place place = find_name(names, name);
-  const bool is_new = !place.found;
-  const bool is_short = names.root() == 0 && names.is_short_with({name, value}, place);
-  if (names.root() == 0 && !is_short) {
-    make_long(names);  // an empty one gets its first page only with the item
-    place = find_name(names, name);
-  }
+  const bool is_short =
+      names.root() == 0 && names.is_short_with({name, value}, names.find_equal(name));
+  // An empty one gets its first page only with the item.
+  if (names.root() == 0 && !is_short) make_long(names);
   const Bytes key = is_short ? Bytes(name) : long_key(name);
+  const Sequence::Place place = is_short ? names.find_equal(key) : names.find(key);
+  const bool is_new = !place.found;
   if (is_new) {
     names.insert(place, {key, value});
   } else if (place.item.value != value) {
@@ -56,12 +55,12 @@ bool set_name(ChangingSequence& names, BytesView name, BytesView value) {
 
 bool erase_name(ChangingSequence& names, BytesView name) {
   const Sequence::Place place = find_name(names, name);
-  if (place.found) names.erase(place.rank, 1);
+  if (place.found) names.erase(place);
   return place.found;
 }
 
 void assign_names(ChangingSequence& names, std::span<const Item> items, bool in_pages) {
-  std::size_t bytes = 1;
+  std::size_t bytes = Page::kHeadBytes;
   for (const Item& item : items) bytes += encoded_bytes(item);
   if (!in_pages && bytes <= Sequence::kOwnPageBytes) {
     names.erase(0, names.size());

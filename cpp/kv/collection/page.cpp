@@ -6,68 +6,127 @@
 #include "base/codec.hpp"
 
 namespace kvcluster::kv {
+namespace {
 
-std::uint64_t PageReader::varint() {
-  if (at_ < page_.size() && static_cast<std::uint8_t>(page_[at_]) < 0x80U) {  // nearly always
-    return static_cast<std::uint8_t>(page_[at_++]);
+constexpr unsigned kWidePage = 0x80;
+
+char* put_bytes(char* to, BytesView bytes) { return to + bytes.copy(to, bytes.size()); }
+
+template <typename Number>
+char* put_number(char* to, std::size_t value) {
+  const auto number = static_cast<Number>(value);
+  std::memcpy(to, &number, sizeof(number));
+  return to + sizeof(number);
+}
+
+}  // namespace
+
+Page::Page(BytesView bytes) : bytes_(bytes) {
+  if (bytes.empty()) return;
+  KV_CHECK(bytes.size() >= kHeadBytes, "a stored page is damaged");
+  const auto first = load<std::uint8_t>(bytes.data());
+  level_ = first & ~kWidePage;
+  is_wide_ = (first & kWidePage) != 0;
+  size_ = load<std::uint16_t>(bytes.data() + 1);
+  const std::size_t before_entries = kHeadBytes + size_ * (is_wide_ ? 4 : 2);
+  KV_CHECK(before_entries <= bytes.size(), "a stored page is damaged");
+  entries_ = bytes.substr(before_entries);
+}
+
+Item Page::item(std::size_t at) const {
+  const BytesView stored = entry(at);
+  const auto length = load<std::uint8_t>(stored.data());
+  if (length < 0x80U && length < stored.size()) {  // nearly always
+    return {.key = stored.substr(1, length), .value = stored.substr(1 + length)};
   }
-  Decoder in(page_.substr(std::min(at_, page_.size())));
-  const std::uint64_t number = in.varint();
+  Decoder in(stored);
+  const BytesView key = in.bytes();
   KV_CHECK(in.ok(), "a stored page is damaged");
-  at_ = page_.size() - in.remaining();
-  return number;
+  return {.key = key, .value = in.raw(in.remaining())};
 }
 
-BytesView PageReader::bytes() {
-  const std::uint64_t size = varint();
-  KV_CHECK(size <= page_.size() - at_, "a stored page is damaged");
-  const BytesView found = page_.substr(at_, static_cast<std::size_t>(size));
-  at_ += found.size();
-  return found;
+std::uint64_t Page::items(std::size_t first, std::size_t end) const {
+  if (is_leaf()) return end - first;
+  std::uint64_t sum = 0;
+  for (std::size_t at = first; at < end; ++at) sum += items_below(at);
+  return sum;
 }
 
-bool PageReader::next(PageEntry& entry) {
-  if (at_ >= page_.size()) return false;
-  entry.offset = at_;
-  if (level_of(page_) == 0) {
-    entry.key = bytes();
-    entry.value = bytes();
-  } else {
-    entry.page = varint();
-    entry.items = varint();
-    entry.key = bytes();
+std::size_t Page::search(BytesView wanted) const {
+  std::size_t low = is_leaf() ? 0 : 1;
+  for (std::size_t high = size_; low < high;) {
+    const std::size_t middle = (low + high) / 2;
+    const int order = key(middle).compare(wanted);
+    if (order < 0 || (order == 0 && !is_leaf())) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
   }
-  entry.bytes = at_ - entry.offset;
-  return true;
+  return is_leaf() ? low : low - 1;
 }
 
-PageEntry entry_at(BytesView page, std::size_t offset) {
-  PageEntry entry;
-  const bool found = PageReader(page, offset).next(entry);
-  KV_CHECK(found, "an entry is where it was found before");
+template <typename End>
+Bytes Page::spliced(std::size_t first, std::size_t end, std::span<const BytesView> fresh,
+                    std::size_t entry_bytes) const {
+  const Page old = *this;  // the compiler keeps a copy in registers while bytes are written
+  const std::size_t count = size_ - (end - first) + fresh.size();
+  Bytes page(kHeadBytes + count * sizeof(End) + entry_bytes, '\0');
+  char* to = put_number<std::uint8_t>(page.data(), level_ | (sizeof(End) > 2 ? kWidePage : 0));
+  to = put_number<std::uint16_t>(to, count);
+  for (std::size_t at = 1; at <= first; ++at) to = put_number<End>(to, old.begin_of(at));
+  std::size_t offset = begin_of(first);
+  for (const BytesView each : fresh) to = put_number<End>(to, offset += each.size());
+  const std::size_t rest = begin_of(end);
+  for (std::size_t at = end + 1; at <= old.size_; ++at)
+    to = put_number<End>(to, old.begin_of(at) - rest + offset);
+  to = put_bytes(to, entries_.substr(0, begin_of(first)));
+  for (const BytesView each : fresh) to = put_bytes(to, each);
+  put_bytes(to, entries_.substr(rest));
+  return page;
+}
+
+Bytes Page::spliced(std::size_t first, std::size_t end, std::span<const BytesView> fresh) const {
+  KV_CHECK(first <= end && end <= size_, "the entries to replace are in the page");
+  std::size_t bytes =
+      entries_.substr(0, begin_of(first)).size() + entries_.substr(begin_of(end)).size();
+  for (const BytesView each : fresh) bytes += each.size();
+  return bytes <= UINT16_MAX ? spliced<std::uint16_t>(first, end, fresh, bytes)
+                             : spliced<std::uint32_t>(first, end, fresh, bytes);
+}
+
+Bytes Page::recounted(std::size_t at, std::uint64_t items) const {
+  Bytes page(bytes_);
+  std::memcpy(page.data() + (child_at(at) - bytes_.data()) + kNumberBytes, &items, kCountBytes);
+  return page;
+}
+
+Bytes Page::of(unsigned level, std::span<const BytesView> entries) {
+  Page empty;
+  empty.level_ = level;
+  return empty.spliced(0, 0, entries);
+}
+
+Bytes item_entry(const Item& item) {
+  Bytes entry;
+  entry.reserve(encoded_bytes(item));
+  Encoder encoder(entry);
+  encoder.bytes(item.key);
+  encoder.raw(item.value);
   return entry;
 }
 
-void encode(const Item& item, Bytes& out) {
-  Encoder encoder(out);
-  encoder.bytes(item.key);
-  encoder.bytes(item.value);
+Bytes child_entry(std::uint64_t page, std::uint64_t items, BytesView key) {
+  Bytes entry(Page::kNumberBytes + Page::kCountBytes, '\0');
+  std::memcpy(entry.data(), &page, Page::kNumberBytes);
+  std::memcpy(entry.data() + Page::kNumberBytes, &items, Page::kCountBytes);
+  return entry.append(key);
 }
 
 std::size_t encoded_bytes(const Item& item) {
-  const auto with_length = [](std::size_t size) {
-    std::size_t bytes = size + 1;
-    for (; size >= 0x80; size >>= 7U) ++bytes;
-    return bytes;
-  };
-  return with_length(item.key.size()) + with_length(item.value.size());
-}
-
-void encode_child(std::uint64_t page, std::uint64_t items, BytesView key, Bytes& out) {
-  Encoder encoder(out);
-  encoder.varint(page);
-  encoder.varint(items);
-  encoder.bytes(key);
+  std::size_t bytes = sizeof(std::uint16_t) + 1 + item.key.size() + item.value.size();
+  for (std::size_t size = item.key.size(); size >= 0x80; size >>= 7U) ++bytes;
+  return bytes;
 }
 
 BytesView shortest_between(BytesView before, BytesView key) {

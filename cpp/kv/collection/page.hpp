@@ -1,15 +1,20 @@
-// A page: u8 level | entries.
+// A page: u8 level | u16 count | count x u16 where an entry ends, counted from the first | entries.
+// Where the entries take 64 KiB or more, the level has its highest bit set and the ends are u32.
+// So the n-th entry is found at once, and a key by binary search.
 //
-// On level 0 the entries are items, each bytes key | bytes value (`bytes`: varint length, then the
-// bytes). Above they are children, each varint page | varint items below it | bytes key: no item
-// below it has a smaller key, and those before it have smaller ones. The first child's key does not
-// count: whatever is before the second belongs to it.
+// On level 0 the entries are items, each varint length of the key | key | value. Above they are
+// children, each u48 page | u40 items below it | key: no item below it has a smaller key, and those
+// before it have smaller ones. The first child's key does not count: whatever is before the second
+// belongs to it. All numbers are little-endian.
 #pragma once
 
 #include <cstdint>
+#include <cstring>
+#include <span>
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/check.hpp"
 
 namespace kvcluster::kv {
 
@@ -27,43 +32,89 @@ template <typename Pairs>
   return items;
 }
 
-struct PageEntry {
-  std::size_t offset = 0;  // in the page
-  std::size_t bytes = 0;
-  BytesView key{};
-  BytesView value{};        // of an item
-  std::uint64_t page = 0;   // of a child
-  std::uint64_t items = 1;  // below a child
-
-  [[nodiscard]] std::size_t end() const { return offset + bytes; }
-  [[nodiscard]] Item item() const { return {key, value}; }
-};
-
-// Reads the entries of a page, one after the other.
-// Requires: a page that was written here; anything else is damage and ends the process.
-class PageReader {
+// A view of a page. Without bytes it is an empty leaf: that is how a damaged page reads.
+// Requires: bytes that were written here; anything else ends the process.
+class Page {
  public:
-  explicit PageReader(BytesView page, std::size_t offset = 1) : page_(page), at_(offset) {}
+  static constexpr std::size_t kHeadBytes = 3;
 
-  // False at the end.
-  [[nodiscard]] bool next(PageEntry& entry);
+  explicit Page(BytesView bytes = {});
+
+  [[nodiscard]] BytesView bytes() const { return bytes_; }
+  [[nodiscard]] unsigned level() const { return level_; }
+  [[nodiscard]] bool is_leaf() const { return level_ == 0; }
+  [[nodiscard]] std::size_t size() const { return size_; }
+
+  // All of these require: at < size().
+  [[nodiscard]] BytesView entry(std::size_t at) const {
+    const std::size_t begin = begin_of(at);
+    const std::size_t end = begin_of(at + 1);
+    KV_CHECK(begin < end && end <= entries_.size(), "a stored page is damaged");
+    return {entries_.data() + begin, end - begin};
+  }
+  [[nodiscard]] BytesView key(std::size_t at) const {
+    return is_leaf() ? item(at).key : entry(at).substr(kChildBytes);
+  }
+  [[nodiscard]] Item item(std::size_t at) const;  // of a leaf
+  // Of any other page.
+  [[nodiscard]] std::uint64_t child(std::size_t at) const {
+    return load<std::uint64_t>(child_at(at)) & ((std::uint64_t{1} << 48U) - 1);
+  }
+  [[nodiscard]] std::uint64_t items_below(std::size_t at) const {
+    return load<std::uint64_t>(child_at(at) + kChildBytes - sizeof(std::uint64_t)) >> 24U;
+  }
+
+  // The items in or below the entries from `first` up to `end`.
+  [[nodiscard]] std::uint64_t items(std::size_t first, std::size_t end) const;
+  // In a leaf, the first item whose key is not smaller. Above, the child that the key belongs to.
+  [[nodiscard]] std::size_t search(BytesView wanted) const;
+
+  // This page with `fresh` in the place of the entries from `first` up to `end`.
+  [[nodiscard]] Bytes spliced(std::size_t first, std::size_t end,
+                              std::span<const BytesView> fresh) const;
+  // This page with another count for one child.
+  [[nodiscard]] Bytes recounted(std::size_t at, std::uint64_t items) const;
+  [[nodiscard]] static Bytes of(unsigned level, std::span<const BytesView> entries);
+
+  static constexpr std::size_t kNumberBytes = 6;
+  static constexpr std::size_t kCountBytes = 5;
 
  private:
-  [[nodiscard]] std::uint64_t varint();
-  [[nodiscard]] BytesView bytes();
+  static constexpr std::size_t kChildBytes = kNumberBytes + kCountBytes;
 
-  BytesView page_;
-  std::size_t at_;
+  template <typename Number>
+  [[nodiscard]] static Number load(const char* from) {
+    Number number = 0;
+    std::memcpy(&number, from, sizeof(number));
+    return number;
+  }
+  [[nodiscard]] std::size_t begin_of(std::size_t at) const {
+    if (at == 0) return 0;
+    const char* const ends = bytes_.data() + kHeadBytes;
+    return is_wide_ ? load<std::uint32_t>(ends + 4 * (at - 1))
+                    : load<std::uint16_t>(ends + 2 * (at - 1));
+  }
+  [[nodiscard]] const char* child_at(std::size_t at) const {
+    const std::size_t begin = begin_of(at);
+    KV_CHECK(begin + kChildBytes <= entries_.size(), "a stored page is damaged");
+    return entries_.data() + begin;
+  }
+  template <typename End>
+  [[nodiscard]] Bytes spliced(std::size_t first, std::size_t end, std::span<const BytesView> fresh,
+                              std::size_t entry_bytes) const;
+
+  BytesView bytes_;
+  BytesView entries_;
+  std::size_t size_ = 0;
+  unsigned level_ = 0;
+  bool is_wide_ = false;
 };
 
-[[nodiscard]] inline unsigned level_of(BytesView page) {
-  return static_cast<std::uint8_t>(page.front());
-}
-[[nodiscard]] PageEntry entry_at(BytesView page, std::size_t offset);
-
-void encode(const Item& item, Bytes& out);
+// Entries, for Page.
+[[nodiscard]] Bytes item_entry(const Item& item);
+[[nodiscard]] Bytes child_entry(std::uint64_t page, std::uint64_t items, BytesView key);
+// What an item adds to a page.
 [[nodiscard]] std::size_t encoded_bytes(const Item& item);
-void encode_child(std::uint64_t page, std::uint64_t items, BytesView key, Bytes& out);
 
 // As short as it can be: greater than `before`, and not greater than `key`.
 // Requires: before < key, or both empty.

@@ -1,5 +1,8 @@
 #include "kv/collection/pages.hpp"
 
+#include <array>
+#include <bit>
+#include <cstring>
 #include <ranges>
 
 #include "base/check.hpp"
@@ -12,18 +15,27 @@ namespace {
 constexpr char kMark = '\xFF';
 constexpr std::uint64_t kNewestNumber = 0;
 
+// Made several times for each command, so without the heap or a loop.
+class PageKey {
+ public:
+  explicit PageKey(std::uint64_t number) {
+    const std::uint64_t reversed = std::byteswap(number);
+    std::memcpy(&bytes_[1], &reversed, sizeof(reversed));
+  }
+  [[nodiscard]] BytesView view() const { return {bytes_.data(), bytes_.size()}; }
+
+ private:
+  std::array<char, 1 + sizeof(std::uint64_t)> bytes_{kMark};
+};
+
 }  // namespace
 
-Bytes Pages::key_of(std::uint64_t number) {
-  Bytes key(1, kMark);
-  append_big_endian(number, sizeof(number), key);
-  return key;
-}
+Bytes Pages::key_of(std::uint64_t number) { return Bytes(PageKey(number).view()); }
 
 std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1)); }
 
 BytesView Pages::get(std::uint64_t number) const {
-  const auto page = table_.get(Space::kStream, key_of(number));
+  const auto page = table_.get(Space::kStream, PageKey(number).view());
   KV_CHECK((page && !page->empty()) || table_.damaged(), "a collection has all of its pages");
   return page.value_or(BytesView());
 }
@@ -39,10 +51,10 @@ std::uint64_t Pages::add(BytesView page) {
 }
 
 void Pages::write(std::uint64_t number, BytesView page) {
-  const Bytes key = key_of(number);
-  touch(number, key);
+  const PageKey key(number);
+  touch(number, key.view());
   changed_bytes_ += page.size();
-  table_.put(Space::kStream, key, page);
+  table_.put(Space::kStream, key.view(), page);
 }
 
 void Pages::erase(std::uint64_t number) {

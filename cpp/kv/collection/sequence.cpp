@@ -1,6 +1,9 @@
 #include "kv/collection/sequence.hpp"
 
 #include <algorithm>
+#include <array>
+#include <ranges>
+#include <utility>
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
@@ -8,10 +11,41 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr BytesView kEmptyPage("\0", 1);
+constexpr BytesView kEmptyPage("\0\0\0", Page::kHeadBytes);
 // A new page above the leaves takes so many children however long their keys are: otherwise a
 // level could have as many pages as the one below it.
 constexpr std::size_t kLeastChildren = 2;
+
+std::size_t room_of(BytesView entry) { return sizeof(std::uint16_t) + entry.size(); }
+
+std::vector<BytesView> views_of(const std::vector<Bytes>& entries) {
+  return {entries.begin(), entries.end()};
+}
+
+std::vector<BytesView> entries_of(const Page& page, std::size_t first, std::size_t end) {
+  std::vector<BytesView> entries;
+  entries.reserve(end - first);
+  for (std::size_t at = first; at < end; ++at) entries.push_back(page.entry(at));
+  return entries;
+}
+
+// The child with the item of this rank among the page's `items`, counted from the nearer end. Both
+// numbers become those within the child. Behind the last item is a place of the last child.
+std::size_t child_by_rank(const Page& page, std::uint64_t& rank, std::uint64_t& items) {
+  std::size_t index = 0;
+  std::uint64_t before = 0;
+  if (rank < items / 2) {
+    while (index + 1 < page.size() && before + page.items_below(index) <= rank)
+      before += page.items_below(index++);
+  } else {
+    index = page.size() - 1;
+    before = items - page.items_below(index);
+    while (index > 0 && before > rank) before -= page.items_below(--index);
+  }
+  rank -= before;
+  items = page.items_below(index);
+  return index;
+}
 
 }  // namespace
 
@@ -29,100 +63,63 @@ Sequence::Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t 
     : keyspace_(keyspace), items_(root == 0 ? 0 : items), root_(root), own_(kEmptyPage) {}
 
 Sequence::Place Sequence::find_equal(BytesView key) const {
-  Place place{.offset = 1};
-  PageReader reader(own_);
-  for (PageEntry entry; reader.next(entry); ++place.rank) {
-    if (entry.key == key) {
-      place.found = true;
-      place.item = entry.item();
-      return place;
-    }
-    place.offset = entry.end();
-  }
-  return place;
+  const Page own(own_);
+  std::size_t index = 0;
+  while (index < own.size() && own.key(index) != key) ++index;
+  return at(index);
 }
 
 Sequence::Place Sequence::find(BytesView key) const {
   Place place{.page = root_};
-  for (;;) {
-    const BytesView content = page(place.page);
-    if (content.empty()) return place;  // damaged
-    PageReader reader(content);
-    PageEntry entry;
-    if (level_of(content) == 0) {
-      place.offset = 1;
-      while (reader.next(entry)) {
-        if (entry.key >= key) {
-          place.found = entry.key == key;
-          if (place.found) place.item = entry.item();
-          return place;
-        }
-        ++place.rank;
-        place.offset = entry.end();
-      }
-      return place;
-    }
-    PageEntry below = entry_at(content, 1);
-    while (reader.next(entry) && (entry.offset == 1 || entry.key <= key)) {
-      if (entry.offset > 1) place.rank += below.items;
-      below = entry;
-    }
-    place.path.push_back({place.page, below.offset});
-    place.page = below.page;
+  Page content = page(root_);
+  for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
+    const std::size_t index = content.search(key);
+    place.rank += 2 * index < content.size() ? content.items(0, index)
+                                             : items - content.items(index, content.size());
+    items = content.items_below(index);
+    place.path.push_back({place.page, index});
+    place.page = content.child(index);
   }
+  place.index = content.search(key);
+  place.rank += place.index;
+  place.found = place.index < content.size() && content.key(place.index) == key;
+  if (place.found) place.item = content.item(place.index);
+  return place;
 }
 
 Sequence::Place Sequence::at(std::uint64_t rank) const {
   Place place{.page = root_, .rank = rank};
-  std::uint64_t left = rank;
-  for (;;) {
-    const BytesView content = page(place.page);
-    if (content.empty()) return place;  // damaged
-    PageReader reader(content);
-    PageEntry entry;
-    if (level_of(content) == 0) {
-      place.offset = 1;
-      while ((place.found = reader.next(entry)) && left > 0) {
-        --left;
-        place.offset = entry.end();
-      }
-      if (place.found) place.item = entry.item();
-      return place;
-    }
-    PageEntry below;
-    // Behind the last item is a place of the last page.
-    while (reader.next(entry)) {
-      below = entry;
-      if (left < below.items || below.end() == content.size()) break;
-      left -= below.items;
-    }
-    place.path.push_back({place.page, below.offset});
-    place.page = below.page;
+  Page content = page(root_);
+  for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
+    const std::size_t index = child_by_rank(content, rank, items);
+    place.path.push_back({place.page, index});
+    place.page = content.child(index);
   }
+  place.index = std::min<std::size_t>(rank, content.size());
+  place.found = place.index < content.size();
+  if (place.found) place.item = content.item(place.index);
+  return place;
 }
 
 void Sequence::visit(Direction direction, std::uint64_t skipped, const Visitor& visitor) const {
   if (skipped < items_) visit(page(root_), direction, skipped, visitor);
 }
 
-bool Sequence::visit(BytesView content, Direction direction, std::uint64_t& skipped,
+bool Sequence::visit(const Page& content, Direction direction, std::uint64_t& skipped,
                      const Visitor& visitor) const {
-  if (content.empty()) return false;  // damaged
-  absl::InlinedVector<PageEntry, 32> entries;
-  PageReader reader(content);
-  for (PageEntry entry; reader.next(entry);) entries.push_back(entry);
-  if (direction == Direction::kBackward) std::ranges::reverse(entries);
-  const bool is_leaf = level_of(content) == 0;
-  for (const PageEntry& entry : entries) {
-    if (skipped >= entry.items) {
-      skipped -= entry.items;
+  for (std::size_t step = 0; step < content.size(); ++step) {
+    const std::size_t at = direction == Direction::kForward ? step : content.size() - 1 - step;
+    const std::uint64_t items = content.is_leaf() ? 1 : content.items_below(at);
+    if (skipped >= items) {
+      skipped -= items;
       continue;
     }
-    const bool goes_on =
-        is_leaf ? visitor(entry.item()) : visit(page(entry.page), direction, skipped, visitor);
+    const bool goes_on = content.is_leaf()
+                             ? visitor(content.item(at))
+                             : visit(page(content.child(at)), direction, skipped, visitor);
     if (!goes_on) return false;
   }
-  return true;
+  return content.size() > 0;  // else it is damaged
 }
 
 void ChangingSequence::encode(Bytes& out) const {
@@ -132,79 +129,60 @@ void ChangingSequence::encode(Bytes& out) const {
   if (root_ == 0) encoder.raw(own_);
 }
 
-void ChangingSequence::set_own_page(Bytes page) {
-  own_bytes_ = std::move(page);
-  own_ = own_bytes_;
-}
-
 // --- one page ---
 
-ChangingSequence::Children ChangingSequence::change_page(std::uint64_t number, std::size_t begin,
-                                                         std::size_t end, BytesView fresh,
-                                                         Cut cut) {
-  const BytesView old = page(number);
-  if (old.empty()) return {{.page = number}};  // damaged
-  Bytes content;
-  content.reserve(old.size() + fresh.size());
-  content.append(old.substr(0, begin)).append(fresh).append(old.substr(end));
-  if (content.size() == 1) {
+ChangingSequence::Children ChangingSequence::write_page(std::uint64_t number, Bytes content,
+                                                        Cut cut) {
+  const Page fresh(content);
+  if (fresh.size() == 0) {
     if (number != 0) keyspace_.pages().erase(number);
     return {};
   }
+  if (content.size() > (number == 0 ? kOwnPageBytes : kPageBytes)) return split(number, fresh, cut);
+  Children same(1);
+  same[0].page = number;
+  same[0].is_small = content.size() <= kPageBytes / 4;
   if (number == 0) {
-    if (content.size() > kOwnPageBytes) return split(number, content, cut);
-    set_own_page(std::move(content));
-    return {{.page = number}};
+    own_bytes_ = std::move(content);
+    own_ = own_bytes_;
+  } else {
+    keyspace_.pages().write(number, content);
   }
-  const bool is_single = entry_at(content, 1).end() == content.size();
-  if (content.size() > kPageBytes && !is_single) return split(number, content, cut);
-  keyspace_.pages().write(number, content);
-  return {{.page = number}};
+  return same;
 }
 
-ChangingSequence::Children ChangingSequence::split(std::uint64_t number, BytesView content,
+ChangingSequence::Children ChangingSequence::split(std::uint64_t number, const Page& content,
                                                    Cut cut) {
-  struct Piece {
-    std::size_t begin;
-    std::size_t end;
-    std::size_t entries = 0;
+  const std::size_t all = content.bytes().size();
+  const std::size_t least = content.is_leaf() ? 1 : kLeastChildren;
+  const auto end_of_piece = [&](std::size_t first) {
+    if (all <= kPageBytes) return content.size();
+    std::size_t most = kPageBytes;
+    if (first == 0 && cut != Cut::kBeforeLast)
+      most = cut == Cut::kInHalf ? std::min(all / 2, most) : 0;
+    std::size_t end = first;
+    for (std::size_t bytes = Page::kHeadBytes; end < content.size(); ++end) {
+      bytes += room_of(content.entry(end));
+      if (end - first >= least && bytes > most) break;
+    }
+    if (end == content.size() || content.size() - end >= least) return end;
+    return end - first > least ? end - 1 : content.size();  // no child is left alone
   };
-  const bool is_leaf = level_of(content) == 0;
-  const std::size_t half = content.size() > 2 * kPageBytes ? kPageBytes : content.size() / 2;
-  const bool fits = content.size() <= kPageBytes;
-  absl::InlinedVector<Piece, 4> pieces;
   Children children;
-  PageReader reader(content);
-  BytesView before;
-  for (PageEntry entry; reader.next(entry); before = entry.key) {
-    bool cuts = pieces.empty();
-    const auto leaves_enough = [&] {
-      return pieces.back().entries >= kLeastChildren && entry.end() < content.size();
-    };
-    if (!cuts && !fits && (is_leaf || leaves_enough())) {
-      const std::size_t most = pieces.size() == 1 && cut == Cut::kInHalf ? half : kPageBytes;
-      cuts = entry.end() - pieces.back().begin > most ||
-             (cut == Cut::kBeforeLast && entry.end() == content.size()) ||
-             (cut == Cut::kAfterFirst && pieces.size() == 1);
+  for (std::size_t first = 0, end = 0; first < content.size(); first = end) {
+    end = end_of_piece(first);
+    Child child{.page = number, .items = content.items(first, end)};
+    if (first > 0) {
+      child.key = content.is_leaf() ? shortest_between(content.key(first - 1), content.key(first))
+                                    : content.key(first);
     }
-    if (cuts) {
-      const BytesView key = is_leaf ? shortest_between(before, entry.key) : entry.key;
-      children.push_back({.key = Bytes(pieces.empty() ? BytesView() : key)});
-      pieces.push_back({entry.offset, entry.end()});
-    }
-    pieces.back().end = entry.end();
-    ++pieces.back().entries;
-    children.back().items += entry.items;
-  }
-  for (std::size_t i = 0; i < pieces.size(); ++i) {
-    Bytes part(content.substr(0, 1));
-    part.append(content.substr(pieces[i].begin, pieces[i].end - pieces[i].begin));
-    if (i == 0 && number != 0) {
-      children[i].page = number;
-      keyspace_.pages().write(number, part);
+    const Bytes piece = Page::of(content.level(), entries_of(content, first, end));
+    if (first == 0 && number != 0) {
+      keyspace_.pages().write(number, piece);
     } else {
-      children[i].page = keyspace_.pages().add(part);
+      child.page = keyspace_.pages().add(piece);
     }
+    children.push_back(std::move(child));
   }
   return children;
 }
@@ -212,148 +190,139 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, BytesVi
 // The page is full, or is one large item: it stays as it is.
 ChangingSequence::Children ChangingSequence::insert_beside(const Place& place, const Item& item,
                                                            BytesView entry) {
-  const BytesView old = page(place.page);
-  PageReader reader(old);
-  PageEntry last;
-  Child neighbour{.page = place.page};
-  const bool before = place.offset == 1;
-  if (before) neighbour.key = shortest_between(item.key, entry_at(old, 1).key);
-  while (reader.next(last)) ++neighbour.items;
+  const Page old = page(place.page);
+  const bool before = place.index == 0;
+  Child neighbour{.page = place.page, .items = old.size()};
   Child fresh{.items = 1};
-  if (!before) fresh.key = shortest_between(last.key, item.key);
-  fresh.page = keyspace_.pages().add(Bytes(kEmptyPage).append(entry));
+  if (before) {
+    neighbour.key = shortest_between(item.key, old.key(0));
+  } else {
+    fresh.key = shortest_between(old.key(old.size() - 1), item.key);
+  }
+  fresh.page = keyspace_.pages().add(Page::of(0, {&entry, 1}));
   return before ? Children{std::move(fresh), std::move(neighbour)}
                 : Children{std::move(neighbour), std::move(fresh)};
 }
 
 // --- the pages above ---
 
-void ChangingSequence::join(BytesView above, Child& child, std::size_t& begin, std::size_t& end) {
-  constexpr std::size_t kSmall = kPageBytes / 4;
-  constexpr std::size_t kMost = kPageBytes * 3 / 4;
-  const BytesView mine = page(child.page);
-  if (mine.empty() || mine.size() > kSmall) return;
-  const bool is_first = end < above.size();
-  PageEntry other;
-  if (is_first) {
-    other = entry_at(above, end);
-  } else {
-    if (begin == 1) return;  // there is no other
-    PageReader reader(above);
-    while (reader.next(other) && other.end() != begin) continue;
+std::optional<Bytes> ChangingSequence::join(const Page& above, std::size_t index,
+                                            std::uint64_t items) {
+  if (above.size() == 1) return std::nullopt;
+  const std::size_t at = std::min(index, above.size() - 2);  // of the first of the two
+  const std::uint64_t kept = above.child(at);
+  const std::uint64_t gone = above.child(at + 1);
+  const Page first = page(kept);
+  const Page second = page(gone);
+  const bool damaged = first.size() == 0 || second.size() == 0;
+  if (damaged || first.bytes().size() + second.bytes().size() > kPageBytes * 3 / 4)
+    return std::nullopt;
+  std::vector<BytesView> moved = entries_of(second, 0, second.size());
+  Bytes with_key;
+  if (!second.is_leaf()) {  // from here on its first key counts
+    with_key = child_entry(second.child(0), second.items_below(0), above.key(at + 1));
+    moved.front() = with_key;
   }
-  const BytesView theirs = page(other.page);
-  if (theirs.empty() || mine.size() + theirs.size() > kMost) return;
-  const BytesView second = is_first ? theirs : mine;
-  Bytes joined(is_first ? mine : theirs);
-  std::size_t rest = 1;
-  if (level_of(second) > 0) {  // from here on its first key counts
-    const PageEntry first = entry_at(second, 1);
-    encode_child(first.page, first.items, is_first ? other.key : BytesView(child.key), joined);
-    rest = first.end();
-  }
-  joined.append(second.substr(rest));
-  if (is_first) {
-    end = other.end();
-  } else {
-    begin = other.offset;
-    child.key = other.key;
-  }
-  child.items += other.items;
-  keyspace_.pages().erase(other.page);
-  keyspace_.pages().write(child.page, joined);
+  const Bytes both =
+      child_entry(kept, items + above.items_below(at == index ? at + 1 : at), above.key(at));
+  Bytes content = above.spliced(at, at + 2, std::array<BytesView, 1>{both});
+  keyspace_.pages().write(kept, first.spliced(first.size(), first.size(), moved));
+  keyspace_.pages().erase(gone);
+  return content;
 }
 
 void ChangingSequence::climb(const Place& place, Children children, std::int64_t more, Cut cut) {
-  for (auto step = place.path.rbegin(); step != place.path.rend(); ++step) {
+  for (const auto& [number, index] : std::views::reverse(place.path)) {
     if (more == 0 && children.size() == 1) return;
-    const BytesView above = page(step->page);
-    if (above.empty()) return;  // damaged
-    const PageEntry old = entry_at(above, step->offset);
-    std::size_t begin = old.offset;
-    std::size_t end = old.end();
-    if (!children.empty()) children.front().key = old.key;
+    const Page above = page(number);
+    if (above.size() == 0) return;  // damaged
+    std::optional<Bytes> content;
     if (children.size() == 1) {
-      children.front().items = old.items + static_cast<std::uint64_t>(more);
-      if (more < 0) join(above, children.front(), begin, end);
+      const std::uint64_t items = above.items_below(index) + static_cast<std::uint64_t>(more);
+      if (more < 0 && children[0].is_small) content = join(above, index, items);
+      if (!content) content = above.recounted(index, items);
+    } else {
+      std::vector<Bytes> fresh;
+      for (const Child& child : children) {
+        fresh.push_back(child_entry(child.page, child.items,
+                                    fresh.empty() ? above.key(index) : BytesView(child.key)));
+      }
+      content = above.spliced(index, index + 1, views_of(fresh));
     }
-    Bytes fresh;
-    for (const Child& child : children) encode_child(child.page, child.items, child.key, fresh);
-    children = change_page(step->page, begin, end, fresh, cut);
+    children = write_page(number, *std::move(content), cut);
   }
   items_ += static_cast<std::uint64_t>(more);
   set_root(std::move(children), more < 0);
 }
 
 void ChangingSequence::set_root(Children children, bool shrinks) {
-  while (children.size() > 1) {
-    const BytesView below = page(children.front().page);
-    children = add_pages(children, below.empty() ? 1 : level_of(below) + 1);
-  }
+  while (children.size() > 1)
+    children = add_pages(children, page(children.front().page).level() + 1);
   root_ = children.empty() ? 0 : children.front().page;
   if (children.empty() || root_ != 0) own_ = kEmptyPage;
-  while (shrinks && root_ != 0) {
-    const BytesView content = page(root_);
-    if (content.empty() || level_of(content) == 0) return;
-    const PageEntry first = entry_at(content, 1);
-    if (first.end() != content.size()) return;
-    const std::uint64_t old = root_;
-    root_ = first.page;
-    keyspace_.pages().erase(old);
+  while (shrinks) {
+    const Page content = page(root_);
+    if (content.is_leaf() || content.size() > 1) return;
+    keyspace_.pages().erase(std::exchange(root_, content.child(0)));
   }
 }
 
 // As full as they may be.
 ChangingSequence::Children ChangingSequence::add_pages(const Children& children, unsigned level) {
   Children above;
-  Bytes content;
-  std::size_t entries = 0;
-  for (const Child& child : children) {
-    Bytes entry;
-    encode_child(child.page, child.items, child.key, entry);
-    if (above.empty() || (entries >= kLeastChildren && content.size() + entry.size() > kPageBytes)) {
-      entries = 0;
-      if (!above.empty()) above.back().page = keyspace_.pages().add(content);
-      content.assign(1, static_cast<char>(level));
-      above.push_back({.key = child.key});
+  for (std::size_t at = 0; at < children.size();) {
+    Child parent{.key = children[at].key};
+    std::vector<Bytes> entries;
+    for (std::size_t bytes = Page::kHeadBytes; at < children.size(); ++at) {
+      Bytes entry = child_entry(children[at].page, children[at].items, children[at].key);
+      bytes += room_of(entry);
+      if (entries.size() >= kLeastChildren && bytes > kPageBytes) break;
+      entries.push_back(std::move(entry));
+      parent.items += children[at].items;
     }
-    content.append(entry);
-    ++entries;
-    above.back().items += child.items;
+    parent.page = keyspace_.pages().add(Page::of(level, views_of(entries)));
+    above.push_back(std::move(parent));
   }
-  above.back().page = keyspace_.pages().add(content);
   return above;
 }
 
 // --- changes ---
 
 void ChangingSequence::insert(const Place& place, const Item& item) {
-  Bytes entry;
-  kv::encode(item, entry);
+  const Bytes stored = item_entry(item);
+  const BytesView entry = stored;
   keyspace_.note_length(entry.size());
-  const BytesView old = page(place.page);
-  if (old.empty()) return;  // damaged
-  const Cut cut = items_ == 0            ? Cut::kInHalf
-                  : place.rank == items_ ? Cut::kBeforeLast
-                  : place.rank == 0      ? Cut::kAfterFirst
-                                         : Cut::kInHalf;
-  const bool at_an_end = place.offset == 1 || place.offset == old.size();
-  const bool stays = place.page != 0 && at_an_end && old.size() + entry.size() > kPageBytes &&
-                     (cut != Cut::kInHalf || old.size() > kPageBytes);
+  const Page old = page(place.page);
+  const std::size_t bytes = old.bytes().size();
+  if (bytes == 0) return;  // damaged
+  Cut cut = Cut::kInHalf;
+  if (place.rank == 0) cut = Cut::kAfterFirst;
+  if (place.rank == items_) cut = Cut::kBeforeLast;
+  const bool at_an_end = place.index == 0 || place.index == old.size();
+  const bool stays = place.page != 0 && at_an_end && bytes + room_of(entry) > kPageBytes &&
+                     (cut != Cut::kInHalf || bytes > kPageBytes);
   climb(place,
         stays ? insert_beside(place, item, entry)
-              : change_page(place.page, place.offset, place.offset, entry, cut),
+              : write_page(place.page, old.spliced(place.index, place.index, {&entry, 1}), cut),
         1, cut);
 }
 
 void ChangingSequence::replace(const Place& place, const Item& item) {
-  Bytes entry;
-  kv::encode(item, entry);
+  const Bytes stored = item_entry(item);
+  const BytesView entry = stored;
   keyspace_.note_length(entry.size());
-  const BytesView old = page(place.page);
-  if (old.empty()) return;  // damaged
-  const std::size_t end = entry_at(old, place.offset).end();
-  climb(place, change_page(place.page, place.offset, end, entry, Cut::kInHalf), 0, Cut::kInHalf);
+  const Page old = page(place.page);
+  if (place.index >= old.size()) return;  // damaged
+  Bytes content = old.spliced(place.index, place.index + 1, {&entry, 1});
+  climb(place, write_page(place.page, std::move(content), Cut::kInHalf), 0, Cut::kInHalf);
+}
+
+void ChangingSequence::erase_in_leaf(const Place& place, std::size_t count) {
+  const Page old = page(place.page);
+  if (place.index + count > old.size()) return;  // damaged
+  Bytes content = old.spliced(place.index, place.index + count, {});
+  climb(place, write_page(place.page, std::move(content), Cut::kInHalf),
+        -static_cast<std::int64_t>(count), Cut::kInHalf);
 }
 
 void ChangingSequence::erase(std::uint64_t first, std::uint64_t count) {
@@ -369,70 +338,59 @@ void ChangingSequence::erase(std::uint64_t first, std::uint64_t count) {
   }
 }
 
-// Of one page, or one with all that is below it.
+// Of one leaf; or a page with all that is below it.
 std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t count) {
   Place place{.page = root_};
-  for (;;) {
-    const BytesView content = page(place.page);
-    if (content.empty()) return 0;  // damaged
-    PageReader reader(content);
-    PageEntry entry;
-    while (reader.next(entry) && first >= entry.items) first -= entry.items;
-    if (level_of(content) == 0) {
-      const std::size_t begin = entry.offset;
-      std::uint64_t erased = 1;
-      while (erased < count && reader.next(entry)) ++erased;
-      climb(place, change_page(place.page, begin, entry.end(), {}, Cut::kInHalf),
-            -static_cast<std::int64_t>(erased), Cut::kInHalf);
-      return erased;
+  Page content = page(root_);
+  for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
+    const std::size_t index = child_by_rank(content, first, items);
+    place.path.push_back({place.page, index});
+    place.page = content.child(index);
+    if (first == 0 && items <= count) {
+      keyspace_.abandon(place.page);
+      climb(place, {}, -static_cast<std::int64_t>(items), Cut::kInHalf);
+      return items;
     }
-    place.path.push_back({place.page, entry.offset});
-    if (first == 0 && entry.items <= count) {
-      const std::uint64_t erased = entry.items;
-      keyspace_.abandon(entry.page);
-      climb(place, {}, -static_cast<std::int64_t>(erased), Cut::kInHalf);
-      return erased;
-    }
-    place.page = entry.page;
   }
+  if (first >= content.size()) return 0;  // damaged
+  place.index = first;
+  const std::size_t erased = std::min<std::size_t>(count, content.size() - first);
+  erase_in_leaf(place, erased);
+  return erased;
 }
 
 void ChangingSequence::assign_pages(std::span<const Item> items) {
   if (root_ != 0) keyspace_.abandon(root_);
   items_ = items.size();
-  set_root({}, true);
-  Children children;
-  Bytes content;
-  BytesView before;
-  for (const Item& item : items) {
-    if (children.empty() || content.size() + encoded_bytes(item) > kPageBytes) {
-      if (!children.empty()) children.back().page = keyspace_.pages().add(content);
-      content = kEmptyPage;
-      children.push_back(
-          {.key = Bytes(children.empty() ? BytesView() : shortest_between(before, item.key))});
+  Children leaves;
+  for (std::size_t at = 0; at < items.size();) {
+    Child leaf;
+    if (at > 0) leaf.key = shortest_between(items[at - 1].key, items[at].key);
+    std::vector<Bytes> entries;
+    for (std::size_t bytes = Page::kHeadBytes; at < items.size(); ++at) {
+      bytes += encoded_bytes(items[at]);
+      if (!entries.empty() && bytes > kPageBytes) break;
+      keyspace_.note_length(entries.emplace_back(item_entry(items[at])).size());
     }
-    kv::encode(item, content);
-    keyspace_.note_length(encoded_bytes(item));
-    ++children.back().items;
-    before = item.key;
+    leaf.items = entries.size();
+    leaf.page = keyspace_.pages().add(Page::of(0, views_of(entries)));
+    leaves.push_back(std::move(leaf));
   }
-  if (children.empty()) return;
-  children.back().page = keyspace_.pages().add(content);
-  set_root(std::move(children), false);
+  set_root(std::move(leaves), false);
 }
 
 std::uint64_t ChangingSequence::copy(Keyspace& keyspace, std::uint64_t page) {
-  Bytes content(keyspace.pages().get(page));
-  if (content.empty()) return page;  // damaged
-  if (level_of(content) > 0) {
-    Bytes copies(content.substr(0, 1));
-    PageReader reader(content);
-    for (PageEntry entry; reader.next(entry);) {
-      encode_child(copy(keyspace, entry.page), entry.items, entry.key, copies);
-    }
-    content = std::move(copies);
+  const Bytes bytes(keyspace.pages().get(page));  // views end with the first new page
+  if (bytes.empty()) return page;                 // damaged
+  const Page content(bytes);
+  if (content.is_leaf()) return keyspace.pages().add(bytes);
+  std::vector<Bytes> copies;
+  copies.reserve(content.size());
+  for (std::size_t at = 0; at < content.size(); ++at) {
+    copies.push_back(
+        child_entry(copy(keyspace, content.child(at)), content.items_below(at), content.key(at)));
   }
-  return keyspace.pages().add(content);
+  return keyspace.pages().add(Page::of(content.level(), views_of(copies)));
 }
 
 }  // namespace kvcluster::kv

@@ -16,6 +16,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -48,11 +49,11 @@ class Sequence {
   struct Place {
     struct Step {
       std::uint64_t page;
-      std::size_t offset;  // of the child's entry
+      std::size_t index;  // of the child
     };
     absl::InlinedVector<Step, 5> path{};  // from the root
     std::uint64_t page = 0;               // with the item
-    std::size_t offset = 0;
+    std::size_t index = 0;                // in the page
     std::uint64_t rank = 0;
     bool found = false;
     Item item{};  // when it was found
@@ -69,10 +70,10 @@ class Sequence {
   void visit(Direction direction, std::uint64_t skipped, const Visitor& visitor) const;
 
  protected:
-  [[nodiscard]] BytesView page(std::uint64_t number) const {
-    return number == 0 ? own_ : keyspace_.pages().get(number);
+  [[nodiscard]] Page page(std::uint64_t number) const {
+    return Page(number == 0 ? own_ : keyspace_.pages().get(number));
   }
-  bool visit(BytesView page, Direction direction, std::uint64_t& skipped,
+  bool visit(const Page& content, Direction direction, std::uint64_t& skipped,
              const Visitor& visitor) const;
 
   const Keyspace& keyspace_;
@@ -104,6 +105,8 @@ class ChangingSequence : public Sequence {
   void insert(const Place& place, const Item& item);
   // Puts another item in the place of one. Requires: its key belongs there.
   void replace(const Place& place, const Item& item);
+  // Requires: it was found.
+  void erase(const Place& place) { erase_in_leaf(place, 1); }
   void erase(std::uint64_t first, std::uint64_t count);
 
   // These instead of all that was there; in pages, even where the record had room.
@@ -114,26 +117,25 @@ class ChangingSequence : public Sequence {
  private:
   struct Child {
     std::uint64_t page = 0;
-    std::uint64_t items = 0;  // of a single one: as many more as the change brought
+    std::uint64_t items = 0;  // not set where the page stays one
     Bytes key{};
+    bool is_small = false;
   };
   using Children = absl::InlinedVector<Child, 2>;
   // Where a page that is too large is cut: at the ends of the row so that the others stay full.
   enum class Cut : std::uint8_t { kInHalf, kBeforeLast, kAfterFirst };
 
-  // `fresh` in the place of the entries from `begin` to `end`. Returns what stands in the place of
-  // the page now.
-  Children change_page(std::uint64_t number, std::size_t begin, std::size_t end, BytesView fresh,
-                       Cut cut);
-  Children split(std::uint64_t number, BytesView content, Cut cut);
+  // Returns what stands in the place of the page now: nothing, itself, or its pieces.
+  Children write_page(std::uint64_t number, Bytes content, Cut cut);
+  Children split(std::uint64_t number, const Page& content, Cut cut);
   Children insert_beside(const Place& place, const Item& item, BytesView entry);
   // Tells the pages above, up to the root.
   void climb(const Place& place, Children children, std::int64_t more, Cut cut);
-  // Joins a page that has become small with one beside it. Their entries in the page above are from
-  // `begin` to `end`.
-  void join(BytesView above, Child& child, std::size_t& begin, std::size_t& end);
+  // Joins a small child, which has `items` now, with a neighbour. Returns the new content of the
+  // page above; nullopt: they do not fit into one.
+  std::optional<Bytes> join(const Page& above, std::size_t index, std::uint64_t items);
   void set_root(Children children, bool shrinks);
-  void set_own_page(Bytes page);
+  void erase_in_leaf(const Place& place, std::size_t count);
   std::uint64_t erase_some(std::uint64_t first, std::uint64_t count);
   Children add_pages(const Children& children, unsigned level);
 

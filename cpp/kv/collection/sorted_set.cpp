@@ -34,15 +34,12 @@ void ChangingSortedSet::add_dictionary() {
 }
 
 void ChangingSortedSet::set(BytesView member, double score, std::optional<double> old) {
+  if (old == score) return;
   const Bytes key = score_key(score).append(member);
-  const Sequence::Place place = order_.find(key);
-  if (place.found) return;
   const bool was_short = order_.root() == 0;
-  std::uint64_t old_rank = 0;
-  if (old) old_rank = order_.find(score_key(*old).append(member)).rank;
   // First the new one, so that the set is never empty.
-  order_.insert(place, {key, {}});
-  if (old) order_.erase(old_rank + (place.rank <= old_rank ? 1 : 0), 1);
+  order_.insert(order_.find(key), {key, {}});
+  if (old) order_.erase(order_.find(score_key(*old).append(member)));
   if (order_.root() == 0) return;
   if (was_short) {
     add_dictionary();
@@ -52,9 +49,8 @@ void ChangingSortedSet::set(BytesView member, double score, std::optional<double
 }
 
 void ChangingSortedSet::erase(BytesView member, double score) {
-  const std::uint64_t rank = order_.find(score_key(score).append(member)).rank;
   if (order_.root() != 0) erase_name(scores_, member);
-  order_.erase(rank, 1);
+  order_.erase(order_.find(score_key(score).append(member)));
 }
 
 void ChangingSortedSet::erase_ranks(std::uint64_t first, std::uint64_t count) {
@@ -78,7 +74,7 @@ void ChangingSortedSet::assign(std::span<const Scored> members) {
   keys.reserve(members.size());
   for (const Scored& each : members) keys.push_back(score_key(each.score).append(each.member));
   std::ranges::sort(keys);
-  std::size_t bytes = 1;
+  std::size_t bytes = Page::kHeadBytes;
   std::vector<Item> items;
   items.reserve(keys.size());
   for (const Bytes& key : keys) bytes += encoded_bytes(items.emplace_back(key, BytesView()));

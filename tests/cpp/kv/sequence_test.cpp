@@ -150,7 +150,7 @@ TEST_F(SequenceTest, PagesAreFullWhereARowGrowsAtAnEnd) {
   for (const bool at_end : {true, false}) {
     ChangingSequence sequence(keyspace, {});
     const std::size_t before = pages();
-    const std::string text(28, 'x');  // 30 bytes an item
+    const std::string text(27, 'x');  // 30 bytes an item
     constexpr std::size_t kCount = 10'000;
     for (std::size_t i = 0; i < kCount; ++i) {
       sequence.insert(sequence.at(at_end ? sequence.size() : 0), {{}, text});
