@@ -260,11 +260,25 @@ void Pipelines::take_reply(Connection& connection, Command& command) {
                                    command.min_index.value(), action.revision, action.key,
                                    command.known_revision));
   }
+  if (command.mode == Mode::kRead) check_not_overtaken(connection, action);
   if (action.revision != 0) {
     connection.seen = std::max(connection.seen, Index(action.revision));
     connection.revisions[action.key] = action.revision;
   }
   finish(connection, command, check::Outcome::kOk);
+}
+
+// The checker gives a write of unknown outcome no place in the order of its connection. Yet a read
+// that was sent before it must not see it. No value is written twice.
+void Pipelines::check_not_overtaken(const Connection& connection, const Action& read) {
+  for (const Command& later : std::span(connection.commands).subspan(connection.read)) {
+    const Action& write = later.record.actions.front();
+    if (write.kind != ActionKind::kPut || write.argument != read.result) continue;
+    invariants_.report(
+        Check::kLinearizable, connection.node,
+        fmt::format("a read of {} saw what command {} of its connection wrote after it", read.key,
+                    later.record.place));
+  }
 }
 
 void Pipelines::finish(Connection& connection, Command& command, check::Outcome outcome) {

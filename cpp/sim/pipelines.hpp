@@ -94,6 +94,7 @@ class Pipelines {
   void take_reply(Connection& connection, Command& command);
   void finish(Connection& connection, Command& command, check::Outcome outcome);
   void lost(Connection& connection);
+  void check_not_overtaken(const Connection& connection, const check::Action& read);
   void check_patience(const Connection& connection);
   [[nodiscard]] Event event(EventKind kind, std::uint64_t which, std::size_t value) const;
   [[nodiscard]] Duration latency(Random& random) const;
