@@ -27,6 +27,7 @@ nav:
   - Shell: shell.md
   - Chat: chat.md
   - Recipes: recipes.md
+  - Queues and messages: queues.md
   - Lab: lab.md
   - Demonstrations: demonstrations.md
   - Questions at a demonstration: questions.md

@@ -53,6 +53,11 @@ kv_layer(kv
     rdb/packed.cpp
     rdb/payload.cpp
     rdb/value.cpp
+    queue/blocking.cpp
+    queue/list_end_commands.cpp
+    queue/notifications.cpp
+    queue/popped.cpp
+    queue/publish_commands.cpp
     record.cpp
     reply.cpp
     request_format.cpp

@@ -29,6 +29,14 @@ struct Change {
   Database database = 0;
 };
 
+// Of PUBLISH, SPUBLISH or a keyspace notification. It is in no state.
+struct Publication {
+  Bytes channel;
+  Bytes message;
+  bool is_sharded = false;
+};
+inline constexpr std::size_t kMaxChannelBytes = 1024;
+
 // Changes to be kept over a restart. What the rows hold is for who made them.
 struct KeptChanges {
   Index oldest;  // from this revision on nothing is missing
@@ -42,6 +50,7 @@ class ChangeObserver {
   virtual void changed(const Change& change) = 0;
   // After the change of the stream that tells of it. `fields`: as the stream keeps them.
   virtual void message_added(BytesView /*stream*/, StreamId /*id*/, BytesView /*fields*/) {}
+  virtual void published(const Publication& /*publication*/) {}
   // Too many keys to name were deleted or swapped at once: a part of the entry's changes is
   // missing.
   virtual void flushed() = 0;

@@ -26,6 +26,7 @@ constexpr ClusterSetting kClusterSettings[] = {
     {"hash-max-listpack-value", "64", any_count, "hash-max-ziplist-value"},
     {"list-compress-depth", "0", any_count},
     {"list-max-listpack-size", "-2", any_integer, "list-max-ziplist-size"},
+    {kNotifySetting, "", normalize_event_classes},
     {"set-max-intset-entries", "512", any_count},
     {"zset-max-listpack-entries", "128", any_count, "zset-max-ziplist-entries"},
     {"zset-max-listpack-value", "64", any_count, "zset-max-ziplist-value"},
@@ -62,6 +63,7 @@ Reply configure(const Writing& writing, const Request& request) {
     const ClusterSetting& setting = *find_cluster_setting(request.args[at]);
     writing.keyspace.write_own_record(record_of(setting), *setting.normalize(request.args[at + 1]));
   }
+  writing.keyspace.reconfigure();
   return Reply::ok();
 }
 

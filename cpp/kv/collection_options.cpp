@@ -2,6 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <cmath>
+
+#include "kv/collection/score.hpp"
+
 namespace kvcluster::kv {
 
 bool has_set_operation(const Request& request) {
@@ -26,6 +30,28 @@ std::size_t popped_values(const Request& request) {
   constexpr std::int64_t kMany = 100;
   return request.numbers[0] > kMany ? RequestInfo::kWholeReply
                                     : static_cast<std::size_t>(request.numbers[0]);
+}
+
+Status parse_timeout(BytesView text, Call& call) {
+  const auto seconds = parse_score(text);
+  if (!seconds) return invalid_argument("ERR timeout is not a float or out of range");
+  const double ms = std::ceil(*seconds * 1000);
+  if (ms < 0) return invalid_argument("ERR timeout is negative");
+  if (ms >= static_cast<double>(kMaxRelativeMs))
+    return invalid_argument("ERR timeout is out of range");
+  call.block_ms = static_cast<std::int64_t>(ms);
+  return {};
+}
+
+Status parse_blocking_pop(Call& call, Request& request) {
+  request.args.assign(call.args.begin() + 1, call.args.end() - 1);
+  request.flags |= flag::kAlone;
+  request.numbers[0] = 1;
+  return parse_timeout(call.args.back(), call);
+}
+
+bool pop_any_fits(const Request& request) {
+  return request.has(flag::kAlone) ? request.numbers[0] == 1 : request.numbers[0] > 0;
 }
 
 Result<Arguments> parse_counted_keys(Arguments args, BytesView least_text, BytesView most_text,

@@ -20,6 +20,20 @@ enum class Aggregate : std::uint8_t { kSum, kMin, kMax };
 // RequestInfo::values of those: a client waits for many before it is given the next ones.
 [[nodiscard]] std::size_t popped_values(const Request& request);
 
+// Of a command that blocks: seconds, into call.block_ms.
+[[nodiscard]] Status parse_timeout(BytesView text, Call& call);
+// BLPOP and its kind: keys, then a timeout.
+[[nodiscard]] Status parse_blocking_pop(Call& call, Request& request);
+// BLMPOP and BZMPOP: a timeout, then what `parse` takes.
+template <Parser parse>
+[[nodiscard]] Status parse_after_timeout(Call& call, Request& request) {
+  call.args = call.args.subspan(1);
+  KV_TRY(parse(call, request));
+  return parse_timeout(call.args[0], call);
+}
+// Of the operations that pop from the first of several keys.
+[[nodiscard]] bool pop_any_fits(const Request& request);
+
 // numkeys and the keys behind it, which it appends. Returns what follows them.
 // `least_text`: for less than one.
 [[nodiscard]] Result<Arguments> parse_counted_keys(Arguments args, BytesView least_text,

@@ -52,6 +52,7 @@ constexpr Category kCategories[] = {
     {"@list", 0, "list"},
     {"@set", Command::kSorts, "set"},
     {"@sortedset", Command::kSorts, "sorted-set"},
+    {"@pubsub", 0, "pubsub"},
     {"@admin", Command::kAdmin, {}},
     {"@blocking", Command::kBlocking, {}},
     {"@dangerous", Command::kAdmin | Command::kDangerous, {}},

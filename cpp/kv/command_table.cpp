@@ -11,6 +11,7 @@ namespace {
 constexpr const CommandFamily* kFamilies[] = {
     &kBitCommands,
     &kBitFieldCommands,
+    &kBlockingCommands,
     &kCollectionCommands,
     &kDumpCommands,
     &kExpiryCommands,
@@ -22,7 +23,10 @@ constexpr const CommandFamily* kFamilies[] = {
     &kKvCommands,
     &kLcsCommands,
     &kListCommands,
+    &kListEndCommands,
     &kObjectCommands,
+    &kPoppedCommands,
+    &kPublishCommands,
     &kScriptCommands,
     &kSetCommands,
     &kSettingCommands,

@@ -43,6 +43,7 @@ struct CommandFamily {
 };
 extern const CommandFamily kBitCommands;
 extern const CommandFamily kBitFieldCommands;
+extern const CommandFamily kBlockingCommands;
 extern const CommandFamily kCollectionCommands;
 extern const CommandFamily kDumpCommands;
 extern const CommandFamily kExpiryCommands;
@@ -54,7 +55,10 @@ extern const CommandFamily kKeyspaceCommands;
 extern const CommandFamily kKvCommands;
 extern const CommandFamily kLcsCommands;
 extern const CommandFamily kListCommands;
+extern const CommandFamily kListEndCommands;
 extern const CommandFamily kObjectCommands;
+extern const CommandFamily kPoppedCommands;
+extern const CommandFamily kPublishCommands;
 extern const CommandFamily kScriptCommands;
 extern const CommandFamily kSetCommands;
 extern const CommandFamily kSortCommands;

@@ -171,12 +171,4 @@ bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> posit
   return true;
 }
 
-std::vector<BytesView> streams_of_read(BytesView encoded) {
-  const auto request = decode_request(encoded);
-  KV_CHECK(request, "it is a read of streams");
-  std::vector<BytesView> keys;
-  for (std::size_t i = 0; i < request->args.size(); i += 2) keys.push_back(request->args[i]);
-  return keys;
-}
-
 }  // namespace kvcluster::kv

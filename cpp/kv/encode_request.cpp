@@ -82,8 +82,14 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
   KV_TRY(parse_request(command, call, request));
   if (!blocking) call.block_ms.reset();
   if (call.block_ms && !is_write(request.operation)) request.flags |= flag::kReadPositions;
+  const OperationSpec& operation = *find_operation(request.operation);
+  const bool returns_pop =
+      blocking && asker.returns_pops && operation.pops && (operation.flags & flag::kMayReturn) != 0;
+  if (returns_pop) request.flags |= flag::kMayReturn;
   encode(request, out);
   RequestInfo info = info_of(request);
+  info.returns_pop = returns_pop;
+  info.publishes = request.operation == Operation::kPublish;
   info.of_node = command.has(DataCommand::kOfNode);
   info.block_ms = call.block_ms;
   // It may name keys besides; cluster clients go by the first.

@@ -10,6 +10,7 @@
 #include "base/crc32c.hpp"
 #include "base/digest.hpp"
 #include "kv/big_endian.hpp"
+#include "kv/cluster_settings.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/page.hpp"
 #include "kv/stream/legacy_record.hpp"
@@ -63,6 +64,15 @@ RootPages root_pages(const Slot& slot) { return slot.stored ? pages_of(slot.reco
 // In kStream a key begins with the length of the stream's key, which is never 0.
 Bytes own_key(BytesView name) { return Bytes(2, '\0').append(name); }
 
+// Nor is it 511. The value: u64 time, big-endian | request.
+constexpr BytesView kTimerPrefix = "\x01\xFF";
+
+Bytes timer_key(std::uint64_t id) {
+  Bytes key(kTimerPrefix);
+  append_big_endian(id, sizeof(id), key);
+  return key;
+}
+
 }  // namespace
 
 Slot Keyspace::find(Partition partition, BytesView key, WallMillis now) const {
@@ -97,8 +107,28 @@ void Keyspace::note_erased(const Slot& slot) {
 
 void Keyspace::tell(ChangeKind kind, const Slot& slot, BytesView value) {
   const auto database = databases_.owner_of(slot.partition);
-  if (observer_ != nullptr && database) observer_->changed({kind, slot.key, value, *database});
+  if (observer_ == nullptr || !database) return;
+  const Change change{kind, slot.key, value, *database};
+  observer_->changed(change);
+  if (!notifications_.enabled()) return;
+  // A key that is due may be written before it is purged.
+  if (slot.stored && !slot.live && kind != ChangeKind::kExpire) {
+    notifications_.changed({ChangeKind::kExpire, slot.key, {}, *database}, false);
+  }
+  notifications_.changed(change, slot.live);
 }
+
+void Keyspace::publish(const Publication& publication) {
+  changed_bytes_ += publication.channel.size() + publication.message.size();
+  if (observer_ != nullptr) observer_->published(publication);
+}
+
+void Keyspace::notify(const Request* cause) {
+  if (!notifications_.enabled()) return;
+  for (const Publication& each : notifications_.take(cause)) observer_->published(each);
+}
+
+void Keyspace::reconfigure() { notifications_.configure(setting_text(*this, kNotifySetting)); }
 
 void Keyspace::write(const Slot& slot, const Record& record, bool another) {
   // Before the change: the record's value may be a view that it ends.
@@ -293,8 +323,35 @@ Keyspace::ExpiryStart Keyspace::nothing_expires() {
   return {.time = kNever, .key = Bytes(kTimeBytes, '\xFF')};
 }
 
-void Keyspace::purge_due(WallMillis now) {
-  if (now < expiry_start_.time) return;
+void Keyspace::set_timer(std::uint64_t id, WallMillis at, BytesView request) {
+  cancel_timer(id);
+  fresh_.clear();
+  append_big_endian(at, kTimeBytes, fresh_);
+  replace(Space::kStream, timer_key(id), std::nullopt, 0, fresh_.append(request), at);
+}
+
+void Keyspace::cancel_timer(std::uint64_t id) { take_timer(timer_key(id)); }
+
+Bytes Keyspace::take_timer(BytesView key) {
+  const auto stored = table_.get_noted(Space::kStream, key);
+  if (!stored) return {};
+  Bytes request(stored->value.substr(kTimeBytes));
+  remove(Space::kStream, key, *stored, big_endian(stored->value.substr(0, kTimeBytes)));
+  return request;
+}
+
+std::vector<Bytes> Keyspace::timer_keys(std::size_t most) const {
+  std::vector<Bytes> keys;
+  table_.scan(Space::kStream, kTimerPrefix, [&](BytesView key, BytesView) {
+    if (!key.starts_with(kTimerPrefix)) return false;
+    keys.emplace_back(key);
+    return keys.size() < most;
+  });
+  return keys;
+}
+
+Bytes Keyspace::purge_due(WallMillis now) {
+  if (now < expiry_start_.time) return {};
   std::vector<std::pair<WallMillis, Bytes>> due;
   const Bytes from = std::exchange(expiry_start_, nothing_expires()).key;
   table_.scan(Space::kExpiry, from, [&](BytesView key, BytesView place) {
@@ -309,13 +366,16 @@ void Keyspace::purge_due(WallMillis now) {
   std::size_t work = kMaxPurge;
   for (const auto& [time, place] : due) {
     KV_CHECK(place.size() > 1, "an entry of the expiry index is damaged");
-    if (!purge(static_cast<Space>(place.front()), BytesView(place).substr(1), time, work)) {
-      // What was abandoned meanwhile may stand before it.
-      Bytes key = expiry_key(time, place);
-      if (key < expiry_start_.key) expiry_start_ = {time, std::move(key)};
-      return;
-    }
+    const auto space = static_cast<Space>(place.front());
+    const BytesView key = BytesView(place).substr(1);
+    const bool is_timer = space == Space::kStream && key.starts_with(kTimerPrefix);
+    if (!is_timer && purge(space, key, time, work)) continue;
+    // What was abandoned meanwhile may stand before it.
+    Bytes entry = expiry_key(time, place);
+    if (entry < expiry_start_.key) expiry_start_ = {time, std::move(entry)};
+    return is_timer ? take_timer(key) : Bytes();
   }
+  return {};
 }
 
 // Its children go at once when they are the last below it, else one after the other.

@@ -23,6 +23,7 @@
 #include "kv/change.hpp"
 #include "kv/collection/pages.hpp"
 #include "kv/databases.hpp"
+#include "kv/queue/notifications.hpp"
 #include "kv/record.hpp"
 #include "kv/scan_marks.hpp"
 #include "kv/state_hash.hpp"
@@ -114,6 +115,13 @@ class Keyspace {
   // To be called before the state hash is looked at.
   void settle() { pages_.settle(); }
 
+  // To the subscribers of this node.
+  void publish(const Publication& publication);
+  // Publishes the keyspace notifications for the changes that `cause` made; nullptr: time did.
+  void notify(const Request* cause);
+  // After a change of the cluster's settings.
+  void reconfigure();
+
   // Records that no key has: nobody can name them, and no FLUSHALL erases them.
   [[nodiscard]] std::optional<BytesView> own_record(BytesView name) const;
   void write_own_record(BytesView name, BytesView value);
@@ -125,8 +133,13 @@ class Keyspace {
   [[nodiscard]] std::optional<Session> session(BytesView client) const;
   void write_session(BytesView client, const Session& session);
 
-  // Erases up to kMaxPurge of what is due, in order of time.
-  void purge_due(WallMillis now);
+  // A request that is to be run at some time, unless it is cancelled before, or all is flushed.
+  void set_timer(std::uint64_t id, WallMillis at, BytesView request);
+  void cancel_timer(std::uint64_t id);
+
+  // Erases up to kMaxPurge of what is due, in order of time. Returns the request of a timer among
+  // that; empty: there was none.
+  Bytes purge_due(WallMillis now);
   // See StateMachine::expiry_deadline().
   [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now) const;
 
@@ -184,6 +197,8 @@ class Keyspace {
   bool purge(Space space, BytesView key, WallMillis expected_expiry, std::size_t& work);
   bool purge_record(const Slot& slot, std::size_t& work);
   void purge_partition(Partition partition, std::size_t& work);
+  Bytes take_timer(BytesView key);
+  [[nodiscard]] std::vector<Bytes> timer_keys(std::size_t most) const;
   void purge_page(BytesView key, std::size_t& work);
   void erase_element(BytesView element_key);
   void tell(ChangeKind kind, const Slot& slot, BytesView value = {});
@@ -196,6 +211,7 @@ class Keyspace {
   Pages pages_{table_, hash_};
   ChangeObserver* observer_ = nullptr;
   ScanMarks marks_{table_};
+  Notifications notifications_;
   Databases databases_;
   // Nothing of this dropped partition is left before this key: the next look begins there.
   std::pair<Partition, Bytes> purged_up_to_;

@@ -38,13 +38,14 @@ void Keyspace::flush_one_by_one(Database database) {
 
 void Keyspace::flush_all(std::uint64_t revision) {
   if (!flushes_one_by_one()) return flush_at_once(revision);
+  for (const Bytes& key : timer_keys(kFewRecords)) take_timer(key);
   for (Database database = 0; database < kDatabases; ++database) flush_one_by_one(database);
 }
 
 bool Keyspace::flush(Database database, std::uint64_t revision) {
   const std::uint64_t keys = databases_.keys[database];
-  if (database == 0 && keys == key_count()) {
-    flush_all(revision);
+  if (database == 0 && keys == key_count() && !flushes_one_by_one() && timer_keys(1).empty()) {
+    flush_at_once(revision);
   } else if (keys <= kFewRecords) {
     flush_one_by_one(database);
   } else {
@@ -116,6 +117,7 @@ void Keyspace::restore(const KeyCounts& keys, std::uint64_t sessions, std::uint6
   erased_ = erased;
   expiry_start_ = {};
   purged_up_to_ = {};
+  reconfigure();
   pages_.restored();
   if (marks_.first_from(Partition::kData, 0)) return;
   // Few keys, or a state that was saved before there were marks.

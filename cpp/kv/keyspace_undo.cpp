@@ -21,12 +21,14 @@ class HeldChanges final : public ChangeObserver {
   void message_added(BytesView stream, StreamId id, BytesView fields) override {
     held_.push_back({.id = id, .key = Bytes(stream), .value = Bytes(fields)});
   }
+  void published(const Publication& publication) override { published_.push_back(publication); }
   void flushed() override { flushed_ = true; }
   void applied(Index /*index*/) override {}
   void restored(Index /*index*/) override {}
 
   void tell(ChangeObserver& observer) const {
     if (flushed_) observer.flushed();
+    for (const Publication& publication : published_) observer.published(publication);
     for (const Held& held : held_) {
       if (held.kind) {
         observer.changed({*held.kind, held.key, held.value, held.database});
@@ -45,6 +47,7 @@ class HeldChanges final : public ChangeObserver {
     Database database = 0;
   };
   std::vector<Held> held_;
+  std::vector<Publication> published_;
   bool flushed_ = false;
 };
 

@@ -3,6 +3,20 @@
 #include <fmt/format.h>
 
 namespace kvcluster::kv {
+namespace {
+
+// What cannot be written into a partition whose keys have a prefix.
+std::optional<Reply> refusal_behind_prefix(const OperationSpec& operation, const Request& request) {
+  for (std::size_t i = 0; i < request.args.size(); ++i) {
+    const bool is_key = is_key_at(operation.args.keys, i, request.args.size());
+    if (is_key && request.args[i].size() >= kMaxKeyBytes) return key_too_long();
+  }
+  // Its messages stand under the name of the key, whatever the database.
+  if (request.operation == Operation::kStreamAdd) return upgraded_meanwhile();
+  return std::nullopt;
+}
+
+}  // namespace
 
 void Writing::put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const {
   const Record record{.type = RecordType::kString,
@@ -25,15 +39,12 @@ Reply run_request(Writing writing, const Request& request) {
   const OperationSpec& operation = *find_operation(request.operation);
   if (operation.write == nullptr) return run_request(writing.reading(), request);
   writing.database = request.database;
-  const std::size_t longest = writing.keyspace.databases().max_key_bytes(request.database);
-  if (longest == kMaxKeyBytes) return operation.write(writing, request);
-  for (std::size_t i = 0; i < request.args.size(); ++i) {
-    const bool is_key = is_key_at(operation.args.keys, i, request.args.size());
-    if (is_key && request.args[i].size() > longest) return key_too_long();
+  if (writing.keyspace.partition_of(request.database) != Partition::kData) {
+    if (auto refusal = refusal_behind_prefix(operation, request)) return *std::move(refusal);
   }
-  // Its messages stand under the name of the key, whatever the database.
-  if (request.operation == Operation::kStreamAdd) return upgraded_meanwhile();
-  return operation.write(writing, request);
+  Reply reply = operation.write(writing, request);
+  writing.keyspace.notify(&request);
+  return reply;
 }
 
 Reply key_too_long() {

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 
 #include "base/ids.hpp"
@@ -133,6 +134,10 @@ struct OperationSpec {
   // it was.
   std::uint64_t (*length)(const Request&, std::uint64_t old) = nullptr;
   FeatureLevel level = kFirstLevel;  // that brought it
+  // Of a write that may block: the type that it takes elements from; or else whether it would
+  // answer anything but nil.
+  std::optional<RecordType> pops{};
+  bool (*is_ready)(const Reading&, const Request&) = nullptr;
 };
 
 inline std::size_t one_value(const Request& /*request*/) { return 1; }

@@ -30,6 +30,7 @@ struct Asker {
   FeatureLevel level = kKnownLevels.newest;  // of the cluster
   Database database = 0;                     // SELECT
   bool is_script = false;
+  bool returns_pops = false;  // --return-pops
 };
 
 // What the owner must know of a request without decoding it.
@@ -41,10 +42,12 @@ struct RequestInfo {
   // How many values the answer may hold; kWholeReply: as much as fits into any reply.
   std::size_t values = 0;
   static constexpr std::size_t kWholeReply = SIZE_MAX;
-  // Of encode_blocking_request only: it is an XREAD that may wait so long; 0: for ever.
+  // Of encode_blocking_request only: the client may wait so long; 0: for ever.
   std::optional<std::int64_t> block_ms{};
   std::size_t keys = 1;              // how many it names; at least one
   FeatureLevel level = kFirstLevel;  // below, programs may not know it
+  bool returns_pop = false;          // unless its delivery is confirmed: queue/popped.hpp
+  bool publishes = false;
 };
 
 // True when `name` (any case) is a data command that encode_request knows.
@@ -70,8 +73,6 @@ struct RequestInfo {
 // while there is nothing newer. False: they are not the positions of this read.
 [[nodiscard]] bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions,
                                        Bytes& out);
-// The streams that it reads, as views into `encoded`.
-[[nodiscard]] std::vector<BytesView> streams_of_read(BytesView encoded);
 
 // A key that was missing has this bit in the place of a revision, with the index of that state.
 inline constexpr std::uint64_t kMissingSince = std::uint64_t{1} << 63U;

@@ -144,6 +144,8 @@ enum class Operation : std::uint8_t {
   kGroupClaim = 114,
   kGroupAutoClaim = 115,
 
+  kPublish = 116,      // args: channel, message; flag kSharded
+  kConfirmPops = 117,  // args: indices of entries, 8 bytes each, big-endian
   kLastWrite = 127,
 
   kItemCount = 128,    // number: the RecordType
@@ -191,6 +193,7 @@ enum class Operation : std::uint8_t {
   kGroupPending = 171,
   kStreamInfoHelp = 172,
   kGroupHelp = 173,
+  kProbe = 180,  // args: a blocking write (queue/blocking.hpp)
 };
 
 namespace flag {
@@ -250,6 +253,10 @@ inline constexpr std::uint8_t kBehind = 0x01;      // kListInsert: the pivot
 // kScoreAdd, with kIfMissing, kIfPresent, kIfGreater and kIfLess
 inline constexpr std::uint8_t kCountChanged = 0x01;  // CH
 inline constexpr std::uint8_t kByIncrement = 0x02;   // INCR
+// Of pops from lists and sorted sets: queue/popped.hpp.
+inline constexpr std::uint8_t kMayReturn = 0x40;
+// kPublish
+inline constexpr std::uint8_t kSharded = 0x01;
 }  // namespace flag
 
 // The latest time that an entry's stamp counts for: the year 287396. A relative expiry is bounded

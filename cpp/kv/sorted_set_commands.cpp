@@ -7,6 +7,7 @@
 #include "kv/collection/sorted_set.hpp"
 #include "kv/collection_options.hpp"
 #include "kv/command_table.hpp"
+#include "kv/queue/popped.hpp"
 #include "kv/score_range.hpp"
 
 namespace kvcluster::kv {
@@ -193,6 +194,7 @@ Reply score_pop(const Writing& writing, const Request& request) {
   if (!may_change(writing.budget, some)) return too_many_items();
   std::vector<Reply> popped = pop_some(set, request.has(flag::kAtEnd), some);
   if (some > 0) store(writing, key, RecordType::kSortedSet, set);
+  keep_popped(writing, request, key, popped);
   return request.has(flag::kCounted) ? Reply::pairs(std::move(popped))
                                      : Reply::array(std::move(popped));
 }
@@ -216,6 +218,11 @@ Reply score_pop_any(const Writing& writing, const Request& request) {
     if (!may_change(writing.budget, some)) return too_many_items();
     std::vector<Reply> popped = pop_some(set, request.has(flag::kAtEnd), some);
     store(writing, key, RecordType::kSortedSet, set);
+    keep_popped(writing, request, key, popped);
+    if (request.has(flag::kAlone)) {
+      popped.insert(popped.begin(), Reply::bulk(key));
+      return Reply::array(std::move(popped));
+    }
     std::vector<Reply> pairs;
     for (std::size_t i = 0; i < popped.size(); i += 2) {
       pairs.push_back(Reply::array({std::move(popped[i]), std::move(popped[i + 1])}));
@@ -224,8 +231,6 @@ Reply score_pop_any(const Writing& writing, const Request& request) {
   }
   return Reply::nil_array();
 }
-
-bool score_pop_any_fits(const Request& request) { return request.numbers[0] > 0; }
 
 Status parse_score_pop_any(Call& call, Request& request) {
   return parse_pop_any(call, "MIN", "MAX", request);
@@ -305,18 +310,20 @@ constexpr OperationSpec kSortedSetOperations[] = {
     {.number = Operation::kScorePop,
      .write = score_pop,
      .numbers = 1,
-     .flags = flag::kAtEnd | flag::kCounted,
+     .flags = flag::kAtEnd | flag::kCounted | flag::kMayReturn,
      .fits = pop_fits,
      .values = popped_values,
-     .level = kCollectionsLevel},
+     .level = kCollectionsLevel,
+     .pops = RecordType::kSortedSet},
     {.number = Operation::kScorePopAny,
      .write = score_pop_any,
      .args = kManyKeys,
      .numbers = 1,
-     .flags = flag::kAtEnd,
-     .fits = score_pop_any_fits,
+     .flags = flag::kAtEnd | flag::kAlone | flag::kMayReturn,
+     .fits = pop_any_fits,
      .values = popped_values,
-     .level = kCollectionsLevel},
+     .level = kCollectionsLevel,
+     .pops = RecordType::kSortedSet},
     {.number = Operation::kScoreRemove,
      .write = score_remove_range,
      .args = kRange,
@@ -338,6 +345,16 @@ constexpr std::uint8_t kByMember = flag::kByMember;
 constexpr std::uint8_t kReverse = flag::kReverse;
 
 constexpr DataCommand kSortedSetRows[] = {
+    {"bzmpop", "timeout numkeys key [key ...] MIN|MAX [COUNT count]",
+     kWrite | kMovableKeys | kReadsToo | kBlocking, "sorted-set",
+     "As ZMPOP, but waits for a member.", Operation::kScorePopAny,
+     parse_after_timeout<parse_score_pop_any>},
+    {"bzpopmax", "key [key ...] timeout", kWrite | kFast | kReadsToo | kBlocking, "sorted-set",
+     "Takes the highest member of the first sorted set that has one, or waits for one.",
+     Operation::kScorePopAny, parse_blocking_pop, flag::kAtEnd},
+    {"bzpopmin", "key [key ...] timeout", kWrite | kFast | kReadsToo | kBlocking, "sorted-set",
+     "Takes the lowest member of the first sorted set that has one, or waits for one.",
+     Operation::kScorePopAny, parse_blocking_pop},
     {"zadd", "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
      kWrite | kDenyOom | kFast, "sorted-set",
      "Adds members with their scores to a sorted set, or changes these.", Operation::kScoreAdd,

@@ -238,8 +238,12 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   const BytesView request = in.raw(in.remaining());
   KV_CHECK(in.ok(), "a command entry begins with its time");
   impl_->meta.time = std::max(impl_->meta.time, std::min(time, kMaxTimeMs));
-  impl_->keyspace.purge_due(impl_->meta.time);
   ReplyBudget budget;
+  const Bytes timed = impl_->keyspace.purge_due(impl_->meta.time);
+  impl_->keyspace.notify(nullptr);
+  if (!timed.empty()) {
+    impl_->run_plain(trusted(decode_request(timed)), at.index, budget);
+  }
   Reply reply = request.empty() ? Reply::ok() : impl_->run(request, at.index, budget);
   impl_->looked_at += budget.looked_at();
   impl_->finish(at, EntryType::kCommand, payload);

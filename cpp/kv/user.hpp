@@ -35,7 +35,7 @@ struct Selector {
   bool all_keys = false;
   std::vector<KeyPattern> keys;
   bool all_channels = false;
-  std::vector<Bytes> channels;  // kept and shown; there is no command that has channels
+  std::vector<Bytes> channels;  // patterns
 
   friend bool operator==(const Selector&, const Selector&) = default;
 };

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "kv/change.hpp"
 #include "kv/glob.hpp"
 #include "kv/parse_command.hpp"
 #include "kv/sort/sort_options.hpp"
@@ -132,6 +133,28 @@ BytesView forbidden_sort_option(const Selector& selector, const Command& command
   return sort_option_for_any_key(args.subspan(2));
 }
 
+// --- channels ---
+
+// A pattern must be one of the user's, to the letter, as in Redis.
+bool has_channel(const Selector& selector, BytesView channel, bool is_pattern, std::size_t& steps) {
+  return selector.all_channels || std::ranges::any_of(selector.channels, [&](const Bytes& allowed) {
+           if (++steps >= UserRights::kMostSteps || channel.size() > kMaxChannelBytes) return false;
+           return is_pattern ? allowed == channel : glob_matches(allowed, channel, steps);
+         });
+}
+
+std::optional<BytesView> forbidden_channel(const Selector& selector, const Command& command,
+                                           Arguments args) {
+  const bool is_pattern = command.syntax.starts_with("pattern");
+  if (command.group != "pubsub" || !(is_pattern || command.syntax.starts_with("channel")))
+    return std::nullopt;
+  std::size_t steps = 0;
+  for (const BytesView channel : command.counts.arity > 0 ? args.subspan(1, 1) : args.subspan(1)) {
+    if (!has_channel(selector, channel, is_pattern, steps)) return channel;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 UserRights::UserRights(std::vector<Selector> selectors, std::span<const Command* const> commands)
@@ -140,7 +163,8 @@ UserRights::UserRights(std::vector<Selector> selectors, std::span<const Command*
     commands_.push_back(commands_of(selector, commands));
   }
   everything_ = std::ranges::any_of(selectors_, [](const Selector& selector) {
-    return selector.all_keys && selector.commands == std::vector<Bytes>{"+@all"};
+    return selector.all_keys && selector.all_channels &&
+           selector.commands == std::vector<Bytes>{"+@all"};
   });
 }
 
@@ -194,6 +218,9 @@ std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments
         furthest = forbidden - keys->begin();
         refusal = {.of = AccessRefusal::Of::kKey, .object = Bytes(forbidden->key)};
       }
+    } else if (const auto channel = forbidden_channel(selectors_[i], command, args)) {
+      refusal = {.of = AccessRefusal::Of::kChannel,
+                 .object = Bytes(channel->substr(0, kMaxChannelBytes))};
     } else if (!has_unnamed_keys(selectors_[i], command, args)) {
       refusal = {.of = AccessRefusal::Of::kAllKeys, .object = Bytes(command.name)};
     } else if (const BytesView option = forbidden_sort_option(selectors_[i], command, args);
@@ -210,6 +237,13 @@ std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments
 bool UserRights::may_see(BytesView key, std::size_t& steps) const {
   return std::ranges::any_of(selectors_, [&](const Selector& selector) {
     return has_access(selector, {.key = key, .access = 0}, steps);
+  });
+}
+
+bool UserRights::may_hear(BytesView channel, bool is_pattern) const {
+  std::size_t steps = 0;
+  return std::ranges::any_of(selectors_, [&](const Selector& selector) {
+    return has_channel(selector, channel, is_pattern, steps);
   });
 }
 

@@ -24,6 +24,7 @@ struct AccessRefusal {
     kKey,          // object: the key
     kAllKeys,      // the command reaches keys that it does not name; object: its name
     kSortPattern,  // needs the right to read all keys; object: "BY" or "GET"
+    kChannel,      // object: the channel, or the pattern
     kTooLong,      // to find out would keep others waiting; object: its name
   };
   Of of = Of::kCommand;
@@ -36,7 +37,7 @@ class UserRights {
   UserRights(std::vector<Selector> selectors, std::span<const Command* const> commands);
 
   [[nodiscard]] const std::vector<Selector>& selectors() const { return selectors_; }
-  // All commands, with all keys.
+  // All commands, with all keys and channels.
   [[nodiscard]] bool everything() const { return everything_; }
   // nullopt: he may. Requires: command.takes(args.size()).
   [[nodiscard]] std::optional<AccessRefusal> judge(const Command& command,
@@ -45,6 +46,8 @@ class UserRights {
   [[nodiscard]] bool may_see(BytesView key, std::size_t& steps) const;
   // Of matching patterns, for one command: some milliseconds.
   static constexpr std::size_t kMostSteps = 4'000'000;
+  // Whether a subscription may stay. `is_pattern`: of PSUBSCRIBE.
+  [[nodiscard]] bool may_hear(BytesView channel, bool is_pattern) const;
   [[nodiscard]] bool may_see_all_keys() const;
 
  private:

@@ -3,7 +3,7 @@
 
 #include "kv/change.hpp"
 #include "node/message_log.hpp"
-#include "node/touched_streams.hpp"
+#include "node/news.hpp"
 #include "replica/change_ring.hpp"
 
 namespace kvcluster::node {
@@ -13,23 +13,31 @@ struct ChangeFeed final : kv::ChangeObserver {
 
   void changed(const kv::Change& change) override {
     ring.changed(change);
-    streams.changed(change);
+    if (!keys_are_awaited) return;
+    const bool is_repeated = !news.keys.empty() && news.keys.back().first == change.database &&
+                             news.keys.back().second == change.key;
+    if (!is_repeated) news.keys.emplace_back(change.database, change.key);
+  }
+  void published(const kv::Publication& publication) override {
+    news.messages.push_back({ring.last().next(), publication});
   }
   void message_added(BytesView stream, kv::StreamId id, BytesView fields) override {
     messages.delivered(stream, id, fields);
   }
   void flushed() override {
     ring.flushed();
-    streams.restored();
+    news.all_keys = true;
   }
   void applied(Index index) override { ring.applied(index); }
   void restored(Index index) override {
     ring.restored(index);
-    streams.restored();
+    news.all_keys = true;
+    news.skipped_to = index;
   }
 
   replica::ChangeRing& ring;
-  TouchedStreams streams;
+  bool keys_are_awaited = false;
+  News news;  // since the clients were told
   MessageLog messages;
 };
 

@@ -11,6 +11,7 @@
 #include "base/time.hpp"
 #include "node/checkpoint_worker.hpp"
 #include "node/event_log.hpp"
+#include "node/news.hpp"
 #include "node/peers.hpp"
 #include "replica/replica.hpp"
 #include "storage/persist_order.hpp"
@@ -64,12 +65,9 @@ class Clients {
 
   // Entries were applied: whoever watches keys is told.
   virtual void changes_applied() = 0;
-  // Somebody waits for a stream: then the state's changes are of interest.
-  [[nodiscard]] virtual bool awaits_streams() const = 0;
-  // These streams have changed in this node's own state, in this turn. All of them may have, when
-  // nothing is said of which.
-  virtual void streams_changed(std::span<const Bytes> keys) = 0;
-  virtual void all_streams_changed() = 0;
+  // Somebody is blocked on a key: only then does the news name keys.
+  [[nodiscard]] virtual bool awaits_keys() const = 0;
+  virtual void tell(const News& news) = 0;
 
   // No new client is taken, and no command is read any more from another share of those that are
   // there; replies that are still due go out as they complete. False: it was the last share.

@@ -153,14 +153,9 @@ void Node::tell_changes() {
   if (std::exchange(changes_told_, changes_.last()) != changes_.last()) {
     ports_.clients.changes_applied();
   }
-  TouchedStreams& touched = engine_->feed.streams;
-  if (touched.take_all()) {
-    static_cast<void>(touched.take());
-    ports_.clients.all_streams_changed();
-  } else {
-    ports_.clients.streams_changed(touched.take());
-  }
-  touched.want(ports_.clients.awaits_streams());
+  ChangeFeed& feed = engine_->feed;
+  if (!feed.news.empty()) ports_.clients.tell(std::exchange(feed.news, {}));
+  feed.keys_are_awaited = ports_.clients.awaits_keys();
 }
 
 Status Node::housekeeping(Instant now) {

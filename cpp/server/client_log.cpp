@@ -77,6 +77,17 @@ void ClientLog::closed_for_memory(Instant now, std::string_view client, std::siz
             {{"event", "client_memory"}, {"address", client}, {"bytes", bytes}});
 }
 
+void ClientLog::subscriber_closed(Instant now, std::string_view client, std::string_view name,
+                                  std::string_view why) {
+  const auto left_out = subscribers_.may_write(now, why);
+  if (!left_out) return;
+  const std::string named =
+      name.empty() ? std::string(client) : fmt::format("{} ({})", client, name);
+  log_.warn(
+      fmt::format("the subscriber {} was closed: {}{}", named, why, more(*left_out, "were closed")),
+      {{"event", "subscriber_closed"}, {"address", client}});
+}
+
 void ClientLog::wrong_password(Instant now, std::string_view address) {
   const auto left_out = passwords_.may_write(now, address);
   if (!left_out) return;

@@ -46,6 +46,9 @@ class ClientLog {
                 std::string_view newcomer);
   void closed_for_memory(Instant now, std::string_view client, std::size_t bytes,
                          std::size_t all_bytes, std::size_t limit);
+  // `why` completes "was closed: ".
+  void subscriber_closed(Instant now, std::string_view client, std::string_view name,
+                         std::string_view why);
   // One line a minute for each address.
   void wrong_password(Instant now, std::string_view address);
   // Likewise.
@@ -56,6 +59,7 @@ class ClientLog {
   LinePace refused_;
   LinePace gave_way_;
   LinePace memory_;
+  LinePace subscribers_;
   LinePace passwords_;
   LinePace denied_;
 };

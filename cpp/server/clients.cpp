@@ -14,7 +14,7 @@
 #include "server/client_log.hpp"
 #include "server/client_places.hpp"
 #include "server/connected_client.hpp"
-#include "session/client_errors.hpp"
+#include "server/waiting_clients.hpp"
 #include "session/node_view.hpp"
 #include "session/session.hpp"
 #include "session/session_context.hpp"
@@ -24,20 +24,6 @@ namespace {
 
 // How often connections that have not yet said anything useful are looked at.
 constexpr auto kHandshakeCheck = std::chrono::seconds(1);
-
-// A watcher is told nothing more while so much waits for it in its connection.
-constexpr std::size_t kWatchOutput = std::size_t{256} << 10U;
-// So many revisions are looked at for all watches together, half a millisecond's work, before the
-// node turns to something else.
-constexpr std::size_t kRevisionsOfATurn = std::size_t{1} << 14U;
-// Between two parts of what a watcher has missed.
-constexpr auto kTellPause = std::chrono::milliseconds(1);
-// How often a watcher hears that it is up to date, when nothing that it watches changes.
-constexpr auto kProgress = std::chrono::seconds(1);
-
-// How often clients that wait for a stream are looked after, beside their deadlines: whether there
-// still is a cluster to wait for.
-constexpr auto kWaitCheck = std::chrono::milliseconds(100);
 
 // Who has not logged in gets one part in so many of the memory of all clients, before others are
 // closed for it.
@@ -49,7 +35,7 @@ constexpr std::size_t kLeastShare = 5;
 
 }  // namespace
 
-struct Clients::Impl final : net::ClientHandler {
+struct Clients::Impl final : net::ClientHandler, ClientHost {
   using Client = ConnectedClient;
 
   Impl(asio::io_context& the_io, net::Turn& the_turn, session::NodeView& the_view,
@@ -61,13 +47,10 @@ struct Clients::Impl final : net::ClientHandler {
         options(connection_options(the_view.options(), context.client_memory)),
         log(the_log, context.access_log),
         handshake_timer(the_io),
-        wait_timer(the_io),
-        tell_timer(the_io) {}
+        waiting(the_io, *this, context, log) {}
 
   virtual ~Impl() {
     handshake_timer.cancel();
-    wait_timer.cancel();
-    tell_timer.cancel();
     for (auto& [id, client] : clients) client->connection->close();
   }
 
@@ -79,7 +62,7 @@ struct Clients::Impl final : net::ClientHandler {
     std::ignore = connection.output();  // what the session appends leaves at the end of this turn
     const std::uint64_t watches = context.key_watches.added();
     const std::size_t used = client.session.feed(bytes);
-    if (context.key_watches.added() != watches) tell_watchers_soon();
+    if (context.key_watches.added() != watches) waiting.tell_watchers_soon();
     after_progress(client);
     close_killed();
     return used;
@@ -106,18 +89,18 @@ struct Clients::Impl final : net::ClientHandler {
     return true;
   }
 
-  // For a reply, or for changes of keys.
+  // For a reply, messages, or changes of keys.
   bool is_awaited(net::ClientConnection& connection) override {
     const auto found = ids.find(&connection);
     if (found == ids.end()) return false;
     const Client& client = *clients.find(found->second)->second;
-    return !client.session.idle() || !context.key_watches.of(found->second).empty();
+    return !client.session.idle() || !client.session.client().subscribed.empty() ||
+           !context.key_watches.of(found->second).empty();
   }
 
   void remove(std::uint64_t id) {
     const auto found = clients.find(id);
-    context.stream_waits.remove(id);
-    context.key_watches.remove(id);
+    waiting.collect_sent_pops(*found->second);
     places.remove(id, found->second->address);
     if (last == found->second.get()) last = nullptr;
     ids.erase(found->second->connection.get());
@@ -125,12 +108,14 @@ struct Clients::Impl final : net::ClientHandler {
     --context.counters.connections_open;
     // In the next turn: requests of this one may still be in the batch.
     asio::post(io, [this, id, here = std::weak_ptr(alive)] {
-      if (!here.expired()) view.connection_closed(id);
+      if (here.expired()) return;
+      view.connection_closed(id);
+      waiting.serve();
     });
   }
 
   // Backpressure, and the end of a conversation that is over.
-  void after_progress(Client& client) {
+  void after_progress(Client& client) override {
     net::ClientConnection& connection = *client.connection;
     client.session_memory.set(client.session.memory_bytes());
     connection.count_memory();
@@ -149,10 +134,10 @@ struct Clients::Impl final : net::ClientHandler {
     if (connection.output_bytes() + client.session.held_bytes() > most_output(limits)) {
       return drop(client);
     }
-    // Who waits for a stream may do so for ever: that it has gone must be noticed, so its socket is
+    // Who waits for a key may do so for ever: that it has gone must be noticed, so its socket is
     // still read, and what comes is kept until the wait is over.
     const bool waits = client.session.waiting();
-    if (waits || !context.key_watches.empty()) arm_wait_timer();
+    waiting.arm();
     const bool over = std::exchange(client.waited, waits) && !waits;
     const bool full = connection.output_bytes() > client.session.output_room();
     const bool pause = !waits && (full || client.session.blocked() || client.session.closing());
@@ -171,7 +156,7 @@ struct Clients::Impl final : net::ClientHandler {
     close(client);
   }
 
-  void close(Client& client) {
+  void close(Client& client) override {
     const auto connection = client.connection;
     remove(client.session.client().id);
     connection->close();
@@ -262,7 +247,7 @@ struct Clients::Impl final : net::ClientHandler {
     }
   }
 
-  Client* find(std::uint64_t id) {
+  Client* find(std::uint64_t id) override {
     if (last != nullptr && last->session.client().id == id) return last;
     const auto found = clients.find(id);
     last = found == clients.end() ? nullptr : found->second.get();
@@ -292,90 +277,6 @@ struct Clients::Impl final : net::ClientHandler {
     });
   }
 
-  // `act` on the sessions of these connections; their replies leave with this turn.
-  void for_each_waiting(const std::vector<std::uint64_t>& connections,
-                        const std::function<void(session::Session&)>& act) {
-    for (const std::uint64_t id : connections) {
-      Client* const client = find(id);
-      if (client == nullptr) continue;
-      std::ignore = client->connection->output();
-      act(client->session);
-      after_progress(*client);
-    }
-  }
-
-  void arm_wait_timer() {
-    const Instant now = view.now();
-    const Instant due = std::min(context.stream_waits.next_deadline(), now + kWaitCheck);
-    if (wait_armed && wait_due <= due) return;
-    wait_armed = true;
-    wait_due = due;
-    wait_timer.expires_after(std::max(due - now, Duration::zero()));
-    wait_timer.async_wait([this, here = std::weak_ptr(alive)](const asio::error_code& error) {
-      if (error || here.expired()) return;
-      wait_armed = false;
-      look_after_waits();
-      if (context.stream_waits.empty()) leader_seen = Instant{};  // asked anew with the next one
-      if (!context.stream_waits.empty() || !context.key_watches.empty()) arm_wait_timer();
-    });
-  }
-
-  // As far as each client takes it: what it has not taken yet stays in the ring.
-  void tell_watchers(bool progress) {
-    const replica::ChangeRing* const ring = view.changes();
-    if (ring == nullptr) return;
-    bool all = true;
-    std::size_t revisions = kRevisionsOfATurn;
-    std::vector<std::uint64_t> connections = context.key_watches.connections();
-    std::ranges::rotate(connections, std::ranges::lower_bound(connections, tell_first));
-    for (const std::uint64_t id : connections) {
-      Client* const client = find(id);
-      if (client == nullptr || (revisions == 0 && !progress)) continue;
-      const std::size_t waiting = client->connection->output_bytes();
-      if (waiting >= kWatchOutput) continue;
-      std::ignore = client->connection->output();
-      if (revisions > 0) tell_first = id + 1;  // who finds none left comes first the next time
-      all = client->session.tell_changes(*ring, kWatchOutput - waiting, revisions, progress) && all;
-      after_progress(*client);
-    }
-    if (!all || revisions == 0) tell_watchers_soon();
-  }
-
-  // Not in the same turn, which would have no end while there is more to tell.
-  void tell_watchers_soon() {
-    if (tell_armed) return;
-    tell_armed = true;
-    tell_timer.expires_after(kTellPause);
-    tell_timer.async_wait([this, here = std::weak_ptr(alive)](const asio::error_code& error) {
-      if (error || here.expired()) return;
-      tell_armed = false;
-      tell_watchers(false);
-    });
-  }
-
-  void look_after_waits() {
-    const Instant now = view.now();
-    if (!context.key_watches.empty()) {
-      const bool progress = now >= progress_due;
-      if (progress) progress_due = now + kProgress;
-      tell_watchers(progress);
-    }
-    for_each_waiting(context.stream_waits.overdue(now),
-                     [](session::Session& session) { session.end_stream_read(kv::Reply::nil()); });
-    if (!serves(view.phase())) {
-      for_each_waiting(context.stream_waits.all(),
-                       [](session::Session& session) { session.retry_stream_read(); });
-    }
-    if (view.leader() != kNoNode || leader_seen == Instant{}) {
-      leader_seen = now;
-    } else if (now - leader_seen > context.options.patience_for_leader()) {
-      const kv::Reply error = kv::Reply::error(session::not_leader_error(view, 0));
-      for_each_waiting(context.stream_waits.all(), [&error](session::Session& session) {
-        if (session.waits_for_cluster()) session.end_stream_read(error);
-      });
-    }
-  }
-
   asio::io_context& io;
   net::Turn& turn;
   std::unique_ptr<net::Listener> listener;
@@ -386,16 +287,9 @@ struct Clients::Impl final : net::ClientHandler {
   ClientPlaces places;
   std::uint64_t uses = 0;
   asio::steady_timer handshake_timer;
-  asio::steady_timer wait_timer;
-  asio::steady_timer tell_timer;
+  WaitingClients waiting;
   std::shared_ptr<bool> alive = std::make_shared<bool>(true);  // for what outlives this in `io`
   bool handshake_armed = false;
-  bool wait_armed = false;
-  bool tell_armed = false;
-  std::uint64_t tell_first = 0;  // the connection
-  Instant progress_due{};
-  Instant wait_due{};
-  Instant leader_seen{};
   std::uint64_t next_id = 1;
   absl::flat_hash_map<std::uint64_t, std::unique_ptr<Client>> clients;
   std::optional<std::vector<std::uint64_t>> staying;  // once the node stops: still read from
@@ -441,27 +335,14 @@ void Clients::complete(replica::Completion&& completion) {
   std::ignore = client->connection->output();  // it is to be flushed
   client->session.complete(std::move(completion));
   impl_->after_progress(*client);
+  impl_->waiting.serve();
 }
 
-void Clients::changes_applied() {
-  const auto changed = session::whose_users_changed(impl_->context);
-  impl_->for_each_waiting(changed, [](session::Session& session) { session.users_changed(); });
-  if (!impl_->context.key_watches.empty() && !impl_->tell_armed) impl_->tell_watchers(false);
-}
+void Clients::changes_applied() { impl_->waiting.changes_applied(); }
 
-bool Clients::awaits_streams() const { return !impl_->context.stream_waits.empty(); }
+bool Clients::awaits_keys() const { return !impl_->context.key_waits.empty(); }
 
-void Clients::streams_changed(std::span<const Bytes> keys) {
-  for (const Bytes& key : keys) {
-    impl_->for_each_waiting(impl_->context.stream_waits.for_stream(key),
-                            [](session::Session& session) { session.retry_stream_read(); });
-  }
-}
-
-void Clients::all_streams_changed() {
-  impl_->for_each_waiting(impl_->context.stream_waits.all(),
-                          [](session::Session& session) { session.retry_stream_read(); });
-}
+void Clients::tell(const node::News& news) { impl_->waiting.tell(news); }
 
 bool Clients::stop_reading() {
   if (!impl_->staying) {
@@ -479,6 +360,7 @@ bool Clients::stop_reading() {
     client->session.stop();
     impl_->after_progress(*client);
   }
+  impl_->waiting.confirm_pops();
   return !staying.empty();
 }
 

@@ -48,9 +48,8 @@ class Clients final : public node::Clients {
   [[nodiscard]] replica::RequestBatch& batch() override;
   void complete(replica::Completion&& completion) override;
   void changes_applied() override;
-  [[nodiscard]] bool awaits_streams() const override;
-  void streams_changed(std::span<const Bytes> keys) override;
-  void all_streams_changed() override;
+  [[nodiscard]] bool awaits_keys() const override;
+  void tell(const node::News& news) override;
   [[nodiscard]] bool stop_reading() override;
   [[nodiscard]] std::size_t pending_replies() const override;
   void close_all() override;

@@ -41,8 +41,22 @@ struct ConnectedClient {
   std::uint64_t last_used = 0;  // counts what comes from any client
   bool authenticated;           // when it was last looked at
   bool held_back = false;       // nothing is read from it for a while
+  bool got_messages = false;    // since it was last looked at
   bool paused = false;
-  bool waited = false;  // for a stream, when it was last looked at
+  bool waited = false;  // for a key, when it was last looked at
+};
+
+// Who keeps the clients of a node.
+class ClientHost {
+ public:
+  // nullptr: it has gone.
+  [[nodiscard]] virtual ConnectedClient* find(std::uint64_t id) = 0;
+  // To be called when its session has done something. It may close this client, and others.
+  virtual void after_progress(ConnectedClient& client) = 0;
+  virtual void close(ConnectedClient& client) = 0;
+
+ protected:
+  ~ClientHost() = default;
 };
 
 }  // namespace kvcluster::server

@@ -25,6 +25,8 @@ std::string refusal_text(const kv::AccessRefusal& refusal) {
                          refusal.object);
     case kv::AccessRefusal::Of::kKey:
       return "NOPERM this user has no permissions to access one of the keys used as arguments";
+    case kv::AccessRefusal::Of::kChannel:
+      return "NOPERM this user has no permissions to access one of the channels used as arguments";
     case kv::AccessRefusal::Of::kTooLong:
       return fmt::format("ERR {}", kTakesLong);
     case kv::AccessRefusal::Of::kSortPattern:
@@ -42,6 +44,8 @@ std::string dry_run_text(const kv::AccessRefusal& refusal) {
       return fmt::format("This user has no permissions to run the '{}' command", refusal.object);
     case kv::AccessRefusal::Of::kKey:
       return fmt::format("This user has no permissions to access the '{}' key", refusal.object);
+    case kv::AccessRefusal::Of::kChannel:
+      return fmt::format("This user has no permissions to access the '{}' channel", refusal.object);
     case kv::AccessRefusal::Of::kTooLong:
       return kTakesLong;
     case kv::AccessRefusal::Of::kSortPattern:

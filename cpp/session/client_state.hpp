@@ -9,6 +9,7 @@
 #include "base/time.hpp"
 #include "kv/databases.hpp"
 #include "kv/users.hpp"
+#include "session/subscriptions.hpp"
 #include "wire/resp_encoder.hpp"
 
 namespace kvcluster::kv {
@@ -42,6 +43,7 @@ struct ClientState {
   std::string library_name;
   std::string library_version;
 
+  Subscribed subscribed;
   bool tracks = false;    // CLIENT TRACKING: key_watches has the rest
   bool readonly = false;  // READONLY: reads see this node's own state
   Index min_index;        // KV.MININDEX: they wait until it is applied

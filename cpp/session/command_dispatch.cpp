@@ -11,6 +11,7 @@
 #include "session/commands_introspection.hpp"
 #include "session/commands_kv.hpp"
 #include "session/commands_members.hpp"
+#include "session/commands_pubsub.hpp"
 #include "session/commands_topology.hpp"
 #include "session/commands_upgrade.hpp"
 #include "session/session.hpp"
@@ -81,6 +82,12 @@ std::span<const LocalCommand> local_commands() {
        kRun},
       {"ping", "[message]", kFast, "connection", "Answers PONG, or its argument.", run_ping,
        kQueue},
+      {"psubscribe", "pattern [pattern ...]", 0, "pubsub",
+       "Receives the messages of all channels that match patterns.", &Session::run_subscribe},
+      {"pubsub", "CHANNELS|NUMPAT|NUMSUB|SHARDCHANNELS|SHARDNUMSUB [channel [channel ...]]", 0,
+       "pubsub", "The channels and subscribers of this node.", run_pubsub, kQueue},
+      {"punsubscribe", "[pattern [pattern ...]]", 0, "pubsub",
+       "Ends subscriptions to patterns, or all of them.", &Session::run_unsubscribe},
       {"quit", "", kFast | kNoAuth | kAnyArity, "connection", "Closes the connection.", run_quit,
        kRun},
       {"readonly", "", kFast | kConnection, "cluster",
@@ -95,8 +102,17 @@ std::span<const LocalCommand> local_commands() {
        &Session::run_select, kRun},
       {"sentinel", "GET-MASTER-ADDR-BY-NAME|MASTER|MASTERS|REPLICAS|SENTINELS|SLAVES [name]", 0,
        "sentinel", "The leader and its followers, for sentinel clients.", run_sentinel, kQueue},
+      {"ssubscribe", "channel [channel ...]", 0, "pubsub",
+       "Receives the messages of shard channels.", &Session::run_subscribe},
+      {"subscribe", "channel [channel ...]", 0, "pubsub",
+       "Receives the messages of channels, in the same order on every node.",
+       &Session::run_subscribe},
+      {"sunsubscribe", "[channel [channel ...]]", 0, "pubsub",
+       "Ends subscriptions to shard channels, or all of them.", &Session::run_unsubscribe},
       {"time", "", kFast, "server", "The wall clock of this node: seconds and microseconds.",
        run_time, kQueue},
+      {"unsubscribe", "[channel [channel ...]]", 0, "pubsub",
+       "Ends subscriptions to channels, or all of them.", &Session::run_unsubscribe},
       {"unwatch", "", kFast, "transactions", "Forgets the watched keys.", &Session::run_unwatch,
        kRun},
       {"wait", "replicas milliseconds", 0, "generic",

@@ -26,6 +26,7 @@ std::string lower(std::string text) {
 
 std::string flags_of(const ClientState& client) {
   std::string flags;
+  if (!client.subscribed.empty()) flags += 'P';
   if (client.in_transaction) flags += 'x';
   if (client.closing) flags += 'c';
   if (client.readonly) flags += 'r';
@@ -43,14 +44,16 @@ Reply client_info(const LocalCall& call) {
 
 using Filter = std::function<bool(const ClientState&)>;
 
-// Replicas and subscribers are no clients here. nullopt: no type.
+// Replicas are no clients here. nullopt: no type.
 std::optional<Filter> of_type(BytesView type) {
   const bool normal = equals_ignoring_case(type, "normal");
   const std::vector<BytesView> others = {"master", "pubsub", "replica", "slave"};
   const bool other = std::ranges::any_of(
       others, [type](BytesView known) { return equals_ignoring_case(type, known); });
   if (!normal && !other) return std::nullopt;
-  return [normal](const ClientState&) { return normal; };
+  return [normal, pubsub = equals_ignoring_case(type, "pubsub")](const ClientState& client) {
+    return client.subscribed.empty() ? normal : pubsub;
+  };
 }
 
 Reply unknown_type(BytesView type) {
@@ -245,11 +248,14 @@ std::string client_line(const ClientState& client, const NodeView& view) {
     return std::chrono::duration_cast<std::chrono::seconds>(view.now() - then).count();
   };
   return fmt::format(
-      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={} sub=0 psub=0 ssub=0 multi={} "
+      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} "
+      "multi={} "
       "cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={} readonly={} min-index={}",
       client.id, client.address, view.client_address(), client.name, seconds_since(client.since),
       seconds_since(client.last_used), flags_of(client), client.database,
-      client.in_transaction ? 0 : -1,
+      client.subscribed.of(ChannelKind::kChannel).size(),
+      client.subscribed.of(ChannelKind::kPattern).size(),
+      client.subscribed.of(ChannelKind::kShard).size(), client.in_transaction ? 0 : -1,
       valid_name(client.last_command) ? lower(client.last_command) : "unknown", client.user,
       static_cast<int>(client.version), client.library_name, client.library_version,
       client.readonly ? 1 : 0, client.min_index.value());

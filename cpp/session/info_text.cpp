@@ -63,7 +63,7 @@ void server_section(const SessionContext& context, const NodeStatus& status, std
 
 void clients_section(const SessionContext& context, const NodeStatus&, std::string& out) {
   out += fmt::format("maxclients:{}\r\nblocked_clients:{}\r\n",
-                     context.options.client_limits.max_connections, context.stream_waits.size());
+                     context.options.client_limits.max_connections, context.key_waits.size());
 }
 
 // All of the process, as the system counts it.

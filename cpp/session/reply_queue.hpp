@@ -15,12 +15,13 @@ namespace kvcluster::session {
 
 // How the completion of a request becomes a reply.
 enum class ReplyKind : std::uint8_t {
-  kPlain,       // as it is
-  kExec,        // with the replies of local commands put back into their places
-  kWatch,       // revisions to keep; the client is told OK
-  kStreamRead,  // XREAD BLOCK: positions begin a wait
-  kKeyNames,    // of KEYS and SCAN: those that the user may see
-  kCatchUp,     // not told: the newest users are here, and the command comes again
+  kPlain,     // as it is
+  kExec,      // with the replies of local commands put back into their places
+  kWatch,     // revisions to keep; the client is told OK
+  kBlocking,  // it may begin a wait
+  kPublish,   // with the receivers on this node
+  kKeyNames,  // of KEYS and SCAN: those that the user may see
+  kCatchUp,   // not told: the newest users are here, and the command comes again
 };
 
 class ReplyQueue {
@@ -30,6 +31,8 @@ class ReplyQueue {
     // The one that was spoken when the command came; HELLO may change it meanwhile.
     wire::RespVersion version = wire::RespVersion::kResp2;
     std::uint16_t hash_slot = 0;
+    bool returns_pop = false;  // as kv::RequestInfo has it
+    std::uint32_t receivers = 0;
     std::size_t values = 0;  // as kv::RequestInfo has it
     std::size_t request_bytes = 0;
     std::size_t bytes = 0;  // of the request, and what it may answer
@@ -69,6 +72,9 @@ class ReplyQueue {
   // The place whose number agrees with `number` in the bits of `mask`; nullptr when there is none
   // that waits. Requires: mask + 1 is a power of two above size().
   [[nodiscard]] const Waiting* find(std::uint64_t number, std::uint64_t mask) const;
+  [[nodiscard]] std::uint64_t full_number(std::uint64_t number, std::uint64_t mask) const {
+    return head_ + ((number - head_) & mask);
+  }
   // The buffer for the reply of that place; write it, then call filled().
   // Requires: find() has just found it.
   [[nodiscard]] Bytes& fill(std::uint64_t number, std::uint64_t mask);
@@ -81,9 +87,6 @@ class ReplyQueue {
     bool ready = false;
     Bytes reply;
   };
-  [[nodiscard]] std::uint64_t full_number(std::uint64_t number, std::uint64_t mask) const {
-    return head_ + ((number - head_) & mask);
-  }
   Place& place(std::uint64_t number) { return ring_[number & (ring_.size() - 1)]; }
   [[nodiscard]] const Place& place(std::uint64_t number) const {
     return ring_[number & (ring_.size() - 1)];

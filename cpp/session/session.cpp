@@ -9,6 +9,7 @@
 #include "base/check.hpp"
 #include "kv/command_table.hpp"
 #include "session/client_errors.hpp"
+#include "session/commands_pubsub.hpp"
 #include "session/hash_slot.hpp"
 
 namespace kvcluster::session {
@@ -85,7 +86,14 @@ Session::Session(std::uint64_t id, std::string address, SessionContext& context,
   context.clients.emplace(id, &client_);
 }
 
-Session::~Session() { context_.clients.erase(client_.id); }
+Session::~Session() {
+  if (blocked_ && blocked_->is_write) context_.key_waits.review(client_.id);
+  context_.key_waits.remove(client_.id);
+  context_.key_watches.remove(client_.id);
+  context_.subscriptions.remove_all(client_);
+  context_.with_unconfirmed_pops.erase(client_.id);
+  context_.clients.erase(client_.id);
+}
 
 std::uint64_t Session::connection_of(std::uint64_t completion_id) {
   return completion_id >> kNumberBits;
@@ -107,10 +115,12 @@ std::size_t Session::output_room() const {
 std::size_t Session::memory_bytes() const {
   const std::size_t watches =
       context_.key_watches.empty() ? 0 : context_.key_watches.memory_bytes(client_.id);
-  // Its streams are named in what it asked, in how that goes on, and twice in StreamWaits.
-  const std::size_t waits = stream_read_ ? 4 * stream_read_->request.size() : 0;
+  // Its keys are named three times in the command, and twice in KeyWaits.
+  constexpr std::size_t kPlaceInLine = 256;
+  const std::size_t waits =
+      blocked_ ? 5 * blocked_->request.size() + kPlaceInLine * blocked_->words.size() : 0;
   return sizeof(*this) + request_bytes_ + replies_.memory_bytes() + parser_.memory_bytes() +
-         transaction_.memory_bytes() + watches + waits;
+         transaction_.memory_bytes() + watches + waits + client_.subscribed.memory_bytes;
 }
 
 std::size_t Session::feed(BytesView input) {
@@ -161,6 +171,7 @@ void Session::execute(Args args) {
     client_.closing = begins_http(args[0]);
     return reply_error("NOAUTH Authentication required.");
   }
+  if (!client_.subscribed.empty() && answer_as_subscriber(local, args)) return;
   if (client_.rights != nullptr) return execute_as_user(local, args);
   dispatch(local, args);
 }
@@ -222,7 +233,7 @@ void Session::propose(const LogRequest& request) {
   if (!info) return reply_error("ERR " + info.error().context);
   if (const auto error = awaits_upgrade(info->level)) return reply_error(*error);
   context_.batch.begin().append(request.encoded);
-  commit(Mode::kWrite, ReplyKind::kPlain, 0);
+  commit(Mode::kWrite, {});
 }
 
 void Session::run_data(Args args) {
@@ -254,18 +265,24 @@ void Session::run_data(Args args) {
     context_.batch.abandon();
     return reply_error(*error);
   }
-  if (info->block_ms) {
-    begin_stream_read(BytesView(buffer).substr(begin), *info->block_ms, mode == Mode::kLocalRead);
-  }
-  const std::size_t values = values_in_reply(*info, args);
   if (client_.tracks && !info->is_write) note_held_keys(args);
+  if (info->block_ms) {
+    Bytes request = buffer.substr(begin);
+    context_.batch.abandon();
+    return block(args, std::move(request), *info, mode);
+  }
   const ReplyKind kind = kind_of(*info, args[0]);
-  const std::uint64_t id = commit(mode, kind, slot, values);
+  const std::uint64_t id = commit(
+      mode, {.kind = kind,
+             .hash_slot = slot,
+             .returns_pop = info->returns_pop,
+             .receivers = info->publishes ? receivers_of(context_.subscriptions, args.last(3)) : 0,
+             .values = values_in_reply(*info, args)});
   if (kind == ReplyKind::kKeyNames) key_names_for_.emplace(id, client_.rights);
 }
 
 ReplyKind Session::kind_of(const kv::RequestInfo& info, BytesView name) const {
-  if (info.block_ms) return ReplyKind::kStreamRead;
+  if (info.publishes) return ReplyKind::kPublish;
   const bool tells_keys = client_.rights != nullptr && (equals_ignoring_case(name, "keys") ||
                                                         equals_ignoring_case(name, "scan"));
   return tells_keys ? ReplyKind::kKeyNames : ReplyKind::kPlain;
@@ -289,7 +306,8 @@ std::size_t Session::values_in_reply(const kv::RequestInfo& info, Args args) {
 kv::Asker Session::asker() const {
   return {.user = client_.rights == nullptr ? BytesView() : BytesView(client_.user),
           .level = context_.view.feature_level(),
-          .database = transaction_.selected().value_or(client_.database)};
+          .database = transaction_.selected().value_or(client_.database),
+          .returns_pops = context_.options.return_pops};
 }
 
 void Session::queue_data(Args args) {
@@ -379,8 +397,7 @@ Mode Session::read_mode() const {
   return client_.readonly && transaction_.watched().empty() ? Mode::kLocalRead : Mode::kRead;
 }
 
-std::uint64_t Session::commit(Mode mode, ReplyKind kind, std::uint16_t slot, std::size_t values,
-                              std::size_t held) {
+std::uint64_t Session::commit(Mode mode, ReplyQueue::Waiting waiting) {
   switch (mode) {
     case Mode::kWrite:
       ++context_.counters.writes;
@@ -394,20 +411,17 @@ std::uint64_t Session::commit(Mode mode, ReplyKind kind, std::uint16_t slot, std
   }
   // All that came in one turn is answered at once, before the client takes any of it.
   constexpr std::size_t kMost = kv::ReplyBudget::kReplyBytes;
-  const std::size_t expected =
-      values == kv::RequestInfo::kWholeReply ? kMost : std::min(values * large_value_bytes_, kMost);
-  const std::size_t request_bytes = context_.batch.open_bytes() + held;
-  const std::size_t bytes = request_bytes + expected;
-  request_bytes_ += request_bytes;
+  const std::size_t expected = waiting.values == kv::RequestInfo::kWholeReply
+                                   ? kMost
+                                   : std::min(waiting.values * large_value_bytes_, kMost);
+  waiting.version = client_.version;
+  waiting.request_bytes += context_.batch.open_bytes();
+  waiting.bytes = waiting.request_bytes + expected;
+  request_bytes_ += waiting.request_bytes;
   // What is written now may be read next.
   large_value_bytes_ = std::max(large_value_bytes_, context_.batch.open_bytes());
-  under_way_bytes_ += bytes;
-  const std::uint64_t number = replies_.add_waiting({.kind = kind,
-                                                     .version = client_.version,
-                                                     .hash_slot = slot,
-                                                     .values = values,
-                                                     .request_bytes = request_bytes,
-                                                     .bytes = bytes});
+  under_way_bytes_ += waiting.bytes;
+  const std::uint64_t number = replies_.add_waiting(waiting);
   const std::uint64_t id = (client_.id << kNumberBits) | (number & kNumberMask);
   context_.batch.commit(id, client_.id, mode,
                         mode == Mode::kLocalRead ? client_.min_index : Index{});
@@ -424,6 +438,8 @@ void Session::complete(replica::Completion&& completion) {
   if (completion.outcome == replica::Completion::Outcome::kUncertain) {
     ++context_.counters.uncertain;
   }
+  if (replied && waiting.returns_pop) note_pop(completion);
+  const Index index = replied ? completion.index : Index{};
   if (replied && waiting.kind == ReplyKind::kPlain) {
     // Its memory is free as soon as it is written out: there may be many large ones.
     const kv::Reply taken = std::move(completion.reply);
@@ -432,7 +448,7 @@ void Session::complete(replica::Completion&& completion) {
   kv::Reply reply = replied
                         ? std::move(completion.reply)
                         : completion_reply(context_.view, std::move(completion), waiting.hash_slot);
-  if (waiting.kind == ReplyKind::kStreamRead && wait_for_stream(id, reply)) return;
+  if (waiting.kind == ReplyKind::kBlocking) return complete_blocked(reply, index);
   if (waiting.kind == ReplyKind::kCatchUp) return caught_up(id, waiting, std::move(reply));
   if (waiting.kind != ReplyKind::kPlain) reply = finish(waiting, id, std::move(reply));
   answer(id, waiting, reply);

@@ -17,6 +17,7 @@
 #include "base/bytes.hpp"
 #include "kv/reply.hpp"
 #include "replica/replica.hpp"
+#include "session/blocked_command.hpp"
 #include "session/client_state.hpp"
 #include "session/command_dispatch.hpp"
 #include "session/reply_queue.hpp"
@@ -56,14 +57,19 @@ class Session {
   void go_on() { client_.held_until = Instant{}; }
   // Replies that the client has not taken, beyond which no more of its commands are read.
   [[nodiscard]] std::size_t output_room() const;
-  // An XREAD BLOCK is under way: blocked(), for as long as the client likes.
-  [[nodiscard]] bool waiting() const { return stream_read_.has_value(); }
-  // One of the streams that it waits for has changed: answers when there is something newer.
-  void retry_stream_read();
-  // Nothing when it does not wait (yet). `answer`: nil when its time is over, or an error.
-  void end_stream_read(const kv::Reply& answer);
+  // A blocking command is under way: blocked(), for as long as the client likes.
+  [[nodiscard]] bool waiting() const { return blocked_.has_value(); }
+  // One of the keys that it waits for has changed. See KeyWaits::Offer.
+  bool retry_blocked(bool may_take = true);
+  // Ends the wait, if there is one, as soon as no request of it is under way. `answer`: nil when
+  // its time is over, or an error.
+  void unblock(const kv::Reply& answer);
+  // The output is with the system: appends the entries of the pops that it answered.
+  void take_sent_pops(std::vector<Index>& pops);
+  // A message to a subscriber: `words` are so many bulk strings, encoded.
+  void push_message(std::size_t count, BytesView words);
   // Waits on a linearizable connection, which needs a quorum to be there.
-  [[nodiscard]] bool waits_for_cluster() const { return waiting() && !stream_read_->local; }
+  [[nodiscard]] bool waits_for_cluster() const { return waiting() && !blocked_->is_local; }
   // Pushes to whoever watches keys, until the output has grown by `room`, or so many `revisions`
   // of one short change were looked at, which is taken off. `progress`: also marks of progress.
   // False: there may be more.
@@ -76,7 +82,7 @@ class Session {
   [[nodiscard]] std::size_t held_bytes() const { return replies_.held_bytes(); }
   // All that the node keeps for this client, but for the connection's buffers.
   [[nodiscard]] std::size_t memory_bytes() const;
-  // Takes no more commands, and waits for no stream any more.
+  // Takes no more commands, and waits for no key any more.
   void stop();
   // Those that this node knows: what this one's may no longer do ends now.
   void users_changed();
@@ -137,16 +143,27 @@ class Session {
   // A handler has asked for the newest users. True: they are here, and it is to be called again.
   [[nodiscard]] bool runs_again();
   [[nodiscard]] bool has_newest_state() const;
-  // Of the XREAD BLOCK that is under way.
-  [[nodiscard]] std::optional<kv::AccessRefusal> judge_stream_read() const;
+  // Of the blocking command that is under way.
+  [[nodiscard]] std::optional<kv::AccessRefusal> judge_blocked() const;
   void end_forbidden_watches();
   [[nodiscard]] static kv::Reply own_keys(const kv::UserRights* rights, kv::Reply reply);
   void become_default();
 
-  // session_streams.cpp
-  void begin_stream_read(BytesView encoded, std::int64_t block_ms, bool local);
-  // The read's own completion: true when it found nothing and the client waits now.
-  [[nodiscard]] bool wait_for_stream(std::uint64_t id, const kv::Reply& answer);
+  // session_blocking.cpp
+  void block(Args args, Bytes request, const kv::RequestInfo& info,
+             replica::RequestBatch::Mode mode);
+  void complete_blocked(const kv::Reply& answer, Index index);
+  void propose_blocked();
+  void answer_blocked(const kv::Reply& answer);
+  void note_pop(const replica::Completion& completion);
+
+  // session_subscriptions.cpp
+  void run_subscribe(Args args);
+  void run_unsubscribe(Args args);
+  void confirm_subscription(BytesView command, ChannelKind kind, std::optional<BytesView> name);
+  // True: it was refused, or answered, as RESP2 has it for a subscriber.
+  [[nodiscard]] bool answer_as_subscriber(const LocalCommand* local, Args args);
+  void end_forbidden_subscriptions();
 
   [[nodiscard]] kv::Asker asker() const;
   // Why the others may not know such a request, as an error text; nullopt when they do.
@@ -158,9 +175,8 @@ class Session {
   [[nodiscard]] bool is_too_busy_for_all_keys() const;
   [[nodiscard]] std::uint16_t slot_of(BytesView key) const;
   // The request that was just encoded into the batch becomes one of this turn.
-  // `held`: bytes that wait with it, for its answer.
-  std::uint64_t commit(replica::RequestBatch::Mode mode, ReplyKind kind, std::uint16_t slot,
-                       std::size_t values = 0, std::size_t held = 0);
+  // `waiting.request_bytes`: what else waits with it, for its answer.
+  std::uint64_t commit(replica::RequestBatch::Mode mode, ReplyQueue::Waiting waiting);
   [[nodiscard]] replica::RequestBatch::Mode read_mode() const;
 
   // A reply that is known at once.
@@ -197,18 +213,10 @@ class Session {
     kv::Database database = 0;
   };
   std::optional<Selecting> selecting_;
-  // XREAD BLOCK, from the command to its reply: nothing is parsed meanwhile.
-  struct StreamRead {
-    Bytes request;         // encoded
-    bool local = false;    // READONLY
-    Instant deadline;      // Instant::max(): none
-    bool ending = false;   // no more waiting: the client is gone, or the node stops
-    std::uint64_t id = 0;  // of the request
-    bool parked = false;   // it found nothing, and is among the node's waits
-    Bytes resumed{};       // then: what to ask this node's state,
-    Index read_at{};       // once it is as new as the one that was read
-  };
-  std::optional<StreamRead> stream_read_;
+  std::optional<BlockedCommand> blocked_;                          // nothing is parsed meanwhile
+  std::vector<std::pair<std::uint64_t, Index>> unconfirmed_pops_;  // number of the reply, entry
+  // Until the replies before this number have left, messages wait behind them.
+  std::uint64_t messages_from_ = 0;
   Bytes watch_changes_;                     // kept for its memory
   std::vector<Bytes> held_in_transaction_;  // keys that are read between MULTI and EXEC
   // By request id: what EXEC puts between the applied commands' replies.

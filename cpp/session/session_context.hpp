@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "base/memory_share.hpp"
@@ -13,9 +14,9 @@
 #include "session/access_log.hpp"
 #include "session/client_counters.hpp"
 #include "session/client_state.hpp"
+#include "session/key_waits.hpp"
 #include "session/key_watches.hpp"
 #include "session/node_view.hpp"
-#include "session/stream_waits.hpp"
 
 namespace kvcluster::session {
 
@@ -29,7 +30,9 @@ struct SessionContext {
   AccessControl access{options};
   AccessLog access_log{};
   KeyWatches key_watches{};
-  StreamWaits stream_waits{options.client_limits.max_blocked_reads};
+  KeyWaits key_waits{options.client_limits.max_blocked_reads};
+  Subscriptions subscriptions{};
+  std::set<std::uint64_t> with_unconfirmed_pops{};  // connections
   std::map<std::uint64_t, ClientState*> clients{};  // by id; each session keeps its own
   std::vector<std::uint64_t> killed{};              // to be closed at once
 };

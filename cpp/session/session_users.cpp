@@ -1,5 +1,5 @@
 // What a connection's user may do: each command is judged before it runs, and what goes on by
-// itself (watches, XREAD BLOCK) when the rights have changed.
+// itself (watches, subscriptions, blocked commands) when the rights have changed.
 //
 // All is judged by the users that this node has applied. Where newer ones are needed, a
 // linearizable read first tells how far the cluster is; the command waits until this node is there,
@@ -109,9 +109,10 @@ bool Session::settle_login() {
 void Session::refuse(const kv::AccessRefusal& refusal) {
   const bool in_transaction = transaction_.active();
   const bool of_command = refusal.of == kv::AccessRefusal::Of::kCommand;
+  const char* const of_what = refusal.of == kv::AccessRefusal::Of::kChannel ? "channel" : "key";
   ++context_.counters.access_denied;
   context_.access_log.add(context_.view.now(),
-                          {.reason = of_command ? "command" : "key",
+                          {.reason = of_command ? "command" : of_what,
                            .in_transaction = in_transaction,
                            .object = refusal.object,
                            .user = client_.user,
@@ -131,7 +132,7 @@ void Session::refuse(const kv::AccessRefusal& refusal) {
 
 void Session::catch_up() {
   kv::encode_applied_index(context_.batch.begin());
-  commit(Mode::kRead, ReplyKind::kCatchUp, 0);
+  commit(Mode::kRead, {.kind = ReplyKind::kCatchUp});
   catching_up_ = true;
 }
 
@@ -148,6 +149,7 @@ void Session::caught_up(std::uint64_t id, const ReplyQueue::Waiting& waiting, kv
   context_.access.refresh(state);
   if (index != nullptr) {
     context_.access.confirm();
+    behind_ = kv::Reply::nil();
   } else {
     behind_ = std::move(reply);
   }
@@ -199,29 +201,27 @@ void Session::users_changed() {
   }
   if (!client_.authenticated) return;
   if (access.find(client_.user) == nullptr || !settle_login()) {
-    end_stream_read(kv::Reply::error("NOPERM this user was deleted"));
+    unblock(kv::Reply::error("NOPERM this user was deleted"));
     return stop();
   }
   AccessControl::Rights rights = access.rights_of(client_.user);
   if (rights == client_.rights) return;
   client_.rights = std::move(rights);
   if (client_.rights == nullptr) return;
-  if (const auto refusal = stream_read_ ? judge_stream_read() : std::nullopt) {
-    end_stream_read(kv::Reply::error(refusal_text(*refusal)));
+  if (const auto refusal = blocked_ ? judge_blocked() : std::nullopt) {
+    unblock(kv::Reply::error(refusal_text(*refusal)));
   }
   end_forbidden_watches();
 }
 
-std::optional<kv::AccessRefusal> Session::judge_stream_read() const {
+std::optional<kv::AccessRefusal> Session::judge_blocked() const {
   if (client_.rights == nullptr) return std::nullopt;
-  const std::vector<BytesView> streams = kv::streams_of_read(stream_read_->request);
-  std::vector<BytesView> words = {"xread", "streams"};
-  words.insert(words.end(), streams.begin(), streams.end());
-  words.resize(words.size() + streams.size(), "0");
-  return client_.rights->judge(*kv::find_data_command("xread"), words);
+  const std::vector<BytesView> words(blocked_->words.begin(), blocked_->words.end());
+  return client_.rights->judge(*kv::find_data_command(words[0]), words);
 }
 
 void Session::end_forbidden_watches() {
+  end_forbidden_subscriptions();
   std::vector<KeyWatch>& watches = context_.key_watches.of(client_.id);
   if (watches.empty()) return;
   Bytes& out = replies_.between_replies();

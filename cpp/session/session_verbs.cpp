@@ -63,8 +63,10 @@ void Session::run_exec(Args args) {
   LocalReplies local = ended.take_local_replies();
   std::size_t held = 0;
   for (const auto& [place, answer] : local) held += memory_of(answer);
-  const std::uint64_t id =
-      commit(Mode::kWrite, ReplyKind::kExec, slot_of(info->key), info->values, held);
+  const std::uint64_t id = commit(Mode::kWrite, {.kind = ReplyKind::kExec,
+                                                 .hash_slot = slot_of(info->key),
+                                                 .values = info->values,
+                                                 .request_bytes = held});
   if (ended.selected()) selecting_ = {id, *ended.selected()};
   if (!local.empty()) exec_local_replies_.emplace(id, std::move(local));
 }
@@ -99,7 +101,7 @@ void Session::run_watch(Args args) {
   const FeatureLevel level = client_.database == 0 ? kFirstLevel : kv::kDatabasesLevel;
   if (const auto error = awaits_upgrade(level)) return reply_error(*error);
   kv::encode_revisions(keys, context_.batch.begin(), client_.database);
-  commit(Mode::kRead, ReplyKind::kWatch, slot);
+  commit(Mode::kRead, {.kind = ReplyKind::kWatch, .hash_slot = slot});
   watch_keys_.assign(keys.begin(), keys.end());
   watching_ = true;
 }
@@ -114,6 +116,7 @@ void Session::run_unwatch(Args /*args*/) {
 void Session::run_reset(Args /*args*/) {
   transaction_.clear();
   context_.key_watches.remove(client_.id);
+  context_.subscriptions.remove_all(client_);
   ClientState fresh;
   fresh.id = client_.id;
   fresh.address = client_.address;
@@ -127,8 +130,11 @@ void Session::run_reset(Args /*args*/) {
 kv::Reply Session::finish(const ReplyQueue::Waiting& waiting, std::uint64_t id, kv::Reply reply) {
   switch (waiting.kind) {
     case ReplyKind::kPlain:
-    case ReplyKind::kStreamRead:
+    case ReplyKind::kBlocking:
     case ReplyKind::kCatchUp:
+      break;
+    case ReplyKind::kPublish:
+      if (!reply.is_error()) return kv::Reply::integer(waiting.receivers);
       break;
     case ReplyKind::kKeyNames:
       return own_keys(key_names_for_.extract(id).mapped().get(), std::move(reply));

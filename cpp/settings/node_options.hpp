@@ -112,6 +112,7 @@ struct NodeOptions {
   Duration heartbeat_interval = std::chrono::milliseconds(50);
   std::uint32_t priority = 0;
   bool primary = false;
+  bool return_pops = false;
   bool lease_reads = false;  // raft::Config::lease_reads tells the price
   std::uint64_t seed = 0;
   std::uint32_t newest_feature_level = 0;  // 0: all that this program knows

@@ -89,7 +89,7 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
      {"max-pipeline-depth", "N", "Commands of one connection that wait for a reply",
       Details{.least = 1, .most = 1'000'000}}},
     {&ClientLimits::max_blocked_reads,
-     {"max-blocked-reads", "N", "Clients that wait in XREAD BLOCK at a time",
+     {"max-blocked-reads", "N", "Clients that wait in BLPOP, XREAD BLOCK and their kind at a time",
       Details{.most = 1'000'000}}},
     {&ClientLimits::max_unauthenticated_bytes,
      {"max-unauthenticated-bytes", kNoFlag, "Length of one word before AUTH"}},
@@ -237,6 +237,11 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       "Lead first: when the whole cluster starts, this node stands for election before the "
       "others. A later leader keeps the lead when this node returns; a priority takes it "
       "back"}},
+    {&NodeOptions::return_pops,
+     {"return-pops", "",
+      "What this node's clients pop from a list or a sorted set returns there after 5 seconds, "
+      "unless the node has confirmed that it sent the reply: no job is lost when a node dies, and "
+      "some may run twice"}},
     {&NodeOptions::lease_reads,
      {"lease-reads", "",
       "The leader answers reads without asking the others while a majority has promised to "

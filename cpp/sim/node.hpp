@@ -199,9 +199,8 @@ class Node final : public PeerHandler,
   [[nodiscard]] replica::RequestBatch& batch() override { return batch_; }
   void complete(replica::Completion&& completion) override;
   void changes_applied() override {}
-  [[nodiscard]] bool awaits_streams() const override { return false; }
-  void streams_changed(std::span<const Bytes> /*keys*/) override {}
-  void all_streams_changed() override {}
+  [[nodiscard]] bool awaits_keys() const override { return false; }
+  void tell(const node::News& /*news*/) override {}
   [[nodiscard]] bool stop_reading() override { return false; }
   [[nodiscard]] std::size_t pending_replies() const override { return unanswered_; }
   void close_all() override { world_.clients.connections_lost(id_); }

@@ -39,7 +39,7 @@ class Conversation {
         used = 1;
       }
       if (session_->waiting()) {  // the time of an XREAD BLOCK is over
-        session_->end_stream_read(kv::Reply::nil());
+        session_->unblock(kv::Reply::nil());
         used = 1;
       }
     }

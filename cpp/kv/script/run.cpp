@@ -178,6 +178,10 @@ class ScriptRun final : public ScriptHost {
     if (refusal && refusal->of == AccessRefusal::Of::kCommand) {
       return "ERR The user executing the script can't run this command or subcommand";
     }
+    if (refusal && refusal->of == AccessRefusal::Of::kChannel) {
+      return "ERR The user executing the script can't publish to the channel mentioned in the "
+             "command";
+    }
     return "ERR The user executing the script can't access at least one of the keys mentioned in "
            "the command arguments";
   }

@@ -108,6 +108,18 @@ Reply xreadgroup(const Writing& writing, const Request& request) {
   return GroupDelivery(writing, request).run();
 }
 
+bool group_read_is_ready(const Reading& reading, const Request& request) {
+  const GroupRead asked = *decode_group_read(request);
+  for (std::size_t i = 0; i < asked.after.size(); ++i) {
+    const Slot slot = reading.find(request.args[i]);
+    if (asked.after[i] || is_other_than_stream(slot)) return true;
+    const Stream stream(reading.keyspace, slot);
+    const Group group(stream, asked.group);
+    if (!group.exists() || group.unread().count > 0) return true;
+  }
+  return false;
+}
+
 bool xreadgroup_fits(const Request& request) { return decode_group_read(request).has_value(); }
 
 Status check_xack(Arguments words) { return check_stream_ids(words.subspan(2)); }
@@ -136,7 +148,8 @@ constexpr OperationSpec kDeliveryOperations[] = {
      .flags = flag::kNoAck,
      .fits = xreadgroup_fits,
      .values = whole_reply,
-     .level = kCollectionsLevel},
+     .level = kCollectionsLevel,
+     .is_ready = group_read_is_ready},
     {.number = Operation::kGroupAcknowledge,
      .write = xack,
      .args = {3, kAnyCount, KeyPositions::kFirst},
@@ -157,18 +170,6 @@ constexpr DataCommand kDeliveryRows[] = {
 };
 
 }  // namespace
-
-bool group_read_is_ready(const Reading& reading, const Request& request) {
-  const GroupRead asked = *decode_group_read(request);
-  for (std::size_t i = 0; i < asked.after.size(); ++i) {
-    const Slot slot = reading.find(request.args[i]);
-    if (asked.after[i] || is_other_than_stream(slot)) return true;
-    const Stream stream(reading.keyspace, slot);
-    const Group group(stream, asked.group);
-    if (!group.exists() || group.unread().count > 0) return true;
-  }
-  return false;
-}
 
 constinit const CommandFamily kStreamDeliveryCommands = {kDeliveryRows, kDeliveryOperations};
 

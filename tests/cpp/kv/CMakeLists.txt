@@ -24,6 +24,7 @@ kv_test(kv
     long_double_test.cpp
     map_table_test.cpp
     object_commands_test.cpp
+    popped_test.cpp
     random_history_test.cpp
     reply_test.cpp
     request_encoding_test.cpp

@@ -35,10 +35,10 @@ TEST(CommandTable, DoesNotFindWhatIsNotThere) {
   }
 }
 
-// What a script does is told by its commands.
+// What a script does is told by its commands. A message goes through the log, and writes no key.
 TEST(CommandTable, ACommandWritesAsItsOperationDoes) {
   for (const DataCommand* command : data_commands()) {
-    if (command->group == "scripting") continue;
+    if (command->group == "scripting" || command->group == "pubsub") continue;
     EXPECT_EQ(command->has(Command::kWrite), is_write(command->operation)) << command->name;
     EXPECT_NE(command->has(Command::kWrite), command->has(Command::kReadonly)) << command->name;
   }

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "kv/machine_fixture.hpp"
+#include "kv/queue/blocking.hpp"
 #include "kv/stream/legacy_record.hpp"
 
 namespace kvcluster::kv {
@@ -181,7 +182,7 @@ TEST_F(LegacyStreams, ABlockingReadAnswersWithItsPositions) {
   EXPECT_EQ(info->block_ms, 0);
   EXPECT_EQ(info->key, "a");
   EXPECT_EQ(shown(machine.state.read(encoded, 0)), "[" + std::to_string(machine.index()) + " 3 5]");
-  EXPECT_EQ(streams_of_read(encoded), (std::vector<BytesView>{"a", "b"}));
+  EXPECT_EQ(awaited_keys(encoded), (std::vector<AwaitedKey>{{.key = "a"}, {.key = "b"}}));
   Bytes resumed;
   ASSERT_TRUE(encode_resumed_read(encoded, std::vector<std::uint64_t>{3, 5}, resumed));
   EXPECT_EQ(shown(machine.state.read(resumed, 0)), "nil");

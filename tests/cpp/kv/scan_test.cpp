@@ -12,19 +12,19 @@
 namespace kvcluster::kv {
 namespace {
 
-struct Page {
+struct ScanPage {
   std::string cursor;
   std::vector<std::string> keys;
 };
 
-Page scan(Machine& machine, const std::string& cursor, const Words& options = {}) {
+ScanPage scan(Machine& machine, const std::string& cursor, const Words& options = {}) {
   Words words = {"SCAN", cursor};
   words.insert(words.end(), options.begin(), options.end());
   Bytes encoded;
   EXPECT_TRUE(encode_words(words, encoded));
   const Reply reply = machine.run_encoded(encoded, false);
   const auto& parts = std::get<Array>(reply.value).items;
-  Page page{.cursor = std::get<BulkString>(parts[0].value).bytes, .keys = {}};
+  ScanPage page{.cursor = std::get<BulkString>(parts[0].value).bytes, .keys = {}};
   for (const Reply& key : std::get<Array>(parts[1].value).items) {
     page.keys.push_back(std::get<BulkString>(key.value).bytes);
   }
@@ -33,11 +33,11 @@ Page scan(Machine& machine, const std::string& cursor, const Words& options = {}
 
 // All pages, in one row; `between` comes after each.
 std::vector<std::string> scan_all(Machine& machine, const Words& options = {},
-                                  const std::function<void(const Page&)>& between = {}) {
+                                  const std::function<void(const ScanPage&)>& between = {}) {
   std::vector<std::string> all;
   std::string cursor = "0";
   do {
-    const Page page = scan(machine, cursor, options);
+    const ScanPage page = scan(machine, cursor, options);
     all.insert(all.end(), page.keys.begin(), page.keys.end());
     cursor = page.cursor;
     if (between) between(page);
@@ -95,7 +95,7 @@ TEST(Scan, PagesAreAboutAsLongAsAsked) {
     fill(machine, family, 3000, random);
     std::size_t pages = 0;
     const std::size_t keys =
-        scan_all(machine, {"COUNT", "50"}, [&](const Page&) { ++pages; }).size();
+        scan_all(machine, {"COUNT", "50"}, [&](const ScanPage&) { ++pages; }).size();
     EXPECT_GE(50 * pages, keys / 2) << family;
   }
 }
@@ -113,7 +113,7 @@ TEST(Scan, AnotherNodeGoesOnAfterAnyNumberOfCursors) {
   std::string cursor = "0";
   bool first = true;
   do {
-    const Page page = scan(first ? one : other, cursor, {"COUNT", "7"});
+    const ScanPage page = scan(first ? one : other, cursor, {"COUNT", "7"});
     first = !first;
     found.insert(found.end(), page.keys.begin(), page.keys.end());
     cursor = page.cursor;
@@ -132,7 +132,7 @@ TEST(Scan, MissesNoKeyThatStays) {
     for (const std::string& key : all_keys(machine)) {
       if (random.chance(1, 3)) staying.insert(key);
     }
-    const auto found = scan_all(machine, {}, [&](const Page& page) {
+    const auto found = scan_all(machine, {}, [&](const ScanPage& page) {
       for (const std::string& key : page.keys) {
         if (!staying.contains(key) && random.chance(9, 10)) machine.run({"DEL", key});
       }
@@ -151,7 +151,7 @@ TEST(Scan, DeletingAllThatItMeetsEndsIt) {
   Random random(10);
   Machine machine;
   fill(machine, 0, 5000, random);
-  scan_all(machine, {"COUNT", "100"}, [&](const Page& page) {
+  scan_all(machine, {"COUNT", "100"}, [&](const ScanPage& page) {
     Words words = {"DEL"};
     words.insert(words.end(), page.keys.begin(), page.keys.end());
     if (words.size() > 1) machine.run(words);
@@ -163,7 +163,7 @@ TEST(Scan, GoesOnAfterARestart) {
   Random random(11);
   Machine machine;
   fill(machine, 0, 1000, random);
-  const Page page = scan(machine, "0", {"COUNT", "100"});
+  const ScanPage page = scan(machine, "0", {"COUNT", "100"});
   Bytes meta;
   machine.state.encode_meta(meta);
   StateMachine restored(machine.table);

@@ -37,9 +37,8 @@ class Answered final : public Clients {
     replies[completion.id] = std::move(completion.reply);
   }
   void changes_applied() override {}
-  bool awaits_streams() const override { return false; }
-  void streams_changed(std::span<const Bytes> /*keys*/) override {}
-  void all_streams_changed() override {}
+  bool awaits_keys() const override { return false; }
+  void tell(const News& /*news*/) override {}
   bool stop_reading() override { return false; }
   std::size_t pending_replies() const override { return 0; }
   void close_all() override {}

@@ -12,10 +12,10 @@ TEST_F(FrontTest, AReadThatWaitsEndsWithItsTime) {
   open();
   auto client = connect();
   send(client, "XREAD BLOCK 5 STREAMS room 0\r\nPING\r\n");
-  ASSERT_TRUE(run_until([&] { return front->awaits_streams(); }));
+  ASSERT_TRUE(run_until([&] { return front->awaits_keys(); }));
   view.time += std::chrono::milliseconds(5);
   EXPECT_EQ(receive(client, 12), "*-1\r\n+PONG\r\n");
-  EXPECT_FALSE(front->awaits_streams());
+  EXPECT_FALSE(front->awaits_keys());
 }
 
 TEST_F(FrontTest, AClientThatLeavesWhileItWaitsIsForgotten) {
@@ -24,10 +24,10 @@ TEST_F(FrontTest, AClientThatLeavesWhileItWaitsIsForgotten) {
   {
     auto client = connect();
     send(client, "XREAD BLOCK 0 STREAMS room 0\r\n");
-    ASSERT_TRUE(run_until([&] { return front->awaits_streams(); }));
+    ASSERT_TRUE(run_until([&] { return front->awaits_keys(); }));
   }
   ASSERT_TRUE(run_until([&] { return !view.closed.empty(); }));
-  EXPECT_FALSE(front->awaits_streams());
+  EXPECT_FALSE(front->awaits_keys());
   EXPECT_EQ(front->context().counters.connections_open, 0U);
 }
 
@@ -48,7 +48,7 @@ TEST_F(FrontTest, WaitsEndWhenThereIsNoLeaderForLong) {
     return received.ends_with("\r\n");
   }));
   EXPECT_TRUE(received.starts_with("-CLUSTERDOWN")) << received;
-  EXPECT_TRUE(front->awaits_streams()) << "this node's own state needs no leader";
+  EXPECT_TRUE(front->awaits_keys()) << "this node's own state needs no leader";
 }
 
 TEST_F(FrontTest, AStoppingFrontEndsTheWaits) {
@@ -56,7 +56,7 @@ TEST_F(FrontTest, AStoppingFrontEndsTheWaits) {
   open();
   auto client = connect();
   send(client, "XREAD BLOCK 0 STREAMS room 0\r\n");
-  ASSERT_TRUE(run_until([&] { return front->awaits_streams(); }));
+  ASSERT_TRUE(run_until([&] { return front->awaits_keys(); }));
   EXPECT_FALSE(front->stop_reading());
   EXPECT_EQ(receive_all(client), "*-1\r\n");
 }

@@ -13,6 +13,7 @@ class SessionStreams : public SessionTest {
   SessionStreams() {
     state.apply_genesis({.index = Index(1), .term = Term(1)}, {}, "");
     view.machine = &state;
+    view.known.level = kKnownLevels.newest;
   }
 
   // Applied on this node, by whoever.
@@ -57,10 +58,10 @@ TEST_F(SessionStreams, ANewMessageEndsTheWait) {
   answer_from_state();
   EXPECT_EQ(received(), "");
   EXPECT_TRUE(session().blocked());
-  session().retry_stream_read();
+  session().retry_blocked();
   EXPECT_EQ(received(), "") << "nothing has come yet";
   apply({"XADD", "room", "0-*", "f", "v"});
-  session().retry_stream_read();
+  session().retry_blocked();
   EXPECT_EQ(received(),
             "%1\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
   EXPECT_TRUE(session().idle());
@@ -93,10 +94,10 @@ TEST_F(SessionStreams, ANodeThatIsBehindTheReadAnswersNothingOlder) {
   EXPECT_EQ(received(), "");
   apply(log[2]);
   apply(log[3]);
-  session().retry_stream_read();
+  session().retry_blocked();
   EXPECT_EQ(received(), "");
   apply({"XADD", "room", "0-*", "f", "new"});
-  session().retry_stream_read();
+  session().retry_blocked();
   EXPECT_EQ(received(),
             "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-2\r\n*2\r\n$1\r\nf\r\n$3\r\nnew\r\n");
 }
@@ -107,7 +108,7 @@ TEST_F(SessionStreams, LaterCommandsOfThePipelineWait) {
   send({"PING"});
   EXPECT_EQ(received(), "");
   apply({"XADD", "room", "0-*", "f", "v"});
-  session().retry_stream_read();
+  session().retry_blocked();
   resume();
   EXPECT_TRUE(received().ends_with("+PONG\r\n"));
 }
@@ -119,7 +120,7 @@ TEST_F(SessionStreams, EarlierCommandsOfThePipelineAreAnsweredFirst) {
   ASSERT_EQ(both.size(), 2U);
   reply(both[1].id, state.read(both[1].encoded, view.wall()));
   apply({"XADD", "room", "0-*", "f", "v"});
-  session().retry_stream_read();
+  session().retry_blocked();
   EXPECT_EQ(received(), "");
   reply(both[0].id, kv::Reply::nil());
   EXPECT_TRUE(received().starts_with("$-1\r\n*1\r\n"));
@@ -129,7 +130,7 @@ TEST_F(SessionStreams, TheEndOfItsTimeIsANilOfAnArray) {
   send({"XREAD", "BLOCK", "50", "STREAMS", "room", "$"});
   answer_from_state();
   EXPECT_EQ(received(), "");
-  session().end_stream_read(kv::Reply::nil());
+  session().unblock(kv::Reply::nil());
   EXPECT_EQ(received(), "*-1\r\n");
   EXPECT_FALSE(session().blocked());
 }
@@ -152,7 +153,7 @@ TEST_F(SessionStreams, AnErrorEndsIt) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   answer_from_state();
   apply({"SET", "room", "x"});
-  session().retry_stream_read();
+  session().retry_blocked();
   EXPECT_TRUE(received().starts_with("-WRONGTYPE"));
 }
 
@@ -167,7 +168,7 @@ TEST_F(SessionStreams, ANodeThatServesNoMoreSaysSo) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   answer_from_state();
   view.current.phase = node::Phase::kRepairing;
-  session().retry_stream_read();
+  session().retry_blocked();
   EXPECT_TRUE(received().starts_with("-LOADING"));
 }
 

@@ -87,8 +87,10 @@ constexpr const char* kNoKey =
 // The shortest form of any command, with the key "1" wherever it has one.
 std::vector<BytesView> example_of(const kv::Command& command) {
   if (command.name == "xread") return {"xread", "STREAMS", "1", "0"};
+  if (command.name == "xreadgroup") return {"xreadgroup", "GROUP", "g", "c", "STREAMS", "1", "0"};
   if (command.name == "kv.once") return {"kv.once", "1", "1", "get", "1"};
-  if (command.name.starts_with("eval")) return {command.name, "return 1", "1", "1"};
+  if (command.name.starts_with("eval") || command.name.starts_with("fcall"))
+    return {command.name, "return 1", "1", "1"};
   std::vector<BytesView> words = {command.name};
   if (!kv::subcommands(command).empty()) {
     words.push_back(command.syntax.substr(0, command.syntax.find_first_of("| ")));

@@ -1,0 +1,110 @@
+"""Blocking pops on real nodes: who is served, what it costs, and what a dead node leaves."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from typing import Any
+
+import pytest
+import redis
+
+from conftest import StartCluster
+from kvcluster import LocalCluster
+
+# Sends a command to a node and returns its connection, once the node counts it as blocked.
+Block = Callable[..., Any]
+
+
+@pytest.fixture
+def block() -> Iterator[Block]:
+    with ExitStack() as stack:
+
+        def send(cluster: LocalCluster, node: int, *words: object) -> Any:
+            before = blocked(cluster, node)
+            connection: Any = redis.Connection(
+                host="127.0.0.1", port=cluster.port(node), socket_timeout=20, protocol=2
+            )
+            stack.callback(connection.disconnect)
+            connection.send_command(*words)
+            cluster.wait_for(lambda: blocked(cluster, node) > before, what="a wait", timeout=10)
+            return connection
+
+        yield send
+
+
+def blocked(cluster: LocalCluster, node: int) -> int:
+    return int(cluster.info(node)["blocked_clients"])
+
+
+def a_follower(cluster: LocalCluster) -> int:
+    return cluster.wait_for_leader() % 3 + 1
+
+
+def run(cluster: LocalCluster, *words: str) -> Any:
+    with cluster.client() as client:
+        return client.execute(*words)
+
+
+def test_waiters_are_served_in_order_and_the_others_write_nothing(
+    cluster: LocalCluster, block: Block
+) -> None:
+    node = a_follower(cluster)
+    waiters = [block(cluster, node, "BLPOP", "other", "jobs", 0) for _ in range(50)]
+    before = cluster.wait_for_convergence()
+    assert before < 10
+    run(cluster, "RPUSH", "jobs", "a", "b", "c")
+    assert [each.read_response()[1] for each in waiters[:3]] == [b"a", b"b", b"c"]
+    assert cluster.wait_for_convergence() - before <= 6  # a push, three pops, and the clock
+    assert blocked(cluster, node) == 47
+
+
+def test_a_waiter_that_loses_to_another_node_keeps_waiting(
+    cluster: LocalCluster, block: Block
+) -> None:
+    waiters = [block(cluster, node, "BZPOPMIN", "jobs", 0) for node in cluster.running]
+    for member in "abc":
+        run(cluster, "ZADD", "jobs", "1", member)
+    assert sorted(each.read_response()[1] for each in waiters) == [b"a", b"b", b"c"]
+
+
+def test_a_wait_outlasts_the_leader_and_holds_up_its_pipeline(
+    cluster: LocalCluster, block: Block
+) -> None:
+    waiter = block(cluster, a_follower(cluster), "BLMOVE", "jobs", "mine", "LEFT", "LEFT", 0)
+    waiter.send_command("LLEN", "mine")
+    cluster.kill(cluster.wait_for_leader())
+    run(cluster, "RPUSH", "new", "a")
+    run(cluster, "RENAME", "new", "jobs")
+    assert [waiter.read_response(), waiter.read_response()] == [b"a", 1]
+
+
+def test_each_message_wakes_one_consumer_of_each_group(cluster: LocalCluster, block: Block) -> None:
+    node = a_follower(cluster)
+    for group in "gh":
+        run(cluster, "XGROUP", "CREATE", "s", group, "$", "MKSTREAM")
+    first, second, other = (
+        block(cluster, node, "XREADGROUP", "GROUP", group, name, "BLOCK", 0, "STREAMS", "s", ">")
+        for group, name in ("ga", "gb", "ha")
+    )
+    run(cluster, "XADD", "s", "1-1", "f", "v")
+    assert first.read_response() == other.read_response() == [[b"s", [[b"1-1", [b"f", b"v"]]]]]
+    run(cluster, "XGROUP", "DESTROY", "s", "g")
+    with pytest.raises(redis.ResponseError, match="NOGROUP"):
+        second.read_response()
+
+
+def test_a_pop_returns_when_its_node_dies_before_the_reply(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options={"return-pops": True})
+    leader, node = cluster.wait_for_leader(), a_follower(cluster)
+    run(cluster, "RPUSH", "jobs", "delivered", "lost")
+    with redis.Redis("127.0.0.1", cluster.port(leader)) as worker:
+        assert worker.lpop("jobs") == b"delivered"
+    connection: Any = redis.Connection(host="127.0.0.1", port=cluster.port(node), protocol=2)
+    connection.connect()
+    cluster.cut(leader, node)
+    connection.send_command("LPOP", "jobs")
+    with redis.Redis("127.0.0.1", cluster.port(leader), socket_timeout=30) as worker:
+        cluster.wait_for(lambda: worker.llen("jobs") == 0, what="the pop", timeout=10)
+        cluster.kill(node)
+        connection.disconnect()
+        assert list(worker.blpop(["jobs"], 20)) == [b"jobs", b"lost"]
+        assert worker.llen("jobs") == 0
