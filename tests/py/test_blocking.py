@@ -100,7 +100,7 @@ def test_a_pop_returns_when_its_node_dies_before_the_reply(start_cluster: StartC
         assert worker.lpop("jobs") == b"delivered"
     connection: Any = redis.Connection(host="127.0.0.1", port=cluster.port(node), protocol=2)
     connection.connect()
-    cluster.cut(leader, node)
+    cluster.delay(3000, links=[(leader, node)])
     connection.send_command("LPOP", "jobs")
     with redis.Redis("127.0.0.1", cluster.port(leader), socket_timeout=30) as worker:
         cluster.wait_for(lambda: worker.llen("jobs") == 0, what="the pop", timeout=10)
