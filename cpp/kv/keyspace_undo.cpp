@@ -68,13 +68,8 @@ Keyspace::Keyspace(Table& table, StateHash& hash) : table_(table), hash_(hash) {
 Keyspace::~Keyspace() = default;
 
 void Keyspace::begin_undoable() {
-  before_ = std::make_unique<Before>(Before{.hash = hash_.sum(),
-                                            .databases = databases_,
-                                            .session_count = session_count_,
-                                            .longest_value = longest_value_,
-                                            .expiry_start = expiry_start_,
-                                            .observer = observer_,
-                                            .changes = {}});
+  before_ = std::make_unique<Before>(hash_.sum(), databases_, session_count_, longest_value_,
+                                     expiry_start_, observer_, HeldChanges());
   if (observer_ != nullptr) observer_ = &before_->changes;
   table_.begin();
   pages_.begin();

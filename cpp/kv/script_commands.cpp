@@ -22,8 +22,14 @@ Reply run_script(const Reading& reading, const Writing* writing, const Request& 
   const ScriptRequest asked(request);
   Scripts& scripts = reading.scripts;
   const bool by_name = request.has(flag::kByName);
-  const Bytes sha1 = by_name ? lower_case(asked.script) : sha1_hex(asked.script);
-  const auto text = by_name ? scripts.text(sha1) : asked.script;
+  BytesView sha1 = asked.script;
+  auto text = by_name ? scripts.text(sha1) : std::nullopt;
+  Bytes computed;  // unless the client sent it in lower case, as most do
+  if (!text) {
+    computed = by_name ? lower_case(asked.script) : sha1_hex(asked.script);
+    sha1 = computed;
+    text = by_name ? scripts.text(sha1) : asked.script;
+  }
   if (!text) return no_such_script();
   const auto head = script_head(*text);
   if (!head) return Reply::error(head.error().context);

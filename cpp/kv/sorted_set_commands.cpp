@@ -138,14 +138,14 @@ Status parse_score_add(Call& call, Request& request) {
     BytesView name;
     std::uint8_t flag;
   };
-  static constexpr Option kOptions[] = {{"NX", flag::kIfMissing},    {"XX", flag::kIfPresent},
-                                        {"GT", flag::kIfGreater},    {"LT", flag::kIfLess},
-                                        {"CH", flag::kCountChanged}, {"INCR", flag::kByIncrement}};
+  static constexpr Option kAddOptions[] = {
+      {"NX", flag::kIfMissing}, {"XX", flag::kIfPresent},    {"GT", flag::kIfGreater},
+      {"LT", flag::kIfLess},    {"CH", flag::kCountChanged}, {"INCR", flag::kByIncrement}};
   std::size_t at = 2;
   for (; at < call.args.size(); ++at) {
     const auto* const option = std::ranges::find_if(
-        kOptions, [&](const Option& known) { return is_option(call.args[at], known.name); });
-    if (option == std::end(kOptions)) break;
+        kAddOptions, [&](const Option& known) { return is_option(call.args[at], known.name); });
+    if (option == std::end(kAddOptions)) break;
     request.flags |= option->flag;
   }
   const Arguments pairs = call.args.subspan(at);
