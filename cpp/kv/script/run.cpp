@@ -1,7 +1,5 @@
 #include "kv/script/run.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -136,10 +134,6 @@ class ScriptRun final : public ScriptHost {
     const Status parsed = parse_request(command, parsing, request);
     reading_.budget.spend(parsing.records);
     if (!parsed) return Reply::error(parsed.error().context);
-    if (parsing.block_ms && command.group == "stream" && asker_.level >= kFunctionsLevel) {
-      return Reply::error(
-          fmt::format("ERR {} command is not allowed with BLOCK option from scripts", words[0]));
-    }
     return run_parsed(request);
   }
 
