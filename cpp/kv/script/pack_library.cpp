@@ -254,7 +254,7 @@ constexpr LuaFunction kMessagePackFunctions[] = {
 // --- struct ---
 
 // One item of a format: "<I4", "c0", "s"...
-struct Item {
+struct FormatItem {
   char kind = '\0';
   std::size_t size = 0;
   std::size_t padding = 0;  // before it
@@ -268,7 +268,7 @@ class Format {
   }
 
   // The next item of what is `at` bytes long so far; nullopt: the end.
-  std::optional<Item> next(std::size_t at) {
+  std::optional<FormatItem> next(std::size_t at) {
     while (!text_.empty()) {
       const char kind = text_.front();
       text_.remove_prefix(1);
@@ -307,8 +307,8 @@ class Format {
     if (!std::has_single_bit(alignment)) luaL_error(lua_, "alignment is not a power of 2");
     return alignment;
   }
-  Item item(char kind, std::size_t at) {
-    Item item{.kind = kind, .big_endian = big_endian_};
+  FormatItem item(char kind, std::size_t at) {
+    FormatItem item{.kind = kind, .big_endian = big_endian_};
     switch (kind) {
       case 'b':
       case 'B':
@@ -355,14 +355,14 @@ class Format {
   bool big_endian_ = false;
 };
 
-void append_ordered(lua_State* lua, std::uint64_t bits, const Item& item, Bytes& out) {
+void append_ordered(lua_State* lua, std::uint64_t bits, const FormatItem& item, Bytes& out) {
   Bytes bytes;
   append_big_endian(bits, item.size, bytes);
   if (!item.big_endian) std::ranges::reverse(bytes);
   append(lua, bytes, out);
 }
 
-std::uint64_t bits_of(const Item& item, BytesView bytes) {
+std::uint64_t bits_of(const FormatItem& item, BytesView bytes) {
   Bytes ordered(bytes);
   if (!item.big_endian) std::ranges::reverse(ordered);
   return big_endian(ordered);
@@ -402,7 +402,7 @@ int pack_struct(lua_State* lua) {
   return 1;
 }
 
-void push_unpacked(lua_State* lua, const Item& item, BytesView bytes) {
+void push_unpacked(lua_State* lua, const FormatItem& item, BytesView bytes) {
   const std::uint64_t bits = bits_of(item, bytes);
   if (item.kind == 'f')
     return lua_pushnumber(lua, std::bit_cast<float>(static_cast<std::uint32_t>(bits)));
