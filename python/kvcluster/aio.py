@@ -14,11 +14,13 @@ from kvcluster.batch import Batch
 from kvcluster.certificates import Tls, context_of
 from kvcluster.collections import Collections
 from kvcluster.commands import Command
+from kvcluster.databases import Databases
 from kvcluster.directory import Address, Sessions, directory_of, parse_address
 from kvcluster.dumps import Dumps
 from kvcluster.errors import CommandError, Unavailable, raise_first
 from kvcluster.functions import Functions
 from kvcluster.pool import Pool
+from kvcluster.queues import Queues
 from kvcluster.replies import (
     Key,
     KeyValue,
@@ -39,7 +41,7 @@ from kvcluster.watch import AsyncWatch, Pursuit
 T = TypeVar("T")
 
 
-class AsyncClient(Collections, Dumps, Functions):
+class AsyncClient(Collections, Databases, Dumps, Functions, Queues):
     """`Client` for asyncio: the same calls, the same promises, awaited. Tasks may share one, and so
     may event loops that run one after another.
 
@@ -50,6 +52,7 @@ class AsyncClient(Collections, Dumps, Functions):
         self,
         nodes: Sequence[str | Address],
         *,
+        db: int = 0,
         timeout: float = 5.0,
         attempt_timeout: float = 1.0,
         username: str | None = None,
@@ -61,6 +64,7 @@ class AsyncClient(Collections, Dumps, Functions):
         self._directory = directory_of(nodes, home)
         self._policy = Policy(timeout, attempt_timeout)
         self._sessions = Sessions() if exactly_once else None
+        self._db = db
         self._username = username
         self._password = password
         self._tls = context_of(tls)
@@ -204,7 +208,7 @@ class AsyncClient(Collections, Dumps, Functions):
     def watch(self, prefix: Key = "", *, from_revision: int | None = None) -> AsyncWatch:
         """As `Client.watch`; it begins with `async with`."""
         pursuit = Pursuit(prefix, from_revision, self._directory, self._policy, time.monotonic)
-        return AsyncWatch(pursuit, self._password, self._tls, self._username)
+        return AsyncWatch(pursuit, self._password, self._tls, self._username, self._db)
 
     async def transaction(self, batch: Batch) -> list[Any]:
         """As `Client.transaction`."""
@@ -347,5 +351,6 @@ class AsyncClient(Collections, Dumps, Functions):
                 username=self._username,
                 password=self._password,
                 tls=self._tls,
+                db=self._db,
             )
         )

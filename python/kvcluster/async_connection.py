@@ -55,13 +55,14 @@ class AsyncConnection:
         password: str | None,
         username: str | None = None,
         tls: ssl.SSLContext | None = None,
+        db: int = 0,
     ) -> AsyncConnection:
         """Connects and greets the node, with the password, within `timeout` seconds; in TLS, if
         there is a context for it.
 
         Raises:
             Unavailable: nobody answers there.
-            CommandError: the password is missing or wrong.
+            CommandError: the password is missing or wrong, or the database is refused.
         """
         name = f"{address[0]}:{address[1]}"
         deadline = time.monotonic() + timeout
@@ -75,7 +76,7 @@ class AsyncConnection:
         connection = cls(address, reader, writer)
         try:
             left = deadline - time.monotonic()
-            check_hello(name, await connection.exchange([hello(password, username)], left))
+            check_hello(name, await connection.exchange(hello(password, username, db), left))
         except BaseException:  # a cancelled one must not stay open either
             await connection.close()
             raise

@@ -8,12 +8,14 @@ from typing import Any
 from kvcluster import commands
 from kvcluster.collections import Collections
 from kvcluster.commands import Command
+from kvcluster.databases import Databases
 from kvcluster.dumps import Dumps
 from kvcluster.functions import Functions
+from kvcluster.queues import Queues
 from kvcluster.replies import Key, Value
 
 
-class Batch(Collections, Dumps, Functions):
+class Batch(Collections, Databases, Dumps, Functions, Queues):
     """A list of commands in the making. Each method appends one and returns the batch itself.
 
     As a **pipeline** it saves round trips and promises nothing else: each command stands for

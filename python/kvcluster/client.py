@@ -14,11 +14,13 @@ from kvcluster.certificates import Tls, context_of
 from kvcluster.collections import Collections
 from kvcluster.commands import Command
 from kvcluster.connection import Connection
+from kvcluster.databases import Databases
 from kvcluster.directory import Address, Sessions, directory_of, parse_address
 from kvcluster.dumps import Dumps
 from kvcluster.errors import CommandError, Unavailable, raise_first
 from kvcluster.functions import Functions
 from kvcluster.pool import Pool
+from kvcluster.queues import Queues
 from kvcluster.replies import (
     Key,
     KeyValue,
@@ -44,7 +46,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class Client(Collections, Dumps, Functions):
+class Client(Collections, Databases, Dumps, Functions, Queues):
     """Talks to a cluster: finds the leader, follows it over elections, applies each write once.
 
     A write goes out inside a session of this client, so that it is sent again after a lost
@@ -53,6 +55,7 @@ class Client(Collections, Dumps, Functions):
 
     Args:
         nodes: `"host:port"` each; one is enough, the others are learned from it.
+        db: the database, 0 to 15.
         timeout: seconds for a whole call, all its attempts together.
         attempt_timeout: seconds for one attempt, before another node is asked.
         username: the user to log in as (`ACL SETUSER`); None: `default`.
@@ -80,6 +83,7 @@ class Client(Collections, Dumps, Functions):
         self,
         nodes: Sequence[str | Address],
         *,
+        db: int = 0,
         timeout: float = 5.0,
         attempt_timeout: float = 1.0,
         username: str | None = None,
@@ -91,6 +95,7 @@ class Client(Collections, Dumps, Functions):
         self._directory = directory_of(nodes, home)
         self._policy = Policy(timeout, attempt_timeout)
         self._sessions = Sessions() if exactly_once else None
+        self._db = db
         self._username = username
         self._password = password
         self._tls = context_of(tls)
@@ -271,7 +276,7 @@ class Client(Collections, Dumps, Functions):
         ...         print(change.revision, change.kind, change.key)
         """
         pursuit = Pursuit(prefix, from_revision, self._directory, self._policy, time.monotonic)
-        return Watch(pursuit, self._password, self._tls, self._username)
+        return Watch(pursuit, self._password, self._tls, self._username, self._db)
 
     def transaction(self, batch: Batch) -> list[Any]:
         """Applies the batch as one entry of the log; one value a command.
@@ -378,6 +383,7 @@ class Client(Collections, Dumps, Functions):
         repeated; of GET, MGET and the like it is known.
 
         Not those that change a connection, as MULTI or READONLY: see `transaction` and `watch`.
+        One that blocks is treated like `blpop`.
         """
         return self._one(commands.raw(words, is_write=is_write))
 
@@ -483,4 +489,5 @@ class Client(Collections, Dumps, Functions):
             username=self._username,
             password=self._password,
             tls=self._tls,
+            db=self._db,
         )

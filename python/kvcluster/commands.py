@@ -7,10 +7,11 @@ described once.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Generic, TypeAlias, TypeVar
 
 from kvcluster import replies
+from kvcluster.blocking import wait_seconds
 from kvcluster.errors import CommandError
 from kvcluster.reading_commands import READING_COMMANDS
 from kvcluster.replies import (
@@ -30,6 +31,9 @@ from kvcluster.replies import (
 T = TypeVar("T")
 U = TypeVar("U")
 Word: TypeAlias = str | bytes
+SUBSCRIBING = frozenset(
+    {"SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE"}
+)
 # They change what a connection answers from then on, or end it; a client uses its own again.
 _OF_ONE_CONNECTION = frozenset(
     {
@@ -41,6 +45,7 @@ _OF_ONE_CONNECTION = frozenset(
         "READONLY",
         "READWRITE",
         "RESET",
+        "SELECT",
         "WATCH",
     }
 )
@@ -59,6 +64,7 @@ class Command(Generic[T]):
         has_session: it brings its own `KV.ONCE`, so that it may be repeated as it is.
         queued: of a transaction: what is sent before its EXEC. When a part brings a session, the
             whole has none.
+        wait_seconds: how long it may block. It then takes no session, since nothing blocks there.
     """
 
     words: tuple[Word, ...]
@@ -68,6 +74,7 @@ class Command(Generic[T]):
     takes_no_session: bool = False
     has_session: bool = False
     queued: tuple[tuple[Word, ...], ...] = ()
+    wait_seconds: float = 0.0
 
     @property
     def frames(self) -> tuple[tuple[Word, ...], ...]:
@@ -77,7 +84,7 @@ class Command(Generic[T]):
     @property
     def takes_session(self) -> bool:
         """Whether it may be sent inside one, and so again."""
-        if not self.is_write or self.has_session or self.takes_no_session:
+        if not self.is_write or self.has_session or self.takes_no_session or self.wait_seconds:
             return False
         return not any(replies.text(words[0]).upper() == "KV.ONCE" for words in self.queued)
 
@@ -100,6 +107,12 @@ def writing(read: Callable[[Reply], T], *words: Value) -> Command[T]:
 def reading(read: Callable[[Reply], T], *words: Value) -> Command[T]:
     """A command that only reads, see `writing`."""
     return Command(tuple(map(_word, words)), read)
+
+
+def blocking(command: Command[T]) -> Command[T]:
+    """The command, allowed to wait for as long as its words say."""
+    seconds = wait_seconds(command.words)
+    return replace(command, wait_seconds=seconds) if seconds else command
 
 
 def _milliseconds(seconds: float) -> int:
@@ -350,10 +363,13 @@ def raw(words: Iterable[Value], *, is_write: bool) -> Command[Any]:
     name = replies.text(sent[0]).upper()
     if name in _OF_ONE_CONNECTION:
         raise CommandError(
-            f"ERR {name} needs a connection of its own: use the client's watch() or transaction()"
+            f"ERR {name} needs a connection of its own: "
+            "use the client's db, watch() or transaction()"
         )
+    if name in SUBSCRIBING:
+        raise CommandError(f"ERR {name} needs a connection of its own: use redis-py or redis-cli")
     writes = is_write and name not in READING_COMMANDS
-    return Command(sent, _same, is_write=writes, has_session=name == "KV.ONCE")
+    return blocking(Command(sent, _same, is_write=writes, has_session=name == "KV.ONCE"))
 
 
 def transaction(parts: Sequence[Command[Any]]) -> Command[list[Any]]:

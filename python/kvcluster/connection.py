@@ -29,10 +29,11 @@ class Connection:
         password: sent before anything else.
         username: whose it is; None: that of `default`.
         tls: whom to trust, and what to show them; None: no TLS.
+        db: the database to select.
 
     Raises:
         Unavailable: nobody answers there.
-        CommandError: the password is missing or wrong.
+        CommandError: the password is missing or wrong, or the database is refused.
     """
 
     def __init__(
@@ -43,6 +44,7 @@ class Connection:
         password: str | None = None,
         username: str | None = None,
         tls: ssl.SSLContext | None = None,
+        db: int = 0,
     ) -> None:
         self.address = address
         self._name = f"{address[0]}:{address[1]}"
@@ -60,7 +62,7 @@ class Connection:
             if tls is not None:
                 self._speak_tls(tls, deadline)
             left = max(deadline - time.monotonic(), _SHORTEST_SECONDS)
-            check_hello(self._name, self.exchange([hello(password, username)], left))
+            check_hello(self._name, self.exchange(hello(password, username, db), left))
         except KvError:
             self.close()
             raise

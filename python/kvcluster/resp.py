@@ -39,11 +39,12 @@ def as_error(reply: Reply) -> Reply | ErrorReply:
     return ErrorReply(str(reply)) if isinstance(reply, hiredis.ReplyError) else reply
 
 
-def hello(password: str | None, username: str | None = None) -> tuple[Word, ...]:
-    """The first command of a connection: RESP3, for maps and booleans, and who it belongs to."""
-    if password is None and username is None:
-        return ("HELLO", "3")
-    return ("HELLO", "3", "AUTH", username or "default", password or "")
+def hello(password: str | None, username: str | None, db: int) -> list[tuple[Word, ...]]:
+    """The first commands of a connection: RESP3, for maps and booleans, its user and database."""
+    greeting: tuple[Word, ...] = ("HELLO", "3")
+    if password is not None or username is not None:
+        greeting += ("AUTH", username or "default", password or "")
+    return [greeting, ("SELECT", str(db))] if db else [greeting]
 
 
 def check_hello(name: str, outcome: Outcome) -> None:
@@ -53,17 +54,18 @@ def check_hello(name: str, outcome: Outcome) -> None:
         name: of the node, for the message.
 
     Raises:
-        CommandError: the password is missing or wrong.
+        CommandError: the password is missing or wrong, or the database is refused.
         Unavailable: everything else.
     """
+    for position, answer in enumerate(outcome.replies):
+        if isinstance(answer, ErrorReply):
+            text = f"{answer.message} ({name})"
+            no_database = position > 0 and answer.meaning is Meaning.REFUSED
+            if no_database or answer.meaning is Meaning.NOTHING_TAKEN:
+                raise CommandError(text)
+            raise Unavailable(text, answer)
     if outcome.lost is not None:
         raise Unavailable(outcome.lost)
-    answer = outcome.replies[0]
-    if isinstance(answer, ErrorReply):
-        text = f"{answer.message} ({name})"
-        if answer.meaning is Meaning.NOTHING_TAKEN:
-            raise CommandError(text)
-        raise Unavailable(text, answer)
 
 
 class ReplyReader:

@@ -18,6 +18,7 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
+from kvcluster.blocking import LONGEST_WAIT_SECONDS
 from kvcluster.commands import Command, Word
 from kvcluster.directory import Address, Directory, Session, Sessions
 from kvcluster.error_reply import ErrorReply, Meaning
@@ -245,7 +246,8 @@ class _Calls:
         part = min(whole, self._policy.attempt_timeout)
         # Where nobody else could be asked, or may be, the answer is worth all the time.
         is_last = len(self._directory.nodes) == 1 or not all(call.repeatable for call in calls)
-        return Attempt(address, frames, whole if calls and is_last else part, part)
+        wait = min(sum(call.command.wait_seconds for call in calls), LONGEST_WAIT_SECONDS)
+        return Attempt(address, frames, wait + (whole if calls and is_last else part), part)
 
     def _look_for_the_leader(self) -> Generator[Step, Outcome, None]:
         """CLUSTER SLOTS names the leader first, then the others."""

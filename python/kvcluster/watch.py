@@ -226,9 +226,11 @@ class Watch:
         password: str | None,
         tls: ssl.SSLContext | None = None,
         username: str | None = None,
+        db: int = 0,
     ) -> None:
         self._pursuit = pursuit
         self._username = username
+        self._db = db
         self._password = password
         self._tls = tls
         self._ready: deque[Change] = deque()
@@ -288,6 +290,7 @@ class Watch:
                     pursuit.begin(),
                     timeout=pursuit.patience,
                     username=self._username,
+                    db=self._db,
                     password=self._password,
                     tls=self._tls,
                 )
@@ -322,9 +325,11 @@ class AsyncWatch:
         password: str | None,
         tls: ssl.SSLContext | None = None,
         username: str | None = None,
+        db: int = 0,
     ) -> None:
         self._pursuit = pursuit
         self._username = username
+        self._db = db
         self._password = password
         self._tls = tls
         self._ready: deque[Change] = deque()
@@ -383,6 +388,7 @@ class AsyncWatch:
                     pursuit.begin(),
                     timeout=pursuit.patience,
                     username=self._username,
+                    db=self._db,
                     password=self._password,
                     tls=self._tls,
                 )

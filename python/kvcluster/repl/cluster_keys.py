@@ -24,13 +24,16 @@ async def keys_with(
     password: str | None,
     tls: ssl.SSLContext | None = None,
     username: str | None = None,
+    db: int = 0,
 ) -> list[str]:
     """The first keys that begin with `prefix`, as the node that is quickest to tell has them.
 
     Its own state is asked, so that one node is enough. Empty: there are none, or no node answers.
     """
     pattern = re.sub(r"([\\*?\[])", r"\\\1", prefix) + "*"
-    asking = [asyncio.create_task(_ask(node, pattern, password, tls, username)) for node in nodes]
+    asking = [
+        asyncio.create_task(_ask(node, pattern, password, tls, username, db)) for node in nodes
+    ]
     try:
         for answer in asyncio.as_completed(asking, timeout=_SECONDS):
             with suppress(KvError):
@@ -50,9 +53,10 @@ async def _ask(
     password: str | None,
     tls: ssl.SSLContext | None,
     username: str | None,
+    db: int,
 ) -> list[str]:
     connection = await AsyncConnection.open(
-        node, timeout=_SECONDS, username=username, password=password, tls=tls
+        node, timeout=_SECONDS, username=username, password=password, tls=tls, db=db
     )
     try:
         scan = ("SCAN", "0", "MATCH", pattern, "COUNT", str(_KEYS_MAX))

@@ -13,6 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import TypeVar
 
 from kvcluster import commands
+from kvcluster.blocking import LONGEST_WAIT_SECONDS, wait_seconds
 from kvcluster.certificates import Tls, context_of
 from kvcluster.client import Client
 from kvcluster.commands import Command, Word
@@ -27,7 +28,6 @@ from kvcluster.watch import Watch
 
 T = TypeVar("T")
 _PROBE_SECONDS = 1.0
-_FOR_EVER_SECONDS = 7 * 86400.0  # a socket takes no more than 24 days
 _ON_ONE_CONNECTION = frozenset(
     {
         "CLIENT",
@@ -79,6 +79,7 @@ class Route:
         self._username = username
         self._password = password
         self._tls = context_of(tls)
+        self.db = 0
         self._client = self._new_client()
         self._connection: Connection | None = None
         self._bound = parse_address(bound) if bound is not None else None
@@ -150,6 +151,12 @@ class Route:
         self._client.close()
         self._client = self._new_client()
 
+    def selected(self, db: int) -> None:
+        """The kept connection has changed to this database; all others follow it."""
+        self.db = db
+        self._client.close()
+        self._client = self._new_client()
+
     def send(self, words: Sequence[bytes]) -> Reply | ErrorReply:
         """One command; its reply, or the error that a node answered.
 
@@ -159,11 +166,13 @@ class Route:
         """
         name = words[0].decode("ascii", "replace").upper()
         words = [words[0].upper(), *words[1:]]
+        if name in commands.SUBSCRIBING:
+            return ErrorReply("ERR this shell cannot subscribe: use redis-cli")
         if (
             self._bound is not None
             or self.state
             or name in _ON_ONE_CONNECTION
-            or _block_ms(words) is not None
+            or wait_seconds(words)
         ):
             return self._send_on_one_connection(name, words)
         self.learn()
@@ -203,7 +212,7 @@ class Route:
     async def keys_with(self, prefix: str) -> list[str]:
         """Some keys that begin so, for completion; see `kvcluster.repl.cluster_keys`."""
         nodes = [self._bound] if self._bound is not None else [*self._known]
-        return await keys_with(prefix, nodes, self._password, self._tls, self._username)
+        return await keys_with(prefix, nodes, self._password, self._tls, self._username, self.db)
 
     @contextmanager
     def watch(self, prefix: str, from_revision: int | None) -> Iterator[Watch]:
@@ -235,6 +244,7 @@ class Route:
             username=self._username,
             password=self._password,
             tls=self._tls or False,
+            db=self.db,
         )
 
     def _connect(self, address: Address, timeout: float) -> Connection:
@@ -244,6 +254,7 @@ class Route:
             username=self._username,
             password=self._password,
             tls=self._tls,
+            db=self.db,
         )
 
     def _each(self, command: Command[T]) -> dict[Address, T | KvError]:
@@ -269,10 +280,8 @@ class Route:
 
     def _send_on_one_connection(self, name: str, words: Sequence[bytes]) -> Reply | ErrorReply:
         connection = self._kept()
-        block_ms = _block_ms(words)
-        patience = _FOR_EVER_SECONDS
-        if block_ms != 0:
-            patience = min(patience, self._timeout + (block_ms or 0) / 1000)
+        wait = 0.0 if "tx" in self.state else wait_seconds(words)
+        patience = min(self._timeout + wait, LONGEST_WAIT_SECONDS)
         outcome = connection.exchange([tuple(words)], patience)
         if outcome.lost is not None:
             queued = "tx" in self.state and name != "EXEC"
@@ -292,6 +301,7 @@ class Route:
             raise Timeout(f"the outcome is unknown: {reply.message}", reply)
         if name == "RESET":
             self._drop()  # it speaks RESP2 from here on, and has forgotten the password
+            self.selected(0)
         return reply
 
     def _kept(self) -> Connection:
@@ -332,12 +342,3 @@ def _ask_each(
 
     with ThreadPoolExecutor(len(addresses)) as pool:
         return dict(zip(addresses, pool.map(safely, addresses), strict=True))
-
-
-def _block_ms(words: Sequence[bytes]) -> int | None:
-    """How long a read of streams asks to wait; 0: for ever; None: not at all."""
-    upper = [word.upper() for word in words]
-    if upper[0] not in (b"XREAD", b"XREADGROUP") or b"BLOCK" not in upper[:-1]:
-        return None
-    wait = upper[upper.index(b"BLOCK") + 1]
-    return int(wait) if wait.isdigit() else None

@@ -63,7 +63,8 @@ class Shell:
     def prompt(self) -> str:
         """Where commands go, and what the connection holds."""
         held = "".join(f"({sign})" for sign in sorted(self.route.state))
-        return f"{self.route.bound or 'kvcluster'}{held}> "
+        db = f"[{self.route.db}]" if self.route.db else ""
+        return f"{self.route.bound or 'kvcluster'}{db}{held}> "
 
     def run(self, line: str) -> bool:
         """Carries the line out, and shows what came of it; whether all is well.
@@ -185,13 +186,20 @@ class Shell:
         queued = reply == b"QUEUED" and "tx" in self.route.state
         if names[0] == "EXEC" and isinstance(reply, list) and len(reply) == len(self._queued):
             self.show(shown_each(reply, self._queued))
+            self._follow_select(self._queued, reply)
         else:
             self.show(shown(reply, () if queued else names))
+            self._follow_select([names], [reply])
         if "tx" not in self.route.state:
             self._queued = []
         elif queued:
             self._queued.append(names)
         return not isinstance(reply, ErrorReply)
+
+    def _follow_select(self, commands: Sequence[Sequence[str]], replies: Sequence[object]) -> None:
+        for words, reply in zip(commands, replies, strict=True):
+            if words[0] == "SELECT" and reply == b"OK":
+                self.route.selected(int(words[1]))
 
     def _as_typed(self, refusal: ErrorReply, typed: str, name: str) -> ErrorReply:
         """Calls the command as it was typed; of one that there is not, says what else there is."""
