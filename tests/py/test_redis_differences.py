@@ -9,6 +9,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,9 @@ import pytest
 
 from compared_collections import UNORDERED, collection_commands, plain_score, without_order
 from compared_computed import COMPUTED_WITH_RIGHTS, computed_command
+from compared_databases import database_commands
 from compared_functions import dumped_values, function_command
+from compared_notifications import EACH_WRITE, Event, Step, without_known_differences
 from compared_scripts import ASKING, LUA, NOT_IN_SCRIPTS
 from compared_streams import TIMED, stream_commands, without_times
 from kvcluster import LocalCluster
@@ -307,6 +310,108 @@ def test_streams_and_their_groups_answer_as_in_redis(both: Both, protocol: str) 
         for command in commands:
             here, there = (comparable(command, server.receive()) for server in both)
             assert here == there, f"seed {seed}: {command}"
+
+
+@pytest.mark.parametrize("protocol", ["2", "3"])
+def test_databases_and_blocking_pops_answer_as_in_redis(both: Both, protocol: str) -> None:
+    found = []
+    for seed in SEEDS:
+        rng = random.Random(f"{seed} {protocol}")
+        commands = [command for _ in range(COMMANDS // 4) for command in database_commands(rng)]
+        for server in both:
+            server.ask(["HELLO", protocol])
+            server.ask(["FLUSHALL"])
+            server.send(commands)
+        for command in commands:
+            here, there = (comparable(command, server.receive()) for server in both)
+            if not alike(here, there):
+                found.append(f"{seed}: {command}: Redis {there!r}, here {here!r}")
+    assert not found, "\n".join(found)
+
+
+def notifications(address: tuple[str, int], classes: str, steps: list[Step]) -> list[list[Event]]:
+    """The keyspace notifications of each step."""
+    with closing(Server(address)) as writer, closing(Server(address)) as listener:
+        writer.ask(["FLUSHALL"])
+        writer.ask(["CONFIG", "SET", "notify-keyspace-events", classes])
+        listener.ask(["PSUBSCRIBE", "*"])
+        commands = [command for step in steps for command in [*step, ["PUBLISH", "step", "done"]]]
+        writer.send(commands)
+        for _ in commands:
+            writer.receive()
+        writer.ask(["CONFIG", "SET", "notify-keyspace-events", ""])
+        return [
+            list(iter(lambda: tuple(listener.receive()[2:]), (b"step", b"done"))) for _ in steps
+        ]
+
+
+def test_each_write_sends_the_notifications_of_redis(
+    cluster_address: tuple[str, int], redis_address: tuple[str, int]
+) -> None:
+    heard = (notifications(at, "KEA", EACH_WRITE) for at in (cluster_address, redis_address))
+    found = [
+        f"{step}: Redis {there}, here {here}"
+        for step, here, there in zip(EACH_WRITE, *heard, strict=True)
+        if here != there
+    ]
+    assert not found, "\n".join(found)
+
+
+@pytest.mark.usefixtures("both")
+def test_keyspace_notifications_are_those_of_redis(
+    cluster_address: tuple[str, int], redis_address: tuple[str, int]
+) -> None:
+    found = []
+    for seed in SEEDS:
+        commands, rng = Commands(seed), random.Random(seed)
+        steps = [commands.draw() for _ in range(COMMANDS)]
+        steps += [[rng.choice(stream_commands(rng, STREAMS))] for _ in range(COMMANDS // 8)]
+        steps += [database_commands(rng) for _ in range(COMMANDS // 8)]
+        heard = (notifications(at, "KAn", steps) for at in (cluster_address, redis_address))
+        for step, here, there in zip(steps, *heard, strict=True):
+            if without_known_differences(step, here) != without_known_differences(step, there):
+                found.append(f"{seed}: {step!s:.200}: Redis {there}, here {here}")
+    assert not found, "\n".join(found)
+
+
+SUBSCRIBER_SCRIPT = """
+UNSUBSCRIBE
+PUNSUBSCRIBE nothing*
+SUNSUBSCRIBE
+SUBSCRIBE
+PUBLISH a nobody
+PUBSUB NUMSUB
+PUBSUB NUMSUB a
+SUBSCRIBE a b a
+PSUBSCRIBE a*
+SSUBSCRIBE a
+PING hello
+GET k
+PUBSUB CHANNELS a*
+PUBSUB NUMSUB a c
+PUBSUB NUMPAT
+PUBSUB SHARDCHANNELS
+PUBSUB SHARDNUMSUB a b
+UNSUBSCRIBE a c
+UNSUBSCRIBE
+PUNSUBSCRIBE
+GET k
+SUNSUBSCRIBE
+GET k
+SUBSCRIBE a
+RESET
+PUBSUB CHANNELS
+PING
+"""
+
+
+@pytest.mark.parametrize("protocol", ["2", "3"])
+def test_a_subscriber_gets_the_bytes_of_redis(both: Both, protocol: str) -> None:
+    commands = [line.split() for line in SUBSCRIBER_SCRIPT.strip().splitlines()]
+    for server in both:
+        server.ask(["HELLO", protocol])
+    here, there = (server.ask_for_bytes(commands).decode() for server in both)
+    assert here == there
 
 
 # What is seldom right by chance, and the words of errors. A line each, in this order.
