@@ -22,6 +22,23 @@ std::optional<std::uint64_t> rank_of(std::int64_t place, std::uint64_t size) {
   return static_cast<std::uint64_t>(place);
 }
 
+// Visits the ranks of the elements that are equal to `wanted`, among the first `most` from an end,
+// until the visitor returns false. False: to go on would keep others waiting.
+template <typename Visitor>
+bool find_elements(const Sequence& list, BytesView wanted, bool backward, std::uint64_t most,
+                   ReplyBudget& budget, const Visitor& visitor) {
+  constexpr std::uint64_t kCountedTogether = 64;
+  std::uint64_t seen = 0;
+  bool fits = true;
+  list.visit(backward ? Direction::kBackward : Direction::kForward, 0, [&](const Item& item) {
+    fits = budget.look(item.value.size() / ReplyBudget::kBytesOfARecord) &&
+           (++seen % kCountedTogether != 0 || may_look_at(budget, kCountedTogether));
+    return fits && (item.value != wanted || visitor(backward ? list.size() - seen : seen - 1)) &&
+           seen < most;
+  });
+  return fits;
+}
+
 // --- reads ---
 
 Reply list_index(const Reading& reading, const Request& request) {
@@ -68,25 +85,15 @@ Reply list_find(const Reading& reading, const Request& request) {
   const std::uint64_t looked_at =
       most == 0 ? list.size() : std::min(list.size(), static_cast<std::uint64_t>(most));
   std::vector<Reply> found;
-  std::uint64_t at = 0;
-  bool fits = true;
-  if (looked_at > 0) {
-    const auto direction = backward ? Direction::kBackward : Direction::kForward;
-    list.visit(direction, 0, [&](const Item& item) {
-      if (at % 64 == 0) fits = may_look_at(reading.budget, 64);
-      if (!fits) return false;
-      if (item.value == request.args[1]) {
-        if (skipped > 0) {
-          --skipped;
-        } else {
-          const std::uint64_t place = backward ? list.size() - 1 - at : at;
-          found.push_back(Reply::integer(static_cast<std::int64_t>(place)));
-        }
-      }
-      const bool enough = count != 0 && std::ssize(found) >= count;
-      return ++at < looked_at && !enough;
-    });
-  }
+  const auto take = [&](std::uint64_t place) {
+    if (skipped == 0) {
+      found.push_back(Reply::integer(static_cast<std::int64_t>(place)));
+    } else {
+      --skipped;
+    }
+    return count == 0 || std::ssize(found) < count;
+  };
+  const bool fits = find_elements(list, request.args[1], backward, looked_at, reading.budget, take);
   if (!fits) return too_many_items();
   if (request.has(flag::kCounted)) return Reply::array(std::move(found));
   return found.empty() ? Reply::nil() : std::move(found.front());
@@ -154,16 +161,15 @@ Reply list_insert(const Writing& writing, const Request& request) {
   if (is_other_type(slot, RecordType::kList)) return wrong_type();
   if (!slot.live) return Reply::integer(0);
   ChangingSequence list(writing.keyspace, collection_in(slot));
-  if (!may_look_at(writing.budget, list.size())) return too_many_items();
-  std::uint64_t rank = 0;
-  bool found = false;
-  list.visit(Direction::kForward, 0, [&](const Item& item) {
-    found = item.value == request.args[1];
-    if (!found) ++rank;
-    return !found;
-  });
-  if (!found) return Reply::integer(-1);
-  if (request.has(flag::kBehind)) ++rank;
+  std::optional<std::uint64_t> pivot;
+  const auto take = [&](std::uint64_t place) {
+    pivot = place;
+    return false;
+  };
+  if (!find_elements(list, request.args[1], false, list.size(), writing.budget, take))
+    return too_many_items();
+  if (!pivot) return Reply::integer(-1);
+  const std::uint64_t rank = *pivot + (request.has(flag::kBehind) ? 1 : 0);
   list.insert(list.at(rank), element(request.args[2]));
   store(writing, key, RecordType::kList, list);
   return Reply::integer(static_cast<std::int64_t>(list.size()));
@@ -184,22 +190,18 @@ Reply list_remove(const Writing& writing, const Request& request) {
   const Slot slot = slot_to_change(writing, key);
   if (is_other_type(slot, RecordType::kList)) return wrong_type();
   ChangingSequence list(writing.keyspace, collection_in(slot));
-  if (!may_look_at(writing.budget, list.size())) return too_many_items();
   const std::int64_t asked = request.numbers[0];
   const bool backward = asked < 0;
   const std::uint64_t most = asked == 0 ? list.size()
                              : backward ? 0 - static_cast<std::uint64_t>(asked)
                                         : static_cast<std::uint64_t>(asked);
   std::vector<std::uint64_t> ranks;
-  std::uint64_t at = 0;
-  if (list.size() > 0) {
-    const auto direction = backward ? Direction::kBackward : Direction::kForward;
-    list.visit(direction, 0, [&](const Item& item) {
-      if (item.value == request.args[1]) ranks.push_back(backward ? list.size() - 1 - at : at);
-      ++at;
-      return ranks.size() < most;
-    });
-  }
+  const auto take = [&](std::uint64_t place) {
+    ranks.push_back(place);
+    return ranks.size() < most;
+  };
+  if (!find_elements(list, request.args[1], backward, list.size(), writing.budget, take))
+    return too_many_items();
   if (ranks.empty()) return Reply::integer(0);
   if (!may_change(writing.budget, ranks.size())) return too_many_items();
   if (!backward) std::ranges::reverse(ranks);  // the last first: the others keep their places

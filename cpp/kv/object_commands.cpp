@@ -94,9 +94,7 @@ Reply copy(const Writing& writing, const Request& request) {
     write_again(writing, source, source.record.value, request.args[1]);
     return Reply::integer(1);
   }
-  if (!may_change(writing.budget, items_of(source.record) / kItemsBuiltAsOne)) {
-    return too_many_items();
-  }
+  if (!may_copy(writing, source.record)) return too_many_items();
   const Bytes value = copy_of_collection(writing, source.record);
   write_again(writing, source, value, request.args[1]);
   return Reply::integer(1);
@@ -197,6 +195,12 @@ Reply memory_usage(const Reading& reading, const Request& request) {
     });
     if (enough) return too_many_records();
     if (seen > 0) bytes += seen_bytes * stream.size() / seen;
+  }
+  if (is_collection(slot.record.type) && !is_stream(slot.record.type)) {
+    const auto samples =
+        std::min(static_cast<std::uint64_t>(request.numbers[0]), items_of(slot.record));
+    if (!may_look_at(reading.budget, samples)) return too_many_items();
+    bytes += bytes_in_pages(reading.keyspace, slot.record, samples);
   }
   return Reply::integer(static_cast<std::int64_t>(bytes));
 }

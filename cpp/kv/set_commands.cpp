@@ -47,6 +47,8 @@ std::expected<std::vector<Bytes>, Reply> combine(const Reading& reading,
   std::vector<Bytes> found;
   const auto add = [&](const Sequence& set, const auto& wanted) {
     if (!may_look_at(reading.budget, set.size())) return false;
+    const std::size_t times = operation == SetOperation::kUnion ? 1 : sets.size();
+    if (!may_copy(reading.budget, set, {.count = set.size()}, times)) return false;
     set.visit(Direction::kForward, 0, [&](const Item& item) {
       const BytesView name = name_of(set, item);
       if (wanted(name)) found.emplace_back(name);
@@ -65,7 +67,7 @@ std::expected<std::vector<Bytes>, Reply> combine(const Reading& reading,
     return found;
   }
   const bool in_all = operation == SetOperation::kIntersection;
-  if (in_all) std::ranges::sort(sets, {}, [](const auto& set) { return set->size(); });
+  if (in_all) std::ranges::stable_sort(sets, {}, [](const auto& set) { return set->size(); });
   const auto others = std::span(sets).subspan(1);
   const auto is_wanted = [&](BytesView name) {
     return std::ranges::all_of(
@@ -127,7 +129,9 @@ Reply set_pop(const Writing& writing, const Request& request) {
   ChangingSequence members(writing.keyspace, collection_in(slot));
   const std::uint64_t count =
       std::min(static_cast<std::uint64_t>(request.numbers[0]), members.size());
-  if (!may_change(writing.budget, count)) return too_many_items();
+  // The first members are as good a sample as any: they are ordered by their hashes.
+  if (!may_change(writing.budget, count) || !may_copy(writing.budget, members, {.count = count}))
+    return too_many_items();
   Random random = random_of(writing.reading());
   std::vector<Reply> popped;
   for (std::uint64_t i = 0; i < count; ++i) {

@@ -36,6 +36,9 @@ class Source {
     }
     return find_name(members_, member).found ? std::optional(weighted(1)) : std::nullopt;
   }
+  [[nodiscard]] bool may_be_copied(ReplyBudget& budget, std::uint64_t times) const {
+    return may_copy(budget, is_set_ ? members_ : scores_.order(), {.count = size()}, times);
+  }
   template <typename Visitor>
   void visit(const Visitor& visitor) const {
     if (is_set_) {
@@ -97,6 +100,7 @@ std::expected<Members, Reply> combine(const Reading& reading, std::span<const By
     if (!may_look_at(reading.budget, 4 * all)) return std::unexpected(too_many_items());
     absl::flat_hash_map<BytesView, double> sums;
     for (const auto& source : sources) {
+      if (!source->may_be_copied(reading.budget, 1)) return std::unexpected(too_many_items());
       source->visit([&](const Scored& each) {
         const auto [place, is_new] = sums.try_emplace(each.member, each.score);
         if (!is_new) place->second = aggregated(place->second, each.score, aggregate);
@@ -106,10 +110,13 @@ std::expected<Members, Reply> combine(const Reading& reading, std::span<const By
     members.assign(sums.begin(), sums.end());
   } else {
     const bool in_all = operation == SetOperation::kIntersection;
-    if (in_all) std::ranges::sort(sources, {}, [](const auto& source) { return source->size(); });
+    if (in_all)
+      std::ranges::stable_sort(sources, {}, [](const auto& source) { return source->size(); });
     const auto others = std::span(sources).subspan(1);
     const std::uint64_t looks = sources.front()->size() * (1 + 4 * others.size());
-    if (!may_look_at(reading.budget, looks)) return std::unexpected(too_many_items());
+    if (!may_look_at(reading.budget, looks) ||
+        !sources.front()->may_be_copied(reading.budget, sources.size()))
+      return std::unexpected(too_many_items());
     sources.front()->visit([&](Scored each) {
       for (const auto& other : others) {
         const auto score = other->score(each.member);

@@ -171,6 +171,10 @@ Status parse_score_increment(Call& call, Request& request) {
 
 // --- ZPOPMIN and its kind, ZREMRANGEBYSCORE and its kind ---
 
+bool may_remove(const Writing& writing, const Sequence& order, Part part) {
+  return may_change(writing.budget, part.count) && may_copy(writing.budget, order, part);
+}
+
 // Takes out some at an end, the outermost first: members and scores, in turn.
 std::vector<Reply> pop_some(ChangingSortedSet& set, bool at_end, std::uint64_t some) {
   std::vector<Reply> popped;
@@ -191,7 +195,8 @@ Reply score_pop(const Writing& writing, const Request& request) {
   if (is_other_type(slot, RecordType::kSortedSet)) return wrong_type();
   ChangingSortedSet set(writing.keyspace, collection_in(slot));
   const std::uint64_t some = std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
-  if (!may_change(writing.budget, some)) return too_many_items();
+  if (!may_remove(writing, set.order(), part_at_end(request.has(flag::kAtEnd), some, set.size())))
+    return too_many_items();
   std::vector<Reply> popped = pop_some(set, request.has(flag::kAtEnd), some);
   if (some > 0) store(writing, key, RecordType::kSortedSet, set);
   keep_popped(writing, request, key, popped);
@@ -215,7 +220,8 @@ Reply score_pop_any(const Writing& writing, const Request& request) {
     if (!slot.live) continue;
     ChangingSortedSet set(writing.keyspace, collection_in(slot));
     const std::uint64_t some = std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
-    if (!may_change(writing.budget, some)) return too_many_items();
+    if (!may_remove(writing, set.order(), part_at_end(request.has(flag::kAtEnd), some, set.size())))
+      return too_many_items();
     std::vector<Reply> popped = pop_some(set, request.has(flag::kAtEnd), some);
     store(writing, key, RecordType::kSortedSet, set);
     keep_popped(writing, request, key, popped);
@@ -245,7 +251,8 @@ Reply score_remove_range(const Writing& writing, const Request& request) {
   if (window.count == 0) return Reply::integer(0);
   ChangingSortedSet set(writing.keyspace, collection_in(slot));
   const bool all = window.count == set.size();
-  if (!all && !may_change(writing.budget, window.count)) return too_many_items();
+  if (!all && !may_remove(writing, set.order(), {window.lowest(set.size()), window.count}))
+    return too_many_items();
   set.erase_ranks(window.lowest(set.size()), window.count);
   store(writing, key, RecordType::kSortedSet, set);
   return Reply::integer(static_cast<std::int64_t>(window.count));
@@ -257,7 +264,9 @@ Reply score_store_range(const Writing& writing, const Request& request) {
   if (is_other_type(source, RecordType::kSortedSet)) return wrong_type();
   const SortedSet set(writing.keyspace, collection_in(source));
   const ScoreWindow window = window_of(set, request, 2);
-  if (!may_change(writing.budget, window.count / kItemsBuiltAsOne)) return too_many_items();
+  if (!may_change(writing.budget, window.count / kItemsBuiltAsOne) ||
+      !may_copy(writing.budget, set.order(), {window.lowest(set.size()), window.count}))
+    return too_many_items();
   std::vector<std::pair<Bytes, double>> copies;
   if (window.count > 0) {
     set.order().visit(window.direction, window.skipped, [&](const Item& item) {

@@ -28,6 +28,28 @@ Bytes copy_of_stream(const Writing& writing, StreamRecord stream) {
   return value;
 }
 
+constexpr std::uint64_t kCopiedBytesOfARecord = ReplyBudget::kReplyBytes / ReplyBudget::kRecords;
+
+Sequence row_below(const Keyspace& keyspace, std::uint64_t root) {
+  const Page page(keyspace.pages().get(root));
+  return {keyspace, page.items(0, page.size()), root};
+}
+
+struct Measured {
+  std::uint64_t items = 0;
+  std::uint64_t bytes = 0;
+};
+
+// It stops once there are more bytes than any command may copy.
+Measured measure(const Sequence& items, Part part) {
+  Measured seen;
+  items.visit(Direction::kForward, part.first, [&](const Item& item) {
+    seen.bytes += encoded_bytes(item);
+    return ++seen.items < part.count && seen.bytes <= ReplyBudget::kReplyBytes;
+  });
+  return seen;
+}
+
 }  // namespace
 
 RootPages pages_of(const Record& record) {
@@ -113,6 +135,34 @@ bool may_change(ReplyBudget& budget, std::uint64_t items) {
   constexpr std::uint64_t kRecordsOfAnItem = 5;
   return items < ReplyBudget::kRecords / kRecordsOfAnItem &&
          budget.look(static_cast<std::size_t>(items * kRecordsOfAnItem));
+}
+
+bool may_copy(ReplyBudget& budget, const Sequence& items, Part part, std::uint64_t times) {
+  if (part.count * times <= 1) return true;  // any single item may be taken
+  if (!budget.look(0)) return false;
+  const Measured seen = measure(items, part);
+  const std::uint64_t records = seen.bytes * times / kCopiedBytesOfARecord;
+  budget.spend(std::min<std::uint64_t>(records, ReplyBudget::kRecords));
+  return records <= ReplyBudget::kRecords;
+}
+
+bool may_copy(const Writing& writing, const Record& record) {
+  return may_change(writing.budget, items_of(record) / kItemsBuiltAsOne) &&
+         std::ranges::all_of(pages_of(record), [&](std::uint64_t root) {
+           const Sequence row = row_below(writing.keyspace, root);
+           return may_copy(writing.budget, row, {.count = row.size()});
+         });
+}
+
+std::uint64_t bytes_in_pages(const Keyspace& keyspace, const Record& record,
+                             std::uint64_t samples) {
+  std::uint64_t bytes = 0;
+  for (const std::uint64_t root : pages_of(record)) {
+    const Sequence row = row_below(keyspace, root);
+    const Measured seen = measure(row, {.count = samples});
+    if (seen.items > 0) bytes += seen.bytes / seen.items * row.size();
+  }
+  return bytes;
 }
 
 }  // namespace kvcluster::kv

@@ -12,7 +12,9 @@
 
 namespace kvcluster::kv {
 
+class Keyspace;
 class ReplyBudget;
+class Sequence;
 struct Slot;
 struct Writing;
 
@@ -52,10 +54,23 @@ struct Part {
   std::uint64_t count = 0;
 };
 [[nodiscard]] Part part_of(std::int64_t first, std::int64_t last, std::uint64_t size);
+// `count` items at one end of `size`.
+[[nodiscard]] inline Part part_at_end(bool last, std::uint64_t count, std::uint64_t size) {
+  return {.first = last ? size - count : 0, .count = count};
+}
 
 // So many items are looked at, or changed. False: it would keep others waiting.
 [[nodiscard]] bool may_look_at(ReplyBudget& budget, std::uint64_t items);
 [[nodiscard]] bool may_change(ReplyBudget& budget, std::uint64_t items);
+// Likewise by their bytes, where items are copied or hashed, `times` each: 64 MiB in all.
+// Requires: their number was allowed.
+[[nodiscard]] bool may_copy(ReplyBudget& budget, const Sequence& items, Part part,
+                            std::uint64_t times = 1);
+// By number and bytes, for copy_of_collection().
+[[nodiscard]] bool may_copy(const Writing& writing, const Record& record);
+// About the bytes of all pages of a record, by the first `samples` items of each row.
+[[nodiscard]] std::uint64_t bytes_in_pages(const Keyspace& keyspace, const Record& record,
+                                           std::uint64_t samples);
 // Those that are written all at once take as long as so many fewer.
 inline constexpr std::uint64_t kItemsBuiltAsOne = 10;
 

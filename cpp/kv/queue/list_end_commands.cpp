@@ -29,6 +29,14 @@ Reply list_push(const Writing& writing, const Request& request) {
   return Reply::integer(static_cast<std::int64_t>(list.size()));
 }
 
+bool may_pop(const Writing& writing, const Request& request, const Sequence& list,
+             std::uint64_t count) {
+  // What may return is pushed again, one by one.
+  const auto may_take = request.has(flag::kMayReturn) ? may_change : may_look_at;
+  return may_take(writing.budget, count) &&
+         may_copy(writing.budget, list, part_at_end(request.has(flag::kAtEnd), count, list.size()));
+}
+
 // Takes out some at an end, the outermost first.
 std::vector<Reply> pop_some(ChangingSequence& list, bool at_end, std::uint64_t count) {
   std::vector<Reply> popped;
@@ -50,7 +58,7 @@ Reply list_pop(const Writing& writing, const Request& request) {
   if (!slot.live) return is_counted ? Reply::nil_array() : Reply::nil();
   ChangingSequence list(writing.keyspace, collection_in(slot));
   const std::uint64_t count = std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
-  if (!may_look_at(writing.budget, count)) return too_many_items();
+  if (!may_pop(writing, request, list, count)) return too_many_items();
   std::vector<Reply> popped = pop_some(list, request.has(flag::kAtEnd), count);
   if (count > 0) store(writing, key, RecordType::kList, list);
   keep_popped(writing, request, key, popped);
@@ -74,7 +82,7 @@ Reply list_pop_any(const Writing& writing, const Request& request) {
     ChangingSequence list(writing.keyspace, collection_in(slot));
     const std::uint64_t count =
         std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
-    if (!may_look_at(writing.budget, count)) return too_many_items();
+    if (!may_pop(writing, request, list, count)) return too_many_items();
     std::vector<Reply> popped = pop_some(list, request.has(flag::kAtEnd), count);
     store(writing, key, RecordType::kList, list);
     keep_popped(writing, request, key, popped);
