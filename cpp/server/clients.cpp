@@ -65,6 +65,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     if (context.key_watches.added() != watches) waiting.tell_watchers_soon();
     after_progress(client);
     close_killed();
+    waiting.unblock();
     return used;
   }
 

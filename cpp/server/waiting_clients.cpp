@@ -95,6 +95,12 @@ void WaitingClients::serve() {
       });
 }
 
+void WaitingClients::unblock() {
+  for (const auto& [connection, answer] : std::exchange(context_.unblocked, {})) {
+    for_each({connection}, [&](Session& session) { session.unblock(answer); });
+  }
+}
+
 void WaitingClients::arm() {
   const bool confirms = !context_.with_unconfirmed_pops.empty() || !sent_pops_.empty();
   if (context_.key_waits.empty() && context_.key_watches.empty() && !confirms) return;
@@ -238,6 +244,9 @@ void WaitingClients::tell_watchers(bool progress) {
     if (revisions > 0) tell_first_ = id + 1;  // who finds none left comes first the next time
     all = client->session.tell_changes(*ring, kWatchOutput - waiting, revisions, progress) && all;
     host_.after_progress(*client);
+  }
+  for (const auto& [connection, keys] : std::exchange(context_.invalidated, {})) {
+    for_each({connection}, [&](Session& session) { session.invalidate(keys); });
   }
   if (!all || revisions == 0) tell_watchers_soon();
 }

@@ -33,6 +33,8 @@ class WaitingClients {
   void arm();
   // Offers blocked clients what has become free for them.
   void serve();
+  // Those that CLIENT UNBLOCK has named.
+  void unblock();
   // Not in the same turn, which would have no end while there is more to tell.
   void tell_watchers_soon();
 

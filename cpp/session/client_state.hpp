@@ -25,6 +25,9 @@ enum class CatchUp : std::uint8_t {
   kHere,    // as far as could be had
 };
 
+// CLIENT REPLY. Messages and other pushes are sent in any mode.
+enum class ReplyMode : std::uint8_t { kOn, kOff, kSkipNext, kSkipThis };
+
 struct ClientState {
   std::uint64_t id = 0;
   std::string address;  // host:port of the client's end
@@ -43,6 +46,7 @@ struct ClientState {
   std::string library_name;
   std::string library_version;
 
+  ReplyMode replies = ReplyMode::kOn;
   Subscribed subscribed;
   bool tracks = false;    // CLIENT TRACKING: key_watches has the rest
   bool readonly = false;  // READONLY: reads see this node's own state

@@ -36,13 +36,13 @@ std::span<const LocalCommand> local_commands() {
       {"auth", "[username] password", kFast | kNoAuth, "connection",
        "Authenticates the connection.", run_auth},
       {"client",
-       "CACHING|GETNAME|ID|INFO|KILL|LIST|NO-EVICT|NO-TOUCH|SETINFO|SETNAME|TRACKING [value [value "
-       "...]]",
+       "CACHING|GETNAME|GETREDIR|ID|INFO|KILL|LIST|NO-EVICT|NO-TOUCH|PAUSE|REPLY|SETINFO|SETNAME|"
+       "TRACKING|TRACKINGINFO|UNBLOCK|UNPAUSE [value [value ...]]",
        0, "connection", "Names connections of this node, tells of them and ends them.", run_client,
-       kQueue, "kill|list|no-evict"},
+       kQueue, "kill|list|no-evict|pause|unblock|unpause"},
       {"cluster", "INFO|KEYSLOT|MYID|NODES|SHARDS|SLOTS [key]", 0, "cluster",
        "The members, their addresses and the leader, for cluster clients.", run_cluster, kQueue},
-      {"command", "[COUNT|DOCS|GETKEYS|INFO] [name [name ...]]", kConnection, "server",
+      {"command", "[COUNT|DOCS|GETKEYS|INFO|LIST] [name [name ...]]", kConnection, "server",
        "The commands of this server, their arity and the positions of their keys.", run_command,
        kQueue},
       {"config", "GET|SET name [value [value ...]]", kAdmin, "server",

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "session/commands_connection.hpp"
+#include "session/commands_tracking.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::session {
@@ -164,6 +165,45 @@ Reply client_kill(const LocalCall& call) {
   return Reply::integer(killed);
 }
 
+// --- other clients: UNBLOCK, PAUSE ---
+
+Reply client_unblock(const LocalCall& call) {
+  if (call.args.size() > 4) return wrong_arity("client|unblock");
+  const BytesView how = call.args.size() == 4 ? call.args[3] : "timeout";
+  const bool fails = equals_ignoring_case(how, "error");
+  if (!fails && !equals_ignoring_case(how, "timeout"))
+    return Reply::error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  const auto id = wire::parse_decimal(call.args[2]);
+  if (!id) return Reply::error("ERR value is not an integer or out of range");
+  if (!call.context.key_waits.contains(static_cast<std::uint64_t>(*id))) return Reply::integer(0);
+  call.context.unblocked.emplace_back(
+      *id, fails ? Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply::nil());
+  return Reply::integer(1);
+}
+
+// A pause that is under way gets no shorter, and holds back no less.
+Reply client_pause(const LocalCall& call) {
+  constexpr std::int64_t kLongestMs = std::int64_t{365} * 24 * 3'600'000;
+  if (call.args.size() > 4) return wrong_arity("client|pause");
+  const BytesView what = call.args.size() == 4 ? call.args[3] : "all";
+  const bool all = equals_ignoring_case(what, "all");
+  if (!all && !equals_ignoring_case(what, "write"))
+    return Reply::error("ERR CLIENT PAUSE mode must be WRITE or ALL");
+  const auto ms = wire::parse_decimal(call.args[2]);
+  if (!ms) return Reply::error("ERR timeout is not an integer or out of range");
+  if (*ms < 0) return Reply::error("ERR timeout is negative");
+  const Instant until =
+      call.context.view.now() + std::chrono::milliseconds(std::min(*ms, kLongestMs));
+  const ClientPause before = call.context.pause.value_or(ClientPause{});
+  call.context.pause = {.until = std::max(until, before.until), .all = all || before.all};
+  return Reply::ok();
+}
+
+Reply client_unpause(const LocalCall& call) {
+  call.context.pause.reset();
+  return Reply::ok();
+}
+
 // --- settings of this connection ---
 
 template <bool ClientState::* field>
@@ -174,50 +214,17 @@ Reply client_switch(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply client_tracking(const LocalCall& call) {
-  KeyWatches& watches = call.context.key_watches;
-  if (equals_ignoring_case(call.args[2], "off")) {
-    watches.stop_tracking(call.client.id);
-    call.client.tracks = false;
-    return Reply::ok();
+Reply client_reply(const LocalCall& call) {
+  ReplyMode& mode = call.client.replies;
+  if (equals_ignoring_case(call.args[2], "on")) {
+    mode = ReplyMode::kOn;
+  } else if (equals_ignoring_case(call.args[2], "off")) {
+    mode = ReplyMode::kOff;
+  } else if (!equals_ignoring_case(call.args[2], "skip")) {
+    return syntax_error();
+  } else if (mode != ReplyMode::kOff) {
+    mode = ReplyMode::kSkipNext;
   }
-  if (!equals_ignoring_case(call.args[2], "on")) return syntax_error();
-  bool opt_in = false;
-  for (const BytesView option : call.args.subspan(3)) {
-    // Without the other two it is told more than it needs, which does no harm.
-    opt_in = opt_in || equals_ignoring_case(option, "optin");
-    if (equals_ignoring_case(option, "optin") || equals_ignoring_case(option, "optout") ||
-        equals_ignoring_case(option, "noloop")) {
-      continue;
-    }
-    return Reply::error(
-        "ERR CLIENT TRACKING knows OPTIN, OPTOUT and NOLOOP; KV.WATCH pushes the changes of a "
-        "prefix");
-  }
-  if (call.client.version != wire::RespVersion::kResp3) {
-    return Reply::error(
-        "ERR CLIENT TRACKING sends pushes, which RESP2 has not: send HELLO 3 first");
-  }
-  const replica::ChangeRing* const ring = call.context.view.changes();
-  if (call.context.options.watch_buffer_bytes == 0) {
-    return Reply::error("ERR this node keeps no changes: it runs with --watch-buffer-bytes 0");
-  }
-  if (ring == nullptr) return Reply::error("TRYAGAIN the state of this node is being repaired");
-  watches.track(call.client.id, ring->last().next(), opt_in);
-  call.client.tracks = true;
-  return Reply::ok();
-}
-
-Reply client_caching(const LocalCall& call) {
-  const bool yes = equals_ignoring_case(call.args[2], "yes");
-  if (!yes && !equals_ignoring_case(call.args[2], "no")) return syntax_error();
-  HeldKeys* const held = call.context.key_watches.held(call.client.id);
-  if (held == nullptr) {
-    return Reply::error(
-        "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
-        "OPTOUT mode enabled");
-  }
-  held->caching = yes;
   return Reply::ok();
 }
 
@@ -274,6 +281,7 @@ Reply run_client(const LocalCall& call) {
        [](const LocalCall& c) {
          return c.client.name.empty() ? Reply::nil() : Reply::bulk(c.client.name);
        }},
+      {"getredir", 2, client_get_redirection},
       {"id", 2,
        [](const LocalCall& c) { return Reply::integer(static_cast<std::int64_t>(c.client.id)); }},
       {"info", 2, client_info},
@@ -281,9 +289,14 @@ Reply run_client(const LocalCall& call) {
       {"list", -2, client_list},
       {"no-evict", 3, client_switch<&ClientState::no_evict>, true},
       {"no-touch", 3, client_switch<&ClientState::no_touch>, true},
+      {"pause", -3, client_pause, true},
+      {"reply", 3, client_reply, true},
       {"setinfo", 4, client_set_info, true},
       {"setname", 3, client_set_name, true},
       {"tracking", -3, client_tracking, true},
+      {"trackinginfo", 2, client_tracking_info},
+      {"unblock", -3, client_unblock, true},
+      {"unpause", 2, client_unpause, true},
   };
   const auto count = static_cast<int>(call.args.size());
   for (const Subcommand& subcommand : kSubcommands) {

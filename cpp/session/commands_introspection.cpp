@@ -82,6 +82,35 @@ Reply config_get(const LocalCall& call) {
   return Reply::map(std::move(found));
 }
 
+// `filter`: nothing, or FILTERBY, a kind and a value.
+Reply command_list(Args filter) {
+  const auto is_by = [&](BytesView kind) {
+    return filter.size() == 3 && equals_ignoring_case(filter[0], "filterby") &&
+           equals_ignoring_case(filter[1], kind);
+  };
+  if (!filter.empty() && !is_by("module") && !is_by("aclcat") && !is_by("pattern"))
+    return Reply::error("ERR syntax error");
+  std::vector<Reply> names;
+  std::size_t steps = 0;
+  for (const kv::Command* command : all_commands()) {
+    std::vector<Bytes> words = kv::subcommands(*command);
+    words.emplace_back();  // the command itself
+    for (const Bytes& word : words) {
+      const Bytes name = full_name(*command, word);
+      const auto is_wanted = [&](BytesView category) {
+        return equals_ignoring_case(filter[2], category.substr(1));
+      };
+      if (filter.empty() ||
+          (is_by("aclcat") && std::ranges::any_of(categories(*command, word), is_wanted)) ||
+          (is_by("pattern") &&
+           kv::glob_matches(filter[2].substr(0, kv::kMaxPatternBytes), name, steps))) {
+        names.push_back(Reply::bulk(name));
+      }
+    }
+  }
+  return Reply::array(std::move(names));
+}
+
 Answer config_set(const LocalCall& call) {
   const Args pairs = call.args.subspan(2);
   if (pairs.empty() || pairs.size() % 2 != 0) return wrong_arity("config|set");
@@ -121,6 +150,7 @@ Reply run_command(const LocalCall& call) {
       !equals_ignoring_case(subcommand, "getkeys")) {
     return Reply::error("ERR more names than there are commands");
   }
+  if (equals_ignoring_case(subcommand, "list")) return command_list(rest);
   if (equals_ignoring_case(subcommand, "docs")) return command_docs(rest);
   if (equals_ignoring_case(subcommand, "info")) {
     if (rest.empty()) return all_command_infos();
@@ -132,7 +162,7 @@ Reply run_command(const LocalCall& call) {
     return rest.empty() ? wrong_arity("command|getkeys") : command_keys(rest);
   }
   return unknown_subcommand("COMMAND", subcommand,
-                            std::array<BytesView, 4>{"count", "docs", "getkeys", "info"});
+                            std::array<BytesView, 5>{"count", "docs", "getkeys", "info", "list"});
 }
 
 Reply run_info(const LocalCall& call) {

@@ -53,6 +53,9 @@ class KeyWaits {
 
   [[nodiscard]] std::size_t size() const { return waits_.size(); }
   [[nodiscard]] bool empty() const { return waits_.empty(); }
+  [[nodiscard]] bool contains(std::uint64_t connection) const {
+    return waits_.contains(connection);
+  }
   [[nodiscard]] std::size_t line_length(const kv::AwaitedKey& key) const;
   [[nodiscard]] std::vector<std::uint64_t> all() const;
   // The connections whose time is over, each once.

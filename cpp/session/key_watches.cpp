@@ -15,6 +15,12 @@ void HeldKeys::hold(BytesView key, std::uint64_t reply) {
   if (is_new) key_bytes += key.size();
 }
 
+bool HeldKeys::may_hold(BytesView key) const {
+  return replies.contains(key) || std::ranges::any_of(tracking.prefixes, [key](BytesView prefix) {
+           return key.starts_with(prefix);
+         });
+}
+
 void HeldKeys::forget(BytesView key) {
   const auto found = replies.find(key);
   if (found == replies.end() || found->second >= asked) return;
@@ -74,11 +80,17 @@ std::size_t KeyWatches::remove_prefixes(std::uint64_t connection) {
   return remove_if(connection, [](const KeyWatch& watch) { return watch.held == nullptr; });
 }
 
+void KeyWatches::remove_pushing(std::uint64_t connection) {
+  remove_if(connection, [](const KeyWatch& watch) {
+    return watch.held == nullptr || watch.held->tracking.redirect == 0;
+  });
+}
+
 void KeyWatches::stop_tracking(std::uint64_t connection) {
   remove_if(connection, [](const KeyWatch& watch) { return watch.held != nullptr; });
 }
 
-void KeyWatches::track(std::uint64_t connection, Index from, bool opt_in) {
+void KeyWatches::track(std::uint64_t connection, Index from, Tracking tracking) {
   HeldKeys* known = held(connection);
   if (known == nullptr) {
     add(connection, {}, from);
@@ -86,7 +98,8 @@ void KeyWatches::track(std::uint64_t connection, Index from, bool opt_in) {
     watch.held = std::make_unique<HeldKeys>();
     known = watch.held.get();
   }
-  known->opt_in = opt_in;
+  known->caching = false;
+  known->tracking = std::move(tracking);
 }
 
 HeldKeys* KeyWatches::held(std::uint64_t connection) {

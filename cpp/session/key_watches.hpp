@@ -17,6 +17,21 @@
 
 namespace kvcluster::session {
 
+// The options of CLIENT TRACKING ON.
+struct Tracking {
+  enum class Mode : std::uint8_t {
+    kReads,
+    kOptIn,      // only the reads that follow CLIENT CACHING
+    kOptOut,     // all others
+    kBroadcast,  // all keys with one of the prefixes, read or not
+  };
+  Mode mode = Mode::kReads;
+  std::vector<Bytes> prefixes{};
+  std::uint64_t redirect = 0;  // the connection that is told; 0: this one
+  bool no_loop =
+      false;  // only shown: entries do not name their client, so it hears of its own writes
+};
+
 // CLIENT TRACKING: the keys whose values a client may hold in its own memory.
 struct HeldKeys {
   static constexpr std::size_t kMost = 100'000;
@@ -28,8 +43,11 @@ struct HeldKeys {
   void forget(BytesView key);
   void forget_all();
 
-  bool opt_in = false;   // only what follows CLIENT CACHING YES
-  bool caching = false;  // it came
+  [[nodiscard]] bool may_hold(BytesView key) const;
+
+  Tracking tracking;
+  bool caching = false;    // CLIENT CACHING came
+  bool is_broken = false;  // the connection that it redirects to has gone
   // By key, the number of the newest reply that may tell its value.
   std::map<Bytes, std::uint64_t, std::less<>> replies{};
   std::size_t key_bytes = 0;
@@ -57,13 +75,15 @@ class KeyWatches {
   void add(std::uint64_t connection, BytesView prefix, Index from, kv::Database database = 0);
   [[nodiscard]] bool has(std::uint64_t connection, BytesView prefix) const;
   // Begins, or goes on in another mode.
-  void track(std::uint64_t connection, Index from, bool opt_in);
+  void track(std::uint64_t connection, Index from, Tracking tracking);
   void stop_tracking(std::uint64_t connection);
   // nullptr: this connection does not track keys.
   [[nodiscard]] HeldKeys* held(std::uint64_t connection);
   // Of all kinds; or of KV.WATCH, one or all. How many there were.
   std::size_t remove(std::uint64_t connection);
   std::size_t remove(std::uint64_t connection, BytesView prefix);
+  // All that need RESP3.
+  void remove_pushing(std::uint64_t connection);
   std::size_t remove_prefixes(std::uint64_t connection);
 
   [[nodiscard]] bool empty() const { return by_connection_.empty(); }

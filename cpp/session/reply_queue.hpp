@@ -32,6 +32,7 @@ class ReplyQueue {
     wire::RespVersion version = wire::RespVersion::kResp2;
     std::uint16_t hash_slot = 0;
     bool returns_pop = false;  // as kv::RequestInfo has it
+    bool is_silent = false;    // CLIENT REPLY
     std::uint32_t receivers = 0;
     std::size_t values = 0;  // as kv::RequestInfo has it
     std::size_t request_bytes = 0;

@@ -17,19 +17,11 @@ namespace {
 
 using Mode = replica::RequestBatch::Mode;
 
-// Values are taken for about so large until others are met, or known to be in the state.
-constexpr std::size_t kUsualValue = std::size_t{1} << 20U;
 // What a node answers by itself is about few things. Some of it costs far more than its bytes.
 constexpr std::size_t kMostLocalArguments = 1024;
 // After so long with one client the others have their turn.
 constexpr auto kLongestTurn = std::chrono::milliseconds(2);
 constexpr auto kRest = std::chrono::milliseconds(1);
-// A large value is expected again for about so many smaller ones.
-constexpr std::size_t kForgetting = 16;
-// Whatever the last ones were, the next ones may be larger: each is taken for this part of a usual
-// one at least, so that all that are on their way stay below what closes a connection
-// (server/clients.cpp).
-constexpr std::size_t kLeastShare = 3;
 
 wire::RespLimits limits_before_auth(const settings::ClientLimits& limits) {
   wire::RespLimits wire = wire::RespLimits::before_auth();
@@ -73,8 +65,7 @@ Session::Session(std::uint64_t id, std::string address, SessionContext& context,
       replies_(output),
       parser_(limits_before_auth(context.options.client_limits)),
       transaction_(context.options.client_limits.max_query_buffer,
-                   context.options.limits.max_transaction_commands),
-      large_value_bytes_(kUsualValue) {
+                   context.options.limits.max_transaction_commands) {
   KV_CHECK(id < (std::uint64_t{1} << (64 - kNumberBits)), "a connection's id is below 2^40");
   KV_CHECK(context.options.client_limits.max_pipeline_depth < kNumberMask,
            "numbers of pending replies must differ");
@@ -133,8 +124,7 @@ std::size_t Session::feed(BytesView input) {
       case wire::RespParser::Outcome::kCommand: {
         constexpr std::size_t kLongestName = 32;
         client_.last_command.assign(parser_.args()[0].substr(0, kLongestName));
-        execute(parser_.args());
-        if (catching_up_) return used;  // it comes again
+        if (!execute_or_wait(parser_.args())) return used;
         break;
       }
       case wire::RespParser::Outcome::kEmpty:
@@ -162,6 +152,33 @@ void Session::rest_after_long_turn() {
   const Instant now = context_.view.now();
   if (now - client_.last_used <= kLongestTurn) return;
   client_.held_until = std::max(client_.held_until, now + kRest);
+}
+
+// False: the command is to be parsed again, later.
+bool Session::execute_or_wait(Args args) {
+  if (context_.pause && waits_for_pause(args[0])) return false;
+  execute(args);
+  if (catching_up_) return false;
+  if (client_.tracks) end_caching(args[0]);
+  if (client_.replies == ReplyMode::kSkipThis) client_.replies = ReplyMode::kOn;
+  if (client_.replies == ReplyMode::kSkipNext) client_.replies = ReplyMode::kSkipThis;
+  return true;
+}
+
+bool Session::waits_for_pause(BytesView name) {
+  constexpr auto kLookAgain = std::chrono::milliseconds(20);  // for CLIENT UNPAUSE
+  const ClientPause pause = *context_.pause;
+  const Instant now = context_.view.now();
+  if (now >= pause.until) {
+    context_.pause.reset();
+    return false;
+  }
+  const kv::Command* const command = kv::find_data_command(name);
+  const bool may_write = command != nullptr ? !command->has(kv::Command::kReadonly)
+                                            : equals_ignoring_case(name, "exec");
+  if (!pause.all && !may_write) return false;
+  client_.held_until = std::min(pause.until, now + kLookAgain);
+  return true;
 }
 
 void Session::execute(Args args) {
@@ -221,7 +238,7 @@ void Session::run_local(const LocalCommand& command, Args args) {
   if (const auto* const request = std::get_if<LogRequest>(&answer)) return propose(*request);
   apply_limits();
   // HELLO 2: no push may follow.
-  if (client_.version == wire::RespVersion::kResp2) context_.key_watches.remove(client_.id);
+  if (client_.version == wire::RespVersion::kResp2) context_.key_watches.remove_pushing(client_.id);
   // AUTH, as somebody who may do less.
   if (client_.rights != rights && client_.rights != nullptr) end_forbidden_watches();
   reply(std::get<kv::Reply>(answer));
@@ -395,94 +412,6 @@ std::uint16_t Session::slot_of(BytesView key) const {
 // EXEC would not notice that a value was older than the revision that WATCH found.
 Mode Session::read_mode() const {
   return client_.readonly && transaction_.watched().empty() ? Mode::kLocalRead : Mode::kRead;
-}
-
-std::uint64_t Session::commit(Mode mode, ReplyQueue::Waiting waiting) {
-  switch (mode) {
-    case Mode::kWrite:
-      ++context_.counters.writes;
-      break;
-    case Mode::kRead:
-      ++context_.counters.reads;
-      break;
-    case Mode::kLocalRead:
-      ++context_.counters.local_reads;
-      break;
-  }
-  // All that came in one turn is answered at once, before the client takes any of it.
-  constexpr std::size_t kMost = kv::ReplyBudget::kReplyBytes;
-  const std::size_t expected = waiting.values == kv::RequestInfo::kWholeReply
-                                   ? kMost
-                                   : std::min(waiting.values * large_value_bytes_, kMost);
-  waiting.version = client_.version;
-  waiting.request_bytes += context_.batch.open_bytes();
-  waiting.bytes = waiting.request_bytes + expected;
-  request_bytes_ += waiting.request_bytes;
-  // What is written now may be read next.
-  large_value_bytes_ = std::max(large_value_bytes_, context_.batch.open_bytes());
-  under_way_bytes_ += waiting.bytes;
-  const std::uint64_t number = replies_.add_waiting(waiting);
-  const std::uint64_t id = (client_.id << kNumberBits) | (number & kNumberMask);
-  context_.batch.commit(id, client_.id, mode,
-                        mode == Mode::kLocalRead ? client_.min_index : Index{});
-  return id;
-}
-
-void Session::complete(replica::Completion&& completion) {
-  if (connection_of(completion.id) != client_.id) return;
-  const ReplyQueue::Waiting* const found = replies_.find(completion.id, kNumberMask);
-  if (found == nullptr) return;
-  const ReplyQueue::Waiting waiting = *found;
-  const std::uint64_t id = completion.id;
-  const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
-  if (completion.outcome == replica::Completion::Outcome::kUncertain) {
-    ++context_.counters.uncertain;
-  }
-  if (replied && waiting.returns_pop) note_pop(completion);
-  const Index index = replied ? completion.index : Index{};
-  if (replied && waiting.kind == ReplyKind::kPlain) {
-    // Its memory is free as soon as it is written out: there may be many large ones.
-    const kv::Reply taken = std::move(completion.reply);
-    return answer(id, waiting, taken);
-  }
-  kv::Reply reply = replied
-                        ? std::move(completion.reply)
-                        : completion_reply(context_.view, std::move(completion), waiting.hash_slot);
-  if (waiting.kind == ReplyKind::kBlocking) return complete_blocked(reply, index);
-  if (waiting.kind == ReplyKind::kCatchUp) return caught_up(id, waiting, std::move(reply));
-  if (waiting.kind != ReplyKind::kPlain) reply = finish(waiting, id, std::move(reply));
-  answer(id, waiting, reply);
-}
-
-void Session::answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, const kv::Reply& reply) {
-  count_error(reply);
-  Bytes& out = replies_.fill(id, kNumberMask);
-  const std::size_t before = out.size();
-  wire::encode_reply(reply, waiting.version, out);
-  request_bytes_ -= waiting.request_bytes;
-  under_way_bytes_ -= waiting.bytes;
-  if (waiting.values > 0 && waiting.values != kv::RequestInfo::kWholeReply) {
-    large_value_bytes_ = std::max({(out.size() - before) / waiting.values,
-                                   large_value_bytes_ - large_value_bytes_ / kForgetting,
-                                   kUsualValue / kLeastShare});
-  }
-  replies_.filled();
-}
-
-void Session::reply(const kv::Reply& reply) {
-  count_error(reply);
-  wire::encode_reply(reply, client_.version, replies_.add_ready());
-}
-
-void Session::reply_ok() { wire::encode_ok(replies_.add_ready()); }
-
-void Session::reply_error(BytesView text) {
-  ++context_.counters.errors;
-  wire::encode_error(text, replies_.add_ready());
-}
-
-void Session::count_error(const kv::Reply& reply) {
-  if (reply.is_error()) ++context_.counters.errors;
 }
 
 // As a connection begins, and after RESET.

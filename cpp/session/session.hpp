@@ -68,6 +68,8 @@ class Session {
   void take_sent_pops(std::vector<Index>& pops);
   // A message to a subscriber: `words` are so many bulk strings, encoded.
   void push_message(std::size_t count, BytesView words);
+  // CLIENT TRACKING, of this client or one that redirects to it. `keys`: an array; nil: all.
+  void invalidate(const kv::Reply& keys);
   // Waits on a linearizable connection, which needs a quorum to be there.
   [[nodiscard]] bool waits_for_cluster() const { return waiting() && !blocked_->is_local; }
   // Pushes to whoever watches keys, until the output has grown by `room`, or so many `revisions`
@@ -94,6 +96,11 @@ class Session {
   static constexpr unsigned kNumberBits = 24;
   static constexpr std::uint64_t kNumberMask = (std::uint64_t{1} << kNumberBits) - 1;
 
+  // Values are taken for about so large until others are met, or known to be in the state.
+  static constexpr std::size_t kUsualValue = std::size_t{1} << 20U;
+
+  [[nodiscard]] bool execute_or_wait(Args args);
+  [[nodiscard]] bool waits_for_pause(BytesView name);
   void rest_after_long_turn();
   void execute(Args args);
   void dispatch(const LocalCommand* local, Args args);
@@ -127,6 +134,8 @@ class Session {
             std::size_t& revisions, Bytes& out);
   // session_tracking.cpp
   void note_held_keys(Args args);
+  void send_invalidation(HeldKeys& held, kv::Reply keys, Bytes& out);
+  void end_caching(BytesView command);
   void note_held_keys_of_transaction();
   bool tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
                  std::size_t& revisions, Bytes& out);
@@ -179,6 +188,7 @@ class Session {
   std::uint64_t commit(replica::RequestBatch::Mode mode, ReplyQueue::Waiting waiting);
   [[nodiscard]] replica::RequestBatch::Mode read_mode() const;
 
+  [[nodiscard]] bool is_silent() const { return client_.replies != ReplyMode::kOn; }
   // A reply that is known at once.
   void reply(const kv::Reply& reply);
   void reply_ok();
@@ -194,10 +204,10 @@ class Session {
   ReplyQueue replies_;
   wire::RespParser parser_;
   Transaction transaction_;
-  std::size_t request_bytes_ = 0;      // requests without an answer
-  std::size_t under_way_bytes_ = 0;    // likewise, and what their answers may come to
-  std::size_t large_value_bytes_;      // what the next value may take, by those of late
-  bool limits_authenticated_ = false;  // which limits the parser has
+  std::size_t request_bytes_ = 0;                // requests without an answer
+  std::size_t under_way_bytes_ = 0;              // likewise, and what their answers may come to
+  std::size_t large_value_bytes_ = kUsualValue;  // what the next value may take, by those of late
+  bool limits_authenticated_ = false;            // which limits the parser has
 
   // The newest users are on their way: nothing is parsed meanwhile.
   bool catching_up_ = false;

@@ -5,7 +5,9 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "base/memory_share.hpp"
@@ -19,6 +21,12 @@
 #include "session/node_view.hpp"
 
 namespace kvcluster::session {
+
+// CLIENT PAUSE: this node reads no writes of its clients, or no commands at all.
+struct ClientPause {
+  Instant until{};
+  bool all = false;
+};
 
 struct SessionContext {
   NodeView& view;
@@ -35,6 +43,10 @@ struct SessionContext {
   std::set<std::uint64_t> with_unconfirmed_pops{};  // connections
   std::map<std::uint64_t, ClientState*> clients{};  // by id; each session keeps its own
   std::vector<std::uint64_t> killed{};              // to be closed at once
+  // Likewise for the owner of the sessions, by connection: see Session::unblock() and invalidate().
+  std::vector<std::pair<std::uint64_t, kv::Reply>> unblocked{};
+  std::vector<std::pair<std::uint64_t, kv::Reply>> invalidated{};
+  std::optional<ClientPause> pause{};
 };
 
 // All connections when users were changed, for Session::users_changed(); else none.

@@ -13,24 +13,29 @@
 namespace kvcluster::session {
 namespace {
 
-void append_invalidate(std::span<const Bytes> keys, Bytes& out) {
+void append_tracking_push(BytesView kind, const kv::Reply& what, Bytes& out) {
   wire::encode_push_head(2, out);
-  wire::encode_bulk("invalidate", out);
-  wire::encode_array_head(keys.size(), out);
-  for (const Bytes& key : keys) wire::encode_bulk(key, out);
+  wire::encode_bulk(kind, out);
+  wire::encode_reply(what, wire::RespVersion::kResp3, out);
 }
 
-void append_invalidate_all(Bytes& out) {
-  wire::encode_push_head(2, out);
-  wire::encode_bulk("invalidate", out);
-  wire::encode_nil(wire::RespVersion::kResp3, out);
+// Whether the keys of the next read are to be noted.
+bool notes_read(const HeldKeys& held) {
+  const Tracking::Mode mode = held.tracking.mode;
+  return mode != Tracking::Mode::kBroadcast && held.caching == (mode == Tracking::Mode::kOptIn);
+}
+
+// A prefix may cover keys whose names the user must not learn.
+bool may_be_told(const kv::UserRights* rights, BytesView key) {
+  std::size_t steps = 0;
+  return rights == nullptr || rights->may_see(key, steps);
 }
 
 }  // namespace
 
 void Session::note_held_keys(Args args) {
   HeldKeys* const held = context_.key_watches.held(client_.id);
-  if (held == nullptr || (held->opt_in && !held->caching)) return;
+  if (held == nullptr || !notes_read(*held)) return;
   for (const BytesView key : keys_of(*kv::find_data_command(args[0]), args)) {
     if (transaction_.active()) {
       held_in_transaction_.emplace_back(key);
@@ -38,7 +43,6 @@ void Session::note_held_keys(Args args) {
       held->hold(key, replies_.next_number());
     }
   }
-  if (!transaction_.active()) held->caching = false;
 }
 
 void Session::note_held_keys_of_transaction() {
@@ -46,7 +50,37 @@ void Session::note_held_keys_of_transaction() {
   HeldKeys* const held = context_.key_watches.held(client_.id);
   if (held == nullptr) return;
   for (const Bytes& key : keys) held->hold(key, replies_.next_number());
-  held->caching = false;
+}
+
+// CLIENT CACHING counts for the next command, or transaction.
+void Session::end_caching(BytesView command) {
+  HeldKeys* const held = context_.key_watches.held(client_.id);
+  if (held != nullptr && !transaction_.active() && !equals_ignoring_case(command, "client"))
+    held->caching = false;
+}
+
+void Session::send_invalidation(HeldKeys& held, kv::Reply keys, Bytes& out) {
+  const std::uint64_t other = held.tracking.redirect;
+  if (other == 0) return append_tracking_push("invalidate", keys, out);
+  held.is_broken = !context_.clients.contains(other);
+  if (!held.is_broken) {
+    context_.invalidated.emplace_back(other, std::move(keys));
+  } else if (client_.version == wire::RespVersion::kResp3) {
+    append_tracking_push("tracking-redir-broken",
+                         kv::Reply::integer(static_cast<std::int64_t>(other)), out);
+  }
+}
+
+// RESP2 has no pushes: there it is a message, to a subscriber.
+void Session::invalidate(const kv::Reply& keys) {
+  if (client_.version == wire::RespVersion::kResp3)
+    return append_tracking_push("invalidate", keys, replies_.between_replies());
+  if (client_.subscribed.empty()) return;
+  Bytes words;
+  wire::encode_bulk("message", words);
+  wire::encode_bulk("__redis__:invalidate", words);
+  wire::encode_reply(keys, client_.version, words);
+  push_message(3, words);
 }
 
 bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
@@ -54,7 +88,7 @@ bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::s
   HeldKeys& held = *watch.held;
   std::vector<Bytes> changed;
   while (watch.cursor.next <= ring.last()) {
-    if (held.replies.empty() && !held.all) {
+    if (held.replies.empty() && held.tracking.prefixes.empty() && !held.all) {
       watch.cursor = {.next = ring.last().next()};
       return true;
     }
@@ -68,7 +102,7 @@ bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::s
     const bool only_waits = waiting() && replies_.size() == 1;
     if (replies_.first_waiting() < held.asked && !only_waits) return false;
     if (std::exchange(held.all, false)) {
-      append_invalidate_all(out);
+      send_invalidation(held, kv::Reply::nil(), out);
       held.forget_all();
       watch.cursor = {.next = held.told_by.next()};
       continue;
@@ -77,7 +111,8 @@ bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::s
     changed.clear();
     const auto revision = ring.read(watch.cursor, [&](const kv::Change& change) {
       revisions -= std::min<std::size_t>(revisions, 1);
-      if (held.replies.contains(change.key)) changed.emplace_back(change.key);
+      if (held.may_hold(change.key) && may_be_told(client_.rights.get(), change.key))
+        changed.emplace_back(change.key);
     });
     if (revision && *revision > held.told_by) {  // applied since
       watch.cursor = before;
@@ -85,7 +120,9 @@ bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::s
       continue;
     }
     if (changed.empty()) continue;
-    append_invalidate(changed, out);
+    std::vector<kv::Reply> keys;
+    std::ranges::transform(changed, std::back_inserter(keys), kv::Reply::bulk);
+    send_invalidation(held, kv::Reply::array(std::move(keys)), out);
     for (const Bytes& key : changed) held.forget(key);
   }
   return true;

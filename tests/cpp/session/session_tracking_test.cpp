@@ -136,7 +136,8 @@ TEST_F(SessionTracking, EndsWhenToldAndNotWithAWatch) {
 TEST_F(SessionTracking, NeedsPushes) {
   EXPECT_TRUE(ask({"CLIENT", "TRACKING", "ON"}).starts_with("-ERR CLIENT TRACKING sends pushes"));
   track();
-  EXPECT_TRUE(ask({"CLIENT", "TRACKING", "ON", "BCAST"}).starts_with("-ERR CLIENT TRACKING knows"));
+  EXPECT_TRUE(
+      ask({"CLIENT", "TRACKING", "ON", "BCAST"}).starts_with("-ERR You can't switch BCAST"));
 }
 
 }  // namespace
