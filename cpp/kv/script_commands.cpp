@@ -91,7 +91,7 @@ Status parse_script_command(Call& call, Request& request) {
   };
   if (is_option(subcommand, "LOAD")) {
     if (given.size() != 1) return wrong_count();
-    KV_TRY(check_script(given[0]));
+    KV_TRY(check_new_script(given[0]));
   } else if (is_option(subcommand, "EXISTS")) {
     if (given.empty()) return wrong_count();
     request.operation = Operation::kKnownScripts;

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/codec.hpp"
+#include "kv/script/work.hpp"
 #include "kv/scripts.hpp"
 
 namespace kvcluster::kv {
@@ -51,6 +52,14 @@ Status check_script(BytesView text) {
                                     Scripts::kMaxScriptBytes));
 }
 
+Status check_new_script(BytesView text) {
+  constexpr std::size_t kSurelyQuick = 4096;
+  KV_TRY(check_script(text));
+  if (text.size() < kSurelyQuick || ScriptWork::steps_of_conditions(text) < ScriptWork::kMostSteps)
+    return {};
+  return limit_exceeded("ERR this script has too many conditions to compile in time: split it");
+}
+
 Result<ScriptHead> script_head(BytesView text) {
   ScriptHead head;
   if (!text.starts_with("#!")) return head;
@@ -82,7 +91,7 @@ Result<ScriptHead> script_head(BytesView text) {
 
 Status parse_script(Call& call, Request& request) {
   const BytesView script = call.args[1];
-  KV_TRY(check_script(script));
+  KV_TRY(check_new_script(script));
   const auto count = parse_number(call.args[2]);
   const bool is_function = call.name.starts_with("fcall");
   if (!count && is_function) return invalid_argument("ERR Bad number of keys provided");

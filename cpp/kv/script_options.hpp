@@ -39,5 +39,7 @@ struct ScriptHead {
 
 // Errors: kLimitExceeded.
 [[nodiscard]] Status check_script(BytesView text);
+// Of a client: also that it compiles quickly. Older logs may hold scripts that do not.
+[[nodiscard]] Status check_new_script(BytesView text);
 
 }  // namespace kvcluster::kv

@@ -67,7 +67,7 @@ std::expected<std::vector<Bytes>, Reply> combine(const Reading& reading,
     return found;
   }
   const bool in_all = operation == SetOperation::kIntersection;
-  if (in_all) std::ranges::stable_sort(sets, {}, [](const auto& set) { return set->size(); });
+  if (in_all) std::ranges::sort(sets, {}, [](const auto& set) { return set->size(); });
   const auto others = std::span(sets).subspan(1);
   const auto is_wanted = [&](BytesView name) {
     return std::ranges::all_of(

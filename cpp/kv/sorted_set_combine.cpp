@@ -110,8 +110,7 @@ std::expected<Members, Reply> combine(const Reading& reading, std::span<const By
     members.assign(sums.begin(), sums.end());
   } else {
     const bool in_all = operation == SetOperation::kIntersection;
-    if (in_all)
-      std::ranges::stable_sort(sources, {}, [](const auto& source) { return source->size(); });
+    if (in_all) std::ranges::sort(sources, {}, [](const auto& source) { return source->size(); });
     const auto others = std::span(sources).subspan(1);
     const std::uint64_t looks = sources.front()->size() * (1 + 4 * others.size());
     if (!may_look_at(reading.budget, looks) ||

@@ -144,11 +144,10 @@ bool has_channel(const Selector& selector, BytesView channel, bool is_pattern, s
 }
 
 std::optional<BytesView> forbidden_channel(const Selector& selector, const Command& command,
-                                           Arguments args) {
+                                           Arguments args, std::size_t& steps) {
   const bool is_pattern = command.syntax.starts_with("pattern");
   if (command.group != "pubsub" || !(is_pattern || command.syntax.starts_with("channel")))
     return std::nullopt;
-  std::size_t steps = 0;
   for (const BytesView channel : command.counts.arity > 0 ? args.subspan(1, 1) : args.subspan(1)) {
     if (!has_channel(selector, channel, is_pattern, steps)) return channel;
   }
@@ -190,12 +189,12 @@ UserRights::Commands UserRights::commands_of(const Selector& selector,
   return rights;
 }
 
-std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments args) const {
+std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments args,
+                                               std::size_t& steps) const {
   const BytesView word = args.size() > 1 ? args[1] : BytesView();
   std::optional<AccessRefusal> refusal;
   std::optional<std::vector<KeyUse>> keys;
   std::ptrdiff_t furthest = 0;
-  std::size_t steps = 0;
   for (std::size_t i = 0; i < selectors_.size(); ++i) {
     const auto found = commands_[i].find(&command);
     if (found == commands_[i].end()) continue;
@@ -218,7 +217,7 @@ std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments
         furthest = forbidden - keys->begin();
         refusal = {.of = AccessRefusal::Of::kKey, .object = Bytes(forbidden->key)};
       }
-    } else if (const auto channel = forbidden_channel(selectors_[i], command, args)) {
+    } else if (const auto channel = forbidden_channel(selectors_[i], command, args, steps)) {
       refusal = {.of = AccessRefusal::Of::kChannel,
                  .object = Bytes(channel->substr(0, kMaxChannelBytes))};
     } else if (!has_unnamed_keys(selectors_[i], command, args)) {

@@ -41,7 +41,14 @@ class UserRights {
   [[nodiscard]] bool everything() const { return everything_; }
   // nullopt: he may. Requires: command.takes(args.size()).
   [[nodiscard]] std::optional<AccessRefusal> judge(const Command& command,
-                                                   std::span<const BytesView> args) const;
+                                                   std::span<const BytesView> args) const {
+    std::size_t steps = 0;
+    return judge(command, args, steps);
+  }
+  // `steps` grows by what matching the patterns took.
+  [[nodiscard]] std::optional<AccessRefusal> judge(const Command& command,
+                                                   std::span<const BytesView> args,
+                                                   std::size_t& steps) const;
   // KEYS and SCAN tell him of this key: he may do something with it. `steps` grows by what it took.
   [[nodiscard]] bool may_see(BytesView key, std::size_t& steps) const;
   // Of matching patterns, for one command: some milliseconds.

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/operation.hpp"
 #include "session/client_errors.hpp"
 #include "session/session.hpp"
 

@@ -53,17 +53,15 @@ Measured measure(const Sequence& items, Part part) {
 }  // namespace
 
 RootPages pages_of(const Record& record) {
-  RootPages pages;
-  if (!is_collection(record.type) || record.value.empty()) return pages;
+  if (!is_collection(record.type) || record.value.empty()) return {};
   if (is_stream(record.type)) return pages_of_stream(decode_stream(record));
   Decoder in(record.value);
   in.varint();
   const std::uint64_t root = in.varint();
-  if (root == 0) return pages;
-  pages.push_back(root);
-  if (record.type == RecordType::kSortedSet) pages.push_back(in.varint());
+  if (root == 0) return {};
+  const std::uint64_t scores = record.type == RecordType::kSortedSet ? in.varint() : 0;
   KV_CHECK(in.finished(), "a stored collection is damaged");
-  return pages;
+  return scores == 0 ? RootPages{root} : RootPages{root, scores};
 }
 
 std::uint64_t items_of(const Record& record) {

@@ -96,6 +96,8 @@ void count_failures(lua_State* lua) {
 
 int load_string(lua_State* lua) {
   const BytesView text = check_string(lua, 1);
+  if (ScriptContext::of(lua).level >= kFunctionsLevel)
+    spend(lua, ScriptWork::steps_of_conditions(text));
   spend(lua, 2 * text.size());
   const char* const name = luaL_optstring(lua, 2, text.data());
   if (compile_text(lua, text, name)) return 1;
@@ -133,21 +135,11 @@ int join_strings(lua_State* lua) {
 
 // Lua's own counts in 32 bits, and writes beyond its stack when that is not enough.
 int unpack_items(lua_State* lua) {
-  constexpr std::uint64_t kMost = 8000;  // as many as a function may return
   luaL_checktype(lua, 1, LUA_TTABLE);
-  const lua_Integer first = luaL_optinteger(lua, 2, 1);
-  const lua_Integer last = luaL_optinteger(lua, 3, static_cast<lua_Integer>(lua_objlen(lua, 1)));
-  if (first > last) return 0;
-  const std::uint64_t more = static_cast<std::uint64_t>(last) - static_cast<std::uint64_t>(first);
-  if (more >= kMost || lua_checkstack(lua, static_cast<int>(more) + 1) == 0) {
-    return luaL_error(lua, "too many results to unpack");
-  }
-  spend(lua, more + 1);
-  for (std::uint64_t i = 0; i <= more; ++i) {
-    lua_pushnumber(lua, static_cast<lua_Number>(first) + static_cast<lua_Number>(i));
-    lua_rawget(lua, 1);
-  }
-  return static_cast<int>(more) + 1;
+  const std::int64_t first = luaL_optint(lua, 2, 1);
+  const std::int64_t last = luaL_optint(lua, 3, static_cast<lua_Integer>(lua_objlen(lua, 1)));
+  if (last - first >= INT32_MAX) return luaL_error(lua, "too many results to unpack");
+  return call_counted(lua);
 }
 
 int random_number(lua_State* lua) {
@@ -180,7 +172,6 @@ constexpr LuaFunction kBaseFunctions[] = {
     {"next", next_item},         {"print", nullptr},
     {"setfenv", nullptr},        {"tostring", to_string},
     {"loadstring", load_string}, {"collectgarbage", collect_garbage},
-    {"unpack", unpack_items},
 };
 constexpr LuaFunction kMathFunctions[] = {
     {"random", random_number},
@@ -306,6 +297,7 @@ void open_base_library(lua_State* lua) {
     lua_call(lua, 0, 0);
   }
   lua_pushvalue(lua, LUA_GLOBALSINDEX);
+  wrap_function(lua, "unpack", unpack_items);
   set_functions(lua, kBaseFunctions);
   wrap_function(lua, "tonumber", to_number);
   lua_getfield(lua, -1, "coroutine");

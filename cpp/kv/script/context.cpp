@@ -1,5 +1,8 @@
 #include "kv/script/context.hpp"
 
+#include <cstring>
+#include <utility>
+
 namespace kvcluster::kv {
 
 // Lua would run the handler inside the counting hook, where nothing is counted. It runs none for a
@@ -43,13 +46,31 @@ void append(lua_State* lua, BytesView part, Bytes& out) {
   [&]() noexcept { out += part; }();
 }
 
+namespace {
+
+// Lua shows the constants of a function only in its dump, where each string follows its length.
+int see_constant(lua_State* lua, const void* piece, std::size_t bytes, void* state) {
+  auto& announced = *static_cast<std::size_t*>(state);
+  if (bytes > 0 && std::exchange(announced, 0) == bytes) {
+    ScriptContext::of(lua).work.saw_string({static_cast<const char*>(piece), bytes - 1});
+  } else if (bytes == sizeof(announced)) {
+    std::memcpy(&announced, piece, bytes);
+  }
+  return 0;
+}
+
+}  // namespace
+
 // Compiled code could do anything to the process: Lua 5.1 does not check it.
 bool compile_text(lua_State* lua, BytesView text, const char* name) {
   if (text.starts_with(LUA_SIGNATURE[0])) {
     push_string(lua, "compiled code cannot be loaded");
     return false;
   }
-  return luaL_loadbuffer(lua, text.data(), text.size(), name) == 0;
+  if (luaL_loadbuffer(lua, text.data(), text.size(), name) != 0) return false;
+  std::size_t announced = 0;
+  if (ScriptContext::of(lua).level >= kFunctionsLevel) lua_dump(lua, see_constant, &announced);
+  return true;
 }
 
 void wrap_function(lua_State* lua, const char* name, lua_CFunction wrapper) {
@@ -71,9 +92,6 @@ void set_functions(lua_State* lua, std::span<const LuaFunction> functions) {
   }
 }
 
-namespace {
-
-// Lua's own function, which stands behind this one; what it answers is counted.
 int call_counted(lua_State* lua) {
   constexpr std::uint64_t kStepsOfACall = 20;
   spend(lua, kStepsOfACall);
@@ -88,8 +106,6 @@ int call_counted(lua_State* lua) {
   }
   return results;
 }
-
-}  // namespace
 
 void count_functions(lua_State* lua, std::span<const char* const> names) {
   for (const char* const name : names) wrap_function(lua, name, call_counted);

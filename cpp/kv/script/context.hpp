@@ -91,6 +91,8 @@ void set_functions(lua_State* lua, std::span<const LuaFunction> functions);
 // Replaces one of its functions by `wrapper`, which reaches the original by call_wrapped().
 void wrap_function(lua_State* lua, const char* name, lua_CFunction wrapper);
 int call_wrapped(lua_State* lua);
+// As call_wrapped(), and what it answers is counted.
+int call_counted(lua_State* lua);
 // From now on, what these functions of it answer is counted.
 void count_functions(lua_State* lua, std::span<const char* const> names);
 

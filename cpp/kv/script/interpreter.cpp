@@ -235,7 +235,7 @@ Status Interpreter::prepare_script(const Program& script) {
     return fail(ErrorCode::kInvalidArgument,
                 fmt::format("ERR Error compiling script (new function): {}", string_at(lua_, -1)));
   }
-  context_->work = ScriptWork();
+  if (context_->level < kFunctionsLevel) context_->work = ScriptWork();
   Image image = save();
   script_bytes_ += image->memory.size();
   if (script_bytes_ > kMostLoadedBytes) {
@@ -258,7 +258,8 @@ Status Interpreter::load(Library& library, std::uint64_t most_steps) {
   prepare_globals(code);
   context.work.restart(most_steps);
   context.registered = &library.functions;
-  const bool loaded = context.work.spend(kStepsOfAByte * library.text.size()) &&
+  const bool loaded = context.work.spend(kStepsOfAByte * library.text.size() +
+                                         ScriptWork::steps_of_conditions(code)) &&
                       lua_cpcall(lua_, run_library, &code) == 0 &&
                       context.work.spend(context.arena.content().size() / kBytesSavedInAStep);
   context.registered = nullptr;

@@ -33,7 +33,7 @@ class ScriptHost {
   // redis.call(): a command and its arguments. `steps`: out, what it took (ScriptWork).
   [[nodiscard]] virtual Reply call(std::span<const BytesView> words, std::uint64_t& steps) = 0;
   // redis.acl_check_cmd(). Errors: the reply is one.
-  [[nodiscard]] virtual Reply may_call(std::span<const BytesView> words) = 0;
+  [[nodiscard]] virtual Reply may_call(std::span<const BytesView> words, std::uint64_t& steps) = 0;
 
  protected:
   ~ScriptHost() = default;

@@ -60,7 +60,9 @@ int call_command(lua_State* lua) {
 int may_call(lua_State* lua) {
   CallWords words;
   std::optional<Reply> refusal = take_words(lua, words);
-  if (!refusal) refusal = ScriptContext::of(lua).host->may_call(words);
+  std::uint64_t steps = 0;
+  if (!refusal) refusal = ScriptContext::of(lua).host->may_call(words, steps);
+  spend(lua, steps);
   push_reply(lua, *refusal);
   if (refusal->is_error()) return lua_error(lua);
   lua_pushboolean(lua, refusal->value == Reply::integer(1).value ? 1 : 0);

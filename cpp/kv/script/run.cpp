@@ -78,13 +78,16 @@ class ScriptRun final : public ScriptHost {
     return reply;
   }
 
-  Reply may_call(std::span<const BytesView> words) override {
+  Reply may_call(std::span<const BytesView> words, std::uint64_t& steps) override {
     const Command* command = data_command(words[0]);
     if (command == nullptr) command = connection_command(words[0]);
     if (command == nullptr || !command->takes(words.size())) {
       return Reply::error("ERR Invalid command passed to redis.acl_check_cmd()");
     }
-    return Reply::integer(refuse(*command, words) ? 0 : 1);
+    const std::size_t looked_at = reading_.budget.looked_at();
+    const bool may = !refuse(*command, words);
+    steps = kStepsOfARecord * (reading_.budget.looked_at() - looked_at);
+    return Reply::integer(may ? 1 : 0);
   }
 
  private:
@@ -165,7 +168,10 @@ class ScriptRun final : public ScriptHost {
 
   std::optional<Bytes> refuse(const Command& command, std::span<const BytesView> words) const {
     if (rights_ == nullptr) return std::nullopt;
-    const auto refusal = rights_->judge(command, words);
+    std::size_t steps = 0;
+    const auto refusal = rights_->judge(command, words, steps);
+    if (asker_.level >= kFunctionsLevel)
+      reading_.budget.spend(steps / ReplyBudget::kStepsOfARecord);
     // Sent by themselves they tell a user of his own keys; what a script gets nobody can sort out.
     const bool tells_names = command.name == "keys" || command.name == "scan";
     if (!refusal && (!tells_names || rights_->may_see_all_keys())) return std::nullopt;

@@ -42,6 +42,19 @@ class ScriptWork {
   [[nodiscard]] bool has_ended() const { return left_ == 0; }
   [[nodiscard]] std::uint64_t spent() const { return spent_; }
 
+  // Lua's compiler walks its list of open jumps for each one that it adds. An upper bound.
+  [[nodiscard]] static std::uint64_t steps_of_conditions(BytesView code) {
+    const auto is_letter = [](char byte) { return byte >= 'a' && byte <= 'z'; };
+    std::uint64_t jumps = 0;
+    for (const auto* at = code.begin(); at != code.end();) {
+      const auto* const begin = std::find_if(at, code.end(), is_letter);
+      at = std::find_if_not(begin, code.end(), is_letter);
+      const BytesView word(begin, at);
+      if (word == "and" || word == "or" || word == "elseif" || word == "break") ++jumps;
+    }
+    return jumps * jumps / 4;
+  }
+
   // An instruction that joins or compares strings, or passes many values on, takes longer than
   // others, and nobody is told which one it was. So where there are such strings and lists, every
   // instruction counts as more: not as much as the longest would take, but so that all together

@@ -216,12 +216,30 @@ TEST(ScriptLanguage, UnpacksNoMoreThanThereIsRoomFor) {
   EXPECT_EQ(result_of("return {unpack({1, 2, 3}, 2)}"), "[2 3]");
   EXPECT_EQ(result_of("return {unpack({1, 2, 3}, 3, 2)}"), "[]");
   EXPECT_EQ(result_of("return select('#', unpack({}, 1, 7000))"), "7000");
-  for (const char* range : {"-2, 2147483647", "0, 2147483647", "1, 8001", "-2^53, 2^53"}) {
+  for (const char* range : {"-2, 2147483647", "0, 2147483647", "1, 8001", "-2^31, 2^31 - 1"}) {
     EXPECT_EQ(error_of("return {unpack({1, 2, 3}, " + std::string(range) + ")}"),
               "-ERR user_script:1: too many results to unpack")
         << range;
   }
   EXPECT_EQ(result_of("return bit.tohex(65535, -2147483648)"), "\"0000FFFF\"");
+}
+
+// Each would take minutes if its instructions counted like any other.
+TEST(ScriptLanguage, ManyValuesLongConstantsAndLongConditionsCountAsMore) {
+  Machine machine;
+  for (const std::string& script :
+       {std::string(
+            "local function f(...) while true do select(1, ...) end end f(unpack({}, 1, 3900))"),
+        "local s = '" + std::string(900'000, '0') + "' while true do local x = s + 1 end",
+        std::string("loadstring('local a return ' .. string.rep('a or ', 100000) .. 'a')")}) {
+    EXPECT_TRUE(machine.run({"EVAL", script, "0"}).starts_with("-ERR the script took too long"))
+        << script.substr(0, 40);
+  }
+  std::string chain = "local a return a";
+  for (int i = 0; i < 100'000; ++i) chain += " or a";
+  EXPECT_TRUE(machine.run({"EVAL", chain, "0"}).starts_with("-ERR this script has too many"));
+  EXPECT_TRUE(machine.run({"SCRIPT", "LOAD", chain}).starts_with("-ERR this script has too many"));
+  EXPECT_TRUE(machine.run({"FUNCTION", "LOAD", "#!lua name=l\n" + chain}).ends_with("timeout"));
 }
 
 // Each of them with three arguments out of those that are seldom thought of.
