@@ -84,7 +84,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     const auto found = ids.find(&connection);
     if (found == ids.end()) return false;
     Client& client = *clients.find(found->second)->second;
-    client.session.stop();
+    client.session.hang_up();
     if (client.session.idle() && connection.output_bytes() == 0) return false;
     after_progress(client);
     return true;
@@ -107,11 +107,11 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     ids.erase(found->second->connection.get());
     clients.erase(found);
     --context.counters.connections_open;
+    waiting.serve_soon();
+    waiting.arm();
     // In the next turn: requests of this one may still be in the batch.
     asio::post(io, [this, id, here = std::weak_ptr(alive)] {
-      if (here.expired()) return;
-      view.connection_closed(id);
-      waiting.serve();
+      if (!here.expired()) view.connection_closed(id);
     });
   }
 
@@ -332,11 +332,11 @@ replica::RequestBatch& Clients::batch() { return impl_->context.batch; }
 
 void Clients::complete(replica::Completion&& completion) {
   Impl::Client* const client = impl_->find(session::Session::connection_of(completion.id));
-  if (client == nullptr) return;
+  if (client == nullptr) return impl_->waiting.complete_confirmation(completion);
   std::ignore = client->connection->output();  // it is to be flushed
   client->session.complete(std::move(completion));
   impl_->after_progress(*client);
-  impl_->waiting.serve();
+  impl_->waiting.serve_soon();
 }
 
 void Clients::changes_applied() { impl_->waiting.changes_applied(); }
@@ -361,12 +361,11 @@ bool Clients::stop_reading() {
     client->session.stop();
     impl_->after_progress(*client);
   }
-  impl_->waiting.confirm_pops();
   return !staying.empty();
 }
 
 std::size_t Clients::pending_replies() const {
-  std::size_t pending = 0;
+  std::size_t pending = impl_->waiting.unconfirmed_pops();
   for (const auto& [id, client] : impl_->clients) pending += client->session.pending_replies();
   return pending;
 }

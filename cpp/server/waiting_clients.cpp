@@ -1,6 +1,7 @@
 #include "server/waiting_clients.hpp"
 
 #include <algorithm>
+#include <asio/post.hpp>
 #include <ranges>
 #include <tuple>
 #include <utility>
@@ -95,6 +96,15 @@ void WaitingClients::serve() {
       });
 }
 
+void WaitingClients::serve_soon() {
+  if (!context_.key_waits.any_is_due() || std::exchange(serve_armed_, true)) return;
+  asio::post(wait_timer_.get_executor(), [this, here = std::weak_ptr(alive_)] {
+    if (here.expired()) return;
+    serve_armed_ = false;
+    serve();
+  });
+}
+
 void WaitingClients::unblock() {
   for (const auto& [connection, answer] : std::exchange(context_.unblocked, {})) {
     for_each({connection}, [&](Session& session) { session.unblock(answer); });
@@ -146,14 +156,24 @@ void WaitingClients::collect_sent_pops(ConnectedClient& client) {
   if (client.connection->output_bytes() == 0) client.session.take_sent_pops(sent_pops_);
 }
 
-// In the name of no connection. If it fails the elements return, which is safe.
 void WaitingClients::confirm_pops() {
   const Connections connections(context_.with_unconfirmed_pops.begin(),
                                 context_.with_unconfirmed_pops.end());
   for (const std::uint64_t id : connections) collect_sent_pops(*host_.find(id));
   if (sent_pops_.empty()) return;
-  kv::encode_confirmation(std::exchange(sent_pops_, {}), context_.batch.begin());
-  context_.batch.commit(0, 0, replica::RequestBatch::Mode::kWrite, Index{});
+  kv::encode_confirmation(sent_pops_, context_.batch.begin());
+  context_.batch.commit(++next_confirmation_, 0, replica::RequestBatch::Mode::kWrite, Index{});
+  confirming_[next_confirmation_] = std::exchange(sent_pops_, {});
+}
+
+// To confirm twice does no harm.
+void WaitingClients::complete_confirmation(const replica::Completion& completion) {
+  const auto pops = confirming_.extract(completion.id);
+  if (pops.empty() || completion.outcome == replica::Completion::Outcome::kReplied) return;
+  const bool forwards = context_.options.follower_mode == settings::FollowerMode::kProxy;
+  if (!serves(context_.view.phase()) || !(forwards || context_.view.leads())) return;
+  sent_pops_.insert(sent_pops_.end(), pops.mapped().begin(), pops.mapped().end());
+  arm();
 }
 
 // --- subscribers ---

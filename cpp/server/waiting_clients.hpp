@@ -8,6 +8,7 @@
 #include <asio/steady_timer.hpp>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -31,22 +32,29 @@ class WaitingClients {
 
   // Sets the timer, if anybody waits. Cheap: for every step of every client.
   void arm();
-  // Offers blocked clients what has become free for them.
-  void serve();
+  // Offers blocked clients what has become free for them, once for all of this turn.
+  void serve_soon();
   // Those that CLIENT UNBLOCK has named.
   void unblock();
   // Not in the same turn, which would have no end while there is more to tell.
   void tell_watchers_soon();
 
-  // --return-pops: notes the pops whose replies the system has taken; proposes their confirmation.
+  // --return-pops: notes the pops whose replies the system has taken, to confirm them.
   void collect_sent_pops(ConnectedClient& client);
-  void confirm_pops();
+  // Nothing unless it is the completion of a confirmation.
+  void complete_confirmation(const replica::Completion& completion);
+  // Not 0 while a confirmation is due, or under way.
+  [[nodiscard]] std::size_t unconfirmed_pops() const {
+    return context_.with_unconfirmed_pops.size() + sent_pops_.size() + confirming_.size();
+  }
 
  private:
   using Connections = std::vector<std::uint64_t>;
 
   // `act` on the sessions of these connections; their replies leave with this turn.
   void for_each(const Connections& connections, const std::function<void(session::Session&)>& act);
+  void serve();
+  void confirm_pops();
   void look_after_waits();
   void tell_watchers(bool progress);
   void deliver(const node::News::Message& message);
@@ -67,6 +75,9 @@ class WaitingClients {
   Instant progress_due_{};
   Instant leader_seen_{};
   std::vector<Index> sent_pops_;
+  std::map<std::uint64_t, std::vector<Index>> confirming_;  // by the id of the request
+  std::uint16_t next_confirmation_ = 0;                     // ids of no connection
+  bool serve_armed_ = false;
   Connections receivers_;            // of messages, since review_receivers()
   std::size_t delivered_bytes_ = 0;  // likewise
 };

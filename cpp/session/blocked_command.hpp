@@ -26,6 +26,7 @@ struct BlockedCommand {
   std::uint64_t id = 0;   // of its reply
   Instant deadline{};     // Instant::max(): none
   Step step = Step::kReading;
+  bool has_claim = false;  // others in line were passed over for the request under way
   // What to ask this node's state: the probe, or the XREAD from where it found nothing.
   Bytes local_read{};
   // The cluster had nothing for it at this index, so an older state is not asked.

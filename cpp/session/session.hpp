@@ -86,6 +86,8 @@ class Session {
   [[nodiscard]] std::size_t memory_bytes() const;
   // Takes no more commands, and waits for no key any more.
   void stop();
+  // Likewise, because the client has closed its sending half, or all of the connection.
+  void hang_up();
   // Those that this node knows: what this one's may no longer do ends now.
   void users_changed();
 
@@ -225,6 +227,7 @@ class Session {
   std::optional<Selecting> selecting_;
   std::optional<BlockedCommand> blocked_;                          // nothing is parsed meanwhile
   std::vector<std::pair<std::uint64_t, Index>> unconfirmed_pops_;  // number of the reply, entry
+  bool has_hung_up_ = false;
   // Until the replies before this number have left, messages wait behind them.
   std::uint64_t messages_from_ = 0;
   Bytes watch_changes_;                     // kept for its memory

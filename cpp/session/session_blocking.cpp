@@ -87,7 +87,8 @@ void Session::block(Args args, Bytes request, const kv::RequestInfo& info, Mode 
 void Session::complete_blocked(const kv::Reply& answer, Index index) {
   BlockedCommand& command = *blocked_;
   // Its claim to an element has ended, one way or another.
-  if (command.is_write) context_.key_waits.review(client_.id, index);
+  if (std::exchange(command.has_claim, false) || command.step == Step::kWriting)
+    context_.key_waits.review(client_.id, index);
   if (std::exchange(command.step, Step::kParked) == Step::kWriting) {
     if (!is_nil(answer)) return answer_blocked(answer);
     command.empty_at = index;
@@ -98,12 +99,21 @@ void Session::complete_blocked(const kv::Reply& answer, Index index) {
   }
   if (command.ending) return unblock(kv::Reply(*command.ending));
   if (command.deadline <= context_.view.now()) return unblock(kv::Reply::nil());
-  retry_blocked(false);  // a message may have come between the read and now
+  // Something may have come between the read and now.
+  const kv::StateMachine* const state = context_.view.state();
+  if (!command.is_write) {
+    retry_blocked(false);
+  } else if (state != nullptr && is_worth_writing(state->read(command.local_read))) {
+    context_.key_waits.review(client_.id);
+  }
 }
 
 bool Session::retry_blocked(bool may_take) {
   if (!blocked_) return false;
-  if (blocked_->step != Step::kParked) return blocked_->is_write;
+  if (blocked_->step != Step::kParked) {
+    if (may_take) blocked_->has_claim = blocked_->is_write;
+    return blocked_->has_claim;
+  }
   if (const auto error = not_serving_error(context_.view)) {
     answer_blocked(kv::Reply::error(*error));
     return false;
@@ -149,13 +159,18 @@ void Session::stop() {
   unblock(kv::Reply::nil());
 }
 
+void Session::hang_up() {
+  has_hung_up_ = true;
+  stop();
+}
+
 // --- --return-pops ---
 
 void Session::note_pop(const replica::Completion& completion) {
   if (is_nil(completion.reply) || completion.reply.is_error()) return;
   const bool is_probe =
       blocked_ && blocked_->id == completion.id && blocked_->step == Step::kReading;
-  if (is_probe || client_.closing) return;  // the client may have gone before its reply
+  if (is_probe || has_hung_up_) return;  // the client may have gone before its reply
   unconfirmed_pops_.emplace_back(replies_.full_number(completion.id, kNumberMask),
                                  completion.index);
   context_.with_unconfirmed_pops.insert(client_.id);

@@ -11,8 +11,8 @@
 namespace kvcluster::session {
 namespace {
 
-// Each message is matched against all patterns of a node.
-constexpr std::size_t kMostPatterns = 10'000;
+// Each message is matched against all patterns of a node: some milliseconds at worst.
+constexpr std::size_t kMostMatchingSteps = 4'000'000;
 constexpr std::size_t kMostSubscriptions = 100'000;  // of a connection and a kind
 
 ChannelKind kind_of_command(BytesView name) {
@@ -31,8 +31,9 @@ std::optional<std::string> beyond_limits(const LocalCall& call, ChannelKind kind
     return fmt::format("ERR a channel or a pattern has at most {} bytes", kv::kMaxChannelBytes);
   }
   if (kind == ChannelKind::kPattern &&
-      call.context.subscriptions.of(kind).size() + names.size() > kMostPatterns) {
-    return fmt::format("ERR the clients of a node subscribe to at most {} patterns", kMostPatterns);
+      call.context.subscriptions.steps_with(names) > kMostMatchingSteps) {
+    return "ERR to match all patterns of this node would keep its clients waiting: use fewer, or "
+           "patterns that end at their first *";
   }
   if (call.client.subscribed.of(kind).size() + names.size() <= kMostSubscriptions)
     return std::nullopt;

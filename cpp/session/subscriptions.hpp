@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "base/bytes.hpp"
@@ -54,7 +55,11 @@ class Subscriptions {
       std::function<void(ChannelKind kind, BytesView name, const Subscribers& subscribers)>;
   void match(BytesView channel, bool is_sharded, const Visitor& visitor) const;
 
+  // What match() takes at most for the longest channel, with these patterns added.
+  [[nodiscard]] std::size_t steps_with(std::span<const BytesView> patterns) const;
+
  private:
+  std::size_t steps_ = 0;
   std::array<ByName, kChannelKinds.size()> by_name_;
 };
 

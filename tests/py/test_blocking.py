@@ -1,5 +1,6 @@
 """Blocking pops on real nodes: who is served, what it costs, and what a dead node leaves."""
 
+import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import Any
@@ -96,8 +97,9 @@ def test_a_pop_returns_when_its_node_dies_before_the_reply(start_cluster: StartC
     cluster = start_cluster(options={"return-pops": True})
     leader, node = cluster.wait_for_leader(), a_follower(cluster)
     run(cluster, "RPUSH", "jobs", "delivered", "lost")
-    with redis.Redis("127.0.0.1", cluster.port(leader)) as worker:
-        assert worker.lpop("jobs") == b"delivered"
+    with socket.create_connection(("127.0.0.1", cluster.port(leader))) as short:
+        short.sendall(b"LPOP jobs\r\nQUIT\r\n")
+        assert b"delivered" in short.recv(100)
     connection: Any = redis.Connection(host="127.0.0.1", port=cluster.port(node), protocol=2)
     connection.connect()
     cluster.delay(3000, links=[(leader, node)])

@@ -81,3 +81,9 @@ def test_commands_are_listed_by_pattern_and_category(connect: Connect) -> None:
     client = connect()
     assert ask(client, "COMMAND LIST FILTERBY PATTERN client|unp*") == [b"client|unpause"]
     assert ask(client, "COMMAND LIST FILTERBY ACLCAT hyperloglog") == [b"pfadd", b"pfcount", b"pfmerge"]
+
+
+def test_patterns_that_take_long_to_match_are_refused(connect: Connect) -> None:
+    patterns = " ".join(f"*{'a' * 500}{number}" for number in range(200))
+    with pytest.raises(redis.ResponseError, match="would keep its clients waiting"):
+        ask(connect(), f"PSUBSCRIBE {patterns}")
