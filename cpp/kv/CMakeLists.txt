@@ -52,6 +52,8 @@ kv_layer(kv
     parse_command.cpp
     rdb/packed.cpp
     rdb/payload.cpp
+    rdb/stream_reader.cpp
+    rdb/stream_writer.cpp
     rdb/value.cpp
     queue/blocking.cpp
     queue/list_end_commands.cpp

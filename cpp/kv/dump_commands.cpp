@@ -1,4 +1,5 @@
 // DUMP and RESTORE. The node that receives a payload unpacks it, and the log gets plain elements.
+// Only a stream goes into the log as it came, and is unpacked when it is applied.
 #include <absl/container/flat_hash_set.h>
 #include <fmt/format.h>
 
@@ -12,6 +13,7 @@
 #include "kv/collection/sorted_set.hpp"
 #include "kv/command_table.hpp"
 #include "kv/expiry_options.hpp"
+#include "kv/rdb/stream.hpp"
 #include "kv/rdb/value.hpp"
 
 namespace kvcluster::kv {
@@ -19,18 +21,16 @@ namespace {
 
 using enum Command::Flag;
 
-bool can_be_dumped(RecordType type) {
+bool can_be_restored(RecordType type) {
   return type == RecordType::kString || type == RecordType::kList || type == RecordType::kSet ||
-         rdb::has_pairs(type);
+         type == RecordType::kPagedStream || rdb::has_pairs(type);
 }
 
 Reply dump_key(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (!slot.live) return Reply::nil();
-  if (!can_be_dumped(slot.record.type)) {
-    return Reply::error("ERR a stream cannot be dumped: read it with XRANGE");
-  }
-  auto payload = rdb::write_value(reading, slot.record);
+  auto payload = is_stream(slot.record.type) ? rdb::write_stream(reading, slot)
+                                             : rdb::write_value(reading, slot.record);
   if (!payload) return too_many_items();
   if (!reading.budget.take(payload->size())) return reply_too_large();
   rdb::seal(*payload);
@@ -94,7 +94,7 @@ Reply restore_key(const Writing& writing, const Request& request) {
                 .revision = writing.index.value(),
                 .value = request.args[1]};
   std::vector<Item> items;
-  if (record.type != RecordType::kString) {
+  if (record.type != RecordType::kString && !is_stream(record.type)) {
     if (!writing.budget.look()) return too_many_items();
     items = restored_items(record.type, record.value, writing.budget);
     if (items.empty()) return Reply::error(Bytes(rdb::kBadFormat));
@@ -107,10 +107,12 @@ Reply restore_key(const Writing& writing, const Request& request) {
     writing.keyspace.erase(writing.find(key));
     return Reply::ok();
   }
-  Bytes built;
+  Result<Bytes> built;
   if (record.type != RecordType::kString) {
-    built = build_collection(writing.keyspace, record.type, items);
-    record.value = built;
+    built = is_stream(record.type) ? rdb::restore_stream(writing, record.value)
+                                   : build_collection(writing.keyspace, record.type, items);
+    if (!built) return Reply::error(built.error().context);
+    record.value = *built;
   }
   writing.keyspace.write(writing.find(key), record, true);
   return Reply::ok();
@@ -123,7 +125,7 @@ Reply refuse_restore(const Reading& reading, const Request& request) {
 
 bool restore_fits(const Request& request) {
   return expiry_fits(request, kExpiryFlags) && std::in_range<std::uint8_t>(request.numbers[1]) &&
-         can_be_dumped(static_cast<RecordType>(request.numbers[1]));
+         can_be_restored(static_cast<RecordType>(request.numbers[1]));
 }
 
 std::uint64_t restored_length(const Request& request, std::uint64_t /*old*/) {
@@ -171,6 +173,11 @@ Status parse_restored_value(Call& call, Request& request) {
   call.records = call.args[3].size() / rdb::kBytesOfARecord;
   const auto body = rdb::body_of(call.args[3]);
   if (!body) return std::unexpected(body.error());
+  if (rdb::holds_stream(*body)) {
+    request.numbers[1] = static_cast<std::int64_t>(RecordType::kPagedStream);
+    call.made = *body;
+    return {};
+  }
   const auto max_bytes = static_cast<std::size_t>(value_limit(call.limits));
   rdb::Reader in(*body, max_bytes);
   rdb::Value value = rdb::read_value(in);

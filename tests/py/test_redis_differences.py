@@ -497,6 +497,31 @@ def test_payloads_of_keys_go_both_ways(both: Both) -> None:
             assert target.ask(read) == source.ask(read)
 
 
+def test_payloads_of_streams_go_both_ways(both: Both) -> None:
+    rng = random.Random(0)
+    commands = [rng.choice(stream_commands(rng, ["s"])) for _ in range(COMMANDS)]
+    sizes = [*range(150), *range(16_375, 16_382)]  # where a listpack's lengths get longer
+    commands += [["XADD", "s", f"{9 + size}-{size % 7}", "f", "v" * size] for size in sizes]
+    commands += [
+        ["XGROUP", "CREATE", "s", "all", "0"],
+        ["XREADGROUP", "GROUP", "all", "ann", "STREAMS", "s", ">"],
+        ["XDEL", "s", "10-1"],
+    ]
+    checks = [
+        "XINFO STREAM s FULL COUNT 0",
+        "XADD s 99999-* f v",
+        "XTRIM s MAXLEN 140",
+        "XREVRANGE s + -",
+    ]
+    assert both[1].ask(["CONFIG", "SET", "sanitize-dump-payload", "yes"]) == b"OK"
+    for source, target in (both, both[::-1]):
+        for command in [["DEL", "s"], *commands]:
+            source.ask(command)
+        assert target.ask(["RESTORE", "s", "0", source.ask(["DUMP", "s"]), "REPLACE"]) == b"OK"
+        for check in checks:
+            assert target.ask(check.split()) == source.ask(check.split())
+
+
 def test_payloads_of_functions_go_both_ways(both: Both) -> None:
     for name, (source, target) in {"ours": both, "theirs": both[::-1]}.items():
         code = f"redis.register_function('{name}', function() return '{name * 50}' end)"

@@ -4,6 +4,7 @@
 // We only read forwards, so the fields for reading backwards are skipped.
 #include "kv/rdb/packed.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <string>
@@ -14,6 +15,18 @@
 
 namespace kvcluster::kv::rdb {
 namespace {
+
+constexpr std::uint16_t kTooManyToCount = 0xFFFF;
+
+// In a listpack.
+std::size_t bytes_of_entry_size(std::size_t size) {
+  std::size_t bytes = 1;
+  // The size takes one more byte from each of these on. The last three are not powers of two.
+  for (const std::size_t from : {128U, 16'383U, 2'097'151U, 268'435'455U}) {
+    if (size >= from) ++bytes;
+  }
+  return bytes;
+}
 
 Bytes integer_text(Decoder& in, std::size_t bytes) {
   return std::to_string(read_signed(in, bytes));
@@ -38,11 +51,7 @@ Bytes listpack_element(Decoder& in) {
 Bytes listpack_entry(Decoder& in) {
   const std::size_t before = in.remaining();
   Bytes element = listpack_element(in);
-  const std::size_t size = before - in.remaining();
-  // The size takes one more byte from each of these on. The last three are not powers of two.
-  for (const std::size_t from : {0U, 128U, 16'383U, 2'097'151U, 268'435'455U}) {
-    if (size >= from) in.u8();
-  }
+  in.raw(bytes_of_entry_size(before - in.remaining()));
   return element;
 }
 
@@ -64,7 +73,6 @@ Bytes ziplist_entry(Decoder& in) {
 
 // From the count to the end.
 bool unpack_entries(Decoder& in, Bytes (*read_entry)(Decoder&), const ElementVisitor& visitor) {
-  constexpr std::uint16_t kTooManyToCount = 0xFFFF;
   const std::uint16_t count = in.u16();
   std::size_t seen = 0;
   for (; in.remaining() > 1; ++seen) {
@@ -96,6 +104,45 @@ bool unpack_intset(BytesView packed, const ElementVisitor& visitor) {
     if (!visitor(integer_text(in, bytes))) return false;
   }
   return in.ok();
+}
+
+void ListpackWriter::add_integer(std::uint64_t bits) {
+  const std::size_t begin = entries_.size();
+  Encoder out(entries_);
+  out.u8(static_cast<std::uint8_t>(bits < 0x80 ? bits : 0xF4));
+  if (bits >= 0x80) out.u64(bits);
+  end_entry(begin);
+}
+
+void ListpackWriter::add_string(BytesView text) {
+  const std::size_t begin = entries_.size();
+  Encoder out(entries_);
+  out.u8(static_cast<std::uint8_t>(text.size() < 0x40 ? 0x80 + text.size() : 0xF0));
+  if (text.size() >= 0x40) out.u32(static_cast<std::uint32_t>(text.size()));
+  out.raw(text);
+  end_entry(begin);
+}
+
+// Its size: seven bits a byte, big-endian. All bytes but the first have their top bit set.
+void ListpackWriter::end_entry(std::size_t begin) {
+  const std::size_t size = entries_.size() - begin;
+  std::size_t top_bit = 0;
+  for (std::size_t left = bytes_of_entry_size(size); left > 0; --left) {
+    Encoder(entries_).u8(static_cast<std::uint8_t>((size >> (7 * (left - 1))) | top_bit));
+    top_bit = 0x80;
+  }
+  ++count_;
+}
+
+Bytes ListpackWriter::finish() const {
+  constexpr std::size_t kFrameBytes = 7;
+  Bytes packed;
+  Encoder out(packed);
+  out.u32(static_cast<std::uint32_t>(entries_.size() + kFrameBytes));
+  out.u16(static_cast<std::uint16_t>(std::min<std::size_t>(count_, kTooManyToCount)));
+  out.raw(entries_);
+  out.u8(0xFF);
+  return packed;
 }
 
 }  // namespace kvcluster::kv::rdb

@@ -1,6 +1,7 @@
 // The encodings in which Redis packs a small collection into one string.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 
 #include "base/bytes.hpp"
@@ -14,5 +15,19 @@ using ElementVisitor = std::function<bool(BytesView element)>;
 [[nodiscard]] bool unpack_listpack(BytesView packed, const ElementVisitor& visitor);
 [[nodiscard]] bool unpack_ziplist(BytesView packed, const ElementVisitor& visitor);  // before 7.0
 [[nodiscard]] bool unpack_intset(BytesView packed, const ElementVisitor& visitor);
+
+// Streams have no encoding without listpacks.
+class ListpackWriter {
+ public:
+  void add_integer(std::uint64_t bits);  // two's complement
+  void add_string(BytesView text);
+  [[nodiscard]] Bytes finish() const;
+
+ private:
+  void end_entry(std::size_t begin);
+
+  Bytes entries_;
+  std::size_t count_ = 0;
+};
 
 }  // namespace kvcluster::kv::rdb

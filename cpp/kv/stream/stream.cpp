@@ -130,9 +130,13 @@ bool ChangingStream::convert() {
   // As many bytes as an entry may change use up its budget.
   writing_.budget.spend(bytes / (kMaxChangedBytes / ReplyBudget::kRecords));
   if (bytes > kMaxChangedBytes) return false;
-  edit(record_.messages, [&](ChangingSequence& items) { items.assign_pages(items_of_pairs(all)); });
+  assign(items_of_pairs(all));
   legacy_.reset();  // the keyspace erases the elements when their record is replaced
   return true;
+}
+
+void ChangingStream::assign(std::span<const Item> all) {
+  edit(record_.messages, [&](ChangingSequence& items) { items.assign_pages(all); });
 }
 
 bool ChangingStream::erase(StreamId id) {

@@ -72,6 +72,8 @@ class ChangingStream : public Stream {
   // Moves the messages of a legacy stream into pages. False, and nothing has changed: that would
   // take too long. All methods below require it, except save().
   [[nodiscard]] bool convert();
+  // Replaces all messages. Requires: items as stream_record.hpp describes them, in order.
+  void assign(std::span<const Item> all);
   // False: there is no such message.
   bool erase(StreamId id);
   void set_counters(StreamId last_id, std::uint64_t added, StreamId max_deleted_id);

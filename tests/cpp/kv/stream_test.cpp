@@ -3,6 +3,7 @@
 
 #include "kv/command_table.hpp"
 #include "kv/machine_fixture.hpp"
+#include "kv/rdb/payload.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -194,6 +195,32 @@ TEST_F(Streams, ManyGroupsWithLongNamesStayApart) {
   }
   EXPECT_EQ(stored(), 0U);
   EXPECT_THAT(machine.run({"XGROUP", "CREATE", "s", group(1000), "0"}), HasSubstr("limit is 256"));
+}
+
+TEST_F(Streams, APayloadKeepsTheTimesOfDeliveries) {
+  deliver(150);
+  const std::string quoted = run("DUMP s");
+  machine.pass(50);
+  EXPECT_EQ(machine.run({"RESTORE", "t", "0", quoted.substr(1, quoted.size() - 2)}), "+OK");
+  EXPECT_EQ(run("XINFO STREAM t FULL COUNT 0"), run("XINFO STREAM s FULL COUNT 0"));
+}
+
+TEST_F(Streams, ADamagedPayloadIsRefusedOrMakesAUsableStream) {
+  deliver(2);
+  const std::string quoted = run("DUMP s");
+  const Bytes body(*rdb::body_of(BytesView(quoted).substr(1, quoted.size() - 2)));
+  for (std::size_t at = 1; at < body.size(); ++at) {
+    for (const char byte : {'\0', '\2', '\x7F', '\x81', '\xFF'}) {
+      Bytes payload = body;
+      payload[at] = byte;
+      rdb::seal(payload);
+      if (machine.run({"RESTORE", "s", "0", payload, "REPLACE"}) != "+OK") continue;
+      run("XAUTOCLAIM s g bob 0 -");
+      EXPECT_TRUE(run("XINFO STREAM s FULL").starts_with("{\"length\":2")) << at;
+    }
+  }
+  run("DEL s");
+  EXPECT_EQ(stored(), 0U);
 }
 
 TEST_F(Streams, AGroupCalledStreamsHidesNoKey) {

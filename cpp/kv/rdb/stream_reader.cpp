@@ -1,0 +1,198 @@
+#include <algorithm>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "kv/integer.hpp"
+#include "kv/parse_command.hpp"
+#include "kv/rdb/packed.hpp"
+#include "kv/rdb/stream.hpp"
+#include "kv/rdb/value.hpp"
+#include "kv/stream/group.hpp"
+
+namespace kvcluster::kv::rdb {
+namespace {
+
+// Reads and checks all of a body before anything is written.
+class StreamReader {
+ public:
+  StreamReader(const Writing& writing, BytesView body)
+      : writing_(writing),
+        in_(body, ReplyBudget::kRecords * kBytesOfARecord),
+        has_counters_(in_.u8() == kStreamType) {}
+
+  Status read() {
+    for (auto left = in_.length(); left > 0 && pay(1); --left) read_node();
+    read_counters();
+    for (auto left = in_.length(); left > 0 && pay(kWorkOfAChange); --left) read_group();
+    writing_.budget.spend(in_.expanded_bytes() / kBytesOfARecord);
+    if (in_.is_too_large())
+      return limit_exceeded("ERR this stream is too large to restore in one go");
+    return in_.finished() ? Status() : invalid_argument(Bytes(kBadFormat));
+  }
+
+  [[nodiscard]] Bytes build() const {
+    ChangingStream stream(writing_, Slot());
+    stream.assign(items_of_pairs(messages_));
+    stream.set_counters(counters_.last_id, counters_.added, counters_.max_deleted_id);
+    for (const auto& [name, found] : groups_) {
+      ChangingGroup group(stream, name);
+      group.move_to(found.position);
+      if (const auto lag = has_counters_ ? std::nullopt : group.lag()) {
+        group.move_to(
+            {.last_delivered = found.position.last_delivered, .read = counters_.added - *lag});
+      }
+      for (const auto& [consumer, seen_ms] : found.consumers)
+        group.touch_consumer(consumer, seen_ms);
+      for (const PendingMessage& message : found.pending) group.set_pending(message);
+    }
+    Bytes value;
+    encode(stream.record(), value);
+    return value;
+  }
+
+ private:
+  static constexpr std::size_t kWorkOfAChange = 5;
+  static constexpr std::size_t kKeyBytes = 16;
+
+  struct FoundGroup {
+    GroupPosition position;
+    std::map<Bytes, std::int64_t> consumers;
+    std::vector<PendingMessage> pending;
+  };
+
+  // Both return whether reading goes on.
+  bool require(bool condition) {
+    if (!condition) in_.mark_bad();
+    return in_.ok();
+  }
+  bool pay(std::size_t records) {
+    if (!writing_.budget.look(records)) in_.mark_too_large();
+    return in_.ok();
+  }
+
+  StreamId id_in(BytesView key) {
+    return require(key.size() == kKeyBytes) ? StreamId::from_key(key) : StreamId();
+  }
+  StreamId read_id() { return {.ms = in_.length(), .sequence = in_.length()}; }
+
+  // As cluster time, and not in the future.
+  std::int64_t read_time() {
+    const auto wall_ms = static_cast<std::int64_t>(std::min(in_.u64(), kMaxTimeMs));
+    return std::min(wall_ms - writing_.wall_ahead, static_cast<std::int64_t>(writing_.now));
+  }
+
+  Bytes read_name() {
+    Bytes name(in_.string());
+    if (name.size() > kMaxGroupNameBytes) in_.mark_too_large();
+    return name;
+  }
+
+  std::span<const Bytes> take_elements(std::uint64_t count) {
+    if (!require(count <= elements_.size())) return {};
+    return std::exchange(elements_, elements_.subspan(count)).first(count);
+  }
+
+  std::uint64_t take_integer() {
+    const auto taken = take_elements(1);
+    const auto number = taken.empty() ? std::nullopt : parse_integer(taken[0]);
+    require(number.has_value());
+    return static_cast<std::uint64_t>(number.value_or(0));
+  }
+
+  void read_node() {
+    constexpr std::size_t kElementsOfARecord = 8;
+    const StreamId base = id_in(in_.string());
+    std::vector<Bytes> all;
+    require(unpack_listpack(in_.string(), [&](BytesView element) {
+      all.emplace_back(element);
+      return all.size() % kElementsOfARecord != 0 || pay(1);
+    }));
+    elements_ = all;
+    take_elements(2);  // how many messages are live, and deleted
+    const auto common_fields = take_elements(take_integer());
+    require(take_integer() == 0);
+    while (!elements_.empty() && in_.ok()) read_message(base, common_fields);
+    elements_ = {};
+  }
+
+  void read_message(StreamId base, std::span<const Bytes> common_fields) {
+    constexpr std::uint64_t kDeleted = 1;
+    constexpr std::uint64_t kHasCommonFields = 2;
+    const std::uint64_t flags = take_integer();
+    const StreamId id{.ms = base.ms + take_integer(), .sequence = base.sequence + take_integer()};
+    const bool only_values = (flags & kHasCommonFields) != 0;
+    const auto words = take_elements(only_values ? common_fields.size() : 2 * take_integer());
+    take_integer();  // its size, for reading backwards
+    if ((flags & kDeleted) != 0 || !require(!words.empty() && id > highest_)) return;
+    Bytes fields;
+    Encoder encoder(fields);
+    for (std::size_t i = 0; i < words.size(); ++i) {
+      if (only_values) encoder.bytes(common_fields[i]);
+      encoder.bytes(words[i]);
+    }
+    pay(1 + fields.size() / kBytesOfARecord);
+    messages_.emplace_back(id.key(), std::move(fields));
+    highest_ = id;
+  }
+
+  void read_counters() {
+    require(in_.length() == messages_.size());
+    counters_.last_id = read_id();
+    counters_.added = messages_.size();
+    if (has_counters_) {
+      read_id();  // of the first message
+      counters_.max_deleted_id = read_id();
+      counters_.added = in_.length();
+    }
+    require(counters_.last_id >= highest_ && counters_.added >= messages_.size());
+  }
+
+  void read_group() {
+    Bytes name = read_name();
+    FoundGroup group;
+    group.position.last_delivered = read_id();
+    const std::uint64_t passed = has_counters_ ? in_.length() : UINT64_MAX;
+    if (passed != UINT64_MAX) group.position.read = passed;
+    std::map<StreamId, PendingMessage> unowned;
+    for (auto left = in_.length(); left > 0 && pay(2 * kWorkOfAChange); --left) {
+      const PendingMessage message{.id = id_in(in_.raw(kKeyBytes)),
+                                   .delivered_at_ms = read_time(),
+                                   .deliveries = in_.length()};
+      require(unowned.emplace(message.id, message).second);
+    }
+    for (auto left = in_.length(); left > 0 && pay(kWorkOfAChange); --left)
+      read_consumer(group, unowned);
+    require(unowned.empty() && groups_.emplace(std::move(name), std::move(group)).second);
+  }
+
+  void read_consumer(FoundGroup& group, std::map<StreamId, PendingMessage>& unowned) {
+    const Bytes name = read_name();
+    require(group.consumers.emplace(name, read_time()).second);
+    for (auto left = in_.length(); left > 0; --left) {
+      const auto found = unowned.find(id_in(in_.raw(kKeyBytes)));
+      if (!require(found != unowned.end())) return;
+      group.pending.emplace_back(found->second).consumer = name;
+      unowned.erase(found);
+    }
+  }
+
+  const Writing& writing_;
+  Reader in_;
+  bool has_counters_;
+  std::span<const Bytes> elements_;  // what is left of the current listpack
+  StreamId highest_;
+  std::vector<std::pair<Bytes, Bytes>> messages_;
+  StreamRecord counters_;
+  std::map<Bytes, FoundGroup> groups_;
+};
+
+}  // namespace
+
+Result<Bytes> restore_stream(const Writing& writing, BytesView body) {
+  StreamReader reader(writing, body);
+  KV_TRY(reader.read());
+  return reader.build();
+}
+
+}  // namespace kvcluster::kv::rdb
