@@ -150,11 +150,15 @@ TEST_F(SessionStreams, AnErrorEndsIt) {
   EXPECT_TRUE(received().starts_with("-CLUSTERDOWN"));
   view.lead(1);
   EXPECT_FALSE(session().waiting());
+}
+
+TEST_F(SessionStreams, ItGoesOnWhileTheKeyHasAnotherType) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   answer_from_state();
   apply({"SET", "room", "x"});
   session().retry_blocked();
-  EXPECT_TRUE(received().starts_with("-WRONGTYPE"));
+  EXPECT_EQ(received(), "");
+  EXPECT_TRUE(session().waiting());
 }
 
 TEST_F(SessionStreams, AMalformedAnswerOfAPeerEndsIt) {
