@@ -230,13 +230,25 @@ Result<raft::Configuration> Replica::change_members(Instant now, const raft::Mem
   return next;
 }
 
-FeatureLevel Replica::feature_level() const {
-  const kv::StateMachine& state = impl_->state;
+namespace {
+
+FeatureLevel level_of(const kv::StateMachine& state) {
   if (const auto changed = raft::decode_configuration(state.configuration_payload())) {
     return changed->level;
   }
   const auto genesis = decode_genesis(state.genesis_payload());
   return genesis ? genesis->configuration.level : kFirstLevel;
+}
+
+}  // namespace
+
+// It is asked for every command, and decoded at most once a turn.
+FeatureLevel Replica::feature_level() const {
+  const Index applied = impl_->state.applied();
+  if (impl_->level < kKnownLevels.newest && std::exchange(impl_->level_at, applied) != applied) {
+    impl_->level = level_of(impl_->state);
+  }
+  return impl_->level;
 }
 
 bool Replica::Impl::configure(const raft::Configuration& next) {

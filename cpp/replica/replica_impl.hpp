@@ -126,7 +126,9 @@ struct Replica::Impl {
   std::vector<Incoming> turn;  // requests of this turn, in order of arrival
   std::uint64_t asked = 0;     // how often
   DiskRoom disk;
-  Index applied_told;  // the core knows of it
+  Index applied_told;                // the core knows of it
+  FeatureLevel level = kFirstLevel;  // of the state when `level_at` was applied
+  Index level_at;
   std::uint64_t read_rounds = 0;
   LastWrites last_writes;
   // The persist batches' messages, kept until the batch is durable.
