@@ -66,7 +66,9 @@ def test_a_pause_of_writes_lets_reads_pass(connect: Connect) -> None:
         ["CLIENT TRACKING ON REDIRECT {} OPTOUT", "CLIENT CACHING NO", "PING", "GET yes"],
     ],
 )
-def test_invalidations_go_to_the_connection_that_is_named(connect: Connect, lines: list[str]) -> None:
+def test_invalidations_go_to_the_connection_that_is_named(
+    connect: Connect, lines: list[str]
+) -> None:
     listener, reader = connect(), connect()
     listener_id = ask(listener, "CLIENT ID")
     ask(listener, "SUBSCRIBE __redis__:invalidate")
@@ -80,7 +82,11 @@ def test_invalidations_go_to_the_connection_that_is_named(connect: Connect, line
 def test_commands_are_listed_by_pattern_and_category(connect: Connect) -> None:
     client = connect()
     assert ask(client, "COMMAND LIST FILTERBY PATTERN client|unp*") == [b"client|unpause"]
-    assert ask(client, "COMMAND LIST FILTERBY ACLCAT hyperloglog") == [b"pfadd", b"pfcount", b"pfmerge"]
+    assert ask(client, "COMMAND LIST FILTERBY ACLCAT hyperloglog") == [
+        b"pfadd",
+        b"pfcount",
+        b"pfmerge",
+    ]
 
 
 def test_patterns_that_take_long_to_match_are_refused(connect: Connect) -> None:

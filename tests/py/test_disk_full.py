@@ -212,6 +212,30 @@ def test_full_disks_take_deletes_and_then_writes_again(start_small: StartSmall) 
         cluster.assert_hashes_equal(full=True)
 
 
+@pytest.mark.parametrize("emptying", ["DEL jobs", "LTRIM jobs 0 9"])
+def test_disks_that_one_list_has_filled_get_room_by_it(
+    start_small: StartSmall, emptying: str
+) -> None:
+    """Its pages go with later entries, which the leader must write on a full disk."""
+    cluster, _ = start_small()
+    with cluster.client(timeout=5.0) as client:
+
+        def is_full() -> bool:
+            try:
+                for _ in range(100):
+                    client.rpush("jobs", *["x" * 200] * 50)
+            except KvError as error:
+                return isinstance(error, StorageError)
+            return False
+
+        cluster.wait_for(is_full, what="filling the disks", timeout=60)
+        client.execute(*emptying.split())
+        cluster.wait_for(
+            lambda: not is_full() and client.llen("jobs") >= 10_000, what="room", timeout=60
+        )
+        cluster.assert_hashes_equal(full=True)
+
+
 def test_reads_outlive_a_leader_when_no_node_has_room(start_small: StartSmall) -> None:
     """Nobody can lead without a first entry in its log."""
     cluster, ballast = start_small()
