@@ -9,6 +9,7 @@ from typing import Annotated, Protocol
 import typer
 
 from kvcluster.cli import Exit, show
+from kvcluster.cli.jobs import jobs
 from kvcluster.cli.repl import own_cluster
 from kvcluster.demo.failover import run_failover
 from kvcluster.demo.mode import ModeRun
@@ -100,6 +101,9 @@ def chat(evidence: Evidence = None, plan: OnlyPlan = False) -> None:
     Ends with PASS, or with FAIL and exit code 1.
     """
     _show("chat", evidence, plan)
+
+
+app.command()(jobs)
 
 
 @app.command()

@@ -1,0 +1,68 @@
+"""`kvcluster demo jobs`."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from kvcluster.cli import Exit, show
+from kvcluster.demo.jobs.ledger import Tally
+from kvcluster.demo.jobs.stores import cluster_store, redis_program, redis_store
+from kvcluster.demo.script import new_evidence_directory
+from kvcluster.wording import table
+
+
+def jobs(
+    count: Annotated[int, typer.Option("--jobs", min=1, help="For each library.")] = 10_000,
+    kills: Annotated[
+        int, typer.Option(min=0, help="Of the leader; then each node is killed once.")
+    ] = 10,
+    return_pops: Annotated[bool, typer.Option(help="Start the nodes with --return-pops.")] = True,
+    redis: Annotated[bool, typer.Option(help="Do the same on Redis with Sentinel.")] = True,
+    patience: Annotated[
+        float, typer.Option(min=0, help="Seconds without progress until jobs count as never run.")
+    ] = 60,
+    evidence: Annotated[
+        Path | None, typer.Option(help="Keep logs and results here, instead of evidence/jobs-TIME.")
+    ] = None,
+) -> None:
+    """Celery, RQ, Huey and BullMQ work while nodes are killed; counts the jobs that never ran.
+
+    Ends with PASS, or with FAIL and exit code 1.
+    """
+    try:
+        from kvcluster.demo.jobs.run import Workload, run_jobs
+    except ModuleNotFoundError as error:
+        raise ValueError(f"{error.name} is missing: pip install 'kvcluster[jobs]'") from error
+
+    folder = evidence or new_evidence_directory("jobs")
+    stores = {"kvcluster": cluster_store(folder / "kvcluster", return_pops=return_pops)}
+    if redis:
+        stores["Redis"] = redis_store(folder / "Redis", redis_program())
+    workload = Workload(count, kills, patience)
+    results = {}
+    for name, start in stores.items():
+        show.line(f"--- {name} ---")
+        with start as store:
+            results[name] = run_jobs(store, workload, folder / name, show.line)
+    (folder / "results.json").write_text(json.dumps(results, default=asdict, indent=2))
+    show.line(f"evidence: {folder}")
+    _show_verdict(results)
+
+
+def _show_verdict(results: dict[str, dict[str, Tally]]) -> None:
+    rows = [
+        (store, library, tally.acknowledged, len(tally.never_ran), tally.ran_again)
+        for store, tallies in results.items()
+        for library, tally in tallies.items()
+    ]
+    for line in table(("store", "library", "acknowledged", "never ran", "ran again"), rows):
+        show.line(line)
+    if lost := sum(len(tally.never_ran) for tally in results["kvcluster"].values()):
+        show.line(f"FAIL: {lost} of the jobs that kvcluster acknowledged never ran")
+        raise typer.Exit(Exit.FAILED)
+    show.line("PASS: every job that kvcluster acknowledged ran")

@@ -1,0 +1,33 @@
+"""Which jobs ran. It is kept in a file, so that the count does not depend on the store."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Set
+from dataclasses import dataclass
+from pathlib import Path
+
+_FILE = "ran.txt"
+
+
+def record(job: int) -> None:
+    """The job itself: notes its number in the worker's directory."""
+    with Path(_FILE).open("a") as file:
+        file.write(f"{job}\n")
+
+
+@dataclass(frozen=True, slots=True)
+class Tally:
+    """What became of the jobs of one library."""
+
+    acknowledged: int
+    never_ran: list[int]
+    ran_again: int
+
+
+def tally(folder: Path, acknowledged: Set[int]) -> Tally:
+    """Compares the acknowledged jobs with those that ran in `folder`."""
+    file = folder / _FILE
+    runs = Counter(map(int, file.read_text().split("\n")[:-1] if file.exists() else []))
+    again = sum(count > 1 for count in runs.values())
+    return Tally(len(acknowledged), sorted(acknowledged - runs.keys()), again)
