@@ -29,7 +29,7 @@ def test_commands_choices_options_and_typed_keys_are_completed(desk: ShellDesk) 
     assert complete(desk.shell, "GETR") == ["GETRANGE"]
     assert complete(desk.shell, "getr") == ["getrange"]
     assert complete(desk.shell, "sta") == ["status"]
-    assert complete(desk.shell, "pu") == ["put"]
+    assert complete(desk.shell, "pu") == ["publish", "pubsub", "punsubscribe", "put"]
     assert complete(desk.shell, "cluster sl") == ["SLOTS"]
     assert complete(desk.shell, "set k v n") == ["NX"]
     assert complete(desk.shell, "get gr") == ["greeting"]
