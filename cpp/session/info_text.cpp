@@ -62,8 +62,11 @@ void server_section(const SessionContext& context, const NodeStatus& status, std
 }
 
 void clients_section(const SessionContext& context, const NodeStatus&, std::string& out) {
+  const auto is_held = [](const auto& client) { return client.second->held_until != Instant{}; };
+  const auto paused = context.pause ? std::ranges::count_if(context.clients, is_held) : 0;
   out += fmt::format("maxclients:{}\r\nblocked_clients:{}\r\n",
-                     context.options.client_limits.max_connections, context.key_waits.size());
+                     context.options.client_limits.max_connections,
+                     std::ssize(context.key_waits) + paused);
 }
 
 // All of the process, as the system counts it.

@@ -135,6 +135,7 @@ Status finish_search(const Draft& draft, BytesView storing, Call& call, Request&
     call.made += score_key(number);
   }
   request.operation = draft.destination ? Operation::kGeoSearchStore : Operation::kGeoSearch;
+  request.numbers[1] = call.name.starts_with("georadius") ? 1 : 0;
   if (draft.destination) request.args.push_back(*draft.destination);
   request.args.insert(request.args.end(), {key, member, call.made});
   return {};

@@ -1,5 +1,5 @@
 // The arguments of the GEO commands. All searches become one form of request:
-//   number: COUNT, or 0
+//   number: COUNT, or 0; if it stores, also whether it is a GEORADIUS, which names its event
 //   args:   the destination, if it stores; key; the member at the centre, or empty;
 //           longitude | latitude | half width | half height | unit, as score_key(), lengths in
 //           metres

@@ -67,7 +67,7 @@ constexpr EventRow kEventRows[] = {
     {Operation::kScoreRemove, "z", {"zremrangebyrank", "zremrangebyscore", "zremrangebylex"}, true},
     {Operation::kScoreRangeStore, "z", {"zrangestore"}},
     {Operation::kScoreStore, "z", {"zunionstore", "zinterstore", "zdiffstore"}},
-    {Operation::kGeoSearchStore, "z", {"geosearchstore"}},
+    {Operation::kGeoSearchStore, "z", {"geosearchstore", "georadiusstore"}},
     {Operation::kMessageAdd, "t", {"xadd"}},
     {Operation::kMessageTrim, "t", {"xtrim"}},
     {Operation::kMessageDelete, "t", {"xdel"}},
@@ -94,6 +94,8 @@ std::size_t event_number(const Request& request, bool is_source) {
       return number;
     case Operation::kScoreRemove:
       return request.has(flag::kByRank) ? 0 : 1 + second_with(flag::kByMember);
+    case Operation::kGeoSearchStore:
+      return request.numbers[1] != 0 ? 1 : 0;
     case Operation::kGetExpire:
       return second_with(flag::kPersist);
     case Operation::kScoreAdd:

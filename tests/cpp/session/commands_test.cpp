@@ -175,9 +175,11 @@ TEST_F(SessionTest, WaitTellsHowManyOthersHaveEveryWrite) {
 }
 
 TEST_F(SessionTest, AnUnknownSubcommandIsNamedWithThoseThereAre) {
-  EXPECT_EQ(ask({"CLIENT", "MAINT_NOTIFICATIONS", "ON"}),
-            "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. CLIENT has caching, getname, id, "
-            "info, kill, list, no-evict, no-touch, setinfo, setname, tracking.\r\n");
+  EXPECT_EQ(
+      ask({"CLIENT", "MAINT_NOTIFICATIONS", "ON"}),
+      "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. CLIENT has caching, getname, getredir, id, "
+      "info, kill, list, no-evict, no-touch, pause, reply, setinfo, setname, tracking, "
+      "trackinginfo, unblock, unpause.\r\n");
   EXPECT_EQ(ask({"CLUSTER", "MEET"}),
             "-ERR unknown subcommand 'MEET'. CLUSTER has info, keyslot, myid, nodes, shards, "
             "slots.\r\n");
