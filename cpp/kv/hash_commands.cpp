@@ -149,9 +149,9 @@ Reply hash_increment_float(const Writing& writing, const Request& request) {
 
 // Before the key is looked at, as in Redis.
 Status parse_hash_increment_float(Call& call, Request& request) {
-  if (!parse_long_double(call.args[3])) {
-    return invalid_argument("ERR value is not a valid float");
-  }
+  const auto increment = parse_long_double(call.args[3]);
+  if (!increment) return invalid_argument("ERR value is not a valid float");
+  if (increment->infinite) return invalid_argument("ERR value is NaN or Infinity");
   return parse_as_given(call, request);
 }
 

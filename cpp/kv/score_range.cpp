@@ -64,6 +64,22 @@ Status set_ranks(Arguments texts, Request& request) {
   return parse_numbers(texts, request);
 }
 
+// Of the first member that is not smaller. As in Redis the scores may differ, as long as the
+// members ascend with them.
+std::uint64_t rank_of_member(const SortedSet& set, BytesView member) {
+  std::uint64_t low = 0;
+  for (std::uint64_t high = set.size(); low < high;) {
+    const std::uint64_t middle = (low + high) / 2;
+    const Sequence::Place place = set.order().at(middle);
+    if (place.found && scored(place.item).member < member) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return low;
+}
+
 }  // namespace
 
 Status parse_score_range(Call& call, Request& request) {
@@ -153,15 +169,11 @@ ScoreWindow window_of(const SortedSet& set, const Request& request, std::size_t 
     window.count = part.count;
     return window;
   }
-  Bytes first(request.args[from]);
-  Bytes end(request.args[from + 1]);
-  if (request.has(flag::kByMember)) {
-    const Bytes score(set.order().at(0).item.key.substr(0, sizeof(double)));
-    first.insert(0, score);
-    end.insert(0, score);
-  }
-  const std::uint64_t lowest = set.order().find(first).rank;
-  const std::uint64_t behind = request.has(flag::kToLast) ? size : set.order().find(end).rank;
+  const auto rank_of = [&](BytesView bound) {
+    return request.has(flag::kByMember) ? rank_of_member(set, bound) : set.order().find(bound).rank;
+  };
+  const std::uint64_t lowest = rank_of(request.args[from]);
+  const std::uint64_t behind = request.has(flag::kToLast) ? size : rank_of(request.args[from + 1]);
   if (behind <= lowest || offset < 0) return window;
   const std::uint64_t count = behind - lowest;
   const std::uint64_t left = std::min(static_cast<std::uint64_t>(offset), count);

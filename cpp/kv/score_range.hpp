@@ -1,7 +1,7 @@
 // The ranges of ZRANGE and its kind.
 //
 // By score and by member a range is two keys of the order (collection/sorted_set.hpp), the second
-// one excluded; of members, without the score, which all are taken to share. In a request:
+// one excluded; of members, without the score. In a request:
 //   numbers: first, last         by rank (kByRank), from the end that is asked for
 //            offset, how many    otherwise; a negative number of them: all
 //   args:    key, from, to       by rank these are empty

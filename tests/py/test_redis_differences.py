@@ -288,6 +288,10 @@ def test_a_subscriber_gets_the_bytes_of_redis(both: Both, protocol: str) -> None
 
 # What is seldom right by chance, and the words of errors. A line each, in this order.
 SCRIPT = """
+ZADD rising 1 a 2 b 3 c 4 d
+ZRANGE rising [b [c BYLEX
+HINCRBYFLOAT rising f +inf
+DEL rising
 SET int 12345
 SET short hello
 SET long aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
