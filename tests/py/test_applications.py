@@ -150,9 +150,9 @@ def test_a_lock_is_never_held_twice(survivor: Survivor, new_lock: Callable[..., 
 def test_python_redis_lock_keeps_its_owner(survivor: Survivor) -> None:
     with redis.Redis(port=survivor.port) as connection:
         owner, rival = (SignallingLock(connection, "lock", expire=60) for _ in range(2))
-        assert owner.acquire(blocking=False)  # waiting for it needs BLPOP
+        assert owner.acquire(blocking=False)
         survivor.kill_leader()
-        assert not rival.acquire(blocking=False)
+        assert not rival.acquire(timeout=1)
         assert rival.get_owner_id() == owner.id
         owner.extend(120)
         owner.release()

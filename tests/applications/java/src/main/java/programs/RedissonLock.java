@@ -22,12 +22,9 @@ public final class RedissonLock {
     Turns.haveTheLeaderKilled();
     owner.unlock();
     boolean kept = owner.getHoldCount() == 1 && !rival.tryLock();
-    // The last unlock() needs PUBLISH, so a short lease ends the lock.
-    owner.tryLock(0, 100, TimeUnit.MILLISECONDS);
-    while (owner.isLocked()) {
-      Thread.onSpinWait();
-    }
-    boolean handedOver = rival.tryLock() && !owner.tryLock();
+    var waiting = rival.tryLockAsync(10, TimeUnit.SECONDS).toCompletableFuture();
+    owner.unlock();
+    boolean handedOver = waiting.join() && !owner.tryLock();
     Turns.check(
         taken && kept && handedOver,
         "taken: %b, kept: %b, handed over: %b".formatted(taken, kept, handedOver));
