@@ -57,7 +57,7 @@ function(kv_shared_libraries out target)
   set(${out} ${found} PARENT_SCOPE)
 endfunction()
 
-foreach(target IN ITEMS absl::btree absl::flat_hash_map absl::inlined_vector)
+foreach(target IN ITEMS absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector)
   set(kv_libraries "")
   kv_shared_libraries(kv_libraries ${target})
   kv_link_either(${target} ${kv_libraries})
