@@ -364,7 +364,7 @@ def raw(words: Iterable[Value], *, is_write: bool) -> Command[Any]:
     if name in _OF_ONE_CONNECTION:
         raise CommandError(
             f"ERR {name} needs a connection of its own: "
-            "use the client's db, watch() or transaction()"
+            "use the client's watch(), transaction() or db"
         )
     if name in SUBSCRIBING:
         raise CommandError(f"ERR {name} needs a connection of its own: use redis-py or redis-cli")

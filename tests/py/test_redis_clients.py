@@ -201,7 +201,10 @@ def test_redis_cli_tells_the_arguments_of_every_command(port: int, repository: P
         done = run_tool("redis-cli", "-p", str(port), "help", f"@{group}")
         assert done.stderr == ""
         told |= dict(re.findall(r"\x1b\[1m(\S+)\x1b\[0m \x1b\[90m(.*?)\x1b\[0m", done.stdout))
-    assert told == {name.upper(): command.syntax for name, command in commands.items()}
+    # redis-cli 7.0 puts no angle brackets around a choice.
+    assert told == {
+        name.upper(): re.sub("[<>]", "", command.syntax) for name, command in commands.items()
+    }
 
 
 def read_until(terminal: int, text: bytes) -> None:

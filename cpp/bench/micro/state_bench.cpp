@@ -184,6 +184,7 @@ void apply_command_on_a_node(benchmark::State& state, const std::vector<std::str
   apply_on_a_node(state, payloads_of(kMicroKeys, [&](std::uint64_t number) {
                     const std::string drawn = micro_key(number);
                     std::vector<BytesView> args;
+                    args.reserve(words.size());
                     for (const std::string& word : words) {
                       args.push_back(word == "#" ? BytesView(drawn) : BytesView(word));
                     }

@@ -11,6 +11,7 @@ import typer
 
 from kvcluster.cli import Exit, show
 from kvcluster.demo.jobs.ledger import Tally
+from kvcluster.demo.jobs.run import Workload, load_libraries, run_jobs
 from kvcluster.demo.jobs.stores import cluster_store, redis_program, redis_store
 from kvcluster.demo.script import new_evidence_directory
 from kvcluster.wording import table
@@ -34,11 +35,7 @@ def jobs(
 
     Ends with PASS, or with FAIL and exit code 1.
     """
-    try:
-        from kvcluster.demo.jobs.run import Workload, run_jobs
-    except ModuleNotFoundError as error:
-        raise ValueError(f"{error.name} is missing: pip install 'kvcluster[jobs]'") from error
-
+    load_libraries()  # before any node is started
     folder = evidence or new_evidence_directory("jobs")
     stores = {"kvcluster": cluster_store(folder / "kvcluster", return_pops=return_pops)}
     if redis:

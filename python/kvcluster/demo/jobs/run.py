@@ -10,8 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
+from types import ModuleType
 
-from kvcluster.demo.jobs import libraries
+from kvcluster.binaries import pip_install
 from kvcluster.demo.jobs.ledger import Tally, tally
 from kvcluster.demo.jobs.process import POLL_SECONDS, TIMEOUT_SECONDS, Process, wait_for
 from kvcluster.demo.jobs.stores import NODES, Store
@@ -37,11 +38,26 @@ class Workload:
     patience_seconds: float
 
 
+def load_libraries() -> ModuleType:
+    """The module that needs Celery and the others.
+
+    Raises:
+        ValueError: one of them is not installed.
+    """
+    try:
+        from kvcluster.demo.jobs import libraries
+    except ModuleNotFoundError as error:
+        command = pip_install("bullmq celery huey redis rq")
+        raise ValueError(f"{error.name} is missing: {command}") from error
+    return libraries
+
+
 class _Application:
     """One library's producer and worker."""
 
     def __init__(self, name: str, ports: Sequence[int], worker: Process) -> None:
         self.name = name
+        libraries = load_libraries()
         self._argv = sys.executable, "-m", libraries.__name__, name, *ports
         self._library = libraries.LIBRARIES[name](ports)
         self._worker = worker
@@ -69,7 +85,7 @@ class _Application:
             try:
                 self._library.enqueue(job)
                 self._acknowledged.add(job)
-            except libraries.ERRORS as error:
+            except load_libraries().ERRORS as error:
                 if time.monotonic() > deadline:
                     raise Unavailable(f"{self.name} cannot enqueue: {error}") from error
                 time.sleep(POLL_SECONDS)
@@ -82,7 +98,7 @@ def run_jobs(
     with ExitStack() as stack:
         guard = stack.enter_context(closing(Guard()))
         applications = []
-        for name in libraries.LIBRARIES:
+        for name in load_libraries().LIBRARIES:
             worker = stack.enter_context(closing(Process(guard, sys.executable, folder / name)))
             applications.append(_Application(name, store.sentinel_ports, worker))
             applications[-1].enqueue(1)
