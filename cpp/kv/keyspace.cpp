@@ -384,6 +384,7 @@ void Keyspace::purge_page(BytesView key, std::size_t& work) {
   unindex_expiry(kAbandoned, Space::kStream, key);
   std::vector<std::uint64_t> children;
   const Page page(pages_.get(number));
+  children.reserve(page.size());
   for (std::size_t at = 0; at < page.size(); ++at) children.push_back(page.child(at));
   pages_.erase(number);
   for (const std::uint64_t child : children) abandon(child);

@@ -276,6 +276,7 @@ Reply score_store_range(const Writing& writing, const Request& request) {
     });
   }
   std::vector<Scored> members;
+  members.reserve(copies.size());
   for (const auto& [member, score] : copies) members.push_back({member, score});
   return store_members(writing, key, members);
 }

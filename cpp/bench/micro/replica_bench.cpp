@@ -143,6 +143,7 @@ void commit_turn(benchmark::State& state) {
   std::thread([] {}).join();
   const auto count = static_cast<std::uint64_t>(state.range(0));
   std::vector<Bytes> keys;
+  keys.reserve(count);
   for (std::uint64_t i = 0; i < count; ++i) keys.push_back(micro_key(i));
   const std::string value(kMicroValueBytes, 'v');
   Cluster cluster;

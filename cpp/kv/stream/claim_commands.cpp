@@ -95,8 +95,8 @@ Result<ClaimOptions> xautoclaim_options(Arguments words) {
       options.only_ids = true;
       continue;
     }
-    if (!is_option(words[at], "COUNT") || ++at == words.size()) return syntax_error();
-    options.count = parse_integer(words[at]).value_or(0);
+    if (!is_option(words[at], "COUNT") || at + 1 == words.size()) return syntax_error();
+    options.count = parse_integer(words[++at]).value_or(0);
     if (options.count < 1 || options.count > kMaxClaimCount)
       return invalid_argument("ERR COUNT must be > 0");
   }

@@ -39,7 +39,8 @@ Result<GroupStart> group_start_of(const Request& request) {
   for (std::size_t at = 3; at < words.size(); ++at) {
     if (creates && is_option(words[at], "MKSTREAM")) {
       start.creates_stream = true;
-    } else if (is_option(words[at], "ENTRIESREAD") && ++at < words.size()) {
+    } else if (is_option(words[at], "ENTRIESREAD") && at + 1 < words.size()) {
+      ++at;
       KV_TRY(parse_into(start.read, parse_entries_read(words[at])));
     } else {
       return subcommand_syntax_error("XGROUP", creates ? "CREATE" : "SETID");
