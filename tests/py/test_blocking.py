@@ -21,7 +21,7 @@ def block() -> Iterator[Block]:
 
         def send(cluster: LocalCluster, node: int, *words: object) -> Any:
             before = blocked(cluster, node)
-            connection: Any = redis.Connection(
+            connection: Any = redis.Connection(  # type: ignore[no-untyped-call]
                 host="127.0.0.1", port=cluster.port(node), socket_timeout=20, protocol=2
             )
             stack.callback(connection.disconnect)
@@ -100,7 +100,7 @@ def test_a_pop_returns_when_its_node_dies_before_the_reply(start_cluster: StartC
     with socket.create_connection(("127.0.0.1", cluster.port(leader))) as short:
         short.sendall(b"LPOP jobs\r\nQUIT\r\n")
         assert b"delivered" in short.recv(100)
-    connection: Any = redis.Connection(host="127.0.0.1", port=cluster.port(node), protocol=2)
+    connection: Any = redis.Connection(host="127.0.0.1", port=cluster.port(node), protocol=2)  # type: ignore[no-untyped-call]
     connection.connect()
     cluster.delay(3000, links=[(leader, node)])
     connection.send_command("LPOP", "jobs")

@@ -19,7 +19,7 @@ def connect(calm_cluster: LocalCluster) -> Iterator[Connect]:
     with ExitStack() as stack:
 
         def opened() -> Any:
-            made: Any = redis.Connection(host="127.0.0.1", port=port, socket_timeout=20, protocol=2)
+            made: Any = redis.Connection(host="127.0.0.1", port=port, socket_timeout=20, protocol=2)  # type: ignore[no-untyped-call]
             stack.callback(made.disconnect)
             return made
 
