@@ -133,8 +133,8 @@ void Invariants::emptied(std::uint8_t id) {
 
 void Invariants::lost_recent(std::uint8_t id) {
   const raft::Incarnation directory = nodes_[id].directory;
-  const Index held = std::max(
-      {nodes_[id].held, nodes_[id].synced.last().index, nodes_[id].made.base().index});
+  const Index held =
+      std::max({nodes_[id].held, nodes_[id].synced.last().index, nodes_[id].made.base().index});
   emptied(id);
   nodes_[id].directory = directory;
   nodes_[id].held = held;

@@ -21,6 +21,7 @@ from compared_commands import STREAMS, Commands
 from compared_computed import COMPUTED_WITH_RIGHTS, computed_command
 from compared_databases import database_commands
 from compared_functions import dumped_values
+from compared_lines import ACL_SCRIPT, SCRIPT, SUBSCRIBER_SCRIPT
 from compared_notifications import EACH_WRITE, Event, Step, without_known_differences
 from compared_streams import TIMED, stream_commands, without_times
 from kvcluster import LocalCluster
@@ -246,37 +247,6 @@ def test_keyspace_notifications_are_those_of_redis(
     assert not found, "\n".join(found)
 
 
-SUBSCRIBER_SCRIPT = """
-UNSUBSCRIBE
-PUNSUBSCRIBE nothing*
-SUNSUBSCRIBE
-SUBSCRIBE
-PUBLISH a nobody
-PUBSUB NUMSUB
-PUBSUB NUMSUB a
-SUBSCRIBE a b a
-PSUBSCRIBE a*
-SSUBSCRIBE a
-PING hello
-GET k
-PUBSUB CHANNELS a*
-PUBSUB NUMSUB a c
-PUBSUB NUMPAT
-PUBSUB SHARDCHANNELS
-PUBSUB SHARDNUMSUB a b
-UNSUBSCRIBE a c
-UNSUBSCRIBE
-PUNSUBSCRIBE
-GET k
-SUNSUBSCRIBE
-GET k
-SUBSCRIBE a
-RESET
-PUBSUB CHANNELS
-PING
-"""
-
-
 @pytest.mark.parametrize("protocol", ["2", "3"])
 def test_a_subscriber_gets_the_bytes_of_redis(both: Both, protocol: str) -> None:
     commands = [line.split() for line in SUBSCRIBER_SCRIPT.strip().splitlines()]
@@ -284,74 +254,6 @@ def test_a_subscriber_gets_the_bytes_of_redis(both: Both, protocol: str) -> None
         server.ask(["HELLO", protocol])
     here, there = (server.ask_for_bytes(commands).decode() for server in both)
     assert here == there
-
-
-# What is seldom right by chance, and the words of errors. A line each, in this order.
-SCRIPT = """
-ZADD rising 1 a 2 b 3 c 4 d
-ZRANGE rising [b [c BYLEX
-HINCRBYFLOAT rising f +inf
-DEL rising
-SET int 12345
-SET short hello
-SET long aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
-XADD stream 1-0 field value
-OBJECT ENCODING int
-OBJECT ENCODING short
-OBJECT ENCODING long
-OBJECT ENCODING stream
-OBJECT ENCODING missing
-OBJECT ENCODING
-OBJECT REFCOUNT short
-OBJECT REFCOUNT missing
-OBJECT
-MEMORY USAGE missing
-MEMORY USAGE short SAMPLES x
-MEMORY USAGE short SAMPLES -1
-MEMORY USAGE short ZZ
-MEMORY USAGE
-RENAME missing other
-RENAME missing missing
-RENAME int
-COPY int int
-COPY int other DB x
-COPY int other DB 99
-GETBIT stream 1
-SETBIT stream 1 1
-BITCOUNT stream
-BITCOUNT short 0
-BITCOUNT short 0 x BIT
-BITCOUNT short 0 0 BIT 4
-WAIT x 0
-WAIT 0 x
-WAIT 0 -1
-SCAN x COUNT 0
-SCAN 0 COUNT 0
-SCAN 99999999999999999999
-XADD stream MAXLEN ~ 100 LIMIT 10 2-0 a 1
-XADD stream LIMIT 10 MAXLEN ~ 100 3-* a 1
-XADD stream MAXLEN = 100 LIMIT 10 * a 1
-XADD stream MAXLEN ~ 100 LIMIT -1 * a 1
-XADD stream MAXLEN ~ 100 LIMIT x * a 1
-XADD stream LIMIT 5 * a 1
-XTRIM stream MAXLEN ~ 100 LIMIT 10
-XTRIM stream MAXLEN 100 LIMIT 10
-XTRIM stream LIMIT 10
-CLIENT KILL 1.2.3.4:5
-CLIENT KILL ID 0
-CLIENT KILL ID 999999
-CLIENT KILL TYPE zz
-CLIENT KILL TYPE replica
-CLIENT KILL USER nobody
-CLIENT KILL SKIPME maybe ID 5
-CLIENT KILL ZZ zz
-CLIENT LIST ID x
-CLIENT LIST TYPE zz
-CLIENT LIST TYPE replica
-CLIENT LIST ZZ
-CLIENT NO-EVICT on
-CLIENT NO-EVICT zz
-"""
 
 
 def test_each_of_these_replies_is_that_of_redis(both: Both) -> None:
@@ -491,49 +393,6 @@ def as_told(line: list[str], reply: Any) -> Any:
     fields = dict(zip(reply[::2], reply[1::2], strict=True))
     flags = [flag for flag in fields[b"flags"] if flag != b"sanitize-payload"]
     return flags, fields[b"passwords"], fields[b"keys"], fields[b"channels"]
-
-
-# A line each, in this order.
-ACL_SCRIPT = """
-ACL WHOAMI
-ACL USERS
-ACL LIST
-ACL SETUSER
-ACL SETUSER eve on >pw ~app:* %R~sh:* +@read (+set ~x*)
-ACL SETUSER eve <zz
-ACL SETUSER eve #zz
-ACL SETUSER eve ~* ~x
-ACL SETUSER eve &* &x
-ACL SETUSER eve (+get
-ACL SETUSER eve +client|kill|x
-ACL GETUSER eve
-ACL GETUSER nobody
-ACL GETUSER
-ACL LIST
-ACL DELUSER default
-ACL DELUSER nobody eve bob
-ACL DELUSER
-ACL CAT
-ACL CAT nosuch
-ACL CAT transaction
-ACL DRYRUN nobody get x
-ACL DRYRUN default nosuch
-ACL DRYRUN default get
-ACL DRYRUN default get x
-ACL GENPASS 0
-ACL GENPASS x
-ACL GENPASS 4097
-ACL LOG x
-ACL LOG RESET
-ACL LOG
-ACL SAVE
-ACL LOAD
-ACL NOSUCH
-ACL
-AUTH x
-AUTH nobody x
-AUTH a b c
-"""
 
 
 def test_acl_answers_as_redis_does(both: Both) -> None:
