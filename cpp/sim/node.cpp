@@ -189,8 +189,12 @@ void Node::start() {
   make_peers();
   make_node();
   set_digest_wrong(false);  // a checkpoint's is found now
-  repairing_ = false;       // and so is a repair that is not over
-  if (const Status opened = node_->open(); !opened) return failed(opened.error());
+  // So is a repair that is not over, unless the start fails before.
+  const bool was_repairing = std::exchange(repairing_, false);
+  if (const Status opened = node_->open(); !opened) {
+    repairing_ = repairing_ || was_repairing;
+    return failed(opened.error());
+  }
   // It had regained its place, and ended before it could say so.
   if (node_->phase() == node::Phase::kServing) wiped_ = false;
   peers_->open(now(), fmt::format("node{}", id_), {});
