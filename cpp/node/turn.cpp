@@ -62,6 +62,8 @@ Result<bool> Node::pass() {
     // Under load the writer would never rest: it gets nothing more, and its report wakes this loop.
     // One that waits for room may do so for long, and a state that only differs can still vote.
     if (!log_->disk_full() || damaged()) {
+      // Nothing is answered from here on, and a disk that hangs may keep the writer for long.
+      if (ports_.clients.pending_replies() > 0) ports_.clients.close_all();
       static_cast<void>(ports_.network.flush());
       next_deadline_ = next_housekeeping_;
       return false;
