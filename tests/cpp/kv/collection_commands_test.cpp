@@ -167,8 +167,8 @@ TEST(Collections, AreRenamedCopiedAndExpireAsAWhole) {
 
 Words random_command(Random& random) {
   static const std::vector<std::string> kNames = {"a", "b", "c", "d"};
-  const std::string key = kNames[random.below(4)];
-  const std::string other = kNames[random.below(4)];
+  const std::string& key = kNames[random.below(4)];
+  const std::string& other = kNames[random.below(4)];
   const std::string member =
       std::to_string(random.below(300)) + std::string(random.chance(1, 40) ? 900 : 0, 'm');
   const std::string number = std::to_string(random.below(100));

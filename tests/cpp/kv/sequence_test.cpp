@@ -126,6 +126,7 @@ TEST_F(SequenceTest, FindsByKey) {
     }
     ASSERT_EQ(sequence.size(), model.size());
     std::vector<std::string> values;
+    values.reserve(model.size());
     for (const auto& [key, value] : model) values.push_back(value);
     EXPECT_EQ(texts(sequence, Direction::kForward, 0), values);
     sequence.erase(0, sequence.size());
@@ -162,8 +163,10 @@ TEST_F(SequenceTest, PagesAreFullWhereARowGrowsAtAnEnd) {
 TEST_F(SequenceTest, WhatIsAbandonedGoesLittleByLittle) {
   ChangingSequence sequence(keyspace, {});
   std::vector<std::string> values;
+  values.reserve(100'000);
   for (int i = 0; i < 100'000; ++i) values.push_back("value " + std::to_string(i));
   std::vector<Item> items;
+  items.reserve(values.size());
   for (const std::string& value : values) items.push_back({{}, value});
   sequence.assign_pages(items);
   EXPECT_EQ(texts(sequence, Direction::kForward, 0), values);

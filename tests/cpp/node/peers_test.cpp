@@ -322,7 +322,7 @@ TEST_F(PeersTest, OfTwoCopiesOfAMemberEachCostsItsLinkOnce) {
   first.run = 1;
   connect(first);
   for (int time = 0; time < 5; ++time) {
-    for (const std::uint64_t run : {2, 3}) {
+    for (const std::uint64_t run : {2U, 3U}) {
       replica::Hello copy = first;
       copy.run = run;
       EXPECT_EQ(peers->session_up(now(), copy).has_value(), time == 0);

@@ -185,6 +185,7 @@ TEST_F(FrontTest, WhoHasMostPlacesMakesRoomForOthers) {
   view.node_options.client_limits.max_connections = 4;
   open();
   std::vector<tcp::socket> crowd;
+  crowd.reserve(4);
   for (int i = 0; i < 4; ++i) crowd.push_back(connect_and_ping("127.0.0.2"));
   send(crowd[0], "PING\r\n");  // so the second is the one that is idle for longest
   EXPECT_EQ(receive(crowd[0], 7), "+PONG\r\n");
