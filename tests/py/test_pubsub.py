@@ -173,14 +173,21 @@ def test_a_subscriber_that_does_not_read_is_closed_counted_and_logged(
 def test_a_snapshot_closes_the_subscribers_of_its_node(
     start_cluster: StartCluster, connect: Connect
 ) -> None:
-    cluster = start_cluster(options={"retained-log-bytes": 65536, "wal-checkpoint-bytes": 1 << 20})
+    cluster = start_cluster(options={"retained-log-bytes": 1, "wal-checkpoint-bytes": 65536})
     node = cluster.wait_for_leader() % 3 + 1
     others = set(cluster.ids) - {node}
     subscriber, bystander = connect(cluster, node, "SUBSCRIBE c"), connect(cluster, node, "PING")
     cluster.partition(others)
+    # A cut link holds what the leader has in flight, up to 256 messages, and delivers it later.
+    reached = cluster.status(node).last_index + 300
     with cluster.client(home=cluster.address(min(others)), timeout=30) as client:
-        for number in range(200):
-            client.put(f"key{number}", "v" * 20_000)
+
+        def write_until_compacted() -> bool:
+            for _ in range(50):
+                client.put("key", "v" * 2000)
+            return all(cluster.status(other).first_index > reached for other in others)
+
+        cluster.wait_for(write_until_compacted, what="compacted logs", timeout=60)
     cluster.heal()
     with pytest.raises(ConnectionResetError):
         subscriber.receive()
