@@ -9,6 +9,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "kv/command_entry.hpp"
 #include "kv/map_table.hpp"
 #include "kv/request.hpp"
 #include "kv/state_machine.hpp"
@@ -105,11 +106,9 @@ class MemoryState {
 
   py::object apply(Term term, const py::bytes& payload) {
     const BytesView bytes = view(payload);
-    if (bytes.size() < StateMachine::kEntryTimeBytes) {
-      throw py::value_error("a command entry begins with its time, 8 bytes");
-    }
-    const BytesView request = bytes.substr(StateMachine::kEntryTimeBytes);
-    if (!request.empty()) value_or_throw(inspect_request(request));
+    const auto entry = kv::decode_command_entry(bytes);
+    if (!entry) throw py::value_error("a command entry begins with its time, 8 bytes");
+    if (!entry->request.empty()) value_or_throw(inspect_request(entry->request));
     return to_python(state_.apply(next(term), bytes));
   }
 

@@ -14,6 +14,7 @@ kv_layer(kv
     collection_commands.cpp
     collection_options.cpp
     command.cpp
+    command_entry.cpp
     command_syntax.cpp
     command_table.cpp
     databases.cpp

@@ -14,6 +14,7 @@
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
 #include "kv/collection/collection.hpp"
+#include "kv/command_entry.hpp"
 #include "kv/entry_work.hpp"
 #include "kv/error_line.hpp"
 #include "kv/keyspace.hpp"
@@ -233,11 +234,10 @@ void StateMachine::apply_empty(LogPosition at, BytesView payload, bool is_config
 
 Reply StateMachine::apply(LogPosition at, BytesView payload) {
   impl_->begin(at);
-  Decoder in(payload);
-  const WallMillis time = in.u64();
-  const BytesView request = in.raw(in.remaining());
-  KV_CHECK(in.ok(), "a command entry begins with its time");
-  impl_->meta.time = std::max(impl_->meta.time, std::min(time, kMaxTimeMs));
+  const auto entry = decode_command_entry(payload);
+  KV_CHECK(entry, "a command entry begins with its time");
+  const BytesView request = entry->request;
+  impl_->meta.time = std::max(impl_->meta.time, std::min(entry->time, kMaxTimeMs));
   ReplyBudget budget;
   const Bytes timed = impl_->keyspace.purge_due(impl_->meta.time);
   impl_->keyspace.notify(nullptr);
@@ -253,8 +253,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
 void StateMachine::expect(std::span<const BytesView> payloads) const {
   absl::InlinedVector<BytesView, kExpectedEntries> keys;
   for (const BytesView payload : payloads) {
-    if (payload.size() <= kEntryTimeBytes) continue;
-    const BytesView key = peek_key(payload.substr(kEntryTimeBytes));
+    const BytesView key = peek_key(decode_command_entry(payload).value_or(CommandEntry{}).request);
     if (!key.empty()) keys.push_back(key);
   }
   impl_->table.prefetch(Space::kData, keys);
@@ -262,9 +261,7 @@ void StateMachine::expect(std::span<const BytesView> payloads) const {
 
 void StateMachine::encode_entry(WallMillis time, BytesView encoded_request, Bytes& out) {
   KV_CHECK(!encoded_request.empty(), "an entry without a request only moves the time");
-  Encoder encoder(out);
-  encoder.u64(time);
-  encoder.raw(encoded_request);
+  encode(CommandEntry{.time = time, .request = encoded_request}, out);
 }
 
 void StateMachine::encode_clock_entry(WallMillis time, Bytes& out) { Encoder(out).u64(time); }
@@ -279,8 +276,7 @@ void StateMachine::encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ah
 }
 
 std::optional<std::int64_t> StateMachine::wall_ahead_in(BytesView payload) {
-  if (payload.size() <= kEntryTimeBytes) return std::nullopt;
-  const BytesView encoded = payload.substr(kEntryTimeBytes);
+  const BytesView encoded = decode_command_entry(payload).value_or(CommandEntry{}).request;
   const auto operation = peek_operation(encoded);
   if (!operation || *operation != Operation::kSetWallAhead) return std::nullopt;
   const auto request = decode_request(encoded);

@@ -119,20 +119,31 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
 
 void Replica::Impl::apply(const raft::Entry& entry) {
   if (entry.index <= state.applied()) return;  // a snapshot covered it
+  const bool begins_term = entry.term > state.applied_term();
   kv::Reply result = apply_entry(state, entry);
+  // Terms never go down along a log: what an earlier leader took is applied by now, or never.
+  if (begins_term) {
+    for (const PendingWrites::Write& write : writes.older_than(entry.term)) replaced(write.origin);
+    never_applied(forwarder.sent_before(entry.term));
+  }
+  if (forwarder.anyone_is_sent()) look_for_forwarded(entry, result);
   writes.applied(entry.index, entry.term, [&](const PendingWrites::Write& write, bool applied) {
     if (applied) {
       reply(write.origin, std::move(result), entry.index);
     } else {
-      finish(write.origin, Completion::Outcome::kRefused, {},
-             kv::error_line("TRYAGAIN", {{"reason", "replaced"}},
-                            "the leader was replaced before this command was replicated; it was "
-                            "not applied"));
+      replaced(write.origin);
     }
   });
   reads.applied(entry.index);
   if (auto answer = roots.applied(state)) send(answer->to, std::move(answer->message));
   if (clock_entry && *clock_entry <= entry.index) clock_entry.reset();
+}
+
+void Replica::Impl::replaced(const Origin& write) {
+  finish(write, Completion::Outcome::kRefused, {},
+         kv::error_line("TRYAGAIN", {{"reason", "replaced"}},
+                        "the leader was replaced before this command was replicated; it was not "
+                        "applied"));
 }
 
 void Replica::Impl::tell_applied() {
@@ -153,6 +164,11 @@ void Replica::Impl::role_may_have_changed() {
     for (const Forwarder::Command& command : forwarder.take_foreign()) {
       finish(command.origin, Completion::Outcome::kNotLeader);
     }
+    // Its sender takes a forwarded write for lost unless it is appended in the term that it names.
+    std::erase_if(turn, [this](const Incoming& request) {
+      if (!request.origin.local()) finish(request.origin, Completion::Outcome::kNotLeader);
+      return !request.origin.local();
+    });
     ask_elsewhere(reads.lead_lost());
     clock_entry.reset();
     roots.close();

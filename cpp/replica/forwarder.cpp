@@ -1,6 +1,7 @@
 #include "replica/forwarder.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/mutant.hpp"
 
@@ -18,7 +19,7 @@ void Forwarder::wait(Command command) {
 Forwarder::Connections Forwarder::open_elsewhere(const Leadership& leader) const {
   Connections connections;
   for (const auto& [id, sent] : sent_) {
-    if (sent.to != leader) connections.insert(sent.command.origin.connection);
+    if (sent.to != leader || sent.in_doubt) connections.insert(sent.command.origin.connection);
   }
   return connections;
 }
@@ -54,36 +55,86 @@ Forward Forwarder::send(const Leadership& to, Command command, Instant deadline)
   return forward;
 }
 
-std::optional<Forwarder::Command> Forwarder::answered(NodeId from, std::uint64_t forward_id) {
-  const auto at = sent_.find(forward_id);
-  if (at == sent_.end() || at->second.to.node != from) return std::nullopt;
-  Command command = std::move(at->second.command);
-  sent_.erase(at);
-  return command;
+Forwarder::Command Forwarder::take(SentById::iterator at) {
+  if (at->second.in_doubt) --in_doubt_;
+  return std::move(sent_.extract(at).mapped().command);
 }
 
 template <typename Predicate>
 std::vector<Forwarder::Command> Forwarder::take_sent(Predicate&& wanted) {
   std::vector<Command> commands;
-  for (auto at = sent_.begin(); at != sent_.end();) {
-    if (!wanted(at->second.to)) {
-      ++at;
-      continue;
-    }
-    commands.push_back(std::move(at->second.command));
-    at = sent_.erase(at);
+  for (auto next = sent_.begin(); next != sent_.end();) {
+    const auto at = next++;
+    if (wanted(at->first, at->second)) commands.push_back(take(at));
   }
   return commands;
 }
 
+std::optional<Forwarder::Command> Forwarder::answered(NodeId from, std::uint64_t forward_id) {
+  const auto at = sent_.find(forward_id);
+  if (at == sent_.end() || at->second.to.node != from) return std::nullopt;
+  return take(at);
+}
+
+bool Forwarder::doubt(Sent& sent) {
+  if (!sent.command.is_named || mutated(Mutant::kBlindRetry)) return false;
+  if (!std::exchange(sent.in_doubt, true)) ++in_doubt_;
+  return true;
+}
+
+bool Forwarder::doubt(NodeId from, std::uint64_t forward_id) {
+  const auto at = sent_.find(forward_id);
+  return at != sent_.end() && at->second.to.node == from && doubt(at->second);
+}
+
 std::vector<Forwarder::Command> Forwarder::lost(NodeId peer) {
-  return take_sent([peer](const Leadership& to) {
-    return to.node == peer || mutated(Mutant::kUncertainTooSoon);
+  return take_sent([this, peer](std::uint64_t, Sent& sent) {
+    return sent.to.node == peer && (mutated(Mutant::kUncertainTooSoon) || !doubt(sent));
   });
 }
 
 std::vector<Forwarder::Command> Forwarder::sent_elsewhere(const Leadership& leader) {
-  return take_sent([&leader](const Leadership& to) { return to != leader; });
+  return take_sent([&](std::uint64_t, Sent& sent) { return sent.to != leader && !doubt(sent); });
+}
+
+std::optional<Forwarder::Command> Forwarder::applied(Term term, std::uint64_t forward_id) {
+  const auto at = sent_.find(forward_id);
+  if (at == sent_.end() || at->second.to.term != term) return std::nullopt;
+  return take(at);
+}
+
+std::vector<Forwarder::Command> Forwarder::passed_over(Term term, std::uint64_t forward_id) {
+  const bool of_this_run = first_id_ <= forward_id && forward_id < next_id_;
+  if (!anyone_in_doubt() || !of_this_run) return {};
+  std::vector<Command> commands;
+  for (auto next = sent_.begin(); next != sent_.end() && next->first < forward_id;) {
+    const auto at = next++;
+    if (at->second.in_doubt && at->second.to.term == term) commands.push_back(take(at));
+  }
+  return commands;
+}
+
+std::vector<Forwarder::Command> Forwarder::sent_before(Term term) {
+  const auto is_decided = [term](const auto& each) {
+    return each.second.command.is_named && each.second.to.term < term;
+  };
+  if (std::ranges::none_of(sent_, is_decided)) return {};
+  return take_sent([term](std::uint64_t, const Sent& sent) { return sent.to.term < term; });
+}
+
+std::optional<Forward> Forwarder::fence(const Leadership& leader) {
+  const auto needs_it = [&leader](const auto& each) {
+    return each.second.in_doubt && each.second.to == leader;
+  };
+  if (std::ranges::none_of(sent_, needs_it)) return std::nullopt;
+  return Forward{.id = next_id_++, .is_write = true, .request = {}, .term = leader.term};
+}
+
+std::vector<Forwarder::Command> Forwarder::entries_skipped() {
+  return take_sent([](std::uint64_t, Sent& sent) {
+    sent.command.is_named = false;
+    return sent.in_doubt;
+  });
 }
 
 std::vector<Forwarder::Command> Forwarder::expired(Instant now) {
@@ -91,8 +142,7 @@ std::vector<Forwarder::Command> Forwarder::expired(Instant now) {
   std::vector<Command> commands;
   if (mutated(Mutant::kForwardNeverExpires)) return commands;
   while (!sent_.empty() && sent_.begin()->second.deadline <= now) {
-    commands.push_back(std::move(sent_.begin()->second.command));
-    sent_.erase(sent_.begin());
+    commands.push_back(take(sent_.begin()));
   }
   return commands;
 }

@@ -1,8 +1,13 @@
 // Commands of this node's clients that another node must answer, or that wait for a leader. While
 // this node leads, also those of other nodes that it cannot append yet.
 //
-// A write is sent at most once: when the link dies its outcome is uncertain, and only a client's
-// session may repeat it. A command that was certainly not appended waits for the next leader.
+// A command is sent again only when it is certain that it was not applied. The leader usually says
+// so. When no answer can come, a write whose entry names this node (kv/command_entry.hpp) is *in
+// doubt*, and the log decides. This node applies the write, and has the reply; or it applies an
+// entry that the write would have stood before:
+//   - one of a later term, since a leader appends a write only in the term that it was sent for;
+//   - one that this node sent later, since a link keeps the order and a new one ends the old one.
+// Any other write without an answer is uncertain.
 #pragma once
 
 #include <cstdint>
@@ -31,22 +36,25 @@ class Forwarder {
  public:
   // Ids count up from `first_id`. It must differ from run to run of a node: a leader may answer
   // what an earlier run forwarded, and that answer must find nobody.
-  explicit Forwarder(std::uint64_t first_id = 1) : next_id_(first_id) {}
+  explicit Forwarder(std::uint64_t first_id = 1) : first_id_(first_id), next_id_(first_id) {}
 
   struct Command {
     Origin origin;
     bool is_write = false;
     Slice request;
     Instant leader_deadline;  // when it gives up waiting for a leader
+    bool is_named = false;    // a write, sent to a leader that names its sender in the log
   };
 
   using Connections = std::set<std::uint64_t>;
 
   [[nodiscard]] bool anyone_waits() const { return !waiting_.empty(); }
+  [[nodiscard]] bool anyone_is_sent() const { return !sent_.empty(); }
+  [[nodiscard]] bool anyone_in_doubt() const { return in_doubt_ > 0; }
   // Takes its place by the order of asking, also when it had been sent already.
   void wait(Command command);
-  // Those of which another leader has a command that it has not answered: it may yet come back to
-  // be sent again.
+  // Those with a command that is in doubt, or that another leader has not answered: it may yet
+  // come back to be sent again.
   [[nodiscard]] Connections open_elsewhere(const Leadership& leader) const;
   // All that waits, in order, but for what these connections asked.
   [[nodiscard]] std::vector<Command> take_waiting(const Connections& held);
@@ -58,10 +66,27 @@ class Forwarder {
   [[nodiscard]] Forward send(const Leadership& to, Command command, Instant deadline);
   // The command that this reply answers; nullopt when nobody waits for it any more.
   [[nodiscard]] std::optional<Command> answered(NodeId from, std::uint64_t forward_id);
-  // The link to `peer` died: all that was sent there and not answered, in order.
+  // These give, in order, what will get no answer; but named writes stay, in doubt.
+  // The link to `peer` died.
   [[nodiscard]] std::vector<Command> lost(NodeId peer);
-  // All that was sent to others than `leader` and not answered, in order.
+  // Others than `leader` have had their time.
   [[nodiscard]] std::vector<Command> sent_elsewhere(const Leadership& leader);
+  // The leader does not know what became of it. False: it is no named write.
+  [[nodiscard]] bool doubt(NodeId from, std::uint64_t forward_id);
+
+  // An entry was applied that names this node. Its write; nullopt: nobody waits for it any more.
+  [[nodiscard]] std::optional<Command> applied(Term term, std::uint64_t forward_id);
+  // For the same entry: the writes in doubt that were sent before it, in order.
+  [[nodiscard]] std::vector<Command> passed_over(Term term, std::uint64_t forward_id);
+  // The first entry of `term` was applied: all that was sent for earlier ones, in order. Nothing
+  // unless a named write is among it, for a former leader may still answer.
+  [[nodiscard]] std::vector<Command> sent_before(Term term);
+  // An empty write whose entry passes over those in doubt; nullopt: none of them is this leader's.
+  [[nodiscard]] std::optional<Forward> fence(const Leadership& leader);
+  // A snapshot may hide any write that was sent: none counts as named any more. Gives those that
+  // were in doubt.
+  [[nodiscard]] std::vector<Command> entries_skipped();
+
   // Sent commands whose time is over.
   [[nodiscard]] std::vector<Command> expired(Instant now);
   // Waiting commands that found no leader in time.
@@ -75,7 +100,11 @@ class Forwarder {
     Leadership to;
     Command command;
     Instant deadline;
+    bool in_doubt = false;
   };
+  using SentById = std::map<std::uint64_t, Sent>;
+  [[nodiscard]] Command take(SentById::iterator at);
+  [[nodiscard]] bool doubt(Sent& sent);
   template <typename Predicate>
   [[nodiscard]] std::vector<Command> take_sent(Predicate&& wanted);
   template <typename Predicate>
@@ -83,7 +112,9 @@ class Forwarder {
 
   // By the order of asking. Invariant: deadlines ascend.
   std::map<std::uint64_t, Command> waiting_;
-  std::map<std::uint64_t, Sent> sent_;  // by forward id, which ascends with time
+  SentById sent_;             // by forward id, which ascends with time
+  std::size_t in_doubt_ = 0;  // of these
+  std::uint64_t first_id_;
   std::uint64_t next_id_;
 };
 

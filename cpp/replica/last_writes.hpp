@@ -4,6 +4,7 @@
 
 #include <absl/container/flat_hash_map.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <utility>
 
@@ -18,10 +19,10 @@ class LastWrites {
   // What is older than `kept` may be forgotten: nobody waits any more.
   explicit LastWrites(Duration kept) : kept_(kept) {}
 
-  // In the order of asking. Appended by this node at `index` in `term`; without them: sent to the
-  // leader.
+  // Appended by this node at `index` in `term`; without them: sent to the leader.
   void add(const Origin& origin, Term term = {}, Index index = {}) {
-    newer_[key(origin)] = {origin.number, term, index};
+    Write& newest = newer_[key(origin)];
+    newest = {std::max(newest.number, origin.number), term, index};
   }
   void connection_closed(std::uint64_t connection) {
     newer_.erase({kNoNode.value(), connection});

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
+#include "kv/command_entry.hpp"
 #include "kv/request.hpp"
 #include "kv/state_machine.hpp"
 #include "replica/genesis.hpp"
@@ -26,11 +27,8 @@ bool is_readable(const raft::Entry& entry) {
   switch (entry.kind) {
     case raft::EntryKind::kNoop:
       return true;
-    case raft::EntryKind::kCommand: {
-      if (payload.size() < kv::StateMachine::kEntryTimeBytes) return false;
-      const BytesView request = payload.substr(kv::StateMachine::kEntryTimeBytes);
-      return request.empty() || kv::inspect_request(request).has_value();
-    }
+    case raft::EntryKind::kCommand:
+      return kv::is_command_entry(payload);
     case raft::EntryKind::kConfiguration:
       return raft::decode_configuration(payload).has_value();
     case raft::EntryKind::kGenesis:

@@ -52,7 +52,7 @@ struct Forward {
   std::uint64_t id = 0;          // the sender's; unique, over its restarts too
   std::uint64_t connection = 0;  // commands of one connection keep their order
   bool is_write = false;
-  Slice request;  // kv::encode_request's bytes
+  Slice request;  // kv::encode_request's bytes; a write without any: Forwarder::fence()
   // In which the receiver leads, as the sender knows. One that led before, and leads again, takes
   // nothing of then: what it had sent back in between would be overtaken.
   Term term{};

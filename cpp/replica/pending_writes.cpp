@@ -9,6 +9,16 @@ void PendingWrites::seal() {
   current_.clear();
 }
 
+std::vector<PendingWrites::Write> PendingWrites::older_than(Term term) {
+  std::vector<Write> gone;
+  if (mutated(Mutant::kSuccessAfterStepDown)) return gone;
+  std::erase_if(sealed_, [&](const auto& each) {
+    if (each.second.term < term) gone.push_back(each.second);
+    return each.second.term < term;
+  });
+  return gone;
+}
+
 std::vector<PendingWrites::Write> PendingWrites::skipped(Index through) {
   seal();
   std::vector<Write> gone;

@@ -1,9 +1,9 @@
 // Writes that were appended and wait for their outcome.
 //
 // A write is applied when an entry with its index *and* its term is applied; it is certainly not
-// applied when another entry is applied at its index. Until then it stays open, also when this
-// node has lost the lead or has cut the entry from its log: a later leader may still hold it and
-// commit it (Raft dissertation, 3.6.2).
+// applied when another entry is applied at its index, or one of a later term before it. Until then
+// it stays open, also when this node has lost the lead or has cut the entry from its log: a later
+// leader may still hold it and commit it (Raft dissertation, 3.6.2).
 #pragma once
 
 #include <cstdint>
@@ -49,6 +49,8 @@ class PendingWrites {
     sealed_.erase(first, last);
   }
 
+  // Takes out the writes of earlier leaderships than `term`.
+  [[nodiscard]] std::vector<Write> older_than(Term term);
   // Takes out the writes up to `through`, which a snapshot jumped over: nobody can tell any more.
   [[nodiscard]] std::vector<Write> skipped(Index through);
   // Takes out the writes whose time is over.

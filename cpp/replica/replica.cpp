@@ -8,6 +8,7 @@
 
 #include "base/check.hpp"
 #include "base/random.hpp"
+#include "kv/command_entry.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {
@@ -39,7 +40,8 @@ Replica::Impl::Impl(const Options& given, raft::Restored restored, kv::StateMach
       clock(given.raft.election_timeout_max + 2 * kClockInterval),
       now(start),
       applied_told(machine.applied()),
-      last_writes(given.request_timeout + given.leader_wait) {}
+      last_writes(given.request_timeout + given.leader_wait),
+      applied_writes(given.request_timeout + given.leader_wait) {}
 
 Replica::Replica(const Options& options, raft::Restored restored, kv::StateMachine& state,
                  std::uint64_t seed, Instant now) {
@@ -62,12 +64,7 @@ bool has_readable_commands(const raft::Message& message) {
   const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
   if (append == nullptr) return true;
   return std::ranges::all_of(append->entries, [](const raft::Entry& entry) {
-    if (entry.kind != raft::EntryKind::kCommand) return true;
-    const BytesView payload = entry.payload.view();
-    if (payload.size() <= kv::StateMachine::kEntryTimeBytes) {
-      return payload.size() == kv::StateMachine::kEntryTimeBytes;
-    }
-    return kv::inspect_request(payload.substr(kv::StateMachine::kEntryTimeBytes)).has_value();
+    return entry.kind != raft::EntryKind::kCommand || kv::is_command_entry(entry.payload.view());
   });
 }
 
@@ -129,6 +126,7 @@ void Replica::submit(Instant now, RequestBatch& batch) {
 
 void Replica::connection_closed(std::uint64_t connection) {
   impl_->last_writes.connection_closed(connection);
+  impl_->applied_writes.connection_closed(connection);
 }
 
 void Replica::persisted(Instant now, std::uint64_t sequence) {
@@ -193,6 +191,7 @@ void Replica::snapshot_stored(Instant now, const raft::SnapshotStored& stored) {
     for (const PendingWrites::Write& write : self.writes.skipped(stored.last.index)) {
       self.finish(write.origin, Completion::Outcome::kUncertain, write.index);
     }
+    self.without_answer(self.forwarder.entries_skipped());
     self.reads.applied(stored.last.index);
   }
   self.step(stored);
@@ -242,13 +241,14 @@ FeatureLevel level_of(const kv::StateMachine& state) {
 
 }  // namespace
 
+FeatureLevel Replica::feature_level() const { return impl_->feature_level(); }
+
 // It is asked for every command, and decoded at most once a turn.
-FeatureLevel Replica::feature_level() const {
-  const Index applied = impl_->state.applied();
-  if (impl_->level < kKnownLevels.newest && std::exchange(impl_->level_at, applied) != applied) {
-    impl_->level = level_of(impl_->state);
+FeatureLevel Replica::Impl::feature_level() {
+  if (level < kKnownLevels.newest && std::exchange(level_at, state.applied()) != state.applied()) {
+    level = level_of(state);
   }
-  return impl_->level;
+  return level;
 }
 
 bool Replica::Impl::configure(const raft::Configuration& next) {
@@ -267,8 +267,10 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   const bool ticks = self.core.next_deadline() <= now;
   if (ticks) self.step(raft::Tick{});
   self.last_writes.forget_old(now);
+  self.applied_writes.forget_old(now);
   self.give_up_former_leader();
   self.route_requests();
+  self.send_fence_if_due();
   if (ticks) self.compare_clocks();  // with a heartbeat, in one frame
   self.propose_clock_if_due();
   self.compare_roots();

@@ -1,6 +1,7 @@
 // The inside of Replica: the parts that wait, and the loop that feeds consensus and applies what it
-// commits. One file a concern: requests.cpp (what clients and peers ask), effects.cpp (what
-// consensus says), replica.cpp (the turn).
+// commits. One file a concern: requests.cpp (what clients and peers ask), forwarding.cpp (what
+// becomes of commands that went to the leader), effects.cpp (what consensus says), replica.cpp (the
+// turn).
 #pragma once
 
 #include <chrono>
@@ -46,16 +47,12 @@ struct Replica::Impl {
   // requests.cpp
   void submit(RequestBatch& batch);
   void receive_forward(NodeId from, Forward forward);
-  void receive_forward_reply(NodeId from, const ForwardReply& reply);
   void read_locally(Origin origin, Slice request, Index min_index);
   void route_requests();
-  [[nodiscard]] Forwarder::Connections hold_back(NodeId leader);
   void keep_for_next_turn(std::vector<Incoming>& requests);
   void propose_and_read(std::vector<Incoming> requests);
   std::vector<raft::Propose::Item> stamp(std::vector<Incoming>& requests);
-  void send_to_leader(std::vector<Forwarder::Command> commands, NodeId leader);
   void not_appended(Incoming request);
-  void declined(NodeId by, Forwarder::Command command);
   [[nodiscard]] bool time_has_begun() const;
   // Leader: the cluster's time.
   [[nodiscard]] WallMillis cluster_now();
@@ -74,10 +71,23 @@ struct Replica::Impl {
     const WallMillis wall = wall_then + static_cast<WallMillis>(passed.count());
     return clock.report(now, wall, logged_wall_ahead.value_or(state.wall_ahead()));
   }
-  void give_up_former_leader();
   void finish_overdue();
+  [[nodiscard]] FeatureLevel feature_level();
+
+  // forwarding.cpp
+  [[nodiscard]] Forwarder::Connections hold_back(NodeId leader);
+  [[nodiscard]] std::vector<Forwarder::Command> take_waiting(NodeId leader);
+  void send_to_leader(std::vector<Forwarder::Command> commands, NodeId leader);
+  void receive_forward_reply(NodeId from, const ForwardReply& reply);
+  void declined(NodeId by, Forwarder::Command command);
+  // The entry was just applied, with this result.
+  void look_for_forwarded(const raft::Entry& entry, kv::Reply& result);
+  void never_applied(std::vector<Forwarder::Command> commands);
+  void send_fence_if_due();
+  void give_up_former_leader();
   void without_answer(std::vector<Forwarder::Command> commands);
-  void refuse_overtaken(const Origin& read);
+  void ask_again(Forwarder::Command command);
+  void refuse_overtaken(const Origin& command);
 
   // Answers, to a client of this node or to the peer that forwarded its command.
   void reply(const Origin& origin, kv::Reply result, Index index = {});
@@ -90,6 +100,7 @@ struct Replica::Impl {
   bool apply_committed();
   std::size_t apply(std::span<const raft::Entry> entries);
   void apply(const raft::Entry& entry);
+  void replaced(const Origin& write);
   void ask_elsewhere(std::vector<PendingReads::Read> unproven);
   // Before more is applied.
   [[nodiscard]] bool replies_must_leave() const {
@@ -131,6 +142,7 @@ struct Replica::Impl {
   Index level_at;
   std::uint64_t read_rounds = 0;
   LastWrites last_writes;
+  LastWrites applied_writes;  // of those that were forwarded; also if it is uncertain
   // The persist batches' messages, kept until the batch is durable.
   std::vector<std::pair<std::uint64_t, std::vector<raft::Message>>> held;
 
@@ -138,6 +150,7 @@ struct Replica::Impl {
   Instant leader_declines_until{};
   // There is another leader: what the one before has not answered by then it never will.
   Instant former_leader_deadline = Instant::max();
+  Instant next_fence{};
   bool was_leader = false;
   Term leader_term;                        // of the leadership that `writes` belongs to
   Index leader_first_index;                // its first entry, the no-op

@@ -10,13 +10,12 @@
 #include <memory>
 
 #include "base/mutant.hpp"
+#include "kv/command_entry.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {
 namespace {
 
-// How long a leader that took no command is left alone, unless another one is heard of.
-constexpr Duration kDeclinedRetry = std::chrono::milliseconds(20);
 constexpr WallMillis kClockRetryMs = 10;
 constexpr std::size_t kStampBytes = kv::StateMachine::kEntryTimeBytes;
 static_assert(kStampBytes == sizeof(WallMillis));
@@ -74,7 +73,8 @@ void Replica::Impl::receive_forward(NodeId from, Forward forward) {
     return;
   }
   const auto info = kv::inspect_request(forward.request.view());
-  if (!info || info->is_write != forward.is_write) {
+  const bool is_fence = forward.is_write && forward.request.size() == 0;
+  if (!is_fence && (!info || info->is_write != forward.is_write)) {
     finish(origin, Completion::Outcome::kRefused, {}, "ERR a forwarded command is malformed");
     return;
   }
@@ -93,22 +93,6 @@ void Replica::Impl::keep_for_next_turn(std::vector<Incoming>& requests) {
   requests.erase(first_kept, requests.end());
 }
 
-// What a former leader was sent and has not answered may come back to be sent again. Until that is
-// known, what its connection asked after it waits, or would overtake it. Gives these connections.
-Forwarder::Connections Replica::Impl::hold_back(NodeId leader) {
-  if (former_leader_deadline == Instant::max()) return {};
-  Forwarder::Connections kept = forwarder.open_elsewhere({leader, core.term()});
-  if (kept.empty()) return kept;
-  for (Incoming& request : std::exchange(turn, {})) {
-    if (request.origin.local() && kept.contains(request.origin.connection)) {
-      not_appended(std::move(request));
-    } else {
-      turn.push_back(std::move(request));
-    }
-  }
-  return kept;
-}
-
 // Everything of this turn goes one way: to the log and the state when this node leads, else to the
 // leader, else it waits for one. What waited before goes first.
 void Replica::Impl::route_requests() {
@@ -118,8 +102,7 @@ void Replica::Impl::route_requests() {
     for (Incoming& request : std::exchange(turn, {})) not_appended(std::move(request));
     return;
   }
-  const Forwarder::Connections kept = hold_back(leader);
-  std::vector<Forwarder::Command> waited = forwarder.take_waiting(kept);
+  std::vector<Forwarder::Command> waited = take_waiting(leader);
   if (leads) {
     std::vector<Incoming> requests;
     requests.reserve(waited.size() + turn.size());
@@ -144,18 +127,6 @@ void Replica::Impl::route_requests() {
   send_to_leader(std::move(waited), leader);
 }
 
-void Replica::Impl::send_to_leader(std::vector<Forwarder::Command> commands, NodeId leader) {
-  for (Forwarder::Command& command : commands) {
-    if (!options.forward_to_leader) {
-      finish(command.origin, Completion::Outcome::kNotLeader);
-      continue;
-    }
-    if (command.is_write) last_writes.add(command.origin);
-    send(leader,
-         forwarder.send({leader, core.term()}, std::move(command), now + options.request_timeout));
-  }
-}
-
 // Stamps the writes among `requests` with the time. The stamp goes into the room before each
 // request; those that have none (they came from a peer, or waited) are copied into a buffer that
 // has.
@@ -164,13 +135,14 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
   std::size_t copied_bytes = 0;
   for (const Incoming& request : requests) {
     if (request.is_write && request.stamp_room == nullptr) {
-      copied_bytes += request.request.size() + kStampBytes;
+      copied_bytes += request.request.size() + kv::CommandEntry::kMostHeadBytes;
     }
   }
   const auto copies = std::make_shared<Bytes>();
   copies->reserve(copied_bytes);  // its bytes must not move: slices point into them
   std::vector<raft::Propose::Item> items;
   items.reserve(requests.size());
+  const bool names_senders = core.configuration().level >= kv::kSenderLevel;
   for (Incoming& request : requests) {
     if (!request.is_write) continue;
     if (request.stamp_room != nullptr) {
@@ -179,7 +151,11 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
       continue;
     }
     const std::size_t begin = copies->size();
-    kv::StateMachine::encode_entry(time, request.request.view(), *copies);
+    encode(kv::CommandEntry{.time = time,
+                            .sender = names_senders ? request.origin.node : kNoNode,
+                            .forward_id = request.origin.id,
+                            .request = request.request.view()},
+           *copies);
     items.push_back({raft::EntryKind::kCommand, Slice(copies, BytesView(*copies).substr(begin))});
   }
   return items;
@@ -195,7 +171,8 @@ void Replica::Impl::propose_and_read(std::vector<Incoming> requests) {
   if (requests.empty()) return;
   if (const auto refused = refusal()) {
     std::erase_if(requests, [&](const Incoming& request) {
-      const bool taken = !disk.spent && kv::needs_no_room(request.request.view());
+      const BytesView asked_for = request.request.view();
+      const bool taken = !disk.spent && (asked_for.empty() || kv::needs_no_room(asked_for));
       if (!request.is_write || taken) return false;
       finish(request.origin, Completion::Outcome::kRefused, {}, *refused);
       return true;
@@ -256,77 +233,6 @@ void Replica::Impl::not_appended(Incoming request) {
     forwarder.wait(
         {request.origin, request.is_write, std::move(request.request), request.leader_deadline});
   }
-}
-
-void Replica::Impl::receive_forward_reply(NodeId from, const ForwardReply& reply_message) {
-  auto command = forwarder.answered(from, reply_message.id);
-  if (!command) return;  // too late: it was answered as uncertain
-  switch (reply_message.outcome) {
-    case ForwardOutcome::kReplied: {
-      auto result = kv::decode_reply(reply_message.reply.view());
-      if (result) {
-        reply(command->origin, std::move(*result), reply_message.index);
-      } else {
-        finish(command->origin, Completion::Outcome::kUncertain, reply_message.index);
-      }
-      return;
-    }
-    case ForwardOutcome::kUncertain:
-      finish(command->origin, Completion::Outcome::kUncertain, reply_message.index);
-      return;
-    case ForwardOutcome::kRefused: {
-      auto error = kv::decode_reply(reply_message.reply.view());
-      out.completions.push_back(
-          {command->origin.id,
-           Completion::Outcome::kRefused,
-           {},
-           error ? std::move(*error) : kv::Reply::error("ERR a reply was malformed")});
-      return;
-    }
-    case ForwardOutcome::kNotLeader:
-      declined(from, std::move(*command));
-      return;
-  }
-}
-
-// A leader that hands over, is over its bound, has stepped down and this node has not heard yet, or
-// cannot be sent to: asking again at once would only send the command back and forth.
-void Replica::Impl::declined(NodeId by, Forwarder::Command command) {
-  if (by == core.leader()) leader_declines_until = now + kDeclinedRetry;
-  not_appended(
-      {command.origin, command.is_write, std::move(command.request), command.leader_deadline});
-}
-
-// Whoever they were sent to may have appended them, and no answer will come.
-void Replica::Impl::without_answer(std::vector<Forwarder::Command> commands) {
-  for (Forwarder::Command& command : commands) {
-    if (command.is_write && !mutated(Mutant::kBlindRetry)) {
-      finish(command.origin, Completion::Outcome::kUncertain);
-    } else if (!command.is_write && last_writes.overtook(command.origin) &&
-               !mutated(Mutant::kOvertakenReadRepeated)) {
-      refuse_overtaken(command.origin);
-    } else if (now >= command.origin.ask_until) {
-      // One that takes a leader so long that another is elected would end them all.
-      finish(command.origin, Completion::Outcome::kNoLeader);
-    } else {
-      forwarder.wait(std::move(command));  // a read changes nothing
-    }
-  }
-}
-
-// Asked again, it would see what its connection wrote after it, and that may be applied already.
-void Replica::Impl::refuse_overtaken(const Origin& read) {
-  finish(read, Completion::Outcome::kRefused, {},
-         "TRYAGAIN the leader was lost before it answered, and a later write of this connection "
-         "may be applied already");
-}
-
-void Replica::Impl::give_up_former_leader() {
-  if (now < former_leader_deadline) return;
-  former_leader_deadline = Instant::max();
-  const bool leads = core.role() == raft::Role::kLeader;
-  without_answer(
-      forwarder.sent_elsewhere({leads ? options.raft.self : core.leader(), core.term()}));
 }
 
 void Replica::Impl::finish_overdue() {

@@ -7,6 +7,7 @@
 #include <iterator>
 #include <utility>
 
+#include "kv/command_entry.hpp"
 #include "sim/trace.hpp"
 
 namespace kvcluster::sim {
@@ -193,6 +194,7 @@ void Invariants::started(std::uint8_t id, const raft::Restored& restored) {
   all_cuts_synced(node);
   node.applied = restored.applied;
   node.commit = {};
+  node.finds_writes = false;
   newest_term_ = std::max(newest_term_, restored.hard_state.current_term);
 }
 
@@ -210,10 +212,7 @@ void Invariants::take(TermLog& log, const raft::PersistBatch& batch) {
 void Invariants::batch_made(std::uint8_t id, const raft::PersistBatch& batch) {
   Node& node = nodes_[id];
   if (batch.log_reset || batch.truncate_from) node.last_cut = batch.sequence;
-  if (batch.log_reset) {
-    node.reset_unsynced = true;
-    leader_changed_at_ = at_;  // the snapshot jumped over what it may have waited for
-  }
+  if (batch.log_reset) node.reset_unsynced = true;
   if (batch.truncate_from) node.untouched = std::min(node.untouched, *batch.truncate_from);
   if (batch.log_reset) node.made.reset(*batch.log_reset);
   if (batch.truncate_from) node.made.truncate(*batch.truncate_from);
@@ -259,6 +258,9 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
   if (core.leader() != node.leader || core.term() != node.term) leader_changed_at_ = at_;
   node.leader = core.leader();
   node.term = core.term();
+  if (!node.finds_writes) node.blind_at = at_;
+  node.finds_writes = core.configuration().level >= kv::kSenderLevel &&
+                      (node.finds_writes || core.configured_at() <= applied);
   if (commit < node.commit || applied < node.applied) {
     report(Check::kNeverBack, id,
            fmt::format("node {}: commit {} -> {}, applied {} -> {}", id, node.commit.value(),
@@ -378,13 +380,15 @@ void Invariants::gives_up_state(std::uint8_t id) {
 }
 
 void Invariants::uncertain(std::uint8_t id, Duration asked, Duration patience) {
-  // Clocks differ by a few per cent.
-  const Duration lost_at = std::max(leader_changed_at_, nodes_[id].leader_lost_at);
-  if (lost_at >= asked || at_ - asked >= patience - patience / 20) return;
+  const Node& node = nodes_[id];
+  if (at_ - asked >= patience - patience / 20) return;  // clocks differ by a few per cent
+  if (node.skipped_at >= asked) return;
+  const bool was_blind = !node.finds_writes || node.blind_at >= asked;
+  if (was_blind && std::max(leader_changed_at_, node.leader_lost_at) >= asked) return;
   report(Check::kUncertain, id,
-         fmt::format("node {} did not know after {} ms what became of a write, though nothing was "
-                     "lost since it was asked",
-                     id, (at_ - asked).count() / 1000));
+         fmt::format("node {} did not know after {} ms what became of a write, though {}", id,
+                     (at_ - asked).count() / 1000,
+                     was_blind ? "nothing was lost since it was asked" : "its log would tell"));
 }
 
 void Invariants::applied_one(std::uint8_t id, const raft::Entry& entry) {

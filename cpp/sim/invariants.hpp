@@ -136,6 +136,8 @@ class Invariants {
   void link_lost(std::uint8_t node, NodeId peer) {
     if (nodes_[node].leader == peer) nodes_[node].leader_lost_at = at_;
   }
+  // The snapshot may hide what the node's clients wait for, and those of its followers.
+  void snapshot_installed(std::uint8_t node) { leader_changed_at_ = nodes_[node].skipped_at = at_; }
   // A client was told that nobody knows whether its write, asked of the node at `asked`, is
   // applied.
   void uncertain(std::uint8_t node, Duration asked, Duration patience);
@@ -188,6 +190,9 @@ class Invariants {
     NodeId leader;  // that it knows
     Term term;
     Duration leader_lost_at{};  // the connection to it
+    Duration skipped_at{};      // entries, by a snapshot
+    bool finds_writes = false;  // that it forwarded, in the log: kv::kSenderLevel
+    Duration blind_at{};        // when it last did not
   };
 
   void observe_members(const raft::Core& core);

@@ -301,6 +301,7 @@ void Node::on_event(const Event& event) {
       if (auto report = workers_.end_job()) {
         const auto* const stored = std::get_if<node::SnapshotChunkStored>(&*report);
         const bool installed = stored != nullptr && stored->installed;
+        if (installed) world_.invariants.snapshot_installed(id_);
         node_->worked(std::move(*report));
         // The digest came with it from somebody whose own may be wrong.
         if (installed && serves()) {

@@ -52,8 +52,8 @@ TEST(ChangeOfLeader, AWriteWhoseIndexWentToAnotherLeaderIsCertainlyNotApplied) {
   EXPECT_EQ(cluster.call(new_leader, {"GET", "k"}).reply, kv::Reply::nil());
 }
 
-TEST(ChangeOfLeader, AWriteSentToALeaderThatDiesIsUncertainAndIsNotSentAgain) {
-  ReplicaCluster cluster;
+TEST(ChangeOfLeader, BelowLevelFourAWriteSentToALeaderThatDiesIsUncertainAndIsNotSentAgain) {
+  ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, 3);
   const auto leader = cluster.wait_for_leader();
   const auto follower = cluster.other_than(leader);
   const auto write = cluster.submit(follower, {"INCR", "n"});
@@ -143,7 +143,7 @@ TEST(ChangeOfLeader, AllCrashAndComeBackWithEveryAcknowledgedWrite) {
 }
 
 // Its connection stands, so nothing says that no answer will come.
-TEST(ChangeOfLeader, AWriteSentToALeaderThatStandsStillIsUncertainOnceThereIsAnother) {
+TEST(ChangeOfLeader, AWriteSentToALeaderThatStandsStillGoesToTheNextOne) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();
   const auto follower = cluster.other_than(leader);
@@ -153,9 +153,9 @@ TEST(ChangeOfLeader, AWriteSentToALeaderThatStandsStillIsUncertainOnceThereIsAno
   cluster.turn(follower);
   cluster.run_ms(1200);
   ASSERT_TRUE(cluster.completions.contains(write));
-  EXPECT_EQ(cluster.completions[write].outcome, Outcome::kUncertain);
+  EXPECT_EQ(cluster.completions[write].reply, kv::Reply::ok());
   ASSERT_TRUE(cluster.completions.contains(read));
-  EXPECT_EQ(cluster.completions[read].reply, kv::Reply::nil());
+  EXPECT_EQ(cluster.completions[read].outcome, Outcome::kReplied);
 }
 
 // A hand-over costs no answer: the former leader says what became of what it was sent.

@@ -120,6 +120,33 @@ TEST(Forwarder, GivesUpWaitingForALeaderAtTheDeadline) {
   EXPECT_EQ(forwarder.next_deadline(), at(700));
 }
 
+Forwarder::Command named_write(std::uint64_t id) {
+  Forwarder::Command write = command(id, true);
+  write.is_named = true;
+  return write;
+}
+
+TEST(Forwarder, AnEntryOfAnEarlierRunSaysNothingOfAWriteInDoubt) {
+  Forwarder forwarder(1000);
+  (void)forwarder.send({NodeId(2), Term(5)}, named_write(10), at(100));
+  EXPECT_TRUE(forwarder.lost(NodeId(2)).empty());
+  EXPECT_TRUE(forwarder.passed_over(Term(5), 5000).empty());
+  const auto fence = forwarder.fence({NodeId(2), Term(5)});
+  ASSERT_TRUE(fence);
+  EXPECT_EQ(forwarder.passed_over(Term(5), fence->id).size(), 1U);
+  EXPECT_FALSE(forwarder.anyone_in_doubt());
+}
+
+TEST(Forwarder, AfterASnapshotTheLogProvesNothing) {
+  Forwarder forwarder;
+  (void)forwarder.send({NodeId(2), Term(5)}, named_write(10), at(100));
+  EXPECT_TRUE(forwarder.lost(NodeId(2)).empty());
+  (void)forwarder.send({NodeId(2), Term(5)}, named_write(11), at(100));
+  EXPECT_EQ(forwarder.entries_skipped().size(), 1U);
+  EXPECT_TRUE(forwarder.sent_before(Term(6)).empty());
+  EXPECT_EQ(forwarder.lost(NodeId(2)).size(), 1U);
+}
+
 TEST(Forwarder, ASentCommandExpires) {
   Forwarder forwarder;
   (void)forwarder.send({NodeId(2)}, command(10, true), at(100));

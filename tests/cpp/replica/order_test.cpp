@@ -114,7 +114,7 @@ TEST(Order, AReadIsNotAskedAgainWhenALaterWriteDiedWithTheLeaderToo) {
   cluster.crash(leader);
   cluster.finish(follower, read);
   cluster.finish(follower, erase);
-  EXPECT_EQ(cluster.completions[erase].outcome, Outcome::kUncertain);
+  EXPECT_EQ(cluster.completions[erase].reply, kv::Reply::integer(1));
   EXPECT_EQ(cluster.completions[read].outcome, Outcome::kRefused);
 }
 
@@ -179,13 +179,12 @@ TEST(Order, AReadDoesNotOvertakeAWriteOfItsConnectionThatCouldNotBeAppendedYet) 
   EXPECT_EQ(cluster.completions[read].reply, bulk("new"));
 }
 
-// Its time is over while a later one of the same connection, at a lower index, is on its way.
+// A later one of the same connection stands at a lower index.
 TEST(Order, AWriteOfAFormerLeadLetsNoReadOvertakeALaterWrite) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();
   cluster.call(leader, {"SET", "k", "old"});
   cluster.cut(leader);
-  const Instant submitted = cluster.now();
   std::uint64_t former = 0;
   for (int i = 0; i < 20; ++i) former = cluster.submit(leader, {"SET", "lost", "1"});
   cluster.turn(leader);
@@ -196,17 +195,14 @@ TEST(Order, AWriteOfAFormerLeadLetsNoReadOvertakeALaterWrite) {
   cluster.turn(successor);
   cluster.run_ms(100);
   ASSERT_EQ(cluster.wait_for_leader(), leader);
-  const auto until = submitted + Options().request_timeout - std::chrono::milliseconds(5);
-  cluster.run_ms(
-      std::chrono::duration_cast<std::chrono::milliseconds>(until - cluster.now()).count());
-  ASSERT_FALSE(cluster.completions.contains(former));
+  ASSERT_TRUE(cluster.completions.contains(former));
+  EXPECT_EQ(cluster.completions[former].outcome, Outcome::kRefused) << "by the later term";
   for (const std::uint64_t id : {1U, 2U, 3U}) {
     if (id != leader) cluster.hold_disk(id);
   }
   cluster.submit(leader, {"SET", "k", "new"});
   cluster.turn(leader);
   cluster.run_ms(10);
-  ASSERT_TRUE(cluster.completions.contains(former));
   const auto read = cluster.submit(leader, {"GET", "k"});
   cluster.turn(leader);
   for (const std::uint64_t id : {1U, 2U, 3U}) cluster.release_disk(id);

@@ -27,11 +27,13 @@ class ReplicaCluster {
  public:
   // `unbound`: a member whose data directory the cluster has not agreed on yet.
   explicit ReplicaCluster(std::uint64_t size = 3, bool forward = true, std::uint64_t unbound = 0,
-                          std::size_t max_reply_bytes = Options{}.max_reply_bytes)
+                          std::size_t max_reply_bytes = Options{}.max_reply_bytes,
+                          FeatureLevel level = kKnownLevels.newest)
       : forward_(forward), max_reply_bytes_(max_reply_bytes) {
     Genesis genesis;
     genesis.cluster_id.fill(1);
     genesis.hash_key.fill(7);
+    genesis.configuration.level = level;
     for (std::uint64_t id = 1; id <= size; ++id) {
       raft::Incarnation incarnation{};
       if (id != unbound) incarnation.fill(static_cast<std::uint8_t>(id));
@@ -156,6 +158,15 @@ class ReplicaCluster {
     for (auto& [other, peer] : nodes_) {
       if (other != id && peer.replica && nodes_.at(id).replica) connect(id, other);
     }
+  }
+  // The connections between two nodes are lost, with what is on its way, and made anew.
+  void reset_link(std::uint64_t a, std::uint64_t b) {
+    std::erase_if(network_, [&](const Packet& packet) {
+      return std::minmax(packet.from, packet.to) == std::minmax(a, b);
+    });
+    at(a).peer_lost(now_, NodeId(b));
+    at(b).peer_lost(now_, NodeId(a));
+    connect(a, b);
   }
   // The disk of `id` completes nothing until released.
   void hold_disk(std::uint64_t id) { held_disks_.insert(id); }

@@ -1,0 +1,36 @@
+// The payload of a command entry:
+//   u64 the cluster's time | [u8 0xF0 | varint node | u64 number] | request (request_format.hpp)
+// The part in brackets names the node that forwarded the request, so that this node finds its
+// write in the log when the leader does not answer. Without a request an entry only moves the time.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "base/bytes.hpp"
+#include "base/feature_level.hpp"
+#include "base/ids.hpp"
+#include "base/time.hpp"
+
+namespace kvcluster::kv {
+
+// From this level on, a leader names the sender of every forwarded write.
+inline constexpr FeatureLevel kSenderLevel = 4;
+
+struct CommandEntry {
+  // The most that the other fields add to the request.
+  static constexpr std::size_t kMostHeadBytes = 27;
+
+  WallMillis time = 0;
+  NodeId sender{};               // kNoNode: not named
+  std::uint64_t forward_id = 0;  // the sender's
+  BytesView request{};
+};
+
+void encode(const CommandEntry& entry, Bytes& out);
+// A view into `payload`; the request is not checked. nullopt: it is malformed.
+[[nodiscard]] std::optional<CommandEntry> decode_command_entry(BytesView payload);
+// Whether a state machine can apply it.
+[[nodiscard]] bool is_command_entry(BytesView payload);
+
+}  // namespace kvcluster::kv
