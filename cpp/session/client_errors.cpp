@@ -93,4 +93,13 @@ kv::Reply completion_reply(const NodeView& view, replica::Completion completion,
   return kv::Reply::error(cut_off_error(view, hash_slot));
 }
 
+kv::Reply as_loading(kv::Reply refusal) {
+  auto* const error = std::get_if<kv::ErrorReply>(&refusal.value);
+  if (error == nullptr) return refusal;
+  for (const BytesView code : {"TRYAGAIN ", "CLUSTERDOWN "}) {
+    if (error->text.starts_with(code)) error->text.replace(0, code.size(), "LOADING ");
+  }
+  return refusal;
+}
+
 }  // namespace kvcluster::session

@@ -1,5 +1,8 @@
 // The words in which clients learn that a command was not, or perhaps not, applied. Everything but
 // UNCERTAIN means: certainly not applied. All texts are without the leading '-'.
+//
+// A plain client, one that never sent a KV command, knows only what a single Redis says. It finds
+// its connection closed in the place of UNCERTAIN, and is told LOADING where it is to ask again.
 #pragma once
 
 #include <cstdint>
@@ -29,5 +32,8 @@ namespace kvcluster::session {
 // The reply for a completion, whatever its outcome.
 [[nodiscard]] kv::Reply completion_reply(const NodeView& view, replica::Completion completion,
                                          std::uint16_t hash_slot);
+
+// TRYAGAIN and CLUSTERDOWN as LOADING; any other reply as it is.
+[[nodiscard]] kv::Reply as_loading(kv::Reply refusal);
 
 }  // namespace kvcluster::session

@@ -52,6 +52,8 @@ struct ClientState {
   bool readonly = false;  // READONLY: reads see this node's own state
   Index min_index;        // KV.MININDEX: they wait until it is applied
 
+  bool knows_outcomes = false;  // it has sent a KV command: see client_errors.hpp
+
   bool no_evict = false;  // CLIENT NO-EVICT: closed after all others when memory runs short
   bool no_touch = false;  // CLIENT NO-TOUCH: reads leave no trace anyway
 

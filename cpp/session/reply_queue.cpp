@@ -61,7 +61,7 @@ Bytes& ReplyQueue::fill(std::uint64_t number, std::uint64_t mask) {
   Place& found = place(full);
   KV_CHECK(!found.ready, "a place is filled once");
   found.ready = true;
-  if (full == head_) return out_;
+  if (full == head_ && full < cut_at_) return out_;
   open_ = &found;
   return found.reply;
 }
@@ -70,7 +70,7 @@ void ReplyQueue::filled() {
   settle();
   while (!empty() && place(head_).ready) {
     Place& first = place(head_);
-    out_.append(first.reply);
+    if (head_ < cut_at_) out_.append(first.reply);
     held_bytes_ -= first.reply.size();
     first.reply.clear();
     if (first.reply.capacity() > kKeptBufferBytes) first.reply.shrink_to_fit();

@@ -4,6 +4,7 @@
 // Thread-safety: none.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <vector>
@@ -31,6 +32,7 @@ class ReplyQueue {
     // The one that was spoken when the command came; HELLO may change it meanwhile.
     wire::RespVersion version = wire::RespVersion::kResp2;
     std::uint16_t hash_slot = 0;
+    bool is_write = false;
     bool returns_pop = false;  // as kv::RequestInfo has it
     bool is_silent = false;    // CLIENT REPLY
     std::uint32_t receivers = 0;
@@ -47,7 +49,7 @@ class ReplyQueue {
   [[nodiscard]] std::size_t size() const { return static_cast<std::size_t>(tail_ - head_); }
   // The number of the next place, and of the first whose reply has not left.
   [[nodiscard]] std::uint64_t next_number() const { return tail_; }
-  [[nodiscard]] std::uint64_t first_waiting() const { return head_; }
+  [[nodiscard]] std::uint64_t first_waiting() const { return std::min(head_, cut_at_); }
   // Bytes that are ready, but wait for a reply before them.
   [[nodiscard]] std::size_t held_bytes() const {
     return held_bytes_ + (open_ == nullptr ? 0 : open_->reply.size());
@@ -81,6 +83,10 @@ class ReplyQueue {
   [[nodiscard]] Bytes& fill(std::uint64_t number, std::uint64_t mask);
   // Moves everything that is ready at the front out.
   void filled();
+  // The reply of this place, which waits, and those of all later places never leave.
+  void cut_off(std::uint64_t number, std::uint64_t mask) {
+    cut_at_ = std::min(cut_at_, full_number(number, mask));
+  }
 
  private:
   struct Place {
@@ -100,6 +106,7 @@ class ReplyQueue {
   std::vector<Place> ring_;  // size: 0 or a power of two
   std::uint64_t head_ = 0;
   std::uint64_t tail_ = 0;
+  std::uint64_t cut_at_ = UINT64_MAX;
   std::size_t held_bytes_ = 0;
   Place* open_ = nullptr;  // whose buffer was handed out last, not yet counted
 };

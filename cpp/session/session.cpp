@@ -183,6 +183,7 @@ bool Session::waits_for_pause(BytesView name) {
 
 void Session::execute(Args args) {
   ++context_.counters.commands;
+  if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.knows_outcomes = true;
   const LocalCommand* const local = find_local_command(args[0]);
   if (!client_.authenticated && (local == nullptr || !local->has(LocalCommand::kNoAuth))) {
     client_.closing = begins_http(args[0]);

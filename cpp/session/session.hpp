@@ -198,6 +198,8 @@ class Session {
   // Makes the final reply out of a completion's.
   [[nodiscard]] kv::Reply finish(const ReplyQueue::Waiting& waiting, std::uint64_t id,
                                  kv::Reply reply);
+  // What this client is told of a command that was certainly not applied.
+  [[nodiscard]] kv::Reply told_of(kv::Reply refusal, const ReplyQueue::Waiting& waiting) const;
   void count_error(const kv::Reply& reply);
   void apply_limits();
 
@@ -228,6 +230,7 @@ class Session {
   std::optional<BlockedCommand> blocked_;                          // nothing is parsed meanwhile
   std::vector<std::pair<std::uint64_t, Index>> unconfirmed_pops_;  // number of the reply, entry
   bool has_hung_up_ = false;
+  std::size_t writes_in_row_ = 0;  // since no reply was due
   // Until the replies before this number have left, messages wait behind them.
   std::uint64_t messages_from_ = 0;
   Bytes watch_changes_;                     // kept for its memory

@@ -151,6 +151,7 @@ void Session::answer_blocked(const kv::Reply& answer) {
   const std::uint64_t id = std::exchange(blocked_, std::nullopt)->id;
   const ReplyQueue::Waiting waiting = *replies_.find(id, kNumberMask);
   if (is_nil(answer)) return this->answer(id, waiting, kv::Reply::nil_array());
+  if (answer.is_error()) return this->answer(id, waiting, told_of(answer, waiting));
   this->answer(id, waiting, answer);
 }
 

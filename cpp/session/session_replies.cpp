@@ -21,8 +21,11 @@ constexpr std::size_t kLeastShare = 3;
 }  // namespace
 
 std::uint64_t Session::commit(Mode mode, ReplyQueue::Waiting waiting) {
+  if (replies_.empty()) writes_in_row_ = 0;
   switch (mode) {
     case Mode::kWrite:
+      waiting.is_write = true;
+      ++writes_in_row_;
       ++context_.counters.writes;
       break;
     case Mode::kRead:
@@ -61,6 +64,10 @@ void Session::complete(replica::Completion&& completion) {
   const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
   if (completion.outcome == replica::Completion::Outcome::kUncertain) {
     ++context_.counters.uncertain;
+    if (!client_.knows_outcomes) {
+      replies_.cut_off(id, kNumberMask);
+      hang_up();
+    }
   }
   if (replied && waiting.returns_pop) note_pop(completion);
   const Index index = replied ? completion.index : Index{};
@@ -69,13 +76,21 @@ void Session::complete(replica::Completion&& completion) {
     const kv::Reply taken = std::move(completion.reply);
     return answer(id, waiting, taken);
   }
-  kv::Reply reply = replied
-                        ? std::move(completion.reply)
-                        : completion_reply(context_.view, std::move(completion), waiting.hash_slot);
+  kv::Reply reply = completion_reply(context_.view, std::move(completion), waiting.hash_slot);
+  if (!replied) reply = told_of(std::move(reply), waiting);
   if (waiting.kind == ReplyKind::kBlocking) return complete_blocked(reply, index);
   if (waiting.kind == ReplyKind::kCatchUp) return caught_up(id, waiting, std::move(reply));
   if (waiting.kind != ReplyKind::kPlain) reply = finish(waiting, id, std::move(reply));
   answer(id, waiting, reply);
+}
+
+// Clients answer LOADING by sending their whole pipeline again, with the writes that were applied.
+// Those of Redis Cluster know the other errors.
+kv::Reply Session::told_of(kv::Reply refusal, const ReplyQueue::Waiting& waiting) const {
+  const bool beside_writes = writes_in_row_ > (waiting.is_write ? 1 : 0);
+  const bool redirects = context_.options.follower_mode == settings::FollowerMode::kRedirect;
+  if (client_.knows_outcomes || beside_writes || redirects) return refusal;
+  return as_loading(std::move(refusal));
 }
 
 void Session::answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, const kv::Reply& reply) {

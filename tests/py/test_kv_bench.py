@@ -183,5 +183,5 @@ def test_kv_bench_goes_on_with_another_node_when_the_leader_is_killed(
         process.send_signal(signal.SIGINT)
         assert process.wait(30) == 0
     told = json.loads(figures.read_text())
-    assert told["errors_by_kind"].keys() <= {"closed", "UNCERTAIN", "CLUSTERDOWN"}
+    assert told["errors_by_kind"].keys() <= {"closed", "LOADING", "CLUSTERDOWN"}
     assert told["gaps"]

@@ -8,7 +8,9 @@ import shutil
 import socket
 import subprocess
 import termios
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -299,3 +301,39 @@ def test_garbage_closes_that_connection_only(calm_cluster: LocalCluster) -> None
             received += data
         assert received.startswith(b"-ERR Protocol error"), received
         assert good.ping()
+
+
+def test_plain_clients_of_followers_count_exactly_while_leaders_die(cluster: LocalCluster) -> None:
+    """They repeat only what was answered with LOADING; any other error fails the test."""
+
+    def count(node: int, stop: threading.Event) -> int:
+        counted = 0
+        retry = Retry(ConstantBackoff(0.05), 200, supported_errors=(redis.BusyLoadingError,))
+        with redis.Redis(port=cluster.port(node), retry=retry, socket_timeout=30) as plain:
+            while not stop.is_set():
+                plain.incr("n")
+                counted += 1
+        return counted
+
+    total = 0
+    with cluster.client(timeout=30) as client:
+
+        def wait_for_more_counts() -> None:
+            goal = int(client.get("n") or 0) + 100
+            cluster.wait_for(lambda: int(client.get("n") or 0) > goal, what="counts", timeout=30)
+
+        for _ in range(3):
+            leader, stop = cluster.wait_for_leader(), threading.Event()
+            followers = [node for node in cluster.ids if node != leader]
+            with ThreadPoolExecutor(8) as pool:
+                counts = [pool.submit(count, node, stop) for node in followers * 4]
+                try:
+                    wait_for_more_counts()
+                    cluster.kill(leader)
+                    wait_for_more_counts()
+                finally:
+                    stop.set()
+            total += sum(each.result() for each in counts)
+            assert client.get("n") == b"%d" % total
+            cluster.restart(leader)
+            cluster.wait_for_convergence()

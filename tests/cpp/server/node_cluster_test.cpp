@@ -184,6 +184,7 @@ TEST_F(NodeCluster, AStoppingLeaderLeavesNoWriteOfItsPeersUncertain) {
     const std::uint16_t at = port(1 + (leading + static_cast<std::uint64_t>(i % 2)) % 3);
     clients.emplace_back([&, at] {
       RespClient client(at);
+      client.text({"KV.WHY"});  // a plain client would not be told
       while (!over) {
         if (client.text({"INCR", "n"}).starts_with("-UNCERTAIN")) ++uncertain;
       }

@@ -76,7 +76,7 @@ TEST_F(NodeStreams, AWaitEndsWhenTheQuorumIsGone) {
   for (std::uint64_t id = 1; id <= 3; ++id) {
     if (id != other) kill(id);
   }
-  EXPECT_TRUE(RespClient::show(waiting.receive()).starts_with("-CLUSTERDOWN"));
+  EXPECT_TRUE(RespClient::show(waiting.receive()).starts_with("-LOADING no leader"));
 }
 
 TEST_F(NodeStreams, ANodeThatStopsEndsItsWaits) {

@@ -47,7 +47,7 @@ TEST_F(FrontTest, WaitsEndWhenThereIsNoLeaderForLong) {
     read_more(client, received);
     return received.ends_with("\r\n");
   }));
-  EXPECT_TRUE(received.starts_with("-CLUSTERDOWN")) << received;
+  EXPECT_TRUE(received.starts_with("-LOADING no leader")) << received;
   EXPECT_TRUE(front->awaits_keys()) << "this node's own state needs no leader";
 }
 

@@ -147,7 +147,7 @@ TEST_F(SessionStreams, AnErrorEndsIt) {
   const Request request = only_request();
   view.lead(0);
   fail(request.id, Outcome::kNoLeader);
-  EXPECT_TRUE(received().starts_with("-CLUSTERDOWN"));
+  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
   view.lead(1);
   EXPECT_FALSE(session().waiting());
 }
@@ -195,7 +195,7 @@ TEST_F(SessionStreams, SoManyWaitAndNoMore) {
   view.node_options.client_limits.max_blocked_reads = 0;
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   answer_from_state();
-  EXPECT_TRUE(received().starts_with("-TRYAGAIN so many clients wait"));
+  EXPECT_TRUE(received().starts_with("-LOADING so many clients wait"));
   EXPECT_FALSE(session().waiting());
 }
 

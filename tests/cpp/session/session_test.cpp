@@ -132,7 +132,39 @@ TEST_F(SessionTest, WrongArityOfADataCommandLeavesNothingBehind) {
   EXPECT_EQ(requests().size(), 1U);
 }
 
+TEST_F(SessionTest, AnUncertainWriteClosesAPlainClientAfterTheRepliesBeforeIt) {
+  send_bytes("INCR a\r\nINCR b\r\nPING\r\nINCR c\r\n");
+  const std::vector<Request> asked = requests();
+  ASSERT_EQ(asked.size(), 3U);
+  reply(asked[2].id, Reply::integer(3));
+  fail(asked[1].id, Outcome::kUncertain);
+  EXPECT_FALSE(session().idle());
+  reply(asked[0].id, Reply::integer(1));
+  EXPECT_EQ(received(), ":1\r\n");
+  EXPECT_TRUE(session().closing() && session().idle());
+}
+
+TEST_F(SessionTest, APlainClientIsToldLoadingUnlessItWouldRepeatAnotherWrite) {
+  send_bytes("GET a\r\nINCR b\r\n");
+  std::vector<Request> asked = requests();
+  reply(asked[0].id, Reply::nil());
+  fail(asked[1].id, Outcome::kNoLeader);
+  EXPECT_TRUE(received().starts_with("$-1\r\n-LOADING "));
+  send_bytes("INCR a\r\nINCR b\r\n");
+  asked = requests();
+  reply(asked[0].id, Reply::integer(1));
+  fail(asked[1].id, Outcome::kNoLeader);
+  EXPECT_TRUE(received().starts_with(":1\r\n-TRYAGAIN "));
+}
+
+TEST_F(SessionTest, TheErrorOfAScriptThatRanIsNotTakenForARefusal) {
+  send({"EVAL", "return {err='TRYAGAIN later'}", "0"});
+  reply(only_request().id, Reply::error("TRYAGAIN later"));
+  EXPECT_EQ(received(), "-TRYAGAIN later\r\n");
+}
+
 TEST_F(SessionTest, AnUncertainWriteSaysSoWithItsIndex) {
+  ask({"KV.WHY"});
   send({"INCR", "k"});
   fail(only_request().id, Outcome::kUncertain, 42);
   EXPECT_TRUE(received().starts_with("-UNCERTAIN index=42 the outcome is not known"));
@@ -189,6 +221,7 @@ TEST_F(SessionTest, OneReadThatMayAnswerAnythingIsUnderWayAtATime) {
 }
 
 TEST_F(SessionTest, WithoutALeaderTheReasonIsGiven) {
+  ask({"KV.WHY"});
   send({"INCR", "k"});
   view.lead(0);
   fail(only_request().id, Outcome::kNoLeader);
@@ -204,6 +237,7 @@ TEST_F(SessionTest, ClientsOfANodeThatWasRemovedAreSentToThoseThatGoOn) {
 }
 
 TEST_F(SessionTest, ALeaderThatDidNotTakeACommandIsNotCalledMissing) {
+  ask({"KV.WHY"});
   view.lead(2);
   send({"INCR", "k"});
   fail(only_request().id, Outcome::kNoLeader);
@@ -227,6 +261,7 @@ TEST_F(SessionTest, AProxyPassesCommandsOnWhoeverLeads) {
 }
 
 TEST_F(SessionTest, AProxyThatLostTheLeaderAsksToTryAgain) {
+  ask({"KV.WHY"});
   view.lead(2);
   send({"SET", "k", "v"});
   fail(only_request().id, Outcome::kNotLeader);

@@ -233,12 +233,13 @@ TEST_F(TransactionTest, AWatchWithoutAnswerWatchesNothing) {
   send({"WATCH", "a"});
   view.lead(0);
   fail(only_request().id, Outcome::kNoLeader);
-  EXPECT_TRUE(received().starts_with("-CLUSTERDOWN "));
+  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
   EXPECT_FALSE(session().blocked());
   EXPECT_EQ((send_bytes("MULTI\r\nEXEC\r\n"), received()), "+OK\r\n*0\r\n");
 }
 
 TEST_F(TransactionTest, AnUncertainExecSaysSo) {
+  ask({"KV.WHY"});
   send_bytes("MULTI\r\nPING\r\nINCR a\r\nEXEC\r\n");
   received();
   fail(only_request().id, Outcome::kUncertain, 12);

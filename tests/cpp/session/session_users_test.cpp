@@ -405,7 +405,7 @@ TEST_F(SessionUsers, AskTheClusterNothingBeforeItsUsersAreKnown) {
   const Request first = only_request();
   fail(first.id, Outcome::kNoLeader);
   resume();
-  EXPECT_TRUE(received().starts_with("-CLUSTERDOWN "));
+  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
   EXPECT_TRUE(requests().empty());
   view.lead(1);
   send({"GET", "k"});
