@@ -19,6 +19,17 @@ char* put_number(char* to, std::size_t value) {
   return to + sizeof(number);
 }
 
+// Most keys of a page differ within a few bytes, sooner than memcmp is called.
+int order_of(BytesView one, BytesView other) {
+  constexpr std::size_t kFewBytes = 6;
+  const std::size_t few = std::min({one.size(), other.size(), kFewBytes});
+  for (std::size_t at = 0; at < few; ++at) {
+    const int order = static_cast<unsigned char>(one[at]) - static_cast<unsigned char>(other[at]);
+    if (order != 0) return order;
+  }
+  return one.compare(other);
+}
+
 }  // namespace
 
 Page::Page(BytesView bytes) : bytes_(bytes) {
@@ -53,10 +64,15 @@ std::uint64_t Page::items(std::size_t first, std::size_t end) const {
 }
 
 std::size_t Page::search(BytesView wanted) const {
+  // A leaf is seldom in a processor cache: its lines come together, not one with each probe.
+  constexpr std::size_t kLine = 64;
+  constexpr std::size_t kMostLines = 16;
+  const std::size_t fetched = is_leaf() ? std::min(bytes_.size(), kMostLines * kLine) : 0;
+  for (std::size_t at = kLine; at < fetched; at += kLine) __builtin_prefetch(bytes_.data() + at);
   std::size_t low = is_leaf() ? 0 : 1;
   for (std::size_t high = size_; low < high;) {
     const std::size_t middle = (low + high) / 2;
-    const int order = key(middle).compare(wanted);
+    const int order = order_of(key(middle), wanted);
     if (order < 0 || (order == 0 && !is_leaf())) {
       low = middle + 1;
     } else {
