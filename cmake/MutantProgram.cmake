@@ -1,9 +1,11 @@
-# kv_mutant_program(<name> SOURCES <file>... LAYERS <layer>... DEPENDS <target>...)
+# kv_mutant_program(<name> SOURCES <file>... LAYERS <layer>... MOSTLY_AS_BUILT <layer>...
+#                   DEPENDS <target>...)
 # A program of the named layers, compiled anew with the switches of base/mutant.hpp in it. It stands
 # beside the programs without them, is part of the target `tests`, and is never installed: no
-# release binary holds a switch.
+# release binary holds a switch. Of the layers that are MOSTLY_AS_BUILT, and have no switch in a
+# header, only the sources with one are compiled anew: the linker takes these before the library's.
 function(kv_mutant_program name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LAYERS;DEPENDS")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LAYERS;MOSTLY_AS_BUILT;DEPENDS")
   if(arg_UNPARSED_ARGUMENTS)
     message(FATAL_ERROR "kv_mutant_program(${name}): unknown arguments ${arg_UNPARSED_ARGUMENTS}")
   endif()
@@ -19,11 +21,23 @@ function(kv_mutant_program name)
     get_target_property(linked kvcluster_${layer} LINK_LIBRARIES)
     list(APPEND libraries ${linked})
   endforeach()
+  foreach(layer IN LISTS arg_MOSTLY_AS_BUILT)
+    get_target_property(directory kvcluster_${layer} SOURCE_DIR)
+    file(GLOB_RECURSE files "${directory}/*.cpp")
+    foreach(file IN LISTS files)
+      file(STRINGS "${file}" switches REGEX "#include \"base/mutant.hpp\"")
+      if(switches)
+        list(APPEND sources "${file}")
+        set_source_files_properties("${file}" TARGET_DIRECTORY kvcluster_${layer}
+                                    PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+      endif()
+    endforeach()
+  endforeach()
   list(REMOVE_ITEM libraries ${own_layers})
   list(REMOVE_DUPLICATES libraries)
   # Its library would have no switches, and the mutants in it would do nothing.
   foreach(layer IN ITEMS base raft kv replica wire storage node check sim)
-    if("kvcluster::${layer}" IN_LIST libraries)
+    if("kvcluster::${layer}" IN_LIST libraries AND NOT layer IN_LIST arg_MOSTLY_AS_BUILT)
       message(FATAL_ERROR "kv_mutant_program(${name}): ${layer} is missing among its LAYERS")
     endif()
   endforeach()
