@@ -27,6 +27,7 @@ include(BuildFlags)
 include(Dependencies)
 include(StaticLibraries)
 include(KvLayer)
+include(MeteredLua)
 include(SourceCommit)
 include(MutantProgram)
 

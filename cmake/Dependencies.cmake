@@ -51,8 +51,7 @@ kv_find_package(OpenSSL libssl-dev)
 
 kv_find_library(lmdb lmdb.h lmdb liblmdb-dev)
 kv_find_library(b2 blake2.h b2 libb2-dev)
-# Built as C++: what a script raises is an exception, and destroys what it passes.
-kv_find_library(lua lua5.1/lua.hpp lua5.1-c++ liblua5.1-0-dev)
+kv_find_library(lua lua5.1/lua.hpp "" liblua5.1-0-dev) # linked by MeteredLua.cmake
 kv_find_library(tcmalloc gperftools/tcmalloc.h tcmalloc_minimal libgoogle-perftools-dev)
 
 # Debian has no archive of liblzf, but ships its sources for static linking.

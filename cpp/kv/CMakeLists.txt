@@ -75,6 +75,7 @@ kv_layer(kv
     script/environment.cpp
     script/interpreter.cpp
     script/json_library.cpp
+    script/lua_meter.cpp
     script/pack_library.cpp
     script/pattern.cpp
     script/redis_library.cpp
@@ -118,6 +119,10 @@ kv_layer(kv
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
   PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua kvcluster::dep_lzf
                   nlohmann_json::nlohmann_json OpenSSL::Crypto)
+
+kv_add_metered_lua(kvcluster_kv script/lua_meter.cpp)
+# Its names are short, and for itself.
+set_source_files_properties(script/lua_meter.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # A fused multiply-add rounds differently, and only some processors have it: replicas would diverge.
 target_compile_options(kvcluster_kv PRIVATE -ffp-contract=off)

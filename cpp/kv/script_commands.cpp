@@ -17,6 +17,17 @@ using enum Command::Flag;
 
 Reply no_such_script() { return Reply::error("NOSCRIPT No matching script. Please use EVAL."); }
 
+// Compiling counts from kFunctionsLevel on.
+Status compile(const Reading& reading, FeatureLevel level, const Program& script) {
+  if (level >= kFunctionsLevel && steps_left(reading.budget) == 0) {
+    return invalid_argument("ERR this transaction has taken too long to compile another script");
+  }
+  std::uint64_t steps = 0;
+  Status compiled = reading.scripts.interpreter(level).check(script, steps);
+  spend_steps(reading.budget, steps);
+  return compiled;
+}
+
 // `writing`: nullptr for a read.
 Reply run_script(const Reading& reading, const Writing* writing, const Request& request) {
   const ScriptRequest asked(request);
@@ -36,7 +47,7 @@ Reply run_script(const Reading& reading, const Writing* writing, const Request& 
   const Program script{.name = sha1, .code = text->substr(head->bytes)};
   if (!has_user(reading, asked)) return user_was_deleted();
   if (!by_name && writing != nullptr && !scripts.has(sha1)) {
-    const Status compiled = scripts.interpreter(asked.asker.level).check(script);
+    const Status compiled = compile(reading, asked.asker.level, script);
     if (!compiled) return Reply::error(compiled.error().context);
     scripts.pass(sha1, *text, writing->index);
   }
@@ -58,9 +69,9 @@ Reply load_script(const Writing& writing, const Request& request) {
   const auto head = script_head(text);
   if (!head) return Reply::error(head.error().context);
   const Bytes sha1 = sha1_hex(text);
-  // The same texts compile at every level.
-  const Status compiled = writing.scripts.interpreter(kFunctionsLevel)
-                              .check({.name = sha1, .code = text.substr(head->bytes)});
+  const FeatureLevel level = request.has(flag::kCounted) ? kFunctionsLevel : kFunctionsLevel - 1;
+  const Status compiled =
+      compile(writing.reading(), level, {.name = sha1, .code = text.substr(head->bytes)});
   if (!compiled) return Reply::error(compiled.error().context);
   if (writing.scripts.load(sha1, text, writing.index)) return Reply::bulk(sha1);
   return Reply::error(
@@ -92,6 +103,7 @@ Status parse_script_command(Call& call, Request& request) {
   if (is_option(subcommand, "LOAD")) {
     if (given.size() != 1) return wrong_count();
     KV_TRY(check_new_script(given[0]));
+    if (call.asker.level >= kFunctionsLevel) request.flags = flag::kCounted;
   } else if (is_option(subcommand, "EXISTS")) {
     if (given.empty()) return wrong_count();
     request.operation = Operation::kKnownScripts;
@@ -143,6 +155,7 @@ constexpr OperationSpec kScriptOperations[] = {
     {.number = Operation::kLoadScript,
      .write = load_script,
      .args = {1, 1, KeyPositions::kNone},
+     .flags = flag::kCounted,  // its compiling is
      .fits = loaded_script_fits,
      .level = 3},
     {.number = Operation::kFlushScripts, .write = flush_scripts, .args = kNoArgs, .level = 3},

@@ -60,7 +60,7 @@ int next_item(lua_State* lua) {
   auto& last = context.traversals.at(reinterpret_cast<std::uintptr_t>(table) / 16 %
                                      context.traversals.size());
   const std::uint64_t key = told_by(lua, 2);
-  if (key == 0 || last.table != table || last.key != key) {
+  if (!context.is_metered() && (key == 0 || last.table != table || last.key != key)) {
     spend(lua, context.work.steps_of_jump());
   }
   if (lua_next(lua, 1) == 0) {

@@ -1,8 +1,5 @@
 #include "kv/script/context.hpp"
 
-#include <cstring>
-#include <utility>
-
 namespace kvcluster::kv {
 
 // Lua would run the handler inside the counting hook, where nothing is counted. It runs none for a
@@ -35,7 +32,8 @@ void push_string(lua_State* lua, BytesView bytes) {
 }
 
 void push_first_key(lua_State* lua) {
-  spend(lua, ScriptContext::of(lua).work.steps_of_jump());
+  ScriptContext& context = ScriptContext::of(lua);
+  spend(lua, context.is_metered() ? 1 : context.work.steps_of_jump());
   lua_pushnil(lua);
 }
 
@@ -46,31 +44,14 @@ void append(lua_State* lua, BytesView part, Bytes& out) {
   [&]() noexcept { out += part; }();
 }
 
-namespace {
-
-// Lua shows the constants of a function only in its dump, where each string follows its length.
-int see_constant(lua_State* lua, const void* piece, std::size_t bytes, void* state) {
-  auto& announced = *static_cast<std::size_t*>(state);
-  if (bytes > 0 && std::exchange(announced, 0) == bytes) {
-    ScriptContext::of(lua).work.saw_string({static_cast<const char*>(piece), bytes - 1});
-  } else if (bytes == sizeof(announced)) {
-    std::memcpy(&announced, piece, bytes);
-  }
-  return 0;
-}
-
-}  // namespace
-
 // Compiled code could do anything to the process: Lua 5.1 does not check it.
 bool compile_text(lua_State* lua, BytesView text, const char* name) {
   if (text.starts_with(LUA_SIGNATURE[0])) {
     push_string(lua, "compiled code cannot be loaded");
     return false;
   }
-  if (luaL_loadbuffer(lua, text.data(), text.size(), name) != 0) return false;
-  std::size_t announced = 0;
-  if (ScriptContext::of(lua).level >= kFunctionsLevel) lua_dump(lua, see_constant, &announced);
-  return true;
+  ScriptContext::of(lua).work.saw_code(text.size());
+  return luaL_loadbuffer(lua, text.data(), text.size(), name) == 0;
 }
 
 void wrap_function(lua_State* lua, const char* name, lua_CFunction wrapper) {
@@ -98,6 +79,7 @@ int call_counted(lua_State* lua) {
   const int results = call_wrapped(lua);
   ScriptWork& work = ScriptContext::of(lua).work;
   work.saw_values(static_cast<std::size_t>(results));
+  spend_from_level_four(lua, static_cast<std::uint64_t>(results) / 2);
   for (int i = 1; i <= results; ++i) {
     if (lua_type(lua, -i) != LUA_TSTRING) continue;
     const BytesView text = string_at(lua, -i);

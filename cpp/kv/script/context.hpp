@@ -44,6 +44,8 @@ struct ScriptContext {
   };
   std::array<Traversal, 16> traversals{};
 
+  // By LuaMeter. Otherwise the work inside an instruction is estimated.
+  [[nodiscard]] bool is_metered() const { return level >= kFunctionsLevel; }
   [[nodiscard]] static ScriptContext& of(lua_State* lua) {
     void* context = nullptr;
     lua_getallocf(lua, &context);

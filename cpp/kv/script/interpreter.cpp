@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <clocale>
 #include <utility>
 #include <vector>
@@ -9,6 +10,7 @@
 #include "base/check.hpp"
 #include "kv/script/context.hpp"
 #include "kv/script/environment.hpp"
+#include "kv/script/lua_meter.hpp"
 #include "kv/script/values.hpp"
 
 namespace kvcluster::kv {
@@ -48,6 +50,14 @@ class CLocale {
   locale_t before_;
 };
 
+// What holds while an interpreter works.
+struct Running {
+  explicit Running(ScriptContext& context)
+      : meter(context.is_metered() ? &context.work : nullptr) {}
+  CLocale locale;
+  LuaMeter meter;
+};
+
 void* allocate(void* user, void* block, std::size_t old_bytes, std::size_t bytes) {
   auto& context = *static_cast<ScriptContext*>(user);
   void* const fresh = context.arena.reallocate(block, old_bytes, bytes);
@@ -65,7 +75,8 @@ void* allocate(void* user, void* block, std::size_t old_bytes, std::size_t bytes
 
 void count_instructions(lua_State* lua, lua_Debug* /*where*/) {
   ScriptContext& context = ScriptContext::of(lua);
-  if (context.work.spend(context.work.steps_of(kHookInterval))) return;
+  const auto steps = context.is_metered() ? kHookInterval : context.work.steps_of(kHookInterval);
+  if (context.work.spend(steps)) return;
   lua_sethook(lua, count_instructions, LUA_MASKCOUNT, 1);  // whoever caught it gets it again
   stop_script(lua);
 }
@@ -231,7 +242,14 @@ Status Interpreter::prepare_script(const Program& script) {
   }
   BytesView code = script.code;
   prepare_globals(code);
-  if (lua_cpcall(lua_, compile_script, &code) != 0) {
+  if (context_->is_metered()) {
+    static_cast<void>(context_->work.spend(ScriptWork::steps_of_conditions(code)));
+  }
+  const int status = context_->work.has_ended() ? 0 : lua_cpcall(lua_, compile_script, &code);
+  if (context_->is_metered() && context_->work.has_ended()) {
+    return fail(ErrorCode::kInvalidArgument, "ERR this script takes too long to compile: split it");
+  }
+  if (status != 0) {
     return fail(ErrorCode::kInvalidArgument,
                 fmt::format("ERR Error compiling script (new function): {}", string_at(lua_, -1)));
   }
@@ -246,13 +264,21 @@ Status Interpreter::prepare_script(const Program& script) {
   return {};
 }
 
-Status Interpreter::check(const Program& script) {
-  const CLocale locale;
-  return prepare_script(script);
+std::uint64_t Interpreter::steps_to_compile(const Program& script) const {
+  const std::uint64_t usual = kStepsOfAByte * script.code.size();
+  if (!context_->is_metered()) return usual;
+  return std::max(usual, context_->work.spent());
+}
+
+Status Interpreter::check(const Program& script, std::uint64_t& steps) {
+  const Running running(*context_);
+  Status compiled = prepare_script(script);
+  steps = context_->is_metered() ? steps_to_compile(script) : 0;
+  return compiled;
 }
 
 Status Interpreter::load(Library& library, std::uint64_t most_steps) {
-  const CLocale locale;
+  const Running running(*context_);
   ScriptContext& context = *context_;
   BytesView code = BytesView(library.text).substr(library.text.find('\n'));
   prepare_globals(code);
@@ -281,14 +307,14 @@ Status Interpreter::prepare(const ScriptCall& call) {
     KV_TRY(load(again, ScriptWork::kMostSteps));
     library->image = std::move(again.image);
   }
-  const std::uint64_t steps = library != nullptr
-                                  ? library->image->memory.size() / kBytesRestoredInAStep
-                                  : kStepsOfAByte * call.program.code.size();
+  std::uint64_t steps = library != nullptr ? library->image->memory.size() / kBytesRestoredInAStep
+                                           : kStepsOfAByte * call.program.code.size();
   if (steps < call.most_steps || context_->level < kFunctionsLevel) {
     if (library != nullptr) {
       restore(*library->image);
     } else {
       KV_TRY(prepare_script(call.program));
+      steps = steps_to_compile(call.program);
     }
   }
   context_->work.restart(call.most_steps);
@@ -297,10 +323,10 @@ Status Interpreter::prepare(const ScriptCall& call) {
 }
 
 ScriptResult Interpreter::run(const ScriptCall& call, ScriptHost& host) {
-  const CLocale locale;
+  const Running running(*context_);
   if (const Status prepared = prepare(call); !prepared) {
     return {.reply = Reply::error(prepared.error().context),
-            .steps = kStepsOfAByte * call.program.code.size()};
+            .steps = steps_to_compile(call.program)};
   }
   ScriptContext& context = *context_;
   context.random = Random(call.seed);

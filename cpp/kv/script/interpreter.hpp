@@ -70,8 +70,9 @@ class Interpreter {
   Interpreter& operator=(const Interpreter&) = delete;
 
   [[nodiscard]] ScriptResult run(const ScriptCall& call, ScriptHost& host);
-  // Compiles a script. Errors: kInvalidArgument, with the text of the reply.
-  [[nodiscard]] Status check(const Program& script);
+  // Compiles a script. `steps`: out, what counts for it. Errors: kInvalidArgument, with the text of
+  // the reply.
+  [[nodiscard]] Status check(const Program& script, std::uint64_t& steps);
   // Runs the text of a library, and fills in the other members but its name. Errors: as check();
   // `steps` is set then, too.
   [[nodiscard]] Status load(Library& library, std::uint64_t most_steps);
@@ -84,6 +85,8 @@ class Interpreter {
   void prepare_globals(BytesView code);
   [[nodiscard]] Status prepare_script(const Program& script);
   [[nodiscard]] Status prepare(const ScriptCall& call);
+  // After prepare_script(); the same whether that found it compiled or not.
+  [[nodiscard]] std::uint64_t steps_to_compile(const Program& script) const;
 
   std::unique_ptr<ScriptContext> context_;
   lua_State* lua_;

@@ -55,10 +55,10 @@ class ScriptWork {
     return jumps * jumps / 4;
   }
 
-  // An instruction that joins or compares strings, or passes many values on, takes longer than
-  // others, and nobody is told which one it was. So where there are such strings and lists, every
-  // instruction counts as more: not as much as the longest would take, but so that all together
-  // take no more than a second or two.
+  // Below feature level 4, which has LuaMeter, nobody is told which instruction joins or compares
+  // long strings, or passes many values on. So where there are such, every instruction counts as
+  // more: not as much as the longest would take, but so that all together take no more than a
+  // second or two.
   [[nodiscard]] std::uint64_t steps_of(std::uint64_t instructions) const {
     return instructions * (1 + longest_ / (10 * kLongBytes) + second_longest_ / kLongBytes +
                            most_values_ / kManyValues);
@@ -77,6 +77,12 @@ class ScriptWork {
     second_longest_ = std::max(second_longest_, bytes);
   }
   void saw_values(std::size_t count) { most_values_ = std::max(most_values_, count); }
+  // For lua_meter.cpp: keys that collide in a table, and the bytes of what was compiled.
+  void saw_chain(std::uint64_t links) { longest_chain_ = std::max(longest_chain_, links); }
+  [[nodiscard]] std::uint64_t longest_chain() const { return longest_chain_; }
+  void saw_code(std::size_t bytes) { longest_code_ = std::max(longest_code_, bytes); }
+  [[nodiscard]] std::size_t longest_code() const { return longest_code_; }
+
   void saw_block(std::size_t bytes) { largest_block_ = std::max(largest_block_, bytes); }
 
   // A traversal of a table begins, or goes on elsewhere than it was: it may have to pass over all
@@ -99,6 +105,8 @@ class ScriptWork {
   std::size_t most_values_ = 0;     // of a call
   std::size_t largest_block_ = 0;   // of what is no string: a table may be as large
   std::uint64_t jumps_ = 0;
+  std::uint64_t longest_chain_ = 0;
+  std::size_t longest_code_ = 0;
 };
 
 }  // namespace kvcluster::kv

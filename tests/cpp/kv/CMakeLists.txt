@@ -31,6 +31,7 @@ kv_test(kv
     scan_test.cpp
     sequence_test.cpp
     script_language_test.cpp
+    script_meter_test.cpp
     script_test.cpp
     session_test.cpp
     sort_commands_test.cpp

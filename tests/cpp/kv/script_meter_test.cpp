@@ -1,0 +1,152 @@
+// Scripts of few instructions, each of which is slow. Counted by instructions alone, they take from
+// seconds to hours.
+#include <fmt/format.h>
+
+#include <ctime>
+
+#include "kv/machine_fixture.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+// The two halves of these numbers have the same sum, which is their hash.
+constexpr const char* kColliding = R"lua(
+  local function number(low, high) return (struct.unpack('<d', struct.pack('<I4I4', low, high))) end
+  local function colliding(i) return number(1e6 - i, 1.08e9 + i) end
+)lua";
+
+std::string repeated(std::size_t count, const std::function<std::string(std::size_t)>& piece) {
+  std::string text;
+  for (std::size_t i = 0; i < count; ++i) text += piece(i);
+  return text;
+}
+
+std::string locals(std::size_t count) {
+  return "local z" + repeated(count, [](std::size_t i) { return fmt::format(",v{}", i); }) + " ";
+}
+
+std::string colliding_constants(std::size_t count) {
+  return "return {" +
+         repeated(count,
+                  [](std::size_t i) {
+                    const std::uint64_t bits = (1'080'000'000 + i) << 32U | (1'000'000 - i);
+                    return fmt::format("{},", std::bit_cast<double>(bits));
+                  }) +
+         "}";
+}
+
+class ScriptMeter : public testing::Test {
+ protected:
+  // In time of the processor, which a busy machine does not stretch; with room for sanitizers.
+  ~ScriptMeter() override { EXPECT_LT(std::clock() - began_, 3 * CLOCKS_PER_SEC); }
+
+  void expect_cut_off(const std::string& script) {
+    const std::string reply = machine.run({"EVAL", script, "0"});
+    EXPECT_TRUE(reply.contains("too long")) << reply.substr(0, 200);
+  }
+
+  Machine machine;
+
+ private:
+  std::clock_t began_ = std::clock();
+};
+
+TEST_F(ScriptMeter, CountsNumbersThatCollideInATable) {
+  const std::string table = std::string(kColliding) + "local t = {} for i = 1, ";
+  expect_cut_off(table + "1e5 do t[colliding(i)] = 1 end");
+  expect_cut_off(table + "3000 do t[colliding(i)] = 1 end local missing = colliding(0) " +
+                 "while true do local x = t[missing] end");
+  expect_cut_off(table +
+                 "3000 do t[colliding(i)] = 1 end while true do for k in next, t do end end");
+}
+
+TEST_F(ScriptMeter, CountsNumbersThatCollideOnlyAfterTheTableHasGrown) {
+  expect_cut_off(std::string(kColliding) +
+                 "local t = {} for i = 1, 16385 do t[number(i * 32767, 1.08e9)] = 1 end");
+}
+
+TEST_F(ScriptMeter, CountsStringsThatCollide) {
+  // Of 1,030 bytes, the hash looks at the last and at every 33rd before it.
+  expect_cut_off(
+      "local t, head = {}, ('x'):rep(1023) for i = 100000, 999999 do t[i] = head .. i .. 'x' end");
+}
+
+TEST_F(ScriptMeter, CountsComparisonsOfLongStrings) {
+  expect_cut_off("local s = ('\\0'):rep(1e6) while true do local less = s < s end");
+  expect_cut_off("local s = ('z'):rep(3e7) while true do local less = s <= s end");
+}
+
+TEST_F(ScriptMeter, CountsTheRehashOfALargeArray) {
+  expect_cut_off(
+      "local t = {} for i = 1, 2^18 do t[i] = i end "
+      "t.a, t.b, t.c = 1, 1, 1 for i = -1, -1e9, -1 do t[i] = 1 t[i] = nil end");
+}
+
+TEST_F(ScriptMeter, CountsTheSearchForALengthThatOverflows) {
+  expect_cut_off(
+      "local t = {} for i = 1, 2^18 do t[i] = i end "
+      "for i = 12, 0, -1 do t[(2^18 + 1) * 2^i + 0.5] = 1 end for i = 1, 40 do t[-i] = 1 end "
+      "for i = 12, 1, -1 do t[(2^18 + 1) * 2^i] = 1 end t[2^18 + 1] = 1 "
+      "while true do local n = #t end");
+}
+
+TEST_F(ScriptMeter, CountsLongRowsOfMetatables) {
+  expect_cut_off(
+      "local t = {} for i = 1, 98 do t = setmetatable({}, {__index = t}) end "
+      "while true do local x = t.x end");
+}
+
+TEST_F(ScriptMeter, CountsTheValuesOfACall) {
+  expect_cut_off("local function f(...) return f(1, ...) end f()");
+}
+
+TEST_F(ScriptMeter, CountsErrorsInALongFunction) {
+  expect_cut_off("local function f(a) if not a then a = nil else " +
+                 repeated(200'000, [](std::size_t) { return "a=-a "; }) +
+                 "end return redis.missing.x end while true do pcall(f) end");
+}
+
+TEST_F(ScriptMeter, CountsTheCompiler) {
+  expect_cut_off(colliding_constants(50'000));
+  expect_cut_off(repeated(150, [](std::size_t) { return locals(190) + "function f() "; }) +
+                 repeated(200'000, [](std::size_t) { return "g=g "; }) +
+                 repeated(150, [](std::size_t) { return "end "; }));
+}
+
+TEST_F(ScriptMeter, CountsAllThatATransactionCompiles) {
+  std::vector<Words> loads;
+  const std::string slow = colliding_constants(4000);
+  for (int i = 0; i < 100; ++i)
+    loads.push_back({"SCRIPT", "LOAD", fmt::format("{} --{}", slow, i)});
+  EXPECT_TRUE(machine.run_transaction(loads).contains("has taken too long"));
+}
+
+// A node that has just started must come to the same end as one that has the script compiled.
+TEST_F(ScriptMeter, CountsTheSameWhetherAScriptWasCompiledBeforeOrNot) {
+  const std::string script =
+      "local function f() " + colliding_constants(2000) + " end return redis.call('incr', 'n')";
+  const std::string sha1 = machine.run({"SCRIPT", "LOAD", script}).substr(1, 40);
+  Bytes meta;
+  machine.state.encode_meta(meta);
+  Machine started;
+  started.table = machine.table;
+  ASSERT_TRUE(started.state.restore(meta));
+  const std::vector<Words> runs(20, {"EVALSHA", sha1, "0"});
+  const std::string replies = machine.run_transaction(runs);
+  EXPECT_TRUE(replies.starts_with("[1 2 ") && replies.contains("too long")) << replies;
+  EXPECT_EQ(started.run_transaction(runs), replies);
+}
+
+TEST_F(ScriptMeter, LetsLargeOrdinaryScriptsRun) {
+  EXPECT_EQ(machine.run({"EVAL", R"lua(
+      local names, seen, body = {}, {}, ('x'):rep(1000)
+      for i = 1, 20000 do seen['job:' .. i] = i end
+      for name in pairs(seen) do names[#names + 1] = name end
+      for i = 1000, 1999 do seen['{"id": ' .. i .. ', "body": "' .. body .. '"}'] = i end
+      return #names)lua",
+                         "0"}),
+            "20000");
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
