@@ -232,17 +232,24 @@ void ClientConnection::linger() {
   read();
 }
 
+void ClientConnection::set_idle_deadline(Duration deadline) {
+  const bool differs = std::exchange(options_.idle_deadline, deadline) != deadline;
+  if (differs && !closed_ && !closing_) watch_idle();
+}
+
 void ClientConnection::watch_idle() {
   if (options_.idle_deadline == Duration::zero()) return;
   active_ = false;
   timer_.expires_after(options_.idle_deadline);
-  timer_.async_wait([weak = weak_from_this()](const std::error_code& error) {
-    const auto self = weak.lock();
-    if (error || !self || self->closed_ || self->closing_) return;
-    if (!self->active_ && !self->handler_->is_awaited(*self))
-      return self->fail("idle for too long");
-    self->watch_idle();
-  });
+  timer_.async_wait(
+      [weak = weak_from_this(), deadline = options_.idle_deadline](const std::error_code& error) {
+        const auto self = weak.lock();
+        if (error || !self || self->closed_ || self->closing_) return;
+        if (deadline != self->options_.idle_deadline) return;
+        if (!self->active_ && !self->handler_->is_awaited(*self))
+          return self->fail("idle for too long");
+        self->watch_idle();
+      });
 }
 
 void ClientConnection::close() {

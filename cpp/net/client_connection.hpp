@@ -91,6 +91,8 @@ class ClientConnection final : public Flushable,
   void count_memory();
   // From now on, instead of ClientOptions::max_input_bytes.
   void set_max_input(std::size_t bytes);
+  // Likewise, and counted from now.
+  void set_idle_deadline(Duration deadline);
 
   // Stops and continues the flow of on_bytes, for a bound on the depth of a pipeline.
   void pause_reading();

@@ -357,6 +357,8 @@ Result<std::unique_ptr<Listener>> Listener::open(asio::io_context& io,
 Listener::Listener(std::shared_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Listener::~Listener() { impl_->stop(); }
 
+void Listener::set_max_clients(std::size_t clients) { impl_->options.max_clients = clients; }
+
 const Endpoint& Listener::address() const { return impl_->options.address; }
 const ListenerCounters& Listener::counters() const { return impl_->counters; }
 std::size_t Listener::open_clients() const { return *impl_->clients; }

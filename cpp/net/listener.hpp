@@ -101,6 +101,9 @@ class Listener {
   Listener(const Listener&) = delete;
   Listener& operator=(const Listener&) = delete;
 
+  // From now on; clients that are here already stay.
+  void set_max_clients(std::size_t clients);
+
   // With the port that the kernel chose.
   [[nodiscard]] const Endpoint& address() const;
   [[nodiscard]] const ListenerCounters& counters() const;

@@ -328,6 +328,16 @@ void Clients::come_by(std::unique_ptr<net::Listener> listener) {
 
 void Clients::stop_listening() { impl_->listener.reset(); }
 
+void Clients::options_changed() {
+  const session::SessionContext& context = impl_->context;
+  impl_->options = connection_options(context.options, context.client_memory);
+  for (auto& [id, client] : impl_->clients) {
+    client->connection->set_idle_deadline(impl_->options.idle_deadline);
+  }
+  if (impl_->listener)
+    impl_->listener->set_max_clients(context.options.client_limits.max_connections);
+}
+
 replica::RequestBatch& Clients::batch() { return impl_->context.batch; }
 
 void Clients::complete(replica::Completion&& completion) {

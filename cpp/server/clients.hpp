@@ -43,6 +43,8 @@ class Clients final : public node::Clients {
   // The port by which they come; it is closed when the node stops, or by this.
   void come_by(std::unique_ptr<net::Listener> listener);
   void stop_listening();
+  // Those of the view, by CONFIG SET.
+  void options_changed();
 
   // node::Clients. A completion for a connection that is gone is dropped.
   [[nodiscard]] replica::RequestBatch& batch() override;

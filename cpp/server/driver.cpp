@@ -9,6 +9,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/check.hpp"
 #include "server/clock.hpp"
 #include "server/http_pages.hpp"
 
@@ -170,6 +171,12 @@ Status Driver::listen() {
 void Driver::reload() {
   log_->reopen();
   if (certificates_) certificates_->reload();
+}
+
+void Driver::change_options(const settings::NodeOptions& options) {
+  options_ = options;
+  KV_CHECK(log_->set_level(options_.log_level).has_value(), "CONFIG SET takes known levels only");
+  clients_.options_changed();
 }
 
 void Driver::post(std::function<void()> task) { asio::post(io_, std::move(task)); }

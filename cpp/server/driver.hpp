@@ -75,6 +75,7 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   // These two are the node's clocks, too.
   [[nodiscard]] Instant now() const override;
   [[nodiscard]] WallMillis wall() const override;
+  void change_options(const settings::NodeOptions& options) override;
   void transfer_leadership(NodeId to) override { node_.transfer_leadership(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override;
   void back_up(const node::BackupRequest& request) override { node_.back_up(request); }

@@ -28,6 +28,16 @@ constexpr std::array kLevels = {
     std::pair{std::string_view("off"), spdlog::level::off},
 };
 
+Result<spdlog::level::level_enum> level_of_name(std::string_view name) {
+  for (const auto& [known, level] : kLevels) {
+    if (known == name) return level;
+  }
+  return fail(ErrorCode::kInvalidArgument,
+              fmt::format("'{}' is no log level; use one of trace, debug, info, warn, error, "
+                          "critical, off",
+                          name));
+}
+
 spdlog::level::level_enum spdlog_level(LogLevel level) {
   switch (level) {
     case LogLevel::kDebug:
@@ -78,20 +88,12 @@ std::string as_json(NodeId node, std::string_view sentence,
 }  // namespace
 
 Result<std::shared_ptr<NodeLog>> NodeLog::open(const settings::NodeOptions& options) {
-  auto level = spdlog::level::n_levels;
-  for (const auto& [name, value] : kLevels) {
-    if (name == options.log_level) level = value;
-  }
-  if (level == spdlog::level::n_levels) {
-    return fail(ErrorCode::kInvalidArgument,
-                fmt::format("'{}' is no log level; use one of trace, debug, info, warn, error, "
-                            "critical, off",
-                            options.log_level));
-  }
+  const auto level = level_of_name(options.log_level);
+  if (!level) return std::unexpected(level.error());
   auto sink = LogSink::open(options.log_file);
   if (!sink) return std::unexpected(std::move(sink).error());
   std::shared_ptr<NodeLog> log(new NodeLog(std::move(*sink), options.id, options.log_format));
-  log->logger_->set_level(level);
+  log->logger_->set_level(*level);
   return log;
 }
 
@@ -114,6 +116,13 @@ NodeLog::~NodeLog() {
   sink_->hurry();
   logger_.reset();
   writer_.reset();  // joins it
+}
+
+Status NodeLog::set_level(std::string_view name) {
+  const auto level = level_of_name(name);
+  if (!level) return std::unexpected(level.error());
+  logger_->set_level(*level);
+  return {};
 }
 
 void NodeLog::reopen() { sink_->reopen(); }

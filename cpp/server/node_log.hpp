@@ -47,6 +47,8 @@ class NodeLog final : public node::EventLog {
   void write(LogLevel level, std::string_view sentence,
              std::initializer_list<LogField> fields) override;
 
+  // Errors: kInvalidArgument.
+  [[nodiscard]] Status set_level(std::string_view name);
   // The log file was moved away: a new one is begun.
   void reopen();
 

@@ -1,6 +1,7 @@
 kv_layer(session
   SOURCES access_control.cpp access_log.cpp access_text.cpp client_errors.cpp command_dispatch.cpp
-          command_docs.cpp commands_acl.cpp commands_client.cpp commands_connection.cpp
+          command_docs.cpp commands_acl.cpp commands_client.cpp commands_config.cpp
+          commands_connection.cpp
           commands_introspection.cpp commands_kv.cpp commands_members.cpp commands_pubsub.cpp
           commands_topology.cpp commands_tracking.cpp commands_upgrade.cpp hash_slot.cpp
           info_text.cpp key_waits.cpp key_watches.cpp members_view.cpp metric_table.cpp

@@ -7,6 +7,7 @@
 
 #include "session/commands_acl.hpp"
 #include "session/commands_client.hpp"
+#include "session/commands_config.hpp"
 #include "session/commands_connection.hpp"
 #include "session/commands_introspection.hpp"
 #include "session/commands_kv.hpp"
@@ -46,7 +47,7 @@ std::span<const LocalCommand> local_commands() {
        "The commands of this server, their arity and the positions of their keys.", run_command,
        kQueue},
       {"config", "GET|SET name [value [value ...]]", kAdmin, "server",
-       "Shows the settings of this node, and changes those of the cluster.", run_config, kQueue},
+       "Shows and changes the settings of this node and of the cluster.", run_config, kQueue},
       {"discard", "", kFast, "transactions", "Forgets the queued commands and the watched keys.",
        &Session::run_discard, kRun},
       {"echo", "message", kFast, "connection", "Answers with its argument.", run_echo, kQueue},
@@ -135,6 +136,10 @@ const LocalCommand* find_local_command(BytesView name) {
 
 kv::Reply wrong_arity(BytesView name) {
   return kv::Reply::error(fmt::format("ERR wrong number of arguments for '{}' command", name));
+}
+
+kv::Reply forbidden_in_transaction(BytesView name) {
+  return kv::Reply::error(fmt::format("ERR '{}' is not allowed inside a transaction", name));
 }
 
 kv::Reply unknown_subcommand(BytesView command, BytesView subcommand,

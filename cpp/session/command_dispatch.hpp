@@ -81,7 +81,9 @@ struct LocalCommand : kv::Command {
 
 // "ERR wrong number of arguments for 'get' command"; `name` as the client should read it.
 [[nodiscard]] kv::Reply wrong_arity(BytesView name);
-// "ERR unknown subcommand 'X'. NAME has a, b." There is no HELP, to which Redis would send.
+// Also for a subcommand that changes something: a queued local command runs at once, before EXEC.
+[[nodiscard]] kv::Reply forbidden_in_transaction(BytesView name);
+// "ERR unknown subcommand 'X'. NAME has a, b." Few have a HELP, to which Redis would send.
 [[nodiscard]] kv::Reply unknown_subcommand(BytesView command, BytesView subcommand,
                                            std::span<const BytesView> known);
 // The names in a table of subcommands, for it.

@@ -304,8 +304,7 @@ Reply run_client(const LocalCall& call) {
     const bool fits = subcommand.arity < 0 ? count >= -subcommand.arity : count == subcommand.arity;
     if (!fits) return wrong_arity(fmt::format("client|{}", subcommand.name));
     if (subcommand.changes && call.client.in_transaction) {
-      return Reply::error(
-          fmt::format("ERR 'client|{}' is not allowed inside a transaction", subcommand.name));
+      return forbidden_in_transaction(fmt::format("client|{}", subcommand.name));
     }
     return subcommand.run(call);
   }

@@ -1,4 +1,4 @@
-// What a node tells of itself in Redis's words: COMMAND, INFO, CONFIG, TIME.
+// What a node tells of itself in Redis's words: COMMAND, INFO, TIME.
 #pragma once
 
 #include "session/command_dispatch.hpp"
@@ -6,7 +6,6 @@
 namespace kvcluster::session {
 
 [[nodiscard]] kv::Reply run_command(const LocalCall& call);
-[[nodiscard]] Answer run_config(const LocalCall& call);
 [[nodiscard]] kv::Reply run_info(const LocalCall& call);
 [[nodiscard]] kv::Reply run_time(const LocalCall& call);
 

@@ -95,6 +95,8 @@ class NodeView {
   [[nodiscard]] virtual Instant now() const = 0;
   [[nodiscard]] virtual WallMillis wall() const = 0;
 
+  // They become options(), in place. Requires: only live settings differ.
+  virtual void change_options(const settings::NodeOptions& options) = 0;
   // Hands the leadership over; kNoNode: to the best follower. Nothing when this node does not lead.
   virtual void transfer_leadership(NodeId to) = 0;
   // Empty: it is not committed, as far as this node knows, or not in its log any more.

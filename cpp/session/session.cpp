@@ -54,10 +54,6 @@ bool is_exec_in_session(Args args) {
          equals_ignoring_case(args[3], "exec");
 }
 
-std::string not_in_transaction(BytesView command) {
-  return fmt::format("ERR '{}' is not allowed inside a transaction", command);
-}
-
 }  // namespace
 
 Session::Session(std::uint64_t id, std::string address, SessionContext& context, Bytes& output)
@@ -224,7 +220,7 @@ void Session::run_local(const LocalCommand& command, Args args) {
         return queue_local(command, args);
       case InTransaction::kForbid:
         transaction_.refuse();
-        return reply_error(not_in_transaction(command.name));
+        return reply(forbidden_in_transaction(command.name));
     }
   }
   if (shapes != nullptr) return (this->**shapes)(args);
@@ -340,7 +336,7 @@ void Session::queue_data(Args args) {
   }
   if (info->of_node) {
     transaction_.refuse();
-    return reply_error(not_in_transaction(kv::find_data_command(args[0])->name));
+    return reply(forbidden_in_transaction(kv::find_data_command(args[0])->name));
   }
   auto error = awaits_upgrade(info->level);
   if (!error) error = refusal(true, slot_of(info->key));
@@ -360,7 +356,7 @@ void Session::queue_data(Args args) {
 void Session::queue_local(const LocalCommand& command, Args args) {
   Answer given = command.answer({args, client_, context_});
   kv::Reply answer = std::holds_alternative<LogRequest>(given)
-                         ? kv::Reply::error(not_in_transaction(full_name(command, args[1])))
+                         ? forbidden_in_transaction(full_name(command, args[1]))
                          : std::get<kv::Reply>(std::move(given));
   if (!answer.is_error()) return queue_reply(std::move(answer));
   transaction_.refuse();

@@ -28,6 +28,7 @@ struct Details {
   const char* heading = nullptr;  // in --help, above this setting and those that follow
   const char* redis = nullptr;    // its name for Redis's clients, who get times in seconds
   const char* python = nullptr;   // its name in Python, where that does not follow from `name`
+  bool is_live = false;           // CONFIG SET changes it
 };
 
 struct Setting {
@@ -66,7 +67,7 @@ template <>
 inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
     {&ClientLimits::max_connections,
      {"max-connections", "N", "Client connections at a time",
-      Details{.least = 1, .most = 1'000'000, .redis = "maxclients"}}},
+      Details{.least = 1, .most = 1'000'000, .redis = "maxclients", .is_live = true}}},
     {&ClientLimits::max_memory,
      {"max-client-memory-bytes", "BYTES",
       "What all clients together may hold of this node's memory: their requests, and the replies "
@@ -87,7 +88,7 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
       Details{.least = 1U << 20U, .most = 1U << 30U, .python = "max_output_buffer"}}},
     {&ClientLimits::max_pipeline_depth,
      {"max-pipeline-depth", "N", "Commands of one connection that wait for a reply",
-      Details{.least = 1, .most = 1'000'000}}},
+      Details{.least = 1, .most = 1'000'000, .is_live = true}}},
     {&ClientLimits::max_blocked_reads,
      {"max-blocked-reads", "N", "Clients that wait in BLPOP, XREAD BLOCK and their kind at a time",
       Details{.most = 1'000'000}}},
@@ -100,12 +101,12 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
       "Close a connection that has not given the password for so long"}},
     {&ClientLimits::idle_timeout,
      {"idle-timeout-ms", "MS", "Close a connection that says nothing for so long; 0: never",
-      Details{.most = 24 * kMaxMillis, .redis = "timeout"}}},
+      Details{.most = 24 * kMaxMillis, .redis = "timeout", .is_live = true}}},
     {&ClientLimits::tcp_keepalive,
      {"tcp-keepalive-seconds", "SECONDS",
       "Ask a client's machine whether it is still there after so long a silence, and close the "
       "connection after three questions without an answer; 0: never",
-      Details{.most = 32'767, .redis = "tcp-keepalive"}}},
+      Details{.most = 32'767, .redis = "tcp-keepalive", .is_live = true}}},
 });
 
 template <>
@@ -277,7 +278,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
 
     {&NodeOptions::log_level,
      {"log-level", "trace|debug|info|warn|error|critical|off", "The least that is logged",
-      Details{.heading = "Logs and operation"}}},
+      Details{.heading = "Logs and operation", .is_live = true}}},
     {&NodeOptions::log_format, {"log-format", kLogFormats, "Text, or one JSON object a line"}},
     {&NodeOptions::log_file,
      {"log-file", "FILE", "Where to log", Details{.otherwise = "standard error"}}},

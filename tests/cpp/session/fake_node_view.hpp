@@ -29,6 +29,7 @@ class FakeNodeView final : public NodeView {
   [[nodiscard]] const replica::ChangeRing* changes() const override { return ring; }
   [[nodiscard]] Instant now() const override { return time += step; }
   [[nodiscard]] WallMillis wall() const override { return 1'700'000'000'123; }
+  void change_options(const settings::NodeOptions& options) override { node_options = options; }
   void transfer_leadership(NodeId to) override { transfers.push_back(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override {
     const auto found = std::ranges::find(log, index, &raft::Entry::index);
