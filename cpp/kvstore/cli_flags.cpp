@@ -114,6 +114,10 @@ class SettingFlags {
     }
     return app_.add_option(flag, value)->check(range<Number>(setting))->capture_default_str();
   }
+  CLI::Option* declare(const Setting& setting, const std::string& flag, std::int64_t& value) {
+    const CLI::Range bounds(settings::kNever, static_cast<std::int64_t>(setting.details.most));
+    return app_.add_option(flag, value)->check(bounds.description(""))->capture_default_str();
+  }
   CLI::Option* declare(const Setting& /*setting*/, const std::string& flag,
                        std::optional<std::uint16_t>& value) {
     return app_.add_option(flag, value);

@@ -46,6 +46,11 @@ class Clients final : public node::Clients {
   // Those of the view, by CONFIG SET.
   void options_changed();
 
+  // Before the completions of a turn.
+  void begin_replies();
+  // For LATENCY.
+  void note_latency(session::LatencyEvent event, Duration took);
+
   // node::Clients. A completion for a connection that is gone is dropped.
   [[nodiscard]] replica::RequestBatch& batch() override;
   void complete(replica::Completion&& completion) override;

@@ -81,7 +81,10 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
       membership_(io_, turn_, options_, random, peer_tls_, *log_),
       workers_(
           io_, options_.snapshot_chunk_bytes,
-          [this](const node::LogWritten& written) { node_.log_written(written); },
+          [this](const node::LogWritten& written) {
+            node_.log_written(written);
+            note_sync();
+          },
           [this](node::CheckpointerReport report) { node_.worked(std::move(report)); }),
       node_(node_options(options_, random.seed, fresh_incarnation),
             {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {}
@@ -189,8 +192,12 @@ void Driver::run_leftovers() {
 void Driver::run() {
   while (node_.phase() != node::Phase::kEnded) {
     wait_and_drain();
+    const Instant begin = monotonic_now();
     node_.turn();
-    spare_memory_.review(monotonic_now());
+    const Instant end = monotonic_now();
+    clients_.note_latency(session::LatencyEvent::kTurn, end - begin);
+    note_sync();
+    spare_memory_.review(end);
   }
   clients_.stop_listening();
   peer_listener_.reset();
@@ -210,6 +217,13 @@ void Driver::wait_and_drain() {
   }
 }
 
+void Driver::note_sync() {
+  if (node_.log() == nullptr) return;
+  const node::LogCounters before = std::exchange(noted_syncs_, node_.log()->counters());
+  if (noted_syncs_.syncs <= before.syncs) return;  // fewer: the log was begun anew
+  clients_.note_latency(session::LatencyEvent::kWalSync, noted_syncs_.sync_time - before.sync_time);
+}
+
 Instant Driver::now() const { return monotonic_now(); }
 WallMillis Driver::wall() const { return wall_now(); }
 
@@ -221,6 +235,11 @@ Result<std::uint64_t> Driver::free_disk_bytes() const {
                                     std::strerror(errno));
   }
   return static_cast<std::uint64_t>(figures.f_bavail) * figures.f_frsize;
+}
+
+void Driver::on_turn(const replica::Replica& /*replica*/) {
+  note_sync();
+  clients_.begin_replies();
 }
 
 void Driver::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) {

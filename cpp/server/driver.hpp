@@ -102,12 +102,15 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   // node::Machine, node::Observer
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
+  void on_turn(const replica::Replica& replica) override;
 
   // driver_status.cpp
   [[nodiscard]] std::vector<session::MemberStatus> member_statuses() const;
   [[nodiscard]] session::StorageStatus storage_status() const;
 
   void wait_and_drain();
+  // Tells the clients of the sync that the log has made since the last call, if it has.
+  void note_sync();
 
   settings::NodeOptions options_;
   std::shared_ptr<NodeLog> log_;
@@ -125,6 +128,7 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   Membership membership_;
   Workers workers_;
   node::Node node_;
+  node::LogCounters noted_syncs_;
 
   std::unique_ptr<net::Listener> peer_listener_;  // with --peer-port
   std::unique_ptr<HttpServer> http_;

@@ -26,6 +26,8 @@ struct BlockedCommand {
   std::uint64_t id = 0;   // of its reply
   Instant deadline{};     // Instant::max(): none
   Step step = Step::kReading;
+  Instant asked_at{};      // of the request under way
+  Duration took{};         // by its requests; the wait between them does not count
   bool has_claim = false;  // others in line were passed over for the request under way
   // What to ask this node's state: the probe, or the XREAD from where it found nothing.
   Bytes local_read{};

@@ -33,7 +33,7 @@ struct ClientState {
   std::string address;  // host:port of the client's end
   Instant since;
   Instant last_used;
-  std::string last_command;  // as it was typed
+  BytesView last_command = "NULL";  // "get", "client|list"
 
   wire::RespVersion version = wire::RespVersion::kResp2;  // HELLO
   kv::Database database = 0;                              // SELECT

@@ -16,6 +16,7 @@
 #include "session/commands_topology.hpp"
 #include "session/commands_upgrade.hpp"
 #include "session/session.hpp"
+#include "session/stats/commands_stats.hpp"
 
 namespace kvcluster::session {
 namespace {
@@ -46,7 +47,7 @@ std::span<const LocalCommand> local_commands() {
       {"command", "[COUNT|DOCS|GETKEYS|INFO|LIST] [name [name ...]]", kConnection, "server",
        "The commands of this server, their arity and the positions of their keys.", run_command,
        kQueue},
-      {"config", "GET|SET name [value [value ...]]", kAdmin, "server",
+      {"config", "GET|RESETSTAT|SET [value [value ...]]", kAdmin, "server",
        "Shows and changes the settings of this node and of the cluster.", run_config, kQueue},
       {"discard", "", kFast, "transactions", "Forgets the queued commands and the watched keys.",
        &Session::run_discard, kRun},
@@ -79,6 +80,8 @@ std::span<const LocalCommand> local_commands() {
        &Session::run_key_watch},
       {"kv.why", "", 0, "kvcluster",
        "Why there is no leader, or why a write waits, in plain words.", run_why, kQueue},
+      {"latency", "DOCTOR|HELP|HISTOGRAM|HISTORY|LATEST|RESET [name [name ...]]", kAdmin, "server",
+       "What has held this node up, and how long its commands take.", run_latency, kQueue},
       {"multi", "", kFast, "transactions", "Queues the commands up to EXEC.", &Session::run_multi,
        kRun},
       {"ping", "[message]", kFast, "connection", "Answers PONG, or its argument.", run_ping,
@@ -103,6 +106,8 @@ std::span<const LocalCommand> local_commands() {
        &Session::run_select, kRun},
       {"sentinel", "GET-MASTER-ADDR-BY-NAME|MASTER|MASTERS|REPLICAS|SENTINELS|SLAVES [name]", 0,
        "sentinel", "The leader and its followers, for sentinel clients.", run_sentinel, kQueue},
+      {"slowlog", "GET|HELP|LEN|RESET [count]", kAdmin, "server",
+       "The newest commands that took long on this node.", run_slow_log, kQueue},
       {"ssubscribe", "channel [channel ...]", 0, "pubsub",
        "Receives the messages of shard channels.", &Session::run_subscribe},
       {"subscribe", "channel [channel ...]", 0, "pubsub",

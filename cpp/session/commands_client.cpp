@@ -18,13 +18,6 @@ using kv::Reply;
 
 Reply syntax_error() { return Reply::error("ERR syntax error"); }
 
-std::string lower(std::string text) {
-  for (char& c : text) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return text;
-}
-
 std::string flags_of(const ClientState& client) {
   std::string flags;
   if (!client.subscribed.empty()) flags += 'P';
@@ -263,9 +256,8 @@ std::string client_line(const ClientState& client, const NodeView& view) {
       client.subscribed.of(ChannelKind::kChannel).size(),
       client.subscribed.of(ChannelKind::kPattern).size(),
       client.subscribed.of(ChannelKind::kShard).size(), client.in_transaction ? 0 : -1,
-      valid_name(client.last_command) ? lower(client.last_command) : "unknown", client.user,
-      static_cast<int>(client.version), client.library_name, client.library_version,
-      client.readonly ? 1 : 0, client.min_index.value());
+      client.last_command, client.user, static_cast<int>(client.version), client.library_name,
+      client.library_version, client.readonly ? 1 : 0, client.min_index.value());
 }
 
 Reply run_client(const LocalCall& call) {

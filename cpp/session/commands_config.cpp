@@ -11,6 +11,7 @@
 
 #include "kv/cluster_settings.hpp"
 #include "kv/glob.hpp"
+#include "session/info_text.hpp"
 #include "settings/setting_change.hpp"
 #include "settings/setting_text.hpp"
 
@@ -125,6 +126,13 @@ Answer config_set(const LocalCall& call) {
   return LogRequest{*std::move(encoded)};
 }
 
+Reply config_reset_stats(const LocalCall& call) {
+  if (call.args.size() != 2) return wrong_arity("config|resetstat");
+  if (call.client.in_transaction) return forbidden_in_transaction("config|resetstat");
+  reset_info_stats(call.context);
+  return Reply::ok();
+}
+
 }  // namespace
 
 Answer run_config(const LocalCall& call) {
@@ -132,7 +140,9 @@ Answer run_config(const LocalCall& call) {
     return call.args.size() < 3 ? wrong_arity("config|get") : config_get(call);
   }
   if (equals_ignoring_case(call.args[1], "set")) return config_set(call);
-  return unknown_subcommand("CONFIG", call.args[1], std::array<BytesView, 2>{"get", "set"});
+  if (equals_ignoring_case(call.args[1], "resetstat")) return config_reset_stats(call);
+  return unknown_subcommand("CONFIG", call.args[1],
+                            std::array<BytesView, 3>{"get", "resetstat", "set"});
 }
 
 }  // namespace kvcluster::session

@@ -148,11 +148,31 @@ void keyspace_section(const SessionContext& context, const NodeStatus&, std::str
   }
 }
 
+void command_stats_section(const SessionContext& context, const NodeStatus&, std::string& out) {
+  for (const auto& [name, figures] : context.command_stats.all()) {
+    const CallCounts& counts = figures.counts;
+    if (counts.calls == 0 && counts.rejected == 0) continue;
+    const double mean_us = static_cast<double>(counts.time.count()) /
+                           static_cast<double>(std::max<std::uint64_t>(counts.calls, 1));
+    out += fmt::format(
+        "cmdstat_{}:calls={},usec={},usec_per_call={:.2f},rejected_calls={},failed_calls={}\r\n",
+        name, counts.calls, counts.time.count(), mean_us, counts.rejected, counts.failed);
+  }
+}
+
+std::uint64_t read_whole(const Metric& metric, const MetricSource& source) {
+  return std::visit([](auto value) { return whole(value); }, metric.read(source));
+}
+
 // The lines of metrics that this section has.
 void write_metrics(BytesView section, const MetricSource& source, std::string& out) {
+  const auto& at_reset = source.context.stats_at_reset;
   for (const Metric& metric : metrics()) {
     if (metric.info.section != section) continue;
-    const auto number = std::visit([](auto value) { return whole(value); }, metric.read(source));
+    std::uint64_t number = read_whole(metric, source);
+    // What the state counts begins anew when it is replaced.
+    const auto before = at_reset.find(metric.info.name);
+    if (before != at_reset.end() && before->second <= number) number -= before->second;
     out += fmt::format("{}:{}\r\n", metric.info.name, number);
   }
 }
@@ -162,6 +182,7 @@ struct Section {
   const char* title;
   // What it has besides metrics.
   void (*write)(const SessionContext&, const NodeStatus&, std::string&);
+  bool is_default = true;
 };
 
 constexpr Section kSections[] = {
@@ -172,6 +193,7 @@ constexpr Section kSections[] = {
     {"stats", "Stats", nullptr},
     {"replication", "Replication", replication_section},
     {"cpu", "CPU", cpu_section},
+    {"commandstats", "Commandstats", command_stats_section, false},
     {"cluster", "Cluster", cluster_section},
     {"kvcluster", "Kvcluster", kvcluster_section},
     {"keyspace", "Keyspace", keyspace_section},
@@ -184,17 +206,27 @@ std::string info_text(const SessionContext& context, std::span<const BytesView> 
     return std::ranges::any_of(
         sections, [&](BytesView section) { return equals_ignoring_case(section, name); });
   };
-  const bool all = sections.empty() || asked("all") || asked("default") || asked("everything");
+  const bool all = asked("all") || asked("everything");
+  const bool defaults = sections.empty() || asked("default");
   const NodeStatus status = context.view.status();
   std::string out;
   for (const Section& section : kSections) {
-    if (!all && !asked(section.name)) continue;
+    if (!all && !(defaults && section.is_default) && !asked(section.name)) continue;
     if (!out.empty()) out += "\r\n";
     out += fmt::format("# {}\r\n", section.title);
     if (section.write != nullptr) section.write(context, status, out);
     write_metrics(section.name, {context, status}, out);
   }
   return out;
+}
+
+void reset_info_stats(SessionContext& context) {
+  const NodeStatus status = context.view.status();
+  for (const Metric& metric : metrics()) {
+    if (metric.info.section != "stats" || metric.kind != Metric::Kind::kCounter) continue;
+    context.stats_at_reset[metric.info.name] = read_whole(metric, {context, status});
+  }
+  context.command_stats.reset();
 }
 
 }  // namespace kvcluster::session

@@ -9,8 +9,12 @@
 
 namespace kvcluster::session {
 
-// All sections, or those named (any case; "all", "default" and "everything" name all).
+// The sections that are named, in any case. "all" and "everything" name all; "default", or no name,
+// all but commandstats.
 [[nodiscard]] std::string info_text(const SessionContext& context,
                                     std::span<const BytesView> sections);
+
+// CONFIG RESETSTAT: stats and commandstats count from 0 again. /metrics and KV.STATUS go on.
+void reset_info_stats(SessionContext& context);
 
 }  // namespace kvcluster::session

@@ -9,9 +9,12 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/time.hpp"
 #include "wire/resp_encoder.hpp"
 
 namespace kvcluster::session {
+
+struct CommandFigures;
 
 // How the completion of a request becomes a reply.
 enum class ReplyKind : std::uint8_t {
@@ -36,7 +39,9 @@ class ReplyQueue {
     std::uint32_t receivers = 0;
     std::size_t values = 0;  // as kv::RequestInfo has it
     std::size_t request_bytes = 0;
-    std::size_t bytes = 0;  // of the request, and what it may answer
+    std::size_t bytes = 0;              // of the request, and what it may answer
+    CommandFigures* figures = nullptr;  // nullptr: no command of the client's
+    Instant since{};
   };
 
   // Ready replies are appended to `out`, which must outlive the queue.
@@ -70,6 +75,11 @@ class ReplyQueue {
   // Keeps a place; returns its number. Numbers count up by one from 0.
   std::uint64_t add_waiting(const Waiting& waiting);
 
+  // nullptr: no place of this number waits.
+  [[nodiscard]] Waiting* waiting_at(std::uint64_t number) {
+    const bool waits = number >= head_ && number < tail_ && !place(number).ready;
+    return waits ? &place(number).waiting : nullptr;
+  }
   // The place whose number agrees with `number` in the bits of `mask`; nullptr when there is none
   // that waits. Requires: mask + 1 is a power of two above size().
   [[nodiscard]] const Waiting* find(std::uint64_t number, std::uint64_t mask) const;

@@ -107,7 +107,8 @@ std::size_t Session::memory_bytes() const {
   const std::size_t waits =
       blocked_ ? 5 * blocked_->request.size() + kPlaceInLine * blocked_->words.size() : 0;
   return sizeof(*this) + request_bytes_ + replies_.memory_bytes() + parser_.memory_bytes() +
-         transaction_.memory_bytes() + watches + waits + client_.subscribed.memory_bytes;
+         transaction_.memory_bytes() + watches + waits + client_.subscribed.memory_bytes +
+         kept_command_bytes_;
 }
 
 std::size_t Session::feed(BytesView input) {
@@ -117,12 +118,9 @@ std::size_t Session::feed(BytesView input) {
   while (!client_.closing && !blocked() && replies_.output_bytes() <= output_room()) {
     const std::size_t asked = request_bytes_;
     switch (parser_.parse(input.substr(used))) {
-      case wire::RespParser::Outcome::kCommand: {
-        constexpr std::size_t kLongestName = 32;
-        client_.last_command.assign(parser_.args()[0].substr(0, kLongestName));
+      case wire::RespParser::Outcome::kCommand:
         if (!execute_or_wait(parser_.args())) return used;
         break;
-      }
       case wire::RespParser::Outcome::kEmpty:
         break;
       case wire::RespParser::Outcome::kNeedMore:
@@ -153,8 +151,18 @@ void Session::rest_after_long_turn() {
 // False: the command is to be parsed again, later.
 bool Session::execute_or_wait(Args args) {
   if (context_.pause && waits_for_pause(args[0])) return false;
-  execute(args);
+  const LocalCommand* const local = find_local_command(args[0]);
+  const kv::Command* command = local;
+  if (command == nullptr) command = kv::find_data_command(args[0]);
+  CommandFigures* const figures =
+      command == nullptr ? nullptr : &context_.command_stats.of(*command, args);
+  const BeforeCommand before{context_.counters.errors, replies_.next_number(),
+                             transaction_.active()};
+  client_.last_command = figures == nullptr ? BytesView("unknown") : figures->name;
+  handler_ran_ = false;
+  execute(local, args);
   if (catching_up_) return false;
+  if (figures != nullptr) note_command(*figures, args, before);
   if (client_.tracks) end_caching(args[0]);
   if (client_.replies == ReplyMode::kSkipThis) client_.replies = ReplyMode::kOn;
   if (client_.replies == ReplyMode::kSkipNext) client_.replies = ReplyMode::kSkipThis;
@@ -177,9 +185,8 @@ bool Session::waits_for_pause(BytesView name) {
   return true;
 }
 
-void Session::execute(Args args) {
+void Session::execute(const LocalCommand* local, Args args) {
   ++context_.counters.commands;
-  const LocalCommand* const local = find_local_command(args[0]);
   if (!client_.authenticated && (local == nullptr || !local->has(LocalCommand::kNoAuth))) {
     client_.closing = begins_http(args[0]);
     return reply_error("NOAUTH Authentication required.");
@@ -223,6 +230,7 @@ void Session::run_local(const LocalCommand& command, Args args) {
         return reply(forbidden_in_transaction(command.name));
     }
   }
+  handler_ran_ = true;
   if (shapes != nullptr) return (this->**shapes)(args);
   const auto rights = client_.rights;
   // Encoded in the version that HELLO chooses, so after it has run.

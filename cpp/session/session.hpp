@@ -7,6 +7,8 @@
 // Thread-safety: none; the reactor thread only.
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -104,7 +106,7 @@ class Session {
   [[nodiscard]] bool execute_or_wait(Args args);
   [[nodiscard]] bool waits_for_pause(BytesView name);
   void rest_after_long_turn();
-  void execute(Args args);
+  void execute(const LocalCommand* local, Args args);
   void dispatch(const LocalCommand* local, Args args);
   void run_local(const LocalCommand& command, Args args);
   void propose(const LogRequest& request);
@@ -141,6 +143,17 @@ class Session {
   void note_held_keys_of_transaction();
   bool tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
                  std::size_t& revisions, Bytes& out);
+
+  // stats/session_stats.cpp
+  // What a command has changed of these tells what became of it.
+  struct BeforeCommand {
+    std::uint64_t errors = 0;
+    std::uint64_t next_reply = 0;
+    bool in_transaction = false;
+  };
+  void note_command(CommandFigures& figures, Args args, const BeforeCommand& before);
+  void note_answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, bool has_failed);
+  void log_slow(ShownCommand command, Duration took);
 
   // session_users.cpp
   void execute_as_user(const LocalCommand* local, Args args);
@@ -210,6 +223,11 @@ class Session {
   std::size_t under_way_bytes_ = 0;              // likewise, and what their answers may come to
   std::size_t large_value_bytes_ = kUsualValue;  // what the next value may take, by those of late
   bool limits_authenticated_ = false;            // which limits the parser has
+
+  bool handler_ran_ = false;  // of the last command, if that was a local one
+  // By the number of the reply: for SLOWLOG, should they take long.
+  absl::flat_hash_map<std::uint64_t, ShownCommand> kept_commands_;
+  std::size_t kept_command_bytes_ = 0;
 
   // The newest users are on their way: nothing is parsed meanwhile.
   bool catching_up_ = false;

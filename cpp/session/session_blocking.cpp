@@ -57,7 +57,8 @@ void Session::block(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   BlockedCommand command{.words = {args.begin(), args.end()},
                          .request = std::move(request),
                          .is_write = info.is_write,
-                         .is_local = mode == Mode::kLocalRead};
+                         .is_local = mode == Mode::kLocalRead,
+                         .asked_at = client_.last_used};
   if (info.is_write) {
     kv::encode_probe(command.request, command.local_read);
     const kv::StateMachine* const state = context_.view.state();
@@ -86,6 +87,7 @@ void Session::block(Args args, Bytes request, const kv::RequestInfo& info, Mode 
 
 void Session::complete_blocked(const kv::Reply& answer, Index index) {
   BlockedCommand& command = *blocked_;
+  command.took += context_.replies_at - command.asked_at;
   // Its claim to an element has ended, one way or another.
   if (std::exchange(command.has_claim, false) || command.step == Step::kWriting)
     context_.key_waits.review(client_.id, index);
@@ -132,6 +134,7 @@ bool Session::retry_blocked(bool may_take) {
 
 void Session::propose_blocked() {
   blocked_->step = Step::kWriting;
+  blocked_->asked_at = context_.view.now();
   ++context_.counters.writes;
   context_.batch.begin().append(blocked_->request);
   context_.batch.commit(blocked_->id, client_.id, Mode::kWrite, Index{});
@@ -148,8 +151,10 @@ void Session::unblock(const kv::Reply& answer) {
 
 void Session::answer_blocked(const kv::Reply& answer) {
   context_.key_waits.remove(client_.id);
-  const std::uint64_t id = std::exchange(blocked_, std::nullopt)->id;
-  const ReplyQueue::Waiting waiting = *replies_.find(id, kNumberMask);
+  const std::uint64_t id = blocked_->id;
+  ReplyQueue::Waiting waiting = *replies_.find(id, kNumberMask);
+  waiting.since = context_.replies_at - blocked_->took;
+  blocked_.reset();
   if (is_nil(answer)) return this->answer(id, waiting, kv::Reply::nil_array());
   this->answer(id, waiting, answer);
 }

@@ -19,6 +19,9 @@
 #include "session/key_waits.hpp"
 #include "session/key_watches.hpp"
 #include "session/node_view.hpp"
+#include "session/stats/command_stats.hpp"
+#include "session/stats/latency_events.hpp"
+#include "session/stats/slow_log.hpp"
 
 namespace kvcluster::session {
 
@@ -47,7 +50,18 @@ struct SessionContext {
   std::vector<std::pair<std::uint64_t, kv::Reply>> unblocked{};
   std::vector<std::pair<std::uint64_t, kv::Reply>> invalidated{};
   std::optional<ClientPause> pause{};
+
+  // The owner of the sessions sets it before the completions of a turn.
+  Instant replies_at{};
+  Instant slow_replies_at{};  // the last such time at which a quick command was logged as slow
+  CommandStats command_stats{};
+  SlowLog slow_log{};
+  LatencyEvents latency_events{};
+  std::map<BytesView, std::uint64_t> stats_at_reset{};  // by the name in INFO
 };
+
+// Keeps it for LATENCY, if it took long enough.
+void note_latency(SessionContext& context, LatencyEvent event, Duration took);
 
 // All connections when users were changed, for Session::users_changed(); else none.
 [[nodiscard]] std::vector<std::uint64_t> whose_users_changed(SessionContext& context);

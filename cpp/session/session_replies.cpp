@@ -80,6 +80,7 @@ void Session::complete(replica::Completion&& completion) {
 
 void Session::answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, const kv::Reply& reply) {
   count_error(reply);
+  if (waiting.figures != nullptr) note_answer(id, waiting, reply.is_error());
   Bytes& out = replies_.fill(id, kNumberMask);
   const std::size_t before = out.size();
   if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);

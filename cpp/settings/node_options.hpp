@@ -128,7 +128,10 @@ struct NodeOptions {
   // --- logs ---
   std::string log_level = "info";
   LogFormat log_format = LogFormat::kText;
-  std::string log_file;  // empty: standard error
+  std::string log_file;                   // empty: standard error
+  std::int64_t slow_command_us = 10'000;  // negative: none is slow
+  std::size_t slow_log_entries = 128;
+  Duration latency_threshold = Duration::zero();  // zero: no events are kept
 
   // That this node takes part with.
   [[nodiscard]] FeatureLevels feature_levels() const {

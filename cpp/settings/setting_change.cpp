@@ -70,6 +70,8 @@ Status change_setting(NodeOptions& options, BytesView name, BytesView text) {
     if (&setting != wanted) return;
     if constexpr (std::is_same_v<Value, std::uint64_t>) {
       changed = set_number(text, setting.details.least, setting.details.most, value);
+    } else if constexpr (std::is_same_v<Value, std::int64_t>) {
+      changed = set_number(text, kNever, static_cast<std::int64_t>(setting.details.most), value);
     } else if constexpr (std::is_same_v<Value, Duration>) {
       const Duration unit =
           is_redis_name(setting, name) ? Duration(std::chrono::seconds(1)) : time_unit(setting);

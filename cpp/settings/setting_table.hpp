@@ -22,7 +22,7 @@ inline constexpr const char* kNoFlag = nullptr;  // only a program with a node i
 struct Details {
   const char* given_by = nullptr;   // what the flag takes, where that is not the value itself
   const char* otherwise = nullptr;  // what kvstore does without the flag; nullptr: as a new struct
-  std::uint64_t least = 0;          // of numbers, in the setting's unit
+  std::uint64_t least = 0;  // of numbers, in the setting's unit; signed ones take kNever, too
   std::uint64_t most = UINT64_MAX;
   std::size_t secret_lines = 0;   // read from a file, and never shown
   const char* heading = nullptr;  // in --help, above this setting and those that follow
@@ -45,7 +45,7 @@ struct Setting {
 template <typename Owner, typename... Value>
 using PointerToAnyOf = std::variant<Value Owner::*...>;
 template <typename Owner>
-using Field = PointerToAnyOf<Owner, bool, std::uint16_t, std::uint32_t, std::uint64_t,
+using Field = PointerToAnyOf<Owner, bool, std::uint16_t, std::uint32_t, std::uint64_t, std::int64_t,
                              std::optional<std::uint16_t>, std::string, Duration, TimeRange, NodeId,
                              FollowerMode, TlsUse, TlsAuthClients, LogFormat,
                              std::vector<PeerAddress>, ClientLimits, kv::Limits>;
@@ -56,6 +56,7 @@ struct Row {
   Setting setting;
 };
 
+inline constexpr std::int64_t kNever = -1;
 inline constexpr std::uint64_t kMaxMillis = 3'600'000;
 inline constexpr std::uint64_t kMaxSize = std::uint64_t{1} << 40U;
 
@@ -282,6 +283,16 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
     {&NodeOptions::log_format, {"log-format", kLogFormats, "Text, or one JSON object a line"}},
     {&NodeOptions::log_file,
      {"log-file", "FILE", "Where to log", Details{.otherwise = "standard error"}}},
+    {&NodeOptions::slow_command_us,
+     {"slowlog-log-slower-than", "MICROSECONDS",
+      "SLOWLOG keeps commands that take at least so long; -1: none",
+      Details{.most = 1000 * kMaxMillis, .is_live = true}}},
+    {&NodeOptions::slow_log_entries,
+     {"slowlog-max-len", "N", "How many commands SLOWLOG keeps",
+      Details{.most = 10'000, .is_live = true}}},
+    {&NodeOptions::latency_threshold,
+     {"latency-monitor-threshold", "MS", "LATENCY keeps events that take at least so long; 0: none",
+      Details{.most = kMaxMillis, .python = "latency_monitor_threshold_us", .is_live = true}}},
 });
 
 // Calls visit(setting, value) for every setting, in the order of --help; a struct of settings is

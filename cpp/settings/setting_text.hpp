@@ -27,7 +27,7 @@ std::string name_of(BytesView unit, Enum value) {
 [[nodiscard]] std::string text_of(const Setting& setting, TimeRange value);
 [[nodiscard]] std::string text_of(const Setting& setting, NodeId value);
 [[nodiscard]] std::string text_of(const Setting& setting, const std::vector<PeerAddress>& value);
-template <std::unsigned_integral Number>
+template <std::integral Number>
 std::string text_of(const Setting& /*setting*/, Number value) {
   return std::to_string(value);
 }

@@ -183,7 +183,8 @@ TEST_F(SessionTest, AnUnknownSubcommandIsNamedWithThoseThereAre) {
   EXPECT_EQ(ask({"CLUSTER", "MEET"}),
             "-ERR unknown subcommand 'MEET'. CLUSTER has info, keyslot, myid, nodes, shards, "
             "slots.\r\n");
-  EXPECT_EQ(ask({"CONFIG", "HELP"}), "-ERR unknown subcommand 'HELP'. CONFIG has get, set.\r\n");
+  EXPECT_EQ(ask({"CONFIG", "HELP"}),
+            "-ERR unknown subcommand 'HELP'. CONFIG has get, resetstat, set.\r\n");
   EXPECT_EQ(ask({"CLIENT", "ID", "x"}),
             "-ERR wrong number of arguments for 'client|id' command\r\n");
 }

@@ -74,6 +74,7 @@ class SessionTest : public ::testing::Test {
   }
 
   void reply(std::uint64_t id, kv::Reply value) {
+    context().replies_at = view.time;
     session().complete(
         {.id = id, .outcome = Outcome::kReplied, .index = {}, .reply = std::move(value)});
   }
