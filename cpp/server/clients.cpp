@@ -66,6 +66,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     after_progress(client);
     close_killed();
     waiting.unblock();
+    waiting.tell_monitors();
     return used;
   }
 
@@ -96,7 +97,8 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     if (found == ids.end()) return false;
     const Client& client = *clients.find(found->second)->second;
     return !client.session.idle() || !client.session.client().subscribed.empty() ||
-           !context.key_watches.of(found->second).empty();
+           !context.key_watches.of(found->second).empty() ||
+           context.monitors.contains(found->second);
   }
 
   void remove(std::uint64_t id) {

@@ -193,17 +193,31 @@ void WaitingClients::deliver(const node::News::Message& message) {
   for (Delivery& each : deliveries) {
     Delivery delivery = std::move(each);  // one copy of the message at a time
     delivery.add(publication.message);
-    for (const std::uint64_t id : delivery.connections) {
-      ConnectedClient* const client = host_.find(id);
-      if (client == nullptr) continue;
-      if (!std::exchange(client->got_messages, true)) {
-        std::ignore = client->connection->output();  // it is to be flushed
-        receivers_.push_back(id);
-      }
-      client->session.push_message(delivery.count, delivery.words);
-      delivered_bytes_ += delivery.words.size();
-      if (delivered_bytes_ > kUncountedBytes) review_receivers();
+    push_to(delivery.connections, delivery.words.size(),
+            [&](Session& session) { session.push_message(delivery.count, delivery.words); });
+  }
+}
+
+void WaitingClients::tell_monitors() {
+  if (context_.monitored.empty()) return;
+  const Bytes lines = std::exchange(context_.monitored, {});
+  push_to(Connections(context_.monitors.begin(), context_.monitors.end()), lines.size(),
+          [&lines](Session& session) { session.push_monitored(lines); });
+  review_receivers();
+}
+
+void WaitingClients::push_to(const Connections& connections, std::size_t bytes,
+                             const std::function<void(Session&)>& act) {
+  for (const std::uint64_t id : connections) {
+    ConnectedClient* const client = host_.find(id);
+    if (client == nullptr) continue;
+    if (!std::exchange(client->got_messages, true)) {
+      std::ignore = client->connection->output();  // it is to be flushed
+      receivers_.push_back(id);
     }
+    act(client->session);
+    delivered_bytes_ += bytes;
+    if (delivered_bytes_ > kUncountedBytes) review_receivers();
   }
 }
 

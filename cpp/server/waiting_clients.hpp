@@ -1,5 +1,5 @@
 // Looks after the clients that wait for something other than the reply to a request: blocked
-// commands, subscribers, watchers, and pops whose delivery is to be confirmed.
+// commands, subscribers, monitors, watchers, and pops whose delivery is to be confirmed.
 //
 // Thread-safety: none; it lives on the reactor's thread.
 #pragma once
@@ -36,6 +36,8 @@ class WaitingClients {
   void serve_soon();
   // Those that CLIENT UNBLOCK has named.
   void unblock();
+  // Of the commands that were fed since the last call.
+  void tell_monitors();
   // Not in the same turn, which would have no end while there is more to tell.
   void tell_watchers_soon();
 
@@ -58,6 +60,9 @@ class WaitingClients {
   void look_after_waits();
   void tell_watchers(bool progress);
   void deliver(const node::News::Message& message);
+  // As for_each(), where `act` pushes so many bytes: who does not read them is closed.
+  void push_to(const Connections& connections, std::size_t bytes,
+               const std::function<void(session::Session&)>& act);
   // Counts what the subscribers were sent, and closes those that do not read.
   void review_receivers();
   void close_subscribers_before(Index index);

@@ -9,6 +9,7 @@ kv_layer(session
           session_subscriptions.cpp session_tracking.cpp session_users.cpp session_verbs.cpp
           session_watches.cpp status_json.cpp subscriptions.cpp transaction.cpp
           stats/command_stats.cpp stats/commands_stats.cpp stats/latency_events.cpp
-          stats/session_stats.cpp stats/shown_command.cpp stats/slow_log.cpp
+          stats/session_monitor.cpp stats/session_stats.cpp stats/shown_command.cpp
+          stats/slow_log.cpp
   DEPENDS base raft kv replica wire settings node absl::flat_hash_map
   PRIVATE_DEPENDS fmt::fmt nlohmann_json::nlohmann_json OpenSSL::Crypto kvcluster::version)

@@ -82,6 +82,8 @@ std::span<const LocalCommand> local_commands() {
        "Why there is no leader, or why a write waits, in plain words.", run_why, kQueue},
       {"latency", "DOCTOR|HELP|HISTOGRAM|HISTORY|LATEST|RESET [name [name ...]]", kAdmin, "server",
        "What has held this node up, and how long its commands take.", run_latency, kQueue},
+      {"monitor", "", kAdmin, "server", "Shows the commands that this node's clients send.",
+       &Session::run_monitor},
       {"multi", "", kFast, "transactions", "Queues the commands up to EXEC.", &Session::run_multi,
        kRun},
       {"ping", "[message]", kFast, "connection", "Answers PONG, or its argument.", run_ping,

@@ -78,6 +78,7 @@ Session::~Session() {
   context_.key_waits.remove(client_.id);
   context_.key_watches.remove(client_.id);
   context_.subscriptions.remove_all(client_);
+  context_.monitors.erase(client_.id);
   context_.with_unconfirmed_pops.erase(client_.id);
   context_.clients.erase(client_.id);
 }

@@ -70,6 +70,8 @@ class Session {
   void take_sent_pops(std::vector<Index>& pops);
   // A message to a subscriber: `words` are so many bulk strings, encoded.
   void push_message(std::size_t count, BytesView words);
+  // Lines of MONITOR, encoded.
+  void push_monitored(BytesView lines);
   // CLIENT TRACKING, of this client or one that redirects to it. `keys`: an array; nil: all.
   void invalidate(const kv::Reply& keys);
   // Waits on a linearizable connection, which needs a quorum to be there.
@@ -155,6 +157,11 @@ class Session {
   void note_answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, bool has_failed);
   void log_slow(ShownCommand command, Duration took);
 
+  // stats/session_monitor.cpp
+  void run_monitor(Args args);
+  void show_to_monitors(Args args);
+  void end_forbidden_monitor();
+
   // session_users.cpp
   void execute_as_user(const LocalCommand* local, Args args);
   [[nodiscard]] bool asks_cluster(const kv::Command& command) const;
@@ -185,6 +192,8 @@ class Session {
   void run_subscribe(Args args);
   void run_unsubscribe(Args args);
   void confirm_subscription(BytesView command, ChannelKind kind, std::optional<BytesView> name);
+  // Where the next message goes; write it before any other call.
+  [[nodiscard]] Bytes& message_output();
   // True: it was refused, or answered, as RESP2 has it for a subscriber.
   [[nodiscard]] bool answer_as_subscriber(const LocalCommand* local, Args args);
   void end_forbidden_subscriptions();

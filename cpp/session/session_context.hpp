@@ -58,6 +58,8 @@ struct SessionContext {
   SlowLog slow_log{};
   LatencyEvents latency_events{};
   std::map<BytesView, std::uint64_t> stats_at_reset{};  // by the name in INFO
+  std::set<std::uint64_t> monitors{};                   // connections
+  Bytes monitored{};  // for the owner of the sessions: see Session::push_monitored()
 };
 
 // Keeps it for LATENCY, if it took long enough.

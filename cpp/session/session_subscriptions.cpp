@@ -88,11 +88,16 @@ void Session::confirm_subscription(BytesView command, ChannelKind kind,
   messages_from_ = replies_.next_number();
 }
 
+Bytes& Session::message_output() {
+  if (replies_.first_waiting() >= messages_from_) return replies_.between_replies();
+  Bytes& out = replies_.add_ready();
+  messages_from_ = replies_.next_number();
+  return out;
+}
+
 void Session::push_message(std::size_t count, BytesView words) {
   if (client_.closing) return;
-  const bool waits = replies_.first_waiting() < messages_from_;
-  Bytes& out = waits ? replies_.add_ready() : replies_.between_replies();
-  if (waits) messages_from_ = replies_.next_number();
+  Bytes& out = message_output();
   encode_message_head(count, client_.version, out);
   out.append(words);
 }

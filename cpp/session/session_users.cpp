@@ -222,6 +222,7 @@ std::optional<kv::AccessRefusal> Session::judge_blocked() const {
 
 void Session::end_forbidden_watches() {
   end_forbidden_subscriptions();
+  end_forbidden_monitor();
   std::vector<KeyWatch>& watches = context_.key_watches.of(client_.id);
   if (watches.empty()) return;
   Bytes& out = replies_.between_replies();

@@ -117,6 +117,7 @@ void Session::run_reset(Args /*args*/) {
   transaction_.clear();
   context_.key_watches.remove(client_.id);
   context_.subscriptions.remove_all(client_);
+  context_.monitors.erase(client_.id);
   ClientState fresh;
   fresh.id = client_.id;
   fresh.address = client_.address;

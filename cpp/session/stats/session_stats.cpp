@@ -33,6 +33,7 @@ void Session::note_command(CommandFigures& figures, Args args, const BeforeComma
     ++figures.counts.rejected;
     return;
   }
+  if (!context_.monitors.empty() && !figures.is_admin) show_to_monitors(args);
   if (ReplyQueue::Waiting* const waiting = replies_.waiting_at(before.next_reply)) {
     waiting->figures = &figures;
     waiting->since = client_.last_used;

@@ -22,23 +22,56 @@ std::size_t public_words(std::span<const BytesView> args, bool has_failed) {
   return has_failed && is("config") ? 3 : args.size();
 }
 
-}  // namespace
+struct WordLimits {
+  std::size_t words;
+  std::size_t bytes;  // of one
+};
 
-ShownCommand::ShownCommand(std::span<const BytesView> args, bool has_failed) {
-  constexpr std::size_t kMostWords = 32;
-  constexpr std::size_t kLongestWord = 128;
-  const std::size_t shown = args.size() > kMostWords ? kMostWords - 1 : args.size();
+// Calls show(word, note) for each; the note tells what was left out.
+template <typename Show>
+void show_words(std::span<const BytesView> args, bool has_failed, WordLimits most,
+                const Show& show) {
+  const std::size_t shown = args.size() > most.words ? most.words - 1 : args.size();
   const std::size_t first_secret = public_words(args, has_failed);
   for (std::size_t at = 0; at < shown; ++at) {
     const BytesView word = at < first_secret ? args[at] : kRedacted;
-    if (word.size() <= kLongestWord) {
-      add(word);
+    if (word.size() <= most.bytes) {
+      show(word, "");
     } else {
-      add(word.substr(0, kLongestWord),
-          fmt::format("... ({} more bytes)", word.size() - kLongestWord));
+      show(word.substr(0, most.bytes),
+           fmt::format("... ({} more bytes)", word.size() - most.bytes));
     }
   }
-  if (shown < args.size()) add(fmt::format("... ({} more arguments)", args.size() - shown));
+  if (shown < args.size()) show("", fmt::format("... ({} more arguments)", args.size() - shown));
+}
+
+void append_escaped(BytesView word, Bytes& out) {
+  constexpr BytesView kSpecial = "\\\"\n\r\t\a\b";
+  constexpr BytesView kLetters = "\\\"nrtab";
+  for (const char byte : word) {
+    if (const std::size_t found = kSpecial.find(byte); found != BytesView::npos) {
+      out.append({'\\', kLetters[found]});
+    } else if (byte >= ' ' && byte <= '~') {
+      out.push_back(byte);
+    } else {
+      out += fmt::format("\\x{:02x}", static_cast<unsigned char>(byte));
+    }
+  }
+}
+
+}  // namespace
+
+void append_quoted_words(std::span<const BytesView> args, Bytes& out) {
+  show_words(args, true, {.words = 1024, .bytes = 4096}, [&out](BytesView word, BytesView note) {
+    out += " \"";
+    append_escaped(word, out);
+    out.append(note).push_back('"');
+  });
+}
+
+ShownCommand::ShownCommand(std::span<const BytesView> args, bool has_failed) {
+  show_words(args, has_failed, {.words = 32, .bytes = 128},
+             [this](BytesView word, BytesView note) { add(word, note); });
 }
 
 ShownCommand ShownCommand::without_arguments(BytesView name) {

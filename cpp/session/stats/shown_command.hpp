@@ -1,8 +1,8 @@
 // A command as others get to see it: without secrets, and cut short.
 #pragma once
 
+#include <cstddef>
 #include <span>
-#include <string>
 
 #include "base/bytes.hpp"
 #include "kv/reply.hpp"
@@ -27,5 +27,8 @@ class ShownCommand {
 
   Bytes words_;  // each behind a byte with its length
 };
+
+// For MONITOR: each word behind a blank, quoted and escaped; up to 1,024 words of 4,096 bytes.
+void append_quoted_words(std::span<const BytesView> args, Bytes& out);
 
 }  // namespace kvcluster::session

@@ -61,6 +61,19 @@ TEST_F(FrontTest, AStoppingFrontEndsTheWaits) {
   EXPECT_EQ(receive_all(client), "*-1\r\n");
 }
 
+TEST_F(FrontTest, AMonitorHearsOfTheCommandsOfOthers) {
+  open();
+  auto monitor = connect();
+  send(monitor, "MONITOR\r\n");
+  EXPECT_EQ(receive(monitor, 5), "+OK\r\n");
+  auto other = connect();
+  send(other, "SET k v\r\n");
+  const Bytes line =
+      "+1700000000.123000 [0 127.0.0.1:" + std::to_string(other.local_endpoint().port()) +
+      "] \"SET\" \"k\" \"v\"\r\n";
+  EXPECT_EQ(receive(monitor, line.size()), line);
+}
+
 class FrontWatchTest : public FrontTest {
  protected:
   FrontWatchTest() { view.ring = &ring; }

@@ -156,5 +156,17 @@ TEST_F(SessionStats, TheHistoryOfAnEventIsBounded) {
   EXPECT_TRUE(ask({"LATENCY", "HISTORY", "turn"}).starts_with("*160\r\n*2\r\n:840\r\n"));
 }
 
+TEST_F(SessionStats, AMonitorSeesNeitherPasswordsNorAdministration) {
+  send_bytes("PING\r\nMONITOR\r\nSLOWLOG LEN\r\nNOSUCH\r\nGET\r\n");
+  EXPECT_EQ(context().monitored, "");
+  send({"ECHO", "a\"b\\\n\x92"});
+  send({"AUTH", "sesame"});
+  const Bytes head = "+1700000000.123000 [0 127.0.0.1:55555] ";
+  const Bytes echo = R"("ECHO" "a\"b\\\n\x92")";
+  EXPECT_EQ(context().monitored, head + echo + "\r\n" + head + "\"AUTH\" \"(redacted)\"\r\n");
+  send({"RESET"});
+  EXPECT_TRUE(context().monitors.empty());
+}
+
 }  // namespace
 }  // namespace kvcluster::session

@@ -128,6 +128,15 @@ TEST_F(SessionUsers, WhoLogsInAnewKeepsNoWatchThatHeMayNotHave) {
   EXPECT_TRUE(context().key_watches.has(1, "app:"));
 }
 
+TEST_F(SessionUsers, AMonitorThatLosesItsRightIsClosed) {
+  become({"+monitor"});
+  EXPECT_EQ(told({"MONITOR"}), "+OK\r\n");
+  set_user("bob", {"+ping"});
+  EXPECT_FALSE(session().closing());
+  set_user("bob", {"-monitor"});
+  EXPECT_TRUE(session().closing());
+}
+
 TEST_F(SessionUsers, WithoutTheRightForItNoCommandRuns) {
   become({"allkeys"});
   for (const kv::Command* command : all_commands()) {
