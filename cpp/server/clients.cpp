@@ -340,7 +340,10 @@ void Clients::options_changed() {
     impl_->listener->set_max_clients(context.options.client_limits.max_connections);
 }
 
-void Clients::begin_replies() { impl_->context.replies_at = impl_->view.now(); }
+void Clients::begin_replies() {
+  impl_->context.replies_at = impl_->view.now();
+  impl_->waiting.tell_master_switch();
+}
 
 void Clients::note_latency(session::LatencyEvent event, Duration took) {
   session::note_latency(impl_->context, event, took);

@@ -46,7 +46,7 @@ class Clients final : public node::Clients {
   // Those of the view, by CONFIG SET.
   void options_changed();
 
-  // Before the completions of a turn.
+  // Before the completions of a turn: notes the time, and tells of another leader.
   void begin_replies();
   // For LATENCY.
   void note_latency(session::LatencyEvent event, Duration took);

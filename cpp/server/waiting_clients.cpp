@@ -180,6 +180,7 @@ void WaitingClients::complete_confirmation(const replica::Completion& completion
 
 void WaitingClients::deliver(const node::News::Message& message) {
   const kv::Publication& publication = message.publication;
+  if (!publication.is_sharded && publication.channel == session::kSwitchChannel) return;
   std::vector<Delivery> deliveries;  // first: subscribers may be closed while they are served
   context_.subscriptions.match(publication.channel, publication.is_sharded,
                                [&](ChannelKind kind, BytesView name, const auto& subscribers) {
@@ -195,6 +196,23 @@ void WaitingClients::deliver(const node::News::Message& message) {
     delivery.add(publication.message);
     push_to(delivery.connections, delivery.words.size(),
             [&](Session& session) { session.push_message(delivery.count, delivery.words); });
+  }
+}
+
+// Not to patterns: who subscribes to `*` expects what was published, the same on every node.
+void WaitingClients::tell_master_switch() {
+  for (const Bytes& text : context_.master_switch.review(context_.view)) {
+    const auto& channels = context_.subscriptions.of(ChannelKind::kChannel);
+    const auto found = channels.find(session::kSwitchChannel);
+    if (found == channels.end()) return;
+    Delivery delivery(ChannelKind::kChannel, found->first,
+                      {.channel = found->first, .message = {}});
+    delivery.add(text);
+    for (const auto& [connection, after] : found->second)
+      delivery.connections.push_back(connection);
+    push_to(delivery.connections, delivery.words.size(),
+            [&](Session& session) { session.push_message(delivery.count, delivery.words); });
+    review_receivers();
   }
 }
 

@@ -36,6 +36,8 @@ class WaitingClients {
   void serve_soon();
   // Those that CLIENT UNBLOCK has named.
   void unblock();
+  // Of another leader, if there is one. Cheap: for every turn.
+  void tell_master_switch();
   // Of the commands that were fed since the last call.
   void tell_monitors();
   // Not in the same turn, which would have no end while there is more to tell.

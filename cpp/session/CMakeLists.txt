@@ -4,7 +4,8 @@ kv_layer(session
           commands_connection.cpp
           commands_introspection.cpp commands_kv.cpp commands_members.cpp commands_pubsub.cpp
           commands_topology.cpp commands_tracking.cpp commands_upgrade.cpp hash_slot.cpp
-          info_text.cpp key_waits.cpp key_watches.cpp members_view.cpp metric_table.cpp
+          info_text.cpp key_waits.cpp key_watches.cpp master_switch.cpp members_view.cpp
+          metric_table.cpp
           reply_queue.cpp session.cpp session_backup.cpp session_blocking.cpp session_replies.cpp
           session_subscriptions.cpp session_tracking.cpp session_users.cpp session_verbs.cpp
           session_watches.cpp status_json.cpp subscriptions.cpp transaction.cpp

@@ -57,8 +57,10 @@ Reply run_pubsub(const LocalCall& call) {
 }
 
 std::uint32_t receivers_of(const Subscriptions& subscriptions, Args publish) {
+  const bool is_sharded = equals_ignoring_case(publish[0], "spublish");
+  if (!is_sharded && publish[1] == kSwitchChannel) return 0;
   std::size_t receivers = 0;
-  subscriptions.match(publish[1], equals_ignoring_case(publish[0], "spublish"),
+  subscriptions.match(publish[1], is_sharded,
                       [&](ChannelKind, BytesView, const Subscriptions::Subscribers& subscribers) {
                         receivers += subscribers.size();
                       });

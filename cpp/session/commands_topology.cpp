@@ -102,10 +102,6 @@ Reply cluster_info(const LocalCall& call) {
 
 // --- SENTINEL ---
 
-// What sentinel clients are told to ask for, unless somebody has chosen another name; every name is
-// answered.
-constexpr const char* kMasterName = "mymaster";
-
 std::vector<std::pair<Reply, Reply>> sentinel_fields(const VisibleMember& member, BytesView name,
                                                      BytesView flags) {
   const std::string port = std::to_string(member.port);
@@ -226,6 +222,7 @@ Reply run_sentinel(const LocalCall& call) {
       {"sentinels", 3, sentinel_sentinels},
       {"slaves", 3, sentinel_replicas},
   };
+  if (call.args.size() == 3) call.context.master_switch.asked_for(call.args[2]);
   return run_subcommand(call, kSubcommands, "SENTINEL", "sentinel");
 }
 

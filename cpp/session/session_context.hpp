@@ -18,6 +18,7 @@
 #include "session/client_state.hpp"
 #include "session/key_waits.hpp"
 #include "session/key_watches.hpp"
+#include "session/master_switch.hpp"
 #include "session/node_view.hpp"
 #include "session/stats/command_stats.hpp"
 #include "session/stats/latency_events.hpp"
@@ -43,6 +44,7 @@ struct SessionContext {
   KeyWatches key_watches{};
   KeyWaits key_waits{options.client_limits.max_blocked_reads};
   Subscriptions subscriptions{};
+  MasterSwitch master_switch{};
   std::set<std::uint64_t> with_unconfirmed_pops{};  // connections
   std::map<std::uint64_t, ClientState*> clients{};  // by id; each session keeps its own
   std::vector<std::uint64_t> killed{};              // to be closed at once

@@ -207,3 +207,22 @@ def test_notifications_are_set_for_all_nodes_and_outlast_a_restart(
     connect(cluster, 1, "SELECT 3", "SET session x PX 1")
     for subscriber in subscribers:
         assert subscriber.receive()[2:] == ["__keyevent@3__:expired", "session"]
+
+
+def test_every_survivor_tells_sentinel_clients_of_the_new_leader(
+    cluster: LocalCluster, connect: Connect
+) -> None:
+    old = cluster.wait_for_leader()
+    survivors = [node for node in cluster.ids if node != old]
+    lines = "SENTINEL GET-MASTER-ADDR-BY-NAME jobs", "SUBSCRIBE +switch-master"
+    listeners = [connect(cluster, node, *lines) for node in survivors]
+    assert connect(cluster, survivors[0]).ask("PUBLISH +switch-master forged") == 0
+    cluster.kill(old)
+    switches = [
+        f"127.0.0.1 {cluster.port(old)} 127.0.0.1 {cluster.port(new)}" for new in survivors
+    ]
+    for listener in listeners:
+        for name in ("mymaster", "jobs"):
+            kind, channel, text = listener.receive()
+            assert (kind, channel) == ("message", "+switch-master")
+            assert text in [f"{name} {switch}" for switch in switches]

@@ -454,5 +454,20 @@ TEST_F(SessionTest, TransferIsRefusedWhereItCannotBe) {
   EXPECT_TRUE(view.transfers.empty());
 }
 
+TEST_F(SessionTest, AnotherLeaderIsToldOnceUnderEachNameThatWasAskedFor) {
+  const auto review = [this] { return context().master_switch.review(view); };
+  for (const BytesView name : {"jobs", "mymaster", "two words", "jobs"}) {
+    ask({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", name});
+  }
+  for (const std::uint64_t leader : {1U, 0U, 1U, 0U}) {
+    view.lead(leader);
+    EXPECT_TRUE(review().empty());
+  }
+  view.lead(2);
+  EXPECT_EQ(review(), (std::vector<Bytes>{"mymaster 127.0.0.1 9001 127.0.0.1 9002",
+                                          "jobs 127.0.0.1 9001 127.0.0.1 9002"}));
+  EXPECT_TRUE(review().empty());
+}
+
 }  // namespace
 }  // namespace kvcluster::session
