@@ -17,19 +17,22 @@ using kv::Reply;
 // By Tracking::Mode.
 constexpr std::array<BytesView, 4> kTrackingModes = {"", "optin", "optout", "bcast"};
 
-Status add_prefix(BytesView prefix, Tracking& tracking) {
+// `known`: how many of the prefixes are from earlier commands.
+Status add_prefix(BytesView prefix, std::size_t known, Tracking& tracking) {
   if (tracking.prefixes.size() == KeyWatches::kMaxOfConnection ||
       prefix.size() > kv::kMaxKeyBytes) {
     return invalid_argument(fmt::format("ERR a connection tracks at most {} prefixes of {} bytes",
                                         KeyWatches::kMaxOfConnection, kv::kMaxKeyBytes));
   }
-  for (const Bytes& other : tracking.prefixes) {
+  for (std::size_t at = 0; at < tracking.prefixes.size(); ++at) {
+    const BytesView other = tracking.prefixes[at];
     if (other == prefix) return {};
     if (!other.starts_with(prefix) && !prefix.starts_with(other)) continue;
+    const Bytes overlap =
+        at < known ? fmt::format("'{}' overlaps with an existing prefix '{}'", prefix, other)
+                   : fmt::format("'{}' overlaps with another provided prefix '{}'", other, prefix);
     return invalid_argument(
-        fmt::format("ERR Prefix '{}' overlaps with an existing prefix '{}'. Prefixes for a single "
-                    "client must not overlap.",
-                    prefix, other));
+        fmt::format("ERR Prefix {}. Prefixes for a single client must not overlap.", overlap));
   }
   tracking.prefixes.emplace_back(prefix);
   return {};
@@ -60,12 +63,13 @@ Status set_switch(BytesView option, Tracking& tracking) {
 }
 
 Status parse_tracking(const LocalCall& call, Tracking& tracking) {
+  const std::size_t known = tracking.prefixes.size();
   for (std::size_t at = 3; at < call.args.size(); ++at) {
     const BytesView option = call.args[at];
     const bool has_value = at + 1 < call.args.size();
     Status taken;
     if (has_value && equals_ignoring_case(option, "prefix")) {
-      taken = add_prefix(call.args[++at], tracking);
+      taken = add_prefix(call.args[++at], known, tracking);
     } else if (has_value && equals_ignoring_case(option, "redirect")) {
       taken = set_redirection(call, call.args[++at], tracking);
     } else {
@@ -90,11 +94,6 @@ Status start_tracking(const LocalCall& call) {
   if (!broadcasts && !tracking.prefixes.empty())
     return invalid_argument("ERR PREFIX option requires BCAST mode to be enabled");
   if (broadcasts && tracking.prefixes.empty()) tracking.prefixes.emplace_back();
-  if (call.client.version != wire::RespVersion::kResp3 && tracking.redirect == 0) {
-    return invalid_argument(
-        "ERR CLIENT TRACKING sends pushes, which RESP2 has not: send HELLO 3 first, or REDIRECT "
-        "them");
-  }
   if (call.context.options.watch_buffer_bytes == 0) {
     return invalid_argument("ERR this node keeps no changes: it runs with --watch-buffer-bytes 0");
   }

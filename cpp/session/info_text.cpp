@@ -67,6 +67,15 @@ void clients_section(const SessionContext& context, const NodeStatus&, std::stri
   out += fmt::format("maxclients:{}\r\nblocked_clients:{}\r\n",
                      context.options.client_limits.max_connections,
                      std::ssize(context.key_waits) + paused);
+  out += fmt::format("tracking_clients:{}\r\n", context.key_watches.tracking_totals().clients);
+}
+
+// Each connection has its own keys, so there are as many items as keys.
+void stats_section(const SessionContext& context, const NodeStatus&, std::string& out) {
+  const KeyWatches::TrackingTotals tracked = context.key_watches.tracking_totals();
+  out += fmt::format(
+      "tracking_total_keys:{0}\r\ntracking_total_items:{0}\r\ntracking_total_prefixes:{1}\r\n",
+      tracked.keys, tracked.prefixes);
 }
 
 // All of the process, as the system counts it.
@@ -190,7 +199,7 @@ constexpr Section kSections[] = {
     {"clients", "Clients", clients_section},
     {"memory", "Memory", memory_section},
     {"persistence", "Persistence", persistence_section},
-    {"stats", "Stats", nullptr},
+    {"stats", "Stats", stats_section},
     {"replication", "Replication", replication_section},
     {"cpu", "CPU", cpu_section},
     {"commandstats", "Commandstats", command_stats_section, false},
@@ -214,7 +223,7 @@ std::string info_text(const SessionContext& context, std::span<const BytesView> 
     if (!all && !(defaults && section.is_default) && !asked(section.name)) continue;
     if (!out.empty()) out += "\r\n";
     out += fmt::format("# {}\r\n", section.title);
-    if (section.write != nullptr) section.write(context, status, out);
+    section.write(context, status, out);
     write_metrics(section.name, {context, status}, out);
   }
   return out;

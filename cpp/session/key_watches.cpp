@@ -4,8 +4,8 @@
 
 namespace kvcluster::session {
 
-void HeldKeys::hold(BytesView key, std::uint64_t reply) {
-  if (replies.size() >= kMost) {
+void HeldKeys::hold(BytesView key, std::uint64_t reply, std::size_t limit) {
+  if (replies.size() >= limit + kMostToEvict) {
     replies.clear();
     key_bytes = 0;
     all = true;
@@ -13,6 +13,26 @@ void HeldKeys::hold(BytesView key, std::uint64_t reply) {
   }
   const auto [at, is_new] = replies.insert_or_assign(Bytes(key), reply);
   if (is_new) key_bytes += key.size();
+}
+
+std::vector<Bytes> HeldKeys::evict(std::size_t count, std::uint64_t first_waiting) {
+  std::vector<Bytes> evicted;
+  for (; count > 0 && !replies.empty(); --count) {
+    auto next = replies.upper_bound(last_evicted);
+    if (next == replies.end()) next = replies.begin();
+    last_evicted = next->first;
+    if (next->second >= first_waiting) continue;
+    key_bytes -= last_evicted.size();
+    evicted.push_back(last_evicted);
+    replies.erase(next);
+  }
+  return evicted;
+}
+
+void HeldKeys::wrote(Index revision) {
+  // Beyond, a client that is far behind hears of its own writes, which does no harm.
+  constexpr std::size_t kMostRevisions = 10'000;
+  if (tracking.no_loop && own_revisions.size() < kMostRevisions) own_revisions.insert(revision);
 }
 
 bool HeldKeys::may_hold(BytesView key) const {
@@ -80,12 +100,6 @@ std::size_t KeyWatches::remove_prefixes(std::uint64_t connection) {
   return remove_if(connection, [](const KeyWatch& watch) { return watch.held == nullptr; });
 }
 
-void KeyWatches::remove_pushing(std::uint64_t connection) {
-  remove_if(connection, [](const KeyWatch& watch) {
-    return watch.held == nullptr || watch.held->tracking.redirect == 0;
-  });
-}
-
 void KeyWatches::stop_tracking(std::uint64_t connection) {
   remove_if(connection, [](const KeyWatch& watch) { return watch.held != nullptr; });
 }
@@ -93,8 +107,8 @@ void KeyWatches::stop_tracking(std::uint64_t connection) {
 void KeyWatches::track(std::uint64_t connection, Index from, Tracking tracking) {
   HeldKeys* known = held(connection);
   if (known == nullptr) {
-    add(connection, {}, from);
-    KeyWatch& watch = by_connection_[connection].back();
+    KeyWatch& watch = by_connection_[connection].emplace_back();
+    watch.cursor = {.next = from};
     watch.held = std::make_unique<HeldKeys>();
     known = watch.held.get();
   }
@@ -117,6 +131,19 @@ std::size_t KeyWatches::size() const {
   return count;
 }
 
+KeyWatches::TrackingTotals KeyWatches::tracking_totals() const {
+  TrackingTotals totals;
+  for (const auto& [connection, watches] : by_connection_) {
+    for (const KeyWatch& watch : watches) {
+      if (watch.held == nullptr) continue;
+      ++totals.clients;
+      totals.keys += watch.held->replies.size();
+      totals.prefixes += watch.held->tracking.prefixes.size();
+    }
+  }
+  return totals;
+}
+
 std::size_t KeyWatches::memory_bytes(std::uint64_t connection) const {
   const auto found = by_connection_.find(connection);
   if (found == by_connection_.end()) return 0;
@@ -124,7 +151,8 @@ std::size_t KeyWatches::memory_bytes(std::uint64_t connection) const {
   for (const KeyWatch& watch : found->second) {
     bytes += watch.prefix.size();
     if (watch.held == nullptr) continue;
-    bytes += watch.held->replies.size() * HeldKeys::kPlaceBytes + watch.held->key_bytes;
+    const std::size_t places = watch.held->replies.size() + watch.held->own_revisions.size();
+    bytes += places * HeldKeys::kPlaceBytes + watch.held->key_bytes;
   }
   return bytes;
 }

@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -28,17 +29,22 @@ struct Tracking {
   Mode mode = Mode::kReads;
   std::vector<Bytes> prefixes{};
   std::uint64_t redirect = 0;  // the connection that is told; 0: this one
-  bool no_loop =
-      false;  // only shown: entries do not name their client, so it hears of its own writes
+  bool no_loop = false;        // it is not told of its own writes
 };
 
 // CLIENT TRACKING: the keys whose values a client may hold in its own memory.
 struct HeldKeys {
-  static constexpr std::size_t kMost = 100'000;
+  // So many more than the limit may wait for evict(); then the client must forget all.
+  static constexpr std::size_t kMostToEvict = 100'000;
   static constexpr std::size_t kPlaceBytes = 128;  // of one in the map, beside a long key
 
   // It may be told by the reply of this number.
-  void hold(BytesView key, std::uint64_t reply);
+  void hold(BytesView key, std::uint64_t reply, std::size_t limit);
+  // Takes out up to so many keys, of which the client is to be told; none that a reply from
+  // `first_waiting` on may tell.
+  [[nodiscard]] std::vector<Bytes> evict(std::size_t count, std::uint64_t first_waiting);
+  // The entry at this index is a write of this client.
+  void wrote(Index revision);
   // The client was told to forget them; but what it asked since stays.
   void forget(BytesView key);
   void forget_all();
@@ -51,7 +57,9 @@ struct HeldKeys {
   // By key, the number of the newest reply that may tell its value.
   std::map<Bytes, std::uint64_t, std::less<>> replies{};
   std::size_t key_bytes = 0;
-  bool all = false;  // more than kMost, or changes that are no longer kept: it must forget all
+  Bytes last_evicted{};             // keys take turns
+  std::set<Index> own_revisions{};  // NOLOOP
+  bool all = false;  // too many keys, or changes that are no longer kept: it must forget all
   // Up to this revision the client may be told of changes once all replies before this number have
   // left: whatever it asked later was answered with them. Earlier it would hold an old value that
   // it is told after.
@@ -82,16 +90,20 @@ class KeyWatches {
   // Of all kinds; or of KV.WATCH, one or all. How many there were.
   std::size_t remove(std::uint64_t connection);
   std::size_t remove(std::uint64_t connection, BytesView prefix);
-  // All that need RESP3.
-  void remove_pushing(std::uint64_t connection);
   std::size_t remove_prefixes(std::uint64_t connection);
 
   [[nodiscard]] bool empty() const { return by_connection_.empty(); }
   // Of all connections.
   [[nodiscard]] std::size_t size() const;
+  struct TrackingTotals {
+    std::size_t clients = 0;
+    std::size_t keys = 0;  // each as often as it is held
+    std::size_t prefixes = 0;
+  };
+  [[nodiscard]] TrackingTotals tracking_totals() const;
   // What the watches of one connection take.
   [[nodiscard]] std::size_t memory_bytes(std::uint64_t connection) const;
-  // Since the start.
+  // Watches of KV.WATCH, since the start: they may begin in the past.
   [[nodiscard]] std::uint64_t added() const { return added_; }
   // Of one connection; empty when it watches nothing. Valid until the next change.
   [[nodiscard]] std::vector<KeyWatch>& of(std::uint64_t connection);

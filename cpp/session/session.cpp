@@ -243,7 +243,8 @@ void Session::run_local(const LocalCommand& command, Args args) {
   if (const auto* const request = std::get_if<LogRequest>(&answer)) return propose(*request);
   apply_limits();
   // HELLO 2: no push may follow.
-  if (client_.version == wire::RespVersion::kResp2) context_.key_watches.remove_pushing(client_.id);
+  if (client_.version == wire::RespVersion::kResp2)
+    context_.key_watches.remove_prefixes(client_.id);
   // AUTH, as somebody who may do less.
   if (client_.rights != rights && client_.rights != nullptr) end_forbidden_watches();
   reply(std::get<kv::Reply>(answer));
@@ -287,7 +288,7 @@ void Session::run_data(Args args) {
     context_.batch.abandon();
     return reply_error(*error);
   }
-  if (client_.tracks && !info->is_write) note_held_keys(args);
+  if (client_.tracks) note_held_keys(args, *info);
   if (info->block_ms) {
     Bytes request = buffer.substr(begin);
     context_.batch.abandon();
@@ -357,7 +358,7 @@ void Session::queue_data(Args args) {
     transaction_.refuse();
     return reply_error(queued.error().context);
   }
-  if (client_.tracks && !info->is_write) note_held_keys(args);
+  if (client_.tracks) note_held_keys(args, *info);
   reply(kv::Reply::simple("QUEUED"));
 }
 

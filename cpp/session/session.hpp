@@ -139,7 +139,10 @@ class Session {
   bool tell(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
             std::size_t& revisions, Bytes& out);
   // session_tracking.cpp
-  void note_held_keys(Args args);
+  void note_held_keys(Args args, const kv::RequestInfo& info);
+  void note_own_write(Index revision);
+  // False: there are more.
+  bool evict_held_keys(HeldKeys& held, Bytes& out);
   void send_invalidation(HeldKeys& held, kv::Reply keys, Bytes& out);
   void end_caching(BytesView command);
   void note_held_keys_of_transaction();

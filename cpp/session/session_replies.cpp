@@ -63,6 +63,7 @@ void Session::complete(replica::Completion&& completion) {
     ++context_.counters.uncertain;
   }
   if (replied && waiting.returns_pop) note_pop(completion);
+  if (replied && client_.tracks) note_own_write(completion.index);
   const Index index = replied ? completion.index : Index{};
   if (replied && waiting.kind == ReplyKind::kPlain) {
     // Its memory is free as soon as it is written out: there may be many large ones.

@@ -1,13 +1,15 @@
 // CLIENT TRACKING: a client holds values in its own memory, and is told when their keys change.
 //
-//   >2 invalidate [key...]   their values are old
+//   >2 invalidate [key...]   their values are old: one key, or with BCAST those of one prefix
 //   >2 invalidate nil        all values may be
 //
 // This node tells what it has applied, whoever answered the client's reads.
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "kv/command_table.hpp"
+#include "kv/record.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {
@@ -31,16 +33,52 @@ bool may_be_told(const kv::UserRights* rights, BytesView key) {
   return rights == nullptr || rights->may_see(key, steps);
 }
 
+// An entry also ends keys whose time is over, and returns pops that nobody has confirmed.
+bool is_surely_of_request(const kv::Change& change) {
+  if (change.kind != kv::ChangeKind::kCollection) return change.kind != kv::ChangeKind::kExpire;
+  return change.value != kv::type_name(kv::RecordType::kList) &&
+         change.value != kv::type_name(kv::RecordType::kSortedSet);
+}
+
+struct ChangedKey {
+  Bytes key;
+  bool is_of_request;
+};
+
+// The arrays of keys that tell of one entry's changes, each key once.
+std::vector<kv::Reply> invalidations_of(const Tracking& tracking,
+                                        const std::vector<ChangedKey>& changed) {
+  std::vector<std::vector<kv::Reply>> groups(tracking.prefixes.size());
+  std::set<BytesView> seen;
+  for (const ChangedKey& each : changed) {
+    if (!seen.insert(each.key).second) continue;
+    const auto prefix = std::ranges::find_if(
+        tracking.prefixes, [&](BytesView one) { return each.key.starts_with(one); });
+    auto& group = prefix == tracking.prefixes.end()
+                      ? groups.emplace_back()
+                      : *(groups.begin() + (prefix - tracking.prefixes.begin()));
+    group.push_back(kv::Reply::bulk(each.key));
+  }
+  std::vector<kv::Reply> arrays;
+  for (std::vector<kv::Reply>& keys : groups) {
+    if (!keys.empty()) arrays.push_back(kv::Reply::array(std::move(keys)));
+  }
+  return arrays;
+}
+
 }  // namespace
 
-void Session::note_held_keys(Args args) {
+void Session::note_held_keys(Args args, const kv::RequestInfo& info) {
   HeldKeys* const held = context_.key_watches.held(client_.id);
   if (held == nullptr || !notes_read(*held)) return;
-  for (const BytesView key : keys_of(*kv::find_data_command(args[0]), args)) {
+  const kv::Command& command = *kv::find_data_command(args[0]);
+  // What a script reads is not known here: it is taken to read all keys that it names.
+  if (info.is_write && command.group != "scripting") return;
+  for (const BytesView key : keys_of(command, args)) {
     if (transaction_.active()) {
       held_in_transaction_.emplace_back(key);
     } else {
-      held->hold(key, replies_.next_number());
+      held->hold(key, replies_.next_number(), context_.options.client_limits.max_tracked_keys);
     }
   }
 }
@@ -49,7 +87,15 @@ void Session::note_held_keys_of_transaction() {
   const std::vector<Bytes> keys = std::exchange(held_in_transaction_, {});
   HeldKeys* const held = context_.key_watches.held(client_.id);
   if (held == nullptr) return;
-  for (const Bytes& key : keys) held->hold(key, replies_.next_number());
+  for (const Bytes& key : keys) {
+    held->hold(key, replies_.next_number(), context_.options.client_limits.max_tracked_keys);
+  }
+}
+
+// It is known before its changes are told, since these wait for the reply.
+void Session::note_own_write(Index revision) {
+  HeldKeys* const held = context_.key_watches.held(client_.id);
+  if (held != nullptr && revision != Index{}) held->wrote(revision);
 }
 
 // CLIENT CACHING counts for the next command, or transaction.
@@ -62,7 +108,8 @@ void Session::end_caching(BytesView command) {
 void Session::send_invalidation(HeldKeys& held, kv::Reply keys, Bytes& out) {
   const std::uint64_t other = held.tracking.redirect;
   if (other == 0) return append_tracking_push("invalidate", keys, out);
-  held.is_broken = !context_.clients.contains(other);
+  const auto receiver = context_.clients.find(other);
+  held.is_broken = receiver == context_.clients.end() || receiver->second->closing;
   if (!held.is_broken) {
     context_.invalidated.emplace_back(other, std::move(keys));
   } else if (client_.version == wire::RespVersion::kResp3) {
@@ -83,10 +130,25 @@ void Session::invalidate(const kv::Reply& keys) {
   push_message(3, words);
 }
 
+bool Session::evict_held_keys(HeldKeys& held, Bytes& out) {
+  constexpr std::size_t kAtATime = 1024;
+  const std::size_t limit = context_.options.client_limits.max_tracked_keys;
+  if (held.replies.size() <= limit) return true;
+  const std::vector<Bytes> keys =
+      held.evict(std::min(held.replies.size() - limit, kAtATime), replies_.first_waiting());
+  for (const Bytes& key : keys)
+    send_invalidation(held, kv::Reply::array({kv::Reply::bulk(key)}), out);
+  return keys.empty() || held.replies.size() <= limit;
+}
+
 bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
                         std::size_t& revisions, Bytes& out) {
   HeldKeys& held = *watch.held;
-  std::vector<Bytes> changed;
+  // RESP2 has no pushes: they wait for HELLO 3.
+  if (client_.version == wire::RespVersion::kResp2 && held.tracking.redirect == 0) return true;
+  held.own_revisions.erase(held.own_revisions.begin(),
+                           held.own_revisions.lower_bound(watch.cursor.next));
+  std::vector<ChangedKey> changed;
   while (watch.cursor.next <= ring.last()) {
     if (held.replies.empty() && held.tracking.prefixes.empty() && !held.all) {
       watch.cursor = {.next = ring.last().next()};
@@ -99,7 +161,8 @@ bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::s
       held.asked = replies_.next_number();
     }
     // That of XREAD BLOCK may take for ever, and tells no value that a client would hold.
-    const bool only_waits = waiting() && replies_.size() == 1;
+    const bool only_waits =
+        waiting() && replies_.size() == 1 && blocked_->step != BlockedCommand::Step::kWriting;
     if (replies_.first_waiting() < held.asked && !only_waits) return false;
     if (std::exchange(held.all, false)) {
       send_invalidation(held, kv::Reply::nil(), out);
@@ -112,20 +175,23 @@ bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::s
     const auto revision = ring.read(watch.cursor, [&](const kv::Change& change) {
       revisions -= std::min<std::size_t>(revisions, 1);
       if (held.may_hold(change.key) && may_be_told(client_.rights.get(), change.key))
-        changed.emplace_back(change.key);
+        changed.push_back({Bytes(change.key), is_surely_of_request(change)});
     });
     if (revision && *revision > held.told_by) {  // applied since
       watch.cursor = before;
       held.told_by = Index{};
       continue;
     }
+    // Such keys stay tracked: the client may hold what it wrote.
+    if (revision && held.own_revisions.contains(*revision)) {
+      std::erase_if(changed, [](const ChangedKey& each) { return each.is_of_request; });
+    }
     if (changed.empty()) continue;
-    std::vector<kv::Reply> keys;
-    std::ranges::transform(changed, std::back_inserter(keys), kv::Reply::bulk);
-    send_invalidation(held, kv::Reply::array(std::move(keys)), out);
-    for (const Bytes& key : changed) held.forget(key);
+    for (kv::Reply& keys : invalidations_of(held.tracking, changed))
+      send_invalidation(held, std::move(keys), out);
+    for (const ChangedKey& each : changed) held.forget(each.key);
   }
-  return true;
+  return evict_held_keys(held, out);
 }
 
 }  // namespace kvcluster::session

@@ -65,6 +65,7 @@ struct ClientLimits {
   std::size_t max_output_buffer = 64U << 20U;
   std::size_t max_pipeline_depth = 10'000;  // then reading pauses
   std::size_t max_blocked_reads = 10'000;
+  std::size_t max_tracked_keys = 100'000;
   std::size_t max_unauthenticated_bytes = 4096;
   std::size_t max_unauthenticated_args = 16;
   Duration handshake_timeout = std::chrono::seconds(10);

@@ -15,9 +15,18 @@ class SessionTracking : public SessionTest {
     send(words);
     EXPECT_TRUE(received().ends_with("+OK\r\n"));
   }
-  void change(BytesView key) {
-    ring.changed({kv::ChangeKind::kPut, key, "new"});
+  void change(BytesView key) { change_together({key}); }
+  void change_together(const Words& keys) {
+    for (const BytesView key : keys) ring.changed({kv::ChangeKind::kPut, key, "new"});
     ring.applied(ring.last().next());
+  }
+  // By an entry of this client, which is applied here before its reply comes.
+  void write(const std::vector<kv::Change>& changes) {
+    send({"SET", "a", "mine"});
+    for (const kv::Change& each : changes) ring.changed(each);
+    ring.applied(ring.last().next());
+    session().complete({.id = only_request().id, .index = ring.last(), .reply = kv::Reply::ok()});
+    (void)received();
   }
   // What the client is told of changes, after the replies that were made before.
   Bytes told() {
@@ -133,11 +142,76 @@ TEST_F(SessionTracking, EndsWhenToldAndNotWithAWatch) {
   EXPECT_TRUE(ask({"CLIENT", "CACHING", "YES"}).starts_with("-ERR CLIENT CACHING can be called"));
 }
 
-TEST_F(SessionTracking, NeedsPushes) {
-  EXPECT_TRUE(ask({"CLIENT", "TRACKING", "ON"}).starts_with("-ERR CLIENT TRACKING sends pushes"));
+TEST_F(SessionTracking, BroadcastsAreNotMixedWithReads) {
   track();
   EXPECT_TRUE(
       ask({"CLIENT", "TRACKING", "ON", "BCAST"}).starts_with("-ERR You can't switch BCAST"));
+}
+
+TEST_F(SessionTracking, NothingIsPushedUntilTheConnectionSpeaksResp3) {
+  EXPECT_EQ(ask({"CLIENT", "TRACKING", "ON"}), "+OK\r\n");
+  read("a");
+  change("a");
+  EXPECT_EQ(told(), "");
+  ask({"HELLO", "3"});
+  EXPECT_EQ(told(), invalidate("a"));
+}
+
+TEST_F(SessionTracking, EachKeyOfAnEntryHasOneMessage) {
+  track();
+  read("a");
+  read("b");
+  change_together({"b", "a", "b"});
+  EXPECT_EQ(told(), invalidate("b") + invalidate("a"));
+}
+
+TEST_F(SessionTracking, EachPrefixOfAnEntryHasOneMessage) {
+  track({"BCAST", "PREFIX", "a", "PREFIX", "b", "PREFIX", "c"});
+  change_together({"a1", "b1", "x", "a2", "a1"});
+  EXPECT_EQ(told(), ">2\r\n$10\r\ninvalidate\r\n*2\r\n$2\r\na1\r\n$2\r\na2\r\n" + invalidate("b1"));
+}
+
+TEST_F(SessionTracking, WithNoloopOnlyTheWritesOfOthersAreTold) {
+  track({"NOLOOP"});
+  read("a");
+  write({{kv::ChangeKind::kPut, "a", "mine"}});
+  EXPECT_EQ(told(), "");
+  change("a");
+  EXPECT_EQ(told(), invalidate("a")) << "it may hold what it wrote";
+  read("a");
+  track();
+  write({{kv::ChangeKind::kPut, "a", "mine"}});
+  EXPECT_EQ(told(), invalidate("a"));
+}
+
+TEST_F(SessionTracking, NoloopHidesNothingThatAnEntryDoesBeside) {
+  track({"BCAST", "NOLOOP"});
+  write({{kv::ChangeKind::kExpire, "old", ""}, {kv::ChangeKind::kPut, "a", "mine"}});
+  write(
+      {{kv::ChangeKind::kCollection, "jobs", "list"}, {kv::ChangeKind::kCollection, "a", "hash"}});
+  EXPECT_EQ(told(), invalidate("old") + invalidate("jobs"));
+}
+
+TEST_F(SessionTracking, TheKeysThatAScriptNamesAreTracked) {
+  view.known.level = kKnownLevels.newest;
+  track();
+  send_bytes("EVAL script 1 a b\r\nSET c 1\r\n");
+  for (const Request& request : requests()) reply(request.id, kv::Reply::nil());
+  (void)received();
+  change_together({"a", "b", "c"});
+  EXPECT_EQ(told(), invalidate("a"));
+}
+
+TEST_F(SessionTracking, BeyondTheLimitKeysAreGivenUpOnceTheirRepliesHaveLeft) {
+  view.node_options.client_limits.max_tracked_keys = 1;
+  track();
+  send({"MGET", "a", "b", "c"});
+  EXPECT_EQ(told(), "");
+  reply(only_request().id, kv::Reply::nil());
+  (void)received();
+  EXPECT_EQ(told(), invalidate("c") + invalidate("a"));
+  change_together({"a", "b", "c"});
+  EXPECT_EQ(told(), invalidate("b"));
 }
 
 }  // namespace
