@@ -18,6 +18,8 @@ class UserRights;
 
 namespace kvcluster::session {
 
+class Session;  // NOLINT(bugprone-forward-declaration-namespace): that of kv is a client's memory
+
 // Whether a handler needs to know the newest state of the cluster.
 enum class CatchUp : std::uint8_t {
   kNone,
@@ -30,7 +32,8 @@ enum class ReplyMode : std::uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 
 struct ClientState {
   std::uint64_t id = 0;
-  std::string address;  // host:port of the client's end
+  const Session* session = nullptr;  // which has this state
+  std::string address;               // host:port of the client's end
   Instant since;
   Instant last_used;
   BytesView last_command = "NULL";  // "get", "client|list"
@@ -55,7 +58,7 @@ struct ClientState {
   bool no_evict = false;  // CLIENT NO-EVICT: closed after all others when memory runs short
   bool no_touch = false;  // CLIENT NO-TOUCH: reads leave no trace anyway
 
-  bool in_transaction = false;  // between MULTI and EXEC; kept for CLIENT INFO
+  bool in_transaction = false;  // between MULTI and EXEC
   Instant held_until;           // nothing is read before
   bool closing = false;         // no further command is read; closed once all replies are sent
 };

@@ -42,7 +42,6 @@ using ClusterHandler = Answer (*)(const LocalCall& call);
 }
 
 // Of commands that shape the session: they answer by themselves.
-class Session;  // NOLINT(bugprone-forward-declaration-namespace): that of kv is a client's memory
 using SessionHandler = void (Session::*)(Args args);
 
 // What becomes of a command between MULTI and EXEC.

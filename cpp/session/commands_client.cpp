@@ -9,6 +9,7 @@
 
 #include "session/commands_connection.hpp"
 #include "session/commands_tracking.hpp"
+#include "session/session.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::session {
@@ -18,20 +19,8 @@ using kv::Reply;
 
 Reply syntax_error() { return Reply::error("ERR syntax error"); }
 
-std::string flags_of(const ClientState& client) {
-  std::string flags;
-  if (!client.subscribed.empty()) flags += 'P';
-  if (client.in_transaction) flags += 'x';
-  if (client.closing) flags += 'c';
-  if (client.readonly) flags += 'r';
-  if (client.tracks) flags += 't';
-  if (client.no_evict) flags += 'e';
-  if (client.no_touch) flags += 'T';
-  return flags.empty() ? "N" : flags;
-}
-
 Reply client_info(const LocalCall& call) {
-  return Reply::bulk(client_line(call.client, call.context.view) + "\n");
+  return Reply::bulk(call.client.session->client_line() + "\n");
 }
 
 // --- which clients: LIST, KILL ---
@@ -76,7 +65,7 @@ Reply client_list(const LocalCall& call) {
   }
   std::string lines;
   for (const auto& [id, client] : call.context.clients) {
-    if (wanted(*client)) lines += client_line(*client, call.context.view) + "\n";
+    if (wanted(*client)) lines += client->session->client_line() + "\n";
   }
   return Reply::bulk(lines);
 }
@@ -241,24 +230,6 @@ Reply client_set_name(const LocalCall& call) {
 }
 
 }  // namespace
-
-// As Redis has it, one field after the other.
-std::string client_line(const ClientState& client, const NodeView& view) {
-  const auto seconds_since = [&view](Instant then) {
-    return std::chrono::duration_cast<std::chrono::seconds>(view.now() - then).count();
-  };
-  return fmt::format(
-      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} "
-      "multi={} "
-      "cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={} readonly={} min-index={}",
-      client.id, client.address, view.client_address(), client.name, seconds_since(client.since),
-      seconds_since(client.last_used), flags_of(client), client.database,
-      client.subscribed.of(ChannelKind::kChannel).size(),
-      client.subscribed.of(ChannelKind::kPattern).size(),
-      client.subscribed.of(ChannelKind::kShard).size(), client.in_transaction ? 0 : -1,
-      client.last_command, client.user, static_cast<int>(client.version), client.library_name,
-      client.library_version, client.readonly ? 1 : 0, client.min_index.value());
-}
 
 Reply run_client(const LocalCall& call) {
   struct Subcommand {

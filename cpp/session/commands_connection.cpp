@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <string>
 
-#include "session/commands_client.hpp"
+#include "session/session.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::session {
@@ -43,7 +43,7 @@ bool authenticate(const LocalCall& call, BytesView user, BytesView password) {
                                .in_transaction = false,
                                .object = Bytes(call.args[0].substr(0, kLongestName)),
                                .user = Bytes(user.substr(0, kLongestName)),
-                               .client = client_line(call.client, call.context.view)},
+                               .client = call.client.session->client_line()},
                               call.client.address);
   return false;
 }

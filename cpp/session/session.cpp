@@ -66,6 +66,7 @@ Session::Session(std::uint64_t id, std::string address, SessionContext& context,
   KV_CHECK(context.options.client_limits.max_pipeline_depth < kNumberMask,
            "numbers of pending replies must differ");
   client_.id = id;
+  client_.session = this;
   client_.address = std::move(address);
   client_.since = client_.last_used = context.view.now();
   context.access.refresh(context.view.state());
@@ -151,7 +152,7 @@ void Session::rest_after_long_turn() {
 
 // False: the command is to be parsed again, later.
 bool Session::execute_or_wait(Args args) {
-  if (context_.pause && waits_for_pause(args[0])) return false;
+  if (context_.pause && waits_for_pause(args)) return false;
   const LocalCommand* const local = find_local_command(args[0]);
   const kv::Command* command = local;
   if (command == nullptr) command = kv::find_data_command(args[0]);
@@ -167,22 +168,6 @@ bool Session::execute_or_wait(Args args) {
   if (client_.tracks) end_caching(args[0]);
   if (client_.replies == ReplyMode::kSkipThis) client_.replies = ReplyMode::kOn;
   if (client_.replies == ReplyMode::kSkipNext) client_.replies = ReplyMode::kSkipThis;
-  return true;
-}
-
-bool Session::waits_for_pause(BytesView name) {
-  constexpr auto kLookAgain = std::chrono::milliseconds(20);  // for CLIENT UNPAUSE
-  const ClientPause pause = *context_.pause;
-  const Instant now = context_.view.now();
-  if (now >= pause.until) {
-    context_.pause.reset();
-    return false;
-  }
-  const kv::Command* const command = kv::find_data_command(name);
-  const bool may_write = command != nullptr ? !command->has(kv::Command::kReadonly)
-                                            : equals_ignoring_case(name, "exec");
-  if (!pause.all && !may_write) return false;
-  client_.held_until = std::min(pause.until, now + kLookAgain);
   return true;
 }
 

@@ -96,6 +96,8 @@ class Session {
   void users_changed();
 
   [[nodiscard]] const ClientState& client() const { return client_; }
+  // What CLIENT INFO says of this connection (session_client_line.cpp).
+  [[nodiscard]] std::string client_line() const;
 
  private:
   // A request's id: the connection, then the number of its reply modulo 2^24.
@@ -106,7 +108,6 @@ class Session {
   static constexpr std::size_t kUsualValue = std::size_t{1} << 20U;
 
   [[nodiscard]] bool execute_or_wait(Args args);
-  [[nodiscard]] bool waits_for_pause(BytesView name);
   void rest_after_long_turn();
   void execute(const LocalCommand* local, Args args);
   void dispatch(const LocalCommand* local, Args args);
@@ -148,6 +149,10 @@ class Session {
   void note_held_keys_of_transaction();
   bool tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
                  std::size_t& revisions, Bytes& out);
+
+  // session_pause.cpp
+  [[nodiscard]] bool waits_for_pause(Args args);
+  [[nodiscard]] bool counts_as_write(Args args) const;
 
   // stats/session_stats.cpp
   // What a command has changed of these tells what became of it.

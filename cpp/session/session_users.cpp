@@ -13,7 +13,6 @@
 #include "kv/error_line.hpp"
 #include "session/access_text.hpp"
 #include "session/client_errors.hpp"
-#include "session/commands_client.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {
@@ -116,7 +115,7 @@ void Session::refuse(const kv::AccessRefusal& refusal) {
                            .in_transaction = in_transaction,
                            .object = refusal.object,
                            .user = client_.user,
-                           .client = client_line(client_, context_.view)},
+                           .client = client_line()},
                           client_.address);
   const std::string text = refusal_text(refusal);
   if (in_transaction && of_command && refusal.object == "exec") {

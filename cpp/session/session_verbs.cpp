@@ -120,6 +120,7 @@ void Session::run_reset(Args /*args*/) {
   context_.monitors.erase(client_.id);
   ClientState fresh;
   fresh.id = client_.id;
+  fresh.session = this;
   fresh.address = client_.address;
   fresh.since = client_.since;
   fresh.last_used = client_.last_used;

@@ -52,6 +52,8 @@ class Transaction {
   void unwatch();
   [[nodiscard]] std::span<const kv::Watched> watched() const { return watched_; }
 
+  // Commands that are queued.
+  [[nodiscard]] std::size_t size() const { return encoded_.size() + local_replies_.size(); }
   [[nodiscard]] std::span<const Bytes> encoded_commands() const { return encoded_; }
   [[nodiscard]] LocalReplies take_local_replies() { return std::move(local_replies_); }
 
