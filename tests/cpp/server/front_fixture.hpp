@@ -108,7 +108,10 @@ class FrontTest : public ::testing::Test {
   }
 
   void answer_requests() {
-    for (const auto& item : front->batch().items()) waiting.push_back(item);
+    for (const auto& item : front->batch().items()) {
+      waiting.push_back(item);
+      last_request = front->batch().buffer().substr(item.offset, item.size);
+    }
     asked += front->batch().items().size();
     front->batch().clear();
     if (!answer) return;
@@ -141,6 +144,7 @@ class FrontTest : public ::testing::Test {
   // The reply to every request; none: they stay in `waiting`.
   std::optional<kv::Reply> answer = kv::Reply::ok();
   std::vector<replica::RequestBatch::Item> waiting;
+  Bytes last_request;     // encoded
   std::size_t asked = 0;  // since the beginning
   int accepted = -1;      // the newest connection's descriptor
 

@@ -1,4 +1,5 @@
 // Clients that wait for what is not there yet: XREAD BLOCK, and KV.WATCH.
+#include "kv/queue/popped.hpp"
 #include "server/front_fixture.hpp"
 
 namespace kvcluster::server {
@@ -72,6 +73,34 @@ TEST_F(FrontTest, AMonitorHearsOfTheCommandsOfOthers) {
       "+1700000000.123000 [0 127.0.0.1:" + std::to_string(other.local_endpoint().port()) +
       "] \"SET\" \"k\" \"v\"\r\n";
   EXPECT_EQ(receive(monitor, line.size()), line);
+}
+
+TEST_F(FrontTest, TheConfirmationOfAPopIsRepeatedWhenItsLeaderIsLost) {
+  view.node_options.return_pops = true;
+  view.known.level = kKnownLevels.newest;
+  answer.reset();
+  open();
+  const auto complete_next = [this](Outcome outcome, kv::Reply reply) {
+    ASSERT_TRUE(run_until([&] { return !waiting.empty(); }));
+    ASSERT_EQ(waiting.size(), 1U);
+    front->complete({.id = std::exchange(waiting, {})[0].id,
+                     .outcome = outcome,
+                     .index = Index(7),
+                     .reply = std::move(reply)});
+  };
+  auto client = connect();
+  send(client, "LPOP jobs\r\n");
+  complete_next(Outcome::kReplied, kv::Reply::bulk("job"));
+
+  Bytes confirmation;
+  kv::encode_confirmation(std::vector{Index(7)}, confirmation);
+  for (const Outcome outcome : {Outcome::kUncertain, Outcome::kNoLeader, Outcome::kReplied}) {
+    EXPECT_GT(front->pending_replies(), 0U) << "a node that stops waits for it";
+    complete_next(outcome, kv::Reply::ok());
+    EXPECT_EQ(last_request, confirmation);
+  }
+  EXPECT_EQ(front->pending_replies(), 0U);
+  EXPECT_EQ(receive(client, 9), "$3\r\njob\r\n");
 }
 
 class FrontWatchTest : public FrontTest {
