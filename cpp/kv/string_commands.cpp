@@ -376,6 +376,8 @@ constexpr DataCommand kStringRows[] = {
      "Overwrites a part of the value of a key.", Operation::kSetRange, parse_set_range},
     {"strlen", "key", kReadonly | kFast | kNoValue, "string", "The length of the value of a key.",
      Operation::kStrlen},
+    {"substr", "key first last", kReadonly, "string", "The old name of GETRANGE.",
+     Operation::kGetRange, parse_get_range},
 };
 
 }  // namespace

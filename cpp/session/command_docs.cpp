@@ -21,13 +21,54 @@ Reply texts_reply(const std::vector<BytesView>& texts) {
   return Reply::array(std::move(replies));
 }
 
+using KeySpecFields = std::vector<std::pair<BytesView, Reply>>;
+
+Reply map_of_fields(const KeySpecFields& fields) {
+  std::vector<std::pair<Reply, Reply>> items;
+  for (const auto& [name, value] : fields) items.emplace_back(Reply::bulk(name), value);
+  return Reply::map(std::move(items));
+}
+
+Reply key_search(BytesView type, const KeySpecFields& spec) {
+  return map_of_fields({{"type", Reply::bulk(type)}, {"spec", map_of_fields(spec)}});
+}
+
+// Of Redis's flags for keys the rows know only whether a command may write.
+Reply key_spec(bool only_reads, const Reply& begin, const Reply& find) {
+  return map_of_fields({{"flags", texts_reply({only_reads ? "RO" : "RW"})},
+                        {"begin_search", begin},
+                        {"find_keys", find}});
+}
+
+// Where first key, last key and step do not tell: with these a cluster client finds the keys
+// without a COMMAND GETKEYS before each call.
+Reply key_specs(const Command& command) {
+  if (command.counts.numkeys == 0) return Reply::array({});
+  const Reply zero = Reply::integer(0);
+  const Reply one = Reply::integer(1);
+  const bool stores = command.counts.has_destination;
+  std::vector<Reply> specs;
+  if (stores) {
+    specs.push_back(
+        key_spec(false, key_search("index", {{"index", one}}),
+                 key_search("range", {{"lastkey", zero}, {"keystep", one}, {"limit", zero}})));
+  }
+  specs.push_back(
+      key_spec(stores || command.has(Command::kReadonly),
+               key_search("index", {{"index", Reply::integer(command.counts.numkeys)}}),
+               key_search("keynum", {{"keynumidx", zero}, {"firstkey", one}, {"keystep", one}})));
+  return Reply::array(std::move(specs));
+}
+
 // The last three (tips, key specifications, subcommands) may be empty.
 Reply info_reply(const Command& command) {
+  std::vector<BytesView> flags = kv::flag_names(command);
+  if (command.group == "pubsub") flags.emplace_back("pubsub");
   return Reply::array(
-      {Reply::bulk(command.name), Reply::integer(command.counts.arity),
-       texts_reply(kv::flag_names(command)), Reply::integer(command.counts.first_key),
-       Reply::integer(command.counts.last_key), Reply::integer(command.counts.key_step),
-       texts_reply(kv::categories(command)), Reply::array({}), Reply::array({}), Reply::array({})});
+      {Reply::bulk(command.name), Reply::integer(command.counts.arity), texts_reply(flags),
+       Reply::integer(command.counts.first_key), Reply::integer(command.counts.last_key),
+       Reply::integer(command.counts.key_step), texts_reply(kv::categories(command)),
+       Reply::array({}), key_specs(command), Reply::array({})});
 }
 
 Reply arguments_reply(const std::vector<kv::Argument>& arguments) {
@@ -110,7 +151,8 @@ Reply command_keys(Args args) {
   }
   std::vector<Reply> keys;
   for (const BytesView key : keys_of(*command, args)) keys.push_back(Reply::bulk(key));
-  if (keys.empty()) return Reply::error("ERR The command has no key arguments");
+  const bool may_have_none = command->group == "scripting" && command->counts.numkeys > 0;
+  if (keys.empty() && !may_have_none) return Reply::error("ERR The command has no key arguments");
   return Reply::array(std::move(keys));
 }
 

@@ -60,6 +60,7 @@ READING_COMMANDS = frozenset(
         "SRANDMEMBER",
         "SSCAN",
         "STRLEN",
+        "SUBSTR",
         "SUNION",
         "TOUCH",
         "TTL",

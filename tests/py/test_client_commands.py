@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 import redis
+from redis._parsers import CommandsParser
 
 from kvcluster import LocalCluster
 
@@ -93,3 +94,18 @@ def test_patterns_that_take_long_to_match_are_refused(connect: Connect) -> None:
     patterns = " ".join(f"*{'a' * 500}{number}" for number in range(200))
     with pytest.raises(redis.ResponseError, match="would keep its clients waiting"):
         ask(connect(), f"PSUBSCRIBE {patterns}")
+
+
+def test_a_cluster_client_finds_counted_keys_without_asking(calm_cluster: LocalCluster) -> None:
+    with redis.Redis(port=calm_cluster.port(1)) as client:
+        parser = CommandsParser(client)  # type: ignore[no-untyped-call]
+    keys_of: Any = parser.get_keys
+    assert keys_of(None, "ZUNIONSTORE", "out", 2, "a", "b", "WEIGHTS", 2, 3) == ["out", "a", "b"]
+    assert keys_of(None, "BZMPOP", 0, 1, "a", "MIN") == ["a"]
+    assert keys_of(None, "EVAL", "return 1", 0, "argument") == []
+    assert keys_of(None, "PUBLISH", "channel", "text") == ["channel"]
+
+
+def test_substr_is_getrange(connect: Connect) -> None:
+    assert ask(connect(), "SET digits 0123456789") == b"OK"
+    assert ask(connect(), "SUBSTR digits 3 -2") == b"345678"

@@ -16,7 +16,7 @@ _VALUES = frozenset(
     {
         *("ECHO", "GET", "GETDEL", "GETEX", "GETRANGE", "GETSET", "KV.GET", "KV.RANGE", "MGET"),
         *("HGET", "HRANDFIELD", "LINDEX", "LMOVE", "LPOP", "RPOP", "RPOPLPUSH"),
-        *("SPOP", "SRANDMEMBER", "ZRANDMEMBER"),
+        *("SPOP", "SRANDMEMBER", "SUBSTR", "ZRANDMEMBER"),
     }
 )
 _STATUSES = frozenset({b"OK", b"QUEUED", b"PONG", b"RESET"})

@@ -79,6 +79,7 @@ const std::vector<Sample>& samples() {
     {"GETEX k PERSIST", "25080001016b"},
     {"GETEX k PX 10", "25011401016b"},
     {"GETRANGE k -5 -1", "0500090101016b"},
+    {"SUBSTR k -5 -1", "0500090101016b"},
     {"GETSET k v", "20400002016b0176"},
     {"HDEL h a b", "45000403016801610162"},
     {"HEXISTS h a", "83010201680161"},
