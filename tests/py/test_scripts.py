@@ -105,3 +105,9 @@ async def test_a_script_runs_once_over_a_killed_leader(cluster: LocalCluster) ->
         await calls[0]
         await asyncio.to_thread(cluster.kill, cluster.wait_for_leader())
         assert sorted(await asyncio.gather(*calls)) == [*range(1, 201)]
+
+
+def test_a_script_cannot_call_the_blocking_pops_that_redis_refuses(kv: Client) -> None:
+    with pytest.raises(CommandError, match="not allowed from script"):
+        kv.eval("return redis.call('blpop', 'jobs', 0)")
+    assert kv.eval("return redis.call('blmpop', 0, 1, 'jobs', 'left')") is None

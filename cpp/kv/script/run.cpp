@@ -27,11 +27,10 @@ constexpr Command kConnectionCommands[] = {
 };
 
 // Commands of Redis that wait, or that concern one connection or node.
-constexpr BytesView kNotInScripts[] = {"acl",    "auth",       "blmove",  "blmpop",   "blpop",
-                                       "brpop",  "brpoplpush", "bzmpop",  "bzpopmax", "bzpopmin",
-                                       "client", "cluster",    "command", "config",   "discard",
-                                       "exec",   "hello",      "info",    "multi",    "quit",
-                                       "reset",  "role",       "unwatch", "wait",     "watch"};
+constexpr BytesView kNotInScripts[] = {
+    "acl",    "auth",    "blmove",  "blpop",  "brpop",   "brpoplpush", "bzpopmax", "bzpopmin",
+    "client", "cluster", "command", "config", "discard", "exec",       "hello",    "info",
+    "multi",  "quit",    "reset",   "role",   "unwatch", "wait",       "watch"};
 
 // Sorted. At that level all others are unknown, whatever their arguments.
 // clang-format off
@@ -129,6 +128,9 @@ class ScriptRun final : public ScriptHost {
     if (!command.takes(words.size())) return wrong_arity_in_script();
     if (command.carries_another() || command.has(Command::kOfNode) ||
         command.group == "scripting") {
+      return not_allowed_in_script();
+    }
+    if (command.has(Command::kBlocking) && std::ranges::count(kNotInScripts, command.name) > 0) {
       return not_allowed_in_script();
     }
     if (const auto refusal = refuse(command, words)) return Reply::error(*refusal);
