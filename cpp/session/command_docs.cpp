@@ -43,9 +43,19 @@ Reply key_spec(bool only_reads, const Reply& begin, const Reply& find) {
 // Where first key, last key and step do not tell: with these a cluster client finds the keys
 // without a COMMAND GETKEYS before each call.
 Reply key_specs(const Command& command) {
-  if (command.counts.numkeys == 0) return Reply::array({});
   const Reply zero = Reply::integer(0);
   const Reply one = Reply::integer(1);
+  if (command.has(Command::kMovableKeys) && command.group == "stream") {
+    // The first half of the words behind STREAMS. XREADGROUP has GROUP and two names before.
+    const Reply from = Reply::integer(command.name == "xread" ? 1 : 4);
+    return Reply::array({key_spec(
+        command.has(Command::kReadonly),
+        key_search("keyword", {{"keyword", Reply::bulk("STREAMS")}, {"startfrom", from}}),
+        key_search(
+            "range",
+            {{"lastkey", Reply::integer(-1)}, {"keystep", one}, {"limit", Reply::integer(2)}}))});
+  }
+  if (command.counts.numkeys == 0) return Reply::array({});
   const bool stores = command.counts.has_destination;
   std::vector<Reply> specs;
   if (stores) {

@@ -109,3 +109,9 @@ def test_a_cluster_client_finds_counted_keys_without_asking(calm_cluster: LocalC
 def test_substr_is_getrange(connect: Connect) -> None:
     assert ask(connect(), "SET digits 0123456789") == b"OK"
     assert ask(connect(), "SUBSTR digits 3 -2") == b"345678"
+
+
+def test_xread_tells_that_its_keys_follow_a_keyword(connect: Connect) -> None:
+    ((spec,),) = [info[8] for info in ask(connect(), "COMMAND INFO XREAD")]
+    assert spec[3] == [b"type", b"keyword", b"spec", [b"keyword", b"STREAMS", b"startfrom", 1]]
+    assert spec[5] == [b"type", b"range", b"spec", [b"lastkey", -1, b"keystep", 1, b"limit", 2]]
