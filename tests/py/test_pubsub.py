@@ -218,9 +218,7 @@ def test_every_survivor_tells_sentinel_clients_of_the_new_leader(
     listeners = [connect(cluster, node, *lines) for node in survivors]
     assert connect(cluster, survivors[0]).ask("PUBLISH +switch-master forged") == 0
     cluster.kill(old)
-    switches = [
-        f"127.0.0.1 {cluster.port(old)} 127.0.0.1 {cluster.port(new)}" for new in survivors
-    ]
+    switches = [f"127.0.0.1 {cluster.port(old)} 127.0.0.1 {cluster.port(new)}" for new in survivors]
     for listener in listeners:
         for name in ("mymaster", "jobs"):
             kind, channel, text = listener.receive()
