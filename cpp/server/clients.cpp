@@ -66,6 +66,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     after_progress(client);
     close_killed();
     waiting.unblock();
+    waiting.tell_monitors();
     return used;
   }
 
@@ -96,7 +97,8 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     if (found == ids.end()) return false;
     const Client& client = *clients.find(found->second)->second;
     return !client.session.idle() || !client.session.client().subscribed.empty() ||
-           !context.key_watches.of(found->second).empty();
+           !context.key_watches.of(found->second).empty() ||
+           context.monitors.contains(found->second);
   }
 
   void remove(std::uint64_t id) {
@@ -327,6 +329,25 @@ void Clients::come_by(std::unique_ptr<net::Listener> listener) {
 }
 
 void Clients::stop_listening() { impl_->listener.reset(); }
+
+void Clients::options_changed() {
+  const session::SessionContext& context = impl_->context;
+  impl_->options = connection_options(context.options, context.client_memory);
+  for (auto& [id, client] : impl_->clients) {
+    client->connection->set_idle_deadline(impl_->options.idle_deadline);
+  }
+  if (impl_->listener)
+    impl_->listener->set_max_clients(context.options.client_limits.max_connections);
+}
+
+void Clients::begin_replies() {
+  impl_->context.replies_at = impl_->view.now();
+  impl_->waiting.tell_master_switch();
+}
+
+void Clients::note_latency(session::LatencyEvent event, Duration took) {
+  session::note_latency(impl_->context, event, took);
+}
 
 replica::RequestBatch& Clients::batch() { return impl_->context.batch; }
 

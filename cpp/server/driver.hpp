@@ -75,6 +75,7 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   // These two are the node's clocks, too.
   [[nodiscard]] Instant now() const override;
   [[nodiscard]] WallMillis wall() const override;
+  void change_options(const settings::NodeOptions& options) override;
   void transfer_leadership(NodeId to) override { node_.transfer_leadership(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override;
   void back_up(const node::BackupRequest& request) override { node_.back_up(request); }
@@ -101,12 +102,15 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   // node::Machine, node::Observer
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
+  void on_turn(const replica::Replica& replica) override;
 
   // driver_status.cpp
   [[nodiscard]] std::vector<session::MemberStatus> member_statuses() const;
   [[nodiscard]] session::StorageStatus storage_status() const;
 
   void wait_and_drain();
+  // Tells the clients of the sync that the log has made since the last call, if it has.
+  void note_sync();
 
   settings::NodeOptions options_;
   std::shared_ptr<NodeLog> log_;
@@ -124,6 +128,7 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   Membership membership_;
   Workers workers_;
   node::Node node_;
+  node::LogCounters noted_syncs_;
 
   std::unique_ptr<net::Listener> peer_listener_;  // with --peer-port
   std::unique_ptr<HttpServer> http_;

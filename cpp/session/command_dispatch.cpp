@@ -7,6 +7,7 @@
 
 #include "session/commands_acl.hpp"
 #include "session/commands_client.hpp"
+#include "session/commands_config.hpp"
 #include "session/commands_connection.hpp"
 #include "session/commands_introspection.hpp"
 #include "session/commands_kv.hpp"
@@ -15,6 +16,7 @@
 #include "session/commands_topology.hpp"
 #include "session/commands_upgrade.hpp"
 #include "session/session.hpp"
+#include "session/stats/commands_stats.hpp"
 
 namespace kvcluster::session {
 namespace {
@@ -45,8 +47,8 @@ std::span<const LocalCommand> local_commands() {
       {"command", "[COUNT|DOCS|GETKEYS|INFO|LIST] [name [name ...]]", kConnection, "server",
        "The commands of this server, their arity and the positions of their keys.", run_command,
        kQueue},
-      {"config", "GET|SET name [value [value ...]]", kAdmin, "server",
-       "Shows the settings of this node, and changes those of the cluster.", run_config, kQueue},
+      {"config", "GET|RESETSTAT|SET [value [value ...]]", kAdmin, "server",
+       "Shows and changes the settings of this node and of the cluster.", run_config, kQueue},
       {"discard", "", kFast, "transactions", "Forgets the queued commands and the watched keys.",
        &Session::run_discard, kRun},
       {"echo", "message", kFast, "connection", "Answers with its argument.", run_echo, kQueue},
@@ -78,6 +80,10 @@ std::span<const LocalCommand> local_commands() {
        &Session::run_key_watch},
       {"kv.why", "", 0, "kvcluster",
        "Why there is no leader, or why a write waits, in plain words.", run_why, kQueue},
+      {"latency", "DOCTOR|HELP|HISTOGRAM|HISTORY|LATEST|RESET [name [name ...]]", kAdmin, "server",
+       "What has held this node up, and how long its commands take.", run_latency, kQueue},
+      {"monitor", "", kAdmin, "server", "Shows the commands that this node's clients send.",
+       &Session::run_monitor},
       {"multi", "", kFast, "transactions", "Queues the commands up to EXEC.", &Session::run_multi,
        kRun},
       {"ping", "[message]", kFast, "connection", "Answers PONG, or its argument.", run_ping,
@@ -102,6 +108,8 @@ std::span<const LocalCommand> local_commands() {
        &Session::run_select, kRun},
       {"sentinel", "GET-MASTER-ADDR-BY-NAME|MASTER|MASTERS|REPLICAS|SENTINELS|SLAVES [name]", 0,
        "sentinel", "The leader and its followers, for sentinel clients.", run_sentinel, kQueue},
+      {"slowlog", "GET|HELP|LEN|RESET [count]", kAdmin, "server",
+       "The newest commands that took long on this node.", run_slow_log, kQueue},
       {"ssubscribe", "channel [channel ...]", 0, "pubsub",
        "Receives the messages of shard channels.", &Session::run_subscribe},
       {"subscribe", "channel [channel ...]", 0, "pubsub",
@@ -135,6 +143,10 @@ const LocalCommand* find_local_command(BytesView name) {
 
 kv::Reply wrong_arity(BytesView name) {
   return kv::Reply::error(fmt::format("ERR wrong number of arguments for '{}' command", name));
+}
+
+kv::Reply forbidden_in_transaction(BytesView name) {
+  return kv::Reply::error(fmt::format("ERR '{}' is not allowed inside a transaction", name));
 }
 
 kv::Reply unknown_subcommand(BytesView command, BytesView subcommand,

@@ -54,10 +54,6 @@ bool is_exec_in_session(Args args) {
          equals_ignoring_case(args[3], "exec");
 }
 
-std::string not_in_transaction(BytesView command) {
-  return fmt::format("ERR '{}' is not allowed inside a transaction", command);
-}
-
 }  // namespace
 
 Session::Session(std::uint64_t id, std::string address, SessionContext& context, Bytes& output)
@@ -70,6 +66,7 @@ Session::Session(std::uint64_t id, std::string address, SessionContext& context,
   KV_CHECK(context.options.client_limits.max_pipeline_depth < kNumberMask,
            "numbers of pending replies must differ");
   client_.id = id;
+  client_.session = this;
   client_.address = std::move(address);
   client_.since = client_.last_used = context.view.now();
   context.access.refresh(context.view.state());
@@ -82,6 +79,7 @@ Session::~Session() {
   context_.key_waits.remove(client_.id);
   context_.key_watches.remove(client_.id);
   context_.subscriptions.remove_all(client_);
+  context_.monitors.erase(client_.id);
   context_.with_unconfirmed_pops.erase(client_.id);
   context_.clients.erase(client_.id);
 }
@@ -111,7 +109,8 @@ std::size_t Session::memory_bytes() const {
   const std::size_t waits =
       blocked_ ? 5 * blocked_->request.size() + kPlaceInLine * blocked_->words.size() : 0;
   return sizeof(*this) + request_bytes_ + replies_.memory_bytes() + parser_.memory_bytes() +
-         transaction_.memory_bytes() + watches + waits + client_.subscribed.memory_bytes;
+         transaction_.memory_bytes() + watches + waits + client_.subscribed.memory_bytes +
+         kept_command_bytes_;
 }
 
 std::size_t Session::feed(BytesView input) {
@@ -121,12 +120,9 @@ std::size_t Session::feed(BytesView input) {
   while (!client_.closing && !blocked() && replies_.output_bytes() <= output_room()) {
     const std::size_t asked = request_bytes_;
     switch (parser_.parse(input.substr(used))) {
-      case wire::RespParser::Outcome::kCommand: {
-        constexpr std::size_t kLongestName = 32;
-        client_.last_command.assign(parser_.args()[0].substr(0, kLongestName));
+      case wire::RespParser::Outcome::kCommand:
         if (!execute_or_wait(parser_.args())) return used;
         break;
-      }
       case wire::RespParser::Outcome::kEmpty:
         break;
       case wire::RespParser::Outcome::kNeedMore:
@@ -156,35 +152,28 @@ void Session::rest_after_long_turn() {
 
 // False: the command is to be parsed again, later.
 bool Session::execute_or_wait(Args args) {
-  if (context_.pause && waits_for_pause(args[0])) return false;
-  execute(args);
+  if (context_.pause && waits_for_pause(args)) return false;
+  const LocalCommand* const local = find_local_command(args[0]);
+  const kv::Command* command = local;
+  if (command == nullptr) command = kv::find_data_command(args[0]);
+  CommandFigures* const figures =
+      command == nullptr ? nullptr : &context_.command_stats.of(*command, args);
+  const BeforeCommand before{context_.counters.errors, replies_.next_number(),
+                             transaction_.active()};
+  client_.last_command = figures == nullptr ? BytesView("unknown") : figures->name;
+  handler_ran_ = false;
+  execute(local, args);
   if (catching_up_) return false;
+  if (figures != nullptr) note_command(*figures, args, before);
   if (client_.tracks) end_caching(args[0]);
   if (client_.replies == ReplyMode::kSkipThis) client_.replies = ReplyMode::kOn;
   if (client_.replies == ReplyMode::kSkipNext) client_.replies = ReplyMode::kSkipThis;
   return true;
 }
 
-bool Session::waits_for_pause(BytesView name) {
-  constexpr auto kLookAgain = std::chrono::milliseconds(20);  // for CLIENT UNPAUSE
-  const ClientPause pause = *context_.pause;
-  const Instant now = context_.view.now();
-  if (now >= pause.until) {
-    context_.pause.reset();
-    return false;
-  }
-  const kv::Command* const command = kv::find_data_command(name);
-  const bool may_write = command != nullptr ? !command->has(kv::Command::kReadonly)
-                                            : equals_ignoring_case(name, "exec");
-  if (!pause.all && !may_write) return false;
-  client_.held_until = std::min(pause.until, now + kLookAgain);
-  return true;
-}
-
-void Session::execute(Args args) {
+void Session::execute(const LocalCommand* local, Args args) {
   ++context_.counters.commands;
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.knows_outcomes = true;
-  const LocalCommand* const local = find_local_command(args[0]);
   if (!client_.authenticated && (local == nullptr || !local->has(LocalCommand::kNoAuth))) {
     client_.closing = begins_http(args[0]);
     return reply_error("NOAUTH Authentication required.");
@@ -225,9 +214,10 @@ void Session::run_local(const LocalCommand& command, Args args) {
         return queue_local(command, args);
       case InTransaction::kForbid:
         transaction_.refuse();
-        return reply_error(not_in_transaction(command.name));
+        return reply(forbidden_in_transaction(command.name));
     }
   }
+  handler_ran_ = true;
   if (shapes != nullptr) return (this->**shapes)(args);
   const auto rights = client_.rights;
   // Encoded in the version that HELLO chooses, so after it has run.
@@ -239,7 +229,8 @@ void Session::run_local(const LocalCommand& command, Args args) {
   if (const auto* const request = std::get_if<LogRequest>(&answer)) return propose(*request);
   apply_limits();
   // HELLO 2: no push may follow.
-  if (client_.version == wire::RespVersion::kResp2) context_.key_watches.remove_pushing(client_.id);
+  if (client_.version == wire::RespVersion::kResp2)
+    context_.key_watches.remove_prefixes(client_.id);
   // AUTH, as somebody who may do less.
   if (client_.rights != rights && client_.rights != nullptr) end_forbidden_watches();
   reply(std::get<kv::Reply>(answer));
@@ -283,7 +274,7 @@ void Session::run_data(Args args) {
     context_.batch.abandon();
     return reply_error(*error);
   }
-  if (client_.tracks && !info->is_write) note_held_keys(args);
+  if (client_.tracks) note_held_keys(args, *info);
   if (info->block_ms) {
     Bytes request = buffer.substr(begin);
     context_.batch.abandon();
@@ -341,7 +332,7 @@ void Session::queue_data(Args args) {
   }
   if (info->of_node) {
     transaction_.refuse();
-    return reply_error(not_in_transaction(kv::find_data_command(args[0])->name));
+    return reply(forbidden_in_transaction(kv::find_data_command(args[0])->name));
   }
   auto error = awaits_upgrade(info->level);
   if (!error) error = refusal(true, slot_of(info->key));
@@ -353,7 +344,7 @@ void Session::queue_data(Args args) {
     transaction_.refuse();
     return reply_error(queued.error().context);
   }
-  if (client_.tracks && !info->is_write) note_held_keys(args);
+  if (client_.tracks) note_held_keys(args, *info);
   reply(kv::Reply::simple("QUEUED"));
 }
 
@@ -361,7 +352,7 @@ void Session::queue_data(Args args) {
 void Session::queue_local(const LocalCommand& command, Args args) {
   Answer given = command.answer({args, client_, context_});
   kv::Reply answer = std::holds_alternative<LogRequest>(given)
-                         ? kv::Reply::error(not_in_transaction(full_name(command, args[1])))
+                         ? forbidden_in_transaction(full_name(command, args[1]))
                          : std::get<kv::Reply>(std::move(given));
   if (!answer.is_error()) return queue_reply(std::move(answer));
   transaction_.refuse();

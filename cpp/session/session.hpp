@@ -7,6 +7,8 @@
 // Thread-safety: none; the reactor thread only.
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -68,6 +70,8 @@ class Session {
   void take_sent_pops(std::vector<Index>& pops);
   // A message to a subscriber: `words` are so many bulk strings, encoded.
   void push_message(std::size_t count, BytesView words);
+  // Lines of MONITOR, encoded.
+  void push_monitored(BytesView lines);
   // CLIENT TRACKING, of this client or one that redirects to it. `keys`: an array; nil: all.
   void invalidate(const kv::Reply& keys);
   // Waits on a linearizable connection, which needs a quorum to be there.
@@ -92,6 +96,8 @@ class Session {
   void users_changed();
 
   [[nodiscard]] const ClientState& client() const { return client_; }
+  // What CLIENT INFO says of this connection (session_client_line.cpp).
+  [[nodiscard]] std::string client_line() const;
 
  private:
   // A request's id: the connection, then the number of its reply modulo 2^24.
@@ -102,9 +108,8 @@ class Session {
   static constexpr std::size_t kUsualValue = std::size_t{1} << 20U;
 
   [[nodiscard]] bool execute_or_wait(Args args);
-  [[nodiscard]] bool waits_for_pause(BytesView name);
   void rest_after_long_turn();
-  void execute(Args args);
+  void execute(const LocalCommand* local, Args args);
   void dispatch(const LocalCommand* local, Args args);
   void run_local(const LocalCommand& command, Args args);
   void propose(const LogRequest& request);
@@ -135,12 +140,35 @@ class Session {
   bool tell(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
             std::size_t& revisions, Bytes& out);
   // session_tracking.cpp
-  void note_held_keys(Args args);
+  void note_held_keys(Args args, const kv::RequestInfo& info);
+  void note_own_write(Index revision);
+  // False: there are more.
+  bool evict_held_keys(HeldKeys& held, Bytes& out);
   void send_invalidation(HeldKeys& held, kv::Reply keys, Bytes& out);
   void end_caching(BytesView command);
   void note_held_keys_of_transaction();
   bool tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
                  std::size_t& revisions, Bytes& out);
+
+  // session_pause.cpp
+  [[nodiscard]] bool waits_for_pause(Args args);
+  [[nodiscard]] bool counts_as_write(Args args) const;
+
+  // stats/session_stats.cpp
+  // What a command has changed of these tells what became of it.
+  struct BeforeCommand {
+    std::uint64_t errors = 0;
+    std::uint64_t next_reply = 0;
+    bool in_transaction = false;
+  };
+  void note_command(CommandFigures& figures, Args args, const BeforeCommand& before);
+  void note_answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, bool has_failed);
+  void log_slow(ShownCommand command, Duration took);
+
+  // stats/session_monitor.cpp
+  void run_monitor(Args args);
+  void show_to_monitors(Args args);
+  void end_forbidden_monitor();
 
   // session_users.cpp
   void execute_as_user(const LocalCommand* local, Args args);
@@ -172,6 +200,8 @@ class Session {
   void run_subscribe(Args args);
   void run_unsubscribe(Args args);
   void confirm_subscription(BytesView command, ChannelKind kind, std::optional<BytesView> name);
+  // Where the next message goes; write it before any other call.
+  [[nodiscard]] Bytes& message_output();
   // True: it was refused, or answered, as RESP2 has it for a subscriber.
   [[nodiscard]] bool answer_as_subscriber(const LocalCommand* local, Args args);
   void end_forbidden_subscriptions();
@@ -212,6 +242,11 @@ class Session {
   std::size_t under_way_bytes_ = 0;              // likewise, and what their answers may come to
   std::size_t large_value_bytes_ = kUsualValue;  // what the next value may take, by those of late
   bool limits_authenticated_ = false;            // which limits the parser has
+
+  bool handler_ran_ = false;  // of the last command, if that was a local one
+  // By the number of the reply: for SLOWLOG, should they take long.
+  absl::flat_hash_map<std::uint64_t, ShownCommand> kept_commands_;
+  std::size_t kept_command_bytes_ = 0;
 
   // The newest users are on their way: nothing is parsed meanwhile.
   bool catching_up_ = false;

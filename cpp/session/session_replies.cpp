@@ -70,6 +70,7 @@ void Session::complete(replica::Completion&& completion) {
     }
   }
   if (replied && waiting.returns_pop) note_pop(completion);
+  if (replied && client_.tracks) note_own_write(completion.index);
   const Index index = replied ? completion.index : Index{};
   if (replied && waiting.kind == ReplyKind::kPlain) {
     // Its memory is free as soon as it is written out: there may be many large ones.
@@ -95,6 +96,7 @@ kv::Reply Session::told_of(kv::Reply refusal, const ReplyQueue::Waiting& waiting
 
 void Session::answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, const kv::Reply& reply) {
   count_error(reply);
+  if (waiting.figures != nullptr) note_answer(id, waiting, reply.is_error());
   Bytes& out = replies_.fill(id, kNumberMask);
   const std::size_t before = out.size();
   if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);

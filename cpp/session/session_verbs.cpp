@@ -117,8 +117,10 @@ void Session::run_reset(Args /*args*/) {
   transaction_.clear();
   context_.key_watches.remove(client_.id);
   context_.subscriptions.remove_all(client_);
+  context_.monitors.erase(client_.id);
   ClientState fresh;
   fresh.id = client_.id;
+  fresh.session = this;
   fresh.address = client_.address;
   fresh.since = client_.since;
   fresh.last_used = client_.last_used;

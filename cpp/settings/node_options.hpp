@@ -65,6 +65,7 @@ struct ClientLimits {
   std::size_t max_output_buffer = 64U << 20U;
   std::size_t max_pipeline_depth = 10'000;  // then reading pauses
   std::size_t max_blocked_reads = 10'000;
+  std::size_t max_tracked_keys = 100'000;
   std::size_t max_unauthenticated_bytes = 4096;
   std::size_t max_unauthenticated_args = 16;
   Duration handshake_timeout = std::chrono::seconds(10);
@@ -128,7 +129,10 @@ struct NodeOptions {
   // --- logs ---
   std::string log_level = "info";
   LogFormat log_format = LogFormat::kText;
-  std::string log_file;  // empty: standard error
+  std::string log_file;                   // empty: standard error
+  std::int64_t slow_command_us = 10'000;  // negative: none is slow
+  std::size_t slow_log_entries = 128;
+  Duration latency_threshold = Duration::zero();  // zero: no events are kept
 
   // That this node takes part with.
   [[nodiscard]] FeatureLevels feature_levels() const {

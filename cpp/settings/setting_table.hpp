@@ -22,12 +22,13 @@ inline constexpr const char* kNoFlag = nullptr;  // only a program with a node i
 struct Details {
   const char* given_by = nullptr;   // what the flag takes, where that is not the value itself
   const char* otherwise = nullptr;  // what kvstore does without the flag; nullptr: as a new struct
-  std::uint64_t least = 0;          // of numbers, in the setting's unit
+  std::uint64_t least = 0;  // of numbers, in the setting's unit; signed ones take kNever, too
   std::uint64_t most = UINT64_MAX;
   std::size_t secret_lines = 0;   // read from a file, and never shown
   const char* heading = nullptr;  // in --help, above this setting and those that follow
   const char* redis = nullptr;    // its name for Redis's clients, who get times in seconds
   const char* python = nullptr;   // its name in Python, where that does not follow from `name`
+  bool is_live = false;           // CONFIG SET changes it
 };
 
 struct Setting {
@@ -44,7 +45,7 @@ struct Setting {
 template <typename Owner, typename... Value>
 using PointerToAnyOf = std::variant<Value Owner::*...>;
 template <typename Owner>
-using Field = PointerToAnyOf<Owner, bool, std::uint16_t, std::uint32_t, std::uint64_t,
+using Field = PointerToAnyOf<Owner, bool, std::uint16_t, std::uint32_t, std::uint64_t, std::int64_t,
                              std::optional<std::uint16_t>, std::string, Duration, TimeRange, NodeId,
                              FollowerMode, TlsUse, TlsAuthClients, LogFormat,
                              std::vector<PeerAddress>, ClientLimits, kv::Limits>;
@@ -55,6 +56,7 @@ struct Row {
   Setting setting;
 };
 
+inline constexpr std::int64_t kNever = -1;
 inline constexpr std::uint64_t kMaxMillis = 3'600'000;
 inline constexpr std::uint64_t kMaxSize = std::uint64_t{1} << 40U;
 
@@ -66,7 +68,7 @@ template <>
 inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
     {&ClientLimits::max_connections,
      {"max-connections", "N", "Client connections at a time",
-      Details{.least = 1, .most = 1'000'000, .redis = "maxclients"}}},
+      Details{.least = 1, .most = 1'000'000, .redis = "maxclients", .is_live = true}}},
     {&ClientLimits::max_memory,
      {"max-client-memory-bytes", "BYTES",
       "What all clients together may hold of this node's memory: their requests, and the replies "
@@ -87,10 +89,14 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
       Details{.least = 1U << 20U, .most = 1U << 30U, .python = "max_output_buffer"}}},
     {&ClientLimits::max_pipeline_depth,
      {"max-pipeline-depth", "N", "Commands of one connection that wait for a reply",
-      Details{.least = 1, .most = 1'000'000}}},
+      Details{.least = 1, .most = 1'000'000, .is_live = true}}},
     {&ClientLimits::max_blocked_reads,
      {"max-blocked-reads", "N", "Clients that wait in BLPOP, XREAD BLOCK and their kind at a time",
       Details{.most = 1'000'000}}},
+    {&ClientLimits::max_tracked_keys,
+     {"max-tracked-keys", "N",
+      "Keys that CLIENT TRACKING notes for one connection; beyond, it is told to forget some",
+      Details{.least = 1, .most = 1'000'000, .redis = "tracking-table-max-keys", .is_live = true}}},
     {&ClientLimits::max_unauthenticated_bytes,
      {"max-unauthenticated-bytes", kNoFlag, "Length of one word before AUTH"}},
     {&ClientLimits::max_unauthenticated_args,
@@ -100,12 +106,12 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
       "Close a connection that has not given the password for so long"}},
     {&ClientLimits::idle_timeout,
      {"idle-timeout-ms", "MS", "Close a connection that says nothing for so long; 0: never",
-      Details{.most = 24 * kMaxMillis, .redis = "timeout"}}},
+      Details{.most = 24 * kMaxMillis, .redis = "timeout", .is_live = true}}},
     {&ClientLimits::tcp_keepalive,
      {"tcp-keepalive-seconds", "SECONDS",
       "Ask a client's machine whether it is still there after so long a silence, and close the "
       "connection after three questions without an answer; 0: never",
-      Details{.most = 32'767, .redis = "tcp-keepalive"}}},
+      Details{.most = 32'767, .redis = "tcp-keepalive", .is_live = true}}},
 });
 
 template <>
@@ -277,10 +283,20 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
 
     {&NodeOptions::log_level,
      {"log-level", "trace|debug|info|warn|error|critical|off", "The least that is logged",
-      Details{.heading = "Logs and operation"}}},
+      Details{.heading = "Logs and operation", .is_live = true}}},
     {&NodeOptions::log_format, {"log-format", kLogFormats, "Text, or one JSON object a line"}},
     {&NodeOptions::log_file,
      {"log-file", "FILE", "Where to log", Details{.otherwise = "standard error"}}},
+    {&NodeOptions::slow_command_us,
+     {"slowlog-log-slower-than", "MICROSECONDS",
+      "SLOWLOG keeps commands that take at least so long; -1: none",
+      Details{.most = 1000 * kMaxMillis, .is_live = true}}},
+    {&NodeOptions::slow_log_entries,
+     {"slowlog-max-len", "N", "How many commands SLOWLOG keeps",
+      Details{.most = 10'000, .is_live = true}}},
+    {&NodeOptions::latency_threshold,
+     {"latency-monitor-threshold", "MS", "LATENCY keeps events that take at least so long; 0: none",
+      Details{.most = kMaxMillis, .python = "latency_monitor_threshold_us", .is_live = true}}},
 });
 
 // Calls visit(setting, value) for every setting, in the order of --help; a struct of settings is

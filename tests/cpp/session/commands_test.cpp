@@ -183,7 +183,8 @@ TEST_F(SessionTest, AnUnknownSubcommandIsNamedWithThoseThereAre) {
   EXPECT_EQ(ask({"CLUSTER", "MEET"}),
             "-ERR unknown subcommand 'MEET'. CLUSTER has info, keyslot, myid, nodes, shards, "
             "slots.\r\n");
-  EXPECT_EQ(ask({"CONFIG", "HELP"}), "-ERR unknown subcommand 'HELP'. CONFIG has get, set.\r\n");
+  EXPECT_EQ(ask({"CONFIG", "HELP"}),
+            "-ERR unknown subcommand 'HELP'. CONFIG has get, resetstat, set.\r\n");
   EXPECT_EQ(ask({"CLIENT", "ID", "x"}),
             "-ERR wrong number of arguments for 'client|id' command\r\n");
 }
@@ -451,6 +452,21 @@ TEST_F(SessionTest, TransferIsRefusedWhereItCannotBe) {
   EXPECT_EQ(ask({"KV.TRANSFER", "3"}),
             "-READONLY leader=2 address=127.0.0.1:9002 node 1 is a follower: ask the leader\r\n");
   EXPECT_TRUE(view.transfers.empty());
+}
+
+TEST_F(SessionTest, AnotherLeaderIsToldOnceUnderEachNameThatWasAskedFor) {
+  const auto review = [this] { return context().master_switch.review(view); };
+  for (const BytesView name : {"jobs", "mymaster", "two words", "jobs"}) {
+    ask({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", name});
+  }
+  for (const std::uint64_t leader : {1U, 0U, 1U, 0U}) {
+    view.lead(leader);
+    EXPECT_TRUE(review().empty());
+  }
+  view.lead(2);
+  EXPECT_EQ(review(), (std::vector<Bytes>{"mymaster 127.0.0.1 9001 127.0.0.1 9002",
+                                          "jobs 127.0.0.1 9001 127.0.0.1 9002"}));
+  EXPECT_TRUE(review().empty());
 }
 
 }  // namespace
