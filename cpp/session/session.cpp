@@ -114,6 +114,13 @@ std::size_t Session::memory_bytes() const {
 }
 
 std::size_t Session::feed(BytesView input) {
+  if (replies_.empty() && !has_input_left_) writes_in_row_ = 0;
+  const std::size_t used = run_commands(input);
+  has_input_left_ = used < input.size();
+  return used;
+}
+
+std::size_t Session::run_commands(BytesView input) {
   std::size_t used = 0;
   client_.last_used = context_.view.now();
   // What is answered at once is bounded, too: the rest comes when the client has taken that.

@@ -107,6 +107,7 @@ class Session {
   // Values are taken for about so large until others are met, or known to be in the state.
   static constexpr std::size_t kUsualValue = std::size_t{1} << 20U;
 
+  [[nodiscard]] std::size_t run_commands(BytesView input);
   [[nodiscard]] bool execute_or_wait(Args args);
   void rest_after_long_turn();
   void execute(const LocalCommand* local, Args args);
@@ -265,7 +266,9 @@ class Session {
   std::optional<BlockedCommand> blocked_;                          // nothing is parsed meanwhile
   std::vector<std::pair<std::uint64_t, Index>> unconfirmed_pops_;  // number of the reply, entry
   bool has_hung_up_ = false;
-  std::size_t writes_in_row_ = 0;  // since no reply was due
+  // A row of commands is over when all that came is read and answered.
+  std::size_t writes_in_row_ = 0;
+  bool has_input_left_ = false;
   // Until the replies before this number have left, messages wait behind them.
   std::uint64_t messages_from_ = 0;
   Bytes watch_changes_;                     // kept for its memory

@@ -21,7 +21,6 @@ constexpr std::size_t kLeastShare = 3;
 }  // namespace
 
 std::uint64_t Session::commit(Mode mode, ReplyQueue::Waiting waiting) {
-  if (replies_.empty()) writes_in_row_ = 0;
   switch (mode) {
     case Mode::kWrite:
       waiting.is_write = true;

@@ -99,7 +99,7 @@ class PeersTest : public ::testing::Test, PeersHandler {
 
   bool adds_late = false;  // as a node that restarts does
   Duration replace_after{};
-  replica::ReplicaCluster cluster{3};
+  replica::ReplicaCluster cluster{3, true, 0, replica::Options{}.max_reply_bytes, kFirstLevel};
   std::optional<Peers> peers;
   std::vector<std::string> told;
   std::string refusal;

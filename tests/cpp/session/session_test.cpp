@@ -157,7 +157,16 @@ TEST_F(SessionTest, APlainClientIsToldLoadingUnlessItWouldRepeatAnotherWrite) {
   EXPECT_TRUE(received().starts_with(":1\r\n-TRYAGAIN "));
 }
 
+TEST_F(SessionTest, APipelineIsNotOverWhileACommandOfItIsStillArriving) {
+  send_bytes("INCR a\r\nINCR");
+  reply(only_request().id, Reply::integer(1));
+  send_bytes(" b\r\n");
+  fail(only_request().id, Outcome::kNoLeader);
+  EXPECT_TRUE(received().starts_with(":1\r\n-TRYAGAIN "));
+}
+
 TEST_F(SessionTest, TheErrorOfAScriptThatRanIsNotTakenForARefusal) {
+  view.known.level = kKnownLevels.newest;
   send({"EVAL", "return {err='TRYAGAIN later'}", "0"});
   reply(only_request().id, Reply::error("TRYAGAIN later"));
   EXPECT_EQ(received(), "-TRYAGAIN later\r\n");
