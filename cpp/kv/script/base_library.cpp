@@ -2,9 +2,11 @@
 // count of what its functions do.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <bit>
 #include <cmath>
 #include <cstdint>
+#include <cstring>
 #include <span>
 
 #include "kv/script/context.hpp"
@@ -100,6 +102,7 @@ int load_string(lua_State* lua) {
     spend(lua, ScriptWork::steps_of_conditions(text));
   spend(lua, 2 * text.size());
   const char* const name = luaL_optstring(lua, 2, text.data());
+  spend_from_level_four(lua, std::strlen(name) / 8);
   if (compile_text(lua, text, name)) return 1;
   lua_pushnil(lua);
   lua_insert(lua, -2);
@@ -108,8 +111,10 @@ int load_string(lua_State* lua) {
 
 // Each script has its memory for itself, and it is gone afterwards.
 int collect_garbage(lua_State* lua) {
-  const BytesView what = luaL_optstring(lua, 1, "collect");
-  lua_pushinteger(lua, what == "count" ? lua_gc(lua, LUA_GCCOUNT, 0) : 0);
+  // Up to its first zero byte; a longer word is not looked at.
+  const bool counts =
+      std::strncmp(luaL_optstring(lua, 1, "collect"), "count", sizeof("count")) == 0;
+  lua_pushinteger(lua, counts ? lua_gc(lua, LUA_GCCOUNT, 0) : 0);
   return 1;
 }
 
@@ -156,6 +161,20 @@ int random_number(lua_State* lua) {
                  std::floor(fraction * (static_cast<double>(high) - static_cast<double>(low) + 1)) +
                      static_cast<double>(low));
   return 1;
+}
+
+// The remainder is found bit by bit.
+int count_remainder(lua_State* lua) {
+  int dividend = 0;
+  int divisor = 0;
+  const auto finite = [lua](int place) {
+    const double number = luaL_checknumber(lua, place);
+    return std::isfinite(number) ? number : 0;
+  };
+  std::frexp(finite(1), &dividend);
+  std::frexp(finite(2), &divisor);
+  spend(lua, static_cast<std::uint64_t>(std::max(dividend - divisor, 0)) / 4);
+  return call_wrapped(lua);
 }
 
 int seed_random_numbers(lua_State* lua) {
@@ -306,6 +325,9 @@ void open_base_library(lua_State* lua) {
   set_functions(lua, {{{"concat", join_strings}}});
   lua_getfield(lua, -3, "math");
   set_functions(lua, kMathFunctions);
+  if (ScriptContext::of(lua).is_metered()) {
+    for (const char* name : {"fmod", "mod"}) wrap_function(lua, name, count_remainder);
+  }
   lua_pop(lua, 4);
   if (ScriptContext::of(lua).level >= kFunctionsLevel) count_failures(lua);
   run_text(lua, kInLua);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <clocale>
+#include <new>
 #include <utility>
 #include <vector>
 
@@ -80,6 +81,10 @@ void count_instructions(lua_State* lua, lua_Debug* /*where*/) {
   lua_sethook(lua, count_instructions, LUA_MASKCOUNT, 1);  // whoever caught it gets it again
   stop_script(lua);
 }
+
+// Lua would end the process: a coroutine that does not run has found no memory for its stack. The
+// script has ended by that, and its nearest protected call catches whatever is thrown.
+int leave_script(lua_State* /*lua*/) { throw std::bad_alloc(); }
 
 int open_all(lua_State* lua) {
   lua_sethook(lua, count_instructions, LUA_MASKCOUNT, kHookInterval);
@@ -201,6 +206,7 @@ Interpreter::Interpreter(FeatureLevel level)
     : context_(std::make_unique<ScriptContext>()), lua_(lua_newstate(allocate, context_.get())) {
   KV_CHECK(lua_ != nullptr, "an empty arena has room for an interpreter");
   context_->level = level;
+  lua_atpanic(lua_, leave_script);
   blank_ = save();
 }
 

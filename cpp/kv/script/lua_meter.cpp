@@ -111,15 +111,24 @@ std::uint64_t steps_to_rehash(const Table& table, std::size_t nodes) {
   return links / kLinksOfAStep;
 }
 
+// The upper half of an address, and of a boolean, is another one on every node: it must not be held
+// against a number.
+bool is_same(const Value& stored, const Value& key) {
+  constexpr int kCollectedKey = LUA_TTHREAD + 3;
+  if (stored.type == kCollectedKey) return key.type >= LUA_TSTRING && stored.bits == key.bits;
+  if (stored.type != key.type) return false;
+  if (key.type == LUA_TNUMBER) return stored.number() == key.number();
+  if (key.type == LUA_TBOOLEAN) return static_cast<std::uint32_t>(stored.bits ^ key.bits) == 0;
+  return stored.bits == key.bits;
+}
+
 // How many slots and nodes a traversal has passed when it is at this key.
 std::size_t passed_at(const Table& table, const Value& key) {
   if (key.is_nil()) return 0;
   if (const auto slot = slot_of(key, table.slots())) return *slot;
   const auto nodes = table.nodes();
   for (const Node* at = &nodes[home_of(key, nodes.size())]; at != nullptr; at = at->next) {
-    const bool is_same = key.type == LUA_TBOOLEAN ? at->key.type == LUA_TBOOLEAN
-                                                  : !at->key.is_nil() && at->key.bits == key.bits;
-    if (is_same) return table.slots() + static_cast<std::size_t>(at - nodes.data());
+    if (is_same(at->key, key)) return table.slots() + static_cast<std::size_t>(at - nodes.data());
   }
   return 0;
 }
@@ -263,7 +272,7 @@ KV_IN_PLACE_OF("_Z10luaO_str2dPKcPd", int, parse_number, const char* text, doubl
 KV_IN_PLACE_OF("_Z12luaO_chunkidPcPKcm", void, name_code, char* name, const char* source,
                std::size_t bytes) {
   constexpr std::size_t kCodeOfAStep = 8;
-  if (metered != nullptr) count(metered->longest_code() / kCodeOfAStep);
+  if (metered != nullptr) count((metered->longest_code() + std::strlen(source)) / kCodeOfAStep);
   real_name_code(name, source, bytes);
 }
 

@@ -436,7 +436,10 @@ int unpack_struct(lua_State* lua) {
     luaL_argcheck(lua, at <= text.size() && size <= text.size() - at, 2, "data string too short");
     if (item->kind == 's') {
       const std::size_t end = text.find('\0', at);
-      if (end == BytesView::npos) return luaL_error(lua, "unfinished string in data");
+      if (end == BytesView::npos) {
+        spend_from_level_four(lua, (text.size() - at) / ScriptWork::kBytesOfAStep);
+        return luaL_error(lua, "unfinished string in data");
+      }
       push_string(lua, text.substr(at, end - at));
       size = end + 1 - at;
     } else if (item->kind == 'c') {

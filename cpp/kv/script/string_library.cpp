@@ -178,6 +178,17 @@ int repeat_string(lua_State* lua) {
   return 1;
 }
 
+// Before the call: it may fail after most of its work, or answer with little.
+int count_format(lua_State* lua) {
+  constexpr std::uint64_t kStepsOfAnArgument = 40;
+  const int count = lua_gettop(lua);
+  for (int place = 1; place <= count; ++place) {
+    const std::size_t bytes = lua_type(lua, place) == LUA_TSTRING ? lua_objlen(lua, place) : 0;
+    spend(lua, (place == 1 ? 0 : kStepsOfAnArgument) + bytes / 8);
+  }
+  return call_counted(lua);
+}
+
 constexpr const char* kCountedStringFunctions[] = {"byte",    "char", "format", "lower",
                                                    "reverse", "sub",  "upper"};
 
@@ -192,7 +203,10 @@ void open_string_library(lua_State* lua) {
   lua_pushcfunction(lua, luaopen_string);
   lua_call(lua, 0, 0);
   lua_getglobal(lua, "string");
-  count_functions(lua, kCountedStringFunctions);
+  for (const char* const name : kCountedStringFunctions) {
+    const bool formats = ScriptContext::of(lua).is_metered() && BytesView(name) == "format";
+    wrap_function(lua, name, formats ? count_format : call_counted);
+  }
   if (ScriptContext::of(lua).level < kFunctionsLevel) {
     set_functions(lua, {{{"dump", nullptr}}});
   } else {

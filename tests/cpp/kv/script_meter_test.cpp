@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <ctime>
+#include <set>
 
 #include "kv/machine_fixture.hpp"
 
@@ -15,23 +16,23 @@ constexpr const char* kColliding = R"lua(
   local function colliding(i) return number(1e6 - i, 1.08e9 + i) end
 )lua";
 
-std::string repeated(std::size_t count, const std::function<std::string(std::size_t)>& piece) {
+std::string row_of(std::size_t count, const std::function<std::string(std::size_t)>& piece) {
   std::string text;
   for (std::size_t i = 0; i < count; ++i) text += piece(i);
   return text;
 }
 
 std::string locals(std::size_t count) {
-  return "local z" + repeated(count, [](std::size_t i) { return fmt::format(",v{}", i); }) + " ";
+  return "local z" + row_of(count, [](std::size_t i) { return fmt::format(",v{}", i); }) + " ";
 }
 
 std::string colliding_constants(std::size_t count) {
   return "return {" +
-         repeated(count,
-                  [](std::size_t i) {
-                    const std::uint64_t bits = (1'080'000'000 + i) << 32U | (1'000'000 - i);
-                    return fmt::format("{},", std::bit_cast<double>(bits));
-                  }) +
+         row_of(count,
+                [](std::size_t i) {
+                  const std::uint64_t bits = (1'080'000'000 + i) << 32U | (1'000'000 - i);
+                  return fmt::format("{},", std::bit_cast<double>(bits));
+                }) +
          "}";
 }
 
@@ -102,15 +103,66 @@ TEST_F(ScriptMeter, CountsTheValuesOfACall) {
 
 TEST_F(ScriptMeter, CountsErrorsInALongFunction) {
   expect_cut_off("local function f(a) if not a then a = nil else " +
-                 repeated(200'000, [](std::size_t) { return "a=-a "; }) +
+                 row_of(200'000, [](std::size_t) { return "a=-a "; }) +
                  "end return redis.missing.x end while true do pcall(f) end");
+}
+
+TEST_F(ScriptMeter, CountsLongStringsThatAreOnlyLookedAt) {
+  for (const char* loop :
+       {"while true do collectgarbage(s) end", "while true do loadstring('', s) end",
+        "local f = loadstring('error(\"x\")', s) while true do pcall(f) end",
+        "while true do pcall(struct.unpack, 's', s) end",
+        "while true do pcall(string.format, s .. '%y') end"}) {
+    expect_cut_off(std::string("local s = ('x'):rep(4096):rep(1024) ") + loop);
+  }
+}
+
+TEST_F(ScriptMeter, CountsSlowArithmetic) {
+  expect_cut_off("local f = math.fmod while true do f(1.7e308, 3e-320) end");
+  expect_cut_off(
+      "local t, f = {}, ('%.0e'):rep(7000) for i = 1, 7000 do t[i] = 1.2345e-300 end "
+      "while true do f:format(unpack(t)) end");
+}
+
+TEST_F(ScriptMeter, ACoroutineThatFindsNoMemoryEndsOnlyTheScript) {
+  for (const FeatureLevel level : {FeatureLevel{3}, kKnownLevels.newest}) {
+    machine.level = level;
+    expect_cut_off(R"lua(
+      local values, kept = {}, {}
+      for i = 1, 7000 do values[i] = i end
+      local function resume_with(...)
+        while true do
+          kept[#kept + 1] = coroutine.create(function() coroutine.yield() end)
+          coroutine.resume(kept[#kept], ...)
+        end
+      end
+      resume_with(unpack(values)))lua");
+    EXPECT_EQ(machine.run({"EVAL", "return 1", "0"}), "1");
+  }
+}
+
+// The memory of each node's scripts is at another address, whose upper half a script may guess.
+TEST_F(ScriptMeter, ANumberIsNotTakenForTheAddressThatItSpells) {
+  const std::string script = std::string(kColliding) + R"lua(
+    local object = {}
+    local key = number(tonumber(tostring(object):sub(10), 16), tonumber(ARGV[1]))
+    local t = {nil, nil, nil, nil, nil, nil, nil, [object] = 1, [key] = 1}
+    t[object] = nil
+    for i = 1, 1000 do next(t) end)lua";
+  std::set<std::uint64_t> amounts;
+  for (int upper = 0x7000; upper < 0x8000; ++upper) {
+    const std::uint64_t before = machine.state.work();
+    machine.run({"EVAL_RO", script, "0", std::to_string(upper)});
+    amounts.insert(machine.state.work() - before);
+  }
+  EXPECT_LT(*amounts.rbegin() - *amounts.begin(), 1000U) << "half a step for each next()";
 }
 
 TEST_F(ScriptMeter, CountsTheCompiler) {
   expect_cut_off(colliding_constants(50'000));
-  expect_cut_off(repeated(150, [](std::size_t) { return locals(190) + "function f() "; }) +
-                 repeated(200'000, [](std::size_t) { return "g=g "; }) +
-                 repeated(150, [](std::size_t) { return "end "; }));
+  expect_cut_off(row_of(150, [](std::size_t) { return locals(190) + "function f() "; }) +
+                 row_of(200'000, [](std::size_t) { return "g=g "; }) +
+                 row_of(150, [](std::size_t) { return "end "; }));
 }
 
 TEST_F(ScriptMeter, CountsAllThatATransactionCompiles) {
