@@ -81,14 +81,17 @@ void stats_section(const SessionContext& context, const NodeStatus&, std::string
 // All of the process, as the system counts it.
 void memory_section(const SessionContext&, const NodeStatus&, std::string& out) {
   const Memory memory = read_memory();
+  const double percent = 100.0 * static_cast<double>(memory.resident) /
+                         static_cast<double>(std::max(memory.resident, memory.peak));
   out += fmt::format(
       "used_memory:{}\r\nused_memory_human:{}\r\nused_memory_rss:{}\r\nused_memory_rss_human:{}\r\n"
-      "used_memory_peak:{}\r\nused_memory_peak_human:{}\r\ntotal_system_memory:{}\r\n"
+      "used_memory_peak:{}\r\nused_memory_peak_human:{}\r\nused_memory_peak_perc:{:.2f}%\r\n"
+      "total_system_memory:{}\r\n"
       "total_system_memory_human:{}\r\nmaxmemory:0\r\nmaxmemory_human:0B\r\n"
       "maxmemory_policy:noeviction\r\nmem_fragmentation_ratio:1.00\r\n",
       memory.resident, in_megabytes(memory.resident), memory.resident,
-      in_megabytes(memory.resident), memory.peak, in_megabytes(memory.peak), memory.of_machine,
-      in_megabytes(memory.of_machine));
+      in_megabytes(memory.resident), memory.peak, in_megabytes(memory.peak), percent,
+      memory.of_machine, in_megabytes(memory.of_machine));
 }
 
 void cpu_section(const SessionContext&, const NodeStatus&, std::string& out) {
