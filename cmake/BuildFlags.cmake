@@ -6,6 +6,8 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 # One set of objects serves the executables and the Python module.
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+# In a unity build. Half of the time of a unit of eight sources went into its headers.
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 20)
 
 get_property(kv_multi_config GLOBAL PROPERTY GENERATOR_IS_MULTI_CONFIG)
 if(NOT CMAKE_BUILD_TYPE AND NOT kv_multi_config)

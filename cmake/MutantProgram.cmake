@@ -33,7 +33,8 @@ function(kv_mutant_program name)
       endif()
     endforeach()
   endforeach()
-  list(REMOVE_ITEM libraries ${own_layers})
+  # Every layer brings base along, and it must come after them.
+  list(REMOVE_ITEM libraries ${own_layers} kvcluster::base)
   list(REMOVE_DUPLICATES libraries)
   # Its library would have no switches, and the mutants in it would do nothing.
   foreach(layer IN ITEMS base raft kv replica wire storage node check sim)

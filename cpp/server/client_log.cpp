@@ -10,7 +10,7 @@
 namespace kvcluster::server {
 namespace {
 
-constexpr Duration kPause = std::chrono::minutes(1);
+constexpr Duration kBetweenLines = std::chrono::minutes(1);
 // Beyond so many subjects of one minute the others share a line.
 constexpr std::size_t kMaxSubjects = 1000;
 
@@ -35,7 +35,7 @@ std::optional<std::uint64_t> LinePace::may_write(Instant now, std::string_view s
     ++line.left_out;
     return std::nullopt;
   }
-  line.next = now + kPause;
+  line.next = now + kBetweenLines;
   return std::exchange(line.left_out, 0);
 }
 

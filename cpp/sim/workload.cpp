@@ -23,7 +23,7 @@ constexpr std::uint64_t kTagsPerKey = 24;
 // Of the keys that expire, one in so many is a user's new rules instead.
 constexpr std::size_t kUserChanges = 8;
 
-Bytes text_of(const kv::Reply& reply) {
+Bytes text_or_nothing(const kv::Reply& reply) {
   const auto* bulk = std::get_if<kv::BulkString>(&reply.value);
   return bulk == nullptr ? Bytes() : bulk->bytes;
 }
@@ -240,7 +240,7 @@ void Clients::check_one_effect(std::uint8_t node, const kv::StateMachine& state)
   }
   for (const auto& [key, tags] : tags_) {
     Bytes encoded = encode_words({"GET", key});
-    const Bytes text = text_of(state.read(encoded, 0));
+    const Bytes text = text_or_nothing(state.read(encoded, 0));
     for (const Tag& tag : tags) {
       std::size_t count = 0;
       for (std::size_t at = 0; (at = text.find(tag.tag, at)) != Bytes::npos; ++at) {

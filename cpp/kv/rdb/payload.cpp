@@ -10,8 +10,8 @@
 namespace kvcluster::kv::rdb {
 namespace {
 
-constexpr std::uint16_t kVersion = 10;  // of Redis 7.0
-constexpr std::size_t kFooterBytes = sizeof(kVersion) + sizeof(std::uint64_t);
+constexpr std::uint16_t kRdbVersion = 10;  // of Redis 7.0
+constexpr std::size_t kFooterBytes = sizeof(kRdbVersion) + sizeof(std::uint64_t);
 
 // The first byte of a length or a string. Below kLength14 it is the length itself.
 constexpr std::uint8_t kLength14 = 0x40;
@@ -65,7 +65,7 @@ void append_string(BytesView text, Bytes& body) {
 
 void seal(Bytes& body) {
   Encoder out(body);
-  out.u16(kVersion);
+  out.u16(kRdbVersion);
   out.u64(crc64(body));
 }
 
@@ -73,8 +73,9 @@ Result<BytesView> body_of(BytesView payload) {
   if (payload.size() >= kFooterBytes) {
     const std::size_t size = payload.size() - kFooterBytes;
     Decoder footer(payload.substr(size));
-    const BytesView checked = payload.substr(0, size + sizeof(kVersion));
-    if (footer.u16() <= kVersion && footer.u64() == crc64(checked)) return payload.substr(0, size);
+    const BytesView checked = payload.substr(0, size + sizeof(kRdbVersion));
+    if (footer.u16() <= kRdbVersion && footer.u64() == crc64(checked))
+      return payload.substr(0, size);
   }
   return fail(ErrorCode::kInvalidArgument, "ERR DUMP payload version or checksum are wrong");
 }

@@ -165,7 +165,7 @@ TEST(Collections, AreRenamedCopiedAndExpireAsAWhole) {
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
-Words random_command(Random& random) {
+Words random_collection_command(Random& random) {
   static const std::vector<std::string> kNames = {"a", "b", "c", "d"};
   const std::string& key = kNames[random.below(4)];
   const std::string& other = kNames[random.below(4)];
@@ -240,7 +240,7 @@ TEST(Collections, AreTheSameOnEveryNode) {
     Machine silent;
     for (int step = 0; step < 4000; ++step) {
       if (step % 40 == 0) asked.clock_ms = silent.clock_ms = asked.clock_ms + random.below(30);
-      const Words command = random_command(random);
+      const Words command = random_collection_command(random);
       if (command[0] == "EVAL" && command[1].find("9e9") != std::string::npos &&
           !random.chance(1, 20)) {
         continue;  // it takes its time
