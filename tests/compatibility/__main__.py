@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import pickle
 import re
 import subprocess
 import sys
@@ -14,9 +13,10 @@ from tests.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
 from tests.compatibility.running import run_suite
 from tests.compatibility.servers import redis_program
 from tests.compatibility.sources import RESP_REPOSITORY, FetchError
-from tests.compatibility.suites import SUITES, fetch_suite
+from tests.compatibility.suites import suites
 
 _ROOT = Path(__file__).resolve().parents[2]
+_PAGE = _ROOT / "docs" / "compatibility.md"
 
 
 def _say(line: str) -> None:
@@ -36,7 +36,7 @@ def main() -> int:
         description="Runs other people's tests of Redis against three nodes; writes a page.",
     )
     parser.add_argument(
-        "--only", choices=SUITES, help="one suite; of the others, what their last run here showed"
+        "--only", choices=suites(), help="one suite; the rest of the page stays as it is"
     )
     parser.add_argument(
         "--resp-repository",
@@ -47,22 +47,17 @@ def main() -> int:
     arguments = parser.parse_args()
     place = _ROOT / "build" / "compatibility"
     place.mkdir(parents=True, exist_ok=True)
-    troubles = []
-    for name in [arguments.only] if arguments.only else SUITES:
+    sections, troubles = [], []
+    fetchers = suites(arguments.resp_repository)
+    for name in [arguments.only] if arguments.only else fetchers:
         _say(f"fetching {name}")
         try:
-            suite = fetch_suite(name, place, arguments.resp_repository)
+            suite = fetchers[name](place)
         except FetchError as error:
             troubles.append(f"{name} was not run, because it could not be fetched: {error}")
             continue
-        section = Section(suite.title, suite.version, run_suite(suite, place, _say))
-        (place / f"{name}.pickle").write_bytes(pickle.dumps(section))
-    kept = [file for name in SUITES if (file := place / f"{name}.pickle").exists()]
-    sections = [pickle.loads(file.read_bytes()) for file in kept]
-    if len(sections) == len(SUITES) and not troubles:
-        (_ROOT / "docs" / "compatibility.md").write_text(page(_redis_version(), sections))
-    else:
-        _say("docs/compatibility.md stays as it is: it needs a run of every suite")
+        sections.append(Section(suite.title, suite.version, run_suite(suite, place, _say)))
+        _PAGE.write_text(page(_redis_version(), sections[-1], _PAGE.read_text()))
     _say("\n".join(table(SUMMARY_HEADINGS, summary(sections))))
     for trouble in troubles:
         print(trouble, file=sys.stderr)

@@ -61,6 +61,12 @@ class Unit:
         return self.total - len(self.failures)
 
 
+def outcome_line(word: str, name: str, message: str = "") -> str:
+    """A line for `read_outcomes`."""
+    fields = (field.encode("unicode_escape").decode() for field in (word, name, message))
+    return "\t".join(fields) + "\n"
+
+
 def read_outcomes(text: str) -> list[Outcome]:
     """Reads the lines of `redis_suite.tcl` and `record_outcomes.py`."""
     found: list[Outcome] = []

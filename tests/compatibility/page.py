@@ -10,7 +10,9 @@ from dataclasses import dataclass
 from kvcluster.wording import counted, markdown_table
 from tests.compatibility.outcomes import Outcome, Unit, cause_of
 
-_MESSAGE_CHARACTERS = 200
+# What is shown of a long message. Its end often says what was expected.
+_HEAD_CHARACTERS = 130
+_TAIL_CHARACTERS = 70
 # What differs from run to run: ports, processes and places in memory.
 _CHANCE = re.compile(
     r"(?<=127\.0\.0\.1:)\d+|(?<=port[=:])\d+|(?<=process_id:)\d+|(?<=\b0x)[0-9a-f]+"
@@ -28,7 +30,7 @@ nodes. `./dev compat` fetches them, runs them and writes this page.
 _COUNTED = """\
 A test counts when Redis itself passes it, run in the same way. That leaves out tests that start
 servers of their own or need `DEBUG`, stress tests, tests for newer versions of Redis, for its
-modules and for its clusters, and those of redis-py that never talk to a server. The server that is
+modules and for its clusters, and those of libraries that never talk to a server. The server that is
 compared with is Redis {redis}.
 """
 
@@ -69,13 +71,20 @@ def _ratio(section: Section | Unit) -> str:
     return f"{100 * section.passed / section.total:.0f} %" if section.total else "-"
 
 
-def page(redis: str, sections: Sequence[Section]) -> str:
-    """The whole page. `redis` is the version of the server that it is compared with."""
-    lines = [_BEGINNING, *markdown_table(SUMMARY_HEADINGS, summary(sections)), ""]
-    lines += [_COUNTED.format(redis=redis)]
-    for section in sections:
-        lines += _section(section)
-    return "\n".join(lines).rstrip() + "\n"
+def page(redis: str, section: Section, earlier: str = "") -> str:
+    """The `earlier` page with this section and its row of the summary replaced, or added.
+
+    Args:
+        redis: the version of the server that it is compared with.
+    """
+    top, *others = re.split(r"^(?=## )", earlier, flags=re.MULTILINE)
+    *headings, row = markdown_table(SUMMARY_HEADINGS, summary([section]))
+    known_rows = [line for line in top.splitlines() if line.startswith("|")][len(headings) :]
+    # A later one takes the place of an earlier one with the same title.
+    rows = {each.split("|")[1]: each for each in (*known_rows, row)}
+    texts = {each.partition("\n")[0]: each for each in (*others, "\n".join(_section(section)))}
+    lines = [_BEGINNING, *headings, *rows.values(), "", _COUNTED.format(redis=redis)]
+    return "\n".join([*lines, *(f"{text.rstrip()}\n" for text in texts.values())])
 
 
 def _section(section: Section) -> list[str]:
@@ -103,7 +112,8 @@ def _code(text: str) -> str:
     """Any text, on one line, as it is."""
     text = _CHANCE.sub("…", _WHERE.sub("", text))
     line = "".join(sign if sign.isprintable() else " " for sign in " ".join(text.split()))
-    shown = line if len(line) <= _MESSAGE_CHARACTERS else f"{line[:_MESSAGE_CHARACTERS]}…"
-    if not shown:
+    if len(line) > _HEAD_CHARACTERS + _TAIL_CHARACTERS:
+        line = f"{line[:_HEAD_CHARACTERS]}…{line[-_TAIL_CHARACTERS:]}"
+    if not line:
         return "nothing"
-    return f"`` {shown} ``" if "`" in shown else f"`{shown}`"
+    return f"`` {line} ``" if "`" in line else f"`{line}`"

@@ -1,4 +1,4 @@
-"""A plugin of pytest, for the tests of redis-py: it writes down those that talk to the server.
+"""A plugin of pytest, for the suites in Python: it writes down tests that talk to the server.
 
 It is loaded into their process and imports nothing of this project. The lines are those of
 `redis_suite.tcl`.
@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import socket
 from collections.abc import Generator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -33,15 +34,29 @@ class Recorder:
 
 _now = Recorder()
 _connect = socket.socket.connect
+_sendall = socket.socket.sendall
+
+
+def _note(address: Any) -> None:
+    if isinstance(address, tuple) and address[1] == _PORT:
+        _now.talked = True
 
 
 def _watched_connect(self: socket.socket, address: Any) -> None:
-    if isinstance(address, tuple) and address[1] == _PORT:
-        _now.talked = True
+    _note(address)
     _connect(self, address)
 
 
+def _watched_sendall(self: socket.socket, *arguments: Any) -> None:
+    """The tests of a class may share a connection."""
+    if not _now.talked:
+        with suppress(OSError):
+            _note(self.getpeername())
+    _sendall(self, *arguments)
+
+
 socket.socket.connect = _watched_connect  # type: ignore[assignment,method-assign]
+socket.socket.sendall = _watched_sendall  # type: ignore[assignment,method-assign]
 
 
 def _tell(outcome: str, name: str, message: str = "") -> None:

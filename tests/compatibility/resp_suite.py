@@ -2,7 +2,7 @@
 
     python resp_suite.py PORT OUTCOMES
 
-Its checkout is the working directory and on `PYTHONPATH`. The lines are those of `redis_suite.tcl`.
+Its checkout is the working directory, and on `PYTHONPATH` with this project.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any
 
 import redis
+
+from tests.compatibility.outcomes import outcome_line
 
 _CASES = "cts.json"
 _REDIS_VERSION = "7.0.0"
@@ -40,19 +42,15 @@ def _reason(why: str | Exception) -> str:
     return why if isinstance(why, str) else f"{type(why).__name__}: {why}"
 
 
-def _line(*fields: str) -> str:
-    return "\t".join(field.encode("unicode_escape").decode() for field in fields) + "\n"
-
-
 def main(port: int, outcomes: Path) -> None:
     runner: Any = importlib.import_module("resp_compatibility")
     runner.args = Namespace(cluster=False, specific_version=_REDIS_VERSION)
     with outcomes.open("a", buffering=1) as file:
         for case in json.loads(Path(_CASES).read_text()):
             name = f"{_CASES}::{case['name']}"
-            file.write(_line("begun", name, ""))
+            file.write(outcome_line("begun", name))
             outcome, reason = _run_case(runner, case, port)
-            file.write(_line(outcome, name, reason))
+            file.write(outcome_line(outcome, name, reason))
 
 
 if __name__ == "__main__":

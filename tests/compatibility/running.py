@@ -23,13 +23,15 @@ Say = Callable[[str], None]
 
 def run_suite(suite: Suite, place: Path, say: Say) -> list[Unit]:
     """Runs the suite on Redis itself, unless that was done before, and on clusters."""
-    kept = place / f"{suite.version.replace(' ', '-')}.outcomes"
+    kept = _outcomes(suite, place)
     if not kept.exists():
         fresh = kept.with_suffix(".part")
         fresh.unlink(missing_ok=True)
         for part in suite.parts():
             say(f"{part} on Redis itself")
             _run_part(suite, part, redis_server, fresh)
+        if not wanted_tests(read_outcomes(fresh.read_text())):
+            raise RuntimeError(f"Redis itself passes no test: see {fresh.with_suffix('.log')}")
         fresh.rename(kept)
     wanted = wanted_tests(read_outcomes(kept.read_text()))
     units = []
@@ -39,8 +41,13 @@ def run_suite(suite: Suite, place: Path, say: Say) -> list[Unit]:
     return units
 
 
+def _outcomes(suite: Suite, place: Path) -> Path:
+    """Those of Redis itself."""
+    return place / f"{suite.version.replace(' ', '-')}.outcomes"
+
+
 def _on_cluster(suite: Suite, name: str, place: Path) -> list[Outcome]:
-    file = place / "cluster.outcomes"
+    file = _outcomes(suite, place).with_suffix(".cluster")
     file.unlink(missing_ok=True)
     _run_part(suite, name, cluster_of_three, file)
     return read_outcomes(file.read_text())

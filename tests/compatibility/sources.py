@@ -1,8 +1,9 @@
-"""Fetches others' tests: Redis's from the distribution's source package, redis-py's from PyPI,
-resp-compatibility from GitHub."""
+"""Fetches others' tests: Redis's from the distribution's source package, those of libraries from
+PyPI and from Go's module proxy, resp-compatibility from GitHub."""
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 import sys
@@ -43,23 +44,56 @@ def fetch_redis(place: Path) -> Path:
     return fetch_redis(place)
 
 
-def fetch_redis_py(place: Path) -> tuple[Path, Path]:
-    """The folder of redis-py's sources, in the version that is installed here, and a Python that
-    has what its tests need."""
-    name = f"redis-{version('redis')}"
+def fetch_python_package(place: Path, package: str, needs: Sequence[str]) -> tuple[Path, Path]:
+    """The folder of a package's sources, in the version that is installed here, and a Python that
+    has what its tests need. `needs` are arguments of `pip install` in that folder."""
+    name = f"{package}-{version(package)}"
     source, environment = place / name, place / f"{name}.venv"
     python = environment / "bin" / "python"
     if not source.exists():
-        wanted = ["--no-deps", "--no-binary", "redis", name.replace("-", "==")]
+        wanted = ["--no-deps", "--no-binary", package, pinned(package)]
         _run([sys.executable, "-m", "pip", "download", "--dest", str(place), *wanted])
         with tarfile.open(place / f"{name}.tar.gz") as archive:
             archive.extractall(place, filter="data")
     stamp = environment / ".complete"
     if not stamp.exists():
         _run([sys.executable, "-m", "venv", "--clear", str(environment)])
-        _run([str(python), "-m", "pip", "install", "-r", str(source / "dev_requirements.txt")])
+        _run([str(python), "-m", "pip", "install", *needs], source)
         stamp.touch()
     return source, python
+
+
+def pinned(package: str) -> str:
+    """Asks pip for the version that is installed here."""
+    return f"{package}=={version(package)}"
+
+
+def fetch_go_module(place: Path, module: str) -> Path:
+    """A copy of `module`, which is PATH@VERSION, that may be changed: the folder `NAME@VERSION`."""
+    source = place / module.rpartition("/")[2]
+    if not source.exists():
+        found = json.loads(_go(place, place, "mod", "download", "-json", module))
+        shutil.copytree(found["Dir"], source, copy_function=shutil.copyfile)
+    return source
+
+
+def compile_go_tests(source: Path, packages: Sequence[str]) -> None:
+    """Leaves a program `go_test_program` in the folder of each package."""
+    for package in packages:
+        program = go_test_program(source / package)
+        _go(source.parent, source / package, "test", "-c", "-vet=off", "-o", str(program))
+
+
+def go_test_program(package: Path) -> Path:
+    return package / "package.test"
+
+
+def _go(place: Path, folder: Path, *words: str) -> str:
+    """Runs `go` in `folder`, with its modules below `place`, where they can be removed."""
+    if shutil.which("go") is None:
+        raise FetchError("go is missing: these tests need Go 1.21 or newer (https://go.dev/dl)")
+    flags = "GOFLAGS=-modcacherw -buildvcs=false"
+    return _run(["env", f"GOMODCACHE={place / 'go-modules'}", flags, "go", *words], folder)
 
 
 def fetch_resp_compatibility(place: Path, repository: str) -> Path:

@@ -2,26 +2,35 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.compatibility.servers import ask, cluster_of_three
 from tests.compatibility.sources import (
     RESP_COMMIT,
+    RESP_REPOSITORY,
+    compile_go_tests,
+    fetch_go_module,
+    fetch_python_package,
     fetch_redis,
-    fetch_redis_py,
     fetch_resp_compatibility,
+    go_test_program,
+    pinned,
 )
 
 _HERE = Path(__file__).resolve().parent
+_ROOT = _HERE.parents[1]
 # Stress tests, and what needs commands for the developers of Redis or a replica of its kind.
 _LEFT_OUT = "-slow -needs:debug -needs:repl"
 # Tests of what is no single Redis: the marks of redis-py, and files that are slow to find it out.
 _OTHER_MARKS = "not onlycluster and not redismod and not ssl"
 _OTHER_FILES = ("*cluster*", "*scenario*", "*maint_notifications*", "*multidb*", "*sentinel.py")
+_ASYNQ = "github.com/hibiken/asynq@v0.26.0"
+_REDISLOCK = "github.com/bsm/redislock@v0.10.0"
 
 
 @dataclass(frozen=True)
@@ -76,16 +85,90 @@ class RedisPySuite:
         return ["."]
 
     def command(self, part: str, port: int, outcomes: Path) -> Command:
-        words = [str(self.python), "-m", "pytest", "-p", "record_outcomes", f"tests/{part}"]
+        words = _pytest(self.python, f"tests/{part}")
         words += [f"--redis-url=redis://127.0.0.1:{port}/0", "--timeout=20", "-m", _OTHER_MARKS]
-        words += ["--tb=no", "-q"]
         words += [f"--ignore-glob={pattern}" for pattern in _OTHER_FILES]
-        environment = {
-            "COMPATIBILITY_PORT": str(port),
-            "COMPATIBILITY_OUTCOMES": str(outcomes),
-            "PYTHONPATH": str(_HERE),
-        }
-        return Command(words, self.source, environment)
+        return Command(words, self.source, _recording(port, outcomes))
+
+
+@dataclass(frozen=True)
+class PythonLibrarySuite:
+    """The tests of a library in Python that expects Redis at its usual port.
+
+    Args:
+        files: patterns below `source`.
+    """
+
+    library: str
+    source: Path
+    python: Path
+    files: Sequence[str]
+    environment: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def title(self) -> str:
+        return f"The tests of {self.library}"
+
+    @property
+    def version(self) -> str:
+        return f"{self.library} {self.source.name.rpartition('-')[2]}"
+
+    def parts(self) -> list[str]:
+        return _matching(self.source, self.files)
+
+    def command(self, part: str, port: int, outcomes: Path) -> Command:
+        # `record_outcomes.py` names a file without the folder `tests`.
+        file = part if (self.source / part).exists() else f"tests/{part}"
+        environment = _recording(port, outcomes) | self.environment
+        environment["PYTHONPATH"] += f":{_HERE / 'usual_port'}"
+        environment["PATH"] = f"{self.python.parent}:{os.environ['PATH']}"
+        return Command(_pytest(self.python, file), self.source, environment)
+
+
+def _matching(source: Path, patterns: Sequence[str]) -> list[str]:
+    return sorted(str(file.relative_to(source)) for each in patterns for file in source.glob(each))
+
+
+def _pytest(python: Path, tests: str) -> list[str]:
+    return [str(python), "-m", "pytest", "-p", "record_outcomes", "--tb=no", "-q", tests]
+
+
+def _recording(port: int, outcomes: Path) -> dict[str, str]:
+    """The environment of `record_outcomes.py`."""
+    return {
+        "COMPATIBILITY_PORT": str(port),
+        "COMPATIBILITY_OUTCOMES": str(outcomes),
+        "PYTHONPATH": str(_HERE),
+    }
+
+
+@dataclass(frozen=True)
+class GoLibrarySuite:
+    """The tests of a library in Go. They take the server's address from the flag `-redis_addr`.
+
+    Args:
+        packages: the folders whose tests need a server.
+    """
+
+    source: Path
+    packages: Sequence[str]
+
+    @property
+    def title(self) -> str:
+        return f"The tests of {self.source.name.partition('@')[0]}"
+
+    @property
+    def version(self) -> str:
+        return self.source.name.replace("@v", " ")
+
+    def parts(self) -> list[str]:
+        return _matching(self.source, [f"{package}/*_test.go" for package in self.packages])
+
+    def command(self, part: str, port: int, outcomes: Path) -> Command:
+        words = [sys.executable, "-m", "tests.compatibility.go_suite", part, str(port)]
+        words += [str(outcomes), str(go_test_program((self.source / part).parent))]
+        words += [f"-redis_addr=127.0.0.1:{port}"]
+        return Command(words, self.source, {"PYTHONPATH": str(_ROOT)})
 
 
 @dataclass(frozen=True)
@@ -101,18 +184,71 @@ class RespSuite:
 
     def command(self, _part: str, port: int, outcomes: Path) -> Command:
         words = [sys.executable, str(_HERE / "resp_suite.py"), str(port), str(outcomes)]
-        return Command(words, self.source, {"PYTHONPATH": str(self.source)})
+        return Command(words, self.source, {"PYTHONPATH": f"{self.source}:{_ROOT}"})
 
 
-Suite = RedisSuite | RedisPySuite | RespSuite
-SUITES = ("tcl", "redis-py", "resp")
+Suite = RedisSuite | RedisPySuite | RespSuite | PythonLibrarySuite | GoLibrarySuite
 
 
-def fetch_suite(name: str, place: Path, resp_repository: str) -> Suite:
-    """One of `SUITES`, with its sources below `place`."""
-    if name == "resp":
-        return RespSuite(fetch_resp_compatibility(place, resp_repository))
-    if name == "redis-py":
-        return RedisPySuite(*fetch_redis_py(place))
+def _tcl(place: Path) -> Suite:
     with cluster_of_three() as server:
         return RedisSuite.fetch(place, server.port)
+
+
+def _redis_py(place: Path) -> Suite:
+    return RedisPySuite(*fetch_python_package(place, "redis", ["-r", "dev_requirements.txt"]))
+
+
+def _library(place: Path, package: str, *needs: str) -> tuple[Path, Path]:
+    return fetch_python_package(
+        place, package, ["pytest", pinned("redis"), pinned(package), *needs]
+    )
+
+
+def _huey(place: Path) -> Suite:
+    # Its other files test other storages, or none.
+    files = "huey/tests/test_helpers.py", "huey/tests/test_storage.py"
+    suite = PythonLibrarySuite("Huey", *_library(place, "huey", "peewee"), files)
+    # It has no settings for pytest, which would go on to find this project's.
+    (suite.source / "pytest.ini").touch()
+    return suite
+
+
+def _rq(place: Path) -> Suite:
+    sources = _library(place, "rq", "psutil")
+    return PythonLibrarySuite("RQ", *sources, ["tests/test_*.py"], {"RUN_SLOW_TESTS_TOO": "1"})
+
+
+def _kombu(place: Path) -> Suite:
+    return PythonLibrarySuite("kombu", *_library(place, "kombu"), ["t/integration/test_redis*.py"])
+
+
+def _asynq(place: Path) -> Suite:
+    suite = GoLibrarySuite(fetch_go_module(place, _ASYNQ), [".", "internal/rdb"])
+    compile_go_tests(suite.source, suite.packages)
+    return suite
+
+
+def _redislock(place: Path) -> Suite:
+    suite = GoLibrarySuite(fetch_go_module(place, _REDISLOCK), ["."])
+    # Its tests have the address in their text: the copy gets the flag that asynq has.
+    (suite.source / "address_test.go").write_text(
+        'package redislock_test\nimport "flag"\n'
+        'func init() { flag.StringVar(&redisOpts.Addr, "redis_addr", "", "") }\n'
+    )
+    compile_go_tests(suite.source, suite.packages)
+    return suite
+
+
+def suites(resp_repository: str = RESP_REPOSITORY) -> dict[str, Callable[[Path], Suite]]:
+    """By the name of each suite, what fetches it into a folder."""
+    return {
+        "tcl": _tcl,
+        "redis-py": _redis_py,
+        "resp": lambda place: RespSuite(fetch_resp_compatibility(place, resp_repository)),
+        "huey": _huey,
+        "rq": _rq,
+        "kombu": _kombu,
+        "asynq": _asynq,
+        "redislock": _redislock,
+    }

@@ -4,10 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.compatibility.go_suite import result_of
 from tests.compatibility.outcomes import (
     NO_REPLY,
     OTHER_RESULT,
     Outcome,
+    Unit,
     cause_of,
     judge,
     read_outcomes,
@@ -49,10 +51,42 @@ def test_what_redis_passes_is_counted_here() -> None:
         NO_REPLY,
         "`LPUSH` is missing",
     ]
-    text = page("7.0.15", [Section("Redis's own tests", "Redis 7.0.15", [unit])])
+    text = page("7.0.15", Section("Redis's own tests", "Redis 7.0.15", [unit]))
     assert "| Redis's own tests | Redis 7.0.15 | 1 | 5 | 20 % |" in text
     assert "| `SADD` is missing | 1 |" in text
     assert "| `unit/scan::SCAN basic (2)` | `Expected '1 2' to match '3'` |" in text
+
+
+def test_a_suite_that_is_run_again_changes_only_its_part_of_the_page() -> None:
+    def written(*sections: Section) -> str:
+        text = ""
+        for section in sections:
+            text = page("7.0.15", section, text)
+        return text
+
+    failed = Outcome("a.py::test", "failed", "ERR no")
+    before = Section("RQ", "RQ 1", [Unit("a.py", 2, (failed,))])
+    after = Section("RQ", "RQ 2", [Unit("b.py", 3, ())])
+    other = Section("Huey", "Huey 1", [Unit("a.py", 1, (failed,))])
+    text = written(before, other, after)
+    assert text == written(after, other)
+    assert "| RQ | RQ 2 | 3 | 3 | 100 % |\n| Huey | Huey 1 | 0 | 1 | 0 % |" in text
+    assert text.count("| `no` | 1 |") == 1
+
+
+@pytest.mark.parametrize(
+    ("output", "code", "talked", "result"),
+    [
+        ("--- PASS: TestA\nPASS", 0, True, ("passed", "")),
+        ("--- PASS: TestA\nPASS", 0, False, ("left_out", "does not talk to the server")),
+        ("--- SKIP: TestA", 0, True, ("left_out", "--- SKIP: TestA")),
+        ("=== RUN TestA\n  a.go:7: got 1\n--- FAIL: TestA", 1, True, ("failed", "a.go:7: got 1")),
+    ],
+)
+def test_a_test_in_go_counts_when_it_ran_and_talked_to_the_server(
+    output: str, code: int, talked: bool, result: tuple[str, str]
+) -> None:
+    assert result_of(output, code, talked=talked) == result
 
 
 @pytest.mark.parametrize(
