@@ -2,9 +2,10 @@
 
     python -m tests.applications [node] [go] [java] [python]
 
-Each program gets the port of a node that outlives the leader. It says when it is at work, is told
-that the leader is gone, goes on, and ends with what it has seen, or with an error. The libraries
-are installed below build/applications. More of Python: `tests/py/test_applications.py`.
+Each program gets the ports of the two nodes that outlive the leader. It says when it is at work, is
+told that the leader is gone, goes on, and ends with what it has seen, or with an error. The
+libraries are installed below build/applications. More of Python:
+`tests/py/test_applications.py`.
 """
 
 import os
@@ -21,6 +22,8 @@ from kvcluster.wording import table
 SOURCES = Path(__file__).parent
 BUILD = SOURCES.parents[1] / "build" / "applications"
 LONGEST_SECONDS = 120
+# These run in the project's environment: arq holds the other one to an old redis-py.
+WITH_CURRENT_REDIS_PY = {"redis-py-cache"}
 
 
 def node_programs() -> Iterator[tuple[str, list[str]]]:
@@ -60,8 +63,9 @@ def python_programs() -> Iterator[tuple[str, list[str]]]:
     install = [python, "-m", "pip", "install", "--quiet", "-r", "requirements.txt"]
     subprocess.run(install, cwd=sources, check=True, stdout=sys.stderr)
     for program in sorted(sources.glob("programs/*.py")):
+        chosen = sys.executable if program.stem in WITH_CURRENT_REDIS_PY else python
         # -P keeps a program from hiding the library that it is named after.
-        yield program.stem, ["env", f"PYTHONPATH={sources}", python, "-P", str(program)]
+        yield program.stem, ["env", f"PYTHONPATH={sources}", chosen, "-P", str(program)]
 
 
 LANGUAGES = {
@@ -75,12 +79,12 @@ LANGUAGES = {
 def verdict(cluster: LocalCluster, command: list[str]) -> tuple[bool, str]:
     """Whether the program ended well, and its last line."""
     leader = cluster.wait_for_leader()
-    port = cluster.port(next(node for node in cluster.ids if node != leader))
+    ports = [str(cluster.port(node)) for node in cluster.ids if node != leader]
     with cluster.client() as client:
         client.execute("FLUSHALL")
     last = ""
     with subprocess.Popen(
-        [*command, str(port)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        [*command, *ports], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as program:
         assert program.stdin is not None
         assert program.stdout is not None

@@ -20,7 +20,14 @@ exports.overAKilledLeader = async (turn) => {
   process.stdin.destroy();
 };
 
+// Ends when another node leads.
+exports.haveTheLeaderKilled = () => {
+  console.log("at work");
+  return new Promise((resolve) => process.stdin.once("data", resolve));
+};
+
 exports.port = Number(process.argv[2]);
+exports.otherPort = Number(process.argv[3]);
 
 // The cluster does not know what became of a command, or has no leader yet.
 exports.isOfTheCluster = (error) => /UNCERTAIN|CLUSTERDOWN|LOADING|TRYAGAIN/.test(String(error));

@@ -4,7 +4,7 @@ import sys
 from typing import NoReturn
 
 HOST = "127.0.0.1"
-PORT = int(sys.argv[1])
+PORT, OTHER_PORT = map(int, sys.argv[1:])
 
 
 def have_the_leader_killed() -> None:
