@@ -1,0 +1,108 @@
+"""Many messages to subscribers on all nodes, through a change of leaders.
+
+    python -m tests.fanout [--messages 1000000] [--subscribers 100]
+
+It runs twice: the leader hands over and all subscribers stay, then the leader is killed and its
+subscribers end with it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from typing import NamedTuple
+
+from kvcluster import LocalCluster
+from kvcluster.wording import table
+from tests.fanout.messages import CHANNEL, LAST, ViolationError, check_messages, messages_of
+from tests.fanout.publisher import Publisher
+from tests.fanout.subscribers import Subscribers
+
+Change = Callable[[LocalCluster, int], None]
+
+
+def _hand_over(cluster: LocalCluster, leader: int) -> None:
+    with cluster.client(home=cluster.address(leader)) as client:
+        client.execute("KV.TRANSFER", leader % len(cluster.ids) + 1, is_write=False)
+
+
+CHANGES: dict[str, Change] = {"hands over": _hand_over, "is killed": LocalCluster.kill}
+
+
+class Result(NamedTuple):
+    """The counts of one run: three of messages, two of subscribers, and all that these got."""
+
+    acknowledged: int
+    unacknowledged: int
+    arrived_anyway: int
+    got_all: int
+    got_a_beginning: int
+    deliveries: int
+
+
+def run(change: Change, messages: int, count: int) -> Result:
+    """Publishes on every node to `count` subscribers, and changes the leader halfway.
+
+    Raises:
+        ViolationError: a message was lost, repeated or out of order, or a subscriber was closed.
+    """
+    with LocalCluster(faults=False) as cluster, closing(Subscribers()) as subscribers:
+        ports = [cluster.port(node) for node in cluster.ids]
+        for number in range(count):
+            subscribers.add(ports[number % len(ports)])
+        publishers = [Publisher(ports, number) for number in range(len(ports))]
+        with ThreadPoolExecutor(len(publishers)) as pool:
+            work = [
+                pool.submit(each.publish, len(range(each.number, messages, len(publishers))))
+                for each in publishers
+            ]
+            subscribers.read_until(lambda: subscribers.messages >= messages // 2)
+            leader = cluster.wait_for_leader()
+            term = cluster.status(leader).term
+            change(cluster, leader)
+            subscribers.read_until(lambda: all(each.done() for each in work))
+        for each in work:
+            each.result()
+        cluster.wait_for(
+            lambda: cluster.status(cluster.wait_for_leader()).term > term,
+            what="waiting for another leader",
+            timeout=10,
+        )
+        with cluster.client() as client:
+            client.publish(CHANNEL, LAST)
+        subscribers.read_until(subscribers.have_the_last)
+        subscribers.check_connected({cluster.port(node) for node in cluster.running})
+        acknowledged = [each.acknowledged for each in publishers]
+        others = {message for each in publishers for message in each.unacknowledged}
+        arrived = check_messages(messages_of(subscribers.stream)[:-1], acknowledged, others)
+        staying = subscribers.connected
+        total = sum(map(len, acknowledged))
+        return Result(total, len(others), arrived, staying, count - staying, subscribers.deliveries)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.fanout", description=__doc__)
+    parser.add_argument("--messages", type=int, default=1_000_000)
+    parser.add_argument("--subscribers", type=int, default=100)
+    arguments = parser.parse_args()
+    rows = []
+    for name, change in CHANGES.items():
+        began = time.monotonic()
+        try:
+            figures = run(change, arguments.messages, arguments.subscribers)
+        except ViolationError as error:
+            print(f"FAIL: when the leader {name}: {error}")
+            return 1
+        rows.append((name, *figures, round(time.monotonic() - began)))
+    headings = [name.replace("_", " ") for name in Result._fields]
+    print("\n".join(table(("the leader", *headings, "seconds"), rows)))
+    print("PASS: one order, and no subscriber missed a message while it was connected")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,103 @@
+"""Subscribers that parse nothing: their bytes are compared with those of the one that is ahead."""
+
+from __future__ import annotations
+
+import selectors
+import socket
+import time
+from collections.abc import Callable, Set
+from dataclasses import dataclass
+
+from kvcluster.resp import pack
+from tests.fanout.messages import CHANNEL, FRAME_BYTES, LAST, ViolationError, frame
+from tests.fanout.publisher import PATIENCE_SECONDS
+
+_READ_BYTES = 1 << 16
+_CONFIRMATION = b"*3\r\n$9\r\nsubscribe\r\n$%d\r\n%b\r\n:1\r\n" % (len(CHANNEL), CHANNEL)
+
+
+def merge(stream: bytearray, position: int, received: bytes) -> None:
+    """Compares what a subscriber got at `position` with the stream, and appends what is new."""
+    known = len(stream) - position
+    if not stream.startswith(received[:known], position):
+        raise ViolationError(f"two subscribers differ after {position // FRAME_BYTES} messages")
+    stream += received[known:]
+
+
+@dataclass
+class _Subscriber:
+    connection: socket.socket
+    port: int
+    position: int = 0
+    connected: bool = True
+
+
+class Subscribers:
+    """Plain connections that never reconnect, all read by one thread.
+
+    Invariant: what each has received is a beginning of `stream`.
+    """
+
+    def __init__(self) -> None:
+        self.stream = bytearray()
+        self._all: list[_Subscriber] = []
+        self._selector = selectors.DefaultSelector()
+
+    @property
+    def messages(self) -> int:
+        return len(self.stream) // FRAME_BYTES
+
+    @property
+    def deliveries(self) -> int:
+        return sum(each.position // FRAME_BYTES for each in self._all)
+
+    @property
+    def connected(self) -> int:
+        return sum(each.connected for each in self._all)
+
+    def add(self, port: int) -> None:
+        """Returns when the node has confirmed the subscription. Requires: nobody publishes yet."""
+        connection = socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS)
+        self._all.append(_Subscriber(connection, port))
+        connection.sendall(pack([("SUBSCRIBE", CHANNEL)]))
+        with connection.makefile("rb") as replies:
+            reply = replies.read(len(_CONFIRMATION))
+        if reply != _CONFIRMATION:
+            raise ViolationError(f"SUBSCRIBE was answered with {reply!r}")
+        connection.setblocking(False)
+        self._selector.register(connection, selectors.EVENT_READ, self._all[-1])
+
+    def read_until(self, condition: Callable[[], bool]) -> None:
+        last_heard = time.monotonic()
+        while not condition():
+            for key, _ in self._selector.select(timeout=0.05):
+                self._read(key.data)
+                last_heard = time.monotonic()
+            if time.monotonic() - last_heard > PATIENCE_SECONDS:
+                raise ViolationError(f"nothing arrives after {self.messages} messages")
+
+    def have_the_last(self) -> bool:
+        """Whether all that are connected have read to the end."""
+        behind = any(each.connected and each.position < len(self.stream) for each in self._all)
+        return self.stream.endswith(frame(LAST)) and not behind
+
+    def check_connected(self, ports: Set[int]) -> None:
+        """No subscriber of the nodes at these ports may have been closed."""
+        if closed := sum(each.port in ports and not each.connected for each in self._all):
+            raise ViolationError(f"nodes that live have closed {closed} subscribers")
+
+    def close(self) -> None:
+        self._selector.close()
+        for each in self._all:
+            each.connection.close()
+
+    def _read(self, subscriber: _Subscriber) -> None:
+        try:
+            received = subscriber.connection.recv(_READ_BYTES)
+        except ConnectionResetError:
+            received = b""
+        if not received:
+            self._selector.unregister(subscriber.connection)
+            subscriber.connected = False
+        merge(self.stream, subscriber.position, received)
+        subscriber.position += len(received)
