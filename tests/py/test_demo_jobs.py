@@ -1,6 +1,7 @@
 """`kvcluster demo jobs`, at a small size."""
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -8,6 +9,8 @@ from pathlib import Path
 import pytest
 
 from kvcluster.demo.jobs.ledger import Tally, record, tally
+from kvcluster.demo.jobs.picture import plot_jobs
+from kvcluster.demo.jobs.run import Workload
 
 
 def test_a_repeated_job_does_not_hide_a_lost_one(
@@ -21,12 +24,25 @@ def test_a_repeated_job_does_not_hide_a_lost_one(
 
 @pytest.mark.timeout(300)
 def test_the_libraries_work_through_killed_nodes_of_both_stores(tmp_path: Path) -> None:
-    options = ["--jobs=30", "--kills=0", "--patience=20", f"--evidence={tmp_path}"]
+    options = ["--jobs=30", "--kills=0", "--patience=20", "--return-pops", f"--evidence={tmp_path}"]
     command = [sys.executable, "-m", "kvcluster", "demo", "jobs", *options]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.count("killed node") == 6
     results = json.loads((tmp_path / "results.json").read_text())
-    for store in "kvcluster", "Redis":
+    for store in "return-pops", "Redis":
         assert [each["acknowledged"] for each in results[store].values()] == [30] * 4
-    assert [each["never_ran"] for each in results["kvcluster"].values()] == [[]] * 4
+    assert [each["never_ran"] for each in results["return-pops"].values()] == [[]] * 4
+    assert "Redis with Sentinel" in (tmp_path / "jobs.svg").read_text()
+
+
+def test_the_picture_adds_up_the_lost_jobs_of_each_store() -> None:
+    results = {
+        "one": {"RQ": Tally(9, [], 4), "Huey": Tally(9, [], 0)},
+        "other": {"RQ": Tally(9, [2], 0), "Huey": Tally(9, [3, 5], 0)},
+    }
+    svg = plot_jobs(results, Workload(jobs=9, leader_kills=1, patience_seconds=0)).svg
+    assert re.findall(r">(one|other|\d+ jobs? lost)<", svg) == [
+        *("one", "0 jobs lost"),
+        *("other", "3 jobs lost"),
+    ]

@@ -11,10 +11,18 @@ import typer
 
 from kvcluster.cli import Exit, show
 from kvcluster.demo.jobs.ledger import Tally
+from kvcluster.demo.jobs.picture import plot_jobs
 from kvcluster.demo.jobs.run import Workload, load_libraries, run_jobs
 from kvcluster.demo.jobs.stores import cluster_store, redis_program, redis_store
 from kvcluster.demo.script import new_evidence_directory
 from kvcluster.wording import table
+
+# By the name of a store's folder.
+_TITLES = {
+    "return-pops": "kvcluster --return-pops",
+    "kvcluster": "kvcluster",
+    "Redis": "Redis with Sentinel",
+}
 
 
 def jobs(
@@ -22,7 +30,10 @@ def jobs(
     kills: Annotated[
         int, typer.Option(min=0, help="Of the leader; then each node is killed once.")
     ] = 10,
-    return_pops: Annotated[bool, typer.Option(help="Start the nodes with --return-pops.")] = True,
+    return_pops: Annotated[
+        bool | None,
+        typer.Option(help="Run only nodes with this flag, or only without it; by default both."),
+    ] = None,
     redis: Annotated[bool, typer.Option(help="Do the same on Redis with Sentinel.")] = True,
     patience: Annotated[
         float, typer.Option(min=0, help="Seconds without progress until jobs count as never run.")
@@ -33,22 +44,28 @@ def jobs(
 ) -> None:
     """Celery, RQ, Huey and BullMQ work while nodes are killed; counts the jobs that never ran.
 
-    Ends with PASS, or with FAIL and exit code 1.
+    Ends with PASS, or with FAIL and exit code 1, by the counts of the first cluster that it runs.
     """
     load_libraries()  # before any node is started
     folder = evidence or new_evidence_directory("jobs")
-    stores = {"kvcluster": cluster_store(folder / "kvcluster", return_pops=return_pops)}
+    stores = {
+        name: cluster_store(folder / name, return_pops=returns)
+        for name, returns in (("return-pops", True), ("kvcluster", False))
+        if return_pops in (None, returns)
+    }
     if redis:
         stores["Redis"] = redis_store(folder / "Redis", redis_program())
     workload = Workload(count, kills, patience)
     results = {}
     for name, start in stores.items():
-        show.line(f"--- {name} ---")
+        show.line(f"--- {_TITLES[name]} ---")
         with start as store:
             results[name] = run_jobs(store, workload, folder / name, show.line)
-    (folder / "results.json").write_text(json.dumps(results, default=asdict, indent=2))
+        (folder / "results.json").write_text(json.dumps(results, default=asdict, indent=2))
+    titled = {_TITLES[name]: tallies for name, tallies in results.items()}
+    plot_jobs(titled, workload).save(folder / "jobs.svg")
     show.line(f"evidence: {folder}")
-    _show_verdict(results)
+    _show_verdict(titled)
 
 
 def _show_verdict(results: dict[str, dict[str, Tally]]) -> None:
@@ -59,7 +76,8 @@ def _show_verdict(results: dict[str, dict[str, Tally]]) -> None:
     ]
     for line in table(("store", "library", "acknowledged", "never ran", "ran again"), rows):
         show.line(line)
-    if lost := sum(len(tally.never_ran) for tally in results["kvcluster"].values()):
-        show.line(f"FAIL: {lost} of the jobs that kvcluster acknowledged never ran")
+    judged = next(iter(results))
+    if lost := sum(len(tally.never_ran) for tally in results[judged].values()):
+        show.line(f"FAIL: {lost} of the jobs that {judged} acknowledged never ran")
         raise typer.Exit(Exit.FAILED)
-    show.line("PASS: every job that kvcluster acknowledged ran")
+    show.line(f"PASS: every job that {judged} acknowledged ran")

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from importlib import import_module
 from pathlib import Path
 from types import ModuleType
 
@@ -42,12 +43,13 @@ def load_libraries() -> ModuleType:
     """The module that needs Celery and the others.
 
     Raises:
-        ValueError: one of them is not installed.
+        ValueError: one of them, or matplotlib, is not installed.
     """
     try:
+        import_module("matplotlib")  # the picture is drawn last, after minutes of work
         from kvcluster.demo.jobs import libraries
     except ModuleNotFoundError as error:
-        command = pip_install("bullmq celery huey redis rq")
+        command = pip_install("bullmq celery huey matplotlib redis rq")
         raise ValueError(f"{error.name} is missing: {command}") from error
     return libraries
 
