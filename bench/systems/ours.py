@@ -150,6 +150,8 @@ class Ours(System):
                 cluster.wait_for_convergence()
                 running = OursRunning(cluster, directory)
                 running.drive(_FIRST_LOAD)
+                with cluster.client() as client:
+                    client.execute("FLUSHALL")  # a load may want a number under that key
                 _let_stand(cluster)
                 yield running
         finally:  # gigabytes, and the next run needs the room
