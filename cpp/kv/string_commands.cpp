@@ -237,7 +237,7 @@ Reply increment_float(const Writing& writing, const Request& request) {
   return Reply::bulk(text);
 }
 
-Reply append(const Writing& writing, const Request& request) {
+Reply append_to_value(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
   const BytesView old = string_or_nothing(slot);
@@ -324,7 +324,7 @@ constexpr OperationSpec kStringOperations[] = {
      .args = kKeyAndValue,
      .length = length_of_sum},
     {.number = Operation::kAppend,
-     .write = append,
+     .write = append_to_value,
      .args = kKeyAndValue,
      .numbers = 1,
      .fits = append_fits,

@@ -73,7 +73,7 @@ void Replica::Impl::receive_forward(NodeId from, Forward forward) {
     return;
   }
   const auto info = kv::inspect_request(forward.request.view());
-  const bool is_fence = forward.is_write && forward.request.size() == 0;
+  const bool is_fence = forward.is_write && forward.request.empty();
   if (!is_fence && (!info || info->is_write != forward.is_write)) {
     finish(origin, Completion::Outcome::kRefused, {}, "ERR a forwarded command is malformed");
     return;

@@ -50,6 +50,7 @@ kv::Reply LatencyEvents::history(BytesView name) const {
   const auto* const series = std::ranges::find(series_, name, &Series::name);
   if (series == series_.end()) return Reply::array({});
   std::vector<Reply> told;
+  told.reserve(series->samples.size());
   for (const Sample& sample : series->samples) {
     told.push_back(Reply::array({Reply::integer(sample.second), Reply::integer(sample.ms)}));
   }

@@ -39,7 +39,7 @@ std::string colliding_constants(std::size_t count) {
 class ScriptMeter : public testing::Test {
  protected:
   // In time of the processor, which a busy machine does not stretch; with room for sanitizers.
-  ~ScriptMeter() override { EXPECT_LT(std::clock() - began_, 3 * CLOCKS_PER_SEC); }
+  void TearDown() override { EXPECT_LT(std::clock() - began_, 3 * CLOCKS_PER_SEC); }
 
   void expect_cut_off(const std::string& script) {
     const std::string reply = machine.run({"EVAL", script, "0"});
@@ -167,6 +167,7 @@ TEST_F(ScriptMeter, CountsTheCompiler) {
 
 TEST_F(ScriptMeter, CountsAllThatATransactionCompiles) {
   std::vector<Words> loads;
+  loads.reserve(100);
   const std::string slow = colliding_constants(4000);
   for (int i = 0; i < 100; ++i)
     loads.push_back({"SCRIPT", "LOAD", fmt::format("{} --{}", slow, i)});
