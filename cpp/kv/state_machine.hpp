@@ -66,7 +66,7 @@ class StateMachine {
   // How many to name at a time: the first is still near when the last was brought.
   static constexpr std::size_t kExpectedEntries = 32;
 
-  // The payload of a command entry: the cluster's time (u64, little-endian), then the encoded
+  // The payload of a command entry that names no sender (command_entry.hpp): the time, then the
   // request, unchanged. So a leader can keep room for the time and stamp it in place.
   static constexpr std::size_t kEntryTimeBytes = 8;
   static void encode_entry(WallMillis time, BytesView encoded_request, Bytes& out);
