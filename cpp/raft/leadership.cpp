@@ -12,6 +12,7 @@ namespace kvcluster::raft {
 namespace {
 
 constexpr int kLongestPreferencePause = 64;  // times Config::priority_transfer_delay
+constexpr unsigned kMaxSnapshotSetbacks = 3;
 
 }  // namespace
 
@@ -65,6 +66,10 @@ void Core::Impl::tick_leader() {
     become_follower(term, kNoNode, "no answer from a quorum");
     return;
   }
+  if (config.check_quorum && waits_for_a_failing_snapshot()) {
+    become_follower(term, kNoNode, "its quorum needs a snapshot that does not get through");
+    return;
+  }
   Leader& leading = lead();
   if (leading.transfer_to != kNoNode && now >= leading.transfer_deadline) stop_transfer();
   for (Progress& peer : leading.progress) {
@@ -91,6 +96,21 @@ bool Core::Impl::recently_active(const Progress& peer) const {
 bool Core::Impl::has_active_quorum() const {
   return reached_by_quorum([this](NodeId voter) {
     return voter == config.self || recently_active(*find_progress(voter));
+  });
+}
+
+// Nothing is committed before that snapshot is installed, and a voter out of this leader's reach
+// may send it better. If there is none this node is elected again, and the transfer goes on. A
+// damaged follower may be unable to vote, so for its sake the lead is kept.
+bool Core::Impl::waits_for_a_failing_snapshot() const {
+  return !reached_by_quorum([this](NodeId voter) {
+    if (voter == config.self) return true;
+    const Progress& peer = *find_progress(voter);
+    if (!recently_active(peer)) return false;
+    return peer.snapshot_setbacks < kMaxSnapshotSetbacks ||
+           std::ranges::any_of(
+               known_peers,
+               [voter](const KnownPeer& known) { return known.id == voter && known.log_lost; });
   });
 }
 

@@ -38,9 +38,10 @@ void Core::Impl::receive(NodeId from, const InstallSnapshot& request) {
   out.snapshot_store = SnapshotStore{request.last, request.configuration, request.offset,
                                      request.data, request.done};
   if (request.done) receiving->configuration = request.configuration;
-  // The chunk is answered when it is stored; a waiting read is answered now.
+  // Answered now, for a waiting read and to tell a slow disk from a lost chunk; and when it is
+  // stored.
   reply.next_offset = receiving->next_offset;
-  if (request.read_round != 0) answer(from, reply);
+  answer(from, reply);
 }
 
 void Core::Impl::on(SnapshotStored event) {

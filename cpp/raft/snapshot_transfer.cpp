@@ -25,6 +25,7 @@ void Core::Impl::request_chunk(Progress& peer) {
   SnapshotTransfer& transfer = peer.snapshot;
   transfer.chunk.reset();
   transfer.unavailable = false;
+  transfer.repeated = false;
   transfer.since = now;
   out.snapshot_reads.push_back({peer.id, transfer.last, transfer.offset});
 }
@@ -56,6 +57,7 @@ void Core::Impl::send_chunk(Progress& peer) {
   InstallSnapshot message = *peer.snapshot.chunk;
   message.read_round = read_round;
   peer.snapshot.since = now;
+  peer.snapshot.arrived = false;
   send_now(peer.id, std::move(message));
 }
 
@@ -68,6 +70,7 @@ void Core::Impl::on(SnapshotUnavailable event) {
 
 // With a snapshot that is read anew, an election timeout from now.
 void Core::Impl::start_over(Progress& peer) {
+  ++peer.snapshot_setbacks;
   peer.snapshot = {};
   peer.snapshot.unavailable = true;
   peer.snapshot.since = now;
@@ -86,6 +89,8 @@ void Core::Impl::tick_snapshot(Progress& peer) {
     return;
   }
   if (peer.snapshot.chunk) {
+    if (!peer.snapshot.arrived) ++peer.snapshot_setbacks;
+    peer.snapshot.repeated = true;
     send_chunk(peer);
   } else if (peer.snapshot.unavailable) {
     request_chunk(peer);
@@ -111,8 +116,12 @@ void Core::Impl::receive(NodeId from, const SnapshotReply& reply) {
   if (!transfer.chunk) return;  // an earlier answer again, while the next part is being read
   const std::uint64_t end = transfer.offset + transfer.chunk->data.size();
   // Still at this chunk, or at the last one and installing: the timer sends it again.
-  if (reply.next_offset == transfer.offset) return;
-  if (reply.next_offset == end && transfer.chunk->done) return;
+  if (reply.next_offset == transfer.offset || (reply.next_offset == end && transfer.chunk->done)) {
+    transfer.arrived = true;
+    return;
+  }
+  // Most likely a late answer, and going back costs the whole transfer: the timer asks again.
+  if (reply.next_offset != 0 && reply.next_offset < transfer.offset && !transfer.repeated) return;
   // Onwards; or where the follower says that it stands, which may be the beginning.
   transfer.offset = reply.next_offset;
   // From the beginning any snapshot will do; the one that was begun may be gone.

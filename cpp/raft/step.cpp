@@ -111,7 +111,7 @@ void Core::Impl::on(PeerConnected event) {
       return configuration().find(peer.id) == nullptr;
     });
   }
-  if (known != known_peers.end()) *known = {event.peer, event.priority, event.run};
+  if (known != known_peers.end()) *known = {event.peer, event.priority, event.run, event.log_lost};
   if (Progress* peer = find_progress(event.peer)) {
     // A disk that lied when the power failed, or an older copy of the data directory. A later
     // leader may have replaced entries, too; this one is about to hear of it.
@@ -132,6 +132,7 @@ void Core::Impl::on(PeerAlive event) {
   if (Progress* peer = find_progress(event.peer)) {
     peer->last_active = now;
     peer->inflight_since = now;  // what it was sent is on its way, and not lost
+    if (peer->snapshot.chunk) peer->snapshot.since = now;
   } else if (role() == Role::kFollower && event.peer == leader) {
     if (uncommitted_since) uncommitted_since = now;  // that it is committed waits behind, too
     postpone_election();

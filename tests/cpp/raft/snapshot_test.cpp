@@ -242,6 +242,109 @@ TEST(RaftSnapshot, AFollowerThatIsSentASnapshotKeepsToItsLeader) {
   EXPECT_EQ(std::ranges::count(cluster.at(3).trace, Trace::Kind::kPreCandidate, &Trace::kind), 0);
 }
 
+// Node 1 leads, hears only node 3, and has asked for the first chunk of a snapshot for it.
+Cluster cluster_that_waits_for_a_snapshot() {
+  Cluster cluster = cluster_with_a_gap();
+  cluster.at(1).hold_snapshots = true;
+  cluster.heal_all();
+  cluster.advance(250ms);
+  cluster.cut(1, 2);
+  return cluster;
+}
+
+// Until node 1 leads no more, or for three seconds.
+void fail_to_read_snapshots(Cluster& cluster) {
+  for (int i = 0; i < 300 && cluster.core(1).role() == Role::kLeader; ++i) {
+    if (!cluster.at(1).snapshot_reads.empty()) {
+      cluster.at(1).snapshot_reads.clear();
+      static_cast<void>(cluster.step(1, SnapshotUnavailable{node_id(3)}));
+    }
+    cluster.advance(10ms);
+  }
+}
+
+TEST(RaftSnapshot, ALeaderWhoseQuorumNeedsASnapshotThatFailsGivesWay) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  fail_to_read_snapshots(cluster);
+  ASSERT_NE(cluster.core(1).role(), Role::kLeader);
+  cluster.isolate(1);
+  ASSERT_EQ(cluster.wait_for_leader(), 2U);
+  cluster.write(2, "e");
+  EXPECT_EQ(cluster.applied(3), "a b c d e");
+}
+
+TEST(RaftSnapshot, ALeaderWhoseChunksAreLostGivesWay) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  static_cast<void>(
+      cluster.step(1, SnapshotChunk{node_id(3), cluster.at(1).disk.checkpoint.last,
+                                    cluster.configuration(), 0, Slice::copy_of("part"), false}));
+  const auto is_chunk = [](const Message& message) {
+    return std::holds_alternative<InstallSnapshot>(message.body);
+  };
+  int lost = 0;
+  for (int i = 0; i < 300 && cluster.core(1).role() == Role::kLeader; ++i) {
+    if (std::ranges::any_of(cluster.network(), is_chunk)) {
+      cluster.drop(1, 3);
+      ++lost;
+    }
+    cluster.settle();
+    cluster.drift(10ms);
+  }
+  EXPECT_NE(cluster.core(1).role(), Role::kLeader);
+  EXPECT_GE(lost, 3);
+}
+
+TEST(RaftSnapshot, ALeaderStaysWhenItsQuorumDoesWithoutTheSnapshot) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  cluster.heal_all();
+  fail_to_read_snapshots(cluster);
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+}
+
+TEST(RaftSnapshot, ALeaderStaysForADamagedFollower) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  static_cast<void>(cluster.step(1, PeerConnected{.peer = node_id(3), .log_lost = true}));
+  fail_to_read_snapshots(cluster);
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+}
+
+TEST(RaftSnapshot, ALeaderStaysForAFollowerThatStoresSlowly) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  const Term term = cluster.core(1).term();
+  cluster.at(1).hold_snapshots = false;
+  cluster.at(3).hold_snapshots = true;
+  cluster.advance(5s);
+  ASSERT_FALSE(cluster.at(3).snapshot_stores.empty());
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+  EXPECT_EQ(cluster.core(1).term(), term);
+}
+
+TEST(RaftSnapshot, ALateAnswerDoesNotTakeTheTransferBack) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  const EntryId last = cluster.at(1).disk.checkpoint.last;
+  const auto send = [&](std::uint64_t offset) {
+    static_cast<void>(cluster.step(1, SnapshotChunk{node_id(3), last, cluster.configuration(),
+                                                    offset, Slice::copy_of("part"), false}));
+    cluster.drop(1, 3);
+  };
+  const auto answer = [&](std::uint64_t next_offset) {
+    cluster.at(1).snapshot_reads.clear();
+    static_cast<void>(
+        cluster.step(1, Receive{{node_id(3), node_id(1), cluster.core(1).term(),
+                                 SnapshotReply{.last = last, .next_offset = next_offset}}}));
+  };
+  for (const std::uint64_t offset : {0U, 4U}) {
+    send(offset);
+    answer(offset + 4);
+  }
+  send(8);
+  answer(4);
+  EXPECT_TRUE(cluster.at(1).snapshot_reads.empty());
+  // It is believed when the chunk has been sent again.
+  cluster.advance(400ms);
+  EXPECT_FALSE(cluster.at(1).snapshot_reads.empty());
+}
+
 // What is committed here already is answered, not stored: the state machine never goes back.
 TEST(RaftSnapshot, ASnapshotOfWhatIsCommittedIsAnsweredAndNotStored) {
   Cluster cluster({});
