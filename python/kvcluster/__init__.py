@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 
 from kvcluster.aio import AsyncClient
 from kvcluster.batch import Batch
-from kvcluster.binaries import how_to_get_native_parts
 from kvcluster.client import Client
 from kvcluster.errors import (
     CommandError,
@@ -85,11 +84,6 @@ def __getattr__(name: str) -> object:
     """`Node` on its first use, so that a source tree without a build has its clients."""
     if name != "Node":
         raise AttributeError(f"module 'kvcluster' has no attribute {name!r}")
-    try:
-        from kvcluster.node import Node
-    except ImportError as error:
-        raise ImportError(
-            f"kvcluster.Node needs the native module, which is not here ({error}): "
-            f"{how_to_get_native_parts()}"
-        ) from error
+    from kvcluster.node import Node
+
     return Node

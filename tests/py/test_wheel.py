@@ -169,7 +169,7 @@ def test_it_asks_for_nothing_that_a_bare_linux_lacks(wheel: Path) -> None:
     files = native_files(wheel)
     own = {Path(name).name for name in files}
     assert own >= PROGRAMS
-    assert any(name.startswith("kvcluster/_core.") for name in files)
+    assert any(name.startswith("kvcluster/_core.") and name.endswith(".so") for name in files)
     wanted = {library for needed in files.values() for library in needed}
     assert wanted - own - EVERYWHERE == set()
 

@@ -59,7 +59,7 @@ def main() -> None:
         from kvcluster.cli.app import app
 
         app()
-    except (KvError, ValueError, OSError) as error:
+    except (KvError, ValueError, OSError, ImportError) as error:
         print(f"kvcluster: {sentence_of(error)}", file=sys.stderr)
         sys.exit(exit_code_of(error))
     except KeyboardInterrupt:

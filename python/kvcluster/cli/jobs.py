@@ -11,7 +11,6 @@ import typer
 
 from kvcluster.cli import Exit, show
 from kvcluster.demo.jobs.ledger import Tally
-from kvcluster.demo.jobs.picture import plot_jobs
 from kvcluster.demo.jobs.run import Workload, load_libraries, run_jobs
 from kvcluster.demo.jobs.stores import cluster_store, redis_program, redis_store
 from kvcluster.demo.script import new_evidence_directory
@@ -46,7 +45,10 @@ def jobs(
 
     Ends with PASS, or with FAIL and exit code 1, by the counts of the first cluster that it runs.
     """
-    load_libraries()  # before any node is started
+    # Both before any node is started. Pictures need the native module.
+    from kvcluster.demo.jobs.picture import plot_jobs
+
+    load_libraries()
     folder = evidence or new_evidence_directory("jobs")
     stores = {
         name: cluster_store(folder / name, return_pops=returns)
