@@ -41,7 +41,7 @@ struct KnownPeer {
   NodeId id;
   std::uint32_t priority = 0;
   std::uint64_t run = 0;  // of the process that was connected last
-  bool log_lost = false;  // when it connected
+  bool log_lost = false;  // when it connected, and until it has caught up
 };
 
 struct Vote {
@@ -278,7 +278,7 @@ struct Core::Impl {
   void tick_leader();
   [[nodiscard]] bool recently_active(const Progress& peer) const;
   [[nodiscard]] bool has_active_quorum() const;
-  [[nodiscard]] bool waits_for_a_failing_snapshot() const;
+  [[nodiscard]] bool waits_for_a_failing_snapshot();
   void watch_health(Progress& peer);
   void start_transfer(NodeId to);
   void stop_transfer();

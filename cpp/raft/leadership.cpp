@@ -100,18 +100,31 @@ bool Core::Impl::has_active_quorum() const {
 }
 
 // Nothing is committed before that snapshot is installed, and a voter out of this leader's reach
-// may send it better. If there is none this node is elected again, and the transfer goes on. A
-// damaged follower may be unable to vote, so for its sake the lead is kept.
-bool Core::Impl::waits_for_a_failing_snapshot() const {
-  return !reached_by_quorum([this](NodeId voter) {
-    if (voter == config.self) return true;
-    const Progress& peer = *find_progress(voter);
-    if (!recently_active(peer)) return false;
+// may send it better. To step down costs the reads until then, so the lead is kept where another
+// sender would not help: the follower refuses the snapshot, is damaged and may be unable to vote,
+// or there is no quorum without this node.
+bool Core::Impl::waits_for_a_failing_snapshot() {
+  const auto has_quorum_of = [this](const auto& counts) {
+    return reached_by_quorum([&](NodeId voter) {
+      if (voter == config.self) return true;
+      const Progress& peer = *find_progress(voter);
+      return recently_active(peer) && counts(peer);
+    });
+  };
+  const auto takes_entries = [](const Progress& peer) {
+    return peer.state != Progress::State::kSnapshot;
+  };
+  if (has_quorum_of(takes_entries)) {
+    for (Progress& peer : lead().progress) peer.snapshot_setbacks = 0;
+    return false;
+  }
+  const auto is_worth_the_wait = [this](const Progress& peer) {
+    const auto known = std::ranges::find(known_peers, peer.id, &KnownPeer::id);
     return peer.snapshot_setbacks < kMaxSnapshotSetbacks ||
-           std::ranges::any_of(
-               known_peers,
-               [voter](const KnownPeer& known) { return known.id == voter && known.log_lost; });
-  });
+           (known != known_peers.end() && known->log_lost);
+  };
+  return !has_quorum_of(is_worth_the_wait) &&
+         reached_by_quorum([this](NodeId voter) { return voter != config.self; });
 }
 
 void Core::Impl::watch_health(Progress& peer) {

@@ -20,7 +20,7 @@ struct SnapshotTransfer {
   std::optional<InstallSnapshot> chunk;  // sent and not yet answered; empty: being read
   Instant since{};                       // of the last request or send
   bool unavailable = false;              // could not be read; tried again later
-  bool arrived = false;                  // the follower has answered the last send
+  bool arrived = false;                  // as far as is known, the last send was not lost
   bool repeated = false;                 // the chunk was sent more than once
 };
 
@@ -58,7 +58,7 @@ struct Progress {
   bool caught_up = false;                // told in the trace once
   std::optional<Instant> healthy_since;  // replicating and caught up, without a break
   SnapshotTransfer snapshot;
-  unsigned snapshot_setbacks = 0;  // chunks that were lost, and times that it began anew
+  unsigned snapshot_setbacks = 0;  // chunks that were lost or unreadable while a quorum needed it
   // The newest snapshot that it was sent ends here; empty once it has caught up. The log after it
   // is kept for so long.
   std::optional<Index> snapshot_sent;

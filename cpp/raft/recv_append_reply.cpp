@@ -49,6 +49,7 @@ void Core::Impl::note_caught_up(Progress& peer) {
   if (peer.caught_up || peer.state != Progress::State::kReplicate) return;
   if (peer.match_index < commit_index || peer.match_index < lead().first_own_index) return;
   peer.caught_up = true;
+  for (KnownPeer& known : known_peers) known.log_lost = known.log_lost && known.id != peer.id;
   release_log(peer);
   trace(Trace::Kind::kFollowerCaughtUp, peer.id, peer.match_index.value());
 }

@@ -22,11 +22,9 @@ void Core::Impl::receive(NodeId from, const InstallSnapshot& request) {
     answer(from, reply, request.last.index);
     return;
   }
-  const bool same = receiving && receiving->last == request.last;
-  if (!same) {
-    if (receiving && receiving->storing) return;  // one at a time; the leader sends it again
-    if (request.offset == 0) receiving.emplace().last = request.last;
-  }
+  // One at a time; the leader sends it again.
+  const bool begins = !receiving || (receiving->last != request.last && !receiving->storing);
+  if (begins && request.offset == 0) receiving.emplace().last = request.last;
   if (!receiving || receiving->last != request.last || receiving->storing ||
       request.offset != receiving->next_offset) {
     reply.next_offset = receiving && receiving->last == request.last ? receiving->next_offset : 0;

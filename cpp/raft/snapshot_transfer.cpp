@@ -65,12 +65,12 @@ void Core::Impl::on(SnapshotUnavailable event) {
   Progress* peer = find_progress(event.to);
   if (peer == nullptr || peer->state != Progress::State::kSnapshot) return;
   // The one that was begun may be gone in favour of a newer one.
+  ++peer->snapshot_setbacks;
   start_over(*peer);
 }
 
 // With a snapshot that is read anew, an election timeout from now.
 void Core::Impl::start_over(Progress& peer) {
-  ++peer.snapshot_setbacks;
   peer.snapshot = {};
   peer.snapshot.unavailable = true;
   peer.snapshot.since = now;

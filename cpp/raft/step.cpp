@@ -132,7 +132,7 @@ void Core::Impl::on(PeerAlive event) {
   if (Progress* peer = find_progress(event.peer)) {
     peer->last_active = now;
     peer->inflight_since = now;  // what it was sent is on its way, and not lost
-    if (peer->snapshot.chunk) peer->snapshot.since = now;
+    peer->snapshot.arrived = true;
   } else if (role() == Role::kFollower && event.peer == leader) {
     if (uncommitted_since) uncommitted_since = now;  // that it is committed waits behind, too
     postpone_election();

@@ -301,6 +301,37 @@ TEST(RaftSnapshot, ALeaderStaysWhenItsQuorumDoesWithoutTheSnapshot) {
   EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
 }
 
+TEST(RaftSnapshot, FailuresThatNoQuorumWaitedForAreForgotten) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  cluster.heal_all();
+  fail_to_read_snapshots(cluster);
+  const Term term = cluster.core(1).term();
+  cluster.cut(1, 2);
+  cluster.advance(2s);
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+  EXPECT_EQ(cluster.core(1).term(), term);
+}
+
+// As one does whose disk has no room for it.
+TEST(RaftSnapshot, ALeaderGoesOnWithReadsWhileItsFollowerRefusesTheSnapshot) {
+  Cluster cluster = cluster_that_waits_for_a_snapshot();
+  cluster.at(1).hold_snapshots = false;
+  cluster.at(3).hold_snapshots = true;
+  int refusals = 0;
+  for (int i = 0; i < 300; ++i) {
+    cluster.advance(10ms);
+    if (cluster.at(3).snapshot_stores.empty()) continue;
+    const EntryId last = cluster.at(3).snapshot_stores.front().last;
+    cluster.at(3).snapshot_stores.clear();
+    static_cast<void>(cluster.step(3, SnapshotStored{.last = last, .refused = true}));
+    ++refusals;
+  }
+  EXPECT_GT(refusals, 3);
+  const std::uint64_t read = cluster.read(1);
+  cluster.settle();
+  EXPECT_TRUE(cluster.reads[read]);
+}
+
 TEST(RaftSnapshot, ALeaderStaysForADamagedFollower) {
   Cluster cluster = cluster_that_waits_for_a_snapshot();
   static_cast<void>(cluster.step(1, PeerConnected{.peer = node_id(3), .log_lost = true}));
