@@ -76,7 +76,8 @@ void* allocate(void* user, void* block, std::size_t old_bytes, std::size_t bytes
 
 void count_instructions(lua_State* lua, lua_Debug* /*where*/) {
   ScriptContext& context = ScriptContext::of(lua);
-  const auto steps = context.is_metered() ? kHookInterval : context.work.steps_of(kHookInterval);
+  const auto steps = context.is_metered() ? context.work.metered_steps_of(kHookInterval)
+                                          : context.work.steps_of(kHookInterval);
   if (context.work.spend(steps)) return;
   lua_sethook(lua, count_instructions, LUA_MASKCOUNT, 1);  // whoever caught it gets it again
   stop_script(lua);

@@ -106,6 +106,7 @@ void append_json(lua_State* lua, int index, int depth, Bytes& out) {
     luaL_error(lua, "Cannot serialise, excessive depth (%d)", depth + 1);
   }
   luaL_checkstack(lua, 4, "JSON");
+  ScriptContext::of(lua).work.saw_depth(static_cast<std::size_t>(depth));
   const TableShape shape = shape_of(lua, index);
   if (!shape.is_array || shape.last == 0) return append_json_object(lua, index, depth + 1, out);
   constexpr std::uint64_t kFewItems = 10;
@@ -170,6 +171,7 @@ class TableMaker {
       luaL_error(lua_, "Found too many nested data structures (%d)", max_depth + 1);
     }
     luaL_checkstack(lua_, 4, "JSON");
+    spend_from_level_four(lua_, 10);
     lua_createtable(lua_, 0, 0);
     places_.push_back(place);
     return true;

@@ -73,6 +73,9 @@ struct Thread {
   const Value* top;
   const Value* base;
   const Strings* strings;
+  const void* stacks[6];
+  int sizes[2];
+  std::uint16_t nested_calls;  // in C; the compiler counts its recursion here, too
 };
 
 // One that is being compiled.
@@ -80,7 +83,9 @@ struct Function {
   const void* code[2];
   const Function* enclosing;
   const void* parser[3];
-  int counts[6];
+  int jumps[3];
+  int slots;  // of its stack frame that are in use
+  int counts[2];
   std::int16_t declared_locals;
   std::uint8_t locals;  // in scope
 };
@@ -89,6 +94,7 @@ struct Lexer {
   int place[3];
   std::uint64_t tokens[4];
   const Function* function;
+  const Thread* thread;
 };
 
 }  // namespace kvcluster::kv::lua_layout

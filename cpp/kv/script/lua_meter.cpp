@@ -142,6 +142,22 @@ std::uint64_t steps_to_compare(BytesView one, BytesView other) {
   return 1 + at / ScriptWork::kBytesOfAStep;
 }
 
+// The C library prints a number slowly. Whatever may be one counts as if it had been printed.
+std::uint64_t steps_to_have_printed(BytesView text) {
+  constexpr std::size_t kLongestNumber = 21;
+  constexpr std::uint64_t kStepsOfADigit = 2;
+  constexpr std::uint64_t kStepsOfAnExponent = 30;
+  const bool may_be_number = !text.empty() && text.size() <= kLongestNumber &&
+                             (text[0] == '-' || (text[0] >= '0' && text[0] <= '9'));
+  if (!may_be_number) return 0;
+  return kStepsOfADigit * text.size() + (text.contains('e') ? kStepsOfAnExponent : 0);
+}
+
+// A call clears its frame, three slots in the time that it takes to set a variable.
+void look_at_frame(const Function& function) {
+  if (metered != nullptr) metered->saw_width(static_cast<std::size_t>(function.slots) / 3);
+}
+
 std::uint64_t steps_to_pass(const Thread& thread, const Value* first) {
   return first < thread.top ? static_cast<std::uint64_t>(thread.top - first) / kValuesOfAStep : 0;
 }
@@ -237,7 +253,7 @@ KV_IN_PLACE_OF("_Z12luaS_newlstrP9lua_StatePKcm", const String*, intern, Thread*
     ++links;
     if (at != made && at->length == size) count(steps_to_compare(at->text(), made->text()));
   }
-  count(kStepsOfAString + links / kLinksOfAStep);
+  count(kStepsOfAString + links / kLinksOfAStep + steps_to_have_printed(made->text()));
   return made;
 }
 
@@ -290,6 +306,25 @@ KV_IN_PLACE_OF("_Z12luaD_poscallP9lua_StateP10lua_TValue", int, return_from, Thr
   return real_return_from(thread, first);
 }
 
+// From C, or for a metamethod.
+KV_IN_PLACE_OF("_Z9luaD_callP9lua_StateP10lua_TValuei", void, call_nested, Thread* thread,
+               Value* function, int results) {
+  if (metered != nullptr) metered->saw_depth(thread->nested_calls);
+  real_call_nested(thread, function, results);
+}
+
+// Every error.
+KV_IN_PLACE_OF("__cxa_throw", void, unwind, void* error, void* type, void (*destroy)(void*)) {
+  if (metered != nullptr) count(metered->steps_of_unwinding());
+  real_unwind(error, type, destroy);
+}
+
+// It walks back through so many calls.
+KV_IN_PLACE_OF("lua_getstack", int, find_caller, Thread* thread, int level, void* found) {
+  count(static_cast<std::uint64_t>(std::clamp(level, 0, LUAI_MAXCALLS)) / kLinksOfAStep);
+  return real_find_caller(thread, level, found);
+}
+
 // It walks those that were captured above this one.
 KV_IN_PLACE_OF("_Z14luaF_findupvalP9lua_StateP10lua_TValue", void*, capture, Thread* thread,
                Value* local) {
@@ -305,7 +340,21 @@ KV_IN_PLACE_OF("_Z9luaX_nextP8LexState", void, read_token, Lexer* lexer) {
   for (const Function* at = lexer->function; at != nullptr; at = at->enclosing)
     locals += 1U + at->locals;
   count(locals / kValuesOfAStep);
+  if (metered != nullptr) metered->saw_depth(lexer->thread->nested_calls);
+  look_at_frame(*lexer->function);
   real_read_token(lexer);
+}
+
+KV_IN_PLACE_OF("_Z16luaK_reserveregsP9FuncStatei", void, reserve, Function* function, int slots) {
+  real_reserve(function, slots);
+  look_at_frame(*function);
+}
+
+// For `local a, b, c = ...` or `= f()`.
+KV_IN_PLACE_OF("_Z15luaK_setreturnsP9FuncStateP7expdesci", void, take_values, Function* function,
+               void* expression, int values) {
+  if (metered != nullptr && values > 0) metered->saw_width(static_cast<std::size_t>(values));
+  real_take_values(function, expression, values);
 }
 
 // Only print and loadfile use these, and scripts have neither. With the real ones Lua's archive

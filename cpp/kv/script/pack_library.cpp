@@ -90,6 +90,7 @@ void append_packed(lua_State* lua, int index, int depth, Bytes& out) {
   }
   if (type != LUA_TTABLE || depth == kPackDepth) return append_tagged(lua, 0xC0, 0, 0, out);
   luaL_checkstack(lua, 4, "MessagePack");
+  spend_from_level_four(lua, 10);
   const TableShape shape = shape_of(lua, index);
   if (shape.is_array && shape.last == shape.count) {
     append_head(lua, kArrayHeads, shape.count, out);
@@ -128,6 +129,7 @@ class Unpacker {
 
   void push_next(int depth = 0) {
     spend(lua_, 5);
+    ScriptContext::of(lua_).work.saw_depth(static_cast<std::size_t>(depth));
     if (depth > kMaxNesting) luaL_error(lua_, "Bad data format in input.");
     luaL_checkstack(lua_, 4, "MessagePack");
     const auto tag = static_cast<std::uint8_t>(number(1));

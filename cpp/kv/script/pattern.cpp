@@ -58,7 +58,7 @@ std::optional<std::size_t> Pattern::match(std::size_t start) {
 
 Pattern::End Pattern::match(std::size_t at, std::size_t item) {
   if (depth_ == kMostDepth) luaL_error(lua_, "pattern too complex");
-  ++depth_;
+  ScriptContext::of(lua_).work.saw_depth(static_cast<std::size_t>(++depth_));
   const auto leave = [this](End end) {
     --depth_;
     return end;

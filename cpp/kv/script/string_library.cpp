@@ -1,5 +1,7 @@
 // string: Lua's own functions where they take no longer than their result is long; new ones for the
 // others.
+#include <algorithm>
+#include <cmath>
 #include <cstring>
 
 #include "kv/script/context.hpp"
@@ -185,6 +187,13 @@ int count_format(lua_State* lua) {
   for (int place = 1; place <= count; ++place) {
     const std::size_t bytes = lua_type(lua, place) == LUA_TSTRING ? lua_objlen(lua, place) : 0;
     spend(lua, (place == 1 ? 0 : kStepsOfAnArgument) + bytes / 8);
+    // A number far from 1 is printed by arithmetic on hundreds of digits.
+    constexpr int kUsualExponent = 64;
+    int exponent = 0;
+    if (const double number = lua_tonumber(lua, place); std::isfinite(number)) {
+      std::frexp(number, &exponent);
+    }
+    spend(lua, static_cast<std::uint64_t>(std::max(std::abs(exponent) - kUsualExponent, 0)));
   }
   return call_counted(lua);
 }

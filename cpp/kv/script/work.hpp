@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 
 #include "base/bytes.hpp"
 
@@ -83,6 +84,21 @@ class ScriptWork {
   void saw_code(std::size_t bytes) { longest_code_ = std::max(longest_code_, bytes); }
   [[nodiscard]] std::size_t longest_code() const { return longest_code_; }
 
+  // One instruction gives values to so many variables at once. Nobody is told when it runs, so all
+  // count as more.
+  void saw_width(std::size_t variables) { widest_ = std::max(widest_, variables); }
+  [[nodiscard]] std::uint64_t metered_steps_of(std::uint64_t instructions) const {
+    return instructions * (1 + widest_ / kVariablesOfAStep);
+  }
+  // So many calls in C are inside each other. An error is an exception of C++, which takes
+  // microseconds to leave each; it is charged with the most since the error before.
+  void saw_depth(std::size_t calls) { deepest_ = std::max(deepest_, calls); }
+  [[nodiscard]] std::uint64_t steps_of_unwinding() {
+    constexpr std::size_t kUsualDepth = 4;
+    constexpr std::uint64_t kStepsOfACall = 300;
+    return kStepsOfACall * (1 + std::max(std::exchange(deepest_, 0), kUsualDepth) - kUsualDepth);
+  }
+
   void saw_block(std::size_t bytes) { largest_block_ = std::max(largest_block_, bytes); }
 
   // A traversal of a table begins, or goes on elsewhere than it was: it may have to pass over all
@@ -96,6 +112,7 @@ class ScriptWork {
  private:
   static constexpr std::size_t kLongBytes = 1024;
   static constexpr std::size_t kManyValues = 64;
+  static constexpr std::size_t kVariablesOfAStep = 20;
   static constexpr BytesView kOfNumbers = " \t\n\v\f\r+-.0123456789";
 
   std::uint64_t left_;
@@ -107,6 +124,8 @@ class ScriptWork {
   std::uint64_t jumps_ = 0;
   std::uint64_t longest_chain_ = 0;
   std::size_t longest_code_ = 0;
+  std::size_t widest_ = 0;
+  std::size_t deepest_ = 0;
 };
 
 }  // namespace kvcluster::kv

@@ -121,7 +121,8 @@ class Claim {
   Reply by_ids() {
     if (!may_change(writing_.budget, kItemsOfAClaim * options_.ids.size())) return too_many_items();
     for (const StreamId id : options_.ids) {
-      if (!writing_.budget.take(message_reply_bytes(shown_fields(id)))) return reply_too_large();
+      const std::size_t bytes = message_reply_bytes(shown_fields(id), writing_.budget);
+      if (!writing_.budget.take(bytes)) return reply_too_large();
     }
     if (options_.last_delivered > group_.position().last_delivered) {
       group_.move_to({.last_delivered = options_.last_delivered, .read = group_.position().read});

@@ -84,7 +84,8 @@ Reply describe_stream(const Reading& reading, const Request& /*request*/, const 
     Reply message = Reply::nil();
     if (stream.size() == 0) return message;
     stream.visit({.first = rank, .count = 1}, [&](StreamId id, BytesView fields) {
-      if (reading.budget.take(message_reply_bytes(fields))) message = message_reply(id, fields);
+      const std::size_t bytes = message_reply_bytes(fields, reading.budget);
+      if (reading.budget.take(bytes)) message = message_reply(id, fields);
       return false;
     });
     return message;

@@ -20,10 +20,12 @@ Reply message_reply(StreamId id, BytesView fields) {
   return Reply::array(std::move(parts));
 }
 
-std::size_t message_reply_bytes(BytesView fields) {
+std::size_t message_reply_bytes(BytesView fields, ReplyBudget& budget) {
   constexpr std::size_t kOverheadOfAnItem = 32;
+  if (fields.size() > ReplyBudget::kBytesOfARecord && !budget.look(0)) return SIZE_MAX;
   std::size_t items = 2;
   for (Decoder in(fields); in.ok() && in.remaining() > 0; ++items) in.bytes();
+  budget.spend(items / ReplyBudget::kStepsOfARecord);
   return fields.size() + items * kOverheadOfAnItem;
 }
 
@@ -31,7 +33,7 @@ Reply messages_reply(const Stream& stream, Part ranks, ReplyBudget& budget) {
   std::vector<Reply> messages;
   bool fits = true;
   stream.visit(ranks, [&](StreamId id, BytesView fields) {
-    fits = budget.look() && budget.take(message_reply_bytes(fields));
+    fits = budget.look() && budget.take(message_reply_bytes(fields, budget));
     if (fits) messages.push_back(message_reply(id, fields));
     return fits;
   });
@@ -39,7 +41,7 @@ Reply messages_reply(const Stream& stream, Part ranks, ReplyBudget& budget) {
 }
 
 bool MessagePage::take(BytesView fields) {
-  const std::size_t bytes = message_reply_bytes(fields);
+  const std::size_t bytes = message_reply_bytes(fields, budget_);
   const bool has_room = room_.take(bytes) || empty_;
   full_ = !has_room || !budget_.look(work_each_) || !budget_.take(bytes);
   if (!full_) empty_ = false;

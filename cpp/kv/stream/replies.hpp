@@ -14,8 +14,9 @@ namespace kvcluster::kv {
 }
 // [id, [field, value...]]. Without fields, which stands for a deleted message: [id, nil].
 [[nodiscard]] Reply message_reply(StreamId id, BytesView fields);
-// What message_reply() takes from a ReplyBudget.
-[[nodiscard]] std::size_t message_reply_bytes(BytesView fields);
+// What message_reply() takes from a ReplyBudget. Counting the fields is work, too: where the budget
+// has none left for a long message, it is more than any reply holds.
+[[nodiscard]] std::size_t message_reply_bytes(BytesView fields, ReplyBudget& budget);
 // An array of all these messages, or an error when the budget is too small for them.
 [[nodiscard]] Reply messages_reply(const Stream& stream, Part ranks, ReplyBudget& budget);
 

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "kv/machine_fixture.hpp"
+#include "kv/operation.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -115,6 +116,59 @@ TEST_F(ScriptMeter, CountsLongStringsThatAreOnlyLookedAt) {
         "while true do pcall(string.format, s .. '%y') end"}) {
     expect_cut_off(std::string("local s = ('x'):rep(4096):rep(1024) ") + loop);
   }
+}
+
+// The first replies use up the room for replies; the others are measured and refused.
+TEST_F(ScriptMeter, CountsTheFieldsOfAMessageThatIsRefused) {
+  Words add(99'999, "f");
+  add[0] = "XADD";
+  add[1] = "s";
+  add[2] = "1-1";
+  ASSERT_EQ(machine.run(add), "\"1-1\"");
+  machine.run({"XGROUP", "CREATE", "s", "g", "0"});
+  machine.run({"XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"});
+  for (const Words& read :
+       {Words{"XRANGE", "s", "-", "+"}, Words{"XREAD", "STREAMS", "s", "0"},
+        Words{"XINFO", "STREAM", "s"}, Words{"XCLAIM", "s", "g", "c", "0", "1-1"}}) {
+    const std::uint64_t before = machine.state.work();
+    machine.run(read);
+    EXPECT_GE(machine.state.work() - before, 100'000U) << read[0];
+  }
+  const std::uint64_t before = machine.state.work();
+  machine.run_transaction(std::vector<Words>(5000, {"XINFO", "STREAM", "s"}));
+  EXPECT_GE(machine.state.work() - before, 100 * ReplyBudget::kRecords);
+}
+
+// Each turn of these loops takes about a third of a millisecond.
+TEST_F(ScriptMeter, CountsTheCallsThatAnErrorLeaves) {
+  for (const char* failing :
+       {"local t = {} setmetatable(t, {__index = function(_, k) return t[k] end}) return t.x",
+        "assert(xpcall(error, function() error() end))",
+        "assert(loadstring('return ' .. ('('):rep(300)))", "local t = {} t[1] = t cjson.encode(t)",
+        "cmsgpack.unpack(('\\145'):rep(200))", "string.find(('a'):rep(300), ('a?'):rep(300))"}) {
+    const std::string loop = fmt::format("local function f() {} end for i = 1, ", failing);
+    EXPECT_EQ(machine.run({"EVAL", loop + "3 do pcall(f) end return 1", "0"}), "1") << failing;
+    expect_cut_off(loop + "200 do pcall(f) end");
+  }
+  EXPECT_EQ(machine.run({"EVAL", "for i = 1, 3000 do pcall(error) end return 1", "0"}), "1");
+}
+
+TEST_F(ScriptMeter, CountsTheWayBackToACaller) {
+  expect_cut_off(
+      "local function f(n) if n > 0 then f(n - 1) else "
+      "for i = 1, 2000 do pcall(error, 'x', 15000) end end end f(15000)");
+}
+
+TEST_F(ScriptMeter, CountsInstructionsThatSetManyVariables) {
+  expect_cut_off("for i = 1, 5e5 do " + locals(190) + "= ... end");
+  expect_cut_off("local function f() do return end " + locals(190) +
+                 "end for i = 1, 7e5 do f() end");
+}
+
+TEST_F(ScriptMeter, CountsNumbersThatAreSlowToPrint) {
+  expect_cut_off("for i = 1, 1e4 do string.format('%f', 1e308) end");
+  expect_cut_off("for i = 1, 1e4 do string.format('%f', '1e308') end");
+  expect_cut_off("local x = 1e300 / 3 for i = 1, 1e5 do local text = x .. x end");
 }
 
 TEST_F(ScriptMeter, CountsSlowArithmetic) {
