@@ -19,6 +19,7 @@ from kvcluster.directory import Address, Sessions, directory_of, parse_address
 from kvcluster.dumps import Dumps
 from kvcluster.errors import CommandError, Unavailable, raise_first
 from kvcluster.functions import Functions
+from kvcluster.keys import Keys
 from kvcluster.pool import Pool
 from kvcluster.queues import Queues
 from kvcluster.replies import (
@@ -41,7 +42,7 @@ from kvcluster.watch import AsyncWatch, Pursuit
 T = TypeVar("T")
 
 
-class AsyncClient(Collections, Databases, Dumps, Functions, Queues):
+class AsyncClient(Collections, Databases, Dumps, Functions, Keys, Queues):
     """`Client` for asyncio: the same calls, the same promises, awaited. Tasks may share one, and so
     may event loops that run one after another.
 

@@ -11,11 +11,12 @@ from kvcluster.commands import Command
 from kvcluster.databases import Databases
 from kvcluster.dumps import Dumps
 from kvcluster.functions import Functions
+from kvcluster.keys import Keys
 from kvcluster.queues import Queues
 from kvcluster.replies import Key, Value
 
 
-class Batch(Collections, Databases, Dumps, Functions, Queues):
+class Batch(Collections, Databases, Dumps, Functions, Keys, Queues):
     """A list of commands in the making. Each method appends one and returns the batch itself.
 
     As a **pipeline** it saves round trips and promises nothing else: each command stands for

@@ -17,6 +17,13 @@ _TIMEOUT_POSITIONS = {
 _STREAM_OPTION_WORDS = {"GROUP": 3, "COUNT": 2, "NOACK": 1}
 
 
+def timeout_word(timeout: float) -> str:
+    """The timeout of a blocking pop, in seconds, as the command takes it."""
+    if not timeout > 0:
+        raise ValueError(f"a timeout is above 0 seconds, or math.inf, not {timeout}")
+    return "0" if math.isinf(timeout) else f"{max(timeout, 0.001):.3f}"
+
+
 def wait_seconds(words: Sequence[str | bytes]) -> float:
     """`math.inf` for no limit; 0 if the command does not block, or is malformed."""
     name = text(words[0]).upper()

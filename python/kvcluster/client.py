@@ -19,6 +19,7 @@ from kvcluster.directory import Address, Sessions, directory_of, parse_address
 from kvcluster.dumps import Dumps
 from kvcluster.errors import CommandError, Unavailable, raise_first
 from kvcluster.functions import Functions
+from kvcluster.keys import Keys
 from kvcluster.pool import Pool
 from kvcluster.queues import Queues
 from kvcluster.replies import (
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class Client(Collections, Databases, Dumps, Functions, Queues):
+class Client(Collections, Databases, Dumps, Functions, Keys, Queues):
     """Talks to a cluster: finds the leader, follows it over elections, applies each write once.
 
     A write goes out inside a session of this client, so that it is sent again after a lost

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import math
 
-from kvcluster.collections.lists import End
+from kvcluster.blocking import timeout_word
+from kvcluster.collections.lists import End, key_and_elements
+from kvcluster.collections.overloaded import Scored
+from kvcluster.collections.sorted_sets import Extreme, key_and_members
 from kvcluster.commands import Command, blocking, done, optional_bytes, writing
 from kvcluster.replies import Key, Reply, Value
 from kvcluster.shared_method import shared_method
@@ -25,12 +28,12 @@ class Queues:
     @shared_method
     def blpop(self, *keys: Key, timeout: float = math.inf) -> Command[tuple[bytes, bytes] | None]:
         """Takes the first element of a list; the key and the element."""
-        return blocking(writing(_element, "BLPOP", *keys, _seconds(timeout)))
+        return blocking(writing(_element, "BLPOP", *keys, timeout_word(timeout)))
 
     @shared_method
     def brpop(self, *keys: Key, timeout: float = math.inf) -> Command[tuple[bytes, bytes] | None]:
         """Takes the last element of a list; the key and the element."""
-        return blocking(writing(_element, "BRPOP", *keys, _seconds(timeout)))
+        return blocking(writing(_element, "BRPOP", *keys, timeout_word(timeout)))
 
     @shared_method
     def blmove(
@@ -43,7 +46,7 @@ class Queues:
         timeout: float = math.inf,
     ) -> Command[bytes | None]:
         """As `lmove`, but waits for an element."""
-        words = source, target, from_end, to_end, _seconds(timeout)
+        words = source, target, from_end, to_end, timeout_word(timeout)
         return blocking(writing(optional_bytes, "BLMOVE", *words))
 
     @shared_method
@@ -51,25 +54,35 @@ class Queues:
         self, *keys: Key, timeout: float = math.inf
     ) -> Command[tuple[bytes, bytes, float] | None]:
         """Takes the member with the lowest score; the key, the member and its score."""
-        return blocking(writing(_member, "BZPOPMIN", *keys, _seconds(timeout)))
+        return blocking(writing(_member, "BZPOPMIN", *keys, timeout_word(timeout)))
 
     @shared_method
     def bzpopmax(
         self, *keys: Key, timeout: float = math.inf
     ) -> Command[tuple[bytes, bytes, float] | None]:
         """Takes the member with the highest score; the key, the member and its score."""
-        return blocking(writing(_member, "BZPOPMAX", *keys, _seconds(timeout)))
+        return blocking(writing(_member, "BZPOPMAX", *keys, timeout_word(timeout)))
+
+    @shared_method
+    def blmpop(
+        self, *keys: Key, end: End = "LEFT", count: int = 1, timeout: float = math.inf
+    ) -> Command[tuple[bytes, list[bytes]] | None]:
+        """As `lmpop`, but waits for an element."""
+        words = timeout_word(timeout), len(keys), *keys, end, "COUNT", count
+        return blocking(writing(key_and_elements, "BLMPOP", *words))
+
+    @shared_method
+    def bzmpop(
+        self, *keys: Key, end: Extreme = "MIN", count: int = 1, timeout: float = math.inf
+    ) -> Command[tuple[bytes, list[Scored]] | None]:
+        """As `zmpop`, but waits for a member."""
+        words = timeout_word(timeout), len(keys), *keys, end, "COUNT", count
+        return blocking(writing(key_and_members, "BZMPOP", *words))
 
     @shared_method
     def publish(self, channel: Key, message: Value) -> Command[None]:
         """Sends a message, once, to the subscribers of a channel on all nodes."""
         return writing(done, "PUBLISH", channel, message)
-
-
-def _seconds(timeout: float) -> str:
-    if not timeout > 0:
-        raise ValueError(f"a timeout is above 0 seconds, or math.inf, not {timeout}")
-    return "0" if math.isinf(timeout) else f"{max(timeout, 0.001):.3f}"
 
 
 def _element(reply: Reply) -> tuple[bytes, bytes] | None:

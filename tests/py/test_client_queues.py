@@ -75,6 +75,18 @@ def test_pops_give_typed_values(calm_cluster: LocalCluster) -> None:
             client.blpop("l", timeout=0)
 
 
+def test_several_elements_are_popped_at_once(calm_cluster: LocalCluster) -> None:
+    with calm_cluster.client(db=2) as client:
+        client.rpush("l", "a", "b", "c")
+        client.zadd("z", {"low": 1, "middle": 2, "high": 2.5})
+        assert client.blmpop("missing", "l", end="RIGHT", count=2) == (b"l", [b"c", b"b"])
+        assert client.lmpop("l", count=9) == (b"l", [b"a"])
+        assert client.bzmpop("z", end="MAX", count=2) == (b"z", [(b"high", 2.5), (b"middle", 2)])
+        assert client.zmpop("missing", "z") == (b"z", [(b"low", 1)])
+        assert client.lmpop("l") is client.zmpop("z") is None
+        assert client.blmpop("l", timeout=0.01) is client.bzmpop("z", timeout=0.01) is None
+
+
 def test_a_wait_may_exceed_the_timeout_of_the_client(calm_cluster: LocalCluster) -> None:
     with calm_cluster.client(timeout=2) as client:
         assert client.blpop("missing", timeout=2.2) is None

@@ -60,3 +60,54 @@ async def test_asyncio_has_the_same_methods(kv: Client, calm_cluster: LocalClust
     async with AsyncClient(calm_cluster.nodes) as client:
         assert await client.lcs("a", "b") == b"mytext"
         assert await client.transaction(Batch().pfadd("h", "a").pfcount("h")) == [True, 1]
+
+
+def test_results_are_stored(kv: Client) -> None:
+    kv.sadd("odd", 1, 3, 5)
+    kv.sadd("prime", 2, 3, 5)
+    assert kv.sinterstore("out", "odd", "prime") == 2
+    assert kv.sunionstore("out", "odd", "prime") == 4
+    assert kv.sort_store("sorted", "out", reverse=True, count=3) == 3
+    assert kv.lrange("sorted") == [b"5", b"3", b"2"]
+    assert kv.sdiffstore("out", "odd", "prime") == 1
+    assert kv.smembers("out") == {b"1"}
+
+
+def test_sorted_sets_are_combined(kv: Client) -> None:
+    kv.zadd("a", {"x": 1, "y": 2})
+    kv.zadd("b", {"y": 3, "z": 4})
+    assert kv.zunionstore("out", "a", "b", weights=[10, 1]) == 3
+    assert kv.zrange("out", with_scores=True) == [(b"z", 4), (b"x", 10), (b"y", 23)]
+    assert kv.zrangestore("top", "out", 0, 0, reverse=True) == 1
+    assert kv.zrange("top") == [b"y"]
+    assert kv.zinterstore("out", "a", "b", aggregate="MAX") == 1
+    assert kv.zrange("out", with_scores=True) == [(b"y", 3)]
+    assert kv.zdiffstore("out", "a", "b") == 1
+    assert kv.zrange("out") == [b"x"]
+
+
+def test_ranges_are_removed(kv: Client) -> None:
+    kv.zadd("z", dict.fromkeys("abcde", 0))
+    assert kv.zremrangebyrank("z", -1, -1) == 1
+    assert kv.zremrangebylex("z", "(a", "[c") == 2
+    assert kv.zrange("z") == [b"a", b"d"]
+
+
+def test_elements_go_only_into_a_list_that_exists(kv: Client) -> None:
+    assert [kv.lpushx("l", "a"), kv.rpushx("l", "a"), kv.linsert("l", "AFTER", "a", "b")] == [0] * 3
+    kv.rpush("l", "c")
+    assert [kv.lpushx("l", "a"), kv.rpushx("l", "d")] == [2, 3]
+    assert [kv.linsert("l", "BEFORE", "c", "b"), kv.linsert("l", "AFTER", "x", "y")] == [4, -1]
+    assert kv.lrange("l") == [b"a", b"b", b"c", b"d"]
+
+
+def test_keys_are_renamed_and_copied(kv: Client, calm_cluster: LocalCluster) -> None:
+    kv.rpush("old", "a")
+    kv.put("taken", "x")
+    kv.rename("old", "new")
+    assert not kv.renamenx("new", "taken")
+    assert not kv.copy("new", "taken")
+    assert kv.copy("new", "taken", replace=True)
+    assert kv.copy("taken", "there", db=3)
+    with calm_cluster.client(db=3) as other:
+        assert other.lrange("there") == [b"a"]

@@ -19,6 +19,24 @@ def kv(calm_cluster: LocalCluster) -> Iterator[Client]:
         yield client
 
 
+def test_a_consumer_waits_for_a_message(kv: Client, calm_cluster: LocalCluster) -> None:
+    kv.xgroup_create("jobs", "g")
+    assert kv.xreadgroup("g", "ann", {"jobs": ">"}, block=0.01) == {}
+
+    def is_anybody_blocked() -> bool:
+        return any(int(calm_cluster.info(node)["blocked_clients"]) for node in calm_cluster.ids)
+
+    async def wait_and_add() -> dict[bytes, list[StreamEntry]]:
+        async with AsyncClient(nodes=calm_cluster.nodes) as client:
+            waiting = asyncio.ensure_future(client.xreadgroup("g", "bob", {"jobs": ">"}, block=30))
+            while not waiting.done() and not is_anybody_blocked():
+                await asyncio.sleep(0.01)
+            await client.xadd_with_id("jobs", {"n": 1}, "1-1")
+            return await waiting
+
+    assert asyncio.run(wait_and_add()) == {b"jobs": [StreamEntry("1-1", {b"n": b"1"})]}
+
+
 def test_messages_are_found_by_their_ids(kv: Client) -> None:
     ids = [kv.xadd_with_id("log", {"n": n}) for n in range(4)]
     assert abs(int(ids[0].split("-")[0]) / 1000 - time.time()) < 60

@@ -28,6 +28,24 @@ class Lists:
         """Puts elements behind the last one; the new length."""
         return writing(int, "RPUSH", key, *values)
 
+    @shared_method
+    def lpushx(self, key: Key, *values: Value) -> Command[int]:
+        """As `lpush`, but only to a list that exists; 0: there is none."""
+        return writing(int, "LPUSHX", key, *values)
+
+    @shared_method
+    def rpushx(self, key: Key, *values: Value) -> Command[int]:
+        """As `rpush`, but only to a list that exists; 0: there is none."""
+        return writing(int, "RPUSHX", key, *values)
+
+    @shared_method
+    def linsert(
+        self, key: Key, where: Literal["BEFORE", "AFTER"], pivot: Value, value: Value
+    ) -> Command[int]:
+        """Puts an element beside the first one that is equal to `pivot`; the new length. -1: no
+        element is; 0: there is no list."""
+        return writing(int, "LINSERT", key, where, pivot, value)
+
     @one_or_many
     def lpop(self, key: Key, count: int | None = None) -> Command[bytes | list[bytes] | None]:
         """Takes the first element away and gives it, None when there is none. With a `count`: a
@@ -38,6 +56,14 @@ class Lists:
     def rpop(self, key: Key, count: int | None = None) -> Command[bytes | list[bytes] | None]:
         """As `lpop`, from the last element on."""
         return _popping("RPOP", key, count)
+
+    @shared_method
+    def lmpop(
+        self, *keys: Key, end: End = "LEFT", count: int = 1
+    ) -> Command[tuple[bytes, list[bytes]] | None]:
+        """Takes up to `count` elements from the first list that has any; its key and the elements,
+        None when none has."""
+        return writing(key_and_elements, "LMPOP", len(keys), *keys, end, "COUNT", count)
 
     @shared_method
     def lrange(self, key: Key, start: int = 0, end: int = -1) -> Command[list[bytes]]:
@@ -84,6 +110,11 @@ class Lists:
         """Moves an element from one end of a list to one end of another, or the same, list; the
         element, None when there was none."""
         return writing(optional_bytes, "LMOVE", source, target, from_end, to_end)
+
+
+def key_and_elements(reply: Reply) -> tuple[bytes, list[bytes]] | None:
+    """The answer to LMPOP."""
+    return None if reply is None else (bytes(reply[0]), list(reply[1]))
 
 
 def _popping(name: str, key: Key, count: int | None) -> Command[Any]:

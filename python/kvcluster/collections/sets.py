@@ -73,3 +73,18 @@ class Sets:
     def sdiff(self, *keys: Key) -> Command[set[bytes]]:
         """The members of the first set that no other one has."""
         return reading(set, "SDIFF", *keys)
+
+    @shared_method
+    def sinterstore(self, target: Key, *keys: Key) -> Command[int]:
+        """Puts what `sinter` would give in place of what `target` held; how many they are."""
+        return writing(int, "SINTERSTORE", target, *keys)
+
+    @shared_method
+    def sunionstore(self, target: Key, *keys: Key) -> Command[int]:
+        """Puts what `sunion` would give in place of what `target` held; how many they are."""
+        return writing(int, "SUNIONSTORE", target, *keys)
+
+    @shared_method
+    def sdiffstore(self, target: Key, *keys: Key) -> Command[int]:
+        """Puts what `sdiff` would give in place of what `target` held; how many they are."""
+        return writing(int, "SDIFFSTORE", target, *keys)

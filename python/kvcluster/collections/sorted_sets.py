@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal, TypeAlias
 
 from kvcluster.collections.overloaded import Bound, Scored, by_rank, by_score
 from kvcluster.commands import Command, optional_float, optional_int, reading, writing
 from kvcluster.replies import Key, Reply, Value
 from kvcluster.shared_method import shared_method
+
+Aggregate: TypeAlias = Literal["SUM", "MIN", "MAX"]
+Extreme: TypeAlias = Literal["MIN", "MAX"]
 
 
 class SortedSets:
@@ -65,6 +68,27 @@ class SortedSets:
     def zremrangebyscore(self, key: Key, low: Bound, high: Bound) -> Command[int]:
         """Removes the members with scores from `low` to `high`; how many there were."""
         return writing(int, "ZREMRANGEBYSCORE", key, _number(low), _number(high))
+
+    @shared_method
+    def zremrangebyrank(self, key: Key, start: int, end: int) -> Command[int]:
+        """Removes the members of rank `start` to `end`, both included; how many there were."""
+        return writing(int, "ZREMRANGEBYRANK", key, start, end)
+
+    @shared_method
+    def zremrangebylex(self, key: Key, low: Value, high: Value) -> Command[int]:
+        """Removes the members from `low` to `high`, where all have one score; how many there were.
+
+        `"[a"` includes the a, `"(a"` leaves it out, `"-"` and `"+"` leave out nothing.
+        """
+        return writing(int, "ZREMRANGEBYLEX", key, low, high)
+
+    @shared_method
+    def zmpop(
+        self, *keys: Key, end: Extreme = "MIN", count: int = 1
+    ) -> Command[tuple[bytes, list[Scored]] | None]:
+        """Takes up to `count` members from the first sorted set that has any; its key and the
+        members with their scores, None when none has."""
+        return writing(key_and_members, "ZMPOP", len(keys), *keys, end, "COUNT", count)
 
     @shared_method
     def zpopmin(self, key: Key, count: int = 1) -> Command[list[Scored]]:
@@ -144,6 +168,49 @@ class SortedSets:
         if offset or count is not None:
             words += ["LIMIT", offset, -1 if count is None else count]
         return _members(with_scores, "ZRANGE", key, *ends, *words)
+
+    @shared_method
+    def zrangestore(
+        self, target: Key, key: Key, start: int = 0, end: int = -1, *, reverse: bool = False
+    ) -> Command[int]:
+        """Puts the members that `zrange` would give in place of what `target` held; how many."""
+        return writing(int, "ZRANGESTORE", target, key, start, end, *(["REV"] if reverse else []))
+
+    @shared_method
+    def zunionstore(
+        self, target: Key, *keys: Key, weights: Sequence[float] = (), aggregate: Aggregate = "SUM"
+    ) -> Command[int]:
+        """Puts the members that any of the keys has in place of what `target` held; how many.
+
+        Args:
+            weights: one for each key; its scores are multiplied by it.
+            aggregate: makes one score of those that a member has.
+        """
+        return _combining("ZUNIONSTORE", target, keys, weights, aggregate)
+
+    @shared_method
+    def zinterstore(
+        self, target: Key, *keys: Key, weights: Sequence[float] = (), aggregate: Aggregate = "SUM"
+    ) -> Command[int]:
+        """As `zunionstore`, with the members that all of the keys have."""
+        return _combining("ZINTERSTORE", target, keys, weights, aggregate)
+
+    @shared_method
+    def zdiffstore(self, target: Key, *keys: Key) -> Command[int]:
+        """As `zunionstore`, with the members of the first key that no other one has."""
+        return writing(int, "ZDIFFSTORE", target, len(keys), *keys)
+
+
+def key_and_members(reply: Reply) -> tuple[bytes, list[Scored]] | None:
+    """The answer to ZMPOP."""
+    return None if reply is None else (bytes(reply[0]), _pairs(reply[1]))
+
+
+def _combining(
+    name: str, target: Key, keys: Sequence[Key], weights: Sequence[float], aggregate: Aggregate
+) -> Command[int]:
+    weighted = ["WEIGHTS", *map(_number, weights)] if weights else []
+    return writing(int, name, target, len(keys), *keys, *weighted, "AGGREGATE", aggregate)
 
 
 def _members(with_scores: bool, *words: Value) -> Command[Any]:

@@ -8,7 +8,8 @@ from itertools import chain
 from typing import Any
 
 from kvcluster import replies
-from kvcluster.commands import Command, done, is_one, reading, writing
+from kvcluster.blocking import timeout_word
+from kvcluster.commands import Command, blocking, done, is_one, reading, writing
 from kvcluster.replies import Key, Reply, StreamEntry, Value, text
 from kvcluster.shared_method import shared_method
 
@@ -124,21 +125,25 @@ class StreamGroups:
         *,
         count: int | None = None,
         noack: bool = False,
+        block: float | None = None,
     ) -> Command[dict[bytes, list[StreamEntry]]]:
         """Gives messages to a consumer; they are pending until `xack`.
-
-        It does not wait. To wait for work, call `xread` after the group's `last_delivered_id`.
 
         Args:
             after: by stream, ">" for new messages, or an id for the consumer's pending ones after
                 it. A pending message that was deleted comes without fields.
             count: at most so many from each stream.
             noack: new messages count as acknowledged at once.
+            block: seconds to wait for a new message, or `math.inf`. Like `blpop` it is then not
+                repeated when its node is lost: what it was given is found among the pending.
         """
         words: list[Value] = ["XREADGROUP", "GROUP", group, consumer, *_option("COUNT", count)]
         if noack:
             words.append("NOACK")
-        return writing(replies.streams, *words, "STREAMS", *after.keys(), *after.values())
+        if block is not None:
+            words += ["BLOCK", round(float(timeout_word(block)) * 1000)]
+        words += ["STREAMS", *after.keys(), *after.values()]
+        return blocking(writing(replies.streams, *words))
 
     @shared_method
     def xack(self, key: Key, group: Value, *ids: str) -> Command[int]:
