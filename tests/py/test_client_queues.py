@@ -83,8 +83,9 @@ def test_several_elements_are_popped_at_once(calm_cluster: LocalCluster) -> None
         assert client.lmpop("l", count=9) == (b"l", [b"a"])
         assert client.bzmpop("z", end="MAX", count=2) == (b"z", [(b"high", 2.5), (b"middle", 2)])
         assert client.zmpop("missing", "z") == (b"z", [(b"low", 1)])
-        assert client.lmpop("l") is client.zmpop("z") is None
-        assert client.blmpop("l", timeout=0.01) is client.bzmpop("z", timeout=0.01) is None
+        assert (client.lmpop("l"), client.zmpop("z")) == (None, None)
+        assert client.blmpop("l", timeout=0.01) is None
+        assert client.bzmpop("z", timeout=0.01) is None
 
 
 def test_a_wait_may_exceed_the_timeout_of_the_client(calm_cluster: LocalCluster) -> None:
