@@ -15,9 +15,10 @@ std::uint32_t check_bits(lua_State* lua, int argument) {
   constexpr double kEnd = 4294967296.0;
   const double number = luaL_checknumber(lua, argument);
   if (!std::isfinite(number)) return 0;
-  double bits = std::fmod(std::nearbyint(number), kEnd);
-  if (bits < 0) bits += kEnd;
-  return static_cast<std::uint32_t>(bits);
+  spend_from_level_four(lua, 1);
+  // Exact, as fmod is, which takes a step for each bit.
+  const double whole = std::rint(number);
+  return static_cast<std::uint32_t>(whole - std::floor(whole / kEnd) * kEnd);
 }
 
 int push_bits(lua_State* lua, std::uint32_t bits) {

@@ -25,7 +25,7 @@ struct ScriptImage {
 
 namespace {
 
-constexpr int kHookInterval = 100;  // instructions
+constexpr int kHookInterval = ScriptWork::kInstructionsAtATime;
 // Beyond, the prepared interpreters of older scripts are thrown away.
 constexpr std::size_t kMostLoadedBytes = std::size_t{16} << 20U;
 // To compile takes some twenty nanoseconds a byte.
@@ -166,13 +166,17 @@ int run_library(lua_State* lua) {
 int describe_error(lua_State* lua) {
   Bytes text = raised_text(lua, 1);
   lua_Debug place{};
-  int level = 1;
+  ScriptContext& context = ScriptContext::of(lua);
   bool known = false;
-  do {
+  for (int level = 1; !context.work.has_ended(); ++level) {
+    constexpr int kCallsOfAStep = 4;  // each level is found from the top
+    if (context.is_metered()) {
+      static_cast<void>(context.work.spend(static_cast<std::uint64_t>(level / kCallsOfAStep)));
+    }
     known = lua_getstack(lua, level, &place) != 0 && lua_getinfo(lua, "Sl", &place) != 0;
-    ++level;
-  } while (known && *place.source != '@');  // in C, or in the libraries
-  text += fmt::format(" script: {}", ScriptContext::of(lua).call->program.name);
+    if (!known || *place.source == '@') break;  // else in C, or in the libraries
+  }
+  text += fmt::format(" script: {}", context.call->program.name);
   if (known) text += fmt::format(", on {}:{}.", place.source, place.currentline);
   push_string(lua, text);
   return 1;

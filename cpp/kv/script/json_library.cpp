@@ -16,6 +16,7 @@ namespace {
 // --- to text ---
 
 void append_quoted(lua_State* lua, BytesView text, Bytes& out) {
+  spend_from_level_four(lua, text.size() / 8);  // byte by byte
   append(lua, "\"", out);
   for (std::size_t from = 0; from < text.size();) {
     std::size_t end = from;
@@ -27,6 +28,7 @@ void append_quoted(lua_State* lua, BytesView text, Bytes& out) {
     append(lua, text.substr(from, end - from), out);
     from = end + 1;
     if (end == text.size()) break;
+    spend_from_level_four(lua, 5);
     constexpr BytesView kShort = "\"\\/\b\f\n\r\t";
     constexpr BytesView kLetters = "\"\\/bfnrt";
     const std::size_t known = kShort.find(text[end]);

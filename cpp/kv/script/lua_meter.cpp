@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <climits>
+#include <cmath>
 #include <cstdio>
 #include <cstring>
 #include <optional>
@@ -23,7 +24,7 @@ namespace kvcluster::kv::lua_layout {
 
 namespace {
 
-// So many links of a chain, slots of a table or values on the stack are passed in a step.
+// So many links of a chain or values on the stack, or slots of a table, are passed in a step.
 constexpr std::uint64_t kLinksOfAStep = 4;
 constexpr std::uint64_t kValuesOfAStep = 8;
 // No chain in a table of so few nodes is worth counting.
@@ -153,13 +154,34 @@ std::uint64_t steps_to_have_printed(BytesView text) {
   return kStepsOfADigit * text.size() + (text.contains('e') ? kStepsOfAnExponent : 0);
 }
 
-// A call clears its frame, three slots in the time that it takes to set a variable.
+// A call clears its frame, two slots in the time that it takes to set a variable.
 void look_at_frame(const Function& function) {
-  if (metered != nullptr) metered->saw_width(static_cast<std::size_t>(function.slots) / 3);
+  constexpr int kSlotsOfAList = 50;  // any script may have one
+  if (metered == nullptr || function.slots <= kSlotsOfAList) return;
+  metered->saw_width(static_cast<std::size_t>(function.slots - kSlotsOfAList) / 2);
+}
+
+// No call begins once all is spent: a coroutine of few instructions would never be told.
+template <typename Call>
+int counted_call(Thread* thread, std::uint64_t steps, const Call& call) {
+  if (metered == nullptr) return call();
+  count_or_stop(thread, steps);
+  const std::size_t depth = metered->depth();
+  metered->saw_depth(thread->nested_calls);
+  const int result = call();
+  metered->returned_to(depth);
+  return result;
+}
+
+// To find its place in the period takes long for a large angle.
+double counted_angle(double angle) {
+  constexpr double kLarge = 1e8;
+  count(std::abs(angle) > kLarge ? 20 : 3);
+  return angle;
 }
 
 std::uint64_t steps_to_pass(const Thread& thread, const Value* first) {
-  return first < thread.top ? static_cast<std::uint64_t>(thread.top - first) / kValuesOfAStep : 0;
+  return first < thread.top ? static_cast<std::uint64_t>(thread.top - first) / kLinksOfAStep : 0;
 }
 
 }  // namespace
@@ -210,6 +232,13 @@ KV_IN_PLACE_OF("_Z13luaM_realloc_P9lua_StatePvmm", void*, reallocate, Thread* th
   return real_reallocate(thread, block, old_bytes, bytes);
 }
 
+// For `{...}` and `{f()}`, whose values are then copied there.
+KV_IN_PLACE_OF("_Z16luaH_resizearrayP9lua_StateP5Tablei", void, resize_array, Thread* thread,
+               Table* table, int slots) {
+  count(static_cast<std::uint64_t>(std::max(slots, 0)) / 2);
+  real_resize_array(thread, table, slots);
+}
+
 // It passes over all that was removed.
 KV_IN_PLACE_OF("_Z9luaH_nextP9lua_StateP5TableP10lua_TValue", int, next, Thread* thread,
                Table* table, Value* key) {
@@ -229,7 +258,11 @@ KV_IN_PLACE_OF("_Z9luaH_nextP9lua_StateP5TableP10lua_TValue", int, next, Thread*
 KV_IN_PLACE_OF("_Z9luaH_getnP5Table", int, length, Table* table) {
   if (has_ended()) return 0;
   const int found = real_length(table);
-  if (metered == nullptr || found < table->array_size) return found;
+  if (metered == nullptr) return found;
+  if (found < table->array_size) {  // by a binary search
+    count(std::bit_width(table->slots()) / kLinksOfAStep);
+    return found;
+  }
   std::uint64_t lookups = 1;
   std::int64_t index = table->array_size + 1;
   for (; index <= INT_MAX && !real_get_number(table, static_cast<int>(index))->is_nil(); index *= 2)
@@ -279,7 +312,10 @@ KV_IN_PLACE_OF("strcoll", int, compare, const char* one, const char* other) {
 KV_IN_PLACE_OF("_Z10luaO_str2dPKcPd", int, parse_number, const char* text, double* number) {
   constexpr std::size_t kDigitsOfAStep = 4;
   if (has_ended()) return 0;
-  count(2 + std::strlen(text) / kDigitsOfAStep);
+  constexpr std::uint64_t kStepsOfAnExponent = 10;
+  const BytesView all = text;
+  const bool has_exponent = all.find_first_of("eEpP") != BytesView::npos;
+  count(2 + all.size() / kDigitsOfAStep + (has_exponent ? kStepsOfAnExponent : 0));
   return real_parse_number(text, number);
 }
 
@@ -292,12 +328,23 @@ KV_IN_PLACE_OF("_Z12luaO_chunkidPcPKcm", void, name_code, char* name, const char
   real_name_code(name, source, bytes);
 }
 
+// --- arithmetic ---
+
+KV_IN_PLACE_OF("sin", double, sine, double angle) { return real_sine(counted_angle(angle)); }
+KV_IN_PLACE_OF("cos", double, cosine, double angle) { return real_cosine(counted_angle(angle)); }
+KV_IN_PLACE_OF("tan", double, tangent, double angle) { return real_tangent(counted_angle(angle)); }
+
+KV_IN_PLACE_OF("pow", double, power, double base, double exponent) {
+  count(2);
+  return real_power(base, exponent);
+}
+
 // --- calls ---
 
 KV_IN_PLACE_OF("_Z12luaD_precallP9lua_StateP10lua_TValuei", int, call, Thread* thread,
                Value* function, int results) {
-  count(steps_to_pass(*thread, function));
-  return real_call(thread, function, results);
+  return counted_call(thread, steps_to_pass(*thread, function),
+                      [&] { return real_call(thread, function, results); });
 }
 
 KV_IN_PLACE_OF("_Z12luaD_poscallP9lua_StateP10lua_TValue", int, return_from, Thread* thread,
@@ -309,8 +356,16 @@ KV_IN_PLACE_OF("_Z12luaD_poscallP9lua_StateP10lua_TValue", int, return_from, Thr
 // From C, or for a metamethod.
 KV_IN_PLACE_OF("_Z9luaD_callP9lua_StateP10lua_TValuei", void, call_nested, Thread* thread,
                Value* function, int results) {
-  if (metered != nullptr) metered->saw_depth(thread->nested_calls);
-  real_call_nested(thread, function, results);
+  counted_call(thread, 1, [&] {
+    real_call_nested(thread, function, results);
+    return 0;
+  });
+}
+
+// Of its last instructions nobody is told.
+KV_IN_PLACE_OF("_Z14luaE_newthreadP9lua_State", Thread*, make_coroutine, Thread* thread) {
+  if (metered != nullptr) count(metered->metered_steps_of(ScriptWork::kInstructionsAtATime));
+  return real_make_coroutine(thread);
 }
 
 // Every error.
@@ -328,17 +383,19 @@ KV_IN_PLACE_OF("lua_getstack", int, find_caller, Thread* thread, int level, void
 // It walks those that were captured above this one.
 KV_IN_PLACE_OF("_Z14luaF_findupvalP9lua_StateP10lua_TValue", void*, capture, Thread* thread,
                Value* local) {
-  count(2 * steps_to_pass(*thread, local));
+  count(steps_to_pass(*thread, local));
   return real_capture(thread, local);
 }
 
 // --- the compiler ---
 
-// A name is looked for among all locals that are in scope.
+// A name is looked for among all locals that are in scope, and in each function on the way among
+// those that it has captured.
 KV_IN_PLACE_OF("_Z9luaX_nextP8LexState", void, read_token, Lexer* lexer) {
+  constexpr unsigned kCaptured = 12;
   std::uint64_t locals = 0;
   for (const Function* at = lexer->function; at != nullptr; at = at->enclosing)
-    locals += 1U + at->locals;
+    locals += kCaptured + at->locals;
   count(locals / kValuesOfAStep);
   if (metered != nullptr) metered->saw_depth(lexer->thread->nested_calls);
   look_at_frame(*lexer->function);

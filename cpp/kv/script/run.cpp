@@ -85,7 +85,8 @@ class ScriptRun final : public ScriptHost {
     }
     const std::size_t looked_at = reading_.budget.looked_at();
     const bool may = !refuse(*command, words);
-    steps = kStepsOfARecord * (reading_.budget.looked_at() - looked_at);
+    steps =
+        kStepsOfAWord * words.size() + kStepsOfARecord * (reading_.budget.looked_at() - looked_at);
     return Reply::integer(may ? 1 : 0);
   }
 

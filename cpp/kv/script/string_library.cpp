@@ -180,6 +180,20 @@ int repeat_string(lua_State* lua) {
   return 1;
 }
 
+// Without reading all of a long string.
+bool may_be_number(lua_State* lua, int place) {
+  if (lua_type(lua, place) != LUA_TSTRING) return true;
+  return BytesView(" \t\n\v\f\r+-.0123456789").contains(*lua_tostring(lua, place));
+}
+
+// A number far from 1 is printed by arithmetic on hundreds of digits.
+std::uint64_t steps_to_print(double number) {
+  constexpr int kUsualExponent = 64;
+  int exponent = 0;
+  if (std::isfinite(number)) std::frexp(number, &exponent);
+  return static_cast<std::uint64_t>(std::max(std::abs(exponent) - kUsualExponent, 0));
+}
+
 // Before the call: it may fail after most of its work, or answer with little.
 int count_format(lua_State* lua) {
   constexpr std::uint64_t kStepsOfAnArgument = 40;
@@ -187,13 +201,7 @@ int count_format(lua_State* lua) {
   for (int place = 1; place <= count; ++place) {
     const std::size_t bytes = lua_type(lua, place) == LUA_TSTRING ? lua_objlen(lua, place) : 0;
     spend(lua, (place == 1 ? 0 : kStepsOfAnArgument) + bytes / 8);
-    // A number far from 1 is printed by arithmetic on hundreds of digits.
-    constexpr int kUsualExponent = 64;
-    int exponent = 0;
-    if (const double number = lua_tonumber(lua, place); std::isfinite(number)) {
-      std::frexp(number, &exponent);
-    }
-    spend(lua, static_cast<std::uint64_t>(std::max(std::abs(exponent) - kUsualExponent, 0)));
+    if (may_be_number(lua, place)) spend(lua, steps_to_print(lua_tonumber(lua, place)));
   }
   return call_counted(lua);
 }

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <utility>
 
 #include "base/bytes.hpp"
 
@@ -19,6 +18,8 @@ class ScriptWork {
   static constexpr std::uint64_t kMostSteps = 5'000'000;
   // So many bytes are copied, compared or searched in a step.
   static constexpr std::size_t kBytesOfAStep = 32;
+  // Lua tells of so many together, for each coroutine by itself.
+  static constexpr int kInstructionsAtATime = 100;
 
   explicit ScriptWork(std::uint64_t most_steps = kMostSteps) : left_(most_steps) {}
 
@@ -91,12 +92,14 @@ class ScriptWork {
     return instructions * (1 + widest_ / kVariablesOfAStep);
   }
   // So many calls in C are inside each other. An error is an exception of C++, which takes
-  // microseconds to leave each; it is charged with the most since the error before.
+  // microseconds to leave each; so it is charged with the most since a call last returned.
   void saw_depth(std::size_t calls) { deepest_ = std::max(deepest_, calls); }
-  [[nodiscard]] std::uint64_t steps_of_unwinding() {
+  [[nodiscard]] std::size_t depth() const { return deepest_; }
+  void returned_to(std::size_t depth) { deepest_ = depth; }
+  [[nodiscard]] std::uint64_t steps_of_unwinding() const {
     constexpr std::size_t kUsualDepth = 4;
     constexpr std::uint64_t kStepsOfACall = 300;
-    return kStepsOfACall * (1 + std::max(std::exchange(deepest_, 0), kUsualDepth) - kUsualDepth);
+    return kStepsOfACall * (1 + std::max(deepest_, kUsualDepth) - kUsualDepth);
   }
 
   void saw_block(std::size_t bytes) { largest_block_ = std::max(largest_block_, bytes); }

@@ -171,7 +171,35 @@ TEST_F(ScriptMeter, CountsNumbersThatAreSlowToPrint) {
   expect_cut_off("local x = 1e300 / 3 for i = 1, 1e5 do local text = x .. x end");
 }
 
+TEST_F(ScriptMeter, EndsTheSearchForWhereAnErrorWasRaised) {
+  expect_cut_off(R"lua(loadstring([[
+    local function deep(n) if n == 0 then error('x') end deep(n - 1) end
+    local function tail(n) if n == 0 then deep(15000) end return tail(n - 1) end
+    tail(500000)]])())lua");
+}
+
+TEST_F(ScriptMeter, EndsCoroutinesOfFewInstructions) {
+  expect_cut_off(
+      "local t, n = {}, next for i = 1, 2e5 do t[i] = 1 end for i = 1, 2e5 do t[i] = nil end "
+      "local function tree(depth) if depth == 0 then return type end "
+      "local a, b = tree(depth - 1), tree(depth - 1) "
+      "return coroutine.wrap(function() a(1) b(1) " +
+      row_of(20, [](std::size_t) { return "n(t) "; }) + "end) end tree(12)(1)");
+}
+
+TEST_F(ScriptMeter, DoesNotChargeForWhatIsOver) {
+  const std::string list = row_of(60, [](std::size_t) { return "1,"; });
+  for (const std::string& script :
+       {locals(10) + "local list = {" + list + "} for i = 1, 4e6 do end",
+        std::string("for i = 1, 4000 do ('a:b:c:d:e'):match('(.):(.):(.):(.):(.)') "
+                    "pcall(cjson.decode, 'x') end"),
+        std::string("local s = ('x'):rep(1e5) for i = 1, 200 do ('%s'):format(s) end")}) {
+    EXPECT_EQ(machine.run({"EVAL", script + " return 1", "0"}), "1") << script;
+  }
+}
+
 TEST_F(ScriptMeter, CountsSlowArithmetic) {
+  expect_cut_off("for i = 1, 4e5 do math.sin(1e308) end");
   expect_cut_off("local f = math.fmod while true do f(1.7e308, 3e-320) end");
   expect_cut_off(
       "local t, f = {}, ('%.0e'):rep(7000) for i = 1, 7000 do t[i] = 1.2345e-300 end "
