@@ -30,11 +30,20 @@ WallMillis ClusterClock::time(Instant now) const {
 }
 
 ClockReport ClusterClock::report(Instant now, WallMillis wall, std::int64_t wall_ahead) const {
-  if (zero_) return {.runs = true, .time = time(now), .wall = wall};
-  const std::int64_t guess = static_cast<std::int64_t>(wall) - wall_ahead;
+  if (!zero_) return guess(wall, wall_ahead);
+  return {.runs = true, .time = time(now), .wall = wall};
+}
+
+ClockReport ClusterClock::guess(WallMillis wall, std::int64_t wall_ahead) {
+  const std::int64_t time = static_cast<std::int64_t>(wall) - wall_ahead;
   return {.runs = false,
-          .time = static_cast<WallMillis>(std::max<std::int64_t>(guess, 0)),
+          .time = static_cast<WallMillis>(std::max<std::int64_t>(time, 0)),
           .wall = wall};
+}
+
+void ClusterClock::forget() {
+  zero_.reset();
+  voters_.clear();
 }
 
 void ClusterClock::follow(Instant now, const ClockReport& leaders) {

@@ -5,7 +5,8 @@
 // are, and who wins goes on from the furthest of them. Where nobody has counted, the wall clocks
 // tell: the time is the one that a quorum of them has reached, so that none can hurry it alone. A
 // new cluster begins with the latest of them: were it behind the others, all would seem to have
-// been down for as long when they start anew.
+// been down for as long when they start anew. Until a time is committed each leader may begin
+// with another one, so what a node has counted until then holds for its term only.
 //
 // Pure; one owner. `now` is this node's monotonic clock, and never goes back.
 #pragma once
@@ -30,7 +31,11 @@ class ClusterClock {
 
   // What this node tells of its clocks. `wall_ahead`: of its state (kv::StateMachine::wall_ahead).
   [[nodiscard]] ClockReport report(Instant now, WallMillis wall, std::int64_t wall_ahead) const;
+  // The same, as if it had not counted.
+  [[nodiscard]] static ClockReport guess(WallMillis wall, std::int64_t wall_ahead);
 
+  // What it has counted and heard may be of a beginning that was never committed.
+  void forget();
   // The leader's time is this node's.
   void follow(Instant now, const ClockReport& leaders);
   // A voter's, to a candidate or a leader.

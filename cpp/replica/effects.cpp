@@ -155,6 +155,7 @@ void Replica::Impl::tell_applied() {
 void Replica::Impl::role_may_have_changed() {
   const bool leads = core.role() == raft::Role::kLeader;
   leader_declines_until = {};
+  if (core.term() != leader_term && state.cluster_time() == 0) clock.forget();
   // A former leader that runs answers what it was sent with what it knows: it has its time. One
   // that stands still, or is cut off, keeps nobody waiting.
   const bool known = leads || core.leader() != kNoNode;

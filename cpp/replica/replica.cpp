@@ -81,7 +81,7 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
       why = "it sent a malformed command";
     if (why != nullptr) return fail(ErrorCode::kCorruption, why);
     if (std::holds_alternative<raft::RequestVote>(raft_message->body)) {
-      self.send(from, self.clock_report());
+      self.send(from, self.clock_report(/*for_next_term=*/true));
     }
     self.step(raft::Receive{std::move(*raft_message)});
   } else if (auto* forward = std::get_if<Forward>(&message)) {

@@ -66,10 +66,12 @@ struct Replica::Impl {
     return core.role() == raft::Role::kLeader && !core.may_propose();
   }
   // By the last turn's wall clock, and what has passed since.
-  [[nodiscard]] ClockReport clock_report() const {
+  [[nodiscard]] ClockReport clock_report(bool for_next_term = false) const {
     const auto passed = std::chrono::duration_cast<std::chrono::milliseconds>(now - then);
     const WallMillis wall = wall_then + static_cast<WallMillis>(passed.count());
-    return clock.report(now, wall, logged_wall_ahead.value_or(state.wall_ahead()));
+    const std::int64_t ahead = logged_wall_ahead.value_or(state.wall_ahead());
+    if (for_next_term && state.cluster_time() == 0) return ClusterClock::guess(wall, ahead);
+    return clock.report(now, wall, ahead);
   }
   void finish_overdue();
   [[nodiscard]] FeatureLevel feature_level();

@@ -141,6 +141,28 @@ TEST(ClusterTime, ALockLastsAsLongWhateverTheClockOfTheNextLeaderSays) {
   }
 }
 
+// The first leader begins the time by its own clock, and is cut off before it has logged any.
+TEST(ClusterTime, ABeginningThatWasNeverLoggedCountsForNothing) {
+  ReplicaCluster cluster;
+  for (std::uint64_t id = 1; id <= 3; ++id) cluster.set_clock_wrong_by(id, hours(24));
+  const std::uint64_t first = cluster.wait_for_leader();
+  ASSERT_EQ(cluster.state(first).cluster_time(), 0);
+  cluster.cut(first);
+  for (std::uint64_t id = 1; id <= 3; ++id) {
+    if (id == first) continue;
+    cluster.crash(id);
+    cluster.set_clock_wrong_by(id, milliseconds(0));
+    cluster.start(id);
+  }
+  const std::uint64_t second = cluster.wait_for_leader();
+  cluster.call(second, {"SET", "lock", "a", "PX", "60000"});
+  cluster.crash(second);
+  cluster.heal(first);
+  const std::uint64_t third = cluster.wait_for_leader();
+  cluster.call(third, {"SET", "other", "b"});
+  EXPECT_GT(left_ms(cluster, third, "lock"), 50'000);
+}
+
 TEST(ClusterTime, ALeadersClockThatIsSetChangesNothing) {
   ReplicaCluster cluster;
   const std::uint64_t leader = cluster.wait_for_leader();
