@@ -47,6 +47,7 @@ class Cluster {
   void fail_outsiders();
   [[nodiscard]] bool healed_quorum_is_equal();
   [[nodiscard]] std::string where_the_quorum_is();
+  [[nodiscard]] Duration time_to_send_one_by_one();
   [[nodiscard]] bool outsider_was_elected() const;
   void check_costs();
   void repair_phase(Duration timeout);

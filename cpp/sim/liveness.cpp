@@ -156,6 +156,18 @@ bool Cluster::healed_quorum_is_equal() {
   return true;
 }
 
+// A leader that may have only one entry on its way needs a round trip for each that a member lacks.
+Duration Cluster::time_to_send_one_by_one() {
+  constexpr std::size_t kLessThanTwoEntries = 16;
+  if (profile_.replica.raft.max_inflight_bytes > kLessThanTwoEntries || quorum_.empty()) return {};
+  std::vector<std::uint64_t> ends;
+  for (const std::uint8_t id : quorum_) {
+    ends.push_back(node(id).serves() ? node(id).replica().core().last_index().value() : 0);
+  }
+  const auto [least, most] = std::ranges::minmax(ends);
+  return static_cast<Duration::rep>(most - least) * (2 * profile_.latency_max + profile_.sync_max);
+}
+
 std::string Cluster::where_the_quorum_is() {
   std::string text;
   for (const std::uint8_t id : quorum_) {
@@ -212,7 +224,7 @@ void Cluster::liveness_phase() {
     return;
   }
   clients_.stop();
-  const Duration converge = 40 * timeout + std::chrono::seconds(8);
+  const Duration converge = 40 * timeout + std::chrono::seconds(8) + time_to_send_one_by_one();
   const auto equal = [&] { return clients_.idle() && healed_quorum_is_equal(); };
   bool converged = run_until(scheduler_.now() + converge, equal);
   if (!converged && !invariants_.violation() && outsider_was_elected()) {
