@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -26,15 +27,11 @@ def test_a_consumer_waits_for_a_message(kv: Client, calm_cluster: LocalCluster) 
     def is_anybody_blocked() -> bool:
         return any(int(calm_cluster.info(node)["blocked_clients"]) for node in calm_cluster.ids)
 
-    async def wait_and_add() -> dict[bytes, list[StreamEntry]]:
-        async with AsyncClient(nodes=calm_cluster.nodes) as client:
-            waiting = asyncio.ensure_future(client.xreadgroup("g", "bob", {"jobs": ">"}, block=30))
-            while not waiting.done() and not is_anybody_blocked():
-                await asyncio.sleep(0.01)
-            await client.xadd_with_id("jobs", {"n": 1}, "1-1")
-            return await waiting
-
-    assert asyncio.run(wait_and_add()) == {b"jobs": [StreamEntry("1-1", {b"n": b"1"})]}
+    with ThreadPoolExecutor(1) as pool, calm_cluster.client() as worker:
+        given = pool.submit(worker.xreadgroup, "g", "bob", {"jobs": ">"}, block=30)
+        calm_cluster.wait_for(is_anybody_blocked, what="a waiting consumer", timeout=20)
+        kv.xadd_with_id("jobs", {"n": 1}, "1-1")
+    assert given.result() == {b"jobs": [StreamEntry("1-1", {b"n": b"1"})]}
 
 
 def test_messages_are_found_by_their_ids(kv: Client) -> None:
