@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <numeric>
 #include <utility>
 
 #include "check/linearizability.hpp"
@@ -22,6 +23,10 @@ constexpr std::size_t kFollowsSlowLines = 1000;
 // Of the search for an order; what needs more is rare, and gets it.
 constexpr check::Limits kUsualLimits{
     .max_explored = 500'000, .max_memory_bytes = 1U << 26U, .max_shrink_explored = 500'000};
+
+std::uint64_t sum_of(const std::vector<std::uint64_t>& counts) {
+  return std::reduce(counts.begin(), counts.end());
+}
 
 // What a node keeps of its log though nobody needs it any more; empty: nothing.
 std::string needless_log(Node& node, const Profile& profile) {
@@ -246,8 +251,12 @@ void Cluster::liveness_phase() {
   std::erase_if(quorum_, [this](std::uint8_t id) { return !is_member(id) || node(id).given_up(); });
   // A preferred leader may still take over.
   const std::uint64_t handed_over = invariants_.hand_overs();
-  run_until(scheduler_.now() + 2 * profile_.replica.raft.priority_transfer_delay + 2 * timeout,
-            [] { return false; });
+  const Instant settled =
+      scheduler_.now() + 2 * profile_.replica.raft.priority_transfer_delay + 2 * timeout;
+  run_until(settled - 2 * timeout, [] { return false; });
+  // The election that a clone costs may begin after the term was looked at.
+  const std::uint64_t taken_earlier = sum_of(clones_.taken_over(quorum_));
+  run_until(settled, [] { return false; });
   Term term;
   for (const std::uint8_t id : quorum_) term = std::max(term, node(id).term());
   // That a leader's disk hangs shows only when it has something to write; that its state is wrong,
@@ -259,7 +268,8 @@ void Cluster::liveness_phase() {
   const std::vector<std::uint64_t> taken_over = clones_.taken_over(quorum_);
   run_until(scheduler_.now() + 10 * timeout, [] { return false; });
   // Without that session a leader may lack its quorum for a moment.
-  const std::uint64_t sessions_lost = clones_.check_rest(quorum_, taken_over);
+  const std::uint64_t sessions_lost =
+      sum_of(taken_over) - taken_earlier + clones_.check_rest(quorum_, taken_over);
   // A preferred node outside the quorum may be handed the lead, and may be unable to hold it. It is
   // tried ever more rarely.
   const std::uint64_t tries =
