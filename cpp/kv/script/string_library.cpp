@@ -16,7 +16,7 @@ constexpr BytesView kOfPatterns = "^$*+?.([%-";
 std::size_t check_start(lua_State* lua, int argument, std::size_t size) {
   const lua_Integer given = luaL_optinteger(lua, argument, 1);
   if (given > 0) return static_cast<std::size_t>(given) - 1;
-  const auto back = static_cast<std::size_t>(-given);
+  const auto back = 0 - static_cast<std::size_t>(given);
   return given == 0 || back > size ? 0 : size - back;
 }
 
