@@ -166,6 +166,7 @@ Duration Cluster::time_to_send_one_by_one() {
   constexpr std::size_t kLessThanTwoEntries = 16;
   if (profile_.replica.raft.max_inflight_bytes > kLessThanTwoEntries || quorum_.empty()) return {};
   std::vector<std::uint64_t> ends;
+  ends.reserve(quorum_.size());
   for (const std::uint8_t id : quorum_) {
     ends.push_back(node(id).serves() ? node(id).replica().core().last_index().value() : 0);
   }
