@@ -85,8 +85,8 @@ class ScriptRun final : public ScriptHost {
     }
     const std::size_t looked_at = reading_.budget.looked_at();
     const bool may = !refuse(*command, words);
-    steps =
-        kStepsOfAWord * words.size() + kStepsOfARecord * (reading_.budget.looked_at() - looked_at);
+    steps = kStepsOfARecord * (reading_.budget.looked_at() - looked_at);
+    if (asker_.level >= kFunctionsLevel) steps += kStepsOfAWord * words.size();
     return Reply::integer(may ? 1 : 0);
   }
 
