@@ -5,6 +5,8 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 # One set of objects serves the executables and the Python module.
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
+# Nobody replaces a function of ours when a program is loaded, so the compiler may inline them.
+add_compile_options(-fno-semantic-interposition)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 # In a unity build. Half of the time of a unit of eight sources went into its headers.
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 20)
