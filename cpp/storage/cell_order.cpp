@@ -27,10 +27,13 @@ void CellOrder::add(Cell::Owner cell) {
   KV_CHECK(added, "a key has one cell");
 }
 
-Cell::Owner CellOrder::take(const Cell& cell) {
-  auto place = places_.extract(places_.find(sought(cell.key())));
-  return std::move(place.value().cell);
+void CellOrder::replace(Cell::Owner cell) {
+  const auto place = places_.find(sought(cell->key()));
+  KV_CHECK(place != places_.end(), "the cell to replace is there");
+  place->cell = std::move(cell);
 }
+
+void CellOrder::erase(const Cell& cell) { places_.erase(places_.find(sought(cell.key()))); }
 
 CellOrder::Iterator CellOrder::from(BytesView key) const {
   return Iterator(places_.lower_bound(sought(key)));

@@ -30,7 +30,7 @@ class CellOrder {
 
   struct Place {
     Head head;
-    Cell::Owner cell;
+    mutable Cell::Owner cell;  // is replaced by one with the same key only
     [[nodiscard]] BytesView key() const { return cell->key(); }
   };
   struct Sought {
@@ -48,7 +48,7 @@ class CellOrder {
   };
   using Places = absl::btree_set<Place, Less>;
 
-  // Walks cells in ascending order; valid until one is added or taken.
+  // Walks cells in ascending order; valid until one is added or erased.
   class Iterator {
    public:
     Iterator() = default;
@@ -67,8 +67,10 @@ class CellOrder {
 
   // Requires: there is none with its key.
   void add(Cell::Owner cell);
+  // Frees the one with its key. Requires: there is one.
+  void replace(Cell::Owner cell);
   // Requires: it is here.
-  [[nodiscard]] Cell::Owner take(const Cell& cell);
+  void erase(const Cell& cell);
   void clear() { places_.clear(); }
 
   [[nodiscard]] std::size_t size() const { return places_.size(); }

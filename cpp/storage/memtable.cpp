@@ -17,7 +17,21 @@ constexpr std::size_t kEntryBytes = 80;
 constexpr std::size_t kRevisionGrowth = 2;
 constexpr std::size_t kCacheLine = 64;
 // Of a cell's block, from its start: header, note, key and a usual value.
-constexpr std::size_t kPrefetchLines = 4;
+constexpr std::size_t kUsualBlockBytes = 4 * kCacheLine;
+// With a page of a collection. In a longer value the processor reads ahead by itself.
+constexpr std::size_t kMostPrefetchedBytes = 18 * kCacheLine;
+
+void prefetch_block(const Cell* cell, std::size_t first, std::size_t end) {
+  const auto* const block = reinterpret_cast<const char*>(cell);
+  for (std::size_t at = first; at < end; at += kCacheLine) __builtin_prefetch(block + at);
+}
+
+// What points to a cell of the chain that begins with `first`.
+Cell*& link_to(const Cell& cell, Cell*& first) {
+  Cell** link = &first;
+  while (*link != &cell) link = &(*link)->next;
+  return *link;
+}
 
 // By absl's own view where that is another type than the standard's: only for it the hash is quick.
 std::uint64_t hash_of(BytesView key) {
@@ -73,8 +87,11 @@ Cell& Memtable::cell_for(kv::Space space, BytesView key, std::size_t value_bytes
   const std::size_t more = grew ? value_bytes / 2 : kRevisionGrowth;
   Cell::Owner fresh = Cell::make(key, value_bytes + more);
   Cell& cell = *fresh;
-  if (old != nullptr) unlink(cells, hash, *old);
-  link(cells, hash, std::move(fresh));
+  if (old != nullptr) {
+    relink(cells, hash, *old, std::move(fresh));
+  } else {
+    link(cells, hash, std::move(fresh));
+  }
   return cell;
 }
 
@@ -84,14 +101,19 @@ void Memtable::link(Cells& cells, std::uint64_t hash, Cell::Owner cell) {
   cells.ordered.add(std::move(cell));
 }
 
-Cell::Owner Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
+void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner cell) {
+  memory_bytes_ = memory_bytes_ + cell->block_bytes() - old.block_bytes();
+  cell->next = old.next;
+  link_to(old, cells.known[hash]) = cell.get();
+  cells.ordered.replace(std::move(cell));
+}
+
+void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
   memory_bytes_ -= kEntryBytes + cell.block_bytes();
   const auto chain = cells.known.find(hash);
-  Cell** link = &chain->second;
-  while (*link != &cell) link = &(*link)->next;
-  *link = cell.next;
+  link_to(cell, chain->second) = cell.next;
   if (chain->second == nullptr) cells.known.erase(chain);
-  return cells.ordered.take(cell);
+  cells.ordered.erase(cell);
 }
 
 void Memtable::clear() {
@@ -127,21 +149,24 @@ void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys,
     hashes.push_back(hash_(key));
     cells.known.prefetch(hashes.back());
   }
-  prefetch_cells(cells, hashes);
-  if (below == nullptr) return;
-  const Cells& others = below->space_of(space);
-  for (const std::uint64_t hash : hashes) others.known.prefetch(hash);
-  prefetch_cells(others, hashes);
+  FoundCells found;
+  prefetch_cells(cells, hashes, found);
+  if (below != nullptr) {
+    const Cells& others = below->space_of(space);
+    for (const std::uint64_t hash : hashes) others.known.prefetch(hash);
+    prefetch_cells(others, hashes, found);
+  }
+  for (const Cell* const cell : found) {
+    const std::size_t bytes = sizeof(Cell) + cell->key().size() + cell->value().size();
+    prefetch_block(cell, kUsualBlockBytes, std::min(bytes, kMostPrefetchedBytes));
+  }
 }
 
-void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes) {
-  const auto bring = [&cells](std::uint64_t hash) {
-    const auto found = cells.known.find(hash);
-    if (found == cells.known.end()) return false;
-    const auto* const block = reinterpret_cast<const char*>(found->second);
-    for (std::size_t line = 0; line < kPrefetchLines; ++line) {
-      __builtin_prefetch(block + line * kCacheLine);
-    }
+void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found) {
+  const auto bring = [&](std::uint64_t hash) {
+    const auto known = cells.known.find(hash);
+    if (known == cells.known.end()) return false;
+    prefetch_block(found.emplace_back(known->second), 0, kUsualBlockBytes);
     return true;
   };
   hashes.erase(std::remove_if(hashes.begin(), hashes.end(), bring), hashes.end());

@@ -21,7 +21,6 @@ class Memtable {
  public:
   // Of keys, for the lookup; never walked, so that it decides nothing but speed.
   using Hash = std::uint64_t (*)(BytesView key);
-  using Hashes = absl::InlinedVector<std::uint64_t, 32>;
 
   Memtable();
   explicit Memtable(Hash hash) : hash_(hash) {}
@@ -51,6 +50,8 @@ class Memtable {
   [[nodiscard]] std::size_t memory_bytes() const { return memory_bytes_; }
 
  private:
+  using Hashes = absl::InlinedVector<std::uint64_t, 32>;
+  using FoundCells = absl::InlinedVector<const Cell*, 32>;
   struct AsItIs {
     std::size_t operator()(std::uint64_t hash) const { return hash; }
   };
@@ -65,12 +66,13 @@ class Memtable {
     return spaces_[static_cast<std::size_t>(space)];
   }
   [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key);
-  // Of what is known under these hashes; leaves the others.
-  static void prefetch_cells(const Cells& cells, Hashes& hashes);
+  // Of what is known under these hashes, which is added to `found`; leaves the others.
+  static void prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found);
   // The key's cell, made or moved when there is none that has room.
   Cell& cell_for(kv::Space space, BytesView key, std::size_t value_bytes);
   void link(Cells& cells, std::uint64_t hash, Cell::Owner cell);
-  Cell::Owner unlink(Cells& cells, std::uint64_t hash, Cell& cell);
+  void relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner cell);
+  void unlink(Cells& cells, std::uint64_t hash, Cell& cell);
 
   Hash hash_;
   std::array<Cells, kv::kSpaceCount> spaces_;
