@@ -206,6 +206,23 @@ TEST_F(ScriptMeter, CountsSlowArithmetic) {
       "while true do f:format(unpack(t)) end");
 }
 
+// By their instructions alone these would come to their end.
+TEST_F(ScriptMeter, CountsInstructionsThatTakeAFewTimesAsLongAsOthers) {
+  expect_cut_off("local x, y = 1.1, 1.01 for i = 1, 1.5e6 do local z = x ^ y end");
+  expect_cut_off("local t = {} for i = 1, 7e4 do t[i] = 1 end for i = 1, 1e6 do local z = #t end");
+}
+
+TEST_F(ScriptMeter, CountsArgumentsThatAreCopiedOrChecked) {
+  const auto with_many_arguments = [](std::string_view body) {
+    return fmt::format(
+        "local t = {{}} for i = 1, 1000 do t[i] = 'a' end local function f(...) {} end "
+        "f(unpack(t))",
+        body);
+  };
+  expect_cut_off(with_many_arguments("for i = 1, 1e4 do local copy = {...} end"));
+  expect_cut_off(with_many_arguments("for i = 1, 300 do redis.acl_check_cmd('mget', ...) end"));
+}
+
 TEST_F(ScriptMeter, ACoroutineThatFindsNoMemoryEndsOnlyTheScript) {
   for (const FeatureLevel level : {FeatureLevel{3}, kKnownLevels.newest}) {
     machine.level = level;
