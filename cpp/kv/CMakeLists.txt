@@ -6,6 +6,7 @@ kv_layer(kv
     collection/collection.cpp
     collection/dictionary.cpp
     collection/encoding.cpp
+    collection/name_hashes.cpp
     collection/page.cpp
     collection/pages.cpp
     collection/score.cpp

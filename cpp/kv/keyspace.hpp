@@ -21,6 +21,7 @@
 #include "base/bytes.hpp"
 #include "base/time.hpp"
 #include "kv/change.hpp"
+#include "kv/collection/name_hashes.hpp"
 #include "kv/collection/pages.hpp"
 #include "kv/databases.hpp"
 #include "kv/queue/notifications.hpp"
@@ -108,6 +109,7 @@ class Keyspace {
   // What is too large for a record of its own: see Sequence.
   [[nodiscard]] const Pages& pages() const { return pages_; }
   [[nodiscard]] Pages& pages() { return pages_; }
+  [[nodiscard]] NameHashes& name_hashes() const { return name_hashes_; }
   // The page, and all below it, go little by little, with this entry and later ones.
   void abandon(std::uint64_t page);
   // Of an item of a collection: see longest_value().
@@ -209,6 +211,7 @@ class Keyspace {
   UndoableTable table_;
   StateHash& hash_;
   Pages pages_{table_, hash_};
+  mutable NameHashes name_hashes_;
   ChangeObserver* observer_ = nullptr;
   ScanMarks marks_{table_};
   Notifications notifications_;

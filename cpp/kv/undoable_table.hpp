@@ -31,6 +31,9 @@ class UndoableTable {
   void scan(Space space, BytesView from, const Table::Visitor& visitor) const {
     table_.scan(space, from, visitor);
   }
+  void prefetch(Space space, std::span<const BytesView> keys) const {
+    table_.prefetch(space, keys);
+  }
   [[nodiscard]] bool damaged() const { return table_.damaged(); }
   void put(Space space, BytesView key, BytesView value) {
     if (records_) record(space, key);

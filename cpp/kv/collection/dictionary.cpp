@@ -4,18 +4,14 @@
 #include <utility>
 #include <vector>
 
-#include "base/digest.hpp"
 #include "kv/big_endian.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
-constexpr std::size_t kHashBytes = 6;  // some clients hold cursors as doubles
+constexpr std::size_t kHashBytes = NameHashes::kHashBytes;
 
-Bytes long_key(BytesView name) {
-  Bytes key(blake2b_256(name).view().substr(0, kHashBytes));
-  return key.append(name);
-}
+Bytes long_key(const Sequence& names, BytesView name) { return names.name_hashes().key_of(name); }
 
 void make_long(ChangingSequence& names) {
   std::vector<std::pair<Bytes, Bytes>> copies;  // views end with the first page
@@ -30,7 +26,7 @@ void make_long(ChangingSequence& names) {
 }  // namespace
 
 Sequence::Place find_name(const Sequence& names, BytesView name) {
-  return names.root() == 0 ? names.find_equal(name) : names.find(long_key(name));
+  return names.root() == 0 ? names.find_equal(name) : names.find(long_key(names, name));
 }
 
 BytesView name_of(const Sequence& names, const Item& item) {
@@ -42,7 +38,7 @@ bool set_name(ChangingSequence& names, BytesView name, BytesView value) {
       names.root() == 0 && names.is_short_with({name, value}, names.find_equal(name));
   // An empty one gets its first page only with the item.
   if (names.root() == 0 && !is_short) make_long(names);
-  const Bytes key = is_short ? Bytes(name) : long_key(name);
+  const Bytes key = is_short ? Bytes(name) : long_key(names, name);
   const Sequence::Place place = is_short ? names.find_equal(key) : names.find(key);
   const bool is_new = !place.found;
   if (is_new) {
@@ -69,7 +65,7 @@ void assign_names(ChangingSequence& names, std::span<const Item> items, bool in_
   }
   std::vector<std::pair<Bytes, BytesView>> keyed;
   keyed.reserve(items.size());
-  for (const Item& item : items) keyed.emplace_back(long_key(item.key), item.value);
+  for (const Item& item : items) keyed.emplace_back(long_key(names, item.key), item.value);
   std::ranges::sort(keyed);
   names.assign_pages(items_of_pairs(keyed));
 }

@@ -3,7 +3,7 @@
 //
 // A short one keeps the order in which the names came, as Redis does. A long one is ordered by a
 // hash of the name, so that a cursor of HSCAN leads any node to the same place; there the key of an
-// item is the first 6 bytes of the name's BLAKE2b-256 | name.
+// item is hash | name (name_hashes.hpp).
 #pragma once
 
 #include <cstdint>

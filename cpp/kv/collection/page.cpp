@@ -8,8 +8,6 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr unsigned kWidePage = 0x80;
-
 char* put_bytes(char* to, BytesView bytes) { return to + bytes.copy(to, bytes.size()); }
 
 template <typename Number>
@@ -19,37 +17,22 @@ char* put_number(char* to, std::size_t value) {
   return to + sizeof(number);
 }
 
-// Most keys of a page differ within a few bytes, sooner than memcmp is called.
-int order_of(BytesView one, BytesView other) {
-  constexpr std::size_t kFewBytes = 6;
-  const std::size_t few = std::min({one.size(), other.size(), kFewBytes});
-  for (std::size_t at = 0; at < few; ++at) {
-    const int order = static_cast<unsigned char>(one[at]) - static_cast<unsigned char>(other[at]);
-    if (order != 0) return order;
+// The first 8 bytes of a key, with zeros behind a shorter one: a smaller number is a smaller key.
+// Bytes up to `end` can be read, also behind the key.
+inline std::uint64_t head_of(BytesView key, const char* end) {
+  std::uint64_t head = 0;
+  if (end - key.data() >= std::ptrdiff_t{sizeof(head)}) [[likely]] {
+    std::memcpy(&head, key.data(), sizeof(head));
+  } else {
+    key.copy(reinterpret_cast<char*>(&head), sizeof(head));
   }
-  return one.compare(other);
+  const std::size_t half_of_bits = 4 * std::min(key.size(), sizeof(head));  // no shift is by 64
+  return std::byteswap(head) & ~(~std::uint64_t{0} >> half_of_bits >> half_of_bits);
 }
 
 }  // namespace
 
-Page::Page(BytesView bytes) : bytes_(bytes) {
-  if (bytes.empty()) return;
-  KV_CHECK(bytes.size() >= kHeadBytes, "a stored page is damaged");
-  const auto first = load<std::uint8_t>(bytes.data());
-  level_ = first & ~kWidePage;
-  is_wide_ = (first & kWidePage) != 0;
-  size_ = load<std::uint16_t>(bytes.data() + 1);
-  const std::size_t before_entries = kHeadBytes + size_ * (is_wide_ ? 4 : 2);
-  KV_CHECK(before_entries <= bytes.size(), "a stored page is damaged");
-  entries_ = bytes.substr(before_entries);
-}
-
-Item Page::item(std::size_t at) const {
-  const BytesView stored = entry(at);
-  const auto length = load<std::uint8_t>(stored.data());
-  if (length < 0x80U && length < stored.size()) {  // nearly always
-    return {.key = stored.substr(1, length), .value = stored.substr(1 + length)};
-  }
+Item Page::long_item(BytesView stored) {
   Decoder in(stored);
   const BytesView key = in.bytes();
   KV_CHECK(in.ok(), "a stored page is damaged");
@@ -64,21 +47,25 @@ std::uint64_t Page::items(std::size_t first, std::size_t end) const {
 }
 
 std::size_t Page::search(BytesView wanted) const {
-  // A leaf is seldom in a processor cache: its lines come together, not one with each probe.
+  // The lower pages are seldom in a processor cache: their lines come together, not one with each
+  // probe.
   constexpr std::size_t kLine = 64;
-  constexpr std::size_t kMostLines = 16;
-  const std::size_t fetched = is_leaf() ? std::min(bytes_.size(), kMostLines * kLine) : 0;
+  const std::size_t fetched = level_ <= 1 ? std::min(bytes_.size(), kFullBytes) : 0;
   for (std::size_t at = kLine; at < fetched; at += kLine) __builtin_prefetch(bytes_.data() + at);
-  std::size_t low = is_leaf() ? 0 : 1;
-  for (std::size_t high = size_; low < high;) {
-    const std::size_t middle = (low + high) / 2;
-    const int order = order_of(key(middle), wanted);
-    if (order < 0 || (order == 0 && !is_leaf())) {
-      low = middle + 1;
-    } else {
-      high = middle;
+  const std::uint64_t wanted_head = head_of(wanted, wanted.data() + wanted.size());
+  const auto is_before = [&](std::size_t at) {
+    const BytesView here = key(at);
+    const std::uint64_t head = head_of(here, bytes_.data() + bytes_.size());
+    if (head == wanted_head) [[unlikely]] {
+      return is_leaf() ? here < wanted : here <= wanted;
     }
-  }
+    return head < wanted_head;
+  };
+  // Without a branch on what is found: the processor would guess wrong at every second step.
+  std::size_t low = is_leaf() ? 0 : 1;
+  std::size_t left = size_ - std::min(low, size_);
+  for (; left > 1; left -= left / 2) low += left / 2 * std::size_t{is_before(low + left / 2)};
+  if (left == 1) low += std::size_t{is_before(low)};
   return is_leaf() ? low : low - 1;
 }
 
@@ -87,18 +74,22 @@ Bytes Page::spliced(std::size_t first, std::size_t end, std::span<const BytesVie
                     std::size_t entry_bytes) const {
   const Page old = *this;  // the compiler keeps a copy in registers while bytes are written
   const std::size_t count = size_ - (end - first) + fresh.size();
-  Bytes page(kHeadBytes + count * sizeof(End) + entry_bytes, '\0');
-  char* to = put_number<std::uint8_t>(page.data(), level_ | (sizeof(End) > 2 ? kWidePage : 0));
-  to = put_number<std::uint16_t>(to, count);
-  for (std::size_t at = 1; at <= first; ++at) to = put_number<End>(to, old.begin_of(at));
-  std::size_t offset = begin_of(first);
-  for (const BytesView each : fresh) to = put_number<End>(to, offset += each.size());
-  const std::size_t rest = begin_of(end);
-  for (std::size_t at = end + 1; at <= old.size_; ++at)
-    to = put_number<End>(to, old.begin_of(at) - rest + offset);
-  to = put_bytes(to, entries_.substr(0, begin_of(first)));
-  for (const BytesView each : fresh) to = put_bytes(to, each);
-  put_bytes(to, entries_.substr(rest));
+  const std::size_t bytes = kHeadBytes + count * sizeof(End) + entry_bytes;
+  Bytes page;
+  page.resize_and_overwrite(bytes, [&](char* to, std::size_t /*room*/) {
+    to = put_number<std::uint8_t>(to, level_ | (sizeof(End) > 2 ? kWidePage : 0));
+    to = put_number<std::uint16_t>(to, count);
+    for (std::size_t at = 1; at <= first; ++at) to = put_number<End>(to, old.begin_of(at));
+    std::size_t offset = begin_of(first);
+    for (const BytesView each : fresh) to = put_number<End>(to, offset += each.size());
+    const std::size_t rest = begin_of(end);
+    for (std::size_t at = end + 1; at <= old.size_; ++at)
+      to = put_number<End>(to, old.begin_of(at) - rest + offset);
+    to = put_bytes(to, entries_.substr(0, begin_of(first)));
+    for (const BytesView each : fresh) to = put_bytes(to, each);
+    put_bytes(to, entries_.substr(rest));
+    return bytes;
+  });
   return page;
 }
 
@@ -111,10 +102,9 @@ Bytes Page::spliced(std::size_t first, std::size_t end, std::span<const BytesVie
                              : spliced<std::uint32_t>(first, end, fresh, bytes);
 }
 
-Bytes Page::recounted(std::size_t at, std::uint64_t items) const {
-  Bytes page(bytes_);
-  std::memcpy(page.data() + (child_at(at) - bytes_.data()) + kNumberBytes, &items, kCountBytes);
-  return page;
+void Page::recount(std::span<char> page, std::size_t at, std::uint64_t items) {
+  const auto child = Page({page.data(), page.size()}).child_at(at) - page.data();
+  std::memcpy(page.data() + child + kNumberBytes, &items, kCountBytes);
 }
 
 Bytes Page::of(unsigned level, std::span<const BytesView> entries) {

@@ -38,7 +38,20 @@ class Page {
  public:
   static constexpr std::size_t kHeadBytes = 3;
 
-  explicit Page(BytesView bytes = {});
+  // One is split beyond it, unless it is a single item.
+  static constexpr std::size_t kFullBytes = 1024;
+
+  explicit Page(BytesView bytes = {}) : bytes_(bytes) {
+    if (bytes.empty()) return;
+    KV_CHECK(bytes.size() >= kHeadBytes, "a stored page is damaged");
+    const auto first = load<std::uint8_t>(bytes.data());
+    level_ = first & ~kWidePage;
+    is_wide_ = (first & kWidePage) != 0;
+    size_ = load<std::uint16_t>(bytes.data() + 1);
+    const std::size_t before_entries = kHeadBytes + size_ * (is_wide_ ? 4 : 2);
+    KV_CHECK(before_entries <= bytes.size(), "a stored page is damaged");
+    entries_ = {bytes.data() + before_entries, bytes.size() - before_entries};
+  }
 
   [[nodiscard]] BytesView bytes() const { return bytes_; }
   [[nodiscard]] unsigned level() const { return level_; }
@@ -55,7 +68,16 @@ class Page {
   [[nodiscard]] BytesView key(std::size_t at) const {
     return is_leaf() ? item(at).key : entry(at).substr(kChildBytes);
   }
-  [[nodiscard]] Item item(std::size_t at) const;  // of a leaf
+  // Of a leaf.
+  [[nodiscard]] Item item(std::size_t at) const {
+    const BytesView stored = entry(at);
+    const std::size_t length = load<std::uint8_t>(stored.data());
+    if (length >= 0x80U || length >= stored.size()) [[unlikely]] {
+      return long_item(stored);
+    }
+    const char* const key = stored.data() + 1;
+    return {.key = {key, length}, .value = {key + length, stored.size() - 1 - length}};
+  }
   // Of any other page.
   [[nodiscard]] std::uint64_t child(std::size_t at) const {
     return load<std::uint64_t>(child_at(at)) & ((std::uint64_t{1} << 48U) - 1);
@@ -72,16 +94,18 @@ class Page {
   // This page with `fresh` in the place of the entries from `first` up to `end`.
   [[nodiscard]] Bytes spliced(std::size_t first, std::size_t end,
                               std::span<const BytesView> fresh) const;
-  // This page with another count for one child.
-  [[nodiscard]] Bytes recounted(std::size_t at, std::uint64_t items) const;
+  // Gives one child of such a page another count.
+  static void recount(std::span<char> page, std::size_t at, std::uint64_t items);
   [[nodiscard]] static Bytes of(unsigned level, std::span<const BytesView> entries);
 
   static constexpr std::size_t kNumberBytes = 6;
   static constexpr std::size_t kCountBytes = 5;
 
  private:
+  static constexpr unsigned kWidePage = 0x80;
   static constexpr std::size_t kChildBytes = kNumberBytes + kCountBytes;
 
+  [[nodiscard]] static Item long_item(BytesView stored);
   template <typename Number>
   [[nodiscard]] static Number load(const char* from) {
     Number number = 0;

@@ -1,5 +1,8 @@
 #include "kv/collection/pages.hpp"
 
+#include <absl/container/inlined_vector.h>
+
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <cstring>
@@ -8,12 +11,15 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "kv/big_endian.hpp"
+#include "kv/collection/page.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 constexpr char kMark = '\xFF';
 constexpr std::uint64_t kNewestNumber = 0;
+constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 4 MiB
+constexpr std::size_t kPagesAtOnce = 32;     // that settle() prefetches
 
 // Made several times for each command, so without the heap or a loop.
 class PageKey {
@@ -35,9 +41,21 @@ Bytes Pages::key_of(std::uint64_t number) { return Bytes(PageKey(number).view())
 std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1)); }
 
 BytesView Pages::get(std::uint64_t number) const {
-  const auto page = table_.get(Space::kStream, PageKey(number).view());
-  KV_CHECK((page && !page->empty()) || table_.damaged(), "a collection has all of its pages");
-  return page.value_or(BytesView());
+  if (const auto copy = branches_.find(number); copy != branches_.end()) {
+    return {copy->second.data(), copy->second.size()};
+  }
+  const BytesView page = table_.get(Space::kStream, PageKey(number).view()).value_or(BytesView());
+  KV_CHECK(!page.empty() || table_.damaged(), "a collection has all of its pages");
+  const bool has_room = page.size() <= Page::kFullBytes && branches_.size() < kMostBranches;
+  if (has_room && !Page(page).is_leaf()) branches_.try_emplace(number, page.begin(), page.end());
+  return page;
+}
+
+void Pages::prefetch(std::span<const std::uint64_t> numbers) const {
+  const absl::InlinedVector<PageKey, kPagesAtOnce> keys(numbers.begin(), numbers.end());
+  absl::InlinedVector<BytesView, kPagesAtOnce> views;
+  for (const PageKey& key : keys) views.push_back(key.view());
+  table_.prefetch(Space::kStream, views);
 }
 
 std::uint64_t Pages::add(BytesView page) {
@@ -51,6 +69,22 @@ std::uint64_t Pages::add(BytesView page) {
 }
 
 void Pages::write(std::uint64_t number, BytesView page) {
+  put(number, page);
+  branches_.erase(number);
+}
+
+void Pages::recount(std::uint64_t number, std::size_t child, std::uint64_t items) {
+  const auto copy = branches_.find(number);
+  if (copy == branches_.end()) {
+    Bytes page(get(number));
+    Page::recount(page, child, items);
+    return write(number, page);
+  }
+  Page::recount(copy->second, child, items);
+  put(number, {copy->second.data(), copy->second.size()});
+}
+
+void Pages::put(std::uint64_t number, BytesView page) {
   const PageKey key(number);
   touch(number, key.view());
   changed_bytes_ += page.size();
@@ -65,6 +99,7 @@ void Pages::erase(std::uint64_t number) {
     journal_.emplace_back(number, false);
   }
   table_.erase(Space::kStream, key);
+  branches_.erase(number);
 }
 
 void Pages::touch(std::uint64_t number, BytesView key) {
@@ -84,13 +119,24 @@ void Pages::unhash(BytesView key) {
 }
 
 void Pages::settle() {
-  for (const std::uint64_t number : unsettled_) {  // in any order: it is a sum
-    const Bytes key = key_of(number);
-    const auto page = table_.get(Space::kStream, key);
+  // In any order: it is a sum.
+  const std::vector<std::uint64_t> numbers(unsettled_.begin(), unsettled_.end());
+  for (std::size_t at = 0; at < numbers.size(); ++at) {
+    if (at % kPagesAtOnce == 0) {
+      prefetch(std::span(numbers).subspan(at, std::min(kPagesAtOnce, numbers.size() - at)));
+    }
+    const PageKey key(numbers[at]);
+    const auto page = table_.get(Space::kStream, key.view());
     if (!page) continue;  // damaged
-    table_.note(Space::kStream, key, hash_.add(Space::kStream, key, *page));
+    table_.note(Space::kStream, key.view(), hash_.add(Space::kStream, key.view(), *page));
   }
   unsettled_.clear();
+  if (branches_.size() == kMostBranches) branches_.clear();  // the busy ones come back
+}
+
+void Pages::restored() {
+  unsettled_.clear();
+  branches_.clear();
 }
 
 void Pages::keep() {
@@ -99,6 +145,7 @@ void Pages::keep() {
 }
 
 void Pages::undo() {
+  branches_.clear();
   for (const auto& [number, came] : std::views::reverse(journal_)) {
     if (came) {
       unsettled_.erase(number);

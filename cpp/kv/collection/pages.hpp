@@ -7,12 +7,18 @@
 // A busy page changes many times in a moment. So the state hash hears of pages only when somebody
 // asks for it: settle().
 //
+// Every command goes through the branches, the pages above the leaves, and some never change: the
+// table would read them from its checkpoint again and again. So copies of them are kept here.
+// Invariant: a copy is what the table has.
+//
 // Thread-safety: none; one owner.
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
 #include <absl/container/flat_hash_set.h>
 
 #include <cstdint>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -32,6 +38,8 @@ class Pages {
   // Returns its number.
   std::uint64_t add(BytesView page);
   void write(std::uint64_t number, BytesView page);
+  // Page::recount() for a branch.
+  void recount(std::uint64_t number, std::size_t child, std::uint64_t items);
   void erase(std::uint64_t number);
 
   // From here on the state hash is that of what is in the table.
@@ -39,7 +47,7 @@ class Pages {
   // Pages that the hash does not know of.
   [[nodiscard]] std::uint64_t unsettled() const { return unsettled_.size(); }
   // The table has other pages now, and the hash knows them.
-  void restored() { unsettled_.clear(); }
+  void restored();
 
   // Since this object was made, by the entries alone.
   [[nodiscard]] std::uint64_t changed_bytes() const { return changed_bytes_; }
@@ -54,12 +62,16 @@ class Pages {
   [[nodiscard]] static std::uint64_t number_in(BytesView key);
 
  private:
+  void prefetch(std::span<const std::uint64_t> numbers) const;
+  void put(std::uint64_t number, BytesView page);
   void touch(std::uint64_t number, BytesView key);
   void unhash(BytesView key);
 
   UndoableTable& table_;
   StateHash& hash_;
   absl::flat_hash_set<std::uint64_t> unsettled_;  // all are there
+  // Not strings: their bytes must stay in place while others are added.
+  mutable absl::flat_hash_map<std::uint64_t, std::vector<char>> branches_;
   std::uint64_t changed_bytes_ = 0;
   bool records_ = false;
   std::vector<std::pair<std::uint64_t, bool>> journal_;  // of unsettled_: whether it came

@@ -18,6 +18,9 @@ constexpr std::size_t kLeastChildren = 2;
 
 std::size_t room_of(BytesView entry) { return sizeof(std::uint16_t) + entry.size(); }
 
+// It is joined with a neighbour if they fit into one.
+bool is_small(const Page& page) { return page.bytes().size() <= Sequence::kPageBytes / 4; }
+
 std::vector<BytesView> views_of(const std::vector<Bytes>& entries) {
   return {entries.begin(), entries.end()};
 }
@@ -141,7 +144,7 @@ ChangingSequence::Children ChangingSequence::write_page(std::uint64_t number, By
   if (content.size() > (number == 0 ? kOwnPageBytes : kPageBytes)) return split(number, fresh, cut);
   Children same(1);
   same[0].page = number;
-  same[0].is_small = content.size() <= kPageBytes / 4;
+  same[0].is_small = is_small(fresh);
   if (number == 0) {
     own_bytes_ = std::move(content);
     own_ = own_bytes_;
@@ -240,7 +243,12 @@ void ChangingSequence::climb(const Place& place, Children children, std::int64_t
     if (children.size() == 1) {
       const std::uint64_t items = above.items_below(index) + static_cast<std::uint64_t>(more);
       if (more < 0 && children[0].is_small) content = join(above, index, items);
-      if (!content) content = above.recounted(index, items);
+      if (!content) {
+        children[0].page = number;
+        children[0].is_small = is_small(above);
+        keyspace_.pages().recount(number, index, items);
+        continue;
+      }
     } else {
       std::vector<Bytes> fresh;
       for (const Child& child : children) {

@@ -31,8 +31,7 @@ enum class Direction : std::uint8_t { kForward, kBackward };
 // To read. Views live until the next change of the keyspace.
 class Sequence {
  public:
-  // A page is split beyond it, unless it is a single item.
-  static constexpr std::size_t kPageBytes = 1024;
+  static constexpr std::size_t kPageBytes = Page::kFullBytes;
   // Of the one in the key's own record, which is written with every change.
   static constexpr std::size_t kOwnPageBytes = 512;
 
@@ -42,6 +41,7 @@ class Sequence {
   Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root);
 
   [[nodiscard]] std::uint64_t size() const { return items_; }
+  [[nodiscard]] NameHashes& name_hashes() const { return keyspace_.name_hashes(); }
   // The page that is the first of all; 0: it is in the record.
   [[nodiscard]] std::uint64_t root() const { return root_; }
 

@@ -3,10 +3,13 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <array>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "base/digest.hpp"
 #include "base/random.hpp"
 #include "kv/collection/dictionary.hpp"
 #include "kv/machine_fixture.hpp"
@@ -136,6 +139,69 @@ TEST_F(SequenceTest, FindsByKey) {
   expect_exact_hash();
 }
 
+// A search compares the first 8 bytes as a number, in which a short key ends with zeros.
+TEST_F(SequenceTest, OrdersKeysThatDifferOnlyInLengthOrInTheirLastByte) {
+  Random random(1);
+  ChangingSequence sequence(keyspace, {});
+  std::set<std::string> model;
+  for (int step = 0; step < 20'000; ++step) {
+    constexpr std::array kBytes = {'\0', '\0', '\0', '\x01', '\xFF'};
+    std::string key(random.below(12), '\0');
+    for (char& byte : key) byte = kBytes[random.below(kBytes.size())];
+    const auto [known, is_new] = model.insert(key);
+    const Sequence::Place place = sequence.find(key);
+    ASSERT_EQ(place.found, !is_new) << step;
+    if (step % 10 == 0) {
+      ASSERT_EQ(place.rank, static_cast<std::uint64_t>(std::distance(model.begin(), known)));
+    }
+    if (is_new) sequence.insert(place, {key, random.chance(1, 2) ? "" : "\xFF\xFF\xFF"});
+  }
+}
+
+TEST_F(SequenceTest, ChangesThatAreUndoneLeaveNoCopyOfABranch) {
+  ChangingSequence sequence(keyspace, {});
+  for (std::uint64_t i = 0; i < 1000; ++i) sequence.insert(sequence.at(i), {{}, std::to_string(i)});
+  const Sequence before(keyspace, sequence.size(), sequence.root());
+  keyspace.begin_undoable();
+  sequence.erase(0, 1);
+  EXPECT_EQ(sequence.at(400).item.value, "401");
+  keyspace.undo_changes();
+  EXPECT_EQ(before.at(400).item.value, "400");
+  expect_exact_hash();
+}
+
+TEST_F(SequenceTest, ARestoredTableLeavesNoCopyOfABranch) {
+  ChangingSequence sequence(keyspace, {});
+  for (std::uint64_t i = 0; i < 1000; ++i) sequence.insert(sequence.at(i), {{}, std::to_string(i)});
+  const Sequence before(keyspace, sequence.size(), sequence.root());
+  const MapTable saved = table;
+  sequence.erase(0, 1);
+  EXPECT_EQ(sequence.at(400).item.value, "401");
+  table = saved;
+  keyspace.restore({}, 0, 0, {});
+  EXPECT_EQ(before.at(400).item.value, "400");
+}
+
+TEST_F(SequenceTest, CountsAreRightWithMoreBranchesThanThereAreCopiesOf) {
+  const std::string text(300, 'x');  // three in a leaf
+  std::vector<std::uint64_t> roots;
+  for (int i = 0; i < 5000; ++i) {
+    ChangingSequence sequence(keyspace, {});
+    sequence.assign_pages(std::vector<Item>(4, {{}, text}));
+    roots.push_back(sequence.root());
+  }
+  for (const std::uint64_t items : {4U, 5U}) {
+    for (const std::uint64_t root : roots) {
+      ChangingSequence sequence(keyspace, items, root);
+      sequence.insert(sequence.at(0), {{}, "first"});
+      const BytesView stored = table.get(Space::kStream, Pages::key_of(root)).value();
+      ASSERT_EQ(Page(stored).items(0, 2), items + 1);
+      ASSERT_EQ(keyspace.pages().get(root), stored);
+    }
+    expect_exact_hash();
+  }
+}
+
 TEST_F(SequenceTest, ALongItemIsWrittenAloneAndOnce) {
   ChangingSequence sequence(keyspace, {});
   const std::string large(1U << 20U, 'x');
@@ -180,6 +246,15 @@ TEST_F(SequenceTest, WhatIsAbandonedGoesLittleByLittle) {
 }
 
 // --- dictionaries ---
+
+TEST(NameHashes, AreTheSameWhetherTheyAreRememberedOrNot) {
+  NameHashes hashes;
+  Random random(1);
+  for (int step = 0; step < 5000; ++step) {
+    const std::string name = some_text(random);
+    ASSERT_EQ(hashes.key_of(name), Bytes(blake2b_256(name).view().substr(0, 6)) + name);
+  }
+}
 
 TEST_F(SequenceTest, ADictionaryIsWhatAMapIs) {
   for (std::uint64_t seed = 1; seed <= 8; ++seed) {

@@ -1,0 +1,25 @@
+// The hash by which a long dictionary orders its names: the first 6 bytes of BLAKE2b-256. A name is
+// looked for more than once for a command, so the hashes of the last short ones are remembered.
+//
+// Thread-safety: none; one owner.
+#pragma once
+
+#include <array>
+#include <cstddef>
+
+#include "base/bytes.hpp"
+
+namespace kvcluster::kv {
+
+class NameHashes {
+ public:
+  static constexpr std::size_t kHashBytes = 6;  // some clients hold cursors as doubles
+
+  // hash | name
+  [[nodiscard]] Bytes key_of(BytesView name);
+
+ private:
+  std::array<Bytes, 256> keys_;  // by the checksum of the name; empty: none yet
+};
+
+}  // namespace kvcluster::kv
