@@ -38,7 +38,7 @@ class Page {
  public:
   static constexpr std::size_t kHeadBytes = 3;
 
-  // One is split beyond it, unless it is a single item.
+  // A change splits a page that is larger, unless it has a single item or up to three children.
   static constexpr std::size_t kFullBytes = 1024;
 
   explicit Page(BytesView bytes = {}) : bytes_(bytes) {

@@ -32,8 +32,8 @@ class Pages {
  public:
   Pages(UndoableTable& table, StateHash& hash) : table_(table), hash_(hash) {}
 
-  // Valid until the next change. Empty: it was damaged, and what is computed from here on is thrown
-  // away (Table::damaged). Requires: there is such a page.
+  // Valid until the next change or settle(). Empty: it was damaged, and what is computed from here
+  // on is thrown away (Table::damaged). Requires: there is such a page.
   [[nodiscard]] BytesView get(std::uint64_t number) const;
   // Returns its number.
   std::uint64_t add(BytesView page);

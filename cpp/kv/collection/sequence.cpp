@@ -243,7 +243,9 @@ void ChangingSequence::climb(const Place& place, Children children, std::int64_t
     if (children.size() == 1) {
       const std::uint64_t items = above.items_below(index) + static_cast<std::uint64_t>(more);
       if (more < 0 && children[0].is_small) content = join(above, index, items);
-      if (!content) {
+      if (!content && above.bytes().size() > kPageBytes) {  // as join() may leave it: it is split
+        Page::recount(content.emplace(above.bytes()), index, items);
+      } else if (!content) {
         children[0].page = number;
         children[0].is_small = is_small(above);
         keyspace_.pages().recount(number, index, items);

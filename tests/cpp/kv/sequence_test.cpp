@@ -158,6 +158,31 @@ TEST_F(SequenceTest, OrdersKeysThatDifferOnlyInLengthOrInTheirLastByte) {
   }
 }
 
+// When a page is split is part of the state: programs that differ in it have other hashes.
+TEST_F(SequenceTest, ABranchThatAJoinMadeTooLargeIsSplitByItsNextChange) {
+  const auto add_page = [&](unsigned level, const std::vector<Bytes>& entries) {
+    return keyspace.pages().add(
+        Page::of(level, std::vector<BytesView>(entries.begin(), entries.end())));
+  };
+  // With a leaf for each key.
+  const auto add_branch = [&](const std::vector<Bytes>& keys) {
+    std::vector<Bytes> children;
+    for (const Bytes& key : keys) {
+      const BytesView least = children.empty() ? BytesView() : key;
+      children.push_back(child_entry(add_page(0, {item_entry({key, {}})}), 1, least));
+    }
+    return add_page(1, children);
+  };
+  const Bytes between(980, 'm');  // it comes down into the joined page
+  const std::uint64_t root = add_page(2, {child_entry(add_branch({"a", "b", "c"}), 3, {}),
+                                          child_entry(add_branch({"x", "y", "z"}), 3, between)});
+  ChangingSequence sequence(keyspace, 6, root);
+  sequence.erase(sequence.find("z"));
+  ASSERT_GT(keyspace.pages().get(sequence.root()).size(), Sequence::kPageBytes);
+  sequence.insert(sequence.find("d"), {"d", {}});
+  EXPECT_LE(keyspace.pages().get(sequence.root()).size(), Sequence::kPageBytes);
+}
+
 TEST_F(SequenceTest, ChangesThatAreUndoneLeaveNoCopyOfABranch) {
   ChangingSequence sequence(keyspace, {});
   for (std::uint64_t i = 0; i < 1000; ++i) sequence.insert(sequence.at(i), {{}, std::to_string(i)});
