@@ -2,13 +2,17 @@
 //
 // The first 16 bytes of each key stand in the tree itself, as numbers ("poor man's normalized
 // keys", G. Graefe, Modern B-Tree Techniques, 3.5). To compare two keys hardly ever touches their
-// cells, each of which would miss the cache.
+// cells, each of which would miss the cache. So would the way down the tree, for one new cell now
+// and then: new cells wait, and are sorted in together, at the latest when the order is asked for.
+//
+// Thread-safety: none, also of what is const, unless nothing was added since sort_in().
 #pragma once
 
 #include <absl/container/btree_set.h>
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "storage/cell.hpp"
@@ -71,16 +75,20 @@ class CellOrder {
   void replace(Cell::Owner cell);
   // Requires: it is here.
   void erase(const Cell& cell);
-  void clear() { places_.clear(); }
+  void clear();
+  void sort_in() const;
 
-  [[nodiscard]] std::size_t size() const { return places_.size(); }
-  [[nodiscard]] Iterator begin() const { return Iterator(places_.begin()); }
-  [[nodiscard]] Iterator end() const { return Iterator(places_.end()); }
+  [[nodiscard]] std::size_t size() const { return places_.size() + waiting_.size(); }
+  [[nodiscard]] Iterator begin() const { return Iterator(sorted().begin()); }
+  [[nodiscard]] Iterator end() const { return Iterator(sorted().end()); }
   // The first cell whose key is not before `key`.
   [[nodiscard]] Iterator from(BytesView key) const;
 
  private:
-  Places places_;
+  [[nodiscard]] Places& sorted() const;
+
+  mutable Places places_;
+  mutable std::vector<Place> waiting_;
 };
 
 }  // namespace kvcluster::storage

@@ -122,6 +122,7 @@ std::shared_ptr<const Memtable> LayeredTable::take_written() {
 std::shared_ptr<const Memtable> LayeredTable::freeze() {
   KV_CHECK(frozen_ == nullptr || written_, "one checkpoint at a time");
   written_ = false;
+  active_->freeze();
   frozen_ = std::move(active_);
   active_ = std::make_shared<Memtable>();
   return frozen_;

@@ -34,7 +34,7 @@ Cell*& link_to(const Cell& cell, Cell*& first) {
 }
 
 // By absl's own view where that is another type than the standard's: only for it the hash is quick.
-std::uint64_t hash_of(BytesView key) {
+[[gnu::flatten]] std::uint64_t hash_of(BytesView key) {
   return absl::Hash<absl::string_view>{}(absl::string_view(key.data(), key.size()));
 }
 
@@ -116,6 +116,10 @@ void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
   cells.ordered.erase(cell);
 }
 
+void Memtable::freeze() {
+  for (const Cells& cells : spaces_) cells.ordered.sort_in();
+}
+
 void Memtable::clear() {
   for (Cells& cells : spaces_) {
     cells.known.clear();
@@ -141,8 +145,9 @@ void Memtable::merge(const Memtable& newer) {
   }
 }
 
-void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys,
-                        const Memtable* below) const {
+// Flattened: GCC takes a function that only prefetches, as absl's does, for one without effect.
+[[gnu::flatten]] void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys,
+                                         const Memtable* below) const {
   const Cells& cells = space_of(space);
   Hashes hashes;
   for (const BytesView key : keys) {

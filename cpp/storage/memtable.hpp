@@ -1,6 +1,6 @@
 // Changes that are newer than a checkpoint, in memory, ordered as the checkpoint orders them.
 //
-// Thread-safety: none while it changes; a frozen one (shared as const) may be read by any thread.
+// Thread-safety: none while it changes; after freeze() it may be read by any thread.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -34,6 +34,9 @@ class Memtable {
   void erase(kv::Space space, BytesView key);
   // Everything goes, here and in the layers below.
   void clear();
+
+  // From here on, and until it changes, several threads may read it at the same time.
+  void freeze();
 
   // What a newer one says counts.
   void merge(const Memtable& newer);

@@ -147,6 +147,25 @@ TEST(Memtable, HasTheOrderOfBytes) {
   }
 }
 
+TEST(Memtable, CellsThatWaitToBeSortedInCanGrowGoAndBeWalked) {
+  Memtable table;
+  table.clear();  // so that what is erased leaves no cell
+  std::map<std::string, std::string> model;
+  for (std::size_t step = 1; step <= 20'000; ++step) {
+    const std::string key = std::to_string(step * 7919 % 100'003);
+    table.put(Space::kData, key, model[key] = "value");
+    if (step % 4500 == 0) table.put(Space::kData, key, model[key] = std::string(500, 'x'));
+    if (step % 7000 == 0) {
+      table.erase(Space::kData, key);
+      model.erase(key);
+    }
+    ASSERT_EQ(table.entries(), model.size());
+  }
+  std::vector<std::pair<std::string, std::string>> seen;
+  for (const Cell& cell : table.ordered(Space::kData)) seen.emplace_back(cell.key(), cell.value());
+  EXPECT_EQ(seen, decltype(seen)(model.begin(), model.end()));
+}
+
 TEST(Memtable, KeepsANoteForAsLongAsTheValueIsTheSame) {
   Memtable table;
   const kv::Table::Note note = {1, 2, 3, 4, 5, 6, 7, 8};
