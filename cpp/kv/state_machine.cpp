@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <limits>
 
 #include "base/check.hpp"
@@ -44,6 +45,17 @@ T trusted(Result<T> decoded) {
   return *std::move(decoded);
 }
 
+template <typename RequestIn>
+void prefetch_keys(const Table& table, std::span<const BytesView> all, RequestIn request_in) {
+  absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
+  for (const BytesView each : all) __builtin_prefetch(each.data());
+  for (const BytesView each : all) {
+    const BytesView key = peek_key(request_in(each));
+    if (!key.empty()) keys.push_back(key);
+  }
+  table.prefetch(Space::kData, keys);
+}
+
 }  // namespace
 
 struct StateMachine::Impl {
@@ -54,7 +66,7 @@ struct StateMachine::Impl {
     KV_CHECK(at.term >= meta.term, "terms never go down along a log");
   }
 
-  void finish(LogPosition at, EntryType type, BytesView payload) {
+  [[gnu::flatten]] void finish(LogPosition at, EntryType type, BytesView payload) {
     entry_head.clear();
     Encoder encoder(entry_head);
     encoder.u64(at.term.value());
@@ -251,12 +263,13 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
 }
 
 void StateMachine::expect(std::span<const BytesView> payloads) const {
-  absl::InlinedVector<BytesView, kExpectedEntries> keys;
-  for (const BytesView payload : payloads) {
-    const BytesView key = peek_key(decode_command_entry(payload).value_or(CommandEntry{}).request);
-    if (!key.empty()) keys.push_back(key);
-  }
-  impl_->table.prefetch(Space::kData, keys);
+  prefetch_keys(impl_->table, payloads, [](BytesView payload) {
+    return decode_command_entry(payload).value_or(CommandEntry{}).request;
+  });
+}
+
+void StateMachine::expect_reads(std::span<const BytesView> requests) const {
+  prefetch_keys(impl_->table, requests, std::identity());
 }
 
 void StateMachine::encode_entry(WallMillis time, BytesView encoded_request, Bytes& out) {

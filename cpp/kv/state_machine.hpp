@@ -63,6 +63,8 @@ class StateMachine {
   // These command entries are about to be applied: brings near the records that they will touch.
   // Changes nothing but the time.
   void expect(std::span<const BytesView> payloads) const;
+  // Likewise for encoded requests that are about to be read.
+  void expect_reads(std::span<const BytesView> requests) const;
   // How many to name at a time: the first is still near when the last was brought.
   static constexpr std::size_t kExpectedEntries = 32;
 

@@ -1,12 +1,20 @@
 #include "replica/pending_reads.hpp"
 
+#include <absl/container/inlined_vector.h>
+
 #include <algorithm>
 #include <iterator>
 
 #include "base/check.hpp"
 #include "base/mutant.hpp"
+#include "kv/state_machine.hpp"
 
 namespace kvcluster::replica {
+namespace {
+
+constexpr std::size_t kExpectedReads = kv::StateMachine::kExpectedEntries;
+
+}  // namespace
 
 void PendingReads::add(std::uint64_t round_number, std::vector<Read> reads, Index applied,
                        Instant deadline) {
@@ -22,9 +30,10 @@ void PendingReads::add(std::uint64_t round_number, std::vector<Read> reads, Inde
   round.slots.reserve(reads.size());
   open_ += reads.size();
   for (Read& read : reads) {
+    const std::size_t position = round.slots.size();
+    if (position % kExpectedReads == 0) expect(std::span(reads).subspan(position));
     const Index needed = read.index;
     round.slots.push_back({.read = std::move(read)});
-    const std::size_t position = round.slots.size() - 1;
     if (needed <= applied) {
       now_due(key, round, position);
     } else {
@@ -32,6 +41,15 @@ void PendingReads::add(std::uint64_t round_number, std::vector<Read> reads, Inde
     }
   }
   forget_if_done(key);
+}
+
+void PendingReads::expect(std::span<const Read> next) const {
+  if (!expect_ || next.size() == 1) return;  // one alone waits for its record either way
+  absl::InlinedVector<BytesView, kExpectedReads> requests;
+  for (const Read& read : next.first(std::min(next.size(), kExpectedReads))) {
+    requests.push_back(read.request.view());
+  }
+  expect_(requests);
 }
 
 void PendingReads::now_due(Key key, Round& round, std::size_t position) {

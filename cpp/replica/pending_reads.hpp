@@ -15,6 +15,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -42,11 +43,16 @@ class PendingReads {
     std::uint64_t work = 0;  // as kv::StateMachine::work() counts it
   };
   using Evaluate = std::function<Evaluated(BytesView request)>;
+  // Is told of requests that are about to be evaluated: kv::StateMachine::expect_reads().
+  using Expect = std::function<void(std::span<const BytesView> requests)>;
   // So much work is done between two calls of take_answers().
   static constexpr std::uint64_t kMostWork = std::uint64_t{4} << 20U;
 
-  explicit PendingReads(Evaluate evaluate, std::size_t max_reply_bytes = SIZE_MAX)
-      : evaluate_(std::move(evaluate)), max_reply_bytes_(max_reply_bytes) {}
+  explicit PendingReads(Evaluate evaluate, std::size_t max_reply_bytes = SIZE_MAX,
+                        Expect expect = {})
+      : evaluate_(std::move(evaluate)),
+        expect_(std::move(expect)),
+        max_reply_bytes_(max_reply_bytes) {}
 
   // Reads that need no proof of leadership; they belong to a round that is confirmed already.
   static constexpr std::uint64_t kLocalRound = 0;
@@ -108,6 +114,7 @@ class PendingReads {
     std::size_t gone = 0;
   };
 
+  void expect(std::span<const Read> next) const;
   // The state stands at the slot's index.
   void now_due(Key key, Round& round, std::size_t position);
   [[nodiscard]] bool may_evaluate() const {
@@ -121,6 +128,7 @@ class PendingReads {
   std::vector<Read> take_unanswered(Round& round);
 
   Evaluate evaluate_;
+  Expect expect_;
   std::size_t max_reply_bytes_;
   std::size_t reply_bytes_ = 0;     // of all replies that were not taken yet
   std::size_t answered_bytes_ = 0;  // among them: those in `answers_`

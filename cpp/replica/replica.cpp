@@ -34,7 +34,8 @@ Replica::Impl::Impl(const Options& given, raft::Restored restored, kv::StateMach
             kv::Reply reply = state.read(request, clock.time(now));
             return PendingReads::Evaluated{std::move(reply), state.work() - before};
           },
-          given.max_reply_bytes),
+          given.max_reply_bytes,
+          [this](std::span<const BytesView> requests) { state.expect_reads(requests); }),
       forwarder(first_forward_id(seed, start)),
       roots(given.raft.self),
       clock(given.raft.election_timeout_max + 2 * kClockInterval),

@@ -46,6 +46,20 @@ TEST_F(PendingReadsTest, AnswersNothingBeforeItsRoundIsConfirmed) {
   EXPECT_EQ(reads.size(), 0U);
 }
 
+TEST_F(PendingReadsTest, NamesTheRequestsOfARoundAFewAtATimeBeforeTheyAreEvaluated) {
+  std::vector<std::pair<std::size_t, std::size_t>> named;  // how many were evaluated, and named
+  std::size_t evaluated = 0;
+  PendingReads many(
+      [&](BytesView) {
+        ++evaluated;
+        return evaluate();
+      },
+      SIZE_MAX,
+      [&](std::span<const BytesView> next) { named.emplace_back(evaluated, next.size()); });
+  many.add(1, std::vector(70, read(1, 10)), Index(10), at(100));
+  EXPECT_EQ(named, (decltype(named){{0, 32}, {32, 32}, {64, 6}}));
+}
+
 TEST_F(PendingReadsTest, SeesTheStateAtItsIndexAndNotALaterOne) {
   reads.add(1, {read(1, 10), read(2, 12)}, Index(10), at(100));
   stand_at(11);
