@@ -1,4 +1,7 @@
 // Little-endian encoding into a byte string, and bounded decoding out of one.
+//
+// The few encoders and decoders that every command passes are [[gnu::flatten]]: in a program of
+// this size the compiler would make a call for each byte.
 #pragma once
 
 #include <bit>
@@ -23,15 +26,20 @@ class Encoder {
     std::memcpy(raw, &value, sizeof(T));
     out_.append(raw, sizeof(T));
   }
-  void u8(std::uint8_t value) { out_.push_back(static_cast<char>(value)); }
+  void u8(std::uint8_t value) { fixed(value); }
   void u16(std::uint16_t value) { fixed(value); }
   void u32(std::uint32_t value) { fixed(value); }
   void u64(std::uint64_t value) { fixed(value); }
   void boolean(bool value) { u8(value ? 1 : 0); }
   // LEB128, at most 10 bytes.
   void varint(std::uint64_t value) {
-    for (; value >= 0x80; value >>= 7U) u8(static_cast<std::uint8_t>(value | 0x80U));
-    u8(static_cast<std::uint8_t>(value));
+    char raw[10];
+    std::size_t size = 0;
+    for (; value >= 0x80; value >>= 7U) {
+      raw[size++] = static_cast<char>(static_cast<std::uint8_t>(value) | 0x80U);
+    }
+    raw[size++] = static_cast<char>(value);
+    out_.append(raw, size);
   }
   // Without a length.
   void raw(BytesView bytes) { out_.append(bytes); }
@@ -70,8 +78,16 @@ class Decoder {
     return ok_ && value == 1;
   }
   std::uint64_t varint() {
-    const bool is_short = ok_ && at_ < in_.size() && static_cast<std::uint8_t>(in_[at_]) < 0x80U;
-    return is_short ? static_cast<std::uint8_t>(in_[at_++]) : long_varint();
+    std::uint64_t value = 0;
+    for (unsigned shift = 0; shift < 64; shift += 7) {
+      const std::uint8_t byte = u8();
+      if (!ok_) return 0;
+      if (shift == 63 && byte > 1) break;  // more than 64 bits
+      value |= static_cast<std::uint64_t>(byte & 0x7FU) << shift;
+      if ((byte & 0x80U) == 0) return value;
+    }
+    ok_ = false;
+    return 0;
   }
   BytesView raw(std::size_t size) {
     if (!take(size)) return {};
@@ -93,18 +109,6 @@ class Decoder {
   void mark_bad() { ok_ = false; }
 
  private:
-  std::uint64_t long_varint() {
-    std::uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-      const std::uint8_t byte = u8();
-      if (!ok_) return 0;
-      if (shift == 63 && byte > 1) break;  // more than 64 bits
-      value |= static_cast<std::uint64_t>(byte & 0x7FU) << shift;
-      if ((byte & 0x80U) == 0) return value;
-    }
-    ok_ = false;
-    return 0;
-  }
   bool take(std::size_t size) {
     if (!ok_ || size > in_.size() - at_) {
       ok_ = false;

@@ -59,7 +59,9 @@ StreamHead head_in(const Slot& slot) {
   return is_legacy ? decode_stream_head(slot.record.value) : StreamHead{};
 }
 
-RootPages root_pages(const Slot& slot) { return slot.stored ? pages_of(slot.record) : RootPages(); }
+RootPages root_pages(const Slot& slot) {
+  return is_collection(slot.record.type) ? pages_of(slot.record) : RootPages();
+}
 
 // In kStream a key begins with the length of the stream's key, which is never 0.
 Bytes own_key(BytesView name) { return Bytes(2, '\0').append(name); }

@@ -10,7 +10,7 @@ BytesView type_name(RecordType type) {
   return kNames[static_cast<std::size_t>(type)];
 }
 
-void encode(const Record& record, Bytes& out) {
+[[gnu::flatten]] void encode(const Record& record, Bytes& out) {
   Encoder encoder(out);
   encoder.u8(static_cast<std::uint8_t>(record.type));
   encoder.varint(record.revision);
@@ -18,7 +18,7 @@ void encode(const Record& record, Bytes& out) {
   encoder.raw(record.value);
 }
 
-Record decode_record(BytesView stored) {
+[[gnu::flatten]] Record decode_record(BytesView stored) {
   Decoder decoder(stored);
   Record record;
   record.type = static_cast<RecordType>(decoder.u8());

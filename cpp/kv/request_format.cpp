@@ -71,7 +71,7 @@ RequestInfo info_of(const Request& request) {
               request.database == 0 ? operation.level : std::max(operation.level, kDatabasesLevel)};
 }
 
-void encode(const Request& request, Bytes& out) {
+[[gnu::flatten]] void encode(const Request& request, Bytes& out) {
   std::size_t size = 3 + 10 * request.numbers.size() + 5;
   for (const BytesView arg : request.args) size += arg.size() + 5;
   if (out.capacity() - out.size() < size) {
@@ -117,7 +117,7 @@ bool needs_no_room(BytesView encoded) {
   return !needs_room(*operation);
 }
 
-BytesView peek_key(BytesView encoded) {
+[[gnu::flatten]] BytesView peek_key(BytesView encoded) {
   Decoder in(encoded);
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));
   if (!in.ok() || operation == nullptr || operation->args.keys == KeyPositions::kNone) return {};
@@ -127,7 +127,7 @@ BytesView peek_key(BytesView encoded) {
   return in.bytes();
 }
 
-Result<Request> decode_request(BytesView encoded) {
+[[gnu::flatten]] Result<Request> decode_request(BytesView encoded) {
   const Database database = take_database(encoded);
   Decoder in(encoded);
   Request request{.operation = static_cast<Operation>(in.u8()), .database = database};

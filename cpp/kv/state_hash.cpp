@@ -4,7 +4,7 @@
 
 namespace kvcluster::kv {
 
-void StateHash::set_element(Space space, BytesView key, BytesView stored) {
+[[gnu::flatten]] void StateHash::set_element(Space space, BytesView key, BytesView stored) {
   element_.clear();
   Encoder encoder(element_);
   encoder.u8(static_cast<std::uint8_t>(space));
