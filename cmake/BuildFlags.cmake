@@ -10,7 +10,8 @@ add_compile_options(-fno-semantic-interposition)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   # Small structures are made and passed on for every command. GCC would clear and copy them by
   # `rep`, which is slow to start, or by wide loads that wait for the narrow stores before them.
-  add_compile_options(-mstringop-strategy=libcall -fno-tree-slp-vectorize)
+  # Release only: clang-tidy reads the commands of a debug build, and does not know the first.
+  add_compile_options("$<$<CONFIG:Release>:-mstringop-strategy=libcall;-fno-tree-slp-vectorize>")
 endif()
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 # In a unity build. Half of the time of a unit of eight sources went into its headers.
