@@ -45,8 +45,7 @@ T trusted(Result<T> decoded) {
   return *std::move(decoded);
 }
 
-template <typename RequestIn>
-void prefetch_keys(const Table& table, std::span<const BytesView> all, RequestIn request_in) {
+void prefetch_keys(const Table& table, std::span<const BytesView> all, const auto& request_in) {
   absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
   for (const BytesView each : all) __builtin_prefetch(each.data());
   for (const BytesView each : all) {
