@@ -250,6 +250,10 @@ void Cluster::liveness_phase() {
     return;
   }
   std::erase_if(quorum_, [this](std::uint8_t id) { return !is_member(id) || node(id).given_up(); });
+  // A leader on lines that still lose messages may lose its lead at any time.
+  if (outsider_was_elected()) {
+    for (const std::uint8_t id : quorum_) network_.make_perfect(invariants_.last_elected(), id);
+  }
   // A preferred leader may still take over.
   const std::uint64_t handed_over = invariants_.hand_overs();
   const Instant settled =
