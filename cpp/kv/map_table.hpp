@@ -12,7 +12,7 @@
 namespace kvcluster::kv {
 
 // Thread-safety: none; one owner.
-class MapTable final : public Table {
+class MapTable : public Table {
  public:
   [[nodiscard]] std::optional<BytesView> get(Space space, BytesView key) const override;
   void put(Space space, BytesView key, BytesView value) override;

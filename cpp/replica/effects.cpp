@@ -100,7 +100,7 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
   constexpr std::size_t kExpected = kv::StateMachine::kExpectedEntries;
   absl::InlinedVector<BytesView, kExpected> commands;
   out.completions.reserve(out.completions.size() + std::min(entries.size(), writes.size()));
-  while (!entries.empty() && !state.full()) {
+  while (!entries.empty()) {
     const auto next = entries.first(std::min(entries.size(), kExpected));
     commands.clear();
     for (const raft::Entry& entry : next) {
@@ -109,7 +109,7 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
     state.expect(commands);
     for (const raft::Entry& entry : next) {
       const bool much = state.work() - work >= kMostWork;
-      if (much || replies_must_leave()) return all - entries.size();
+      if (much || replies_must_leave() || state.full()) return all - entries.size();
       apply(entry);
       entries = entries.subspan(1);
     }

@@ -22,6 +22,22 @@ TEST(Replica, ElectsALeaderWritesAndReads) {
   cluster.expect_equal_states();
 }
 
+// Each further entry may add megabytes to a checkpoint that has hardly any room.
+TEST(Replica, AppliesNoEntryBeyondTheOneThatFillsTheTable) {
+  ReplicaCluster cluster;
+  const auto leader = cluster.wait_for_leader();
+  const auto follower = cluster.other_than(leader);
+  cluster.table(follower).filled_by = "second";
+  cluster.submit(leader, {"SET", "a", "first"});
+  const auto second = cluster.submit(leader, {"SET", "b", "second"});
+  cluster.call(leader, {"SET", "c", "third"});
+  cluster.run_ms(200);
+  EXPECT_EQ(cluster.state(follower).applied(), cluster.completions.at(second).index);
+  cluster.table(follower).is_full = false;
+  cluster.run_ms(200);
+  cluster.expect_equal_states();
+}
+
 TEST(Replica, AFollowerForwardsWritesAndReadsToTheLeader) {
   ReplicaCluster cluster;
   const auto follower = cluster.other_than(cluster.wait_for_leader());
