@@ -200,6 +200,7 @@ struct Core::Impl {
   // none.
   [[nodiscard]] Index needed_after_snapshots() const;
   [[nodiscard]] Index needed_by_followers() const;
+  [[nodiscard]] bool is_worth_its_log(const Progress& peer) const;
   // Nothing is kept for this follower any more.
   void release_log(Progress& peer);
   // Takes a newer term over; answers an older one. False: the message is done with.

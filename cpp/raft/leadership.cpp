@@ -77,12 +77,13 @@ void Core::Impl::tick_leader() {
         now - peer.inflight_since >= config.election_timeout_max) {
       peer.probe(peer.match_index.next());
     }
+    const bool stuck = peer.storage_full && peer.match_index < checkpointed;
+    peer.stuck_since = stuck ? std::optional(peer.stuck_since.value_or(now)) : std::nullopt;
     tick_snapshot(peer);
     watch_health(peer);
   }
   if (leading.transfer_to == kNoNode) prefer_another();
   advance_membership();
-  if (storage_scarce) compact();  // followers may need less than at the last checkpoint
   if (now >= leading.heartbeat_deadline) {
     heartbeat_due = true;
     leading.heartbeat_deadline = now + config.heartbeat_interval;

@@ -57,6 +57,8 @@ struct Progress {
   bool storage_full = false;             // as it said last
   bool caught_up = false;                // told in the trace once
   std::optional<Instant> healthy_since;  // replicating and caught up, without a break
+  // Its disk is full, it lacks what the leader's checkpoint holds, and it has taken nothing since.
+  std::optional<Instant> stuck_since;
   SnapshotTransfer snapshot;
   unsigned snapshot_setbacks = 0;  // chunks that were lost or unreadable while a quorum needed it
   // The newest snapshot that it was sent ends here; empty once it has caught up. The log after it
@@ -71,6 +73,7 @@ struct Progress {
   }
 
   void acknowledged(Index index, Instant now) {
+    if (index > match_index) stuck_since.reset();
     match_index = std::max(match_index, index);
     inflight_since = now;
     next_index = std::max(next_index, match_index.next());

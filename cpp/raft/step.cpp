@@ -11,6 +11,8 @@ namespace {
 
 // Times Config::retained_log_bytes: what is kept after a snapshot at most.
 constexpr std::size_t kKeptAfterSnapshot = 8;
+// So long a leader with a full disk keeps log for a follower that has no room for it.
+constexpr auto kPatienceWhenFull = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -47,6 +49,8 @@ void Core::Impl::on(Tick) {
   } else if (now >= election_deadline) {
     election_timed_out();
   }
+  // Followers may need less than at the last checkpoint, or be another's by now.
+  if (storage_scarce) compact();
 }
 
 void Core::Impl::on(Receive event) {
@@ -194,12 +198,17 @@ void Core::Impl::compact() {
   out.log_compacted = keep_after;
 }
 
+// A follower that is stuck on a full disk would keep the leader's disk full, too.
+bool Core::Impl::is_worth_its_log(const Progress& peer) const {
+  return !storage_full || !peer.stuck_since || now - *peer.stuck_since < kPatienceWhenFull;
+}
+
 // By those that answer, and are sent entries.
 Index Core::Impl::needed_by_followers() const {
   Index first = log.last_index();
   for (const Progress& peer : followers()) {
     if (!recently_active(peer) || peer.state == Progress::State::kSnapshot) continue;
-    first = std::min(first, peer.match_index);
+    if (is_worth_its_log(peer)) first = std::min(first, peer.match_index);
   }
   return first;
 }
@@ -207,7 +216,7 @@ Index Core::Impl::needed_by_followers() const {
 Index Core::Impl::needed_after_snapshots() const {
   Index first = log.last_index();
   for (const Progress& peer : followers()) {
-    if (!peer.snapshot_sent) continue;
+    if (!peer.snapshot_sent || !is_worth_its_log(peer)) continue;
     const Index goes_on = std::max(*peer.snapshot_sent, peer.match_index);
     // What it needs may be gone already; then it needs another snapshot.
     if (goes_on >= log.base().index) first = std::min(first, goes_on);
