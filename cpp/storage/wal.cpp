@@ -123,8 +123,7 @@ Status Wal::poison(Error error) {
 
 // While the disk is short of room the log turns early: the newest segment is never given back.
 std::uint64_t Wal::capacity() const {
-  constexpr std::uint64_t kSmall = 4;
-  const std::uint64_t most = small_ ? kSmall * smallest_segment_bytes() : options_.segment_bytes;
+  const std::uint64_t most = small_ ? small_segment_bytes() : options_.segment_bytes;
   return std::max(std::min(most, options_.segment_bytes), allocated_);
 }
 
@@ -237,10 +236,11 @@ Status Wal::reset(raft::EntryId base, const raft::HardState& hard_state) {
 Status Wal::compact(Index through) {
   if (poisoned_) return std::unexpected(*poisoned_);
   const std::uint64_t oldest = segments_.front().sequence;
+  const bool further = through > compacted_;
   compacted_ = std::max(compacted_, through);
   KV_TRY(retire_through(compacted_));
   if (small_) {
-    KV_TRY(shrink(compacted_));
+    KV_TRY(shrink(compacted_, further));
     KV_TRY(hold_successor());
   }
   const Index to = segments_.front().prev.index;

@@ -172,7 +172,10 @@ class Wal {
   [[nodiscard]] Result<SpareSegments::Spare> prepare_segment(std::uint64_t bytes);
   [[nodiscard]] Status retire_oldest();
   [[nodiscard]] Status retire_through(Index through);
-  [[nodiscard]] Status shrink(Index through);
+  // `checkpointed`: `through` is new.
+  [[nodiscard]] Status shrink(Index through, bool checkpointed);
+  // The most that a segment grows to while the log stays small.
+  [[nodiscard]] std::uint64_t small_segment_bytes() const { return 4 * smallest_segment_bytes(); }
   [[nodiscard]] Status hold_successor();
   [[nodiscard]] Status flush();
   void begin_write();

@@ -185,11 +185,14 @@ std::uint64_t Wal::fresh_segment_bytes() const {
 
 std::uint64_t Wal::smallest_segment_bytes() const { return kEmptySegmentBytes + reserves(); }
 
-Status Wal::shrink(Index through) {
+Status Wal::shrink(Index through, bool checkpointed) {
   if (auto removed = spares_.remove_all(); !removed) return poison(std::move(removed).error());
   const bool holds_more = sealed_ || segments_.back().max_index > through;
   const bool used_up = end() > kSegmentStartBytes && room_bytes() == 0;
-  if (holds_more || (allocated_ < 2 * smallest_segment_bytes() && !used_up)) return {};
+  // While entries keep coming no checkpoint covers all of it; the next does, if they go elsewhere.
+  const bool from_better_times = checkpointed && !sealed_ && allocated_ > small_segment_bytes();
+  const bool worth_it = used_up || allocated_ >= 2 * smallest_segment_bytes();
+  if (holds_more ? !from_better_times : !worth_it) return {};
   const Status turned = turn(0, next_header(terms_.last(), hard_state_));
   if (!turned && !poisoned_) return {};  // there is no room for it yet
   KV_TRY(turned);

@@ -238,6 +238,19 @@ TEST_F(WalRoom, ASmallLogStaysSmallWhileWritesGoOn) {
   }
 }
 
+TEST_F(WalRoom, ALargeSegmentIsGivenBackThoughWritesGoOn) {
+  options.segment_bytes = options.grow_bytes = 1U << 20U;
+  create_and_open();
+  write(batch({entry(1, 1)}));
+  ASSERT_GE(wal->file_bytes(), options.segment_bytes);
+  wal->stay_small(true);
+  for (std::uint64_t i = 2; i <= 4; ++i) {
+    write(batch({entry(1, i)}));
+    ASSERT_TRUE(wal->compact(Index(i - 1)).has_value());
+  }
+  EXPECT_LT(wal->file_bytes(), 12 * wal->smallest_segment_bytes());
+}
+
 TEST_F(WalRoom, ASmallLogGivesBackAllThatACheckpointCovers) {
   options.segment_bytes = 32'768;
   create_and_open();
