@@ -24,6 +24,10 @@ constexpr std::uint64_t kScarceShare = 4;
 constexpr std::uint64_t kWorthwhileBytes = 64U << 10U;
 // So long without a write, what was written and deleted before is tidied up.
 constexpr auto kRest = std::chrono::seconds(5);
+// After so many attempts without room a checkpoint may take the log's share of the disk. The second
+// has the pages that the last commit gave up. More are worth it when deletes make it no larger.
+constexpr unsigned kAttemptsBesideLog = 2;
+constexpr unsigned kAttemptsWhileDeleting = 6;
 constexpr auto kRewritePause = std::chrono::seconds(5);
 // A file under load has room for three commits, all of whose pages may differ.
 constexpr std::uint64_t kSparseUnderLoad = 4;
@@ -72,10 +76,13 @@ Status Checkpoints::begin_if_due() {
   const auto wanted = backups_.go_on(stand());
   if (!wanted) return std::unexpected(wanted.error());
   if (*wanted) want();
-  if (rewriting_ || (lacks_room_ && parts_.ports.machine.now() < retry_at_)) return {};
+  if (rewriting_ || (waits_for_deletes() && parts_.ports.machine.now() < retry_at_)) return {};
   if (full) due_.want();
-  if (disk_scarce_ && due_.logged_since(load) >= options_.segment_bytes / kScarceShare) due_.want();
+  const bool scarce = parts_.disk.scarce();
+  if (scarce && due_.logged_since(load) >= options_.segment_bytes / kScarceShare) due_.want();
   if (!due_.due(load, parts_.replica.core().configuration())) return {};
+  const bool tight = may_reach_log_share();
+  if (tight && parts_.log.compacting()) return {};  // what the log lacks is not known yet
   auto meta = checkpoint_meta(parts_.state);
   if (!meta) return std::unexpected(std::move(meta).error());
   parts_.ports.log.debug(fmt::format("checkpoint at index {} begins", meta->applied.index.value()),
@@ -86,12 +93,26 @@ Status Checkpoints::begin_if_due() {
   held_bytes_ = 0;
   due_.begun(load);
   storage::CheckpointJob job = parts_.store.begin_checkpoint(std::move(*meta));
-  // The log has its share, unless the records found too little room with it.
-  if (disk_scarce_ && !lacks_room_) {
-    job.spared_bytes = 2 * parts_.store.wal().smallest_segment_bytes();
-  }
-  if (!disk_scarce_) job.changes = parts_.changes.keep();  // they are worth less than the records
+  if (tight) job.spared_bytes = spared_bytes();
+  if (!scarce) job.changes = parts_.changes.keep();  // they are worth less than the records
   return parts_.ports.workers.work(std::move(job));
+}
+
+bool Checkpoints::may_reach_log_share() const {
+  // Pages are seldom full.
+  const std::uint64_t written = 2 * parts_.store.table().next_checkpoint_bytes();
+  return parts_.ports.machine.free_disk_bytes().value_or(UINT64_MAX) <
+         parts_.disk.log_share_bytes(0) + written;
+}
+
+std::uint64_t Checkpoints::spared_bytes() const {
+  const unsigned attempts = rewrites_all_ ? kAttemptsWhileDeleting : kAttemptsBesideLog;
+  const bool last_resort = failures_ >= attempts || (lacks_room() && parts_.disk.spent());
+  return last_resort ? 0 : parts_.disk.log_share_bytes(parts_.log.file_bytes());
+}
+
+bool Checkpoints::waits_for_deletes() const {
+  return failures_ > (rewrites_all_ ? 0 : kAttemptsBesideLog);
 }
 
 Status Checkpoints::reported(Instant now, CheckpointerReport report) {
@@ -112,10 +133,11 @@ Status Checkpoints::answer(Instant now, CheckpointWritten written) {
     return parts_.ports.workers.work(std::move(written.job));
   }
   if (!ended) return std::unexpected(ended.error());  // no other begins: the state is given up
-  lacks_room_ = !written.status && written.status.error().code == ErrorCode::kDiskFull;
-  if (!*ended && !lacks_room_) return parts_.ports.workers.work(std::move(written.job));
+  const bool no_room = !written.status && written.status.error().code == ErrorCode::kDiskFull;
+  failures_ = no_room ? failures_ + 1 : 0;
+  if (!*ended && !no_room) return parts_.ports.workers.work(std::move(written.job));
   under_way_ = false;
-  if (lacks_room_) {
+  if (no_room) {
     parts_.ports.log.warn("checkpoint postponed: " + written.status.error().message(),
                           {{"event", "checkpoint_postponed"}});
     // Their views keep what the next attempt could write to.
@@ -123,6 +145,8 @@ Status Checkpoints::answer(Instant now, CheckpointWritten written) {
     KV_TRY(parts_.ports.workers.work(EndBackup{}));
     parts_.store.give_up_checkpoint(std::move(written.job));
     due_.given_up();
+    rewrites_all_ = parts_.store.table().next_checkpoint_rewrites_all();
+    if (!waits_for_deletes()) due_.want();
     backups_.refuse_waiting("no checkpoint can be made for a backup: the disk is full");
     make_room_at_ = retry_at_ = now + kRetry;
     return {};
@@ -139,33 +163,35 @@ Status Checkpoints::answer(Instant now, CheckpointWritten written) {
   return {};
 }
 
-Status Checkpoints::tend(Instant now, const DiskSpace& disk) {
-  disk_scarce_ = disk.scarce();
+Status Checkpoints::tend(Instant now) {
   KV_TRY(make_spare_if_idle(now));
-  KV_TRY(backups_.review(stand(), disk.full()));
+  KV_TRY(backups_.review(stand(), parts_.disk.full()));
   const storage::LayeredTable& table = parts_.store.table();
   const bool tidies = now - busy_at_ >= kRest &&
                       (table.hides_base() || table.next_checkpoint_bytes() >= kWorthwhileBytes);
-  const bool makes_room = disk.full() && now >= make_room_at_;
+  const bool makes_room = parts_.disk.full() && now >= make_room_at_;
   if (parts_.state.applied() > due_.newest() && (tidies || makes_room)) {
     due_.want();
     make_room_at_ = now + kRetry;
   }
-  KV_TRY(rewrite_if_sparse(now, disk));
-  return hold_room(now, disk);
+  KV_TRY(rewrite_if_sparse(now));
+  return hold_room(now);
 }
 
 // Of the reserve: more would be a long write, and is not needed once deletes are taken.
-Status Checkpoints::hold_room(Instant now, const DiskSpace& disk) {
+Status Checkpoints::hold_room(Instant now) {
   if (under_way_ || rewriting_ || holding_) return {};
   if (received_at_ && now - *received_at_ < kRetry) return {};
   const storage::LayeredTable& table = parts_.store.table();
   const std::uint64_t copy = copy_bytes(table.space());
-  std::uint64_t wanted = disk.scarce() ? std::max(table.next_checkpoint_bytes(), copy) : 0;
-  // Half of what is free is left to the log.
-  wanted = std::min({wanted, options_.min_free_disk_bytes, held_bytes_ + disk.free_bytes() / 2});
+  std::uint64_t wanted = parts_.disk.scarce() ? std::max(table.next_checkpoint_bytes(), copy) : 0;
+  // The log is left its share, and half of what is free.
+  const std::uint64_t free = parts_.disk.free_bytes();
+  const std::uint64_t room = held_bytes_ + free;
+  const std::uint64_t left = std::max(parts_.disk.log_share_bytes(0), free / 2);
+  wanted = std::min({wanted, options_.min_free_disk_bytes, room - std::min(room, left)});
   const bool much_more = wanted > held_bytes_ + options_.min_free_disk_bytes / kHoldStep;
-  if (!much_more && (disk.scarce() || held_bytes_ == 0)) return {};
+  if (!much_more && (parts_.disk.scarce() || held_bytes_ == 0)) return {};
   holding_ = true;
   return parts_.ports.workers.work(HoldRoom{wanted});
 }
@@ -178,18 +204,18 @@ Status Checkpoints::answer(Instant /*now*/, RoomHeld held) {
   return {};
 }
 
-Status Checkpoints::rewrite_if_sparse(Instant now, const DiskSpace& disk) {
+Status Checkpoints::rewrite_if_sparse(Instant now) {
   if (under_way_ || rewriting_ || now < next_rewrite_) return {};
   const storage::TreeSpace file = parts_.store.table().space();
   const bool small = file.file_bytes < options_.rewrite_above_bytes;
-  const bool in_need = disk.scarce() || now - busy_at_ >= kRest;
+  const bool in_need = parts_.disk.scarce() || now - busy_at_ >= kRest;
   const std::uint64_t sparse = in_need ? kSparseAtRest : kSparseUnderLoad;
   // Pages are seldom full, and a copy may take less than they do: on a full disk that is tried, and
   // again when an eighth of them is gone.
-  const bool worth_a_try = disk.full() && file.used_bytes < no_room_for_ - no_room_for_ / 8;
-  if ((small && !disk.scarce()) || file.file_bytes <= sparse * file.used_bytes ||
+  const bool worth_a_try = parts_.disk.full() && file.used_bytes < no_room_for_ - no_room_for_ / 8;
+  if ((small && !parts_.disk.scarce()) || file.file_bytes <= sparse * file.used_bytes ||
       file.unused_bytes() < options_.rewrite_above_bytes / kLeastGainShare ||
-      (disk.spare_bytes() + held_bytes_ < copy_bytes(file) && !worth_a_try)) {
+      (parts_.disk.spare_bytes() + held_bytes_ < copy_bytes(file) && !worth_a_try)) {
     return {};
   }
   next_rewrite_ = now + kRewritePause;
@@ -280,7 +306,7 @@ Status Checkpoints::answer(Instant now, SnapshotChunkStored stored) {
     KV_TRY(parts_.store.adopt(snapshot));
     KV_TRY(parts_.state.restore(snapshot.meta.state_machine));
     under_way_ = false;
-    lacks_room_ = false;
+    failures_ = 0;
     due_.installed(snapshot.meta.applied.index, parts_.replica.core().leader(),
                    parts_.log.counters().logged_bytes);
     counters_.checkpoint_index = snapshot.meta.applied.index;

@@ -49,6 +49,7 @@ class Checkpoints {
     kv::StateMachine& state;
     replica::Replica& replica;
     replica::ChangeRing& changes;
+    const DiskSpace& disk;
   };
 
   // All parts outlive this object. `log_bytes`: of the entries after the newest checkpoint, found
@@ -63,9 +64,12 @@ class Checkpoints {
   [[nodiscard]] Status reported(Instant now, CheckpointerReport report);
 
   // From time to time: checkpoints that make room, and spare segments where there is much.
-  [[nodiscard]] Status tend(Instant now, const DiskSpace& disk);
+  [[nodiscard]] Status tend(Instant now);
   // One that was begun has found none, and is tried again.
-  [[nodiscard]] bool lacks_room() const { return lacks_room_; }
+  [[nodiscard]] bool lacks_room() const { return failures_ > 0; }
+  // Then it is tried with pauses, and deletes go on in memory: they may empty the store. Until then
+  // they wait, for each makes the checkpoint larger.
+  [[nodiscard]] bool waits_for_deletes() const;
 
   // Of the disk, for the next one.
   [[nodiscard]] std::uint64_t held_bytes() const { return held_bytes_; }
@@ -94,9 +98,13 @@ class Checkpoints {
   // A log that had load and has been idle for a while gets a spare segment.
   [[nodiscard]] Status make_spare_if_idle(Instant now);
   // Much of the checkpoint's file is free: it is written anew.
-  [[nodiscard]] Status rewrite_if_sparse(Instant now, const DiskSpace& disk);
+  [[nodiscard]] Status rewrite_if_sparse(Instant now);
   // A disk that fills up keeps room for the next checkpoint, which gives back log.
-  [[nodiscard]] Status hold_room(Instant now, const DiskSpace& disk);
+  [[nodiscard]] Status hold_room(Instant now);
+  // The next checkpoint may make its file grow into the log's share of the disk.
+  [[nodiscard]] bool may_reach_log_share() const;
+  // What it may not take then.
+  [[nodiscard]] std::uint64_t spared_bytes() const;
   [[nodiscard]] CheckpointDue::Load load() const;
   [[nodiscard]] Backups::Stand stand() const;
 
@@ -105,11 +113,11 @@ class Checkpoints {
   CheckpointCounters counters_;
   CheckpointDue due_;
   Backups backups_;
-  bool under_way_ = false;    // the checkpointer is at it
-  std::set<NodeId> reading_;  // peers for whom a view may be held
-  bool lacks_room_ = false;   // the last one did, and the next one waits
+  bool under_way_ = false;     // the checkpointer is at it
+  std::set<NodeId> reading_;   // peers for whom a view may be held
+  unsigned failures_ = 0;      // in a row, for want of room
+  bool rewrites_all_ = false;  // the last of them would have
   Instant retry_at_;
-  bool disk_scarce_ = false;
   Instant make_room_at_;    // by the next checkpoint
   bool rewriting_ = false;  // until then no checkpoint begins
   Instant next_rewrite_{};

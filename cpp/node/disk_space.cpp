@@ -7,6 +7,8 @@ namespace kvcluster::node {
 namespace {
 
 constexpr std::uint64_t kSegmentsKept = 4;
+// What a log that has given back all still takes, with the successor that it holds.
+constexpr std::uint64_t kSegmentsOfEmptyLog = 3;
 
 }  // namespace
 
@@ -19,7 +21,12 @@ void DiskSpace::measured(const Measured& room) {
   const std::uint64_t margin = low_water_bytes_ / 4;
   // The log cannot use what is free in the checkpoint's file.
   const std::uint64_t for_log = kSegmentsKept * room.segment_bytes;
-  const std::uint64_t least = std::max(low_water_bytes_, for_log) + room.checkpoint_bytes;
+  // A segment more than writes are taken again with, for a checkpoint that has to take some of it.
+  log_share_bytes_ =
+      for_log + 2 * room.segment_bytes + kSegmentsOfEmptyLog * room.small_segment_bytes;
+  // Beyond the log's share, for the checkpoints that deletes need.
+  const std::uint64_t reserve = std::max(low_water_bytes_, log_share_bytes_ + room.segment_bytes);
+  const std::uint64_t least = reserve + room.checkpoint_bytes;
   needed_bytes_ = least;
   // Above the marks below, so that taking this ends no write that is accepted.
   const std::uint64_t spare = usable - std::min(usable, least + margin);
@@ -31,6 +38,10 @@ void DiskSpace::measured(const Measured& room) {
     below_mark_ = false;
   }
   scarce_ = unlogged < low_water_bytes_ + margin || usable < least + margin + room.checkpoint_bytes;
+}
+
+std::uint64_t DiskSpace::log_share_bytes(std::uint64_t log_bytes) const {
+  return log_share_bytes_ - std::min(log_share_bytes_, log_bytes);
 }
 
 }  // namespace kvcluster::node

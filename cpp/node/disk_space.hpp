@@ -15,10 +15,11 @@ class DiskSpace {
 
   struct Measured {
     std::uint64_t free_bytes = 0;
-    std::uint64_t held_bytes = 0;        // for the next checkpoint; not free
-    std::uint64_t unused_bytes = 0;      // in the checkpoint's file, for the next ones
-    std::uint64_t checkpoint_bytes = 0;  // what the next one writes at most
-    std::uint64_t segment_bytes = 0;     // what the log needs to go on in a new one
+    std::uint64_t held_bytes = 0;           // for the next checkpoint; not free
+    std::uint64_t unused_bytes = 0;         // in the checkpoint's file, for the next ones
+    std::uint64_t checkpoint_bytes = 0;     // what the next one writes at most
+    std::uint64_t segment_bytes = 0;        // what the log needs to go on in a new one
+    std::uint64_t small_segment_bytes = 0;  // what one takes at least
   };
   void measured(const Measured& room);
   // The log found no room (true), or has written again (false); nor has it any for deletes.
@@ -40,12 +41,16 @@ class DiskSpace {
   [[nodiscard]] std::uint64_t spare_bytes() const { return full() ? free_bytes_ : spare_bytes_; }
   // Below which writes are refused.
   [[nodiscard]] std::uint64_t needed_bytes() const { return needed_bytes_; }
+  // What a checkpoint must leave of the disk, so that writes can be taken after it: its file gives
+  // room back only when a copy fits beside it. The log's files have `log_bytes` already.
+  [[nodiscard]] std::uint64_t log_share_bytes(std::uint64_t log_bytes) const;
 
  private:
   std::uint64_t low_water_bytes_;
   std::uint64_t free_bytes_ = 0;
   std::uint64_t needed_bytes_ = 0;
   std::uint64_t spare_bytes_ = 0;
+  std::uint64_t log_share_bytes_ = 0;
   bool below_mark_ = false;
   bool scarce_ = false;
   bool append_refused_ = false;

@@ -16,6 +16,7 @@ LogWritten write_round(storage::Wal& wal, std::deque<storage::WriterJob>& waitin
     return written;
   }
   written.jobs = appended->jobs();
+  written.compacted = appended->compactions > 0;
   written.file_bytes = wal.file_bytes();
   written.disk_full = appended->disk_full;
   written.reserve_spent = !waiting.empty() || wal.reserve_spent();
@@ -76,6 +77,7 @@ std::uint64_t LogWriter::written(const LogWritten& written) {
   disk_full_ = written.disk_full;
   reserve_spent_ = written.reserve_spent;
   file_bytes_ = written.file_bytes;
+  if (written.compacted || written.reserve_spent) compacting_ = false;  // else it waits its turn
   if (written.syncs > 0) synced(written.sync_time);
   return order_.release();
 }
@@ -88,6 +90,7 @@ void LogWriter::synced(Duration took) {
 }
 
 Status LogWriter::compact(Index through) {
+  compacting_ = true;
   KV_TRY(queue(order_.begin_compaction()));
   return workers_.write_log(through);
 }
@@ -96,6 +99,7 @@ Status LogWriter::rest() {
   if (!idle() || !order_.own().empty() || !workers_.log_answers()) return {};
   KV_TRY(wal_.compact(Index{}));  // votes alone may have filled whole segments since
   KV_TRY(wal_.restore_reserve());
+  file_bytes_ = wal_.file_bytes();
   disk_full_ = wal_.disk_full();
   reserve_spent_ = wal_.reserve_spent();
   if (!mark_due_) return {};

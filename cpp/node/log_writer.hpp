@@ -28,7 +28,8 @@ namespace kvcluster::node {
 struct LogWritten {
   std::uint64_t sequence = 0;  // durable up to this batch; 0: none new
   std::uint64_t jobs = 0;      // finished ones, compactions included
-  std::uint64_t syncs = 0;     // 0 or 1
+  bool compacted = false;
+  std::uint64_t syncs = 0;  // 0 or 1
   Duration sync_time{};
   std::uint64_t file_bytes = 0;  // of the log
   bool disk_full = false;        // as storage::Appended has it
@@ -86,6 +87,8 @@ class LogWriter {
 
   // The writer has nothing to do: the Wal may be looked at.
   [[nodiscard]] bool idle() const { return order_.idle(); }
+  // The writer is about to give log back: file_bytes() will fall.
+  [[nodiscard]] bool compacting() const { return compacting_; }
   [[nodiscard]] bool disk_full() const { return disk_full_; }
   // Something waits for room, or would soon.
   [[nodiscard]] bool reserve_spent() const { return reserve_spent_; }
@@ -106,6 +109,7 @@ class LogWriter {
   storage::PersistOrder order_;
   Duration usual_sync_{};  // a moving average
   bool mark_due_ = true;   // what was found at the start may have none
+  bool compacting_ = false;
   bool disk_full_ = false;
   bool reserve_spent_ = false;
   std::uint64_t file_bytes_;

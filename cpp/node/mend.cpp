@@ -38,7 +38,8 @@ void Node::judge_disk_space() {
                           .held_bytes = engine_ ? engine_->checkpoints.held_bytes() : 0,
                           .unused_bytes = table.space().unused_bytes(),
                           .checkpoint_bytes = table.unwritten_checkpoint_bytes(),
-                          .segment_bytes = store_->wal().fresh_segment_bytes()});
+                          .segment_bytes = store_->wal().fresh_segment_bytes(),
+                          .small_segment_bytes = store_->wal().smallest_segment_bytes()});
     if (engine_) set_checkpoint_room(*free);
   }
   disk_space_.append_refused(log_->disk_full(), log_->reserve_spent() || no_segment);
@@ -60,12 +61,14 @@ void Node::judge_disk_space() {
        .scarce = disk_space_.scarce()});
 }
 
-// Where a checkpoint has found none, deletes go on in memory: one of them may empty the store.
 void Node::set_checkpoint_room(std::uint64_t free_bytes) {
   constexpr std::uint64_t kLogShare = 4;
   const Checkpoints& checkpoints = engine_->checkpoints;
-  const std::uint64_t room = free_bytes - free_bytes / kLogShare + checkpoints.held_bytes();
-  store_->table().set_room(checkpoints.lacks_room() ? UINT64_MAX : room);
+  const std::uint64_t all = free_bytes + checkpoints.held_bytes();
+  const std::uint64_t for_log =
+      std::max(free_bytes / kLogShare, disk_space_.log_share_bytes(log_->file_bytes()));
+  const std::uint64_t room = all - std::min(all, for_log);
+  store_->table().set_room(checkpoints.waits_for_deletes() ? UINT64_MAX : room);
 }
 
 std::string Node::explain_disk_space() const {

@@ -122,9 +122,10 @@ Node::Engine::Engine(Node& node, std::unique_ptr<kv::StateMachine> machine, raft
     : feed(node.changes_, node.ports_.log),
       state(std::move(machine)),
       replica(node.options_.replica, std::move(restored), *state, node.options_.seed, node.now()),
-      checkpoints(node.options_.checkpoints,
-                  {node.ports_, *node.store_, *node.log_, *state, replica, node.changes_},
-                  log_bytes) {
+      checkpoints(
+          node.options_.checkpoints,
+          {node.ports_, *node.store_, *node.log_, *state, replica, node.changes_, node.disk_space_},
+          log_bytes) {
   feed.restored(state->applied());
   state->observe(&feed);
 }

@@ -175,7 +175,7 @@ Status Node::housekeeping(Instant now) {
   KV_TRY(log_->rest());
   judge_disk_space();
   KV_TRY(review_repair());
-  return engine_ ? engine_->checkpoints.tend(now, disk_space_) : Status();
+  return engine_ ? engine_->checkpoints.tend(now) : Status();
 }
 
 }  // namespace kvcluster::node

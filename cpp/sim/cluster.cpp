@@ -35,8 +35,6 @@ Cluster::Cluster(const SimulationOptions& options)
 }
 
 void Cluster::begin() {
-  // A restored cluster whose disks were full may stay so: docs/roadmap.md.
-  if (options_.fill_disks) profile_.beginning = Beginning::kFormed;
   if (profile_.beginning == Beginning::kFormed) return form();
   Random random = stream(options_.seed, Stream::kNodes, 101);
   const std::uint64_t restored =

@@ -153,6 +153,7 @@ class Node final : public PeerHandler,
   [[nodiscard]] Workers& workers() { return workers_; }
   // Up to which it has a durable checkpoint.
   [[nodiscard]] storage::Wal& wal() { return node_->store()->wal(); }
+  [[nodiscard]] storage::TreeSpace checkpoint_space() { return node_->store()->table().space(); }
   [[nodiscard]] Index checkpointed() const { return node_->checkpoints().checkpoint_index; }
   // It ended, and a person must see to it.
   [[nodiscard]] bool given_up() const { return given_up_; }

@@ -63,8 +63,10 @@ void Cluster::room_phase(Duration timeout) {
                                    patience.count() / 1000, why);
     for (const std::uint8_t id : quorum_) {
       if (!node(id).serves()) continue;
-      text += fmt::format("; node {} has {} bytes free and {} of log", id,
-                          node(id).disk().free_bytes(), node(id).wal().file_bytes());
+      const storage::TreeSpace file = node(id).checkpoint_space();
+      text += fmt::format("; node {} has {} bytes free, {} of log and {} of checkpoint ({} used)",
+                          id, node(id).disk().free_bytes(), node(id).wal().file_bytes(),
+                          file.file_bytes, file.used_bytes);
     }
     invariants_.report(Check::kRoom, 0, std::move(text));
   };

@@ -148,12 +148,11 @@ Status CheckpointStore::write(const CheckpointJob& job, const Rest& rest) {
                      : remove_kept_changes(disk_, directory));
   Status written = write_records(job, rest);
   if (!written && written.error().code == ErrorCode::kDiskFull) {
-    KV_TRY(remove_kept_changes(disk_, directory));   // the records need the room
-    const Status reserved = reserve_current(disk_);  // gives back what was spared
-    if (!reserved && reserved.error().code != ErrorCode::kDiskFull) return reserved;
+    KV_TRY(remove_kept_changes(disk_, directory));  // the records need the room
     // What a commit gave up is written to again only after the one that follows it.
     const Status again = commit_again(rest);
     if (!again && again.error().code == ErrorCode::kIo) return again;
+    KV_TRY(release_room());  // only now: that commit may not take what was spared, either
   }
   return written;
 }

@@ -42,12 +42,16 @@ Result<Current> read_current(Disk& disk) {
 Status reserve_current(Disk& disk, std::uint64_t more) {
   auto file = disk.open(replacement_of(kCurrentFile), OpenMode::kCreateNew);
   if (!file) return std::unexpected(std::move(file).error());
-  for (;; more /= 2) {
-    const Status filled = (*file)->fill_zero(0, std::max<std::uint64_t>(more, kMaxCurrentBytes));
-    if (filled || more <= kMaxCurrentBytes || filled.error().code != ErrorCode::kDiskFull) {
-      return filled;
-    }
+  KV_TRY((*file)->fill_zero(0, kMaxCurrentBytes));
+  std::uint64_t taken = kMaxCurrentBytes;
+  for (std::uint64_t step = more; taken < more && step >= kMaxCurrentBytes;) {
+    const std::uint64_t end = std::min(more, taken + step);
+    const Status filled = (*file)->fill_zero(taken, end);
+    if (!filled && filled.error().code != ErrorCode::kDiskFull) return filled;
+    if (filled) taken = end;
+    step /= 2;
   }
+  return {};
 }
 
 Status write_current(Disk& disk, const Current& current) {

@@ -19,7 +19,7 @@ struct Current {
 // Errors: kNotFound, kCorruption, kIo.
 [[nodiscard]] Result<Current> read_current(Disk& disk);
 // Takes the room that write_current() needs, so that a checkpoint does not use it up; and up to
-// `more`, half of what there is at least, until the next call of either. Errors: kDiskFull, kIo.
+// `more`, or all there is, until the next call of either. Errors: kDiskFull, kIo.
 [[nodiscard]] Status reserve_current(Disk& disk, std::uint64_t more = 0);
 // In one step and durable on return; see replace_file().
 [[nodiscard]] Status write_current(Disk& disk, const Current& current);

@@ -183,11 +183,11 @@ class FlatTree final : public Tree {
     return {};
   }
 
-  // The room before the newest commit counts when the next one, a little larger, fits there.
+  // The room before the newest commit counts when one like it fits there.
   [[nodiscard]] TreeSpace space() const {
     const std::uint64_t before = newest_.begin - kFirstRecord;
     const std::uint64_t behind = file_->size().value_or(newest_.end()) - newest_.end();
-    const std::uint64_t free = behind + (before > newest_.bytes + newest_.bytes / 4 ? before : 0);
+    const std::uint64_t free = behind + (before >= newest_.bytes ? before : 0);
     const std::uint64_t used = kFirstRecord + newest_.bytes;
     return {.file_bytes = used + free, .used_bytes = used, .change_bytes = newest_.bytes};
   }

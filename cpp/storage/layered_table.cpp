@@ -173,6 +173,12 @@ std::size_t LayeredTable::memory_bytes() const {
 
 std::uint64_t LayeredTable::next_checkpoint_bytes() const { return bytes_of(*active_, space()); }
 
+bool LayeredTable::next_checkpoint_rewrites_all() const {
+  const TreeSpace file = space();
+  // Half as many again as there are pages: some fall on the same one.
+  return (active_->entries() + 1) * file.change_bytes >= file.used_bytes + file.used_bytes / 2;
+}
+
 std::uint64_t LayeredTable::unwritten_checkpoint_bytes() const {
   TreeSpace file = space();
   if (frozen_ == nullptr || written_) return bytes_of(*active_, file);
@@ -191,12 +197,12 @@ void LayeredTable::set_room(std::uint64_t bytes) {
   room_bytes_ = bytes;
 }
 
-// What a checkpoint replaces is written to again only after the next one.
+// What a checkpoint replaces is written to again only after the next one, and one that finds no
+// room is tried again together with the next. So two must fit, with as much to spare: for what
+// holds the records together, and for the entry that goes beyond the limit.
 bool LayeredTable::full() const {
   if (room_bytes_ == UINT64_MAX || active_->entries() == 0) return false;
-  constexpr std::uint64_t kTreesShare = 8;  // of the room, for what holds the records together
-  const std::uint64_t all = room_bytes_ + file_.unused_bytes();
-  const std::uint64_t room = all - all / kTreesShare;
+  const std::uint64_t room = (room_bytes_ + file_.unused_bytes()) / 2;
   const std::uint64_t replaced = frozen_ ? std::min(room, bytes_of(*frozen_, file_)) : 0;
   return bytes_of(*active_, file_) >= std::min(room / 2, room - replaced);
 }

@@ -74,6 +74,8 @@ class LayeredTable final : public kv::Table {
   // What the next checkpoint writes at most: each new record may be in a page of its own, which is
   // written anew.
   [[nodiscard]] std::uint64_t next_checkpoint_bytes() const;
+  // Nearly every page of the file, however many more records change.
+  [[nodiscard]] bool next_checkpoint_rewrites_all() const;
   // The same, and before that what the one under way has yet to write.
   [[nodiscard]] std::uint64_t unwritten_checkpoint_bytes() const;
   [[nodiscard]] std::uint64_t environment_number() const;

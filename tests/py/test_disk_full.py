@@ -1,6 +1,8 @@
 """Real file systems that fill up: each node has a small one of its own, which a ballast file fills
 to the last byte."""
 
+import functools
+import random
 import shlex
 import subprocess
 from collections.abc import Callable
@@ -209,6 +211,43 @@ def test_full_disks_take_deletes_and_then_writes_again(start_small: StartSmall) 
 
             cluster.wait_for(taken, what="taking a thousand writes again", timeout=60)
             writer.assert_all_there()
+        cluster.assert_hashes_equal(full=True)
+
+
+def test_deletes_all_over_a_full_checkpoint_leave_the_log_its_room(start_small: StartSmall) -> None:
+    """The half that is left is too large to be copied, so the file cannot shrink."""
+    cluster, _ = start_small()
+    dice = random.Random(1)
+    keys: list[str] = []
+    refused = 0
+    with cluster.client(timeout=5.0) as client:
+
+        def is_done(*words: str) -> bool:
+            try:
+                client.execute(*words)
+            except KvError:
+                return False
+            return True
+
+        def stays_full() -> bool:
+            nonlocal refused
+            while is_done("SET", key := f"{dice.getrandbits(48):x}", "x" * 6000):
+                keys.append(key)
+                refused = 0
+            refused += 1
+            return refused == 100
+
+        cluster.wait_for(stays_full, what="filling the disks", timeout=60)
+        for first in range(0, len(keys) // 2, 50):
+            delete = functools.partial(is_done, "DEL", *keys[first : first + 50])
+            cluster.wait_for(delete, what="deleting", timeout=60)
+        writer = Writer(client)
+
+        def taken() -> bool:
+            return writer.taken() and len(writer.acknowledged) >= 100
+
+        cluster.wait_for(taken, what="taking a hundred writes again", timeout=30)
+        writer.assert_all_there()
         cluster.assert_hashes_equal(full=True)
 
 

@@ -46,6 +46,18 @@ TEST(DiskSpaceTest, KeepsRoomForTheLogToGoOn) {
   EXPECT_FALSE(space.full());
 }
 
+TEST(DiskSpaceTest, TheLogsShareIsEnoughToTakeWritesAgain) {
+  DiskSpace space(0);
+  space.measured(
+      {.free_bytes = 0, .unused_bytes = 10'000, .segment_bytes = 100, .small_segment_bytes = 50});
+  const std::uint64_t empty_log = 150;
+  space.measured({.free_bytes = space.log_share_bytes(empty_log),
+                  .unused_bytes = 10'000,
+                  .segment_bytes = 100});
+  EXPECT_FALSE(space.full());
+  EXPECT_EQ(space.log_share_bytes(5000), 0U) << "a long log has it within";
+}
+
 TEST(DiskSpaceTest, IsScarceBeforeItIsFull) {
   DiskSpace space(1000);
   space.measured({.free_bytes = 2249, .checkpoint_bytes = 500});

@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <numeric>
 #include <set>
+#include <vector>
 
 #include "sim/profile.hpp"
 #include "sim/replay_line.hpp"
@@ -43,22 +45,21 @@ TEST(Simulation, OfManySeedsFindsNothing) {
   }
 }
 
-// Of those with disks of a few kilobytes, one in some 200 ends without room for any checkpoint:
-// docs/roadmap.md.
-TEST(Simulation, NearlyAllClustersWhoseDisksWereFullAndEmptiedTakeWritesAgain) {
+// The last seeds: the checkpoint's file took the log's room (368, 8433), a follower with a full
+// disk kept the leader's log (22040, 23271), or a large segment was never given back (998).
+TEST(Simulation, ClustersWhoseDisksWereFullAndEmptiedTakeWritesAgain) {
+  std::vector<std::uint64_t> seeds(150);
+  std::iota(seeds.begin(), seeds.end(), 1);
+  seeds.insert(seeds.end(), {368, 998, 8433, 22'040, 23'271});
   std::uint64_t filled = 0;
-  int stuck = 0;
-  for (std::uint64_t seed = 1; seed <= 150; ++seed) {
+  for (const std::uint64_t seed : seeds) {
     SimulationOptions options = run_of(seed, seconds(3));
     options.fill_disks = true;
     const SimulationResult result = simulate(options);
     filled += result.coverage.count(Path::kDisksFilled);
-    if (!result.violation) continue;
-    ASSERT_EQ(result.violation->check, Check::kRoom) << result.violation->text;
-    ++stuck;
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->text;
   }
   EXPECT_GT(filled, 30U);
-  EXPECT_LE(stuck, 1);
 }
 
 TEST(Simulation, OfOneSeedGoesTheSameWayTwice) {
