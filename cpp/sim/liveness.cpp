@@ -280,6 +280,8 @@ void Cluster::liveness_phase() {
   const std::uint64_t tries =
       std::min<std::uint64_t>(invariants_.hand_overs() - handed_over, kMaxHandOvers);
   const Term newest(term.value() + kTermsOfAHandOver * (tries + (doomed ? 1 : 0)) + sessions_lost);
+  // A removal may have been under way; that node ends, and its directory may be wiped.
+  std::erase_if(quorum_, [this](std::uint8_t id) { return !is_member(id); });
   for (const std::uint8_t id : quorum_) {
     if (node(id).term() < term || node(id).term() > newest) {
       invariants_.report(Check::kFlatTerms, id,
