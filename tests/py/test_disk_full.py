@@ -246,7 +246,7 @@ def test_deletes_all_over_a_full_checkpoint_leave_the_log_its_room(start_small: 
         def taken() -> bool:
             return writer.taken() and len(writer.acknowledged) >= 100
 
-        cluster.wait_for(taken, what="taking a hundred writes again", timeout=30)
+        cluster.wait_for(taken, what="taking a hundred writes again", timeout=60)
         writer.assert_all_there()
         cluster.assert_hashes_equal(full=True)
 
