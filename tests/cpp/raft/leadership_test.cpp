@@ -292,5 +292,22 @@ TEST(RaftLeadership, AConfigurationSurvivesARestart) {
   EXPECT_EQ(cluster.core(3).configuration(), moved);
 }
 
+TEST(RaftLeadership, ALeaderWithAFullDiskDoesNotKeepItsLogForAFollowerThatIsStuck) {
+  Cluster cluster({});
+  cluster.elect(1);
+  cluster.hold_writes(3);
+  for (const char* payload : {"a", "b", "c", "d"}) cluster.write(1, payload);
+  for (unsigned n = 2; n <= 3; ++n) static_cast<void>(cluster.step(n, StorageFull{true, true}));
+  cluster.advance(200ms);  // nobody is fit to take over
+  static_cast<void>(cluster.step(1, StorageFull{false, true}));
+  cluster.checkpoint(1);
+  const Index kept = cluster.core(1).status().first_index;
+  cluster.advance(30s);
+  EXPECT_EQ(cluster.core(1).status().first_index, kept) << "there is room for it";
+  EXPECT_LT(kept, cluster.core(1).last_index());
+  static_cast<void>(cluster.step(1, StorageFull{true, true}));
+  EXPECT_GT(cluster.core(1).status().first_index, cluster.core(1).last_index());
+}
+
 }  // namespace
 }  // namespace kvcluster::raft::testing
