@@ -23,7 +23,7 @@ void DiskSpace::measured(const Measured& room) {
   const std::uint64_t for_log = kSegmentsKept * room.segment_bytes;
   // A segment more than writes are taken again with, for a checkpoint that has to take some of it.
   log_share_bytes_ =
-      for_log + 2 * room.segment_bytes + kSegmentsOfEmptyLog * room.small_segment_bytes;
+      for_log + 2 * room.segment_bytes + kSegmentsOfEmptyLog * room.smallest_segment_bytes;
   // Beyond the log's share, for the checkpoints that deletes need.
   const std::uint64_t reserve = std::max(low_water_bytes_, log_share_bytes_ + room.segment_bytes);
   const std::uint64_t least = reserve + room.checkpoint_bytes;

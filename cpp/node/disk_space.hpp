@@ -15,11 +15,11 @@ class DiskSpace {
 
   struct Measured {
     std::uint64_t free_bytes = 0;
-    std::uint64_t held_bytes = 0;           // for the next checkpoint; not free
-    std::uint64_t unused_bytes = 0;         // in the checkpoint's file, for the next ones
-    std::uint64_t checkpoint_bytes = 0;     // what the next one writes at most
-    std::uint64_t segment_bytes = 0;        // what the log needs to go on in a new one
-    std::uint64_t small_segment_bytes = 0;  // what one takes at least
+    std::uint64_t held_bytes = 0;              // for the next checkpoint; not free
+    std::uint64_t unused_bytes = 0;            // in the checkpoint's file, for the next ones
+    std::uint64_t checkpoint_bytes = 0;        // what the next one writes at most
+    std::uint64_t segment_bytes = 0;           // what the log needs to go on in a new one
+    std::uint64_t smallest_segment_bytes = 0;  // what one takes at least
   };
   void measured(const Measured& room);
   // The log found no room (true), or has written again (false); nor has it any for deletes.

@@ -39,7 +39,7 @@ void Node::judge_disk_space() {
                           .unused_bytes = table.space().unused_bytes(),
                           .checkpoint_bytes = table.unwritten_checkpoint_bytes(),
                           .segment_bytes = store_->wal().fresh_segment_bytes(),
-                          .small_segment_bytes = store_->wal().smallest_segment_bytes()});
+                          .smallest_segment_bytes = store_->wal().smallest_segment_bytes()});
     if (engine_) set_checkpoint_room(*free);
   }
   disk_space_.append_refused(log_->disk_full(), log_->reserve_spent() || no_segment);

@@ -48,8 +48,10 @@ TEST(DiskSpaceTest, KeepsRoomForTheLogToGoOn) {
 
 TEST(DiskSpaceTest, TheLogsShareIsEnoughToTakeWritesAgain) {
   DiskSpace space(0);
-  space.measured(
-      {.free_bytes = 0, .unused_bytes = 10'000, .segment_bytes = 100, .small_segment_bytes = 50});
+  space.measured({.free_bytes = 0,
+                  .unused_bytes = 10'000,
+                  .segment_bytes = 100,
+                  .smallest_segment_bytes = 50});
   const std::uint64_t empty_log = 150;
   space.measured({.free_bytes = space.log_share_bytes(empty_log),
                   .unused_bytes = 10'000,
