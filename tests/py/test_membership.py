@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import itertools
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -57,18 +58,12 @@ def test_a_recorded_history_over_replaced_members_and_killed_leaders_is_lineariz
         crowd.start()
         try:
             for old in (1, 2, 3):
-                with_a_killed_leader(
-                    cluster,
-                    lambda old=old: cluster.add_node(replaces=old),  # type: ignore[misc]
-                )
+                with_a_killed_leader(cluster, one_joins=True, leaves=old)
             for _ in range(2):
-                with_a_killed_leader(cluster, cluster.add_node)
+                with_a_killed_leader(cluster, one_joins=True)
             assert len(cluster.ids) == 5
             for old in cluster.ids[:2]:
-                with_a_killed_leader(
-                    cluster,
-                    lambda old=old: cluster.remove_node(old),  # type: ignore[misc]
-                )
+                with_a_killed_leader(cluster, leaves=old)
         finally:
             crowd.stop()
         cluster.assert_hashes_equal(full=True)
@@ -84,10 +79,11 @@ def test_a_recorded_history_over_replaced_members_and_killed_leaders_is_lineariz
         assert pause < 5.0
 
 
-def with_a_killed_leader(cluster: LocalCluster, change: Callable[[], object]) -> None:
+def with_a_killed_leader(
+    cluster: LocalCluster, *, one_joins: bool = False, leaves: int | None = None
+) -> None:
     """The leader is killed while the members change, and comes back unless it is to leave."""
-    before = set(cluster.ids)
-    log_ends = {node: cluster.log(node).stat().st_size for node in before}
+    log_ends = {node: cluster.log(node).stat().st_size for node in cluster.ids}
 
     def begun() -> bool:
         return any(
@@ -95,23 +91,23 @@ def with_a_killed_leader(cluster: LocalCluster, change: Callable[[], object]) ->
             for node, end in log_ends.items()
         )
 
-    failure: list[BaseException] = []
-
-    def run() -> None:
-        try:
-            change()
-        except BaseException as error:
-            failure.append(error)
-
-    changing = threading.Thread(target=run)
-    changing.start()
-    try:
-        cluster.wait_for(lambda: begun() or not changing.is_alive(), what="a change", timeout=30.0)
+    # A client may be used by another thread; the cluster may not.
+    with cluster.client(timeout=30.0) as client, ThreadPoolExecutor(1) as other:
+        joins = removal = None
+        if one_joins:
+            joins = cluster.start_joining(replaces=leaves)
+        elif leaves is not None:
+            removal = other.submit(client.remove_member, leaves)
+        cluster.wait_for(begun, what="the beginning of the change", timeout=30.0)
         leader = cluster.wait_for_leader()
         cluster.kill(leader)
-    finally:
-        changing.join()
-    assert not failure, failure
+    if removal is not None:
+        removal.result()
+    cluster.wait_for(
+        lambda: cluster.has_changed(joined=joins, left=leaves), what="its end", timeout=30.0
+    )
+    if leaves is not None:
+        cluster.let_go(leaves)
     if leader in cluster.ids:
         cluster.restart(leader)
 
