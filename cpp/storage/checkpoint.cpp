@@ -220,8 +220,7 @@ Result<std::uint64_t> CheckpointStore::hold_room(std::uint64_t bytes) {
   if (!reserved && reserved.error().code != ErrorCode::kDiskFull) {
     return std::unexpected(reserved.error());
   }
-  const auto file = disk_.open(replacement_of(kCurrentFile), OpenMode::kExisting);
-  return file ? (*file)->size() : std::unexpected(file.error());
+  return reserved_beyond_current(disk_);
 }
 
 Status CheckpointStore::release_room() {

@@ -54,6 +54,14 @@ Status reserve_current(Disk& disk, std::uint64_t more) {
   return {};
 }
 
+Result<std::uint64_t> reserved_beyond_current(Disk& disk) {
+  const auto file = disk.open(replacement_of(kCurrentFile), OpenMode::kExisting);
+  if (!file && file.error().code == ErrorCode::kNotFound) return 0;
+  if (!file) return std::unexpected(file.error());
+  const auto size = (*file)->size();
+  return size && *size <= kMaxCurrentBytes ? 0 : size;
+}
+
 Status write_current(Disk& disk, const Current& current) {
   return replace_file(disk, kCurrentFile, line_of(current));
 }

@@ -179,5 +179,31 @@ TEST_F(CheckpointCrash, WithoutRoomForItsNameACheckpointIsWrittenLaterAndTheOneB
   ASSERT_NO_FATAL_FAILURE(expect_opens_at(2));
 }
 
+// As on XFS, or under a quota.
+TEST_F(CheckpointCrash, ADiskTooFullToMakeAFilePostponesACheckpointAndEndsNothing) {
+  ASSERT_NO_FATAL_FAILURE(write(1));
+  close();
+  ASSERT_TRUE(disk->remove("CURRENT.new").has_value());  // it was full after the last one already
+  StoppingDisk full(*disk, ErrorCode::kDiskFull);
+  full.refuse_new_files(true);
+  auto victim = CheckpointStore::open(full, options);
+  ASSERT_TRUE(victim.has_value()) << victim.error().message();
+  EXPECT_EQ((*victim)->hold_room(4096), 0U);
+  const CheckpointJob job = job_at(2, 1);
+  const Status written = (*victim)->write(job);
+  ASSERT_FALSE(written.has_value());
+  EXPECT_EQ(written.error().code, ErrorCode::kDiskFull) << written.error().message();
+  full.refuse_new_files(false);
+  ASSERT_TRUE((*victim)->write(job).has_value());
+  victim->reset();
+  ASSERT_NO_FATAL_FAILURE(expect_opens_at(2));
+}
+
+// A node gives room back for as long as it holds any.
+TEST_F(CheckpointCrash, RoomThatWasGivenBackIsNotCountedAsHeld) {
+  EXPECT_EQ(store->hold_room(4096), 4096U);
+  EXPECT_EQ(store->hold_room(0), 0U);
+}
+
 }  // namespace
 }  // namespace kvcluster::storage::testing
