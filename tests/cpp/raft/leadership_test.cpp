@@ -292,6 +292,42 @@ TEST(RaftLeadership, AConfigurationSurvivesARestart) {
   EXPECT_EQ(cluster.core(3).configuration(), moved);
 }
 
+TEST(RaftLeadership, AFullLeaderKeepsWhatFollowsASnapshotWhileTheFollowerStoresMoreOfIt) {
+  Cluster cluster({});
+  cluster.elect(1);
+  cluster.isolate(3);
+  cluster.write(1, "a");
+  cluster.advance(400ms);
+  for (unsigned n = 3; n >= 1; --n) {
+    static_cast<void>(cluster.step(n, StorageFull{true, true}));
+    cluster.advance(200ms);  // nobody is fit to take over
+  }
+  cluster.checkpoint(1);
+  cluster.at(1).hold_snapshots = true;
+  cluster.heal_all();
+  cluster.advance(250ms);
+  const TestSnapshot sent = cluster.at(1).disk.checkpoint;
+  const auto send_part = [&](std::uint64_t offset) {
+    static_cast<void>(cluster.step(1, SnapshotChunk{node_id(3), sent.last, sent.configuration,
+                                                    offset, Slice::copy_of("p"), false}));
+    cluster.advance(3s);
+    cluster.write(1, "b");
+    cluster.checkpoint(1);
+  };
+  for (std::uint64_t offset = 0; offset < 10; ++offset) send_part(offset);
+  EXPECT_EQ(cluster.core(1).status().first_index, sent.last.index.next());
+  // It finds no room for the next part, and gets no further the second time.
+  cluster.at(3).hold_snapshots = true;
+  send_part(10);
+  cluster.at(3).snapshot_stores.clear();
+  cluster.at(3).hold_snapshots = false;
+  static_cast<void>(cluster.step(3, SnapshotStored{.last = sent.last, .refused = true}));
+  cluster.advance(400ms);
+  for (std::uint64_t offset = 0; offset < 5; ++offset) send_part(offset);
+  EXPECT_EQ(cluster.at(3).incoming, "ppppp");
+  EXPECT_GT(cluster.core(1).status().first_index, sent.last.index.next());
+}
+
 TEST(RaftLeadership, ALeaderWithAFullDiskDoesNotKeepItsLogForAFollowerThatIsStuck) {
   Cluster cluster({});
   cluster.elect(1);
