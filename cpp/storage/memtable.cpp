@@ -96,6 +96,7 @@ Cell& Memtable::cell_for(kv::Space space, BytesView key, std::size_t value_bytes
 }
 
 void Memtable::link(Cells& cells, std::uint64_t hash, Cell::Owner cell) {
+  ++entries_;
   memory_bytes_ += kEntryBytes + cell->block_bytes();
   cell->next = std::exchange(cells.known[hash], cell.get());
   cells.ordered.add(std::move(cell));
@@ -109,6 +110,7 @@ void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner c
 }
 
 void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
+  --entries_;
   memory_bytes_ -= kEntryBytes + cell.block_bytes();
   const auto chain = cells.known.find(hash);
   link_to(cell, chain->second) = cell.next;
@@ -125,6 +127,7 @@ void Memtable::clear() {
     cells.known.clear();
     cells.ordered.clear();
   }
+  entries_ = 0;
   memory_bytes_ = 0;
   hides_below_ = true;
 }
@@ -175,12 +178,6 @@ void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& fo
     return true;
   };
   hashes.erase(std::remove_if(hashes.begin(), hashes.end(), bring), hashes.end());
-}
-
-std::size_t Memtable::entries() const {
-  std::size_t count = 0;
-  for (const Cells& cells : spaces_) count += cells.ordered.size();
-  return count;
 }
 
 }  // namespace kvcluster::storage

@@ -48,7 +48,7 @@ class Memtable {
   [[nodiscard]] const CellOrder& ordered(kv::Space space) const { return space_of(space).ordered; }
   // True when the layers below hold nothing any more.
   [[nodiscard]] bool hides_below() const { return hides_below_; }
-  [[nodiscard]] std::size_t entries() const;
+  [[nodiscard]] std::size_t entries() const { return entries_; }
   // Cells, and an estimate of what each costs beside its block.
   [[nodiscard]] std::size_t memory_bytes() const { return memory_bytes_; }
 
@@ -80,6 +80,7 @@ class Memtable {
   Hash hash_;
   std::array<Cells, kv::kSpaceCount> spaces_;
   bool hides_below_ = false;
+  std::size_t entries_ = 0;
   std::size_t memory_bytes_ = 0;
 };
 
