@@ -170,7 +170,7 @@ ScoreWindow window_of(const SortedSet& set, const Request& request, std::size_t 
     return window;
   }
   const auto rank_of = [&](BytesView bound) {
-    return request.has(flag::kByMember) ? rank_of_member(set, bound) : set.order().find(bound).rank;
+    return request.has(flag::kByMember) ? rank_of_member(set, bound) : set.order().rank_of(bound);
   };
   const std::uint64_t lowest = rank_of(request.args[from]);
   const std::uint64_t behind = request.has(flag::kToLast) ? size : rank_of(request.args[from + 1]);

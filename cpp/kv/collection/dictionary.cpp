@@ -80,7 +80,7 @@ std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor, std::uint6
   if (!is_short && cursor != 0) {
     Bytes first;
     append_big_endian(cursor, kHashBytes, first);
-    skipped = cursor >> (8 * kHashBytes) != 0 ? names.size() : names.find(first).rank;
+    skipped = cursor >> (8 * kHashBytes) != 0 ? names.size() : names.rank_of(first);
   }
   names.visit(Direction::kForward, skipped, [&](const Item& item) {
     const std::uint64_t hash = is_short ? 0 : big_endian(item.key.substr(0, kHashBytes));

@@ -72,36 +72,44 @@ Sequence::Place Sequence::find_equal(BytesView key) const {
   return at(index);
 }
 
-Sequence::Place Sequence::find(BytesView key) const {
-  Place place{.page = root_};
-  Page content = page(root_);
-  for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
-    const std::size_t index = content.search(key);
-    place.rank += 2 * index < content.size() ? content.items(0, index)
-                                             : items - content.items(index, content.size());
-    items = content.items_below(index);
-    place.path.push_back({place.page, index});
-    place.page = content.child(index);
+template <typename Choose>
+Sequence::Place Sequence::descend(const Choose& choose) const {
+  Place place{.page = root_, .leaf = page(root_)};
+  for (;; place.leaf = page(place.page)) {
+    const Page& content = place.leaf;
+    place.index = choose(content);
+    place.is_first &= place.index == 0;
+    place.is_last &= place.index + (content.is_leaf() ? 0 : 1) == content.size();
+    if (content.is_leaf()) break;
+    place.path.push_back({place.page, place.index});
+    place.page = content.child(place.index);
   }
-  place.index = content.search(key);
-  place.rank += place.index;
-  place.found = place.index < content.size() && content.key(place.index) == key;
-  if (place.found) place.item = content.item(place.index);
+  place.found = place.index < place.leaf.size();
+  if (place.found) place.item = place.leaf.item(place.index);
+  return place;
+}
+
+Sequence::Place Sequence::find(BytesView key) const {
+  Place place = descend([key](const Page& content) { return content.search(key); });
+  if (place.item.key != key) {
+    place.found = false;
+    place.item = {};
+  }
   return place;
 }
 
 Sequence::Place Sequence::at(std::uint64_t rank) const {
-  Place place{.page = root_, .rank = rank};
-  Page content = page(root_);
-  for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
-    const std::size_t index = child_by_rank(content, rank, items);
-    place.path.push_back({place.page, index});
-    place.page = content.child(index);
-  }
-  place.index = std::min<std::size_t>(rank, content.size());
-  place.found = place.index < content.size();
-  if (place.found) place.item = content.item(place.index);
-  return place;
+  std::uint64_t items = items_;
+  return descend([&](const Page& content) {
+    return content.is_leaf() ? std::min<std::size_t>(rank, content.size())
+                             : child_by_rank(content, rank, items);
+  });
+}
+
+std::uint64_t Sequence::rank_of(const Place& place) const {
+  std::uint64_t rank = place.index;
+  for (const auto& [number, index] : place.path) rank += page(number).items(0, index);
+  return rank;
 }
 
 void Sequence::visit(Direction direction, std::uint64_t skipped, const Visitor& visitor) const {
@@ -193,7 +201,7 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, const P
 // The page is full, or is one large item: it stays as it is.
 ChangingSequence::Children ChangingSequence::insert_beside(const Place& place, const Item& item,
                                                            BytesView entry) {
-  const Page old = page(place.page);
+  const Page& old = place.leaf;
   const bool before = place.index == 0;
   Child neighbour{.page = place.page, .items = old.size()};
   Child fresh{.items = 1};
@@ -302,12 +310,12 @@ void ChangingSequence::insert(const Place& place, const Item& item) {
   const Bytes stored = item_entry(item);
   const BytesView entry = stored;
   keyspace_.note_length(entry.size());
-  const Page old = page(place.page);
+  const Page& old = place.leaf;
   const std::size_t bytes = old.bytes().size();
   if (bytes == 0) return;  // damaged
   Cut cut = Cut::kInHalf;
-  if (place.rank == 0) cut = Cut::kAfterFirst;
-  if (place.rank == items_) cut = Cut::kBeforeLast;
+  if (place.is_first) cut = Cut::kAfterFirst;
+  if (place.is_last) cut = Cut::kBeforeLast;
   const bool at_an_end = place.index == 0 || place.index == old.size();
   const bool stays = place.page != 0 && at_an_end && bytes + room_of(entry) > kPageBytes &&
                      (cut != Cut::kInHalf || bytes > kPageBytes);
@@ -321,14 +329,14 @@ void ChangingSequence::replace(const Place& place, const Item& item) {
   const Bytes stored = item_entry(item);
   const BytesView entry = stored;
   keyspace_.note_length(entry.size());
-  const Page old = page(place.page);
+  const Page& old = place.leaf;
   if (place.index >= old.size()) return;  // damaged
   Bytes content = old.spliced(place.index, place.index + 1, {&entry, 1});
   climb(place, write_page(place.page, std::move(content), Cut::kInHalf), 0, Cut::kInHalf);
 }
 
 void ChangingSequence::erase_in_leaf(const Place& place, std::size_t count) {
-  const Page old = page(place.page);
+  const Page& old = place.leaf;
   if (place.index + count > old.size()) return;  // damaged
   Bytes content = old.spliced(place.index, place.index + count, {});
   climb(place, write_page(place.page, std::move(content), Cut::kInHalf),
@@ -363,6 +371,7 @@ std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t co
     }
   }
   if (first >= content.size()) return 0;  // damaged
+  place.leaf = content;
   place.index = first;
   const std::size_t erased = std::min<std::size_t>(count, content.size() - first);
   erase_in_leaf(place, erased);

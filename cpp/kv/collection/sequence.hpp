@@ -45,7 +45,7 @@ class Sequence {
   // The page that is the first of all; 0: it is in the record.
   [[nodiscard]] std::uint64_t root() const { return root_; }
 
-  // Where an item is, or belongs.
+  // Where an item is, or belongs. A view, too.
   struct Place {
     struct Step {
       std::uint64_t page;
@@ -53,8 +53,10 @@ class Sequence {
     };
     absl::InlinedVector<Step, 5> path{};  // from the root
     std::uint64_t page = 0;               // with the item
-    std::size_t index = 0;                // in the page
-    std::uint64_t rank = 0;
+    Page leaf = Page();                   // that page
+    std::size_t index = 0;                // in it
+    bool is_first = true;                 // no item is before it
+    bool is_last = true;                  // nor at it or behind it
     bool found = false;
     Item item{};  // when it was found
   };
@@ -64,6 +66,9 @@ class Sequence {
   [[nodiscard]] Place find_equal(BytesView key) const;
   // Found unless rank is size(), which is the largest.
   [[nodiscard]] Place at(std::uint64_t rank) const;
+  // How many items are before it.
+  [[nodiscard]] std::uint64_t rank_of(const Place& place) const;
+  [[nodiscard]] std::uint64_t rank_of(BytesView key) const { return rank_of(find(key)); }
 
   // From an end on, without the first `skipped`, until the visitor returns false.
   using Visitor = std::function<bool(const Item& item)>;
@@ -73,6 +78,9 @@ class Sequence {
   [[nodiscard]] Page page(std::uint64_t number) const {
     return Page(number == 0 ? own_ : keyspace_.pages().get(number));
   }
+  // `choose`: the index to go on with, in each page from the root to a leaf.
+  template <typename Choose>
+  [[nodiscard]] Place descend(const Choose& choose) const;
   bool visit(const Page& content, Direction direction, std::uint64_t& skipped,
              const Visitor& visitor) const;
 
@@ -101,7 +109,7 @@ class ChangingSequence : public Sequence {
     const std::size_t old = place.found ? encoded_bytes(place.item) : 0;
     return root_ == 0 && own_.size() + encoded_bytes(item) - old <= kOwnPageBytes;
   }
-  // Requires: the place is of this sequence, which did not change since.
+  // Requires: the place is of this sequence, and the keyspace did not change since.
   void insert(const Place& place, const Item& item);
   // Puts another item in the place of one. Requires: its key belongs there.
   void replace(const Place& place, const Item& item);

@@ -54,7 +54,7 @@ class SortedSetOf {
       return found ? std::optional(found->first) : std::nullopt;
     }
     const auto known = score(member);
-    return known ? std::optional(order_.find(score_key(*known).append(member)).rank) : std::nullopt;
+    return known ? std::optional(order_.rank_of(score_key(*known).append(member))) : std::nullopt;
   }
   // Members by a cursor of ZSCAN, with score_key() as their values.
   [[nodiscard]] const Sequence& scores() const { return scores_; }

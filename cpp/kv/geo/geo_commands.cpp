@@ -81,7 +81,7 @@ std::expected<Hits, Reply> scan_area(const Sequence& order, const Search& search
   for (const Cell& cell : search.area.cells()) {
     const double end = cell.end_score();
     bool may_go_on = budget.look(4);  // to find where the cell begins
-    const std::uint64_t first = order.find(score_key(cell.first_score())).rank;
+    const std::uint64_t first = order.rank_of(score_key(cell.first_score()));
     order.visit(Direction::kForward, first, [&](const Item& item) {
       const auto [member, score] = scored(item);
       if (score >= end || hits.size() == most) return false;

@@ -13,9 +13,9 @@ Bytes group_key(BytesView name) { return Bytes(1, '\0').append(name); }
 
 // Requires: the prefix does not end in 0xFF.
 Part ranks_of_prefix(const Sequence& items, Bytes prefix) {
-  const std::uint64_t first = items.find(prefix).rank;
+  const std::uint64_t first = items.rank_of(prefix);
   prefix.back() = static_cast<char>(prefix.back() + 1);
-  return {.first = first, .count = std::max(first, items.find(prefix).rank) - first};
+  return {.first = first, .count = std::max(first, items.rank_of(prefix)) - first};
 }
 
 PendingMessage decode_pending(const Item& item) {
@@ -148,8 +148,9 @@ void Group::visit_pending(Owner owner, IdRange range, const PendingVisitor& visi
 // --- changing ---
 
 void ChangingGroup::erase_item(BytesView key) {
-  const Sequence::Place place = stream_.groups().find(key);
-  if (place.found) changing_.erase_group_items({.first = place.rank, .count = 1});
+  const Sequence items = stream_.groups();
+  const Sequence::Place place = items.find(key);
+  if (place.found) changing_.erase_group_items({.first = items.rank_of(place), .count = 1});
 }
 
 void ChangingGroup::move_to(const GroupPosition& target) {

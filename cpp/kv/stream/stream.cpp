@@ -9,9 +9,9 @@
 namespace kvcluster::kv {
 
 Part ranks_of_ids(const Sequence& items, const Bytes& prefix, IdRange range) {
-  const std::uint64_t first = items.find(prefix + range.first.key()).rank;
+  const std::uint64_t first = items.rank_of(prefix + range.first.key());
   const Sequence::Place last = items.find(prefix + range.last.key());
-  const std::uint64_t end = last.rank + (last.found ? 1 : 0);
+  const std::uint64_t end = items.rank_of(last) + (last.found ? 1 : 0);
   return {.first = first, .count = end - std::min(first, end)};
 }
 
@@ -142,7 +142,8 @@ void ChangingStream::assign(std::span<const Item> all) {
 bool ChangingStream::erase(StreamId id) {
   const Sequence::Place place = messages().find(id.key());
   if (!place.found) return false;
-  edit(record_.messages, [&](ChangingSequence& items) { items.erase(place.rank, 1); });
+  const std::uint64_t rank = messages().rank_of(place);
+  edit(record_.messages, [&](ChangingSequence& items) { items.erase(rank, 1); });
   record_.max_deleted_id = std::max(record_.max_deleted_id, id);
   return true;
 }

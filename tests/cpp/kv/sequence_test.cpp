@@ -115,7 +115,10 @@ TEST_F(SequenceTest, FindsByKey) {
                               std::string(random.chance(1, 50) ? 1200 : 0, 'x');
       const auto known = model.lower_bound(key);
       const Sequence::Place place = sequence.find(key);
-      ASSERT_EQ(place.rank, static_cast<std::uint64_t>(std::distance(model.begin(), known)));
+      ASSERT_EQ(sequence.rank_of(place),
+                static_cast<std::uint64_t>(std::distance(model.begin(), known)));
+      ASSERT_EQ(place.is_first, known == model.begin());
+      ASSERT_EQ(place.is_last, known == model.end());
       ASSERT_EQ(place.found, known != model.end() && known->first == key);
       if (!place.found) {
         const std::string value = some_text(random);
@@ -123,7 +126,7 @@ TEST_F(SequenceTest, FindsByKey) {
         model[key] = value;
       } else if (random.chance(step < 2000 ? 1 : 3, 4)) {
         ASSERT_EQ(place.item.value, known->second);
-        sequence.erase(place.rank, 1);
+        sequence.erase(sequence.rank_of(place), 1);
         model.erase(known);
       }
     }
@@ -152,7 +155,8 @@ TEST_F(SequenceTest, OrdersKeysThatDifferOnlyInLengthOrInTheirLastByte) {
     const Sequence::Place place = sequence.find(key);
     ASSERT_EQ(place.found, !is_new) << step;
     if (step % 10 == 0) {
-      ASSERT_EQ(place.rank, static_cast<std::uint64_t>(std::distance(model.begin(), known)));
+      ASSERT_EQ(sequence.rank_of(place),
+                static_cast<std::uint64_t>(std::distance(model.begin(), known)));
     }
     if (is_new) sequence.insert(place, {key, random.chance(1, 2) ? "" : "\xFF\xFF\xFF"});
   }
