@@ -192,13 +192,12 @@ Reply function_help(const Reading& /*reading*/, const Request& /*request*/) {
   return Reply::array(std::move(lines));
 }
 
-constexpr RequestArgs kCallArgs = {2, kAnyCount, KeyPositions::kNone};
 constexpr RequestArgs kLibraryArg = {1, 1, KeyPositions::kNone};
 
 constexpr OperationSpec kFunctionOperations[] = {
     {.number = Operation::kReadFunction,
      .read = call_reading,
-     .args = kCallArgs,
+     .args = kScriptArgs,
      .numbers = 1,
      .fits = script_fits,
      .values = one_value,
@@ -225,7 +224,7 @@ constexpr OperationSpec kFunctionOperations[] = {
      .level = kFunctionsLevel},
     {.number = Operation::kRunFunction,
      .write = call_writing,
-     .args = kCallArgs,
+     .args = kScriptArgs,
      .numbers = 1,
      .fits = script_fits,
      .values = one_value,

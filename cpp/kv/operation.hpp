@@ -107,6 +107,7 @@ struct RequestArgs {
   std::uint32_t least = 1;
   std::uint32_t most = 1;
   KeyPositions keys = KeyPositions::kFirst;
+  std::uint8_t peeked = 0;  // without keys: the argument that may name one; 0: none
 };
 inline constexpr std::uint32_t kAnyCount = UINT32_MAX;
 inline constexpr RequestArgs kNoArgs = {0, 0, KeyPositions::kNone};
@@ -116,6 +117,8 @@ inline constexpr RequestArgs kKeyAndValues = {2, kAnyCount, KeyPositions::kFirst
 inline constexpr RequestArgs kKeyAndAnyValues = {1, kAnyCount, KeyPositions::kFirst};
 inline constexpr RequestArgs kTwoKeys = {2, 2, KeyPositions::kEvery};
 inline constexpr RequestArgs kManyKeys = {1, kAnyCount, KeyPositions::kEvery};
+// A script or a function, its terms, and then what it is given: first its keys, if it has any.
+inline constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone, 2};
 inline constexpr RequestArgs kPairs = {2, kAnyCount, KeyPositions::kEverySecond};
 
 struct OperationSpec {

@@ -120,10 +120,12 @@ bool needs_no_room(BytesView encoded) {
 [[gnu::flatten]] BytesView peek_key(BytesView encoded) {
   Decoder in(encoded);
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));
-  if (!in.ok() || operation == nullptr || operation->args.keys == KeyPositions::kNone) return {};
+  if (!in.ok() || operation == nullptr) return {};
+  if (operation->args.keys == KeyPositions::kNone && operation->args.peeked == 0) return {};
   in.u8();  // flags
   for (std::size_t i = 0; i < operation->numbers; ++i) in.varint();
   in.varint();  // how many arguments
+  for (std::size_t i = 0; i < operation->args.peeked; ++i) in.bytes();
   return in.bytes();
 }
 

@@ -341,7 +341,7 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
 [[nodiscard]] RequestInfo in_session(RequestInfo info);
 
 // The first key of a plain request, as far as it can be had without checking the rest; empty when
-// it has none or carries other requests.
+// it has none or carries other requests. Of a script: the first word that it is given.
 [[nodiscard]] BytesView peek_key(BytesView encoded);
 // Errors: kCorruption.
 [[nodiscard]] Result<Operation> peek_operation(BytesView encoded);

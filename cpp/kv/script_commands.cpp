@@ -33,9 +33,9 @@ Reply run_script(const Reading& reading, const Writing* writing, const Request& 
   const ScriptRequest asked(request);
   Scripts& scripts = reading.scripts;
   const bool by_name = request.has(flag::kByName);
-  BytesView sha1 = asked.script;
-  auto text = by_name ? scripts.text(sha1) : std::nullopt;
-  Bytes computed;  // unless the client sent it in lower case, as most do
+  BytesView sha1 = by_name ? asked.script : scripts.sha1_of(asked.script).value_or(BytesView());
+  auto text = scripts.text(sha1);
+  Bytes computed;  // unless the script is known, and the client sent it or its name in lower case
   if (!text) {
     computed = by_name ? lower_case(asked.script) : sha1_hex(asked.script);
     sha1 = computed;
@@ -128,8 +128,6 @@ Status parse_script_command(Call& call, Request& request) {
 bool loaded_script_fits(const Request& request) {
   return check_script(request.args[0]).has_value();
 }
-
-constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone};
 
 constexpr OperationSpec kScriptOperations[] = {
     {.number = Operation::kReadScript,

@@ -21,6 +21,12 @@ std::optional<BytesView> Scripts::text(BytesView sha1) const {
   return known->second.text;
 }
 
+std::optional<BytesView> Scripts::sha1_of(BytesView text) const {
+  const auto known = by_text_.find(text);
+  if (known == by_text_.end()) return std::nullopt;
+  return known->second;
+}
+
 void Scripts::add(BytesView sha1, Known known) {
   Bytes record;
   Encoder encoder(record);
@@ -28,13 +34,19 @@ void Scripts::add(BytesView sha1, Known known) {
   encoder.boolean(known.is_loaded);
   encoder.raw(known.text);
   keyspace_.write_own_record(sha1, record);
+  remember(sha1, std::move(known));
+}
+
+void Scripts::remember(BytesView sha1, Known known) {
   count(known, 1);
-  known_.insert_or_assign(Bytes(sha1), std::move(known));
+  const auto script = known_.emplace(sha1, std::move(known)).first;
+  by_text_.emplace(script->second.text, script->first);
 }
 
 void Scripts::remove(Iterator script) {
   keyspace_.erase_own_record(script->first);
   count(script->second, -1);
+  by_text_.erase(BytesView(script->second.text));
   known_.erase(script);
 }
 
@@ -73,6 +85,7 @@ void Scripts::flush() {
 }
 
 void Scripts::restore() {
+  by_text_.clear();
   known_.clear();
   loaded_bytes_ = passing_ = passing_bytes_ = 0;
   keyspace_.scan_own_records([this](BytesView sha1, BytesView record) {
@@ -81,8 +94,7 @@ void Scripts::restore() {
     Known known{.index = in.varint(), .is_loaded = in.boolean()};
     KV_CHECK(in.ok(), "a stored script is damaged");
     known.text = in.raw(in.remaining());
-    count(known, 1);
-    known_.emplace(sha1, std::move(known));
+    remember(sha1, std::move(known));
   });
   functions_.restore();
 }

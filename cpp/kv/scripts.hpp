@@ -4,6 +4,8 @@
 // Thread-safety: none; one owner.
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
+
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -36,6 +38,8 @@ class Scripts {
 
   // By the SHA-1 of its text, in small letters; nullopt: it is not known. Valid until a change.
   [[nodiscard]] std::optional<BytesView> text(BytesView sha1) const;
+  // The other way round, in less time than SHA-1 takes.
+  [[nodiscard]] std::optional<BytesView> sha1_of(BytesView text) const;
   [[nodiscard]] bool has(BytesView sha1) const { return known_.contains(sha1); }
   // Of EVAL.
   void pass(BytesView sha1, BytesView text, Index index);
@@ -62,12 +66,15 @@ class Scripts {
     Bytes text{};
   };
   using Iterator = std::map<Bytes, Known, std::less<>>::iterator;
+  // Requires of both: it is not known.
   void add(BytesView sha1, Known known);
+  void remember(BytesView sha1, Known known);
   void remove(Iterator script);
   void count(const Known& known, int by);
 
   Keyspace& keyspace_;
   std::map<Bytes, Known, std::less<>> known_;
+  absl::flat_hash_map<BytesView, BytesView> by_text_;  // views into known_
   std::ptrdiff_t loaded_bytes_ = 0;
   std::ptrdiff_t passing_ = 0;
   std::ptrdiff_t passing_bytes_ = 0;
