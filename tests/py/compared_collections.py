@@ -170,6 +170,18 @@ def _sorted(in_pairs: bool, items: list[Any]) -> list[Any]:
     return sorted(zip(items[::2], items[1::2], strict=True), key=repr)
 
 
+def set_ranged_by_member(command: list[str]) -> str | None:
+    """The key of the sorted set that a command, or a script for it, takes a range BYLEX of."""
+    return command[command.index("BYLEX") - 3] if "BYLEX" in command else None
+
+
+def without_negative_zero(reply: Any) -> Any:
+    """Redis keeps a score of -0 in some of its encodings; this store never does."""
+    if isinstance(reply, list | tuple):
+        return type(reply)(map(without_negative_zero, reply))
+    return b"0" if reply == b"-0" else reply
+
+
 def plain_score(reply: Any) -> Any:
     """Redis 7.0 tells 17 digits, later ones and this store as few as tell the same number."""
     if isinstance(reply, bytes) and b"." in reply:

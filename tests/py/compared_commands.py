@@ -2,7 +2,7 @@
 
 import random
 
-from compared_collections import UNORDERED, collection_commands
+from compared_collections import UNORDERED, collection_commands, set_ranged_by_member
 from compared_computed import computed_command
 from compared_functions import function_command
 from compared_scripts import ASKING, LUA, NOT_IN_SCRIPTS
@@ -40,6 +40,8 @@ class Commands:
             inside = [self._one() for _ in range(self._random.randint(0, 4))]
             unlike = {"KEYS", "SCAN"} | UNORDERED | TIMED
             inside = [command for command in inside if command[0] not in unlike]
+            # Nobody can ask here whether the range is defined.
+            inside = [command for command in inside if set_ranged_by_member(command) is None]
             return [["MULTI"], *inside, [self._random.choice(["EXEC", "EXEC", "DISCARD"])]]
         return [self._scripted() if self._random.random() < 0.2 else self._one()]
 

@@ -16,7 +16,13 @@ from typing import Any
 import hiredis
 import pytest
 
-from compared_collections import UNORDERED, plain_score, without_order
+from compared_collections import (
+    UNORDERED,
+    plain_score,
+    set_ranged_by_member,
+    without_negative_zero,
+    without_order,
+)
 from compared_commands import STREAMS, Commands
 from compared_computed import COMPUTED_WITH_RIGHTS, computed_command
 from compared_databases import database_commands
@@ -108,6 +114,15 @@ def alike(here: Any, there: Any) -> bool:
     return len(errors) == 2 and sum("WRONGTYPE" in error for error in errors) == 1
 
 
+def is_defined(command: list[str], redis: Server) -> bool:
+    """A range BYLEX is not, unless the members ascend with their scores."""
+    key = set_ranged_by_member(command)
+    if key is None:
+        return True
+    members = redis.ask(["ZRANGE", key, "0", "-1"])
+    return not isinstance(members, list) or members == sorted(members)
+
+
 def play(seed: int, cluster: Server, redis: Server) -> list[str]:
     """What differed, a line each."""
     commands = Commands(seed)
@@ -115,11 +130,14 @@ def play(seed: int, cluster: Server, redis: Server) -> list[str]:
     for server in (cluster, redis):
         server.ask(["FLUSHALL"])
     for _ in range(COMMANDS):
-        for command in commands.draw():
-            here = cluster.ask(command)
-            there = redis.ask(command)
+        drawn = [command for command in commands.draw() if is_defined(command, redis)]
+        tells_scores = any(word.startswith("Z") for command in drawn for word in command)
+        for command in drawn:
+            here, there = cluster.ask(command), redis.ask(command)
+            if tells_scores:
+                here, there = without_negative_zero([here, there])
             if not alike(here, there):
-                found.append(f"{' '.join(map(repr, command))}: Redis {there!r}, here {here!r}")
+                found.append(f"{seed}: {command}: Redis {there!r}, here {here!r}")
     return found
 
 
