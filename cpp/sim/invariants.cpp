@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -427,6 +428,11 @@ void Invariants::sends(std::uint8_t id, const raft::Message& message) {
                        term.value()));
   }
   voted_for = candidate;
+}
+
+std::uint8_t Invariants::newest_leader() const {
+  const auto newest = std::find_if(leaders_.rbegin(), leaders_.rend(), std::identity());
+  return newest == leaders_.rend() ? 0 : *newest;
 }
 
 void Invariants::became_leader(std::uint8_t id, Term term, const raft::Core& core) {

@@ -148,6 +148,8 @@ class Invariants {
   [[nodiscard]] Term newest_term() const { return newest_term_; }
   [[nodiscard]] std::uint64_t elections() const { return elections_; }
   [[nodiscard]] std::uint8_t last_elected() const { return last_elected_; }
+  // Of the highest term: late votes may elect the leader of an older one afterwards.
+  [[nodiscard]] std::uint8_t newest_leader() const;
   // By the newest configuration that is committed, as far as any node knows.
   [[nodiscard]] const raft::Configuration& members() const { return members_; }
   // A leader began to hand its lead over.

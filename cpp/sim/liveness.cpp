@@ -192,7 +192,7 @@ std::string Cluster::where_the_quorum_is() {
 }
 
 bool Cluster::outsider_was_elected() const {
-  return std::ranges::find(quorum_, invariants_.last_elected()) == quorum_.end();
+  return std::ranges::find(quorum_, invariants_.newest_leader()) == quorum_.end();
 }
 
 // Bounds, in election timeouts (the longest): 20 until a write is answered, 40 more until the
@@ -250,9 +250,10 @@ void Cluster::liveness_phase() {
     return;
   }
   std::erase_if(quorum_, [this](std::uint8_t id) { return !is_member(id) || node(id).given_up(); });
-  // A leader on lines that still lose messages may lose its lead at any time.
+  // A leader may lose its lead at any time while its lines lose messages, or its disk is to fail.
   if (outsider_was_elected()) {
-    for (const std::uint8_t id : quorum_) network_.make_perfect(invariants_.last_elected(), id);
+    node(invariants_.newest_leader()).disk().forget_failures();
+    for (const std::uint8_t id : quorum_) network_.make_perfect(invariants_.newest_leader(), id);
   }
   // A preferred leader may still take over.
   const std::uint64_t handed_over = invariants_.hand_overs();
@@ -267,7 +268,7 @@ void Cluster::liveness_phase() {
   // That a leader's disk hangs shows only when it has something to write; that its state is wrong,
   // only when it is compared with the others'; that its checkpoint is damaged, only when it is
   // read.
-  Node& newest_leader = node(invariants_.last_elected());
+  Node& newest_leader = node(invariants_.newest_leader());
   const bool doomed =
       newest_leader.workers().hung() || newest_leader.digest_wrong() || newest_leader.damaged();
   const std::vector<std::uint64_t> taken_over = clones_.taken_over(quorum_);
