@@ -160,6 +160,7 @@ void Node::make_node() {
   options.replica.raft.self = self_;
   options.replica.raft.priority = profile.priorities[self_.value()];
   options.replica.raft.primary = profile.primary == self_.value();
+  if (profile.impatient[self_.value()]) options.replica.leader_wait /= 512;
   options.store = store_options();
   options.checkpoints = {.due = {.self = self_,
                                  .memory_bytes = std::numeric_limits<std::uint64_t>::max() / 1000,

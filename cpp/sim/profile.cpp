@@ -122,6 +122,13 @@ void draw_beginning(Random random, Profile& profile) {
   profile.beginning = random.chance(1, 2) ? Beginning::kEmpty : Beginning::kRestored;
 }
 
+// A leader whose log is often full gives up on commands for which their follower would still wait.
+void draw_patience(Random random, Profile& profile) {
+  if (!random.chance(1, 8)) return;
+  profile.replica.raft.max_uncommitted_bytes = 100;
+  for (bool& impatient : profile.impatient) impatient = random.chance(1, 2);
+}
+
 // Of queues and batches that are so large that only a small one is ever full here.
 void draw_bounds(Random& random, Profile& profile) {
   profile.value_bytes = pick<std::size_t>(random, {0, 0, 0, 200, 2000, 10'000});
@@ -186,6 +193,7 @@ Profile draw_profile(std::uint64_t seed) {
   draw_bounds(random, profile);
   if (random.chance(1, 2)) {
     profile.pipelines = static_cast<std::uint8_t>(random.between(1, 3));
+    draw_patience(stream(seed, Stream::kProfile, 15), profile);
     profile.pipeline_depth = random.between(2, 20);
     profile.pipeline_pause = milliseconds(100 * profile.pipeline_depth * profile.pipelines);
     // They write more than a follower on a slow line could be sent one by one.

@@ -32,7 +32,8 @@ struct Profile {
   Beginning beginning = Beginning::kFormed;
   replica::Options replica;  // raft.self and raft.priority are the node's own
   std::array<std::uint32_t, 8> priorities{};
-  std::uint8_t primary = 0;  // the node that campaigns first; 0: none
+  std::array<bool, 8> impatient{};  // these wait for a leader a fraction of replica.leader_wait
+  std::uint8_t primary = 0;         // the node that campaigns first; 0: none
   storage::WalOptions wal;
 
   // What the reactor writes itself (storage/persist_order.hpp)
