@@ -55,6 +55,7 @@ namespace kvcluster {
   X(ReadEvaluatedLate, "a read sees what its connection wrote after it")                       \
   X(OvertakenReadRepeated, "a read is asked again after a later write was applied")            \
   X(WaitingWriteOvertaken, "a read overtakes a write that could not be appended yet")          \
+  X(ReturnedCommandOvertaken, "a command that came back is sent again after later ones")       \
   /* what a recovery costs */                                                                  \
   X(UncertainTooSoon, "any lost connection makes forwarded writes uncertain")                  \
   X(ForwardNeverExpires, "a forward without an answer waits for ever")                         \

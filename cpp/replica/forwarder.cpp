@@ -1,5 +1,7 @@
 #include "replica/forwarder.hpp"
 
+#include <absl/container/flat_hash_map.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -16,10 +18,23 @@ void Forwarder::wait(Command command) {
   waiting_.emplace_hint(after, number, std::move(command));
 }
 
-Forwarder::Connections Forwarder::open_elsewhere(const Leadership& leader) const {
+Forwarder::Connections Forwarder::unsettled(const Leadership& leader) const {
+  if (sent_.empty()) return {};
+  absl::flat_hash_map<std::uint64_t, std::uint64_t> first_waiting;  // by connection
+  for (const auto& [number, command] : waiting_) {
+    if (command.origin.local()) first_waiting.try_emplace(command.origin.connection, number);
+  }
+  const auto is_ahead = [&first_waiting](const Origin& sent) {
+    const auto first = first_waiting.find(sent.connection);
+    return first != first_waiting.end() && first->second < sent.number &&
+           !mutated(Mutant::kReturnedCommandOvertaken);
+  };
   Connections connections;
   for (const auto& [id, sent] : sent_) {
-    if (sent.to != leader || sent.in_doubt) connections.insert(sent.command.origin.connection);
+    const Origin& origin = sent.command.origin;
+    if (sent.to != leader || sent.in_doubt || is_ahead(origin)) {
+      connections.insert(origin.connection);
+    }
   }
   return connections;
 }

@@ -53,9 +53,10 @@ class Forwarder {
   [[nodiscard]] bool anyone_in_doubt() const { return in_doubt_ > 0; }
   // Takes its place by the order of asking, also when it had been sent already.
   void wait(Command command);
-  // Those with a command that is in doubt, or that another leader has not answered: it may yet
-  // come back to be sent again.
-  [[nodiscard]] Connections open_elsewhere(const Leadership& leader) const;
+  // Connections that must send nothing for now. Either a command of theirs may yet come back to be
+  // sent again: it is in doubt, or another leader has not answered it. Or one has come back, and
+  // what was asked after it is still on its way.
+  [[nodiscard]] Connections unsettled(const Leadership& leader) const;
   // All that waits, in order, but for what these connections asked.
   [[nodiscard]] std::vector<Command> take_waiting(const Connections& held);
 

@@ -15,11 +15,14 @@ constexpr Duration kDeclinedRetry = std::chrono::milliseconds(20);
 
 }  // namespace
 
-// What a former leader was sent and has not answered may come back to be sent again. Until that is
-// known, what its connection asked after it waits, or would overtake it. Gives these connections.
+// The commands of a connection keep their order though some are sent again: it sends nothing while
+// it is unsettled, and what it asks meanwhile waits. Gives these connections.
 Forwarder::Connections Replica::Impl::hold_back(NodeId leader) {
-  if (former_leader_deadline == Instant::max() && !forwarder.anyone_in_doubt()) return {};
-  Forwarder::Connections kept = forwarder.open_elsewhere({leader, core.term()});
+  if (former_leader_deadline == Instant::max() && !forwarder.anyone_in_doubt() &&
+      !forwarder.anyone_waits()) {
+    return {};
+  }
+  Forwarder::Connections kept = forwarder.unsettled({leader, core.term()});
   if (kept.empty()) return kept;
   for (Incoming& request : std::exchange(turn, {})) {
     if (request.origin.local() && kept.contains(request.origin.connection)) {
@@ -31,11 +34,13 @@ Forwarder::Connections Replica::Impl::hold_back(NodeId leader) {
   return kept;
 }
 
-// What waits for a leader, in order, but for the connections that are held back.
+// What waits for a leader, in order, but for the connections that are held back. All that is sent
+// again comes by here.
 std::vector<Forwarder::Command> Replica::Impl::take_waiting(NodeId leader) {
   std::vector<Forwarder::Command> waited = forwarder.take_waiting(hold_back(leader));
   std::erase_if(waited, [this](const Forwarder::Command& command) {
-    const bool overtaken = command.is_write && applied_writes.overtook(command.origin);
+    const bool overtaken = executed.overtook(command.origin) &&
+                           (command.is_write || !mutated(Mutant::kReturnedCommandOvertaken));
     if (overtaken) refuse_overtaken(command.origin);
     return overtaken;
   });
@@ -63,8 +68,10 @@ void Replica::Impl::receive_forward_reply(NodeId from, const ForwardReply& reply
   if (is_uncertain && forwarder.doubt(from, reply_message.id)) return;
   auto command = forwarder.answered(from, reply_message.id);
   if (!command) return;  // it was found in the log, or its time was over
-  if (command->is_write && (is_uncertain || reply_message.outcome == ForwardOutcome::kReplied)) {
-    applied_writes.add(command->origin);
+  if (is_uncertain || reply_message.outcome == ForwardOutcome::kReplied) {
+    if (command->is_write || !mutated(Mutant::kReturnedCommandOvertaken)) {
+      executed.add(command->origin);
+    }
   }
   switch (reply_message.outcome) {
     case ForwardOutcome::kReplied: {
@@ -108,7 +115,7 @@ void Replica::Impl::look_for_forwarded(const raft::Entry& entry, kv::Reply& resu
   if (logged.sender != options.raft.self) return;
   never_applied(forwarder.passed_over(entry.term, logged.forward_id));
   if (const auto command = forwarder.applied(entry.term, logged.forward_id)) {
-    applied_writes.add(command->origin);
+    executed.add(command->origin);
     reply(command->origin, std::move(result), entry.index);
   }
 }
@@ -136,7 +143,7 @@ void Replica::Impl::send_fence_if_due() {
 void Replica::Impl::without_answer(std::vector<Forwarder::Command> commands) {
   for (Forwarder::Command& command : commands) {
     if (command.is_write && !mutated(Mutant::kBlindRetry)) {
-      applied_writes.add(command.origin);
+      executed.add(command.origin);
       finish(command.origin, Completion::Outcome::kUncertain);
     } else if (!command.is_write && last_writes.overtook(command.origin) &&
                !mutated(Mutant::kOvertakenReadRepeated)) {
@@ -154,11 +161,11 @@ void Replica::Impl::ask_again(Forwarder::Command command) {
   forwarder.wait(std::move(command));
 }
 
-// Asked again, it would come after what its connection wrote later.
+// Asked again, it would come after what its connection asked later.
 void Replica::Impl::refuse_overtaken(const Origin& command) {
   finish(command, Completion::Outcome::kRefused, {},
-         "TRYAGAIN the leader was lost before it answered, and a later write of this connection "
-         "may be applied already");
+         "TRYAGAIN no leader answered this command, and a later one of this connection may have "
+         "been executed already");
 }
 
 void Replica::Impl::give_up_former_leader() {

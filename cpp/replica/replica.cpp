@@ -42,7 +42,7 @@ Replica::Impl::Impl(const Options& given, raft::Restored restored, kv::StateMach
       now(start),
       applied_told(machine.applied()),
       last_writes(given.request_timeout + given.leader_wait),
-      applied_writes(given.request_timeout + given.leader_wait) {}
+      executed(given.request_timeout + given.leader_wait) {}
 
 Replica::Replica(const Options& options, raft::Restored restored, kv::StateMachine& state,
                  std::uint64_t seed, Instant now) {
@@ -127,7 +127,6 @@ void Replica::submit(Instant now, RequestBatch& batch) {
 
 void Replica::connection_closed(std::uint64_t connection) {
   impl_->last_writes.connection_closed(connection);
-  impl_->applied_writes.connection_closed(connection);
 }
 
 void Replica::persisted(Instant now, std::uint64_t sequence) {
@@ -268,7 +267,7 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   const bool ticks = self.core.next_deadline() <= now;
   if (ticks) self.step(raft::Tick{});
   self.last_writes.forget_old(now);
-  self.applied_writes.forget_old(now);
+  self.executed.forget_old(now);
   self.give_up_former_leader();
   self.route_requests();
   self.send_fence_if_due();

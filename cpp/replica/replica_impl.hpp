@@ -16,7 +16,7 @@
 #include "raft/core.hpp"
 #include "replica/cluster_clock.hpp"
 #include "replica/forwarder.hpp"
-#include "replica/last_writes.hpp"
+#include "replica/last_commands.hpp"
 #include "replica/origin.hpp"
 #include "replica/pending_reads.hpp"
 #include "replica/pending_writes.hpp"
@@ -143,8 +143,8 @@ struct Replica::Impl {
   FeatureLevel level = kFirstLevel;  // of the state when `level_at` was applied
   Index level_at;
   std::uint64_t read_rounds = 0;
-  LastWrites last_writes;
-  LastWrites applied_writes;  // of those that were forwarded; also if it is uncertain
+  LastCommands last_writes;  // appended here, or sent to the leader
+  LastCommands executed;     // forwarded, and answered or perhaps applied; reads, too
   // The persist batches' messages, kept until the batch is durable.
   std::vector<std::pair<std::uint64_t, std::vector<raft::Message>>> held;
 

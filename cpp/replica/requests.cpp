@@ -251,6 +251,7 @@ void Replica::Impl::finish_overdue() {
   }
   for (const Forwarder::Command& command : forwarder.expired(now)) {
     if (command.is_write) {
+      executed.add(command.origin);
       finish(command.origin, Completion::Outcome::kUncertain);
     } else {
       finish(command.origin, Completion::Outcome::kNoLeader);

@@ -94,10 +94,10 @@ TEST(Forwarder, ConnectionsThatAnotherNodeOwesAnAnswerAreHeldBack) {
   Forwarder forwarder;
   (void)forwarder.send({NodeId(2)}, command(10, true), at(100));
   forwarder.wait(command(20, true));
-  const auto held = forwarder.open_elsewhere({NodeId(3)});
+  const auto held = forwarder.unsettled({NodeId(3)});
   EXPECT_TRUE(held.contains(7));
   EXPECT_TRUE(forwarder.take_waiting(held).empty());
-  EXPECT_TRUE(forwarder.open_elsewhere({NodeId(2)}).empty());
+  EXPECT_TRUE(forwarder.unsettled({NodeId(2)}).empty());
   EXPECT_EQ(forwarder.take_waiting({}).size(), 1U);
 }
 
@@ -106,8 +106,8 @@ TEST(Forwarder, ANodeThatLeadsAgainIsAnotherLeader) {
   Forwarder forwarder;
   const Forward sent = forwarder.send({NodeId(2), Term(5)}, command(10, true), at(100));
   EXPECT_EQ(sent.term, Term(5));
-  EXPECT_TRUE(forwarder.open_elsewhere({NodeId(2), Term(5)}).empty());
-  EXPECT_EQ(forwarder.open_elsewhere({NodeId(2), Term(7)}).size(), 1U);
+  EXPECT_TRUE(forwarder.unsettled({NodeId(2), Term(5)}).empty());
+  EXPECT_EQ(forwarder.unsettled({NodeId(2), Term(7)}).size(), 1U);
 }
 
 TEST(Forwarder, GivesUpWaitingForALeaderAtTheDeadline) {

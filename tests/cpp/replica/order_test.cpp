@@ -144,6 +144,94 @@ TEST(Order, WhatALeaderCannotTakeYetIsNotOvertakenByThePeersNextCommand) {
   EXPECT_EQ(cluster.call(leader, {"GET", "k"}).reply, bulk("12"));
 }
 
+// A leader sends a command back and executes the next one of the connection: it has waited for room
+// in its log for long enough, by its own clock and settings.
+class SentBack : public testing::Test {
+ protected:
+  // Asks both of the follower. The leader gets the second only, and the first comes back.
+  void ask(const std::vector<std::string>& one, const std::vector<std::string>& two) {
+    cluster.call(leader, {"SET", "k", "old"});
+    cluster.run_ms(100);
+    std::optional<std::uint64_t> id;
+    cluster.is_lost = [&id](const PeerMessage& message) {
+      const auto* forward = std::get_if<Forward>(&message);
+      if (forward == nullptr || id) return false;
+      id = forward->id;
+      return true;
+    };
+    first = cluster.submit(follower, one);
+    second = cluster.submit(follower, two);
+    cluster.turn(follower);
+    cluster.is_lost = [](const PeerMessage&) { return false; };
+    send_back(id.value());
+  }
+  void send_back(std::uint64_t id) {
+    ASSERT_TRUE(cluster.at(follower).receive(cluster.now(), NodeId(leader),
+                                             ForwardReply{id, ForwardOutcome::kNotLeader, {}, {}}));
+  }
+
+  ReplicaCluster cluster;
+  std::uint64_t leader = cluster.wait_for_leader();
+  std::uint64_t follower = cluster.other_than(leader);
+  std::uint64_t first = 0;
+  std::uint64_t second = 0;
+};
+
+TEST_F(SentBack, AWriteIsNotSentAgainAfterAReadHasMissedIt) {
+  ask({"SET", "k", "new"}, {"GET", "k"});
+  EXPECT_EQ(cluster.finish(follower, second).reply, bulk("old"));
+  EXPECT_EQ(cluster.finish(follower, first).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.call(leader, {"GET", "k"}).reply, bulk("old"));
+}
+
+TEST_F(SentBack, AReadIsNotSentAgainAfterALaterWrite) {
+  ask({"GET", "k"}, {"DEL", "k"});
+  EXPECT_EQ(cluster.finish(follower, second).reply, kv::Reply::integer(1));
+  EXPECT_EQ(cluster.finish(follower, first).outcome, Outcome::kRefused);
+}
+
+TEST_F(SentBack, AReadIsNotSentAgainAfterALaterRead) {
+  ask({"GET", "k"}, {"GET", "k"});
+  EXPECT_EQ(cluster.finish(follower, second).reply, bulk("old"));
+  EXPECT_EQ(cluster.finish(follower, first).outcome, Outcome::kRefused);
+}
+
+TEST_F(SentBack, AWriteWaitsForWhatBecomesOfALaterOne) {
+  ask({"SET", "k", "first"}, {"SET", "k", "second"});
+  for (const std::uint64_t id : {1U, 2U, 3U}) cluster.hold_disk(id);
+  cluster.run_ms(100);
+  for (const std::uint64_t id : {1U, 2U, 3U}) cluster.release_disk(id);
+  EXPECT_EQ(cluster.finish(follower, first).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.call(leader, {"GET", "k"}).reply, bulk("second"));
+}
+
+TEST_F(SentBack, TheOrderHoldsAfterTheClientHasLeft) {
+  ask({"SET", "k", "first"}, {"SET", "k", "second"});
+  cluster.run_ms(1);
+  ASSERT_TRUE(cluster.completions.contains(second));
+  cluster.at(follower).connection_closed(1);
+  cluster.finish(follower, first);
+  EXPECT_EQ(cluster.call(leader, {"GET", "k"}).reply, bulk("second"));
+}
+
+TEST_F(SentBack, WhenTheLaterOneComesBackTooBothAreSentAgain) {
+  std::vector<std::uint64_t> ids;
+  cluster.run_ms(100);
+  cluster.is_lost = [&ids](const PeerMessage& message) {
+    const auto* forward = std::get_if<Forward>(&message);
+    if (forward == nullptr || ids.size() == 2) return false;
+    ids.push_back(forward->id);
+    return true;
+  };
+  cluster.submit(follower, {"SET", "k", "new"});
+  const auto read = cluster.submit(follower, {"GET", "k"});
+  cluster.turn(follower);
+  send_back(ids.at(0));
+  cluster.run_ms(100);
+  send_back(ids.at(1));
+  EXPECT_EQ(cluster.finish(follower, read).reply, bulk("new"));
+}
+
 TEST(Order, OneTurnAppendsABoundedNumberOfBytesAndTheRestFollowsInOrder) {
   ReplicaCluster cluster(1);
   const auto leader = cluster.wait_for_leader();

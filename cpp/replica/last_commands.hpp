@@ -1,5 +1,6 @@
-// The newest write of each connection. A read that was asked after it must see it; one that was
-// asked before it must not, and cannot be asked again once the write may be applied.
+// Of some kind of commands, the newest of each connection. What was asked after it must see it;
+// what was asked before it must come before it, and so cannot be asked again once it may be
+// executed.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -14,14 +15,14 @@
 
 namespace kvcluster::replica {
 
-class LastWrites {
+class LastCommands {
  public:
   // What is older than `kept` may be forgotten: nobody waits any more.
-  explicit LastWrites(Duration kept) : kept_(kept) {}
+  explicit LastCommands(Duration kept) : kept_(kept) {}
 
   // Appended by this node at `index` in `term`; without them: sent to the leader.
   void add(const Origin& origin, Term term = {}, Index index = {}) {
-    Write& newest = newer_[key(origin)];
+    Command& newest = newer_[key(origin)];
     newest = {std::max(newest.number, origin.number), term, index};
   }
   void connection_closed(std::uint64_t connection) {
@@ -37,18 +38,18 @@ class LastWrites {
 
   // Where it stands, when this node appended it in `term`; else 0.
   [[nodiscard]] Index index(const Origin& origin, Term term) const {
-    const Write* const write = find(origin);
-    return write != nullptr && write->term == term ? write->index : Index{};
+    const Command* const last = find(origin);
+    return last != nullptr && last->term == term ? last->index : Index{};
   }
-  // This connection wrote after it asked `read`.
-  [[nodiscard]] bool overtook(const Origin& read) const {
-    const Write* const write = find(read);
-    return write != nullptr && write->number > read.number;
+  // Its connection's newest was asked after `earlier`.
+  [[nodiscard]] bool overtook(const Origin& earlier) const {
+    const Command* const last = find(earlier);
+    return last != nullptr && last->number > earlier.number;
   }
 
  private:
   using Key = std::pair<std::uint64_t, std::uint64_t>;  // node, connection
-  struct Write {
+  struct Command {
     std::uint64_t number = 0;
     Term term;
     Index index;
@@ -57,10 +58,10 @@ class LastWrites {
   [[nodiscard]] static Key key(const Origin& origin) {
     return {origin.node.value(), origin.connection};
   }
-  [[nodiscard]] const Write* find(const Origin& origin) const {
-    for (const auto* writes : {&newer_, &older_}) {
-      const auto found = writes->find(key(origin));
-      if (found != writes->end()) return &found->second;
+  [[nodiscard]] const Command* find(const Origin& origin) const {
+    for (const auto* commands : {&newer_, &older_}) {
+      const auto found = commands->find(key(origin));
+      if (found != commands->end()) return &found->second;
     }
     return nullptr;
   }
@@ -68,8 +69,8 @@ class LastWrites {
   Duration kept_;
   Instant next_turn_{};
   // Looked up only, never walked.
-  absl::flat_hash_map<Key, Write> newer_;
-  absl::flat_hash_map<Key, Write> older_;
+  absl::flat_hash_map<Key, Command> newer_;
+  absl::flat_hash_map<Key, Command> older_;
 };
 
 }  // namespace kvcluster::replica
