@@ -22,16 +22,22 @@ class LastCommands {
 
   // Appended by this node at `index` in `term`; without them: sent to the leader.
   void add(const Origin& origin, Term term = {}, Index index = {}) {
-    Command& newest = newer_[key(origin)];
+    const auto [at, is_first] = newer_.try_emplace(key(origin));
+    Command& newest = at->second;
+    if (is_first && older_.contains(at->first)) newest = older_.at(at->first);
     newest = {std::max(newest.number, origin.number), term, index};
   }
   void connection_closed(std::uint64_t connection) {
     newer_.erase({kNoNode.value(), connection});
     older_.erase({kNoNode.value(), connection});
   }
-  // Once a turn.
-  void forget_old(Instant now) {
+  // Once a turn, when what waited for too long has been given up. A write in the log stays until it
+  // is committed: the node that sent it may be more patient than this one.
+  void forget_old(Instant now, Index committed = {}) {
     if (now < next_turn_) return;
+    for (const auto& each : older_) {
+      if (each.second.index > committed) newer_.insert(each);
+    }
     older_ = std::exchange(newer_, {});
     next_turn_ = now + kept_;
   }
@@ -68,7 +74,7 @@ class LastCommands {
 
   Duration kept_;
   Instant next_turn_{};
-  // Looked up only, never walked.
+  // Their order decides nothing.
   absl::flat_hash_map<Key, Command> newer_;
   absl::flat_hash_map<Key, Command> older_;
 };

@@ -266,8 +266,6 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   self.then = now;
   const bool ticks = self.core.next_deadline() <= now;
   if (ticks) self.step(raft::Tick{});
-  self.last_writes.forget_old(now);
-  self.executed.forget_old(now);
   self.give_up_former_leader();
   self.route_requests();
   self.send_fence_if_due();
@@ -276,6 +274,8 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   self.compare_roots();
   self.tell_applied();
   self.finish_overdue();
+  self.last_writes.forget_old(now, self.core.commit_index());
+  self.executed.forget_old(now);
   for (PendingReads::Answer& answer : self.reads.take_answers()) {
     self.reply(answer.origin, std::move(answer.reply));
   }
