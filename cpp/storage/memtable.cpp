@@ -43,8 +43,8 @@ Cell*& link_to(const Cell& cell, Cell*& first) {
 Memtable::Memtable() : Memtable(hash_of) {}
 
 Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key) {
-  const auto found = cells.known.find(hash);
-  Cell* cell = found == cells.known.end() ? nullptr : found->second;
+  const auto found = cells.known(hash).find(hash);
+  Cell* cell = found == cells.known(hash).end() ? nullptr : found->second;
   while (cell != nullptr && cell->key() != key) cell = cell->next;
   return cell;
 }
@@ -98,23 +98,23 @@ Cell& Memtable::cell_for(kv::Space space, BytesView key, std::size_t value_bytes
 void Memtable::link(Cells& cells, std::uint64_t hash, Cell::Owner cell) {
   ++entries_;
   memory_bytes_ += kEntryBytes + cell->block_bytes();
-  cell->next = std::exchange(cells.known[hash], cell.get());
+  cell->next = std::exchange(cells.known(hash)[hash], cell.get());
   cells.ordered.add(std::move(cell));
 }
 
 void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner cell) {
   memory_bytes_ = memory_bytes_ + cell->block_bytes() - old.block_bytes();
   cell->next = old.next;
-  link_to(old, cells.known[hash]) = cell.get();
+  link_to(old, cells.known(hash)[hash]) = cell.get();
   cells.ordered.replace(std::move(cell));
 }
 
 void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
   --entries_;
   memory_bytes_ -= kEntryBytes + cell.block_bytes();
-  const auto chain = cells.known.find(hash);
+  const auto chain = cells.known(hash).find(hash);
   link_to(cell, chain->second) = cell.next;
-  if (chain->second == nullptr) cells.known.erase(chain);
+  if (chain->second == nullptr) cells.known(hash).erase(chain);
   cells.ordered.erase(cell);
 }
 
@@ -124,7 +124,7 @@ void Memtable::freeze() {
 
 void Memtable::clear() {
   for (Cells& cells : spaces_) {
-    cells.known.clear();
+    for (auto& part : cells.parts) part.clear();
     cells.ordered.clear();
   }
   entries_ = 0;
@@ -155,13 +155,13 @@ void Memtable::merge(const Memtable& newer) {
   Hashes hashes;
   for (const BytesView key : keys) {
     hashes.push_back(hash_(key));
-    cells.known.prefetch(hashes.back());
+    cells.known(hashes.back()).prefetch(hashes.back());
   }
   FoundCells found;
   prefetch_cells(cells, hashes, found);
   if (below != nullptr) {
     const Cells& others = below->space_of(space);
-    for (const std::uint64_t hash : hashes) others.known.prefetch(hash);
+    for (const std::uint64_t hash : hashes) others.known(hash).prefetch(hash);
     prefetch_cells(others, hashes, found);
   }
   for (const Cell* const cell : found) {
@@ -172,8 +172,8 @@ void Memtable::merge(const Memtable& newer) {
 
 void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found) {
   const auto bring = [&](std::uint64_t hash) {
-    const auto known = cells.known.find(hash);
-    if (known == cells.known.end()) return false;
+    const auto known = cells.known(hash).find(hash);
+    if (known == cells.known(hash).end()) return false;
     prefetch_block(found.emplace_back(known->second), 0, kUsualBlockBytes);
     return true;
   };

@@ -62,8 +62,13 @@ class Memtable {
   // for order, and is touched only when a cell comes, goes or moves. Under a hash stands the first
   // of a chain of cells, nearly always the only one.
   struct Cells {
+    static constexpr unsigned kPartBits = 5;
     CellOrder ordered;
-    absl::flat_hash_map<std::uint64_t, Cell*, AsItIs> known;
+    // By the hash's highest bits. One table would take milliseconds to grow.
+    std::array<absl::flat_hash_map<std::uint64_t, Cell*, AsItIs>, 1U << kPartBits> parts;
+
+    [[nodiscard]] auto& known(std::uint64_t hash) { return parts[hash >> (64 - kPartBits)]; }
+    [[nodiscard]] auto& known(std::uint64_t hash) const { return parts[hash >> (64 - kPartBits)]; }
   };
   [[nodiscard]] const Cells& space_of(kv::Space space) const {
     return spaces_[static_cast<std::size_t>(space)];
