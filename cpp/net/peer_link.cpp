@@ -73,6 +73,8 @@ struct PeerLink::Impl final : Flushable, std::enable_shared_from_this<PeerLink::
   void queue_batch();
   void flush() override;
   void write();
+  // As much of the queue as the system takes.
+  [[nodiscard]] std::error_code write_some();
 
   PeerLink* owner;
   PeerLinkOptions options;
@@ -326,27 +328,32 @@ void PeerLink::Impl::flush() {
 }
 
 void PeerLink::Impl::write() {
+  const std::error_code error = write_some();
+  if (!error) return;
+  if (error != asio::error::would_block) {
+    return lost(fmt::format("writing failed: {}", error.message()));
+  }
+  write_pending = true;
+  stream.socket().async_wait(tcp::socket::wait_write, [self = shared_from_this(), number = attempt](
+                                                          const std::error_code& failed) {
+    if (!self->is_current(number)) return;
+    self->write_pending = false;
+    if (failed) return self->lost(fmt::format("writing failed: {}", failed.message()));
+    self->write();
+  });
+}
+
+std::error_code PeerLink::Impl::write_some() {
   while (!queue.empty()) {
     std::error_code error;
     const std::size_t sent = stream.write_some(queue.front(), error);
-    if (error == asio::error::would_block) {
-      write_pending = true;
-      stream.socket().async_wait(
-          tcp::socket::wait_write,
-          [self = shared_from_this(), number = attempt](const std::error_code& failed) {
-            if (!self->is_current(number)) return;
-            self->write_pending = false;
-            if (failed) return self->lost(fmt::format("writing failed: {}", failed.message()));
-            self->write();
-          });
-      return;
-    }
-    if (error) return lost(fmt::format("writing failed: {}", error.message()));
+    if (error) return error;
     const FrameQueue::Sent done = queue.sent(sent);
     counters.bytes_sent += sent;
     counters.frames_sent += done.frames;
     counters.messages_sent += done.messages;
   }
+  return {};
 }
 
 PeerLink::PeerLink(asio::io_context& io, Turn& turn, const PeerLinkOptions& options,
@@ -359,6 +366,13 @@ PeerLink::PeerLink(asio::io_context& io, Turn& turn, const PeerLinkOptions& opti
 PeerLink::~PeerLink() { impl_->stop(); }
 
 bool PeerLink::send(const replica::PeerMessage& message) { return impl_->send(message); }
+
+void PeerLink::send_at_once(const replica::PeerMessage& message) {
+  if (!impl_->send(message)) return;
+  impl_->queue_batch();
+  static_cast<void>(
+      impl_->write_some());  // what is left is written by flush(), which send() asked for
+}
 
 void PeerLink::dial_now() {
   if (impl_->state == Impl::State::kWaiting) impl_->dial_in(Duration::zero());

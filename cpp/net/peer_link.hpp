@@ -79,6 +79,9 @@ class PeerLink {
   // Joins this turn's batch, which leaves as one frame at the end of the turn. False: dropped,
   // certainly not sent. True: it leaves, or is lost together with the connection.
   bool send(const replica::PeerMessage& message);
+  // The same, but the batch leaves now, as far as the system takes it. No handler is called: a
+  // broken connection is found at the end of the turn.
+  void send_at_once(const replica::PeerMessage& message);
   // Dials at once if it waits to dial: the peer has just been seen alive.
   void dial_now();
   // Closes and dials again with a new Hello, because what it says has changed. No on_link_lost.

@@ -75,6 +75,9 @@ class Node {
   // --- the loop
 
   void turn();
+  // From the middle of a command that takes long (base/long_work.hpp): its peers hear that this
+  // node lives, so that a slow script costs no election.
+  void still_working();
   // When it wants the next one at the latest.
   [[nodiscard]] Instant next_turn() const;
 
@@ -188,6 +191,9 @@ class Node {
   std::uint64_t judged_at_bytes_ = 0;  // of the log
   Instant next_deadline_{};
   Instant next_housekeeping_{};
+  // Of long work in this turn.
+  std::optional<Instant> next_sign_of_life_;
+  bool gave_sign_of_life_ = false;
 
   // While it stops.
   Instant stop_deadline_{};

@@ -85,6 +85,8 @@ class Network : public PeersHandler {
  public:
   // False: certainly not sent.
   [[nodiscard]] virtual bool send(NodeId to, replica::PeerMessage&& message) = 0;
+  // Leaves now if it can, and nobody is told anything before the next flush().
+  virtual void send_at_once(NodeId to, const replica::PeerMessage& message) = 0;
   // What was sent to peers and clients leaves now. True when there is more to send at once.
   [[nodiscard]] virtual bool flush() = 0;
   // The node has another Hello now: every link is dialed anew, and the sessions of these peers are

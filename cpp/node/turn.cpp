@@ -24,15 +24,29 @@ void Node::turn() {
     const auto again = pass();
     if (!again) return fail(again.error());
     busy_ = *again;
-    if (!busy_) break;
+    // After long work the peers' answers are read first: the timers would take them for silent.
+    if (!busy_ || gave_sign_of_life_) break;
   }
   if (phase_ == Phase::kEnded) return;
   if (engine_ && !damaged() && engine_->replica.apply(now())) busy_ = true;
+  next_sign_of_life_.reset();
+  gave_sign_of_life_ = false;
   if (now() >= next_housekeeping_) {
     const Status done = housekeeping(now());
     if (!done) return fail(done.error());
   }
   go_on_stopping();
+}
+
+void Node::still_working() {
+  const Duration pause = options_.replica.raft.heartbeat_interval / 2;
+  if (!next_sign_of_life_) next_sign_of_life_ = now() + pause;
+  if (!engine_ || now() < *next_sign_of_life_) return;
+  next_sign_of_life_ = now() + pause;
+  gave_sign_of_life_ = true;
+  for (const NodeId peer : engine_->replica.who_needs_signs_of_life()) {
+    if (ports_.peers.introduced(peer)) ports_.network.send_at_once(peer, replica::SignOfLife{});
+  }
 }
 
 Result<bool> Node::pass() {
@@ -74,8 +88,12 @@ Result<bool> Node::pass() {
 
 Result<bool> Node::exchange() {
   replica::Replica& replica = engine_->replica;
-  if (!ports_.clients.batch().empty()) replica.submit(now(), ports_.clients.batch());
-  replica::Output out = replica.end_turn(now(), ports_.machine.wall());
+  // One time for both: submit() evaluates local reads, and however long they take, no timer may
+  // run out before the peers were listened to.
+  const Instant begin = now();
+  const WallMillis wall = ports_.machine.wall();
+  if (!ports_.clients.batch().empty()) replica.submit(begin, ports_.clients.batch());
+  replica::Output out = replica.end_turn(begin, wall);
   ports_.observer.on_turn(replica);
   // Nothing that was computed from a damaged record leaves the node.
   if (damaged()) return true;

@@ -55,6 +55,7 @@ struct PeerConnected {
 // wait; or it says that it receives one, and cannot answer any yet.
 struct PeerAlive {
   NodeId peer;
+  bool data_flows = true;  // false: it only says that it is busy, which excuses nothing else
 };
 
 // A peer closed its connection: its process has probably ended.

@@ -135,10 +135,12 @@ void Core::Impl::on(PeerConnected event) {
 void Core::Impl::on(PeerAlive event) {
   if (Progress* peer = find_progress(event.peer)) {
     peer->last_active = now;
+    if (!event.data_flows) return;
     peer->inflight_since = now;  // what it was sent is on its way, and not lost
     peer->snapshot.arrived = true;
   } else if (role() == Role::kFollower && event.peer == leader) {
-    if (uncommitted_since) uncommitted_since = now;  // that it is committed waits behind, too
+    // That it is committed waits behind, too.
+    if (uncommitted_since && event.data_flows) uncommitted_since = now;
     postpone_election();
   }
 }

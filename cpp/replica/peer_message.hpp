@@ -119,8 +119,14 @@ struct JoinRequest {
   friend bool operator==(const JoinRequest&, const JoinRequest&) = default;
 };
 
+// The sender is in the middle of a long command, or answers a leader that is.
+struct SignOfLife {
+  static constexpr FeatureLevel kLevel = 4;
+  friend bool operator==(const SignOfLife&, const SignOfLife&) = default;
+};
+
 using PeerMessage = std::variant<raft::Message, Forward, ForwardReply, RootReport, RootVerdict,
-                                 GenesisOffer, ClockReport, JoinRequest>;
+                                 GenesisOffer, ClockReport, JoinRequest, SignOfLife>;
 
 struct Outgoing {
   NodeId to;

@@ -109,6 +109,9 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
       if (self.core.configuration().is_voter(from)) self.clock.heard(now, from, *clocks);
       if (clocks->is_receiving) self.step(raft::PeerAlive{from});
     }
+  } else if (std::holds_alternative<SignOfLife>(message)) {
+    self.step(raft::PeerAlive{.peer = from, .data_flows = false});
+    if (from == self.core.leader()) self.send(from, SignOfLife{});
   }
   // A GenesisOffer is for the empty; this replica was born already.
   return {};
@@ -157,6 +160,17 @@ void Replica::peer_alive(Instant now, NodeId peer) {
   ClockReport report = impl_->clock_report();
   report.is_receiving = true;
   impl_->send(peer, report);
+}
+
+std::vector<NodeId> Replica::who_needs_signs_of_life() const {
+  const raft::Core& core = impl_->core;
+  std::vector<NodeId> peers;
+  if (core.configuration().level < SignOfLife::kLevel) return peers;
+  for (const raft::Member& member : core.configuration().members) {
+    const bool waits = core.role() == raft::Role::kLeader || member.id == core.leader();
+    if (waits && member.id != impl_->options.raft.self) peers.push_back(member.id);
+  }
+  return peers;
 }
 
 void Replica::peer_lost(Instant now, NodeId peer) {

@@ -143,6 +143,8 @@ class Replica {
   void peer_connected(Instant now, const Hello& hello);
   // A part of a large message came from the peer.
   void peer_alive(Instant now, NodeId peer);
+  // They would take this node's silence for its end. May be asked in the middle of a command.
+  [[nodiscard]] std::vector<NodeId> who_needs_signs_of_life() const;
   void peer_lost(Instant now, NodeId peer);
   void checkpointed(Instant now, Index through);  // a durable checkpoint covers the log so far
   void snapshot_chunk(Instant now, raft::SnapshotChunk chunk);

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/long_work.hpp"
 #include "server/clock.hpp"
 #include "server/http_pages.hpp"
 
@@ -190,6 +191,7 @@ void Driver::run_leftovers() {
 }
 
 void Driver::run() {
+  const LongWork long_work([this] { node_.still_working(); });
   while (node_.phase() != node::Phase::kEnded) {
     wait_and_drain();
     const Instant begin = monotonic_now();

@@ -42,6 +42,9 @@ class Membership final : public node::Network {
 
   // node::Network
   [[nodiscard]] bool send(NodeId to, replica::PeerMessage&& message) override;
+  void send_at_once(NodeId to, const replica::PeerMessage& message) override {
+    network_.send_at_once(to, message);
+  }
   [[nodiscard]] bool flush() override;
   void joined(const replica::Replica& replica, const std::vector<NodeId>& refused) override;
   void left() override;

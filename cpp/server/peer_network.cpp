@@ -78,6 +78,11 @@ bool PeerNetwork::send(NodeId to, const replica::PeerMessage& message) {
   return peer != connections_.end() && peer->second.link->send(message);
 }
 
+void PeerNetwork::send_at_once(NodeId to, const replica::PeerMessage& message) {
+  const auto peer = connections_.find(to);
+  if (peer != connections_.end()) peer->second.link->send_at_once(message);
+}
+
 std::size_t PeerNetwork::queued_bytes(NodeId to) const {
   const auto peer = connections_.find(to);
   return peer == connections_.end() ? 0 : peer->second.link->queued_bytes();

@@ -48,6 +48,8 @@ class PeerNetwork final : net::PeerLinkHandler, net::PeerSessionHandler {
   // Joins this turn's frame to the peer. False: certainly not sent, because the peer is not up or
   // takes too little.
   bool send(NodeId to, const replica::PeerMessage& message);
+  // See net::PeerLink.
+  void send_at_once(NodeId to, const replica::PeerMessage& message);
   // Given to send() and not yet taken by the system.
   [[nodiscard]] std::size_t queued_bytes(NodeId to) const;
 

@@ -207,6 +207,7 @@ class Node final : public PeerHandler,
   void close_all() override { world_.clients.connections_lost(id_); }
   // node::Network
   [[nodiscard]] bool send(NodeId to, replica::PeerMessage&& message) override;
+  void send_at_once(NodeId to, const replica::PeerMessage& message) override;
   [[nodiscard]] bool flush() override;
   void joined(const replica::Replica& replica, const std::vector<NodeId>& refused) override;
   void left() override {}

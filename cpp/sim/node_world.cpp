@@ -57,6 +57,10 @@ bool Node::send(NodeId to, replica::PeerMessage&& message) {
   return true;
 }
 
+void Node::send_at_once(NodeId to, const replica::PeerMessage& message) {
+  if (send(to, replica::PeerMessage(message))) static_cast<void>(flush());
+}
+
 bool Node::flush() {
   for (std::uint8_t peer = 1; peer <= world_.profile.nodes; ++peer) {
     if (outbox_[peer].empty()) continue;

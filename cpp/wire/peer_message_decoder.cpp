@@ -64,6 +64,8 @@ Result<replica::PeerMessage> MessageReader::body(std::uint8_t type) {
       return clock_report();
     case MessageType::kJoinRequest:
       return join_request();
+    case MessageType::kSignOfLife:
+      return replica::SignOfLife{};
   }
   return malformed(fmt::format("unknown type {}", type));
 }

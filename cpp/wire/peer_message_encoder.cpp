@@ -148,6 +148,7 @@ class MessageWriter {
     encoder_.bytes(message.newcomer.address);
     encoder_.u64(message.newcomer.replaces.value());
   }
+  void operator()(const replica::SignOfLife&) { type(MessageType::kSignOfLife); }
 
  private:
   void type(MessageType type) { encoder_.u8(static_cast<std::uint8_t>(type)); }

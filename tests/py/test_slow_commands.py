@@ -1,11 +1,32 @@
-"""SLOWLOG and LATENCY on real nodes, as redis-py reads them."""
+"""Slow commands on real nodes: what they cost, and SLOWLOG and LATENCY as redis-py reads them."""
 
+import pytest
 import redis
 
 from conftest import StartCluster
 
 # Some milliseconds of work.
 BUSY = "for i = 1, 1000000 do end"
+# The slowest way that is known to use up what a script may do.
+ENDLESS = "local t = {} for i = 1, 1000 do t[i] = i end while true do for _ in pairs(t) do end end"
+
+
+@pytest.mark.parametrize(
+    ("mode", "command"), [("READWRITE", "EVAL"), ("READWRITE", "EVAL_RO"), ("READONLY", "EVAL_RO")]
+)
+def test_endless_scripts_cost_no_election(
+    start_cluster: StartCluster, mode: str, command: str
+) -> None:
+    cluster = start_cluster(faults=False)
+    leader = cluster.wait_for_leader()
+    term = cluster.status(leader).term
+    with redis.Redis(port=cluster.port(leader), single_connection_client=True) as client:
+        client.execute_command(mode)
+        for _ in range(5):
+            with pytest.raises(redis.ResponseError, match="too long"):
+                client.execute_command(command, ENDLESS, 0)
+    cluster.assert_hashes_equal()
+    assert cluster.status(cluster.wait_for_leader()).term == term
 
 
 def test_a_long_script_shows_as_a_command_and_as_a_turn(start_cluster: StartCluster) -> None:

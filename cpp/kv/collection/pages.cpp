@@ -10,6 +10,7 @@
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
+#include "base/long_work.hpp"
 #include "kv/big_endian.hpp"
 #include "kv/collection/page.hpp"
 
@@ -20,6 +21,7 @@ constexpr char kMark = '\xFF';
 constexpr std::uint64_t kNewestNumber = 0;
 constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 4 MiB
 constexpr std::size_t kPagesAtOnce = 32;     // that settle() prefetches
+constexpr unsigned kReadsUntold = 256;
 
 // Made several times for each command, so without the heap or a loop.
 class PageKey {
@@ -41,6 +43,7 @@ Bytes Pages::key_of(std::uint64_t number) { return Bytes(PageKey(number).view())
 std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1)); }
 
 BytesView Pages::get(std::uint64_t number) const {
+  if (++reads_ % kReadsUntold == 0) LongWork::goes_on();
   if (const auto copy = branches_.find(number); copy != branches_.end()) {
     return {copy->second.data(), copy->second.size()};
   }

@@ -73,6 +73,7 @@ class Pages {
   // Not strings: their bytes must stay in place while others are added.
   mutable absl::flat_hash_map<std::uint64_t, std::vector<char>> branches_;
   std::uint64_t changed_bytes_ = 0;
+  mutable unsigned reads_ = 0;  // for LongWork
   bool records_ = false;
   std::vector<std::pair<std::uint64_t, bool>> journal_;  // of unsettled_: whether it came
 };

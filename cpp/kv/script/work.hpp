@@ -9,6 +9,7 @@
 #include <cstdint>
 
 #include "base/bytes.hpp"
+#include "base/long_work.hpp"
 
 namespace kvcluster::kv {
 
@@ -36,6 +37,7 @@ class ScriptWork {
       left_ = 0;
       return false;
     }
+    if (steps > left_ % kStepsUntold) LongWork::goes_on();
     left_ -= steps;
     return true;
   }
@@ -113,6 +115,7 @@ class ScriptWork {
   }
 
  private:
+  static constexpr std::uint64_t kStepsUntold = 1U << 16U;
   static constexpr std::size_t kLongBytes = 1024;
   static constexpr std::size_t kManyValues = 64;
   static constexpr std::size_t kVariablesOfAStep = 20;

@@ -22,6 +22,7 @@ kv_test(kv
     lcs_command_test.cpp
     legacy_stream_test.cpp
     long_double_test.cpp
+    long_work_test.cpp
     map_table_test.cpp
     object_commands_test.cpp
     popped_test.cpp

@@ -35,6 +35,15 @@ TEST(RaftStuckLeader, IsReplacedByAVoterThatReachesAQuorum) {
   EXPECT_TRUE(cluster.is_live());
 }
 
+TEST(RaftStuckLeader, IsReplacedThoughItSaysThatItIsBusy) {
+  Cluster cluster = cluster_with_a_stuck_leader();
+  for (int i = 0; i < 60; ++i) {
+    static_cast<void>(cluster.step(2, PeerAlive{.peer = node_id(1), .data_flows = false}));
+    cluster.advance(100ms);
+  }
+  EXPECT_GT(cluster.leader(), 1U);
+}
+
 TEST(RaftStuckLeader, IsKeptForAsLongAsADiskMayTake) {
   Cluster cluster = cluster_with_a_stuck_leader();
   cluster.advance(1500ms);

@@ -25,6 +25,32 @@ TEST(ChangeOfLeader, ACutOffLeaderAnswersNoRead) {
   EXPECT_EQ(cluster.completions[read].outcome, Outcome::kNoLeader);
 }
 
+// Nothing else gets through: as while the leader runs a long script, and then its followers do.
+TEST(ChangeOfLeader, SignsOfLifeKeepALeaderAndWithoutThemItIsReplaced) {
+  ReplicaCluster cluster;
+  const auto leader = cluster.wait_for_leader();
+  const Term term = cluster.at(leader).core().term();
+  cluster.run_ms(100);
+  cluster.is_lost = [](const PeerMessage& message) {
+    return !std::holds_alternative<SignOfLife>(message);
+  };
+  EXPECT_EQ(cluster.at(cluster.other_than(leader)).who_needs_signs_of_life().size(), 1U)
+      << "to its leader";
+  for (int i = 0; i < 40; ++i) {
+    for (const NodeId peer : cluster.at(leader).who_needs_signs_of_life()) {
+      ASSERT_TRUE(cluster.at(peer.value()).receive(cluster.now(), NodeId(leader), SignOfLife{}));
+      cluster.turn(peer.value());
+    }
+    cluster.run_ms(25);
+  }
+  for (const std::uint64_t id : {1U, 2U, 3U}) {
+    EXPECT_EQ(cluster.at(id).core().leader(), NodeId(leader));
+    EXPECT_EQ(cluster.at(id).core().term(), term);
+  }
+  cluster.run_ms(1000);
+  EXPECT_FALSE(cluster.at(leader).leads());
+}
+
 TEST(ChangeOfLeader, AWriteOfACutOffLeaderIsUncertainAndNeverCalledFailed) {
   ReplicaCluster cluster;
   const auto old_leader = cluster.wait_for_leader();

@@ -11,7 +11,7 @@
 
 namespace kvcluster::wire {
 
-inline constexpr std::uint64_t kMessageKinds = 14;
+inline constexpr std::uint64_t kMessageKinds = 15;
 
 class RandomPeerMessage {
  public:
@@ -54,6 +54,8 @@ class RandomPeerMessage {
         fill(newcomer.incarnation);
         return replica::JoinRequest{std::move(newcomer)};
       }
+      case 13:
+        return replica::SignOfLife{};
       default:
         return replica::GenesisOffer{genesis(), entry_id(), configuration()};
     }

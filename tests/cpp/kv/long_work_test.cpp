@@ -1,0 +1,41 @@
+#include "base/long_work.hpp"
+
+#include "kv/machine_fixture.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+class LongCommands : public testing::Test {
+ protected:
+  Machine machine;
+  int told = 0;
+  LongWork listening{[this] { ++told; }};
+};
+
+TEST_F(LongCommands, AScriptTellsOfItselfWhateverItSpendsItsStepsOn) {
+  for (const char* loop :
+       {"while true do end", "local s = ('x'):rep(1e5) while true do local twice = s .. s end",
+        "while true do redis.call('set', 'k', 'v') end",
+        "string.find(('a'):rep(1e4), ('a*'):rep(9) .. 'b')"}) {
+    told = 0;
+    EXPECT_TRUE(machine.run({"EVAL", loop, "0"}).contains("too long")) << loop;
+    EXPECT_GE(told, 50) << loop;
+  }
+}
+
+TEST_F(LongCommands, SoDoesACommandOnALargeCollection) {
+  Words add = {"SADD", "s"};
+  for (int i = 0; i < 2000; ++i) add.push_back(std::to_string(i));
+  machine.run(add);
+  told = 0;
+  machine.run({"SRANDMEMBER", "s", "-20000"});
+  EXPECT_GE(told, 50);
+}
+
+TEST_F(LongCommands, AShortOneDoesNot) {
+  machine.run({"EVAL", "return redis.call('hset', 'h', 'f', 'v')", "0"});
+  EXPECT_EQ(told, 0);
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
