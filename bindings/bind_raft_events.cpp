@@ -56,8 +56,10 @@ void register_connections(py::module_& module) {
               optional("log_end", &PeerConnected::log_end,
                        "The index at which its log ended when that process began."),
               optional("term", &PeerConnected::term, "Its term."));
-  value_class(module, "PeerAlive", "A peer gave a sign of life, and can say no more yet.",
-              required("peer", &PeerAlive::peer, "Its id."));
+  value_class(
+      module, "PeerAlive", "A peer gave a sign of life, and can say no more yet.",
+      required("peer", &PeerAlive::peer, "Its id."),
+      optional("data_flows", &PeerAlive::data_flows, "False: it only says that it is busy."));
   value_class(module, "PeerLost", "A peer closed its connection: its process has probably ended.",
               required("peer", &PeerLost::peer, "Its id."));
 }

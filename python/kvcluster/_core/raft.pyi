@@ -170,6 +170,7 @@ class PeerConnected:
 @_value
 class PeerAlive:
     peer: int
+    data_flows: bool = ...
 
 @_value
 class PeerLost:
