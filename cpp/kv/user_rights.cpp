@@ -137,11 +137,12 @@ BytesView forbidden_sort_option(const Selector& selector, const Command& command
 
 // A pattern must be one of the user's, to the letter, as in Redis.
 bool has_channel(const Selector& selector, BytesView channel, bool is_pattern, std::size_t& steps) {
-  return selector.all_channels || std::ranges::any_of(selector.channels, [&](const Bytes& allowed) {
-           ++steps;
-           if (steps >= UserRights::kMostSteps || channel.size() > kMaxChannelBytes) return false;
-           return is_pattern ? allowed == channel : glob_matches(allowed, channel, steps);
-         });
+  if (selector.all_channels) return true;
+  return std::ranges::any_of(selector.channels, [&](const Bytes& allowed) {
+    ++steps;
+    if (steps >= UserRights::kMostSteps || channel.size() > kMaxChannelBytes) return false;
+    return is_pattern ? allowed == channel : glob_matches(allowed, channel, steps);
+  });
 }
 
 std::optional<BytesView> forbidden_channel(const Selector& selector, const Command& command,
