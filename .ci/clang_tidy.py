@@ -31,10 +31,10 @@ def key_of(entry: dict[str, str], fixed: bytes) -> str:
     preprocessed = subprocess.run(
         [*command, "-E", "-P"], cwd=entry["directory"], capture_output=True, check=True
     ).stdout
-    unity = pathlib.Path(entry["file"]).read_text()
-    sources = [
-        pathlib.Path(name).read_bytes() for name in re.findall('^#include "(.*)"', unity, re.M)
-    ]
+    # A unity file names its sources by their whole paths; a few sources are compiled alone.
+    text = pathlib.Path(entry["file"]).read_text()
+    names = re.findall('^#include "(/.*)"', text, re.M) or [entry["file"]]
+    sources = [pathlib.Path(name).read_bytes() for name in names]
     return hashlib.sha256(b"\0".join([fixed, *sources, preprocessed])).hexdigest()
 
 
