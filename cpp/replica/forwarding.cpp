@@ -39,8 +39,10 @@ Forwarder::Connections Replica::Impl::hold_back(NodeId leader) {
 std::vector<Forwarder::Command> Replica::Impl::take_waiting(NodeId leader) {
   std::vector<Forwarder::Command> waited = forwarder.take_waiting(hold_back(leader));
   std::erase_if(waited, [this](const Forwarder::Command& command) {
-    const bool overtaken = executed.overtook(command.origin) &&
-                           (command.is_write || !mutated(Mutant::kReturnedCommandOvertaken));
+    const bool lets_reads_by =
+        mutated(Mutant::kReturnedCommandOvertaken) || mutated(Mutant::kOvertakenReadRepeated);
+    const bool overtaken =
+        executed.overtook(command.origin) && (command.is_write || !lets_reads_by);
     if (overtaken) refuse_overtaken(command.origin);
     return overtaken;
   });
