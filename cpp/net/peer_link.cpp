@@ -370,8 +370,8 @@ bool PeerLink::send(const replica::PeerMessage& message) { return impl_->send(me
 void PeerLink::send_at_once(const replica::PeerMessage& message) {
   if (!impl_->send(message)) return;
   impl_->queue_batch();
-  static_cast<void>(
-      impl_->write_some());  // what is left is written by flush(), which send() asked for
+  // What is left, or an error, is met by the flush() that send() has asked for.
+  static_cast<void>(impl_->write_some());
 }
 
 void PeerLink::dial_now() {
