@@ -11,7 +11,7 @@ import shutil
 import signal
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from kvcluster import wording
@@ -84,7 +84,7 @@ class BackgroundCluster:
             Timeout: no leader, or another one, after `timeout` seconds; the nodes go on running.
             ValueError: what is wanted makes no sense, or cannot be had of this cluster as it is.
         """
-        with self._lock():
+        with self._lock(), ExitStack() as reservations:
             held, before = read_state(self.directory)
             known = {node.id: node for node in held}
             count = nodes or len(known) or USUAL_SIZE
@@ -106,7 +106,7 @@ class BackgroundCluster:
                 if node not in known or not (known[node].running or known[node].was_removed)
             ]
             for node in missing:
-                _check_that_free(ports[node])
+                ports[node] = _reserve(ports[node], reservations)
             # The cluster's size and ports are settled first: who ends this command in the middle
             # may give it again.
             for node in missing:
@@ -286,14 +286,10 @@ class BackgroundCluster:
 
     @staticmethod
     def _ports(known: Mapping[int, BackgroundNode], nodes: int, first_port: int) -> dict[int, int]:
+        """By node; 0: the kernel is to pick one."""
         if known:
             return {node.id: node.port for node in known.values()}
-        if first_port:
-            return {node: first_port + node - 1 for node in range(1, nodes + 1)}
-        reserved = [ReservedPort() for _ in range(nodes)]
-        for port in reserved:
-            port.release()
-        return {node: port.number for node, port in enumerate(reserved, start=1)}
+        return {node: first_port + node - 1 if first_port else 0 for node in range(1, nodes + 1)}
 
     @staticmethod
     def _describe(process: NodeProcess) -> BackgroundNode:
@@ -353,19 +349,24 @@ def _check_that_settable(
         )
 
 
-def _check_that_free(port: int) -> None:
-    """Who listens there already would be taken for the node that is started, and asked for it.
+def _reserve(port: int, reservations: ExitStack) -> int:
+    """Holds a port (0: any) until `reservations` ends, and returns its number.
+
+    A port that is let go before its node listens may be handed to another program. One that listens
+    there already would be taken for the node.
 
     Raises:
         NodeFailed: the port is taken.
     """
     try:
-        ReservedPort(port).release()
+        reserved = ReservedPort(port)
     except OSError as error:
         raise NodeFailed(
             f"port {port} cannot be used ({error.strerror}): end what listens there, or start a "
             "cluster elsewhere, with another --dir and --port"
         ) from error
+    reservations.callback(reserved.release)
+    return reserved.number
 
 
 def _not_started(process: NodeProcess) -> NodeFailed:

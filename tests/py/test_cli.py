@@ -38,6 +38,11 @@ class Shell:
             cwd=self.folder,
         )
 
+    def up(self, *words: str) -> None:
+        """Starts a cluster, or fails with what the command said."""
+        done = self.run("up", *words)
+        assert done.returncode == 0, done.stderr
+
 
 @pytest.fixture
 def shell(tmp_path: Path) -> Iterator[Shell]:
@@ -64,7 +69,7 @@ def test_a_cluster_comes_up_serves_and_goes_down(shell: Shell) -> None:
 
 
 def test_the_table_of_nodes_fits_a_terminal_of_80_columns(shell: Shell) -> None:
-    assert shell.run("up", "--port", "0").returncode == 0
+    shell.up("--port", "0")
     directory = str(shell.folder / "data/cluster")
     command = [sys.executable, "-m", "kvcluster", "status", "--dir", directory]
     with TerminalPerson(command, columns=80) as person:
@@ -78,7 +83,7 @@ def test_the_table_of_nodes_fits_a_terminal_of_80_columns(shell: Shell) -> None:
 
 
 def test_up_again_starts_what_does_not_run_on_its_data(shell: Shell) -> None:
-    shell.run("up", "--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "1")
     shell.run("put", "k", "v")
     assert shell.run("down").stdout == "ended: node 1\n"
     again = shell.run("up")
@@ -91,7 +96,7 @@ def test_up_again_starts_what_does_not_run_on_its_data(shell: Shell) -> None:
 def test_a_new_cluster_of_which_a_node_does_not_start_leaves_nothing_behind(
     shell: Shell, tmp_path: Path
 ) -> None:
-    shell.run("up", "--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "1")
     shell.run("put", "k", "v")
     shell.run("down")
     folder = tmp_path / "data/cluster"
@@ -106,14 +111,14 @@ def test_a_new_cluster_of_which_a_node_does_not_start_leaves_nothing_behind(
     assert "{" not in failed.stderr and "--data-dir" not in failed.stderr
     assert sorted(folder.iterdir()) == before
     assert shell.run("down").stdout == "no node was running\n"
-    assert shell.run("up", "--port", "0", "--nodes", "1").returncode == 0
+    shell.up("--port", "0", "--nodes", "1")
     assert shell.run("get", "k").stdout == "v\n"
 
 
 def test_a_node_that_does_not_start_again_leaves_the_others_running(
     shell: Shell, tmp_path: Path
 ) -> None:
-    shell.run("up", "--port", "0")
+    shell.up("--port", "0")
     shell.run("put", "k", "v")
     shell.run("down")
     data = tmp_path / "data/cluster/node-3"
@@ -158,8 +163,35 @@ def test_what_a_formed_cluster_has_taken_outlives_a_start_that_fails_after_that(
         timeout=90,
     )
     assert failed.stdout.endswith("no node is running; the data stays\n"), failed
-    assert shell.run("up").returncode == 0
+    shell.up()
     assert shell.run("get", "key").stdout == "acknowledged\n"
+
+
+# Somebody else wants each port just before its node is started.
+WANTS_THE_PORTS = """
+import socket
+from kvcluster.background import BackgroundCluster
+
+launch = BackgroundCluster._launch
+
+def compete_and_launch(cluster, node, ports, settings):
+    with socket.socket() as other:
+        try:
+            other.bind(("127.0.0.1", ports[node]))
+            print("free")
+        except OSError:
+            print("held")
+    return launch(cluster, node, ports, settings)
+
+BackgroundCluster._launch = compete_and_launch
+BackgroundCluster("data/cluster").up(first_port=0)
+"""
+
+
+def test_a_port_that_the_kernel_picked_is_held_until_its_node_listens(shell: Shell) -> None:
+    command = [sys.executable, "-c", WANTS_THE_PORTS]
+    done = subprocess.run(command, capture_output=True, text=True, cwd=shell.folder)
+    assert (done.returncode, done.stdout.split()) == (0, ["held"] * 3), done.stderr
 
 
 def test_who_waits_in_vain_for_a_leader_hears_that_the_nodes_go_on_running(shell: Shell) -> None:
@@ -175,9 +207,9 @@ def test_who_waits_in_vain_for_a_leader_hears_that_the_nodes_go_on_running(shell
 
 
 def test_up_again_keeps_the_follower_mode(shell: Shell) -> None:
-    shell.run("up", "--port", "0", "--nodes", "1", "--follower-mode", "redirect")
+    shell.up("--port", "0", "--nodes", "1", "--follower-mode", "redirect")
     shell.run("down")
-    shell.run("up")
+    shell.up()
     (node,) = BackgroundCluster(shell.folder / "data/cluster").nodes
     with Client([node.address]) as client:
         assert client.status().fields["follower_mode"] == b"redirect"
@@ -195,7 +227,7 @@ def test_up_again_keeps_the_follower_mode(shell: Shell) -> None:
 def test_an_option_that_a_running_cluster_would_not_take_is_refused(
     shell: Shell, wanted: tuple[str, ...], says: str
 ) -> None:
-    shell.run("up", "--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "1")
     refused = shell.run("up", *wanted)
     assert refused.returncode == 2, refused.stdout
     assert refused.stdout == ""
@@ -203,11 +235,11 @@ def test_an_option_that_a_running_cluster_would_not_take_is_refused(
 
 
 def test_what_the_refusal_of_an_option_says_helps(shell: Shell) -> None:
-    shell.run("up", "--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "1")
     says = shell.run("up", "--follower-mode", "reject", "--priority", "7").stderr
     remedy = says.rpartition("kvcluster up ")[2].split()
     assert shell.run("down").returncode == 0
-    assert shell.run("up", *remedy).returncode == 0
+    shell.up(*remedy)
     (node,) = BackgroundCluster(shell.folder / "data/cluster").nodes
     with Client([node.address]) as client:
         fields = client.status().fields
@@ -223,7 +255,7 @@ def leader_of(shell: Shell) -> int:
 
 
 def test_the_primary_leads_at_the_start_and_when_it_is_asked_for_later(shell: Shell) -> None:
-    assert shell.run("up", "--port", "0", "--primary", "3").returncode == 0
+    shell.up("--port", "0", "--primary", "3")
     assert leader_of(shell) == 3
     again = shell.run("up", "--primary", "2").stdout
     assert "nothing to start: every node was running\nnode 2 has the lead\n" in again
@@ -232,28 +264,28 @@ def test_the_primary_leads_at_the_start_and_when_it_is_asked_for_later(shell: Sh
 
 
 def test_priorities_are_kept_and_a_primary_that_could_not_stay_is_refused(shell: Shell) -> None:
-    shell.run("up", "--port", "0", "--priority", "1,3,1")
+    shell.up("--port", "0", "--priority", "1,3,1")
     shell.run("down")
-    shell.run("up")
+    shell.up()
     cluster = BackgroundCluster(shell.folder / "data/cluster")
     found = [status.fields["priority"] for n in cluster.nodes if (status := cluster.status(n))]
     assert found == [1, 3, 1]
     refused = shell.run("up", "--primary", "1")
     assert refused.returncode == 2
     assert "node 2 has a higher priority" in refused.stderr
-    assert shell.run("up", "--primary", "2").returncode == 0
+    shell.up("--primary", "2")
 
 
 def test_a_follower_mode_that_there_is_not_is_refused_and_not_kept(shell: Shell) -> None:
     wrong = shell.run("up", "--port", "0", "--nodes", "1", "--follower-mode", "bogus")
     assert wrong.returncode == 2
     assert "'bogus' is no follower mode: give proxy, redirect or reject" in wrong.stderr
-    shell.run("up", "--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "1")
     assert shell.run("put", "k", "v").returncode == 0
 
 
 def test_up_with_another_size_is_refused(shell: Shell) -> None:
-    shell.run("up", "--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "1")
     again = shell.run("up", "--nodes", "3")
     assert again.returncode == 2
     assert not again.stdout
