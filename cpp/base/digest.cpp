@@ -12,14 +12,6 @@
 namespace kvcluster {
 namespace {
 
-Digest hash_256(const void* key, std::size_t key_size, BytesView bytes) {
-  Digest digest;
-  const int failed =
-      blake2b(digest.bytes.data(), bytes.data(), key, digest.bytes.size(), bytes.size(), key_size);
-  KV_CHECK(failed == 0, "BLAKE2b refuses only wrong sizes");
-  return digest;
-}
-
 using ChainingValue = std::array<std::uint64_t, 8>;
 
 // Of the parameter block alone.
@@ -56,12 +48,27 @@ void begin(blake2b_state& state, const ChainingValue& value, std::uint64_t taken
   state.last_node = 0;
 }
 
+void begin_unkeyed(blake2b_state& state) {
+  static const ChainingValue kStart = initial_value();
+  begin(state, kStart, 0, sizeof(Digest::bytes));
+}
+
 void absorb(blake2b_state& state, BytesView bytes) {
   blake2b_update(&state, reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size());
 }
 
 void squeeze(blake2b_state& state, std::uint8_t* out, std::size_t size) {
   KV_CHECK(blake2b_final(&state, out, size) == 0, "a stream is finished once");
+}
+
+// `negate`: 0, or all ones to add the two's complement.
+void add_to(MultisetHash::Term& sum, const MultisetHash::Term& term, std::uint64_t negate) {
+  bool carry = negate != 0;
+#pragma GCC unroll 8
+  for (std::size_t i = 0; i < sum.size(); ++i) {
+    const bool over = __builtin_add_overflow(sum[i], term[i] ^ negate, &sum[i]);
+    carry = __builtin_add_overflow(sum[i], std::uint64_t{carry}, &sum[i]) | over;
+  }
 }
 
 template <std::size_t Size>
@@ -95,16 +102,24 @@ Digest Digest::from(BytesView raw) {
   return digest;
 }
 
-Digest blake2b_256(BytesView bytes) { return hash_256(nullptr, 0, bytes); }
+Digest blake2b_256(BytesView bytes) {
+  blake2b_state state;
+  begin_unkeyed(state);
+  absorb(state, bytes);
+  Digest digest;
+  squeeze(state, digest.bytes.data(), digest.bytes.size());
+  return digest;
+}
 
 Digest blake2b_256_keyed(const HashKey& key, BytesView bytes) {
-  return hash_256(key.data(), key.size(), bytes);
+  Digest digest;
+  const int failed = blake2b(digest.bytes.data(), bytes.data(), key.data(), digest.bytes.size(),
+                             bytes.size(), key.size());
+  KV_CHECK(failed == 0, "BLAKE2b refuses only wrong sizes");
+  return digest;
 }
 
-Blake2b256::Blake2b256() {
-  static const ChainingValue kStart = initial_value();
-  begin(*std::construct_at(&state_of(state_)), kStart, 0, sizeof(Digest::bytes));
-}
+Blake2b256::Blake2b256() { begin_unkeyed(*std::construct_at(&state_of(state_))); }
 
 void Blake2b256::update(BytesView bytes) { absorb(state_of(state_), bytes); }
 
@@ -157,25 +172,13 @@ MultisetHash::Term MultisetHash::term(BytesView element) const {
 }
 
 void MultisetHash::add(const Term& term) {
-  unsigned long long carry = 0;
-  for (std::size_t i = 0; i < sum_.size(); ++i) {
-    const std::uint64_t with_carry = sum_[i] + carry;
-    carry = with_carry < carry ? 1 : 0;
-    sum_[i] = with_carry + term[i];
-    carry += sum_[i] < term[i] ? 1 : 0;
-  }
+  add_to(sum_, term, 0);
   ++count_;
 }
 
 void MultisetHash::remove(const Term& term) {
   KV_CHECK(count_ > 0, "only what was added can be removed");
-  std::uint64_t borrow = 0;
-  for (std::size_t i = 0; i < sum_.size(); ++i) {
-    const std::uint64_t before = sum_[i];
-    const std::uint64_t less = before - term[i];
-    sum_[i] = less - borrow;
-    borrow = (before < term[i] || less < borrow) ? 1 : 0;
-  }
+  add_to(sum_, term, ~std::uint64_t{0});
   --count_;
 }
 
