@@ -42,15 +42,19 @@ Cell*& link_to(const Cell& cell, Cell*& first) {
 
 Memtable::Memtable() : Memtable(hash_of) {}
 
-Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key) {
+Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool may_be_page) {
+  if (may_be_page) cells.known(hash).prefetch(hash);  // its control bytes and its slot at once
   const auto found = cells.known(hash).find(hash);
-  Cell* cell = found == cells.known(hash).end() ? nullptr : found->second;
+  if (found == cells.known(hash).end()) return nullptr;
+  Cell* cell = found->second;
+  // Its lines come together with the first, and not one with each probe of a search.
+  if (may_be_page) prefetch_block(cell, kCacheLine, kMostPrefetchedBytes);
   while (cell != nullptr && cell->key() != key) cell = cell->next;
   return cell;
 }
 
-const Cell* Memtable::find(kv::Space space, BytesView key) const {
-  return find(space_of(space), hash_(key), key);
+[[gnu::flatten]] const Cell* Memtable::find(kv::Space space, BytesView key) const {
+  return find(space_of(space), hash_(key), key, space == kv::Space::kStream);
 }
 
 void Memtable::put(kv::Space space, BytesView key, BytesView value) {

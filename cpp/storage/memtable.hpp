@@ -73,7 +73,8 @@ class Memtable {
   [[nodiscard]] const Cells& space_of(kv::Space space) const {
     return spaces_[static_cast<std::size_t>(space)];
   }
-  [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key);
+  [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key,
+                                  bool may_be_page = false);
   // Of what is known under these hashes, which is added to `found`; leaves the others.
   static void prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found);
   // The key's cell, made or moved when there is none that has room.

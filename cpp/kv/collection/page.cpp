@@ -47,10 +47,10 @@ std::uint64_t Page::items(std::size_t first, std::size_t end) const {
 }
 
 std::size_t Page::search(BytesView wanted) const {
-  // The lower pages are seldom in a processor cache: their lines come together, not one with each
-  // probe.
+  // The pages above the leaves are seldom in a processor cache: their lines come together, not one
+  // with each probe. The table has brought those of a leaf.
   constexpr std::size_t kLine = 64;
-  const std::size_t fetched = level_ <= 1 ? std::min(bytes_.size(), kFullBytes) : 0;
+  const std::size_t fetched = level_ == 1 ? std::min(bytes_.size(), kFullBytes) : 0;
   for (std::size_t at = kLine; at < fetched; at += kLine) __builtin_prefetch(bytes_.data() + at);
   const std::uint64_t wanted_head = head_of(wanted, wanted.data() + wanted.size());
   const auto is_before = [&](std::size_t at) {
