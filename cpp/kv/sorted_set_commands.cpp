@@ -85,7 +85,8 @@ Reply score_add(const Writing& writing, const Request& request) {
   Reply sum = Reply::nil();
   for (std::size_t i = 1; i < request.args.size(); i += 2) {
     const BytesView member = request.args[i + 1];
-    const auto old = set.score(member);
+    const ChangingSortedSet::Member found = set.find(member);
+    const std::optional<double> old = found.score;
     double score = score_in(request.args[i]);
     if (old ? request.has(flag::kIfMissing) : request.has(flag::kIfPresent)) continue;
     if (request.has(flag::kByIncrement)) {
@@ -97,7 +98,7 @@ Reply score_add(const Writing& writing, const Request& request) {
     sum = {score};
     if (!old) ++added;
     if (old && score != *old) ++changed;
-    set.set(member, score, old);
+    set.set(member, score, found);
   }
   if (added + changed > 0) store(writing, key, RecordType::kSortedSet, set);
   if (request.has(flag::kByIncrement)) return sum;

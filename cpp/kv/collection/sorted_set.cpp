@@ -33,17 +33,18 @@ void ChangingSortedSet::add_dictionary() {
   assign_names(scores_, items, true);
 }
 
-void ChangingSortedSet::set(BytesView member, double score, std::optional<double> old) {
-  if (old == score) return;
-  const Bytes key = score_key(score).append(member);
+void ChangingSortedSet::set(BytesView member, double score, const Member& old) {
+  if (old.score == score) return;
   const bool was_short = order_.root() == 0;
+  if (old.place.found) scores_.replace(old.place, {Bytes(old.place.item.key), score_key(score)});
+  const Bytes key = score_key(score).append(member);
   // First the new one, so that the set is never empty.
   order_.insert(order_.find(key), {key, {}});
-  if (old) order_.erase(order_.find(score_key(*old).append(member)));
+  if (old.score) order_.erase(order_.find(score_key(*old.score).append(member)));
   if (order_.root() == 0) return;
   if (was_short) {
     add_dictionary();
-  } else {
+  } else if (!old.score) {
     set_name(scores_, member, score_key(score));
   }
 }

@@ -39,15 +39,22 @@ class SortedSetOf {
 
   [[nodiscard]] std::uint64_t size() const { return order_.size(); }
   [[nodiscard]] const Sequence& order() const { return order_; }
-  // nullopt: it is no member.
-  [[nodiscard]] std::optional<double> score(BytesView member) const {
+  // A view.
+  struct Member {
+    std::optional<double> score;  // nullopt: it is no member
+    Sequence::Place place{};      // in the dictionary, if there is one
+  };
+  [[nodiscard]] Member find(BytesView member) const {
     if (order_.root() == 0) {
       const auto found = in_record(member);
-      return found ? std::optional(found->second) : std::nullopt;
+      return {.score = found ? std::optional(found->second) : std::nullopt};
     }
-    const Sequence::Place place = find_name(scores_, member);
-    return place.found ? std::optional(score_in(place.item.value)) : std::nullopt;
+    Member found{.score = std::nullopt, .place = find_name(scores_, member)};
+    if (found.place.found) found.score = score_in(found.place.item.value);
+    return found;
   }
+  // nullopt: it is no member.
+  [[nodiscard]] std::optional<double> score(BytesView member) const { return find(member).score; }
   [[nodiscard]] std::optional<std::uint64_t> rank(BytesView member) const {
     if (order_.root() == 0) {
       const auto found = in_record(member);
@@ -84,8 +91,8 @@ class ChangingSortedSet : public SortedSetOf<ChangingSequence> {
   using SortedSetOf::SortedSetOf;
 
   void encode(Bytes& out) const;
-  // `old`: the score that it has; nullopt: it is new.
-  void set(BytesView member, double score, std::optional<double> old);
+  // `old`: what find() says of it now.
+  void set(BytesView member, double score, const Member& old);
   void erase(BytesView member, double score);
   void erase_ranks(std::uint64_t first, std::uint64_t count);
   // Instead of what was there. Requires: no member twice.
