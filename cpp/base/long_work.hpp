@@ -5,6 +5,7 @@
 // Thread-safety: each thread has its own listener.
 #pragma once
 
+#include <cstddef>
 #include <functional>
 #include <utility>
 
@@ -24,8 +25,13 @@ class LongWork {
   static void goes_on() noexcept {
     if (current != nullptr) current->listener_();
   }
+  // Likewise, before a value of so many bytes is hashed or copied.
+  static void takes_up(std::size_t bytes) noexcept {
+    if (bytes >= kLongBytes) goes_on();
+  }
 
  private:
+  static constexpr std::size_t kLongBytes = std::size_t{64} << 10U;
   static inline thread_local const LongWork* current = nullptr;
   std::function<void()> listener_;
   const LongWork* before_;

@@ -4,6 +4,7 @@
 #include <cstring>
 #include <functional>
 
+#include "base/long_work.hpp"
 #include "kv/bitmap/bits.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/command_table.hpp"
@@ -195,6 +196,7 @@ Bytes combined_bits(BitOperator how, std::span<const BytesView> sources) {
   Bytes result(from_ones ? shortest.size() : 0, '\xFF');
   result.resize(longest.size());
   for (const BytesView source : sources) {
+    LongWork::takes_up(source.size());
     if (how == BitOperator::kAnd) {
       combine_bytes(source, result, std::bit_and());
     } else if (how == BitOperator::kOr) {
