@@ -114,6 +114,7 @@ kv_layer(kv
     stream/write_options.cpp
     string_commands.cpp
     undoable_table.cpp
+    unsettled_records.cpp
     user.cpp
     user_rights.cpp
     users.cpp

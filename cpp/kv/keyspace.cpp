@@ -23,6 +23,10 @@ constexpr WallMillis kNever = std::numeric_limits<WallMillis>::max();
 constexpr std::size_t kTimeBytes = sizeof(WallMillis);
 constexpr std::size_t kKeyHashBytes = 16;  // in a key of kExpiry
 constexpr WallMillis kAbandoned = 1;       // long ago
+// A record is busy when no more entries than these came since its last change. A long one never is:
+// to hash many of them at once would hold the node up.
+constexpr std::uint64_t kBusyEntries = 256;
+constexpr std::size_t kLongestBusyBytes = 1024;
 
 // u8 space | key
 Bytes located(Space space, BytesView key) {
@@ -153,8 +157,10 @@ void Keyspace::put(const Slot& slot, const Record& record, bool another) {
   fresh_.clear();
   encode(record, fresh_);
   const TableKey place(slot.partition, slot.key);
+  const bool is_busy = slot.stored && record.revision - slot.record.revision <= kBusyEntries &&
+                       fresh_.size() <= kLongestBusyBytes;
   replace(place.space(), place.bytes(), slot.stored, slot.record.expire_at_ms, fresh_,
-          record.expire_at_ms);
+          record.expire_at_ms, is_busy);
   if (!slot.stored) {
     ++databases_.keys[*databases_.owner_of(slot.partition)];
     marks_.key_added(slot.partition, slot.key);
@@ -275,15 +281,16 @@ void Keyspace::write_session(BytesView client, const Session& session) {
 }
 
 void Keyspace::replace(Space space, BytesView key, const std::optional<Table::Noted>& old,
-                       WallMillis old_expiry, BytesView fresh, WallMillis fresh_expiry) {
+                       WallMillis old_expiry, BytesView fresh, WallMillis fresh_expiry,
+                       bool is_busy) {
   // The hash first: `old` is a view that the first change of the table ends.
   changed_bytes_ += fresh.size() + (old ? old->value.size() : 0);
-  if (old) {
-    unhash(space, key, *old);
-  } else if (space == Space::kSession) {
-    ++session_count_;
+  if (!old && space == Space::kSession) ++session_count_;
+  if (!is_busy || !old || !UnsettledRecords::contains(*old)) {
+    if (old) unhash(space, key, *old);
+    if (is_busy) unsettled_.add(space, key);
   }
-  const MultisetHash::Term term = hash_.add(space, key, fresh);
+  const Table::Note term = is_busy ? UnsettledRecords::kNoTerm : hash_.add(space, key, fresh);
   hashed_bytes_ += fresh.size();
   if (old_expiry != fresh_expiry) {
     if (old_expiry != 0) unindex_expiry(old_expiry, space, key);
@@ -300,14 +307,14 @@ void Keyspace::remove(Space space, BytesView key, const Table::Noted& old, WallM
   table_.erase(space, key);
 }
 
-// The table may still have the term that the record added.
 void Keyspace::unhash(Space space, BytesView key, const Table::Noted& old) {
-  if (old.note != nullptr) {
-    hash_.remove(*old.note);
-  } else {
-    hash_.remove(space, key, old.value);
-    hashed_bytes_ += old.value.size();
-  }
+  if (old.note == nullptr) hashed_bytes_ += old.value.size();
+  hash_.remove(space, key, old);
+}
+
+void Keyspace::settle() {
+  pages_.write_back();
+  unsettled_.settle();
 }
 
 void Keyspace::index_expiry(WallMillis time, Space space, BytesView key) {

@@ -4,7 +4,7 @@
 // Invariant: kExpiry holds exactly one entry for each record and session that will expire; before
 // them, due at any time, the pages and partitions that nothing needs any more; behind them, at the
 // time that never comes, the marks to which SCAN's cursors lead back. Invariant: the state hash is
-// the hash of what is in the table.
+// the hash of what is in the table, after settle().
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -30,6 +30,7 @@
 #include "kv/state_hash.hpp"
 #include "kv/table.hpp"
 #include "kv/undoable_table.hpp"
+#include "kv/unsettled_records.hpp"
 
 namespace kvcluster::kv {
 
@@ -114,8 +115,13 @@ class Keyspace {
   void abandon(std::uint64_t page);
   // Of an item of a collection: see longest_value().
   void note_length(std::uint64_t bytes) { longest_value_ = std::max(longest_value_, bytes); }
-  // To be called before the state hash is looked at.
-  void settle() { pages_.settle(); }
+  // To be called before anybody else looks at the state hash, or at the table.
+  void settle();
+  // To be called after each entry: a node that replays its log, or lags, is not asked for its hash.
+  void settle_if_much() {
+    constexpr std::size_t kMostUnsettled = 8192;  // some ten milliseconds' work
+    if (unsettled_.listed() + pages_.unwritten() >= kMostUnsettled) settle();
+  }
 
   // To the subscribers of this node.
   void publish(const Publication& publication);
@@ -180,8 +186,10 @@ class Keyspace {
 
  private:
   [[nodiscard]] Slot find(Partition partition, BytesView key, WallMillis now) const;
+  // `is_busy`: it will probably change again before the state hash is asked for.
   void replace(Space space, BytesView key, const std::optional<Table::Noted>& old,
-               WallMillis old_expiry, BytesView fresh, WallMillis fresh_expiry);
+               WallMillis old_expiry, BytesView fresh, WallMillis fresh_expiry,
+               bool is_busy = false);
   void remove(Space space, BytesView key, const Table::Noted& old, WallMillis old_expiry);
   void unhash(Space space, BytesView key, const Table::Noted& old);
   void index_expiry(WallMillis time, Space space, BytesView key);
@@ -210,7 +218,8 @@ class Keyspace {
 
   UndoableTable table_;
   StateHash& hash_;
-  Pages pages_{table_, hash_};
+  UnsettledRecords unsettled_{table_, hash_};
+  Pages pages_{table_, hash_, unsettled_};
   mutable NameHashes name_hashes_;
   ChangeObserver* observer_ = nullptr;
   ScanMarks marks_{table_};

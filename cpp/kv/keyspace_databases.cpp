@@ -25,9 +25,7 @@ std::vector<Bytes> Keyspace::keys_from(Partition partition, BytesView from,
   return keys;
 }
 
-bool Keyspace::flushes_one_by_one() const {
-  return hash_.count() + pages_.unsettled() <= session_count_ + kFewRecords;
-}
+bool Keyspace::flushes_one_by_one() const { return hash_.count() <= session_count_ + kFewRecords; }
 
 void Keyspace::flush_one_by_one(Database database) {
   if (databases_.keys[database] == 0) return;
@@ -72,6 +70,7 @@ void Keyspace::flush_at_once(std::uint64_t revision) {
   if (observer_ != nullptr) observer_->flushed();
   table_.clear();
   hash_.remove_records();
+  unsettled_.forget();
   pages_.restored();
   databases_ = {};
   session_count_ = longest_value_ = 0;
@@ -118,6 +117,7 @@ void Keyspace::restore(const KeyCounts& keys, std::uint64_t sessions, std::uint6
   expiry_start_ = {};
   purged_up_to_ = {};
   reconfigure();
+  unsettled_.forget();
   pages_.restored();
   if (marks_.first_from(Partition::kData, 0)) return;
   // Few keys, or a state that was saved before there were marks.

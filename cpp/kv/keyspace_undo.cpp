@@ -71,13 +71,12 @@ void Keyspace::begin_undoable() {
   before_ = std::make_unique<Before>(hash_.sum(), databases_, session_count_, longest_value_,
                                      expiry_start_, observer_, HeldChanges());
   if (observer_ != nullptr) observer_ = &before_->changes;
+  pages_.write_back();
   table_.begin();
-  pages_.begin();
 }
 
 void Keyspace::keep_changes() {
   table_.keep();
-  pages_.keep();
   observer_ = before_->observer;
   if (observer_ != nullptr) before_->changes.tell(*observer_);
   before_.reset();
@@ -86,7 +85,7 @@ void Keyspace::keep_changes() {
 
 void Keyspace::undo_changes() {
   table_.undo();
-  pages_.undo();
+  pages_.restored();
   hash_.undo(before_->hash);
   databases_ = before_->databases;
   session_count_ = before_->session_count;

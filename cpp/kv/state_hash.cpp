@@ -1,10 +1,12 @@
 #include "kv/state_hash.hpp"
 
 #include "base/codec.hpp"
+#include "base/long_work.hpp"
 
 namespace kvcluster::kv {
 
 [[gnu::flatten]] void StateHash::set_element(Space space, BytesView key, BytesView stored) {
+  LongWork::takes_up(stored.size());
   element_.clear();
   Encoder encoder(element_);
   encoder.u8(static_cast<std::uint8_t>(space));
@@ -29,6 +31,11 @@ MultisetHash::Term StateHash::add(Space space, BytesView key, BytesView stored) 
 void StateHash::remove(Space space, BytesView key, BytesView stored) {
   set_element(space, key, stored);
   sum_.remove(element_);
+}
+
+void StateHash::remove(Space space, BytesView key, const Table::Noted& stored) {
+  if (stored.note != nullptr) return sum_.remove(*stored.note);
+  remove(space, key, stored.value);
 }
 
 void StateHash::add(StatePart part, BytesView payload) {

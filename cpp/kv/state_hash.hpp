@@ -49,6 +49,9 @@ class StateHash {
   MultisetHash::Term add(Space space, BytesView key, BytesView stored);
   // Requires: was added with these very bytes.
   void remove(Space space, BytesView key, BytesView stored);
+  // By the term that the table has kept, if it has.
+  void remove(Space space, BytesView key, const Table::Noted& stored);
+  void add(const MultisetHash::Term& term) { sum_.add(term); }
   void remove(const MultisetHash::Term& term) { sum_.remove(term); }
   void add(StatePart part, BytesView payload);
   void remove(StatePart part, BytesView payload);

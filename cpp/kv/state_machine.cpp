@@ -257,6 +257,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   }
   Reply reply = request.empty() ? Reply::ok() : impl_->run(request, at.index, budget);
   impl_->looked_at += budget.looked_at();
+  impl_->keyspace.settle_if_much();
   impl_->finish(at, EntryType::kCommand, payload);
   return reply;
 }
@@ -371,10 +372,12 @@ Digests StateMachine::digests() const {
 }
 
 Digest StateMachine::full_digest() const {
+  impl_->keyspace.settle();
   return canonical_digest(impl_->table, parts_of(impl_->meta));
 }
 
 Digest StateMachine::recompute_state_digest() const {
+  impl_->keyspace.settle();
   return recompute_state_hash(impl_->table, parts_of(impl_->meta), impl_->hash.key())
       .root(impl_->meta.index.value());
 }

@@ -121,7 +121,8 @@ class StateMachine {
   [[nodiscard]] Digest recompute_state_digest() const;
 
   // All that is not in the table, for a checkpoint: index, term, time, digests, counts, hash key,
-  // cluster payload, configuration bytes.
+  // cluster payload, configuration bytes. To be called before the table is saved, which has the
+  // newest pages only from here on.
   void encode_meta(Bytes& out) const;
   // Continues from a checkpoint or a snapshot. Errors: kCorruption, kVersionMismatch.
   [[nodiscard]] Status restore(BytesView meta);

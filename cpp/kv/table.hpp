@@ -33,23 +33,18 @@ class Table {
   [[nodiscard]] virtual std::optional<BytesView> get(Space space, BytesView key) const = 0;
   virtual void put(Space space, BytesView key, BytesView value) = 0;
 
-  // A note of the owner's beside a value, which spares it computing something again. A table may
-  // keep it for as long as the value stays in memory; with the value it goes.
+  // A note of the owner's beside a value. It goes with the value, and may go once a checkpoint has
+  // the value, too.
   using Note = std::array<std::uint64_t, 8>;
-  virtual void put_noted(Space space, BytesView key, BytesView value, const Note& /*note*/) {
-    put(space, key, value);
-  }
+  virtual void put_noted(Space space, BytesView key, BytesView value, const Note& note) = 0;
   // Beside the value that is there.
-  virtual void note(Space /*space*/, BytesView /*key*/, const Note& /*note*/) {}
+  virtual void note(Space space, BytesView key, const Note& note) = 0;
   // Both valid until the next non-const call.
   struct Noted {
     BytesView value;
     const Note* note = nullptr;  // nullptr when it was not kept
   };
-  [[nodiscard]] virtual std::optional<Noted> get_noted(Space space, BytesView key) const {
-    const auto value = get(space, key);
-    return value ? std::optional(Noted{.value = *value}) : std::nullopt;
-  }
+  [[nodiscard]] virtual std::optional<Noted> get_noted(Space space, BytesView key) const = 0;
 
   // Erasing what is not there changes nothing.
   virtual void erase(Space space, BytesView key) = 0;

@@ -22,6 +22,7 @@ class UndoableTable {
   void keep();
   // Everything is as it was at begin().
   void undo();
+  [[nodiscard]] bool can_undo() const { return records_; }
 
   // As in Table.
   [[nodiscard]] auto get(Space space, BytesView key) const { return table_.get(space, key); }

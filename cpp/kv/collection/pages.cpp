@@ -1,12 +1,9 @@
 #include "kv/collection/pages.hpp"
 
-#include <absl/container/inlined_vector.h>
-
-#include <algorithm>
 #include <array>
 #include <bit>
 #include <cstring>
-#include <ranges>
+#include <utility>
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
@@ -20,7 +17,6 @@ namespace {
 constexpr char kMark = '\xFF';
 constexpr std::uint64_t kNewestNumber = 0;
 constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 4 MiB
-constexpr std::size_t kPagesAtOnce = 32;     // that settle() prefetches
 constexpr unsigned kReadsUntold = 256;
 
 // Made several times for each command, so without the heap or a loop.
@@ -44,21 +40,12 @@ std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1))
 
 BytesView Pages::get(std::uint64_t number) const {
   if (++reads_ % kReadsUntold == 0) LongWork::goes_on();
-  if (const auto copy = branches_.find(number); copy != branches_.end()) {
-    return {copy->second.data(), copy->second.size()};
-  }
+  if (const auto copy = branches_.find(number); copy != branches_.end()) return copy->second.view();
   const BytesView page = table_.get(Space::kStream, PageKey(number).view()).value_or(BytesView());
   KV_CHECK(!page.empty() || table_.damaged(), "a collection has all of its pages");
   const bool has_room = page.size() <= Page::kFullBytes && branches_.size() < kMostBranches;
-  if (has_room && !Page(page).is_leaf()) branches_.try_emplace(number, page.begin(), page.end());
+  if (has_room && !Page(page).is_leaf()) branches_[number].bytes.assign(page.begin(), page.end());
   return page;
-}
-
-void Pages::prefetch(std::span<const std::uint64_t> numbers) const {
-  const absl::InlinedVector<PageKey, kPagesAtOnce> keys(numbers.begin(), numbers.end());
-  absl::InlinedVector<BytesView, kPagesAtOnce> views;
-  for (const PageKey& key : keys) views.push_back(key.view());
-  table_.prefetch(Space::kStream, views);
 }
 
 std::uint64_t Pages::add(BytesView page) {
@@ -72,91 +59,60 @@ std::uint64_t Pages::add(BytesView page) {
 }
 
 void Pages::write(std::uint64_t number, BytesView page) {
+  changed_bytes_ += page.size();
   put(number, page);
   branches_.erase(number);
 }
 
 void Pages::recount(std::uint64_t number, std::size_t child, std::uint64_t items) {
-  const auto copy = branches_.find(number);
-  if (copy == branches_.end()) {
+  const auto found = branches_.find(number);
+  if (found == branches_.end()) {
     Bytes page(get(number));
     Page::recount(page, child, items);
     return write(number, page);
   }
-  Page::recount(copy->second, child, items);
-  put(number, {copy->second.data(), copy->second.size()});
+  Copy& copy = found->second;
+  Page::recount(copy.bytes, child, items);
+  changed_bytes_ += copy.bytes.size();
+  if (copy.is_newer) return;
+  put(number, copy.view());
+  if (table_.can_undo()) return;
+  copy.is_newer = true;
+  newer_.push_back(number);
 }
 
 void Pages::put(std::uint64_t number, BytesView page) {
   const PageKey key(number);
-  touch(number, key.view());
-  changed_bytes_ += page.size();
-  table_.put(Space::kStream, key.view(), page);
+  const auto old = table_.get_noted(Space::kStream, key.view());
+  if (!old || !UnsettledRecords::contains(*old)) {
+    if (old) hash_.remove(Space::kStream, key.view(), *old);
+    unsettled_.add(Space::kStream, key.view());
+  }
+  table_.put_noted(Space::kStream, key.view(), page, UnsettledRecords::kNoTerm);
 }
 
 void Pages::erase(std::uint64_t number) {
-  const Bytes key = key_of(number);
-  if (unsettled_.erase(number) == 0) {
-    unhash(key);
-  } else if (records_) {
-    journal_.emplace_back(number, false);
+  const PageKey key(number);
+  if (const auto old = table_.get_noted(Space::kStream, key.view())) {  // else it is damaged
+    hash_.remove(Space::kStream, key.view(), *old);
   }
-  table_.erase(Space::kStream, key);
+  table_.erase(Space::kStream, key.view());
   branches_.erase(number);
 }
 
-void Pages::touch(std::uint64_t number, BytesView key) {
-  if (!unsettled_.insert(number).second) return;
-  if (records_) journal_.emplace_back(number, true);
-  unhash(key);
-}
-
-void Pages::unhash(BytesView key) {
-  const auto old = table_.get_noted(Space::kStream, key);
-  if (!old) return;  // a new one
-  if (old->note != nullptr) {
-    hash_.remove(*old->note);
-  } else {
-    hash_.remove(Space::kStream, key, old->value);
+void Pages::write_back() {
+  for (const std::uint64_t number : newer_) {
+    const auto found = branches_.find(number);
+    if (found == branches_.end() || !std::exchange(found->second.is_newer, false)) continue;
+    put(number, found->second.view());
   }
-}
-
-void Pages::settle() {
-  // In any order: it is a sum.
-  const std::vector<std::uint64_t> numbers(unsettled_.begin(), unsettled_.end());
-  for (std::size_t at = 0; at < numbers.size(); ++at) {
-    if (at % kPagesAtOnce == 0) {
-      prefetch(std::span(numbers).subspan(at, std::min(kPagesAtOnce, numbers.size() - at)));
-    }
-    const PageKey key(numbers[at]);
-    const auto page = table_.get(Space::kStream, key.view());
-    if (!page) continue;  // damaged
-    table_.note(Space::kStream, key.view(), hash_.add(Space::kStream, key.view(), *page));
-  }
-  unsettled_.clear();
+  newer_.clear();
   if (branches_.size() == kMostBranches) branches_.clear();  // the busy ones come back
 }
 
 void Pages::restored() {
-  unsettled_.clear();
   branches_.clear();
-}
-
-void Pages::keep() {
-  records_ = false;
-  journal_.clear();
-}
-
-void Pages::undo() {
-  branches_.clear();
-  for (const auto& [number, came] : std::views::reverse(journal_)) {
-    if (came) {
-      unsettled_.erase(number);
-    } else {
-      unsettled_.insert(number);
-    }
-  }
-  keep();
+  newer_.clear();
 }
 
 }  // namespace kvcluster::kv

@@ -39,5 +39,6 @@ kv_test(kv
     stream_test.cpp
     string_commands_test.cpp
     transaction_test.cpp
+    unsettled_records_test.cpp
     users_test.cpp
   DEPENDS kv fmt::fmt)

@@ -248,8 +248,8 @@ TEST(Collections, AreTheSameOnEveryNode) {
       ASSERT_EQ(asked.run(command), silent.run(command)) << fmt::format("{} {}", seed, step);
       if (random.chance(1, 10)) (void)asked.state.digests();
     }
-    EXPECT_TRUE(asked.table == silent.table) << seed;
     EXPECT_EQ(asked.state.digests(), silent.state.digests()) << seed;
+    EXPECT_TRUE(asked.table == silent.table) << seed;
     EXPECT_TRUE(asked.hash_is_exact()) << seed;
   }
 }

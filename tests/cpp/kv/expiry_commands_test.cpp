@@ -96,21 +96,17 @@ TEST(Expiry, NextExpiryIsTheEarliestOfAll) {
 
 // Counts what scans cost: a layered table keeps a trace of every entry that was erased, and walks
 // over those behind the place where it begins.
-class CountingTable final : public Table {
+class CountingTable final : public MapTable {
  public:
-  [[nodiscard]] std::optional<BytesView> get(Space space, BytesView key) const override {
-    return table_.get(space, key);
-  }
-  void put(Space space, BytesView key, BytesView value) override { table_.put(space, key, value); }
   void erase(Space space, BytesView key) override {
     traces_[static_cast<std::size_t>(space)].emplace(key);
-    table_.erase(space, key);
+    MapTable::erase(space, key);
   }
   void scan(Space space, BytesView from, const Visitor& visitor) const override {
     ++scans;
     const std::set<Bytes>& traces = traces_[static_cast<std::size_t>(space)];
     Bytes last(kMaxKeyBytes, '\xFF');  // unless the visitor stops
-    table_.scan(space, from, [&](BytesView key, BytesView value) {
+    MapTable::scan(space, from, [&](BytesView key, BytesView value) {
       const bool goes_on = visitor(key, value);
       if (!goes_on) last.assign(key);
       return goes_on;
@@ -118,13 +114,11 @@ class CountingTable final : public Table {
     walked += static_cast<std::size_t>(
         std::distance(traces.lower_bound(Bytes(from)), traces.lower_bound(last)));
   }
-  void clear() override { table_.clear(); }
 
   mutable std::size_t scans = 0;
   mutable std::size_t walked = 0;
 
  private:
-  MapTable table_;
   std::array<std::set<Bytes>, kSpaceCount> traces_;
 };
 

@@ -1,5 +1,7 @@
 #include "base/long_work.hpp"
 
+#include <utility>
+
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {
@@ -30,6 +32,24 @@ TEST_F(LongCommands, SoDoesACommandOnALargeCollection) {
   told = 0;
   machine.run({"SRANDMEMBER", "s", "-20000"});
   EXPECT_GE(told, 50);
+}
+
+TEST_F(LongCommands, SoDoesOneOnLargeValuesWithEachOfThem) {
+  const std::string large(std::size_t{1} << 20U, 'x');
+  machine.run({"MSET", "a", large, "b", large, "c", large});
+  EXPECT_GE(std::exchange(told, 0), 3);
+  machine.run({"BITOP", "OR", "d", "a", "b", "c"});
+  EXPECT_GE(told, 4);
+}
+
+TEST_F(LongCommands, SoDoesTheHashOfManyChangedPages) {
+  Words push(3002, std::string(1000, 'x'));
+  push[0] = "RPUSH";
+  push[1] = "l";
+  machine.run(push);
+  told = 0;
+  static_cast<void>(machine.state.digests());
+  EXPECT_GE(told, 2);
 }
 
 TEST_F(LongCommands, AShortOneDoesNot) {

@@ -205,20 +205,13 @@ TEST(Scan, MarksOfDeletedKeysGo) {
 }
 
 // Which records are asked for.
-class AskedTable final : public Table {
+class AskedTable final : public MapTable {
  public:
-  std::optional<BytesView> get(Space space, BytesView key) const override {
+  std::optional<Noted> get_noted(Space space, BytesView key) const override {
     if (space == Space::kData) asked.emplace(key);
-    return records.get(space, key);
+    return MapTable::get_noted(space, key);
   }
-  void put(Space space, BytesView key, BytesView value) override { records.put(space, key, value); }
-  void erase(Space space, BytesView key) override { records.erase(space, key); }
-  void scan(Space space, BytesView from, const Visitor& visitor) const override {
-    records.scan(space, from, visitor);
-  }
-  void clear() override { records.clear(); }
 
-  MapTable records;
   mutable std::set<Bytes> asked;
 };
 

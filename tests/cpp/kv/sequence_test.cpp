@@ -203,6 +203,7 @@ TEST_F(SequenceTest, ARestoredTableLeavesNoCopyOfABranch) {
   ChangingSequence sequence(keyspace, {});
   for (std::uint64_t i = 0; i < 1000; ++i) sequence.insert(sequence.at(i), {{}, std::to_string(i)});
   const Sequence before(keyspace, sequence.size(), sequence.root());
+  keyspace.settle();
   const MapTable saved = table;
   sequence.erase(0, 1);
   EXPECT_EQ(sequence.at(400).item.value, "401");

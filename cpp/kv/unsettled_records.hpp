@@ -1,0 +1,47 @@
+// Records that are hashed only when somebody asks for the state hash: one that changes many times
+// in a moment is hashed once.
+//
+// Until then the record's term is zero, in the hash and in the table's note alike. So it is
+// counted, replaced, erased and undone as any other record is. Invariant: the key of each record
+// with such a note is listed here.
+//
+// Thread-safety: none; one owner.
+#pragma once
+
+#include <array>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "kv/state_hash.hpp"
+#include "kv/table.hpp"
+#include "kv/undoable_table.hpp"
+
+namespace kvcluster::kv {
+
+class UnsettledRecords {
+ public:
+  static constexpr Table::Note kNoTerm{};
+
+  UnsettledRecords(UndoableTable& table, StateHash& hash) : table_(table), hash_(hash) {}
+
+  [[nodiscard]] static bool contains(const Table::Noted& stored) {
+    return stored.note != nullptr && *stored.note == kNoTerm;
+  }
+  // For a record that is about to be put with kNoTerm. Requires: its old term is out of the hash.
+  void add(Space space, BytesView key);
+  // From here on the state hash is that of what is in the table. Requires: nothing can be undone.
+  void settle();
+  // The table has other records now, and the hash knows them.
+  void forget();
+  // At most so many there are.
+  [[nodiscard]] std::size_t listed() const { return listed_; }
+
+ private:
+  UndoableTable& table_;
+  StateHash& hash_;
+  // By space. Some may be gone, or have a term by now.
+  std::array<std::vector<Bytes>, kSpaceCount> keys_;
+  std::size_t listed_ = 0;
+};
+
+}  // namespace kvcluster::kv
