@@ -21,7 +21,8 @@ constexpr std::uint64_t kMostLeft = 20'000;
 constexpr std::size_t kValueBytes = 900;
 constexpr std::size_t kMostValues = 400;  // more than fit
 constexpr int kRounds = 2;
-constexpr std::uint64_t kSegments = 8;  // of the log, as small as they can be
+constexpr std::chrono::seconds kUntilMeasured{1};  // each node knows how much is free
+constexpr std::uint64_t kSegments = 8;             // of the log, as small as they can be
 constexpr std::uint64_t kSmallestSegment = 2000;
 
 }  // namespace
@@ -70,13 +71,16 @@ void Cluster::room_phase(Duration timeout) {
     }
     invariants_.report(Check::kRoom, 0, std::move(text));
   };
+  // What the run has written may need more than that. Then it has to go, too.
+  run_until(scheduler_.now() + kUntilMeasured, [] { return false; });
+  const bool was_full = !is_taken({"SET", "before", "v"}, patience);
   for (int round = 0; round < kRounds; ++round) {
     std::vector<Bytes> keys;
     do {
       keys.push_back(fmt::format("fill{}", keys.size()));
     } while (is_taken({"SET", keys.back(), Bytes(kValueBytes, 'x')}, timeout) &&
              keys.size() < kMostValues);
-    if (random.chance(1, 2)) keys.clear();
+    if (random.chance(1, 2) || (was_full && round == 0)) keys.clear();
     for (const Bytes& key : keys) must_take({"DEL", key}, "a full disk needs it");
     if (keys.empty()) must_take({"FLUSHALL"}, "a full disk needs it");
     must_take({"SET", "after", Bytes(kValueBytes, 'x')}, "the disks were emptied");
