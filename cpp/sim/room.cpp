@@ -71,9 +71,14 @@ void Cluster::room_phase(Duration timeout) {
     }
     invariants_.report(Check::kRoom, 0, std::move(text));
   };
-  // What the run has written may need more than that. Then it has to go, too.
-  run_until(scheduler_.now() + kUntilMeasured, [] { return false; });
-  const bool was_full = !is_taken({"SET", "before", "v"}, patience);
+  // A node may want room for two more copies of its state. Where that is missing from the start,
+  // the run's own data has to go, too.
+  const bool has_much = std::ranges::any_of(quorum_, [&](std::uint8_t id) {
+    return node(id).serves() &&
+           3 * node(id).checkpoint_space().used_bytes + profile_.min_free_disk_bytes > size;
+  });
+  if (has_much) run_until(scheduler_.now() + kUntilMeasured, [] { return false; });
+  const bool was_full = has_much && !is_taken({"SET", "before", "v"}, patience);
   for (int round = 0; round < kRounds; ++round) {
     std::vector<Bytes> keys;
     do {
