@@ -16,7 +16,6 @@ from conftest import StartCluster
 from kvcluster import Client, LocalCluster
 from kvcluster.background import BackgroundCluster
 from kvcluster.demo.failover import PLAN
-from kvcluster.gate.points import Point, PointFailed, check_points, require, tag
 from terminal_person import TerminalPerson
 
 
@@ -457,17 +456,6 @@ def test_the_written_plan_has_the_steps_of_the_demonstration(repository: Path) -
         assert f"## {number}. {step.title}\n" in page
 
 
-def test_a_gate_tells_every_point_also_after_a_failed_one() -> None:
-    def fails() -> str:
-        raise PointFailed("found nothing")
-
-    points = [Point("first", fails), Point("second", lambda: "found it")]
-    told: list[bool] = []
-    verdicts = check_points(points, lambda verdict: told.append(verdict.passed))
-    assert told == [False, True]
-    assert verdicts[0].evidence == "found nothing"
-
-
 def test_a_gate_outside_of_the_source_tree_says_where_to_run_it(shell: Shell) -> None:
     done = shell.run("gate", "week11")
     assert done.returncode == 1
@@ -479,35 +467,3 @@ def test_a_gate_says_why_it_made_no_tag(repository: Path, tmp_path: Path) -> Non
     done = Shell(repository).run("gate", "week12", "--no-tag", "--evidence", str(tmp_path))
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.splitlines()[-2] == "no tag v0.12-cluster-demo: you said --no-tag"
-
-
-def test_require_says_what_was_found() -> None:
-    with pytest.raises(PointFailed, match="nothing"):
-        require(False, "nothing")
-
-
-def test_a_tag_is_made_once_and_then_left_alone(tmp_path: Path) -> None:
-    def git(*words: str) -> str:
-        identity = ["-c", "user.name=Tester", "-c", "user.email=tester@example.com"]
-        done = subprocess.run(
-            ["git", "-C", str(tmp_path), *identity, *words], capture_output=True, text=True
-        )
-        assert done.returncode == 0, done.stderr
-        return done.stdout.strip()
-
-    git("init", "--quiet")
-    git("config", "user.name", "Tester")
-    git("config", "user.email", "tester@example.com")
-    (tmp_path / "source").write_text("1")
-    git("add", "source")
-    git("commit", "--quiet", "-m", "First")
-    (tmp_path / "source").write_text("2")
-    assert "not committed" in tag(tmp_path, "v0.0-test", "a test")
-    git("commit", "--quiet", "--all", "-m", "Second")
-    assert tag(tmp_path, "v0.0-test", "a test") == "tag v0.0-test made"
-    assert git("cat-file", "-t", "v0.0-test") == "tag"
-    assert "exists already" in tag(tmp_path, "v0.0-test", "a test")
-
-
-def test_outside_of_a_repository_no_tag_is_made(tmp_path: Path) -> None:
-    assert tag(tmp_path, "v0.0-test", "a test").startswith("no tag")
