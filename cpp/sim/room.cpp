@@ -71,21 +71,22 @@ void Cluster::room_phase(Duration timeout) {
     }
     invariants_.report(Check::kRoom, 0, std::move(text));
   };
-  // A node may want room for two more copies of its state. Where that is missing from the start,
-  // the run's own data has to go, too.
+  // A node may want room for two more copies of its state.
   const bool has_much = std::ranges::any_of(quorum_, [&](std::uint8_t id) {
     return node(id).serves() &&
            3 * node(id).checkpoint_space().used_bytes + profile_.min_free_disk_bytes > size;
   });
   if (has_much) run_until(scheduler_.now() + kUntilMeasured, [] { return false; });
-  const bool was_full = has_much && !is_taken({"SET", "before", "v"}, patience);
   for (int round = 0; round < kRounds; ++round) {
     std::vector<Bytes> keys;
     do {
       keys.push_back(fmt::format("fill{}", keys.size()));
     } while (is_taken({"SET", keys.back(), Bytes(kValueBytes, 'x')}, timeout) &&
              keys.size() < kMostValues);
-    if (random.chance(1, 2) || (was_full && round == 0)) keys.clear();
+    // Writes are taken again a quarter of the reserve above where they ended. Where the run's own
+    // data left less room than that, it has to go, too.
+    const bool too_few = has_much && keys.size() * kValueBytes < profile_.min_free_disk_bytes / 4;
+    if (random.chance(1, 2) || too_few) keys.clear();
     for (const Bytes& key : keys) must_take({"DEL", key}, "a full disk needs it");
     if (keys.empty()) must_take({"FLUSHALL"}, "a full disk needs it");
     must_take({"SET", "after", Bytes(kValueBytes, 'x')}, "the disks were emptied");

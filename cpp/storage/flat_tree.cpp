@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -21,14 +22,51 @@ namespace {
 constexpr std::size_t kHeadBytes = 512;  // a sector: a torn head is not both heads
 constexpr std::size_t kFirstRecord = 2 * kHeadBytes;
 constexpr std::size_t kTrees = kv::kSpaceCount + 1;
+constexpr std::size_t kMostPieces = 16;
+
+struct Piece {
+  std::uint64_t begin = 0;
+  std::uint64_t bytes = 0;
+
+  [[nodiscard]] std::uint64_t end() const { return begin + bytes; }
+};
 
 // Where the records of a commit are.
 struct Extent {
   std::uint64_t commit = 0;
-  std::uint64_t begin = kFirstRecord;
-  std::uint64_t bytes = 0;
+  std::vector<Piece> pieces{};  // ascending, none empty
 
-  [[nodiscard]] std::uint64_t end() const { return begin + bytes; }
+  [[nodiscard]] std::uint64_t end() const {
+    return pieces.empty() ? kFirstRecord : pieces.back().end();
+  }
+  [[nodiscard]] std::uint64_t bytes() const {
+    std::uint64_t sum = 0;
+    for (const Piece& piece : pieces) sum += piece.bytes;
+    return sum;
+  }
+  // In the file, of the byte `at` of the records.
+  [[nodiscard]] std::uint64_t offset_of(std::uint64_t at) const {
+    for (const Piece& piece : pieces) {
+      if (at < piece.bytes) return piece.begin + at;
+      at -= piece.bytes;
+    }
+    return end();
+  }
+  // Of the next commit: the gaps in this one, then what is behind it.
+  [[nodiscard]] Extent next(std::uint64_t bytes) const {
+    Extent next{.commit = commit + 1};
+    std::uint64_t free_from = kFirstRecord;
+    for (const Piece& taken : pieces) {
+      const std::uint64_t part = std::min(bytes, taken.begin - free_from);
+      if (part > 0 && next.pieces.size() + 1 < kMostPieces) {
+        next.pieces.push_back({free_from, part});
+        bytes -= part;
+      }
+      free_from = taken.end();
+    }
+    if (bytes > 0) next.pieces.push_back({free_from, bytes});
+    return next;
+  }
 };
 
 std::uint64_t head_of(std::uint64_t commit) { return commit % 2 * kHeadBytes; }
@@ -37,8 +75,11 @@ Bytes encode_head(const Extent& extent) {
   Bytes head;
   Encoder encoder(head);
   encoder.u64(extent.commit);
-  encoder.u64(extent.begin);
-  encoder.u64(extent.bytes);
+  for (std::size_t i = 0; i < kMostPieces; ++i) {
+    const Piece piece = i < extent.pieces.size() ? extent.pieces[i] : Piece{};
+    encoder.u64(piece.begin);
+    encoder.u64(piece.bytes);
+  }
   encoder.u32(crc32c(head));
   return head;
 }
@@ -51,8 +92,10 @@ Result<std::optional<Extent>> read_head(File& file, std::uint64_t commit) {
   Decoder decoder(head);
   Extent extent;
   extent.commit = decoder.u64();
-  extent.begin = decoder.u64();
-  extent.bytes = decoder.u64();
+  for (std::size_t i = 0; i < kMostPieces; ++i) {
+    const Piece piece{.begin = decoder.u64(), .bytes = decoder.u64()};
+    if (piece.bytes > 0) extent.pieces.push_back(piece);
+  }
   if (extent.commit != commit || head != encode_head(extent)) return std::optional<Extent>();
   return std::optional(extent);
 }
@@ -143,19 +186,20 @@ class FlatTree final : public Tree {
     const auto size = file_->size();
     if (!size) return std::unexpected(size.error());
     if (newest_.end() > *size) return damaged(*size, "the file is cut off");
-    records->raw.resize(static_cast<std::size_t>(newest_.bytes));
-    const auto got = file_->read_at(newest_.begin, records->raw);
-    if (!got) return std::unexpected(got.error());
+    records->raw.resize(static_cast<std::size_t>(newest_.bytes()));
+    std::span<char> rest = records->raw;
+    for (const Piece& piece : newest_.pieces) {
+      const auto got = file_->read_at(piece.begin, rest.first(piece.bytes));
+      if (!got) return std::unexpected(got.error());
+      rest = rest.subspan(piece.bytes);
+    }
     index(*records);
     return records;
   }
 
   Status write(BytesView records) {
     // Beside the newest commit, which is the one to go back to.
-    const bool fits_before = kFirstRecord + records.size() <= newest_.begin;
-    const Extent next{.commit = newest_.commit + 1,
-                      .begin = fits_before ? kFirstRecord : newest_.end(),
-                      .bytes = records.size()};
+    const Extent next = newest_.next(records.size());
     if (next.end() > map_bytes_) {
       return fail(ErrorCode::kLimitExceeded, fmt::format("{}: the map is full", name_));
     }
@@ -163,7 +207,10 @@ class FlatTree final : public Tree {
     const auto size = file_->size();
     if (!size) return std::unexpected(size.error());
     KV_TRY(file_->fill_zero(*size, next.end()));
-    KV_TRY(file_->write_at(next.begin, records));
+    for (const Piece& piece : next.pieces) {
+      KV_TRY(file_->write_at(piece.begin, records.substr(0, piece.bytes)));
+      records.remove_prefix(piece.bytes);
+    }
     KV_TRY(file_->write_at(head_of(next.commit), encode_head(next)));
     newest_ = next;
     return {};
@@ -183,18 +230,15 @@ class FlatTree final : public Tree {
     return {};
   }
 
-  // The room before the newest commit counts when one like it fits there.
   [[nodiscard]] TreeSpace space() const {
-    const std::uint64_t before = newest_.begin - kFirstRecord;
-    const std::uint64_t behind = file_->size().value_or(newest_.end()) - newest_.end();
-    const std::uint64_t free = behind + (before >= newest_.bytes ? before : 0);
-    const std::uint64_t used = kFirstRecord + newest_.bytes;
-    return {.file_bytes = used + free, .used_bytes = used, .change_bytes = newest_.bytes};
+    return {.file_bytes = file_->size().value_or(newest_.end()),
+            .used_bytes = kFirstRecord + newest_.bytes(),
+            .change_bytes = newest_.bytes()};
   }
 
   [[nodiscard]] Status check_whole(const Records& records) const {
     if (!records.damage_at) return {};
-    return damaged(newest_.begin + *records.damage_at,
+    return damaged(newest_.offset_of(*records.damage_at),
                    "a record does not have the checksum that was written with it");
   }
 
@@ -327,8 +371,8 @@ bool damage_checkpoint(MemoryDisk& disk, std::uint64_t where) {
   const auto file = disk.open(name, OpenMode::kExisting);
   if (!file) return false;
   const auto head = read_head(**file, current->commit);
-  if (!head || !*head || (*head)->bytes == 0) return false;
-  const std::uint64_t at = (*head)->begin + where / 8 % (*head)->bytes;
+  if (!head || !*head || (*head)->pieces.empty()) return false;
+  const std::uint64_t at = (*head)->offset_of(where / 8 % (*head)->bytes());
   disk.flip_bit(name, at, static_cast<unsigned>(where % 8));
   return true;
 }

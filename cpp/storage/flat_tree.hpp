@@ -3,13 +3,14 @@
 //
 // They keep what the rest of the storage layer counts on in LMDB's: a commit takes no place of the
 // one before it, so that this one outlives a crash; a later commit of which a part is missing does
-// it no harm; damaged records are noticed; a file has a bound that can be raised. All goes through
-// the disk, with its crashes, its failures and its capacity.
+// it no harm; what is free in the file is used before it grows, in however many places; damaged
+// records are noticed; a file has a bound that can be raised. All goes through the disk, with its
+// crashes, its failures and its capacity.
 //
 // The file: two heads, of which an even commit takes the first, then the records of the last two
-// commits wherever there is room. A head is commit, begin and length of its records and a CRC of
-// these, at the beginning of a sector. A record is its space, the sizes of key and value, key and
-// value.
+// commits wherever there is room. A head is commit, begin and length of each piece of its records
+// and a CRC of these, at the beginning of a sector. A record is its space, the sizes of key and
+// value, key and value.
 #pragma once
 
 #include <cstdint>

@@ -66,6 +66,18 @@ TEST_F(FlatTreeTest, TheFileKeepsItsSizeOverManyCheckpoints) {
   EXPECT_EQ(memory->contents(kPages).size(), size);
 }
 
+TEST_F(FlatTreeTest, AStateThatGrowsTakesTheRoomOfTwoCommitsAndNotOfThree) {
+  for (int i = 0; i < 200; ++i) put("key" + std::to_string(i), Bytes(300, 'v'));
+  for (std::uint64_t index = 1; index < 100; ++index) {
+    put("more" + std::to_string(index), "v");
+    checkpoint(meta_at(index));
+    ASSERT_LT(table->space().file_bytes, table->space().used_bytes * 21 / 10) << index;
+    ASSERT_EQ(table->space().file_bytes, memory->contents(kPages).size());
+  }
+  open();
+  for (int i = 1; i < 100; ++i) EXPECT_EQ(get("more" + std::to_string(i)), "v");
+}
+
 TEST_F(FlatTreeTest, WithoutRoomACheckpointIsRefusedAndWrittenLater) {
   fill();
   memory->set_capacity(0);
