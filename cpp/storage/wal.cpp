@@ -239,10 +239,8 @@ Status Wal::compact(Index through) {
   const bool further = through > compacted_;
   compacted_ = std::max(compacted_, through);
   KV_TRY(retire_through(compacted_));
-  if (small_) {
-    KV_TRY(shrink(compacted_, further));
-    KV_TRY(hold_successor());
-  }
+  if (small_) KV_TRY(shrink(compacted_, further));
+  KV_TRY(hold_successor());
   const Index to = segments_.front().prev.index;
   const bool retired = segments_.front().sequence != oldest;
   if (retired && to > terms_.base().index) terms_.advance_base(to);

@@ -120,7 +120,7 @@ class Wal {
   // up the newest one, too, where a smaller one can take its place. The room for that one is held,
   // so that a disk without any can still be given some back.
   void stay_small(bool small) { small_ = small; }
-  // From any thread: that is so.
+  // From any thread: that is so. A long log holds it while the disk has room, too.
   [[nodiscard]] bool holds_successor() const { return holds_successor_; }
   // What a new segment takes on the disk at first, and at least. From any thread.
   [[nodiscard]] std::uint64_t fresh_segment_bytes() const;

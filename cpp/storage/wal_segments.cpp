@@ -51,7 +51,7 @@ Status Wal::restore_reserve() {
 
 Status Wal::grow_to(std::uint64_t end) {
   if (end <= allocated_) return {};
-  if (small_) KV_TRY(hold_successor());
+  KV_TRY(hold_successor());
   const std::uint64_t step = small_ ? options_.reserve_bytes : options_.grow_bytes;
   std::uint64_t target = std::min(capacity(), std::max(end, allocated_ + step));
   auto filled = file_->fill_zero(allocated_, target);
@@ -110,7 +110,9 @@ Result<SpareSegments::Spare> Wal::prepare_segment(std::uint64_t bytes) {
 
 // A log without room to turn to another segment gives nothing back, however little of it is needed.
 Status Wal::hold_successor() {
-  if (holds_successor_) return {};
+  // A long one does not wait until room is scarce: something else may take all of it at once.
+  const bool has_much_to_give = file_bytes() > small_segment_bytes();
+  if (holds_successor_ || !(small_ || has_much_to_give)) return {};
   const auto run = [&]() -> Status {
     auto file = disk_.open(kUnfinishedName, OpenMode::kCreateNew);
     if (!file) return std::unexpected(std::move(file).error());
@@ -187,13 +189,17 @@ std::uint64_t Wal::smallest_segment_bytes() const { return kEmptySegmentBytes + 
 
 Status Wal::shrink(Index through, bool checkpointed) {
   if (auto removed = spares_.remove_all(); !removed) return poison(std::move(removed).error());
-  const bool holds_more = sealed_ || segments_.back().max_index > through;
+  const bool holds_more = sealed_ || std::ranges::any_of(segments_, [&](const Segment& segment) {
+                            return segment.max_index > through;
+                          });
   const bool used_up = end() > kSegmentStartBytes && room_bytes() == 0;
   // While entries keep coming no checkpoint covers all of it; the next does, if they go elsewhere.
   const bool from_better_times = checkpointed && !sealed_ && allocated_ > small_segment_bytes();
   const bool worth_it = used_up || allocated_ >= 2 * smallest_segment_bytes();
   if (holds_more ? !from_better_times : !worth_it) return {};
-  const Status turned = turn(0, next_header(terms_.last(), hard_state_));
+  // A turn that gives nothing back yet leaves the old segment's room behind: it needs some anew.
+  const std::uint64_t room = holds_more ? smallest_segment_bytes() : 0;
+  const Status turned = turn(room, next_header(terms_.last(), hard_state_));
   if (!turned && !poisoned_) return {};  // there is no room for it yet
   KV_TRY(turned);
   return retire_through(through);

@@ -224,6 +224,32 @@ TEST_F(WalRoom, ASmallLogGivesRoomBackToADiskThatHasNone) {
   EXPECT_EQ(wal->last().index, Index(i));
 }
 
+TEST_F(WalRoom, ALongLogGivesRoomBackToADiskThatWasFilledWithoutWarning) {
+  options.segment_bytes = 32'768;
+  create_and_open();
+  std::uint64_t i = 0;
+  while (wal->file_bytes() < 20'000) write(batch({entry(1, ++i, Bytes(300, 's'))}));
+  ASSERT_EQ(wal->segment_count(), 1U);
+  disk.set_capacity(0);
+  wal->stay_small(true);
+  ASSERT_TRUE(wal->compact(Index(i - 1)).has_value());
+  EXPECT_TRUE(wal->holds_successor()) << "it is not spent while nothing can be given back";
+  ASSERT_TRUE(wal->compact(Index(i)).has_value());
+  EXPECT_LE(wal->file_bytes(), 2 * wal->smallest_segment_bytes());
+}
+
+TEST_F(WalRoom, AnEmptySegmentIsNotTurnedFromWhileTheOneBeforeItStays) {
+  options.segment_bytes = 32'768;
+  create_and_open();
+  std::uint64_t i = 0;
+  while (wal->file_bytes() < 20'000) write(batch({entry(1, ++i, Bytes(300, 's'))}));
+  wal->stay_small(true);
+  ASSERT_TRUE(wal->compact(Index(i - 1)).has_value());
+  ASSERT_EQ(wal->segment_count(), 2U);
+  ASSERT_TRUE(wal->compact(Index{}).has_value());
+  EXPECT_EQ(wal->segment_count(), 2U);
+}
+
 // The newest segment is never given back, so it must not be a large one.
 TEST_F(WalRoom, ASmallLogStaysSmallWhileWritesGoOn) {
   options.segment_bytes = 1U << 20U;
