@@ -117,6 +117,14 @@ bool needs_no_room(BytesView encoded) {
   return !needs_room(*operation);
 }
 
+bool flushes_all(BytesView encoded, FeatureLevel level) {
+  const auto operation = peek_operation(encoded);
+  if (operation == Operation::kFlush) return level < kDatabasesLevel;  // there is one
+  if (operation != Operation::kOnce) return operation == Operation::kFlushAll;
+  const auto once = decode_once(encoded);
+  return once && flushes_all(once->request, level);
+}
+
 [[gnu::flatten]] BytesView peek_key(BytesView encoded) {
   Decoder in(encoded);
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));

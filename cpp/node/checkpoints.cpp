@@ -108,7 +108,11 @@ bool Checkpoints::may_reach_log_share() const {
 std::uint64_t Checkpoints::spared_bytes() const {
   const unsigned attempts = rewrites_all_ ? kAttemptsWhileDeleting : kAttemptsBesideLog;
   const bool last_resort = failures_ >= attempts || (lacks_room() && parts_.disk.spent());
-  return last_resort ? 0 : parts_.disk.log_share_bytes(parts_.log.file_bytes());
+  const std::uint64_t log_bytes = parts_.log.file_bytes();
+  if (!last_resort) return parts_.disk.log_share_bytes(log_bytes);
+  if (parts_.store.table().hides_base()) return 0;  // nothing that clients do makes it smaller
+  // A file that has taken all cannot be written anew, not even when it is empty: it gets half.
+  return parts_.disk.log_share_bytes(log_bytes + parts_.disk.log_share_bytes(0) / 2);
 }
 
 bool Checkpoints::waits_for_deletes() const {

@@ -9,6 +9,10 @@ namespace {
 constexpr std::uint64_t kSegmentsKept = 4;
 // What a log that has given back all still takes, with the successor that it holds.
 constexpr std::uint64_t kSegmentsOfEmptyLog = 3;
+// To empty the checkpoint's file takes a list of all its pages, in one piece: free pages here and
+// there are of no use for it. And a few pages besides.
+constexpr std::uint64_t kFreeListShare = 512;
+constexpr std::uint64_t kEmptyStateShare = 32;  // of a segment
 
 }  // namespace
 
@@ -26,7 +30,8 @@ void DiskSpace::measured(const Measured& room) {
       for_log + 2 * room.segment_bytes + kSegmentsOfEmptyLog * room.smallest_segment_bytes;
   // Beyond the log's share, for the checkpoints that deletes need.
   const std::uint64_t reserve = std::max(low_water_bytes_, log_share_bytes_ + room.segment_bytes);
-  const std::uint64_t least = reserve + room.checkpoint_bytes;
+  const std::uint64_t free_list = room.file_bytes / kFreeListShare;
+  const std::uint64_t least = reserve + free_list + room.checkpoint_bytes;
   needed_bytes_ = least;
   // Above the marks below, so that taking this ends no write that is accepted.
   const std::uint64_t spare = usable - std::min(usable, least + margin);
@@ -37,6 +42,8 @@ void DiskSpace::measured(const Measured& room) {
   } else if (usable >= least + margin && free >= for_log + room.segment_bytes) {
     below_mark_ = false;
   }
+  last_room_ = unlogged < free_list + room.segment_bytes;
+  flush_fits_ = unlogged >= free_list + room.segment_bytes / kEmptyStateShare;
   scarce_ = unlogged < low_water_bytes_ + margin || usable < least + margin + room.checkpoint_bytes;
 }
 

@@ -16,7 +16,8 @@ class DiskSpace {
   struct Measured {
     std::uint64_t free_bytes = 0;
     std::uint64_t held_bytes = 0;              // for the next checkpoint; not free
-    std::uint64_t unused_bytes = 0;            // in the checkpoint's file, for the next ones
+    std::uint64_t file_bytes = 0;              // of the checkpoint
+    std::uint64_t unused_bytes = 0;            // in that file, for the next ones
     std::uint64_t checkpoint_bytes = 0;        // what the next one writes at most
     std::uint64_t segment_bytes = 0;           // what the log needs to go on in a new one
     std::uint64_t smallest_segment_bytes = 0;  // what one takes at least
@@ -33,7 +34,11 @@ class DiskSpace {
   // Only what needs no room is taken.
   [[nodiscard]] bool full() const { return append_refused_ || checkpoint_refused_ || below_mark_; }
   // Nor is that.
-  [[nodiscard]] bool spent() const { return reserve_spent_; }
+  [[nodiscard]] bool spent() const { return reserve_spent_ || (checkpoint_refused_ && last_room_); }
+  // No checkpoint fits, and what is free is just enough for the one after a FLUSHALL.
+  [[nodiscard]] bool on_last_reserve() const {
+    return checkpoint_refused_ && last_room_ && flush_fits_;
+  }
   // Full, or soon: checkpoints come early, and nothing is kept that can be done without.
   [[nodiscard]] bool scarce() const { return scarce_ || full(); }
   [[nodiscard]] std::uint64_t free_bytes() const { return free_bytes_; }
@@ -53,6 +58,8 @@ class DiskSpace {
   std::uint64_t log_share_bytes_ = 0;
   bool below_mark_ = false;
   bool scarce_ = false;
+  bool last_room_ = false;
+  bool flush_fits_ = false;
   bool append_refused_ = false;
   bool checkpoint_refused_ = false;
   bool reserve_spent_ = false;

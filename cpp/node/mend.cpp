@@ -22,7 +22,13 @@ bool Node::much_is_logged() const {
   constexpr std::uint64_t kSegmentShare = 64;
   const std::uint64_t much = std::max(options_.checkpoints.min_free_disk_bytes / kReserveShare,
                                       options_.checkpoints.segment_bytes / kSegmentShare);
-  return log_->counters().logged_bytes - judged_at_bytes_ >= much;
+  const std::uint64_t logged = log_->counters().logged_bytes - judged_at_bytes_;
+  return logged >= much || (logged > 0 && engine_ && engine_->checkpoints.lacks_room());
+}
+
+bool Node::log_ran_short() const {
+  return (log_->disk_full() && !refusing_writes_) ||
+         (log_->reserve_spent() && !disk_space_.spent());
 }
 
 void Node::judge_disk_space() {
@@ -34,9 +40,11 @@ void Node::judge_disk_space() {
     const std::uint64_t reserves = wal.reserve_bytes + wal.entry_reserve_bytes;
     no_segment = !store_->wal().holds_successor() && *free < 2 * reserves &&
                  log_->file_bytes() > 4 * reserves;
+    const storage::TreeSpace file = table.space();
     disk_space_.measured({.free_bytes = *free,
                           .held_bytes = engine_ ? engine_->checkpoints.held_bytes() : 0,
-                          .unused_bytes = table.space().unused_bytes(),
+                          .file_bytes = file.file_bytes,
+                          .unused_bytes = file.unused_bytes(),
                           .checkpoint_bytes = table.unwritten_checkpoint_bytes(),
                           .segment_bytes = store_->wal().fresh_segment_bytes(),
                           .smallest_segment_bytes = store_->wal().smallest_segment_bytes()});
@@ -49,16 +57,20 @@ void Node::judge_disk_space() {
     refusing_writes_ = disk_space_.full();
     tell_disk_space();
   }
+  constexpr FeatureLevel kLastReserveLevel = 5;
+  const bool last_reserve =
+      disk_space_.on_last_reserve() && engine_->replica.feature_level() >= kLastReserveLevel;
   const replica::Replica::DiskRoom& told = engine_->replica.disk_room();
   if (told.refusal.has_value() == disk_space_.full() && told.spent == disk_space_.spent() &&
-      told.scarce == disk_space_.scarce()) {
+      told.scarce == disk_space_.scarce() && told.last_reserve == last_reserve) {
     return;
   }
   store_->wal().stay_small(disk_space_.scarce());
   engine_->replica.set_disk_room(
       {.refusal = disk_space_.full() ? std::optional("OOM " + explain_disk_space()) : std::nullopt,
        .spent = disk_space_.spent(),
-       .scarce = disk_space_.scarce()});
+       .scarce = disk_space_.scarce(),
+       .last_reserve = last_reserve});
 }
 
 void Node::set_checkpoint_room(std::uint64_t free_bytes) {

@@ -40,7 +40,7 @@ void Node::log_written(const LogWritten& written) {
   if (written.error) return fail(*written.error);
   const std::uint64_t durable = log_->written(written);
   if (durable != 0 && engine_) engine_->replica.persisted(now(), durable);
-  if (log_->disk_full() != refusing_writes_) judge_disk_space();
+  if (log_->disk_full() != refusing_writes_ || log_ran_short()) judge_disk_space();
 }
 
 void Node::worked(CheckpointerReport report) {

@@ -145,6 +145,8 @@ class Node {
 
   // mend.cpp
   void judge_disk_space();
+  // Of room, since that was judged.
+  [[nodiscard]] bool log_ran_short() const;
   // Since the disk was looked at: a part of the reserve.
   [[nodiscard]] bool much_is_logged() const;
   void tell_disk_space();

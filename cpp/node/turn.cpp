@@ -106,7 +106,7 @@ Result<bool> Node::exchange() {
   const auto durable = log_->finish();
   if (!durable) return std::unexpected(durable.error());
   if (*durable != 0) replica.persisted(now(), *durable);
-  if ((log_->disk_full() && !refusing_writes_) || much_is_logged()) judge_disk_space();
+  if (log_ran_short() || much_is_logged()) judge_disk_space();
   // An answer may have made a client's connection ask something more.
   const bool asked = !ports_.clients.batch().empty();
   return *told || more_to_send || !lost.empty() || *durable != 0 || asked;

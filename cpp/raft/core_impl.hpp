@@ -127,7 +127,8 @@ struct Core::Impl {
   // Ascending; never empty; the last one is in force, the others wait for a truncation.
   std::vector<EffectiveConfiguration> configurations;
 
-  bool storage_full = false;    // the own disk lacks room for more writes
+  bool storage_full = false;  // the own disk lacks room for more writes
+  bool last_reserve = false;
   bool storage_scarce = false;  // or soon will
 
   std::variant<Follower, Candidate, Leader> state;
@@ -288,6 +289,7 @@ struct Core::Impl {
   [[nodiscard]] NodeId best_transfer_target() const;
   void prefer_another();
   [[nodiscard]] bool majority_may_have_room() const;
+  [[nodiscard]] NodeId voter_on_last_reserve() const;
   // Whom this leader would rather see lead.
   [[nodiscard]] bool is_preferred(const Progress& peer) const;
   // Not again so soon: who was preferred last may not have been able to hold the lead.

@@ -161,6 +161,15 @@ bool Core::Impl::majority_may_have_room() const {
   return have_room(true) || have_room(false) || !has_active_quorum();
 }
 
+NodeId Core::Impl::voter_on_last_reserve() const {
+  if (role() != Role::kLeader) return kNoNode;
+  for (const Progress& peer : followers()) {
+    if (peer.last_reserve && recently_active(peer) && configuration().is_voter(peer.id))
+      return peer.id;
+  }
+  return kNoNode;
+}
+
 // Whoever has room may hear others that this leader does not. Where a majority is known to be full
 // nobody could lead any better. A leader that is to leave the cluster hands over in any case.
 bool Core::Impl::is_preferred(const Progress& peer) const {
@@ -173,6 +182,7 @@ bool Core::Impl::is_preferred(const Progress& peer) const {
 void Core::Impl::on(StorageFull event) {
   if (event.full && !storage_full) preferred_at.reset();  // a new reason: it need not rest
   storage_full = event.full;
+  last_reserve = event.full && event.last_reserve;
   storage_scarce = event.scarce;
   if (storage_scarce) compact();
 }

@@ -55,6 +55,7 @@ struct Progress {
   Instant last_active{};
   bool active = true;                    // false: its connection is closed
   bool storage_full = false;             // as it said last
+  bool last_reserve = false;             // likewise
   bool caught_up = false;                // told in the trace once
   std::optional<Instant> healthy_since;  // replicating and caught up, without a break
   // Its disk is full, it lacks what the leader's checkpoint holds, and it has taken nothing since.

@@ -55,7 +55,8 @@ void Core::Impl::receive(NodeId from, AppendEntries& request) {
                           .hint = {},
                           .read_round = request.read_round,
                           .promise = promise(),
-                          .storage_full = storage_full};
+                          .storage_full = storage_full,
+                          .last_reserve = last_reserve};
   if (mutated(Mutant::kAckBeforeSync)) {
     send_now(from, reply);
     return;
@@ -70,7 +71,8 @@ void Core::Impl::refuse_append(NodeId from, const AppendEntries& request) {
                            .hint = hint,
                            .read_round = request.read_round,
                            .promise = promise(),
-                           .storage_full = storage_full});
+                           .storage_full = storage_full,
+                           .last_reserve = last_reserve});
 }
 
 }  // namespace kvcluster::raft

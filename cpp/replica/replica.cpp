@@ -218,7 +218,9 @@ void Replica::transfer_leadership(Instant now, NodeId to) {
 
 void Replica::set_disk_room(DiskRoom room) {
   impl_->disk = std::move(room);
-  impl_->step(raft::StorageFull{impl_->disk.refusal.has_value(), impl_->disk.scarce});
+  const DiskRoom& disk = impl_->disk;
+  impl_->step(raft::StorageFull{
+      .full = disk.refusal.has_value(), .scarce = disk.scarce, .last_reserve = disk.last_reserve});
 }
 
 void Replica::claim(Instant now, const Hello& hello) {

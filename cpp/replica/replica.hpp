@@ -157,9 +157,13 @@ class Replica {
     // While set, writes complete with kRefused and this error text ("OOM disk full ..."), and the
     // lead goes to a node that has room, if a majority has.
     std::optional<std::string> refusal{};
-    // Those too that need no room (kv::needs_no_room), which are taken otherwise.
+    // Those too that need no room (kv::needs_no_room), which are taken otherwise; all but one
+    // FLUSHALL.
     bool spent = false;
     bool scarce = false;  // no log is kept for followers that are away
+    // Spent, but a FLUSHALL would still help. A leader that is told so takes its own room for spent
+    // while a majority is full: its deletes would take the last of this node's.
+    bool last_reserve = false;
   };
   void set_disk_room(DiskRoom room);
   [[nodiscard]] const DiskRoom& disk_room() const;

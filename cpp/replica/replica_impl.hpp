@@ -75,6 +75,8 @@ struct Replica::Impl {
   }
   void finish_overdue();
   [[nodiscard]] FeatureLevel feature_level();
+  // Deletes are refused, too.
+  [[nodiscard]] bool room_is_spent() const;
 
   // forwarding.cpp
   [[nodiscard]] Forwarder::Connections hold_back(NodeId leader);
@@ -139,6 +141,7 @@ struct Replica::Impl {
   std::vector<Incoming> turn;  // requests of this turn, in order of arrival
   std::uint64_t asked = 0;     // how often
   DiskRoom disk;
+  Term flushed_in;                   // a FLUSHALL was taken though the room was spent
   Index applied_told;                // the core knows of it
   FeatureLevel level = kFirstLevel;  // of the state when `level_at` was applied
   Index level_at;

@@ -163,17 +163,33 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
 
 // What could not be committed would wait in the log, and its outcome be unknown.
 std::optional<std::string> Replica::Impl::refusal() const {
+  if (!disk.spent && room_is_spent()) {
+    return fmt::format("OOM disk full, and node {} has no room left for deletes; reads go on",
+                       core.voter_on_last_reserve().value());
+  }
   if (disk.refusal || core.majority_may_have_room()) return disk.refusal;
   return "OOM disk full on a majority of the nodes; reads and deletes go on";
 }
 
+bool Replica::Impl::room_is_spent() const {
+  return disk.spent || (core.voter_on_last_reserve() != kNoNode && !core.majority_may_have_room());
+}
+
 void Replica::Impl::propose_and_read(std::vector<Incoming> requests) {
   if (requests.empty()) return;
+  const bool spent = room_is_spent();
+  if (!spent) flushed_in = Term{};
+  bool flushes = false;
   if (const auto refused = refusal()) {
     std::erase_if(requests, [&](const Incoming& request) {
       const BytesView asked_for = request.request.view();
-      const bool taken = !disk.spent && (asked_for.empty() || kv::needs_no_room(asked_for));
-      if (!request.is_write || taken) return false;
+      if (!request.is_write) return false;
+      if (!spent && (asked_for.empty() || kv::needs_no_room(asked_for))) return false;
+      // The last way out, where no checkpoint fits. More would take the room of elections.
+      if (flushed_in != core.term() && !flushes && kv::flushes_all(asked_for, feature_level())) {
+        flushes = true;
+        return false;
+      }
       finish(request.origin, Completion::Outcome::kRefused, {}, *refused);
       return true;
     });
@@ -183,6 +199,7 @@ void Replica::Impl::propose_and_read(std::vector<Incoming> requests) {
   if (core.may_propose()) propose.items = stamp(requests);
   raft::Proposed proposed;
   if (!propose.items.empty()) proposed = step(std::move(propose)).value();
+  if (flushes && proposed.accepted) flushed_in = proposed.term;
   Index next = proposed.first;
   std::vector<PendingReads::Read> turn_reads;
   // Whose write could not be appended: what the same connection asked after it must not overtake
@@ -263,7 +280,7 @@ void Replica::Impl::finish_overdue() {
 }
 
 bool Replica::Impl::may_propose_clock() const {
-  return core.ready() && !clock_entry && !disk.spent;
+  return core.ready() && !clock_entry && !room_is_spent();
 }
 
 WallMillis Replica::Impl::cluster_now() {

@@ -145,7 +145,10 @@ Result<raft::Body> MessageReader::append_reply() {
   const std::uint64_t promise = decoder_.varint();
   if (promise > kMaxPromise) return malformed("a promise without end");
   body.promise = Duration(static_cast<Duration::rep>(promise));
-  body.storage_full = decoder_.boolean();
+  const std::uint8_t fullness = decoder_.u8();
+  if (fullness > 2) return malformed("a disk that is more than full");
+  body.storage_full = fullness > 0;
+  body.last_reserve = fullness == 2;
   return body;
 }
 

@@ -214,41 +214,70 @@ def test_full_disks_take_deletes_and_then_writes_again(start_small: StartSmall) 
         cluster.assert_hashes_equal(full=True)
 
 
-def test_deletes_all_over_a_full_checkpoint_leave_the_log_its_room(start_small: StartSmall) -> None:
-    """The half that is left is too large to be copied, so the file cannot shrink."""
-    cluster, _ = start_small()
+def is_done(client: Client, *words: str) -> bool:
+    try:
+        client.execute(*words)
+    except KvError:
+        return False
+    return True
+
+
+def fill_with_scattered_keys(cluster: LocalCluster, client: Client, value: str) -> list[str]:
+    """The keys that were taken until the disks stayed full, in no order."""
     dice = random.Random(1)
     keys: list[str] = []
     refused = 0
+
+    def stays_full() -> bool:
+        nonlocal refused
+        while True:
+            more = [f"{dice.getrandbits(48):x}" for _ in range(max(1, 6000 // len(value)))]
+            if not is_done(client, "MSET", *(word for key in more for word in (key, value))):
+                break
+            keys.extend(more)
+            refused = 0
+        refused += 1
+        return refused == 100
+
+    cluster.wait_for(stays_full, what="filling the disks", timeout=60)
+    return keys
+
+
+def assert_writes_are_taken_again(cluster: LocalCluster, client: Client) -> None:
+    writer = Writer(client)
+
+    def taken() -> bool:
+        return writer.taken() and len(writer.acknowledged) >= 100
+
+    cluster.wait_for(taken, what="taking a hundred writes again", timeout=60)
+    writer.assert_all_there()
+    cluster.assert_hashes_equal(full=True)
+
+
+def test_deletes_all_over_a_full_checkpoint_leave_the_log_its_room(start_small: StartSmall) -> None:
+    """The half that is left is too large to be copied, so the file cannot shrink."""
+    cluster, _ = start_small()
     with cluster.client(timeout=5.0) as client:
-
-        def is_done(*words: str) -> bool:
-            try:
-                client.execute(*words)
-            except KvError:
-                return False
-            return True
-
-        def stays_full() -> bool:
-            nonlocal refused
-            while is_done("SET", key := f"{dice.getrandbits(48):x}", "x" * 6000):
-                keys.append(key)
-                refused = 0
-            refused += 1
-            return refused == 100
-
-        cluster.wait_for(stays_full, what="filling the disks", timeout=60)
+        keys = fill_with_scattered_keys(cluster, client, "x" * 6000)
         for first in range(0, len(keys) // 2, 50):
-            delete = functools.partial(is_done, "DEL", *keys[first : first + 50])
+            delete = functools.partial(is_done, client, "DEL", *keys[first : first + 50])
             cluster.wait_for(delete, what="deleting", timeout=60)
-        writer = Writer(client)
+        assert_writes_are_taken_again(cluster, client)
 
-        def taken() -> bool:
-            return writer.taken() and len(writer.acknowledged) >= 100
 
-        cluster.wait_for(taken, what="taking a hundred writes again", timeout=60)
-        writer.assert_all_there()
-        cluster.assert_hashes_equal(full=True)
+def test_a_flush_helps_where_no_checkpoint_fits_any_more(start_small: StartSmall) -> None:
+    """One DEL touches nearly every page, so that seldom a checkpoint fits; deletes that free
+    nothing then take the logs' room, which is not the same on any two nodes."""
+    cluster, _ = start_small()
+    with cluster.client(timeout=5.0) as client:
+        keys = fill_with_scattered_keys(cluster, client, "x" * 200)
+        delete = functools.partial(is_done, client, "DEL", *keys[: len(keys) // 5])
+        cluster.wait_for(delete, what="deleting", timeout=60)
+        absent = [f"{i:400}" for i in range(20)]
+        for _ in range(DISK_BYTES // len("".join(absent))):
+            is_done(client, "DEL", *absent)
+        cluster.wait_for(lambda: is_done(client, "FLUSHALL"), what="flushing", timeout=60)
+        assert_writes_are_taken_again(cluster, client)
 
 
 @pytest.mark.parametrize("emptying", ["DEL jobs", "LTRIM jobs 0 9"])

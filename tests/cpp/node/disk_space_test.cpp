@@ -60,6 +60,22 @@ TEST(DiskSpaceTest, TheLogsShareIsEnoughToTakeWritesAgain) {
   EXPECT_EQ(space.log_share_bytes(5000), 0U) << "a long log has it within";
 }
 
+TEST(DiskSpaceTest, DeletesLeaveTheLastSegmentsRoomToACheckpointThatFindsNone) {
+  DiskSpace space(1000);
+  space.measured({.free_bytes = 99, .segment_bytes = 100});
+  EXPECT_FALSE(space.spent());
+  space.checkpoint_refused(true);
+  EXPECT_TRUE(space.spent());
+  EXPECT_TRUE(space.on_last_reserve());
+  space.measured({.free_bytes = 0, .segment_bytes = 100});
+  EXPECT_FALSE(space.on_last_reserve()) << "something else took all: a flush would not help";
+  space.measured({.free_bytes = 100, .segment_bytes = 100});
+  EXPECT_FALSE(space.spent());
+  space.measured(
+      {.free_bytes = 100, .file_bytes = 9000, .unused_bytes = 900, .segment_bytes = 100});
+  EXPECT_TRUE(space.spent()) << "a larger file takes more";
+}
+
 TEST(DiskSpaceTest, IsScarceBeforeItIsFull) {
   DiskSpace space(1000);
   space.measured({.free_bytes = 2249, .checkpoint_bytes = 500});

@@ -190,7 +190,22 @@ TEST(Replica, WhatMakesRoomIsTakenWhileThereIsAReserve) {
   cluster.run_ms(500);
   EXPECT_EQ(cluster.call(leader, {"DBSIZE"}).reply, kv::Reply::integer(0)) << "keys expire";
   cluster.at(leader).set_disk_room({.refusal = "OOM disk full on node 1", .spent = true});
-  EXPECT_EQ(cluster.call(leader, {"FLUSHALL"}).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.call(leader, {"DEL", "a"}).outcome, Outcome::kRefused);
+}
+
+TEST(Replica, OneFlushIsTakenEachTimeTheReserveIsSpent) {
+  ReplicaCluster cluster(1);
+  const auto leader = cluster.wait_for_leader();
+  for (const std::vector<std::string>& flush :
+       {std::vector<std::string>{"FLUSHALL"}, {"KV.ONCE", "c", "1", "FLUSHALL"}}) {
+    cluster.at(leader).set_disk_room({});
+    cluster.call(leader, {"SET", "a", "v"});
+    cluster.at(leader).set_disk_room({.refusal = "OOM disk full on node 1", .spent = true});
+    EXPECT_EQ(cluster.call(leader, {"FLUSHDB"}).outcome, Outcome::kRefused);
+    EXPECT_EQ(cluster.call(leader, flush).reply, kv::Reply::ok());
+    EXPECT_EQ(cluster.call(leader, {"DBSIZE"}).reply, kv::Reply::integer(0));
+    EXPECT_EQ(cluster.call(leader, flush).outcome, Outcome::kRefused);
+  }
 }
 
 TEST(Replica, WritesAreTakenWhileAMajorityHasRoom) {
@@ -209,6 +224,23 @@ TEST(Replica, WritesAreTakenWhileAMajorityHasRoom) {
   EXPECT_EQ(refused.outcome, Outcome::kRefused) << "it could not be committed";
   EXPECT_EQ(cluster.call(second, {"DEL", "other"}).outcome, Outcome::kReplied);
   EXPECT_EQ(cluster.call(second, {"GET", "k"}).reply, bulk("v"));
+}
+
+TEST(Replica, FullDisksKeepTheLastReserveOfEveryVoterForAFlush) {
+  ReplicaCluster cluster;
+  const auto leader = cluster.wait_for_leader();
+  const auto worst = cluster.other_than(leader);
+  cluster.at(worst).set_disk_room({.refusal = "OOM", .spent = true, .last_reserve = true});
+  cluster.run_ms(500);
+  EXPECT_EQ(cluster.call(leader, {"SET", "k", "v"}).reply, kv::Reply::ok()) << "two have room";
+  cluster.at(6 - leader - worst).set_disk_room({.refusal = "OOM"});
+  cluster.run_ms(500);
+  EXPECT_EQ(cluster.call(leader, {"DEL", "k"}).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.call(leader, {"FLUSHALL"}).reply, kv::Reply::ok());
+  EXPECT_EQ(cluster.call(leader, {"FLUSHALL"}).outcome, Outcome::kRefused);
+  cluster.at(worst).set_disk_room({.refusal = "OOM", .spent = true});
+  cluster.run_ms(500);
+  EXPECT_EQ(cluster.call(leader, {"DEL", "k"}).outcome, Outcome::kReplied) << "too late for it";
 }
 
 TEST(Replica, NothingIsAppendedThatNoFrameBetweenPeersCouldCarry) {

@@ -62,6 +62,19 @@ TEST(Simulation, ClustersWhoseDisksWereFullAndEmptiedTakeWritesAgain) {
   EXPECT_GT(filled, 30U);
 }
 
+// Longer runs leave a state that is several times the reserve. A checkpoint took the last byte
+// (818), also because the disk shrank under it (2841); the flat tree could not use its gaps (730,
+// 972).
+TEST(Simulation, ClustersWithMuchDataOnFullDisksTakeWritesAgain) {
+  for (const std::uint64_t seed : {730U, 818U, 972U, 2841U}) {
+    SimulationOptions options = run_of(seed, seconds(60));
+    options.fill_disks = true;
+    const SimulationResult result = simulate(options);
+    EXPECT_EQ(result.coverage.count(Path::kDisksFilled), 1U) << "seed " << seed;
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->text;
+  }
+}
+
 TEST(Simulation, OfOneSeedGoesTheSameWayTwice) {
   for (std::uint64_t seed = 1; seed <= 8; ++seed) {
     const SimulationResult first = simulate(run_of(seed, seconds(5)));

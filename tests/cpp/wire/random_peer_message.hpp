@@ -27,9 +27,13 @@ class RandomPeerMessage {
         return raft_message(raft::VoteReply{flag(), flag(), Term(number())});
       case 2:
         return raft_message(append_entries());
-      case 3:
-        return raft_message(raft::AppendReply{flag(), Index(number()), entry_id(), number(),
-                                              Duration(random_.below(1U << 30U)), flag()});
+      case 3: {
+        raft::AppendReply reply{
+            flag(), Index(number()), entry_id(), number(), Duration(random_.below(1U << 30U)),
+            flag()};
+        reply.last_reserve = reply.storage_full && flag();
+        return raft_message(reply);
+      }
       case 4:
         return raft_message(raft::InstallSnapshot{entry_id(), configuration(), number(), slice(),
                                                   flag(), number()});
