@@ -164,8 +164,8 @@ bool Core::Impl::majority_may_have_room() const {
 NodeId Core::Impl::voter_on_last_reserve() const {
   if (role() != Role::kLeader) return kNoNode;
   for (const Progress& peer : followers()) {
-    if (peer.last_reserve && recently_active(peer) && configuration().is_voter(peer.id))
-      return peer.id;
+    const bool gets_entries = recently_active(peer) && peer.match_index >= log.base().index;
+    if (peer.last_reserve && gets_entries && configuration().is_voter(peer.id)) return peer.id;
   }
   return kNoNode;
 }
