@@ -151,11 +151,18 @@ bool Core::Impl::preference_rests() const {
 // they could do. Without a quorum that answers it steps down anyway.
 bool Core::Impl::majority_may_have_room() const {
   if (role() != Role::kLeader) return true;
-  const auto have_room = [this](bool with_self) {
-    return reached_by_quorum([this, with_self](NodeId voter) {
+  // Who needs a snapshot stores no entries meanwhile: they would depend on the one that is full.
+  const bool one_is_full = std::ranges::any_of(followers(), [this](const Progress& peer) {
+    return peer.storage_full && recently_active(peer) && configuration().is_voter(peer.id);
+  });
+  const auto has_room = [&](const Progress& peer) {
+    return !peer.storage_full && !(one_is_full && peer.next_index <= log.base().index);
+  };
+  const auto have_room = [&](bool with_self) {
+    return reached_by_quorum([&](NodeId voter) {
       if (voter == config.self) return with_self && !storage_full;
       const Progress& peer = *find_progress(voter);
-      return recently_active(peer) ? !peer.storage_full : !with_self;
+      return recently_active(peer) ? has_room(peer) : !with_self;
     });
   };
   return have_room(true) || have_room(false) || !has_active_quorum();

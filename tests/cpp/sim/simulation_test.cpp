@@ -64,9 +64,10 @@ TEST(Simulation, ClustersWhoseDisksWereFullAndEmptiedTakeWritesAgain) {
 
 // Longer runs leave a state that is several times the reserve. A checkpoint took the last byte
 // (818), also because the disk shrank under it (2841); the flat tree could not use its gaps (730,
-// 972); a follower that needed a snapshot held up the others' deletes (5120).
+// 972); a follower that needed a snapshot held up the others' deletes (5120), or was counted on for
+// their writes (8714).
 TEST(Simulation, ClustersWithMuchDataOnFullDisksTakeWritesAgain) {
-  for (const std::uint64_t seed : {730U, 818U, 972U, 2841U, 5120U}) {
+  for (const std::uint64_t seed : {730U, 818U, 972U, 2841U, 5120U, 8714U}) {
     SimulationOptions options = run_of(seed, seconds(60));
     options.fill_disks = true;
     const SimulationResult result = simulate(options);
