@@ -52,19 +52,23 @@ struct Extent {
     }
     return end();
   }
-  // Of the next commit: the gaps in this one, then what is behind it.
+  // Of the next commit: the gaps in this one, then what is behind it. Where a head cannot name them
+  // all, the smallest stays unused.
   [[nodiscard]] Extent next(std::uint64_t bytes) const {
-    Extent next{.commit = commit + 1};
+    std::vector<Piece> gaps;
     std::uint64_t free_from = kFirstRecord;
     for (const Piece& taken : pieces) {
-      const std::uint64_t part = std::min(bytes, taken.begin - free_from);
-      if (part > 0 && next.pieces.size() + 1 < kMostPieces) {
-        next.pieces.push_back({free_from, part});
-        bytes -= part;
-      }
+      if (taken.begin > free_from) gaps.push_back({free_from, taken.begin - free_from});
       free_from = taken.end();
     }
-    if (bytes > 0) next.pieces.push_back({free_from, bytes});
+    if (gaps.size() == kMostPieces) gaps.erase(std::ranges::min_element(gaps, {}, &Piece::bytes));
+    gaps.push_back({free_from, bytes});
+    Extent next{.commit = commit + 1};
+    for (const Piece& gap : gaps) {
+      const std::uint64_t part = std::min(bytes, gap.bytes);
+      if (part > 0) next.pieces.push_back({gap.begin, part});
+      bytes -= part;
+    }
     return next;
   }
 };
