@@ -255,6 +255,10 @@ class ClusterView:
                 hashes = [self.hash(node) for node in self.running]
             except Unavailable:
                 return None  # its loop is busy, or it has just ended
+            except CommandError as error:
+                if error.code != "LOADING":
+                    raise
+                return None  # it has caught up, and its repair is about to end
             return hashes if len({found.index for found in hashes}) == 1 else None
 
         def in_full() -> dict[int, tuple[int, str]] | None:
