@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "kv/databases.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {
@@ -241,6 +242,14 @@ TEST(Replica, FullDisksKeepTheLastReserveOfEveryVoterForAFlush) {
   cluster.at(worst).set_disk_room({.refusal = "OOM", .spent = true});
   cluster.run_ms(500);
   EXPECT_EQ(cluster.call(leader, {"DEL", "k"}).outcome, Outcome::kReplied) << "too late for it";
+}
+
+TEST(Replica, ASpentDiskTakesTheFlushOfALevelWithOneDatabase) {
+  ReplicaCluster cluster(1, true, 0, Options{}.max_reply_bytes, kv::kDatabasesLevel - 1);
+  const auto leader = cluster.wait_for_leader();
+  cluster.at(leader).set_disk_room({.refusal = "OOM", .spent = true});
+  EXPECT_EQ(cluster.call(leader, {"DEL", "k"}).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.call(leader, {"FLUSHDB"}).reply, kv::Reply::ok());
 }
 
 TEST(Replica, NothingIsAppendedThatNoFrameBetweenPeersCouldCarry) {
