@@ -302,6 +302,7 @@ Status Checkpoints::answer(Instant now, SnapshotChunkStored stored) {
     parts_.ports.log.warn(fmt::format("snapshot at index {} refused: {}",
                                       stored.stored.last.index.value(), stored.error->message()),
                           {{"event", "snapshot_refused"}, {"index", stored.stored.last.index}});
+    if (stored.error->code == ErrorCode::kDiskFull) snapshot_without_room_ = stored.stored.last;
   }
   if (stored.installed) {
     const storage::InstalledSnapshot& snapshot = *stored.installed;

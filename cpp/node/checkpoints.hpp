@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "base/result.hpp"
@@ -77,6 +78,10 @@ class Checkpoints {
   // What they give comes back as events of the replica.
   [[nodiscard]] Status read_snapshots(Instant now, const std::vector<raft::SnapshotRead>& reads);
   [[nodiscard]] Status store_snapshot(Instant now, raft::SnapshotStore chunk);
+  // The last entry of one that found no room since this was last asked.
+  [[nodiscard]] std::optional<raft::EntryId> take_snapshot_without_room() {
+    return std::exchange(snapshot_without_room_, std::nullopt);
+  }
   // The peer needs no snapshot any more, or is gone; kNoNode: nobody does. Its view is released:
   // what it pins cannot be used again by later checkpoints.
   [[nodiscard]] Status end_transfer(NodeId peer);
@@ -124,6 +129,7 @@ class Checkpoints {
   std::uint64_t no_room_for_ = UINT64_MAX;  // so many bytes in use: their copy found none
   bool holding_ = false;                    // the checkpointer is at it
   std::uint64_t held_bytes_ = 0;
+  std::optional<raft::EntryId> snapshot_without_room_;
   std::optional<Instant> received_at_;  // a part of a snapshot
   bool making_spare_ = false;           // or it failed
   std::uint64_t syncs_seen_ = 0;        // of the log

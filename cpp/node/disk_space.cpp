@@ -1,6 +1,7 @@
 #include "node/disk_space.hpp"
 
 #include <algorithm>
+#include <chrono>
 
 namespace kvcluster::node {
 
@@ -45,6 +46,20 @@ void DiskSpace::measured(const Measured& room) {
   last_room_ = unlogged < free_list + room.segment_bytes;
   flush_fits_ = unlogged >= free_list + room.segment_bytes / kEmptyStateShare;
   scarce_ = unlogged < low_water_bytes_ + margin || usable < least + margin + room.checkpoint_bytes;
+}
+
+void DiskSpace::applying(Instant now, bool waits, Index applied, Index committed) {
+  constexpr auto kMostDelay = std::chrono::seconds(1);
+  if (applied >= committed) {
+    behind_ = false;
+    awaited_ = Index{};
+  } else if (applied < awaited_) {
+    behind_ |= now - awaited_since_ > kMostDelay;
+  } else {
+    behind_ &= now - awaited_since_ > kMostDelay;
+    awaited_ = waits || behind_ ? committed : Index{};
+    awaited_since_ = now;
+  }
 }
 
 std::uint64_t DiskSpace::log_share_bytes(std::uint64_t log_bytes) const {

@@ -4,6 +4,9 @@
 
 #include <cstdint>
 
+#include "base/ids.hpp"
+#include "base/time.hpp"
+
 namespace kvcluster::node {
 
 // Keeps a reserve: the low water mark, what the next checkpoint takes, which frees the log before
@@ -31,8 +34,15 @@ class DiskSpace {
   // The same for a checkpoint.
   void checkpoint_refused(bool refused) { checkpoint_refused_ = refused; }
 
+  // `waits`: for want of room the next entries are applied only after a checkpoint. A node that
+  // falls more than a second behind by that is full, whatever its old state leaves free: as a
+  // leader it would answer nobody in time.
+  void applying(Instant now, bool waits, Index applied, Index committed);
+
   // Only what needs no room is taken.
-  [[nodiscard]] bool full() const { return append_refused_ || checkpoint_refused_ || below_mark_; }
+  [[nodiscard]] bool full() const {
+    return append_refused_ || checkpoint_refused_ || below_mark_ || behind_;
+  }
   // Nor is that.
   [[nodiscard]] bool spent() const { return reserve_spent_ || (checkpoint_refused_ && last_room_); }
   // No checkpoint fits, and what is free is just enough for the one after a FLUSHALL.
@@ -63,6 +73,9 @@ class DiskSpace {
   bool append_refused_ = false;
   bool checkpoint_refused_ = false;
   bool reserve_spent_ = false;
+  bool behind_ = false;
+  Index awaited_;  // was committed when entries began to wait
+  Instant awaited_since_{};
 };
 
 }  // namespace kvcluster::node

@@ -3,7 +3,7 @@
 // and vote, and what it has acknowledged binds it until it holds that again.
 //
 // A node without room on its disk refuses writes, and goes on with reads and with deletes, which
-// make room.
+// make room. If it cannot catch up for want of room, it gives up its log and its state.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -53,6 +53,8 @@ void Node::judge_disk_space() {
   disk_space_.append_refused(log_->disk_full(), log_->reserve_spent() || no_segment);
   disk_space_.checkpoint_refused(engine_ && engine_->checkpoints.lacks_room());
   if (!engine_) return;
+  disk_space_.applying(now(), store_->table().full(), engine_->state->applied(),
+                       engine_->replica.core().commit_index());
   if (disk_space_.full() != refusing_writes_) {
     refusing_writes_ = disk_space_.full();
     tell_disk_space();
@@ -97,6 +99,36 @@ void Node::tell_disk_space() {
     ports_.log.info("there is room on the disk again: writes are taken",
                     {{"event", "disk_room"}, {"free_bytes", free}});
   }
+}
+
+// A majority has committed more than this node ever acknowledged, so they hold all that counts of
+// its log and state; and these leave no room for the rest, be it a snapshot or entries.
+bool Node::is_outdated_and_in_the_way() {
+  // Entries may wait for a person who makes room: that spares a snapshot.
+  constexpr auto kPatience = std::chrono::seconds(10);
+  const raft::CoreStatus core = engine_->replica.core().status();
+  const auto& mark = repair_.mark();
+  if (const auto last = engine_->checkpoints.take_snapshot_without_room()) {
+    return *last > core.last_log && (!mark || *last > mark->floor);
+  }
+  const Index acknowledged = std::max(core.durable_index, mark ? mark->floor.index : Index{});
+  const bool stuck = log_->reserve_spent() && core.commit_index > acknowledged &&
+                     (mark || engine_->checkpoints.lacks_room());
+  if (!stuck || !stuck_since_) stuck_since_ = stuck ? std::optional(now()) : std::nullopt;
+  return stuck && now() - *stuck_since_ >= kPatience;
+}
+
+Status Node::drop_what_is_outdated() {
+  if (!is_outdated_and_in_the_way() || repair_.due() || is_stopping(phase_)) return {};
+  stuck_since_.reset();
+  // A repair that has taken nothing yet need not begin anew.
+  if (repair_.mark()) KV_TRY(store_->drop_set_aside());
+  if (engine_->replica.core().last_index() == Index{}) return {};
+  const Status noted =
+      store_->drop_outdated(ports_.machine.free_disk_bytes().value_or(0), log_->file_bytes());
+  if (!noted) return noted.error().code == ErrorCode::kDiskFull ? Status{} : noted;
+  busy_ = true;
+  return reopen();
 }
 
 // --- what is wrong, and when it is given up ---

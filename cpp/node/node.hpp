@@ -152,6 +152,9 @@ class Node {
   void tell_disk_space();
   void set_checkpoint_room(std::uint64_t free_bytes);
   [[nodiscard]] std::string explain_disk_space() const;
+  [[nodiscard]] bool is_outdated_and_in_the_way();
+  // May open the storage anew.
+  [[nodiscard]] Status drop_what_is_outdated();
   void on_diverged();
   void on_damaged();
   [[nodiscard]] bool damaged() const { return store_->table().damaged(); }
@@ -190,7 +193,8 @@ class Node {
 
   bool busy_ = false;  // the last turn left something to do at once
   bool refusing_writes_ = false;
-  std::uint64_t judged_at_bytes_ = 0;  // of the log
+  std::uint64_t judged_at_bytes_ = 0;   // of the log
+  std::optional<Instant> stuck_since_;  // a committed entry finds no room
   Instant next_deadline_{};
   Instant next_housekeeping_{};
   // Of long work in this turn.

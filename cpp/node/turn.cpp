@@ -193,7 +193,9 @@ Status Node::housekeeping(Instant now) {
   KV_TRY(log_->rest());
   judge_disk_space();
   KV_TRY(review_repair());
-  return engine_ ? engine_->checkpoints.tend(now) : Status();
+  if (!engine_) return {};
+  KV_TRY(engine_->checkpoints.tend(now));
+  return drop_what_is_outdated();
 }
 
 }  // namespace kvcluster::node

@@ -58,10 +58,7 @@ void Cluster::room_phase(Duration timeout) {
   const std::uint64_t size = used + 2 * profile_.min_free_disk_bytes + kSegments * segment +
                              random.between(kLeastLeft, kMostLeft);
   for (const std::uint8_t id : quorum_) node(id).disk().set_capacity(size);
-  const auto must_take = [&](const std::vector<Bytes>& words, std::string_view why) {
-    if (invariants_.violation() || is_taken(words, patience)) return;
-    std::string text = fmt::format("{} is not taken within {} ms, though {}", words.front(),
-                                   patience.count() / 1000, why);
+  const auto report = [&](std::string text) {
     for (const std::uint8_t id : quorum_) {
       if (!node(id).serves()) continue;
       const storage::TreeSpace file = node(id).checkpoint_space();
@@ -71,10 +68,15 @@ void Cluster::room_phase(Duration timeout) {
     }
     invariants_.report(Check::kRoom, 0, std::move(text));
   };
-  // A node may want room for two more copies of its state.
+  const auto must_take = [&](const std::vector<Bytes>& words, std::string_view why) {
+    if (invariants_.violation() || is_taken(words, patience)) return;
+    report(fmt::format("{} is not taken within {} ms, though {}", words.front(),
+                       patience.count() / 1000, why));
+  };
+  // A node may want room for two more copies of its state, beside its reserve.
+  const std::uint64_t reserve = std::max(profile_.min_free_disk_bytes, kSegments * segment);
   const bool has_much = std::ranges::any_of(quorum_, [&](std::uint8_t id) {
-    return node(id).serves() &&
-           3 * node(id).checkpoint_space().used_bytes + profile_.min_free_disk_bytes > size;
+    return node(id).serves() && 3 * node(id).checkpoint_space().used_bytes + reserve > size;
   });
   if (has_much) run_until(scheduler_.now() + kUntilMeasured, [] { return false; });
   for (int round = 0; round < kRounds; ++round) {
@@ -90,6 +92,11 @@ void Cluster::room_phase(Duration timeout) {
     for (const Bytes& key : keys) must_take({"DEL", key}, "a full disk needs it");
     if (keys.empty()) must_take({"FLUSHALL"}, "a full disk needs it");
     must_take({"SET", "after", Bytes(kValueBytes, 'x')}, "the disks were emptied");
+  }
+  // No node is left behind: the cluster would be one loss from standing still.
+  if (invariants_.violation()) return;
+  if (!run_until(scheduler_.now() + 2 * patience, [this] { return healed_quorum_is_equal(); })) {
+    report("a node does not catch up, though the disks were emptied:" + where_the_quorum_is());
   }
 }
 

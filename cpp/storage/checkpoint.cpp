@@ -70,6 +70,10 @@ Status CheckpointStore::create(Disk& disk, const EnvironmentOptions& options) {
         ErrorCode::kCorruption,
         fmt::format("{} holds a checkpoint, but no identity file; restore it", disk.path()));
   }
+  return create_in_place(disk, options);
+}
+
+Status CheckpointStore::create_in_place(Disk& disk, const EnvironmentOptions& options) {
   CheckpointStore store(disk, options);
   KV_TRY(store.remove_leftovers(0));
   const auto first = store.make_successor();

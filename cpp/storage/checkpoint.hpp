@@ -57,6 +57,9 @@ class CheckpointStore {
   // is removed. Errors: kCorruption when there is a checkpoint; kIo, kDiskFull.
   [[nodiscard]] static Status create(Disk& disk, const EnvironmentOptions& options);
 
+  // Deletes all environments first, so that it needs no room of its own. Errors: kIo, kDiskFull.
+  [[nodiscard]] static Status create_in_place(Disk& disk, const EnvironmentOptions& options);
+
   // Opens what CURRENT names and removes what it does not. `disk` is the data directory, and must
   // outlive the store.
   // Errors: kCorruption, kVersionMismatch, kIo, kDiskFull, kBusy.

@@ -11,6 +11,9 @@
 namespace kvcluster::storage {
 namespace {
 
+constexpr const char* kOutdatedCause =
+    "they are out of date, and the disk has no room to catch up beside them";
+
 // The log as it was found: whole, or what can be said of a damaged one.
 struct LogFound {
   std::unique_ptr<WalRecovered> whole;  // null: damaged
@@ -147,11 +150,11 @@ Result<LogStart> start_log(Disk& disk, const WalOptions& options, const WalIdent
   if (!log) return std::unexpected(std::move(log).error());
 
   LogStart start;
-  start.damage = state.damage;
+  if (!state.drop) start.damage = state.damage;  // else its deletion may have been cut short
   if (!log->whole) start.damage += (start.damage.empty() ? "" : "; ") + log->salvage.damage;
-  if (start.damage.empty() && !*before) start.damage = gap(state, *log->whole);
-  const bool blank = !*before && is_blank(*log, state);
-  if (*before || (!start.damage.empty() && !blank)) {
+  const bool begun = *before || state.drop;
+  if (start.damage.empty() && !begun) start.damage = gap(state, *log->whole);
+  if (begun || (!start.damage.empty() && !is_blank(*log, state))) {
     RepairMark mark = before->value_or(RepairMark{});
     // A state that stands ahead of its log bounds what was acknowledged too. So does what the log
     // has taken and acknowledged since an earlier mark was written.
@@ -161,6 +164,7 @@ Result<LogStart> start_log(Disk& disk, const WalOptions& options, const WalIdent
     if (!*before) {
       KV_TRY(check_members(state, identity, mark, start.damage));
     }
+    if (state.drop) mark.cause = kOutdatedCause;
     if (!start.damage.empty()) mark.cause = start.damage.substr(0, kMaxCauseBytes);
     if (*before != mark) KV_TRY(write_repair_mark(disk, mark));
     start.mark = std::move(mark);
@@ -183,6 +187,12 @@ Result<LogStart> start_log(Disk& disk, const WalOptions& options, const WalIdent
     start.wal = std::move(log->whole->wal);
     newest = start.wal->durable_position().sequence;
     renew = start.mark && start.wal->last() != raft::EntryId{};
+  }
+  if (state.drop) KV_TRY(state.drop());
+  if (state.drop && renew && start.wal) {  // the new log needs the room of the old one
+    start.wal->stay_small(true);
+    KV_TRY(start.wal->compact(start.wal->last().index));
+    newest = start.wal->durable_position().sequence;
   }
   if (renew) {
     start.wal.reset();

@@ -77,7 +77,23 @@ Result<std::optional<RepairMark>> read_repair_mark(Disk& disk, const char* file)
   return std::optional<RepairMark>(std::move(*mark));
 }
 
+Status reserve_repair_mark(Disk& disk) {
+  constexpr std::size_t kBlockBytes = 4096;
+  const std::string name = replacement_of(kRepairMarkFile);
+  const auto held = disk.exists(name);
+  if (!held) return std::unexpected(held.error());
+  auto file = disk.open(name, *held ? OpenMode::kExisting : OpenMode::kCreateNew);
+  if (!file) return std::unexpected(std::move(file).error());
+  return (*file)->write_at(0, Bytes(kBlockBytes, '\0'));
+}
+
 Status remove_repair_mark(Disk& disk) {
+  const auto outdated = disk.exists(kOutdatedFile);
+  if (!outdated) return std::unexpected(outdated.error());
+  if (*outdated) {  // first: alone, it would begin another repair
+    KV_TRY(disk.remove(kOutdatedFile));
+    KV_TRY(disk.sync_directory(""));
+  }
   KV_TRY(disk.remove(kRepairMarkFile));
   return disk.sync_directory("");
 }

@@ -6,6 +6,9 @@
 //
 // The file MEMBERS has the same form, without floor and cause: whom this node can ask when log and
 // checkpoint do not tell any more. Newer members find it by themselves.
+//
+// The empty file OUTDATED says: a majority holds all that this node has, which leaves its disk no
+// room to catch up. A start begins a repair then, and deletes what it would set aside.
 #pragma once
 
 #include <cstddef>
@@ -39,6 +42,7 @@ struct RepairMark {
 
 inline constexpr const char* kRepairMarkFile = "REPAIR";
 inline constexpr const char* kMembersFile = "MEMBERS";
+inline constexpr const char* kOutdatedFile = "OUTDATED";
 inline constexpr std::size_t kMaxCauseBytes = 1024;
 
 // Durable on return. Requires: the cause is no longer than kMaxCauseBytes.
@@ -47,7 +51,10 @@ inline constexpr std::size_t kMaxCauseBytes = 1024;
 // nullopt: there is none. Errors: kCorruption, kVersionMismatch, kIo.
 [[nodiscard]] Result<std::optional<RepairMark>> read_repair_mark(
     Disk& disk, const char* file = kRepairMarkFile);
-// Durable on return.
+// Keeps room for the file REPAIR: when it is needed, the log may have taken the last byte. Writes
+// each time, so that it also tells whether the disk takes that. Errors: kDiskFull, kIo.
+[[nodiscard]] Status reserve_repair_mark(Disk& disk);
+// With the file OUTDATED. Durable on return.
 [[nodiscard]] Status remove_repair_mark(Disk& disk);
 
 }  // namespace kvcluster::storage

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "base/check.hpp"
@@ -66,6 +67,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   store->directory_ = std::move(*directory);
 
   store->levels_ = options.levels;
+  store->segment_bytes_ = options.wal.segment_bytes;
   if (const auto& identity = store->directory_->identity()) {
     KV_TRY(check_level(options.levels, identity->level, store->directory_->path()));
   }
@@ -78,15 +80,18 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   if (!state) return std::unexpected(std::move(state).error());
   state->told = options.told_members;
   state->members_of = options.members_of;
+  const auto outdated = store->directory_->disk().exists(kOutdatedFile);
+  if (!outdated) return std::unexpected(outdated.error());
+  if (*outdated) state->drop = [&] { return store->delete_checkpoint(options); };
   const Identity& identity = store->identity();
   auto log = start_log(store->directory_->disk(), options.wal,
                        {identity.node, identity.incarnation}, *state);
   if (!log) return std::unexpected(std::move(log).error());
-  if (log->mark || !log->damage.empty()) KV_TRY(store->give_up_checkpoint(options));
-  if (!log->mark) {
-    KV_TRY(discard_set_aside(store->directory_->disk()));
-    if (const auto& meta = store->checkpoints_->meta()) KV_TRY(store->keep_members(*meta));
-  }
+  if (!*outdated && (log->mark || !log->damage.empty())) KV_TRY(store->give_up_checkpoint(options));
+  if (*outdated || !log->mark) KV_TRY(store->drop_set_aside());
+  if (const auto& meta = store->checkpoints_->meta()) KV_TRY(store->keep_members(*meta));
+  const Status reserved = reserve_repair_mark(store->directory_->disk());
+  if (!reserved && reserved.error().code != ErrorCode::kDiskFull) KV_TRY(reserved);
 
   auto table = LayeredTable::open(store->checkpoints_->environment());
   if (!table) return std::unexpected(std::move(table).error());
@@ -129,6 +134,16 @@ Status Store::give_up_checkpoint(const StoreOptions& options) {
   return {};
 }
 
+Status Store::delete_checkpoint(const StoreOptions& options) {
+  checkpoints_.reset();
+  KV_TRY(drop_set_aside());
+  KV_TRY(CheckpointStore::create_in_place(directory_->disk(), options.environment));
+  auto empty = CheckpointStore::open(directory_->disk(), options.environment);
+  if (!empty) return std::unexpected(std::move(empty).error());
+  checkpoints_ = std::move(*empty);
+  return {};
+}
+
 // What was kept before stands where there is no room; it may be older. A restored state still tells
 // of the cluster that the backup was made of.
 Status Store::keep_members(const CheckpointMeta& meta) {
@@ -147,7 +162,24 @@ Status Store::keep_members(const CheckpointMeta& meta) {
 Status Store::end_repair(const CheckpointMeta& meta) {
   KV_TRY(keep_members(meta));
   KV_TRY(remove_repair_mark(directory_->disk()));
-  return discard_set_aside(directory_->disk());
+  return drop_set_aside();
+}
+
+Status Store::drop_set_aside() { return discard_set_aside(directory_->disk()); }
+
+Status Store::drop_outdated(std::uint64_t free_bytes, std::uint64_t log_bytes) {
+  // The newest segment goes only when a new one holds term and vote. As much again is for the rest.
+  const std::uint64_t older_segments = log_bytes - std::min(log_bytes, segment_bytes_);
+  const std::uint64_t room = free_bytes + table_->space().file_bytes + older_segments;
+  if (!wal_->holds_successor() && room < 2 * wal_->smallest_segment_bytes()) {
+    return fail(ErrorCode::kDiskFull, "a new log would not fit");
+  }
+  Disk& disk = directory_->disk();
+  KV_TRY(reserve_repair_mark(disk));
+  const auto made = disk.open(kOutdatedFile, OpenMode::kCreateNew);
+  if (!made) return std::unexpected(made.error());
+  const Status synced = disk.sync_directory("");
+  return synced ? synced : fail(ErrorCode::kIo, synced.error().context);  // the file stands
 }
 
 Status Store::begin_repair(const RepairMark& mark) {

@@ -10,7 +10,7 @@
 //                                open_snapshot(), begin_install(),
 //                                wal().spares().make()
 //   the starting thread          open(), set_cluster()
-//   reactor                      begin_repair(), end_repair()
+//   reactor                      begin_repair(), drop_outdated(), drop_set_aside(), end_repair()
 #pragma once
 
 #include <cstdint>
@@ -70,6 +70,12 @@ class Store {
   // The state is wrong: notes durably what binds this node. The store is then closed and opened
   // again, which gives log and state up.
   [[nodiscard]] Status begin_repair(const RepairMark& mark);
+  // The same for a log and a state that others hold, too, and whose room is needed: they are
+  // deleted instead of set aside. `log_bytes`: of the log's files. Errors: kDiskFull: a new log
+  // would not fit even then, or the disk takes nothing at all; all stays as it is. kIo.
+  [[nodiscard]] Status drop_outdated(std::uint64_t free_bytes, std::uint64_t log_bytes);
+  // During a repair: what it has set aside is held by others, too.
+  [[nodiscard]] Status drop_set_aside();
   // Log and state are whole again, durably. `meta`: of the state as it is now.
   [[nodiscard]] Status end_repair(const CheckpointMeta& meta);
 
@@ -113,7 +119,10 @@ class Store {
   [[nodiscard]] Status keep_members(const CheckpointMeta& meta);
   // A new, empty checkpoint in place of the one that is there.
   [[nodiscard]] Status give_up_checkpoint(const StoreOptions& options);
+  // The same without a copy, and without room of its own.
+  [[nodiscard]] Status delete_checkpoint(const StoreOptions& options);
 
+  std::uint64_t segment_bytes_ = 0;  // of the log
   // In this order: what is used by another is destroyed after it.
   FeatureLevels levels_;
   std::unique_ptr<DataDirectory> directory_;

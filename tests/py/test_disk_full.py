@@ -378,3 +378,40 @@ def test_a_snapshot_that_finds_no_room_is_installed_when_there_is_some(
         ballast.free(lagging)
         go_on(cluster, writer)
     assert "snapshot_installed" in events()
+
+
+@pytest.mark.parametrize("by", ["a snapshot", "entries"])
+def test_a_follower_gives_up_an_outdated_state_that_is_in_its_way(
+    start_small: StartSmall, by: str
+) -> None:
+    """Its disk stays full, and the others have long deleted what it holds."""
+    cluster, ballast = start_small(retained_log_bytes=1 << (26 if by == "entries" else 14))
+    leader = cluster.wait_for_leader()
+    lagging = next(node for node in cluster.ids if node != leader)
+
+    def is_repaired() -> bool:
+        return any(one.name == "repaired" for one in cluster.timeline() if one.node == lagging)
+
+    with cluster.client(timeout=5.0) as client:
+        writer = Writer(client)
+
+        def write(keys: int) -> None:
+            for _ in range(keys):
+                cluster.wait_for(writer.taken, what="writing", timeout=30)
+
+        write(800)
+        cluster.assert_hashes_equal()
+        if by == "a snapshot":
+            cluster.pause(lagging)
+        for _ in range(12):
+            ballast.fill(lagging)  # also what its log has given back since
+            write(100)
+        client.execute("FLUSHALL")
+        writer.acknowledged.clear()
+        if by == "a snapshot":
+            write(600)
+            cluster.resume(lagging)
+        cluster.wait_for(is_repaired, what="a state from the peers", timeout=60)
+        assert cluster.running == cluster.ids
+        cluster.kill(leader)
+        go_on(cluster, writer)

@@ -76,6 +76,21 @@ TEST(DiskSpaceTest, DeletesLeaveTheLastSegmentsRoomToACheckpointThatFindsNone) {
   EXPECT_TRUE(space.spent()) << "a larger file takes more";
 }
 
+TEST(DiskSpaceTest, IsFullWhileEntriesWaitLongForCheckpoints) {
+  DiskSpace space(0);
+  const auto is_full = [&](int second, bool waits, std::uint64_t applied, std::uint64_t committed) {
+    space.applying(Instant{} + std::chrono::seconds(second), waits, Index(applied),
+                   Index(committed));
+    return space.full();
+  };
+  EXPECT_FALSE(is_full(0, false, 1, 50));
+  EXPECT_FALSE(is_full(5, true, 2, 50)) << "it was slow for another reason";
+  EXPECT_FALSE(is_full(6, true, 3, 60));
+  EXPECT_TRUE(is_full(7, true, 4, 70));
+  EXPECT_TRUE(is_full(9, true, 50, 90)) << "it is as far behind as before";
+  EXPECT_FALSE(is_full(10, true, 90, 91));
+}
+
 TEST(DiskSpaceTest, IsScarceBeforeItIsFull) {
   DiskSpace space(1000);
   space.measured({.free_bytes = 2249, .checkpoint_bytes = 500});

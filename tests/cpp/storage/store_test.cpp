@@ -92,6 +92,8 @@ class StoreTest : public ::testing::TestWithParam<Kind> {
 };
 
 INSTANTIATE_TEST_SUITE_P(, StoreTest, kEveryKind, name_of_kind);
+using StoreInMemoryTest = StoreTest;
+INSTANTIATE_TEST_SUITE_P(, StoreInMemoryTest, ::testing::Values(Kind::kMemory), name_of_kind);
 
 TEST_P(StoreTest, AFreshStoreIsEmpty) {
   open();
@@ -296,6 +298,57 @@ TEST_P(StoreTest, AMissingCheckpointIsRepairedFromThePeers) {
   EXPECT_EQ(opened.mark->floor, (raft::EntryId{Term(1), Index(4)}));
   EXPECT_EQ(opened.restored.hard_state, vote(3, 2));
   EXPECT_EQ(opened.restored.repair_floor, opened.mark->floor);
+}
+
+// Whenever the power fails: all is there, or the floor binds; and the vote stays.
+TEST_P(StoreInMemoryTest, WhatIsOutdatedMakesRoomOnADiskWithoutAByteLeft) {
+  options.wal.entry_reserve_bytes = 0;
+  open();
+  write(vote_batch(vote(3, 2)));
+  write_entries(1, 1, 200, 200);
+  opened.store->table().put(kv::Space::kData, "key", Bytes(30'000, 'v'));
+  checkpoint(meta_at(150));
+  for (std::uint64_t operations = 0;; ++operations) {
+    SCOPED_TRACE(operations);
+    opened = {};
+    const auto copy = memory.clone();
+    options.disk = copy.get();
+    open();
+    const std::uint64_t capacity = UINT64_MAX - copy->free_bytes();
+    copy->set_capacity(capacity);
+    copy->fail_from(copy->operations() + operations);
+    const bool noted = opened.store->drop_outdated(0, 0).has_value();
+    opened = {};
+    const bool done = noted && Store::open(options).has_value();
+    const std::uint64_t free = copy->free_bytes();
+    copy->crash(operations);
+    open();
+    ASSERT_FALSE(HasFatalFailure());
+    EXPECT_EQ(opened.damage, "");
+    EXPECT_EQ(opened.restored.hard_state, vote(3, 2));
+    if (noted || opened.mark) {
+      EXPECT_EQ(opened.restored.repair_floor, (raft::EntryId{Term(1), Index(200)}));
+    } else {
+      EXPECT_EQ(opened.restored.entries.size(), 200U);
+      EXPECT_EQ(opened.restored.applied, Index(150));
+    }
+    opened = {};
+    if (!done) continue;
+    EXPECT_GT(free, capacity * 3 / 4) << "nothing stands aside";
+    break;
+  }
+}
+
+TEST_P(StoreTest, WhatIsOutdatedStaysWhereANewLogWouldNotFit) {
+  options.wal.reserve_bytes = 1U << 16U;
+  options.wal.segment_bytes = 1U << 20U;
+  open();
+  write_entries(1, 1, 4);
+  const Status noted = opened.store->drop_outdated(0, 0);
+  ASSERT_FALSE(noted.has_value());
+  EXPECT_EQ(noted.error().code, ErrorCode::kDiskFull);
+  open();
+  EXPECT_EQ(opened.restored.entries.size(), 4U);
 }
 
 TEST_P(StoreTest, WhoJoinedLaterKnowsWhomToAskWhenItsCheckpointIsLost) {
