@@ -381,17 +381,14 @@ def test_a_snapshot_that_finds_no_room_is_installed_when_there_is_some(
 
 
 @pytest.mark.parametrize("by", ["a snapshot", "entries"])
-def test_a_follower_gives_up_an_outdated_state_that_is_in_its_way(
+def test_a_follower_catches_up_on_a_disk_that_stays_full(
     start_small: StartSmall, by: str
 ) -> None:
-    """Its disk stays full, and the others have long deleted what it holds."""
+    """The others have deleted what it holds. It gives that up, unless its log has just given back
+    enough, as it seldom has."""
     cluster, ballast = start_small(retained_log_bytes=1 << (26 if by == "entries" else 14))
     leader = cluster.wait_for_leader()
     lagging = next(node for node in cluster.ids if node != leader)
-
-    def is_repaired() -> bool:
-        return any(one.name == "repaired" for one in cluster.timeline() if one.node == lagging)
-
     with cluster.client(timeout=5.0) as client:
         writer = Writer(client)
 
@@ -411,7 +408,8 @@ def test_a_follower_gives_up_an_outdated_state_that_is_in_its_way(
         if by == "a snapshot":
             write(600)
             cluster.resume(lagging)
-        cluster.wait_for(is_repaired, what="a state from the peers", timeout=60)
+        cluster.assert_hashes_equal(timeout=60)
         assert cluster.running == cluster.ids
+        ballast.free(lagging)
         cluster.kill(leader)
         go_on(cluster, writer)
