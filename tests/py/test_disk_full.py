@@ -381,9 +381,7 @@ def test_a_snapshot_that_finds_no_room_is_installed_when_there_is_some(
 
 
 @pytest.mark.parametrize("by", ["a snapshot", "entries"])
-def test_a_follower_catches_up_on_a_disk_that_stays_full(
-    start_small: StartSmall, by: str
-) -> None:
+def test_a_follower_catches_up_on_a_disk_that_stays_full(start_small: StartSmall, by: str) -> None:
     """The others have deleted what it holds. It gives that up, unless its log has just given back
     enough, as it seldom has."""
     cluster, ballast = start_small(retained_log_bytes=1 << (26 if by == "entries" else 14))
