@@ -86,9 +86,13 @@ void Node::set_checkpoint_room(std::uint64_t free_bytes) {
 }
 
 std::string Node::explain_disk_space() const {
-  return fmt::format("disk full on node {}: {} bytes are free, {} are needed; reads{} go on",
-                     options_.store.node.value(), disk_space_.free_bytes(),
-                     disk_space_.needed_bytes(), disk_space_.spent() ? "" : " and deletes");
+  const std::uint64_t free = disk_space_.free_bytes();
+  const std::uint64_t needed = disk_space_.needed_bytes();
+  const std::string lack =
+      free < needed ? fmt::format("{} are needed", needed) : "too few for what waits to be written";
+  return fmt::format("disk full on node {}: {} bytes are free, {}; reads{} go on",
+                     options_.store.node.value(), free, lack,
+                     disk_space_.spent() ? "" : " and deletes");
 }
 
 void Node::tell_disk_space() {
@@ -123,10 +127,12 @@ Status Node::drop_what_is_outdated() {
   stuck_since_.reset();
   // A repair that has taken nothing yet need not begin anew.
   if (repair_.mark()) KV_TRY(store_->drop_set_aside());
-  if (engine_->replica.core().last_index() == Index{}) return {};
+  if (engine_->replica.core().status().durable_index == Index{}) return {};
   const Status noted =
       store_->drop_outdated(ports_.machine.free_disk_bytes().value_or(0), log_->file_bytes());
   if (!noted) return noted.error().code == ErrorCode::kDiskFull ? Status{} : noted;
+  ports_.log.warn("log and state are deleted: others hold them, and the disk has no room for more",
+                  {{"event", "outdated"}});
   busy_ = true;
   return reopen();
 }
@@ -245,8 +251,7 @@ Status Node::review_repair() {
     told_hopeless_ = true;
     ports_.log.critical(explain_repair(), {{"event", "repair_hopeless"}});
   }
-  const CheckpointCounters& made = engine_->checkpoints.counters();
-  switch (repair_.review(engine_->replica, made.checkpoints + made.snapshots_installed)) {
+  switch (repair_.review(engine_->replica, engine_->checkpoints.counters().checkpoint_index)) {
     case Repair::Step::kNone:
       return {};
     case Repair::Step::kNeedsCheckpoint:

@@ -24,12 +24,6 @@ Result<std::optional<storage::RepairMark>> Repair::begin(const replica::Replica&
   mark.floor = replica.core().status().last_log;
   mark.configuration = replica.core().configuration();
   mark.genesis = Bytes(replica.state().genesis_payload());
-  if (mark_) {
-    // What is being replaced is wrong too; what an earlier mark said still binds.
-    mark.floor = std::max(mark.floor, mark_->floor);
-    mark.configuration = mark_->configuration;
-    mark.genesis = mark_->genesis;
-  }
   auto given = give_up(std::move(mark), *std::exchange(cause_, std::nullopt));
   if (!given) return std::unexpected(std::move(given).error());
   return std::optional(std::move(*given));
@@ -38,8 +32,14 @@ Result<std::optional<storage::RepairMark>> Repair::begin(const replica::Replica&
 Result<storage::RepairMark> Repair::give_up(storage::RepairMark mark, std::string cause) {
   cause.resize(std::min(cause.size(), storage::kMaxCauseBytes));
   mark.cause = std::move(cause);
-  // With a mark there is nothing left to keep.
-  if (!mark_) KV_TRY(storage::check_has_peers(mark.configuration, self_, true, mark.cause));
+  if (mark_) {
+    // What is being replaced is wrong too; what an earlier mark said still binds.
+    mark.floor = std::max(mark.floor, mark_->floor);
+    mark.configuration = mark_->configuration;
+    mark.genesis = mark_->genesis;
+  } else {
+    KV_TRY(storage::check_has_peers(mark.configuration, self_, true, mark.cause));
+  }
   if (++begun_ > kMaxRepairs) {
     return fail(ErrorCode::kCorruption,
                 fmt::format("the state was wrong again after it was replaced ({}): this machine "
@@ -51,7 +51,7 @@ Result<storage::RepairMark> Repair::give_up(storage::RepairMark mark, std::strin
 
 // The mark goes when the new state is in a durable checkpoint and the log holds again all that was
 // acknowledged.
-Repair::Step Repair::review(const replica::Replica& replica, std::uint64_t checkpoints) {
+Repair::Step Repair::review(const replica::Replica& replica, Index checkpoint) {
   if (!mark_ || due()) return Step::kNone;
   if (replica.roots().diverged) {
     want("the state differed from the majority's while it was replaced");
@@ -59,7 +59,7 @@ Repair::Step Repair::review(const replica::Replica& replica, std::uint64_t check
   }
   const raft::CoreStatus core = replica.core().status();
   if (core.leader == kNoNode || !storage::is_regained(mark_->floor, core)) return Step::kNone;
-  return checkpoints == 0 ? Step::kNeedsCheckpoint : Step::kRegained;
+  return checkpoint == Index{} ? Step::kNeedsCheckpoint : Step::kRegained;
 }
 
 void Repair::ended() {

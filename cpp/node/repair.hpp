@@ -46,8 +46,8 @@ class Repair {
     kNeedsCheckpoint,  // the new state is whole, and not in a checkpoint yet
     kRegained,  // from now on a restart finds nothing of the old: remove the mark, then ended()
   };
-  // Now and then. `checkpoints`: made or installed since the storage was opened.
-  [[nodiscard]] Step review(const replica::Replica& replica, std::uint64_t checkpoints);
+  // Now and then. `checkpoint`: where the durable one stands; 0: there is none.
+  [[nodiscard]] Step review(const replica::Replica& replica, Index checkpoint);
   void ended();
 
  private:

@@ -48,6 +48,7 @@ namespace kvcluster::sim {
   X(DamageFound, "damage was found")                                           \
   X(Diverged, "a node's state differed from the majority's")                   \
   X(RepairBegun, "a node gave up its state")                                   \
+  X(RepairWentOn, "a restart kept what a repair had regained")                 \
   X(RepairEnded, "a node's state is the majority's again")                     \
   X(PagedApply, "committed entries were applied in pages")                     \
   X(Forwarded, "a follower passed a command on")                               \

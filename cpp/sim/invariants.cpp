@@ -156,8 +156,9 @@ void Invariants::note_lost(Node& node) {
   if (node.synced.last() >= node.lost.last()) node.lost = std::move(node.synced);
 }
 
-void Invariants::started(std::uint8_t id, const raft::Restored& restored) {
+void Invariants::started(std::uint8_t id, const raft::Restored& restored, bool regaining) {
   Node& node = nodes_[id];
+  const bool gave_up = restored.repair_floor && !regaining;
   TermLog found;
   found.reset(restored.log_base);
   for (const raft::Entry& entry : restored.entries) found.append(entry.term);
@@ -176,9 +177,8 @@ void Invariants::started(std::uint8_t id, const raft::Restored& restored) {
   // An unsynced truncation may have survived the crash, and so may an unsynced reset.
   const Index newest = std::min(node.synced.last().index, node.untouched.prev());
   const auto term = node.synced.term_at(newest);
-  const bool covered =
-      !term || found.covers({*term, newest}) ||
-      (restored.repair_floor && *restored.repair_floor >= raft::EntryId{*term, newest});
+  const bool covered = !term || found.covers({*term, newest}) ||
+                       (gave_up && *restored.repair_floor >= raft::EntryId{*term, newest});
   if (!node.reset_unsynced && !covered) {
     report(Check::kDurableKept, id,
            fmt::format("node {} had synced entry {} of term {} and starts without it: its log ends "
@@ -186,7 +186,7 @@ void Invariants::started(std::uint8_t id, const raft::Restored& restored) {
                        id, newest.value(), term->value(), found.last().index.value()));
   }
   node.held = std::max({node.held, node.synced.last().index, node.made.base().index});
-  if (restored.repair_floor) note_lost(node);
+  if (gave_up) note_lost(node);
   for (Node& other : nodes_) other.known_runs[id] = 0;  // they are yet to hear of it
   node.made = found;
   node.synced = std::move(found);

@@ -99,7 +99,8 @@ class Invariants {
   void set_time(Duration since_beginning) { at_ = since_beginning; }
 
   // A process starts from this. With a repair floor it may lack what was synced, but must know it.
-  void started(std::uint8_t node, const raft::Restored& restored);
+  // `regaining`: it only goes on with a repair, so it lacks nothing that it has synced since.
+  void started(std::uint8_t node, const raft::Restored& restored, bool regaining = false);
   // Its disk was replaced by an empty one, or has lost what was synced of late.
   void emptied(std::uint8_t node);
   void lost_recent(std::uint8_t node);

@@ -186,6 +186,10 @@ class Node final : public PeerHandler,
   void make_node();
   void failed(const Error& error);
   void start_soon();
+  void note_damage() {
+    damaged_ = true;
+    regaining_ = false;
+  }
   void schedule(EventKind kind, std::optional<Duration> delay);
   void schedule_wake();
   void note(std::string_view kind, std::string text);
@@ -263,6 +267,7 @@ class Node final : public PeerHandler,
   bool machine_up_ = true;
   bool given_up_ = false;  // ended by itself, and will not start again
   bool repairing_ = false;
+  bool regaining_ = false;  // nothing new is wrong since its repair began
   bool paused_ = false;
   bool listens_ = false;
   Workers workers_;

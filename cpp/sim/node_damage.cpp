@@ -19,6 +19,7 @@ void Node::wipe() {
   end(End::kPowerCut);
   disk_.wipe();
   formed_ = false;
+  regaining_ = false;
   damaged_ = false;
   lacks_.reset();
   stored_digest_wrong_ = false;
@@ -58,7 +59,7 @@ bool Node::lose_recent() {
 }
 
 void Node::damage_checkpoint(std::uint64_t where) {
-  if (storage::damage_checkpoint(disk_, where)) damaged_ = true;
+  if (storage::damage_checkpoint(disk_, where)) note_damage();
 }
 
 // The sector that was to be written at `from` stands at `to`.
@@ -103,7 +104,7 @@ bool Node::damage_log(FaultKind how, std::uint64_t where) {
   auto names = disk_.list("wal");
   KV_CHECK(names, "a disk can be listed");
   std::erase_if(*names, [](const std::string& name) { return !name.starts_with("segment-"); });
-  damaged_ = true;
+  note_damage();
   const auto size_of = [&](const std::string& name) {
     return name == names->back() ? end.offset : disk_.contents("wal/" + name).size();
   };

@@ -144,6 +144,7 @@ void Node::write(node::LogLevel level, std::string_view sentence,
   }
   if (event == "damaged") {
     world_.coverage.hit(Path::kDamageFound);
+    regaining_ = false;
     if (!damaged_ && !digest_wrong_ && !stored_digest_wrong_) {
       world_.invariants.report(Check::kRecovers, id_,
                                fmt::format("damage was found where there was none: {}", sentence));
@@ -156,6 +157,9 @@ void Node::write(node::LogLevel level, std::string_view sentence,
                              fmt::format("node {} was emptied and takes part again", id_));
   } else if (event == "diverged") {
     world_.invariants.gives_up_state(id_);
+    regaining_ = false;
+  } else if (event == "outdated") {
+    regaining_ = false;
   } else if (event == "checkpoint") {
     stored_digest_wrong_ = digest_wrong_;
   } else if (event == "repair") {
@@ -165,6 +169,7 @@ void Node::write(node::LogLevel level, std::string_view sentence,
     stored_digest_wrong_ = false;
   } else if (event == "repaired") {
     repairing_ = false;
+    regaining_ = false;
     damaged_ = false;
     if (std::exchange(wiped_, false)) world_.coverage.hit(Path::kDiskReplaced);
   }
@@ -179,7 +184,9 @@ void Node::on_begin(const raft::Restored& restored) {
       restored.log_base.index == restored.applied) {
     world_.coverage.hit(Path::kLogResetAtStart);
   }
-  world_.invariants.started(id_, restored);
+  if (regaining_ && !restored.entries.empty()) world_.coverage.hit(Path::kRepairWentOn);
+  world_.invariants.started(id_, restored, regaining_);
+  regaining_ = restored.repair_floor.has_value();
 }
 
 void Node::on_turn(const replica::Replica& replica) {

@@ -124,6 +124,22 @@ Status check_members(const StateFound& state, const WalIdentity& identity, const
                          identity.node, !mark.genesis.empty(), damage);
 }
 
+// The mark that this start goes by. `before`: the one that it has found.
+Result<RepairMark> mark_for(Disk& disk, const WalIdentity& identity,
+                            const std::optional<RepairMark>& before, const LogFound& log,
+                            const StateFound& state, const LogStart& start) {
+  RepairMark mark = before.value_or(RepairMark{});
+  // A state that stands ahead of its log bounds what was acknowledged too. So does what the log
+  // has taken and acknowledged since an earlier mark was written.
+  if (start.gave_up) mark.floor = std::max({mark.floor, log.last(), state.applied});
+  if (!before) fill_in_membership(disk, log, state, mark);
+  take_told_members(state, identity, mark);
+  if (!before) KV_TRY(check_members(state, identity, mark, start.damage));
+  if (state.drop) mark.cause = kOutdatedCause;
+  if (!start.damage.empty()) mark.cause = start.damage.substr(0, kMaxCauseBytes);
+  return mark;
+}
+
 // Nobody was ever promised anything.
 bool is_blank(const LogFound& log, const StateFound& state) {
   return log.last() == raft::EntryId{} && log.hard_state() == raft::HardState{} &&
@@ -149,44 +165,38 @@ Result<LogStart> start_log(Disk& disk, const WalOptions& options, const WalIdent
   auto log = look(disk, options, identity);
   if (!log) return std::unexpected(std::move(log).error());
 
+  const auto regaining = disk.exists(kRegainingFile);
+  if (!regaining) return std::unexpected(regaining.error());
+
   LogStart start;
   if (!state.drop) start.damage = state.damage;  // else its deletion may have been cut short
   if (!log->whole) start.damage += (start.damage.empty() ? "" : "; ") + log->salvage.damage;
-  const bool begun = *before || state.drop;
-  if (start.damage.empty() && !begun) start.damage = gap(state, *log->whole);
-  if (begun || (!start.damage.empty() && !is_blank(*log, state))) {
-    RepairMark mark = before->value_or(RepairMark{});
-    // A state that stands ahead of its log bounds what was acknowledged too. So does what the log
-    // has taken and acknowledged since an earlier mark was written.
-    mark.floor = std::max({mark.floor, log->last(), state.applied});
-    if (!*before) fill_in_membership(disk, *log, state, mark);
-    take_told_members(state, identity, mark);
-    if (!*before) {
-      KV_TRY(check_members(state, identity, mark, start.damage));
-    }
-    if (state.drop) mark.cause = kOutdatedCause;
-    if (!start.damage.empty()) mark.cause = start.damage.substr(0, kMaxCauseBytes);
-    if (*before != mark) KV_TRY(write_repair_mark(disk, mark));
-    start.mark = std::move(mark);
+  const bool condemned = state.drop || (*before && !*regaining);
+  if (start.damage.empty() && !condemned) start.damage = gap(state, *log->whole);
+  start.gave_up = condemned || !start.damage.empty();
+  if (*before || state.drop || (start.gave_up && !is_blank(*log, state))) {
+    auto mark = mark_for(disk, identity, *before, *log, state, start);
+    if (!mark) return std::unexpected(std::move(mark).error());
+    start.mark = std::move(*mark);
   }
+  if (start.gave_up || !start.mark) KV_TRY(end_regaining(disk));
+  if (start.mark != *before) KV_TRY(write_repair_mark(disk, *start.mark));
 
+  const bool anew = start.mark && start.gave_up;
+  if (log->whole && !anew) KV_TRY(reconcile(state, *log->whole));
   raft::HardState& hard_state = start.restored.hard_state;
   hard_state = log->hard_state();
-  if (start.mark) {
-    if (hard_state.current_term < start.mark->floor.term) {
-      hard_state = {start.mark->floor.term, kNoNode, {}};
-    }
-    hard_state.commit_index = {};
+  if (start.mark && hard_state.current_term < start.mark->floor.term) {
+    hard_state = {start.mark->floor.term, kNoNode, {}};
   }
+  if (anew) hard_state.commit_index = {};
   std::uint64_t newest = log->salvage.newest_segment;
   bool renew = !log->whole;
   if (log->whole) {
     start.torn_bytes = log->whole->torn_bytes;
-    if (!start.mark) KV_TRY(reconcile(state, *log->whole));
-    hard_state = start.mark ? hard_state : log->whole->hard_state;
     start.wal = std::move(log->whole->wal);
     newest = start.wal->durable_position().sequence;
-    renew = start.mark && start.wal->last() != raft::EntryId{};
+    renew = anew && start.wal->last() != raft::EntryId{};
   }
   if (state.drop) KV_TRY(state.drop());
   if (state.drop && renew && start.wal) {  // the new log needs the room of the old one
@@ -203,14 +213,14 @@ Result<LogStart> start_log(Disk& disk, const WalOptions& options, const WalIdent
   if (start.mark) {
     start.restored.configuration = start.mark->configuration;
     start.restored.repair_floor = start.mark->floor;
-    return start;
   }
+  if (anew) return start;
   if (log->whole) {
     start.restored.log_base = log->whole->log_base;
     start.restored.entries = std::move(log->whole->entries);
   }
   start.restored.applied = state.applied.index;
-  start.restored.configuration = state.configuration;
+  if (state.applied != raft::EntryId{}) start.restored.configuration = state.configuration;
   // The hint may have come to the disk before the entries that it counts.
   hard_state.commit_index = std::min(hard_state.commit_index, start.wal->last().index);
   return start;

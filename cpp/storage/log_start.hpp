@@ -4,6 +4,7 @@
 //   all is whole                   the log counts, from where the state stands
 //   a REPAIR file is there, or     term, vote and the bound on what was acknowledged stay; log and
 //   log or state are damaged       state begin before the first entry and come from the peers
+//   REGAINING is there, too        the log counts, and so does the bound
 //   damage took term and vote, or  refused, and nothing is touched
 //   the end of the log is gone,
 //   or there is no peer
@@ -47,12 +48,13 @@ struct StateFound {
 
 struct LogStart {
   std::unique_ptr<Wal> wal;
-  // For the core. With a mark: empty but for the hard state, the configuration and the floor.
-  // Without: applied and configuration are as the state has them.
+  // For the core. If `gave_up`: empty but for the hard state, the configuration and the floor.
+  // Otherwise applied and configuration are as the state has them.
   raft::Restored restored;
-  // There: the state must begin empty, and the node serves nothing until it has caught up
-  // (then: remove_repair_mark).
+  // There: the node serves nothing until it has caught up (then: remove_repair_mark).
   std::optional<RepairMark> mark;
+  // The state must begin empty, too (then, with a mark: begin_regaining).
+  bool gave_up = false;
   std::string damage;            // found by this start; empty: none
   std::uint64_t torn_bytes = 0;  // an unacknowledged tail that was cut
 };

@@ -79,23 +79,34 @@ Result<std::optional<RepairMark>> read_repair_mark(Disk& disk, const char* file)
 
 Status reserve_repair_mark(Disk& disk) {
   constexpr std::size_t kBlockBytes = 4096;
-  const std::string name = replacement_of(kRepairMarkFile);
-  const auto held = disk.exists(name);
-  if (!held) return std::unexpected(held.error());
-  auto file = disk.open(name, *held ? OpenMode::kExisting : OpenMode::kCreateNew);
+  auto file = disk.open(replacement_of(kRepairMarkFile), OpenMode::kCreateNew);
   if (!file) return std::unexpected(std::move(file).error());
   return (*file)->write_at(0, Bytes(kBlockBytes, '\0'));
 }
 
-Status remove_repair_mark(Disk& disk) {
+Status begin_regaining(Disk& disk) {
   const auto outdated = disk.exists(kOutdatedFile);
   if (!outdated) return std::unexpected(outdated.error());
-  if (*outdated) {  // first: alone, it would begin another repair
-    KV_TRY(disk.remove(kOutdatedFile));
-    KV_TRY(disk.sync_directory(""));
+  if (*outdated) {
+    KV_TRY(disk.rename(kOutdatedFile, kRegainingFile));
+  } else if (const auto made = disk.open(kRegainingFile, OpenMode::kCreateNew); !made) {
+    return std::unexpected(made.error());
   }
-  KV_TRY(disk.remove(kRepairMarkFile));
   return disk.sync_directory("");
+}
+
+Status end_regaining(Disk& disk) {
+  const auto regaining = disk.exists(kRegainingFile);
+  if (!regaining) return std::unexpected(regaining.error());
+  if (!*regaining) return {};
+  KV_TRY(disk.remove(kRegainingFile));
+  return disk.sync_directory("");
+}
+
+Status remove_repair_mark(Disk& disk) {
+  KV_TRY(disk.remove(kRepairMarkFile));  // first: alone, it would begin the repair anew
+  KV_TRY(disk.sync_directory(""));
+  return end_regaining(disk);
 }
 
 }  // namespace kvcluster::storage

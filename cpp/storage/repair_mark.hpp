@@ -1,5 +1,7 @@
 // The file REPAIR says: what this node's log and checkpoint hold is wrong and is being replaced
-// from its peers. While it is there, only term and vote of the log are used.
+// from its peers. A start that finds it uses only term and vote of the log, and then makes the
+// empty file REGAINING: what log and checkpoint hold from there on came from the peers. The node
+// has acknowledged it, so later starts keep it.
 //
 // The node has acknowledged entries up to `floor`. Until its log holds them again it does not stand
 // for election, and votes only for logs at least as new (raft::Restored::repair_floor).
@@ -8,7 +10,8 @@
 // checkpoint do not tell any more. Newer members find it by themselves.
 //
 // The empty file OUTDATED says: a majority holds all that this node has, which leaves its disk no
-// room to catch up. A start begins a repair then, and deletes what it would set aside.
+// room to catch up. A start begins a repair then, deletes what it would set aside, and renames
+// the file to REGAINING.
 #pragma once
 
 #include <cstddef>
@@ -43,6 +46,7 @@ struct RepairMark {
 inline constexpr const char* kRepairMarkFile = "REPAIR";
 inline constexpr const char* kMembersFile = "MEMBERS";
 inline constexpr const char* kOutdatedFile = "OUTDATED";
+inline constexpr const char* kRegainingFile = "REGAINING";
 inline constexpr std::size_t kMaxCauseBytes = 1024;
 
 // Durable on return. Requires: the cause is no longer than kMaxCauseBytes.
@@ -51,10 +55,15 @@ inline constexpr std::size_t kMaxCauseBytes = 1024;
 // nullopt: there is none. Errors: kCorruption, kVersionMismatch, kIo.
 [[nodiscard]] Result<std::optional<RepairMark>> read_repair_mark(
     Disk& disk, const char* file = kRepairMarkFile);
-// Keeps room for the file REPAIR: when it is needed, the log may have taken the last byte. Writes
-// each time, so that it also tells whether the disk takes that. Errors: kDiskFull, kIo.
+// Keeps room for the file REPAIR: when it is needed, the log may have taken the last byte. Takes
+// it anew as that write will, so that it also tells whether the disk allows that. Errors:
+// kDiskFull, kIo.
 [[nodiscard]] Status reserve_repair_mark(Disk& disk);
-// With the file OUTDATED. Durable on return.
+// Log and state were given up, durably. Durable on return.
+[[nodiscard]] Status begin_regaining(Disk& disk);
+// Before they are given up (again). Durable on return.
+[[nodiscard]] Status end_regaining(Disk& disk);
+// With the file REGAINING. Durable on return.
 [[nodiscard]] Status remove_repair_mark(Disk& disk);
 
 }  // namespace kvcluster::storage

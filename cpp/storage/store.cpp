@@ -87,8 +87,9 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   auto log = start_log(store->directory_->disk(), options.wal,
                        {identity.node, identity.incarnation}, *state);
   if (!log) return std::unexpected(std::move(log).error());
-  if (!*outdated && (log->mark || !log->damage.empty())) KV_TRY(store->give_up_checkpoint(options));
+  if (log->gave_up && !*outdated) KV_TRY(store->give_up_checkpoint(options));
   if (*outdated || !log->mark) KV_TRY(store->drop_set_aside());
+  if (log->gave_up && log->mark) KV_TRY(begin_regaining(store->directory_->disk()));
   if (const auto& meta = store->checkpoints_->meta()) KV_TRY(store->keep_members(*meta));
   const Status reserved = reserve_repair_mark(store->directory_->disk());
   if (!reserved && reserved.error().code != ErrorCode::kDiskFull) KV_TRY(reserved);
@@ -183,6 +184,7 @@ Status Store::drop_outdated(std::uint64_t free_bytes, std::uint64_t log_bytes) {
 }
 
 Status Store::begin_repair(const RepairMark& mark) {
+  KV_TRY(end_regaining(directory_->disk()));
   return write_repair_mark(directory_->disk(), mark);
 }
 

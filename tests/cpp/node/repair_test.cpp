@@ -36,8 +36,8 @@ TEST_F(RepairTest, WhatWasAcknowledgedBindsUntilItIsRegained) {
   EXPECT_EQ(repair.mark()->floor, last);
   EXPECT_EQ(repair.mark()->cause, "a record was damaged");
   // The replica of this test never lost anything: only a checkpoint is missing.
-  EXPECT_EQ(repair.review(cluster.at(2), 0), Step::kNeedsCheckpoint);
-  EXPECT_EQ(repair.review(cluster.at(2), 1), Step::kRegained);
+  EXPECT_EQ(repair.review(cluster.at(2), Index{}), Step::kNeedsCheckpoint);
+  EXPECT_EQ(repair.review(cluster.at(2), Index(1)), Step::kRegained);
   repair.ended();
   EXPECT_FALSE(repair.mark());
   EXPECT_FALSE(repair.due());

@@ -339,6 +339,43 @@ TEST_P(StoreInMemoryTest, WhatIsOutdatedMakesRoomOnADiskWithoutAByteLeft) {
   }
 }
 
+// Two nodes under repair are a majority: what they acknowledge may be nowhere else.
+TEST_P(StoreTest, ARestartKeepsWhatARepairHasRegained) {
+  const raft::EntryId floor{Term(1), Index(200)};
+  for (const bool outdated : {true, false}) {
+    SCOPED_TRACE(outdated);
+    open();
+    if (outdated) write_entries(1, 1, 200, 200);
+    ASSERT_TRUE(outdated ? opened.store->drop_outdated(1U << 20U, 0)
+                         : opened.store->begin_repair(opened.mark.value()));
+    open();
+    EXPECT_TRUE(opened.restored.entries.empty());
+    EXPECT_FALSE(opened.store->table().get(kv::Space::kData, "key").has_value());
+    write_entries(1, 1, 20);
+    opened.store->table().put(kv::Space::kData, "key", "regained");
+    checkpoint(meta_at(15));
+    open();
+    EXPECT_EQ(opened.restored.repair_floor, floor);
+    EXPECT_EQ(opened.restored.entries.size(), 20U);
+    EXPECT_EQ(opened.restored.applied, Index(15));
+    EXPECT_EQ(opened.store->table().get(kv::Space::kData, "key"), "regained");
+  }
+}
+
+TEST_P(StoreTest, DamageToWhatWasRegainedBeginsTheRepairAnew) {
+  open();
+  write_entries(1, 1, 4);
+  ASSERT_TRUE(opened.store->drop_outdated(1U << 20U, 0));
+  open();
+  write_entries(1, 1, 20);
+  opened = {};
+  remove("CURRENT");
+  open();
+  EXPECT_THAT(opened.damage, HasSubstr("CURRENT"));
+  EXPECT_EQ(opened.restored.repair_floor, (raft::EntryId{Term(1), Index(20)}));
+  EXPECT_TRUE(opened.restored.entries.empty());
+}
+
 TEST_P(StoreTest, WhatIsOutdatedStaysWhereANewLogWouldNotFit) {
   options.wal.reserve_bytes = 1U << 16U;
   options.wal.segment_bytes = 1U << 20U;
