@@ -140,6 +140,11 @@ Status Node::drop_what_is_outdated() {
 // --- what is wrong, and when it is given up ---
 
 void Node::on_diverged() {
+  if (const auto& mark = repair_.mark()) {
+    // The next review begins anew. Should the node end before, no start may keep this state.
+    const Status noted = store_->begin_repair(*mark);
+    if (!noted && noted.error().code != ErrorCode::kDiskFull) return fail(noted.error());
+  }
   if (phase_ == Phase::kRepairing) return;
   const kv::Digests digests = engine_->state->digests();
   if (engine_->replica.roots().other_history) {

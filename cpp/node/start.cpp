@@ -65,8 +65,12 @@ Status Node::open() {
   }
   KV_TRY(begin(std::move(restored), opened->state_machine_meta));
   // Without its genesis the node knows of its members only what it was told. Once members were
-  // added or removed, what it was told is out of date.
-  const std::vector<raft::Member>& members = engine_->replica.core().configuration().members;
+  // added or removed, what it was told is out of date. What a repair has regained may be older than
+  // its mark.
+  const auto& mark = repair_.mark();
+  const std::vector<raft::Member>& members = mark && !mark->configuration.members.empty()
+                                                 ? mark->configuration.members
+                                                 : engine_->replica.core().configuration().members;
   const raft::Configuration* const first = ports_.peers.first_members();
   if (first != nullptr && !ports_.peers.joins() &&
       std::ranges::equal(first->members, members, {}, &raft::Member::id, &raft::Member::id)) {

@@ -157,7 +157,6 @@ void Node::write(node::LogLevel level, std::string_view sentence,
                              fmt::format("node {} was emptied and takes part again", id_));
   } else if (event == "diverged") {
     world_.invariants.gives_up_state(id_);
-    regaining_ = false;
   } else if (event == "outdated") {
     regaining_ = false;
   } else if (event == "checkpoint") {
