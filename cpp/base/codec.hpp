@@ -26,20 +26,15 @@ class Encoder {
     std::memcpy(raw, &value, sizeof(T));
     out_.append(raw, sizeof(T));
   }
-  void u8(std::uint8_t value) { fixed(value); }
+  void u8(std::uint8_t value) { out_.push_back(static_cast<char>(value)); }
   void u16(std::uint16_t value) { fixed(value); }
   void u32(std::uint32_t value) { fixed(value); }
   void u64(std::uint64_t value) { fixed(value); }
   void boolean(bool value) { u8(value ? 1 : 0); }
   // LEB128, at most 10 bytes.
   void varint(std::uint64_t value) {
-    char raw[10];
-    std::size_t size = 0;
-    for (; value >= 0x80; value >>= 7U) {
-      raw[size++] = static_cast<char>(static_cast<std::uint8_t>(value) | 0x80U);
-    }
-    raw[size++] = static_cast<char>(value);
-    out_.append(raw, size);
+    for (; value >= 0x80; value >>= 7U) u8(static_cast<std::uint8_t>(value | 0x80U));
+    u8(static_cast<std::uint8_t>(value));
   }
   // Without a length.
   void raw(BytesView bytes) { out_.append(bytes); }
@@ -78,6 +73,7 @@ class Decoder {
     return ok_ && value == 1;
   }
   std::uint64_t varint() {
+    if (remaining() > 0 && static_cast<std::uint8_t>(in_[at_]) < 0x80) return u8();  // most are
     std::uint64_t value = 0;
     for (unsigned shift = 0; shift < 64; shift += 7) {
       const std::uint8_t byte = u8();

@@ -15,8 +15,9 @@ constexpr char lower(char byte) {
 
 std::uint32_t hash_of(BytesView name) {
   std::uint32_t hash = 2166136261U;  // FNV-1a
+  constexpr unsigned kCaseBit = 'a' - 'A';
   for (const char byte : name) {
-    hash = (hash ^ static_cast<std::uint8_t>(lower(byte))) * 16777619U;
+    hash = (hash ^ (static_cast<std::uint8_t>(byte) | kCaseBit)) * 16777619U;
   }
   return hash;
 }
