@@ -17,7 +17,7 @@ option(KVCLUSTER_BUILD_TESTS "Define the C++ test targets (built by the target `
 option(KVCLUSTER_BUILD_PYTHON "Build the Python extension module" OFF)
 option(KVCLUSTER_STATIC_LIBRARIES "Link nothing that a bare system lacks (for the wheel)" OFF)
 option(KVCLUSTER_WHOLE_PROGRAM
-       "Optimize kvstore as a whole, for packages and benchmarks: links half a minute longer" OFF)
+       "Optimize kvstore as a whole, for packages and benchmarks: takes longer to build" OFF)
 option(KVCLUSTER_COVERAGE "Instrument for gcov" OFF)
 option(KVCLUSTER_FUZZ "Instrument for libFuzzer (clang only)" OFF)
 set(KVCLUSTER_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")

@@ -39,6 +39,12 @@ set(KVCLUSTER_LAYER_OPTIONS "")
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT KVCLUSTER_SANITIZE AND NOT KVCLUSTER_COVERAGE)
   set(KVCLUSTER_LAYER_OPTIONS "$<$<CONFIG:Release>:-flto=auto;-ffat-lto-objects>")
   add_link_options("$<IF:$<BOOL:$<TARGET_PROPERTY:KVCLUSTER_WHOLE_PROGRAM>>,-flto=auto,-fno-lto>")
+  if(KVCLUSTER_WHOLE_PROGRAM)
+    # In a program of this size GCC's usual budget ends before it has inlined even a comparison of
+    # views. With this one a write takes 8 % fewer instructions. The linker cannot be told instead.
+    list(APPEND KVCLUSTER_LAYER_OPTIONS
+         --param=inline-unit-growth=150 --param=max-inline-insns-auto=40)
+  endif()
 endif()
 
 if(KVCLUSTER_SANITIZE)
