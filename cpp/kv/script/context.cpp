@@ -38,6 +38,7 @@ void push_first_key(lua_State* lua) {
 }
 
 void append(lua_State* lua, BytesView part, Bytes& out) {
+  surcharge(lua, 2);
   spend_on_bytes(lua, part.size());
   if (out.size() + part.size() > Arena::kBytes) luaL_error(lua, "not enough memory");
   // A node without memory ends: with an error of Lua's it would go on, and differ from the others.
@@ -79,6 +80,7 @@ int call_counted(lua_State* lua) {
   const int results = call_wrapped(lua);
   ScriptWork& work = ScriptContext::of(lua).work;
   work.saw_values(static_cast<std::size_t>(results));
+  work.surcharge(static_cast<std::uint64_t>(results));
   spend_from_level_four(lua, static_cast<std::uint64_t>(results) / 2);
   for (int i = 1; i <= results; ++i) {
     if (lua_type(lua, -i) != LUA_TSTRING) continue;

@@ -71,6 +71,11 @@ inline void spend_from_level_four(lua_State* lua, std::uint64_t steps) {
   if (ScriptContext::of(lua).level >= kFunctionsLevel) spend(lua, steps);
 }
 
+// For work that counts more from kSurchargeLevel on. The next spend() ends the script, if need be.
+inline void surcharge(lua_State* lua, std::uint64_t steps) {
+  ScriptContext::of(lua).work.surcharge(steps);
+}
+
 // The argument at this place, a string or a number. Errors: as luaL_checklstring.
 [[nodiscard]] BytesView check_string(lua_State* lua, int argument);
 // What is on the stack; a number there becomes a string.

@@ -30,6 +30,8 @@ constexpr int kHookInterval = ScriptWork::kInstructionsAtATime;
 constexpr std::size_t kMostLoadedBytes = std::size_t{16} << 20U;
 // To compile takes some twenty nanoseconds a byte.
 constexpr std::uint64_t kStepsOfAByte = 2;
+// Of memory: to fill it, and to collect it later.
+constexpr std::uint64_t kStepsOfABlock = 6;
 // Of the image of a library. The first is low to bound the memory that all of them take.
 constexpr std::size_t kBytesSavedInAStep = 8;
 constexpr std::size_t kBytesRestoredInAStep = 128;
@@ -64,6 +66,7 @@ void* allocate(void* user, void* block, std::size_t old_bytes, std::size_t bytes
   void* const fresh = context.arena.reallocate(block, old_bytes, bytes);
   // What is used up is told by the next instructions: nothing can be raised here.
   static_cast<void>(context.work.spend(bytes / (2 * ScriptWork::kBytesOfAStep)));
+  if (bytes > 0) context.work.surcharge(kStepsOfABlock);
   if (bytes > 0 && fresh == nullptr) context.work.end();
   if (!context.makes_string) context.work.saw_block(bytes);
   const bool is_joined = block != nullptr && block == context.joined;
@@ -328,7 +331,7 @@ Status Interpreter::prepare(const ScriptCall& call) {
       steps = steps_to_compile(call.program);
     }
   }
-  context_->work.restart(call.most_steps);
+  context_->work.restart(call.most_steps, call.level >= kSurchargeLevel);
   static_cast<void>(context_->work.spend(steps));  // run() sees whether any are left
   return {};
 }

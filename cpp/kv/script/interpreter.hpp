@@ -26,6 +26,9 @@ struct ScriptContext;
 
 // Brought functions, read-only globals and more commands to scripts, and counts more of their work.
 inline constexpr FeatureLevel kFunctionsLevel = 4;
+// Counts calls, new objects and some functions higher while a script runs. To compile one, and to
+// load a library, counts as before: a node does that again after each start.
+inline constexpr FeatureLevel kSurchargeLevel = 6;
 
 // What a script can ask for.
 class ScriptHost {
@@ -53,6 +56,7 @@ struct ScriptCall {
   std::span<const BytesView> arguments;
   std::uint64_t seed = 0;  // of its random numbers
   std::uint64_t most_steps = 0;
+  FeatureLevel level = kFirstLevel;  // of the cluster
 };
 
 struct ScriptResult {

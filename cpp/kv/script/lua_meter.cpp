@@ -39,6 +39,10 @@ void count(std::uint64_t steps) {
   if (metered != nullptr) static_cast<void>(metered->spend(steps));
 }
 
+void surcharge(std::uint64_t steps) {
+  if (metered != nullptr) metered->surcharge(steps);
+}
+
 // Only where Lua may lack memory, too.
 void count_or_stop(Thread* thread, std::uint64_t steps) {
   if (metered != nullptr && !metered->spend(steps)) raise(thread, LUA_ERRMEM);
@@ -203,6 +207,7 @@ KV_IN_PLACE_OF("_Z11luaH_getnumP5Tablei", const Value*, get_number, Table* table
 KV_IN_PLACE_OF("_Z11luaH_getstrP5TableP7TString", const Value*, get_name, Table* table,
                const String* key) {
   count(1 + steps_to_find(*table, Value::of(key)));
+  surcharge(1);
   return real_get_name(table, key);
 }
 
@@ -235,7 +240,9 @@ KV_IN_PLACE_OF("_Z13luaM_realloc_P9lua_StatePvmm", void*, reallocate, Thread* th
 // For `{...}` and `{f()}`, whose values are then copied there.
 KV_IN_PLACE_OF("_Z16luaH_resizearrayP9lua_StateP5Tablei", void, resize_array, Thread* thread,
                Table* table, int slots) {
-  count(static_cast<std::uint64_t>(std::max(slots, 0)) / 2);
+  const auto values = static_cast<std::uint64_t>(std::max(slots, 0));
+  count(values / 2);
+  surcharge(2 * values);
   real_resize_array(thread, table, slots);
 }
 
@@ -244,6 +251,7 @@ KV_IN_PLACE_OF("_Z9luaH_nextP9lua_StateP5TableP10lua_TValue", int, next, Thread*
                Table* table, Value* key) {
   if (metered == nullptr) return real_next(thread, table, key);
   count(2 * steps_to_find(*table, *key));
+  surcharge(7);
   const std::size_t from = passed_at(*table, *key);
   const int found = real_next(thread, table, key);
   if (found != 0) count(steps_to_find(*table, *key));
@@ -286,7 +294,9 @@ KV_IN_PLACE_OF("_Z12luaS_newlstrP9lua_StatePKcm", const String*, intern, Thread*
     ++links;
     if (at != made && at->length == size) count(steps_to_compare(at->text(), made->text()));
   }
-  count(kStepsOfAString + links / kLinksOfAStep + steps_to_have_printed(made->text()));
+  const std::uint64_t printed = steps_to_have_printed(made->text());
+  count(kStepsOfAString + links / kLinksOfAStep + printed);
+  if (printed > 0) surcharge(20);
   return made;
 }
 
@@ -316,6 +326,7 @@ KV_IN_PLACE_OF("_Z10luaO_str2dPKcPd", int, parse_number, const char* text, doubl
   const BytesView all = text;
   const bool has_exponent = all.find_first_of("eEpP") != BytesView::npos;
   count(2 + all.size() / kDigitsOfAStep + (has_exponent ? kStepsOfAnExponent : 0));
+  surcharge(5);
   return real_parse_number(text, number);
 }
 
@@ -343,8 +354,9 @@ KV_IN_PLACE_OF("pow", double, power, double base, double exponent) {
 
 KV_IN_PLACE_OF("_Z12luaD_precallP9lua_StateP10lua_TValuei", int, call, Thread* thread,
                Value* function, int results) {
-  return counted_call(thread, steps_to_pass(*thread, function),
-                      [&] { return real_call(thread, function, results); });
+  const std::uint64_t steps = steps_to_pass(*thread, function);
+  surcharge(5 + steps);
+  return counted_call(thread, steps, [&] { return real_call(thread, function, results); });
 }
 
 KV_IN_PLACE_OF("_Z12luaD_poscallP9lua_StateP10lua_TValue", int, return_from, Thread* thread,
@@ -356,6 +368,7 @@ KV_IN_PLACE_OF("_Z12luaD_poscallP9lua_StateP10lua_TValue", int, return_from, Thr
 // From C, or for a metamethod.
 KV_IN_PLACE_OF("_Z9luaD_callP9lua_StateP10lua_TValuei", void, call_nested, Thread* thread,
                Value* function, int results) {
+  surcharge(2);
   counted_call(thread, 1, [&] {
     real_call_nested(thread, function, results);
     return 0;
@@ -375,7 +388,7 @@ KV_IN_PLACE_OF("__cxa_throw", void, unwind, void* error, void* type, void (*dest
 }
 
 // It walks back through so many calls.
-KV_IN_PLACE_OF("lua_getstack", int, find_caller, Thread* thread, int level, void* found) {
+KV_IN_PLACE_OF("lua_getstack", int, find_caller, lua_State* thread, int level, lua_Debug* found) {
   count(static_cast<std::uint64_t>(std::clamp(level, 0, LUAI_MAXCALLS)) / kLinksOfAStep);
   return real_find_caller(thread, level, found);
 }

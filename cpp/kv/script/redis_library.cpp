@@ -28,6 +28,7 @@ std::optional<Reply> take_words(lua_State* lua, CallWords& words) {
   }
   for (int i = 1; i <= count; ++i) {
     if (lua_type(lua, i) == LUA_TNUMBER) {
+      surcharge(lua, 30);
       std::array<char, 40> digits{};
       const int size = std::snprintf(digits.data(), digits.size(), "%.17g", lua_tonumber(lua, i));
       push_string(lua, {digits.data(), static_cast<std::size_t>(size)});
@@ -92,6 +93,7 @@ int status_reply(lua_State* lua) {
 int sha1_hex_of(lua_State* lua) {
   if (lua_gettop(lua) != 1) return luaL_error(lua, "wrong number of arguments");
   const BytesView text = check_string(lua, 1);
+  surcharge(lua, 40);
   spend_on_bytes(lua, 8 * text.size());
   push_string(lua, sha1_hex(text));
   return 1;

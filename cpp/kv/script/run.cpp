@@ -239,7 +239,8 @@ Reply run_program(const Reading& reading, const Writing* writing, const ScriptRe
                         .keys = asked.keys,
                         .arguments = asked.arguments,
                         .seed = reading.index.value(),
-                        .most_steps = steps_left(reading.budget)};
+                        .most_steps = steps_left(reading.budget),
+                        .level = asked.asker.level};
   if (writing != nullptr) writing->keyspace.begin_undoable();
   ScriptResult result = reading.scripts.interpreter(asked.asker.level).run(call, host);
   spend_steps(reading.budget, result.steps);

@@ -206,8 +206,18 @@ int count_format(lua_State* lua) {
   return call_counted(lua);
 }
 
-constexpr const char* kCountedStringFunctions[] = {"byte",    "char", "format", "lower",
-                                                   "reverse", "sub",  "upper"};
+// For those that make their result one byte at a time.
+int count_each_byte(lua_State* lua) {
+  constexpr std::size_t kMadeInAStep = 4;
+  if (lua_type(lua, 1) == LUA_TSTRING) surcharge(lua, lua_objlen(lua, 1) / kMadeInAStep);
+  return call_counted(lua);
+}
+
+constexpr LuaFunction kCountedStringFunctions[] = {
+    {"byte", call_counted},     {"char", call_counted},       {"format", count_format},
+    {"lower", count_each_byte}, {"reverse", count_each_byte}, {"sub", call_counted},
+    {"upper", count_each_byte},
+};
 
 constexpr LuaFunction kStringFunctions[] = {
     {"find", search<true>},    {"gfind", all_matches},   {"gmatch", all_matches},
@@ -220,9 +230,8 @@ void open_string_library(lua_State* lua) {
   lua_pushcfunction(lua, luaopen_string);
   lua_call(lua, 0, 0);
   lua_getglobal(lua, "string");
-  for (const char* const name : kCountedStringFunctions) {
-    const bool formats = ScriptContext::of(lua).is_metered() && BytesView(name) == "format";
-    wrap_function(lua, name, formats ? count_format : call_counted);
+  for (const auto& [name, counted] : kCountedStringFunctions) {
+    wrap_function(lua, name, ScriptContext::of(lua).is_metered() ? counted : call_counted);
   }
   if (ScriptContext::of(lua).level < kFunctionsLevel) {
     set_functions(lua, {{{"dump", nullptr}}});

@@ -25,9 +25,10 @@ class ScriptWork {
   explicit ScriptWork(std::uint64_t most_steps = kMostSteps) : left_(most_steps) {}
 
   // Counts from zero again, but remembers the strings and tables that it saw.
-  void restart(std::uint64_t most_steps) {
+  void restart(std::uint64_t most_steps, bool has_surcharges = false) {
     left_ = most_steps;
     spent_ = 0;
+    has_surcharges_ = has_surcharges;
   }
 
   // False: all was spent, or is now. It stays so.
@@ -40,6 +41,10 @@ class ScriptWork {
     if (steps > left_ % kStepsUntold) LongWork::goes_on();
     left_ -= steps;
     return true;
+  }
+  // Spends what some work was found to take beyond its count; nothing below kSurchargeLevel.
+  void surcharge(std::uint64_t steps) {
+    if (has_surcharges_) static_cast<void>(spend(steps));
   }
   // The memory was used up.
   void end() { left_ = 0; }
@@ -123,6 +128,7 @@ class ScriptWork {
 
   std::uint64_t left_;
   std::uint64_t spent_ = 0;
+  bool has_surcharges_ = false;
   std::size_t longest_ = 0;
   std::size_t second_longest_ = 0;  // to join or compare strings takes two of them
   std::size_t most_values_ = 0;     // of a call

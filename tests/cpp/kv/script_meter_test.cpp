@@ -7,6 +7,7 @@
 
 #include "kv/machine_fixture.hpp"
 #include "kv/operation.hpp"
+#include "kv/script/interpreter.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -40,7 +41,11 @@ std::string colliding_constants(std::size_t count) {
 class ScriptMeter : public testing::Test {
  protected:
   // In time of the processor, which a busy machine does not stretch; with room for sanitizers.
-  void TearDown() override { EXPECT_LT(std::clock() - began_, 3 * CLOCKS_PER_SEC); }
+  void TearDown() override { restart_clock(); }
+  void restart_clock() {
+    EXPECT_LT(std::clock() - began_, 3 * CLOCKS_PER_SEC);
+    began_ = std::clock();
+  }
 
   void expect_cut_off(const std::string& script) {
     const std::string reply = machine.run({"EVAL", script, "0"});
@@ -287,6 +292,44 @@ TEST_F(ScriptMeter, CountsTheSameWhetherAScriptWasCompiledBeforeOrNot) {
   const std::string replies = machine.run_transaction(runs);
   EXPECT_TRUE(replies.starts_with("[1 2 ") && replies.contains("too long")) << replies;
   EXPECT_EQ(started.run_transaction(runs), replies);
+}
+
+// Each takes several times as long as a script may. In a cluster that is not upgraded yet they must
+// still run to their ends, as they do on the nodes with the older program.
+TEST_F(ScriptMeter, CountsSlowFunctionsHigherFromLevelSixOn) {
+  const std::string before =
+      "local t, s = {}, ('x'):rep(8000) for i = 1, 1000 do t[i] = i end for i = 1, ";
+  for (const char* const loop : {
+           "1000 do for _ in pairs(t) do end end",
+           "8000 do s:upper() end",
+           "2000 do local copy = {unpack(t)} end",
+           "400000 do tonumber('1.5') end",
+           "400000 do setmetatable({}, {}) end",
+           "800 do cmsgpack.pack(t) end",
+       }) {
+    SCOPED_TRACE(loop);
+    machine.level = kSurchargeLevel - 1;
+    EXPECT_EQ(machine.run({"EVAL", before + loop + " return 1", "0"}), "1");
+    machine.level = kSurchargeLevel;
+    expect_cut_off(before + loop);
+    restart_clock();
+  }
+}
+
+// Else a library of an older level might be too slow to load for a node that has just started.
+TEST_F(ScriptMeter, LoadsALibraryAsBeforeLevelSix) {
+  machine.level = kSurchargeLevel - 1;
+  ASSERT_EQ(machine.run({"FUNCTION", "LOAD",
+                         "#!lua name=slow\n for i = 1, 600000 do local t = {} end "
+                         "redis.register_function('one', function() return 1 end)"}),
+            "\"slow\"");
+  Bytes meta;
+  machine.state.encode_meta(meta);
+  Machine started;
+  started.table = machine.table;
+  ASSERT_TRUE(started.state.restore(meta));
+  EXPECT_EQ(started.run({"FCALL", "one", "0"}), "1");
+  expect_cut_off("for i = 1, 600000 do local t = {} end");
 }
 
 TEST_F(ScriptMeter, LetsLargeOrdinaryScriptsRun) {
