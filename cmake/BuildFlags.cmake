@@ -43,7 +43,9 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT KVCLUSTER_SANITIZE AND NOT KVCLU
     # In a program of this size GCC's usual budget ends before it has inlined even a comparison of
     # views. With this one a write takes 8 % fewer instructions. The linker cannot be told instead.
     list(APPEND KVCLUSTER_LAYER_OPTIONS
-         --param=inline-unit-growth=150 --param=max-inline-insns-auto=40)
+         "$<$<CONFIG:Release>:--param=inline-unit-growth=150;--param=max-inline-insns-auto=40>")
+    # GCC 12 then warns of moved strings as if a long one stood in the buffer for short ones.
+    add_link_options(-Wno-stringop-overflow -Wno-stringop-overread)
   endif()
 endif()
 
