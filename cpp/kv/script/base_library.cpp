@@ -125,6 +125,7 @@ int join_strings(lua_State* lua) {
   const lua_Integer last = luaL_optinteger(lua, 4, static_cast<lua_Integer>(lua_objlen(lua, 1)));
   Bytes joined;
   for (lua_Integer i = first; i <= last; ++i) {
+    surcharge(lua, 3);
     lua_rawgeti(lua, 1, static_cast<int>(i));
     if (lua_isstring(lua, -1) == 0) {
       luaL_error(lua, "invalid value (%s) at index %d in table for 'concat'",

@@ -38,7 +38,6 @@ void push_first_key(lua_State* lua) {
 }
 
 void append(lua_State* lua, BytesView part, Bytes& out) {
-  surcharge(lua, 2);
   spend_on_bytes(lua, part.size());
   if (out.size() + part.size() > Arena::kBytes) luaL_error(lua, "not enough memory");
   // A node without memory ends: with an error of Lua's it would go on, and differ from the others.

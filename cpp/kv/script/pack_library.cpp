@@ -78,6 +78,7 @@ void append_number(lua_State* lua, double number, Bytes& out) {
 }
 
 void append_packed(lua_State* lua, int index, int depth, Bytes& out) {
+  surcharge(lua, 2);
   const int type = lua_type(lua, index);
   if (type == LUA_TSTRING) {
     const BytesView text = string_at(lua, index);

@@ -111,6 +111,7 @@ void append_text(lua_State* lua, const Pattern& pattern, std::size_t start, std:
 // function.
 void append_replacement(lua_State* lua, const Pattern& pattern, std::size_t start, std::size_t end,
                         Bytes& out) {
+  surcharge(lua, 4);
   const int type = lua_type(lua, 3);
   if (type == LUA_TNUMBER || type == LUA_TSTRING) {
     return append_text(lua, pattern, start, end, out);

@@ -320,7 +320,7 @@ TEST_F(ScriptMeter, CountsSlowFunctionsHigherFromLevelSixOn) {
 TEST_F(ScriptMeter, LoadsALibraryAsBeforeLevelSix) {
   machine.level = kSurchargeLevel - 1;
   ASSERT_EQ(machine.run({"FUNCTION", "LOAD",
-                         "#!lua name=slow\n for i = 1, 600000 do local t = {} end "
+                         "#!lua name=slow\n for i = 1, 900000 do local t = {} end "
                          "redis.register_function('one', function() return 1 end)"}),
             "\"slow\"");
   Bytes meta;
@@ -329,7 +329,8 @@ TEST_F(ScriptMeter, LoadsALibraryAsBeforeLevelSix) {
   started.table = machine.table;
   ASSERT_TRUE(started.state.restore(meta));
   EXPECT_EQ(started.run({"FCALL", "one", "0"}), "1");
-  expect_cut_off("for i = 1, 600000 do local t = {} end");
+  machine.level = kSurchargeLevel;
+  expect_cut_off("for i = 1, 900000 do local t = {} end");
 }
 
 TEST_F(ScriptMeter, LetsLargeOrdinaryScriptsRun) {
@@ -341,6 +342,13 @@ TEST_F(ScriptMeter, LetsLargeOrdinaryScriptsRun) {
       return #names)lua",
                          "0"}),
             "20000");
+  EXPECT_EQ(machine.run({"EVAL", "return #('xy'):rep(2e6):upper()", "0"}), "4000000");
+  EXPECT_EQ(machine.run({"EVAL", R"lua(
+      local jobs = {}
+      for i = 1, 10000 do jobs[i] = {id = i, name = 'job:' .. i} end
+      return #cjson.decode(cjson.encode(jobs)))lua",
+                         "0"}),
+            "10000");
 }
 
 }  // namespace
