@@ -45,6 +45,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT KVCLUSTER_SANITIZE AND NOT KVCLU
     list(APPEND KVCLUSTER_LAYER_OPTIONS
          "$<$<CONFIG:Release>:--param=inline-unit-growth=150;--param=max-inline-insns-auto=40>")
     # GCC 12 then warns of moved strings as if a long one stood in the buffer for short ones.
+    add_compile_options(-Wno-stringop-overflow -Wno-stringop-overread)
     add_link_options(-Wno-stringop-overflow -Wno-stringop-overread)
   endif()
 endif()
