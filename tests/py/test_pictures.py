@@ -202,8 +202,9 @@ def test_a_failover_can_be_sampled_and_drawn(cluster: LocalCluster) -> None:
             lambda: any(
                 sample.status is not None and sample.status.commit_index >= index
                 for sample in list(sampler.samples)
+                if sample.node == successor
             ),
-            what="a sample of the last commit",
+            what="the successor's sample of the last commit",
             timeout=20,
         )
         cluster.wait_for(
