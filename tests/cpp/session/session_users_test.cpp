@@ -6,83 +6,11 @@
 #include <array>
 
 #include "kv/command_table.hpp"
-#include "kv/map_table.hpp"
 #include "session/command_docs.hpp"
-#include "session/session_fixture.hpp"
+#include "session/session_users_fixture.hpp"
 
 namespace kvcluster::session {
 namespace {
-
-bool has_part(BytesView text, BytesView part) { return text.find(part) != BytesView::npos; }
-
-// In front of a state of its own, to which the session's requests go when they are asked for.
-class SessionUsers : public SessionTest {
- protected:
-  SessionUsers() {
-    view.machine = &state;
-    view.ring = &ring;
-    state.observe(&ring);
-    state.apply_genesis({.index = Index(1), .term = Term(1)}, {}, "");
-  }
-
-  kv::Reply run(BytesView encoded, bool is_write) {
-    if (!is_write) return state.read(encoded);
-    Bytes payload;
-    kv::StateMachine::encode_entry(0, encoded, payload);
-    return state.apply({.index = state.applied().next(), .term = Term(1)}, payload);
-  }
-  // As an administrator does on another node.
-  void set_user(BytesView name, const std::vector<Bytes>& rules) {
-    Bytes encoded;
-    kv::encode_change_user(name, rules, encoded);
-    EXPECT_EQ(run(encoded, true), kv::Reply::ok());
-    news();
-  }
-  void delete_user(BytesView name) {
-    Bytes encoded;
-    kv::encode_remove_users(std::vector<BytesView>{name}, encoded);
-    EXPECT_EQ(run(encoded, true), kv::Reply::integer(1));
-    news();
-  }
-  // What the server does when entries were applied.
-  void news() {
-    if (!whose_users_changed(context()).empty()) session().users_changed();
-  }
-  // The reply, once the log or the state has answered.
-  Bytes told(const Words& words) {
-    Bytes all = ask(words);
-    for (auto waiting = requests(); !waiting.empty(); waiting = requests()) {
-      for (const auto& [id, mode, min_index, encoded] : waiting) {
-        reply(id, run(encoded, mode == Mode::kWrite));
-      }
-      resume();
-      all += received();
-    }
-    return all;
-  }
-  // Whether the command gets as far as the log or the state; which say nothing.
-  bool may(const Words& words) {
-    send(words);
-    const auto asked = requests();
-    for (const Request& request : asked) reply(request.id, kv::Reply::nil());
-    EXPECT_NE(asked.empty(), !received().starts_with("-NOPERM ")) << words[0];
-    return !asked.empty();
-  }
-  // The connection becomes this user's.
-  void become(const std::vector<Bytes>& rules) {
-    set_user("bob", {"reset", "on", "nopass"});
-    set_user("bob", rules);
-    ASSERT_EQ(told({"AUTH", "bob", ""}), "+OK\r\n");
-  }
-
-  kv::MapTable table;
-  kv::StateMachine state{table};
-  replica::ChangeRing ring{1U << 20U};
-};
-
-constexpr const char* kNoCommand = "-NOPERM this user has no permissions to run the '";
-constexpr const char* kNoKey =
-    "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n";
 
 // The shortest form of any command, with the key "1" wherever it has one.
 std::vector<BytesView> example_of(const kv::Command& command) {
@@ -382,82 +310,6 @@ TEST_F(SessionUsers, WhoeverIsLockedOutCanUnlockANode) {
   EXPECT_EQ(told({"ACL", "SETUSER", "default", "reset", "on", "+@all", "~*"}), "+OK\r\n");
 }
 
-// The user was made through another node, and this one has not applied that yet.
-TEST_F(SessionUsers, AFollowerAsksHowFarTheClusterIsBeforeItRefusesAPassword) {
-  view.lead(2);
-  send({"AUTH", "bob", "x"});
-  send({"PING"});
-  const Request asked = only_request();
-  EXPECT_EQ(asked.mode, Mode::kRead);
-  reply(asked.id, kv::Reply::integer(2));
-  const Request own = only_request();
-  EXPECT_EQ(own.mode, Mode::kLocalRead);
-  EXPECT_EQ(own.min_index, Index(2));
-  EXPECT_EQ(received(), "");
-  set_user("bob", {"on", "nopass", "+ping"});
-  reply(own.id, kv::Reply::integer(2));
-  resume();
-  EXPECT_EQ(received(), "+OK\r\n+PONG\r\n");
-  send({"AUTH", "bob2", "x"});
-  fail(only_request().id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-WRONGPASS ")) << "as far as this node knows";
-}
-
-// After a start the state may be from a time before the users.
-TEST_F(SessionUsers, AskTheClusterNothingBeforeItsUsersAreKnown) {
-  context().access.doubt();
-  view.lead(0);
-  EXPECT_EQ(ask({"RESET"}), "+RESET\r\n") << "as a connection begins";
-  EXPECT_EQ(ask({"PING"}), "+PONG\r\n");
-  send({"GET", "k"});
-  const Request first = only_request();
-  fail(first.id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
-  EXPECT_TRUE(requests().empty());
-  view.lead(1);
-  send({"GET", "k"});
-  const Request second = only_request();
-  reply(second.id, kv::Reply::integer(1));
-  resume();
-  const Request get = only_request();
-  EXPECT_EQ(kv::peek_key(get.encoded), "k");
-  reply(get.id, kv::Reply::nil());
-  EXPECT_EQ(received(), "$-1\r\n");
-}
-
-TEST_F(SessionUsers, ANodeWithoutAClusterLetsInWhomItKnows) {
-  view.node_options.password = "secret";
-  context().access.doubt();
-  view.current.phase = node::Phase::kBootstrapping;
-  EXPECT_EQ(ask({"AUTH", "secret"}), "+OK\r\n");
-  EXPECT_EQ(ask({"PING"}), "+PONG\r\n");
-  EXPECT_TRUE(ask({"GET", "k"}).starts_with("-LOADING "));
-  EXPECT_TRUE(requests().empty());
-}
-
-TEST_F(SessionUsers, ALeaderThatHasNotAppliedAllWaitsForIt) {
-  view.current.core.commit_index = Index(9);
-  ask({"AUTH", "bob", "x"});
-  EXPECT_EQ(only_request().mode, Mode::kRead);
-}
-
-TEST_F(SessionUsers, WhoCameInByAnOldStateIsLookedAtAgain) {
-  context().access.doubt();
-  ask({"RESET"});
-  send({"GET", "k"});
-  const Request asked = only_request();
-  Bytes change;
-  kv::encode_change_user("default", std::vector<Bytes>{"#" + Bytes(64, 'a')}, change);
-  run(change, true);
-  reply(asked.id, kv::Reply::integer(2));
-  resume();
-  EXPECT_TRUE(received().starts_with("-NOAUTH "));
-  EXPECT_TRUE(session().closing());
-  EXPECT_TRUE(requests().empty());
-}
-
 TEST_F(SessionUsers, PatternsThatAreHardToMatchKeepNobodyWaiting) {
   std::vector<Bytes> rules = {"+@all"};
   for (int i = 0; i < 100; ++i) rules.push_back("~*ab" + std::to_string(i));
@@ -468,25 +320,6 @@ TEST_F(SessionUsers, PatternsThatAreHardToMatchKeepNobodyWaiting) {
   words[0] = "MGET";
   EXPECT_TRUE(ask(words).starts_with("-ERR to match so many keys"));
   EXPECT_TRUE(may({"GET", key}));
-}
-
-// The state of a new member begins before there was any user.
-TEST_F(SessionUsers, WhoCameInByAnOldStateSeesNoneOfTheNewer) {
-  context().access.doubt();
-  ask({"RESET"});
-  ask({"HELLO", "3"});
-  EXPECT_EQ(ask({"KV.WATCH", ""}), "") << "waits for the newest users";
-  fail(only_request().id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-"));
-  ask({"READONLY"});
-  ask({"GET", "k"});
-  EXPECT_EQ(only_request().mode, Mode::kLocalRead);
-  ask({"KV.MININDEX", "99"});
-  ask({"GET", "k"});
-  EXPECT_EQ(only_request().mode, Mode::kRead) << "how far the cluster is";
-  set_user("default", {"#" + Bytes(64, 'a')});
-  EXPECT_TRUE(session().closing());
 }
 
 TEST_F(SessionUsers, RefusalsAreCountedAndKept) {
