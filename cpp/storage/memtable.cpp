@@ -53,9 +53,13 @@ Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool
   return cell;
 }
 
-[[gnu::flatten]] const Cell* Memtable::find(kv::Space space, BytesView key) const {
-  return find(space_of(space), hash_(key), key, space == kv::Space::kStream);
+[[gnu::flatten]] Cell* Memtable::look_up(kv::Space space, BytesView key) const {
+  const Cells& cells = space_of(space);
+  if (cells.was_last(key)) return cells.last;
+  return cells.last = find(cells, hash_(key), key, space == kv::Space::kStream);
 }
+
+const Cell* Memtable::find(kv::Space space, BytesView key) const { return look_up(space, key); }
 
 void Memtable::put(kv::Space space, BytesView key, BytesView value) {
   cell_for(space, key, value.size()).assign(value);
@@ -66,7 +70,7 @@ void Memtable::put(kv::Space space, BytesView key, BytesView value, const kv::Ta
 }
 
 void Memtable::note(kv::Space space, BytesView key, const kv::Table::Note& note) {
-  Cell* const cell = find(spaces_[static_cast<std::size_t>(space)], hash_(key), key);
+  Cell* const cell = look_up(space, key);
   if (cell != nullptr && !cell->erased()) cell->set_note(note);
 }
 
@@ -83,6 +87,7 @@ void Memtable::erase(kv::Space space, BytesView key) {
 
 Cell& Memtable::cell_for(kv::Space space, BytesView key, std::size_t value_bytes) {
   Cells& cells = spaces_[static_cast<std::size_t>(space)];
+  if (cells.was_last(key) && cells.last->suits(value_bytes)) return *cells.last;
   const std::uint64_t hash = hash_(key);
   Cell* const old = find(cells, hash, key);
   if (old != nullptr && old->suits(value_bytes)) return *old;
@@ -108,6 +113,7 @@ void Memtable::link(Cells& cells, std::uint64_t hash, Cell::Owner cell) {
 
 void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner cell) {
   memory_bytes_ = memory_bytes_ + cell->block_bytes() - old.block_bytes();
+  cells.last = nullptr;
   cell->next = old.next;
   link_to(old, cells.known(hash)[hash]) = cell.get();
   cells.ordered.replace(std::move(cell));
@@ -115,6 +121,7 @@ void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner c
 
 void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
   --entries_;
+  cells.last = nullptr;
   memory_bytes_ -= kEntryBytes + cell.block_bytes();
   const auto chain = cells.known(hash).find(hash);
   link_to(cell, chain->second) = cell.next;
@@ -130,6 +137,7 @@ void Memtable::clear() {
   for (Cells& cells : spaces_) {
     for (auto& part : cells.parts) part.clear();
     cells.ordered.clear();
+    cells.last = nullptr;
   }
   entries_ = 0;
   memory_bytes_ = 0;

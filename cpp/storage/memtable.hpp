@@ -1,6 +1,7 @@
 // Changes that are newer than a checkpoint, in memory, ordered as the checkpoint orders them.
 //
-// Thread-safety: none while it changes; after freeze() it may be read by any thread.
+// Thread-safety: none while it changes; after freeze() any thread may walk it. find() is the
+// owner's alone.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -35,7 +36,7 @@ class Memtable {
   // Everything goes, here and in the layers below.
   void clear();
 
-  // From here on, and until it changes, several threads may read it at the same time.
+  // From here on, and until it changes, several threads may walk it at the same time.
   void freeze();
 
   // What a newer one says counts.
@@ -64,15 +65,23 @@ class Memtable {
   struct Cells {
     static constexpr unsigned kPartBits = 5;
     CellOrder ordered;
+    mutable Cell* last = nullptr;  // found last: a write looks for a key two or three times
     // By the hash's highest bits. One table would take milliseconds to grow.
     std::array<absl::flat_hash_map<std::uint64_t, Cell*, AsItIs>, 1U << kPartBits> parts;
 
+    [[nodiscard]] bool was_last(BytesView key) const {
+      // Keys mostly differ at their ends.
+      return last != nullptr && !key.empty() && last->key().back() == key.back() &&
+             last->key() == key;
+    }
     [[nodiscard]] auto& known(std::uint64_t hash) { return parts[hash >> (64 - kPartBits)]; }
     [[nodiscard]] auto& known(std::uint64_t hash) const { return parts[hash >> (64 - kPartBits)]; }
   };
   [[nodiscard]] const Cells& space_of(kv::Space space) const {
     return spaces_[static_cast<std::size_t>(space)];
   }
+  // Tries the one that was found last before the hash.
+  [[nodiscard]] Cell* look_up(kv::Space space, BytesView key) const;
   [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key,
                                   bool may_be_page = false);
   // Of what is known under these hashes, which is added to `found`; leaves the others.
