@@ -45,7 +45,7 @@ Reply call_reading(const Reading& reading, const Request& request) {
 // --- changes ---
 
 // `taken`: libraries whose names it must not have.
-Result<Library> load_library(const Writing& writing, BytesView text,
+Result<Library> load_library(const Writing& writing, const Request& request, BytesView text,
                              const Functions::Libraries& taken) {
   const auto name = library_name(text);
   if (!name) return std::unexpected(name.error());
@@ -54,7 +54,8 @@ Result<Library> load_library(const Writing& writing, BytesView text,
   }
   Library library{.name = Bytes(*name), .text = Bytes(text)};
   const Status loaded =
-      writing.scripts.interpreter(kFunctionsLevel).load(library, steps_left(writing.budget));
+      writing.scripts.interpreter(kFunctionsLevel)
+          .load(library, steps_left(writing.budget), request.has(flag::kSurcharged));
   spend_steps(writing.budget, library.steps);
   if (!loaded) return std::unexpected(loaded.error());
   if (library.functions.empty()) return invalid_argument("ERR No functions registered");
@@ -69,7 +70,8 @@ Reply load_libraries(const Writing& writing, const Request& request) {
   Functions::Libraries added;
   Bytes name;
   for (const BytesView text : request.args) {
-    auto library = load_library(writing, text, must_be_new ? functions.libraries() : added);
+    auto library =
+        load_library(writing, request, text, must_be_new ? functions.libraries() : added);
     if (!library) return Reply::error(library.error().context);
     name = library->name;
     added.emplace(name, *std::move(library));
@@ -233,7 +235,7 @@ constexpr OperationSpec kFunctionOperations[] = {
      .write = load_libraries,
      .args = {0, kAnyCount, KeyPositions::kNone},
      .numbers = 1,
-     .flags = flag::kAlone,
+     .flags = flag::kAlone | flag::kSurcharged,
      .fits = libraries_fit,
      .level = kFunctionsLevel},
     {.number = Operation::kDeleteLibrary,

@@ -9,6 +9,7 @@
 #include "kv/functions.hpp"
 #include "kv/glob.hpp"
 #include "kv/rdb/payload.hpp"
+#include "kv/script/interpreter.hpp"
 #include "kv/script/work.hpp"
 #include "kv/script_options.hpp"
 
@@ -26,6 +27,10 @@ Status parse_function_words(Call& call, Request& request) {
   return {};
 }
 
+std::uint8_t surcharged(const Call& call) {
+  return call.asker.level >= kLoadSurchargeLevel ? flag::kSurcharged : 0;
+}
+
 Status parse_function_load(Call& call, Request& request) {
   for (const BytesView option : call.args.subspan(2, call.args.size() - 3)) {
     if (!is_option(option, "REPLACE")) {
@@ -33,7 +38,7 @@ Status parse_function_load(Call& call, Request& request) {
     }
     request.numbers[0] = static_cast<std::int64_t>(LoadPolicy::kReplace);
   }
-  request.flags = flag::kAlone;
+  request.flags = flag::kAlone | surcharged(call);
   request.args = {call.args.back()};
   return check_script(call.args.back());
 }
@@ -67,6 +72,7 @@ Status parse_function_restore(Call& call, Request& request) {
   }
   const auto body = rdb::body_of(call.args[2]);
   if (!body) return std::unexpected(body.error());
+  request.flags = surcharged(call);
   return unpack_libraries(*body, call, request);
 }
 

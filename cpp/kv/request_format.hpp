@@ -257,6 +257,8 @@ inline constexpr std::uint8_t kByIncrement = 0x02;   // INCR
 inline constexpr std::uint8_t kMayReturn = 0x40;
 // kPublish
 inline constexpr std::uint8_t kSharded = 0x01;
+// kLoadLibraries: it was taken at kLoadSurchargeLevel or above.
+inline constexpr std::uint8_t kSurcharged = 0x02;
 }  // namespace flag
 
 // The latest time that an entry's stamp counts for: the year 287396. A relative expiry is bounded

@@ -291,12 +291,12 @@ Status Interpreter::check(const Program& script, std::uint64_t& steps) {
   return compiled;
 }
 
-Status Interpreter::load(Library& library, std::uint64_t most_steps) {
+Status Interpreter::load(Library& library, std::uint64_t most_steps, bool has_surcharges) {
   const Running running(*context_);
   ScriptContext& context = *context_;
   BytesView code = BytesView(library.text).substr(library.text.find('\n'));
   prepare_globals(code);
-  context.work.restart(most_steps);
+  context.work.restart(most_steps, has_surcharges);
   context.registered = &library.functions;
   const bool loaded = context.work.spend(kStepsOfAByte * library.text.size() +
                                          ScriptWork::steps_of_conditions(code)) &&
@@ -318,7 +318,7 @@ Status Interpreter::prepare(const ScriptCall& call) {
   const Library* const library = call.program.library;
   if (library != nullptr && library->image == nullptr) {
     Library again{.text = library->text};
-    KV_TRY(load(again, ScriptWork::kMostSteps));
+    KV_TRY(load(again, ScriptWork::kMostSteps, /*has_surcharges=*/false));
     library->image = std::move(again.image);
   }
   std::uint64_t steps = library != nullptr ? library->image->memory.size() / kBytesRestoredInAStep

@@ -26,9 +26,12 @@ struct ScriptContext;
 
 // Brought functions, read-only globals and more commands to scripts, and counts more of their work.
 inline constexpr FeatureLevel kFunctionsLevel = 4;
-// Counts calls, new objects and some functions higher while a script runs. To compile one, and to
-// load a library, counts as before: a node does that again after each start.
+// Counts calls, new objects and some functions higher while a script runs. To compile one
+// counts as before.
 inline constexpr FeatureLevel kSurchargeLevel = 6;
+// And while FUNCTION LOAD runs a library. Not when a node loads it again after a start: it may be
+// of an older level, and what counts less ends no sooner.
+inline constexpr FeatureLevel kLoadSurchargeLevel = 7;
 
 // What a script can ask for.
 class ScriptHost {
@@ -79,7 +82,7 @@ class Interpreter {
   [[nodiscard]] Status check(const Program& script, std::uint64_t& steps);
   // Runs the text of a library, and fills in the other members but its name. Errors: as check();
   // `steps` is set then, too.
-  [[nodiscard]] Status load(Library& library, std::uint64_t most_steps);
+  [[nodiscard]] Status load(Library& library, std::uint64_t most_steps, bool has_surcharges);
 
  private:
   using Image = std::shared_ptr<const ScriptImage>;

@@ -333,6 +333,21 @@ TEST_F(ScriptMeter, LoadsALibraryAsBeforeLevelSix) {
   expect_cut_off("for i = 1, 900000 do local t = {} end");
 }
 
+TEST_F(ScriptMeter, CountsALibraryHigherFromLevelSevenOn) {
+  const std::string slow =
+      "#!lua name=slow\n for i = 1, 600000 do local t = {} end "
+      "redis.register_function('one', function() return 1 end)";
+  constexpr const char* kTimeout = "-ERR Error registering functions: ERR FUNCTION LOAD timeout";
+  machine.level = kLoadSurchargeLevel - 1;
+  ASSERT_EQ(machine.run({"FUNCTION", "LOAD", slow}), "\"slow\"");
+  const std::string dump = machine.run({"FUNCTION", "DUMP"});
+  machine.level = kLoadSurchargeLevel;
+  EXPECT_EQ(machine.run({"FUNCTION", "LOAD", "REPLACE", slow}), kTimeout);
+  EXPECT_EQ(machine.run({"FUNCTION", "RESTORE", dump.substr(1, dump.size() - 2), "FLUSH"}),
+            kTimeout);
+  EXPECT_EQ(machine.run({"FCALL", "one", "0"}), "1");
+}
+
 TEST_F(ScriptMeter, LetsLargeOrdinaryScriptsRun) {
   EXPECT_EQ(machine.run({"EVAL", R"lua(
       local names, seen, body = {}, {}, ('x'):rep(1000)
