@@ -76,7 +76,7 @@ void register_node_status(py::module_& module) {
       required("uptime_us", &NodeStatus::uptime, "Since its start, microseconds."),
       required("members", &NodeStatus::members, "In ascending order of id, itself included."),
       required("core", &NodeStatus::core, "Its consensus core."),
-      required("digests", &NodeStatus::digests, "Of its state, at its applied index."),
+      required("digests", &NodeStatus::digests, "Of its state; under load, at an earlier index."),
       required("roots", &NodeStatus::roots, "What comparing them has shown."),
       required("cluster_time_ms", &NodeStatus::cluster_time,
                "The newest time inside the log, since the Unix epoch."),

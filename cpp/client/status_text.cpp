@@ -91,7 +91,10 @@ std::string status_text(const kv::Reply& status) {
   line("commit_index", text(raft, "commit_index"));
   line("applied_index", text(raft, "applied_index"));
   line("keys", text(state, "keys"));
-  line("state_hash", text(state, "state").substr(0, kShortHash));
+  const std::string hashed = text(state, "index");  // under load, an earlier one
+  const bool is_earlier = !hashed.empty() && hashed != text(raft, "applied_index");
+  line("state_hash",
+       text(state, "state").substr(0, kShortHash) + (is_earlier ? " at " + hashed : ""));
   std::vector<Row> rows{{"member", "state", "log", "address"}};
   if (const auto* members = std::get_if<kv::Array>(&field(status, "members").value)) {
     for (const kv::Reply& member : members->items) rows.push_back(member_row(member, status));

@@ -312,9 +312,9 @@ void Keyspace::unhash(Space space, BytesView key, const Table::Noted& old) {
   hash_.remove(space, key, old);
 }
 
-void Keyspace::settle() {
+void Keyspace::settle(std::size_t left) {
   pages_.write_back();
-  unsettled_.settle();
+  unsettled_.settle(left);
 }
 
 void Keyspace::index_expiry(WallMillis time, Space space, BytesView key) {

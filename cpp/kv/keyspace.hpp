@@ -115,13 +115,11 @@ class Keyspace {
   void abandon(std::uint64_t page);
   // Of an item of a collection: see longest_value().
   void note_length(std::uint64_t bytes) { longest_value_ = std::max(longest_value_, bytes); }
-  // To be called before anybody else looks at the state hash, or at the table.
-  void settle();
-  // To be called after each entry: a node that replays its log, or lags, is not asked for its hash.
-  void settle_if_much() {
-    constexpr std::size_t kMostUnsettled = 8192;  // some ten milliseconds' work
-    if (unsettled_.listed() + pages_.unwritten() >= kMostUnsettled) settle();
-  }
+  // To be called before anybody else looks at the state hash, or at the table. With `left` it does
+  // a part of that work: until unsettled() is no more than that.
+  void settle(std::size_t left = 0);
+  // See UnsettledRecords::weight().
+  [[nodiscard]] std::size_t unsettled() const { return unsettled_.weight() + pages_.unwritten(); }
 
   // To the subscribers of this node.
   void publish(const Publication& publication);

@@ -39,6 +39,9 @@ enum class EntryType : std::uint8_t {
 
 constexpr WallMillis kNoTimeIsLater = std::numeric_limits<WallMillis>::max();
 
+// When too much is unsettled, in KiB.
+constexpr std::size_t kSettledAtOnce = 1024;
+
 template <typename T>
 T trusted(Result<T> decoded) {
   KV_CHECK(decoded, "an entry holds what was checked before it was proposed");
@@ -50,7 +53,7 @@ void prefetch_keys(const Table& table, std::span<const BytesView> all, const aut
   for (const BytesView each : all) __builtin_prefetch(each.data());
   for (const BytesView each : all) {
     const BytesView key = peek_key(request_in(each));
-    if (!key.empty()) keys.push_back(key);
+    if (!key.empty() && (keys.empty() || key != keys.back())) keys.push_back(key);
   }
   table.prefetch(Space::kData, keys);
 }
@@ -95,6 +98,7 @@ struct StateMachine::Impl {
   Users users{hash, meta.users};
   Scripts scripts{keyspace};
   ChangeObserver* observer = nullptr;
+  std::optional<Digests> last_digests;
   Bytes entry_head;                     // kept for its memory
   mutable std::uint64_t looked_at = 0;  // ReplyBudget::looked_at() of all since the start
 };
@@ -257,7 +261,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   }
   Reply reply = request.empty() ? Reply::ok() : impl_->run(request, at.index, budget);
   impl_->looked_at += budget.looked_at();
-  impl_->keyspace.settle_if_much();
+  if (unsettled() > kMostUnsettled) settle(kMostUnsettled - kSettledAtOnce);
   impl_->finish(at, EntryType::kCommand, payload);
   return reply;
 }
@@ -363,13 +367,27 @@ std::uint64_t StateMachine::work() const {
   return impl_->keyspace.hashed_bytes() + kRecordInBytes * impl_->looked_at;
 }
 
+std::size_t StateMachine::unsettled() const { return impl_->keyspace.unsettled(); }
+
+void StateMachine::settle(std::size_t left) { impl_->keyspace.settle(left); }
+
 Digests StateMachine::digests() const {
   impl_->keyspace.settle();
-  return {.index = impl_->meta.index,
-          .history = impl_->meta.history.digest(),
-          .state = impl_->hash.root(impl_->meta.index.value()),
-          .keys = impl_->keyspace.key_count()};
+  impl_->last_digests = {.index = impl_->meta.index,
+                         .history = history(),
+                         .state = impl_->hash.root(impl_->meta.index.value()),
+                         .keys = key_count()};
+  return *impl_->last_digests;
 }
+
+Digests StateMachine::recent_digests() const {
+  if (nearly_settled() || !impl_->last_digests) return digests();
+  Digests last = *impl_->last_digests;
+  last.keys = key_count();
+  return last;
+}
+
+Digest StateMachine::history() const { return impl_->meta.history.digest(); }
 
 Digest StateMachine::full_digest() const {
   impl_->keyspace.settle();
@@ -404,6 +422,7 @@ Status StateMachine::restore(BytesView meta) {
   const Counts& counts = restored->counts;
   impl_->keyspace.restore(counts.keys, counts.sessions, counts.longest_value, counts.erased);
   impl_->scripts.restore();
+  impl_->last_digests.reset();
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};
 }

@@ -114,7 +114,20 @@ class StateMachine {
   // Of this object, not of the state.
   [[nodiscard]] Keyspace::Counters counters() const;
 
+  // Busy records and pages are hashed late. How much waits for that, in KiB: a microsecond or two
+  // each, which digests() and encode_meta() take. Never more than kMostUnsettled.
+  [[nodiscard]] std::size_t unsettled() const;
+  static constexpr std::size_t kMostUnsettled = 32 << 10;
+  // So little that digests() holds nobody up.
+  [[nodiscard]] bool nearly_settled() const { return unsettled() <= 1024; }
+  // Hashes some, until no more than `left` waits. Changes nothing but the time.
+  void settle(std::size_t left);
+
   [[nodiscard]] Digests digests() const;
+  // The same if that is cheap; else what digests() gave last, with its index. `keys` is of now.
+  [[nodiscard]] Digests recent_digests() const;
+  // Of digests(), and always cheap.
+  [[nodiscard]] Digest history() const;
   // The unkeyed canonical BLAKE2b-256 over the sorted records: O(state).
   [[nodiscard]] Digest full_digest() const;
   // The incremental hash computed anew from the table; equal to digests().state. O(state).

@@ -3,7 +3,7 @@
 #include <absl/container/inlined_vector.h>
 
 #include <algorithm>
-#include <span>
+#include <ranges>
 #include <utility>
 
 #include "base/check.hpp"
@@ -13,36 +13,53 @@ namespace kvcluster::kv {
 
 void UnsettledRecords::add(Space space, BytesView key) {
   hash_.add(kNoTerm);
-  keys_[std::to_underlying(space)].emplace_back(key);
-  ++listed_;
+  list(space, key, 1);
 }
 
-void UnsettledRecords::settle() {
+void UnsettledRecords::weigh(Space space, BytesView key, std::size_t bytes) {
+  list(space, key, std::max<std::size_t>(bytes >> 10U, 1));
+}
+
+void UnsettledRecords::list(Space space, BytesView key, std::size_t weight) {
+  keys_[std::to_underlying(space)].push_back({Bytes(key), weight});
+  weight_ += weight;
+}
+
+// The newest first: they may still be in a processor cache.
+void UnsettledRecords::settle(std::size_t left) {
   KV_CHECK(!table_.can_undo(), "an undone record would be unsettled again");
   constexpr std::size_t kPrefetched = 32;
-  constexpr std::size_t kHashedUntold = 1024;
-  std::size_t hashed = 0;
+  constexpr std::size_t kGroupsUntold = 32;
+  std::size_t groups = 0;
   for (const Space space : kHashedSpaces) {
-    for (std::span<const Bytes> left = keys_[std::to_underlying(space)]; !left.empty();) {
-      const auto next = left.first(std::min(left.size(), kPrefetched));
-      left = left.subspan(next.size());
-      const absl::InlinedVector<BytesView, kPrefetched> keys(next.begin(), next.end());
-      table_.prefetch(space, keys);
-      for (const BytesView key : keys) {
-        const auto stored = table_.get_noted(space, key);
-        if (!stored || !contains(*stored)) continue;
-        if (++hashed % kHashedUntold == 0) LongWork::goes_on();
-        hash_.remove(kNoTerm);
-        table_.note(space, key, hash_.add(space, key, stored->value));
+    std::vector<Listed>& listed = keys_[std::to_underlying(space)];
+    while (weight_ > left && !listed.empty()) {
+      absl::InlinedVector<BytesView, kPrefetched> keys;
+      for (const Listed& each : listed | std::views::reverse | std::views::take(kPrefetched)) {
+        if (weight_ <= left) break;
+        keys.emplace_back(each.key);
+        weight_ -= each.weight;
       }
+      settle(space, keys);
+      listed.resize(listed.size() - keys.size());
+      if (++groups % kGroupsUntold == 0) LongWork::goes_on();
     }
   }
-  forget();
+}
+
+void UnsettledRecords::settle(Space space, std::span<const BytesView> keys) {
+  table_.prefetch(space, keys);
+  for (const BytesView key : keys) {
+    const auto stored = table_.get_noted(space, key);
+    if (!stored || !contains(*stored)) continue;
+    hash_.remove(kNoTerm);
+    table_.note(space, key, hash_.add(space, key, stored->value));
+  }
 }
 
 void UnsettledRecords::forget() {
   keys_ = {};
-  listed_ = 0;
+  weight_ = 0;
 }
 
 }  // namespace kvcluster::kv

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <array>
+#include <span>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -29,19 +30,29 @@ class UnsettledRecords {
   }
   // For a record that is about to be put with kNoTerm. Requires: its old term is out of the hash.
   void add(Space space, BytesView key);
-  // From here on the state hash is that of what is in the table. Requires: nothing can be undone.
-  void settle();
+  // For a long value that is put with kNoTerm, whether or not the record was unsettled before.
+  void weigh(Space space, BytesView key, std::size_t bytes);
+  // Hashes the newest ones until weight() is at most `left`. After 0 the state hash is that of what
+  // is in the table. Requires: nothing can be undone.
+  void settle(std::size_t left);
   // The table has other records now, and the hash knows them.
   void forget();
-  // At most so many there are.
-  [[nodiscard]] std::size_t listed() const { return listed_; }
+  // What is to be hashed at most, in KiB; a shorter record counts as one.
+  [[nodiscard]] std::size_t weight() const { return weight_; }
 
  private:
+  struct Listed {
+    Bytes key;
+    std::size_t weight;
+  };
+  void list(Space space, BytesView key, std::size_t weight);
+  void settle(Space space, std::span<const BytesView> keys);
+
   UndoableTable& table_;
   StateHash& hash_;
   // By space. Some may be gone, or have a term by now.
-  std::array<std::vector<Bytes>, kSpaceCount> keys_;
-  std::size_t listed_ = 0;
+  std::array<std::vector<Listed>, kSpaceCount> keys_;
+  std::size_t weight_ = 0;
 };
 
 }  // namespace kvcluster::kv

@@ -164,7 +164,7 @@ Result<bool> DirectoryState::replay(BytesView frames, const Until& until) {
 }
 
 Status DirectoryState::check_proof(Index index, const Digest& history) const {
-  if (index != applied() || history == state_->digests().history) return {};
+  if (index != applied() || history == state_->history()) return {};
   return fail(ErrorCode::kCorruption,
               fmt::format("up to entry {} the archive holds another history than the cluster had",
                           index.value()));

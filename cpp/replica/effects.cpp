@@ -73,7 +73,7 @@ void Replica::Impl::ask_elsewhere(std::vector<PendingReads::Read> unproven) {
 }
 
 bool Replica::Impl::apply_committed() {
-  if (committed.empty() || reads.backlog() || state.full()) return false;
+  if (committed.empty() || reads.backlog() || state.full()) return settle_some();
   const std::size_t most_behind = kMostBehind * options.applied_at_a_time;
   do {
     const std::size_t left = committed.size() - committed_done;
@@ -85,10 +85,18 @@ bool Replica::Impl::apply_committed() {
                       committed.begin() + static_cast<std::ptrdiff_t>(committed_done));
       committed_done = 0;
     }
+    settle_some();
     compare_roots();
     tell_applied();  // which may bring the next entries
   } while (!committed.empty() && !replies_must_leave() && !state.full() &&
            core.commit_index() > state.applied().plus(most_behind));
+  return true;
+}
+
+bool Replica::Impl::settle_some() {
+  if (roots.waits_to_settle(state)) hash_pace.hurry();
+  if (!hash_pace.go_on(now, state)) return false;
+  if (auto answer = roots.applied(state)) send(answer->to, std::move(answer->message));
   return true;
 }
 
@@ -202,12 +210,20 @@ void Replica::Impl::tell_all(const PeerMessage& message) {
   }
 }
 
-// With every heartbeat interval the leader asks all for their digests at the index where it stands.
+// The leader asks all for their digests at the index where it stands; hash_pace.hpp says how often.
 // Nobody has passed it: the others hear of what is committed later than this node applies it.
 void Replica::Impl::compare_roots() {
   if (!root_check_due() || !committed.empty()) return;
+  if (!state.nearly_settled()) {
+    // Not sooner, even if somebody has this node settle: the others would not be ready.
+    next_root_check = hash_pace.round_ends();
+    return;
+  }
   next_root_check = now + options.raft.heartbeat_interval;
-  if (const auto report = roots.open(state.digests())) tell_all(*report);
+  if (const auto report = roots.open(state.digests())) {
+    hash_pace.begin_round(now);
+    tell_all(*report);
+  }
 }
 
 // The answers tell where the wall clocks are. They drift against the cluster's time, and are set.

@@ -95,6 +95,7 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
         self.out.messages.push_back(std::move(verdict));
       }
     } else if (from == self.core.leader()) {
+      self.hash_pace.begin_round(self.now);
       if (auto answer = self.roots.asked(from, *report, self.state)) {
         self.out.messages.push_back(std::move(*answer));
       }
@@ -316,6 +317,8 @@ bool Replica::apply(Instant now) {
   impl_->now = now;
   return impl_->apply_committed();
 }
+
+void Replica::settle_soon() { impl_->hash_pace.hurry(); }
 
 const Replica::DiskRoom& Replica::disk_room() const { return impl_->disk; }
 const raft::Core& Replica::core() const { return impl_->core; }

@@ -182,6 +182,8 @@ class Replica {
   // at work on what the turn gave. Who is far behind catches up first, however long that takes.
   // False: there was nothing. True: another turn is due, with answers.
   [[nodiscard]] bool apply(Instant now);
+  // Has the next calls of apply() hash what is unsettled, until the state is nearly_settled().
+  void settle_soon();
 
   // Of the newest entry that is applied.
   [[nodiscard]] FeatureLevel feature_level() const;

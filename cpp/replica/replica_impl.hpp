@@ -16,6 +16,7 @@
 #include "raft/core.hpp"
 #include "replica/cluster_clock.hpp"
 #include "replica/forwarder.hpp"
+#include "replica/hash_pace.hpp"
 #include "replica/last_commands.hpp"
 #include "replica/origin.hpp"
 #include "replica/pending_reads.hpp"
@@ -102,6 +103,8 @@ struct Replica::Impl {
   // Feeds consensus and does what it says. Set for a Propose: its outcome.
   std::optional<raft::Proposed> step(raft::Event event);
   bool apply_committed();
+  // True: it has hashed a slice of what is unsettled.
+  bool settle_some();
   std::size_t apply(std::span<const raft::Entry> entries);
   void apply(const raft::Entry& entry);
   void replaced(const Origin& write);
@@ -127,6 +130,7 @@ struct Replica::Impl {
   PendingReads reads;
   Forwarder forwarder;
   RootCheck roots;
+  HashPace hash_pace;
   ClusterClock clock;
 
   Instant now;

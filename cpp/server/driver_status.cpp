@@ -121,7 +121,7 @@ session::NodeStatus Driver::status() const {
   const replica::Replica* const replica = node_.replica();
   if (replica == nullptr) return status;
   status.core = replica->core().status();
-  status.digests = replica->state().digests();
+  status.digests = replica->state().recent_digests();
   status.roots = replica->roots();
   status.cluster_time = replica->state().cluster_time();
   status.sessions = replica->state().session_count();

@@ -74,7 +74,7 @@ void Session::tell_log(Index from) {
                                                   from.value())));
   }
   if (next != from && next == state.applied().next()) {
-    replica::encode_proof(state.applied(), state.digests().history, frames);
+    replica::encode_proof(state.applied(), state.history(), frames);
   }
   reply(kv::Reply::array(
       {kv::Reply::integer(static_cast<std::int64_t>(next.value())), kv::Reply::bulk(frames)}));

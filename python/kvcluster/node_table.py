@@ -26,6 +26,8 @@ def node_table(nodes: Iterable[tuple[str, str, NodeStatus | str]], *, title: str
         if isinstance(status, str):
             table.add_row(name, address, status, style="red")
             continue
+        state = mapping(status.fields["state"])
+        shown = text(state["state"])[:_HASH_DIGITS]
         table.add_row(
             name,
             address,
@@ -33,7 +35,8 @@ def node_table(nodes: Iterable[tuple[str, str, NodeStatus | str]], *, title: str
             str(status.term),
             str(status.applied_index),
             str(status.keys),
-            text(mapping(status.fields["state"])["state"])[:_HASH_DIGITS],
+            # Under load the hash may be that of an earlier index.
+            shown if state["index"] == status.applied_index else f"{shown} at {state['index']}",
             style="bold green" if status.ready else "",
         )
     return table

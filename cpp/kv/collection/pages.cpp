@@ -88,6 +88,7 @@ void Pages::put(std::uint64_t number, BytesView page) {
     if (old) hash_.remove(Space::kStream, key.view(), *old);
     unsettled_.add(Space::kStream, key.view());
   }
+  if (page.size() > 2 * Page::kFullBytes) unsettled_.weigh(Space::kStream, key.view(), page.size());
   table_.put_noted(Space::kStream, key.view(), page, UnsettledRecords::kNoTerm);
 }
 

@@ -35,12 +35,38 @@ TEST(UnsettledRecords, ALongRecordAndAQuietOneAreHashedAtOnce) {
 // A node that replays its log, or lags, is not asked for its hash.
 TEST(UnsettledRecords, TheyDoNotPileUpWhileNobodyAsks) {
   Machine machine;
-  machine.run({"MSET", "n", "1", "n", "2"});
-  ASSERT_TRUE(is_unsettled(machine, "n"));
-  machine.run({"EVAL",
-               "for i = 1, 9000 do redis.call('mset', 'k', 1, 'k', 2) redis.call('del', 'k') end",
-               "0"});
-  EXPECT_FALSE(is_unsettled(machine, "n"));
+  for (int i = 0; i < 6; ++i) {
+    ASSERT_EQ(machine.run({"EVAL",
+                           "for i = 1, 6000 do redis.call('mset', 'k', 1, 'k', 2) "
+                           "redis.call('del', 'k') end",
+                           "0"}),
+              "nil");
+    EXPECT_LE(machine.state.unsettled(), StateMachine::kMostUnsettled);
+  }
+  EXPECT_GT(machine.state.unsettled(), StateMachine::kMostUnsettled / 2);
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+TEST(UnsettledRecords, ALongPageCountsByItsBytesAlsoWhenItWasShortBefore) {
+  Machine machine;
+  machine.run({"RPUSH", "l", std::string(600, 'v')});
+  EXPECT_TRUE(machine.state.nearly_settled());
+  machine.run({"LSET", "l", "0", std::string(2U << 20U, 'v')});
+  EXPECT_GE(machine.state.unsettled(), 2048U);
+  machine.state.settle(2000);
+  EXPECT_TRUE(machine.state.nearly_settled());
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+TEST(UnsettledRecords, AStatusShowsTheLastDigestsWhileMuchIsUnsettled) {
+  Machine machine;
+  const Digests before = machine.state.digests();
+  machine.run({"RPUSH", "l", std::string(2U << 20U, 'v')});
+  const Digests shown = machine.state.recent_digests();
+  EXPECT_EQ(shown, (Digests{before.index, before.history, before.state, 1}));
+  EXPECT_FALSE(machine.state.nearly_settled());
+  machine.state.settle(0);
+  EXPECT_EQ(machine.state.recent_digests().index, machine.state.applied());
 }
 
 // By its size the table knows how much a checkpoint will need of a disk that is nearly full.
@@ -92,6 +118,7 @@ TEST(UnsettledRecords, WhenTheHashIsAskedForChangesNoReplyAndNoByte) {
       const Words command = busy_command(random);
       ASSERT_EQ(seldom.run(command), always.run(command)) << "seed " << seed << ", step " << step;
       const Digests digests = always.state.digests();
+      if (random.chance(1, 20)) seldom.state.settle(random.below(seldom.state.unsettled() + 1));
       if (!random.chance(1, 200)) continue;
       Bytes meta;  // as for a checkpoint
       seldom.state.encode_meta(meta);
