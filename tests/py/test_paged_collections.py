@@ -69,6 +69,41 @@ def test_a_lagging_node_gets_them_in_a_snapshot(start_cluster: StartCluster) -> 
     }
 
 
+def test_checkpoints_and_comparisons_go_on_while_many_pages_wait_to_be_hashed(
+    start_cluster: StartCluster,
+) -> None:
+    cluster = start_cluster(options={"wal-checkpoint-bytes": 4 << 20})
+    fields: dict[bytes, bytes] = {}
+    versions = itertools.count()
+
+    def least(name: str) -> int:
+        return min(int(cluster.info(node)[name]) for node in cluster.ids)
+
+    with cluster.client() as client:
+
+        def write_until(name: str) -> None:
+            def rewritten() -> bool:
+                value = b"%0600d" % next(versions)  # each field fills a page
+                fields.update({b"%d" % n: value for n in range(3000)})
+                client.hset("hash", fields)
+                return least(name) > begun
+
+            begun = max(status.last_index for status in cluster.statuses().values())
+            cluster.wait_for(rewritten, what=f"a later {name} on all nodes", timeout=60)
+
+        write_until("checkpoint_index")
+        write_until("roots_verified")
+    assert {cluster.info(node)["roots_mismatches"] for node in cluster.ids} == {"0"}
+    for node in cluster.ids:
+        cluster.kill(node)
+    for node in cluster.ids:
+        cluster.restart(node)
+    with cluster.client(timeout=30) as client:
+        assert client.hgetall("hash") == fields
+    cluster.wait_for_convergence()
+    cluster.assert_hashes_equal(full=True)
+
+
 def test_a_restored_cluster_has_them(start_cluster: StartCluster, tmp_path: Path) -> None:
     with start_cluster(nodes=1, faults=False).client() as client:
         keep_some_and_delete_some(client)
