@@ -31,6 +31,9 @@ constexpr auto kWaitCheck = std::chrono::milliseconds(100);
 
 // The pops of this time are confirmed by one entry, and return if the node dies before.
 constexpr auto kConfirmPause = std::chrono::milliseconds(10);
+// A worker may write down what it has popped, on another connection, before it asks for more
+// (Celery does). It has so long for that.
+constexpr auto kTimeToTakeOver = std::chrono::seconds(1);
 // After so many bytes of messages the memory of their receivers is counted.
 constexpr std::size_t kUncountedBytes = std::size_t{4} << 20U;
 
@@ -152,14 +155,15 @@ void WaitingClients::look_after_waits() {
   }
 }
 
-void WaitingClients::collect_sent_pops(ConnectedClient& client) {
-  if (client.connection->output_bytes() == 0) client.session.take_sent_pops(sent_pops_);
+void WaitingClients::collect_sent_pops(ConnectedClient& client, Instant old) {
+  if (client.connection->output_bytes() == 0) client.session.take_sent_pops(old, sent_pops_);
 }
 
 void WaitingClients::confirm_pops() {
   const Connections connections(context_.with_unconfirmed_pops.begin(),
                                 context_.with_unconfirmed_pops.end());
-  for (const std::uint64_t id : connections) collect_sent_pops(*host_.find(id));
+  const Instant old = context_.view.now() - kTimeToTakeOver;
+  for (const std::uint64_t id : connections) collect_sent_pops(*host_.find(id), old);
   if (sent_pops_.empty()) return;
   kv::encode_confirmation(sent_pops_, context_.batch.begin());
   context_.batch.commit(++next_confirmation_, 0, replica::RequestBatch::Mode::kWrite, Index{});

@@ -44,7 +44,8 @@ class WaitingClients {
   void tell_watchers_soon();
 
   // --return-pops: notes the pops whose replies the system has taken, to confirm them.
-  void collect_sent_pops(ConnectedClient& client);
+  // See Session::take_sent_pops().
+  void collect_sent_pops(ConnectedClient& client, Instant old = Instant::max());
   // Nothing unless it is the completion of a confirmation.
   void complete_confirmation(const replica::Completion& completion);
   // Not 0 while a confirmation is due, or under way.

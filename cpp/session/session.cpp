@@ -115,6 +115,7 @@ std::size_t Session::memory_bytes() const {
 
 std::size_t Session::feed(BytesView input) {
   if (replies_.empty() && !has_input_left_) writes_in_row_ = 0;
+  if (!has_input_left_ && !input.empty()) answered_when_asked_ = replies_.first_waiting();
   const std::size_t used = run_commands(input);
   has_input_left_ = used < input.size();
   return used;

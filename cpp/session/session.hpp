@@ -66,8 +66,9 @@ class Session {
   // Ends the wait, if there is one, as soon as no request of it is under way. `answer`: nil when
   // its time is over, or an error.
   void unblock(const kv::Reply& answer);
-  // The output is with the system: appends the entries of the pops that it answered.
-  void take_sent_pops(std::vector<Index>& pops);
+  // The output is with the system: appends the entries of the pops that it answered, if the client
+  // has asked something since, or they were applied before `old`.
+  void take_sent_pops(Instant old, std::vector<Index>& pops);
   // A message to a subscriber: `words` are so many bulk strings, encoded.
   void push_message(std::size_t count, BytesView words);
   // Lines of MONITOR, encoded.
@@ -263,8 +264,14 @@ class Session {
     kv::Database database = 0;
   };
   std::optional<Selecting> selecting_;
-  std::optional<BlockedCommand> blocked_;                          // nothing is parsed meanwhile
-  std::vector<std::pair<std::uint64_t, Index>> unconfirmed_pops_;  // number of the reply, entry
+  std::optional<BlockedCommand> blocked_;  // nothing is parsed meanwhile
+  struct UnconfirmedPop {
+    std::uint64_t reply = 0;  // its number
+    Index entry;
+    Instant applied_at;
+  };
+  std::vector<UnconfirmedPop> unconfirmed_pops_;
+  std::uint64_t answered_when_asked_ = 0;  // so many replies had left when input came last
   bool has_hung_up_ = false;
   // A row of commands is over when all that came is read and answered.
   std::size_t writes_in_row_ = 0;

@@ -177,15 +177,18 @@ void Session::note_pop(const replica::Completion& completion) {
   const bool is_probe =
       blocked_ && blocked_->id == completion.id && blocked_->step == Step::kReading;
   if (is_probe || has_hung_up_) return;  // the client may have gone before its reply
-  unconfirmed_pops_.emplace_back(replies_.full_number(completion.id, kNumberMask),
-                                 completion.index);
+  unconfirmed_pops_.push_back({.reply = replies_.full_number(completion.id, kNumberMask),
+                               .entry = completion.index,
+                               .applied_at = context_.view.now()});
   context_.with_unconfirmed_pops.insert(client_.id);
 }
 
-void Session::take_sent_pops(std::vector<Index>& pops) {
-  std::erase_if(unconfirmed_pops_, [&](const auto& pop) {
-    if (pop.first >= replies_.first_waiting()) return false;
-    pops.push_back(pop.second);
+void Session::take_sent_pops(Instant old, std::vector<Index>& pops) {
+  std::erase_if(unconfirmed_pops_, [&](const UnconfirmedPop& pop) {
+    const std::uint64_t end =
+        pop.applied_at < old ? replies_.first_waiting() : answered_when_asked_;
+    if (pop.reply >= end) return false;
+    pops.push_back(pop.entry);
     return true;
   });
   if (unconfirmed_pops_.empty()) context_.with_unconfirmed_pops.erase(client_.id);

@@ -75,32 +75,61 @@ TEST_F(FrontTest, AMonitorHearsOfTheCommandsOfOthers) {
   EXPECT_EQ(receive(monitor, line.size()), line);
 }
 
-TEST_F(FrontTest, TheConfirmationOfAPopIsRepeatedWhenItsLeaderIsLost) {
-  view.node_options.return_pops = true;
-  view.known.level = kKnownLevels.newest;
-  answer.reset();
-  open();
-  const auto complete_next = [this](Outcome outcome, kv::Reply reply) {
+class FrontPopTest : public FrontTest {
+ protected:
+  FrontPopTest() {
+    view.node_options.return_pops = true;
+    view.known.level = kKnownLevels.newest;
+    answer.reset();
+    kv::encode_confirmation(std::vector{Index(7)}, confirmation);
+  }
+
+  void complete_next(Outcome outcome, kv::Reply reply) {
     ASSERT_TRUE(run_until([&] { return !waiting.empty(); }));
     ASSERT_EQ(waiting.size(), 1U);
     front->complete({.id = std::exchange(waiting, {})[0].id,
                      .outcome = outcome,
                      .index = Index(7),
                      .reply = std::move(reply)});
-  };
-  auto client = connect();
-  send(client, "LPOP jobs\r\n");
-  complete_next(Outcome::kReplied, kv::Reply::bulk("job"));
+  }
+  // A client that has got an element, and whose pop is not confirmed some turns later.
+  tcp::socket pop() {
+    open();
+    tcp::socket client = connect();
+    send(client, "LPOP jobs\r\n");
+    complete_next(Outcome::kReplied, kv::Reply::bulk("job"));
+    EXPECT_EQ(receive(client, 9), "$3\r\njob\r\n");
+    view.time += std::chrono::milliseconds(900);
+    EXPECT_TRUE(run_until([turns = 0]() mutable { return ++turns > 5; }));
+    EXPECT_EQ(asked, 1U);
+    return client;
+  }
 
   Bytes confirmation;
-  kv::encode_confirmation(std::vector{Index(7)}, confirmation);
+};
+
+TEST_F(FrontPopTest, APopIsConfirmedWhenItsClientAsksAgain) {
+  auto client = pop();
+  send(client, "PING\r\n");
+  complete_next(Outcome::kReplied, kv::Reply::ok());
+  EXPECT_EQ(last_request, confirmation);
+}
+
+TEST_F(FrontPopTest, APopIsConfirmedWhenItsClientCloses) {
+  pop().close();
+  complete_next(Outcome::kReplied, kv::Reply::ok());
+  EXPECT_EQ(last_request, confirmation);
+}
+
+TEST_F(FrontPopTest, APopIsConfirmedAfterASecondAndAgainWhenItsLeaderIsLost) {
+  const auto client = pop();
+  view.time += std::chrono::milliseconds(200);
   for (const Outcome outcome : {Outcome::kUncertain, Outcome::kNoLeader, Outcome::kReplied}) {
     EXPECT_GT(front->pending_replies(), 0U) << "a node that stops waits for it";
     complete_next(outcome, kv::Reply::ok());
     EXPECT_EQ(last_request, confirmation);
   }
   EXPECT_EQ(front->pending_replies(), 0U);
-  EXPECT_EQ(receive(client, 9), "$3\r\njob\r\n");
 }
 
 class FrontWatchTest : public FrontTest {
