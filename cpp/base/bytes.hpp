@@ -33,6 +33,7 @@ class Slice {
   [[nodiscard]] BytesView view() const { return view_; }
   [[nodiscard]] std::size_t size() const { return view_.size(); }
   [[nodiscard]] bool empty() const { return view_.empty(); }
+  [[nodiscard]] const std::shared_ptr<const Bytes>& owner() const { return owner_; }
 
   friend bool operator==(const Slice& a, const Slice& b) { return a.view_ == b.view_; }
 

@@ -34,7 +34,7 @@ Core::Impl::Impl(const Config& config_in, Restored restored, std::uint64_t seed,
   KV_CHECK(log.last().term <= term, "no entry is newer than the current term");
   configurations.push_back({applied, std::move(restored.configuration)});
   for (Index index = applied; index < log.last_index(); index = index.next()) {
-    const Entry& entry = log.at(index.next());
+    const Entry entry = log.at(index.next());
     if (entry.kind != EntryKind::kConfiguration) continue;
     auto decoded = decode_configuration(entry.payload.view());
     KV_CHECK(decoded.has_value(), "a configuration in the log is readable");

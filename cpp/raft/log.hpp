@@ -1,9 +1,13 @@
 // The log in memory: the entries after a base, where a snapshot or a compaction ends. It knows
 // nothing of disks; what is durable is PersistTracker's business.
+//
+// It holds millions of entries between two checkpoints, and fresh memory is slow to come by. So an
+// entry takes 16 bytes beside its payload, and what neighbours share is kept once for their run.
 #pragma once
 
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -18,7 +22,7 @@ inline constexpr std::size_t kEntryOverheadBytes = 32;
 class Log {
  public:
   // Requires: `entries` follow `base` without a gap, their terms never go down.
-  Log(EntryId base, std::vector<Entry> entries);
+  Log(EntryId base, const std::vector<Entry>& entries);
 
   // The entry just before the first one held; its term stays known, so that the election
   // restriction and the consistency check work on an empty log too (dissertation, 5.1).
@@ -30,7 +34,7 @@ class Log {
   [[nodiscard]] std::optional<Term> term_at(Index index) const;
   [[nodiscard]] bool holds(EntryId id) const { return term_at(id.index) == id.term; }
   // Requires: base < index <= last.
-  [[nodiscard]] const Entry& at(Index index) const;
+  [[nodiscard]] Entry at(Index index) const;
 
   // The largest id (base included) with index <= limit.index and term <= limit.term: where a leader
   // goes back to after a conflict, a whole term at a time (dissertation, 3.5). Empty: below the
@@ -50,7 +54,7 @@ class Log {
   void copy(Index first, Index last, std::vector<Entry>& out) const;
 
   // Requires: follows the last entry; its term is not lower.
-  void append(Entry entry);
+  void append(const Entry& entry);
   // Removes `from` and all after it. Requires: from > base.
   void truncate(Index from);
   // Drops the entries up to and including `index`. Requires: base <= index <= last.
@@ -63,11 +67,19 @@ class Log {
 
  private:
   struct Slot {
-    Entry entry;
+    const char* payload;
     // Bytes of all entries ever appended up to here, so that a range is one subtraction.
     std::uint64_t bytes_through;
   };
+  // Entries that follow each other, of one term and kind, with their payloads in one buffer.
+  struct Run {
+    EntryId first;
+    EntryKind kind;
+    std::shared_ptr<const Bytes> buffer;
+  };
 
+  // Requires: base < index <= last_index.
+  [[nodiscard]] std::deque<Run>::const_iterator run_of(Index index) const;
   [[nodiscard]] std::deque<Slot>::const_iterator held() const {
     return slots_.begin() + static_cast<std::ptrdiff_t>(dropped_);
   }
@@ -79,6 +91,7 @@ class Log {
   std::uint64_t base_bytes_through_ = 0;
   std::deque<Slot> slots_;
   std::size_t dropped_ = 0;  // so many slots at the front are not of the log any more
+  std::deque<Run> runs_;     // of all slots, those too
 };
 
 }  // namespace kvcluster::raft

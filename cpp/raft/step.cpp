@@ -301,8 +301,8 @@ void Core::Impl::append(Entry entry) {
     KV_CHECK(decoded.has_value(), "a configuration in the log is readable");
     configurations.push_back({entry.index, *std::move(decoded)});
   }
-  unwritten.push_back(entry);
-  log.append(std::move(entry));
+  log.append(entry);
+  unwritten.push_back(std::move(entry));
 }
 
 void Core::Impl::truncate(Index from) {

@@ -3,6 +3,10 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
+#include "base/random.hpp"
+
 namespace kvcluster::raft {
 namespace {
 
@@ -23,6 +27,60 @@ TEST(RaftLog, KnowsTheTermsOfItsBaseAndEntries) {
   EXPECT_EQ(log.term_at(Index(14)), Term(5));
   EXPECT_EQ(log.term_at(Index(17)), std::nullopt);
   EXPECT_EQ(log.last(), (EntryId{Term(8), Index(16)}));
+}
+
+TEST(RaftLog, GivesBackWhatWasAppendedWhateverItsEntriesShare) {
+  Random random(1);
+  Log log({Term(1), Index(1)}, {});
+  std::vector<Entry> held;
+  auto buffer = std::make_shared<const Bytes>("0123456789");
+  for (int step = 0; step < 5000; ++step) {
+    const Index base = log.base().index;
+    const auto some = static_cast<std::ptrdiff_t>(random.below(held.size() + 1));
+    if (random.chance(1, 30)) {
+      log.truncate(base.plus(static_cast<std::uint64_t>(some) + 1));
+      held.erase(held.begin() + some, held.end());
+    } else if (random.chance(1, 30)) {
+      log.compact(base.plus(static_cast<std::uint64_t>(some)));
+      held.erase(held.begin(), held.begin() + some);
+    } else if (random.chance(1, 20)) {
+      log.release_some();
+    } else {
+      if (random.chance(1, 4))
+        buffer = std::make_shared<const Bytes>(std::to_string(random.next()));
+      held.push_back({Term(log.last().term.value() + (random.chance(1, 8) ? 1 : 0)),
+                      log.last_index().next(),
+                      random.chance(1, 8) ? EntryKind::kNoop : EntryKind::kCommand,
+                      Slice(buffer, BytesView(*buffer).substr(random.below(3), random.below(5)))});
+      log.append(held.back());
+    }
+    ASSERT_EQ(log.last(), held.empty() ? log.base() : held.back().id()) << step;
+    if (held.empty()) continue;
+    const auto from = held.begin() + static_cast<std::ptrdiff_t>(random.below(held.size()));
+    ASSERT_EQ(log.at(from->index), *from) << step;
+    std::vector<Entry> copied;
+    log.copy(from->index, log.last_index(), copied);
+    ASSERT_EQ(copied, std::vector(from, held.end())) << step;
+    const auto later = std::ranges::upper_bound(held, from->term, {}, &Entry::term);
+    ASSERT_EQ(log.largest_at_most({from->term, log.last_index()}), later[-1].id()) << step;
+  }
+}
+
+TEST(RaftLog, FreesABufferWithTheLastEntryInIt) {
+  auto buffer = std::make_shared<const Bytes>("ab");
+  const std::weak_ptr<const Bytes> watched = buffer;
+  Log log({Term(1), Index(1)}, {});
+  for (const std::uint64_t index : {2U, 3U}) {
+    log.append({Term(1), Index(index), EntryKind::kCommand, Slice(buffer, *buffer)});
+  }
+  log.append(entry(1, 4));
+  buffer.reset();
+  for (const std::uint64_t index : {2U, 3U}) {
+    EXPECT_FALSE(watched.expired());
+    log.compact(Index(index));
+    log.release_some();
+  }
+  EXPECT_TRUE(watched.expired());
 }
 
 TEST(RaftLog, AnEmptyLogEndsWithItsBase) {
