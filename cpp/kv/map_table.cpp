@@ -1,5 +1,7 @@
 #include "kv/map_table.hpp"
 
+#include <algorithm>
+
 #include "base/check.hpp"
 
 namespace kvcluster::kv {
@@ -51,6 +53,17 @@ std::optional<Table::Noted> MapTable::get_noted(Space space, BytesView key) cons
   if (found == records.end()) return std::nullopt;
   const auto& [bytes, note] = found->second;
   return Noted{.value = bytes, .note = note ? &*note : nullptr};
+}
+
+bool MapTable::edit(Space space, BytesView key, const Edit& edit) {
+  Records& records = spaces_[number_of(space)];
+  const auto found = records.find(key);
+  if (found == records.end() || found->second.note != edit.note) return false;
+  Bytes& value = found->second.bytes;
+  value.resize(std::max(value.size(), edit.bytes));
+  edit.write(value.data());
+  value.resize(edit.bytes);
+  return true;
 }
 
 void MapTable::erase(Space space, BytesView key) {

@@ -19,6 +19,7 @@ class MapTable : public Table {
   void put_noted(Space space, BytesView key, BytesView value, const Note& note) override;
   void note(Space space, BytesView key, const Note& note) override;
   [[nodiscard]] std::optional<Noted> get_noted(Space space, BytesView key) const override;
+  [[nodiscard]] bool edit(Space space, BytesView key, const Edit& edit) override;
   void erase(Space space, BytesView key) override;
   void scan(Space space, BytesView from, const Visitor& visitor) const override;
   void clear() override;

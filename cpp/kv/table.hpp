@@ -3,6 +3,8 @@
 // LayeredTable (memtable over an LMDB checkpoint).
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <array>
 #include <cstdint>
 #include <functional>
@@ -45,6 +47,16 @@ class Table {
     const Note* note = nullptr;  // nullptr when it was not kept
   };
   [[nodiscard]] virtual std::optional<Noted> get_noted(Space space, BytesView key) const = 0;
+
+  // A change of a value where it stands.
+  struct Edit {
+    const Note& note;   // only a value that has this one, which it keeps
+    std::size_t bytes;  // of the value afterwards
+    std::size_t room;   // that it may come to need; not less than it has, before or afterwards
+    absl::FunctionRef<void(char* value)> write;
+  };
+  // False, and nothing has changed: the value has to be put.
+  [[nodiscard]] virtual bool edit(Space space, BytesView key, const Edit& edit) = 0;
 
   // Erasing what is not there changes nothing.
   virtual void erase(Space space, BytesView key) = 0;

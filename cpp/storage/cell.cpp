@@ -40,10 +40,14 @@ bool Cell::suits(std::size_t value_bytes) const {
   return value_bytes <= capacity_ && capacity_ <= kSlackBytes + kSlackFactor * value_bytes;
 }
 
+char* Cell::resize(std::size_t value_bytes) {
+  KV_CHECK(value_bytes <= capacity_, "a value has its place in the cell");
+  value_bytes_ = static_cast<std::uint32_t>(value_bytes);
+  return bytes() + key_bytes_;
+}
+
 void Cell::assign(BytesView value) {
-  KV_CHECK(suits(value.size()), "a value has its place in the cell");
-  value.copy(bytes() + key_bytes_, value.size());
-  value_bytes_ = static_cast<std::uint32_t>(value.size());
+  value.copy(resize(value.size()), value.size());
   erased_ = false;
   has_note_ = false;
 }

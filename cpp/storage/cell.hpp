@@ -34,11 +34,13 @@ class Cell {
 
   // False when the value has outgrown the block, or left most of it empty.
   [[nodiscard]] bool suits(std::size_t value_bytes) const;
-  // Requires: suits(). Forgets the note.
+  [[nodiscard]] std::size_t capacity() const { return capacity_; }
+  // Gives the value's place, whose bytes stay as they are. Requires: it has the capacity.
+  [[nodiscard]] char* resize(std::size_t value_bytes);
+  // Likewise. Forgets the note.
   void assign(BytesView value);
   void assign(BytesView value, const kv::Table::Note& note);
   void set_note(const kv::Table::Note& note);
-  // Requires: suits(0).
   void erase();
 
   // What it takes of memory.

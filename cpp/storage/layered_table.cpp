@@ -74,6 +74,10 @@ void LayeredTable::note(kv::Space space, BytesView key, const Note& note) {
   active_->note(space, key, note);
 }
 
+bool LayeredTable::edit(kv::Space space, BytesView key, const Edit& edit) {
+  return active_->edit(space, key, edit);
+}
+
 void LayeredTable::erase(kv::Space space, BytesView key) {
   // A key that nothing below knows needs no cell to hide it.
   if (!get(space, key)) return;

@@ -32,6 +32,7 @@ class LayeredTable final : public kv::Table {
   void put_noted(kv::Space space, BytesView key, BytesView value, const Note& note) override;
   void note(kv::Space space, BytesView key, const Note& note) override;
   [[nodiscard]] std::optional<Noted> get_noted(kv::Space space, BytesView key) const override;
+  [[nodiscard]] bool edit(kv::Space space, BytesView key, const Edit& edit) override;
   void erase(kv::Space space, BytesView key) override;
   void scan(kv::Space space, BytesView from, const Visitor& visitor) const override;
   void prefetch(kv::Space space, std::span<const BytesView> keys) const override;

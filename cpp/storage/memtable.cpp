@@ -49,7 +49,7 @@ Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool
   Cell* cell = found->second;
   // Its lines come together with the first, and not one with each probe of a search.
   if (may_be_page) prefetch_block(cell, kCacheLine, kMostPrefetchedBytes);
-  while (cell != nullptr && cell->key() != key) cell = cell->next;
+  while (cell != nullptr && !same_bytes(cell->key(), key)) cell = cell->next;
   return cell;
 }
 
@@ -72,6 +72,19 @@ void Memtable::put(kv::Space space, BytesView key, BytesView value, const kv::Ta
 void Memtable::note(kv::Space space, BytesView key, const kv::Table::Note& note) {
   Cell* const cell = look_up(space, key);
   if (cell != nullptr && !cell->erased()) cell->set_note(note);
+}
+
+bool Memtable::edit(kv::Space space, BytesView key, const kv::Table::Edit& edit) {
+  Cell* cell = look_up(space, key);
+  if (cell == nullptr || cell->note() == nullptr || *cell->note() != edit.note) return false;
+  if (edit.bytes > cell->capacity()) {
+    Cell::Owner larger = Cell::make(key, edit.room);
+    larger->assign(cell->value(), edit.note);
+    Cell& old = *std::exchange(cell, larger.get());
+    relink(spaces_[static_cast<std::size_t>(space)], hash_(key), old, std::move(larger));
+  }
+  edit.write(cell->resize(edit.bytes));
+  return true;
 }
 
 void Memtable::erase(kv::Space space, BytesView key) {

@@ -12,6 +12,7 @@
 #include <span>
 
 #include "base/bytes.hpp"
+#include "base/same_bytes.hpp"
 #include "kv/table.hpp"
 #include "storage/cell.hpp"
 #include "storage/cell_order.hpp"
@@ -32,6 +33,7 @@ class Memtable {
   void put(kv::Space space, BytesView key, BytesView value, const kv::Table::Note& note);
   // Where this layer has the value.
   void note(kv::Space space, BytesView key, const kv::Table::Note& note);
+  [[nodiscard]] bool edit(kv::Space space, BytesView key, const kv::Table::Edit& edit);
   void erase(kv::Space space, BytesView key);
   // Everything goes, here and in the layers below.
   void clear();
@@ -70,9 +72,7 @@ class Memtable {
     std::array<absl::flat_hash_map<std::uint64_t, Cell*, AsItIs>, 1U << kPartBits> parts;
 
     [[nodiscard]] bool was_last(BytesView key) const {
-      // Keys mostly differ at their ends.
-      return last != nullptr && !key.empty() && last->key().back() == key.back() &&
-             last->key() == key;
+      return last != nullptr && same_bytes(last->key(), key);
     }
     [[nodiscard]] auto& known(std::uint64_t hash) { return parts[hash >> (64 - kPartBits)]; }
     [[nodiscard]] auto& known(std::uint64_t hash) const { return parts[hash >> (64 - kPartBits)]; }

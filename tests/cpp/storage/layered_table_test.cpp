@@ -149,6 +149,29 @@ TEST_P(LayeredTableTest, ANoteIsThatOfTheUppermostValue) {
   EXPECT_FALSE(noted("a"));
 }
 
+TEST_P(LayeredTableTest, OnlyAValueOfTheUppermostLayerWithItsNoteIsEdited) {
+  const kv::Table::Note note = {7, 7, 7, 7, 7, 7, 7, 7};
+  const auto fill_up = [&](const char* key) {
+    const auto write = [](char* value) { std::fill_n(value + 1, 499, 'x'); };
+    return table->edit(kv::Space::kData, key, {note, 500, 1000, write});
+  };
+  table->put_noted(kv::Space::kData, "frozen", "1", note);
+  const auto frozen = table->freeze();
+  table->put_noted(kv::Space::kData, "noted", "1", note);
+  table->put_noted(kv::Space::kData, "otherwise", "1", {});
+  put("plain", "1");
+  const std::size_t memory = table->memory_bytes();
+  for (const char* key : {"frozen", "missing", "otherwise", "plain"}) {
+    EXPECT_FALSE(fill_up(key)) << key;
+  }
+  EXPECT_TRUE(fill_up("noted"));
+  EXPECT_THAT(contents_of(*table),
+              ElementsAre(Pair("frozen", "1"), Pair("noted", "1" + Bytes(499, 'x')),
+                          Pair("otherwise", "1"), Pair("plain", "1")));
+  EXPECT_EQ(*table->get_noted(kv::Space::kData, "noted")->note, note);
+  EXPECT_GT(table->memory_bytes(), memory + 900);
+}
+
 TEST_P(LayeredTableTest, WhatTheLastCheckpointWroteStaysAtHand) {
   const kv::Table::Note note = {7, 7, 7, 7, 7, 7, 7, 7};
   table->put_noted(kv::Space::kData, "a", "1", note);
