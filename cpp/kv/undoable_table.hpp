@@ -44,6 +44,9 @@ class UndoableTable {
     if (records_) record(space, key);
     table_.put_noted(space, key, value, note);
   }
+  [[nodiscard]] bool edit(Space space, BytesView key, const Table::Edit& edit) {
+    return !records_ && table_.edit(space, key, edit);
+  }
   void note(Space space, BytesView key, const Table::Note& note) { table_.note(space, key, note); }
   void erase(Space space, BytesView key) {
     if (records_) record(space, key);
@@ -58,8 +61,8 @@ class UndoableTable {
  private:
   struct Old {
     Space space;
-    Bytes key;
-    std::optional<Bytes> value;  // nullopt: there was none
+    std::size_t key_bytes;
+    std::optional<std::size_t> value_bytes;  // nullopt: there was none
     std::optional<Table::Note> note;
   };
   void record(Space space, BytesView key);
@@ -67,6 +70,7 @@ class UndoableTable {
   Table& table_;
   bool records_ = false;
   std::vector<Old> old_;
+  Bytes bytes_;  // their keys and values, one after the other
 };
 
 }  // namespace kvcluster::kv
