@@ -263,6 +263,7 @@ constexpr OperationSpec kCollectionOperations[] = {
     {.number = Operation::kItemsRemove,
      .write = item_remove,
      .args = kKeyAndValues,
+     .item = 1,
      .numbers = 1,
      .fits = has_named_type,
      .level = kCollectionsLevel},

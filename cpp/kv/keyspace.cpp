@@ -190,9 +190,9 @@ bool Keyspace::erase(const Slot& slot, bool without_pages) {
 }
 
 void Keyspace::abandon(std::uint64_t page) {
-  const BytesView content = pages_.get(page);
-  if (content.empty()) return;  // damaged
-  if (Page(content).is_leaf()) return pages_.erase(page);
+  const Page content = pages_.get(page);
+  if (content.bytes().empty()) return;  // damaged
+  if (content.is_leaf()) return pages_.erase(page);
   index_expiry(kAbandoned, Space::kStream, Pages::key_of(page));
 }
 
@@ -392,7 +392,7 @@ void Keyspace::purge_page(BytesView key, std::size_t& work) {
   const std::uint64_t number = Pages::number_in(key);
   unindex_expiry(kAbandoned, Space::kStream, key);
   std::vector<std::uint64_t> children;
-  const Page page(pages_.get(number));
+  const Page page = pages_.get(number);
   children.reserve(page.size());
   for (std::size_t at = 0; at < page.size(); ++at) children.push_back(page.child(at));
   pages_.erase(number);

@@ -127,6 +127,7 @@ struct OperationSpec {
   Reply (*read)(const Reading&, const Request&) = nullptr;
   Reply (*write)(const Writing&, const Request&) = nullptr;
   RequestArgs args = kOneKey;
+  std::uint8_t item = 0;     // the argument that names a field or a member of the key; 0: none
   std::uint8_t numbers = 0;  // how many
   std::uint8_t flags = 0;    // those allowed
   // What the members above cannot say; nullptr: nothing more.

@@ -125,7 +125,7 @@ bool flushes_all(BytesView encoded, FeatureLevel level) {
   return once && flushes_all(once->request, level);
 }
 
-[[gnu::flatten]] BytesView peek_key(BytesView encoded) {
+[[gnu::flatten]] PeekedNames peek_names(BytesView encoded) {
   Decoder in(encoded);
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));
   if (!in.ok() || operation == nullptr) return {};
@@ -134,15 +134,19 @@ bool flushes_all(BytesView encoded, FeatureLevel level) {
   for (std::size_t i = 0; i < operation->numbers; ++i) in.varint();
   in.varint();  // how many arguments
   for (std::size_t i = 0; i < operation->args.peeked; ++i) in.bytes();
-  return in.bytes();
+  PeekedNames names{.key = in.bytes()};
+  for (std::size_t i = 0; i < operation->item; ++i) names.item = in.bytes();
+  return names;
 }
 
-[[gnu::flatten]] Result<Request> decode_request(BytesView encoded) {
-  const Database database = take_database(encoded);
+namespace {
+
+[[gnu::flatten]] bool decode_into(BytesView encoded, Request& request) {
+  request.database = take_database(encoded);
   Decoder in(encoded);
-  Request request{.operation = static_cast<Operation>(in.u8()), .database = database};
+  request.operation = static_cast<Operation>(in.u8());
   const OperationSpec* operation = find_operation(request.operation);
-  if (!in.ok() || operation == nullptr) return malformed();
+  if (!in.ok() || operation == nullptr) return false;
   request.flags = in.u8();
   for (std::size_t i = 0; i < operation->numbers; ++i) {
     request.numbers[i] = unzigzag(shortest_varint(in));
@@ -151,13 +155,19 @@ bool flushes_all(BytesView encoded, FeatureLevel level) {
   // An argument takes a byte at least: the count cannot ask for more than the bytes are worth.
   if (!in.ok() || count > in.remaining() || count < operation->args.least ||
       count > operation->args.most || (request.flags & ~operation->flags) != 0) {
-    return malformed();
+    return false;
   }
-  for (std::uint64_t i = 0; i < count; ++i) request.args.push_back(counted_bytes(in));
-  if (!in.finished() || !keys_fit(operation->args.keys, request) ||
-      (operation->fits != nullptr && !operation->fits(request))) {
-    return malformed();
-  }
+  request.args.resize(count);
+  for (BytesView& argument : request.args) argument = counted_bytes(in);
+  return in.finished() && keys_fit(operation->args.keys, request) &&
+         (operation->fits == nullptr || operation->fits(request));
+}
+
+}  // namespace
+
+Result<Request> decode_request(BytesView encoded) {
+  Result<Request> request;  // made where it is returned: to move one takes as long as to decode it
+  if (!decode_into(encoded, *request)) request = malformed();
   return request;
 }
 

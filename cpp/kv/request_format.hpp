@@ -344,7 +344,11 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
 
 // The first key of a plain request, as far as it can be had without checking the rest; empty when
 // it has none or carries other requests. Of a script: the first word that it is given.
-[[nodiscard]] BytesView peek_key(BytesView encoded);
+struct PeekedNames {
+  BytesView key{};
+  BytesView item{};  // the first field or member that it names in that key; empty: none
+};
+[[nodiscard]] PeekedNames peek_names(BytesView encoded);
 // Errors: kCorruption.
 [[nodiscard]] Result<Operation> peek_operation(BytesView encoded);
 // Views into `encoded`. They accept exactly what is encoded here. Errors: kCorruption.

@@ -14,7 +14,9 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
+#include "base/same_bytes.hpp"
 #include "kv/collection/collection.hpp"
+#include "kv/collection/dictionary.hpp"
 #include "kv/command_entry.hpp"
 #include "kv/entry_work.hpp"
 #include "kv/error_line.hpp"
@@ -48,14 +50,22 @@ T trusted(Result<T> decoded) {
   return *std::move(decoded);
 }
 
-void prefetch_keys(const Table& table, std::span<const BytesView> all, const auto& request_in) {
+void prefetch(const Table& table, const Keyspace& keyspace, std::span<const BytesView> all,
+              const auto& request_in) {
   absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
+  ExpectedLeaves leaves(keyspace);
   for (const BytesView each : all) __builtin_prefetch(each.data());
   for (const BytesView each : all) {
-    const BytesView key = peek_key(request_in(each));
-    if (!key.empty() && (keys.empty() || key != keys.back())) keys.push_back(key);
+    const auto [key, name] = peek_names(request_in(each));
+    if (key.empty()) continue;
+    if (keys.empty() || !same_bytes(key, keys.back())) {
+      keys.push_back(key);
+    } else if (!name.empty()) {  // only of a busy key: the record of another would be a wait
+      leaves.add(key, name);
+    }
   }
   table.prefetch(Space::kData, keys);
+  leaves.prefetch();
 }
 
 }  // namespace
@@ -104,9 +114,10 @@ struct StateMachine::Impl {
 };
 
 Reply StateMachine::Impl::run_alone(BytesView encoded, Index index, ReplyBudget& budget) {
-  const Request request = trusted(decode_request(encoded));
-  if (changes_too_much(keyspace, meta.time, {&request, 1})) return too_much_changed();
-  return run_plain(request, index, budget);
+  const auto request = decode_request(encoded);
+  KV_CHECK(request, "an entry holds what was checked before it was proposed");
+  if (changes_too_much(keyspace, meta.time, {&*request, 1})) return too_much_changed();
+  return run_plain(*request, index, budget);
 }
 
 Reply StateMachine::Impl::run_plain(const Request& request, Index index, ReplyBudget& budget) {
@@ -267,13 +278,13 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
 }
 
 void StateMachine::expect(std::span<const BytesView> payloads) const {
-  prefetch_keys(impl_->table, payloads, [](BytesView payload) {
+  prefetch(impl_->table, impl_->keyspace, payloads, [](BytesView payload) {
     return decode_command_entry(payload).value_or(CommandEntry{}).request;
   });
 }
 
 void StateMachine::expect_reads(std::span<const BytesView> requests) const {
-  prefetch_keys(impl_->table, requests, std::identity());
+  prefetch(impl_->table, impl_->keyspace, requests, std::identity());
 }
 
 void StateMachine::encode_entry(WallMillis time, BytesView encoded_request, Bytes& out) {

@@ -114,8 +114,9 @@ class StateMachine {
   // Of this object, not of the state.
   [[nodiscard]] Keyspace::Counters counters() const;
 
-  // Busy records and pages are hashed late. How much waits for that, in KiB: a microsecond or two
-  // each, which digests() and encode_meta() take. Never more than kMostUnsettled.
+  // Busy records and pages are hashed late. How much waits for that, about in KiB (up to 2 KiB
+  // count as one): a microsecond or two each, which digests() and encode_meta() take. Never more
+  // than kMostUnsettled.
   [[nodiscard]] std::size_t unsettled() const;
   static constexpr std::size_t kMostUnsettled = 32 << 10;
   // So little that digests() holds nobody up.

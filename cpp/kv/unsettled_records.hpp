@@ -37,7 +37,7 @@ class UnsettledRecords {
   void settle(std::size_t left);
   // The table has other records now, and the hash knows them.
   void forget();
-  // What is to be hashed at most, in KiB; a shorter record counts as one.
+  // What is to be hashed, about in KiB: a record of up to 2 KiB counts as one.
   [[nodiscard]] std::size_t weight() const { return weight_; }
 
  private:

@@ -31,7 +31,7 @@ Bytes copy_of_stream(const Writing& writing, StreamRecord stream) {
 constexpr std::uint64_t kCopiedBytesOfARecord = ReplyBudget::kReplyBytes / ReplyBudget::kRecords;
 
 Sequence row_below(const Keyspace& keyspace, std::uint64_t root) {
-  const Page page(keyspace.pages().get(root));
+  const Page page = keyspace.pages().get(root);
   return {keyspace, page.items(0, page.size()), root};
 }
 

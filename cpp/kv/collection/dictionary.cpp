@@ -4,14 +4,18 @@
 #include <utility>
 #include <vector>
 
+#include "base/same_bytes.hpp"
 #include "kv/big_endian.hpp"
+#include "kv/collection/collection.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 constexpr std::size_t kHashBytes = NameHashes::kHashBytes;
 
-Bytes long_key(const Sequence& names, BytesView name) { return names.name_hashes().key_of(name); }
+BytesView long_key(const Sequence& names, BytesView name, Bytes& room) {
+  return names.name_hashes().key_of(name, room);
+}
 
 void make_long(ChangingSequence& names) {
   std::vector<std::pair<Bytes, Bytes>> copies;  // views end with the first page
@@ -26,7 +30,8 @@ void make_long(ChangingSequence& names) {
 }  // namespace
 
 Sequence::Place find_name(const Sequence& names, BytesView name) {
-  return names.root() == 0 ? names.find_equal(name) : names.find(long_key(names, name));
+  Bytes room;
+  return names.root() == 0 ? names.find_equal(name) : names.find(long_key(names, name, room));
 }
 
 BytesView name_of(const Sequence& names, const Item& item) {
@@ -38,7 +43,8 @@ bool set_name(ChangingSequence& names, BytesView name, BytesView value) {
       names.root() == 0 && names.is_short_with({name, value}, names.find_equal(name));
   // An empty one gets its first page only with the item.
   if (names.root() == 0 && !is_short) make_long(names);
-  const Bytes key = is_short ? Bytes(name) : long_key(names, name);
+  Bytes room;
+  const BytesView key = is_short ? name : long_key(names, name, room);
   const Sequence::Place place = is_short ? names.find_equal(key) : names.find(key);
   const bool is_new = !place.found;
   if (is_new) {
@@ -65,7 +71,8 @@ void assign_names(ChangingSequence& names, std::span<const Item> items, bool in_
   }
   std::vector<std::pair<Bytes, BytesView>> keyed;
   keyed.reserve(items.size());
-  for (const Item& item : items) keyed.emplace_back(long_key(names, item.key), item.value);
+  Bytes room;
+  for (const Item& item : items) keyed.emplace_back(long_key(names, item.key, room), item.value);
   std::ranges::sort(keyed);
   names.assign_pages(items_of_pairs(keyed));
 }
@@ -94,6 +101,21 @@ std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor, std::uint6
     return visitor(name_of(names, item), item.value);
   });
   return next;
+}
+
+void ExpectedLeaves::add(BytesView key, BytesView name) {
+  if (!same_bytes(std::exchange(key_, key), key)) {
+    const RootPages roots = pages_of(keyspace_.find(Database{0}, key, 0).record);
+    root_ = roots.empty() ? 0 : roots.back();
+  }
+  if (root_ == 0 || name.size() > NameHashes::kLongestRemembered) return;
+  Bytes room;
+  const BytesView hashed = keyspace_.name_hashes().key_of(name, room);
+  ways_.push_back({.page = root_, .key = Page::short_head_of(hashed)});
+}
+
+void ExpectedLeaves::prefetch() {
+  if (!ways_.empty()) keyspace_.pages().prefetch(ways_);
 }
 
 }  // namespace kvcluster::kv

@@ -32,4 +32,21 @@ using NameVisitor = std::function<bool(BytesView name, BytesView value)>;
 [[nodiscard]] std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor,
                                        std::uint64_t count, const NameVisitor& visitor);
 
+// The leaves in which names are about to be looked for, to bring them near all at once. Changes
+// nothing but the time.
+class ExpectedLeaves {
+ public:
+  explicit ExpectedLeaves(const Keyspace& keyspace) : keyspace_(keyspace) {}
+
+  // `key`: of database 0, whatever it holds. It must outlive this object.
+  void add(BytesView key, BytesView name);
+  void prefetch();
+
+ private:
+  const Keyspace& keyspace_;
+  BytesView key_;           // the last one
+  std::uint64_t root_ = 0;  // of its dictionary; 0: it has none in pages
+  absl::InlinedVector<Pages::Way, Pages::kUsualWays> ways_;
+};
+
 }  // namespace kvcluster::kv

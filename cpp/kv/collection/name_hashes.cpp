@@ -2,11 +2,10 @@
 
 #include "base/crc32c.hpp"
 #include "base/digest.hpp"
+#include "base/same_bytes.hpp"
 
 namespace kvcluster::kv {
 namespace {
-
-constexpr std::size_t kLongestRememberedName = 1024;
 
 void set_hashed(BytesView name, Bytes& key) {
   key.assign(blake2b_256(name).view().substr(0, NameHashes::kHashBytes)).append(name);
@@ -14,14 +13,13 @@ void set_hashed(BytesView name, Bytes& key) {
 
 }  // namespace
 
-Bytes NameHashes::key_of(BytesView name) {
-  if (name.size() > kLongestRememberedName) {
-    Bytes key;
-    set_hashed(name, key);
-    return key;
+BytesView NameHashes::key_of(BytesView name, Bytes& room) {
+  if (name.size() > kLongestRemembered) {
+    set_hashed(name, room);
+    return room;
   }
   Bytes& key = keys_[crc32c(name) % keys_.size()];
-  if (key.empty() || BytesView(key).substr(kHashBytes) != name) set_hashed(name, key);
+  if (key.empty() || !same_bytes(BytesView(key).substr(kHashBytes), name)) set_hashed(name, key);
   return key;
 }
 

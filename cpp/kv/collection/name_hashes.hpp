@@ -14,9 +14,10 @@ namespace kvcluster::kv {
 class NameHashes {
  public:
   static constexpr std::size_t kHashBytes = 6;  // some clients hold cursors as doubles
+  static constexpr std::size_t kLongestRemembered = 1024;
 
-  // hash | name
-  [[nodiscard]] Bytes key_of(BytesView name);
+  // hash | name. Valid until the next call. `room`: for that of a name that is not remembered.
+  [[nodiscard]] BytesView key_of(BytesView name, Bytes& room);
 
  private:
   std::array<Bytes, 256> keys_;  // by the checksum of the name; empty: none yet

@@ -10,6 +10,18 @@ namespace {
 
 char* put_bytes(char* to, BytesView bytes) { return to + bytes.copy(to, bytes.size()); }
 
+// The two may overlap.
+void move_bytes(char* to, BytesView bytes) {
+  if (to != bytes.data() && !bytes.empty()) std::memmove(to, bytes.data(), bytes.size());
+}
+
+// How many of `count` things from `low` on are before a place, added to `low`. Without a branch on
+// what is found: the processor would guess wrong at every second step.
+std::size_t first_not(std::size_t low, std::size_t count, const auto& is_before) {
+  for (; count > 1; count -= count / 2) low += count / 2 * std::size_t{is_before(low + count / 2)};
+  return count == 1 ? low + std::size_t{is_before(low)} : low;
+}
+
 template <typename Number>
 char* put_number(char* to, std::size_t value) {
   const auto number = static_cast<Number>(value);
@@ -46,12 +58,35 @@ std::uint64_t Page::items(std::size_t first, std::size_t end) const {
   return sum;
 }
 
-std::size_t Page::search(BytesView wanted) const {
-  // The pages above the leaves are seldom in a processor cache: their lines come together, not one
-  // with each probe. The table has brought those of a leaf.
-  constexpr std::size_t kLine = 64;
-  const std::size_t fetched = level_ == 1 ? std::min(bytes_.size(), kFullBytes) : 0;
-  for (std::size_t at = kLine; at < fetched; at += kLine) __builtin_prefetch(bytes_.data() + at);
+Page::Head Page::short_head_of(BytesView key) {
+  Head head = 0;
+  if (key.size() >= sizeof(head)) return std::byteswap(load<Head>(key.data()));
+  for (std::size_t at = 0; at < key.size(); ++at) {
+    head |= Head{static_cast<std::uint8_t>(key[at])} << (8 * (sizeof(head) - 1 - at));
+  }
+  return head;
+}
+
+std::vector<Page::Head> Page::heads() const {
+  std::vector<Head> heads(size_);
+  for (std::size_t at = 0; at < size_; ++at) heads[at] = short_head_of(key(at));
+  return heads;
+}
+
+std::size_t Page::search(Head wanted) const {
+  return first_not(1, size_ - 1, [&](std::size_t at) { return heads_[at] <= wanted; }) - 1;
+}
+
+[[gnu::flatten]] std::size_t Page::search(BytesView wanted) const {
+  if (heads_ == nullptr) return search_keys(wanted);
+  prefetch_heads();
+  const Head head = short_head_of(wanted);
+  const std::size_t found = search(head);
+  prefetch_child(found);
+  return heads_[found] == head ? search_keys(wanted) : found;
+}
+
+[[gnu::flatten, gnu::noinline]] std::size_t Page::search_keys(BytesView wanted) const {
   const std::uint64_t wanted_head = head_of(wanted, wanted.data() + wanted.size());
   const auto is_before = [&](std::size_t at) {
     const BytesView here = key(at);
@@ -61,61 +96,106 @@ std::size_t Page::search(BytesView wanted) const {
     }
     return head < wanted_head;
   };
-  // Without a branch on what is found: the processor would guess wrong at every second step.
-  std::size_t low = is_leaf() ? 0 : 1;
-  std::size_t left = size_ - std::min(low, size_);
-  for (; left > 1; left -= left / 2) low += left / 2 * std::size_t{is_before(low + left / 2)};
-  if (left == 1) low += std::size_t{is_before(low)};
-  return is_leaf() ? low : low - 1;
+  return is_leaf() ? first_not(0, size_, is_before) : first_not(1, size_ - 1, is_before) - 1;
 }
 
-template <typename End>
-Bytes Page::spliced(std::size_t first, std::size_t end, std::span<const BytesView> fresh,
-                    std::size_t entry_bytes) const {
-  const Page old = *this;  // the compiler keeps a copy in registers while bytes are written
+std::size_t Page::bytes_after(const Splice& splice) const {
+  const auto& [first, end, fresh] = splice;
+  KV_CHECK(first <= end && end <= size_, "the entries to replace are in the page");
+  KV_CHECK(begin_of(first) <= begin_of(end) && begin_of(end) <= entries_.size(),
+           "a stored page is damaged");
+  std::size_t bytes = kHeadBytes + sizeof(std::uint16_t) * (size_ - (end - first) + fresh.size()) +
+                      entries_.size() - (begin_of(end) - begin_of(first));
+  for (const BytesView each : fresh) bytes += each.size();
+  return bytes;
+}
+
+void Page::splice_to(char* to, const Splice& splice) const {
+  using End = std::uint16_t;
+  const auto& [first, end, fresh] = splice;
   const std::size_t count = size_ - (end - first) + fresh.size();
-  const std::size_t bytes = kHeadBytes + count * sizeof(End) + entry_bytes;
+  const std::size_t gone_from = begin_of(first);
+  const std::size_t rest_from = begin_of(end);
+  std::size_t rest_to = gone_from;
+  for (const BytesView each : fresh) rest_to += each.size();
+  char* const ends = to + kHeadBytes;
+  char* const entries = ends + count * sizeof(End);
+  char* const later_ends = ends + (first + fresh.size()) * sizeof(End);
+  const auto old_ends = [&](std::size_t from, std::size_t upto) {
+    return BytesView(bytes_.data() + kHeadBytes + from * sizeof(End), (upto - from) * sizeof(End));
+  };
+  // In such an order that no part is overwritten before it has moved.
+  if (count > size_) {
+    move_bytes(entries + rest_to, entries_.substr(rest_from));
+    move_bytes(entries, entries_.substr(0, gone_from));
+    move_bytes(later_ends, old_ends(end, size_));
+  } else {
+    move_bytes(later_ends, old_ends(end, size_));
+    move_bytes(entries, entries_.substr(0, gone_from));
+    move_bytes(entries + rest_to, entries_.substr(rest_from));
+  }
+  move_bytes(ends, old_ends(0, first));
+  for (char* at = later_ends; at != entries && rest_to != rest_from;) {
+    at = put_number<End>(at, load<End>(at) - rest_from + rest_to);
+  }
+  for (std::size_t at = first, offset = gone_from; const BytesView each : fresh) {
+    put_bytes(entries + offset, each);
+    put_number<End>(ends + sizeof(End) * at++, offset += each.size());
+  }
+  put_number<std::uint16_t>(put_number<std::uint8_t>(to, level_), count);
+}
+
+Bytes Page::spliced(const Splice& splice) const {
+  const std::size_t bytes = bytes_after(splice);
+  if (is_wide_ || bytes > UINT16_MAX) {
+    std::vector<BytesView> entries;
+    for (std::size_t at = 0; at < splice.first; ++at) entries.push_back(entry(at));
+    entries.insert(entries.end(), splice.fresh.begin(), splice.fresh.end());
+    for (std::size_t at = splice.end; at < size_; ++at) entries.push_back(entry(at));
+    return of(level_, entries);
+  }
   Bytes page;
   page.resize_and_overwrite(bytes, [&](char* to, std::size_t /*room*/) {
-    to = put_number<std::uint8_t>(to, level_ | (sizeof(End) > 2 ? kWidePage : 0));
-    to = put_number<std::uint16_t>(to, count);
-    for (std::size_t at = 1; at <= first; ++at) to = put_number<End>(to, old.begin_of(at));
-    std::size_t offset = begin_of(first);
-    for (const BytesView each : fresh) to = put_number<End>(to, offset += each.size());
-    const std::size_t rest = begin_of(end);
-    for (std::size_t at = end + 1; at <= old.size_; ++at)
-      to = put_number<End>(to, old.begin_of(at) - rest + offset);
-    to = put_bytes(to, entries_.substr(0, begin_of(first)));
-    for (const BytesView each : fresh) to = put_bytes(to, each);
-    put_bytes(to, entries_.substr(rest));
+    splice_to(to, splice);
     return bytes;
   });
   return page;
 }
 
-Bytes Page::spliced(std::size_t first, std::size_t end, std::span<const BytesView> fresh) const {
-  KV_CHECK(first <= end && end <= size_, "the entries to replace are in the page");
-  std::size_t bytes =
-      entries_.substr(0, begin_of(first)).size() + entries_.substr(begin_of(end)).size();
-  for (const BytesView each : fresh) bytes += each.size();
-  return bytes <= UINT16_MAX ? spliced<std::uint16_t>(first, end, fresh, bytes)
-                             : spliced<std::uint32_t>(first, end, fresh, bytes);
-}
-
-void Page::recount(std::span<char> page, std::size_t at, std::uint64_t items) {
-  const auto child = Page({page.data(), page.size()}).child_at(at) - page.data();
-  std::memcpy(page.data() + child + kNumberBytes, &items, kCountBytes);
+void Page::recount(std::span<char> page, std::size_t at, std::int64_t more) {
+  const Page old({page.data(), page.size()});
+  const std::uint64_t items = old.items_below(at) + static_cast<std::uint64_t>(more);
+  std::memcpy(page.data() + (old.child_at(at) - page.data()) + kNumberBytes, &items, kCountBytes);
 }
 
 Bytes Page::of(unsigned level, std::span<const BytesView> entries) {
-  Page empty;
-  empty.level_ = level;
-  return empty.spliced(0, 0, entries);
+  std::size_t entry_bytes = 0;
+  for (const BytesView each : entries) entry_bytes += each.size();
+  const bool is_wide = entry_bytes > UINT16_MAX;
+  const std::size_t bytes = kHeadBytes + entries.size() * (is_wide ? 4 : 2) + entry_bytes;
+  Bytes page;
+  page.resize_and_overwrite(bytes, [&](char* to, std::size_t /*room*/) {
+    to = put_number<std::uint8_t>(to, level | (is_wide ? kWidePage : 0));
+    to = put_number<std::uint16_t>(to, entries.size());
+    for (std::size_t end = 0; const BytesView each : entries) {
+      end += each.size();
+      to = is_wide ? put_number<std::uint32_t>(to, end) : put_number<std::uint16_t>(to, end);
+    }
+    for (const BytesView each : entries) to = put_bytes(to, each);
+    return bytes;
+  });
+  return page;
 }
 
 Bytes item_entry(const Item& item) {
   Bytes entry;
   entry.reserve(encoded_bytes(item));
+  item_entry(item, entry);
+  return entry;
+}
+
+BytesView item_entry(const Item& item, Bytes& entry) {
+  entry.clear();
   Encoder encoder(entry);
   encoder.bytes(item.key);
   encoder.raw(item.value);

@@ -41,7 +41,12 @@ class Page {
   // A change splits a page that is larger, unless it has a single item or up to three children.
   static constexpr std::size_t kFullBytes = 1024;
 
-  explicit Page(BytesView bytes = {}) : bytes_(bytes) {
+  // What a key begins with, as a number: a smaller one is of a smaller key.
+  using Head = std::uint32_t;
+  [[nodiscard]] static Head short_head_of(BytesView key);
+
+  // `heads`: nullptr, or those of heads(), which make search() quicker.
+  explicit Page(BytesView bytes = {}, const Head* heads = nullptr) : bytes_(bytes), heads_(heads) {
     if (bytes.empty()) return;
     KV_CHECK(bytes.size() >= kHeadBytes, "a stored page is damaged");
     const auto first = load<std::uint8_t>(bytes.data());
@@ -90,12 +95,33 @@ class Page {
   [[nodiscard]] std::uint64_t items(std::size_t first, std::size_t end) const;
   // In a leaf, the first item whose key is not smaller. Above, the child that the key belongs to.
   [[nodiscard]] std::size_t search(BytesView wanted) const;
+  // Of the keys of a page above the leaves.
+  [[nodiscard]] std::vector<Head> heads() const;
+  // search(), if no key has the same head. Requires: it was given its heads.
+  [[nodiscard]] std::size_t search(Head wanted) const;
+  // Asks the processor for what that will read, and for what child() will.
+  void prefetch_heads() const {
+    for (std::size_t at = 0; at < size_; at += 64 / sizeof(Head)) __builtin_prefetch(heads_ + at);
+    __builtin_prefetch(heads_ + size_ - 1);
+  }
+  void prefetch_child(std::size_t at) const {
+    __builtin_prefetch(bytes_.data() + kHeadBytes + at * sizeof(std::uint16_t));
+    __builtin_prefetch(entries_.data() + at * entries_.size() / size_);
+  }
 
-  // This page with `fresh` in the place of the entries from `first` up to `end`.
-  [[nodiscard]] Bytes spliced(std::size_t first, std::size_t end,
-                              std::span<const BytesView> fresh) const;
-  // Gives one child of such a page another count.
-  static void recount(std::span<char> page, std::size_t at, std::uint64_t items);
+  // `fresh` in the place of the entries from `first` up to `end`.
+  struct Splice {
+    std::size_t first = 0;
+    std::size_t end = 0;
+    std::span<const BytesView> fresh{};
+  };
+  [[nodiscard]] Bytes spliced(const Splice& splice) const;
+  // Its size, as long as this page and that one are below 64 KiB.
+  [[nodiscard]] std::size_t bytes_after(const Splice& splice) const;
+  // Writes such a one to `to`, which may be where this one stands.
+  void splice_to(char* to, const Splice& splice) const;
+  // One child of such a page has so many items more.
+  static void recount(std::span<char> page, std::size_t at, std::int64_t more);
   [[nodiscard]] static Bytes of(unsigned level, std::span<const BytesView> entries);
 
   static constexpr std::size_t kNumberBytes = 6;
@@ -123,12 +149,11 @@ class Page {
     KV_CHECK(begin + kChildBytes <= entries_.size(), "a stored page is damaged");
     return entries_.data() + begin;
   }
-  template <typename End>
-  [[nodiscard]] Bytes spliced(std::size_t first, std::size_t end, std::span<const BytesView> fresh,
-                              std::size_t entry_bytes) const;
+  [[nodiscard]] std::size_t search_keys(BytesView wanted) const;
 
   BytesView bytes_;
   BytesView entries_;
+  const Head* heads_;
   std::size_t size_ = 0;
   unsigned level_ = 0;
   bool is_wide_ = false;
@@ -136,6 +161,8 @@ class Page {
 
 // Entries, for Page.
 [[nodiscard]] Bytes item_entry(const Item& item);
+// The same, in the place of what `entry` holds.
+BytesView item_entry(const Item& item, Bytes& entry);
 [[nodiscard]] Bytes child_entry(std::uint64_t page, std::uint64_t items, BytesView key);
 // What an item adds to a page.
 [[nodiscard]] std::size_t encoded_bytes(const Item& item);

@@ -1,5 +1,7 @@
 #include "kv/collection/pages.hpp"
 
+#include <absl/container/inlined_vector.h>
+
 #include <array>
 #include <bit>
 #include <cstring>
@@ -9,14 +11,13 @@
 #include "base/codec.hpp"
 #include "base/long_work.hpp"
 #include "kv/big_endian.hpp"
-#include "kv/collection/page.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 constexpr char kMark = '\xFF';
 constexpr std::uint64_t kNewestNumber = 0;
-constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 4 MiB
+constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 5 MiB
 constexpr unsigned kReadsUntold = 256;
 
 // Made several times for each command, so without the heap or a loop.
@@ -38,14 +39,59 @@ Bytes Pages::key_of(std::uint64_t number) { return Bytes(PageKey(number).view())
 
 std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1)); }
 
-BytesView Pages::get(std::uint64_t number) const {
+[[gnu::flatten]] Page Pages::get(std::uint64_t number) const {
   if (++reads_ % kReadsUntold == 0) LongWork::goes_on();
-  if (const auto copy = branches_.find(number); copy != branches_.end()) return copy->second.view();
-  const BytesView page = table_.get(Space::kStream, PageKey(number).view()).value_or(BytesView());
-  KV_CHECK(!page.empty() || table_.damaged(), "a collection has all of its pages");
-  const bool has_room = page.size() <= Page::kFullBytes && branches_.size() < kMostBranches;
-  if (has_room && !Page(page).is_leaf()) branches_[number].bytes.assign(page.begin(), page.end());
+  const auto copy = branches_.find(number);
+  return copy != branches_.end() ? copy->second.page : read(number);
+}
+
+Page Pages::read(std::uint64_t number) const {
+  Page page(table_.get(Space::kStream, PageKey(number).view()).value_or(BytesView()));
+  KV_CHECK(!page.bytes().empty() || table_.damaged(), "a collection has all of its pages");
+  if (!page.is_leaf()) keep_copy(number, page);
   return page;
+}
+
+[[gnu::noinline]] void Pages::keep_copy(std::uint64_t number, const Page& page) const {
+  if (page.bytes().size() > Page::kFullBytes || branches_.size() >= kMostBranches) return;
+  Copy& copy = branches_[number];
+  copy.bytes.assign(page.bytes().begin(), page.bytes().end());
+  copy.heads = page.heads();
+  copy.page = Page({copy.bytes.data(), copy.bytes.size()}, copy.heads.data());
+}
+
+// All take each step together, so that they wait for memory together.
+[[gnu::flatten]] void Pages::prefetch(std::span<Way> ways) const {
+  struct Step {
+    Page::Head key;
+    const Page* page;
+    std::size_t child = 0;
+  };
+  absl::InlinedVector<Step, kUsualWays> steps;
+  absl::InlinedVector<PageKey, kUsualWays> leaves;
+  for (; !ways.empty(); steps.clear()) {
+    for (const Way& way : ways) {
+      const auto copy = branches_.find(way.page);
+      if (copy == branches_.end()) continue;
+      steps.push_back({.key = way.key, .page = &copy->second.page});
+      copy->second.page.prefetch_heads();
+    }
+    for (Step& step : steps) step.page->prefetch_child(step.child = step.page->search(step.key));
+    std::size_t going_on = 0;
+    for (const Step& step : steps) {
+      const std::uint64_t child = step.page->child(step.child);
+      if (step.page->level() == 1) {
+        leaves.emplace_back(child);
+      } else {
+        ways[going_on++] = {.page = child, .key = step.key};
+        branches_.prefetch(child);
+      }
+    }
+    ways = ways.first(going_on);
+  }
+  absl::InlinedVector<BytesView, kUsualWays> keys;
+  for (const PageKey& leaf : leaves) keys.push_back(leaf.view());
+  table_.prefetch(Space::kStream, keys);
 }
 
 std::uint64_t Pages::add(BytesView page) {
@@ -64,18 +110,33 @@ void Pages::write(std::uint64_t number, BytesView page) {
   branches_.erase(number);
 }
 
-void Pages::recount(std::uint64_t number, std::size_t child, std::uint64_t items) {
+void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& splice) {
+  const std::size_t bytes = old.bytes_after(splice);
+  const std::size_t old_bytes = old.bytes().size();
+  const auto write_there = [&](char* page) { Page({page, old_bytes}).splice_to(page, splice); };
+  const Table::Edit edit{.note = UnsettledRecords::kNoTerm,
+                         .bytes = bytes,
+                         .room = Page::kFullBytes,
+                         .write = write_there};
+  changed_bytes_ += bytes;
+  if (old_bytes > Page::kFullBytes || !table_.edit(Space::kStream, PageKey(number).view(), edit)) {
+    put(number, old.spliced(splice));
+  }
+}
+
+void Pages::recount(std::uint64_t number, std::size_t child, std::int64_t more) {
   const auto found = branches_.find(number);
   if (found == branches_.end()) {
-    Bytes page(get(number));
-    Page::recount(page, child, items);
+    Bytes page(get(number).bytes());
+    if (page.empty()) return;  // damaged
+    Page::recount(page, child, more);
     return write(number, page);
   }
   Copy& copy = found->second;
-  Page::recount(copy.bytes, child, items);
+  Page::recount(copy.bytes, child, more);
   changed_bytes_ += copy.bytes.size();
   if (copy.is_newer) return;
-  put(number, copy.view());
+  put(number, copy.page.bytes());
   if (table_.can_undo()) return;
   copy.is_newer = true;
   newer_.push_back(number);
@@ -105,7 +166,7 @@ void Pages::write_back() {
   for (const std::uint64_t number : newer_) {
     const auto found = branches_.find(number);
     if (found == branches_.end() || !std::exchange(found->second.is_newer, false)) continue;
-    put(number, found->second.view());
+    put(number, found->second.page.bytes());
   }
   newer_.clear();
   if (branches_.size() == kMostBranches) branches_.clear();  // the busy ones come back

@@ -4,7 +4,8 @@
 // In kStream, where no element of a stream has such a key:
 //   0xFF | u64 number, big-endian -> the page (page.hpp); under number 0: the newest number, varint
 //
-// A busy page changes many times in a moment. So pages are hashed late: unsettled_records.hpp.
+// A busy page changes many times in a moment. So pages are hashed late (unsettled_records.hpp), and
+// until then a leaf is changed where it stands in the table.
 //
 // Every command goes through the branches, the pages above the leaves, and some never change: the
 // table would read them from its checkpoint again and again. So copies of them are kept here. Their
@@ -18,10 +19,13 @@
 
 #include <absl/container/flat_hash_map.h>
 
+#include <bit>
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "kv/collection/page.hpp"
 #include "kv/state_hash.hpp"
 #include "kv/undoable_table.hpp"
 #include "kv/unsettled_records.hpp"
@@ -33,15 +37,26 @@ class Pages {
   Pages(UndoableTable& table, StateHash& hash, UnsettledRecords& unsettled)
       : table_(table), hash_(hash), unsettled_(unsettled) {}
 
-  // Valid until the next change or write_back(). Empty: it was damaged, and what is computed from
-  // here on is thrown away (Table::damaged). Requires: there is such a page.
-  [[nodiscard]] BytesView get(std::uint64_t number) const;
+  // Valid until the next change or write_back(). Without bytes: it was damaged, and what is
+  // computed from here on is thrown away (Table::damaged). Requires: there is such a page.
+  [[nodiscard]] Page get(std::uint64_t number) const;
   // Returns its number.
   std::uint64_t add(BytesView page);
   void write(std::uint64_t number, BytesView page);
+  // Changes a leaf, which is `old` now, and has no more than Page::kFullBytes afterwards.
+  void splice(std::uint64_t number, const Page& old, const Page::Splice& splice);
   // Page::recount() for a branch.
-  void recount(std::uint64_t number, std::size_t child, std::uint64_t items);
+  void recount(std::uint64_t number, std::size_t child, std::int64_t more);
   void erase(std::uint64_t number);
+
+  // The way to a key below a page.
+  struct Way {
+    std::uint64_t page = 0;
+    Page::Head key = 0;
+  };
+  static constexpr std::size_t kUsualWays = 32;
+  // As Table::prefetch(), for the leaves to which they lead, as far as the copies tell.
+  void prefetch(std::span<Way> ways) const;
 
   // From here on the table has the newest pages.
   void write_back();
@@ -49,6 +64,9 @@ class Pages {
   [[nodiscard]] std::size_t unwritten() const { return newer_.size(); }
   // The table has other pages now.
   void restored();
+
+  // For whoever makes a short entry: it spares an allocation.
+  [[nodiscard]] Bytes& scratch() { return scratch_; }
 
   // Since this object was made, by the entries alone.
   [[nodiscard]] std::uint64_t changed_bytes() const { return changed_bytes_; }
@@ -60,17 +78,26 @@ class Pages {
  private:
   struct Copy {
     std::vector<char> bytes;  // no string: they must stay in place while other copies are added
+    std::vector<Page::Head> heads;
+    Page page;  // of the two
     bool is_newer = false;
-
-    [[nodiscard]] BytesView view() const { return {bytes.data(), bytes.size()}; }
   };
+  // Of a number: spreads those that follow each other over all bits.
+  struct Spread {
+    std::size_t operator()(std::uint64_t number) const {
+      return std::rotr(number * 0x9E3779B97F4A7C15U, 32);
+    }
+  };
+  [[nodiscard]] Page read(std::uint64_t number) const;
+  void keep_copy(std::uint64_t number, const Page& page) const;
   void put(std::uint64_t number, BytesView page);
 
   UndoableTable& table_;
   StateHash& hash_;
   UnsettledRecords& unsettled_;
-  mutable absl::flat_hash_map<std::uint64_t, Copy> branches_;
+  mutable absl::flat_hash_map<std::uint64_t, Copy, Spread> branches_;
   std::vector<std::uint64_t> newer_;  // of all copies that are; some are gone
+  Bytes scratch_;
   std::uint64_t changed_bytes_ = 0;
   mutable unsigned reads_ = 0;  // for LongWork
 };

@@ -19,7 +19,7 @@ constexpr std::size_t kLeastChildren = 2;
 std::size_t room_of(BytesView entry) { return sizeof(std::uint16_t) + entry.size(); }
 
 // It is joined with a neighbour if they fit into one.
-bool is_small(const Page& page) { return page.bytes().size() <= Sequence::kPageBytes / 4; }
+bool is_small(std::size_t page_bytes) { return page_bytes <= Sequence::kPageBytes / 4; }
 
 std::vector<BytesView> views_of(const std::vector<Bytes>& entries) {
   return {entries.begin(), entries.end()};
@@ -81,7 +81,7 @@ Sequence::Place Sequence::descend(const Choose& choose) const {
     place.is_first &= place.index == 0;
     place.is_last &= place.index + (content.is_leaf() ? 0 : 1) == content.size();
     if (content.is_leaf()) break;
-    place.path.push_back({place.page, place.index});
+    place.path.push_back({place.page, place.index, content.bytes().size()});
     place.page = content.child(place.index);
   }
   place.found = place.index < place.leaf.size();
@@ -108,7 +108,7 @@ Sequence::Place Sequence::at(std::uint64_t rank) const {
 
 std::uint64_t Sequence::rank_of(const Place& place) const {
   std::uint64_t rank = place.index;
-  for (const auto& [number, index] : place.path) rank += page(number).items(0, index);
+  for (const Place::Step& step : place.path) rank += page(step.page).items(0, step.index);
   return rank;
 }
 
@@ -142,6 +142,27 @@ void ChangingSequence::encode(Bytes& out) const {
 
 // --- one page ---
 
+void ChangingSequence::change_leaf(const Place& place, const Page::Splice& splice, Cut cut) {
+  const Page& old = place.leaf;
+  const std::int64_t more = std::ssize(splice.fresh) - std::int64_t(splice.end - splice.first);
+  const std::size_t bytes = old.bytes_after(splice);
+  const auto is_calm = [more](std::size_t page_bytes) {
+    return page_bytes <= kPageBytes && (more >= 0 || !is_small(page_bytes));
+  };
+  // Nearly always no page comes or goes. The root has no neighbour to be joined with.
+  const bool keeps_shape =
+      place.page != 0 && is_calm(bytes) && std::ranges::all_of(place.path, [&](const auto& step) {
+        return step.page == root_ ? step.bytes <= kPageBytes : is_calm(step.bytes);
+      });
+  if (!keeps_shape)
+    return climb(place, write_page(place.page, old.spliced(splice), cut), more, cut);
+  Pages& pages = keyspace_.pages();
+  pages.splice(place.page, old, splice);
+  if (more == 0) return;
+  for (const Place::Step& step : place.path) pages.recount(step.page, step.index, more);
+  items_ += static_cast<std::uint64_t>(more);
+}
+
 ChangingSequence::Children ChangingSequence::write_page(std::uint64_t number, Bytes content,
                                                         Cut cut) {
   const Page fresh(content);
@@ -152,7 +173,7 @@ ChangingSequence::Children ChangingSequence::write_page(std::uint64_t number, By
   if (content.size() > (number == 0 ? kOwnPageBytes : kPageBytes)) return split(number, fresh, cut);
   Children same(1);
   same[0].page = number;
-  same[0].is_small = is_small(fresh);
+  same[0].is_small = is_small(content.size());
   if (number == 0) {
     own_bytes_ = std::move(content);
     own_ = own_bytes_;
@@ -236,14 +257,14 @@ std::optional<Bytes> ChangingSequence::join(const Page& above, std::size_t index
   }
   const Bytes both =
       child_entry(kept, items + above.items_below(at == index ? at + 1 : at), above.key(at));
-  Bytes content = above.spliced(at, at + 2, std::array<BytesView, 1>{both});
-  keyspace_.pages().write(kept, first.spliced(first.size(), first.size(), moved));
+  Bytes content = above.spliced({at, at + 2, std::array<BytesView, 1>{both}});
+  keyspace_.pages().write(kept, first.spliced({first.size(), first.size(), moved}));
   keyspace_.pages().erase(gone);
   return content;
 }
 
 void ChangingSequence::climb(const Place& place, Children children, std::int64_t more, Cut cut) {
-  for (const auto& [number, index] : std::views::reverse(place.path)) {
+  for (const auto& [number, index, bytes] : std::views::reverse(place.path)) {
     if (more == 0 && children.size() == 1) return;
     const Page above = page(number);
     if (above.size() == 0) return;  // damaged
@@ -251,12 +272,12 @@ void ChangingSequence::climb(const Place& place, Children children, std::int64_t
     if (children.size() == 1) {
       const std::uint64_t items = above.items_below(index) + static_cast<std::uint64_t>(more);
       if (more < 0 && children[0].is_small) content = join(above, index, items);
-      if (!content && above.bytes().size() > kPageBytes) {  // as join() may leave it: it is split
-        Page::recount(content.emplace(above.bytes()), index, items);
+      if (!content && bytes > kPageBytes) {  // as join() may leave it: it is split
+        Page::recount(content.emplace(above.bytes()), index, more);
       } else if (!content) {
         children[0].page = number;
-        children[0].is_small = is_small(above);
-        keyspace_.pages().recount(number, index, items);
+        children[0].is_small = is_small(bytes);
+        keyspace_.pages().recount(number, index, more);
         continue;
       }
     } else {
@@ -265,7 +286,7 @@ void ChangingSequence::climb(const Place& place, Children children, std::int64_t
         fresh.push_back(child_entry(child.page, child.items,
                                     fresh.empty() ? above.key(index) : BytesView(child.key)));
       }
-      content = above.spliced(index, index + 1, views_of(fresh));
+      content = above.spliced({index, index + 1, views_of(fresh)});
     }
     children = write_page(number, *std::move(content), cut);
   }
@@ -306,10 +327,16 @@ ChangingSequence::Children ChangingSequence::add_pages(const Children& children,
 
 // --- changes ---
 
-void ChangingSequence::insert(const Place& place, const Item& item) {
-  const Bytes stored = item_entry(item);
-  const BytesView entry = stored;
+BytesView ChangingSequence::entry_of(const Item& item, Bytes& room) {
+  const bool is_short = encoded_bytes(item) <= kPageBytes;
+  const BytesView entry = item_entry(item, is_short ? keyspace_.pages().scratch() : room);
   keyspace_.note_length(entry.size());
+  return entry;
+}
+
+void ChangingSequence::insert(const Place& place, const Item& item) {
+  Bytes room;
+  const BytesView entry = entry_of(item, room);
   const Page& old = place.leaf;
   const std::size_t bytes = old.bytes().size();
   if (bytes == 0) return;  // damaged
@@ -319,28 +346,20 @@ void ChangingSequence::insert(const Place& place, const Item& item) {
   const bool at_an_end = place.index == 0 || place.index == old.size();
   const bool stays = place.page != 0 && at_an_end && bytes + room_of(entry) > kPageBytes &&
                      (cut != Cut::kInHalf || bytes > kPageBytes);
-  climb(place,
-        stays ? insert_beside(place, item, entry)
-              : write_page(place.page, old.spliced(place.index, place.index, {&entry, 1}), cut),
-        1, cut);
+  if (stays) return climb(place, insert_beside(place, item, entry), 1, cut);
+  change_leaf(place, {place.index, place.index, {&entry, 1}}, cut);
 }
 
 void ChangingSequence::replace(const Place& place, const Item& item) {
-  const Bytes stored = item_entry(item);
-  const BytesView entry = stored;
-  keyspace_.note_length(entry.size());
-  const Page& old = place.leaf;
-  if (place.index >= old.size()) return;  // damaged
-  Bytes content = old.spliced(place.index, place.index + 1, {&entry, 1});
-  climb(place, write_page(place.page, std::move(content), Cut::kInHalf), 0, Cut::kInHalf);
+  Bytes room;
+  const BytesView entry = entry_of(item, room);
+  if (place.index >= place.leaf.size()) return;  // damaged
+  change_leaf(place, {place.index, place.index + 1, {&entry, 1}}, Cut::kInHalf);
 }
 
 void ChangingSequence::erase_in_leaf(const Place& place, std::size_t count) {
-  const Page& old = place.leaf;
-  if (place.index + count > old.size()) return;  // damaged
-  Bytes content = old.spliced(place.index, place.index + count, {});
-  climb(place, write_page(place.page, std::move(content), Cut::kInHalf),
-        -static_cast<std::int64_t>(count), Cut::kInHalf);
+  if (place.index + count > place.leaf.size()) return;  // damaged
+  change_leaf(place, {place.index, place.index + count}, Cut::kInHalf);
 }
 
 void ChangingSequence::erase(std::uint64_t first, std::uint64_t count) {
@@ -362,7 +381,7 @@ std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t co
   Page content = page(root_);
   for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
     const std::size_t index = child_by_rank(content, first, items);
-    place.path.push_back({place.page, index});
+    place.path.push_back({place.page, index, content.bytes().size()});
     place.page = content.child(index);
     if (first == 0 && items <= count) {
       keyspace_.abandon(place.page);
@@ -399,8 +418,8 @@ void ChangingSequence::assign_pages(std::span<const Item> items) {
 }
 
 std::uint64_t ChangingSequence::copy(Keyspace& keyspace, std::uint64_t page) {
-  const Bytes bytes(keyspace.pages().get(page));  // views end with the first new page
-  if (bytes.empty()) return page;                 // damaged
+  const Bytes bytes(keyspace.pages().get(page).bytes());  // views end with the first new page
+  if (bytes.empty()) return page;                         // damaged
   const Page content(bytes);
   if (content.is_leaf()) return keyspace.pages().add(bytes);
   std::vector<Bytes> copies;

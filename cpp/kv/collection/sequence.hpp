@@ -50,6 +50,7 @@ class Sequence {
     struct Step {
       std::uint64_t page;
       std::size_t index;  // of the child
+      std::size_t bytes;  // of the page
     };
     absl::InlinedVector<Step, 5> path{};  // from the root
     std::uint64_t page = 0;               // with the item
@@ -76,7 +77,7 @@ class Sequence {
 
  protected:
   [[nodiscard]] Page page(std::uint64_t number) const {
-    return Page(number == 0 ? own_ : keyspace_.pages().get(number));
+    return number == 0 ? Page(own_) : keyspace_.pages().get(number);
   }
   // `choose`: the index to go on with, in each page from the root to a leaf.
   template <typename Choose>
@@ -133,6 +134,9 @@ class ChangingSequence : public Sequence {
   // Where a page that is too large is cut: at the ends of the row so that the others stay full.
   enum class Cut : std::uint8_t { kInHalf, kBeforeLast, kAfterFirst };
 
+  // `room`: for that of a long item.
+  BytesView entry_of(const Item& item, Bytes& room);
+  void change_leaf(const Place& place, const Page::Splice& splice, Cut cut);
   // Returns what stands in the place of the page now: nothing, itself, or its pieces.
   Children write_page(std::uint64_t number, Bytes content, Cut cut);
   Children split(std::uint64_t number, const Page& content, Cut cut);

@@ -41,6 +41,14 @@ bool may_pop(const Writing& writing, const Request& request, const Sequence& lis
 std::vector<Reply> pop_some(ChangingSequence& list, bool at_end, std::uint64_t count) {
   std::vector<Reply> popped;
   if (count == 0) return popped;
+  if (count == 1) {  // with one way down the tree, unless the leaf goes
+    const Sequence::Place outermost = list.at(at_end ? list.size() - 1 : 0);
+    if (outermost.leaf.size() > 1) {
+      popped.push_back(Reply::bulk(outermost.item.value));
+      list.erase(outermost);
+      return popped;
+    }
+  }
   list.visit(at_end ? Direction::kBackward : Direction::kForward, 0, [&](const Item& item) {
     popped.push_back(Reply::bulk(item.value));
     return popped.size() < count;

@@ -12,6 +12,7 @@ kv_test(kv
     encode_request_test.cpp
     entry_work_test.cpp
     error_line_test.cpp
+    expect_test.cpp
     expiry_commands_test.cpp
     function_test.cpp
     geo_test.cpp
@@ -25,6 +26,7 @@ kv_test(kv
     long_work_test.cpp
     map_table_test.cpp
     object_commands_test.cpp
+    page_test.cpp
     popped_test.cpp
     random_history_test.cpp
     reply_test.cpp

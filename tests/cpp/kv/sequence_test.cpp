@@ -182,9 +182,9 @@ TEST_F(SequenceTest, ABranchThatAJoinMadeTooLargeIsSplitByItsNextChange) {
                                           child_entry(add_branch({"x", "y", "z"}), 3, between)});
   ChangingSequence sequence(keyspace, 6, root);
   sequence.erase(sequence.find("z"));
-  ASSERT_GT(keyspace.pages().get(sequence.root()).size(), Sequence::kPageBytes);
+  ASSERT_GT(keyspace.pages().get(sequence.root()).bytes().size(), Sequence::kPageBytes);
   sequence.insert(sequence.find("d"), {"d", {}});
-  EXPECT_LE(keyspace.pages().get(sequence.root()).size(), Sequence::kPageBytes);
+  EXPECT_LE(keyspace.pages().get(sequence.root()).bytes().size(), Sequence::kPageBytes);
 }
 
 TEST_F(SequenceTest, ChangesThatAreUndoneLeaveNoCopyOfABranch) {
@@ -226,7 +226,7 @@ TEST_F(SequenceTest, CountsAreRightWithMoreBranchesThanThereAreCopiesOf) {
       sequence.insert(sequence.at(0), {{}, "first"});
       const BytesView stored = table.get(Space::kStream, Pages::key_of(root)).value();
       ASSERT_EQ(Page(stored).items(0, 2), items + 1);
-      ASSERT_EQ(keyspace.pages().get(root), stored);
+      ASSERT_EQ(keyspace.pages().get(root).bytes(), stored);
     }
     expect_exact_hash();
   }
@@ -282,7 +282,8 @@ TEST(NameHashes, AreTheSameWhetherTheyAreRememberedOrNot) {
   Random random(1);
   for (int step = 0; step < 5000; ++step) {
     const std::string name = some_text(random);
-    ASSERT_EQ(hashes.key_of(name), Bytes(blake2b_256(name).view().substr(0, 6)) + name);
+    Bytes room;
+    ASSERT_EQ(hashes.key_of(name, room), Bytes(blake2b_256(name).view().substr(0, 6)) + name);
   }
 }
 
