@@ -28,7 +28,11 @@ void Node::turn() {
     if (!busy_ || gave_sign_of_life_) break;
   }
   if (phase_ == Phase::kEnded) return;
-  if (engine_ && !damaged() && engine_->replica.apply(now())) busy_ = true;
+  if (engine_ && !damaged()) {
+    // Where processors are few: a commit waits for the log's writer, not for a follower's state.
+    if (engine_->replica.is_at_leisure(now())) ports_.machine.give_way();
+    if (engine_->replica.apply(now())) busy_ = true;
+  }
   next_sign_of_life_.reset();
   gave_sign_of_life_ = false;
   if (now() >= next_housekeeping_) {

@@ -18,6 +18,10 @@ namespace {
 constexpr std::size_t kMostBehind = 8;
 // kv::StateMachine::work() between two looks at what has arrived: some milliseconds.
 constexpr std::uint64_t kMostWork = std::uint64_t{4} << 20U;
+// A follower at leisure applies one part in so many of Options::applied_at_a_time, for so long.
+// For less than a quarter of such a part it is not worth a system call.
+constexpr std::size_t kPartsAtLeisure = 8;
+constexpr std::chrono::milliseconds kLongestLeisure{25};
 // An entry is worth it from here on.
 constexpr std::chrono::milliseconds kWallTolerance{100};
 
@@ -46,6 +50,7 @@ std::optional<raft::Proposed> Replica::Impl::step(raft::Event event) {
   }
   if (committed.empty()) {
     committed = std::move(effects.committed);
+    committed_since = now;
   } else {
     std::ranges::move(effects.committed, std::back_inserter(committed));
   }
@@ -72,13 +77,21 @@ void Replica::Impl::ask_elsewhere(std::vector<PendingReads::Read> unproven) {
   }
 }
 
+bool Replica::Impl::is_at_leisure(Instant at) const {
+  return committed.size() - committed_done > options.applied_at_a_time / kPartsAtLeisure / 4 &&
+         core.role() == raft::Role::kFollower && reads.size() == 0 && forwarder.size() == 0 &&
+         at - committed_since < kLongestLeisure;
+}
+
 bool Replica::Impl::apply_committed() {
   if (committed.empty() || reads.backlog() || state.full()) return settle_some();
   const std::size_t most_behind = kMostBehind * options.applied_at_a_time;
+  const std::size_t slice = std::max<std::size_t>(
+      options.applied_at_a_time / (is_at_leisure(now) ? kPartsAtLeisure : 1), 1);
   do {
     const std::size_t left = committed.size() - committed_done;
     // The digests of a moment are compared when nothing is left that another node may have applied.
-    const std::size_t count = root_check_due() ? left : std::min(left, options.applied_at_a_time);
+    const std::size_t count = root_check_due() ? left : std::min(left, slice);
     committed_done += apply(std::span(committed).subspan(committed_done, count));
     if (2 * committed_done >= committed.size()) {  // not for every few: what is left moves up
       committed.erase(committed.begin(),

@@ -318,6 +318,8 @@ bool Replica::apply(Instant now) {
   return impl_->apply_committed();
 }
 
+bool Replica::is_at_leisure(Instant now) const { return impl_->is_at_leisure(now); }
+
 void Replica::settle_soon() { impl_->hash_pace.hurry(); }
 
 const Replica::DiskRoom& Replica::disk_room() const { return impl_->disk; }

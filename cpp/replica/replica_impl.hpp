@@ -102,6 +102,7 @@ struct Replica::Impl {
   // effects.cpp
   // Feeds consensus and does what it says. Set for a Propose: its outcome.
   std::optional<raft::Proposed> step(raft::Event event);
+  [[nodiscard]] bool is_at_leisure(Instant at) const;
   bool apply_committed();
   // True: it has hashed a slice of what is unsettled.
   bool settle_some();
@@ -141,6 +142,7 @@ struct Replica::Impl {
 
   std::vector<raft::Entry> committed;  // to be applied
   std::size_t committed_done = 0;      // so many of them are
+  Instant committed_since;             // when there were none
 
   std::vector<Incoming> turn;  // requests of this turn, in order of arrival
   std::uint64_t asked = 0;     // how often
