@@ -14,7 +14,7 @@ Core::Impl::Impl(const Config& config_in, Restored restored, std::uint64_t seed,
       now(start),
       term(restored.hard_state.current_term),
       voted_for(restored.hard_state.voted_for),
-      log(restored.log_base, std::move(restored.entries)),
+      log(restored.log_base, restored.entries),
       tracker(log.last_index()),
       repair_floor(restored.repair_floor),
       commit_index(

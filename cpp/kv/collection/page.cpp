@@ -149,6 +149,7 @@ Bytes Page::spliced(const Splice& splice) const {
   const std::size_t bytes = bytes_after(splice);
   if (is_wide_ || bytes > UINT16_MAX) {
     std::vector<BytesView> entries;
+    entries.reserve(size_ + splice.fresh.size());
     for (std::size_t at = 0; at < splice.first; ++at) entries.push_back(entry(at));
     entries.insert(entries.end(), splice.fresh.begin(), splice.fresh.end());
     for (std::size_t at = splice.end; at < size_; ++at) entries.push_back(entry(at));
