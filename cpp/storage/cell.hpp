@@ -37,7 +37,7 @@ class Cell {
   [[nodiscard]] std::size_t capacity() const { return capacity_; }
   // Gives the value's place, whose bytes stay as they are. Requires: it has the capacity.
   [[nodiscard]] char* resize(std::size_t value_bytes);
-  // Likewise. Forgets the note.
+  // Requires: it has the capacity. Forgets the note.
   void assign(BytesView value);
   void assign(BytesView value, const kv::Table::Note& note);
   void set_note(const kv::Table::Note& note);

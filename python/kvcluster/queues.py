@@ -22,7 +22,7 @@ class Queues:
 
     Unlike other writes, a blocking pop is not repeated when its node is lost: it raises `Timeout`,
     and may have taken an element. So may one whose task is cancelled. `blmove` leaves that element
-    where it can be found, and `kvstore --return-pops` puts it back unless the reply was sent.
+    where it can be found, and `kvstore --return-pops` puts it back unless its node confirms it.
     """
 
     @shared_method
