@@ -54,13 +54,13 @@ class Encoder {
 // at the end.
 class Decoder {
  public:
-  explicit Decoder(BytesView in) : in_(in) {}
+  explicit Decoder(BytesView in) : at_(in.data()), end_(in.data() + in.size()) {}
 
   template <std::unsigned_integral T>
   T fixed() {
     T value{};
     if (!take(sizeof(T))) return value;
-    std::memcpy(&value, in_.data() + at_ - sizeof(T), sizeof(T));
+    std::memcpy(&value, at_ - sizeof(T), sizeof(T));
     return value;
   }
   std::uint8_t u8() { return fixed<std::uint8_t>(); }
@@ -69,53 +69,51 @@ class Decoder {
   std::uint64_t u64() { return fixed<std::uint64_t>(); }
   bool boolean() {
     const std::uint8_t value = u8();
-    if (value > 1) ok_ = false;
-    return ok_ && value == 1;
+    if (value > 1) mark_bad();
+    return value == 1;
   }
   std::uint64_t varint() {
-    if (remaining() > 0 && static_cast<std::uint8_t>(in_[at_]) < 0x80) return u8();  // most are
+    if (at_ != end_ && static_cast<std::uint8_t>(*at_) < 0x80) return u8();  // most are
     std::uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-      const std::uint8_t byte = u8();
-      if (!ok_) return 0;
+    const char* at = at_;
+    for (unsigned shift = 0; at != end_; shift += 7) {
+      const std::uint64_t byte = static_cast<std::uint8_t>(*at++);
       if (shift == 63 && byte > 1) break;  // more than 64 bits
-      value |= static_cast<std::uint64_t>(byte & 0x7FU) << shift;
-      if ((byte & 0x80U) == 0) return value;
+      value |= (byte & 0x7FU) << shift;
+      if (byte >= 0x80) continue;
+      at_ = at;
+      return value;
     }
-    ok_ = false;
+    mark_bad();
     return 0;
   }
   BytesView raw(std::size_t size) {
     if (!take(size)) return {};
-    return {in_.data() + at_ - size, size};
+    return {at_ - size, size};
   }
-  BytesView bytes() {
-    const std::uint64_t size = varint();
-    if (size > remaining()) {
-      ok_ = false;
-      return {};
-    }
-    return raw(static_cast<std::size_t>(size));
-  }
+  BytesView bytes() { return raw(varint()); }
 
   [[nodiscard]] bool ok() const { return ok_; }
-  [[nodiscard]] std::size_t remaining() const { return ok_ ? in_.size() - at_ : 0; }
+  [[nodiscard]] std::size_t remaining() const { return static_cast<std::size_t>(end_ - at_); }
   // True when all was read and nothing was wrong.
-  [[nodiscard]] bool finished() const { return ok_ && at_ == in_.size(); }
-  void mark_bad() { ok_ = false; }
+  [[nodiscard]] bool finished() const { return ok_ && at_ == end_; }
+  void mark_bad() {
+    ok_ = false;
+    at_ = end_;
+  }
 
  private:
   bool take(std::size_t size) {
-    if (!ok_ || size > in_.size() - at_) {
-      ok_ = false;
+    if (size > remaining()) {
+      mark_bad();
       return false;
     }
     at_ += size;
     return true;
   }
 
-  BytesView in_;
-  std::size_t at_ = 0;
+  const char* at_;  // of a bad one: the end
+  const char* end_;
   bool ok_ = true;
 };
 

@@ -40,7 +40,7 @@ ChainingValue chaining_value_after(const HashKey& key) {
 // start would clear: the state is larger than most of what is hashed.
 void begin(blake2b_state& state, const ChainingValue& value, std::uint64_t taken,
            std::size_t digest_bytes) {
-  std::ranges::copy(value, state.h);
+  std::memcpy(&state.h, &value, sizeof(value));
   state.t[0] = taken;
   state.t[1] = state.f[0] = state.f[1] = 0;
   state.buflen = 0;

@@ -26,14 +26,7 @@ std::uint64_t shortest_varint(Decoder& in) {
   return value;
 }
 
-BytesView counted_bytes(Decoder& in) {
-  const std::uint64_t size = shortest_varint(in);
-  if (size > in.remaining()) {
-    in.mark_bad();
-    return {};
-  }
-  return in.raw(static_cast<std::size_t>(size));
-}
+BytesView counted_bytes(Decoder& in) { return in.raw(shortest_varint(in)); }
 
 constexpr std::uint8_t kDatabaseMark = 0xF0;  // above all operations
 
