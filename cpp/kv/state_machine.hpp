@@ -65,8 +65,8 @@ class StateMachine {
   void expect(std::span<const BytesView> payloads) const;
   // Likewise for encoded requests that are about to be read.
   void expect_reads(std::span<const BytesView> requests) const;
-  // How many to name at a time: the first is still near when the last was brought.
-  static constexpr std::size_t kExpectedEntries = 32;
+  // How many to name at a time.
+  static constexpr std::size_t kExpectedEntries = Table::kPrefetchedKeys;
 
   // The payload of a command entry that names no sender (command_entry.hpp): the time, then the
   // request, unchanged. So a leader can keep room for the time and stamp it in place.

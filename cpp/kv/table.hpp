@@ -69,6 +69,8 @@ class Table {
   // These keys are about to be asked for: a table in memory brings them near all at once, where one
   // after the other would wait for each. Changes nothing but the time.
   virtual void prefetch(Space /*space*/, std::span<const BytesView> /*keys*/) const {}
+  // How many to name at a time: the first is still near when the last was brought.
+  static constexpr std::size_t kPrefetchedKeys = 32;
 
   // A damaged record was given as absent. The owner of the table throws away what is computed from
   // here on, so that the state machine need not wonder at what is missing.

@@ -56,8 +56,8 @@ class Memtable {
   [[nodiscard]] std::size_t memory_bytes() const { return memory_bytes_; }
 
  private:
-  using Hashes = absl::InlinedVector<std::uint64_t, 32>;
-  using FoundCells = absl::InlinedVector<const Cell*, 32>;
+  using Hashes = absl::InlinedVector<std::uint64_t, kv::Table::kPrefetchedKeys>;
+  using FoundCells = absl::InlinedVector<const Cell*, kv::Table::kPrefetchedKeys>;
   struct AsItIs {
     std::size_t operator()(std::uint64_t hash) const { return hash; }
   };

@@ -111,11 +111,11 @@ void ExpectedLeaves::add(BytesView key, BytesView name) {
   if (root_ == 0 || name.size() > NameHashes::kLongestRemembered) return;
   Bytes room;
   const BytesView hashed = keyspace_.name_hashes().key_of(name, room);
-  ways_.push_back({.page = root_, .key = Page::short_head_of(hashed)});
+  Pages::Sought& sought = names_.emplace_back();
+  sought.root = root_;
+  sought.head = Page::short_head_of(hashed);
 }
 
-void ExpectedLeaves::prefetch() {
-  if (!ways_.empty()) keyspace_.pages().prefetch(ways_);
-}
+void ExpectedLeaves::prefetch() { keyspace_.pages().prefetch(names_); }
 
 }  // namespace kvcluster::kv

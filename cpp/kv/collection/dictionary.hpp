@@ -46,7 +46,7 @@ class ExpectedLeaves {
   const Keyspace& keyspace_;
   BytesView key_;           // the last one
   std::uint64_t root_ = 0;  // of its dictionary; 0: it has none in pages
-  absl::InlinedVector<Pages::Way, Pages::kUsualWays> ways_;
+  absl::InlinedVector<Pages::Sought, Table::kPrefetchedKeys> names_;
 };
 
 }  // namespace kvcluster::kv

@@ -29,6 +29,8 @@ char* put_number(char* to, std::size_t value) {
   return to + sizeof(number);
 }
 
+constexpr unsigned kHeadShift = 64 - 8 * sizeof(Page::Head);
+
 // The first 8 bytes of a key, with zeros behind a shorter one: a smaller number is a smaller key.
 // Bytes up to `end` can be read, also behind the key.
 inline std::uint64_t head_of(BytesView key, const char* end) {
@@ -59,31 +61,32 @@ std::uint64_t Page::items(std::size_t first, std::size_t end) const {
 }
 
 Page::Head Page::short_head_of(BytesView key) {
-  Head head = 0;
-  if (key.size() >= sizeof(head)) return std::byteswap(load<Head>(key.data()));
-  for (std::size_t at = 0; at < key.size(); ++at) {
-    head |= Head{static_cast<std::uint8_t>(key[at])} << (8 * (sizeof(head) - 1 - at));
-  }
-  return head;
+  if (key.size() >= sizeof(Head)) return std::byteswap(load<Head>(key.data()));
+  return static_cast<Head>(head_of(key, key.data() + key.size()) >> kHeadShift);
 }
 
-std::vector<Page::Head> Page::heads() const {
+[[gnu::flatten]] std::vector<Page::Head> Page::heads() const {
   std::vector<Head> heads(size_);
-  for (std::size_t at = 0; at < size_; ++at) heads[at] = short_head_of(key(at));
+  for (std::size_t at = 0; at < size_; ++at) {
+    const BytesView here = key(at);
+    heads[at] = static_cast<Head>(head_of(here, bytes_.data() + bytes_.size()) >> kHeadShift);
+  }
   return heads;
 }
 
-std::size_t Page::search(Head wanted) const {
-  return first_not(1, size_ - 1, [&](std::size_t at) { return heads_[at] <= wanted; }) - 1;
+std::optional<std::size_t> Page::search(Head wanted) const {
+  const std::size_t found =
+      first_not(1, size_ - 1, [&](std::size_t at) { return heads_[at] <= wanted; }) - 1;
+  return heads_[found] == wanted ? std::nullopt : std::optional(found);
 }
 
 [[gnu::flatten]] std::size_t Page::search(BytesView wanted) const {
   if (heads_ == nullptr) return search_keys(wanted);
   prefetch_heads();
-  const Head head = short_head_of(wanted);
-  const std::size_t found = search(head);
-  prefetch_child(found);
-  return heads_[found] == head ? search_keys(wanted) : found;
+  const auto found = search(short_head_of(wanted));
+  if (!found) return search_keys(wanted);
+  prefetch_child(*found);
+  return *found;
 }
 
 [[gnu::flatten, gnu::noinline]] std::size_t Page::search_keys(BytesView wanted) const {
@@ -161,12 +164,6 @@ Bytes Page::spliced(const Splice& splice) const {
     return bytes;
   });
   return page;
-}
-
-void Page::recount(std::span<char> page, std::size_t at, std::int64_t more) {
-  const Page old({page.data(), page.size()});
-  const std::uint64_t items = old.items_below(at) + static_cast<std::uint64_t>(more);
-  std::memcpy(page.data() + (old.child_at(at) - page.data()) + kNumberBytes, &items, kCountBytes);
 }
 
 Bytes Page::of(unsigned level, std::span<const BytesView> entries) {

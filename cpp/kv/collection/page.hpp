@@ -10,6 +10,7 @@
 
 #include <cstdint>
 #include <cstring>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -97,8 +98,8 @@ class Page {
   [[nodiscard]] std::size_t search(BytesView wanted) const;
   // Of the keys of a page above the leaves.
   [[nodiscard]] std::vector<Head> heads() const;
-  // search(), if no key has the same head. Requires: it was given its heads.
-  [[nodiscard]] std::size_t search(Head wanted) const;
+  // search(); nullopt: a key has the same head. Requires: it was given its heads.
+  [[nodiscard]] std::optional<std::size_t> search(Head wanted) const;
   // Asks the processor for what that will read, and for what child() will.
   void prefetch_heads() const {
     for (std::size_t at = 0; at < size_; at += 64 / sizeof(Head)) __builtin_prefetch(heads_ + at);
@@ -120,8 +121,11 @@ class Page {
   [[nodiscard]] std::size_t bytes_after(const Splice& splice) const;
   // Writes such a one to `to`, which may be where this one stands.
   void splice_to(char* to, const Splice& splice) const;
-  // One child of such a page has so many items more.
-  static void recount(std::span<char> page, std::size_t at, std::int64_t more);
+  // One child has so many items more in `same`, which has this page's bytes, or is this page.
+  void recount(char* same, std::size_t at, std::int64_t more) const {
+    const std::uint64_t items = items_below(at) + static_cast<std::uint64_t>(more);
+    std::memcpy(same + (child_at(at) - bytes_.data()) + kNumberBytes, &items, kCountBytes);
+  }
   [[nodiscard]] static Bytes of(unsigned level, std::span<const BytesView> entries);
 
   static constexpr std::size_t kNumberBytes = 6;

@@ -2,6 +2,7 @@
 
 #include <absl/container/inlined_vector.h>
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <cstring>
@@ -61,37 +62,65 @@ Page Pages::read(std::uint64_t number) const {
 }
 
 // All take each step together, so that they wait for memory together.
-[[gnu::flatten]] void Pages::prefetch(std::span<Way> ways) const {
-  struct Step {
-    Page::Head key;
-    const Page* page;
-    std::size_t child = 0;
-  };
-  absl::InlinedVector<Step, kUsualWays> steps;
-  absl::InlinedVector<PageKey, kUsualWays> leaves;
-  for (; !ways.empty(); steps.clear()) {
-    for (const Way& way : ways) {
-      const auto copy = branches_.find(way.page);
-      if (copy == branches_.end()) continue;
-      steps.push_back({.key = way.key, .page = &copy->second.page});
-      copy->second.page.prefetch_heads();
-    }
-    for (Step& step : steps) step.page->prefetch_child(step.child = step.page->search(step.key));
-    std::size_t going_on = 0;
-    for (const Step& step : steps) {
-      const std::uint64_t child = step.page->child(step.child);
-      if (step.page->level() == 1) {
-        leaves.emplace_back(child);
-      } else {
-        ways[going_on++] = {.page = child, .key = step.key};
-        branches_.prefetch(child);
-      }
-    }
-    ways = ways.first(going_on);
+[[gnu::flatten]] void Pages::prefetch(std::span<const Sought> keys) const {
+  expected_.clear();
+  next_expected_ = 0;
+  absl::InlinedVector<Expected*, Table::kPrefetchedKeys> going;
+  for (const Sought key : keys) expected_.emplace_back().key = key;
+  for (Expected& each : expected_) {
+    each.way.page = each.key.root;
+    going.push_back(&each);
   }
-  absl::InlinedVector<BytesView, kUsualWays> keys;
-  for (const PageKey& leaf : leaves) keys.push_back(leaf.view());
-  table_.prefetch(Space::kStream, keys);
+  const auto keep_going = [&going](const auto& goes_on) {
+    std::size_t kept = 0;
+    for (Expected* const each : going) {
+      if (goes_on(*each)) going[kept++] = each;
+    }
+    going.resize(kept);
+  };
+  absl::InlinedVector<PageKey, Table::kPrefetchedKeys> leaves;
+  while (!going.empty()) {
+    keep_going([this](Expected& each) {
+      const auto copy = branches_.find(each.way.page);
+      if (copy == branches_.end()) return false;
+      each.branch = &copy->second.page;
+      each.branch->prefetch_heads();
+      return true;
+    });
+    keep_going([](Expected& each) {
+      const auto child = each.branch->search(each.key.head);
+      if (child) each.branch->prefetch_child(each.child = *child);
+      return child.has_value();
+    });
+    keep_going([&](Expected& each) {
+      each.way.step(*each.branch, each.child);
+      each.is_kept = each.branch->level() == 1;
+      if (each.is_kept) {
+        leaves.emplace_back(each.way.page);
+      } else {
+        branches_.prefetch(each.way.page);
+      }
+      return !each.is_kept;
+    });
+  }
+  absl::InlinedVector<BytesView, Table::kPrefetchedKeys> views;
+  for (const PageKey& leaf : leaves) views.emplace_back(leaf.view());
+  table_.prefetch(Space::kStream, views);
+}
+
+const Way* Pages::way_to(Sought key) const {
+  const auto rest = std::span(expected_).subspan(next_expected_);
+  const auto found = std::ranges::find(rest, key, &Expected::key);
+  if (found == rest.end()) return nullptr;
+  next_expected_ += static_cast<std::size_t>(found - rest.begin()) + 1;
+  return found->is_kept ? &found->way : nullptr;
+}
+
+void Pages::forget(std::uint64_t number) {
+  branches_.erase(number);
+  for (Expected& each : std::span(expected_).subspan(next_expected_)) {
+    for (const Way::Step& step : each.way.path) each.is_kept &= step.page != number;
+  }
 }
 
 std::uint64_t Pages::add(BytesView page) {
@@ -107,7 +136,7 @@ std::uint64_t Pages::add(BytesView page) {
 void Pages::write(std::uint64_t number, BytesView page) {
   changed_bytes_ += page.size();
   put(number, page);
-  branches_.erase(number);
+  forget(number);
 }
 
 void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& splice) {
@@ -129,11 +158,11 @@ void Pages::recount(std::uint64_t number, std::size_t child, std::int64_t more) 
   if (found == branches_.end()) {
     Bytes page(get(number).bytes());
     if (page.empty()) return;  // damaged
-    Page::recount(page, child, more);
+    Page(page).recount(page.data(), child, more);
     return write(number, page);
   }
   Copy& copy = found->second;
-  Page::recount(copy.bytes, child, more);
+  copy.page.recount(copy.bytes.data(), child, more);
   changed_bytes_ += copy.bytes.size();
   if (copy.is_newer) return;
   put(number, copy.page.bytes());
@@ -159,7 +188,7 @@ void Pages::erase(std::uint64_t number) {
     hash_.remove(Space::kStream, key.view(), *old);
   }
   table_.erase(Space::kStream, key.view());
-  branches_.erase(number);
+  forget(number);
 }
 
 void Pages::write_back() {
@@ -173,6 +202,7 @@ void Pages::write_back() {
 }
 
 void Pages::restored() {
+  next_expected_ = expected_.size();
   branches_.clear();
   newer_.clear();
 }

@@ -14,10 +14,15 @@
 // Invariant: a copy is what the table has, or is newer. Then the table has an unsettled page of the
 // same size, so that it knows what a checkpoint needs, and nothing can be undone.
 //
+// The ways of the next commands are gone together and beforehand, to fetch their leaves, and kept
+// so that nobody goes them twice. Invariant: of the branches on a kept way only counts have
+// changed.
+//
 // Thread-safety: none; one owner.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
+#include <absl/container/inlined_vector.h>
 
 #include <bit>
 #include <cstdint>
@@ -31,6 +36,30 @@
 #include "kv/unsettled_records.hpp"
 
 namespace kvcluster::kv {
+
+// From a page down to a leaf.
+struct Way {
+  struct Step {
+    std::uint64_t page;
+    std::size_t index;  // of the child
+    std::size_t bytes;  // of the page
+  };
+  // To a child of `branch`, which is `page`.
+  void step(const Page& branch, std::size_t index) {
+    is_first &= index == 0;
+    is_last &= index + 1 == branch.size();
+    Step& last = path.emplace_back();  // in place: to copy what was just written stalls
+    last.page = page;
+    last.index = index;
+    last.bytes = branch.bytes().size();
+    page = branch.child(index);
+  }
+
+  absl::InlinedVector<Step, 5> path{};
+  std::uint64_t page = 0;  // where it has got to
+  bool is_first = true;    // no item is before that place
+  bool is_last = true;     // nor behind it
+};
 
 class Pages {
  public:
@@ -49,14 +78,17 @@ class Pages {
   void recount(std::uint64_t number, std::size_t child, std::int64_t more);
   void erase(std::uint64_t number);
 
-  // The way to a key below a page.
-  struct Way {
-    std::uint64_t page = 0;
-    Page::Head key = 0;
+  // A key below a page.
+  struct Sought {
+    std::uint64_t root = 0;
+    Page::Head head = 0;
+    friend bool operator==(const Sought&, const Sought&) = default;
   };
-  static constexpr std::size_t kUsualWays = 32;
-  // As Table::prefetch(), for the leaves to which they lead, as far as the copies tell.
-  void prefetch(std::span<Way> ways) const;
+  // As Table::prefetch(), for the leaves of these keys, as far as the copies tell. Keeps the ways
+  // to them, in the place of those of the last call.
+  void prefetch(std::span<const Sought> keys) const;
+  // One of those, each once and in their order; valid until the next call. nullptr: none is kept.
+  [[nodiscard]] const Way* way_to(Sought key) const;
 
   // From here on the table has the newest pages.
   void write_back();
@@ -88,6 +120,15 @@ class Pages {
       return std::rotr(number * 0x9E3779B97F4A7C15U, 32);
     }
   };
+  struct Expected {
+    Sought key;
+    Way way;
+    const Page* branch = nullptr;  // these two: while prefetch() is on the way
+    std::size_t child = 0;
+    bool is_kept = false;
+  };
+  // The page has other entries now, or is gone.
+  void forget(std::uint64_t number);
   [[nodiscard]] Page read(std::uint64_t number) const;
   void keep_copy(std::uint64_t number, const Page& page) const;
   void put(std::uint64_t number, BytesView page);
@@ -97,6 +138,8 @@ class Pages {
   UnsettledRecords& unsettled_;
   mutable absl::flat_hash_map<std::uint64_t, Copy, Spread> branches_;
   std::vector<std::uint64_t> newer_;  // of all copies that are; some are gone
+  mutable std::vector<Expected> expected_;
+  mutable std::size_t next_expected_ = 0;  // those before it were asked for, or passed over
   Bytes scratch_;
   std::uint64_t changed_bytes_ = 0;
   mutable unsigned reads_ = 0;  // for LongWork

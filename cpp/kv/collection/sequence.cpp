@@ -73,24 +73,22 @@ Sequence::Place Sequence::find_equal(BytesView key) const {
 }
 
 template <typename Choose>
-Sequence::Place Sequence::descend(const Choose& choose) const {
-  Place place{.page = root_, .leaf = page(root_)};
-  for (;; place.leaf = page(place.page)) {
-    const Page& content = place.leaf;
-    place.index = choose(content);
-    place.is_first &= place.index == 0;
-    place.is_last &= place.index + (content.is_leaf() ? 0 : 1) == content.size();
-    if (content.is_leaf()) break;
-    place.path.push_back({place.page, place.index, content.bytes().size()});
-    place.page = content.child(place.index);
+void Sequence::descend(Place& place, const Choose& choose) const {
+  for (;; place.step(place.leaf, place.index)) {
+    place.leaf = page(place.page);
+    place.index = choose(place.leaf);
+    if (place.leaf.is_leaf()) break;
   }
+  place.is_first &= place.index == 0;
+  place.is_last &= place.index == place.leaf.size();
   place.found = place.index < place.leaf.size();
   if (place.found) place.item = place.leaf.item(place.index);
-  return place;
 }
 
 Sequence::Place Sequence::find(BytesView key) const {
-  Place place = descend([key](const Page& content) { return content.search(key); });
+  const Way* const known = keyspace_.pages().way_to({root_, Page::short_head_of(key)});
+  Place place{known != nullptr ? Way(*known) : Way{.page = root_}};
+  descend(place, [key](const Page& content) { return content.search(key); });
   if (place.item.key != key) {
     place.found = false;
     place.item = {};
@@ -100,10 +98,12 @@ Sequence::Place Sequence::find(BytesView key) const {
 
 Sequence::Place Sequence::at(std::uint64_t rank) const {
   std::uint64_t items = items_;
-  return descend([&](const Page& content) {
+  Place place{{.page = root_}};
+  descend(place, [&](const Page& content) {
     return content.is_leaf() ? std::min<std::size_t>(rank, content.size())
                              : child_by_rank(content, rank, items);
   });
+  return place;
 }
 
 std::uint64_t Sequence::rank_of(const Place& place) const {
@@ -273,7 +273,7 @@ void ChangingSequence::climb(const Place& place, Children children, std::int64_t
       const std::uint64_t items = above.items_below(index) + static_cast<std::uint64_t>(more);
       if (more < 0 && children[0].is_small) content = join(above, index, items);
       if (!content && bytes > kPageBytes) {  // as join() may leave it: it is split
-        Page::recount(content.emplace(above.bytes()), index, more);
+        above.recount(content.emplace(above.bytes()).data(), index, more);
       } else if (!content) {
         children[0].page = number;
         children[0].is_small = is_small(bytes);
@@ -377,12 +377,11 @@ void ChangingSequence::erase(std::uint64_t first, std::uint64_t count) {
 
 // Of one leaf; or a page with all that is below it.
 std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t count) {
-  Place place{.page = root_};
+  Place place{{.page = root_}};
   Page content = page(root_);
   for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
     const std::size_t index = child_by_rank(content, first, items);
-    place.path.push_back({place.page, index, content.bytes().size()});
-    place.page = content.child(index);
+    place.step(content, index);
     if (first == 0 && items <= count) {
       keyspace_.abandon(place.page);
       climb(place, {}, -static_cast<std::int64_t>(items), Cut::kInHalf);

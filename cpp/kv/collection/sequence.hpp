@@ -12,8 +12,6 @@
 // Thread-safety: none; one owner.
 #pragma once
 
-#include <absl/container/inlined_vector.h>
-
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -45,19 +43,10 @@ class Sequence {
   // The page that is the first of all; 0: it is in the record.
   [[nodiscard]] std::uint64_t root() const { return root_; }
 
-  // Where an item is, or belongs. A view, too.
-  struct Place {
-    struct Step {
-      std::uint64_t page;
-      std::size_t index;  // of the child
-      std::size_t bytes;  // of the page
-    };
-    absl::InlinedVector<Step, 5> path{};  // from the root
-    std::uint64_t page = 0;               // with the item
-    Page leaf = Page();                   // that page
-    std::size_t index = 0;                // in it
-    bool is_first = true;                 // no item is before it
-    bool is_last = true;                  // nor at it or behind it
+  // Where an item is, or belongs: the way from the root to its page. A view, too.
+  struct Place : Way {
+    Page leaf = Page();     // that page
+    std::size_t index = 0;  // in it; is_last: no item is at it, either
     bool found = false;
     Item item{};  // when it was found
   };
@@ -79,9 +68,9 @@ class Sequence {
   [[nodiscard]] Page page(std::uint64_t number) const {
     return number == 0 ? Page(own_) : keyspace_.pages().get(number);
   }
-  // `choose`: the index to go on with, in each page from the root to a leaf.
+  // Goes on to a leaf. `choose`: the index to go on with, in each page.
   template <typename Choose>
-  [[nodiscard]] Place descend(const Choose& choose) const;
+  void descend(Place& place, const Choose& choose) const;
   bool visit(const Page& content, Direction direction, std::uint64_t& skipped,
              const Visitor& visitor) const;
 

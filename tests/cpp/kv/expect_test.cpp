@@ -1,6 +1,7 @@
 // What is about to be applied is brought near, and nothing else comes of that.
 #include <vector>
 
+#include "base/random.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {
@@ -36,6 +37,27 @@ class Expect : public testing::Test {
     return table.pages;
   }
 
+  // Two keys of each type, one after the other, grow, shrink, go and come back. The names are long,
+  // so that pages on all levels are split and joined all the time.
+  static Words busy_command(Random& random, int round) {
+    const int type = round % 3;
+    const Bytes key = std::to_string(type) + (random.below(20) == 0 ? "other" : "");
+    const Bytes member = name(static_cast<int>(random.below(1500)));
+    const Words add[] = {{"HSET", key, member, Bytes(random.below(500), 'v')},
+                         {"SADD", key, member},
+                         {"ZADD", key, std::to_string(random.below(100)), member}};
+    const Words remove[] = {{"HDEL", key, member}, {"SREM", key, member}, {"ZREM", key, member}};
+    if (random.below(6000) == 0) return {"RENAME", key, std::to_string(type) + "other"};
+    if (type == 1 && random.below(600) == 0) {  // it is cut off, and undone
+      return {"EVAL",
+              "for i = 1, 40 do redis.call('SADD', KEYS[1], ARGV[1] .. i) end "
+              "return string.rep('x', 2e8)",
+              "1", key, member};
+    }
+    const bool grows = round / 240 % 2 == 0;
+    return random.below(10) < (grows ? 9U : 1U) ? add[type] : remove[type];
+  }
+
   WatchedTable table;
   StateMachine state{table};
 };
@@ -58,6 +80,25 @@ TEST_F(Expect, BringsTheLeafThatHoldsAName) {
     EXPECT_TRUE(leaf.contains(words[words[0] == "ZADD" ? 3 : 2])) << words[0];
     EXPECT_EQ(state.digests(), before);
   }
+}
+
+TEST_F(Expect, ChangesNeitherRepliesNorPages) {
+  Machine plain;
+  Random random(1);
+  for (int round = 0; round < 900; ++round) {
+    std::vector<Bytes> payloads(StateMachine::kExpectedEntries);
+    for (Bytes& payload : payloads) payload = entry(busy_command(random, round));
+    state.expect(std::vector<BytesView>(payloads.begin(), payloads.end()));
+    for (const Bytes& payload : payloads) {
+      ASSERT_EQ(shown(state.apply({state.applied().next(), Term(1)}, payload)),
+                shown(plain.apply(payload)));
+    }
+    ASSERT_EQ(state.digests(), plain.state.digests()) << round;
+  }
+  EXPECT_GT(table.pages.size(), 10'000U);
+  // Nodes of other versions must come to the same pages: another hash takes a feature level.
+  EXPECT_EQ(state.digests().state.hex(),
+            "6e7c1a4a46865632afe6df4ed29cf7b8eefa6032fe691d0896be732ea8de08c9");
 }
 
 TEST_F(Expect, BringsNoPageWhereThereIsNone) {
