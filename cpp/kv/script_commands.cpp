@@ -33,23 +33,23 @@ Reply run_script(const Reading& reading, const Writing* writing, const Request& 
   const ScriptRequest asked(request);
   Scripts& scripts = reading.scripts;
   const bool by_name = request.has(flag::kByName);
-  BytesView sha1 = by_name ? asked.script : scripts.sha1_of(asked.script).value_or(BytesView());
-  auto text = scripts.text(sha1);
+  auto known = by_name ? scripts.by_sha1(asked.script) : scripts.by_text(asked.script);
   Bytes computed;  // unless the script is known, and the client sent it or its name in lower case
-  if (!text) {
+  if (!known) {
     computed = by_name ? lower_case(asked.script) : sha1_hex(asked.script);
-    sha1 = computed;
-    text = by_name ? scripts.text(sha1) : asked.script;
+    known = scripts.by_sha1(computed);  // of two with one SHA-1 the known one runs, as in Redis
   }
-  if (!text) return no_such_script();
-  const auto head = script_head(*text);
+  if (!known && by_name) return no_such_script();
+  const BytesView sha1 = known ? known->sha1 : computed;
+  const BytesView text = known ? known->text : asked.script;
+  const auto head = script_head(text);
   if (!head) return Reply::error(head.error().context);
-  const Program script{.name = sha1, .code = text->substr(head->bytes)};
+  const Program script{.name = sha1, .code = text.substr(head->bytes)};
   if (!has_user(reading, asked)) return user_was_deleted();
-  if (!by_name && writing != nullptr && !scripts.has(sha1)) {
+  if (!known && writing != nullptr) {
     const Status compiled = compile(reading, asked.asker.level, script);
     if (!compiled) return Reply::error(compiled.error().context);
-    scripts.pass(sha1, *text, writing->index);
+    scripts.pass(sha1, text, writing->index);
   }
   return run_program(reading, head->writes ? writing : nullptr, asked, script);
 }

@@ -15,16 +15,18 @@ Scripts::Scripts(Keyspace& keyspace) : keyspace_(keyspace) {}
 
 Scripts::~Scripts() = default;
 
-std::optional<BytesView> Scripts::text(BytesView sha1) const {
+std::optional<Scripts::Script> Scripts::by_sha1(BytesView sha1) const {
+  if (last_ && last_->sha1 == sha1) return last_;
   const auto known = known_.find(sha1);
   if (known == known_.end()) return std::nullopt;
-  return known->second.text;
+  return last_ = Script{.sha1 = known->first, .text = known->second.text};
 }
 
-std::optional<BytesView> Scripts::sha1_of(BytesView text) const {
+std::optional<Scripts::Script> Scripts::by_text(BytesView text) const {
+  if (last_ && last_->text == text) return last_;
   const auto known = by_text_.find(text);
   if (known == by_text_.end()) return std::nullopt;
-  return known->second;
+  return last_ = Script{.sha1 = known->second, .text = known->first};
 }
 
 void Scripts::add(BytesView sha1, Known known) {
@@ -48,6 +50,7 @@ void Scripts::remove(Iterator script) {
   count(script->second, -1);
   by_text_.erase(BytesView(script->second.text));
   known_.erase(script);
+  last_.reset();
 }
 
 void Scripts::count(const Known& known, int by) {
@@ -85,6 +88,7 @@ void Scripts::flush() {
 }
 
 void Scripts::restore() {
+  last_.reset();
   by_text_.clear();
   known_.clear();
   loaded_bytes_ = passing_ = passing_bytes_ = 0;

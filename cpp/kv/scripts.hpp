@@ -36,10 +36,14 @@ class Scripts {
   Scripts(const Scripts&) = delete;
   Scripts& operator=(const Scripts&) = delete;
 
-  // By the SHA-1 of its text, in small letters; nullopt: it is not known. Valid until a change.
-  [[nodiscard]] std::optional<BytesView> text(BytesView sha1) const;
-  // The other way round, in less time than SHA-1 takes.
-  [[nodiscard]] std::optional<BytesView> sha1_of(BytesView text) const;
+  struct Script {
+    BytesView sha1;  // of its text, in small letters
+    BytesView text;
+  };
+  // Valid until a change; nullopt: it is not known.
+  [[nodiscard]] std::optional<Script> by_sha1(BytesView sha1) const;
+  // In less time than SHA-1 takes.
+  [[nodiscard]] std::optional<Script> by_text(BytesView text) const;
   [[nodiscard]] bool has(BytesView sha1) const { return known_.contains(sha1); }
   // Of EVAL.
   void pass(BytesView sha1, BytesView text, Index index);
@@ -75,6 +79,7 @@ class Scripts {
   Keyspace& keyspace_;
   std::map<Bytes, Known, std::less<>> known_;
   absl::flat_hash_map<BytesView, BytesView> by_text_;  // views into known_
+  mutable std::optional<Script> last_;                 // found last, and likely asked for again
   std::ptrdiff_t loaded_bytes_ = 0;
   std::ptrdiff_t passing_ = 0;
   std::ptrdiff_t passing_bytes_ = 0;

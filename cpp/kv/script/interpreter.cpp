@@ -250,7 +250,7 @@ void Interpreter::prepare_globals(BytesView code) {
 }
 
 Status Interpreter::prepare_script(const Program& script) {
-  if (const auto known = scripts_.find(script.name); known != scripts_.end()) {
+  if (const auto known = scripts_.find(script.code); known != scripts_.end()) {
     restore(*known->second);
     return {};
   }
@@ -269,12 +269,13 @@ Status Interpreter::prepare_script(const Program& script) {
   }
   if (context_->level < kFunctionsLevel) context_->work = ScriptWork();
   Image image = save();
-  script_bytes_ += image->memory.size();
+  const std::size_t bytes = script.code.size() + image->memory.size();
+  script_bytes_ += bytes;
   if (script_bytes_ > kMostLoadedBytes) {
     scripts_.clear();
-    script_bytes_ = image->memory.size();
+    script_bytes_ = bytes;
   }
-  scripts_.emplace(script.name, std::move(image));
+  scripts_.emplace(script.code, std::move(image));
   return {};
 }
 

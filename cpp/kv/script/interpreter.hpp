@@ -97,9 +97,11 @@ class Interpreter {
 
   std::unique_ptr<ScriptContext> context_;
   lua_State* lua_;
-  Image blank_;                                  // without any globals
-  std::map<std::uint8_t, Image> environments_;   // by their Packages
-  std::map<Bytes, Image, std::less<>> scripts_;  // by SHA-1: compiled, ready to be called
+  Image blank_;                                 // without any globals
+  std::map<std::uint8_t, Image> environments_;  // by their Packages
+  // Compiled, ready to be called. By their code: two can have the same SHA-1, and what a node runs
+  // must not depend on which of them it saw first.
+  std::map<Bytes, Image, std::less<>> scripts_;
   std::size_t script_bytes_ = 0;
 };
 

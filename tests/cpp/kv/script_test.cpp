@@ -1,5 +1,6 @@
 // Scripts as a part of the state machine.
 #include "kv/machine_fixture.hpp"
+#include "kv/script/interpreter.hpp"
 #include "kv/scripts.hpp"
 
 namespace kvcluster::kv {
@@ -199,6 +200,25 @@ TEST(Scripts, WhatACommandAnswersWrongIsTold) {
             "-ERR Number of keys can't be greater than number of args");
   EXPECT_EQ(machine.run({"EVAL", "return KEYS[1]", "-1", "a"}),
             "-ERR Number of keys can't be negative");
+}
+
+// SHA-1 has collisions, and not every node has compiled the same scripts: reads run on one.
+TEST(Interpreter, RunsTheCodeThatItIsGivenWhateverItSawUnderThatName) {
+  struct NoHost final : ScriptHost {
+    Reply call(std::span<const BytesView> /*words*/, std::uint64_t& /*steps*/) override {
+      return Reply::error("ERR no commands");
+    }
+    Reply may_call(std::span<const BytesView> words, std::uint64_t& steps) override {
+      return call(words, steps);
+    }
+  } host;
+  Interpreter interpreter(kKnownLevels.newest);
+  for (const Bytes number : {"1", "2", "1"}) {
+    const Bytes code = "return " + number;
+    const ScriptCall call{
+        .program = {.name = "same", .code = code}, .keys = {}, .arguments = {}, .most_steps = 1000};
+    EXPECT_EQ(shown(interpreter.run(call, host).reply), number);
+  }
 }
 
 }  // namespace
