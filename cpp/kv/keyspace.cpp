@@ -107,7 +107,7 @@ std::uint64_t Keyspace::last_revision(const Slot& slot) const {
 
 void Keyspace::note_erased(const Slot& slot) {
   std::uint64_t& newest = erased_[place_among_erased(slot)];
-  if (before_ != nullptr) erased_before_.emplace_back(&newest, newest);
+  if (table_.can_undo()) erased_before_.emplace_back(&newest, newest);
   newest = std::max(newest, slot.record.revision);
 }
 

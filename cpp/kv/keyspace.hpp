@@ -242,7 +242,7 @@ class Keyspace {
   mutable ExpiryStart expiry_start_;
   // What undo_changes() restores beside the table.
   struct Before;
-  std::unique_ptr<Before> before_;
+  const std::unique_ptr<Before> before_;
   std::vector<std::pair<std::uint64_t*, std::uint64_t>> erased_before_;  // changes of erased_
   Bytes fresh_;                                                          // kept for its memory
 };

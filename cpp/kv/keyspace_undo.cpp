@@ -13,10 +13,11 @@ namespace {
 class HeldChanges final : public ChangeObserver {
  public:
   void changed(const Change& change) override {
-    held_.push_back({.kind = change.kind,
-                     .key = Bytes(change.key),
-                     .value = Bytes(change.value),
-                     .database = change.database});
+    Held& held = held_.emplace_back();
+    held.kind = change.kind;
+    held.key.append(change.key);
+    held.value.append(change.value);
+    held.database = change.database;
   }
   void message_added(BytesView stream, StreamId id, BytesView fields) override {
     held_.push_back({.id = id, .key = Bytes(stream), .value = Bytes(fields)});
@@ -26,6 +27,13 @@ class HeldChanges final : public ChangeObserver {
   void applied(Index /*index*/) override {}
   void restored(Index /*index*/) override {}
 
+  void clear() {
+    constexpr std::size_t kKeptRoom = 64;
+    held_.clear();
+    if (held_.capacity() > kKeptRoom) held_.shrink_to_fit();
+    published_ = std::vector<Publication>();
+    flushed_ = false;
+  }
   void tell(ChangeObserver& observer) const {
     if (flushed_) observer.flushed();
     for (const Publication& publication : published_) observer.published(publication);
@@ -55,21 +63,26 @@ class HeldChanges final : public ChangeObserver {
 
 struct Keyspace::Before {
   MultisetHash hash;
-  Databases databases;
-  std::uint64_t session_count;
-  std::uint64_t longest_value;
-  ExpiryStart expiry_start;
-  ChangeObserver* observer;
-  HeldChanges changes;
+  Databases databases{};
+  std::uint64_t session_count = 0;
+  std::uint64_t longest_value = 0;
+  ExpiryStart expiry_start{};
+  ChangeObserver* observer = nullptr;
+  HeldChanges changes{};
 };
 
-Keyspace::Keyspace(Table& table, StateHash& hash) : table_(table), hash_(hash) {}
+Keyspace::Keyspace(Table& table, StateHash& hash)
+    : table_(table), hash_(hash), before_(std::make_unique<Before>(hash.sum())) {}
 
 Keyspace::~Keyspace() = default;
 
 void Keyspace::begin_undoable() {
-  before_ = std::make_unique<Before>(hash_.sum(), databases_, session_count_, longest_value_,
-                                     expiry_start_, observer_, HeldChanges());
+  before_->hash = hash_.sum();
+  before_->databases = databases_;
+  before_->session_count = session_count_;
+  before_->longest_value = longest_value_;
+  before_->expiry_start = expiry_start_;
+  before_->observer = observer_;
   if (observer_ != nullptr) observer_ = &before_->changes;
   pages_.write_back();
   table_.begin();
@@ -79,7 +92,7 @@ void Keyspace::keep_changes() {
   table_.keep();
   observer_ = before_->observer;
   if (observer_ != nullptr) before_->changes.tell(*observer_);
-  before_.reset();
+  before_->changes.clear();
   erased_before_.clear();
 }
 
@@ -92,7 +105,7 @@ void Keyspace::undo_changes() {
   longest_value_ = before_->longest_value;
   for (const auto& [place, revision] : std::views::reverse(erased_before_)) *place = revision;
   expiry_start_ = std::move(before_->expiry_start);
-  before_->changes = {};
+  before_->changes.clear();
   keep_changes();
 }
 

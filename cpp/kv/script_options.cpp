@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 
 #include "base/codec.hpp"
 #include "kv/script/work.hpp"
@@ -31,7 +32,8 @@ struct Terms {
   Asker asker;
 };
 
-Result<Terms> decode_terms(BytesView bytes) {
+// nullopt: nobody runs a script on these.
+std::optional<Terms> decode_terms(BytesView bytes) {
   Decoder in(bytes);
   Terms terms;
   terms.limits.max_key_bytes = in.varint();
@@ -40,8 +42,7 @@ Result<Terms> decode_terms(BytesView bytes) {
   terms.limits.max_range_items = in.varint();
   terms.asker.level = in.u8();
   terms.asker.user = in.raw(in.remaining());
-  if (!in.ok()) return fail(ErrorCode::kCorruption, "nobody runs a script on these terms");
-  return terms;
+  return in.ok() ? std::optional(terms) : std::nullopt;
 }
 
 }  // namespace
@@ -111,13 +112,14 @@ Status parse_script(Call& call, Request& request) {
   return {};
 }
 
-bool script_fits(const Request& request) {
+[[gnu::flatten]] bool script_fits(const Request& request) {
   const auto given = static_cast<std::int64_t>(request.args.size() - kBeforeKeys);
-  return check_script(request.args[0]).has_value() && decode_terms(request.args[1]).has_value() &&
-         request.numbers[0] >= 0 && request.numbers[0] <= given;
+  return request.args[0].size() <= Scripts::kMaxScriptBytes &&
+         decode_terms(request.args[1]).has_value() && request.numbers[0] >= 0 &&
+         request.numbers[0] <= given;
 }
 
-ScriptRequest::ScriptRequest(const Request& request) : script(request.args[0]) {
+[[gnu::flatten]] ScriptRequest::ScriptRequest(const Request& request) : script(request.args[0]) {
   const Terms terms = *decode_terms(request.args[1]);
   limits = terms.limits;
   asker = terms.asker;

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 
 #include "base/bytes.hpp"
 #include "base/long_work.hpp"
@@ -33,12 +34,14 @@ class ScriptWork {
 
   // False: all was spent, or is now. It stays so.
   [[nodiscard]] bool spend(std::uint64_t steps) {
-    spent_ += std::min(steps, left_);
-    if (steps >= left_) {
-      left_ = 0;
-      return false;
+    if (steps >= left_ % kStepsUntold) [[unlikely]] {
+      if (steps >= left_) {
+        spent_ += std::exchange(left_, 0);
+        return false;
+      }
+      LongWork::goes_on();
     }
-    if (steps > left_ % kStepsUntold) LongWork::goes_on();
+    spent_ += steps;
     left_ -= steps;
     return true;
   }
