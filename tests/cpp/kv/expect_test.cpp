@@ -49,10 +49,10 @@ class Expect : public testing::Test {
     const Words remove[] = {{"HDEL", key, member}, {"SREM", key, member}, {"ZREM", key, member}};
     if (random.below(6000) == 0) return {"RENAME", key, std::to_string(type) + "other"};
     if (type == 1 && random.below(600) == 0) {  // it is cut off, and undone
-      return {"EVAL",
-              "for i = 1, 40 do redis.call('SADD', KEYS[1], ARGV[1] .. i) end "
-              "return string.rep('x', 2e8)",
-              "1", key, member};
+      const char* const script =
+          "for i = 1, 40 do redis.call('SADD', KEYS[1], ARGV[1] .. i) end "
+          "return string.rep('x', 2e8)";
+      return {"EVAL", script, "1", key, member};
     }
     const bool grows = round / 240 % 2 == 0;
     return random.below(10) < (grows ? 9U : 1U) ? add[type] : remove[type];
@@ -99,6 +99,25 @@ TEST_F(Expect, ChangesNeitherRepliesNorPages) {
   // Nodes of other versions must come to the same pages: another hash takes a feature level.
   EXPECT_EQ(state.digests().state.hex(),
             "6e7c1a4a46865632afe6df4ed29cf7b8eefa6032fe691d0896be732ea8de08c9");
+}
+
+TEST_F(Expect, KeepsNoWayThroughThePagesOfBeforeASnapshot) {
+  Machine ahead;
+  for (int i = 0; i < kNames; ++i) {
+    apply({"HSET", "h", name(i), "v"});
+    ahead.run({"HSET", "h", name(i), "v"});
+  }
+  const Words last = {"HSET", "h", name(7), Bytes(2 * Page::kFullBytes, 'v')};  // in another page
+  ahead.run(last);
+  apply({"HSET", "h", name(7), "v"});  // from here on there are copies of its branches
+  ASSERT_EQ(pages_brought_for(last).size(), 1U);
+  Bytes meta;
+  ahead.state.encode_meta(meta);
+  static_cast<MapTable&>(table) = ahead.table;
+  ASSERT_TRUE(state.restore(meta));
+  Bytes request;
+  ASSERT_TRUE(encode_words({"HSTRLEN", "h", name(7)}, request));
+  EXPECT_EQ(shown(state.read(request, kStartMs)), std::to_string(last[3].size()));
 }
 
 TEST_F(Expect, BringsNoPageWhereThereIsNone) {
