@@ -22,9 +22,9 @@ namespace kvcluster::node {
 
 // --- jobs, beside storage::CheckpointJob, raft::SnapshotRead and raft::SnapshotStore
 
-// Frees what a checkpoint has written, which takes its time. No report.
+// Frees what the table has given up, which takes its time. No report.
 struct Dispose {
-  std::shared_ptr<const storage::Memtable> written;
+  storage::OldLayers layers;
 };
 // A spare segment for the log (storage/spare_segments.hpp).
 struct MakeSpare {};

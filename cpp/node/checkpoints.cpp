@@ -128,9 +128,10 @@ Status Checkpoints::reported(Instant now, CheckpointerReport report) {
 }
 
 Status Checkpoints::answer(Instant now, CheckpointWritten written) {
-  // An installed snapshot has overtaken it.
   if (written.job.environment != parts_.store.table().environment_number()) {
-    return parts_.ports.workers.work(Dispose{std::move(written.job.frozen)});
+    parts_.ports.log.debug("an installed snapshot has overtaken the checkpoint",
+                           {{"event", "checkpoint_overtaken"}});
+    return dispose(storage::OldLayers{.frozen = std::move(written.job.frozen)});
   }
   const auto ended = parts_.store.end_checkpoint(written.status);
   if (!ended && ended.error().code == ErrorCode::kBusy) {
@@ -169,6 +170,11 @@ Status Checkpoints::answer(Instant now, CheckpointWritten written) {
       {{"event", "checkpoint"}, {"index", index}, {"took_ms", millis(written.took)}});
   parts_.replica.checkpointed(now, index);
   return {};
+}
+
+Status Checkpoints::dispose(Result<storage::OldLayers> layers) {
+  if (!layers) return std::unexpected(std::move(layers).error());
+  return parts_.ports.workers.work(Dispose{std::move(*layers)});
 }
 
 Status Checkpoints::tend(Instant now) {
@@ -246,7 +252,7 @@ Status Checkpoints::answer(Instant /*now*/, Rewritten rewritten) {
   }
   no_room_for_ = UINT64_MAX;
   const std::uint64_t before = parts_.store.table().space().file_bytes;
-  KV_TRY(parts_.store.table().move_base(*rewritten.environment));
+  KV_TRY(dispose(parts_.store.table().move_base(*rewritten.environment)));
   const std::uint64_t after = parts_.store.table().space().file_bytes;
   parts_.ports.log.info(
       fmt::format("the checkpoint was written anew: {} bytes instead of {}", after, before),
@@ -312,7 +318,7 @@ Status Checkpoints::answer(Instant now, SnapshotChunkStored stored) {
     const storage::InstalledSnapshot& snapshot = *stored.installed;
     KV_CHECK(snapshot.meta.applied.index > parts_.state.applied(),
              "a snapshot never takes the state back");
-    KV_TRY(parts_.store.adopt(snapshot));
+    KV_TRY(dispose(parts_.store.adopt(snapshot)));
     KV_TRY(parts_.state.restore(snapshot.meta.state_machine));
     under_way_ = false;
     failures_ = 0;

@@ -103,6 +103,7 @@ class Checkpoints {
   // A log that had load and has been idle for a while gets a spare segment.
   [[nodiscard]] Status make_spare_if_idle(Instant now);
   // Much of the checkpoint's file is free: it is written anew.
+  [[nodiscard]] Status dispose(Result<storage::OldLayers> layers);
   [[nodiscard]] Status rewrite_if_sparse(Instant now);
   // A disk that fills up keeps room for the next checkpoint, which gives back log.
   [[nodiscard]] Status hold_room(Instant now);

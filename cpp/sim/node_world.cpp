@@ -22,7 +22,7 @@ constexpr Told kTold[] = {
     {"checkpoint", Path::kCheckpointMade}, {"disk_room", Path::kDiskRoom},
     {"diverged", Path::kDiverged},         {"formed", Path::kGenesisTaken},
     {"repair", Path::kRepairBegun},        {"repaired", Path::kRepairEnded},
-    {"rewritten", Path::kFileRewritten},
+    {"rewritten", Path::kFileRewritten},   {"checkpoint_overtaken", Path::kSnapshotOverCheckpoint},
 };
 
 }  // namespace

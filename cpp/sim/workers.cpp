@@ -113,7 +113,6 @@ node::LogWritten Workers::end_round() {
 // --- checkpoints and snapshots ---
 
 Status Workers::work(node::CheckpointerJob job) {
-  if (std::holds_alternative<node::Dispose>(job)) coverage_.hit(Path::kSnapshotOverCheckpoint);
   jobs_.push_back(std::move(job));
   return {};
 }

@@ -54,7 +54,7 @@ class ReadTransaction {
   void release();
   [[nodiscard]] Status renew();
 
-  [[nodiscard]] Environment& environment() const { return *environment_; }
+  [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }
 
  private:
   friend class ReadCursor;

@@ -149,26 +149,24 @@ Status LayeredTable::checkpoint_done() {
 
 Status LayeredTable::grow_base() {
   base_.release();
-  const Status grown = base_.environment().grow();
+  const Status grown = base_.environment()->grow();
   KV_TRY(base_.renew());
   return grown;
 }
 
-Status LayeredTable::move_base(std::shared_ptr<Environment> base) {
+Result<OldLayers> LayeredTable::move_base(std::shared_ptr<Environment> base) {
   auto view = ReadTransaction::begin(std::move(base));
   if (!view) return std::unexpected(std::move(view).error());
-  base_ = std::move(*view);
-  return {};
+  return OldLayers{.base = std::exchange(base_, std::move(*view)).environment()};
 }
 
-Status LayeredTable::replace_base(std::shared_ptr<Environment> base) {
-  auto view = ReadTransaction::begin(std::move(base));
-  if (!view) return std::unexpected(std::move(view).error());
-  base_ = std::move(*view);
-  frozen_.reset();
+Result<OldLayers> LayeredTable::replace_base(std::shared_ptr<Environment> base) {
+  auto old = move_base(std::move(base));
+  if (!old) return old;
+  old->active = std::exchange(active_, std::make_shared<Memtable>());
+  old->frozen = std::exchange(frozen_, nullptr);
   written_ = false;
-  active_ = std::make_shared<Memtable>();
-  return {};
+  return old;
 }
 
 std::size_t LayeredTable::memory_bytes() const {
@@ -211,6 +209,6 @@ bool LayeredTable::full() const {
   return bytes_of(*active_, file_) >= std::min(room / 2, room - replaced);
 }
 
-std::uint64_t LayeredTable::environment_number() const { return base_.environment().number(); }
+std::uint64_t LayeredTable::environment_number() const { return base_.environment()->number(); }
 
 }  // namespace kvcluster::storage

@@ -21,6 +21,14 @@
 
 namespace kvcluster::storage {
 
+// What a table has given up. To free it takes its time, which is the holder's: the system needs
+// 0.4 s for each gigabyte of a deleted file when that is closed.
+struct OldLayers {
+  std::shared_ptr<const Memtable> active{};
+  std::shared_ptr<const Memtable> frozen{};
+  std::shared_ptr<Environment> base{};
+};
+
 class LayeredTable final : public kv::Table {
  public:
   // Errors: kIo.
@@ -54,11 +62,11 @@ class LayeredTable final : public kv::Table {
   // Errors: kBusy while a snapshot is read; kIo.
   [[nodiscard]] Status grow_base();
   // The checkpoint stands in another environment now, with the same records. Errors: kIo.
-  [[nodiscard]] Status move_base(std::shared_ptr<Environment> base);
+  [[nodiscard]] Result<OldLayers> move_base(std::shared_ptr<Environment> base);
   // The checkpoint's newest commit has the records of the one before. Errors: kIo.
   [[nodiscard]] Status renew_base() { return base_.renew(); }
   // All is replaced by an installed snapshot. Errors: kIo; then nothing was changed.
-  [[nodiscard]] Status replace_base(std::shared_ptr<Environment> base);
+  [[nodiscard]] Result<OldLayers> replace_base(std::shared_ptr<Environment> base);
 
   // Not empty: the checkpoint gave a damaged record as absent; see ReadTransaction::damage().
   [[nodiscard]] const std::string& damage() const { return base_.damage(); }

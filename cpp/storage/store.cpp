@@ -269,7 +269,7 @@ Result<std::unique_ptr<SnapshotWriter>> Store::begin_install() {
   return SnapshotWriter::begin(*checkpoints_, identity().cluster);
 }
 
-Status Store::adopt(const InstalledSnapshot& installed) {
+Result<OldLayers> Store::adopt(const InstalledSnapshot& installed) {
   return table_->replace_base(installed.environment);
 }
 

@@ -108,7 +108,7 @@ class Store {
   [[nodiscard]] Result<std::unique_ptr<SnapshotReader>> open_snapshot();
   [[nodiscard]] Result<std::unique_ptr<SnapshotWriter>> begin_install();
   // Puts an installed snapshot under the table. A checkpoint under way is forgotten.
-  [[nodiscard]] Status adopt(const InstalledSnapshot& installed);
+  [[nodiscard]] Result<OldLayers> adopt(const InstalledSnapshot& installed);
 
  private:
   Store() = default;

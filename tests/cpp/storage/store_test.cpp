@@ -257,7 +257,10 @@ TEST_P(StoreTest, ARewrittenCheckpointHoldsTheSameInASmallerFile) {
   table.put(kv::Space::kData, "new", "value");
   const auto environment = opened.store->rewrite_checkpoint({});
   ASSERT_TRUE(environment.has_value()) << environment.error().message();
-  ASSERT_TRUE(table.move_base(*environment).has_value());
+  auto old = table.move_base(*environment);
+  ASSERT_TRUE(old.has_value());
+  EXPECT_EQ(old->base.use_count(), 1) << "whoever holds this closes the old file";
+  old->base.reset();
   EXPECT_LT(table.space().file_bytes, 200'000U);
   EXPECT_EQ(*table.get(kv::Space::kData, "kept"), "value");
   EXPECT_EQ(*table.get(kv::Space::kData, "new"), "value");
