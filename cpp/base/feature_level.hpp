@@ -21,6 +21,6 @@ struct FeatureLevels {
 };
 
 inline constexpr FeatureLevel kFirstLevel = 1;
-inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = 7};
+inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = 8};
 
 }  // namespace kvcluster

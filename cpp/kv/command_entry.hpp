@@ -2,6 +2,7 @@
 //   u64 the cluster's time | [u8 0xF0 | varint node | u64 number] | request (request_format.hpp)
 // The part in brackets names the node that forwarded the request, so that this node finds its
 // write in the log when the leader does not answer. Without a request an entry only moves the time.
+// The highest bit of the time says that the entry purges nothing.
 #pragma once
 
 #include <cstdint>
@@ -16,15 +17,22 @@ namespace kvcluster::kv {
 
 // From this level on, a leader names the sender of every forwarded write.
 inline constexpr FeatureLevel kSenderLevel = 4;
+// From this level on, a leader chooses which entries purge what is due. Before it, all do.
+inline constexpr FeatureLevel kPurgePaceLevel = 8;
 
 struct CommandEntry {
   // The most that the other fields add to the request.
   static constexpr std::size_t kMostHeadBytes = 27;
+  static constexpr std::uint64_t kPurgesNothing = std::uint64_t{1} << 63U;
 
   WallMillis time = 0;
   NodeId sender{};               // kNoNode: not named
   std::uint64_t forward_id = 0;  // the sender's
   BytesView request{};
+  bool purges = true;
+
+  // The first field of the payload.
+  [[nodiscard]] std::uint64_t stamp() const { return purges ? time : time | kPurgesNothing; }
 };
 
 void encode(const CommandEntry& entry, Bytes& out);

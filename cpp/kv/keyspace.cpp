@@ -22,7 +22,9 @@ namespace {
 constexpr WallMillis kNever = std::numeric_limits<WallMillis>::max();
 constexpr std::size_t kTimeBytes = sizeof(WallMillis);
 constexpr std::size_t kKeyHashBytes = 16;  // in a key of kExpiry
-constexpr WallMillis kAbandoned = 1;       // long ago
+// What a purge takes has seldom been used for long: it may have to come from the disk.
+constexpr std::uint64_t kPurgedInBytes = 16U << 10U;
+constexpr WallMillis kAbandoned = 1;  // long ago
 // A record is busy when no more entries than these came since its last change. A long one never is:
 // to hash many of them at once would hold the node up.
 constexpr std::uint64_t kBusyEntries = 256;
@@ -378,7 +380,10 @@ Bytes Keyspace::purge_due(WallMillis now) {
     const auto space = static_cast<Space>(place.front());
     const BytesView key = BytesView(place).substr(1);
     const bool is_timer = space == Space::kStream && key.starts_with(kTimerPrefix);
-    if (!is_timer && purge(space, key, time, work)) continue;
+    const std::size_t before = work;
+    const bool goes_on = !is_timer && purge(space, key, time, work);
+    hashed_bytes_ += (before - work) * kPurgedInBytes;
+    if (goes_on) continue;
     // What was abandoned meanwhile may stand before it.
     Bytes entry = expiry_key(time, place);
     if (entry < expiry_start_.key) expiry_start_ = {time, std::move(entry)};

@@ -265,7 +265,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   const BytesView request = entry->request;
   impl_->meta.time = std::max(impl_->meta.time, std::min(entry->time, kMaxTimeMs));
   ReplyBudget budget;
-  const Bytes timed = impl_->keyspace.purge_due(impl_->meta.time);
+  const Bytes timed = entry->purges ? impl_->keyspace.purge_due(impl_->meta.time) : Bytes();
   impl_->keyspace.notify(nullptr);
   if (!timed.empty()) {
     impl_->run_plain(trusted(decode_request(timed)), at.index, budget);

@@ -197,6 +197,7 @@ void Replica::Impl::role_may_have_changed() {
   }
   if (leads && (!was_leader || core.term() != leader_term)) {
     leader_first_index = core.last_index();
+    purge_pace = {};
     next_root_check = now;
     next_clock_report = now;
     wall_ahead.reset();

@@ -21,6 +21,7 @@
 #include "replica/origin.hpp"
 #include "replica/pending_reads.hpp"
 #include "replica/pending_writes.hpp"
+#include "replica/purge_pace.hpp"
 #include "replica/replica.hpp"
 #include "replica/root_check.hpp"
 
@@ -132,6 +133,7 @@ struct Replica::Impl {
   Forwarder forwarder;
   RootCheck roots;
   HashPace hash_pace;
+  PurgePace purge_pace;
   ClusterClock clock;
 
   Instant now;

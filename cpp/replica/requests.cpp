@@ -143,19 +143,23 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
   std::vector<raft::Propose::Item> items;
   items.reserve(requests.size());
   const bool names_senders = core.configuration().level >= kv::kSenderLevel;
+  const bool paces = core.configuration().level >= kv::kPurgePaceLevel;
+  const std::size_t stride = paces ? purge_pace.stride(time, state.expiry_deadline(time)) : 1;
   for (Incoming& request : requests) {
     if (!request.is_write) continue;
+    const kv::CommandEntry entry{.time = time,
+                                 .sender = names_senders ? request.origin.node : kNoNode,
+                                 .forward_id = request.origin.id,
+                                 .request = request.request.view(),
+                                 .purges = items.size() % stride == 0};
     if (request.stamp_room != nullptr) {
-      std::memcpy(request.stamp_room, &time, kStampBytes);
+      const std::uint64_t stamp = entry.stamp();
+      std::memcpy(request.stamp_room, &stamp, kStampBytes);
       items.push_back({raft::EntryKind::kCommand, std::move(request.payload)});
       continue;
     }
     const std::size_t begin = copies->size();
-    encode(kv::CommandEntry{.time = time,
-                            .sender = names_senders ? request.origin.node : kNoNode,
-                            .forward_id = request.origin.id,
-                            .request = request.request.view()},
-           *copies);
+    encode(entry, *copies);
     items.push_back({raft::EntryKind::kCommand, Slice(copies, BytesView(*copies).substr(begin))});
   }
   return items;

@@ -1,0 +1,86 @@
+// Who writes while much is purged does not wait for all of it, and the purge keeps up.
+#include "replica/purge_pace.hpp"
+
+#include "kv/command_entry.hpp"
+#include "kv/keyspace.hpp"
+#include "replica/replica_cluster.hpp"
+
+namespace kvcluster::replica {
+namespace {
+
+constexpr WallMillis kNow = 1'700'000'000'000;
+constexpr WallMillis kLongAgo = 1;
+
+TEST(PurgePace, QuickensWhileSomethingWaitsAndCalmsDownWhenItIsGone) {
+  PurgePace pace;
+  EXPECT_EQ(pace.stride(kNow, kLongAgo), 64U) << "a new leader does not know since when";
+  EXPECT_EQ(pace.stride(kNow + 5'000, kLongAgo), 32U);
+  EXPECT_EQ(pace.stride(kNow + 30'000, kLongAgo), 1U);
+  EXPECT_EQ(pace.stride(kNow + 3'600'000, kLongAgo), 1U);
+  EXPECT_EQ(pace.stride(kNow + 3'600'001, std::nullopt), 64U);
+  EXPECT_EQ(pace.stride(kNow + 3'600'002, kLongAgo), 64U);
+}
+
+TEST(PurgePace, GoesByTheOldestKeyThatIsDue) {
+  PurgePace pace;
+  EXPECT_EQ(pace.stride(kNow, kNow + 90'000), 64U);
+  EXPECT_EQ(pace.stride(kNow + 100'000, kNow + 99'999), 64U);
+  EXPECT_EQ(pace.stride(kNow + 200'000, kNow + 190'000), 16U);
+  EXPECT_EQ(pace.stride(kNow + 200'000, kLongAgo), 16U);
+}
+
+// Many keys expire at once, an entry of the clock is on its way, and 256 writes arrive together.
+// Gives how many purges the last of them has waited for.
+std::uint64_t purges_before_a_batch_ends(FeatureLevel level) {
+  ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, level);
+  const std::uint64_t leader = cluster.wait_for_leader();
+  for (int i = 0; i < 20'000; ++i) {
+    cluster.submit(leader, {"SET", std::to_string(i), "v", "PX", "100"});
+  }
+  cluster.turn(leader);
+  cluster.run_ms(50);
+  FillingTable& table = cluster.table(leader);
+  table.is_full = true;  // it applies nothing meanwhile
+  cluster.run_ms(100);
+  for (int i = 0; i < 255; ++i) cluster.submit(leader, {"SET", "k", "v"});
+  const std::uint64_t last = cluster.submit(leader, {"SET", "k", "last"});
+  cluster.turn(leader);
+  table.filled_by = "last";
+  table.is_full = false;
+  cluster.finish(leader, last);
+  const std::uint64_t expired = cluster.state(leader).counters().expired;
+
+  table.is_full = false;
+  cluster.run_ms(5000);
+  EXPECT_EQ(cluster.state(leader).key_count(), 1U);
+  cluster.expect_equal_states();
+  return expired / kv::Keyspace::kMaxPurge;
+}
+
+TEST(PurgePace, FewEntriesOfABatchPurge) {
+  EXPECT_EQ(purges_before_a_batch_ends(kv::kPurgePaceLevel), 1U + 4U);
+}
+
+TEST(PurgePace, AllDoWhileAnOlderProgramMayTakePart) {
+  EXPECT_EQ(purges_before_a_batch_ends(kv::kPurgePaceLevel - 1), 1U + 256U);
+}
+
+TEST(PurgePace, ArrivalsAreLookedAtAfterAFewPurges) {
+  ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, kv::kPurgePaceLevel - 1);
+  const std::uint64_t leader = cluster.wait_for_leader();
+  std::vector<std::string> words = {"RPUSH", "list"};
+  words.resize(2000, std::string(600, 'v'));
+  for (int i = 0; i < 3; ++i) cluster.call(leader, words);
+  cluster.table(leader).is_full = true;
+  cluster.submit(leader, {"DEL", "list"});
+  for (int i = 0; i < 100; ++i) cluster.submit(leader, {"SET", "k", "v"});
+  cluster.turn(leader);
+  cluster.run_ms(5);
+  cluster.table(leader).is_full = false;
+  const Index before = cluster.state(leader).applied();
+  EXPECT_TRUE(cluster.at(leader).apply(cluster.now()));
+  EXPECT_LT(cluster.state(leader).applied(), before.plus(10));
+}
+
+}  // namespace
+}  // namespace kvcluster::replica
