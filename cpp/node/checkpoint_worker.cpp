@@ -17,6 +17,11 @@ CheckpointWorker::Done CheckpointWorker::run(storage::CheckpointJob job) {
   return CheckpointWritten{std::move(job), std::move(status)};
 }
 
+CheckpointWorker::Done CheckpointWorker::run(Dispose old) {
+  storage::Environment::shrink_away(std::move(old.layers.base), pace_.rest);
+  return std::nullopt;
+}
+
 CheckpointWorker::Done CheckpointWorker::run(MakeSpare /*spare*/) {
   return SpareMade{store_.wal().spares().make(pace_.go_on)};
 }

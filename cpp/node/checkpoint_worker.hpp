@@ -113,7 +113,7 @@ class CheckpointWorker {
   using Done = std::optional<CheckpointerReport>;
 
   [[nodiscard]] Done run(storage::CheckpointJob job);
-  [[nodiscard]] Done run(const Dispose& /*freed with the job*/) { return std::nullopt; }
+  [[nodiscard]] Done run(Dispose old);
   [[nodiscard]] Done run(MakeSpare spare);
   [[nodiscard]] Done run(Rewrite rewrite);
   [[nodiscard]] Done run(const HoldRoom& room);

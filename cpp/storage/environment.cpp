@@ -68,6 +68,11 @@ Status Environment::grow() {
   return tree_->set_map_bytes(2 * tree_->map_bytes());
 }
 
+void Environment::shrink_away(std::shared_ptr<Environment> environment, const Rest& rest) {
+  if (rest && environment.use_count() == 1) environment->tree_->shrink_away(rest);
+  environment.reset();
+}
+
 // --- ReadTransaction
 
 ReadTransaction::ReadTransaction(std::shared_ptr<Environment> environment,

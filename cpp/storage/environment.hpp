@@ -145,6 +145,9 @@ class Environment {
   // that the log on the same disk has its turn. Errors: kDiskFull, kIo: commits since the last sync
   // may be lost, and no other sync finds them.
   [[nodiscard]] Status sync(const Rest& rest = {}) { return tree_->sync(rest); }
+  // Lets go of it. If nobody else holds it and its file has no name any more, that is given back in
+  // small parts with a `rest` after each: the log's syncs wait while a disk discards blocks.
+  static void shrink_away(std::shared_ptr<Environment> environment, const Rest& rest);
 
  private:
   friend class ReadTransaction;

@@ -228,6 +228,7 @@ class FlatTree final : public Tree {
     if (rest) rest();
     return file_->sync_data();
   }
+  void shrink_away(const Rest& /*rest*/) override {}
   [[nodiscard]] std::uint64_t map_bytes() const override { return map_bytes_; }
   Status set_map_bytes(std::uint64_t bytes) override {
     map_bytes_ = bytes;

@@ -34,6 +34,7 @@ constexpr std::array<const char*, kv::kSpaceCount + 1> kNames = {"data", "sessio
                                                                  "stream", "meta"};
 // The disk is busy with it for about as long as with a few records of the log.
 constexpr std::uint64_t kSyncPart = 256U << 10U;
+constexpr off_t kFreedPart = 2U << 20U;
 
 constexpr std::size_t position(std::uint8_t space) {
   return space == kMetaSpace ? kv::kSpaceCount : space;
@@ -305,6 +306,17 @@ class LmdbTree final : public Tree {
     }
     if (::fdatasync(file) != 0) return failed();
     return {};
+  }
+
+  void shrink_away(const Rest& rest) override {
+    int file = -1;
+    ::mdb_env_get_fd(handle_, &file);
+    struct stat about{};
+    if (::fstat(file, &about) != 0 || about.st_nlink != 0) return;
+    for (off_t left = about.st_size - kFreedPart; left >= kFreedPart; left -= kFreedPart) {
+      if (::ftruncate(file, left) != 0) return;  // closing frees it, too
+      rest();
+    }
   }
 
   [[nodiscard]] std::uint64_t map_bytes() const override { return info().me_mapsize; }

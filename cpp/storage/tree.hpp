@@ -99,6 +99,9 @@ class Tree {
   // Makes all commits durable. See Environment::sync().
   [[nodiscard]] virtual Status sync(const Rest& rest) = 0;
 
+  // See Environment::shrink_away().
+  virtual void shrink_away(const Rest& rest) = 0;
+
   // How large the file may become.
   [[nodiscard]] virtual std::uint64_t map_bytes() const = 0;
   // Requires: no view is held.

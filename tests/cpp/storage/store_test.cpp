@@ -4,6 +4,8 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
+#include <filesystem>
+#include <string>
 #include <vector>
 
 #include "storage/checkpoint_fixture.hpp"
@@ -270,6 +272,34 @@ TEST_P(StoreTest, ARewrittenCheckpointHoldsTheSameInASmallerFile) {
   EXPECT_EQ(*opened.store->table().get(kv::Space::kData, "new"), "value");
   EXPECT_EQ(*opened.store->table().get(kv::Space::kData, "kept"), "value");
   EXPECT_FALSE(opened.store->table().get(kv::Space::kData, "k7").has_value());
+}
+
+TEST_P(StoreTest, AnOldFileShrinksInPartsUnlessSomebodyHasAUseForIt) {
+  open();
+  write_entries(1, 1, 20);
+  LayeredTable& table = opened.store->table();
+  for (int i = 0; i < 10; ++i)
+    table.put(kv::Space::kData, std::to_string(i), Bytes(1U << 20U, 'x'));
+  checkpoint(meta_at(5));
+  const auto rests_of_a_rewrite = [&] {
+    auto old = table.move_base(opened.store->rewrite_checkpoint({}).value());
+    int rests = 0;
+    Environment::shrink_away(std::move(old->base), [&] { ++rests; });
+    return rests;
+  };
+  const bool is_real = options.disk == nullptr;
+  EXPECT_EQ(rests_of_a_rewrite(), is_real ? 4 : 0);
+
+  const auto reader = std::move(*opened.store->open_snapshot());
+  EXPECT_EQ(rests_of_a_rewrite(), 0);
+  EXPECT_TRUE(reader->read(0, 16U << 20U).has_value());
+
+  if (!is_real) return;
+  const std::filesystem::path root = options.path;
+  std::filesystem::create_hard_link(
+      root / Environment::name_of(table.environment_number()) / kPagesFile, root / "a copy");
+  EXPECT_EQ(rests_of_a_rewrite(), 0);
+  EXPECT_GT(std::filesystem::file_size(root / "a copy"), 10U << 20U);
 }
 
 TEST_P(StoreTest, AHoleBetweenCheckpointAndLogIsRepairedFromThePeers) {
