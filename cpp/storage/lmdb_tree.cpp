@@ -93,6 +93,38 @@ Found found(int failed) {
 
 // LMDB reads what it is asked for alone (MDB_NORDAHEAD): where the data is larger than the memory,
 // a key that is looked up would cost half a megabyte. Who walks on is read ahead for.
+class ReadAhead {
+ public:
+  // Of a cursor that has gone to the next record.
+  void stepped_to(const char* record) {
+    if (++steps_ > kStepsOfALook) from(record);
+  }
+  // Look-ups that go on through the file are a walk, too: the pages of a list are read so.
+  void looked_up(const char* record) {
+    const std::uintptr_t page = std::bit_cast<std::uintptr_t>(record) / kPageBytes;
+    if (furthest_page_ - page < kNearPages) return;  // not beyond it
+    if (page - std::exchange(furthest_page_, page) >= kNearPages) steps_ = 0;
+    stepped_to(record);
+  }
+
+ private:
+  static constexpr std::uint64_t kStepsOfALook = 32;
+  static constexpr std::size_t kAheadBytes = 512U << 10U;
+  static constexpr std::uintptr_t kNearPages = kAheadBytes / kPageBytes;
+
+  void from(const char* record) {
+    if (record >= ahead_.data() && record < ahead_.data() + ahead_.size()) return;
+    const auto behind_page = std::bit_cast<std::uintptr_t>(record) % kPageBytes;
+    ahead_ = {record - behind_page, kAheadBytes};
+    // A hint: what lies behind the end of the file does no harm.
+    ::madvise(const_cast<char*>(ahead_.data()), ahead_.size(), MADV_WILLNEED);
+  }
+
+  std::uint64_t steps_ = 0;
+  std::uintptr_t furthest_page_ = 0;
+  BytesView ahead_;
+};
+
 class LmdbCursor final : public TreeCursor {
  public:
   LmdbCursor(MDB_txn* transaction, MDB_dbi database) {
@@ -108,7 +140,7 @@ class LmdbCursor final : public TreeCursor {
   }
   Found next(TreeRecord& record) override {
     const Found found = move(MDB_NEXT, {}, record);
-    if (found == Found::kYes && ++steps_ > kStepsOfALook) read_ahead(record.stored.data());
+    if (found == Found::kYes) ahead_.stepped_to(record.stored.data());
     return found;
   }
 
@@ -120,20 +152,9 @@ class LmdbCursor final : public TreeCursor {
     if (failed == 0) record = {to_view(key), to_view(value)};
     return found(failed);
   }
-  void read_ahead(const char* from) {
-    if (from >= ahead_.data() && from < ahead_.data() + ahead_.size()) return;
-    const auto behind_page = std::bit_cast<std::uintptr_t>(from) % kPageBytes;
-    ahead_ = {from - behind_page, kAheadBytes};
-    // A hint: what lies behind the end of the file does no harm.
-    ::madvise(const_cast<char*>(ahead_.data()), ahead_.size(), MADV_WILLNEED);
-  }
-
-  static constexpr int kStepsOfALook = 32;
-  static constexpr std::size_t kAheadBytes = 512U << 10U;
 
   MDB_cursor* cursor_ = nullptr;
-  int steps_ = 0;
-  BytesView ahead_;
+  ReadAhead ahead_;
 };
 
 class LmdbView final : public TreeView {
@@ -148,8 +169,10 @@ class LmdbView final : public TreeView {
     MDB_val key_val = to_val(key);
     MDB_val value{};
     const int failed = ::mdb_get(transaction_, databases_[position(space)], &key_val, &value);
-    if (failed == 0) stored = to_view(value);
-    return found(failed);
+    if (failed != 0) return found(failed);
+    stored = to_view(value);
+    ahead_.looked_up(stored.data());
+    return Found::kYes;
   }
   std::unique_ptr<TreeCursor> walk(std::uint8_t space) const override {
     return std::make_unique<LmdbCursor>(transaction_, databases_[position(space)]);
@@ -178,6 +201,7 @@ class LmdbView final : public TreeView {
   MDB_txn* transaction_;
   Databases databases_;
   std::string path_;
+  mutable ReadAhead ahead_;
 };
 
 class LmdbChange final : public TreeChange {
