@@ -2,7 +2,7 @@
 // collections, the keys of flushed databases (kv::Keyspace::purge_due).
 //
 // A purge takes as long as some fifty SETs. If every entry had one, the few clients who write just
-// after a large DEL would wait for all of the work. So few entries of a batch purge, and more of
+// after a large DEL would wait for all of the work. So few entries purge, and more of
 // them the longer something has been waiting: a load cannot leave garbage faster than it is purged,
 // unless each single entry does.
 //
@@ -23,16 +23,24 @@ class PurgePace {
   // For each such time that something has waited, twice as many entries purge.
   static constexpr WallMillis kPatienceMs = 5000;
 
-  // One in so many entries of the next batch is to purge, beginning with the first.
   // `due`: kv::StateMachine::expiry_deadline(now), which is long ago for all but expired keys.
-  [[nodiscard]] std::size_t stride(WallMillis now, std::optional<WallMillis> due) {
+  // The first entry of a batch purges, unless an entry of the clock is on its way to do that.
+  void begin_batch(WallMillis now, std::optional<WallMillis> due, bool clock_purges) {
     done_until_ = std::min(now, std::max(done_until_.value_or(now), due.value_or(now)));
-    const WallMillis halvings = (now - *done_until_) / kPatienceMs;
-    return std::max<std::size_t>(kLongestStride >> std::min<WallMillis>(halvings, 63), 1);
+    stride_ = kLongestStride >> std::min<WallMillis>((now - *done_until_) / kPatienceMs, 63);
+    if (!clock_purges) since_purge_ = stride_;
+  }
+  // To be asked once for each entry.
+  [[nodiscard]] bool next_purges() {
+    if (++since_purge_ < stride_) return false;
+    since_purge_ = 0;
+    return true;
   }
 
  private:
   std::optional<WallMillis> done_until_;  // what was due before this time is gone
+  std::size_t stride_ = kLongestStride;   // one in so many entries purges
+  std::size_t since_purge_ = 0;
 };
 
 }  // namespace kvcluster::replica

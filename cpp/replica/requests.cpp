@@ -143,15 +143,15 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
   std::vector<raft::Propose::Item> items;
   items.reserve(requests.size());
   const bool names_senders = core.configuration().level >= kv::kSenderLevel;
-  const bool paces = core.configuration().level >= kv::kPurgePaceLevel;
-  const std::size_t stride = paces ? purge_pace.stride(time, state.expiry_deadline(time)) : 1;
+  const bool all_purge = core.configuration().level < kv::kPurgePaceLevel;
+  purge_pace.begin_batch(time, state.expiry_deadline(time), clock_entry.has_value());
   for (Incoming& request : requests) {
     if (!request.is_write) continue;
     const kv::CommandEntry entry{.time = time,
                                  .sender = names_senders ? request.origin.node : kNoNode,
                                  .forward_id = request.origin.id,
                                  .request = request.request.view(),
-                                 .purges = items.size() % stride == 0};
+                                 .purges = all_purge || purge_pace.next_purges()};
     if (request.stamp_room != nullptr) {
       const std::uint64_t stamp = entry.stamp();
       std::memcpy(request.stamp_room, &stamp, kStampBytes);

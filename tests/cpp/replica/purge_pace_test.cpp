@@ -11,22 +11,46 @@ namespace {
 constexpr WallMillis kNow = 1'700'000'000'000;
 constexpr WallMillis kLongAgo = 1;
 
+int purges_of(PurgePace& pace, int entries) {
+  int purges = 0;
+  for (int i = 0; i < entries; ++i) purges += pace.next_purges() ? 1 : 0;
+  return purges;
+}
+
+// One in so many entries of a batch purges.
+std::size_t stride(PurgePace& pace, WallMillis now, std::optional<WallMillis> due) {
+  pace.begin_batch(now, due, false);
+  return static_cast<std::size_t>(640 / purges_of(pace, 640));
+}
+
+TEST(PurgePace, SmallBatchesLeaveItToTheClockButDoTheirShare) {
+  PurgePace pace;
+  int purges = 0;
+  for (int batch = 0; batch < 64; ++batch) {
+    pace.begin_batch(kNow, kNow, true);
+    purges += purges_of(pace, 3);
+  }
+  EXPECT_EQ(purges, 3);
+  pace.begin_batch(kNow, kNow, false);
+  EXPECT_TRUE(pace.next_purges());
+}
+
 TEST(PurgePace, QuickensWhileSomethingWaitsAndCalmsDownWhenItIsGone) {
   PurgePace pace;
-  EXPECT_EQ(pace.stride(kNow, kLongAgo), 64U) << "a new leader does not know since when";
-  EXPECT_EQ(pace.stride(kNow + 5'000, kLongAgo), 32U);
-  EXPECT_EQ(pace.stride(kNow + 30'000, kLongAgo), 1U);
-  EXPECT_EQ(pace.stride(kNow + 3'600'000, kLongAgo), 1U);
-  EXPECT_EQ(pace.stride(kNow + 3'600'001, std::nullopt), 64U);
-  EXPECT_EQ(pace.stride(kNow + 3'600'002, kLongAgo), 64U);
+  EXPECT_EQ(stride(pace, kNow, kLongAgo), 64U) << "a new leader does not know since when";
+  EXPECT_EQ(stride(pace, kNow + 5'000, kLongAgo), 32U);
+  EXPECT_EQ(stride(pace, kNow + 30'000, kLongAgo), 1U);
+  EXPECT_EQ(stride(pace, kNow + 3'600'000, kLongAgo), 1U);
+  EXPECT_EQ(stride(pace, kNow + 3'600'001, std::nullopt), 64U);
+  EXPECT_EQ(stride(pace, kNow + 3'600'002, kLongAgo), 64U);
 }
 
 TEST(PurgePace, GoesByTheOldestKeyThatIsDue) {
   PurgePace pace;
-  EXPECT_EQ(pace.stride(kNow, kNow + 90'000), 64U);
-  EXPECT_EQ(pace.stride(kNow + 100'000, kNow + 99'999), 64U);
-  EXPECT_EQ(pace.stride(kNow + 200'000, kNow + 190'000), 16U);
-  EXPECT_EQ(pace.stride(kNow + 200'000, kLongAgo), 16U);
+  EXPECT_EQ(stride(pace, kNow, kNow + 90'000), 64U);
+  EXPECT_EQ(stride(pace, kNow + 100'000, kNow + 99'999), 64U);
+  EXPECT_EQ(stride(pace, kNow + 200'000, kNow + 190'000), 16U);
+  EXPECT_EQ(stride(pace, kNow + 200'000, kLongAgo), 16U);
 }
 
 // Many keys expire at once, an entry of the clock is on its way, and 256 writes arrive together.
