@@ -12,6 +12,7 @@ from bench.cases import SET_P16, SET_P64, TYPES, Case, main_cases, more_cases, t
 from bench.experiments.backups import measure_backups
 from bench.experiments.checkpoints import measure_checkpoints
 from bench.experiments.digests import measure_digests
+from bench.experiments.freeing import measure_freeing
 from bench.experiments.large_data import measure_large_data
 from bench.experiments.many_keys import measure_many_keys
 from bench.experiments.open_loop import measure_open_loop
@@ -30,10 +31,12 @@ from bench.systems import OURS, all_systems
 CHECKPOINT, RECOVERY, LARGE_DATA = "checkpoint", "recovery", "large-data"
 OPEN_LOOP, MANY_KEYS, PYTHON_CLIENT = "open-loop", "many-keys", "python-client"
 DIGESTS, PROFILE, SYNCS, TLS, BACKUP = "digests", "profile", "syncs", "tls", "backup"
+FREEING = "freeing"
 
 _QUICKLY_LOGGED = 1_000_000
 # As many as the nodes can take at half of the peak, each new in every checkpoint.
 _CHECKPOINT_KEYS = 200_000
+_FREED_ELEMENTS = 10_000_000
 
 
 def failover_name(how: str) -> str:
@@ -93,7 +96,7 @@ class Plan:
 
     @classmethod
     def whole(cls) -> Plan:
-        return cls(
+        plan = cls(
             rounds=5,
             warmup_s=1,
             duration_s=3,
@@ -105,6 +108,8 @@ class Plan:
             many_keys=10_000_000,
             backup_keys=1_000_000,
         )
+        plan.experiments.append(FREEING)  # it has no quick form
+        return plan
 
     def names(self) -> list[str]:
         groups = [TYPES] if set(type_cases()) <= set(self.cases) else []
@@ -177,6 +182,7 @@ class _Experiments:
         self._one(PYTHON_CLIENT, PYTHON_CLIENT, self._python_client)
         self._one(MANY_KEYS, MANY_KEYS, self._many_keys)
         self._one(BACKUP, BACKUP, self._backup)
+        self._one(FREEING, FREEING, self._freeing)
         return self.singles
 
     def _one(self, name: str, note: str, experiment: Callable[[], str]) -> None:
@@ -286,6 +292,14 @@ class _Experiments:
             f"{found.data_bytes / 1e9:.1f} GB in {found.backup_s:.0f} s; p99 of writes "
             f"{found.before_p99_ms:.1f} ms before, {found.meanwhile_p99_ms:.1f} ms meanwhile; "
             f"restored in {found.restore_s:.0f} s"
+        )
+
+    def _freeing(self) -> str:
+        found = measure_freeing(_FREED_ELEMENTS, self._directory)
+        self.singles.freeing = found
+        return "; ".join(
+            f"{kind}: writes waited up to {one.writes.latency_us['max'] / 1000:.1f} ms"
+            for kind, one in found.items()
         )
 
     def _checkpoint(self) -> str:

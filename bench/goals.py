@@ -9,6 +9,7 @@ from bench.cases import GET_P16, SET_C1, SET_P1, SET_P16, SET_P64, type_cases
 from bench.experiments.backups import Backups
 from bench.experiments.checkpoints import Checkpoints
 from bench.experiments.digests import Digests
+from bench.experiments.freeing import Freeing
 from bench.experiments.large_data import LargeData
 from bench.experiments.many_keys import ManyKeys
 from bench.experiments.open_loop import AtRate
@@ -96,6 +97,7 @@ class Singles:
         outages: by what was done to the leader.
         open_loop: latencies by rate, from the least.
         recovery: by how many entries there were.
+        freeing: by what kind of collection goes, and how.
         python_client: by how writes are sent.
         tls: what it costs clients, by command.
         profile: what the nodes' processors do.
@@ -110,6 +112,7 @@ class Singles:
     recovery: dict[int, Recovery] = field(default_factory=dict)
     many_keys: ManyKeys | None = None
     backups: Backups | None = None
+    freeing: dict[str, Freeing] = field(default_factory=dict)
     python_client: dict[str, Overhead] = field(default_factory=dict)
     digests: Digests | None = None
     tls: dict[str, Encrypted] = field(default_factory=dict)

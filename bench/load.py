@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
@@ -122,7 +123,7 @@ def measure(pids: Iterable[int], directory: Path, command: Generate) -> Sample:
     Raises:
         BenchError: the generator failed, or a request did.
     """
-    figures = directory / "load.json"
+    figures = directory / f"load-{threading.get_ident()}.json"  # several may run at a time
     watched = list(pids)
     before, busy, generator = cpu_seconds(watched), machine_busy_seconds(), children_cpu_seconds()
     began = time.monotonic()

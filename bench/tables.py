@@ -12,6 +12,7 @@ from bench.cases import Case
 from bench.experiments.open_loop import PERCENTILES
 from bench.experiments.outages import CALM, CONNECTIONS, RATE, WINDOW_SECONDS
 from bench.goals import Goal, Outage, Singles
+from bench.load import Sample
 from bench.rounds import Results, Spread, cpu, latency_ms, rate
 from bench.systems import OURS
 
@@ -219,6 +220,34 @@ def backups(singles: Singles) -> TableData:
     )
 
 
+def freeing(singles: Singles) -> TableData:
+    """What the end of a large collection costs others."""
+
+    def waits(sample: Sample) -> str:
+        return " / ".join(f"{sample.latency_us[at] / 1000:.1f}" for at in ("p99", "p99.9", "max"))
+
+    return TableData(
+        "Freeing: what clients of other keys wait while a large collection goes",
+        (
+            "",
+            "elements",
+            "GET: p99 / p99.9 / longest, ms",
+            "SET: p99 / p99.9 / longest, ms",
+            "checkpoints before / after, MB",
+        ),
+        [
+            (
+                kind,
+                f"{one.elements:,}",
+                waits(one.reads),
+                waits(one.writes),
+                f"{one.before_bytes / 1e6:.0f} / {one.after_bytes / 1e6:.0f}",
+            )
+            for kind, one in singles.freeing.items()
+        ],
+    )
+
+
 def python_client(singles: Singles) -> TableData:
     """What the Python client reaches."""
     return TableData(
@@ -267,6 +296,7 @@ def alone(singles: Singles) -> list[TableData]:
         open_loop(singles),
         many_keys(singles),
         backups(singles),
+        freeing(singles),
         digests(singles),
         tls(singles),
         profile(singles),

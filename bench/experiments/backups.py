@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from bench.load import Load
-from bench.process import BenchError, wait_until
-from bench.systems.ours import Ours, OursRunning
+from bench.process import BenchError
+from bench.systems.ours import Ours
 from kvcluster import LocalCluster
 
 VALUE_BYTES = 10_000
@@ -22,8 +22,6 @@ RATE = 500
 # kv_bench takes its values from so little noise that they could be compressed to nothing.
 _NOISE_BYTES = 64 << 20
 _KEYS_AT_A_TIME = 200
-# When no node has made a checkpoint for so long, none is at work on what was filled in.
-_REST_S = 10.0
 _WRITERS = 4
 HOW = (
     f"MSET of keys with {VALUE_BYTES} random bytes each ; kv_bench --command set -c 50 -P 1 "
@@ -71,20 +69,6 @@ def _fill(cluster: LocalCluster, keys: int) -> None:
             pass
 
 
-def _let_rest(running: OursRunning) -> None:
-    """Waits until the checkpoints of what was filled in are made."""
-    made, since = running.checkpoints(), time.monotonic()
-
-    def rests() -> bool:
-        nonlocal made, since
-        now = running.checkpoints()
-        if now != made:
-            made, since = now, time.monotonic()
-        return time.monotonic() - since >= _REST_S
-
-    wait_until(rests, "the checkpoints of what was filled in", _RESTORE_TIMEOUT)
-
-
 def measure_backups(keys: int, duration_s: float, directory: Callable[[], Path]) -> Backups:
     """Backs a cluster up under a constant load, and restores it.
 
@@ -95,7 +79,7 @@ def measure_backups(keys: int, duration_s: float, directory: Callable[[], Path])
     load = Load(keys=keys, value_bytes=VALUE_BYTES, rate=RATE, warmup_s=0, duration_s=duration_s)
     with Ours().running(directory()) as running, running.cluster.client() as client:
         _fill(running.cluster, keys)
-        _let_rest(running)
+        running.let_rest()
         before = running.drive(replace(load, duration_s=4 * duration_s))
         beside = []
         with ThreadPoolExecutor(1) as pool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -26,6 +27,9 @@ _SPARE_SEGMENTS = 2
 # Some 15 MB of log on one key.
 _FIRST_LOAD = Load(keys=1, depth=64, warmup_s=0, requests=100_000)
 _STANDING_SECONDS = 10
+# When no node has made a checkpoint for so long, none is at work on what was written.
+_REST_SECONDS = 10
+_CHECKPOINT_SECONDS = 1800
 
 
 @contextmanager
@@ -78,6 +82,19 @@ class OursRunning(Running):
             node: int(mapping(status.fields["storage"])["checkpoints"])
             for node, status in self.cluster.statuses().items()
         }
+
+    def let_rest(self) -> None:
+        """Waits until the checkpoints of what was written are made."""
+        made, since = self.checkpoints(), time.monotonic()
+
+        def rests() -> bool:
+            nonlocal made, since
+            now = self.checkpoints()
+            if now != made:
+                made, since = now, time.monotonic()
+            return time.monotonic() - since >= _REST_SECONDS
+
+        wait_until(rests, "the checkpoints of what was written", _CHECKPOINT_SECONDS)
 
     def addresses(self, target: str) -> list[str]:
         """The arguments of kv_bench that say where to."""
