@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/codec.hpp"
+#include "kv/command_entry.hpp"
 #include "replica/apply_entry.hpp"
 #include "replica/genesis.hpp"
 #include "storage/posix_disk.hpp"
@@ -41,6 +41,18 @@ Result<raft::Configuration> members_after(raft::Configuration members,
     }
   }
   return members;
+}
+
+// What follows a level that this program does not know would be applied in another way.
+Status check_level(const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kConfiguration) return {};
+  const auto members = raft::decode_configuration(entry.payload.view());
+  if (!members) return std::unexpected(members.error());
+  if (kKnownLevels.has(members->level)) return {};
+  return fail(ErrorCode::kVersionMismatch,
+              fmt::format("from entry {} on the archive needs feature level {}, and this program "
+                          "knows the levels up to {}: use a newer one",
+                          entry.index.value(), members->level, kKnownLevels.newest));
 }
 
 }  // namespace
@@ -127,7 +139,8 @@ void DirectoryState::apply_log() {
 // before.
 WallMillis DirectoryState::wall_of(const raft::Entry& entry) const {
   if (entry.kind != raft::EntryKind::kCommand) return 0;
-  const auto time = static_cast<std::int64_t>(Decoder(entry.payload.view()).u64());
+  const auto time =
+      static_cast<std::int64_t>(kv::decode_command_entry(entry.payload.view()).value().time);
   return static_cast<WallMillis>(std::max<std::int64_t>(time + state_->wall_ahead(), 0));
 }
 
@@ -156,6 +169,7 @@ Result<bool> DirectoryState::replay(BytesView frames, const Until& until) {
       return fail(ErrorCode::kCorruption,
                   fmt::format("entry {} of the archive is damaged", entry.index.value()));
     }
+    KV_TRY(check_level(entry));
     replica::apply_entry(*state_, entry);
   }
   unparsed_.erase(0, unparsed_.size() - in.size());

@@ -49,8 +49,8 @@ class DirectoryState {
   // Applies archived entries (replica/log_frames.hpp), in pieces of any size; those that are in the
   // state are passed over. False: the end was reached. What grows too large for memory is written
   // into the directory: it must be one that was made for this.
-  // Errors: kCorruption: an entry is damaged or missing, or this is another history; kIo,
-  // kDiskFull.
+  // Errors: kCorruption: an entry is damaged or missing, or this is another history;
+  // kVersionMismatch: of an unknown feature level; kIo, kDiskFull.
   [[nodiscard]] Result<bool> replay(BytesView frames, const Until& until);
   [[nodiscard]] Index applied() const { return state_->applied(); }
 

@@ -1,0 +1,62 @@
+// Where the replay of an archive ends.
+#include "node/directory_state.hpp"
+
+#include <gmock/gmock.h>
+
+#include <utility>
+#include <vector>
+
+#include "kv/command_entry.hpp"
+#include "replica/genesis.hpp"
+#include "storage/store.hpp"
+#include "storage/temporary_directory.hpp"
+
+namespace kvcluster::node {
+namespace {
+
+class Replay : public ::testing::Test {
+ protected:
+  Replay() {
+    storage::StoreOptions options;
+    options.path = directory.file("node");
+    options.node = NodeId(1);
+    options.fresh_incarnation = {9};
+    EXPECT_TRUE(storage::Store::open(options).has_value());
+    state = DirectoryState::open(options.path).value();
+    members.members.push_back({NodeId(1), raft::MemberRole::kVoter, {9}, "node"});
+    add(raft::EntryKind::kGenesis,
+        replica::Genesis{.cluster_id = {1}, .hash_key = {7}, .configuration = members});
+  }
+  void add(raft::EntryKind kind, const auto& what) {
+    Bytes payload;
+    encode(what, payload);
+    last = last.next();
+    replica::encode_frame({Term(1), last, kind, Slice::of(std::move(payload))}, frames);
+  }
+
+  storage::testing::TemporaryDirectory directory;
+  std::unique_ptr<DirectoryState> state;
+  raft::Configuration members;
+  Bytes frames;
+  Index last;
+};
+
+TEST_F(Replay, EndsAtAMomentWhetherOrNotTheEntriesPurge) {
+  for (const WallMillis time : {1000U, 2000U, 3000U}) {
+    add(raft::EntryKind::kCommand, kv::CommandEntry{.time = time, .purges = false});
+  }
+  EXPECT_FALSE(state->replay(frames, {.wall = 2500}).value());
+  EXPECT_EQ(state->applied(), Index(3));
+}
+
+TEST_F(Replay, RefusesAFeatureLevelThatItDoesNotKnow) {
+  members.level = kKnownLevels.newest + 1;
+  add(raft::EntryKind::kConfiguration, members);
+  const auto replayed = state->replay(frames, {});
+  ASSERT_FALSE(replayed.has_value());
+  EXPECT_EQ(replayed.error().code, ErrorCode::kVersionMismatch);
+  EXPECT_EQ(state->applied(), Index(1));
+}
+
+}  // namespace
+}  // namespace kvcluster::node
