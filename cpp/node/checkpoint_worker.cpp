@@ -19,7 +19,7 @@ CheckpointWorker::Done CheckpointWorker::run(storage::CheckpointJob job) {
 
 CheckpointWorker::Done CheckpointWorker::run(Dispose old) {
   storage::Environment::shrink_away(std::move(old.layers.base), pace_.rest);
-  return std::nullopt;
+  return Disposed{old.layers.file_bytes};
 }
 
 CheckpointWorker::Done CheckpointWorker::run(MakeSpare /*spare*/) {

@@ -22,7 +22,7 @@ namespace kvcluster::node {
 
 // --- jobs, beside storage::CheckpointJob, raft::SnapshotRead and raft::SnapshotStore
 
-// Frees what the table has given up, which takes its time. No report.
+// Frees what the table has given up, which takes its time.
 struct Dispose {
   storage::OldLayers layers;
 };
@@ -61,6 +61,9 @@ struct CheckpointWritten {
   Status status;
   Duration took{};  // where somebody measures it
 };
+struct Disposed {
+  std::uint64_t file_bytes = 0;
+};
 struct SpareMade {
   Status status;
 };
@@ -92,7 +95,7 @@ struct BackupPartRead {
   std::optional<Error> error{};
 };
 using CheckpointerReport =
-    std::variant<CheckpointWritten, SpareMade, Rewritten, RoomHeld, SnapshotChunkRead,
+    std::variant<CheckpointWritten, Disposed, SpareMade, Rewritten, RoomHeld, SnapshotChunkRead,
                  SnapshotNotRead, SnapshotChunkStored, BackupPartRead>;
 
 class CheckpointWorker {

@@ -174,7 +174,13 @@ Status Checkpoints::answer(Instant now, CheckpointWritten written) {
 
 Status Checkpoints::dispose(Result<storage::OldLayers> layers) {
   if (!layers) return std::unexpected(std::move(layers).error());
+  disposed_bytes_ += layers->file_bytes;
   return parts_.ports.workers.work(Dispose{std::move(*layers)});
+}
+
+Status Checkpoints::answer(Instant /*now*/, Disposed disposed) {
+  disposed_bytes_ -= std::min(disposed_bytes_, disposed.file_bytes);
+  return {};
 }
 
 Status Checkpoints::tend(Instant now) {

@@ -74,6 +74,8 @@ class Checkpoints {
 
   // Of the disk, for the next one.
   [[nodiscard]] std::uint64_t held_bytes() const { return held_bytes_; }
+  // Of old files: the disk has them back before the next checkpoint begins.
+  [[nodiscard]] std::uint64_t disposed_bytes() const { return disposed_bytes_; }
 
   // What they give comes back as events of the replica.
   [[nodiscard]] Status read_snapshots(Instant now, const std::vector<raft::SnapshotRead>& reads);
@@ -93,6 +95,7 @@ class Checkpoints {
 
  private:
   [[nodiscard]] Status answer(Instant now, CheckpointWritten written);
+  [[nodiscard]] Status answer(Instant now, Disposed disposed);
   [[nodiscard]] Status answer(Instant now, SpareMade made);
   [[nodiscard]] Status answer(Instant now, Rewritten rewritten);
   [[nodiscard]] Status answer(Instant now, RoomHeld held);
@@ -102,8 +105,8 @@ class Checkpoints {
   [[nodiscard]] Status answer(Instant now, BackupPartRead part);
   // A log that had load and has been idle for a while gets a spare segment.
   [[nodiscard]] Status make_spare_if_idle(Instant now);
-  // Much of the checkpoint's file is free: it is written anew.
   [[nodiscard]] Status dispose(Result<storage::OldLayers> layers);
+  // Much of the checkpoint's file is free: it is written anew.
   [[nodiscard]] Status rewrite_if_sparse(Instant now);
   // A disk that fills up keeps room for the next checkpoint, which gives back log.
   [[nodiscard]] Status hold_room(Instant now);
@@ -130,6 +133,7 @@ class Checkpoints {
   std::uint64_t no_room_for_ = UINT64_MAX;  // so many bytes in use: their copy found none
   bool holding_ = false;                    // the checkpointer is at it
   std::uint64_t held_bytes_ = 0;
+  std::uint64_t disposed_bytes_ = 0;
   std::optional<raft::EntryId> snapshot_without_room_;
   std::optional<Instant> received_at_;  // a part of a snapshot
   bool making_spare_ = false;           // or it failed

@@ -41,10 +41,11 @@ void Node::judge_disk_space() {
     no_segment = !store_->wal().holds_successor() && *free < 2 * reserves &&
                  log_->file_bytes() > 4 * reserves;
     const storage::TreeSpace file = table.space();
+    const std::uint64_t disposed = engine_ ? engine_->checkpoints.disposed_bytes() : 0;
     disk_space_.measured({.free_bytes = *free,
                           .held_bytes = engine_ ? engine_->checkpoints.held_bytes() : 0,
                           .file_bytes = file.file_bytes,
-                          .unused_bytes = file.unused_bytes(),
+                          .unused_bytes = file.unused_bytes() + disposed,
                           .checkpoint_bytes = table.unwritten_checkpoint_bytes(),
                           .segment_bytes = store_->wal().fresh_segment_bytes(),
                           .smallest_segment_bytes = store_->wal().smallest_segment_bytes()});

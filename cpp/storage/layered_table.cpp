@@ -157,7 +157,8 @@ Status LayeredTable::grow_base() {
 Result<OldLayers> LayeredTable::move_base(std::shared_ptr<Environment> base) {
   auto view = ReadTransaction::begin(std::move(base));
   if (!view) return std::unexpected(std::move(view).error());
-  return OldLayers{.base = std::exchange(base_, std::move(*view)).environment()};
+  const ReadTransaction old = std::exchange(base_, std::move(*view));
+  return OldLayers{.base = old.environment(), .file_bytes = old.space().file_bytes};
 }
 
 Result<OldLayers> LayeredTable::replace_base(std::shared_ptr<Environment> base) {

@@ -27,6 +27,7 @@ struct OldLayers {
   std::shared_ptr<const Memtable> active{};
   std::shared_ptr<const Memtable> frozen{};
   std::shared_ptr<Environment> base{};
+  std::uint64_t file_bytes = 0;  // of the base
 };
 
 class LayeredTable final : public kv::Table {
