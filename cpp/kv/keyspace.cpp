@@ -118,12 +118,7 @@ void Keyspace::tell(ChangeKind kind, const Slot& slot, BytesView value) {
   if (observer_ == nullptr || !database) return;
   const Change change{kind, slot.key, value, *database};
   observer_->changed(change);
-  if (!notifications_.enabled()) return;
-  // A key that is due may be written before it is purged.
-  if (slot.stored && !slot.live && kind != ChangeKind::kExpire) {
-    notifications_.changed({ChangeKind::kExpire, slot.key, {}, *database}, false);
-  }
-  notifications_.changed(change, slot.live);
+  if (notifications_.enabled()) notifications_.changed(change, slot.live);
 }
 
 void Keyspace::publish(const Publication& publication) {
@@ -139,6 +134,10 @@ void Keyspace::notify(const Request* cause) {
 void Keyspace::reconfigure() { notifications_.configure(setting_text(*this, kNotifySetting)); }
 
 void Keyspace::write(const Slot& slot, const Record& record, bool another) {
+  if (slot.stored && !slot.live) {  // it is due, and no purge has come to it yet
+    tell(ChangeKind::kExpire, slot);
+    ++counters_.expired;
+  }
   // Before the change: the record's value may be a view that it ends.
   if (record.type == RecordType::kString) {
     tell(ChangeKind::kPut, slot, record.value);

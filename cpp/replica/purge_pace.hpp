@@ -22,13 +22,17 @@ class PurgePace {
   static constexpr std::size_t kLongestStride = 64;
   // For each such time that something has waited, twice as many entries purge.
   static constexpr WallMillis kPatienceMs = 5000;
+  // What is due for longer is a part of much.
+  static constexpr WallMillis kLateMs = 100;
 
   // `due`: kv::StateMachine::expiry_deadline(now), which is long ago for all but expired keys.
-  // The first entry of a batch purges, unless an entry of the clock is on its way to do that.
+  // The first entry of a batch purges, unless that is much work and an entry of the clock is on its
+  // way to do it.
   void begin_batch(WallMillis now, std::optional<WallMillis> due, bool clock_purges) {
     done_until_ = std::min(now, std::max(done_until_.value_or(now), due.value_or(now)));
     stride_ = kLongestStride >> std::min<WallMillis>((now - *done_until_) / kPatienceMs, 63);
-    if (!clock_purges) since_purge_ = stride_;
+    const bool much = due && *due + kLateMs < now;
+    if (!much || !clock_purges) since_purge_ = stride_;
   }
   // To be asked once for each entry.
   [[nodiscard]] bool next_purges() {

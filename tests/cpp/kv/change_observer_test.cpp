@@ -5,6 +5,7 @@
 
 #include "base/random.hpp"
 #include "kv/change.hpp"
+#include "kv/command_entry.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {
@@ -66,6 +67,17 @@ TEST_F(ChangeObserverTest, TellsOfExpiries) {
   EXPECT_EQ(changes_of({"EXPIRE", "a", "1"}), "");
   changes_of({"SET", "a", "1"});
   EXPECT_EQ(changes_of({"EXPIRE", "a", "-1"}), "delete a");
+}
+
+TEST_F(ChangeObserverTest, TellsOfAnExpiryThatNoPurgeHasComeToBeforeTheKeyIsWritten) {
+  changes_of({"SET", "lock", "1", "PX", "10"});
+  Bytes request;
+  ASSERT_TRUE(encode_words({"SET", "lock", "2", "NX"}, request));
+  Bytes payload;
+  encode(CommandEntry{.time = machine.clock_ms + 10, .request = request, .purges = false}, payload);
+  machine.apply(payload);
+  EXPECT_EQ(recorder.entry, "expire lock put lock=2");
+  EXPECT_EQ(machine.state.counters().expired, 1U);
 }
 
 TEST_F(ChangeObserverTest, TellsOfStreams) {

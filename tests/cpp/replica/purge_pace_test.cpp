@@ -27,11 +27,13 @@ TEST(PurgePace, SmallBatchesLeaveItToTheClockButDoTheirShare) {
   PurgePace pace;
   int purges = 0;
   for (int batch = 0; batch < 64; ++batch) {
-    pace.begin_batch(kNow, kNow, true);
+    pace.begin_batch(kNow, kLongAgo, true);
     purges += purges_of(pace, 3);
   }
   EXPECT_EQ(purges, 3);
-  pace.begin_batch(kNow, kNow, false);
+  pace.begin_batch(kNow, kLongAgo, false);
+  EXPECT_TRUE(pace.next_purges());
+  pace.begin_batch(kNow, kNow - 1, true);
   EXPECT_TRUE(pace.next_purges());
 }
 
