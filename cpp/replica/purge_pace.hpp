@@ -1,16 +1,18 @@
 // Which of a leader's entries purge what is due: keys that have expired, the pages of deleted
 // collections, the keys of flushed databases (kv::Keyspace::purge_due).
 //
-// A purge takes as long as some fifty SETs. If every entry had one, the few clients who write just
-// after a large DEL would wait for all of the work. So few entries purge, and more of
-// them the longer something has been waiting: a load cannot leave garbage faster than it is purged,
-// unless each single entry does.
+// A purge takes as long as some fifty SETs, and milliseconds when it reads from the disk. While
+// little is due, the first entry of each batch purges. While much is, that is left to the entries
+// of the clock, which rest in between as long as clients ask, and to one in 64 of the others.
+// If that takes long and much is written meanwhile, more and more entries purge: a load cannot
+// leave garbage faster than it goes, unless each single entry does.
 //
 // Thread-safety: none; one owner.
 #pragma once
 
-#include <algorithm>
+#include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 
 #include "base/time.hpp"
@@ -19,32 +21,39 @@ namespace kvcluster::replica {
 
 class PurgePace {
  public:
-  static constexpr std::size_t kLongestStride = 64;
-  // For each such time that something has waited, twice as many entries purge.
-  static constexpr WallMillis kPatienceMs = 5000;
   // What is due for longer is a part of much.
   static constexpr WallMillis kLateMs = 100;
+  static constexpr std::size_t kLongestStride = 64;
+  // Twice as many entries purge each time that something has waited for both of these.
+  static constexpr WallMillis kPatienceMs = 5000;
+  static constexpr std::uint64_t kPatienceBytes = 32U << 20U;
+  // A rest is so many times as long as the entry before it took.
+  static constexpr int kRestFactor = 3;
+  static constexpr Duration kLongestRest = std::chrono::milliseconds(100);
 
-  // `due`: kv::StateMachine::expiry_deadline(now), which is long ago for all but expired keys.
-  // The first entry of a batch purges, unless that is much work and an entry of the clock is on its
-  // way to do it.
-  void begin_batch(WallMillis now, std::optional<WallMillis> due, bool clock_purges) {
-    done_until_ = std::min(now, std::max(done_until_.value_or(now), due.value_or(now)));
-    stride_ = kLongestStride >> std::min<WallMillis>((now - *done_until_) / kPatienceMs, 63);
-    const bool much = due && *due + kLateMs < now;
-    if (!much || !clock_purges) since_purge_ = stride_;
-  }
-  // To be asked once for each entry.
-  [[nodiscard]] bool next_purges() {
-    if (++since_purge_ < stride_) return false;
-    since_purge_ = 0;
-    return true;
-  }
+  // `due`: kv::StateMachine::expiry_deadline(time), which is long ago for all but expired keys.
+  // `written`: kv::Keyspace::changed_bytes().
+  void look(WallMillis time, std::optional<WallMillis> due, std::uint64_t written);
+
+  // The writes of clients: look(), begin_batch(), and then for each of them next_purges().
+  // `has_clock`: entries of the clock can be proposed.
+  void begin_batch(bool has_clock);
+  [[nodiscard]] bool next_purges();
+
+  void client_asks() { was_asked_ = true; }
+  void clock_proposed(Instant now);
+  // No entry of the clock is proposed before. Requires: the last one was applied.
+  [[nodiscard]] Instant rest_ends(Instant now);
 
  private:
+  bool is_much_ = false;
   std::optional<WallMillis> done_until_;  // what was due before this time is gone
+  std::uint64_t written_before_ = 0;      // when it was not much yet
   std::size_t stride_ = kLongestStride;   // one in so many entries purges
   std::size_t since_purge_ = 0;
+  bool was_asked_ = false;  // since the last entry of the clock was proposed
+  std::optional<Instant> proposed_at_;
+  Instant rest_ends_ = Instant::min();
 };
 
 }  // namespace kvcluster::replica

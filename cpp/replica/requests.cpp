@@ -11,6 +11,7 @@
 
 #include "base/mutant.hpp"
 #include "kv/command_entry.hpp"
+#include "kv/keyspace.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {
@@ -144,7 +145,8 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
   items.reserve(requests.size());
   const bool names_senders = core.configuration().level >= kv::kSenderLevel;
   const bool all_purge = core.configuration().level < kv::kPurgePaceLevel;
-  purge_pace.begin_batch(time, state.expiry_deadline(time), clock_entry.has_value());
+  purge_pace.look(time, state.expiry_deadline(time), state.keyspace().changed_bytes());
+  purge_pace.begin_batch(!room_is_spent());
   for (Incoming& request : requests) {
     if (!request.is_write) continue;
     const kv::CommandEntry entry{.time = time,
@@ -200,6 +202,7 @@ void Replica::Impl::propose_and_read(std::vector<Incoming> requests) {
   }
   // What is not accepted is not copied either: it will be tried again with every turn.
   raft::Propose propose;
+  purge_pace.client_asks();
   if (core.may_propose()) propose.items = stamp(requests);
   raft::Proposed proposed;
   if (!propose.items.empty()) proposed = step(std::move(propose)).value();
@@ -297,6 +300,7 @@ Instant Replica::Impl::next_clock_deadline() {
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
   if (!due) return Instant::max();
+  if (const Instant rested = purge_pace.rest_ends(now); rested > now) return rested;
   // What is due already was not accepted in this turn: not tried again at once.
   const WallMillis wait_ms = *due > time ? *due - time : kClockRetryMs;
   const auto capped = static_cast<std::int64_t>(std::min<WallMillis>(wait_ms, 60'000));
@@ -308,10 +312,12 @@ void Replica::Impl::propose_clock_if_due() {
   if (!may_propose_clock()) return;
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
+  purge_pace.look(time, due, state.keyspace().changed_bytes());
+  const bool rests = purge_pace.rest_ends(now) > now;
   Bytes payload;
   if (wall_ahead) {
     kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload);
-  } else if (due && *due <= time) {
+  } else if (due && *due <= time && !rests) {
     kv::StateMachine::encode_clock_entry(time, payload);
   } else {
     return;
@@ -321,6 +327,7 @@ void Replica::Impl::propose_clock_if_due() {
   const raft::Proposed proposed = step(std::move(propose)).value();
   if (!proposed.accepted) return;
   clock_entry = proposed.first;
+  purge_pace.clock_proposed(now);
   wall_ahead.reset();
 }
 

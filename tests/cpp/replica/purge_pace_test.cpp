@@ -8,6 +8,8 @@
 namespace kvcluster::replica {
 namespace {
 
+using namespace std::chrono_literals;
+
 constexpr WallMillis kNow = 1'700'000'000'000;
 constexpr WallMillis kLongAgo = 1;
 
@@ -18,41 +20,60 @@ int purges_of(PurgePace& pace, int entries) {
 }
 
 // One in so many entries of a batch purges.
-std::size_t stride(PurgePace& pace, WallMillis now, std::optional<WallMillis> due) {
-  pace.begin_batch(now, due, false);
-  return static_cast<std::size_t>(640 / purges_of(pace, 640));
+int stride(PurgePace& pace, WallMillis time, std::optional<WallMillis> due, std::uint64_t mib) {
+  pace.look(time, due, mib << 20U);
+  pace.begin_batch(false);
+  return 640 / purges_of(pace, 640);
 }
 
-TEST(PurgePace, SmallBatchesLeaveItToTheClockButDoTheirShare) {
+TEST(PurgePace, SmallBatchesLeaveMuchToTheClockButDoTheirShare) {
   PurgePace pace;
+  pace.look(kNow, kLongAgo, 0);
   int purges = 0;
   for (int batch = 0; batch < 64; ++batch) {
-    pace.begin_batch(kNow, kLongAgo, true);
+    pace.begin_batch(true);
     purges += purges_of(pace, 3);
   }
   EXPECT_EQ(purges, 3);
-  pace.begin_batch(kNow, kLongAgo, false);
+  pace.begin_batch(false);
   EXPECT_TRUE(pace.next_purges());
-  pace.begin_batch(kNow, kNow - 1, true);
+  pace.look(kNow, kNow - 1, 0);
+  pace.begin_batch(true);
   EXPECT_TRUE(pace.next_purges());
 }
 
 TEST(PurgePace, QuickensWhileSomethingWaitsAndCalmsDownWhenItIsGone) {
   PurgePace pace;
-  EXPECT_EQ(stride(pace, kNow, kLongAgo), 64U) << "a new leader does not know since when";
-  EXPECT_EQ(stride(pace, kNow + 5'000, kLongAgo), 32U);
-  EXPECT_EQ(stride(pace, kNow + 30'000, kLongAgo), 1U);
-  EXPECT_EQ(stride(pace, kNow + 3'600'000, kLongAgo), 1U);
-  EXPECT_EQ(stride(pace, kNow + 3'600'001, std::nullopt), 64U);
-  EXPECT_EQ(stride(pace, kNow + 3'600'002, kLongAgo), 64U);
+  EXPECT_EQ(stride(pace, kNow, kLongAgo, 1000), 64) << "a new leader does not know since when";
+  EXPECT_EQ(stride(pace, kNow + 5'000, kLongAgo, 1100), 32);
+  EXPECT_EQ(stride(pace, kNow + 30'000, kLongAgo, 1100), 8) << "little was written";
+  EXPECT_EQ(stride(pace, kNow + 30'000, kLongAgo, 1200), 1);
+  EXPECT_EQ(stride(pace, kNow + 3'600'000, kLongAgo, 90'000), 1);
+  EXPECT_EQ(stride(pace, kNow + 3'600'001, std::nullopt, 90'000), 64);
+  EXPECT_EQ(stride(pace, kNow + 3'600'002, kLongAgo, 90'000), 64);
 }
 
 TEST(PurgePace, GoesByTheOldestKeyThatIsDue) {
   PurgePace pace;
-  EXPECT_EQ(stride(pace, kNow, kNow + 90'000), 64U);
-  EXPECT_EQ(stride(pace, kNow + 100'000, kNow + 99'999), 64U);
-  EXPECT_EQ(stride(pace, kNow + 200'000, kNow + 190'000), 16U);
-  EXPECT_EQ(stride(pace, kNow + 200'000, kLongAgo), 16U);
+  EXPECT_EQ(stride(pace, kNow, kNow + 90'000, 0), 64);
+  EXPECT_EQ(stride(pace, kNow + 100'000, kNow + 99'000, 1000), 64);
+  EXPECT_EQ(stride(pace, kNow + 200'000, kNow + 190'000, 2000), 16);
+  EXPECT_EQ(stride(pace, kNow + 200'000, kLongAgo, 3000), 16);
+}
+
+TEST(PurgePace, TheClockRestsOnlyWhileMuchIsDueAndClientsAsk) {
+  const auto rest = [](WallMillis due, bool asked, Duration took) {
+    PurgePace pace;
+    pace.look(kNow, due, 0);
+    pace.clock_proposed(Instant());
+    if (asked) pace.client_asks();
+    const Instant applied = Instant() + took;
+    return std::max(pace.rest_ends(applied), applied) - applied;
+  };
+  EXPECT_EQ(rest(kLongAgo, true, 5ms), 15ms);
+  EXPECT_EQ(rest(kLongAgo, true, 5s), PurgePace::kLongestRest);
+  EXPECT_EQ(rest(kLongAgo, false, 5ms), 0ms);
+  EXPECT_EQ(rest(kNow, true, 5ms), 0ms);
 }
 
 // Many keys expire at once, an entry of the clock is on its way, and 256 writes arrive together.
