@@ -42,6 +42,7 @@ kv_layer(kv
     keyspace.cpp
     keyspace_commands.cpp
     keyspace_databases.cpp
+    keyspace_expiry.cpp
     keyspace_undo.cpp
     kv_commands.cpp
     lcs_command.cpp

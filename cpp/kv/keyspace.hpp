@@ -28,6 +28,7 @@
 #include "kv/record.hpp"
 #include "kv/scan_marks.hpp"
 #include "kv/state_hash.hpp"
+#include "kv/stream/legacy_record.hpp"
 #include "kv/table.hpp"
 #include "kv/undoable_table.hpp"
 #include "kv/unsettled_records.hpp"
@@ -184,6 +185,8 @@ class Keyspace {
 
  private:
   [[nodiscard]] Slot find(Partition partition, BytesView key, WallMillis now) const;
+  // Empty unless the slot holds a legacy stream.
+  [[nodiscard]] static StreamHead head_in(const Slot& slot);
   // `is_busy`: it will probably change again before the state hash is asked for.
   void replace(Space space, BytesView key, const std::optional<Table::Noted>& old,
                WallMillis old_expiry, BytesView fresh, WallMillis fresh_expiry,
