@@ -188,7 +188,8 @@ void register_encoding(py::module_& module) {
       },
       py::arg("time_ms"), py::arg("request"),
       "The payload of a command entry: the leader's clock in milliseconds since the Unix epoch, "
-      "then the encoded command; with an empty one it only moves the time.");
+      "the newest feature level, then the encoded command; with an empty one it only moves the "
+      "time.");
 }
 
 }  // namespace

@@ -21,6 +21,6 @@ struct FeatureLevels {
 };
 
 inline constexpr FeatureLevel kFirstLevel = 1;
-inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = 8};
+inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = 9};
 
 }  // namespace kvcluster

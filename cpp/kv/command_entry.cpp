@@ -24,8 +24,10 @@ void encode(const CommandEntry& entry, Bytes& out) {
 std::optional<CommandEntry> decode_command_entry(BytesView payload) {
   Decoder in(payload);
   const std::uint64_t stamp = in.u64();
-  CommandEntry entry{.time = stamp & ~CommandEntry::kPurgesNothing,
-                     .purges = (stamp & CommandEntry::kPurgesNothing) == 0};
+  CommandEntry entry{.time = stamp & CommandEntry::kLatestTime,
+                     .purges = (stamp & CommandEntry::kPurgesNothing) == 0,
+                     .level = static_cast<FeatureLevel>((stamp & ~CommandEntry::kPurgesNothing) >>
+                                                        CommandEntry::kTimeBits)};
   if (in.ok() && payload.substr(sizeof(stamp)).starts_with(kSenderMark)) {
     in.u8();
     entry.sender = NodeId(in.varint());
@@ -37,7 +39,8 @@ std::optional<CommandEntry> decode_command_entry(BytesView payload) {
 
 bool is_command_entry(BytesView payload) {
   const auto entry = decode_command_entry(payload);
-  return entry && (entry->request.empty() || inspect_request(entry->request));
+  return entry && entry->level <= kKnownLevels.newest &&
+         (entry->request.empty() || inspect_request(entry->request));
 }
 
 }  // namespace kvcluster::kv

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/feature_level.hpp"
 #include "base/time.hpp"
 #include "kv/change.hpp"
 #include "kv/collection/name_hashes.hpp"
@@ -48,6 +49,9 @@ struct Slot {
 // WATCH to notice that a missing key came and went.
 using ErasedRevisions = std::array<std::uint64_t, 1024>;
 
+// From this level on, the leaves of what is abandoned are purged in the order of their numbers.
+inline constexpr FeatureLevel kLeavesInOrderLevel = 9;
+
 class Keyspace {
  public:
   // How many due records, and elements of due streams, one entry purges at most: the work of an
@@ -61,6 +65,10 @@ class Keyspace {
 
   // nullptr: nobody. It must outlive the keyspace, or be taken back.
   void observe(ChangeObserver* observer) { observer_ = observer; }
+
+  // For the changes from here on: CommandEntry::level.
+  void follow_rules_of(FeatureLevel level) { level_ = level; }
+  [[nodiscard]] FeatureLevel level() const { return level_; }
 
   // Requires: a key that is not empty. One that is too long for the database is missing.
   [[nodiscard]] Slot find(Database database, BytesView key, WallMillis now) const {
@@ -210,7 +218,11 @@ class Keyspace {
   void purge_partition(Partition partition, std::size_t& work);
   Bytes take_timer(BytesView key);
   [[nodiscard]] std::vector<Bytes> timer_keys(std::size_t most) const;
-  void purge_page(BytesView key, std::size_t& work);
+  void purge_branch(BytesView key, std::size_t& work);
+  void abandon_leaf(std::uint64_t page);
+  void purge_leaves(BytesView key, std::size_t& work);
+  // Adds an entry of the expiry index, or changes its value.
+  void put_in_index(WallMillis time, BytesView place);
   void erase_element(BytesView element_key);
   void tell(ChangeKind kind, const Slot& slot, BytesView value = {});
   // write() without telling of it.
@@ -221,7 +233,8 @@ class Keyspace {
   StateHash& hash_;
   UnsettledRecords unsettled_{table_, hash_};
   Pages pages_{table_, hash_, unsettled_};
-  mutable NameHashes name_hashes_;
+  mutable NameHashes name_hashes_{hash_};
+  FeatureLevel level_ = kKnownLevels.newest;
   ChangeObserver* observer_ = nullptr;
   ScanMarks marks_{table_};
   Notifications notifications_;

@@ -1,6 +1,7 @@
 // The expiry index, and the purge of what it names: records that are due, timers, the pages of
 // deleted collections and the keys of flushed databases.
 #include <algorithm>
+#include <bit>
 #include <limits>
 #include <utility>
 #include <vector>
@@ -23,6 +24,17 @@ constexpr std::size_t kKeyHashBytes = 16;  // in a key of kExpiry
 constexpr std::uint64_t kPurgedInBytes = 16U << 10U;
 constexpr WallMillis kAbandoned = 1;  // long ago
 
+// The leaves of a set lie all over the checkpoint. To erase them branch by branch would read them
+// one by one from the disk, and have each checkpoint write the whole file again. So they are
+// collected first, in runs of numbers, and due after all branches.
+constexpr WallMillis kLeavesAbandoned = 2;
+constexpr std::size_t kFewLeaves = 16;  // they go at once, with their branch
+constexpr std::uint64_t kLeavesOfARun = 64;
+// In the index a run is: u8 kStream | key of its first page | u64 a bit for each, big-endian.
+constexpr std::size_t kRunNameBytes = 1 + Pages::kKeyBytes;
+// To note so many takes as long as to erase one.
+constexpr std::size_t kLeavesNotedAsOne = 4;
+
 // u8 space | key
 Bytes located(Space space, BytesView key) {
   Bytes bytes;
@@ -33,11 +45,18 @@ Bytes located(Space space, BytesView key) {
   return bytes;
 }
 
+bool is_page(BytesView located_key) { return located_key.starts_with("\x03\xFF"); }
+static_assert(std::to_underlying(Space::kStream) == 3);
+
 // The time; then as much of a hash as tells records of the same time apart, because a key with a
-// time before it could pass 511 bytes.
+// time before it could pass 511 bytes. A run of leaves stands under its name.
 Bytes expiry_key(WallMillis time, BytesView located_key) {
   Bytes key;
   append_big_endian(time, kTimeBytes, key);
+  if (time == kLeavesAbandoned && is_page(located_key)) {
+    key.append(located_key.substr(0, kRunNameBytes)).resize(kTimeBytes + kKeyHashBytes);
+    return key;
+  }
   key.append(blake2b_256(located_key).view().substr(0, kKeyHashBytes));
   return key;
 }
@@ -60,7 +79,10 @@ Bytes timer_key(std::uint64_t id) {
 }  // namespace
 
 void Keyspace::index_expiry(WallMillis time, Space space, BytesView key) {
-  const Bytes place = located(space, key);
+  put_in_index(time, located(space, key));
+}
+
+void Keyspace::put_in_index(WallMillis time, BytesView place) {
   const Bytes entry = expiry_key(time, place);
   table_.put(Space::kExpiry, entry, place);
   if (entry < expiry_start_.key) expiry_start_ = {time, entry};
@@ -139,17 +161,41 @@ void Keyspace::abandon(std::uint64_t page) {
   index_expiry(kAbandoned, Space::kStream, Pages::key_of(page));
 }
 
-// Its children go at once when they are the last below it, else one after the other.
-void Keyspace::purge_page(BytesView key, std::size_t& work) {
+void Keyspace::purge_branch(BytesView key, std::size_t& work) {
   const std::uint64_t number = Pages::number_in(key);
   unindex_expiry(kAbandoned, Space::kStream, key);
   std::vector<std::uint64_t> children;
   const Page page = pages_.get(number);
+  const bool collects =
+      page.level() == 1 && page.size() > kFewLeaves && level_ >= kLeavesInOrderLevel;
   children.reserve(page.size());
   for (std::size_t at = 0; at < page.size(); ++at) children.push_back(page.child(at));
   pages_.erase(number);
-  for (const std::uint64_t child : children) abandon(child);
-  work -= std::min(work, 1 + children.size());
+  for (const std::uint64_t child : children) collects ? abandon_leaf(child) : abandon(child);
+  work -= std::min(work, 1 + children.size() / (collects ? kLeavesNotedAsOne : 1));
+}
+
+void Keyspace::abandon_leaf(std::uint64_t page) {
+  Bytes run = located(Space::kStream, Pages::key_of(page - page % kLeavesOfARun));
+  const auto known = table_.get(Space::kExpiry, expiry_key(kLeavesAbandoned, run));
+  const std::uint64_t others = known ? big_endian(known->substr(kRunNameBytes)) : 0;
+  append_big_endian(others | std::uint64_t{1} << (page % kLeavesOfARun), sizeof(others), run);
+  put_in_index(kLeavesAbandoned, run);
+}
+
+void Keyspace::purge_leaves(BytesView key, std::size_t& work) {
+  // Read anew: the branches that this entry has purged may have added to the run.
+  const Bytes entry = expiry_key(kLeavesAbandoned, located(Space::kStream, key));
+  const auto run = table_.get(Space::kExpiry, entry);
+  if (table_.damaged()) return;
+  KV_CHECK(run, "a run of leaves is purged once");
+  std::uint64_t leaves = big_endian(run->substr(kRunNameBytes));
+  table_.erase(Space::kExpiry, entry);
+  work -= std::min(work, static_cast<std::size_t>(std::popcount(leaves)));
+  const std::uint64_t first = Pages::number_in(key.substr(0, Pages::kKeyBytes));
+  for (; leaves != 0; leaves &= leaves - 1) {
+    pages_.erase(first + static_cast<std::uint64_t>(std::countr_zero(leaves)));
+  }
 }
 
 // In the expiry index a dropped partition is its number alone, which no record has as its key.
@@ -180,7 +226,7 @@ bool Keyspace::purge(Space space, BytesView key, WallMillis expected_expiry, std
   const auto partition =
       is_prefixed ? Partition{static_cast<std::uint8_t>(key[0])} : Partition::kData;
   if (partition > Partition::kLastPrefix) {
-    purge_page(key, work);
+    expected_expiry == kLeavesAbandoned ? purge_leaves(key, work) : purge_branch(key, work);
     return true;
   }
   if (is_prefixed && key.size() == 1) {

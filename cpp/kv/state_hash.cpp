@@ -5,6 +5,12 @@
 
 namespace kvcluster::kv {
 
+StateHash::StateHash(const HashKey& key) : key_(key), sum_(key), parts_(key) {
+  const Digest derived = blake2b_256_keyed(key, "names");
+  Decoder in(derived.view());
+  for (std::uint64_t& half : name_key_) half = in.u64();
+}
+
 [[gnu::flatten]] void StateHash::set_element(Space space, BytesView key, BytesView stored) {
   LongWork::takes_up(stored.size());
   element_.clear();

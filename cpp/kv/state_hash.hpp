@@ -20,6 +20,7 @@
 
 #include "base/bytes.hpp"
 #include "base/digest.hpp"
+#include "base/siphash.hpp"
 #include "kv/table.hpp"
 
 namespace kvcluster::kv {
@@ -43,7 +44,7 @@ struct StateParts {
 // The incremental hash. Thread-safety: none; one owner.
 class StateHash {
  public:
-  explicit StateHash(const HashKey& key) : key_(key), sum_(key), parts_(key) {}
+  explicit StateHash(const HashKey& key);
 
   // Returns what it added, to be given to remove() where that is kept.
   MultisetHash::Term add(Space space, BytesView key, BytesView stored);
@@ -63,6 +64,8 @@ class StateHash {
   [[nodiscard]] const MultisetHash& sum() const { return sum_; }
 
   [[nodiscard]] const HashKey& key() const { return key_; }
+  // For the order of names in collections: the first half of BLAKE2b-256 of "names" under key().
+  [[nodiscard]] const SipKey& name_key() const { return name_key_; }
   [[nodiscard]] std::uint64_t count() const { return sum_.count(); }
   [[nodiscard]] Digest root(std::uint64_t index) const { return sum_.root(index); }
   void encode(Bytes& out) const { sum_.encode(out); }
@@ -76,6 +79,7 @@ class StateHash {
   void set_element(StatePart part, BytesView payload);
 
   HashKey key_;
+  SipKey name_key_{};
   MultisetHash sum_;
   MultisetHash parts_;  // of what is no record, which is in `sum_`, too
   Bytes element_;       // kept for its memory

@@ -264,6 +264,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   KV_CHECK(entry, "a command entry begins with its time");
   const BytesView request = entry->request;
   impl_->meta.time = std::max(impl_->meta.time, std::min(entry->time, kMaxTimeMs));
+  impl_->keyspace.follow_rules_of(entry->level);
   ReplyBudget budget;
   const Bytes timed = entry->purges ? impl_->keyspace.purge_due(impl_->meta.time) : Bytes();
   impl_->keyspace.notify(nullptr);
@@ -287,20 +288,24 @@ void StateMachine::expect_reads(std::span<const BytesView> requests) const {
   prefetch(impl_->table, impl_->keyspace, requests, std::identity());
 }
 
-void StateMachine::encode_entry(WallMillis time, BytesView encoded_request, Bytes& out) {
+void StateMachine::encode_entry(WallMillis time, BytesView encoded_request, Bytes& out,
+                                FeatureLevel level) {
   KV_CHECK(!encoded_request.empty(), "an entry without a request only moves the time");
-  encode(CommandEntry{.time = time, .request = encoded_request}, out);
+  encode(CommandEntry{.time = time, .request = encoded_request, .level = level}, out);
 }
 
-void StateMachine::encode_clock_entry(WallMillis time, Bytes& out) { Encoder(out).u64(time); }
+void StateMachine::encode_clock_entry(WallMillis time, Bytes& out, FeatureLevel level) {
+  encode(CommandEntry{.time = time, .level = level}, out);
+}
 
-void StateMachine::encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ahead, Bytes& out) {
+void StateMachine::encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ahead, Bytes& out,
+                                           FeatureLevel level) {
   Request request;
   request.operation = Operation::kSetWallAhead;
   request.numbers[0] = wall_ahead;
   Bytes encoded;
   encode(request, encoded);
-  encode_entry(time, encoded, out);
+  encode_entry(time, encoded, out, level);
 }
 
 std::optional<std::int64_t> StateMachine::wall_ahead_in(BytesView payload) {

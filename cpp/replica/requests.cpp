@@ -143,8 +143,9 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
   copies->reserve(copied_bytes);  // its bytes must not move: slices point into them
   std::vector<raft::Propose::Item> items;
   items.reserve(requests.size());
-  const bool names_senders = core.configuration().level >= kv::kSenderLevel;
-  const bool all_purge = core.configuration().level < kv::kPurgePaceLevel;
+  const FeatureLevel logged_level = core.configuration().level;
+  const bool names_senders = logged_level >= kv::kSenderLevel;
+  const bool all_purge = logged_level < kv::kPurgePaceLevel;
   purge_pace.look(time, state.expiry_deadline(time), state.keyspace().changed_bytes());
   purge_pace.begin_batch(!room_is_spent());
   for (Incoming& request : requests) {
@@ -153,7 +154,8 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
                                  .sender = names_senders ? request.origin.node : kNoNode,
                                  .forward_id = request.origin.id,
                                  .request = request.request.view(),
-                                 .purges = all_purge || purge_pace.next_purges()};
+                                 .purges = all_purge || purge_pace.next_purges(),
+                                 .level = logged_level};
     if (request.stamp_room != nullptr) {
       const std::uint64_t stamp = entry.stamp();
       std::memcpy(request.stamp_room, &stamp, kStampBytes);
@@ -316,9 +318,10 @@ void Replica::Impl::propose_clock_if_due() {
   const bool rests = purge_pace.rest_ends(now) > now;
   Bytes payload;
   if (wall_ahead) {
-    kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload);
+    kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload,
+                                              core.configuration().level);
   } else if (due && *due <= time && !rests) {
-    kv::StateMachine::encode_clock_entry(time, payload);
+    kv::StateMachine::encode_clock_entry(time, payload, core.configuration().level);
   } else {
     return;
   }

@@ -60,6 +60,7 @@ RootPages pages_of(const Record& record) {
   const std::uint64_t root = in.varint();
   if (root == 0) return {};
   const std::uint64_t scores = record.type == RecordType::kSortedSet ? in.varint() : 0;
+  if (name_hash_in(record.value) == NameHash::kSipHash) in.u8();
   KV_CHECK(in.finished(), "a stored collection is damaged");
   return scores == 0 ? RootPages{root} : RootPages{root, scores};
 }
@@ -110,6 +111,7 @@ Bytes copy_of_collection(const Writing& writing, const Record& record) {
   for (const std::uint64_t page : pages) {
     encoder.varint(ChangingSequence::copy(writing.keyspace, page));
   }
+  append_name_hash(name_hash_in(record.value), value);
   return value;
 }
 

@@ -14,7 +14,7 @@ namespace {
 constexpr std::size_t kHashBytes = NameHashes::kHashBytes;
 
 BytesView long_key(const Sequence& names, BytesView name, Bytes& room) {
-  return names.name_hashes().key_of(name, room);
+  return names.keyspace().name_hashes().key_of(names.name_hash(), name, room);
 }
 
 void make_long(ChangingSequence& names) {
@@ -72,9 +72,13 @@ void assign_names(ChangingSequence& names, std::span<const Item> items, bool in_
   std::vector<std::pair<Bytes, BytesView>> keyed;
   keyed.reserve(items.size());
   Bytes room;
-  for (const Item& item : items) keyed.emplace_back(long_key(names, item.key, room), item.value);
+  const Keyspace& keyspace = names.keyspace();
+  const NameHash hash = keyspace.level() >= kSipHashLevel ? NameHash::kSipHash : NameHash::kBlake2b;
+  for (const Item& item : items) {
+    keyed.emplace_back(keyspace.name_hashes().key_of(hash, item.key, room), item.value);
+  }
   std::ranges::sort(keyed);
-  names.assign_pages(items_of_pairs(keyed));
+  names.assign_pages(items_of_pairs(keyed), hash);
 }
 
 std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor, std::uint64_t count,
@@ -105,12 +109,14 @@ std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor, std::uint6
 
 void ExpectedLeaves::add(BytesView key, BytesView name) {
   if (!same_bytes(std::exchange(key_, key), key)) {
-    const RootPages roots = pages_of(keyspace_.find(Database{0}, key, 0).record);
+    const Record record = keyspace_.find(Database{0}, key, 0).record;
+    const RootPages roots = pages_of(record);
+    hash_ = name_hash_in(record.value);
     root_ = roots.empty() ? 0 : roots.back();
   }
   if (root_ == 0 || name.size() > NameHashes::kLongestRemembered) return;
   Bytes room;
-  const BytesView hashed = keyspace_.name_hashes().key_of(name, room);
+  const BytesView hashed = keyspace_.name_hashes().key_of(hash_, name, room);
   Pages::Sought& sought = names_.emplace_back();
   sought.root = root_;
   sought.head = Page::short_head_of(hashed);

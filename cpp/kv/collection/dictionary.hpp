@@ -46,6 +46,7 @@ class ExpectedLeaves {
   const Keyspace& keyspace_;
   BytesView key_;           // the last one
   std::uint64_t root_ = 0;  // of its dictionary; 0: it has none in pages
+  NameHash hash_{};
   absl::InlinedVector<Pages::Sought, Table::kPrefetchedKeys> names_;
 };
 

@@ -1,25 +1,34 @@
 #include "kv/collection/name_hashes.hpp"
 
+#include <cstring>
+
 #include "base/crc32c.hpp"
 #include "base/digest.hpp"
 #include "base/same_bytes.hpp"
+#include "base/siphash.hpp"
 
 namespace kvcluster::kv {
-namespace {
 
-void set_hashed(BytesView name, Bytes& key) {
-  key.assign(blake2b_256(name).view().substr(0, NameHashes::kHashBytes)).append(name);
+void NameHashes::set_key(NameHash hash, BytesView name, Bytes& key) const {
+  if (key.size() != kHashBytes + name.size()) key.resize(kHashBytes + name.size());
+  if (hash == NameHash::kSipHash) {
+    const std::uint64_t number = siphash13(state_.name_key(), name);
+    std::memcpy(key.data(), &number, kHashBytes);
+  } else {
+    std::memcpy(key.data(), blake2b_256(name).bytes.data(), kHashBytes);
+  }
+  name.copy(key.data() + kHashBytes, name.size());
 }
 
-}  // namespace
-
-BytesView NameHashes::key_of(BytesView name, Bytes& room) {
-  if (name.size() > kLongestRemembered) {
-    set_hashed(name, room);
-    return room;
+BytesView NameHashes::key_of(NameHash hash, BytesView name, Bytes& room) {
+  const bool is_long = name.size() > kLongestRemembered;
+  if (is_long || hash == NameHash::kSipHash) {
+    Bytes& key = is_long ? room : last_;
+    set_key(hash, name, key);
+    return key;
   }
-  Bytes& key = keys_[crc32c(name) % keys_.size()];
-  if (key.empty() || !same_bytes(BytesView(key).substr(kHashBytes), name)) set_hashed(name, key);
+  Bytes& key = remembered_[crc32c(name) % remembered_.size()];
+  if (key.empty() || !same_bytes(BytesView(key).substr(kHashBytes), name)) set_key(hash, name, key);
   return key;
 }
 

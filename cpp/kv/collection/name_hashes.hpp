@@ -1,26 +1,54 @@
-// The hash by which a long dictionary orders its names: the first 6 bytes of BLAKE2b-256. A name is
-// looked for more than once for a command, so the hashes of the last short ones are remembered.
+// The hash by which a long dictionary orders its names. A dictionary keeps the kind with which it
+// came into pages.
 //
 // Thread-safety: none; one owner.
 #pragma once
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
 
 #include "base/bytes.hpp"
+#include "base/feature_level.hpp"
+#include "kv/state_hash.hpp"
 
 namespace kvcluster::kv {
+
+enum class NameHash : std::uint8_t {
+  kBlake2b,  // the first bytes of BLAKE2b-256
+  kSipHash,  // those of SipHash-1-3 under StateHash::name_key(), little-endian
+};
+// From this level on, new dictionaries take SipHash.
+inline constexpr FeatureLevel kSipHashLevel = 9;
+
+// The content of a record in pages ends with a number of a page, whose last byte is never 0; for
+// SipHash, with a 0 behind that.
+[[nodiscard]] inline NameHash name_hash_in(BytesView content) {
+  return content.ends_with('\0') ? NameHash::kSipHash : NameHash::kBlake2b;
+}
+inline void append_name_hash(NameHash hash, Bytes& content) {
+  if (hash == NameHash::kSipHash) content.push_back('\0');
+}
 
 class NameHashes {
  public:
   static constexpr std::size_t kHashBytes = 6;  // some clients hold cursors as doubles
   static constexpr std::size_t kLongestRemembered = 1024;
 
-  // hash | name. Valid until the next call. `room`: for that of a name that is not remembered.
-  [[nodiscard]] BytesView key_of(BytesView name, Bytes& room);
+  // `state` outlives this object.
+  explicit NameHashes(const StateHash& state) : state_(state) {}
+
+  // hash | name. Valid until the next call. `room`: for that of a long name.
+  [[nodiscard]] BytesView key_of(NameHash hash, BytesView name, Bytes& room);
 
  private:
-  std::array<Bytes, 256> keys_;  // by the checksum of the name; empty: none yet
+  void set_key(NameHash hash, BytesView name, Bytes& key) const;
+
+  const StateHash& state_;
+  Bytes last_;  // kept for its memory
+  // A name is looked for more than once for a command, and BLAKE2b is slow: its last short keys, by
+  // the checksum of the name. Empty: none yet.
+  std::array<Bytes, 256> remembered_;
 };
 
 }  // namespace kvcluster::kv

@@ -31,7 +31,7 @@ class PageKey {
   [[nodiscard]] BytesView view() const { return {bytes_.data(), bytes_.size()}; }
 
  private:
-  std::array<char, 1 + sizeof(std::uint64_t)> bytes_{kMark};
+  std::array<char, Pages::kKeyBytes> bytes_{kMark};
 };
 
 }  // namespace

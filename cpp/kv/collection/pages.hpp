@@ -104,6 +104,7 @@ class Pages {
   [[nodiscard]] std::uint64_t changed_bytes() const { return changed_bytes_; }
 
   // Where a page stands in kStream, and which one stands there.
+  static constexpr std::size_t kKeyBytes = 1 + sizeof(std::uint64_t);
   [[nodiscard]] static Bytes key_of(std::uint64_t number);
   [[nodiscard]] static std::uint64_t number_in(BytesView key);
 

@@ -59,11 +59,17 @@ Sequence::Sequence(const Keyspace& keyspace, BytesView stored)
   items_ = in.varint();
   root_ = in.varint();
   if (root_ == 0) own_ = in.raw(in.remaining());
+  if (root_ != 0) name_hash_ = name_hash_in(stored);
   KV_CHECK(in.ok() && !own_.empty(), "a stored collection is damaged");
 }
 
-Sequence::Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root)
-    : keyspace_(keyspace), items_(root == 0 ? 0 : items), root_(root), own_(kEmptyPage) {}
+Sequence::Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root,
+                   NameHash name_hash)
+    : keyspace_(keyspace),
+      items_(root == 0 ? 0 : items),
+      root_(root),
+      name_hash_(name_hash),
+      own_(kEmptyPage) {}
 
 Sequence::Place Sequence::find_equal(BytesView key) const {
   const Page own(own_);
@@ -137,7 +143,8 @@ void ChangingSequence::encode(Bytes& out) const {
   Encoder encoder(out);
   encoder.varint(items_);
   encoder.varint(root_);
-  if (root_ == 0) encoder.raw(own_);
+  if (root_ == 0) return encoder.raw(own_);
+  append_name_hash(name_hash_, out);
 }
 
 // --- one page ---
@@ -396,7 +403,8 @@ std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t co
   return erased;
 }
 
-void ChangingSequence::assign_pages(std::span<const Item> items) {
+void ChangingSequence::assign_pages(std::span<const Item> items, NameHash name_hash) {
+  name_hash_ = name_hash;
   if (root_ != 0) keyspace_.abandon(root_);
   items_ = items.size();
   Children leaves;

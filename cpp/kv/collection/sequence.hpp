@@ -7,7 +7,8 @@
 // A row is ordered by the keys of its items, as unsigned bytes; or all keys are empty, and the
 // place of an item is what the caller makes it (a list).
 //
-// In the record: varint items | varint page; or, for it, 0 and the page itself.
+// In the record: varint items | varint page; or, for it, 0 and the page itself. A dictionary in
+// pages also names its hash (name_hashes.hpp).
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -36,10 +37,13 @@ class Sequence {
   // `stored`: what a record begins with; empty: a row without items.
   Sequence(const Keyspace& keyspace, BytesView stored);
   // One that stands in pages.
-  Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root);
+  Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root,
+           NameHash name_hash = {});
 
   [[nodiscard]] std::uint64_t size() const { return items_; }
-  [[nodiscard]] NameHashes& name_hashes() const { return keyspace_.name_hashes(); }
+  [[nodiscard]] const Keyspace& keyspace() const { return keyspace_; }
+  // Of a dictionary in pages.
+  [[nodiscard]] NameHash name_hash() const { return name_hash_; }
   // The page that is the first of all; 0: it is in the record.
   [[nodiscard]] std::uint64_t root() const { return root_; }
 
@@ -77,6 +81,7 @@ class Sequence {
   const Keyspace& keyspace_;
   std::uint64_t items_ = 0;
   std::uint64_t root_ = 0;
+  NameHash name_hash_{};
   BytesView own_;  // the page in the record
 };
 
@@ -86,8 +91,9 @@ class ChangingSequence : public Sequence {
  public:
   ChangingSequence(Keyspace& keyspace, BytesView stored)
       : Sequence(keyspace, stored), keyspace_(keyspace) {}
-  ChangingSequence(Keyspace& keyspace, std::uint64_t items, std::uint64_t root)
-      : Sequence(keyspace, items, root), keyspace_(keyspace) {}
+  ChangingSequence(Keyspace& keyspace, std::uint64_t items, std::uint64_t root,
+                   NameHash name_hash = {})
+      : Sequence(keyspace, items, root, name_hash), keyspace_(keyspace) {}
   ChangingSequence(const ChangingSequence&) = delete;
   ChangingSequence& operator=(const ChangingSequence&) = delete;
 
@@ -108,7 +114,7 @@ class ChangingSequence : public Sequence {
   void erase(std::uint64_t first, std::uint64_t count);
 
   // These instead of all that was there; in pages, even where the record had room.
-  void assign_pages(std::span<const Item> items);
+  void assign_pages(std::span<const Item> items, NameHash name_hash = {});
   // The pages from this one down once more, for another key.
   static std::uint64_t copy(Keyspace& keyspace, std::uint64_t page);
 

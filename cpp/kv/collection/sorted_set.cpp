@@ -2,25 +2,21 @@
 
 #include <algorithm>
 
-#include "base/check.hpp"
 #include "base/codec.hpp"
 #include "kv/collection/collection.hpp"
 
 namespace kvcluster::kv {
 
 std::uint64_t dictionary_page(BytesView stored) {
-  if (stored.empty()) return 0;
-  Decoder in(stored);
-  in.varint();
-  if (in.varint() == 0) return 0;
-  const std::uint64_t page = in.varint();
-  KV_CHECK(in.finished(), "a stored sorted set is damaged");
-  return page;
+  const RootPages pages = pages_of({.type = RecordType::kSortedSet, .value = stored});
+  return pages.empty() ? 0 : pages.back();
 }
 
 void ChangingSortedSet::encode(Bytes& out) const {
-  order_.encode(out);
-  if (order_.root() != 0) Encoder(out).varint(scores_.root());
+  if (order_.root() == 0) return order_.encode(out);
+  Encoder encoder(out);
+  for (const std::uint64_t number : {size(), order_.root(), scores_.root()}) encoder.varint(number);
+  append_name_hash(scores_.name_hash(), out);
 }
 
 void ChangingSortedSet::add_dictionary() {

@@ -2,7 +2,7 @@
 //
 // A sequence has them in that order, as score (8 bytes, score.hpp) | member. When it no longer fits
 // into the record, a dictionary has the score of each member besides. In the record: the sequence,
-// then, when that is in pages, the dictionary's: varint page.
+// then, when that is in pages, the dictionary's: varint page, and its hash (name_hashes.hpp).
 #pragma once
 
 #include <cstdint>
@@ -35,7 +35,8 @@ class SortedSetOf {
  public:
   template <typename Keys>
   SortedSetOf(Keys& keyspace, BytesView stored)
-      : order_(keyspace, stored), scores_(keyspace, order_.size(), dictionary_page(stored)) {}
+      : order_(keyspace, stored),
+        scores_(keyspace, order_.size(), dictionary_page(stored), order_.name_hash()) {}
 
   [[nodiscard]] std::uint64_t size() const { return order_.size(); }
   [[nodiscard]] const Sequence& order() const { return order_; }

@@ -1,5 +1,6 @@
 kv_test(kv
   SOURCES
+    abandoned_pages_test.cpp
     bit_commands_test.cpp
     bitfield_commands_test.cpp
     change_observer_test.cpp
@@ -25,6 +26,7 @@ kv_test(kv
     long_double_test.cpp
     long_work_test.cpp
     map_table_test.cpp
+    name_hashes_test.cpp
     object_commands_test.cpp
     page_test.cpp
     popped_test.cpp

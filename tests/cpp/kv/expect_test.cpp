@@ -21,11 +21,11 @@ class Expect : public testing::Test {
   Expect() { state.apply_genesis({Index(1), Term(1)}, test_key(), "genesis"); }
 
   static Bytes name(int number) { return Bytes(100, 'n') + std::to_string(number); }
-  static Bytes entry(const Words& words) {
+  Bytes entry(const Words& words) const {
     Bytes request;
     EXPECT_TRUE(encode_words(words, request));
     Bytes payload;
-    StateMachine::encode_entry(kStartMs, request, payload);
+    StateMachine::encode_entry(kStartMs, request, payload, level);
     return payload;
   }
   void apply(const Words& words) { state.apply({state.applied().next(), Term(1)}, entry(words)); }
@@ -58,6 +58,25 @@ class Expect : public testing::Test {
     return random.below(10) < (grows ? 9U : 1U) ? add[type] : remove[type];
   }
 
+  // Gives the state hash at the end.
+  std::string compare_with_a_machine_that_expects_nothing() {
+    Machine plain;
+    Random random(1);
+    for (int round = 0; round < 900 && !HasFailure(); ++round) {
+      std::vector<Bytes> payloads(StateMachine::kExpectedEntries);
+      for (Bytes& payload : payloads) payload = entry(busy_command(random, round));
+      state.expect(std::vector<BytesView>(payloads.begin(), payloads.end()));
+      for (const Bytes& payload : payloads) {
+        EXPECT_EQ(shown(state.apply({state.applied().next(), Term(1)}, payload)),
+                  shown(plain.apply(payload)));
+      }
+      EXPECT_EQ(state.digests(), plain.state.digests()) << round;
+    }
+    EXPECT_GT(table.pages.size(), 10'000U);
+    return state.digests().state.hex();
+  }
+
+  FeatureLevel level = kKnownLevels.newest;
   WatchedTable table;
   StateMachine state{table};
 };
@@ -82,23 +101,17 @@ TEST_F(Expect, BringsTheLeafThatHoldsAName) {
   }
 }
 
-TEST_F(Expect, ChangesNeitherRepliesNorPages) {
-  Machine plain;
-  Random random(1);
-  for (int round = 0; round < 900; ++round) {
-    std::vector<Bytes> payloads(StateMachine::kExpectedEntries);
-    for (Bytes& payload : payloads) payload = entry(busy_command(random, round));
-    state.expect(std::vector<BytesView>(payloads.begin(), payloads.end()));
-    for (const Bytes& payload : payloads) {
-      ASSERT_EQ(shown(state.apply({state.applied().next(), Term(1)}, payload)),
-                shown(plain.apply(payload)));
-    }
-    ASSERT_EQ(state.digests(), plain.state.digests()) << round;
-  }
-  EXPECT_GT(table.pages.size(), 10'000U);
-  // Nodes of other versions must come to the same pages: another hash takes a feature level.
-  EXPECT_EQ(state.digests().state.hex(),
+// Nodes of other versions must come to the same pages: another hash takes a feature level.
+TEST_F(Expect, ChangesNeitherRepliesNorPagesAtLevelEight) {
+  level = 8;
+  EXPECT_EQ(compare_with_a_machine_that_expects_nothing(),
             "6e7c1a4a46865632afe6df4ed29cf7b8eefa6032fe691d0896be732ea8de08c9");
+}
+
+TEST_F(Expect, ChangesNeitherRepliesNorPagesAtLevelNine) {
+  level = 9;
+  EXPECT_EQ(compare_with_a_machine_that_expects_nothing(),
+            "d4061e7790661cdb4a5f93ac05ee5372022cdb6885ed62cb57a32b0ca0f672eb");
 }
 
 TEST_F(Expect, KeepsNoWayThroughThePagesOfBeforeASnapshot) {

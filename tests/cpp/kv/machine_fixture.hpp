@@ -79,7 +79,7 @@ class Machine {
   Reply run_encoded(BytesView encoded, bool is_write) {
     if (!is_write) return state.read(encoded, clock_ms);
     Bytes payload;
-    StateMachine::encode_entry(clock_ms, encoded, payload);
+    StateMachine::encode_entry(clock_ms, encoded, payload, level);
     return apply(payload);
   }
 
@@ -114,7 +114,7 @@ class Machine {
   void pass(WallMillis ms) {
     clock_ms += ms;
     Bytes payload;
-    StateMachine::encode_clock_entry(clock_ms, payload);
+    StateMachine::encode_clock_entry(clock_ms, payload, level);
     apply(payload);
   }
 

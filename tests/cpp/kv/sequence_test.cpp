@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/codec.hpp"
 #include "base/digest.hpp"
 #include "base/random.hpp"
 #include "kv/collection/dictionary.hpp"
@@ -278,18 +279,24 @@ TEST_F(SequenceTest, WhatIsAbandonedGoesLittleByLittle) {
 // --- dictionaries ---
 
 TEST(NameHashes, AreTheSameWhetherTheyAreRememberedOrNot) {
-  NameHashes hashes;
+  const StateHash state(test_key());
+  NameHashes hashes(state);
   Random random(1);
   for (int step = 0; step < 5000; ++step) {
     const std::string name = some_text(random);
     Bytes room;
-    ASSERT_EQ(hashes.key_of(name, room), Bytes(blake2b_256(name).view().substr(0, 6)) + name);
+    ASSERT_EQ(hashes.key_of(NameHash::kBlake2b, name, room),
+              Bytes(blake2b_256(name).view().substr(0, 6)) + name);
+    Bytes quick;
+    Encoder(quick).u64(siphash13(state.name_key(), name));
+    ASSERT_EQ(hashes.key_of(NameHash::kSipHash, name, room), quick.substr(0, 6) + name);
   }
 }
 
 TEST_F(SequenceTest, ADictionaryIsWhatAMapIs) {
   for (std::uint64_t seed = 1; seed <= 8; ++seed) {
     Random random(seed);
+    keyspace.follow_rules_of(seed <= 4 ? kSipHashLevel - 1 : kSipHashLevel);
     ChangingSequence names(keyspace, {});
     std::map<std::string, std::string> model;
     const std::uint64_t most = seed % 2 == 0 ? 10 : 3000;

@@ -40,10 +40,12 @@ class Nonsense : public ::testing::Test {
 
 TEST_F(Nonsense, ACommandThatNobodyCouldApplyIsNotTakenIntoTheLog) {
   const Index last = core().last_index();
-  for (const std::string payload : {"", "short", "eight by", "eight bytes and then garbage"}) {
+  for (const std::string payload :
+       {"", "short", "level \x01\x09", "level \x01\x09 and then garbage"}) {
     const Status taken = send(entry_of(payload), leader, core().term());
     EXPECT_EQ(taken.has_value(), payload.size() == 8) << payload;
   }
+  EXPECT_FALSE(send(entry_of("level \x01\x7F"), leader, core().term()));
   EXPECT_FALSE(send(entry_of("garbage", raft::EntryKind::kConfiguration), leader, core().term()));
   EXPECT_FALSE(send(entry_of("garbage", raft::EntryKind::kGenesis), leader, core().term()));
   EXPECT_EQ(core().last_index(), last.next());

@@ -112,6 +112,26 @@ TEST(PurgePace, AllDoWhileAnOlderProgramMayTakePart) {
   EXPECT_EQ(purges_before_a_batch_ends(kv::kPurgePaceLevel - 1), 1U + 256U);
 }
 
+TEST(PurgePace, EntriesNameTheLevelOnlyWhenAllProgramsKnowOfThat) {
+  for (const FeatureLevel level : {FeatureLevel{kv::kStampedLevel - 1}, kv::kStampedLevel}) {
+    ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, level);
+    const std::uint64_t leader = cluster.wait_for_leader();
+    cluster.call(leader, {"SET", "k", "v", "PX", "10"});
+    cluster.call(cluster.other_than(leader), {"SET", "forwarded", "v"});
+    cluster.run_ms(1000);
+    const raft::Core& core = cluster.at(leader).core();
+    int commands = 0;
+    for (Index at(2); at <= core.last_index(); at = at.next()) {
+      const raft::Entry entry = core.entry(at).value();
+      if (entry.kind != raft::EntryKind::kCommand) continue;
+      ++commands;
+      EXPECT_EQ(kv::decode_command_entry(entry.payload.view()).value().level,
+                level == kv::kStampedLevel ? level : 0);
+    }
+    EXPECT_GE(commands, 3) << "one of the clock, too";
+  }
+}
+
 TEST(PurgePace, ArrivalsAreLookedAtAfterAFewPurges) {
   ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, kv::kPurgePaceLevel - 1);
   const std::uint64_t leader = cluster.wait_for_leader();

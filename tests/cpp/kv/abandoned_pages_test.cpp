@@ -1,0 +1,122 @@
+// The pages of a deleted collection go, in the order of their numbers, and no others.
+#include <algorithm>
+#include <vector>
+
+#include "kv/keyspace.hpp"
+#include "kv/machine_fixture.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+class AbandonedPages : public testing::Test {
+ protected:
+  // The pages of the two sets lie between each other.
+  AbandonedPages() {
+    for (int i = 0; i < kMembers; ++i) {
+      for (const char* key : {"goes", "stays"}) machine.run({"SADD", key, member(i)});
+    }
+  }
+  static Bytes member(int number) { return Bytes(200, 'm') + std::to_string(number); }
+
+  [[nodiscard]] std::vector<std::uint64_t> leaves() const {
+    std::vector<std::uint64_t> numbers;
+    machine.table.scan(Space::kStream, Pages::key_of(1), [&](BytesView key, BytesView page) {
+      if (Page(page).is_leaf()) numbers.push_back(Pages::number_in(key));
+      return true;
+    });
+    return numbers;
+  }
+  // Gives the leaves as they went; those of one entry ascending.
+  std::vector<std::uint64_t> purge_all(std::size_t most_of_an_entry) {
+    std::vector<std::uint64_t> gone;
+    for (int entries = 0; entries < 1000 && machine.state.next_expiry(); ++entries) {
+      const std::vector<std::uint64_t> before = leaves();
+      machine.pass(1);
+      const std::vector<std::uint64_t> after = leaves();
+      EXPECT_LE(before.size() - after.size(), most_of_an_entry);
+      std::ranges::set_difference(before, after, std::back_inserter(gone));
+    }
+    EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
+    return gone;
+  }
+  void expect_only_the_other_set_is_left() {
+    EXPECT_TRUE(machine.hash_is_exact());
+    for (int i = 0; i < kMembers; ++i) ASSERT_EQ(machine.run({"SREM", "stays", member(i)}), "1");
+    purge_all(SIZE_MAX);
+    machine.table.scan(Space::kStream, Pages::key_of(1), [](BytesView key, BytesView) {
+      ADD_FAILURE() << "page " << Pages::number_in(key) << " is left";
+      return false;
+    });
+  }
+
+  static constexpr int kMembers = 3000;
+  Machine machine;
+};
+
+TEST_F(AbandonedPages, LeavesGoInTheOrderOfTheirNumbers) {
+  machine.run({"DEL", "goes"});
+  const std::vector<std::uint64_t> gone = purge_all(2 * Keyspace::kMaxPurge);
+  EXPECT_GT(gone.size(), 700U);
+  EXPECT_TRUE(std::ranges::is_sorted(gone));
+  expect_only_the_other_set_is_left();
+}
+
+// Nodes of other versions must take the same pages with each entry: else it takes a feature level.
+TEST_F(AbandonedPages, EachEntryTakesWhatItTookAtLevelNine) {
+  machine.level = 9;
+  machine.run({"DEL", "goes"});
+  Blake2b256 states;
+  while (machine.state.next_expiry()) {
+    machine.pass(1);
+    states.update(machine.state.digests().state.view());
+  }
+  EXPECT_EQ(states.digest().hex(),
+            "52bdd2fb04430d37993e624ee1b9fe82990c8bf0ca96781de88232db2bcf7d0c");
+}
+
+TEST_F(AbandonedPages, TheyGoBranchByBranchWhileAnOlderProgramMayTakePart) {
+  machine.level = kLeavesInOrderLevel - 1;
+  machine.run({"DEL", "goes"});
+  EXPECT_FALSE(std::ranges::is_sorted(purge_all(2 * Keyspace::kMaxPurge)));
+  expect_only_the_other_set_is_left();
+}
+
+TEST_F(AbandonedPages, AnUpgradeAndARestartMayComeInTheMiddle) {
+  machine.level = kLeavesInOrderLevel - 1;
+  machine.run({"DEL", "goes"});
+  for (int i = 0; i < 3; ++i) machine.pass(1);
+  machine.level = kLeavesInOrderLevel;
+  for (int entries = 0; machine.state.next_expiry(); ++entries) {
+    ASSERT_LT(entries, 1000);
+    Bytes meta;
+    machine.state.encode_meta(meta);
+    Machine restarted;
+    restarted.table = machine.table;
+    restarted.clock_ms = machine.clock_ms;
+    ASSERT_TRUE(restarted.state.restore(meta));
+    machine.pass(1);
+    restarted.pass(1);
+    ASSERT_EQ(restarted.state.digests(), machine.state.digests());
+    ASSERT_TRUE(restarted.table == machine.table);
+  }
+  expect_only_the_other_set_is_left();
+}
+
+// Both times are those that the index uses for pages.
+TEST(AbandonedPagesAndKeys, AreToldApartWhenTheClusterIsMillisecondsOld) {
+  Machine machine;
+  machine.clock_ms = 0;
+  machine.run({"SET", "\x03\xFF", "v", "PX", "1"});
+  machine.run({"SET", "\xFF", "v", "PX", "2"});
+  machine.database = 1;
+  machine.run({"SET", "\xFF", "v", "PX", "2"});
+  for (int i = 0; i < 40; ++i) machine.run({"RPUSH", "list", Bytes(900, 'v')});
+  machine.run({"DEL", "list"});
+  for (int i = 0; i < 4; ++i) machine.pass(1);
+  EXPECT_EQ(machine.state.key_count(), 0U);
+  EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
