@@ -79,9 +79,16 @@ bool LayeredTable::edit(kv::Space space, BytesView key, const Edit& edit) {
 }
 
 void LayeredTable::erase(kv::Space space, BytesView key) {
-  // A key that nothing below knows needs no cell to hide it.
-  if (!get(space, key)) return;
-  active_->erase(space, key);
+  // What came and went since the last checkpoint, as the jobs of a queue do, leaves no trace.
+  if (is_below(space, key)) return active_->erase(space, key);
+  active_->forget(space, key);
+}
+
+bool LayeredTable::is_below(kv::Space space, BytesView key) const {
+  if (active_->hides_below()) return false;
+  const Cell* const cell = frozen_ != nullptr ? frozen_->find(space, key) : nullptr;
+  if (cell != nullptr) return !cell->erased();
+  return !hides_base() && base_.get(space, key);
 }
 
 void LayeredTable::prefetch(kv::Space space, std::span<const BytesView> keys) const {

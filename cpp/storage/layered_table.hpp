@@ -76,6 +76,8 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] std::size_t memory_bytes() const;
   // Nothing that the checkpoint holds counts any more.
   [[nodiscard]] bool hides_base() const;
+  // A layer below the active one has a value.
+  [[nodiscard]] bool is_below(kv::Space space, BytesView key) const;
   // Of the checkpoint.
   [[nodiscard]] TreeSpace space() const { return base_.space(); }
   // How much of the disk checkpoints may take. It bounds the changes that are gathered for the next

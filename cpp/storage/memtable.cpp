@@ -88,11 +88,11 @@ bool Memtable::edit(kv::Space space, BytesView key, const kv::Table::Edit& edit)
 }
 
 void Memtable::erase(kv::Space space, BytesView key) {
-  if (!hides_below_) {
-    cell_for(space, key, 0).erase();
-    return;
-  }
-  // There is nothing below to hide.
+  if (hides_below_) return forget(space, key);
+  cell_for(space, key, 0).erase();
+}
+
+void Memtable::forget(kv::Space space, BytesView key) {
   Cells& cells = spaces_[static_cast<std::size_t>(space)];
   const std::uint64_t hash = hash_(key);
   if (Cell* cell = find(cells, hash, key)) unlink(cells, hash, *cell);

@@ -35,6 +35,8 @@ class Memtable {
   void note(kv::Space space, BytesView key, const kv::Table::Note& note);
   [[nodiscard]] bool edit(kv::Space space, BytesView key, const kv::Table::Edit& edit);
   void erase(kv::Space space, BytesView key);
+  // Leaves no cell that hides the layers below.
+  void forget(kv::Space space, BytesView key);
   // Everything goes, here and in the layers below.
   void clear();
 

@@ -69,6 +69,26 @@ TEST_P(LayeredTableTest, TheUpperLayerCounts) {
   EXPECT_THAT(contents_of(*table), ElementsAre(Pair("key", "active")));
 }
 
+TEST_P(LayeredTableTest, WhatComesAndGoesBetweenTwoCheckpointsLeavesNoTrace) {
+  put("erased below", "1");
+  put("in the base", "1");
+  checkpoint(meta_at(1));
+  erase("erased below");
+  put("frozen", "2");
+  const auto frozen = table->freeze();
+  const std::size_t before = table->memory_bytes();
+  for (const char* key : {"new", "erased below"}) {
+    put(key, "3");
+    erase(key);
+  }
+  EXPECT_EQ(table->memory_bytes(), before);
+  for (const char* key : {"in the base", "frozen"}) {
+    put(key, "3");
+    erase(key);
+  }
+  EXPECT_THAT(contents_of(*table), IsEmpty());
+}
+
 TEST_P(LayeredTableTest, AnErasedKeyIsHiddenInEveryLayer) {
   put("a", "1");
   put("b", "2");
