@@ -31,12 +31,9 @@ void PurgePace::clock_proposed(Instant now) {
   was_asked_ = false;
 }
 
-Instant PurgePace::rest_ends(Instant now) {
+void PurgePace::clock_is_idle(Instant now) {
   const auto began = std::exchange(proposed_at_, std::nullopt);
-  if (began && was_asked_ && is_much_) {
-    rest_ends_ = now + std::min(kRestFactor * (now - *began), kLongestRest);
-  }
-  return rest_ends_;
+  if (began && was_asked_) rest_ends_ = now + std::min(kRestFactor * (now - *began), kLongestRest);
 }
 
 }  // namespace kvcluster::replica

@@ -42,8 +42,11 @@ class PurgePace {
 
   void client_asks() { was_asked_ = true; }
   void clock_proposed(Instant now);
-  // No entry of the clock is proposed before. Requires: the last one was applied.
-  [[nodiscard]] Instant rest_ends(Instant now);
+  // With each turn in which no entry of the clock is under way: the first one after an entry begins
+  // the rest. Not while it is applied, whose time is that from before the purge.
+  void clock_is_idle(Instant now);
+  // No entry of the clock is proposed before.
+  [[nodiscard]] Instant rest_ends() const { return is_much_ ? rest_ends_ : Instant::min(); }
 
  private:
   bool is_much_ = false;

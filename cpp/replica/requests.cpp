@@ -302,7 +302,7 @@ Instant Replica::Impl::next_clock_deadline() {
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
   if (!due) return Instant::max();
-  if (const Instant rested = purge_pace.rest_ends(now); rested > now) return rested;
+  if (const Instant rested = purge_pace.rest_ends(); rested > now) return rested;
   // What is due already was not accepted in this turn: not tried again at once.
   const WallMillis wait_ms = *due > time ? *due - time : kClockRetryMs;
   const auto capped = static_cast<std::int64_t>(std::min<WallMillis>(wait_ms, 60'000));
@@ -315,7 +315,8 @@ void Replica::Impl::propose_clock_if_due() {
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
   purge_pace.look(time, due, state.keyspace().changed_bytes());
-  const bool rests = purge_pace.rest_ends(now) > now;
+  purge_pace.clock_is_idle(now);
+  const bool rests = purge_pace.rest_ends() > now;
   Bytes payload;
   if (wall_ahead) {
     kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload,

@@ -68,7 +68,8 @@ TEST(PurgePace, TheClockRestsOnlyWhileMuchIsDueAndClientsAsk) {
     pace.clock_proposed(Instant());
     if (asked) pace.client_asks();
     const Instant applied = Instant() + took;
-    return std::max(pace.rest_ends(applied), applied) - applied;
+    pace.clock_is_idle(applied);
+    return std::max(pace.rest_ends(), applied) - applied;
   };
   EXPECT_EQ(rest(kLongAgo, true, 5ms), 15ms);
   EXPECT_EQ(rest(kLongAgo, true, 5s), PurgePace::kLongestRest);
@@ -110,6 +111,26 @@ TEST(PurgePace, FewEntriesOfABatchPurge) {
 
 TEST(PurgePace, AllDoWhileAnOlderProgramMayTakePart) {
   EXPECT_EQ(purges_before_a_batch_ends(kv::kPurgePaceLevel - 1), 1U + 256U);
+}
+
+TEST(PurgePace, ALeaderRestsAfterASlowPurgeThatAClientHasWaitedFor) {
+  ReplicaCluster cluster;
+  const std::uint64_t leader = cluster.wait_for_leader();
+  for (int i = 0; i < 1000; ++i)
+    cluster.submit(leader, {"SET", std::to_string(i), "v", "PX", "100"});
+  cluster.turn(leader);
+  cluster.run_ms(50);
+  cluster.table(leader).is_full = true;  // the first entry of the clock waits for 90 ms
+  cluster.run_ms(140);
+  cluster.table(leader).is_full = false;
+  EXPECT_TRUE(cluster.at(leader).apply(cluster.now()));
+  cluster.stand_still_ms(40);  // which takes so long
+  cluster.submit(leader, {"SET", "k", "v"});
+  cluster.turn(leader);
+  cluster.run_ms(90);
+  EXPECT_EQ(cluster.state(leader).counters().expired, kv::Keyspace::kMaxPurge);
+  cluster.run_ms(20);
+  EXPECT_EQ(cluster.state(leader).counters().expired, 1000U) << "nobody has asked since";
 }
 
 TEST(PurgePace, EntriesNameTheLevelOnlyWhenAllProgramsKnowOfThat) {

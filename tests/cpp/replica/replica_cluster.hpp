@@ -85,6 +85,8 @@ class ReplicaCluster {
       if (now_ >= end) return;
     }
   }
+  // Time passes, and nobody has a turn.
+  void stand_still_ms(std::int64_t ms) { now_ += std::chrono::milliseconds(ms); }
   // Runs until some live node leads and may serve. Fails the test after 5 simulated seconds.
   std::uint64_t wait_for_leader() {
     for (int i = 0; i < 500; ++i) {
