@@ -7,6 +7,9 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
+
+#include "base/result.hpp"
 
 namespace kvcluster {
 
@@ -17,6 +20,8 @@ struct FeatureLevels {
   FeatureLevel newest = 1;
 
   [[nodiscard]] bool has(FeatureLevel level) const { return oldest <= level && level <= newest; }
+  // `what` is of a cluster at `level`. Errors: kVersionMismatch, which says what to do.
+  [[nodiscard]] Status check(FeatureLevel level, std::string_view what) const;
   friend bool operator==(const FeatureLevels&, const FeatureLevels&) = default;
 };
 

@@ -48,11 +48,8 @@ Status check_level(const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kConfiguration) return {};
   const auto members = raft::decode_configuration(entry.payload.view());
   if (!members) return std::unexpected(members.error());
-  if (kKnownLevels.has(members->level)) return {};
-  return fail(ErrorCode::kVersionMismatch,
-              fmt::format("from entry {} on the archive needs feature level {}, and this program "
-                          "knows the levels up to {}: use a newer one",
-                          entry.index.value(), members->level, kKnownLevels.newest));
+  return kKnownLevels.check(members->level,
+                            fmt::format("from entry {} on the archive", entry.index.value()));
 }
 
 }  // namespace

@@ -20,16 +20,6 @@ std::unexpected<Error> without_identity(const std::string& path, std::string_vie
                           path, what));
 }
 
-Status check_level(const FeatureLevels& known, FeatureLevel level, const std::string& path) {
-  if (known.has(level)) return {};
-  return fail(
-      ErrorCode::kVersionMismatch,
-      fmt::format("{} is of a cluster at feature level {}, and this program knows the levels "
-                  "{} to {}: start {} one",
-                  path, level, known.oldest, known.newest,
-                  level > known.newest ? "a newer" : "an older"));
-}
-
 // What the checkpoint says, once it was found to be whole.
 Result<StateFound> describe(const CheckpointMeta& meta) {
   StateFound state;
@@ -69,7 +59,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   store->levels_ = options.levels;
   store->segment_bytes_ = options.wal.segment_bytes;
   if (const auto& identity = store->directory_->identity()) {
-    KV_TRY(check_level(options.levels, identity->level, store->directory_->path()));
+    KV_TRY(options.levels.check(identity->level, store->directory_->path()));
   }
 
   OpenedStore opened;
@@ -204,7 +194,7 @@ Status Store::set_cluster(const ClusterId& cluster) {
 Status Store::set_level(FeatureLevel level) {
   Identity identity = this->identity();
   if (level <= identity.level) return {};
-  KV_TRY(check_level(levels_, level, directory_->path()));
+  KV_TRY(levels_.check(level, directory_->path()));
   identity.level = level;
   return directory_->write_identity(identity);
 }
