@@ -26,5 +26,6 @@ kv_test(storage
     restored_directory_test.cpp
     snapshot_test.cpp
     store_crash_test.cpp
+    store_repair_test.cpp
     store_test.cpp
   DEPENDS storage fmt::fmt)
