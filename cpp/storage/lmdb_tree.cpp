@@ -9,7 +9,6 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <cerrno>
 #include <cstdint>
 #include <utility>
@@ -19,6 +18,7 @@
 #include "storage/file_mode.hpp"
 #include "storage/page_check.hpp"
 #include "storage/posix_disk.hpp"
+#include "storage/read_ahead.hpp"
 #include "storage/record_checksum.hpp"
 
 namespace kvcluster::storage {
@@ -91,39 +91,10 @@ Found found(int failed) {
   return failed == MDB_NOTFOUND || failed == MDB_BAD_VALSIZE ? Found::kNone : Found::kDamaged;
 }
 
-// LMDB reads what it is asked for alone (MDB_NORDAHEAD): where the data is larger than the memory,
-// a key that is looked up would cost half a megabyte. Who walks on is read ahead for.
-class ReadAhead {
- public:
-  // Of a cursor that has gone to the next record.
-  void stepped_to(const char* record) {
-    if (++steps_ > kStepsOfALook) from(record);
-  }
-  // Look-ups that go on through the file are a walk, too: the pages of a list are read so.
-  void looked_up(const char* record) {
-    const std::uintptr_t page = std::bit_cast<std::uintptr_t>(record) / kPageBytes;
-    if (furthest_page_ - page < kNearPages) return;  // not beyond it
-    if (page - std::exchange(furthest_page_, page) >= kNearPages) steps_ = 0;
-    stepped_to(record);
-  }
-
- private:
-  static constexpr std::uint64_t kStepsOfALook = 32;
-  static constexpr std::size_t kAheadBytes = 512U << 10U;
-  static constexpr std::uintptr_t kNearPages = kAheadBytes / kPageBytes;
-
-  void from(const char* record) {
-    if (record >= ahead_.data() && record < ahead_.data() + ahead_.size()) return;
-    const auto behind_page = std::bit_cast<std::uintptr_t>(record) % kPageBytes;
-    ahead_ = {record - behind_page, kAheadBytes};
-    // A hint: what lies behind the end of the file does no harm.
-    ::madvise(const_cast<char*>(ahead_.data()), ahead_.size(), MADV_WILLNEED);
-  }
-
-  std::uint64_t steps_ = 0;
-  std::uintptr_t furthest_page_ = 0;
-  BytesView ahead_;
-};
+// A hint: what lies behind the end of the file does no harm.
+void bring(BytesView part) {
+  if (!part.empty()) ::madvise(const_cast<char*>(part.data()), part.size(), MADV_WILLNEED);
+}
 
 class LmdbCursor final : public TreeCursor {
  public:
@@ -140,7 +111,7 @@ class LmdbCursor final : public TreeCursor {
   }
   Found next(TreeRecord& record) override {
     const Found found = move(MDB_NEXT, {}, record);
-    if (found == Found::kYes) ahead_.stepped_to(record.stored.data());
+    if (found == Found::kYes) bring(ahead_.stepped_to(record.stored.data()));
     return found;
   }
 
@@ -171,7 +142,7 @@ class LmdbView final : public TreeView {
     const int failed = ::mdb_get(transaction_, databases_[position(space)], &key_val, &value);
     if (failed != 0) return found(failed);
     stored = to_view(value);
-    ahead_.looked_up(stored.data());
+    bring(ahead_.looked_up(stored.data()));
     return Found::kYes;
   }
   std::unique_ptr<TreeCursor> walk(std::uint8_t space) const override {
