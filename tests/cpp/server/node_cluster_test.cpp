@@ -133,6 +133,8 @@ TEST_F(NodeCluster, ManyLargeRepliesComeThroughAFollower) {
 TEST_F(NodeCluster, ElectionCanBeReadInTheLog) {
   start_all();
   const std::uint64_t leading = leader();
+  // Others may see that it leads before it has written so.
+  EXPECT_TRUE(eventually([&] { return log_of(leading).contains("became LEADER"); }));
   const std::string log = log_of(leading);
   EXPECT_THAT(log, HasSubstr("election timeout after"));
   EXPECT_THAT(log, HasSubstr("pre-candidate for term 2"));
