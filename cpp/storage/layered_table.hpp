@@ -64,7 +64,8 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] Status grow_base();
   // The checkpoint stands in another environment now, with the same records. Errors: kIo.
   [[nodiscard]] Result<OldLayers> move_base(std::shared_ptr<Environment> base);
-  // The checkpoint's newest commit has the records of the one before. Errors: kIo.
+  // After an attempt that found no room. Its commit may stand, with the frozen records and without
+  // a name: the next checkpoint builds on it, so erase() has to see them. Errors: kIo.
   [[nodiscard]] Status renew_base() { return base_.renew(); }
   // All is replaced by an installed snapshot. Errors: kIo; then nothing was changed.
   [[nodiscard]] Result<OldLayers> replace_base(std::shared_ptr<Environment> base);

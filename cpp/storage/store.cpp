@@ -221,7 +221,7 @@ Result<bool> Store::end_checkpoint(const Status& written) {
       KV_TRY(table_->grow_base());
       return false;
     case ErrorCode::kDiskFull:
-      KV_TRY(table_->renew_base());  // or its view would keep what the next attempt can use
+      KV_TRY(table_->renew_base());  // the old view would also keep what the next attempt can use
       return false;
     default:
       return std::unexpected(written.error());
