@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 
+#include "server/clock.hpp"
+
 // tcmalloc's, from gperftools/malloc_extension_c.h. Weak: the program that a node runs in chooses
 // the allocator.
 // NOLINTBEGIN(readability-identifier-naming)
@@ -19,24 +21,39 @@ constexpr Duration kPause = std::chrono::milliseconds(250);
 constexpr unsigned kReviewsOfAPeriod = 8;
 // What is needed again and again need not come from the system each time.
 constexpr std::size_t kKept = std::size_t{16} << 20U;
-constexpr std::size_t kAtOnce = std::size_t{16} << 20U;  // a few milliseconds' work
+// Memory that lies in small pieces, as a memtable leaves it, takes a system call for each.
+constexpr std::size_t kPart = std::size_t{256} << 10U;
+constexpr Duration kLongestWork = std::chrono::milliseconds(1);
+constexpr Duration kRest = std::chrono::milliseconds(10);
+
+std::size_t free_bytes() {
+  std::size_t free = 0;
+  MallocExtension_GetNumericProperty("tcmalloc.pageheap_free_bytes", &free);
+  return free;
+}
 
 }  // namespace
 
 void SpareMemory::review(Instant now) {
-  if (now < next_ || MallocExtension_GetNumericProperty == nullptr) return;
+  if (MallocExtension_GetNumericProperty == nullptr) return;
+  if (to_give_back_ > 0 && now >= rest_ends_) give_back(now + kLongestWork);
+  if (now < next_) return;
   next_ = now + kPause;
-  std::size_t free = 0;
-  MallocExtension_GetNumericProperty("tcmalloc.pageheap_free_bytes", &free);
-  least_free_ = reviews_ == 0 ? free : std::min(least_free_, free);
-  if (++reviews_ == kReviewsOfAPeriod) {
-    reviews_ = 0;
-    to_give_back_ = least_free_ > kKept ? least_free_ - kKept : 0;
+  least_free_ = reviews_ == 0 ? free_bytes() : std::min(least_free_, free_bytes());
+  if (++reviews_ < kReviewsOfAPeriod) return;
+  reviews_ = 0;
+  to_give_back_ = least_free_ > kKept ? least_free_ - kKept : 0;
+}
+
+void SpareMemory::give_back(Instant until) {
+  to_give_back_ = std::min(to_give_back_, free_bytes());
+  while (to_give_back_ > 0) {
+    const std::size_t bytes = std::min(to_give_back_, kPart);
+    MallocExtension_ReleaseToSystem(bytes);
+    to_give_back_ -= bytes;
+    if (monotonic_now() >= until) break;
   }
-  const std::size_t bytes = std::min({to_give_back_, kAtOnce, free});
-  if (bytes == 0) return;
-  MallocExtension_ReleaseToSystem(bytes);
-  to_give_back_ -= bytes;
+  rest_ends_ = until + kRest;
 }
 
 }  // namespace kvcluster::server

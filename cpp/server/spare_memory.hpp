@@ -1,4 +1,4 @@
-// Gives memory that a load has left free back to the system, a little at a time.
+// Gives memory that a load has left free back to the system, a millisecond at a time.
 //
 // tcmalloc gives some back only while more is being freed: what the last large replies took would
 // stay with the process. With another allocator (a node inside Python) this does nothing.
@@ -18,7 +18,10 @@ class SpareMemory {
   void review(Instant now);
 
  private:
-  Instant next_{};
+  void give_back(Instant until);
+
+  Instant next_{};                // review
+  Instant rest_ends_{};           // after giving some back
   unsigned reviews_ = 0;          // in this period
   std::size_t least_free_ = 0;    // in this period
   std::size_t to_give_back_ = 0;  // what was free during the whole of the last one
