@@ -233,6 +233,7 @@ def freeing(singles: Singles) -> TableData:
             "elements",
             "GET: p99 / p99.9 / longest, ms",
             "SET: p99 / p99.9 / longest, ms",
+            "a bare sync beside them: longest, ms",
             "checkpoints before / after, MB",
         ),
         [
@@ -241,6 +242,7 @@ def freeing(singles: Singles) -> TableData:
                 f"{one.elements:,}",
                 waits(one.reads),
                 waits(one.writes),
+                f"{one.bare_sync_ms:.1f}",
                 f"{one.before_bytes / 1e6:.0f} / {one.after_bytes / 1e6:.0f}",
             )
             for kind, one in singles.freeing.items()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +19,8 @@ _WATCHED_S = 25
 # Small, so that the purge alone makes that checkpoint due.
 _MEMTABLE_BYTES = 8 << 20
 _ELEMENTS_AT_A_TIME = 5000
+_BEFORE_THE_END_S = 1  # of the load
+_BETWEEN_SYNCS_S = 0.005
 # Command that adds, words for each element, and what ends the collection.
 _KINDS: Mapping[str, tuple[str, int, tuple[str, ...]]] = {
     "list, DEL": ("RPUSH", 1, ("DEL", "renamed")),
@@ -28,7 +31,8 @@ CALM = "nothing is freed"
 HOW = (
     f"kvstore --memtable-bytes {_MEMTABLE_BYTES} ; RPUSH, SADD or HSET of numbers ; kv_bench "
     f"--command get -c 10 --rate {RATE} --duration {_WATCHED_S}, and the same with set ; "
-    "after a second RENAME, and DEL or PEXPIRE"
+    "after a second RENAME, and DEL or PEXPIRE ; beside them a byte is written to a file and "
+    f"synced every {_BETWEEN_SYNCS_S * 1000:.0f} ms"
 )
 
 
@@ -40,6 +44,7 @@ class Freeing:
         elements: of the collection.
         before_bytes: of the checkpoints of all nodes.
         after_bytes: the same, when the clients were done.
+        bare_sync_ms: the longest that a write and a sync of a file beside the nodes took.
     """
 
     elements: int
@@ -47,6 +52,7 @@ class Freeing:
     writes: Sample
     before_bytes: int
     after_bytes: int
+    bare_sync_ms: float
 
 
 def _checkpoint_bytes(running: OursRunning) -> int:
@@ -55,15 +61,30 @@ def _checkpoint_bytes(running: OursRunning) -> int:
     return sum(disk_bytes(directory) for of_node in found for directory in of_node)
 
 
+def _longest_sync_ms(path: Path) -> float:
+    longest_s = 0.0
+    end = time.monotonic() + _WATCHED_S
+    with path.open("wb") as file:
+        while (begin := time.monotonic()) < end:
+            os.pwrite(file.fileno(), b"x", 0)
+            os.fdatasync(file.fileno())
+            longest_s = max(longest_s, time.monotonic() - begin)
+            time.sleep(_BETWEEN_SYNCS_S)
+    path.unlink()
+    return longest_s * 1000
+
+
 def _watch(running: OursRunning, elements: int, act: Callable[[], object]) -> Freeing:
     load = Load(connections=10, keys=100, rate=RATE, warmup_s=0, duration_s=_WATCHED_S)
     before = _checkpoint_bytes(running)
-    with ThreadPoolExecutor(2) as pool:
+    with ThreadPoolExecutor(3) as pool:
+        bare = pool.submit(_longest_sync_ms, running.cluster.data_dir(1).parent / "bare")
         reads = pool.submit(running.drive, replace(load, command="get"))
         writes = pool.submit(running.drive, load)
-        time.sleep(1)
+        time.sleep(_BEFORE_THE_END_S)
         act()
-    return Freeing(elements, reads.result(), writes.result(), before, _checkpoint_bytes(running))
+    after = _checkpoint_bytes(running)
+    return Freeing(elements, reads.result(), writes.result(), before, after, bare.result())
 
 
 def _free(running: OursRunning, kind: str, elements: int) -> Freeing:
