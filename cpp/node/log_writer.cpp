@@ -42,7 +42,8 @@ Status LogWriter::queue(std::vector<raft::PersistBatch> batches) {
 
 Status LogWriter::start(std::vector<raft::PersistBatch> batches) {
   if (!batches.empty()) workers_.log_needed(batches);
-  const bool quick = usual_sync_ <= inline_sync_ && workers_.log_answers();
+  const bool quick =
+      usual_sync_ <= inline_sync_ && machine_.now() >= wary_until_ && workers_.log_answers();
   auto queued = order_.start(std::move(batches), quick);
   counters_.logged_bytes = order_.logged_bytes();
   return queue(std::move(queued));
@@ -86,6 +87,7 @@ void LogWriter::synced(Duration took) {
   ++counters_.syncs;
   counters_.sync_time += took;
   usual_sync_ = (7 * usual_sync_ + took) / 8;
+  if (took / kStallFactor > inline_sync_) wary_until_ = machine_.now() + kWaryAfterAStall;
   mark_due_ = true;
 }
 

@@ -4,7 +4,8 @@
 // The node writes itself, after it has sent what needs no sync, when the log's writer has nothing
 // to do, the turn's batches are small, and syncs have been quick of late; otherwise the writer
 // does. At small depth waking another thread costs more than it gives; at depth, or on a slow disk,
-// the node has better things to do than to wait.
+// the node has better things to do than to wait. A disk that has stalled may well do so again, so
+// the writer has it for a while: reads and heartbeats then go on during the next stall.
 //
 // Thread-safety: none; the node's.
 #pragma once
@@ -62,6 +63,10 @@ class LogWriter {
     std::size_t inline_bytes = storage::PersistOrder::kReactorBytes;
   };
 
+  // A sync that takes so many times Options::inline_sync is a stall.
+  static constexpr int kStallFactor = 40;
+  static constexpr Duration kWaryAfterAStall = std::chrono::seconds(10);
+
   // All outlive this object.
   LogWriter(storage::Wal& wal, Workers& workers, const Machine& machine, const Options& options)
       : wal_(wal),
@@ -108,7 +113,8 @@ class LogWriter {
   Duration inline_sync_;
   storage::PersistOrder order_;
   Duration usual_sync_{};  // a moving average
-  bool mark_due_ = true;   // what was found at the start may have none
+  Instant wary_until_ = Instant::min();
+  bool mark_due_ = true;  // what was found at the start may have none
   bool compacting_ = false;
   bool disk_full_ = false;
   bool reserve_spent_ = false;

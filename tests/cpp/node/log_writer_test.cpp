@@ -14,7 +14,7 @@ namespace {
 using storage::testing::entry;
 using storage::testing::vote;
 
-// A writer that works when the test lets it, and a clock that stands.
+// A writer that works when the test lets it, and a clock that the test sets.
 class Rounds final : public Workers, public Machine {
  public:
   explicit Rounds(storage::Wal& wal) : wal_(wal) {}
@@ -33,9 +33,11 @@ class Rounds final : public Workers, public Machine {
   Status work(CheckpointerJob /*job*/) override { return {}; }
   void hurry() override {}
   void log_needed(const std::vector<raft::PersistBatch>& /*batches*/) override {}
-  Instant now() const override { return {}; }
+  Instant now() const override { return clock; }
   WallMillis wall() const override { return 0; }
   Result<std::uint64_t> free_disk_bytes() const override { return 1U << 30U; }
+
+  Instant clock{};
 
  private:
   storage::Wal& wal_;
@@ -105,6 +107,22 @@ TEST_F(LogWriterTest, LargeBatchGoesToTheWriter) {
   EXPECT_EQ(finish_rounds(), 1U);
   EXPECT_EQ(wal->last().index, Index(200));
   EXPECT_EQ(writer->counters().queued_batches, 1U);
+}
+
+TEST_F(LogWriterTest, AfterAStallTheWriterKeepsTheLogForAWhile) {
+  start();
+  ASSERT_TRUE(writer->start(list(entries(1, 1, 200))));
+  LogWritten stalled = rounds->next();
+  stalled.sync_time = std::chrono::milliseconds(100);
+  ASSERT_EQ(writer->written(stalled), 1U);
+  for (std::uint64_t sequence = 2; sequence <= 100; ++sequence) {
+    ASSERT_TRUE(writer->start(list(entries(sequence, 199 + sequence, 1))));
+    ASSERT_EQ(writer->finish().value(), 0U) << "however quick the syncs are again";
+    ASSERT_EQ(finish_rounds(), sequence);
+  }
+  rounds->clock += LogWriter::kWaryAfterAStall;
+  ASSERT_TRUE(writer->start(list(entries(101, 300, 1))));
+  EXPECT_EQ(writer->finish().value(), 101U);
 }
 
 TEST_F(LogWriterTest, SmallBatchKeepsItsPlaceBehindTheWriter) {
