@@ -45,8 +45,10 @@ Bytes located(Space space, BytesView key) {
   return bytes;
 }
 
-bool is_page(BytesView located_key) { return located_key.starts_with("\x03\xFF"); }
-static_assert(std::to_underlying(Space::kStream) == 3);
+bool is_page(BytesView located_key) {
+  return located_key.starts_with(static_cast<char>(Space::kStream)) &&
+         Pages::is_key(located_key.substr(1));
+}
 
 // The time; then as much of a hash as tells records of the same time apart, because a key with a
 // time before it could pass 511 bytes. A run of leaves stands under its name.

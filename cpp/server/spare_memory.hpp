@@ -1,4 +1,4 @@
-// Gives memory that a load has left free back to the system, a millisecond at a time.
+// Gives memory that a load has left free back to the system, in parts with rests between.
 //
 // tcmalloc gives some back only while more is being freed: what the last large replies took would
 // stay with the process. With another allocator (a node inside Python) this does nothing.

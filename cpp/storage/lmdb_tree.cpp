@@ -17,6 +17,7 @@
 #include "kv/table.hpp"
 #include "storage/file_mode.hpp"
 #include "storage/page_check.hpp"
+#include "storage/page_format.hpp"
 #include "storage/posix_disk.hpp"
 #include "storage/read_ahead.hpp"
 #include "storage/record_checksum.hpp"
@@ -24,8 +25,6 @@
 namespace kvcluster::storage {
 namespace {
 
-// The usual size; each record may be in another page, of which a commit makes a new one.
-constexpr std::uint64_t kPageBytes = 4096;
 constexpr unsigned int kMaxReaders = 64;
 // At least 64 for each reader and 192 before them (lmdb's mdb.c, MDB_txninfo).
 constexpr std::uint64_t kLockFileBytes = 8192;
@@ -149,7 +148,8 @@ class LmdbView final : public TreeView {
     return std::make_unique<LmdbCursor>(transaction_, databases_[position(space)]);
   }
   TreeSpace space() const override {
-    TreeSpace space{.change_bytes = kPageBytes};
+    // Each record may be in another page, of which a commit makes a new one.
+    TreeSpace space{.change_bytes = lmdb::kUsualPageBytes};
     for (const MDB_dbi database : databases_) {
       MDB_stat stat{};
       if (::mdb_stat(transaction_, database, &stat) != 0) continue;

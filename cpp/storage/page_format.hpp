@@ -10,6 +10,7 @@
 
 namespace kvcluster::storage::lmdb {
 
+inline constexpr std::size_t kUsualPageBytes = 4096;  // LMDB takes the system's
 inline constexpr std::size_t kPageHeaderBytes = 16;
 inline constexpr std::size_t kNodeHeaderBytes = 8;
 inline constexpr std::size_t kMaxKeyBytes = 511;

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/bytes.hpp"
+#include "storage/page_format.hpp"
 
 namespace kvcluster::storage {
 
@@ -20,7 +21,7 @@ class ReadAhead {
  public:
   static constexpr std::uint64_t kStepsOfALook = 32;
   static constexpr std::size_t kAheadBytes = 512U << 10U;
-  static constexpr std::size_t kPageBytes = 4096;
+  static constexpr std::size_t kPageBytes = lmdb::kUsualPageBytes;
 
   // Of a cursor that has gone to the next record.
   [[nodiscard]] BytesView stepped_to(const char* record) {

@@ -38,6 +38,8 @@ class PageKey {
 
 Bytes Pages::key_of(std::uint64_t number) { return Bytes(PageKey(number).view()); }
 
+bool Pages::is_key(BytesView key) { return key.starts_with(kMark); }
+
 std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1)); }
 
 [[gnu::flatten]] Page Pages::get(std::uint64_t number) const {

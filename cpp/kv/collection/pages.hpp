@@ -106,6 +106,7 @@ class Pages {
   // Where a page stands in kStream, and which one stands there.
   static constexpr std::size_t kKeyBytes = 1 + sizeof(std::uint64_t);
   [[nodiscard]] static Bytes key_of(std::uint64_t number);
+  [[nodiscard]] static bool is_key(BytesView key);
   [[nodiscard]] static std::uint64_t number_in(BytesView key);
 
  private:
