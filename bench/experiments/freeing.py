@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -10,6 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from bench.experiments.many_keys import disk_bytes
+from bench.experiments.syncs import slowest_sync_ms
 from bench.load import Load, Sample
 from bench.systems.ours import Ours, OursRunning
 
@@ -31,7 +31,7 @@ CALM = "nothing is freed"
 HOW = (
     f"kvstore --memtable-bytes {_MEMTABLE_BYTES} ; RPUSH, SADD or HSET of numbers ; kv_bench "
     f"--command get -c 10 --rate {RATE} --duration {_WATCHED_S}, and the same with set ; "
-    "after a second RENAME, and DEL or PEXPIRE ; beside them a byte is written to a file and "
+    "after a second RENAME, and DEL or PEXPIRE ; beside them a little is written to a file and "
     f"synced every {_BETWEEN_SYNCS_S * 1000:.0f} ms"
 )
 
@@ -61,30 +61,17 @@ def _checkpoint_bytes(running: OursRunning) -> int:
     return sum(disk_bytes(directory) for of_node in found for directory in of_node)
 
 
-def _longest_sync_ms(path: Path) -> float:
-    longest_s = 0.0
-    end = time.monotonic() + _WATCHED_S
-    with path.open("wb") as file:
-        while (begin := time.monotonic()) < end:
-            os.pwrite(file.fileno(), b"x", 0)
-            os.fdatasync(file.fileno())
-            longest_s = max(longest_s, time.monotonic() - begin)
-            time.sleep(_BETWEEN_SYNCS_S)
-    path.unlink()
-    return longest_s * 1000
-
-
 def _watch(running: OursRunning, elements: int, act: Callable[[], object]) -> Freeing:
     load = Load(connections=10, keys=100, rate=RATE, warmup_s=0, duration_s=_WATCHED_S)
     before = _checkpoint_bytes(running)
-    with ThreadPoolExecutor(3) as pool:
-        bare = pool.submit(_longest_sync_ms, running.cluster.data_dir(1).parent / "bare")
+    beside = running.cluster.data_dir(1).parent
+    with slowest_sync_ms(beside, _BETWEEN_SYNCS_S) as bare, ThreadPoolExecutor(2) as pool:
         reads = pool.submit(running.drive, replace(load, command="get"))
         writes = pool.submit(running.drive, load)
         time.sleep(_BEFORE_THE_END_S)
         act()
     after = _checkpoint_bytes(running)
-    return Freeing(elements, reads.result(), writes.result(), before, after, bare.result())
+    return Freeing(elements, reads.result(), writes.result(), before, after, bare[0])
 
 
 def _free(running: OursRunning, kind: str, elements: int) -> Freeing:
