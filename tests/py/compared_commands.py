@@ -54,6 +54,12 @@ class Commands:
             return ["EVAL", pick(LUA), "1", pick(KEYS), pick(VALUES), pick(NUMBERS)]
         return ["EVAL", pick(ASKING), "0", *command]
 
+    def _seconds_of_its_own(self) -> str:
+        """Far from those of any other command: of two equal ones, the second is later only if it
+        comes in another millisecond."""
+        own = str(10_000 * self._random.randint(1, 100_000))
+        return self._random.choice([own, own, own, "0", "-1", "x"])
+
     def _one(self) -> list[str]:
         if self._random.random() < 0.15:
             return computed_command(self._random)
@@ -88,12 +94,8 @@ class Commands:
             ["DEL", key, other],
             ["EXISTS", key, other, key],
             ["TYPE", key],
-            [
-                "EXPIRE",
-                key,
-                pick(SECONDS),
-                *pick([[], ["NX"], ["XX"], ["GT"], ["LT"], ["NX", "XX"]]),
-            ],
+            ["EXPIRE", key, pick(SECONDS), *pick([[], ["NX"], ["XX"], ["NX", "XX"]])],
+            ["EXPIRE", key, self._seconds_of_its_own(), pick(["GT", "LT"])],
             ["PERSIST", key],
             ["TTL", key],
             ["DBSIZE"],

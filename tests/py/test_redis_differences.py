@@ -248,14 +248,24 @@ def test_each_write_sends_the_notifications_of_redis(
     assert not found, "\n".join(found)
 
 
-@pytest.mark.usefixtures("both")
+def defined_steps(commands: Commands, redis: Server) -> list[Step]:
+    """Tried on Redis, which tells what it leaves undefined."""
+    redis.ask(["FLUSHALL"])
+    steps = []
+    for _ in range(COMMANDS):
+        steps.append([command for command in commands.draw() if is_defined(command, redis)])
+        for command in steps[-1]:
+            redis.ask(command)
+    return steps
+
+
 def test_keyspace_notifications_are_those_of_redis(
-    cluster_address: tuple[str, int], redis_address: tuple[str, int]
+    both: Both, cluster_address: tuple[str, int], redis_address: tuple[str, int]
 ) -> None:
     found = []
     for seed in SEEDS:
-        commands, rng = Commands(seed), random.Random(seed)
-        steps = [commands.draw() for _ in range(COMMANDS)]
+        rng = random.Random(seed)
+        steps = defined_steps(Commands(seed), both[1])
         steps += [[rng.choice(stream_commands(rng, STREAMS))] for _ in range(COMMANDS // 8)]
         steps += [database_commands(rng) for _ in range(COMMANDS // 8)]
         heard = (notifications(at, "KAn", steps) for at in (cluster_address, redis_address))
