@@ -18,6 +18,8 @@ namespace {
 
 constexpr char kMark = '\xFF';
 constexpr std::uint64_t kNewestNumber = 0;
+// In the place of a damaged one: a number that is used again could close a tree into a ring.
+constexpr std::uint64_t kFarNumber = std::uint64_t{1} << (8 * Page::kNumberBytes - 1);
 constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 5 MiB
 constexpr unsigned kReadsUntold = 256;
 
@@ -127,7 +129,8 @@ void Pages::forget(std::uint64_t number) {
 
 std::uint64_t Pages::add(BytesView page) {
   const auto newest = table_.get(Space::kStream, key_of(kNewestNumber));
-  const std::uint64_t number = (newest ? Decoder(*newest).varint() : 0) + 1;
+  const std::uint64_t without = !newest && table_.damaged() ? kFarNumber : 0;
+  const std::uint64_t number = (newest ? Decoder(*newest).varint() : without) + 1;
   Bytes encoded;
   Encoder(encoded).varint(number);
   write(kNewestNumber, encoded);

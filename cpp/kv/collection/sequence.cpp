@@ -12,6 +12,8 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr BytesView kEmptyPage("\0\0\0", Page::kHeadBytes);
+// In the place of one in a damaged page. Its key has room for a score, or for the hash of a name.
+constexpr Item kLostItem{.key = BytesView("\0\0\0\0\0\0\0\0", sizeof(double)), .value = {}};
 // A new page above the leaves takes so many children however long their keys are: otherwise a
 // level could have as many pages as the one below it.
 constexpr std::size_t kLeastChildren = 2;
@@ -109,6 +111,7 @@ Sequence::Place Sequence::at(std::uint64_t rank) const {
     return content.is_leaf() ? std::min<std::size_t>(rank, content.size())
                              : child_by_rank(content, rank, items);
   });
+  if (place.leaf.bytes().empty()) place.item = kLostItem;
   return place;
 }
 

@@ -7,6 +7,7 @@ kv_test(kv
     collection_commands_test.cpp
     command_syntax_test.cpp
     command_table_test.cpp
+    damaged_records_test.cpp
     databases_test.cpp
     digests_test.cpp
     dump_commands_test.cpp
