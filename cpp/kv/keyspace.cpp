@@ -265,4 +265,14 @@ void Keyspace::settle(std::size_t left) {
   unsettled_.settle(left);
 }
 
+StateHash Keyspace::settled_hash() const {
+  StateHash hash = hash_;
+  unsettled_.visit([&](Space space, BytesView key, BytesView stored) {
+    const bool is_page = space == Space::kStream && Pages::is_key(key);
+    hash.remove(UnsettledRecords::kNoTerm);
+    hash.add(space, key, is_page ? pages_.newest(Pages::number_in(key), stored) : stored);
+  });
+  return hash;
+}
+
 }  // namespace kvcluster::kv

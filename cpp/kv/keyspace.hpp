@@ -127,6 +127,8 @@ class Keyspace {
   // To be called before anybody else looks at the state hash, or at the table. With `left` it does
   // a part of that work: until unsettled() is no more than that.
   void settle(std::size_t left = 0);
+  // What the state hash will be after settle().
+  [[nodiscard]] StateHash settled_hash() const;
   // See UnsettledRecords::weight().
   [[nodiscard]] std::size_t unsettled() const { return unsettled_.weight() + pages_.unwritten(); }
 

@@ -41,9 +41,6 @@ enum class EntryType : std::uint8_t {
 
 constexpr WallMillis kNoTimeIsLater = std::numeric_limits<WallMillis>::max();
 
-// When too much is unsettled, in KiB.
-constexpr std::size_t kSettledAtOnce = 1024;
-
 template <typename T>
 T trusted(Result<T> decoded) {
   KV_CHECK(decoded, "an entry holds what was checked before it was proposed");
@@ -220,7 +217,8 @@ Reply StateMachine::Impl::run(BytesView encoded, Index index, ReplyBudget& budge
   }
 }
 
-StateMachine::StateMachine(Table& table) : impl_(std::make_unique<Impl>(table)) {}
+StateMachine::StateMachine(Table& table, std::size_t little_unsettled)
+    : impl_(std::make_unique<Impl>(table)), little_unsettled_(little_unsettled) {}
 
 StateMachine::~StateMachine() = default;
 
@@ -273,7 +271,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   }
   Reply reply = request.empty() ? Reply::ok() : impl_->run(request, at.index, budget);
   impl_->looked_at += budget.looked_at();
-  if (unsettled() > kMostUnsettled) settle(kMostUnsettled - kSettledAtOnce);
+  if (unsettled() > most_unsettled()) settle(most_unsettled() - little_unsettled_);
   impl_->finish(at, EntryType::kCommand, payload);
   return reply;
 }
@@ -389,11 +387,15 @@ void StateMachine::settle(std::size_t left) { impl_->keyspace.settle(left); }
 
 Digests StateMachine::digests() const {
   impl_->keyspace.settle();
-  impl_->last_digests = {.index = impl_->meta.index,
-                         .history = history(),
-                         .state = impl_->hash.root(impl_->meta.index.value()),
-                         .keys = key_count()};
+  impl_->last_digests = peek_digests();
   return *impl_->last_digests;
+}
+
+Digests StateMachine::peek_digests() const {
+  return {.index = impl_->meta.index,
+          .history = history(),
+          .state = impl_->keyspace.settled_hash().root(impl_->meta.index.value()),
+          .keys = key_count()};
 }
 
 Digests StateMachine::recent_digests() const {
@@ -417,7 +419,7 @@ Digest StateMachine::recompute_state_digest() const {
 }
 
 void StateMachine::encode_meta(Bytes& out) const {
-  impl_->keyspace.settle();
+  if (!mutated(Mutant::kCheckpointUnsettled)) impl_->keyspace.settle();
   encode(impl_->meta,
          {.keys = impl_->keyspace.databases().keys,
           .sessions = impl_->keyspace.session_count(),

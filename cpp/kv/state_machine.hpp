@@ -35,8 +35,8 @@ struct Digests {
 class StateMachine {
  public:
   // An empty state, or what encode_meta() saved together with this very table.
-  // `table` must outlive the state machine.
-  explicit StateMachine(Table& table);
+  // `table` must outlive the state machine. `little_unsettled`: see there.
+  explicit StateMachine(Table& table, std::size_t little_unsettled = kLittleUnsettled);
   ~StateMachine();
   StateMachine(const StateMachine&) = delete;
   StateMachine& operator=(const StateMachine&) = delete;
@@ -121,16 +121,22 @@ class StateMachine {
 
   // Busy records and pages are hashed late. How much waits for that, about in KiB (up to 2 KiB
   // count as one): a microsecond or two each, which digests() and encode_meta() take. Never more
-  // than kMostUnsettled.
+  // than most_unsettled().
   [[nodiscard]] std::size_t unsettled() const;
-  static constexpr std::size_t kMostUnsettled = 32 << 10;
-  // So little that digests() holds nobody up.
-  [[nodiscard]] bool nearly_settled() const { return unsettled() <= 1024; }
+  // So little that digests() holds nobody up; all other bounds of it are multiples. Changes nothing
+  // but the time: the simulator, whose states are small, chooses less. At least 1.
+  [[nodiscard]] std::size_t little_unsettled() const { return little_unsettled_; }
+  static constexpr std::size_t kLittleUnsettled = 1024;
+  [[nodiscard]] std::size_t most_unsettled() const { return 32 * little_unsettled_; }
+  [[nodiscard]] bool nearly_settled() const { return unsettled() <= little_unsettled_; }
   // Hashes some, until no more than `left` waits. Changes nothing but the time.
   void settle(std::size_t left);
 
   [[nodiscard]] Digests digests() const;
-  // The same if that is cheap; else what digests() gave last, with its index. `keys` is of now.
+  // The same, but what is unsettled stays so, and is hashed anew with each call: for a checker
+  // that must not change what it looks at.
+  [[nodiscard]] Digests peek_digests() const;
+  // As digests() if that is cheap; else what digests() gave last, with its index. `keys` is of now.
   [[nodiscard]] Digests recent_digests() const;
   // Of digests(), and always cheap.
   [[nodiscard]] Digest history() const;
@@ -152,6 +158,7 @@ class StateMachine {
  private:
   struct Impl;
   std::unique_ptr<Impl> impl_;
+  std::size_t little_unsettled_;
 };
 
 }  // namespace kvcluster::kv

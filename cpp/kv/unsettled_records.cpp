@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <ranges>
+#include <set>
 #include <utility>
 
 #include "base/check.hpp"
@@ -54,6 +55,17 @@ void UnsettledRecords::settle(Space space, std::span<const BytesView> keys) {
     if (!stored || !contains(*stored)) continue;
     hash_.remove(kNoTerm);
     table_.note(space, key, hash_.add(space, key, stored->value));
+  }
+}
+
+void UnsettledRecords::visit(const Visitor& visitor) const {
+  for (const Space space : kHashedSpaces) {
+    std::set<BytesView> seen;
+    for (const Listed& each : keys_[std::to_underlying(space)]) {
+      if (!seen.insert(each.key).second) continue;
+      const auto stored = table_.get_noted(space, each.key);
+      if (stored && contains(*stored)) visitor(space, each.key, stored->value);
+    }
   }
 }
 

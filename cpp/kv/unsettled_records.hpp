@@ -9,6 +9,7 @@
 #pragma once
 
 #include <array>
+#include <functional>
 #include <span>
 #include <vector>
 
@@ -35,6 +36,9 @@ class UnsettledRecords {
   // Hashes the newest ones until weight() is at most `left`. After 0 the state hash is that of what
   // is in the table. Requires: nothing can be undone.
   void settle(std::size_t left);
+  // Each of them once.
+  using Visitor = std::function<void(Space space, BytesView key, BytesView stored)>;
+  void visit(const Visitor& visitor) const;
   // The table has other records now, and the hash knows them.
   void forget();
   // What is to be hashed, about in KiB: a record of up to 2 KiB counts as one.

@@ -41,6 +41,7 @@ class Node {
     storage::StoreOptions store;
     Checkpoints::Options checkpoints;
     std::size_t watch_buffer_bytes = 0;  // for the newest changes; 0: none are kept
+    std::size_t little_unsettled = kv::StateMachine::kLittleUnsettled;
     LogWriter::Options log;
     std::uint64_t seed = 0;  // for election timeouts
   };

@@ -12,7 +12,7 @@ bool HashPace::go_on(Instant now, kv::StateMachine& state) {
   const bool settles = !state.nearly_settled();
   if (settles) {
     left_ = std::min(left_, state.unsettled());
-    left_ -= std::min(left_, kSlice);
+    left_ -= std::min(left_, slice(state));
     state.settle(left_);
   }
   if (state.nearly_settled()) hurries_ = false;

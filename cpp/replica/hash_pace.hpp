@@ -23,10 +23,13 @@ class HashPace {
  public:
   static constexpr Duration kRound = std::chrono::seconds(1);
   // What a turn settles besides what it has changed, in KiB: about a millisecond's work.
-  static constexpr std::size_t kSlice = 512;
-
+  [[nodiscard]] static std::size_t slice(const kv::StateMachine& state) {
+    return (state.little_unsettled() + 1) / 2;
+  }
   // What a follower settles to answer the leader, at most.
-  static constexpr std::size_t kMostAtOnce = 8 * kSlice;
+  [[nodiscard]] static std::size_t most_at_once(const kv::StateMachine& state) {
+    return 8 * slice(state);
+  }
 
   // With each comparison.
   void begin_round(Instant now) { round_ends_ = now + kRound; }

@@ -52,7 +52,7 @@ std::optional<Outgoing> RootCheck::asked(NodeId leader, const RootReport& report
 
 bool RootCheck::waits_to_settle(const kv::StateMachine& state) const {
   return question_ && state.applied() == question_->root.index &&
-         state.unsettled() > HashPace::kMostAtOnce;
+         state.unsettled() > HashPace::most_at_once(state);
 }
 
 std::optional<Outgoing> RootCheck::answer(const kv::StateMachine& state) {

@@ -295,7 +295,7 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
   }
   node.applied = applied;
   if (node.digest_wrong) return;
-  const kv::Digests now = state.digests();
+  const kv::Digests now = state.peek_digests();
   Digested& known = at_index(digests_, applied.value());
   if (known.by == 0) {
     known = {id, now.history, now.state};

@@ -173,6 +173,7 @@ void Node::make_node() {
                  .inline_entries = profile.reactor_entries,
                  .inline_bytes = profile.reactor_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;
+  options.little_unsettled = profile.little_unsettled;
   options.seed = random_.next();
   node_.emplace(std::move(options),
                 node::Ports{*this, workers_, *this, *this, *peers_, *this, *this});

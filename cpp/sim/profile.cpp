@@ -117,6 +117,11 @@ void draw_types(Random random, Profile& profile) {
   profile.chunk_bytes = std::max<std::size_t>(profile.chunk_bytes, 2000);
 }
 
+// So little that comparisons and checkpoints wait for the hash, as they do under a real load.
+void draw_hash_pace(Random random, Profile& profile) {
+  if (random.chance(1, 3)) profile.little_unsettled = pick<std::size_t>(random, {1, 1, 3});
+}
+
 void draw_beginning(Random random, Profile& profile) {
   if (!random.chance(1, 6)) return;
   profile.beginning = random.chance(1, 2) ? Beginning::kEmpty : Beginning::kRestored;
@@ -184,6 +189,7 @@ Profile draw_profile(std::uint64_t seed) {
   draw_upgrades(stream(seed, Stream::kProfile, 12), profile);
   draw_beginning(stream(seed, Stream::kProfile, 13), profile);
   draw_types(stream(seed, Stream::kProfile, 14), profile);
+  draw_hash_pace(stream(seed, Stream::kProfile, 16), profile);
   // From a state that is always a little old to one that is always new.
   profile.replica.applied_at_a_time = pick<std::size_t>(random, {1, 3, 20, 512});
   profile.replica.raft.commit_notice_entries = pick<std::uint64_t>(random, {1, 3, 64});
@@ -223,6 +229,9 @@ std::string describe(const Profile& profile) {
   }
   if (profile.upgrade_interval > Duration{}) {
     kinds += fmt::format(" upgrade each {} ms", profile.upgrade_interval.count() / 1000);
+  }
+  if (profile.little_unsettled != kv::StateMachine::kLittleUnsettled) {
+    kinds += fmt::format(" hashed late above {} KiB", profile.little_unsettled);
   }
   if (profile.clone_interval > Duration{}) {
     kinds += fmt::format(" clone each {} ms", profile.clone_interval.count() / 1000);

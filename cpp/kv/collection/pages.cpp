@@ -206,6 +206,11 @@ void Pages::write_back() {
   if (branches_.size() == kMostBranches) branches_.clear();  // the busy ones come back
 }
 
+BytesView Pages::newest(std::uint64_t number, BytesView stored) const {
+  const auto copy = branches_.find(number);
+  return copy != branches_.end() && copy->second.is_newer ? copy->second.page.bytes() : stored;
+}
+
 void Pages::restored() {
   next_expected_ = expected_.size();
   branches_.clear();

@@ -92,6 +92,8 @@ class Pages {
 
   // From here on the table has the newest pages.
   void write_back();
+  // What it will have then in the place of `stored`.
+  [[nodiscard]] BytesView newest(std::uint64_t number, BytesView stored) const;
   // At most so many wait for that.
   [[nodiscard]] std::size_t unwritten() const { return newer_.size(); }
   // The table has other pages now.

@@ -41,9 +41,9 @@ TEST(UnsettledRecords, TheyDoNotPileUpWhileNobodyAsks) {
                            "redis.call('del', 'k') end",
                            "0"}),
               "nil");
-    EXPECT_LE(machine.state.unsettled(), StateMachine::kMostUnsettled);
+    EXPECT_LE(machine.state.unsettled(), 32U << 10U);
   }
-  EXPECT_GT(machine.state.unsettled(), StateMachine::kMostUnsettled / 2);
+  EXPECT_GT(machine.state.unsettled(), 16U << 10U);
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
@@ -67,6 +67,21 @@ TEST(UnsettledRecords, AStatusShowsTheLastDigestsWhileMuchIsUnsettled) {
   EXPECT_FALSE(machine.state.nearly_settled());
   machine.state.settle(0);
   EXPECT_EQ(machine.state.recent_digests().index, machine.state.applied());
+}
+
+TEST(UnsettledRecords, APeekGivesTheDigestsAndSettlesNothing) {
+  Machine machine;
+  for (int i = 0; i < 100; ++i) {  // the counts of the list's branch are newer than the table's
+    machine.run({"RPUSH", "list", std::string(50, 'v')});
+    machine.run({"MSET", "again", "1", "again", "2", "gone", "1", "gone", "2"});
+    machine.run({"DEL", "gone", i % 2 == 0 ? "again" : "gone"});
+  }
+  const std::size_t unsettled = machine.state.unsettled();
+  const Digests peeked = machine.state.peek_digests();
+  EXPECT_EQ(machine.state.unsettled(), unsettled);
+  EXPECT_TRUE(is_unsettled(machine, "again"));
+  EXPECT_EQ(peeked.state, machine.state.recompute_state_digest());
+  EXPECT_EQ(peeked, machine.state.digests());
 }
 
 // By its size the table knows how much a checkpoint will need of a disk that is nearly full.

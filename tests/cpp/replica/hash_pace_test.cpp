@@ -110,7 +110,7 @@ TEST_F(BusyHash, IsSettledASliceAtATime) {
   EXPECT_FALSE(pace.go_on(cluster.now() + HashPace::kRound - 1ms, state));
   pace.hurry();
   for (std::size_t before = state.unsettled(); pace.go_on(cluster.now(), state);) {
-    EXPECT_EQ(before - state.unsettled(), HashPace::kSlice);
+    EXPECT_EQ(before - state.unsettled(), 512U);
     before = state.unsettled();
   }
   EXPECT_TRUE(state.nearly_settled());
