@@ -7,6 +7,7 @@ kv_layer(storage
     current.cpp
     data_directory.cpp
     disk.cpp
+    empty_ranges.cpp
     environment.cpp
     flat_tree.cpp
     identity.cpp

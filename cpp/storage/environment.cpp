@@ -145,7 +145,11 @@ std::optional<BytesView> ReadTransaction::find(std::uint8_t space, BytesView key
   BytesView stored;
   const Found found = view_->find(space, key, stored);
   if (found == Found::kDamaged) note_damage(kCannotBeRead);
-  if (found != Found::kYes) return std::nullopt;
+  return found == Found::kYes ? checked(space, key, stored) : std::nullopt;
+}
+
+std::optional<BytesView> ReadTransaction::checked(std::uint8_t space, BytesView key,
+                                                  BytesView stored) const {
   const bool is_long = stored.size() >= kLongRecord;
   if (is_long && checked_.contains(stored.data())) {
     return stored.substr(0, stored.size() - kRecordChecksumBytes);
@@ -185,8 +189,8 @@ void ReadCursor::check(Found found) {
   valid_ = false;
   if (found == Found::kDamaged) transaction_.note_damage(kCannotBeRead);
   if (found != Found::kYes) return;
-  const auto value = checked_value(space_, record_.key, record_.stored);
-  if (!value) return transaction_.note_damage(kWrongChecksum);
+  const auto value = transaction_.checked(space_, record_.key, record_.stored);
+  if (!value) return;
   valid_ = true;
   value_ = *value;
 }

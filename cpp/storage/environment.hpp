@@ -62,13 +62,16 @@ class ReadTransaction {
   ReadTransaction(std::shared_ptr<Environment> environment, std::unique_ptr<TreeView> view);
   void note_damage(std::string_view what) const;
   [[nodiscard]] std::optional<BytesView> find(std::uint8_t space, BytesView key) const;
+  // The value, without its checksum. nullopt: it is damaged, which is noted.
+  [[nodiscard]] std::optional<BytesView> checked(std::uint8_t space, BytesView key,
+                                                 BytesView stored) const;
 
   std::shared_ptr<Environment> environment_;
   std::unique_ptr<TreeView> view_;
   bool holds_view_ = false;
   mutable std::string damage_;
   // Long records whose checksum was right in this view: they are not read as a whole again each
-  // time that somebody asks for their length.
+  // time that somebody asks for their length, or a scan ends at them.
   mutable absl::flat_hash_set<const char*> checked_;
 };
 

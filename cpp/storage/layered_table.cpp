@@ -63,10 +63,12 @@ std::optional<kv::Table::Noted> LayeredTable::get_noted(kv::Space space, BytesVi
 }
 
 void LayeredTable::put(kv::Space space, BytesView key, BytesView value) {
+  empty_[std::to_underlying(space)].put(key);
   active_->put(space, key, value);
 }
 
 void LayeredTable::put_noted(kv::Space space, BytesView key, BytesView value, const Note& note) {
+  empty_[std::to_underlying(space)].put(key);
   active_->put(space, key, value, note);
 }
 
@@ -97,7 +99,34 @@ void LayeredTable::prefetch(kv::Space space, std::span<const BytesView> keys) co
 
 void LayeredTable::clear() { active_->clear(); }
 
+struct LayeredTable::ErasedRun {
+  static constexpr std::size_t kFewKeys = 8;  // to pass them takes about as long as a leap
+
+  // Gives where to go on, if that is known.
+  [[nodiscard]] std::optional<BytesView> pass(BytesView key) {
+    if (keys++ == 0) first = key;
+    last = key;
+    return keys % kFewKeys == 0 ? known.end_of(key) : std::nullopt;
+  }
+  void end() {
+    if (std::exchange(keys, 0) >= 2 * kFewKeys) known.add(first, last);
+  }
+
+  EmptyRanges& known;
+  BytesView first{};  // of cells
+  BytesView last{};
+  std::size_t keys = 0;
+};
+
 void LayeredTable::scan(kv::Space space, BytesView from, const Visitor& visitor) const {
+  ErasedRun run{empty_[std::to_underlying(space)]};
+  auto further = walk(space, from, visitor, run);
+  while (further) further = walk(space, *further, visitor, run);
+  run.end();
+}
+
+std::optional<Bytes> LayeredTable::walk(kv::Space space, BytesView from, const Visitor& visitor,
+                                        ErasedRun& run) const {
   const Memtable* frozen = active_->hides_below() ? nullptr : frozen_.get();
   CellCursor top(active_.get(), space, from);
   CellCursor middle(frozen, space, from);
@@ -110,15 +139,17 @@ void LayeredTable::scan(kv::Space space, BytesView from, const Visitor& visitor)
     if (top.valid()) key = top.key();
     if (middle.valid() && (!key || middle.key() < *key)) key = middle.key();
     if (bottom && bottom->valid() && (!key || bottom->key() < *key)) key = bottom->key();
-    if (!key) return;
+    if (!key) return std::nullopt;
 
     const bool in_top = top.valid() && top.key() == *key;
     const bool in_middle = middle.valid() && middle.key() == *key;
     const bool in_bottom = bottom && bottom->valid() && bottom->key() == *key;
     const Cell* cell = in_top ? &top.cell() : in_middle ? &middle.cell() : nullptr;
     if (cell == nullptr || !cell->erased()) {
-      const BytesView value = cell != nullptr ? cell->value() : bottom->value();
-      if (!visitor(*key, value)) return;
+      run.end();
+      if (!visitor(*key, cell != nullptr ? cell->value() : bottom->value())) return std::nullopt;
+    } else if (const auto further = run.pass(cell->key())) {
+      return Bytes(*further);
     }
     if (in_top) top.next();
     if (in_middle) middle.next();
@@ -133,6 +164,7 @@ std::shared_ptr<const Memtable> LayeredTable::take_written() {
 std::shared_ptr<const Memtable> LayeredTable::freeze() {
   KV_CHECK(frozen_ == nullptr || written_, "one checkpoint at a time");
   written_ = false;
+  empty_ = {};
   active_->freeze();
   frozen_ = std::move(active_);
   active_ = std::make_shared<Memtable>();
@@ -173,6 +205,7 @@ Result<OldLayers> LayeredTable::replace_base(std::shared_ptr<Environment> base) 
   if (!old) return old;
   old->active = std::exchange(active_, std::make_shared<Memtable>());
   old->frozen = std::exchange(frozen_, nullptr);
+  empty_ = {};
   written_ = false;
   return old;
 }

@@ -7,6 +7,7 @@
 // same time. Views that get() gives live until the next non-const call.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -16,6 +17,7 @@
 #include "base/bytes.hpp"
 #include "base/result.hpp"
 #include "kv/table.hpp"
+#include "storage/empty_ranges.hpp"
 #include "storage/environment.hpp"
 #include "storage/memtable.hpp"
 
@@ -97,6 +99,11 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] static std::uint64_t bytes_of(const Memtable& changes, const TreeSpace& file);
   explicit LayeredTable(ReadTransaction base);
 
+  // As scan(), until it meets a range that is known to be empty; gives the end of that.
+  // `run`: the erased keys that it has passed since the last record.
+  struct ErasedRun;
+  [[nodiscard]] std::optional<Bytes> walk(kv::Space space, BytesView from, const Visitor& visitor,
+                                          ErasedRun& run) const;
   // What is known of a key above the checkpoint. nullptr: nothing.
   [[nodiscard]] const Cell* find_cell(kv::Space space, BytesView key) const;
 
@@ -106,6 +113,7 @@ class LayeredTable final : public kv::Table {
   std::uint64_t room_bytes_ = UINT64_MAX;
   TreeSpace file_;  // as it was when that was said
   ReadTransaction base_;
+  mutable std::array<EmptyRanges, kv::kSpaceCount> empty_;  // since the last freeze()
 };
 
 }  // namespace kvcluster::storage

@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
+#include <ctime>
+
 #include "base/random.hpp"
 #include "storage/checkpoint_fixture.hpp"
 
@@ -269,6 +271,64 @@ TEST_P(LayeredTableTest, ReadsDuringACheckpointSeeTheStateAsItIs) {
   ASSERT_TRUE(table->checkpoint_done().has_value());
   EXPECT_EQ(get("key"), "new");
   EXPECT_EQ(table->memory_bytes(), 0U);
+}
+
+TEST_P(LayeredTableTest, ManyErasedKeysAreWalkedOverOnce) {
+  const auto key = [](int number) { return fmt::format("key{:05}", number); };
+  for (int i = 0; i < 20'000; ++i) put(key(i), "v");
+  checkpoint(meta_at(1));
+  for (int i = 0; i < 20'000; ++i) erase(key(i));
+  const auto time_of = [&](int scans) {
+    const std::clock_t began = std::clock();
+    for (int i = 0; i < scans; ++i) {
+      put(key(10 * i), "back");
+      EXPECT_THAT(contents_of(*table), ElementsAre(Pair(key(10 * i), "back")));
+      erase(key(10 * i));
+    }
+    return std::clock() - began;
+  };
+  const std::clock_t first = time_of(1);
+  EXPECT_LT(time_of(1000), 100 * first);
+}
+
+TEST_P(LayeredTableTest, ALongValueAtWhichScansEndIsCheckedOnce) {
+  put("long", Bytes(4U << 20U, 'v'));
+  checkpoint(meta_at(1));
+  const auto time_of = [&](int scans) {
+    const std::clock_t began = std::clock();
+    for (int i = 0; i < scans; ++i) {
+      table->scan(kv::Space::kData, "k", [](BytesView, BytesView) { return false; });
+    }
+    return std::clock() - began;
+  };
+  const std::clock_t first = time_of(1);
+  EXPECT_LT(time_of(200), 20 * first);
+}
+
+TEST_P(LayeredTableTest, AScanMissesNothingThatWasPutAmongErasedKeys) {
+  Random random(7);
+  Contents model;
+  const auto key = [](std::uint64_t number) {  // each second one is right behind the one before
+    return fmt::format("key{:03}", number / 2) + Bytes(number % 2, '\0');
+  };
+  for (std::uint64_t i = 0; i < 600; ++i) put(key(i), model[key(i)] = "old");
+  checkpoint(meta_at(1));
+  for (int step = 0; step < 5000; ++step) {
+    const std::uint64_t first = random.below(600);
+    for (std::uint64_t i = random.below(40); i-- > 0;) {
+      erase(key(first + i));
+      model.erase(key(first + i));
+    }
+    const Bytes back = key(random.below(600));
+    put(back, model[back] = "new");
+    const Bytes from = key(random.below(600));
+    Contents found;
+    table->scan(kv::Space::kData, from, [&](BytesView each, BytesView value) {
+      found.emplace(each, value);
+      return true;
+    });
+    ASSERT_EQ(found, Contents(model.lower_bound(from), model.end())) << step;
+  }
 }
 
 TEST_P(LayeredTableTest, AgreesWithAnOrderedMapOverRandomHistories) {
