@@ -26,6 +26,6 @@ struct FeatureLevels {
 };
 
 inline constexpr FeatureLevel kFirstLevel = 1;
-inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = 9};
+inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = 10};
 
 }  // namespace kvcluster

@@ -97,6 +97,9 @@ class NamedItems {
 
 // --- HSCAN, SSCAN, ZSCAN ---
 
+// For one name: enough to look for a word in the longest.
+constexpr std::size_t kMostStepsOfAName = std::size_t{32} << 20U;
+
 Reply item_scan(const Reading& reading, const Request& request) {
   const RecordType type = type_in(request);
   const BytesView pattern = request.args[1];
@@ -106,13 +109,19 @@ Reply item_scan(const Reading& reading, const Request& request) {
   const NamedItems items(reading, type, collection_in(slot));
   std::vector<Reply> found;
   Reply failure = Reply::nil();
+  const std::size_t most_steps =
+      reading.keyspace.level() >= kLongValuesLevel ? kMostStepsOfAName : SIZE_MAX;
   const std::uint64_t next = items.scan(
       static_cast<std::uint64_t>(request.numbers[1]),
       static_cast<std::uint64_t>(request.numbers[2]), [&](const Named& named) {
         std::size_t steps = 0;
-        const bool matches = glob_matches(pattern, named.name, steps);
+        const bool matches = glob_matches(pattern, named.name, steps, most_steps);
         if (!reading.budget.look(1 + steps / ReplyBudget::kStepsOfARecord)) {
           failure = too_many_items();
+        } else if (steps > most_steps) {
+          failure = Reply::error(
+              "ERR this would keep the other clients waiting: an element is too long for this "
+              "pattern; use a simpler one, or none");
         } else if (matches && !reading.budget.take(named.name.size() + named.value.size())) {
           failure = reply_too_large();
         }
@@ -206,7 +215,9 @@ Status parse_random_items(Call& call, Request& request) {
     return syntax_error();
   }
   constexpr std::int64_t kMost = INT64_MAX / 2;
-  if (*count < -kMost || *count > kMost) return invalid_argument("ERR value is out of range");
+  const bool takes_any = !has_option && call.asker.level >= kAsInRedisLevel;
+  if (*count < -kMost || (*count > kMost && !takes_any))
+    return invalid_argument("ERR value is out of range");
   request.numbers[1] = *count;
   request.flags = flag::kCounted;
   if (has_option) request.flags |= flag::kWithValues;

@@ -53,9 +53,11 @@ Result<Library> load_library(const Writing& writing, const Request& request, Byt
     return invalid_argument(fmt::format("ERR Library '{}' already exists", *name));
   }
   Library library{.name = Bytes(*name), .text = Bytes(text)};
-  const Status loaded =
-      writing.scripts.interpreter(kFunctionsLevel)
-          .load(library, steps_left(writing.budget), request.has(flag::kSurcharged));
+  using enum ScriptWork::Counting;
+  auto counting = request.has(flag::kSurcharged) ? kSurcharges : kPlain;
+  if (writing.keyspace.level() >= kSearchesLevel) counting = kSearches;
+  const Status loaded = writing.scripts.interpreter(kFunctionsLevel)
+                            .load(library, steps_left(writing.budget), counting);
   spend_steps(writing.budget, library.steps);
   if (!loaded) return std::unexpected(loaded.error());
   if (library.functions.empty()) return invalid_argument("ERR No functions registered");

@@ -55,7 +55,7 @@ Step match_one(BytesView pattern, char byte) {
 
 }  // namespace
 
-bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps) {
+bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps, std::size_t most_steps) {
   std::size_t p = 0;
   std::size_t t = 0;
   // Where to go on when a guess about the last '*' was wrong. Earlier stars need no second guess:
@@ -65,6 +65,7 @@ bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps) {
   while (t < text.size()) {
     if (p < pattern.size() && pattern[p] == '*') {
       after_star = ++p;
+      if (p == pattern.size()) return true;
       star_end = t;
       continue;
     }
@@ -77,7 +78,7 @@ bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps) {
         continue;
       }
     }
-    if (!after_star) return false;
+    if (!after_star || steps > most_steps) return false;
     p = *after_star;
     t = ++star_end;
   }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 
 #include "base/bytes.hpp"
 
@@ -10,8 +11,10 @@ namespace kvcluster::kv {
 // A longer pattern is refused, so that one match costs at most this times the key's length.
 inline constexpr std::size_t kMaxPatternBytes = 1024;
 
-// `steps` grows by what it took: a nanosecond or two each.
-[[nodiscard]] bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps);
+// `steps` grows by what it took: a nanosecond or two each. Once it is beyond `most_steps`, the
+// match is given up: the result is false, and means nothing.
+[[nodiscard]] bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps,
+                                std::size_t most_steps = SIZE_MAX);
 [[nodiscard]] inline bool glob_matches(BytesView pattern, BytesView text) {
   std::size_t steps = 0;
   return glob_matches(pattern, text, steps);

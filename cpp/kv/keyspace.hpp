@@ -51,12 +51,19 @@ using ErasedRevisions = std::array<std::uint64_t, 1024>;
 
 // From this level on, the leaves of what is abandoned are purged in the order of their numbers.
 inline constexpr FeatureLevel kLeavesInOrderLevel = 9;
+// From this level on, few long values count as much as many short ones wherever work is bounded.
+inline constexpr FeatureLevel kLongValuesLevel = 10;
 
 class Keyspace {
  public:
   // How many due records, and elements of due streams, one entry purges at most: the work of an
   // entry is bounded, what is left over counts as missing and goes with the next entries.
   static constexpr std::size_t kMaxPurge = 64;
+  // Likewise in bytes, which are hashed once more: of what it purges and abandons. The record or
+  // page that goes beyond is still taken.
+  static constexpr std::uint64_t kMaxFreedBytes = 1U << 20U;
+  // So many are flushed one by one, and watchers are told of each.
+  static constexpr std::size_t kFewRecords = 10'000;
 
   Keyspace(Table& table, StateHash& hash);
   ~Keyspace();
@@ -66,8 +73,11 @@ class Keyspace {
   // nullptr: nobody. It must outlive the keyspace, or be taken back.
   void observe(ChangeObserver* observer) { observer_ = observer; }
 
-  // For the changes from here on: CommandEntry::level.
-  void follow_rules_of(FeatureLevel level) { level_ = level; }
+  // `level`: CommandEntry::level.
+  void begin_entry(FeatureLevel level) {
+    level_ = level;
+    freed_before_entry_ = freed_bytes_;
+  }
   [[nodiscard]] FeatureLevel level() const { return level_; }
 
   // Requires: a key that is not empty. One that is too long for the database is missing.
@@ -91,7 +101,7 @@ class Keyspace {
   void flush_all(std::uint64_t revision);
   // Of one database. False, and nothing changes: too many flushed ones are still being erased.
   [[nodiscard]] bool flush(Database database, std::uint64_t revision);
-  // So few that they are erased one by one, and watchers are told of each.
+  // So few, and so short, that they are erased one by one, and watchers are told of each.
   [[nodiscard]] bool flushes_one_by_one() const;
   void swap_databases(Database one, Database other, std::uint64_t revision);
 
@@ -176,6 +186,8 @@ class Keyspace {
   [[nodiscard]] std::uint64_t changed_bytes() const {
     return changed_bytes_ + pages_.changed_bytes();
   }
+  // Likewise, of what was purged or abandoned.
+  [[nodiscard]] std::uint64_t freed_bytes() const { return freed_bytes_; }
   // No value is longer, and no item of a collection, nor was any that is gone.
   [[nodiscard]] std::uint64_t longest_value() const { return longest_value_; }
   // After a restore: what belongs to this table.
@@ -207,6 +219,8 @@ class Keyspace {
   void unindex_expiry(WallMillis time, Space space, BytesView key);
   [[nodiscard]] std::vector<Bytes> keys_from(Partition partition, BytesView from,
                                              std::size_t most) const;
+  // Of the values; it stops counting once they are too many for a flush one by one.
+  [[nodiscard]] std::uint64_t bytes_to_flush(Database database) const;
   void flush_one_by_one(Database database);
   void flush_at_once(std::uint64_t revision);
   void note_replaced(Database database, std::uint64_t revision);
@@ -214,13 +228,14 @@ class Keyspace {
   // Its keys go little by little, with later entries.
   void drop(Partition partition);
   [[nodiscard]] bool is_dropped(Partition partition) const;
+  [[nodiscard]] bool has_freed_enough() const;
   // False: this entry purges nothing more.
   bool purge(Space space, BytesView key, WallMillis expected_expiry, std::size_t& work);
   bool purge_record(const Slot& slot, std::size_t& work);
   void purge_partition(Partition partition, std::size_t& work);
   Bytes take_timer(BytesView key);
   [[nodiscard]] std::vector<Bytes> timer_keys(std::size_t most) const;
-  void purge_branch(BytesView key, std::size_t& work);
+  void purge_page(BytesView key, std::size_t& work);
   void abandon_leaf(std::uint64_t page);
   void purge_leaves(BytesView key, std::size_t& work);
   // Adds an entry of the expiry index, or changes its value.
@@ -246,6 +261,8 @@ class Keyspace {
   std::uint64_t session_count_ = 0;
   std::uint64_t hashed_bytes_ = 0;
   std::uint64_t changed_bytes_ = 0;
+  std::uint64_t freed_bytes_ = 0;
+  std::uint64_t freed_before_entry_ = 0;
   std::uint64_t longest_value_ = 0;
   ErasedRevisions erased_{};
   mutable Counters counters_;

@@ -110,7 +110,9 @@ Reply scan(const Reading& reading, const Request& request) {
         std::size_t steps = 0;
         const bool matches = glob_matches(pattern, key, steps) && !record.due(reading.now) &&
                              (wanted_type.empty() || wanted_type == type_name(record.type));
-        if (!look(reading.budget, record, steps)) {
+        // No smaller COUNT would spare the values on the way to that place.
+        const bool is_beyond = examined >= most && reading.keyspace.level() >= kLongValuesLevel;
+        if (!look(reading.budget, is_beyond ? Record() : record, steps)) {
           failure = too_many_records();
         } else if (!reading.budget.take(key.size())) {
           failure = reply_too_large();
@@ -164,7 +166,7 @@ Reply random_key(const Reading& reading, const Request& /*request*/) {
                 keyspace.marks().first_from(reading.partition(), number).value_or(Bytes()), choose);
   // The first key follows the last one.
   if (!enough && (!chosen || ahead > 0)) keyspace.scan(reading.partition(), {}, choose);
-  if (enough) return too_many_records();
+  if (enough && (!chosen || keyspace.level() < kLongValuesLevel)) return too_many_records();
   if (!chosen) return Reply::nil();
   return Reply::bulk(reading.find(*chosen).key);  // which is counted, so that the next one differs
 }

@@ -2,6 +2,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/entry_work.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/scan_cursor.hpp"
 
@@ -10,8 +11,6 @@ namespace {
 
 // Databases::encode(); missing while each database has its first partition.
 constexpr BytesView kDatabasesRecord = "@databases";
-// So many are erased one by one, and watchers are told of each.
-constexpr std::size_t kFewRecords = 10'000;
 
 }  // namespace
 
@@ -25,7 +24,24 @@ std::vector<Bytes> Keyspace::keys_from(Partition partition, BytesView from,
   return keys;
 }
 
-bool Keyspace::flushes_one_by_one() const { return hash_.count() <= session_count_ + kFewRecords; }
+std::uint64_t Keyspace::bytes_to_flush(Database database) const {
+  std::uint64_t bytes = 0;
+  if (level_ < kLongValuesLevel || databases_.keys[database] == 0) return bytes;
+  scan(partition_of(database), {}, [&](BytesView, const Record& record) {
+    bytes += record.value.size();
+    return bytes <= kMaxChangedBytes;
+  });
+  return bytes;
+}
+
+bool Keyspace::flushes_one_by_one() const {
+  if (hash_.count() > session_count_ + kFewRecords) return false;
+  std::uint64_t bytes = 0;
+  for (Database database = 0; database < kDatabases && bytes <= kMaxChangedBytes; ++database) {
+    bytes += bytes_to_flush(database);
+  }
+  return bytes <= kMaxChangedBytes;
+}
 
 void Keyspace::flush_one_by_one(Database database) {
   if (databases_.keys[database] == 0) return;
@@ -44,7 +60,7 @@ bool Keyspace::flush(Database database, std::uint64_t revision) {
   const std::uint64_t keys = databases_.keys[database];
   if (database == 0 && keys == key_count() && !flushes_one_by_one() && timer_keys(1).empty()) {
     flush_at_once(revision);
-  } else if (keys <= kFewRecords) {
+  } else if (keys <= kFewRecords && bytes_to_flush(database) <= kMaxChangedBytes) {
     flush_one_by_one(database);
   } else {
     const auto fresh = free_partition();

@@ -23,6 +23,8 @@ constexpr std::size_t kKeyHashBytes = 16;  // in a key of kExpiry
 // What a purge takes has seldom been used for long: it may have to come from the disk.
 constexpr std::uint64_t kPurgedInBytes = 16U << 10U;
 constexpr WallMillis kAbandoned = 1;  // long ago
+// To put a page into the index takes as long as to hash so many.
+constexpr std::uint64_t kIndexedInBytes = 512;
 
 // The leaves of a set lie all over the checkpoint. To erase them branch by branch would read them
 // one by one from the disk, and have each checkpoint write the whole file again. So they are
@@ -156,14 +158,22 @@ Bytes Keyspace::purge_due(WallMillis now) {
   return {};
 }
 
+bool Keyspace::has_freed_enough() const {
+  return level_ >= kLongValuesLevel && freed_bytes_ - freed_before_entry_ >= kMaxFreedBytes;
+}
+
 void Keyspace::abandon(std::uint64_t page) {
-  const Page content = pages_.get(page);
-  if (content.bytes().empty()) return;  // damaged
-  if (content.is_leaf()) return pages_.erase(page);
+  if (!has_freed_enough()) {
+    const Page content = pages_.get(page);
+    if (content.bytes().empty()) return;  // damaged
+    freed_bytes_ += content.bytes().size();
+    if (content.is_leaf()) return pages_.erase(page);
+  }
+  freed_bytes_ += kIndexedInBytes;
   index_expiry(kAbandoned, Space::kStream, Pages::key_of(page));
 }
 
-void Keyspace::purge_branch(BytesView key, std::size_t& work) {
+void Keyspace::purge_page(BytesView key, std::size_t& work) {
   const std::uint64_t number = Pages::number_in(key);
   unindex_expiry(kAbandoned, Space::kStream, key);
   std::vector<std::uint64_t> children;
@@ -171,7 +181,10 @@ void Keyspace::purge_branch(BytesView key, std::size_t& work) {
   const bool collects =
       page.level() == 1 && page.size() > kFewLeaves && level_ >= kLeavesInOrderLevel;
   children.reserve(page.size());
-  for (std::size_t at = 0; at < page.size(); ++at) children.push_back(page.child(at));
+  for (std::size_t at = 0; !page.is_leaf() && at < page.size(); ++at) {
+    children.push_back(page.child(at));
+  }
+  freed_bytes_ += page.bytes().size();
   pages_.erase(number);
   for (const std::uint64_t child : children) collects ? abandon_leaf(child) : abandon(child);
   work -= std::min(work, 1 + children.size() / (collects ? kLeavesNotedAsOne : 1));
@@ -196,7 +209,7 @@ void Keyspace::purge_leaves(BytesView key, std::size_t& work) {
   work -= std::min(work, static_cast<std::size_t>(std::popcount(leaves)));
   const std::uint64_t first = Pages::number_in(key.substr(0, Pages::kKeyBytes));
   for (; leaves != 0; leaves &= leaves - 1) {
-    pages_.erase(first + static_cast<std::uint64_t>(std::countr_zero(leaves)));
+    abandon(first + static_cast<std::uint64_t>(std::countr_zero(leaves)));
   }
 }
 
@@ -218,17 +231,17 @@ void Keyspace::purge_partition(Partition partition, std::size_t& work) {
     unindex_expiry(kAbandoned, Space::kStream, Bytes(1, static_cast<char>(partition)));
   for (const Bytes& key : keys) {
     purged_up_to_.second = key;
-    if (work == 0 || !purge_record(find(partition, key, 0), work)) break;
+    if (work == 0 || has_freed_enough() || !purge_record(find(partition, key, 0), work)) break;
   }
 }
 
 bool Keyspace::purge(Space space, BytesView key, WallMillis expected_expiry, std::size_t& work) {
-  if (work == 0) return false;
+  if (work == 0 || has_freed_enough()) return false;
   const bool is_prefixed = space == Space::kStream;
   const auto partition =
       is_prefixed ? Partition{static_cast<std::uint8_t>(key[0])} : Partition::kData;
   if (partition > Partition::kLastPrefix) {
-    expected_expiry == kLeavesAbandoned ? purge_leaves(key, work) : purge_branch(key, work);
+    expected_expiry == kLeavesAbandoned ? purge_leaves(key, work) : purge_page(key, work);
     return true;
   }
   if (is_prefixed && key.size() == 1) {
@@ -243,6 +256,7 @@ bool Keyspace::purge(Space space, BytesView key, WallMillis expected_expiry, std
                                 : decode_record(stored->value).expire_at_ms;
   KV_CHECK(expiry == expected_expiry, "the expiry index names another time than the record");
   if (space == Space::kSession) {
+    freed_bytes_ += stored->value.size();
     remove(space, key, *stored, expiry);
     --work;
     return true;
@@ -257,6 +271,7 @@ bool Keyspace::purge(Space space, BytesView key, WallMillis expected_expiry, std
 
 bool Keyspace::purge_record(const Slot& slot, std::size_t& work) {
   const StreamHead head = head_in(slot);
+  freed_bytes_ += slot.record.value.size();
   if (head.length() < work) {
     work -= 1 + static_cast<std::size_t>(head.length());
     erase(slot);

@@ -42,7 +42,7 @@ Reply run_script(const Reading& reading, const Writing* writing, const Request& 
   if (!known && by_name) return no_such_script();
   const BytesView sha1 = known ? known->sha1 : computed;
   const BytesView text = known ? known->text : asked.script;
-  const auto head = script_head(text);
+  const Result<ScriptHead> head = known ? known->head : script_head(text);
   if (!head) return Reply::error(head.error().context);
   const Program script{.name = sha1, .code = text.substr(head->bytes)};
   if (!has_user(reading, asked)) return user_was_deleted();
@@ -74,10 +74,13 @@ Reply load_script(const Writing& writing, const Request& request) {
       compile(writing.reading(), level, {.name = sha1, .code = text.substr(head->bytes)});
   if (!compiled) return Reply::error(compiled.error().context);
   if (writing.scripts.load(sha1, text, writing.index)) return Reply::bulk(sha1);
+  // A session keeps the reply, so an older program must come to the same words.
+  const std::string many = writing.keyspace.level() >= kLongValuesLevel
+                               ? fmt::format(", and are at most {}", Scripts::kMaxLoaded)
+                               : "";
   return Reply::error(
-      fmt::format("ERR all loaded scripts together take at most {} MiB: see SCRIPT "
-                  "FLUSH",
-                  Scripts::kMaxLoadedBytes >> 20U));
+      fmt::format("ERR all loaded scripts together take at most {} MiB{}: see SCRIPT FLUSH",
+                  Scripts::kMaxLoadedBytes >> 20U, many));
 }
 
 Reply flush_scripts(const Writing& writing, const Request& /*request*/) {

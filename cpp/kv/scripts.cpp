@@ -2,8 +2,6 @@
 //   varint index of the entry that brought it | u8 whether it was loaded | text
 #include "kv/scripts.hpp"
 
-#include <algorithm>
-
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "kv/script/run.hpp"
@@ -19,14 +17,15 @@ std::optional<Scripts::Script> Scripts::by_sha1(BytesView sha1) const {
   if (last_ && last_->sha1 == sha1) return last_;
   const auto known = known_.find(sha1);
   if (known == known_.end()) return std::nullopt;
-  return last_ = Script{.sha1 = known->first, .text = known->second.text};
+  return last_ =
+             Script{.sha1 = known->first, .text = known->second.text, .head = known->second.head};
 }
 
 std::optional<Scripts::Script> Scripts::by_text(BytesView text) const {
   if (last_ && last_->text == text) return last_;
   const auto known = by_text_.find(text);
   if (known == by_text_.end()) return std::nullopt;
-  return last_ = Script{.sha1 = known->second, .text = known->first};
+  return by_sha1(known->second);
 }
 
 void Scripts::add(BytesView sha1, Known known) {
@@ -40,37 +39,30 @@ void Scripts::add(BytesView sha1, Known known) {
 }
 
 void Scripts::remember(BytesView sha1, Known known) {
-  count(known, 1);
+  const auto head = script_head(known.text);
+  KV_CHECK(head, "a stored script is damaged");
+  known.head = *head;
+  (known.is_loaded ? loaded_bytes_ : passing_bytes_) += std::ssize(known.text);
   const auto script = known_.emplace(sha1, std::move(known)).first;
   by_text_.emplace(script->second.text, script->first);
+  if (!script->second.is_loaded) passing_.emplace(script->second.index, script->first);
 }
 
 void Scripts::remove(Iterator script) {
   keyspace_.erase_own_record(script->first);
-  count(script->second, -1);
-  by_text_.erase(BytesView(script->second.text));
+  const Known& known = script->second;
+  (known.is_loaded ? loaded_bytes_ : passing_bytes_) -= std::ssize(known.text);
+  passing_.erase({known.index, script->first});
+  by_text_.erase(BytesView(known.text));
   known_.erase(script);
   last_.reset();
-}
-
-void Scripts::count(const Known& known, int by) {
-  const auto bytes = std::ssize(known.text) * by;
-  if (known.is_loaded) {
-    loaded_bytes_ += bytes;
-  } else {
-    passing_ += by;
-    passing_bytes_ += bytes;
-  }
 }
 
 void Scripts::pass(BytesView sha1, BytesView text, Index index) {
   if (has(sha1)) return;
   add(sha1, {.index = index.value(), .is_loaded = false, .text = Bytes(text)});
-  while (passing_ > kMaxPassing || passing_bytes_ > kMaxPassingBytes) {
-    // Of one entry there may be several: then the first by name goes.
-    remove(std::ranges::min_element(known_, {}, [](const auto& script) {
-      return std::pair(script.second.is_loaded, script.second.index);
-    }));
+  while (passing_.size() > kMaxPassing || passing_bytes_ > kMaxPassingBytes) {
+    remove(known_.find(passing_.begin()->second));
   }
 }
 
@@ -78,6 +70,8 @@ bool Scripts::load(BytesView sha1, BytesView text, Index index) {
   const auto known = known_.find(sha1);
   if (known != known_.end() && known->second.is_loaded) return true;
   if (loaded_bytes_ + static_cast<std::ptrdiff_t>(text.size()) > kMaxLoadedBytes) return false;
+  const std::size_t loaded = known_.size() - passing_.size();
+  if (loaded >= kMaxLoaded && keyspace_.level() >= kLongValuesLevel) return false;
   if (known != known_.end()) remove(known);
   add(sha1, {.index = index.value(), .is_loaded = true, .text = Bytes(text)});
   return true;
@@ -90,8 +84,9 @@ void Scripts::flush() {
 void Scripts::restore() {
   last_.reset();
   by_text_.clear();
+  passing_.clear();
   known_.clear();
-  loaded_bytes_ = passing_ = passing_bytes_ = 0;
+  loaded_bytes_ = passing_bytes_ = 0;
   keyspace_.scan_own_records([this](BytesView sha1, BytesView record) {
     if (sha1.starts_with('@') || sha1.starts_with('#')) return;  // other state, or a library
     Decoder in(record);

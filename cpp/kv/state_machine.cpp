@@ -262,7 +262,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   KV_CHECK(entry, "a command entry begins with its time");
   const BytesView request = entry->request;
   impl_->meta.time = std::max(impl_->meta.time, std::min(entry->time, kMaxTimeMs));
-  impl_->keyspace.follow_rules_of(entry->level);
+  impl_->keyspace.begin_entry(entry->level);
   ReplyBudget budget;
   const Bytes timed = entry->purges ? impl_->keyspace.purge_due(impl_->meta.time) : Bytes();
   impl_->keyspace.notify(nullptr);

@@ -138,7 +138,16 @@ bool may_change(ReplyBudget& budget, std::uint64_t items) {
 }
 
 bool may_copy(ReplyBudget& budget, const Sequence& items, Part part, std::uint64_t times) {
-  if (part.count * times <= 1) return true;  // any single item may be taken
+  if (part.count * times == 0) return true;
+  if (part.count * times == 1) {  // a short one is free, whatever its entry has done before
+    const Keyspace& keyspace = items.keyspace();
+    if (keyspace.level() < kLongValuesLevel ||
+        keyspace.longest_value() < kCopiedBytesOfARecord / 2) {
+      return true;
+    }
+    const std::uint64_t records = measure(items, part).bytes / kCopiedBytesOfARecord;
+    return records == 0 || budget.look(records);
+  }
   if (!budget.look(0)) return false;
   const Measured seen = measure(items, part);
   const std::uint64_t records = seen.bytes * times / kCopiedBytesOfARecord;

@@ -20,6 +20,8 @@ struct Writing;
 
 // That brought them.
 inline constexpr FeatureLevel kCollectionsLevel = 4;
+// From this level on, scores are combined in Redis's order, and random members take any count.
+inline constexpr FeatureLevel kAsInRedisLevel = 10;
 
 // The pages that a record refers to; all others are below them. None for what is no collection.
 using RootPages = absl::InlinedVector<std::uint64_t, 2>;

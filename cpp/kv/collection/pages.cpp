@@ -160,12 +160,7 @@ void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& sp
 
 void Pages::recount(std::uint64_t number, std::size_t child, std::int64_t more) {
   const auto found = branches_.find(number);
-  if (found == branches_.end()) {
-    Bytes page(get(number).bytes());
-    if (page.empty()) return;  // damaged
-    Page(page).recount(page.data(), child, more);
-    return write(number, page);
-  }
+  if (found == branches_.end()) return recount_in_table(number, child, more);
   Copy& copy = found->second;
   copy.page.recount(copy.bytes.data(), child, more);
   changed_bytes_ += copy.bytes.size();
@@ -174,6 +169,24 @@ void Pages::recount(std::uint64_t number, std::size_t child, std::int64_t more) 
   if (table_.can_undo()) return;
   copy.is_newer = true;
   newer_.push_back(number);
+}
+
+// Where it stands, if that can be: long keys make a branch as long as they are.
+void Pages::recount_in_table(std::uint64_t number, std::size_t child, std::int64_t more) {
+  const BytesView old = get(number).bytes();
+  if (old.empty()) return;  // damaged
+  const auto write_there = [&](char* page) { Page({page, old.size()}).recount(page, child, more); };
+  const Table::Edit edit{.note = UnsettledRecords::kNoTerm,
+                         .bytes = old.size(),
+                         .room = old.size(),
+                         .write = write_there};
+  changed_bytes_ += old.size();
+  if (!table_.edit(Space::kStream, PageKey(number).view(), edit)) {
+    Bytes page(old);
+    write_there(page.data());
+    put(number, page);
+  }
+  forget(number);
 }
 
 void Pages::put(std::uint64_t number, BytesView page) {

@@ -135,6 +135,7 @@ class Pages {
   void forget(std::uint64_t number);
   [[nodiscard]] Page read(std::uint64_t number) const;
   void keep_copy(std::uint64_t number, const Page& page) const;
+  void recount_in_table(std::uint64_t number, std::size_t child, std::int64_t more);
   void put(std::uint64_t number, BytesView page);
 
   UndoableTable& table_;

@@ -177,7 +177,7 @@ ChangingSequence::Children ChangingSequence::write_page(std::uint64_t number, By
                                                         Cut cut) {
   const Page fresh(content);
   if (fresh.size() == 0) {
-    if (number != 0) keyspace_.pages().erase(number);
+    if (number != 0) fresh.is_leaf() ? keyspace_.abandon(number) : keyspace_.pages().erase(number);
     return {};
   }
   if (content.size() > (number == 0 ? kOwnPageBytes : kPageBytes)) return split(number, fresh, cut);
@@ -274,15 +274,19 @@ std::optional<Bytes> ChangingSequence::join(const Page& above, std::size_t index
 }
 
 void ChangingSequence::climb(const Place& place, Children children, std::int64_t more, Cut cut) {
+  std::uint64_t below = place.page;
   for (const auto& [number, index, bytes] : std::views::reverse(place.path)) {
-    if (more == 0 && children.size() == 1) return;
+    const bool stays = children.size() == 1 && children[0].page == below;
+    below = number;
+    if (more == 0 && stays) return;
     const Page above = page(number);
     if (above.size() == 0) return;  // damaged
     std::optional<Bytes> content;
-    if (children.size() == 1) {
+    if (stays) {
       const std::uint64_t items = above.items_below(index) + static_cast<std::uint64_t>(more);
       if (more < 0 && children[0].is_small) content = join(above, index, items);
-      if (!content && bytes > kPageBytes) {  // as join() may leave it: it is split
+      // As join() may leave it: it is split.
+      if (!content && bytes > kPageBytes && above.size() >= 2 * kLeastChildren) {
         above.recount(content.emplace(above.bytes()).data(), index, more);
       } else if (!content) {
         children[0].page = number;
@@ -364,6 +368,13 @@ void ChangingSequence::replace(const Place& place, const Item& item) {
   Bytes room;
   const BytesView entry = entry_of(item, room);
   if (place.index >= place.leaf.size()) return;  // damaged
+  // Nothing else pays for freeing a long item that makes room for a short one.
+  if (place.leaf.bytes().size() > 2 * (entry.size() + kPageBytes) && place.leaf.size() == 1 &&
+      keyspace_.level() >= kLongValuesLevel) {
+    keyspace_.abandon(place.page);
+    const std::uint64_t fresh = keyspace_.pages().add(Page::of(0, {&entry, 1}));
+    return climb(place, {{.page = fresh, .items = 1}}, 0, Cut::kInHalf);
+  }
   change_leaf(place, {place.index, place.index + 1, {&entry, 1}}, Cut::kInHalf);
 }
 

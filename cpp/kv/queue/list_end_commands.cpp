@@ -117,6 +117,7 @@ Reply list_move(const Writing& writing, const Request& request) {
   {
     ChangingSequence list(writing.keyspace, collection_in(source));
     const std::uint64_t rank = request.has(flag::kAtEnd) ? list.size() - 1 : 0;
+    if (!may_copy(writing.budget, list, {.first = rank, .count = 1})) return too_many_items();
     value = list.at(rank).item.value;
     if (from == to) {  // which must not go meanwhile
       push_at(list, request.has(flag::kToEnd), value);

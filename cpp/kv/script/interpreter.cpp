@@ -202,6 +202,12 @@ int execute(lua_State* lua) {
   return 0;
 }
 
+ScriptWork::Counting counting_at(FeatureLevel level) {
+  using enum ScriptWork::Counting;
+  if (level >= kSearchesLevel) return kSearches;
+  return level >= kSurchargeLevel ? kSurcharges : kPlain;
+}
+
 Reply cut_off() {
   return Reply::error(fmt::format(
       "ERR the script took too long, or more than {} MiB of memory; nothing that it did was kept",
@@ -292,12 +298,13 @@ Status Interpreter::check(const Program& script, std::uint64_t& steps) {
   return compiled;
 }
 
-Status Interpreter::load(Library& library, std::uint64_t most_steps, bool has_surcharges) {
+Status Interpreter::load(Library& library, std::uint64_t most_steps,
+                         ScriptWork::Counting counting) {
   const Running running(*context_);
   ScriptContext& context = *context_;
   BytesView code = BytesView(library.text).substr(library.text.find('\n'));
   prepare_globals(code);
-  context.work.restart(most_steps, has_surcharges);
+  context.work.restart(most_steps, counting);
   context.registered = &library.functions;
   const bool loaded = context.work.spend(kStepsOfAByte * library.text.size() +
                                          ScriptWork::steps_of_conditions(code)) &&
@@ -319,7 +326,7 @@ Status Interpreter::prepare(const ScriptCall& call) {
   const Library* const library = call.program.library;
   if (library != nullptr && library->image == nullptr) {
     Library again{.text = library->text};
-    KV_TRY(load(again, ScriptWork::kMostSteps, /*has_surcharges=*/false));
+    KV_TRY(load(again, ScriptWork::kMostSteps, ScriptWork::Counting::kPlain));
     library->image = std::move(again.image);
   }
   std::uint64_t steps = library != nullptr ? library->image->memory.size() / kBytesRestoredInAStep
@@ -332,7 +339,7 @@ Status Interpreter::prepare(const ScriptCall& call) {
       steps = steps_to_compile(call.program);
     }
   }
-  context_->work.restart(call.most_steps, call.level >= kSurchargeLevel);
+  context_->work.restart(call.most_steps, counting_at(call.level));
   static_cast<void>(context_->work.spend(steps));  // run() sees whether any are left
   return {};
 }

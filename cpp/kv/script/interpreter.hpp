@@ -17,6 +17,7 @@
 #include "base/result.hpp"
 #include "kv/reply.hpp"
 #include "kv/script/library.hpp"
+#include "kv/script/work.hpp"
 
 struct lua_State;
 
@@ -32,6 +33,9 @@ inline constexpr FeatureLevel kSurchargeLevel = 6;
 // And while FUNCTION LOAD runs a library. Not when a node loads it again after a start: it may be
 // of an older level, and what counts less ends no sooner.
 inline constexpr FeatureLevel kLoadSurchargeLevel = 7;
+// Counts, in both, the collector's search of a long `__mode`; in a script also the words of
+// redis.acl_check_cmd() and the pages that commands free.
+inline constexpr FeatureLevel kSearchesLevel = 10;
 
 // What a script can ask for.
 class ScriptHost {
@@ -82,7 +86,8 @@ class Interpreter {
   [[nodiscard]] Status check(const Program& script, std::uint64_t& steps);
   // Runs the text of a library, and fills in the other members but its name. Errors: as check();
   // `steps` is set then, too.
-  [[nodiscard]] Status load(Library& library, std::uint64_t most_steps, bool has_surcharges);
+  [[nodiscard]] Status load(Library& library, std::uint64_t most_steps,
+                            ScriptWork::Counting counting);
 
  private:
   using Image = std::shared_ptr<const ScriptImage>;

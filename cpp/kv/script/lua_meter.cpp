@@ -319,6 +319,17 @@ KV_IN_PLACE_OF("strcoll", int, compare, const char* one, const char* other) {
   return real_compare(one + at, other + at);
 }
 
+// The collector searches the `__mode` of each table that it meets. Other searches are short.
+KV_IN_PLACE_OF("strchr", const char*, search, const char* text, int wanted) {
+  constexpr std::size_t kShort = 4 * ScriptWork::kBytesOfAStep;
+  const bool counts = metered != nullptr && metered->counting() >= ScriptWork::Counting::kSearches;
+  if (!counts || strnlen(text, kShort) < kShort) return real_search(text, wanted);
+  if (has_ended()) return nullptr;
+  const char* const end = strchrnul(text, wanted);
+  count(static_cast<std::uint64_t>(end - text) / kShort);
+  return real_search(end, wanted);
+}
+
 KV_IN_PLACE_OF("_Z10luaO_str2dPKcPd", int, parse_number, const char* text, double* number) {
   constexpr std::size_t kDigitsOfAStep = 4;
   if (has_ended()) return 0;

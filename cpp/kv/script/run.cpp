@@ -55,6 +55,12 @@ Reply wrong_arity_in_script() {
   return Reply::error("ERR Wrong number of args calling Redis command from script");
 }
 
+std::uint64_t steps_to_read(std::span<const BytesView> words) {
+  std::uint64_t steps = 0;
+  for (const BytesView word : words) steps += word.size() / ScriptWork::kBytesOfAStep;
+  return steps;
+}
+
 // What a script does to the keys: each command as if its user had sent it.
 class ScriptRun final : public ScriptHost {
  public:
@@ -65,15 +71,13 @@ class ScriptRun final : public ScriptHost {
 
   // An exception of C++ would pass for an error of the script, on this node only.
   Reply call(std::span<const BytesView> words, std::uint64_t& steps) noexcept override {
-    const std::uint64_t changed = reading_.keyspace.changed_bytes();
+    const std::uint64_t changed = changed_bytes();
     const std::size_t looked_at = reading_.budget.looked_at();
     Reply reply = run(words);
     steps = kStepsOfAWord * words.size() +
-            (reading_.keyspace.changed_bytes() - changed + memory_of(reply)) / kBytesOfAStep +
+            (changed_bytes() - changed + memory_of(reply)) / kBytesOfAStep +
             kStepsOfARecord * (reading_.budget.looked_at() - looked_at);
-    if (asker_.level >= kFunctionsLevel) {
-      for (const BytesView word : words) steps += word.size() / ScriptWork::kBytesOfAStep;
-    }
+    if (asker_.level >= kFunctionsLevel) steps += steps_to_read(words);
     return reply;
   }
 
@@ -87,10 +91,16 @@ class ScriptRun final : public ScriptHost {
     const bool may = !refuse(*command, words);
     steps = kStepsOfARecord * (reading_.budget.looked_at() - looked_at);
     if (asker_.level >= kFunctionsLevel) steps += kStepsOfAWord * words.size();
+    if (asker_.level >= kSearchesLevel) steps += steps_to_read(words);
     return Reply::integer(may ? 1 : 0);
   }
 
  private:
+  [[nodiscard]] std::uint64_t changed_bytes() const {
+    const Keyspace& keyspace = reading_.keyspace;
+    return keyspace.changed_bytes() + (asker_.level >= kSearchesLevel ? keyspace.freed_bytes() : 0);
+  }
+
   // nullptr: there is none at the cluster's level.
   [[nodiscard]] const DataCommand* data_command(BytesView name) const {
     const DataCommand* const command = find_data_command(name);
@@ -154,6 +164,10 @@ class ScriptRun final : public ScriptHost {
     if (changes_too_much(reading_.keyspace, reading_.now, {&request, 1})) return too_much_changed();
     const bool flushes =
         request.operation == Operation::kFlush || request.operation == Operation::kFlushAll;
+    if (flushes && asker_.level >= kSearchesLevel) {  // to find that out, each is looked at
+      reading_.budget.spend(
+          std::min<std::uint64_t>(reading_.keyspace.key_count(), Keyspace::kFewRecords));
+    }
     if (flushes && !reading_.keyspace.flushes_one_by_one()) {
       return Reply::error("ERR a script cannot flush so many keys: send FLUSHALL by itself");
     }
@@ -244,9 +258,12 @@ Reply run_program(const Reading& reading, const Writing* writing, const ScriptRe
   if (writing != nullptr) writing->keyspace.begin_undoable();
   ScriptResult result = reading.scripts.interpreter(asked.asker.level).run(call, host);
   spend_steps(reading.budget, result.steps);
-  if (writing != nullptr && result.cut_off) writing->keyspace.undo_changes();
-  if (writing != nullptr && !result.cut_off) writing->keyspace.keep_changes();
-  if (!reading.budget.take(memory_of(result.reply))) return reply_too_large();
+  const bool fits = reading.budget.take(memory_of(result.reply));
+  // Who is told to ask for less will run it again.
+  const bool is_undone = result.cut_off || (!fits && asked.asker.level >= kSearchesLevel);
+  if (writing != nullptr)
+    is_undone ? writing->keyspace.undo_changes() : writing->keyspace.keep_changes();
+  if (!fits) return reply_too_large();
   return std::move(result.reply);
 }
 

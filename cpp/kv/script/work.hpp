@@ -23,13 +23,16 @@ class ScriptWork {
   // Lua tells of so many together, for each coroutine by itself.
   static constexpr int kInstructionsAtATime = 100;
 
+  // Each counts what those before it do, and more. A feature level chooses: see interpreter.hpp.
+  enum class Counting : std::uint8_t { kPlain, kSurcharges, kSearches };
+
   explicit ScriptWork(std::uint64_t most_steps = kMostSteps) : left_(most_steps) {}
 
   // Counts from zero again, but remembers the strings and tables that it saw.
-  void restart(std::uint64_t most_steps, bool has_surcharges = false) {
+  void restart(std::uint64_t most_steps, Counting counting) {
     left_ = most_steps;
     spent_ = 0;
-    has_surcharges_ = has_surcharges;
+    counting_ = counting;
   }
 
   // False: all was spent, or is now. It stays so.
@@ -47,8 +50,9 @@ class ScriptWork {
   }
   // Spends what some work was found to take beyond its count; nothing below kSurchargeLevel.
   void surcharge(std::uint64_t steps) {
-    if (has_surcharges_) static_cast<void>(spend(steps));
+    if (counting_ >= Counting::kSurcharges) static_cast<void>(spend(steps));
   }
+  [[nodiscard]] Counting counting() const { return counting_; }
   // The memory was used up.
   void end() { left_ = 0; }
   [[nodiscard]] bool has_ended() const { return left_ == 0; }
@@ -131,7 +135,7 @@ class ScriptWork {
 
   std::uint64_t left_;
   std::uint64_t spent_ = 0;
-  bool has_surcharges_ = false;
+  Counting counting_ = Counting::kPlain;
   std::size_t longest_ = 0;
   std::size_t second_longest_ = 0;  // to join or compare strings takes two of them
   std::size_t most_values_ = 0;     // of a call

@@ -26,6 +26,7 @@ kv_test(kv
     legacy_stream_test.cpp
     long_double_test.cpp
     long_work_test.cpp
+    long_values_test.cpp
     map_table_test.cpp
     name_hashes_test.cpp
     object_commands_test.cpp

@@ -93,6 +93,7 @@ TEST_F(AbandonedPages, AnUpgradeAndARestartMayComeInTheMiddle) {
     Machine restarted;
     restarted.table = machine.table;
     restarted.clock_ms = machine.clock_ms;
+    restarted.level = machine.level;
     ASSERT_TRUE(restarted.state.restore(meta));
     machine.pass(1);
     restarted.pass(1);

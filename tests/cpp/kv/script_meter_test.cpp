@@ -316,6 +316,35 @@ TEST_F(ScriptMeter, CountsSlowFunctionsHigherFromLevelSixOn) {
   }
 }
 
+TEST_F(ScriptMeter, CountsTheCollectorsSearchOfALongMode) {
+  const std::string script =
+      "local mt, t = {}, {} for i = 1, 20000 do t[i] = setmetatable({}, mt) end "
+      "mt.__mode = ('x'):rep(1000):rep(4000) .. 'v' "
+      "while true do local x = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16} end";
+  expect_cut_off(script);
+  // Where it is short enough it still says what is weak.
+  EXPECT_EQ(machine.run({"EVAL",
+                         "local t = setmetatable({}, {__mode = ('x'):rep(500) .. 'v'}) "
+                         "for i = 1, 100000 do t[i] = {} end return t[1] == nil",
+                         "0"}),
+            "1");
+}
+
+TEST_F(ScriptMeter, CountsTheWordsOfAQuestionForRights) {
+  const std::string script =
+      "local s = ('x'):rep(1000):rep(1000) for i = 1, 1000 do redis.acl_check_cmd('get', s) end";
+  expect_cut_off(script);
+  machine.level = kSearchesLevel - 1;
+  EXPECT_EQ(machine.run({"EVAL", script, "0"}), "nil");
+}
+
+TEST_F(ScriptMeter, ReadsTheFirstLineOfAKnownScriptOnce) {
+  const std::string flags = row_of(100'000, [](std::size_t) { return "allow-oom,"; });
+  const std::string sha1 = machine.run({"SCRIPT", "LOAD", "#!lua flags=" + flags + "\nreturn 1"});
+  for (int i = 0; i < 10'000; ++i)
+    ASSERT_EQ(machine.run({"EVALSHA", sha1.substr(1, 40), "0"}), "1");
+}
+
 // Else a library of an older level might be too slow to load for a node that has just started.
 TEST_F(ScriptMeter, LoadsALibraryAsBeforeLevelSix) {
   machine.level = kSurchargeLevel - 1;

@@ -106,7 +106,7 @@ TEST(Scripts, OfThoseThatEvalBroughtTheNewestStay) {
   Machine machine;
   machine.run({"SCRIPT", "LOAD", "return 'loaded'"});
   machine.run({"EVAL", "return 1", "0"});
-  for (int i = 0; i < Scripts::kMaxPassing; ++i) {
+  for (std::size_t i = 0; i < Scripts::kMaxPassing; ++i) {
     machine.run({"EVAL", "return 'x" + std::to_string(i) + "'", "0"});
   }
   EXPECT_EQ(machine.run({"SCRIPT", "EXISTS", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"}), "[0]");

@@ -30,7 +30,10 @@ class SequenceTest : public ::testing::Test {
   }
   // As the entries that follow do it.
   void purge() {
-    for (int i = 0; i < 10'000 && keyspace.expiry_deadline(10); ++i) keyspace.purge_due(10);
+    for (int i = 0; i < 10'000 && keyspace.expiry_deadline(10); ++i) {
+      keyspace.begin_entry(keyspace.level());
+      keyspace.purge_due(10);
+    }
     EXPECT_EQ(keyspace.expiry_deadline(10), std::nullopt);
   }
   void expect_exact_hash() {
@@ -296,7 +299,7 @@ TEST(NameHashes, AreTheSameWhetherTheyAreRememberedOrNot) {
 TEST_F(SequenceTest, ADictionaryIsWhatAMapIs) {
   for (std::uint64_t seed = 1; seed <= 8; ++seed) {
     Random random(seed);
-    keyspace.follow_rules_of(seed <= 4 ? kSipHashLevel - 1 : kSipHashLevel);
+    keyspace.begin_entry(seed <= 4 ? kSipHashLevel - 1 : kSipHashLevel);
     ChangingSequence names(keyspace, {});
     std::map<std::string, std::string> model;
     const std::uint64_t most = seed % 2 == 0 ? 10 : 3000;

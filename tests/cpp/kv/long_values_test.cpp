@@ -1,0 +1,235 @@
+// A few long values take as much time and memory as many short ones, and are bounded as those are.
+#include <fmt/format.h>
+
+#include <ctime>
+
+#include "kv/collection/collection.hpp"
+#include "kv/keyspace.hpp"
+#include "kv/machine_fixture.hpp"
+#include "kv/operation.hpp"
+#include "kv/scripts.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+constexpr std::size_t kMiB = 1U << 20U;
+
+// A '#' in it stands for the number, and a word that begins with "LONG" for a mebibyte more.
+Words numbered(std::string line, int number) {
+  for (auto at = line.find('#'); at != std::string::npos; at = line.find('#')) {
+    line.replace(at, 1, std::to_string(number));
+  }
+  Words words = words_in(line);
+  for (std::string& word : words) {
+    if (word.starts_with("LONG")) word.insert(0, kMiB, 'v');
+  }
+  return words;
+}
+
+struct Case {
+  const char* fill;
+  const char* command;
+};
+std::ostream& operator<<(std::ostream& out, const Case& each) { return out << each.command; }
+
+class LongValues : public testing::TestWithParam<Case> {
+ protected:
+  void fill(const std::string& line, int times) {
+    for (int i = 1; i <= times; ++i) ASSERT_FALSE(machine.run(numbered(line, i)).starts_with('-'));
+  }
+  // A word with a '#' is repeated with those behind it.
+  static Words repeated(const std::string& line, int times) {
+    const std::size_t at = line.contains('#') ? line.rfind(' ', line.find('#')) : line.size();
+    Words words = words_in(line.substr(0, at));
+    for (int i = 1; i <= times; ++i) {
+      for (std::string& word : numbered(line.substr(at), i)) words.push_back(std::move(word));
+    }
+    return words;
+  }
+  [[nodiscard]] std::size_t stored_bytes() const {
+    std::size_t bytes = 0;
+    for (const Space space : {Space::kData, Space::kStream}) {
+      machine.table.scan(space, {}, [&](BytesView, BytesView value) {
+        bytes += value.size();
+        return true;
+      });
+    }
+    return bytes;
+  }
+
+  Machine machine;
+};
+
+using LongValuesGo = LongValues;
+
+TEST_P(LongValuesGo, OneWithEachEntry) {
+  fill(GetParam().fill, 40);
+  std::size_t before = stored_bytes();
+  ASSERT_FALSE(machine.run(repeated(GetParam().command, 40)).starts_with('-'));
+  for (int entries = 0; entries < 200; ++entries, machine.pass(10)) {
+    const std::size_t after = stored_bytes();
+    ASSERT_LT(std::exchange(before, after), after + 3 * kMiB);
+  }
+  EXPECT_LT(stored_bytes(), 2 * kMiB);
+  EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+TEST_P(LongValuesGo, ManyAtOnceWhileAnOlderProgramMayTakePart) {
+  machine.level = kLongValuesLevel - 1;
+  fill(GetParam().fill, 40);
+  machine.run(repeated(GetParam().command, 40));
+  for (int entries = 0; entries < 3; ++entries) machine.pass(1000);
+  EXPECT_LT(stored_bytes(), 2 * kMiB);
+}
+
+constexpr Case kFreeing[] = {
+    {"RPUSH list LONG", "DEL list"},
+    {"RPUSH list LONG", "PEXPIRE list 1"},
+    {"RPUSH list LONG", "LTRIM list 0 0"},
+    {"RPUSH list LONG", "SET list short"},
+    {"RPUSH list# LONG", "DEL list#"},
+    {"RPUSH list# LONG", "FLUSHALL"},
+    {"HSET hash # LONG", "HDEL hash #"},
+    {"HSET hash # LONG", "HSET hash # short"},
+    {"XADD stream #-1 field LONG", "XTRIM stream MAXLEN 1"},
+    {"XADD stream #-1 field LONG", "XDEL stream #-1"},
+    {"SET text# LONG PX 100", "DBSIZE"},
+};
+INSTANTIATE_TEST_SUITE_P(After, LongValuesGo, testing::ValuesIn(kFreeing));
+
+using ALongValueIsCopied = LongValues;
+
+TEST_P(ALongValueIsCopied, NoMoreOftenThanATransactionMay) {
+  fill(GetParam().fill, 1);
+  machine.run(words_in("XGROUP CREATE stream group 0"));
+  machine.run(words_in("XREADGROUP GROUP group one STREAMS stream >"));
+  std::vector<Words> commands;
+  for (int i = 0; i < 200; ++i) commands.push_back(numbered(GetParam().command, i));
+  const std::uint64_t before = machine.state.keyspace().changed_bytes();
+  const std::string replies = machine.run_transaction(commands);
+  EXPECT_FALSE(replies.starts_with("[-")) << replies.substr(0, 200);
+  EXPECT_LT(replies.size(), 70 * kMiB);
+  // A sorted set has each member twice.
+  EXPECT_LT(machine.state.keyspace().changed_bytes() - before, 140 * kMiB);
+}
+
+constexpr Case kCopying[] = {
+    {"RPUSH list LONG", "COPY list new#"},
+    {"RPUSH list LONG", "LMOVE list list LEFT RIGHT"},
+    {"RPUSH list LONG", "RPOPLPUSH list list"},
+    {"RPUSH list LONG", "SORT list ALPHA STORE new#"},
+    {"RPUSH list LONG", "SORT list BY nosort STORE new#"},
+    {"SADD set LONG", "SUNIONSTORE new# set"},
+    {"SADD set LONG", "SINTERSTORE new# set"},
+    {"SADD set LONG", "SDIFFSTORE new# set"},
+    {"ZADD zset 1 LONG", "ZUNIONSTORE new# 1 zset"},
+    {"ZADD zset 1 LONG", "ZINTERSTORE new# 1 zset"},
+    {"ZADD zset 1 LONG", "ZRANGESTORE new# zset 0 -1"},
+    {"GEOADD geo 1 1 LONG", "GEOSEARCHSTORE new# geo FROMLONLAT 1 1 BYRADIUS 1 km"},
+    {"XADD stream 1-1 field LONG", "COPY stream new#"},
+    {"XADD stream 1-1 field LONG", "XREADGROUP GROUP group one STREAMS stream 0"},
+    {"XADD stream 1-1 field LONG", "XCLAIM stream group two 0 1-1"},
+    {"XADD stream 1-1 field LONG", "XAUTOCLAIM stream group two 0 0"},
+};
+INSTANTIATE_TEST_SUITE_P(By, ALongValueIsCopied, testing::ValuesIn(kCopying));
+
+TEST_F(LongValues, CountAsOftenAsACommandNamesTheirKey) {
+  fill("SADD set LONG", 1);
+  for (Words command : {Words{"SUNIONSTORE", "new"}, Words{"ZUNIONSTORE", "new", "200"}}) {
+    command.insert(command.end(), 200, "set");
+    EXPECT_EQ(machine.run(command), shown(too_many_items()));
+  }
+}
+
+TEST_F(LongValues, AShortElementIsMovedBehindThem) {
+  fill("RPUSH list LONG", 1);
+  fill("RPUSH jobs short", 1);
+  std::vector<Words> commands(100, {"COPY", "list", "new", "REPLACE"});
+  commands.push_back({"RPOPLPUSH", "jobs", "taken"});
+  EXPECT_TRUE(machine.run_transaction(commands).ends_with(" \"short\"]"));
+}
+
+TEST_F(LongValues, AreNotFlushedOneByOne) {
+  fill("SET text# LONG", 40);
+  for (const char* flush : {"flushall", "flushdb"}) {
+    EXPECT_TRUE(machine.run({"EVAL", "return redis.call(ARGV[1])", "0", flush})
+                    .starts_with("-ERR a script cannot flush"));
+  }
+  machine.database = 1;
+  fill("SET text# LONG", 40);
+  const std::uint64_t before = machine.state.keyspace().changed_bytes();
+  EXPECT_EQ(machine.run({"FLUSHDB"}), "+OK");
+  machine.pass(1);
+  EXPECT_EQ(machine.run({"DBSIZE"}), "0");
+  EXPECT_EQ(machine.run({"FLUSHALL"}), "+OK");
+  EXPECT_LT(machine.state.keyspace().changed_bytes() - before, 3 * kMiB);
+  EXPECT_LT(stored_bytes(), 100U);  // the script
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+TEST_F(LongValues, ComeBackWhenTheScriptThatFreedThemIsCutOff) {
+  fill("HSET hash # LONG", 8);
+  fill("RPUSH list LONG#", 8);
+  EXPECT_TRUE(machine
+                  .run({"EVAL",
+                        "for i = 1, 8 do redis.call('hset', 'hash', i, 'short') "
+                        "redis.call('ltrim', 'list', 1, -1) end while true do end",
+                        "0"})
+                  .contains("too long"));
+  EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
+  EXPECT_EQ(machine.run({"HSTRLEN", "hash", "8"}), std::to_string(kMiB + 4));
+  EXPECT_EQ(machine.run({"LLEN", "list"}), "8");
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+TEST_F(LongValues, AScriptWhoseReplyIsTooLargeHasDoneNothing) {
+  const Words script = {"EVAL",
+                        "local s, t = ('x'):rep(1000):rep(1000), {} for i = 1, 70 do t[i] = s end "
+                        "redis.call('incr', 'runs') return t",
+                        "0"};
+  EXPECT_EQ(machine.run(script), shown(reply_too_large()));
+  EXPECT_EQ(machine.run({"GET", "runs"}), "nil");
+}
+
+TEST_F(LongValues, APatternThatTakesTooLongForOneIsRefused) {
+  fill("SADD set LONG", 1);
+  const auto scan = [&](const std::string& pattern) {
+    return machine.run({"SSCAN", "set", "0", "MATCH", pattern});
+  };
+  EXPECT_TRUE(scan("*" + std::string(1000, 'v') + "x").contains("too long for this pattern"));
+  EXPECT_EQ(scan("*absent*"), R"(["0" []])");
+  EXPECT_TRUE(scan("*LONG").ends_with("LONG\"]]"));
+}
+
+TEST_F(LongValues, DoNotKeepTheirKeysFromBeingListed) {
+  for (int i = 0; i < 30; ++i)
+    machine.run({"SET", fmt::format("file:{}", i), Bytes(15 * kMiB, 'v')});
+  EXPECT_TRUE(machine.run({"SCAN", "0", "COUNT", "1"}).ends_with("\"file:9\"]]"));
+  for (int i = 0; i < 100; ++i) ASSERT_TRUE(machine.run({"RANDOMKEY"}).starts_with("\"file:"));
+}
+
+// Members that begin alike are told apart, in the branches, by keys as long as they are.
+TEST_F(LongValues, InABranchAreNotCopiedForEachOfItsCounts) {
+  const auto time_to_add = [&](const std::string& key) {
+    const std::clock_t began = std::clock();
+    EXPECT_EQ(machine.run(repeated("ZADD " + key + " 1# #", 3000)), "3000");
+    return std::clock() - began;
+  };
+  fill("ZADD long 0 LONG#", 6);
+  const std::clock_t usual = time_to_add("short");
+  EXPECT_LT(time_to_add("long"), 20 * usual);
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+TEST_F(LongValues, ShortScriptsAreBoundedByTheirNumber) {
+  const auto load = [&](std::size_t number) {
+    return machine.run({"SCRIPT", "LOAD", fmt::format("return {}", number)});
+  };
+  for (std::size_t i = 0; i < Scripts::kMaxLoaded; ++i) ASSERT_EQ(load(i).size(), 42U);
+  EXPECT_TRUE(load(Scripts::kMaxLoaded).contains("at most 50000"));
+  EXPECT_EQ(load(0).size(), 42U);
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
