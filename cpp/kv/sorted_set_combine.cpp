@@ -24,15 +24,18 @@ class Source {
  public:
   Source(const Reading& reading, const Slot& slot, double weight)
       : is_set_(slot.live && slot.record.type == RecordType::kSet),
+        keeps_nan_(reading.keyspace.level() >= kAsInRedisLevel),
         weight_(weight),
         members_(reading.keyspace, is_set_ ? collection_in(slot) : BytesView()),
         scores_(reading.keyspace, is_set_ ? BytesView() : collection_in(slot)) {}
 
   [[nodiscard]] std::uint64_t size() const { return is_set_ ? members_.size() : scores_.size(); }
+  // May be no number, as in Redis: that makes a sum 0, and is neither least nor greatest.
   [[nodiscard]] std::optional<double> score(BytesView member) const {
     if (!is_set_) {
       const auto found = scores_.score(member);
-      return found ? std::optional(weighted(*found)) : std::nullopt;
+      if (!found) return std::nullopt;
+      return keeps_nan_ ? weight_ * *found : weighted(*found);
     }
     return find_name(members_, member).found ? std::optional(weighted(1)) : std::nullopt;
   }
@@ -61,6 +64,7 @@ class Source {
   }
 
   bool is_set_;
+  bool keeps_nan_;
   double weight_;
   Sequence members_;
   SortedSet scores_;
@@ -95,6 +99,13 @@ std::expected<Members, Reply> combine(const Reading& reading, std::span<const By
     sources.push_back(std::make_unique<const Source>(reading, slot, weight_of(args.back(), i)));
     all += sources.back()->size();
   }
+  // The order decides the last digit of a sum.
+  const auto size_of = [](const auto& source) { return source->size(); };
+  if (reading.keyspace.level() >= kAsInRedisLevel && operation != SetOperation::kDifference) {
+    std::ranges::stable_sort(sources, {}, size_of);
+  } else if (operation == SetOperation::kIntersection) {
+    std::ranges::sort(sources, {}, size_of);
+  }
   Members members;
   if (operation == SetOperation::kUnion) {
     if (!may_look_at(reading.budget, 4 * all)) return std::unexpected(too_many_items());
@@ -110,7 +121,6 @@ std::expected<Members, Reply> combine(const Reading& reading, std::span<const By
     members.assign(sums.begin(), sums.end());
   } else {
     const bool in_all = operation == SetOperation::kIntersection;
-    if (in_all) std::ranges::sort(sources, {}, [](const auto& source) { return source->size(); });
     const auto others = std::span(sources).subspan(1);
     const std::uint64_t looks = sources.front()->size() * (1 + 4 * others.size());
     if (!may_look_at(reading.budget, looks) ||

@@ -36,6 +36,18 @@ ZADD rising 1 a 2 b 3 c 4 d
 ZRANGE rising [b [c BYLEX
 HINCRBYFLOAT rising f +inf
 DEL rising
+ZADD three 0.25 m 9 x 9 y
+ZADD two 9007199254740992 m 9 x
+ZADD one -9007199254740992 m
+ZUNION 3 three two one WITHSCORES
+ZADD two inf m
+ZINTER 2 one two WEIGHTS 1 0 WITHSCORES
+ZINTER 2 two one WEIGHTS 0 1 AGGREGATE MAX
+ZINTERSTORE three 2 one two WEIGHTS 1 0 AGGREGATE MAX
+ZSCORE three m
+ZRANDMEMBER one 9223372036854775807
+ZRANDMEMBER one 9223372036854775807 WITHSCORES
+DEL one two three
 SET int 12345
 SET short hello
 SET long aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
