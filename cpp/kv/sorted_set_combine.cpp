@@ -22,14 +22,17 @@ using enum SetOperation;
 // A sorted set, or a set, whose members have the score 1.
 class Source {
  public:
-  Source(const Reading& reading, const Slot& slot, double weight)
+  Source(const Reading& reading, const Slot& slot, double weight, std::size_t place)
       : is_set_(slot.live && slot.record.type == RecordType::kSet),
         keeps_nan_(reading.keyspace.level() >= kAsInRedisLevel),
         weight_(weight),
+        place_(place),
         members_(reading.keyspace, is_set_ ? collection_in(slot) : BytesView()),
         scores_(reading.keyspace, is_set_ ? BytesView() : collection_in(slot)) {}
 
   [[nodiscard]] std::uint64_t size() const { return is_set_ ? members_.size() : scores_.size(); }
+  // Redis takes the smallest first, which decides the last digit of a sum.
+  [[nodiscard]] auto turn() const { return std::pair(size(), place_); }
   // May be no number, as in Redis: that makes a sum 0, and is neither least nor greatest.
   [[nodiscard]] std::optional<double> score(BytesView member) const {
     if (!is_set_) {
@@ -66,6 +69,7 @@ class Source {
   bool is_set_;
   bool keeps_nan_;
   double weight_;
+  std::size_t place_;  // among the keys
   Sequence members_;
   SortedSet scores_;
 };
@@ -96,15 +100,13 @@ std::expected<Members, Reply> combine(const Reading& reading, std::span<const By
     if (is_other_type(slot, RecordType::kSortedSet) && slot.record.type != RecordType::kSet) {
       return std::unexpected(wrong_type());
     }
-    sources.push_back(std::make_unique<const Source>(reading, slot, weight_of(args.back(), i)));
+    sources.push_back(std::make_unique<const Source>(reading, slot, weight_of(args.back(), i), i));
     all += sources.back()->size();
   }
-  // The order decides the last digit of a sum.
-  const auto size_of = [](const auto& source) { return source->size(); };
   if (reading.keyspace.level() >= kAsInRedisLevel && operation != SetOperation::kDifference) {
-    std::ranges::stable_sort(sources, {}, size_of);
+    std::ranges::sort(sources, {}, &Source::turn);
   } else if (operation == SetOperation::kIntersection) {
-    std::ranges::sort(sources, {}, size_of);
+    std::ranges::sort(sources, {}, &Source::size);
   }
   Members members;
   if (operation == SetOperation::kUnion) {
