@@ -133,9 +133,7 @@ Status parse_hash_increment(Call& call, Request& request) {
 
 Reply hash_increment_float(const Writing& writing, const Request& request) {
   return change_field(writing, request, [&](BytesView old, Bytes& value) {
-    if (takes_long(old) || takes_long(request.args[2])) {
-      writing.budget.spend(ReplyBudget::kRecordsOfLongNumber);
-    }
+    if (!may_add_floats(writing, old, request.args[2])) return too_many_long_numbers();
     const auto increment = parse_long_double(request.args[2]);
     if (!increment) return Reply::error("ERR value is not a valid float");
     const auto number = parse_long_double(old);

@@ -160,13 +160,20 @@ std::optional<BytesView> Keyspace::own_record(BytesView name) const {
 
 void Keyspace::write_own_record(BytesView name, BytesView value) {
   const Bytes key = own_key(name);
-  if (const auto old = table_.get(Space::kStream, key)) hash_.remove(Space::kStream, key, *old);
+  if (const auto old = table_.get(Space::kStream, key)) {
+    hash_.remove(Space::kStream, key, *old);
+  } else {
+    ++own_count_;
+  }
   hash_.add(Space::kStream, key, value);
   hashed_bytes_ += value.size();
   table_.put(Space::kStream, key, value);
 }
 
-void Keyspace::erase_own_record(BytesView name) { erase_element(own_key(name)); }
+void Keyspace::erase_own_record(BytesView name) {
+  erase_element(own_key(name));
+  --own_count_;
+}
 
 void Keyspace::scan_own_records(const OwnVisitor& visitor) const {
   const Bytes first = own_key({});

@@ -259,6 +259,7 @@ class Keyspace {
   // Nothing of this dropped partition is left before this key: the next look begins there.
   std::pair<Partition, Bytes> purged_up_to_;
   std::uint64_t session_count_ = 0;
+  std::uint64_t own_count_ = 0;  // of own records
   std::uint64_t hashed_bytes_ = 0;
   std::uint64_t changed_bytes_ = 0;
   std::uint64_t freed_bytes_ = 0;

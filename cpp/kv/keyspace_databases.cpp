@@ -35,7 +35,8 @@ std::uint64_t Keyspace::bytes_to_flush(Database database) const {
 }
 
 bool Keyspace::flushes_one_by_one() const {
-  if (hash_.count() > session_count_ + kFewRecords) return false;
+  const std::uint64_t staying = session_count_ + (level_ >= kLongValuesLevel ? own_count_ : 0);
+  if (hash_.count() > staying + kFewRecords) return false;
   std::uint64_t bytes = 0;
   for (Database database = 0; database < kDatabases && bytes <= kMaxChangedBytes; ++database) {
     bytes += bytes_to_flush(database);
@@ -89,7 +90,7 @@ void Keyspace::flush_at_once(std::uint64_t revision) {
   unsettled_.forget();
   pages_.restored();
   databases_ = {};
-  session_count_ = longest_value_ = 0;
+  session_count_ = own_count_ = longest_value_ = 0;
   expiry_start_ = {};
   erased_.fill(revision);  // nothing is known of each
   for (const auto& [client, stored] : sessions) {
@@ -129,6 +130,8 @@ void Keyspace::restore(const KeyCounts& keys, std::uint64_t sessions, std::uint6
   if (const auto stored = own_record(kDatabasesRecord)) databases_.decode(*stored);
   databases_.keys = keys;
   session_count_ = sessions;
+  own_count_ = 0;
+  scan_own_records([this](BytesView, BytesView) { ++own_count_; });
   erased_ = erased;
   expiry_start_ = {};
   purged_up_to_ = {};

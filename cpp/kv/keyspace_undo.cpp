@@ -65,6 +65,7 @@ struct Keyspace::Before {
   MultisetHash hash;
   Databases databases{};
   std::uint64_t session_count = 0;
+  std::uint64_t own_count = 0;
   std::uint64_t longest_value = 0;
   ExpiryStart expiry_start{};
   ChangeObserver* observer = nullptr;
@@ -80,6 +81,7 @@ void Keyspace::begin_undoable() {
   before_->hash = hash_.sum();
   before_->databases = databases_;
   before_->session_count = session_count_;
+  before_->own_count = own_count_;
   before_->longest_value = longest_value_;
   before_->expiry_start = expiry_start_;
   before_->observer = observer_;
@@ -102,6 +104,7 @@ void Keyspace::undo_changes() {
   hash_.undo(before_->hash);
   databases_ = before_->databases;
   session_count_ = before_->session_count;
+  own_count_ = before_->own_count;
   longest_value_ = before_->longest_value;
   for (const auto& [place, revision] : std::views::reverse(erased_before_)) *place = revision;
   expiry_start_ = std::move(before_->expiry_start);

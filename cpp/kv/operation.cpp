@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "kv/long_double.hpp"
+
 namespace kvcluster::kv {
 namespace {
 
@@ -45,6 +47,19 @@ Reply run_request(Writing writing, const Request& request) {
   Reply reply = operation.write(writing, request);
   writing.keyspace.notify(&request);
   return reply;
+}
+
+bool may_add_floats(const Writing& writing, BytesView one, BytesView other) {
+  if (!takes_long(one) && !takes_long(other)) return true;
+  if (writing.keyspace.level() >= kLongValuesLevel && !writing.budget.look(0)) return false;
+  writing.budget.spend(ReplyBudget::kRecordsOfLongNumber);
+  return true;
+}
+
+Reply too_many_long_numbers() {
+  return Reply::error(
+      "ERR this would keep the other clients waiting: numbers of so many digits take long to add; "
+      "send fewer at a time");
 }
 
 Reply key_too_long() {

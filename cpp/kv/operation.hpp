@@ -156,6 +156,10 @@ inline std::uint64_t nothing_left(const Request& /*request*/, std::uint64_t /*ol
 [[nodiscard]] Reply run_request(Reading reading, const Request& request);
 [[nodiscard]] Reply run_request(Writing writing, const Request& request);
 
+// Pays for a sum of numbers that take long. False: the entry has done enough.
+[[nodiscard]] bool may_add_floats(const Writing& writing, BytesView one, BytesView other);
+[[nodiscard]] Reply too_many_long_numbers();
+
 // A command of this operation may take memory: Command::kDenyOom.
 [[nodiscard]] bool needs_room(Operation operation);
 

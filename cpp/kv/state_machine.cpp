@@ -47,6 +47,12 @@ T trusted(Result<T> decoded) {
   return *std::move(decoded);
 }
 
+// To a KV.ONCE in a transaction, which may have been applied, now or before.
+Reply repeat_alone(Index index) {
+  return Reply::error(error_line("UNCERTAIN", {{"index", index.value()}},
+                                 "the reply is too large: repeat it alone"));
+}
+
 void prefetch(const Table& table, const Keyspace& keyspace, std::span<const BytesView> all,
               const auto& request_in) {
   absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
@@ -106,6 +112,7 @@ struct StateMachine::Impl {
   Scripts scripts{keyspace};
   ChangeObserver* observer = nullptr;
   std::optional<Digests> last_digests;
+  std::size_t session_bytes = 0;        // of the kept replies that this entry has read and written
   Bytes entry_head;                     // kept for its memory
   mutable std::uint64_t looked_at = 0;  // ReplyBudget::looked_at() of all since the start
 };
@@ -126,7 +133,11 @@ Reply StateMachine::Impl::run_plain(const Request& request, Index index, ReplyBu
 // a repeat gets it again. A command that failed is kept too: the repeat must not succeed instead.
 Reply StateMachine::Impl::run_once(BytesView encoded, Index index, ReplyBudget& budget) {
   const OnceRequest once = trusted(decode_once(encoded));
+  if (session_bytes > kMaxChangedBytes && keyspace.level() >= kLongValuesLevel) {
+    return repeat_alone(index);
+  }
   const auto last = keyspace.session(once.client);
+  if (last) session_bytes += last->reply.size();
   if (last && !mutated(Mutant::kSessionForgotten)) {
     if (once.sequence == last->sequence) {
       auto kept = decode_reply(last->reply);
@@ -158,6 +169,7 @@ Reply StateMachine::Impl::run_once(BytesView encoded, Index index, ReplyBudget& 
                                         "the reply is gone: it was too large to be kept")),
                 kept);
   }
+  session_bytes += kept.size();
   keyspace.write_session(once.client, {.sequence = once.sequence,
                                        .revision = index.value(),
                                        .last_used_ms = meta.time,
@@ -196,8 +208,7 @@ Reply StateMachine::Impl::run_transaction(BytesView payload, Index index, ReplyB
     // What a plain write answers is told nowhere else; a session's can be asked again.
     const bool fits = together.take(memory_of(reply));
     if (!fits && is_once) {
-      reply = Reply::error(error_line("UNCERTAIN", {{"index", index.value()}},
-                                      "the reply is too large: repeat it alone"));
+      reply = repeat_alone(index);
     } else if (!fits && !is_write(operation)) {
       reply = reply_too_large();
     }
@@ -263,6 +274,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   const BytesView request = entry->request;
   impl_->meta.time = std::max(impl_->meta.time, std::min(entry->time, kMaxTimeMs));
   impl_->keyspace.begin_entry(entry->level);
+  impl_->session_bytes = 0;
   ReplyBudget budget;
   const Bytes timed = entry->purges ? impl_->keyspace.purge_due(impl_->meta.time) : Bytes();
   impl_->keyspace.notify(nullptr);

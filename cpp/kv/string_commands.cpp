@@ -224,9 +224,8 @@ std::uint64_t length_of_sum(const Request& request, std::uint64_t old) {
 Reply increment_float(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  if (takes_long(request.args[1]) || takes_long(string_or_nothing(slot))) {
-    writing.budget.spend(ReplyBudget::kRecordsOfLongNumber);
-  }
+  if (!may_add_floats(writing, string_or_nothing(slot), request.args[1]))
+    return too_many_long_numbers();
   const auto number = parse_long_double(slot.live ? slot.record.value : "0");
   const auto increment = parse_long_double(request.args[1]);
   if (!number || !increment) return Reply::error("ERR value is not a valid float");

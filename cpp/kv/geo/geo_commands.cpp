@@ -80,7 +80,8 @@ std::expected<Hits, Reply> scan_area(const Sequence& order, const Search& search
   Hits hits;
   for (const Cell& cell : search.area.cells()) {
     const double end = cell.end_score();
-    bool may_go_on = budget.look(4);  // to find where the cell begins
+    if (!budget.look(4)) return std::unexpected(too_many_items());  // to find where it begins
+    bool may_go_on = true;
     const std::uint64_t first = order.rank_of(score_key(cell.first_score()));
     order.visit(Direction::kForward, first, [&](const Item& item) {
       const auto [member, score] = scored(item);

@@ -115,6 +115,7 @@ TEST_P(ALongValueIsCopied, NoMoreOftenThanATransactionMay) {
 }
 
 constexpr Case kCopying[] = {
+    {"SET text LONG", "KV.ONCE client# 1 GETRANGE text 100 -1"},
     {"RPUSH list LONG", "COPY list new#"},
     {"RPUSH list LONG", "LMOVE list list LEFT RIGHT"},
     {"RPUSH list LONG", "RPOPLPUSH list list"},
@@ -148,6 +149,43 @@ TEST_F(LongValues, AShortElementIsMovedBehindThem) {
   std::vector<Words> commands(100, {"COPY", "list", "new", "REPLACE"});
   commands.push_back({"RPOPLPUSH", "jobs", "taken"});
   EXPECT_TRUE(machine.run_transaction(commands).ends_with(" \"short\"]"));
+}
+
+TEST_F(LongValues, KeptForASessionAreToldSoOftenOnlyAndThenAlone) {
+  fill("SET text LONG", 1);
+  const Words once = words_in("KV.ONCE client 1 GETDEL text");
+  const std::string first = machine.run(once);
+  std::vector<Words> commands(40, once);
+  commands.push_back(words_in("KV.ONCE other 1 INCR number"));
+  const std::string replies = machine.run_transaction(commands);
+  EXPECT_TRUE(replies.ends_with("repeat it alone]"));
+  EXPECT_LT(replies.size(), 34 * kMiB);
+  EXPECT_EQ(machine.run(once), first);
+  EXPECT_EQ(machine.run(commands.back()), "1");
+}
+
+TEST_F(LongValues, SoAreNumbersWithALargeExponent) {
+  for (const char* command : {"INCRBYFLOAT text 1", "HINCRBYFLOAT hash field 1"}) {
+    fill("SET text 1e4000", 1);
+    fill("HSET hash field 1e4000", 1);
+    const std::string replies = machine.run_transaction(std::vector(100, words_in(command)));
+    EXPECT_TRUE(replies.starts_with("[\"")) << replies.substr(0, 200);
+    EXPECT_TRUE(replies.ends_with(shown(too_many_long_numbers()) + "]"));
+  }
+}
+
+TEST_F(LongValues, AFlushLeavesLoadedScriptsWhereTheyAre) {
+  for (std::size_t i = 0; i < 2 * Keyspace::kFewRecords; ++i) {
+    machine.run({"SCRIPT", "LOAD", fmt::format("return {}", i)});
+  }
+  const Words flush = {"EVAL", "return redis.call('flushall')", "0"};
+  EXPECT_EQ(machine.run(flush), "+OK");
+  Bytes meta;
+  machine.state.encode_meta(meta);
+  Machine restarted;
+  restarted.table = machine.table;
+  ASSERT_TRUE(restarted.state.restore(meta));
+  EXPECT_EQ(restarted.run(flush), "+OK");
 }
 
 TEST_F(LongValues, AreNotFlushedOneByOne) {
