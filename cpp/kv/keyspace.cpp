@@ -240,6 +240,7 @@ void Keyspace::replace(Space space, BytesView key, const std::optional<Table::No
                        bool is_busy) {
   // The hash first: `old` is a view that the first change of the table ends.
   changed_bytes_ += fresh.size() + (old ? old->value.size() : 0);
+  if (fresh.size() > Pages::kLongBytes) long_bytes_ += fresh.size();
   if (!old && space == Space::kSession) ++session_count_;
   if (!is_busy || !old || !UnsettledRecords::contains(*old)) {
     if (old) unhash(space, key, *old);

@@ -62,6 +62,7 @@ class Keyspace {
   // Likewise in bytes, which are hashed once more: of what it purges and abandons. The record or
   // page that goes beyond is still taken.
   static constexpr std::uint64_t kMaxFreedBytes = 1U << 20U;
+  static_assert(kMaxPurge * Pages::kLongBytes == kMaxFreedBytes);
   // So many are flushed one by one, and watchers are told of each.
   static constexpr std::size_t kFewRecords = 10'000;
 
@@ -76,8 +77,14 @@ class Keyspace {
   // `level`: CommandEntry::level.
   void begin_entry(FeatureLevel level) {
     level_ = level;
-    freed_before_entry_ = freed_bytes_;
+    frees_until_ = freed_bytes_ + kMaxFreedBytes;
+    long_before_entry_ = long_bytes();
   }
+  // What is read between two entries changes no state, so it goes by the newest rules.
+  void end_entry() { level_ = kKnownLevels.newest; }
+  // Behind an entry's command. True: it has written long values, and may now free twice as much.
+  // Else they could come faster than purges take them.
+  [[nodiscard]] bool owes_purge();
   [[nodiscard]] FeatureLevel level() const { return level_; }
 
   // Requires: a key that is not empty. One that is too long for the database is missing.
@@ -229,6 +236,7 @@ class Keyspace {
   void drop(Partition partition);
   [[nodiscard]] bool is_dropped(Partition partition) const;
   [[nodiscard]] bool has_freed_enough() const;
+  [[nodiscard]] std::uint64_t long_bytes() const { return long_bytes_ + pages_.long_bytes(); }
   // False: this entry purges nothing more.
   bool purge(Space space, BytesView key, WallMillis expected_expiry, std::size_t& work);
   bool purge_record(const Slot& slot, std::size_t& work);
@@ -263,7 +271,9 @@ class Keyspace {
   std::uint64_t hashed_bytes_ = 0;
   std::uint64_t changed_bytes_ = 0;
   std::uint64_t freed_bytes_ = 0;
-  std::uint64_t freed_before_entry_ = 0;
+  std::uint64_t frees_until_ = kMaxFreedBytes;  // this entry
+  std::uint64_t long_bytes_ = 0;                // of the long records that were written
+  std::uint64_t long_before_entry_ = 0;
   std::uint64_t longest_value_ = 0;
   ErasedRevisions erased_{};
   mutable Counters counters_;

@@ -159,7 +159,13 @@ Bytes Keyspace::purge_due(WallMillis now) {
 }
 
 bool Keyspace::has_freed_enough() const {
-  return level_ >= kLongValuesLevel && freed_bytes_ - freed_before_entry_ >= kMaxFreedBytes;
+  return level_ >= kLongValuesLevel && freed_bytes_ >= frees_until_;
+}
+
+bool Keyspace::owes_purge() {
+  const std::uint64_t written = long_bytes() - long_before_entry_;
+  frees_until_ = freed_bytes_ + 2 * written;
+  return written > 0 && level_ >= kLongValuesLevel;
 }
 
 void Keyspace::abandon(std::uint64_t page) {

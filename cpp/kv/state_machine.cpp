@@ -98,6 +98,13 @@ struct StateMachine::Impl {
   // Since WATCH found this revision.
   [[nodiscard]] bool is_unchanged(const Slot& slot, std::uint64_t revision) const;
 
+  // What is due, and the request of a timer.
+  void purge(Index index, ReplyBudget& budget) {
+    const Bytes timed = keyspace.purge_due(meta.time);
+    keyspace.notify(nullptr);
+    if (!timed.empty()) run_plain(trusted(decode_request(timed)), index, budget);
+  }
+
   Reply run(BytesView encoded, Index index, ReplyBudget& budget);
   Reply run_alone(BytesView encoded, Index index, ReplyBudget& budget);
   Reply run_plain(const Request& request, Index index, ReplyBudget& budget);
@@ -276,12 +283,10 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   impl_->keyspace.begin_entry(entry->level);
   impl_->session_bytes = 0;
   ReplyBudget budget;
-  const Bytes timed = entry->purges ? impl_->keyspace.purge_due(impl_->meta.time) : Bytes();
-  impl_->keyspace.notify(nullptr);
-  if (!timed.empty()) {
-    impl_->run_plain(trusted(decode_request(timed)), at.index, budget);
-  }
+  if (entry->purges) impl_->purge(at.index, budget);
   Reply reply = request.empty() ? Reply::ok() : impl_->run(request, at.index, budget);
+  if (impl_->keyspace.owes_purge()) impl_->purge(at.index, budget);
+  impl_->keyspace.end_entry();
   impl_->looked_at += budget.looked_at();
   if (unsettled() > most_unsettled()) settle(most_unsettled() - little_unsettled_);
   impl_->finish(at, EntryType::kCommand, payload);

@@ -140,6 +140,7 @@ std::uint64_t Pages::add(BytesView page) {
 
 void Pages::write(std::uint64_t number, BytesView page) {
   changed_bytes_ += page.size();
+  if (page.size() > kLongBytes) long_bytes_ += page.size();
   put(number, page);
   forget(number);
 }

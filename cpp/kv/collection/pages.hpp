@@ -104,6 +104,9 @@ class Pages {
 
   // Since this object was made, by the entries alone.
   [[nodiscard]] std::uint64_t changed_bytes() const { return changed_bytes_; }
+  // Likewise, of the pages that are so long that a purge takes fewer of them.
+  [[nodiscard]] std::uint64_t long_bytes() const { return long_bytes_; }
+  static constexpr std::size_t kLongBytes = 16U << 10U;
 
   // Where a page stands in kStream, and which one stands there.
   static constexpr std::size_t kKeyBytes = 1 + sizeof(std::uint64_t);
@@ -147,6 +150,7 @@ class Pages {
   mutable std::size_t next_expected_ = 0;  // those before it were asked for, or passed over
   Bytes scratch_;
   std::uint64_t changed_bytes_ = 0;
+  std::uint64_t long_bytes_ = 0;
   mutable unsigned reads_ = 0;  // for LongWork
 };
 

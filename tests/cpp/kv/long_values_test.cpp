@@ -4,6 +4,7 @@
 #include <ctime>
 
 #include "kv/collection/collection.hpp"
+#include "kv/command_entry.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/operation.hpp"
@@ -97,6 +98,28 @@ constexpr Case kFreeing[] = {
     {"SET text# LONG PX 100", "DBSIZE"},
 };
 INSTANTIATE_TEST_SUITE_P(After, LongValuesGo, testing::ValuesIn(kFreeing));
+
+// Also where the leader has no entry purge, as it does while much is due.
+TEST_F(LongValues, GoAsFastAsTheyCome) {
+  const std::vector<std::vector<std::string>> loads = {
+      {"SET text# LONG PX 1", "SET other# LONG PX 1", "SET third# LONG PX 1"},
+      {"SETRANGE bits# 1000000 x", "PEXPIRE bits# 1"},
+      {"LPUSH list LONG LONG LONG", "LTRIM list 0 0"}};
+  for (const auto& load : loads) {
+    for (int i = 0; i < 30; ++i) {
+      std::vector<Words> commands;
+      for (const std::string& line : load) commands.push_back(numbered(line, i));
+      Bytes request;
+      ASSERT_TRUE(encode_transaction({}, Machine::queued(commands), {}, request));
+      Bytes payload;
+      encode(CommandEntry{.time = machine.clock_ms += 10, .request = request, .purges = false},
+             payload);
+      machine.apply(payload);
+      ASSERT_LT(stored_bytes(), 4 * kMiB) << load.front();
+    }
+  }
+  EXPECT_TRUE(machine.hash_is_exact());
+}
 
 using ALongValueIsCopied = LongValues;
 
