@@ -146,6 +146,11 @@ def cluster_address(calm_cluster: LocalCluster) -> tuple[str, int]:
     return "127.0.0.1", calm_cluster.port(calm_cluster.wait_for_leader())
 
 
+def empty(server: Server) -> None:
+    for command in (["FLUSHALL"], ["FUNCTION", "FLUSH"], ["SCRIPT", "FLUSH"]):
+        server.ask(command)
+
+
 Both = tuple[Server, Server]
 
 
@@ -154,8 +159,7 @@ def both(cluster_address: tuple[str, int], redis_address: tuple[str, int]) -> It
     """The cluster and Redis, without keys."""
     servers = Server(cluster_address), Server(redis_address)
     for server in servers:
-        server.ask(["FLUSHALL"])
-        server.ask(["FUNCTION", "FLUSH"])
+        empty(server)
     yield servers
     for server in servers:
         server.close()
@@ -223,7 +227,7 @@ def test_databases_and_blocking_pops_answer_as_in_redis(both: Both, protocol: st
 def notifications(address: tuple[str, int], classes: str, steps: list[Step]) -> list[list[Event]]:
     """The keyspace notifications of each step."""
     with closing(Server(address)) as writer, closing(Server(address)) as listener:
-        writer.ask(["FLUSHALL"])
+        empty(writer)
         writer.ask(["CONFIG", "SET", "notify-keyspace-events", classes])
         listener.ask(["PSUBSCRIBE", "*"])
         commands = [command for step in steps for command in [*step, ["PUBLISH", "step", "done"]]]
@@ -250,7 +254,7 @@ def test_each_write_sends_the_notifications_of_redis(
 
 def defined_steps(commands: Commands, redis: Server) -> list[Step]:
     """Tried on Redis, which tells what it leaves undefined."""
-    redis.ask(["FLUSHALL"])
+    empty(redis)
     steps = []
     for _ in range(COMMANDS):
         steps.append([command for command in commands.draw() if is_defined(command, redis)])
