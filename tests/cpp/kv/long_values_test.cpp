@@ -108,6 +108,7 @@ TEST_F(LongValues, GoAsFastAsTheyCome) {
   for (const auto& load : loads) {
     for (int i = 0; i < 30; ++i) {
       std::vector<Words> commands;
+      commands.reserve(load.size());
       for (const std::string& line : load) commands.push_back(numbered(line, i));
       Bytes request;
       ASSERT_TRUE(encode_transaction({}, Machine::queued(commands), {}, request));
@@ -128,6 +129,7 @@ TEST_P(ALongValueIsCopied, NoMoreOftenThanATransactionMay) {
   machine.run(words_in("XGROUP CREATE stream group 0"));
   machine.run(words_in("XREADGROUP GROUP group one STREAMS stream >"));
   std::vector<Words> commands;
+  commands.reserve(200);
   for (int i = 0; i < 200; ++i) commands.push_back(numbered(GetParam().command, i));
   const std::uint64_t before = machine.state.keyspace().changed_bytes();
   const std::string replies = machine.run_transaction(commands);
