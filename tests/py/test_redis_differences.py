@@ -99,6 +99,7 @@ def redis_address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[st
     ) as server:
         assert server.stdout is not None
         assert any("Ready to accept connections" in line for line in server.stdout)
+        server.stdout.close()  # a full pipe would stop it
         yield "127.0.0.1", port.number
         server.kill()
     port.release()
@@ -195,6 +196,9 @@ def test_streams_and_their_groups_answer_as_in_redis(both: Both, protocol: str) 
     for seed in SEEDS:
         rng = random.Random(f"{seed} {protocol}")
         commands = [rng.choice(stream_commands(rng, STREAMS)) for _ in range(COMMANDS)]
+        # After both, Redis may keep messages that MINID should trim: see docs/protocol.md.
+        left_out = rng.choice(["XSETID", "MINID"])
+        commands = [command for command in commands if left_out not in command]
         commands.insert(
             COMMANDS // 2, rng.choice([["RENAME", *STREAMS], ["COPY", *STREAMS, "REPLACE"]])
         )
