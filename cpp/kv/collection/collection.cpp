@@ -141,11 +141,10 @@ bool may_copy(ReplyBudget& budget, const Sequence& items, Part part, std::uint64
   if (part.count * times == 0) return true;
   if (part.count * times == 1) {  // a short one is free, whatever its entry has done before
     const Keyspace& keyspace = items.keyspace();
-    if (keyspace.level() < kLongValuesLevel ||
-        keyspace.longest_value() < kCopiedBytesOfARecord / 2) {
-      return true;
-    }
-    const std::uint64_t records = measure(items, part).bytes / kCopiedBytesOfARecord;
+    const bool all_are_short =
+        keyspace.longest_value() + sizeof(std::uint16_t) < kCopiedBytesOfARecord;
+    if (keyspace.level() < kLongValuesLevel || all_are_short) return true;
+    const std::uint64_t records = encoded_bytes(items.at(part.first).item) / kCopiedBytesOfARecord;
     return records == 0 || budget.look(records);
   }
   if (!budget.look(0)) return false;
