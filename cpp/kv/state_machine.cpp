@@ -14,6 +14,7 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
+#include "base/prefetch.hpp"
 #include "base/same_bytes.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
@@ -57,7 +58,7 @@ void prefetch(const Table& table, const Keyspace& keyspace, std::span<const Byte
               const auto& request_in) {
   absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
   ExpectedLeaves leaves(keyspace);
-  for (const BytesView each : all) __builtin_prefetch(each.data());
+  for (const BytesView each : all) prefetch_line(each.data());
   for (const BytesView each : all) {
     const auto [key, name] = peek_names(request_in(each));
     if (key.empty()) continue;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "base/prefetch.hpp"
 
 namespace kvcluster::storage {
 namespace {
@@ -15,16 +16,10 @@ namespace {
 constexpr std::size_t kEntryBytes = 80;
 // A record begins with its revision, which takes a byte more now and then.
 constexpr std::size_t kRevisionGrowth = 2;
-constexpr std::size_t kCacheLine = 64;
 // Of a cell's block, from its start: header, note, key and a usual value.
 constexpr std::size_t kUsualBlockBytes = 4 * kCacheLine;
 // With a page of a collection. In a longer value the processor reads ahead by itself.
 constexpr std::size_t kMostPrefetchedBytes = 18 * kCacheLine;
-
-void prefetch_block(const Cell* cell, std::size_t first, std::size_t end) {
-  const auto* const block = reinterpret_cast<const char*>(cell);
-  for (std::size_t at = first; at < end; at += kCacheLine) __builtin_prefetch(block + at);
-}
 
 // What points to a cell of the chain that begins with `first`.
 Cell*& link_to(const Cell& cell, Cell*& first) {
@@ -43,12 +38,12 @@ Cell*& link_to(const Cell& cell, Cell*& first) {
 Memtable::Memtable() : Memtable(hash_of) {}
 
 Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool may_be_page) {
-  if (may_be_page) cells.known(hash).prefetch(hash);  // its control bytes and its slot at once
+  if (may_be_page) prefetch_slot(cells.known(hash), hash);  // its two lines at once
   const auto found = cells.known(hash).find(hash);
   if (found == cells.known(hash).end()) return nullptr;
   Cell* cell = found->second;
   // Its lines come together with the first, and not one with each probe of a search.
-  if (may_be_page) prefetch_block(cell, kCacheLine, kMostPrefetchedBytes);
+  if (may_be_page) prefetch_lines(cell, kCacheLine, kMostPrefetchedBytes);
   while (cell != nullptr && !same_bytes(cell->key(), key)) cell = cell->next;
   return cell;
 }
@@ -173,25 +168,24 @@ void Memtable::merge(const Memtable& newer) {
   }
 }
 
-// Flattened: GCC takes a function that only prefetches, as absl's does, for one without effect.
 [[gnu::flatten]] void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys,
                                          const Memtable* below) const {
   const Cells& cells = space_of(space);
   Hashes hashes;
   for (const BytesView key : keys) {
     hashes.push_back(hash_(key));
-    cells.known(hashes.back()).prefetch(hashes.back());
+    prefetch_slot(cells.known(hashes.back()), hashes.back());
   }
   FoundCells found;
   prefetch_cells(cells, hashes, found);
   if (below != nullptr) {
     const Cells& others = below->space_of(space);
-    for (const std::uint64_t hash : hashes) others.known(hash).prefetch(hash);
+    for (const std::uint64_t hash : hashes) prefetch_slot(others.known(hash), hash);
     prefetch_cells(others, hashes, found);
   }
   for (const Cell* const cell : found) {
     const std::size_t bytes = sizeof(Cell) + cell->key().size() + cell->value().size();
-    prefetch_block(cell, kUsualBlockBytes, std::min(bytes, kMostPrefetchedBytes));
+    prefetch_lines(cell, kUsualBlockBytes, std::min(bytes, kMostPrefetchedBytes));
   }
 }
 
@@ -199,7 +193,7 @@ void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& fo
   const auto bring = [&](std::uint64_t hash) {
     const auto known = cells.known(hash).find(hash);
     if (known == cells.known(hash).end()) return false;
-    prefetch_block(found.emplace_back(known->second), 0, kUsualBlockBytes);
+    prefetch_lines(found.emplace_back(known->second), 0, kUsualBlockBytes);
     return true;
   };
   hashes.erase(std::remove_if(hashes.begin(), hashes.end(), bring), hashes.end());

@@ -16,6 +16,7 @@
 
 #include "base/bytes.hpp"
 #include "base/check.hpp"
+#include "base/prefetch.hpp"
 
 namespace kvcluster::kv {
 
@@ -102,12 +103,12 @@ class Page {
   [[nodiscard]] std::optional<std::size_t> search(Head wanted) const;
   // Asks the processor for what that will read, and for what child() will.
   void prefetch_heads() const {
-    for (std::size_t at = 0; at < size_; at += 64 / sizeof(Head)) __builtin_prefetch(heads_ + at);
-    __builtin_prefetch(heads_ + size_ - 1);
+    prefetch_lines(heads_, 0, size_ * sizeof(Head));
+    prefetch_line(heads_ + size_ - 1);
   }
   void prefetch_child(std::size_t at) const {
-    __builtin_prefetch(bytes_.data() + kHeadBytes + at * sizeof(std::uint16_t));
-    __builtin_prefetch(entries_.data() + at * entries_.size() / size_);
+    prefetch_line(bytes_.data() + kHeadBytes + at * sizeof(std::uint16_t));
+    prefetch_line(entries_.data() + at * entries_.size() / size_);
   }
 
   // `fresh` in the place of the entries from `first` up to `end`.

@@ -11,6 +11,7 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/long_work.hpp"
+#include "base/prefetch.hpp"
 #include "kv/big_endian.hpp"
 
 namespace kvcluster::kv {
@@ -102,7 +103,7 @@ Page Pages::read(std::uint64_t number) const {
       if (each.is_kept) {
         leaves.emplace_back(each.way.page);
       } else {
-        branches_.prefetch(each.way.page);
+        prefetch_slot(branches_, each.way.page);
       }
       return !each.is_kept;
     });
