@@ -4,6 +4,7 @@
 #include <absl/strings/string_view.h>
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "base/check.hpp"
@@ -20,6 +21,8 @@ constexpr std::size_t kRevisionGrowth = 2;
 constexpr std::size_t kUsualBlockBytes = 4 * kCacheLine;
 // With a page of a collection. In a longer value the processor reads ahead by itself.
 constexpr std::size_t kMostPrefetchedBytes = 18 * kCacheLine;
+// Of so many long cells all is asked for before the first is looked up.
+constexpr std::size_t kRestsAhead = 2;
 
 // What points to a cell of the chain that begins with `first`.
 Cell*& link_to(const Cell& cell, Cell*& first) {
@@ -51,6 +54,7 @@ Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool
 [[gnu::flatten]] Cell* Memtable::look_up(kv::Space space, BytesView key) const {
   const Cells& cells = space_of(space);
   if (cells.was_last(key)) return cells.last;
+  prefetch_next_rest();
   return cells.last = find(cells, hash_(key), key, space == kv::Space::kStream);
 }
 
@@ -183,10 +187,18 @@ void Memtable::merge(const Memtable& newer) {
     for (const std::uint64_t hash : hashes) prefetch_slot(others.known(hash), hash);
     prefetch_cells(others, hashes, found);
   }
-  for (const Cell* const cell : found) {
+  rests_.clear();
+  for (const Cell* const cell : std::views::reverse(found)) {
     const std::size_t bytes = sizeof(Cell) + cell->key().size() + cell->value().size();
-    prefetch_lines(cell, kUsualBlockBytes, std::min(bytes, kMostPrefetchedBytes));
+    if (bytes > kUsualBlockBytes) rests_.emplace_back(cell, std::min(bytes, kMostPrefetchedBytes));
   }
+  for (std::size_t i = 0; i < kRestsAhead; ++i) prefetch_next_rest();
+}
+
+void Memtable::prefetch_next_rest() const {
+  if (rests_.empty()) return;
+  prefetch_lines(rests_.back().first, kUsualBlockBytes, rests_.back().second);
+  rests_.pop_back();
 }
 
 void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found) {

@@ -10,6 +10,8 @@
 #include <array>
 #include <cstdint>
 #include <span>
+#include <utility>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/same_bytes.hpp"
@@ -88,6 +90,7 @@ class Memtable {
                                   bool may_be_page = false);
   // Of what is known under these hashes, which is added to `found`; leaves the others.
   static void prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found);
+  void prefetch_next_rest() const;
   // The key's cell, made or moved when there is none that has room.
   Cell& cell_for(kv::Space space, BytesView key, std::size_t value_bytes);
   void link(Cells& cells, std::uint64_t hash, Cell::Owner cell);
@@ -96,6 +99,10 @@ class Memtable {
 
   Hash hash_;
   std::array<Cells, kv::kSpaceCount> spaces_;
+  // Long cells of which prefetch() has brought only the beginning, the next one last, and their
+  // bytes. A processor cannot wait for so many lines at once: each lookup asks for one more cell.
+  // They may be gone by then, so they are never read.
+  mutable std::vector<std::pair<const void*, std::size_t>> rests_;
   bool hides_below_ = false;
   std::size_t entries_ = 0;
   std::size_t memory_bytes_ = 0;
