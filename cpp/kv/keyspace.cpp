@@ -37,15 +37,15 @@ StreamHead Keyspace::head_in(const Slot& slot) {
   return is_legacy ? decode_stream_head(slot.record.value) : StreamHead{};
 }
 
+// Each part is made where it is returned: to copy what was just written stalls the processor.
 Slot Keyspace::find(Partition partition, BytesView key, WallMillis now) const {
-  Slot slot{.key = key, .stored = {}, .record = {}, .live = false, .partition = partition};
   const TableKey place(partition, key);
-  if (place.bytes().size() <= kMaxKeyBytes)
-    slot.stored = table_.get_noted(place.space(), place.bytes());
-  if (slot.stored) {
-    slot.record = decode_record(slot.stored->value);
-    slot.live = !slot.record.due(now);
-  }
+  const bool fits = place.bytes().size() <= kMaxKeyBytes;
+  Slot slot{.key = key,
+            .stored = fits ? table_.get_noted(place.space(), place.bytes()) : std::nullopt,
+            .record = slot.stored ? decode_record(slot.stored->value) : Record(),
+            .live = slot.stored && !slot.record.due(now),
+            .partition = partition};
   return slot;
 }
 

@@ -37,7 +37,7 @@ Reply run_request(Reading reading, const Request& request) {
   return find_operation(request.operation)->read(reading, request);
 }
 
-Reply run_request(Writing writing, const Request& request) {
+Reply run_request(Writing&& writing, const Request& request) {
   const OperationSpec& operation = *find_operation(request.operation);
   if (operation.write == nullptr) return run_request(writing.reading(), request);
   writing.database = request.database;

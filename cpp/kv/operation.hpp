@@ -154,7 +154,7 @@ inline std::uint64_t nothing_left(const Request& /*request*/, std::uint64_t /*ol
 
 // Runs a decoded request in its database. Requires of the first: the request only reads.
 [[nodiscard]] Reply run_request(Reading reading, const Request& request);
-[[nodiscard]] Reply run_request(Writing writing, const Request& request);
+[[nodiscard]] Reply run_request(Writing&& writing, const Request& request);
 
 // Pays for a sum of numbers that take long. False: the entry has done enough.
 [[nodiscard]] bool may_add_floats(const Writing& writing, BytesView one, BytesView other);

@@ -1,7 +1,6 @@
 #include "replica/change_ring.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <type_traits>
 #include <utility>
@@ -70,13 +69,16 @@ void ChangeRing::changed(const kv::Change& change) {
                   .value_bytes = static_cast<std::uint32_t>(change.value.size()),
                   .kind = static_cast<std::uint32_t>(change.kind),
                   .database = change.database};
-  std::array<char, sizeof(Head)> raw;
-  std::memcpy(raw.data(), &head, sizeof(Head));
-  data.append(raw.data(), raw.size());
-  data.append(change.key);
-  data.append(change.value);
+  const std::size_t begin = data.size();
+  const std::size_t row_bytes = sizeof(Head) + change.key.size() + change.value.size();
+  data.resize_and_overwrite(begin + row_bytes, [&](char* to, std::size_t /*room*/) {
+    std::memcpy(to + begin, &head, sizeof(Head));
+    char* const key = to + begin + sizeof(Head);
+    change.value.copy(key + change.key.copy(key, change.key.size()), change.value.size());
+    return begin + row_bytes;
+  });
   chunk.last = open;
-  bytes_ += sizeof(Head) + change.key.size() + change.value.size();
+  bytes_ += row_bytes;
   if (bytes_ > max_bytes_) evict(open);
 }
 

@@ -78,10 +78,12 @@ bool is_other_type(const Slot& slot, RecordType wanted) {
 BytesView collection_in(const Slot& slot) { return slot.live ? slot.record.value : BytesView(); }
 
 Slot slot_to_change(const Writing& writing, BytesView key) {
-  const Slot slot = writing.find(key);
-  if (slot.live || !slot.stored) return slot;
-  writing.keyspace.erase(slot);
-  return writing.find(key);
+  Slot slot = writing.find(key);
+  if (slot.stored && !slot.live) {
+    writing.keyspace.erase(slot);
+    slot = writing.find(key);
+  }
+  return slot;
 }
 
 void store(const Writing& writing, BytesView key, RecordType type, std::uint64_t items,

@@ -52,7 +52,8 @@ std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1))
 }
 
 Page Pages::read(std::uint64_t number) const {
-  Page page(table_.get(Space::kStream, PageKey(number).view()).value_or(BytesView()));
+  const auto stored = table_.get_noted(Space::kStream, PageKey(number).view());
+  Page page(stored ? stored->value : BytesView());
   KV_CHECK(!page.bytes().empty() || table_.damaged(), "a collection has all of its pages");
   if (!page.is_leaf()) keep_copy(number, page);
   return page;

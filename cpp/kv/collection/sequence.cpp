@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <new>
 #include <ranges>
 #include <utility>
 
@@ -83,7 +84,7 @@ Sequence::Place Sequence::find_equal(BytesView key) const {
 template <typename Choose>
 void Sequence::descend(Place& place, const Choose& choose) const {
   for (;; place.step(place.leaf, place.index)) {
-    place.leaf = page(place.page);
+    new (&place.leaf) Page(page(place.page));  // in place, as in Way::step()
     place.index = choose(place.leaf);
     if (place.leaf.is_leaf()) break;
   }

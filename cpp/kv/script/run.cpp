@@ -171,7 +171,7 @@ class ScriptRun final : public ScriptHost {
     if (flushes && !reading_.keyspace.flushes_one_by_one()) {
       return Reply::error("ERR a script cannot flush so many keys: send FLUSHALL by itself");
     }
-    return operation.write != nullptr ? run_request(*writing_, request)
+    return operation.write != nullptr ? run_request(Writing(*writing_), request)
                                       : run_request(reading_, request);
   }
 
