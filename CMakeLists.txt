@@ -18,12 +18,17 @@ option(KVCLUSTER_BUILD_PYTHON "Build the Python extension module" OFF)
 option(KVCLUSTER_STATIC_LIBRARIES "Link nothing that a bare system lacks (for the wheel)" OFF)
 option(KVCLUSTER_WHOLE_PROGRAM
        "Optimize kvstore as a whole, for packages and benchmarks: takes longer to build" OFF)
+include(CMakeDependentOption)
+cmake_dependent_option(KVCLUSTER_PROFILE_GUIDED
+       "Also by a profile of three nodes under load: compiles the node twice" ON
+       "KVCLUSTER_WHOLE_PROGRAM;CMAKE_COMPILER_IS_GNUCXX;NOT CMAKE_CROSSCOMPILING" OFF)
 option(KVCLUSTER_COVERAGE "Instrument for gcov" OFF)
 option(KVCLUSTER_FUZZ "Instrument for libFuzzer (clang only)" OFF)
 set(KVCLUSTER_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
 
 list(APPEND CMAKE_MODULE_PATH "${CMAKE_CURRENT_SOURCE_DIR}/cmake")
 include(BuildFlags)
+include(ProfileGuided)
 include(Dependencies)
 include(StaticLibraries)
 include(KvLayer)
