@@ -123,12 +123,17 @@ bool flushes_all(BytesView encoded, FeatureLevel level) {
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));
   if (!in.ok() || operation == nullptr) return {};
   if (operation->args.keys == KeyPositions::kNone && operation->args.peeked == 0) return {};
-  in.u8();  // flags
+  const std::uint8_t flags = in.u8();
   for (std::size_t i = 0; i < operation->numbers; ++i) in.varint();
   in.varint();  // how many arguments
   for (std::size_t i = 0; i < operation->args.peeked; ++i) in.bytes();
   PeekedNames names{.key = in.bytes()};
-  for (std::size_t i = 0; i < operation->item; ++i) names.item = in.bytes();
+  for (std::size_t i = 0; i < operation->item; ++i) {
+    if (operation->number == Operation::kScoreAdd && (flags & flag::kByIncrement) == 0) {
+      names.score = names.item;
+    }
+    names.item = in.bytes();
+  }
   return names;
 }
 

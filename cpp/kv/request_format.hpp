@@ -346,7 +346,8 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
 // it has none or carries other requests. Of a script: the first word that it is given.
 struct PeekedNames {
   BytesView key{};
-  BytesView item{};  // the first field or member that it names in that key; empty: none
+  BytesView item{};   // the first field or member that it names in that key; empty: none
+  BytesView score{};  // that it gives to this member; empty: none
 };
 [[nodiscard]] PeekedNames peek_names(BytesView encoded);
 // Errors: kCorruption.

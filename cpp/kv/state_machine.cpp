@@ -60,12 +60,12 @@ void prefetch(const Table& table, const Keyspace& keyspace, std::span<const Byte
   ExpectedLeaves leaves(keyspace);
   for (const BytesView each : all) prefetch_line(each.data());
   for (const BytesView each : all) {
-    const auto [key, name] = peek_names(request_in(each));
+    const auto [key, name, score] = peek_names(request_in(each));
     if (key.empty()) continue;
     if (keys.empty() || !same_bytes(key, keys.back())) {
       keys.push_back(key);
     } else if (!name.empty()) {  // only of a busy key: the record of another would be a wait
-      leaves.add(key, name);
+      leaves.add(key, name, score);
     }
   }
   table.prefetch(Space::kData, keys);

@@ -107,12 +107,13 @@ std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor, std::uint6
   return next;
 }
 
-void ExpectedLeaves::add(BytesView key, BytesView name) {
+void ExpectedLeaves::add(BytesView key, BytesView name, BytesView score) {
   if (!same_bytes(std::exchange(key_, key), key)) {
     const Record record = keyspace_.find(Database{0}, key, 0).record;
     const RootPages roots = pages_of(record);
     hash_ = name_hash_in(record.value);
     root_ = roots.empty() ? 0 : roots.back();
+    order_root_ = record.type == RecordType::kSortedSet && root_ != 0 ? roots.front() : 0;
   }
   if (root_ == 0 || name.size() > NameHashes::kLongestRemembered) return;
   Bytes room;
@@ -120,6 +121,8 @@ void ExpectedLeaves::add(BytesView key, BytesView name) {
   Pages::Sought& sought = names_.emplace_back();
   sought.root = root_;
   sought.head = Page::short_head_of(hashed);
+  if (order_root_ != 0 && !score.empty())
+    names_.push_back({order_root_, Page::short_head_of(score)});
 }
 
 void ExpectedLeaves::prefetch() { keyspace_.pages().prefetch(names_); }

@@ -38,16 +38,18 @@ class ExpectedLeaves {
  public:
   explicit ExpectedLeaves(const Keyspace& keyspace) : keyspace_(keyspace) {}
 
-  // `key`: of database 0, whatever it holds. It must outlive this object.
-  void add(BytesView key, BytesView name);
+  // `key`: of database 0, whatever it holds. It must outlive this object. `score`: the member's new
+  // one, as a key; empty: none.
+  void add(BytesView key, BytesView name, BytesView score);
   void prefetch();
 
  private:
   const Keyspace& keyspace_;
-  BytesView key_;           // the last one
-  std::uint64_t root_ = 0;  // of its dictionary; 0: it has none in pages
+  BytesView key_;                 // the last one
+  std::uint64_t root_ = 0;        // of its dictionary; 0: it has none in pages
+  std::uint64_t order_root_ = 0;  // likewise, of a sorted set's order
   NameHash hash_{};
-  absl::InlinedVector<Pages::Sought, Table::kPrefetchedKeys> names_;
+  absl::InlinedVector<Pages::Sought, 2 * Table::kPrefetchedKeys> names_;
 };
 
 }  // namespace kvcluster::kv

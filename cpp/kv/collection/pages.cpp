@@ -6,6 +6,7 @@
 #include <array>
 #include <bit>
 #include <cstring>
+#include <ranges>
 #include <utility>
 
 #include "base/check.hpp"
@@ -23,6 +24,8 @@ constexpr std::uint64_t kNewestNumber = 0;
 constexpr std::uint64_t kFarNumber = std::uint64_t{1} << (8 * Page::kNumberBytes - 1);
 constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 5 MiB
 constexpr unsigned kReadsUntold = 256;
+// Of the kept ways, in the search for one: many a key that is sought was not expected.
+constexpr std::ptrdiff_t kMostPassedOver = 8;
 
 // Made several times for each command, so without the heap or a loop.
 class PageKey {
@@ -115,7 +118,8 @@ Page Pages::read(std::uint64_t number) const {
 }
 
 const Way* Pages::way_to(Sought key) const {
-  const auto rest = std::span(expected_).subspan(next_expected_);
+  const auto rest =
+      std::span(expected_).subspan(next_expected_) | std::views::take(kMostPassedOver);
   const auto found = std::ranges::find(rest, key, &Expected::key);
   if (found == rest.end()) return nullptr;
   next_expected_ += static_cast<std::size_t>(found - rest.begin()) + 1;

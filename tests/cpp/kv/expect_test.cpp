@@ -89,15 +89,25 @@ TEST_F(Expect, BringsTheLeafThatHoldsAName) {
   }
   for (const Words& words :
        {Words{"HSET", "h", name(7), "x"}, Words{"HINCRBY", "h", name(8), "1"},
-        Words{"SADD", "s", name(kNames - 2)}, Words{"ZADD", "z", "2", name(kNames - 2)}}) {
+        Words{"SADD", "s", name(kNames - 2)}, Words{"ZINCRBY", "z", "2", name(kNames - 2)}}) {
     for (int i = 0; i < 2; ++i) apply(words);  // from here on there are copies of its branches
     const Digests before = state.digests();
     const std::vector<Bytes> pages = pages_brought_for(words);
     ASSERT_EQ(pages.size(), 1U) << words[0];
     const BytesView leaf = table.get(Space::kStream, pages[0]).value();
     EXPECT_TRUE(Page(leaf).is_leaf()) << words[0];
-    EXPECT_TRUE(leaf.contains(words[words[0] == "ZADD" ? 3 : 2])) << words[0];
+    EXPECT_TRUE(leaf.contains(words[words[0] == "ZINCRBY" ? 3 : 2])) << words[0];
     EXPECT_EQ(state.digests(), before);
+  }
+}
+
+TEST_F(Expect, BringsAlsoTheLeafWhereANewScoreBelongs) {
+  for (int i = 0; i < kNames; ++i) apply({"ZADD", "z", std::to_string(2 * i), name(i)});
+  for (int i = 0; i < 2; ++i) apply({"ZADD", "z", "4002.5", name(7)});
+  const std::vector<Bytes> pages = pages_brought_for({"ZADD", "z", "4002.5", name(7)});
+  ASSERT_EQ(pages.size(), 2U);
+  for (const Bytes& page : pages) {
+    EXPECT_TRUE(table.get(Space::kStream, page).value().contains(name(7)));
   }
 }
 
