@@ -22,7 +22,7 @@ constexpr std::size_t kUsualBlockBytes = 4 * kCacheLine;
 // With a page of a collection. In a longer value the processor reads ahead by itself.
 constexpr std::size_t kMostPrefetchedBytes = 18 * kCacheLine;
 // Of so many long cells all is asked for before the first is looked up.
-constexpr std::size_t kRestsAhead = 2;
+constexpr std::size_t kTailsAhead = 2;
 
 // What points to a cell of the chain that begins with `first`.
 Cell*& link_to(const Cell& cell, Cell*& first) {
@@ -54,7 +54,9 @@ Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool
 [[gnu::flatten]] Cell* Memtable::look_up(kv::Space space, BytesView key) const {
   const Cells& cells = space_of(space);
   if (cells.was_last(key)) return cells.last;
-  prefetch_next_rest();
+  std::swap(cells.last, cells.last_but_one);
+  if (cells.was_last(key)) return cells.last;
+  prefetch_next_tail();
   return cells.last = find(cells, hash_(key), key, space == kv::Space::kStream);
 }
 
@@ -125,7 +127,7 @@ void Memtable::link(Cells& cells, std::uint64_t hash, Cell::Owner cell) {
 
 void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner cell) {
   memory_bytes_ = memory_bytes_ + cell->block_bytes() - old.block_bytes();
-  cells.last = nullptr;
+  cells.forget_last();
   cell->next = old.next;
   link_to(old, cells.known(hash)[hash]) = cell.get();
   cells.ordered.replace(std::move(cell));
@@ -133,7 +135,7 @@ void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner c
 
 void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
   --entries_;
-  cells.last = nullptr;
+  cells.forget_last();
   memory_bytes_ -= kEntryBytes + cell.block_bytes();
   const auto chain = cells.known(hash).find(hash);
   link_to(cell, chain->second) = cell.next;
@@ -149,7 +151,7 @@ void Memtable::clear() {
   for (Cells& cells : spaces_) {
     for (auto& part : cells.parts) part.clear();
     cells.ordered.clear();
-    cells.last = nullptr;
+    cells.forget_last();
   }
   entries_ = 0;
   memory_bytes_ = 0;
@@ -187,18 +189,18 @@ void Memtable::merge(const Memtable& newer) {
     for (const std::uint64_t hash : hashes) prefetch_slot(others.known(hash), hash);
     prefetch_cells(others, hashes, found);
   }
-  rests_.clear();
+  tails_.clear();
   for (const Cell* const cell : std::views::reverse(found)) {
     const std::size_t bytes = sizeof(Cell) + cell->key().size() + cell->value().size();
-    if (bytes > kUsualBlockBytes) rests_.emplace_back(cell, std::min(bytes, kMostPrefetchedBytes));
+    if (bytes > kUsualBlockBytes) tails_.emplace_back(cell, std::min(bytes, kMostPrefetchedBytes));
   }
-  for (std::size_t i = 0; i < kRestsAhead; ++i) prefetch_next_rest();
+  for (std::size_t i = 0; i < kTailsAhead; ++i) prefetch_next_tail();
 }
 
-void Memtable::prefetch_next_rest() const {
-  if (rests_.empty()) return;
-  prefetch_lines(rests_.back().first, kUsualBlockBytes, rests_.back().second);
-  rests_.pop_back();
+void Memtable::prefetch_next_tail() const {
+  if (tails_.empty()) return;
+  prefetch_lines(tails_.back().first, kUsualBlockBytes, tails_.back().second);
+  tails_.pop_back();
 }
 
 void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found) {

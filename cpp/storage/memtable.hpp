@@ -71,26 +71,28 @@ class Memtable {
   struct Cells {
     static constexpr unsigned kPartBits = 5;
     CellOrder ordered;
-    mutable Cell* last = nullptr;  // found last: a write looks for a key two or three times
+    mutable Cell* last = nullptr;          // found last: a write looks for a key two or three times
+    mutable Cell* last_but_one = nullptr;  // a queue is used at both its ends
     // By the hash's highest bits. One table would take milliseconds to grow.
     std::array<absl::flat_hash_map<std::uint64_t, Cell*, AsItIs>, 1U << kPartBits> parts;
 
     [[nodiscard]] bool was_last(BytesView key) const {
       return last != nullptr && same_bytes(last->key(), key);
     }
+    void forget_last() const { last = last_but_one = nullptr; }
     [[nodiscard]] auto& known(std::uint64_t hash) { return parts[hash >> (64 - kPartBits)]; }
     [[nodiscard]] auto& known(std::uint64_t hash) const { return parts[hash >> (64 - kPartBits)]; }
   };
   [[nodiscard]] const Cells& space_of(kv::Space space) const {
     return spaces_[static_cast<std::size_t>(space)];
   }
-  // Tries the one that was found last before the hash.
+  // Tries the two that were found last before the hash.
   [[nodiscard]] Cell* look_up(kv::Space space, BytesView key) const;
   [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key,
                                   bool may_be_page = false);
   // Of what is known under these hashes, which is added to `found`; leaves the others.
   static void prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found);
-  void prefetch_next_rest() const;
+  void prefetch_next_tail() const;
   // The key's cell, made or moved when there is none that has room.
   Cell& cell_for(kv::Space space, BytesView key, std::size_t value_bytes);
   void link(Cells& cells, std::uint64_t hash, Cell::Owner cell);
@@ -102,7 +104,7 @@ class Memtable {
   // Long cells of which prefetch() has brought only the beginning, the next one last, and their
   // bytes. A processor cannot wait for so many lines at once: each lookup asks for one more cell.
   // They may be gone by then, so they are never read.
-  mutable std::vector<std::pair<const void*, std::size_t>> rests_;
+  mutable std::vector<std::pair<const void*, std::size_t>> tails_;
   bool hides_below_ = false;
   std::size_t entries_ = 0;
   std::size_t memory_bytes_ = 0;

@@ -143,7 +143,7 @@ class Page {
     std::memcpy(&number, from, sizeof(number));
     return number;
   }
-  [[nodiscard]] std::size_t begin_of(std::size_t at) const {
+  [[nodiscard, gnu::always_inline]] std::size_t begin_of(std::size_t at) const {
     if (at == 0) return 0;
     const char* const ends = bytes_.data() + kHeadBytes;
     return is_wide_ ? load<std::uint32_t>(ends + 4 * (at - 1))

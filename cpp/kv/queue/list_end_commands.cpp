@@ -37,18 +37,18 @@ bool may_pop(const Writing& writing, const Request& request, const Sequence& lis
          may_copy(writing.budget, list, part_at_end(request.has(flag::kAtEnd), count, list.size()));
 }
 
-// Takes out some at an end, the outermost first.
+// With one way down the tree, unless the leaf goes. Requires: there is one.
+Reply pop_one(ChangingSequence& list, bool at_end) {
+  const std::uint64_t rank = at_end ? list.size() - 1 : 0;
+  const Sequence::Place outermost = list.at(rank);
+  Reply popped = Reply::bulk(outermost.item.value);
+  outermost.leaf.size() > 1 ? list.erase(outermost) : list.erase(rank, 1);
+  return popped;
+}
+
+// Takes out some at an end, the outermost first. Requires: at least one.
 std::vector<Reply> pop_some(ChangingSequence& list, bool at_end, std::uint64_t count) {
   std::vector<Reply> popped;
-  if (count == 0) return popped;
-  if (count == 1) {  // with one way down the tree, unless the leaf goes
-    const Sequence::Place outermost = list.at(at_end ? list.size() - 1 : 0);
-    if (outermost.leaf.size() > 1) {
-      popped.push_back(Reply::bulk(outermost.item.value));
-      list.erase(outermost);
-      return popped;
-    }
-  }
   list.visit(at_end ? Direction::kBackward : Direction::kForward, 0, [&](const Item& item) {
     popped.push_back(Reply::bulk(item.value));
     return popped.size() < count;
@@ -56,6 +56,17 @@ std::vector<Reply> pop_some(ChangingSequence& list, bool at_end, std::uint64_t c
   popped.resize(count);  // a damaged page gives fewer
   list.erase(at_end ? list.size() - count : 0, count);
   return popped;
+}
+
+// Stores the list, too. `alone`: the one element, and no array.
+Reply pop(const Writing& writing, const Request& request, BytesView key, ChangingSequence& list,
+          std::uint64_t count, bool alone) {
+  const bool at_end = request.has(flag::kAtEnd);
+  Reply reply = alone ? pop_one(list, at_end) : Reply::array(pop_some(list, at_end, count));
+  store(writing, key, RecordType::kList, list);
+  keep_popped(writing, request, key,
+              alone ? std::span(&reply, 1) : std::get<Array>(reply.value).items);
+  return reply;
 }
 
 Reply list_pop(const Writing& writing, const Request& request) {
@@ -67,10 +78,7 @@ Reply list_pop(const Writing& writing, const Request& request) {
   ChangingSequence list(writing.keyspace, collection_in(slot));
   const std::uint64_t count = std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
   if (!may_pop(writing, request, list, count)) return too_many_items();
-  std::vector<Reply> popped = pop_some(list, request.has(flag::kAtEnd), count);
-  if (count > 0) store(writing, key, RecordType::kList, list);
-  keep_popped(writing, request, key, popped);
-  return is_counted ? Reply::array(std::move(popped)) : std::move(popped.front());
+  return count == 0 ? Reply::array({}) : pop(writing, request, key, list, count, !is_counted);
 }
 
 Status parse_list_pop(Call& call, Request& request) {
@@ -91,11 +99,7 @@ Reply list_pop_any(const Writing& writing, const Request& request) {
     const std::uint64_t count =
         std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
     if (!may_pop(writing, request, list, count)) return too_many_items();
-    std::vector<Reply> popped = pop_some(list, request.has(flag::kAtEnd), count);
-    store(writing, key, RecordType::kList, list);
-    keep_popped(writing, request, key, popped);
-    Reply taken =
-        request.has(flag::kAlone) ? std::move(popped[0]) : Reply::array(std::move(popped));
+    Reply taken = pop(writing, request, key, list, count, request.has(flag::kAlone));
     return Reply::array({Reply::bulk(key), std::move(taken)});
   }
   return Reply::nil_array();
