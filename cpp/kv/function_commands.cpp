@@ -53,9 +53,7 @@ Result<Library> load_library(const Writing& writing, const Request& request, Byt
     return invalid_argument(fmt::format("ERR Library '{}' already exists", *name));
   }
   Library library{.name = Bytes(*name), .text = Bytes(text)};
-  using enum ScriptWork::Counting;
-  auto counting = request.has(flag::kSurcharged) ? kSurcharges : kPlain;
-  if (writing.keyspace.level() >= kSearchesLevel) counting = kSearches;
+  const auto counting = counting_at(writing.keyspace.level(), request.has(flag::kSurcharged));
   const Status loaded = writing.scripts.interpreter(kFunctionsLevel)
                             .load(library, steps_left(writing.budget), counting);
   spend_steps(writing.budget, library.steps);

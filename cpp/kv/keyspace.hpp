@@ -63,8 +63,9 @@ class Keyspace {
   // page that goes beyond is still taken.
   static constexpr std::uint64_t kMaxFreedBytes = 1U << 20U;
   static_assert(kMaxPurge * Pages::kLongBytes == kMaxFreedBytes);
-  // So many are flushed one by one, and watchers are told of each.
+  // So many, with so many bytes of values, are flushed one by one, and watchers are told of each.
   static constexpr std::size_t kFewRecords = 10'000;
+  static constexpr std::uint64_t kFewBytes = 32U << 20U;
 
   Keyspace(Table& table, StateHash& hash);
   ~Keyspace();
@@ -77,14 +78,18 @@ class Keyspace {
   // `level`: CommandEntry::level.
   void begin_entry(FeatureLevel level) {
     level_ = level;
-    frees_until_ = freed_bytes_ + kMaxFreedBytes;
+    allow_to_free(kMaxFreedBytes);
     long_before_entry_ = long_bytes();
   }
   // What is read between two entries changes no state, so it goes by the newest rules.
   void end_entry() { level_ = kKnownLevels.newest; }
-  // Behind an entry's command. True: it has written long values, and may now free twice as much.
-  // Else they could come faster than purges take them.
-  [[nodiscard]] bool owes_purge();
+  // Behind an entry's command: twice the bytes of the long values that it has written. Unless it
+  // frees so much more, they could come faster than purges take them.
+  [[nodiscard]] std::uint64_t owed_bytes() const {
+    return level_ >= kLongValuesLevel ? 2 * (long_bytes() - long_before_entry_) : 0;
+  }
+  // From here on, in the place of what is left of kMaxFreedBytes.
+  void allow_to_free(std::uint64_t bytes) { frees_until_ = freed_bytes_ + bytes; }
   [[nodiscard]] FeatureLevel level() const { return level_; }
 
   // Requires: a key that is not empty. One that is too long for the database is missing.

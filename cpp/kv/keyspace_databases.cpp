@@ -2,7 +2,6 @@
 #include <utility>
 #include <vector>
 
-#include "kv/entry_work.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/scan_cursor.hpp"
 
@@ -29,7 +28,7 @@ std::uint64_t Keyspace::bytes_to_flush(Database database) const {
   if (level_ < kLongValuesLevel || databases_.keys[database] == 0) return bytes;
   scan(partition_of(database), {}, [&](BytesView, const Record& record) {
     bytes += record.value.size();
-    return bytes <= kMaxChangedBytes;
+    return bytes <= kFewBytes;
   });
   return bytes;
 }
@@ -38,10 +37,10 @@ bool Keyspace::flushes_one_by_one() const {
   const std::uint64_t staying = session_count_ + (level_ >= kLongValuesLevel ? own_count_ : 0);
   if (hash_.count() > staying + kFewRecords) return false;
   std::uint64_t bytes = 0;
-  for (Database database = 0; database < kDatabases && bytes <= kMaxChangedBytes; ++database) {
+  for (Database database = 0; database < kDatabases && bytes <= kFewBytes; ++database) {
     bytes += bytes_to_flush(database);
   }
-  return bytes <= kMaxChangedBytes;
+  return bytes <= kFewBytes;
 }
 
 void Keyspace::flush_one_by_one(Database database) {
@@ -61,7 +60,7 @@ bool Keyspace::flush(Database database, std::uint64_t revision) {
   const std::uint64_t keys = databases_.keys[database];
   if (database == 0 && keys == key_count() && !flushes_one_by_one() && timer_keys(1).empty()) {
     flush_at_once(revision);
-  } else if (keys <= kFewRecords && bytes_to_flush(database) <= kMaxChangedBytes) {
+  } else if (keys <= kFewRecords && bytes_to_flush(database) <= kFewBytes) {
     flush_one_by_one(database);
   } else {
     const auto fresh = free_partition();

@@ -162,12 +162,6 @@ bool Keyspace::has_freed_enough() const {
   return level_ >= kLongValuesLevel && freed_bytes_ >= frees_until_;
 }
 
-bool Keyspace::owes_purge() {
-  const std::uint64_t written = long_bytes() - long_before_entry_;
-  frees_until_ = freed_bytes_ + 2 * written;
-  return written > 0 && level_ >= kLongValuesLevel;
-}
-
 void Keyspace::abandon(std::uint64_t page) {
   if (!has_freed_enough()) {
     const Page content = pages_.get(page);

@@ -286,7 +286,10 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   ReplyBudget budget;
   if (entry->purges) impl_->purge(at.index, budget);
   Reply reply = request.empty() ? Reply::ok() : impl_->run(request, at.index, budget);
-  if (impl_->keyspace.owes_purge()) impl_->purge(at.index, budget);
+  if (const std::uint64_t owed = impl_->keyspace.owed_bytes(); owed > 0) {
+    impl_->keyspace.allow_to_free(owed);
+    impl_->purge(at.index, budget);
+  }
   impl_->keyspace.end_entry();
   impl_->looked_at += budget.looked_at();
   if (unsettled() > most_unsettled()) settle(most_unsettled() - little_unsettled_);

@@ -202,12 +202,6 @@ int execute(lua_State* lua) {
   return 0;
 }
 
-ScriptWork::Counting counting_at(FeatureLevel level) {
-  using enum ScriptWork::Counting;
-  if (level >= kSearchesLevel) return kSearches;
-  return level >= kSurchargeLevel ? kSurcharges : kPlain;
-}
-
 Reply cut_off() {
   return Reply::error(fmt::format(
       "ERR the script took too long, or more than {} MiB of memory; nothing that it did was kept",
@@ -339,7 +333,7 @@ Status Interpreter::prepare(const ScriptCall& call) {
       steps = steps_to_compile(call.program);
     }
   }
-  context_->work.restart(call.most_steps, counting_at(call.level));
+  context_->work.restart(call.most_steps, counting_at(call.level, call.level >= kSurchargeLevel));
   static_cast<void>(context_->work.spend(steps));  // run() sees whether any are left
   return {};
 }

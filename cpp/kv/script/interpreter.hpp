@@ -37,6 +37,13 @@ inline constexpr FeatureLevel kLoadSurchargeLevel = 7;
 // redis.acl_check_cmd() and the pages that commands free.
 inline constexpr FeatureLevel kSearchesLevel = 10;
 
+// `surcharges`: by kSurchargeLevel for a script, by kLoadSurchargeLevel for a library.
+[[nodiscard]] constexpr ScriptWork::Counting counting_at(FeatureLevel level, bool surcharges) {
+  using enum ScriptWork::Counting;
+  if (level >= kSearchesLevel) return kSearches;
+  return surcharges ? kSurcharges : kPlain;
+}
+
 // What a script can ask for.
 class ScriptHost {
  public:
