@@ -330,6 +330,35 @@ TEST_F(ScriptMeter, CountsTheCollectorsSearchOfALongMode) {
             "1");
 }
 
+TEST_F(ScriptMeter, CountsThatSearchWhileALibraryIsLoaded) {
+  const std::string reply = machine.run(
+      {"FUNCTION", "LOAD",
+       "#!lua name=weak\n local mt, t = {}, {} for i = 1, 20000 do t[i] = setmetatable({}, mt) end "
+       "mt.__mode = ('x'):rep(1000):rep(4000) .. 'v' "
+       "while true do local x = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16} end"});
+  EXPECT_EQ(reply, "-ERR Error registering functions: ERR FUNCTION LOAD timeout");
+}
+
+TEST_F(ScriptMeter, CountsThePagesThatACommandFrees) {
+  const auto work_to_free = [this](FeatureLevel level) {
+    machine.level = level;
+    machine.run({"RPUSH", "list", std::string(900'000, 'v')});
+    const std::uint64_t before = machine.state.work();
+    EXPECT_EQ(machine.run({"EVAL", "return redis.call('del', 'list')", "0"}), "1");
+    return machine.state.work() - before;
+  };
+  EXPECT_LT(work_to_free(kSearchesLevel - 1), 10'000U);
+  EXPECT_GT(work_to_free(kSearchesLevel), 100'000U);
+}
+
+TEST_F(ScriptMeter, CountsTheKeysThatAFlushLooksAt) {
+  for (int i = 0; i < 5000; ++i) machine.run({"SET", std::to_string(i), "v"});
+  const std::string script = "redis.call('select', 1) for i = 1, 100 do redis.call('flushdb') end";
+  expect_cut_off(script);
+  machine.level = kSearchesLevel - 1;
+  EXPECT_EQ(machine.run({"EVAL", script, "0"}), "nil");
+}
+
 TEST_F(ScriptMeter, CountsTheWordsOfAQuestionForRights) {
   const std::string script =
       "local s = ('x'):rep(1000):rep(1000) for i = 1, 1000 do redis.acl_check_cmd('get', s) end";

@@ -4,3 +4,6 @@ kv_test(server
           node_forgery_test.cpp node_log_test.cpp node_peers_test.cpp node_repair_test.cpp node_streams_test.cpp
           waiting_clients_test.cpp
   DEPENDS server fmt::fmt nlohmann_json::nlohmann_json)
+
+# By itself: it stands in for the allocator, which the nodes of the other tests would meet, too.
+kv_test(spare_memory SOURCES spare_memory_test.cpp DEPENDS server)

@@ -188,6 +188,18 @@ class NodeCheckpointDamage : public NodeDamage {
     std::ifstream file(pages_file(id), std::ios::binary);
     return {std::istreambuf_iterator<char>(file), {}};
   }
+
+  // Of every copy of kPrecious in the file: also of what copy-on-write left behind. Gives where.
+  std::vector<std::size_t> damage_precious(std::uint64_t id) const {
+    const Bytes found = pages(id);
+    std::vector<std::size_t> copies;
+    for (auto at = found.find(kPrecious); at != Bytes::npos; at = found.find(kPrecious, at + 1)) {
+      flip(pages_file(id), copies.emplace_back(at));
+    }
+    EXPECT_FALSE(copies.empty());
+    return copies;
+  }
+  static constexpr const char* kPrecious = "the value in question";
 };
 
 TEST_F(NodeCheckpointDamage, AnyPageThatIsDamagedIsRepairedOrWasNotNeeded) {
@@ -215,19 +227,10 @@ TEST_F(NodeCheckpointDamage, ARecordThatIsDamagedWhileTheNodeLeadsIsNeverAnswere
   const std::uint64_t victim = leader();
   {
     testing::RespClient client(port(victim));
-    ASSERT_EQ(client.text({"SET", "precious", "the value in question"}), "OK");
+    ASSERT_EQ(client.text({"SET", "precious", kPrecious}), "OK");
   }
   ASSERT_NO_FATAL_FAILURE(push_out(victim));
-  // Every copy in the file: of what copy-on-write left behind too.
-  const Bytes found = pages(victim);
-  const std::string path = pages_file(victim);
-  int copies = 0;
-  for (std::size_t at = found.find("the value in question"); at != Bytes::npos;
-       at = found.find("the value in question", at + 1)) {
-    flip(path, at);
-    ++copies;
-  }
-  ASSERT_GT(copies, 0);
+  damage_precious(victim);
   testing::RespClient client(port(victim));
   EXPECT_EQ(client.text({"GET", "precious"}), "(closed)");
   EXPECT_TRUE(eventually([&] {
@@ -236,7 +239,24 @@ TEST_F(NodeCheckpointDamage, ARecordThatIsDamagedWhileTheNodeLeadsIsNeverAnswere
   EXPECT_THAT(log_of(victim), HasSubstr("damaged: " + directory(victim) + "/checkpoint-"));
   EXPECT_TRUE(eventually([&] { return converged(201); }));
   testing::RespClient again(port(leader()));
-  EXPECT_EQ(again.text({"GET", "precious"}), "the value in question");
+  EXPECT_EQ(again.text({"GET", "precious"}), kPrecious);
+}
+
+TEST_F(NodeCheckpointDamage, APageOfACollectionThatIsDamagedIsRepairedWhenAWriteMeetsIt) {
+  start_all();
+  testing::RespClient client(port(leader()));
+  const std::uint64_t victim = follower();
+  for (int i = 0; i < 50; ++i) {
+    ASSERT_EQ(client.text({"HSET", "hash", std::to_string(i), Bytes(100, 'v')}), "1");
+  }
+  ASSERT_EQ(client.text({"HSET", "hash", "precious", kPrecious}), "1");
+  ASSERT_NO_FATAL_FAILURE(push_out(victim));
+  damage_precious(victim);
+  ASSERT_EQ(client.text({"HSETNX", "hash", "precious", "another value"}), "0");
+  ASSERT_NO_FATAL_FAILURE(expect_repaired(victim, "/checkpoint-", 201));
+  testing::RespClient local(port(victim));
+  ASSERT_EQ(local.text({"READONLY"}), "OK");
+  EXPECT_EQ(local.text({"HGET", "hash", "precious"}), kPrecious);
 }
 
 // Nobody reads it: its time comes.
@@ -245,17 +265,10 @@ TEST_F(NodeCheckpointDamage, ARecordThatIsDamagedWhenItExpiresIsRepaired) {
   const std::uint64_t victim = leader();
   {
     testing::RespClient client(port(victim));
-    ASSERT_EQ(client.text({"SET", "precious", "the value in question", "PX", "8000"}), "OK");
+    ASSERT_EQ(client.text({"SET", "precious", kPrecious, "PX", "8000"}), "OK");
   }
   ASSERT_NO_FATAL_FAILURE(push_out(victim));
-  const Bytes found = pages(victim);
-  int copies = 0;
-  for (std::size_t at = found.find("the value in question"); at != Bytes::npos;
-       at = found.find("the value in question", at + 1)) {
-    flip(pages_file(victim), at);
-    ++copies;
-  }
-  ASSERT_GT(copies, 0);
+  damage_precious(victim);
   EXPECT_TRUE(eventually([&] {
     return log_of(victim).find("the state is the majority's again") != std::string::npos;
   }));
@@ -269,18 +282,11 @@ TEST_F(NodeCheckpointDamage, ANodeWithoutPeersEndsAtADamagedRecordAndGivesNothin
   write(1, "key", 100, Bytes(60, 'v'));
   {
     testing::RespClient client(port(1));
-    ASSERT_EQ(client.text({"SET", "precious", "the value in question"}), "OK");
+    ASSERT_EQ(client.text({"SET", "precious", kPrecious}), "OK");
   }
   ASSERT_NO_FATAL_FAILURE(push_out(1));
-  const Bytes found = pages(1);
   const std::string path = pages_file(1);
-  std::vector<std::size_t> copies;
-  for (std::size_t at = found.find("the value in question"); at != Bytes::npos;
-       at = found.find("the value in question", at + 1)) {
-    copies.push_back(at);
-    flip(path, at);
-  }
-  ASSERT_FALSE(copies.empty());
+  const std::vector<std::size_t> copies = damage_precious(1);
   testing::RespClient client(port(1));
   EXPECT_EQ(client.text({"GET", "precious"}), "(closed)");
   ASSERT_TRUE(nodes.at(1)->wait_for(kPatience));
