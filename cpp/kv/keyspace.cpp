@@ -1,6 +1,7 @@
 #include "kv/keyspace.hpp"
 
 #include <algorithm>
+#include <new>
 #include <utility>
 
 #include "base/check.hpp"
@@ -43,9 +44,13 @@ Slot Keyspace::find(Partition partition, BytesView key, WallMillis now) const {
   const bool fits = place.bytes().size() <= kMaxKeyBytes;
   Slot slot{.key = key,
             .stored = fits ? table_.get_noted(place.space(), place.bytes()) : std::nullopt,
-            .record = slot.stored ? decode_record(slot.stored->value) : Record(),
-            .live = slot.stored && !slot.record.due(now),
+            .record = {},
+            .live = false,
             .partition = partition};
+  if (slot.stored) {
+    new (&slot.record) Record(decode_record(slot.stored->value));
+    slot.live = !slot.record.due(now);
+  }
   return slot;
 }
 
