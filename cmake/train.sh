@@ -13,11 +13,13 @@ requests=${2:-200000}
 scratch=$(mktemp -d training.XXXXXX)
 nodes=""
 
-# A node writes its counts when it ends in order.
+# A node writes its counts only when it ends in order.
 stop_nodes() {
+  status=$?
   for node in $nodes; do kill "$node" 2>/dev/null || true; done
-  wait
+  for node in $nodes; do wait "$node" || status=$?; done
   rm -rf "$scratch"
+  exit $status
 }
 trap stop_nodes EXIT
 trap 'exit 1' HUP INT TERM

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 from pathlib import Path
 
@@ -25,3 +26,14 @@ def test_a_node_that_does_not_start_is_told(repository: Path, tmp_path: Path) ->
     assert done.returncode != 0
     assert "node 1 did not start" in done.stderr
     assert not list(tmp_path.iterdir())
+
+
+def test_a_node_that_ends_badly_spoils_the_profile(repository: Path, tmp_path: Path) -> None:
+    programs = {
+        "kvstore": f'echo $$ >pid; exec "{find_binary("kvstore")}" "$@"',
+        "kv_bench": 'kill -KILL "$(cat pid)"; : >"$0"',  # once: it is empty afterwards
+    }
+    for name, line in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / name).chmod(0o700)
+    assert train(repository, tmp_path, tmp_path).returncode == 128 + signal.SIGKILL
