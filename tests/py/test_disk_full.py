@@ -13,6 +13,7 @@ import pytest
 from conftest import StartCluster
 from kvcluster import Client, KvError, LocalCluster, StorageError, Timeout
 from kvcluster.binaries import find_binary
+from kvcluster.replies import mapping
 
 DISK_BYTES = 24 << 20
 PAYLOAD = b"x" * 2000
@@ -409,5 +410,11 @@ def test_a_follower_catches_up_on_a_disk_that_stays_full(start_small: StartSmall
         cluster.assert_hashes_equal(timeout=60)
         assert cluster.running == cluster.ids
         ballast.free(lagging)
+        # Else a new leader takes a write before it hears of the full disk, and refuses the next.
+        cluster.wait_for(
+            lambda: not mapping(cluster.statuses()[lagging].fields["storage"])["disk_full"],
+            what="noticing the room",
+            timeout=30,
+        )
         cluster.kill(leader)
         go_on(cluster, writer)
