@@ -103,7 +103,8 @@ TEST_F(Expect, BringsTheLeafThatHoldsAName) {
 
 TEST_F(Expect, BringsAlsoTheLeafWhereANewScoreBelongs) {
   for (int i = 0; i < kNames; ++i) apply({"ZADD", "z", std::to_string(2 * i), name(i)});
-  for (int i = 0; i < 2; ++i) apply({"ZADD", "z", "4002.5", name(7)});
+  // The first splits a leaf; after the second there are copies of the branches again.
+  for (const char* score : {"4002.25", "4002.5"}) apply({"ZADD", "z", score, name(7)});
   const std::vector<Bytes> pages = pages_brought_for({"ZADD", "z", "4002.5", name(7)});
   ASSERT_EQ(pages.size(), 2U);
   for (const Bytes& page : pages) {

@@ -330,13 +330,10 @@ TEST_F(ScriptMeter, CountsTheCollectorsSearchOfALongMode) {
             "1");
 }
 
-TEST_F(ScriptMeter, CountsThatSearchWhileALibraryIsLoaded) {
-  const std::string reply = machine.run(
-      {"FUNCTION", "LOAD",
-       "#!lua name=weak\n local mt, t = {}, {} for i = 1, 20000 do t[i] = setmetatable({}, mt) end "
-       "mt.__mode = ('x'):rep(1000):rep(4000) .. 'v' "
-       "while true do local x = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16} end"});
-  EXPECT_EQ(reply, "-ERR Error registering functions: ERR FUNCTION LOAD timeout");
+TEST_F(ScriptMeter, ALibraryCannotBringThatSearchAboutWhileItIsLoaded) {
+  const std::string reply =
+      machine.run({"FUNCTION", "LOAD", "#!lua name=weak\n setmetatable({}, {__mode = 'v'})"});
+  EXPECT_TRUE(reply.contains("nonexistent global variable 'setmetatable'")) << reply;
 }
 
 TEST_F(ScriptMeter, CountsThePagesThatACommandFrees) {
