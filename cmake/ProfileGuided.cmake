@@ -15,7 +15,8 @@ if(CMAKE_SCRIPT_MODE_FILE)
   endif()
   file(GLOB_RECURSE old "${COUNTING_DIR}/cpp/*.gcda" "${BINARY_DIR}/cpp/*.gcda")
   file(REMOVE ${old} "${stamp}")
-  execute_process(COMMAND timeout 900 sh "${CMAKE_CURRENT_LIST_DIR}/train.sh" "${COUNTING_DIR}"
+  execute_process(COMMAND timeout --kill-after=30 900
+                          sh "${CMAKE_CURRENT_LIST_DIR}/train.sh" "${COUNTING_DIR}"
                   WORKING_DIRECTORY "${COUNTING_DIR}" RESULT_VARIABLE status)
   file(GLOB_RECURSE counts RELATIVE "${COUNTING_DIR}" "${COUNTING_DIR}/cpp/*.gcda")
   if(status OR NOT counts)

@@ -37,3 +37,19 @@ def test_a_node_that_ends_badly_spoils_the_profile(repository: Path, tmp_path: P
         (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
         (tmp_path / name).chmod(0o700)
     assert train(repository, tmp_path, tmp_path).returncode == 128 + signal.SIGKILL
+
+
+def test_the_build_goes_on_without_a_profile_and_says_so(repository: Path, tmp_path: Path) -> None:
+    stale = tmp_path / "cpp" / "unit.gcda"
+    stale.parent.mkdir()
+    stale.touch()
+    counting = tmp_path / "counting"  # without programs
+    counting.mkdir()
+    script = str(repository / "cmake" / "ProfileGuided.cmake")
+    command = ["cmake", f"-DCOUNTING_DIR={counting}", f"-DBINARY_DIR={tmp_path}", "-P", script]
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert "node 1 did not start" in done.stderr
+    assert "gave no profile" in done.stderr
+    assert (tmp_path / "profiled.hpp").exists(), "every layer includes it"
+    assert not stale.exists()
+    assert not list(counting.iterdir()), "the next build tries again"
