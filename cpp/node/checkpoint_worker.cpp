@@ -9,7 +9,8 @@ std::optional<CheckpointerReport> CheckpointWorker::perform(CheckpointerJob job)
 }
 
 CheckpointWorker::Done CheckpointWorker::run(storage::CheckpointJob job) {
-  job.outdated.reset();  // many thousand records: not to be freed between two turns
+  // Many thousand records: not to be freed between two turns.
+  storage::Memtable::shrink_away(std::move(job.outdated), pace_.rest);
   // The log has overtaken what was being received: it will not be installed any more.
   if (receiving_ && receiving_->last.index <= job.meta.applied.index) receiving_.reset();
   Status status = store_.write_checkpoint(job, pace_.rest);
@@ -18,6 +19,8 @@ CheckpointWorker::Done CheckpointWorker::run(storage::CheckpointJob job) {
 }
 
 CheckpointWorker::Done CheckpointWorker::run(Dispose old) {
+  storage::Memtable::shrink_away(std::move(old.layers.active), pace_.rest);
+  storage::Memtable::shrink_away(std::move(old.layers.frozen), pace_.rest);
   storage::Environment::shrink_away(std::move(old.layers.base), pace_.rest);
   return Disposed{old.layers.file_bytes};
 }

@@ -100,7 +100,7 @@ using CheckpointerReport =
 
 class CheckpointWorker {
  public:
-  // How a long job leaves the disk to others; both may be empty.
+  // How a long job leaves the disk and its processor to others; both may be empty.
   struct Pace {
     storage::Rest rest;             // between the parts of a checkpoint
     std::function<bool()> go_on{};  // a spare segment is still wanted, and nothing else waits

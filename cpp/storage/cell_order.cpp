@@ -45,7 +45,12 @@ CellOrder::Places& CellOrder::sorted() const {
   return places_;
 }
 
-void CellOrder::clear() {
+void CellOrder::clear(const Rest& rest) {
+  Steps steps(rest);
+  for (const Place& place : places_) {
+    place.cell.reset();
+    steps.took(0);
+  }
   places_.clear();
   waiting_.clear();
 }

@@ -16,6 +16,7 @@
 
 #include "base/bytes.hpp"
 #include "storage/cell.hpp"
+#include "storage/rest.hpp"
 
 namespace kvcluster::storage {
 
@@ -75,7 +76,7 @@ class CellOrder {
   void replace(Cell::Owner cell);
   // Requires: it is here.
   void erase(const Cell& cell);
-  void clear();
+  void clear(const Rest& rest = {});
   void sort_in() const;
 
   [[nodiscard]] std::size_t size() const { return places_.size() + waiting_.size(); }

@@ -148,7 +148,7 @@ Status CheckpointStore::write(const CheckpointJob& job, const Rest& rest) {
            "checkpoints never go back");
   // First, so that they reach up to the checkpoint that a crash leaves, whichever that is.
   const std::string directory = name_of(job.environment);
-  KV_TRY(job.changes ? write_kept_changes(disk_, directory, *job.changes)
+  KV_TRY(job.changes ? write_kept_changes(disk_, directory, *job.changes, rest)
                      : remove_kept_changes(disk_, directory));
   Status written = write_records(job, rest);
   if (!written && written.error().code == ErrorCode::kDiskFull) {
@@ -184,12 +184,14 @@ Status CheckpointStore::write_records(const CheckpointJob& job, const Rest& rest
   KV_TRY(reserve_current(disk_, job.spared_bytes));
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
+  Steps steps(rest);
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);
     if (job.frozen->hides_below()) KV_TRY(transaction->clear(space));
     for (const Cell& cell : job.frozen->ordered(space)) {
       KV_TRY(cell.erased() ? transaction->erase(space, cell.key())
                            : transaction->put(space, cell.key(), cell.value()));
+      steps.took(cell.value().size());
     }
   }
   if (mutated(Mutant::kAppliedOutsideCheckpoint)) {
@@ -236,9 +238,9 @@ std::optional<kv::KeptChanges> CheckpointStore::changes() const {
   return read_kept_changes(disk_, name_of(environment_->number()));
 }
 
-Status CheckpointStore::copy_changes_to(const Environment& successor) {
+Status CheckpointStore::copy_changes_to(const Environment& successor, const Rest& rest) {
   const auto kept = changes();
-  return kept ? write_kept_changes(disk_, name_of(successor.number()), *kept) : Status();
+  return kept ? write_kept_changes(disk_, name_of(successor.number()), *kept, rest) : Status();
 }
 
 Result<std::shared_ptr<Environment>> CheckpointStore::make_successor() {

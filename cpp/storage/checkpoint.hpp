@@ -74,7 +74,7 @@ class CheckpointStore {
 
   // Puts the job's changes and meta into the environment, in one transaction; durable on return.
   // A job from before a snapshot install is superseded: nothing is written.
-  // `rest`: see Environment::sync().
+  // `rest`: after every few records, and see Environment::sync().
   // Errors: kLimitExceeded: the map is full and must be grown by the table's owner
   // (LayeredTable::grow_base), then write the same job again. kDiskFull: the old checkpoint
   // stands, try again later. kIo: end the node.
@@ -99,7 +99,7 @@ class CheckpointStore {
   // Errors: kDiskFull: the old one stands; kIo: it is not known which of them counts, end the node.
   [[nodiscard]] Status switch_to(std::shared_ptr<Environment> successor);
   // Puts what changes() gives beside the successor's records.
-  [[nodiscard]] Status copy_changes_to(const Environment& successor);
+  [[nodiscard]] Status copy_changes_to(const Environment& successor, const Rest& rest);
   // Removes a successor that was not completed.
   void discard_successor(std::uint64_t number);
 

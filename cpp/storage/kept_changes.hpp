@@ -12,6 +12,7 @@
 #include "base/result.hpp"
 #include "kv/change.hpp"
 #include "storage/disk.hpp"
+#include "storage/rest.hpp"
 
 namespace kvcluster::storage {
 
@@ -19,7 +20,7 @@ inline constexpr const char* kChangesFile = "changes";
 
 // In place of what was kept there before. Errors: kIo: neither could be written nor removed.
 [[nodiscard]] Status write_kept_changes(Disk& disk, const std::string& directory,
-                                        const kv::KeptChanges& kept);
+                                        const kv::KeptChanges& kept, const Rest& rest = {});
 [[nodiscard]] Status remove_kept_changes(Disk& disk, const std::string& directory);
 
 // nullopt: there are none that are whole.

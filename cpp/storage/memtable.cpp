@@ -147,15 +147,20 @@ void Memtable::freeze() {
   for (const Cells& cells : spaces_) cells.ordered.sort_in();
 }
 
-void Memtable::clear() {
+void Memtable::clear(const Rest& rest) {
   for (Cells& cells : spaces_) {
     for (auto& part : cells.parts) part.clear();
-    cells.ordered.clear();
+    cells.ordered.clear(rest);
     cells.forget_last();
   }
   entries_ = 0;
   memory_bytes_ = 0;
   hides_below_ = true;
+}
+
+void Memtable::shrink_away(std::shared_ptr<const Memtable> memtable, const Rest& rest) {
+  if (memtable.use_count() == 1)
+    std::const_pointer_cast<Memtable>(std::move(memtable))->clear(rest);
 }
 
 void Memtable::merge(const Memtable& newer) {

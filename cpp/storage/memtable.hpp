@@ -9,6 +9,7 @@
 
 #include <array>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <utility>
 #include <vector>
@@ -40,7 +41,10 @@ class Memtable {
   // Leaves no cell that hides the layers below.
   void forget(kv::Space space, BytesView key);
   // Everything goes, here and in the layers below.
-  void clear();
+  void clear(const Rest& rest = {});
+  // Lets go of one, or of none. If nobody else holds it, it is freed in parts with a `rest` after
+  // each.
+  static void shrink_away(std::shared_ptr<const Memtable> memtable, const Rest& rest);
 
   // From here on, and until it changes, several threads may walk it at the same time.
   void freeze();

@@ -43,17 +43,21 @@ Result<SnapshotReader::Chunk> SnapshotReader::read(std::uint64_t offset, std::si
     buffer_.clear();
     fill(kSkipBytes);
   }
-  if (offset < buffer_offset_ || offset > buffer_offset_ + buffer_.size()) {
+  if (offset < std::max(asked_offset_, buffer_offset_) ||
+      offset > buffer_offset_ + buffer_.size()) {
     return fail(ErrorCode::kInvalidArgument,
                 fmt::format("the snapshot is read in order: byte {} is not at hand", offset));
   }
-  buffer_.erase(0, static_cast<std::size_t>(offset - buffer_offset_));
-  buffer_offset_ = offset;
-  fill(max_bytes);
+  asked_offset_ = offset;
+  // Not with each part of a long record: its rest would be moved each time.
+  if (offset - buffer_offset_ >= buffer_.size() / 2) {
+    buffer_.erase(0, static_cast<std::size_t>(offset - std::exchange(buffer_offset_, offset)));
+  }
+  const auto skipped = static_cast<std::size_t>(offset - buffer_offset_);
+  fill(skipped + std::min(max_bytes, SIZE_MAX - skipped));
   if (!view_.damage().empty()) return fail(ErrorCode::kCorruption, view_.damage());
-  const std::size_t given = std::min(max_bytes, buffer_.size());
-  return Chunk{Slice::copy_of(BytesView(buffer_).substr(0, given)),
-               ended_ && given == buffer_.size()};
+  const BytesView left = BytesView(buffer_).substr(skipped);
+  return Chunk{Slice::copy_of(left.substr(0, max_bytes)), ended_ && left.size() <= max_bytes};
 }
 
 // Makes bytes until `wanted` are there, or the end.

@@ -53,7 +53,8 @@ class SnapshotReader {
   Blake2b256 hash_;
   bool ended_ = false;
   Bytes buffer_;                     // made, from buffer_offset_ on
-  std::uint64_t buffer_offset_ = 0;  // of the chunk that was read last
+  std::uint64_t buffer_offset_ = 0;  // in the stream
+  std::uint64_t asked_offset_ = 0;   // of the chunk that was read last
 };
 
 // The same stream of a table that nobody changes meanwhile, in pieces of about a mebibyte. `meta`

@@ -9,9 +9,10 @@
 namespace kvcluster::storage {
 namespace {
 
-// Records go into the environment in transactions of about this size. None of them counts before
-// CURRENT names the environment.
-constexpr std::size_t kBatchBytes = 16U << 20U;
+// Records go into the environment in transactions of about this size, whose commit cannot rest.
+// None of them counts before CURRENT names the environment.
+constexpr std::size_t kBatchBytes = 512U << 10U;
+constexpr std::size_t kSyncedBytes = 16U << 20U;
 
 }  // namespace
 
@@ -52,8 +53,15 @@ Status SnapshotWriter::add(const SnapshotRecord& record) {
   batch_records_.push_back({record.space, batch_.size(), record.key.size(), record.value.size()});
   batch_.append(record.key);
   batch_.append(record.value);
-  if (batch_.size() >= kBatchBytes) return store_batch(nullptr);
-  return {};
+  if (batch_.size() < kBatchBytes) return {};
+  unsynced_bytes_ += batch_.size();
+  KV_TRY(store_batch(nullptr));
+  return unsynced_bytes_ < kSyncedBytes ? Status{} : sync();
+}
+
+Status SnapshotWriter::sync() {
+  unsynced_bytes_ = 0;
+  return mutated(Mutant::kSnapshotNotDurable) ? Status{} : environment_->sync(rest_);
 }
 
 Status SnapshotWriter::store_batch(const CheckpointMeta* meta) {
@@ -71,19 +79,20 @@ Status SnapshotWriter::store_batch(const CheckpointMeta* meta) {
 Status SnapshotWriter::store_batch_once(const CheckpointMeta* meta) {
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
+  Steps steps(rest_);
   for (const Pending& record : batch_records_) {
     const BytesView key = BytesView(batch_).substr(record.offset, record.key_size);
     const BytesView value =
         BytesView(batch_).substr(record.offset + record.key_size, record.value_size);
     KV_TRY(transaction->append(record.space, key, value));
+    steps.took(value.size());
   }
   if (meta != nullptr) {
     Bytes encoded;
     encode(*meta, encoded);
     KV_TRY(transaction->put_meta(encoded));
   }
-  KV_TRY(transaction->commit());
-  return mutated(Mutant::kSnapshotNotDurable) ? Status{} : environment_->sync(rest_);
+  return transaction->commit();
 }
 
 Result<InstalledSnapshot> SnapshotWriter::finish(const raft::EntryId& last) {
@@ -103,13 +112,14 @@ Result<InstalledSnapshot> SnapshotWriter::finish_anywhere() {
 
 Result<InstalledSnapshot> SnapshotWriter::finish_copy() {
   KV_TRY(parser_.finish());
-  KV_TRY(store_.copy_changes_to(*environment_));
+  KV_TRY(store_.copy_changes_to(*environment_, rest_));
   return install(parser_.header()->meta);
 }
 
 Result<InstalledSnapshot> SnapshotWriter::install(CheckpointMeta meta) {
   if (!environment_) return malformed_snapshot("it was finished before");
   KV_TRY(store_batch(&meta));
+  KV_TRY(sync());
   const std::shared_ptr<Environment> environment = std::exchange(environment_, nullptr);
   // When the switch fails it may not be known which of the two counts: the files stay, both.
   KV_TRY(store_.switch_to(environment));

@@ -234,17 +234,17 @@ void Store::give_up_checkpoint(CheckpointJob job) {
 }
 
 Result<std::shared_ptr<Environment>> Store::rewrite_checkpoint(const Rest& rest) {
-  constexpr std::size_t kPieceBytes = std::size_t{1} << 20U;
   auto reader = open_snapshot();
   if (!reader) return std::unexpected(std::move(reader).error());
   auto writer = SnapshotWriter::begin(*checkpoints_, identity().cluster, rest);
   if (!writer) return std::unexpected(std::move(writer).error());
   for (bool done = false; !done;) {
     const std::uint64_t offset = (*writer)->next_offset();
-    const auto piece = (*reader)->read(offset, kPieceBytes);
+    const auto piece = (*reader)->read(offset, Steps::kPartBytes);
     if (!piece) return std::unexpected(piece.error());
     KV_TRY((*writer)->write(offset, piece->data.view()));
     done = piece->done;
+    if (rest) rest();
   }
   auto written = (*writer)->finish_copy();
   if (!written) return std::unexpected(std::move(written).error());

@@ -11,18 +11,15 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
 #include "storage/disk.hpp"
+#include "storage/rest.hpp"
 
 namespace kvcluster::storage {
-
-// Called between the parts of a long write.
-using Rest = std::function<void()>;
 
 // The file in an environment's directory that holds its trees.
 inline constexpr const char* kPagesFile = "data.mdb";

@@ -115,8 +115,10 @@ TEST_F(CheckpointCrash, ASyncWithRestsHasOneAfterEachPart) {
   const CheckpointJob job{table->freeze(), meta_at(1), table->environment_number()};
   ASSERT_TRUE(store->write(job, [&] { ++rests; }).has_value());
   constexpr std::uint64_t kPart = 256U << 10U;
-  EXPECT_EQ(rests, (pages().size() + kPart - 1) / kPart);
-  EXPECT_GT(rests, 5);
+  constexpr std::uint64_t kAmongRecords =
+      3000 / (Steps::kPartBytes / (Steps::kStepBytes + 500) + 1);
+  EXPECT_EQ(rests, kAmongRecords + (pages().size() + kPart - 1) / kPart);
+  EXPECT_GT(rests, kAmongRecords + 5);
 }
 
 TEST_F(CheckpointCrash, AKillAtAnyStepLeavesTheCheckpointBeforeOrTheNewOne) {

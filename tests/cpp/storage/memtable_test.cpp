@@ -3,7 +3,9 @@
 #include <gtest/gtest.h>
 
 #include <map>
+#include <memory>
 #include <string>
+#include <utility>
 
 #include "base/random.hpp"
 
@@ -54,6 +56,18 @@ TEST(Memtable, GivesBackTheMemoryOfALargeValue) {
   table.put(Space::kData, "key", std::string(100'000, 'x'));
   table.erase(Space::kData, "key");
   EXPECT_LE(table.memory_bytes(), small);
+}
+
+TEST(Memtable, IsFreedInPartsUnlessSomebodyStillHoldsIt) {
+  auto table = std::make_shared<Memtable>();
+  for (int i = 0; i < 1280; ++i) table->put(Space::kData, std::to_string(i), "v");
+  table->freeze();
+  int rests = 0;
+  Memtable::shrink_away(table, [&] { ++rests; });
+  EXPECT_EQ(rests, 0);
+  EXPECT_EQ(value_of(*table, "7"), "v");
+  Memtable::shrink_away(std::move(table), [&] { ++rests; });
+  EXPECT_EQ(rests, 10);
 }
 
 TEST(Memtable, RemembersAnErasedKeyOnlyWhileSomethingIsBelow) {

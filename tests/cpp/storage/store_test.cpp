@@ -6,6 +6,7 @@
 
 #include <filesystem>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "storage/store_fixture.hpp"
@@ -221,6 +222,27 @@ TEST_P(StoreTest, ARewrittenCheckpointHoldsTheSameInASmallerFile) {
   EXPECT_EQ(*opened.store->table().get(kv::Space::kData, "new"), "value");
   EXPECT_EQ(*opened.store->table().get(kv::Space::kData, "kept"), "value");
   EXPECT_FALSE(opened.store->table().get(kv::Space::kData, "k7").has_value());
+}
+
+TEST_P(StoreTest, ACheckpointAndACopyRestBetweenTheirRecords) {
+  open();
+  write_entries(1, 1, 20);
+  Store& store = *opened.store;
+  for (int i = 0; i < 20'000; ++i) {
+    store.table().put(kv::Space::kData, std::to_string(i), Bytes(100, 'x'));
+  }
+  checkpoint(meta_at(5));
+  int rests = 0;
+  const Rest rest = [&] { ++rests; };
+  const auto copy = store.rewrite_checkpoint(rest);
+  ASSERT_TRUE(copy.has_value()) << copy.error().message();
+  EXPECT_GT(std::exchange(rests, 0), 150) << "the parts of a sync are about 10";
+  ASSERT_TRUE(store.table().move_base(*copy).has_value());
+
+  for (int i = 1; i < 20'000; ++i) store.table().erase(kv::Space::kData, std::to_string(i));
+  const CheckpointJob job = store.begin_checkpoint(meta_at(6));
+  ASSERT_TRUE(store.write_checkpoint(job, rest).has_value());
+  EXPECT_GT(rests, 150);
 }
 
 TEST_P(StoreTest, AnOldFileShrinksInPartsUnlessSomebodyHasAUseForIt) {
