@@ -69,16 +69,21 @@ Backups::Stand Checkpoints::stand() const {
   return {parts_.ports.machine.now(), parts_.state.applied(), due_.newest()};
 }
 
+void Checkpoints::want() {
+  if (uses_disk()) parts_.ports.workers.hurry();
+  if (!under_way_) due_.want();
+}
+
 Status Checkpoints::begin_if_due() {
   const CheckpointDue::Load load = this->load();
   const bool full = parts_.store.table().full();  // entries wait for the next one
-  if ((under_way_ || rewriting_) && (full || due_.due_again(load))) parts_.ports.workers.hurry();
+  const bool scarce = parts_.disk.scarce();
+  if (uses_disk() && (full || scarce || due_.due_again(load))) parts_.ports.workers.hurry();
   const auto wanted = backups_.go_on(stand());
   if (!wanted) return std::unexpected(wanted.error());
   if (*wanted) want();
   if (rewriting_ || (waits_for_deletes() && parts_.ports.machine.now() < retry_at_)) return {};
   if (full) due_.want();
-  const bool scarce = parts_.disk.scarce();
   if (scarce && due_.logged_since(load) >= options_.segment_bytes / kScarceShare) due_.want();
   if (!due_.due(load, parts_.replica.core().configuration())) return {};
   const bool tight = may_reach_log_share();

@@ -59,9 +59,7 @@ class Checkpoints {
 
   [[nodiscard]] Status begin_if_due();
   // One is wanted whatever the thresholds say. That which is under way may do: ask again after it.
-  void want() {
-    if (!under_way_) due_.want();
-  }
+  void want();
   [[nodiscard]] Status reported(Instant now, CheckpointerReport report);
 
   // From time to time: checkpoints that make room, and spare segments where there is much.
@@ -71,6 +69,9 @@ class Checkpoints {
   // Then it is tried with pauses, and deletes go on in memory: they may empty the store. Until then
   // they wait, for each makes the checkpoint larger.
   [[nodiscard]] bool waits_for_deletes() const;
+
+  // A file is being written, or given back.
+  [[nodiscard]] bool uses_disk() const { return under_way_ || rewriting_ || disposed_bytes_ > 0; }
 
   // Of the disk, for the next one.
   [[nodiscard]] std::uint64_t held_bytes() const { return held_bytes_; }

@@ -14,8 +14,17 @@ namespace kvcluster::server {
 namespace {
 
 constexpr std::size_t kMaxQueuedJobs = 1024;
-constexpr Duration kShortestRest = std::chrono::microseconds(100);
+constexpr Duration kShortestRest = std::chrono::microseconds(250);
 constexpr Duration kLongestRest = std::chrono::milliseconds(50);
+
+// A peer or a client waits for it, or a disk that is nearly full. When the node needs a checkpoint,
+// it calls hurry().
+bool is_awaited(const node::CheckpointerJob& job) {
+  return std::holds_alternative<raft::SnapshotRead>(job) ||
+         std::holds_alternative<raft::SnapshotStore>(job) ||
+         std::holds_alternative<node::BackupRead>(job) ||
+         std::holds_alternative<node::HoldRoom>(job);
+}
 
 }  // namespace
 
@@ -55,16 +64,10 @@ Status Checkpointer::push(node::CheckpointerJob job) {
 
 void Checkpointer::run() {
   static_cast<void>(::pthread_setname_np(::pthread_self(), "checkpointer"));
-  for (;;) {
-    std::unique_lock lock(mutex_);
-    ready_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
-    if (stopping_) return;
-    node::CheckpointerJob job = std::move(queue_.front());
-    queue_.pop_front();
-    lock.unlock();
+  while (auto job = next_job()) {
     hurried_ = false;
     const Instant begin = rested_ = monotonic_now();
-    auto report = worker_.perform(std::move(job));
+    auto report = worker_.perform(std::move(*job));
     if (!report) continue;
     if (auto* const written = std::get_if<node::CheckpointWritten>(&*report)) {
       written->took = monotonic_now() - begin;
@@ -73,13 +76,28 @@ void Checkpointer::run() {
   }
 }
 
-// Leaves the disk to the log for as long as this thread has had it, unless somebody waits for what
-// is queued behind.
+std::optional<node::CheckpointerJob> Checkpointer::next_job() {
+  for (;;) {
+    const Instant next_review = spare_memory_.review(monotonic_now());
+    std::unique_lock lock(mutex_);
+    const auto is_called = [this] { return stopping_ || !queue_.empty(); };
+    if (!ready_.wait_for(lock, next_review - monotonic_now(), is_called)) continue;
+    if (stopping_) return std::nullopt;
+    node::CheckpointerJob job = std::move(queue_.front());
+    queue_.pop_front();
+    return job;
+  }
+}
+
+// For as long as this thread has worked, unless somebody waits for what is queued behind.
 void Checkpointer::rest() {
   const Duration busy = std::min(monotonic_now() - rested_, kLongestRest);
-  if (busy >= kShortestRest && !hurried_) {
+  if (busy < kShortestRest) return;
+  spare_memory_.review(monotonic_now());
+  if (!hurried_) {
     std::unique_lock lock(mutex_);
-    ready_.wait_for(lock, busy, [this] { return stopping_ || !queue_.empty(); });
+    ready_.wait_for(lock, busy,
+                    [this] { return stopping_ || std::ranges::any_of(queue_, is_awaited); });
   }
   rested_ = monotonic_now();
 }

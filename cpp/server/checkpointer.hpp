@@ -1,5 +1,6 @@
 // The checkpointer's thread: one job of node::CheckpointWorker after the other; every report goes
-// to the reactor. It leaves the disk to the log for as long as it has had it itself.
+// to the reactor. It leaves the disk and its processor to others for as long as it has had them
+// itself. It also gives spare memory back to the system, which can take milliseconds.
 //
 // Bounded: consensus asks for one chunk a peer at a time, stores one chunk at a time, and the node
 // has one checkpoint under way.
@@ -10,11 +11,13 @@
 #include <deque>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <thread>
 
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "node/checkpoint_worker.hpp"
+#include "server/spare_memory.hpp"
 #include "storage/store.hpp"
 
 namespace kvcluster::server {
@@ -41,6 +44,8 @@ class Checkpointer {
 
  private:
   void run();
+  // nullopt: the thread is to end.
+  [[nodiscard]] std::optional<node::CheckpointerJob> next_job();
   void rest();
 
   Report report_;
@@ -54,6 +59,7 @@ class Checkpointer {
 
   // The thread's own.
   Instant rested_;  // the end of the last rest
+  SpareMemory spare_memory_;
   node::CheckpointWorker worker_;
 
   std::thread thread_;  // last: it uses all of the above

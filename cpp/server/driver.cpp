@@ -197,10 +197,8 @@ void Driver::run() {
     wait_and_drain();
     const Instant begin = monotonic_now();
     node_.turn();
-    const Instant end = monotonic_now();
-    clients_.note_latency(session::LatencyEvent::kTurn, end - begin);
+    clients_.note_latency(session::LatencyEvent::kTurn, monotonic_now() - begin);
     note_sync();
-    spare_memory_.review(end);
   }
   clients_.stop_listening();
   peer_listener_.reset();

@@ -25,7 +25,6 @@
 #include "server/http_server.hpp"
 #include "server/membership.hpp"
 #include "server/node_log.hpp"
-#include "server/spare_memory.hpp"
 #include "server/workers.hpp"
 #include "session/node_view.hpp"
 #include "settings/node_options.hpp"
@@ -123,7 +122,6 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   net::Turn turn_;
   std::shared_ptr<const net::PeerTls> peer_tls_;
   std::unique_ptr<Certificates> certificates_;  // null: clients speak plainly
-  SpareMemory spare_memory_;
 
   Clients clients_;
   Membership membership_;

@@ -18,6 +18,7 @@ namespace kvcluster::server {
 namespace {
 
 constexpr Duration kPause = std::chrono::milliseconds(250);
+constexpr Duration kNothingToDo = std::chrono::hours(1);
 constexpr unsigned kReviewsOfAPeriod = 8;
 // What is needed again and again need not come from the system each time.
 constexpr std::size_t kKept = std::size_t{16} << 20U;
@@ -34,10 +35,14 @@ std::size_t free_bytes() {
 
 }  // namespace
 
-void SpareMemory::review(Instant now) {
-  if (MallocExtension_GetNumericProperty == nullptr) return;
+Instant SpareMemory::review(Instant now) {
+  if (MallocExtension_GetNumericProperty == nullptr) return now + kNothingToDo;
   if (to_give_back_ > 0 && now >= rest_ends_) give_back(now + kLongestWork);
-  if (now < next_) return;
+  if (now >= next_) count_free(now);
+  return to_give_back_ > 0 ? std::clamp(rest_ends_, now, next_) : next_;
+}
+
+void SpareMemory::count_free(Instant now) {
   next_ = now + kPause;
   least_free_ = reviews_ == 0 ? free_bytes() : std::min(least_free_, free_bytes());
   if (++reviews_ < kReviewsOfAPeriod) return;

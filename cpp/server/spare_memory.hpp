@@ -14,10 +14,11 @@ namespace kvcluster::server {
 
 class SpareMemory {
  public:
-  // Call it with every turn of the loop; most calls do nothing.
-  void review(Instant now);
+  // Returns when to call it again; an earlier call does nothing.
+  Instant review(Instant now);
 
  private:
+  void count_free(Instant now);
   void give_back(Instant until);
 
   Instant next_{};                // review

@@ -30,7 +30,7 @@ constexpr std::size_t kMiB = 1U << 20U;
 class SpareMemoryTest : public testing::Test {
  protected:
   SpareMemoryTest() { free_in_allocator = 100 * kMiB; }
-  // With a turn in each millisecond.
+  // With a call in each millisecond.
   void pass(Duration time) {
     for (const Instant end = now + time; now < end; now += 1ms) memory.review(now);
   }
@@ -45,6 +45,13 @@ TEST_F(SpareMemoryTest, GivesBackAllButALittleAfterTwoSeconds) {
   EXPECT_EQ(free_in_allocator, 100 * kMiB);
   pass(500ms);
   EXPECT_EQ(free_in_allocator, 16 * kMiB);
+}
+
+TEST_F(SpareMemoryTest, SaysWhenItHasSomethingToDo) {
+  int calls = 0;
+  for (const Instant end = now + 2s; now < end; ++calls) now = memory.review(now);
+  EXPECT_EQ(free_in_allocator, 16 * kMiB);
+  EXPECT_EQ(calls, 9) << "eight look, one gives back";
 }
 
 TEST_F(SpareMemoryTest, KeepsWhatWasNeededMeanwhile) {
