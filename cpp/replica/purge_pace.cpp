@@ -26,14 +26,10 @@ bool PurgePace::next_purges() {
   return true;
 }
 
-void PurgePace::clock_proposed(Instant now) {
-  proposed_at_ = now;
-  was_asked_ = false;
-}
-
 void PurgePace::clock_is_idle(Instant now) {
   const auto began = std::exchange(proposed_at_, std::nullopt);
-  if (began && was_asked_) rest_ends_ = now + std::min(kRestFactor * (now - *began), kLongestRest);
+  if (!began || asked_at_ + kLately < *began) return;
+  rest_ends_ = now + std::min(kRestFactor * (now - *began), kLongestRest);
 }
 
 }  // namespace kvcluster::replica

@@ -30,6 +30,9 @@ class PurgePace {
   // A rest is so many times as long as the entry before it took.
   static constexpr int kRestFactor = 3;
   static constexpr Duration kLongestRest = std::chrono::milliseconds(100);
+  // Who asked so shortly before an entry will ask again: on a quick disk many entries would fit
+  // between two requests, and keep a processor busy.
+  static constexpr Duration kLately = std::chrono::milliseconds(10);
 
   // `due`: kv::StateMachine::expiry_deadline(time), which is long ago for all but expired keys.
   // `written`: kv::Keyspace::changed_bytes().
@@ -40,8 +43,8 @@ class PurgePace {
   void begin_batch(bool has_clock);
   [[nodiscard]] bool next_purges();
 
-  void client_asks() { was_asked_ = true; }
-  void clock_proposed(Instant now);
+  void client_asks(Instant now) { asked_at_ = now; }
+  void clock_proposed(Instant now) { proposed_at_ = now; }
   // With each turn in which no entry of the clock is under way: the first one after an entry begins
   // the rest. Not while it is applied, whose time is that from before the purge.
   void clock_is_idle(Instant now);
@@ -54,7 +57,7 @@ class PurgePace {
   std::uint64_t written_before_ = 0;      // when it was not much yet
   std::size_t stride_ = kLongestStride;   // one in so many entries purges
   std::size_t since_purge_ = 0;
-  bool was_asked_ = false;  // since the last entry of the clock was proposed
+  Instant asked_at_ = Instant::min();
   std::optional<Instant> proposed_at_;
   Instant rest_ends_ = Instant::min();
 };

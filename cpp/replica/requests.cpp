@@ -204,7 +204,7 @@ void Replica::Impl::propose_and_read(std::vector<Incoming> requests) {
   }
   // What is not accepted is not copied either: it will be tried again with every turn.
   raft::Propose propose;
-  purge_pace.client_asks();
+  purge_pace.client_asks(now);
   if (core.may_propose()) propose.items = stamp(requests);
   raft::Proposed proposed;
   if (!propose.items.empty()) proposed = step(std::move(propose)).value();

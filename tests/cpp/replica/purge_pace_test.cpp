@@ -62,19 +62,22 @@ TEST(PurgePace, GoesByTheOldestKeyThatIsDue) {
 }
 
 TEST(PurgePace, TheClockRestsOnlyWhileMuchIsDueAndClientsAsk) {
-  const auto rest = [](WallMillis due, bool asked, Duration took) {
+  constexpr Instant kProposed = Instant() + 1s;
+  const auto rest = [&](WallMillis due, std::optional<Instant> asked, Duration took) {
     PurgePace pace;
     pace.look(kNow, due, 0);
-    pace.clock_proposed(Instant());
-    if (asked) pace.client_asks();
-    const Instant applied = Instant() + took;
+    pace.clock_proposed(kProposed);
+    if (asked) pace.client_asks(*asked);
+    const Instant applied = kProposed + took;
     pace.clock_is_idle(applied);
     return std::max(pace.rest_ends(), applied) - applied;
   };
-  EXPECT_EQ(rest(kLongAgo, true, 5ms), 15ms);
-  EXPECT_EQ(rest(kLongAgo, true, 5s), PurgePace::kLongestRest);
-  EXPECT_EQ(rest(kLongAgo, false, 5ms), 0ms);
-  EXPECT_EQ(rest(kNow, true, 5ms), 0ms);
+  EXPECT_EQ(rest(kLongAgo, kProposed + 1ms, 5ms), 15ms);
+  EXPECT_EQ(rest(kLongAgo, kProposed + 1ms, 5s), PurgePace::kLongestRest);
+  EXPECT_EQ(rest(kLongAgo, kProposed - 1ms, 100us), 300us) << "between two requests";
+  EXPECT_EQ(rest(kLongAgo, kProposed - 11ms, 5ms), 0ms);
+  EXPECT_EQ(rest(kLongAgo, std::nullopt, 5ms), 0ms);
+  EXPECT_EQ(rest(kNow, kProposed + 1ms, 5ms), 0ms);
 }
 
 // Many keys expire at once, an entry of the clock is on its way, and 256 writes arrive together.
