@@ -181,6 +181,8 @@ class Keyspace {
   Bytes purge_due(WallMillis now);
   // See StateMachine::expiry_deadline().
   [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now) const;
+  // Pages of a collection, or keys of a flushed database, wait for a purge. Cheap: for every turn.
+  [[nodiscard]] bool is_freeing() const;
 
   // From here on all changes can be undone, until keep_changes() or undo_changes(). Nobody is told
   // of a change before it is kept. Requires: no flush(), unless flushes_one_by_one().

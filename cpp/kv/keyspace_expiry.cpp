@@ -300,4 +300,8 @@ std::optional<WallMillis> Keyspace::expiry_deadline(WallMillis now) const {
   return expiry_start_.time;
 }
 
+bool Keyspace::is_freeing() const {
+  return expiry_deadline(kLeavesAbandoned).value_or(kNever) <= kLeavesAbandoned;
+}
+
 }  // namespace kvcluster::kv

@@ -42,8 +42,8 @@ Status LogWriter::queue(std::vector<raft::PersistBatch> batches) {
 
 Status LogWriter::start(std::vector<raft::PersistBatch> batches) {
   if (!batches.empty()) workers_.log_needed(batches);
-  const bool quick =
-      usual_sync_ <= inline_sync_ && machine_.now() >= wary_until_ && workers_.log_answers();
+  const bool quick = !expects_stalls_ && usual_sync_ <= inline_sync_ &&
+                     machine_.now() >= wary_until_ && workers_.log_answers();
   auto queued = order_.start(std::move(batches), quick);
   counters_.logged_bytes = order_.logged_bytes();
   return queue(std::move(queued));

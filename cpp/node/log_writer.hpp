@@ -5,7 +5,8 @@
 // to do, the turn's batches are small, and syncs have been quick of late; otherwise the writer
 // does. At small depth waking another thread costs more than it gives; at depth, or on a slow disk,
 // the node has better things to do than to wait. A disk that has stalled may well do so again, so
-// the writer has it for a while: reads and heartbeats then go on during the next stall.
+// the writer has it for a while: reads and heartbeats then go on during the next stall. It has it,
+// too, while the node's other work makes a stall likely.
 //
 // Thread-safety: none; the node's.
 #pragma once
@@ -76,6 +77,8 @@ class LogWriter {
         order_(options.inline_entries, options.inline_bytes),
         file_bytes_(wal.file_bytes()) {}
 
+  // Whether the disk has other work of this node, from now on.
+  void expect_stalls(bool expected) { expects_stalls_ = expected; }
   // Takes the batches of one turn, in their order.
   [[nodiscard]] Status start(std::vector<raft::PersistBatch> batches);
   // Call it when the turn's messages are out: writes and syncs what start() left to the node. Gives
@@ -114,6 +117,7 @@ class LogWriter {
   storage::PersistOrder order_;
   Duration usual_sync_{};  // a moving average
   Instant wary_until_ = Instant::min();
+  bool expects_stalls_ = false;
   bool mark_due_ = true;  // what was found at the start may have none
   bool compacting_ = false;
   bool disk_full_ = false;

@@ -83,6 +83,12 @@ constexpr Metric kMetrics[] = {
      Place{"stats", "keyspace_misses"}, Place{"state", "key_misses"}},
     {"expired_keys_total", kCounter, "Keys whose time was over.", keyspace<&Counters::expired>,
      Place{"stats", "expired_keys"}, Place{"state", "expired_keys"}},
+    {"freeing", kGauge, "1 while deleted collections or flushed databases still take room.",
+     [](const Source& source) {
+       const kv::StateMachine* const state = source.context.view.state();
+       return value(state != nullptr && state->keyspace().is_freeing());
+     },
+     Place{"memory", "lazyfree_pending_objects"}, Place{"state", "freeing"}},
     {"sessions", kGauge, "Client sessions in the state.", node<&NodeStatus::sessions>,
      Place{"kvcluster", "sessions"}, Place{"state", "sessions"}},
     {"roots_verified_index", kGauge, "The newest index at which a majority had equal hashes.",

@@ -61,6 +61,19 @@ TEST_F(AbandonedPages, LeavesGoInTheOrderOfTheirNumbers) {
   expect_only_the_other_set_is_left();
 }
 
+TEST_F(AbandonedPages, AreSaidToBeFreedUntilTheLastOneIsGone) {
+  const Keyspace& keyspace = machine.state.keyspace();
+  machine.run({"SET", "later", "v", "EX", "1000"});
+  EXPECT_FALSE(keyspace.is_freeing()) << "a key that will expire is no garbage";
+  machine.run({"DEL", "goes", "stays"});
+  for (int entries = 0; !leaves().empty(); ++entries) {
+    ASSERT_LT(entries, 1000);
+    ASSERT_TRUE(keyspace.is_freeing());
+    machine.pass(1);
+  }
+  EXPECT_FALSE(keyspace.is_freeing());
+}
+
 // Nodes of other versions must take the same pages with each entry: else it takes a feature level.
 TEST_F(AbandonedPages, EachEntryTakesWhatItTookAtLevelNine) {
   machine.level = 9;

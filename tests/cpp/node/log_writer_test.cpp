@@ -125,6 +125,17 @@ TEST_F(LogWriterTest, AfterAStallTheWriterKeepsTheLogForAWhile) {
   EXPECT_EQ(writer->finish().value(), 101U);
 }
 
+TEST_F(LogWriterTest, WhileAStallIsLikelyTheWriterHasTheLog) {
+  start();
+  writer->expect_stalls(true);
+  ASSERT_TRUE(writer->start(list(entries(1, 1, 1))));
+  EXPECT_EQ(writer->finish().value(), 0U);
+  EXPECT_EQ(finish_rounds(), 1U);
+  writer->expect_stalls(false);
+  ASSERT_TRUE(writer->start(list(entries(2, 2, 1))));
+  EXPECT_EQ(writer->finish().value(), 2U);
+}
+
 TEST_F(LogWriterTest, SmallBatchKeepsItsPlaceBehindTheWriter) {
   start();
   ASSERT_TRUE(writer->start(list(entries(1, 1, 200))));
