@@ -31,7 +31,8 @@ from bench.systems import OURS, all_systems
 CHECKPOINT, RECOVERY, LARGE_DATA = "checkpoint", "recovery", "large-data"
 OPEN_LOOP, MANY_KEYS, PYTHON_CLIENT = "open-loop", "many-keys", "python-client"
 DIGESTS, PROFILE, SYNCS, TLS, BACKUP = "digests", "profile", "syncs", "tls", "backup"
-FREEING = "freeing"
+# With so many nodes. One alone has the processors and the disk that it would have in a cluster.
+FREEING = {"freeing": 3, "freeing-alone": 1}
 
 _QUICKLY_LOGGED = 1_000_000
 # As many as the nodes can take at half of the peak, each new in every checkpoint.
@@ -108,7 +109,7 @@ class Plan:
             many_keys=10_000_000,
             backup_keys=1_000_000,
         )
-        plan.experiments.append(FREEING)  # it has no quick form
+        plan.experiments += FREEING  # they have no quick form
         return plan
 
     def names(self) -> list[str]:
@@ -182,7 +183,8 @@ class _Experiments:
         self._one(PYTHON_CLIENT, PYTHON_CLIENT, self._python_client)
         self._one(MANY_KEYS, MANY_KEYS, self._many_keys)
         self._one(BACKUP, BACKUP, self._backup)
-        self._one(FREEING, FREEING, self._freeing)
+        for name, nodes in FREEING.items():
+            self._one(name, name, partial(self._freeing, nodes))
         return self.singles
 
     def _one(self, name: str, note: str, experiment: Callable[[], str]) -> None:
@@ -294,9 +296,9 @@ class _Experiments:
             f"restored in {found.restore_s:.0f} s"
         )
 
-    def _freeing(self) -> str:
-        found = measure_freeing(_FREED_ELEMENTS, self._directory)
-        self.singles.freeing = found
+    def _freeing(self, nodes: int) -> str:
+        found = measure_freeing(_FREED_ELEMENTS, nodes, self._directory)
+        self.singles.freeing[nodes] = found
         return "; ".join(
             f"{kind}: writes waited up to {one.writes.latency_us['max'] / 1000:.1f} ms"
             for kind, one in found.items()

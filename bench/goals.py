@@ -97,7 +97,7 @@ class Singles:
         outages: by what was done to the leader.
         open_loop: latencies by rate, from the least.
         recovery: by how many entries there were.
-        freeing: by what kind of collection goes, and how.
+        freeing: by how many nodes there are, and by what kind of collection goes, and how.
         python_client: by how writes are sent.
         tls: what it costs clients, by command.
         profile: what the nodes' processors do.
@@ -112,7 +112,7 @@ class Singles:
     recovery: dict[int, Recovery] = field(default_factory=dict)
     many_keys: ManyKeys | None = None
     backups: Backups | None = None
-    freeing: dict[str, Freeing] = field(default_factory=dict)
+    freeing: dict[int, dict[str, Freeing]] = field(default_factory=dict)
     python_client: dict[str, Overhead] = field(default_factory=dict)
     digests: Digests | None = None
     tls: dict[str, Encrypted] = field(default_factory=dict)

@@ -230,7 +230,10 @@ def freeing(singles: Singles) -> TableData:
         "Freeing: what clients of other keys wait while a large collection goes",
         (
             "",
+            "nodes",
             "elements",
+            "freed in, s",
+            "the longest turn, ms",
             "GET: p99 / p99.9 / longest, ms",
             "SET: p99 / p99.9 / longest, ms",
             "a bare sync beside them: longest, ms",
@@ -239,13 +242,17 @@ def freeing(singles: Singles) -> TableData:
         [
             (
                 kind,
+                str(nodes),
                 f"{one.elements:,}",
+                f"{one.freed_s:.0f}",
+                str(one.turn_ms),
                 waits(one.reads),
                 waits(one.writes),
                 f"{one.bare_sync_ms:.1f}",
                 f"{one.before_bytes / 1e6:.0f} / {one.after_bytes / 1e6:.0f}",
             )
-            for kind, one in singles.freeing.items()
+            for nodes, found in sorted(singles.freeing.items())
+            for kind, one in found.items()
         ],
     )
 

@@ -116,7 +116,7 @@ class OursRunning(Running):
 
 
 class Ours(System):
-    """Three nodes with their defaults, but for `options`."""
+    """Nodes with their defaults, but for `options`."""
 
     nodes = 3
     durability = "on the disks of a majority of three (fdatasync); reads are linearizable"
@@ -132,7 +132,9 @@ class Ours(System):
         *,
         preload: Path | None = None,
         tls: bool = False,
+        nodes: int = nodes,
     ) -> None:
+        self.nodes = nodes
         self._options = dict(options or {})
         self._preload = preload
         self._tls = tls
