@@ -16,6 +16,8 @@ from tests.compatibility.suites import Command, Suite
 
 # Some tests wait for 15 seconds by themselves.
 _SILENCE_SECONDS = 25
+# More, before the first test: a new environment compiles its modules.
+_START_SECONDS = 120
 _PART_SECONDS = 600
 
 Say = Callable[[str], None]
@@ -86,7 +88,7 @@ def _end_group(process: subprocess.Popen[bytes]) -> None:
 
 def _watch(process: subprocess.Popen[bytes], server: Server, outcomes: Path) -> None:
     """A test that waits for a reply in vain is ended by closing its connections."""
-    known, silence = 0, 0
+    known, silence = outcomes.stat().st_size, -_START_SECONDS
     for _ in range(_PART_SECONDS):
         try:
             process.wait(timeout=1)
