@@ -83,7 +83,7 @@ constexpr Metric kMetrics[] = {
      Place{"stats", "keyspace_misses"}, Place{"state", "key_misses"}},
     {"expired_keys_total", kCounter, "Keys whose time was over.", keyspace<&Counters::expired>,
      Place{"stats", "expired_keys"}, Place{"state", "expired_keys"}},
-    {"freeing", kGauge, "1 while deleted collections or flushed databases still take room.",
+    {"freeing", kGauge, "1 while deleted collections or flushed databases wait for a purge.",
      [](const Source& source) {
        const kv::StateMachine* const state = source.context.view.state();
        return value(state != nullptr && state->keyspace().is_freeing());
