@@ -18,6 +18,7 @@ kv_layer(storage
     memory_disk.cpp
     memtable.cpp
     page_check.cpp
+    page_fetch.cpp
     persist_order.cpp
     posix_disk.cpp
     record_checksum.cpp

@@ -177,6 +177,12 @@ void ReadTransaction::scan(kv::Space space, BytesView from,
   }
 }
 
+bool ReadTransaction::fetch(kv::Space space, std::span<const BytesView> keys,
+                            std::size_t records) const {
+  KV_CHECK(holds_view_, "a transaction is read only while it holds a view");
+  return keys.empty() || view_->fetch(number_of(space), keys, records);
+}
+
 // --- ReadCursor
 
 ReadCursor::ReadCursor(const ReadTransaction& transaction, kv::Space space)

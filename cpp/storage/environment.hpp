@@ -11,6 +11,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -43,6 +44,9 @@ class ReadTransaction {
   [[nodiscard]] std::optional<BytesView> meta() const;
   // Visits in ascending order from the first key >= `from` until the visitor returns false.
   void scan(kv::Space space, BytesView from, const kv::Table::Visitor& visitor) const;
+  // See kv::Table::fetch().
+  [[nodiscard]] bool fetch(kv::Space space, std::span<const BytesView> keys,
+                           std::size_t records) const;
 
   [[nodiscard]] TreeSpace space() const;
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -273,8 +274,16 @@ class FlatView final : public TreeView {
   std::unique_ptr<TreeCursor> walk(std::uint8_t space) const override {
     return std::make_unique<FlatCursor>(*records_, tree_of(space));
   }
+  // All is in memory. But the simulator is to see what a wait does: a first question is denied.
+  bool fetch(std::uint8_t space, std::span<const BytesView> keys,
+             std::size_t /*records*/) const override {
+    return !fetched_.emplace(space, keys.front()).second;
+  }
   TreeSpace space() const override { return tree_.space(); }
-  void release() override { records_.reset(); }
+  void release() override {
+    records_.reset();
+    fetched_.clear();
+  }
   Status renew() override {
     auto records = tree_.read();
     if (!records) return std::unexpected(std::move(records).error());
@@ -285,6 +294,7 @@ class FlatView final : public TreeView {
  private:
   FlatTree& tree_;
   std::shared_ptr<const Records> records_;
+  mutable std::set<std::pair<std::uint8_t, Bytes>> fetched_;
 };
 
 class FlatChange final : public TreeChange {

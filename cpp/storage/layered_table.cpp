@@ -97,6 +97,12 @@ void LayeredTable::prefetch(kv::Space space, std::span<const BytesView> keys) co
   active_->prefetch(space, keys, active_->hides_below() ? nullptr : frozen_.get());
 }
 
+// Also what a memtable has: erase() looks whether the checkpoint has it, too.
+bool LayeredTable::fetch(kv::Space space, std::span<const BytesView> keys,
+                         std::size_t records) const {
+  return hides_base() || base_.fetch(space, keys, records);
+}
+
 void LayeredTable::clear() { active_->clear(); }
 
 struct LayeredTable::ErasedRun {

@@ -47,6 +47,8 @@ class LayeredTable final : public kv::Table {
   void erase(kv::Space space, BytesView key) override;
   void scan(kv::Space space, BytesView from, const Visitor& visitor) const override;
   void prefetch(kv::Space space, std::span<const BytesView> keys) const override;
+  [[nodiscard]] bool fetch(kv::Space space, std::span<const BytesView> keys,
+                           std::size_t records) const override;
   [[nodiscard]] bool damaged() const override { return !damage().empty(); }
   [[nodiscard]] bool full() const override;
   void clear() override;

@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cerrno>
 #include <cstdint>
 #include <utility>
@@ -17,6 +18,7 @@
 #include "kv/table.hpp"
 #include "storage/file_mode.hpp"
 #include "storage/page_check.hpp"
+#include "storage/page_fetch.hpp"
 #include "storage/page_format.hpp"
 #include "storage/posix_disk.hpp"
 #include "storage/read_ahead.hpp"
@@ -129,8 +131,8 @@ class LmdbCursor final : public TreeCursor {
 
 class LmdbView final : public TreeView {
  public:
-  LmdbView(MDB_txn* transaction, const Databases& databases, std::string path)
-      : transaction_(transaction), databases_(databases), path_(std::move(path)) {}
+  LmdbView(MDB_txn* transaction, MDB_dbi main, const Databases& databases, std::string path)
+      : transaction_(transaction), main_(main), databases_(databases), path_(std::move(path)) {}
   ~LmdbView() override { ::mdb_txn_abort(transaction_); }
   LmdbView(const LmdbView&) = delete;
   LmdbView& operator=(const LmdbView&) = delete;
@@ -146,6 +148,32 @@ class LmdbView final : public TreeView {
   }
   std::unique_ptr<TreeCursor> walk(std::uint8_t space) const override {
     return std::make_unique<LmdbCursor>(transaction_, databases_[position(space)]);
+  }
+  bool fetch(std::uint8_t space, std::span<const BytesView> keys,
+             std::size_t records) const override {
+    // LMDB tells neither where a tree begins nor where the file is mapped. The tree's own record
+    // has the first, and the number of the page in which that stands gives the second.
+    MDB_val name = to_val(kNames[position(space)]);
+    MDB_val record{};
+    MDB_stat stat{};
+    MDB_envinfo info{};
+    if (::mdb_get(transaction_, main_, &name, &record) != 0 ||
+        ::mdb_stat(transaction_, main_, &stat) != 0 ||
+        ::mdb_env_info(::mdb_txn_env(transaction_), &info) != 0 ||
+        record.mv_size != lmdb::Database::kBytes ||
+        std::cmp_not_equal(stat.ms_psize, ::getpagesize())) {
+      return true;
+    }
+    const std::size_t page_bytes = stat.ms_psize;
+    const char* const inside = to_view(record).data();
+    const BytesView page(inside - std::bit_cast<std::uintptr_t>(inside) % page_bytes, page_bytes);
+    const std::uint64_t number = lmdb::load_header(page).page;
+    if (number > info.me_last_pgno) return true;  // damaged
+    PageFetch pages({page.data() - number * page_bytes, (info.me_last_pgno + 1) * page_bytes},
+                    page_bytes);
+    const std::uint64_t root = lmdb::load_database(to_view(record), 0).root;
+    for (const BytesView key : keys) pages.add(root, key, records);
+    return pages.is_at_hand();
   }
   TreeSpace space() const override {
     // Each record may be in another page, of which a commit makes a new one.
@@ -170,6 +198,7 @@ class LmdbView final : public TreeView {
 
  private:
   MDB_txn* transaction_;
+  MDB_dbi main_;
   Databases databases_;
   std::string path_;
   mutable ReadAhead ahead_;
@@ -273,7 +302,7 @@ class LmdbTree final : public Tree {
     MDB_txn* transaction = nullptr;
     KV_TRY(checked(::mdb_txn_begin(handle_, nullptr, MDB_RDONLY, &transaction),
                    "cannot read the checkpoint", path_));
-    return std::make_unique<LmdbView>(transaction, databases_, path_);
+    return std::make_unique<LmdbView>(transaction, main_, databases_, path_);
   }
   Result<std::unique_ptr<TreeChange>> change() override {
     MDB_txn* transaction = nullptr;
@@ -336,7 +365,7 @@ class LmdbTree final : public Tree {
   [[nodiscard]] Status open_databases() {
     MDB_txn* transaction = nullptr;
     KV_TRY(checked(::mdb_txn_begin(handle_, nullptr, 0, &transaction), kCannotOpen, path_));
-    int failed = 0;
+    int failed = ::mdb_dbi_open(transaction, nullptr, 0, &main_);
     for (std::size_t i = 0; i < kNames.size() && failed == 0; ++i) {
       failed = ::mdb_dbi_open(transaction, kNames[i], MDB_CREATE, &databases_[i]);
     }
@@ -350,6 +379,7 @@ class LmdbTree final : public Tree {
 
   std::string path_;
   MDB_env* handle_;
+  MDB_dbi main_ = 0;  // has a record for each of the others
   Databases databases_{};
 };
 

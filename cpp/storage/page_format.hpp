@@ -1,4 +1,4 @@
-// The layout of LMDB 0.9's pages on 64 bits, as far as page_check.cpp follows it.
+// The layout of LMDB 0.9's pages on 64 bits, as far as page_check and page_fetch follow it.
 // Source: liblmdb's mdb.c (MDB_page, MDB_node, MDB_db, MDB_meta).
 #pragma once
 

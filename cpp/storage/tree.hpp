@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 
 #include "base/bytes.hpp"
@@ -64,6 +65,9 @@ class TreeView {
   virtual ~TreeView() = default;
   [[nodiscard]] virtual Found find(std::uint8_t space, BytesView key, BytesView& stored) const = 0;
   [[nodiscard]] virtual std::unique_ptr<TreeCursor> walk(std::uint8_t space) const = 0;
+  // See kv::Table::fetch(). Requires: one key at least.
+  [[nodiscard]] virtual bool fetch(std::uint8_t space, std::span<const BytesView> keys,
+                                   std::size_t records) const = 0;
   [[nodiscard]] virtual TreeSpace space() const = 0;
   virtual void release() = 0;
   // Requires: released. Errors: kIo, kCorruption.

@@ -23,6 +23,7 @@ kv_test(storage
     flat_tree_test.cpp
     layered_table_test.cpp
     memtable_test.cpp
+    page_fetch_test.cpp
     read_ahead_test.cpp
     restored_directory_test.cpp
     snapshot_test.cpp
