@@ -44,6 +44,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT KVCLUSTER_SANITIZE AND NOT KVCLU
     # views. With this one a write takes 8 % fewer instructions. The linker cannot be told instead.
     list(APPEND KVCLUSTER_LAYER_OPTIONS
          "$<$<CONFIG:Release>:--param=inline-unit-growth=150;--param=max-inline-insns-auto=40>")
+    # memcpy, malloc and BLAKE2b are called many times for each write: without a jump in between.
+    list(APPEND KVCLUSTER_LAYER_OPTIONS -fno-plt)
     # GCC 12 then warns of moved strings as if a long one stood in the buffer for short ones.
     add_compile_options(-Wno-stringop-overflow -Wno-stringop-overread)
     add_link_options(-Wno-stringop-overflow -Wno-stringop-overread)

@@ -108,7 +108,9 @@ class Page {
   }
   void prefetch_child(std::size_t at) const {
     prefetch_line(bytes_.data() + kHeadBytes + at * sizeof(std::uint16_t));
-    prefetch_line(entries_.data() + at * entries_.size() / size_);
+    // In 32 bits, which many processors divide three times as fast.
+    const auto before = static_cast<std::uint32_t>(at * entries_.size());
+    prefetch_line(entries_.data() + before / static_cast<std::uint32_t>(size_));
   }
 
   // `fresh` in the place of the entries from `first` up to `end`.

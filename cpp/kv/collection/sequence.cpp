@@ -157,18 +157,21 @@ void ChangingSequence::change_leaf(const Place& place, const Page::Splice& splic
   const Page& old = place.leaf;
   const std::int64_t more = std::ssize(splice.fresh) - std::int64_t(splice.end - splice.first);
   const std::size_t bytes = old.bytes_after(splice);
+  if (place.page == 0 || bytes > kPageBytes || bytes == Page::kHeadBytes) {
+    return climb(place, write_page(place.page, old.spliced(splice), cut), more, cut);
+  }
+  Pages& pages = keyspace_.pages();
+  pages.splice(place.page, old, splice);
   const auto is_calm = [more](std::size_t page_bytes) {
     return page_bytes <= kPageBytes && (more >= 0 || !is_small(page_bytes));
   };
   // Nearly always no page comes or goes. The root has no neighbour to be joined with.
   const bool keeps_shape =
-      place.page != 0 && is_calm(bytes) && std::ranges::all_of(place.path, [&](const auto& step) {
+      is_calm(bytes) && std::ranges::all_of(place.path, [&](const auto& step) {
         return step.page == root_ ? step.bytes <= kPageBytes : is_calm(step.bytes);
       });
   if (!keeps_shape)
-    return climb(place, write_page(place.page, old.spliced(splice), cut), more, cut);
-  Pages& pages = keyspace_.pages();
-  pages.splice(place.page, old, splice);
+    return climb(place, {{.page = place.page, .is_small = is_small(bytes)}}, more, cut);
   if (more == 0) return;
   for (const Place::Step& step : place.path) pages.recount(step.page, step.index, more);
   items_ += static_cast<std::uint64_t>(more);
