@@ -12,6 +12,7 @@
 #include <optional>
 
 #include "base/bytes.hpp"
+#include "base/codec.hpp"
 #include "base/feature_level.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
@@ -49,6 +50,10 @@ struct CommandEntry {
 void encode(const CommandEntry& entry, Bytes& out);
 // A view into `payload`; the request is not checked. nullopt: it is malformed.
 [[nodiscard]] std::optional<CommandEntry> decode_command_entry(BytesView payload);
+// CommandEntry::purges, without a look at the rest. Requires: is_command_entry().
+[[nodiscard]] inline bool purges(BytesView payload) {
+  return (Decoder(payload).u64() & CommandEntry::kPurgesNothing) == 0;
+}
 // Whether a state machine can apply it.
 [[nodiscard]] bool is_command_entry(BytesView payload);
 

@@ -183,6 +183,8 @@ class Keyspace {
   [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now) const;
   // Pages of a collection, or keys of a flushed database, wait for a purge. Cheap: for every turn.
   [[nodiscard]] bool is_freeing() const;
+  // Table::fetch() for as much of them as the next purge reads.
+  [[nodiscard]] bool fetch_for_purge() const;
 
   // From here on all changes can be undone, until keep_changes() or undo_changes(). Nobody is told
   // of a change before it is kept. Requires: no flush(), unless flushes_one_by_one().
@@ -250,6 +252,12 @@ class Keyspace {
   void purge_partition(Partition partition, std::size_t& work);
   Bytes take_timer(BytesView key);
   [[nodiscard]] std::vector<Bytes> timer_keys(std::size_t most) const;
+  // Its leaves are noted in the index, to go later in the order of their numbers.
+  [[nodiscard]] bool collects_leaves(const Page& page) const;
+  [[nodiscard]] std::size_t work_to_purge(const Page& page) const;
+  [[nodiscard]] bool fetch_partition(Partition partition) const;
+  // Requires: the pages themselves are at hand.
+  [[nodiscard]] bool fetch_children(std::span<const std::uint64_t> pages) const;
   void purge_page(BytesView key, std::size_t& work);
   void abandon_leaf(std::uint64_t page);
   void purge_leaves(BytesView key, std::size_t& work);

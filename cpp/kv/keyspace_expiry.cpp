@@ -1,7 +1,9 @@
 // The expiry index, and the purge of what it names: records that are due, timers, the pages of
 // deleted collections and the keys of flushed databases.
 #include <algorithm>
+#include <array>
 #include <bit>
+#include <iterator>
 #include <limits>
 #include <utility>
 #include <vector>
@@ -10,6 +12,7 @@
 #include "base/codec.hpp"
 #include "base/digest.hpp"
 #include "kv/big_endian.hpp"
+#include "kv/collection/collection.hpp"
 #include "kv/collection/page.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/stream/legacy_record.hpp"
@@ -52,6 +55,10 @@ bool is_page(BytesView located_key) {
          Pages::is_key(located_key.substr(1));
 }
 
+bool is_partition(BytesView located_key) {
+  return located_key.starts_with(static_cast<char>(Space::kStream)) && located_key.size() == 2;
+}
+
 // The time; then as much of a hash as tells records of the same time apart, because a key with a
 // time before it could pass 511 bytes. A run of leaves stands under its name.
 Bytes expiry_key(WallMillis time, BytesView located_key) {
@@ -68,6 +75,17 @@ Bytes expiry_key(WallMillis time, BytesView located_key) {
 WallMillis expiry_time(BytesView key) {
   KV_CHECK(key.size() == kTimeBytes + kKeyHashBytes, "an entry of the expiry index is damaged");
   return big_endian(key.substr(0, kTimeBytes));
+}
+
+void append_children(const Page& page, std::vector<std::uint64_t>& out) {
+  for (std::size_t at = 0; !page.is_leaf() && at < page.size(); ++at) out.push_back(page.child(at));
+}
+
+void append_leaves(BytesView run, std::vector<std::uint64_t>& out) {
+  const std::uint64_t first = Pages::number_in(run.substr(1, Pages::kKeyBytes));
+  for (std::uint64_t bits = big_endian(run.substr(kRunNameBytes)); bits != 0; bits &= bits - 1) {
+    out.push_back(first + static_cast<std::uint64_t>(std::countr_zero(bits)));
+  }
 }
 
 // In kStream a key begins with the length of a stream's key, which is never 511.
@@ -173,21 +191,25 @@ void Keyspace::abandon(std::uint64_t page) {
   index_expiry(kAbandoned, Space::kStream, Pages::key_of(page));
 }
 
+bool Keyspace::collects_leaves(const Page& page) const {
+  return page.level() == 1 && page.size() > kFewLeaves && level_ >= kLeavesInOrderLevel;
+}
+
+std::size_t Keyspace::work_to_purge(const Page& page) const {
+  return 1 + (page.is_leaf() ? 0 : page.size()) / (collects_leaves(page) ? kLeavesNotedAsOne : 1);
+}
+
 void Keyspace::purge_page(BytesView key, std::size_t& work) {
   const std::uint64_t number = Pages::number_in(key);
   unindex_expiry(kAbandoned, Space::kStream, key);
-  std::vector<std::uint64_t> children;
   const Page page = pages_.get(number);
-  const bool collects =
-      page.level() == 1 && page.size() > kFewLeaves && level_ >= kLeavesInOrderLevel;
-  children.reserve(page.size());
-  for (std::size_t at = 0; !page.is_leaf() && at < page.size(); ++at) {
-    children.push_back(page.child(at));
-  }
+  const bool collects = collects_leaves(page);
+  std::vector<std::uint64_t> children;
+  append_children(page, children);
+  work -= std::min(work, work_to_purge(page));
   freed_bytes_ += page.bytes().size();
   pages_.erase(number);
   for (const std::uint64_t child : children) collects ? abandon_leaf(child) : abandon(child);
-  work -= std::min(work, 1 + children.size() / (collects ? kLeavesNotedAsOne : 1));
 }
 
 void Keyspace::abandon_leaf(std::uint64_t page) {
@@ -204,13 +226,11 @@ void Keyspace::purge_leaves(BytesView key, std::size_t& work) {
   const auto run = table_.get(Space::kExpiry, entry);
   if (table_.damaged()) return;
   KV_CHECK(run, "a run of leaves is purged once");
-  std::uint64_t leaves = big_endian(run->substr(kRunNameBytes));
+  std::vector<std::uint64_t> leaves;
+  append_leaves(*run, leaves);
   table_.erase(Space::kExpiry, entry);
-  work -= std::min(work, static_cast<std::size_t>(std::popcount(leaves)));
-  const std::uint64_t first = Pages::number_in(key.substr(0, Pages::kKeyBytes));
-  for (; leaves != 0; leaves &= leaves - 1) {
-    abandon(first + static_cast<std::uint64_t>(std::countr_zero(leaves)));
-  }
+  work -= std::min(work, leaves.size());
+  for (const std::uint64_t leaf : leaves) abandon(leaf);
 }
 
 // In the expiry index a dropped partition is its number alone, which no record has as its key.
@@ -302,6 +322,68 @@ std::optional<WallMillis> Keyspace::expiry_deadline(WallMillis now) const {
 
 bool Keyspace::is_freeing() const {
   return expiry_deadline(kLeavesAbandoned).value_or(kNever) <= kLeavesAbandoned;
+}
+
+bool Keyspace::fetch_for_purge() const {
+  if (expiry_start_.time > kLeavesAbandoned) return true;
+  const BytesView start = expiry_start_.key;
+  if (!table_.fetch(Space::kExpiry, std::array{start}, kMaxPurge + 1)) return false;
+  std::vector<std::uint64_t> pages;
+  std::size_t indexed = 0;  // the first of them stand in the index one by one
+  std::optional<Partition> dropped;
+  table_.scan(Space::kExpiry, start, [&](BytesView key, BytesView place) {
+    const WallMillis time = expiry_time(key);
+    if (time > kLeavesAbandoned) return false;
+    if (!is_page(place)) {
+      if (is_partition(place)) dropped = Partition{static_cast<std::uint8_t>(place[1])};
+      return false;
+    }
+    if (time == kLeavesAbandoned) {
+      append_leaves(place, pages);
+    } else {
+      pages.push_back(Pages::number_in(place.substr(1)));
+      ++indexed;
+    }
+    return pages.size() < kMaxPurge;
+  });
+  return pages_.fetch(pages) && fetch_children(std::span(pages).first(indexed)) &&
+         (!dropped || fetch_partition(*dropped));
+}
+
+bool Keyspace::fetch_children(std::span<const std::uint64_t> pages) const {
+  std::vector<std::uint64_t> children;
+  std::size_t work = 0;
+  std::uint64_t bytes = 0;
+  for (const std::uint64_t number : pages) {
+    if (work >= kMaxPurge || bytes >= kMaxFreedBytes) break;
+    const Page page = pages_.get(number);
+    work += work_to_purge(page);
+    bytes += page.bytes().size();
+    if (!collects_leaves(page)) append_children(page, children);
+  }
+  return pages_.fetch(children);
+}
+
+bool Keyspace::fetch_partition(Partition partition) const {
+  const bool has_begun = purged_up_to_.first == partition;
+  const BytesView from = has_begun ? BytesView(purged_up_to_.second) : BytesView();
+  const TableKey first(partition, from);
+  if (!table_.fetch(first.space(), std::array{first.bytes()}, kMaxPurge + 1)) return false;
+  std::vector<Bytes> expiries;
+  std::vector<std::uint64_t> roots;
+  std::size_t records = 0;
+  std::uint64_t bytes = 0;
+  scan(partition, from, [&](BytesView key, const Record& record) {
+    if (record.expire_at_ms != 0) {
+      const TableKey place(partition, key);
+      expiries.push_back(expiry_key(record.expire_at_ms, located(place.space(), place.bytes())));
+    }
+    if (is_collection(record.type)) std::ranges::copy(pages_of(record), std::back_inserter(roots));
+    bytes += record.value.size();
+    return ++records < kMaxPurge && bytes < kMaxFreedBytes;
+  });
+  const std::vector<BytesView> in_index(expiries.begin(), expiries.end());
+  return table_.fetch(Space::kExpiry, in_index, 1) && pages_.fetch(roots);
 }
 
 }  // namespace kvcluster::kv

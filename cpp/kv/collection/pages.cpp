@@ -66,8 +66,9 @@ Page Pages::read(std::uint64_t number) const {
   if (page.bytes().size() > Page::kFullBytes || branches_.size() >= kMostBranches) return;
   Copy& copy = branches_[number];
   copy.bytes.assign(page.bytes().begin(), page.bytes().end());
-  copy.heads = page.heads();
-  copy.page = Page({copy.bytes.data(), copy.bytes.size()}, copy.heads.data());
+  const bool has_keys = !page.key(page.size() - 1).empty();  // in a list nothing is searched
+  if (has_keys) copy.heads = page.heads();
+  copy.page = Page({copy.bytes.data(), copy.bytes.size()}, has_keys ? copy.heads.data() : nullptr);
 }
 
 // All take each step together, so that they wait for memory together.
@@ -91,7 +92,7 @@ Page Pages::read(std::uint64_t number) const {
   while (!going.empty()) {
     keep_going([this](Expected& each) {
       const auto copy = branches_.find(each.way.page);
-      if (copy == branches_.end()) return false;
+      if (copy == branches_.end() || copy->second.heads.empty()) return false;
       each.branch = &copy->second.page;
       each.branch->prefetch_heads();
       return true;
@@ -124,6 +125,13 @@ const Way* Pages::way_to(Sought key) const {
   if (found == rest.end()) return nullptr;
   next_expected_ += static_cast<std::size_t>(found - rest.begin()) + 1;
   return found->is_kept ? &found->way : nullptr;
+}
+
+bool Pages::fetch(std::span<const std::uint64_t> numbers) const {
+  const std::vector<PageKey> keys(numbers.begin(), numbers.end());
+  std::vector<BytesView> views(keys.size());
+  std::ranges::transform(keys, views.begin(), &PageKey::view);
+  return table_.fetch(Space::kStream, views, 1);
 }
 
 void Pages::forget(std::uint64_t number) {

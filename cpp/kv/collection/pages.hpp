@@ -90,6 +90,9 @@ class Pages {
   // One of those, each once and in their order; valid until the next call. nullptr: none is kept.
   [[nodiscard]] const Way* way_to(Sought key) const;
 
+  // Table::fetch() for these pages.
+  [[nodiscard]] bool fetch(std::span<const std::uint64_t> numbers) const;
+
   // From here on the table has the newest pages.
   void write_back();
   // What it will have then in the place of `stored`.

@@ -16,6 +16,7 @@ kv_test(kv
     error_line_test.cpp
     expect_test.cpp
     expiry_commands_test.cpp
+    fetch_for_purge_test.cpp
     function_test.cpp
     geo_test.cpp
     glob_test.cpp

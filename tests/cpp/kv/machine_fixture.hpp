@@ -63,9 +63,10 @@ struct ShowReply {
 
 inline std::string shown(const Reply& reply) { return std::visit(ShowReply{}, reply.value); }
 
-class Machine {
+template <typename Records>
+class MachineOn {
  public:
-  Machine() { state.apply_genesis({.index = next(), .term = Term(1)}, test_key(), "genesis"); }
+  MachineOn() { state.apply_genesis({.index = next(), .term = Term(1)}, test_key(), "genesis"); }
 
   // The reply, in its short form. A write becomes an entry at the clock's time, a read does not.
   std::string run(const Words& words) {
@@ -123,7 +124,7 @@ class Machine {
     return state.recompute_state_digest() == state.digests().state;
   }
 
-  MapTable table;
+  Records table;
   StateMachine state{table};
   Database database = 0;  // of run()
   WallMillis clock_ms = kStartMs;
@@ -132,5 +133,6 @@ class Machine {
  private:
   [[nodiscard]] Index next() const { return state.applied().next(); }
 };
+using Machine = MachineOn<MapTable>;
 
 }  // namespace kvcluster::kv
