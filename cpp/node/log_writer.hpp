@@ -6,11 +6,13 @@
 // does. At small depth waking another thread costs more than it gives; at depth, or on a slow disk,
 // the node has better things to do than to wait. A disk that has stalled may well do so again, so
 // the writer has it for a while: reads and heartbeats then go on during the next stall. It has it,
-// too, while the node's other work makes a stall likely.
+// too, while the node's other work makes a stall likely, and while clients read: even the first
+// stall is not to be theirs.
 //
 // Thread-safety: none; the node's.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -59,6 +61,8 @@ class LogWriter {
   struct Options {
     // So long a sync may usually take: above, it costs more than two changes of thread.
     Duration inline_sync = std::chrono::microseconds(500);
+    // So long nobody has read.
+    Duration without_reads = std::chrono::milliseconds(100);
     // Of one turn; below either.
     std::size_t inline_entries = storage::PersistOrder::kReactorEntries;
     std::size_t inline_bytes = storage::PersistOrder::kReactorBytes;
@@ -74,11 +78,13 @@ class LogWriter {
         workers_(workers),
         machine_(machine),
         inline_sync_(options.inline_sync),
+        without_reads_(options.without_reads),
         order_(options.inline_entries, options.inline_bytes),
         file_bytes_(wal.file_bytes()) {}
 
   // Whether the disk has other work of this node, from now on.
   void expect_stalls(bool expected) { expects_stalls_ = expected; }
+  void client_read(Instant at) { wary_until_ = std::max(wary_until_, at + without_reads_); }
   // Takes the batches of one turn, in their order.
   [[nodiscard]] Status start(std::vector<raft::PersistBatch> batches);
   // Call it when the turn's messages are out: writes and syncs what start() left to the node. Gives
@@ -114,6 +120,7 @@ class LogWriter {
   Workers& workers_;
   const Machine& machine_;
   Duration inline_sync_;
+  Duration without_reads_;
   storage::PersistOrder order_;
   Duration usual_sync_{};  // a moving average
   Instant wary_until_ = Instant::min();

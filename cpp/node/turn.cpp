@@ -120,6 +120,7 @@ Result<bool> Node::perform(replica::Output& out) {
   Checkpoints& checkpoints = engine_->checkpoints;
   KV_TRY(store_->set_level(engine_->replica.core().configuration().level));
   log_->expect_stalls(checkpoints.uses_disk() || engine_->replica.state().keyspace().is_freeing());
+  log_->client_read(engine_->replica.last_read());
   KV_TRY(log_->start(std::move(out.persist)));
   const bool told = send(out.messages);
   for (replica::Completion& completion : out.completions) {

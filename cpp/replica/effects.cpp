@@ -7,6 +7,7 @@
 #include <iterator>
 
 #include "base/check.hpp"
+#include "kv/command_entry.hpp"
 #include "kv/error_line.hpp"
 #include "replica/apply_entry.hpp"
 #include "replica/replica_impl.hpp"
@@ -83,9 +84,15 @@ bool Replica::Impl::is_at_leisure(Instant at) const {
          at - committed_since < kLongestLeisure;
 }
 
+bool Replica::Impl::is_far_behind() const {
+  return core.commit_index() > state.applied().plus(kMostBehind * options.applied_at_a_time);
+}
+
 bool Replica::Impl::apply_committed() {
-  if (committed.empty() || reads.backlog() || state.full()) return settle_some();
-  const std::size_t most_behind = kMostBehind * options.applied_at_a_time;
+  const auto can_apply = [this] {
+    return !committed.empty() && !state.full() && now >= applies_from;
+  };
+  if (!can_apply() || reads.backlog()) return settle_some();
   const std::size_t slice = std::max<std::size_t>(
       options.applied_at_a_time / (is_at_leisure(now) ? kPartsAtLeisure : 1), 1);
   do {
@@ -101,8 +108,7 @@ bool Replica::Impl::apply_committed() {
     settle_some();
     compare_roots();
     tell_applied();  // which may bring the next entries
-  } while (!committed.empty() && !replies_must_leave() && !state.full() &&
-           core.commit_index() > state.applied().plus(most_behind));
+  } while (can_apply() && !replies_must_leave() && is_far_behind());
   return true;
 }
 
@@ -113,8 +119,8 @@ bool Replica::Impl::settle_some() {
   return true;
 }
 
-// Gives how many: fewer when there is no room for more replies, much was done, or changes must be
-// written first.
+// Gives how many: fewer when there is no room for more replies, much was done, changes must be
+// written first, or pages read.
 std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
   const std::size_t all = entries.size();
   const std::uint64_t work = state.work();
@@ -130,12 +136,25 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
     state.expect(commands);
     for (const raft::Entry& entry : next) {
       const bool much = state.work() - work >= kMostWork;
-      if (much || replies_must_leave() || state.full()) return all - entries.size();
+      if (much || replies_must_leave() || state.full() || waits_for_disk(entry)) {
+        return all - entries.size();
+      }
       apply(entry);
       entries = entries.subspan(1);
     }
   }
   return all - entries.size();
+}
+
+bool Replica::Impl::waits_for_disk(const raft::Entry& entry) {
+  const bool purges = entry.kind == raft::EntryKind::kCommand && kv::purges(entry.payload.view());
+  if (!purges) return false;
+  if (purge_waits_for_disk() && !is_far_behind()) {
+    applies_from = purge_pace.next_fetch();
+    return true;
+  }
+  purge_pace.purge_applied();
+  return false;
 }
 
 void Replica::Impl::apply(const raft::Entry& entry) {

@@ -306,6 +306,7 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   out.next_deadline = std::min({self.core.next_deadline(), writes_end, self.reads.next_deadline(),
                                 self.forwarder.next_deadline(), self.former_leader_deadline});
   out.next_deadline = std::min(out.next_deadline, self.next_clock_deadline());
+  if (self.applies_from > now) out.next_deadline = std::min(out.next_deadline, self.applies_from);
   if (more_answers || (!self.turn.empty() && !self.log_is_full())) out.next_deadline = now;
   if (self.forwarder.anyone_waits() && now < self.leader_declines_until) {
     out.next_deadline = std::min(out.next_deadline, self.leader_declines_until);
@@ -319,6 +320,8 @@ bool Replica::apply(Instant now) {
 }
 
 bool Replica::is_at_leisure(Instant now) const { return impl_->is_at_leisure(now); }
+
+Instant Replica::last_read() const { return impl_->last_read; }
 
 void Replica::settle_soon() { impl_->hash_pace.hurry(); }
 

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/keyspace.hpp"
 #include "kv/state_machine.hpp"
 #include "raft/core.hpp"
 #include "replica/cluster_clock.hpp"
@@ -63,6 +64,11 @@ struct Replica::Impl {
   [[nodiscard]] std::optional<std::string> refusal() const;
   [[nodiscard]] bool may_propose_clock() const;
   [[nodiscard]] Instant next_clock_deadline();
+  [[nodiscard]] bool purge_waits_for_disk() {
+    const kv::Keyspace& keyspace = state.keyspace();
+    return keyspace.is_freeing() &&
+           purge_pace.waits_for_disk(now, [&] { return keyspace.fetch_for_purge(); });
+  }
   // This node leads, and takes no write until the disks have written more.
   [[nodiscard]] bool log_is_full() const {
     return core.role() == raft::Role::kLeader && !core.may_propose();
@@ -108,6 +114,9 @@ struct Replica::Impl {
   // True: it has hashed a slice of what is unsettled.
   bool settle_some();
   std::size_t apply(std::span<const raft::Entry> entries);
+  [[nodiscard]] bool is_far_behind() const;
+  // Before it is applied.
+  [[nodiscard]] bool waits_for_disk(const raft::Entry& entry);
   void apply(const raft::Entry& entry);
   void replaced(const Origin& write);
   void ask_elsewhere(std::vector<PendingReads::Read> unproven);
@@ -142,9 +151,10 @@ struct Replica::Impl {
   Output out;                   // of this turn so far
   std::size_t reply_bytes = 0;  // in it, for clients of this node
 
-  std::vector<raft::Entry> committed;  // to be applied
-  std::size_t committed_done = 0;      // so many of them are
-  Instant committed_since;             // when there were none
+  std::vector<raft::Entry> committed;     // to be applied
+  std::size_t committed_done = 0;         // so many of them are
+  Instant committed_since;                // when there were none
+  Instant applies_from = Instant::min();  // the next of them waits for the disk
 
   std::vector<Incoming> turn;  // requests of this turn, in order of arrival
   std::uint64_t asked = 0;     // how often
@@ -154,6 +164,7 @@ struct Replica::Impl {
   FeatureLevel level = kFirstLevel;  // of the state when `level_at` was applied
   Index level_at;
   std::uint64_t read_rounds = 0;
+  Instant last_read = Instant::min();
   LastCommands last_writes;  // appended here, or sent to the leader
   LastCommands executed;     // forwarded, and answered or perhaps applied; reads, too
   // The persist batches' messages, kept until the batch is durable.

@@ -35,6 +35,7 @@ void Replica::Impl::submit(RequestBatch& batch) {
   for (const RequestBatch::Item& item : batch.items()) {
     const Origin origin{kNoNode, item.id, item.connection, ++asked, now + options.request_timeout};
     Slice request(owner, all.substr(item.offset, item.size));
+    if (item.mode != RequestBatch::Mode::kWrite) last_read = now;
     if (roots.status().diverged) {
       finish(origin, Completion::Outcome::kRefused, {},
              "LOADING this node's state differs from the majority's; it is being repaired");
@@ -79,6 +80,7 @@ void Replica::Impl::receive_forward(NodeId from, Forward forward) {
     finish(origin, Completion::Outcome::kRefused, {}, "ERR a forwarded command is malformed");
     return;
   }
+  if (!forward.is_write) last_read = now;
   turn.push_back({origin, forward.is_write, std::move(forward.request), now + options.leader_wait});
 }
 
@@ -147,7 +149,7 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
   const bool names_senders = logged_level >= kv::kSenderLevel;
   const bool all_purge = logged_level < kv::kPurgePaceLevel;
   purge_pace.look(time, state.expiry_deadline(time), state.keyspace().changed_bytes());
-  purge_pace.begin_batch(!room_is_spent());
+  purge_pace.begin_batch(!room_is_spent(), state.keyspace().is_freeing());
   for (Incoming& request : requests) {
     if (!request.is_write) continue;
     const kv::CommandEntry entry{.time = time,
@@ -302,7 +304,8 @@ Instant Replica::Impl::next_clock_deadline() {
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
   if (!due) return Instant::max();
-  if (const Instant rested = purge_pace.rest_ends(); rested > now) return rested;
+  const Instant ready = std::max(purge_pace.rest_ends(), purge_pace.next_fetch());
+  if (ready > now) return ready;
   // What is due already was not accepted in this turn: not tried again at once.
   const WallMillis wait_ms = *due > time ? *due - time : kClockRetryMs;
   const auto capped = static_cast<std::int64_t>(std::min<WallMillis>(wait_ms, 60'000));
@@ -321,7 +324,7 @@ void Replica::Impl::propose_clock_if_due() {
   if (wall_ahead) {
     kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload,
                                               core.configuration().level);
-  } else if (due && *due <= time && !rests) {
+  } else if (due && *due <= time && !purge_waits_for_disk() && !rests) {
     kv::StateMachine::encode_clock_entry(time, payload, core.configuration().level);
   } else {
     return;

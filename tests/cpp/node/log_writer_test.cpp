@@ -136,6 +136,19 @@ TEST_F(LogWriterTest, WhileAStallIsLikelyTheWriterHasTheLog) {
   EXPECT_EQ(writer->finish().value(), 2U);
 }
 
+TEST_F(LogWriterTest, WhileClientsReadTheWriterHasTheLog) {
+  start();
+  const Instant read = rounds->clock;
+  writer->client_read(read);
+  ASSERT_TRUE(writer->start(list(entries(1, 1, 1))));
+  EXPECT_EQ(writer->finish().value(), 0U);
+  EXPECT_EQ(finish_rounds(), 1U);
+  rounds->clock += LogWriter::Options{}.without_reads;
+  writer->client_read(read);
+  ASSERT_TRUE(writer->start(list(entries(2, 2, 1))));
+  EXPECT_EQ(writer->finish().value(), 2U);
+}
+
 TEST_F(LogWriterTest, SmallBatchKeepsItsPlaceBehindTheWriter) {
   start();
   ASSERT_TRUE(writer->start(list(entries(1, 1, 200))));

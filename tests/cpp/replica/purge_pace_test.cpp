@@ -22,24 +22,47 @@ int purges_of(PurgePace& pace, int entries) {
 // One in so many entries of a batch purges.
 int stride(PurgePace& pace, WallMillis time, std::optional<WallMillis> due, std::uint64_t mib) {
   pace.look(time, due, mib << 20U);
-  pace.begin_batch(false);
+  pace.begin_batch(false, false);
   return 640 / purges_of(pace, 640);
 }
 
-TEST(PurgePace, SmallBatchesLeaveMuchToTheClockButDoTheirShare) {
-  PurgePace pace;
-  pace.look(kNow, kLongAgo, 0);
+int purges_of_small_batches(PurgePace& pace, bool is_freeing) {
   int purges = 0;
   for (int batch = 0; batch < 64; ++batch) {
-    pace.begin_batch(true);
+    pace.begin_batch(true, is_freeing);
     purges += purges_of(pace, 3);
   }
-  EXPECT_EQ(purges, 3);
-  pace.begin_batch(false);
-  EXPECT_TRUE(pace.next_purges());
-  pace.look(kNow, kNow - 1, 0);
-  pace.begin_batch(true);
-  EXPECT_TRUE(pace.next_purges());
+  return purges;
+}
+
+TEST(PurgePace, ClientsDoTheirShareOnlyWhileKeysHaveExpired) {
+  PurgePace pace;
+  pace.look(kNow, kNow + 1, 0);
+  EXPECT_EQ(purges_of_small_batches(pace, false), 0);
+  pace.look(kNow, kNow, 0);
+  EXPECT_EQ(purges_of_small_batches(pace, false), 3);
+}
+
+TEST(PurgePace, PagesAreLeftToTheClockUntilALoadOutrunsIt) {
+  PurgePace pace;
+  pace.look(kNow, kLongAgo, 0);
+  pace.clock_proposed(Instant());
+  pace.client_asks(Instant());
+  pace.clock_is_idle(Instant() + 1ms);
+  EXPECT_EQ(pace.rest_ends(), Instant() + 4ms);
+  EXPECT_EQ(purges_of_small_batches(pace, true), 0);
+  EXPECT_EQ(pace.rest_ends(), Instant::min()) << "their share";
+  pace.look(kNow + PurgePace::kPatienceMs, kLongAgo, PurgePace::kPatienceBytes);
+  EXPECT_EQ(purges_of_small_batches(pace, true), 6);
+}
+
+TEST(PurgePace, WithoutAClockEachBatchPurges) {
+  PurgePace pace;
+  pace.look(kNow, kLongAgo, 0);
+  for (int batch = 0; batch < 3; ++batch) {
+    pace.begin_batch(false, true);
+    EXPECT_EQ(purges_of(pace, 3), 1);
+  }
 }
 
 TEST(PurgePace, QuickensWhileSomethingWaitsAndCalmsDownWhenItIsGone) {
@@ -134,6 +157,76 @@ TEST(PurgePace, ALeaderRestsAfterASlowPurgeThatAClientHasWaitedFor) {
   EXPECT_EQ(cluster.state(leader).counters().expired, kv::Keyspace::kMaxPurge);
   cluster.run_ms(20);
   EXPECT_EQ(cluster.state(leader).counters().expired, 1000U) << "nobody has asked since";
+}
+
+class PurgeFromDisk : public testing::Test {
+ protected:
+  PurgeFromDisk() {
+    std::vector<std::string> words = {"RPUSH", "list"};
+    words.resize(1000, std::string(600, 'v'));
+    cluster.call(leader, words);
+  }
+  bool is_freeing(std::uint64_t id) { return cluster.state(id).keyspace().is_freeing(); }
+  // Within the same instant.
+  bool is_answered(std::uint64_t id, const std::vector<std::string>& words) {
+    const std::uint64_t request = cluster.submit(id, words);
+    cluster.turn(id);
+    cluster.run_ms(0);
+    return cluster.completions.contains(request);
+  }
+
+  ReplicaCluster cluster;
+  std::uint64_t leader = cluster.wait_for_leader();
+};
+
+TEST_F(PurgeFromDisk, ALeaderServesItsClientsUntilThePagesHaveCome) {
+  cluster.table(leader).disk_hangs = true;
+  cluster.call(leader, {"DEL", "list"});
+  const std::uint64_t freed = cluster.state(leader).keyspace().freed_bytes();
+  for (int i = 0; i < 100; ++i) {
+    ASSERT_TRUE(is_answered(leader, {"SET", "k", "v"}));
+    ASSERT_TRUE(is_answered(leader, {"GET", "k"}));
+    cluster.run_ms(1);
+  }
+  EXPECT_EQ(cluster.state(leader).keyspace().freed_bytes(), freed);
+  cluster.run_ms(50);
+  cluster.table(leader).disk_hangs = false;
+  cluster.run_ms(2);
+  EXPECT_FALSE(is_freeing(leader));
+}
+
+TEST_F(PurgeFromDisk, FollowersAnswerTheLeaderUntilTheirPagesHaveCome) {
+  for (std::uint64_t id = 1; id <= 3; ++id) cluster.table(id).disk_hangs = id != leader;
+  const std::uint64_t follower = cluster.other_than(leader);
+  cluster.call(leader, {"DEL", "list"});
+  cluster.run_ms(100);
+  EXPECT_FALSE(is_freeing(leader));
+  EXPECT_TRUE(is_freeing(follower));
+  EXPECT_TRUE(is_answered(leader, {"SET", "k", "v"}));
+  for (std::uint64_t id = 1; id <= 3; ++id) cluster.table(id).disk_hangs = false;
+  cluster.run_ms(2);
+  EXPECT_FALSE(is_freeing(follower));
+  cluster.run_ms(100);
+  cluster.expect_equal_states();
+}
+
+TEST_F(PurgeFromDisk, AFollowerThatIsFarBehindWaitsNoMore) {
+  const std::uint64_t follower = cluster.other_than(leader);
+  cluster.table(follower).disk_hangs = true;
+  cluster.call(leader, {"DEL", "list"});
+  cluster.run_ms(10);
+  for (int i = 0; i < 5000; ++i) cluster.submit(leader, {"SET", "k", "v"});
+  cluster.turn(leader);
+  cluster.run_ms(100);
+  EXPECT_EQ(cluster.state(follower).applied(), cluster.state(leader).applied());
+}
+
+TEST_F(PurgeFromDisk, WhereNothingIsEverFetchedOnlyTheFirstPurgeWaits) {
+  for (std::uint64_t id = 1; id <= 3; ++id) cluster.table(id).disk_hangs = true;
+  cluster.call(leader, {"DEL", "list"});
+  cluster.run_ms(2 * PurgePace::kLongestFetch / 1ms + 100);  // to propose it, and to follow
+  for (std::uint64_t id = 1; id <= 3; ++id) EXPECT_FALSE(is_freeing(id));
+  cluster.expect_equal_states();
 }
 
 TEST(PurgePace, EntriesNameTheLevelOnlyWhenAllProgramsKnowOfThat) {
