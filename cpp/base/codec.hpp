@@ -10,28 +10,32 @@
 #include <cstring>
 
 #include "base/bytes.hpp"
+#include "base/check.hpp"
 
 namespace kvcluster {
 
 static_assert(std::endian::native == std::endian::little, "formats are little-endian");
 
-// Appends to a byte string that it does not own.
-class Encoder {
+inline constexpr std::size_t kMostVarintBytes = 10;
+
+// Appends to something that it does not own: see Encoder and append_at_most().
+template <typename Out>
+class BasicEncoder {
  public:
-  explicit Encoder(Bytes& out) : out_(out) {}
+  explicit BasicEncoder(Out& out) : out_(out) {}
 
   template <std::unsigned_integral T>
   void fixed(T value) {
     char raw[sizeof(T)];
     std::memcpy(raw, &value, sizeof(T));
-    out_.append(raw, sizeof(T));
+    out_.append(BytesView(raw, sizeof(T)));
   }
   void u8(std::uint8_t value) { out_.push_back(static_cast<char>(value)); }
   void u16(std::uint16_t value) { fixed(value); }
   void u32(std::uint32_t value) { fixed(value); }
   void u64(std::uint64_t value) { fixed(value); }
   void boolean(bool value) { u8(value ? 1 : 0); }
-  // LEB128, at most 10 bytes.
+  // LEB128.
   void varint(std::uint64_t value) {
     for (; value >= 0x80; value >>= 7U) u8(static_cast<std::uint8_t>(value | 0x80U));
     u8(static_cast<std::uint8_t>(value));
@@ -46,8 +50,40 @@ class Encoder {
   [[nodiscard]] std::size_t size() const { return out_.size(); }
 
  private:
-  Bytes& out_;
+  Out& out_;
 };
+using Encoder = BasicEncoder<Bytes>;
+
+// Memory that is filled from its beginning, and is known to suffice.
+class FixedRoom {
+ public:
+  FixedRoom(char* begin, std::size_t bytes) : at_(begin), end_(begin + bytes) {}
+
+  void push_back(char byte) {
+    KV_CHECK(at_ != end_, "what is encoded has its room");
+    *at_++ = byte;
+  }
+  void append(BytesView bytes) {
+    KV_CHECK(bytes.size() <= left(), "what is encoded has its room");
+    at_ += bytes.copy(at_, bytes.size());
+  }
+  [[nodiscard]] std::size_t left() const { return static_cast<std::size_t>(end_ - at_); }
+
+ private:
+  char* at_;
+  char* end_;
+};
+
+// Appends what `write` gives to the encoder that it is called with: `most` bytes, or fewer. For
+// where every command passes: a string is slow to grow byte by byte.
+[[gnu::flatten]] void append_at_most(Bytes& out, std::size_t most, const auto& write) {
+  const std::size_t begin = out.size();
+  out.resize_and_overwrite(begin + most, [&](char* to, std::size_t /*room*/) {
+    FixedRoom room(to + begin, most);
+    write(BasicEncoder(room));
+    return begin + most - room.left();
+  });
+}
 
 // Reads from a byte string that it does not own. The first read past the end (or a malformed
 // varint or boolean) makes the decoder bad; every later read yields zero or empty. Check ok() once,

@@ -10,12 +10,13 @@ BytesView type_name(RecordType type) {
   return kNames[static_cast<std::size_t>(type)];
 }
 
-[[gnu::flatten]] void encode(const Record& record, Bytes& out) {
-  Encoder encoder(out);
-  encoder.u8(static_cast<std::uint8_t>(record.type));
-  encoder.varint(record.revision);
-  encoder.varint(record.expire_at_ms);
-  encoder.raw(record.value);
+void encode(const Record& record, Bytes& out) {
+  append_at_most(out, 1 + 2 * kMostVarintBytes + record.value.size(), [&](auto encoder) {
+    encoder.u8(static_cast<std::uint8_t>(record.type));
+    encoder.varint(record.revision);
+    encoder.varint(record.expire_at_ms);
+    encoder.raw(record.value);
+  });
 }
 
 [[gnu::flatten]] Record decode_record(BytesView stored) {

@@ -65,19 +65,17 @@ RequestInfo info_of(const Request& request) {
 }
 
 [[gnu::flatten]] void encode(const Request& request, Bytes& out) {
-  std::size_t size = 3 + 10 * request.numbers.size() + 5;
-  for (const BytesView arg : request.args) size += arg.size() + 5;
-  if (out.capacity() - out.size() < size) {
-    out.reserve(std::max(out.size() + size, 2 * out.capacity()));
-  }
-  Encoder encoder(out);
-  if (request.database != 0) encoder.u8(kDatabaseMark | request.database);
-  encoder.u8(static_cast<std::uint8_t>(request.operation));
-  encoder.u8(request.flags);
   const std::size_t numbers = find_operation(request.operation)->numbers;
-  for (std::size_t i = 0; i < numbers; ++i) encoder.varint(zigzag(request.numbers[i]));
-  encoder.varint(request.args.size());
-  for (const BytesView arg : request.args) encoder.bytes(arg);
+  std::size_t most = 3 + (numbers + 1) * kMostVarintBytes;
+  for (const BytesView arg : request.args) most += kMostVarintBytes + arg.size();
+  append_at_most(out, most, [&](auto encoder) {
+    if (request.database != 0) encoder.u8(kDatabaseMark | request.database);
+    encoder.u8(static_cast<std::uint8_t>(request.operation));
+    encoder.u8(request.flags);
+    for (std::size_t i = 0; i < numbers; ++i) encoder.varint(zigzag(request.numbers[i]));
+    encoder.varint(request.args.size());
+    for (const BytesView arg : request.args) encoder.bytes(arg);
+  });
 }
 
 void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out) {

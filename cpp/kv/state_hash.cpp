@@ -14,10 +14,11 @@ StateHash::StateHash(const HashKey& key) : key_(key), sum_(key), parts_(key) {
 [[gnu::flatten]] void StateHash::set_element(Space space, BytesView key, BytesView stored) {
   LongWork::takes_up(stored.size());
   element_.clear();
-  Encoder encoder(element_);
-  encoder.u8(static_cast<std::uint8_t>(space));
-  encoder.bytes(key);
-  encoder.raw(stored);
+  append_at_most(element_, 1 + kMostVarintBytes + key.size() + stored.size(), [&](auto encoder) {
+    encoder.u8(static_cast<std::uint8_t>(space));
+    encoder.bytes(key);
+    encoder.raw(stored);
+  });
 }
 
 void StateHash::set_element(StatePart part, BytesView payload) {

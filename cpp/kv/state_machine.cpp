@@ -40,6 +40,8 @@ enum class EntryType : std::uint8_t {
   kGenesis = 3,
 };
 
+constexpr std::size_t kEntryHeadBytes = 21;  // in the history
+constexpr std::size_t kShortPayloadBytes = 512;
 constexpr WallMillis kNoTimeIsLater = std::numeric_limits<WallMillis>::max();
 
 template <typename T>
@@ -83,14 +85,18 @@ struct StateMachine::Impl {
   }
 
   [[gnu::flatten]] void finish(LogPosition at, EntryType type, BytesView payload) {
+    // To copy a short payload takes less than another call of libb2.
+    const BytesView copied = payload.size() <= kShortPayloadBytes ? payload : BytesView();
     entry_head.clear();
-    Encoder encoder(entry_head);
-    encoder.u64(at.term.value());
-    encoder.u64(at.index.value());
-    encoder.u8(static_cast<std::uint8_t>(type));
-    encoder.u32(static_cast<std::uint32_t>(payload.size()));
+    append_at_most(entry_head, kEntryHeadBytes + copied.size(), [&](auto encoder) {
+      encoder.u64(at.term.value());
+      encoder.u64(at.index.value());
+      encoder.u8(static_cast<std::uint8_t>(type));
+      encoder.u32(static_cast<std::uint32_t>(payload.size()));
+      encoder.raw(copied);
+    });
     meta.history.update(entry_head);
-    meta.history.update(payload);
+    if (copied.size() < payload.size()) meta.history.update(payload);
     meta.index = at.index;
     meta.term = at.term;
     if (observer != nullptr) observer->applied(at.index);

@@ -86,6 +86,12 @@ Slot slot_to_change(const Writing& writing, BytesView key) {
   return slot;
 }
 
+Bytes& scratch_of(const Writing& writing) {
+  Bytes& scratch = writing.keyspace.pages().scratch();
+  scratch.clear();
+  return scratch;
+}
+
 void store(const Writing& writing, BytesView key, RecordType type, std::uint64_t items,
            BytesView value) {
   const Slot slot = writing.find(key);  // the pages have changed since it was found before

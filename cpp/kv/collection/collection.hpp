@@ -36,10 +36,12 @@ using RootPages = absl::InlinedVector<std::uint64_t, 2>;
 
 // Where a collection is to be changed: what is due is gone.
 [[nodiscard]] Slot slot_to_change(const Writing& writing, BytesView key);
+// Empty, for store(): it spares an allocation.
+[[nodiscard]] Bytes& scratch_of(const Writing& writing);
 // Writes the collection that was changed; without items the key goes. It keeps its expiry.
 template <typename Row>
 void store(const Writing& writing, BytesView key, RecordType type, const Row& row) {
-  Bytes value;
+  Bytes& value = scratch_of(writing);
   row.encode(value);
   store(writing, key, type, row.size(), value);
 }

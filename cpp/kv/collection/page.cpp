@@ -187,16 +187,16 @@ Bytes Page::of(unsigned level, std::span<const BytesView> entries) {
 
 Bytes item_entry(const Item& item) {
   Bytes entry;
-  entry.reserve(encoded_bytes(item));
   item_entry(item, entry);
   return entry;
 }
 
 BytesView item_entry(const Item& item, Bytes& entry) {
   entry.clear();
-  Encoder encoder(entry);
-  encoder.bytes(item.key);
-  encoder.raw(item.value);
+  append_at_most(entry, encoded_bytes(item), [&](auto encoder) {
+    encoder.bytes(item.key);
+    encoder.raw(item.value);
+  });
   return entry;
 }
 

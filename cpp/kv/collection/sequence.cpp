@@ -144,11 +144,13 @@ bool Sequence::visit(const Page& content, Direction direction, std::uint64_t& sk
 }
 
 void ChangingSequence::encode(Bytes& out) const {
-  Encoder encoder(out);
-  encoder.varint(items_);
-  encoder.varint(root_);
-  if (root_ == 0) return encoder.raw(own_);
-  append_name_hash(name_hash_, out);
+  const BytesView own = root_ == 0 ? own_ : BytesView();
+  append_at_most(out, 2 * kMostVarintBytes + own.size(), [&](auto encoder) {
+    encoder.varint(items_);
+    encoder.varint(root_);
+    encoder.raw(own);
+  });
+  if (root_ != 0) append_name_hash(name_hash_, out);
 }
 
 // --- one page ---

@@ -96,5 +96,28 @@ TEST(Codec, UnreadBytesAreNoticed) {
   EXPECT_FALSE(in.finished());
 }
 
+TEST(Codec, WhatIsAppendedAtOnceIsWhatAnEncoderAppends) {
+  const auto write = [](auto encoder) {
+    encoder.u8(7);
+    encoder.u32(0xDEADBEEF);
+    encoder.varint(std::numeric_limits<std::uint64_t>::max());
+    encoder.bytes("hello");
+  };
+  Bytes wanted = "before";
+  write(Encoder(wanted));
+  constexpr std::size_t kBytes = 1 + 4 + kMostVarintBytes + 6;
+  for (const std::size_t most : {kBytes, kBytes + 1000}) {
+    Bytes bytes = "before";
+    append_at_most(bytes, most, write);
+    EXPECT_EQ(bytes, wanted);
+  }
+}
+
+TEST(CodecDeathTest, NothingIsAppendedBeyondItsRoom) {
+  Bytes bytes;
+  EXPECT_DEATH(append_at_most(bytes, 1, [](auto encoder) { encoder.varint(128); }), "its room");
+  EXPECT_DEATH(append_at_most(bytes, 4, [](auto encoder) { encoder.bytes("four"); }), "its room");
+}
+
 }  // namespace
 }  // namespace kvcluster
