@@ -7,6 +7,7 @@
 #include <asio/post.hpp>
 #include <utility>
 
+#include "base/lasting_bytes.hpp"
 #include "net/tcp.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
@@ -122,8 +123,8 @@ Result<bool> PeerSession::take_frame() {
   if (!head) return std::unexpected(head.error());
   if (input.size() < wire::kFrameHeadBytes + head->length) return false;
   // One copy a frame; all its payloads share it from here on.
-  const auto content =
-      std::make_shared<const Bytes>(input.substr(wire::kFrameHeadBytes, head->length));
+  const auto content = std::make_shared<const Bytes>(
+      lasting_copy(input.substr(wire::kFrameHeadBytes, head->length)));
   input_.consume(wire::kFrameHeadBytes + head->length);
   auto messages = wire::decode_frame(*head, content);
   if (!messages) return std::unexpected(std::move(messages).error());

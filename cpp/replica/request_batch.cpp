@@ -1,12 +1,12 @@
-#include <algorithm>
 #include <utility>
 
+#include "base/lasting_bytes.hpp"
 #include "replica/replica.hpp"
 
 namespace kvcluster::replica {
 namespace {
 
-constexpr std::size_t kMostReserved = std::size_t{1} << 20U;
+constexpr std::size_t kMostKept = std::size_t{1} << 20U;
 
 }  // namespace
 
@@ -23,9 +23,14 @@ void RequestBatch::commit(std::uint64_t id, std::uint64_t connection, Mode mode,
 void RequestBatch::abandon() { buffer_.resize(open_at_ - kv::StateMachine::kEntryTimeBytes); }
 
 Bytes RequestBatch::take_buffer() {
+  // A copy is exactly as long as it must be, and the next turn writes where this one has.
+  if (buffer_.capacity() <= kMostKept) {
+    Bytes copy = lasting_copy(buffer_);
+    buffer_.clear();
+    return copy;
+  }
   Bytes taken = std::exchange(buffer_, Bytes());
-  // The next turn asks about as much. What was too much is not to lie in the log with the commands.
-  buffer_.reserve(std::min(taken.size(), kMostReserved));
+  buffer_.reserve(kMostKept);
   if (taken.capacity() > 2 * taken.size()) taken.shrink_to_fit();
   return taken;
 }
