@@ -116,8 +116,8 @@ void ExpectedLeaves::add(BytesView key, BytesView name, BytesView score) {
     order_root_ = record.type == RecordType::kSortedSet && root_ != 0 ? roots.front() : 0;
   }
   if (root_ == 0 || name.size() > NameHashes::kLongestRemembered) return;
-  Bytes room;
-  const BytesView hashed = keyspace_.name_hashes().key_of(hash_, name, room);
+  if (names_.empty()) keyspace_.name_hashes().expect_others();
+  const BytesView hashed = keyspace_.name_hashes().expect(hash_, name);
   Pages::Sought& sought = names_.emplace_back();
   sought.root = root_;
   sought.head = Page::short_head_of(hashed);

@@ -7,9 +7,11 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/feature_level.hpp"
+#include "base/siphash.hpp"
 #include "kv/state_hash.hpp"
 
 namespace kvcluster::kv {
@@ -40,12 +42,22 @@ class NameHashes {
 
   // hash | name. Valid until the next call. `room`: for that of a long name.
   [[nodiscard]] BytesView key_of(NameHash hash, BytesView name, Bytes& room);
+  // The same for a name of up to kLongestRemembered bytes that is going to be asked for: if they
+  // come in this order, none is hashed twice.
+  [[nodiscard]] BytesView expect(NameHash hash, BytesView name);
+  // Those that were expected so far will not come.
+  void expect_others() { next_expected_ = expected_count_ = 0; }
 
  private:
   void set_key(NameHash hash, BytesView name, Bytes& key) const;
 
   const StateHash& state_;
   Bytes last_;  // kept for its memory
+  // Keys by SipHash, under `expected_key_`. Those behind the count are kept for their memory.
+  std::vector<Bytes> expected_;
+  std::size_t expected_count_ = 0;
+  std::size_t next_expected_ = 0;
+  SipKey expected_key_{};
   // A name is looked for more than once for a command, and BLAKE2b is slow: its last short keys, by
   // the checksum of the name. Empty: none yet.
   std::array<Bytes, 256> remembered_;

@@ -65,53 +65,62 @@ Page Pages::read(std::uint64_t number) const {
 [[gnu::noinline]] void Pages::keep_copy(std::uint64_t number, const Page& page) const {
   if (page.bytes().size() > Page::kFullBytes || branches_.size() >= kMostBranches) return;
   Copy& copy = branches_[number];
-  copy.bytes.assign(page.bytes().begin(), page.bytes().end());
-  const bool has_keys = !page.key(page.size() - 1).empty();  // in a list nothing is searched
-  if (has_keys) copy.heads = page.heads();
-  copy.page = Page({copy.bytes.data(), copy.bytes.size()}, has_keys ? copy.heads.data() : nullptr);
+  if (!page.key(page.size() - 1).empty()) copy.memory = page.heads();
+  copy.heads = static_cast<std::uint16_t>(copy.memory.size());
+  const std::size_t bytes = page.bytes().size();
+  copy.memory.resize(copy.heads + (bytes + sizeof(Page::Head) - 1) / sizeof(Page::Head));
+  page.bytes().copy(copy.bytes(), bytes);
+  copy.page = Page({copy.bytes(), bytes}, copy.heads > 0 ? copy.memory.data() : nullptr);
 }
 
-// All take each step together, so that they wait for memory together.
+const Page* Pages::searchable(std::uint64_t number) const {
+  const auto copy = branches_.find(number);
+  return copy != branches_.end() && copy->second.heads > 0 ? &copy->second.page : nullptr;
+}
+
+// They are few, and likely in a processor cache.
+bool Pages::pass_upper_branches(const Page* root, Expected& each) const {
+  for (const Page* branch = root; branch != nullptr; branch = searchable(each.way.page)) {
+    if (branch->level() == 1) return true;
+    const auto child = branch->search(each.key.head);
+    if (!child) return false;
+    each.way.step(*branch, *child);
+    if (branch->level() == 2) return true;
+  }
+  return false;
+}
+
+// Further down all take each step together, so that they wait for memory together.
 [[gnu::flatten]] void Pages::prefetch(std::span<const Sought> keys) const {
   expected_.clear();
+  expected_.reserve(keys.size());
   next_expected_ = 0;
   absl::InlinedVector<Expected*, Table::kPrefetchedKeys> going;
-  for (const Sought key : keys) expected_.emplace_back().key = key;
-  for (Expected& each : expected_) {
-    each.way.page = each.key.root;
+  const Page* root = nullptr;
+  for (std::uint64_t last_root = 0; const Sought key : keys) {
+    if (std::exchange(last_root, key.root) != key.root) root = searchable(key.root);
+    Expected& each = expected_.emplace_back();
+    each.key = key;
+    each.way.page = key.root;
+    if (!pass_upper_branches(root, each)) continue;
+    prefetch_slot(branches_, each.way.page);
     going.push_back(&each);
   }
-  const auto keep_going = [&going](const auto& goes_on) {
-    std::size_t kept = 0;
-    for (Expected* const each : going) {
-      if (goes_on(*each)) going[kept++] = each;
-    }
-    going.resize(kept);
-  };
+  for (Expected* const each : going) {
+    each->branch = searchable(each->way.page);
+    if (each->branch != nullptr) each->branch->prefetch_heads();
+  }
+  for (Expected* const each : going) {
+    const auto child =
+        each->branch != nullptr ? each->branch->search(each->key.head) : std::nullopt;
+    each->is_kept = child.has_value();
+    if (child) each->branch->prefetch_child(each->child = *child);
+  }
   absl::InlinedVector<PageKey, Table::kPrefetchedKeys> leaves;
-  while (!going.empty()) {
-    keep_going([this](Expected& each) {
-      const auto copy = branches_.find(each.way.page);
-      if (copy == branches_.end() || copy->second.heads.empty()) return false;
-      each.branch = &copy->second.page;
-      each.branch->prefetch_heads();
-      return true;
-    });
-    keep_going([](Expected& each) {
-      const auto child = each.branch->search(each.key.head);
-      if (child) each.branch->prefetch_child(each.child = *child);
-      return child.has_value();
-    });
-    keep_going([&](Expected& each) {
-      each.way.step(*each.branch, each.child);
-      each.is_kept = each.branch->level() == 1;
-      if (each.is_kept) {
-        leaves.emplace_back(each.way.page);
-      } else {
-        prefetch_slot(branches_, each.way.page);
-      }
-      return !each.is_kept;
-    });
+  for (Expected* const each : going) {
+    if (!each->is_kept) continue;
+    each->way.step(*each->branch, each->child);
+    leaves.emplace_back(each->way.page);
   }
   absl::InlinedVector<BytesView, Table::kPrefetchedKeys> views;
   for (const PageKey& leaf : leaves) views.emplace_back(leaf.view());
@@ -177,8 +186,8 @@ void Pages::recount(std::uint64_t number, std::size_t child, std::int64_t more) 
   const auto found = branches_.find(number);
   if (found == branches_.end()) return recount_in_table(number, child, more);
   Copy& copy = found->second;
-  copy.page.recount(copy.bytes.data(), child, more);
-  changed_bytes_ += copy.bytes.size();
+  copy.page.recount(copy.bytes(), child, more);
+  changed_bytes_ += copy.page.bytes().size();
   if (copy.is_newer) return;
   put(number, copy.page.bytes());
   if (table_.can_undo()) return;

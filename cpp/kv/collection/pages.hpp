@@ -102,7 +102,7 @@ class Pages {
   // The table has other pages now.
   void restored();
 
-  // For whoever makes a short entry: it spares an allocation.
+  // For whoever makes a short entry or record: it spares an allocation.
   [[nodiscard]] Bytes& scratch() { return scratch_; }
 
   // Since this object was made, by the entries alone.
@@ -119,9 +119,13 @@ class Pages {
 
  private:
   struct Copy {
-    std::vector<char> bytes;  // no string: they must stay in place while other copies are added
-    std::vector<Page::Head> heads;
-    Page page;  // of the two
+    [[nodiscard]] char* bytes() { return reinterpret_cast<char*>(memory.data() + heads); }
+
+    // The heads and then the bytes, which stay in place while other copies are added. In one piece:
+    // to translate an address often takes as long as to read it.
+    std::vector<Page::Head> memory;
+    Page page;                // of the two
+    std::uint16_t heads = 0;  // in a list there are none: nothing is searched
     bool is_newer = false;
   };
   // Of a number: spreads those that follow each other over all bits.
@@ -133,10 +137,14 @@ class Pages {
   struct Expected {
     Sought key;
     Way way;
-    const Page* branch = nullptr;  // these two: while prefetch() is on the way
+    const Page* branch = nullptr;  // above the leaf; these two: while prefetch() is on the way
     std::size_t child = 0;
     bool is_kept = false;
   };
+  // nullptr: there is no copy of it that has heads.
+  [[nodiscard]] const Page* searchable(std::uint64_t number) const;
+  // From `root` as far as a branch above the leaves. False: the copies do not tell.
+  [[nodiscard]] bool pass_upper_branches(const Page* root, Expected& each) const;
   // The page has other entries now, or is gone.
   void forget(std::uint64_t number);
   [[nodiscard]] Page read(std::uint64_t number) const;

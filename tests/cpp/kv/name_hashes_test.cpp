@@ -3,6 +3,7 @@
 
 #include <tuple>
 
+#include "base/random.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/machine_fixture.hpp"
 
@@ -77,6 +78,35 @@ TEST(NameHashes, NobodyWhoLacksTheClustersKeyKnowsTheOrder) {
   Bytes room;
   EXPECT_NE(NameHashes(ours).key_of(NameHash::kSipHash, "name", room),
             NameHashes(theirs).key_of(NameHash::kSipHash, "name", room));
+}
+
+TEST(ExpectedNames, HaveTheirKeysInAnyOrder) {
+  const StateHash state(HashKey{1});
+  NameHashes plain(state);
+  NameHashes expecting(state);
+  const Words names = {"a", "b", "", "a", Bytes(NameHashes::kLongestRemembered, 'c')};
+  Bytes room;
+  Random random(1);
+  for (int round = 0; round < 5000; ++round) {
+    const NameHash hash = random.chance(1, 4) ? NameHash::kBlake2b : NameHash::kSipHash;
+    const Bytes& name = names[random.below(names.size())];
+    if (random.chance(1, 8)) expecting.expect_others();
+    const BytesView key =
+        random.chance(1, 2) ? expecting.expect(hash, name) : expecting.key_of(hash, name, room);
+    ASSERT_EQ(key, plain.key_of(hash, name, room)) << round;
+  }
+}
+
+// As when a snapshot is installed.
+TEST(ExpectedNames, AreHashedAnewUnderAnotherKey) {
+  StateHash state(HashKey{1});
+  NameHashes hashes(state);
+  Bytes room;
+  const Bytes old(hashes.expect(NameHash::kSipHash, "name"));
+  state = StateHash(HashKey{2});
+  EXPECT_NE(hashes.key_of(NameHash::kSipHash, "name", room), old);
+  static_cast<void>(hashes.expect(NameHash::kSipHash, "other"));
+  EXPECT_NE(hashes.key_of(NameHash::kSipHash, "name", room), old);
 }
 
 }  // namespace
