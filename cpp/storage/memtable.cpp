@@ -23,6 +23,8 @@ constexpr std::size_t kUsualBlockBytes = 4 * kCacheLine;
 constexpr std::size_t kMostPrefetchedBytes = 18 * kCacheLine;
 // Of so many long cells all is asked for before the first is looked up.
 constexpr std::size_t kTailsAhead = 2;
+// Of the expected cells, in the search for one: some are not looked for after all.
+constexpr std::size_t kMostPassedOver = 2;
 
 // What points to a cell of the chain that begins with `first`.
 Cell*& link_to(const Cell& cell, Cell*& first) {
@@ -51,12 +53,23 @@ Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool
   return cell;
 }
 
+Cell* Memtable::Cells::take_expected(BytesView key) const {
+  for (std::size_t at = expected.size(); at > 0 && expected.size() - at <= kMostPassedOver; --at) {
+    Cell* const cell = expected[at - 1];
+    if (!same_bytes(cell->key(), key)) continue;
+    expected.resize(at - 1);
+    return cell;
+  }
+  return nullptr;
+}
+
 [[gnu::flatten]] Cell* Memtable::look_up(kv::Space space, BytesView key) const {
   const Cells& cells = space_of(space);
   if (cells.was_last(key)) return cells.last;
   std::swap(cells.last, cells.last_but_one);
   if (cells.was_last(key)) return cells.last;
   prefetch_next_tail();
+  if (Cell* const expected = cells.take_expected(key)) return cells.last = expected;
   return cells.last = find(cells, hash_(key), key, space == kv::Space::kStream);
 }
 
@@ -127,7 +140,7 @@ void Memtable::link(Cells& cells, std::uint64_t hash, Cell::Owner cell) {
 
 void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner cell) {
   memory_bytes_ = memory_bytes_ + cell->block_bytes() - old.block_bytes();
-  cells.forget_last();
+  cells.forget(old);
   cell->next = old.next;
   link_to(old, cells.known(hash)[hash]) = cell.get();
   cells.ordered.replace(std::move(cell));
@@ -135,7 +148,7 @@ void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner c
 
 void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
   --entries_;
-  cells.forget_last();
+  cells.forget(cell);
   memory_bytes_ -= kEntryBytes + cell.block_bytes();
   const auto chain = cells.known(hash).find(hash);
   link_to(cell, chain->second) = cell.next;
@@ -151,7 +164,8 @@ void Memtable::clear(const Rest& rest) {
   for (Cells& cells : spaces_) {
     for (auto& part : cells.parts) part.clear();
     cells.ordered.clear(rest);
-    cells.forget_last();
+    cells.last = cells.last_but_one = nullptr;
+    cells.expected.clear();
   }
   entries_ = 0;
   memory_bytes_ = 0;
@@ -189,6 +203,7 @@ void Memtable::merge(const Memtable& newer) {
   }
   FoundCells found;
   prefetch_cells(cells, hashes, found);
+  cells.expected.assign(found.rbegin(), found.rend());
   if (below != nullptr) {
     const Cells& others = below->space_of(space);
     for (const std::uint64_t hash : hashes) prefetch_slot(others.known(hash), hash);

@@ -65,7 +65,7 @@ class Memtable {
 
  private:
   using Hashes = absl::InlinedVector<std::uint64_t, kv::Table::kPrefetchedKeys>;
-  using FoundCells = absl::InlinedVector<const Cell*, kv::Table::kPrefetchedKeys>;
+  using FoundCells = absl::InlinedVector<Cell*, kv::Table::kPrefetchedKeys>;
   struct AsItIs {
     std::size_t operator()(std::uint64_t hash) const { return hash; }
   };
@@ -77,20 +77,28 @@ class Memtable {
     CellOrder ordered;
     mutable Cell* last = nullptr;          // found last: a write looks for a key two or three times
     mutable Cell* last_but_one = nullptr;  // a queue is used at both its ends
+    // What prefetch() has found, the next one last: in this order they are likely to be looked for.
+    mutable std::vector<Cell*> expected;
     // By the hash's highest bits. One table would take milliseconds to grow.
     std::array<absl::flat_hash_map<std::uint64_t, Cell*, AsItIs>, 1U << kPartBits> parts;
 
     [[nodiscard]] bool was_last(BytesView key) const {
       return last != nullptr && same_bytes(last->key(), key);
     }
-    void forget_last() const { last = last_but_one = nullptr; }
+    // nullptr: it is none of the next ones.
+    [[nodiscard]] Cell* take_expected(BytesView key) const;
+    // It is about to be freed.
+    void forget(const Cell& cell) const {
+      last = last_but_one = nullptr;
+      std::erase(expected, &cell);
+    }
     [[nodiscard]] auto& known(std::uint64_t hash) { return parts[hash >> (64 - kPartBits)]; }
     [[nodiscard]] auto& known(std::uint64_t hash) const { return parts[hash >> (64 - kPartBits)]; }
   };
   [[nodiscard]] const Cells& space_of(kv::Space space) const {
     return spaces_[static_cast<std::size_t>(space)];
   }
-  // Tries the two that were found last before the hash.
+  // Tries the two that were found last, and those that are expected, before the hash.
   [[nodiscard]] Cell* look_up(kv::Space space, BytesView key) const;
   [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key,
                                   bool may_be_page = false);

@@ -206,5 +206,32 @@ TEST(Memtable, MayBeAskedToBringAnyKeysNear) {
   EXPECT_EQ(value_of(table, "a"), "one");
 }
 
+// Cells move and go between the two.
+TEST(Memtable, WhatWasBroughtNearIsFoundAsItIsThen) {
+  Memtable table;
+  std::map<Bytes, Bytes> model;
+  Random random(1);
+  for (int round = 0; round < 2000; ++round) {
+    std::vector<Bytes> keys(8);
+    for (Bytes& key : keys) key = std::to_string(random.below(12));
+    table.prefetch(Space::kData, std::vector<BytesView>(keys.begin(), keys.end()), nullptr);
+    for (const Bytes& key : keys) {
+      const Bytes& other = keys[random.below(keys.size())];
+      if (random.chance(1, 100)) {
+        table.clear();
+        model.clear();
+      } else if (random.chance(1, 4)) {
+        table.forget(Space::kData, other);
+        model.erase(other);
+      } else {
+        table.put(Space::kData, other, model[other] = Bytes(random.below(1000), 'v'));
+      }
+      const Cell* const cell = table.find(Space::kData, key);
+      ASSERT_EQ(cell != nullptr, model.contains(key));
+      ASSERT_TRUE(cell == nullptr || cell->value() == model[key]);
+    }
+  }
+}
+
 }  // namespace
 }  // namespace kvcluster::storage
