@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/codec.hpp"
 #include "kv/keyspace.hpp"
 
 namespace kvcluster::kv {
@@ -13,14 +14,12 @@ namespace {
 class HeldChanges final : public ChangeObserver {
  public:
   void changed(const Change& change) override {
-    Held& held = held_.emplace_back();
+    Held& held = hold(change.key, change.value);
     held.kind = change.kind;
-    held.key.append(change.key);
-    held.value.append(change.value);
     held.database = change.database;
   }
   void message_added(BytesView stream, StreamId id, BytesView fields) override {
-    held_.push_back({.id = id, .key = Bytes(stream), .value = Bytes(fields)});
+    hold(stream, fields).id = id;
   }
   void published(const Publication& publication) override { published_.push_back(publication); }
   void flushed() override { flushed_ = true; }
@@ -29,6 +28,9 @@ class HeldChanges final : public ChangeObserver {
 
   void clear() {
     constexpr std::size_t kKeptRoom = 64;
+    constexpr std::size_t kKeptBytes = std::size_t{64} << 10U;
+    bytes_.clear();
+    if (bytes_.capacity() > kKeptBytes) bytes_.shrink_to_fit();
     held_.clear();
     if (held_.capacity() > kKeptRoom) held_.shrink_to_fit();
     published_ = std::vector<Publication>();
@@ -37,11 +39,13 @@ class HeldChanges final : public ChangeObserver {
   void tell(ChangeObserver& observer) const {
     if (flushed_) observer.flushed();
     for (const Publication& publication : published_) observer.published(publication);
-    for (const Held& held : held_) {
+    for (Decoder in(bytes_); const Held& held : held_) {
+      const BytesView key = in.raw(held.key_bytes);
+      const BytesView value = in.raw(held.value_bytes);
       if (held.kind) {
-        observer.changed({*held.kind, held.key, held.value, held.database});
+        observer.changed({*held.kind, key, value, held.database});
       } else {
-        observer.message_added(held.key, held.id, held.value);
+        observer.message_added(key, held.id, value);
       }
     }
   }
@@ -50,11 +54,20 @@ class HeldChanges final : public ChangeObserver {
   struct Held {
     std::optional<ChangeKind> kind{};  // nullopt: a message of a stream
     StreamId id{};
-    Bytes key{};
-    Bytes value{};
+    std::size_t key_bytes = 0;
+    std::size_t value_bytes = 0;
     Database database = 0;
   };
+  Held& hold(BytesView key, BytesView value) {
+    bytes_.append(key).append(value);
+    Held& held = held_.emplace_back();
+    held.key_bytes = key.size();
+    held.value_bytes = value.size();
+    return held;
+  }
+
   std::vector<Held> held_;
+  Bytes bytes_;  // their keys and values, one after the other
   std::vector<Publication> published_;
   bool flushed_ = false;
 };
