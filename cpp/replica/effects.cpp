@@ -136,25 +136,19 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
     state.expect(commands);
     for (const raft::Entry& entry : next) {
       const bool much = state.work() - work >= kMostWork;
-      if (much || replies_must_leave() || state.full() || waits_for_disk(entry)) {
+      if (much || replies_must_leave() || state.full()) return all - entries.size();
+      const bool purges =
+          entry.kind == raft::EntryKind::kCommand && kv::purges(entry.payload.view());
+      if (purges && purge_waits_for_disk() && !is_far_behind()) {
+        applies_from = purge_pace.next_fetch();
         return all - entries.size();
       }
       apply(entry);
+      if (purges) purge_pace.purge_applied();
       entries = entries.subspan(1);
     }
   }
   return all - entries.size();
-}
-
-bool Replica::Impl::waits_for_disk(const raft::Entry& entry) {
-  const bool purges = entry.kind == raft::EntryKind::kCommand && kv::purges(entry.payload.view());
-  if (!purges) return false;
-  if (purge_waits_for_disk() && !is_far_behind()) {
-    applies_from = purge_pace.next_fetch();
-    return true;
-  }
-  purge_pace.purge_applied();
-  return false;
 }
 
 void Replica::Impl::apply(const raft::Entry& entry) {

@@ -115,8 +115,6 @@ struct Replica::Impl {
   bool settle_some();
   std::size_t apply(std::span<const raft::Entry> entries);
   [[nodiscard]] bool is_far_behind() const;
-  // Before it is applied.
-  [[nodiscard]] bool waits_for_disk(const raft::Entry& entry);
   void apply(const raft::Entry& entry);
   void replaced(const Origin& write);
   void ask_elsewhere(std::vector<PendingReads::Read> unproven);

@@ -192,10 +192,6 @@ class Walk {
     return offsets;
   }
 
-  static BytesView key_at(BytesView raw, std::size_t at) {
-    return raw.substr(at + lmdb::kNodeHeaderBytes, lmdb::load_node(raw, at).key_bytes);
-  }
-
   // As LMDB compares them: numbers in the tree of free pages, bytes elsewhere.
   static bool less(const Tree& tree, BytesView left, BytesView right) {
     if (tree.kind != Kind::kFree) return left < right;
@@ -209,9 +205,10 @@ class Walk {
     for (std::size_t i = 0; i < offsets.size(); ++i) {
       // The first node's key is not looked at: its child begins where the page does.
       Bounds inner;
-      inner.from = i == 0 ? bounds.from : std::optional(Bytes(key_at(raw, offsets[i])));
-      inner.until = i + 1 == offsets.size() ? bounds.until
-                                            : std::optional(Bytes(key_at(raw, offsets[i + 1])));
+      inner.from = i == 0 ? bounds.from : std::optional(Bytes(lmdb::key_at(raw, offsets[i])));
+      inner.until = i + 1 == offsets.size()
+                        ? bounds.until
+                        : std::optional(Bytes(lmdb::key_at(raw, offsets[i + 1])));
       if (inner.from && inner.until && !less(tree, *inner.from, *inner.until)) {
         return damaged(page, "its keys do not ascend");
       }
@@ -224,7 +221,7 @@ class Walk {
                     const std::vector<std::size_t>& offsets, const Bounds& bounds) {
     for (const std::size_t at : offsets) {
       const lmdb::Node node = lmdb::load_node(raw, at);
-      const BytesView key = key_at(raw, at);
+      const BytesView key = lmdb::key_at(raw, at);
       const bool ascends = (!bounds.from || !less(tree, key, *bounds.from)) &&
                            (!bounds.until || less(tree, key, *bounds.until)) &&
                            (!tree.last_key || less(tree, *tree.last_key, key));

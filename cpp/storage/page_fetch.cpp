@@ -44,9 +44,7 @@ class Nodes {
         lmdb::load<std::uint16_t>(page_, lmdb::kPageHeaderBytes + at * sizeof(std::uint16_t));
     return std::min<std::size_t>(stored, page_.size() - lmdb::kNodeHeaderBytes);
   }
-  [[nodiscard]] BytesView key(std::size_t at) const {
-    return page_.substr(offset(at) + lmdb::kNodeHeaderBytes, node(at).key_bytes);
-  }
+  [[nodiscard]] BytesView key(std::size_t at) const { return lmdb::key_at(page_, offset(at)); }
 
   BytesView page_;
   lmdb::PageHeader header_;

@@ -132,4 +132,9 @@ inline Node load_node(BytesView page, std::size_t at) {
   return node;
 }
 
+// Of the node there, as far as the page has it. Requires: as load_node().
+inline BytesView key_at(BytesView page, std::size_t at) {
+  return page.substr(at + kNodeHeaderBytes, load_node(page, at).key_bytes);
+}
+
 }  // namespace kvcluster::storage::lmdb
