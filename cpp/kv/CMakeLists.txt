@@ -73,6 +73,7 @@ kv_layer(kv
     script/arena.cpp
     script/base_library.cpp
     script/bit_library.cpp
+    script/constant_objects.cpp
     script/context.cpp
     script/environment.cpp
     script/interpreter.cpp

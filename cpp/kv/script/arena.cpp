@@ -18,6 +18,8 @@ constexpr std::size_t kReservedBytes = kAlignment + Arena::kBytes;
 // What a script used beyond goes back to the system when it has ended.
 constexpr std::size_t kKeptBytes = std::size_t{1} << 20U;
 constexpr std::size_t kLeastBlock = 16;
+// To copy less takes no longer than to begin another piece. Few scripts want so large a block.
+constexpr std::size_t kLargeBytes = 256;
 
 // Blocks come in four sizes between two powers of two.
 struct Size {
@@ -64,6 +66,7 @@ void* Arena::take(std::size_t bytes) {
   const Size size = size_for(bytes);
   std::uint32_t& first = header_->free.at(size.number);
   if (first != 0) {
+    has_reused_large_ |= size.bytes >= kLargeBytes;
     char* const block = at(first);
     std::memcpy(&first, block, sizeof(first));  // where the next one is
     return block;
@@ -94,13 +97,49 @@ void* Arena::reallocate(void* block, std::size_t old_bytes, std::size_t bytes) {
 
 BytesView Arena::content() const { return {at(0), header_->end}; }
 
+void Arena::shrink_to(std::size_t bytes) {
+  const std::size_t kept = std::max(kKeptBytes, (bytes + 4095) / 4096 * 4096);
+  if (header_->end > kept) madvise(at(0) + kept, header_->end - kept, MADV_DONTNEED);
+}
+
 void Arena::restore(BytesView content) {
-  const std::size_t used = std::max<std::size_t>(header_->end, content.size());
-  if (used > kKeptBytes && used > content.size()) {
-    const std::size_t kept = std::max(kKeptBytes, (content.size() + 4095) / 4096 * 4096);
-    if (used > kept) madvise(at(0) + kept, used - kept, MADV_DONTNEED);
-  }
+  shrink_to(content.size());
   std::memcpy(at(0), content.data(), content.size());
+  has_reused_large_ = false;
+}
+
+std::vector<Arena::Piece> Arena::pieces_beside(std::vector<BytesView> constant) const {
+  for (Size size = size_for(kLargeBytes); size.bytes < header_->end;
+       size = size_for(size.bytes + 1)) {
+    for (std::uint32_t next = header_->free.at(size.number); next != 0;) {
+      constant.emplace_back(at(next), size.bytes);
+      std::memcpy(&next, constant.back().data(), sizeof(next));
+    }
+  }
+  std::ranges::sort(constant, {}, &BytesView::data);
+  std::vector<Piece> pieces;
+  std::size_t begin = 0;  // behind the constant blocks so far
+  const auto add_piece_before = [&](std::size_t end) {
+    if (begin == end) return;
+    if (pieces.empty() || begin - pieces.back().offset - pieces.back().bytes >= kLargeBytes) {
+      pieces.push_back({.offset = begin, .bytes = 0});
+    }
+    pieces.back().bytes = end - pieces.back().offset;
+  };
+  for (const BytesView block : constant) {
+    const auto offset = static_cast<std::size_t>(block.data() - at(0));
+    KV_CHECK(begin <= offset && offset + block.size() <= header_->end, "blocks lie apart");
+    add_piece_before(offset);
+    begin = offset + size_for(block.size()).bytes;
+  }
+  add_piece_before(header_->end);
+  return pieces;
+}
+
+void Arena::restore(BytesView content, std::span<const Piece> pieces) {
+  if (has_reused_large_) return restore(content);
+  shrink_to(content.size());
+  for (const auto [offset, bytes] : pieces) std::memcpy(at(0) + offset, &content[offset], bytes);
 }
 
 }  // namespace kvcluster::kv

@@ -9,6 +9,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
+#include <vector>
 
 #include "base/bytes.hpp"
 
@@ -32,15 +34,27 @@ class Arena {
   // Requires: content() of this arena, copied.
   void restore(BytesView content);
 
+  struct Piece {
+    std::size_t offset;
+    std::size_t bytes;
+  };
+  // What may change of content() if these blocks of it do not.
+  [[nodiscard]] std::vector<Piece> pieces_beside(std::vector<BytesView> constant) const;
+  // restore(), which may take half the time. Requires: the same content was restored last, the
+  // pieces are of it, and their constant blocks have not changed since.
+  void restore(BytesView content, std::span<const Piece> pieces);
+
  private:
   struct Header;
 
   [[nodiscard]] void* take(std::size_t bytes);
   void give_back(void* block, std::size_t bytes);
+  void shrink_to(std::size_t bytes);
   [[nodiscard]] char* at(std::uint32_t offset) const;
 
   char* reserved_;
-  Header* header_;  // where the memory begins
+  Header* header_;                 // where the memory begins
+  bool has_reused_large_ = false;  // a free block, since restore()
 };
 
 }  // namespace kvcluster::kv

@@ -33,10 +33,11 @@ struct ScriptContext {
   ScriptHost* host = nullptr;
   std::vector<LibraryFunction>* registered = nullptr;  // while a library loads
   JsonSettings json;
-  bool resp3 = false;         // redis.setresp(3)
-  void* joined = nullptr;     // where Lua joins strings (..)
-  std::size_t watch_for = 0;  // a block of so many bytes is that place
-  bool makes_string = false;  // what is allocated now is one
+  bool resp3 = false;          // redis.setresp(3)
+  void* joined = nullptr;      // where Lua joins strings (..)
+  std::size_t watch_for = 0;   // a block of so many bytes is that place
+  bool makes_string = false;   // what is allocated now is one
+  bool has_collected = false;  // since the interpreter was put back
   // Of the tables that next() went through lately, where it was: the key, as far as one tells it.
   struct Traversal {
     const void* table = nullptr;

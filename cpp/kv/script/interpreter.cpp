@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "kv/script/constant_objects.hpp"
 #include "kv/script/context.hpp"
 #include "kv/script/environment.hpp"
 #include "kv/script/lua_meter.hpp"
@@ -21,6 +22,9 @@ struct ScriptImage {
   Bytes memory;  // Arena::content()
   void* joined;  // ScriptContext::joined
   ScriptWork work;
+  // All that a run changes, unless it collects garbage or makes more buckets for strings.
+  std::vector<Arena::Piece> changing;
+  std::size_t string_buckets;
 };
 
 namespace {
@@ -28,6 +32,8 @@ namespace {
 constexpr int kHookInterval = ScriptWork::kInstructionsAtATime;
 // Beyond, the prepared interpreters of older scripts are thrown away.
 constexpr std::size_t kMostLoadedBytes = std::size_t{16} << 20U;
+// Of an image, for what no run changes: nobody counts that search.
+constexpr std::size_t kMostSearchedBytes = std::size_t{64} << 10U;
 // To compile takes some twenty nanoseconds a byte.
 constexpr std::uint64_t kStepsOfAByte = 2;
 // Of memory: to fill it, and to collect it later.
@@ -220,17 +226,32 @@ Interpreter::Interpreter(FeatureLevel level)
 
 Interpreter::~Interpreter() = default;  // with the arena all is gone
 
+BytesView Interpreter::memory() const { return context_->arena.content(); }
+
 Interpreter::Image Interpreter::save() const {
-  return std::make_shared<const ScriptImage>(ScriptImage{.memory = Bytes(context_->arena.content()),
+  std::vector<Arena::Piece> changing = {{.offset = 0, .bytes = memory().size()}};
+  if (memory().size() <= kMostSearchedBytes) {
+    changing = context_->arena.pieces_beside(constant_objects(lua_));
+  }
+  return std::make_shared<const ScriptImage>(ScriptImage{.memory = Bytes(memory()),
                                                          .joined = context_->joined,
-                                                         .work = context_->work});
+                                                         .work = context_->work,
+                                                         .changing = std::move(changing),
+                                                         .string_buckets = string_buckets(lua_)});
 }
 
-void Interpreter::restore(const ScriptImage& image) {
+void Interpreter::restore(const Image& image) {
   ScriptContext& context = *context_;
-  context.arena.restore(image.memory);
-  context.joined = image.joined;
-  context.work = image.work;
+  const bool is_again = !restored_.owner_before(image) && !image.owner_before(restored_);
+  if (is_again && !context.has_collected && image->string_buckets == string_buckets(lua_)) {
+    context.arena.restore(image->memory, image->changing);
+  } else {
+    context.arena.restore(image->memory);
+    restored_ = image;
+  }
+  context.has_collected = false;
+  context.joined = image->joined;
+  context.work = image->work;
   context.resp3 = false;
   context.json = {};
   context.makes_string = false;
@@ -240,8 +261,8 @@ void Interpreter::restore(const ScriptImage& image) {
 void Interpreter::prepare_globals(BytesView code) {
   Packages packages = packages_for(code);
   Image& image = environments_[packages];
-  if (image != nullptr) return restore(*image);
-  restore(*blank_);
+  if (image != nullptr) return restore(image);
+  restore(blank_);
   KV_CHECK(lua_cpcall(lua_, open_all, &packages) == 0 && context_->joined != nullptr,
            "an empty interpreter has room for its libraries");
   lua_gc(lua_, LUA_GCCOLLECT, 0);
@@ -251,7 +272,7 @@ void Interpreter::prepare_globals(BytesView code) {
 
 Status Interpreter::prepare_script(const Program& script) {
   if (const auto known = scripts_.find(script.code); known != scripts_.end()) {
-    restore(*known->second);
+    restore(known->second);
     return {};
   }
   BytesView code = script.code;
@@ -327,7 +348,7 @@ Status Interpreter::prepare(const ScriptCall& call) {
                                            : kStepsOfAByte * call.program.code.size();
   if (steps < call.most_steps || context_->level < kFunctionsLevel) {
     if (library != nullptr) {
-      restore(*library->image);
+      restore(library->image);
     } else {
       KV_TRY(prepare_script(call.program));
       steps = steps_to_compile(call.program);

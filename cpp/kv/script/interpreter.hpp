@@ -96,10 +96,13 @@ class Interpreter {
   [[nodiscard]] Status load(Library& library, std::uint64_t most_steps,
                             ScriptWork::Counting counting);
 
+  // All that it holds at the moment. After check() that is the same for the same script.
+  [[nodiscard]] BytesView memory() const;
+
  private:
   using Image = std::shared_ptr<const ScriptImage>;
   [[nodiscard]] Image save() const;
-  void restore(const ScriptImage& image);
+  void restore(const Image& image);
   // These put the interpreter into the state in which code is compiled, or a program starts.
   void prepare_globals(BytesView code);
   [[nodiscard]] Status prepare_script(const Program& script);
@@ -109,6 +112,7 @@ class Interpreter {
 
   std::unique_ptr<ScriptContext> context_;
   lua_State* lua_;
+  std::weak_ptr<const ScriptImage> restored_;   // last
   Image blank_;                                 // without any globals
   std::map<std::uint8_t, Image> environments_;  // by their Packages
   // Compiled, ready to be called. By their code: two can have the same SHA-1, and what a node runs

@@ -1,5 +1,5 @@
-// As much of Lua's private structures as lua_meter.cpp reads; nothing is written. They are those of
-// Lua 5.1.5, the last release of its series.
+// As much of Lua's private structures as lua_meter.cpp and constant_objects.cpp read; nothing is
+// written. They are those of Lua 5.1.5, the last release of its series.
 #pragma once
 
 #include <bit>
@@ -60,11 +60,37 @@ struct Table {
   [[nodiscard]] std::size_t slots() const { return static_cast<std::size_t>(array_size); }
 };
 
-// What all threads of an interpreter share begins with the table of all strings.
+// What all but strings begin with.
+struct Object {
+  const Object* next;  // among all of an interpreter
+  std::uint8_t type;
+};
+
+// Of a function in C, before its upvalues.
+struct Closure {
+  const Object* next;
+  std::uint8_t type, marked, is_in_c, upvalues;
+  const void* gray;
+  const Table* environment;
+  lua_CFunction function;
+};
+
+// The table of all strings.
 struct Strings {
   const String* const* buckets;
   std::uint32_t count;
   std::uint32_t size;  // a power of two
+};
+
+// What all threads of an interpreter share.
+struct Shared {
+  Strings strings;
+  const void* allocator[2];
+  std::uint8_t white, collector_state;
+  int swept_buckets;
+  const Object* objects;
+
+  [[nodiscard]] bool is_collecting() const { return collector_state != 0; }
 };
 
 struct Thread {
@@ -72,7 +98,7 @@ struct Thread {
   std::uint8_t type, marked, status;
   const Value* top;
   const Value* base;
-  const Strings* strings;
+  const Shared* shared;
   const void* stacks[6];
   int sizes[2];
   std::uint16_t nested_calls;  // in C; the compiler counts its recursion here, too

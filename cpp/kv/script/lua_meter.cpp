@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/script/context.hpp"
 #include "kv/script/lua_layout.hpp"
 
 // Begins the function that Lua calls in the place of `symbol`, and declares that as real_<name>.
@@ -288,7 +289,7 @@ KV_IN_PLACE_OF("_Z12luaS_newlstrP9lua_StatePKcm", const String*, intern, Thread*
   constexpr std::uint64_t kStepsOfAString = 4;
   const String* const made = real_intern(thread, bytes, size);
   if (metered == nullptr) return made;
-  const Strings& all = *thread->strings;
+  const Strings& all = thread->shared->strings;
   std::uint64_t links = 0;
   for (const String* at = all.buckets[made->hash & (all.size - 1)]; at != nullptr; at = at->next) {
     ++links;
@@ -409,6 +410,18 @@ KV_IN_PLACE_OF("_Z14luaF_findupvalP9lua_StateP10lua_TValue", void*, capture, Thr
                Value* local) {
   count(steps_to_pass(*thread, local));
   return real_capture(thread, local);
+}
+
+// --- the collector: its work was counted with each allocation, but it writes to every object ---
+
+KV_IN_PLACE_OF("_Z9luaC_stepP9lua_State", void, collect_some, lua_State* thread) {
+  ScriptContext::of(thread).has_collected = true;
+  real_collect_some(thread);
+}
+
+KV_IN_PLACE_OF("_Z11luaC_fullgcP9lua_State", void, collect_all, lua_State* thread) {
+  ScriptContext::of(thread).has_collected = true;
+  real_collect_all(thread);
 }
 
 // --- the compiler ---
