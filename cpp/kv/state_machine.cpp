@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <functional>
 #include <limits>
+#include <utility>
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
@@ -61,14 +62,18 @@ void prefetch(const Table& table, const Keyspace& keyspace, std::span<const Byte
   absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
   ExpectedLeaves leaves(keyspace);
   for (const BytesView each : all) prefetch_line(each.data());
+  PeekedNames first;  // of those with the last key, until a second one comes
   for (const BytesView each : all) {
-    const auto [key, name, score] = peek_names(request_in(each));
-    if (key.empty()) continue;
-    if (keys.empty() || !same_bytes(key, keys.back())) {
-      keys.push_back(key);
-    } else if (!name.empty()) {  // only of a busy key: the record of another would be a wait
-      leaves.add(key, name, score);
+    const PeekedNames names = peek_names(request_in(each));
+    if (names.key.empty()) continue;
+    if (keys.empty() || !same_bytes(names.key, keys.back())) {
+      keys.push_back(names.key);
+      first = names;
+      continue;
     }
+    // Only of a busy key: the record of another would be a wait.
+    if (!first.item.empty()) leaves.add(first.key, std::exchange(first.item, {}), first.score);
+    if (!names.item.empty()) leaves.add(names.key, names.item, names.score);
   }
   table.prefetch(Space::kData, keys);
   leaves.prefetch();

@@ -165,7 +165,10 @@ void Pages::write(std::uint64_t number, BytesView page) {
   changed_bytes_ += page.size();
   if (page.size() > kLongBytes) long_bytes_ += page.size();
   put(number, page);
+  const bool had_copy = branches_.contains(number);
   forget(number);
+  // Now, while it is near: else the next way through it could not be gone beforehand.
+  if (had_copy) keep_copy(number, Page(page));
 }
 
 void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& splice) {

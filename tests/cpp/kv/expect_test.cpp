@@ -29,12 +29,14 @@ class Expect : public testing::Test {
     return payload;
   }
   void apply(const Words& words) { state.apply({state.applied().next(), Term(1)}, entry(words)); }
-  // For the second of two such commands.
+  // For each of two such commands.
   std::vector<Bytes> pages_brought_for(const Words& words) {
     const Bytes payload = entry(words);
     table.pages.clear();
     state.expect(std::vector<BytesView>{payload, payload});
-    return table.pages;
+    const auto half = table.pages.begin() + std::ssize(table.pages) / 2;
+    EXPECT_TRUE(std::equal(table.pages.begin(), half, half, table.pages.end()));
+    return {table.pages.begin(), half};
   }
 
   // Two keys of each type, one after the other, grow, shrink, go and come back. The names are long,
@@ -99,6 +101,14 @@ TEST_F(Expect, BringsTheLeafThatHoldsAName) {
     EXPECT_TRUE(leaf.contains(words[words[0] == "ZINCRBY" ? 3 : 2])) << words[0];
     EXPECT_EQ(state.digests(), before);
   }
+}
+
+TEST_F(Expect, BringsALeafThatHasJustBeenSplitOff) {
+  for (int i = 0; i < kNames; ++i) apply({"HSET", "h", name(i), "v"});
+  apply({"HSET", "h", name(7), "v"});  // from here on there are copies of its branches
+  const Words splits = {"HSET", "h", name(7), Bytes(Page::kFullBytes, 'v')};
+  apply(splits);
+  EXPECT_EQ(pages_brought_for(splits).size(), 1U);
 }
 
 TEST_F(Expect, BringsAlsoTheLeafWhereANewScoreBelongs) {
