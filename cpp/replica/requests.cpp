@@ -108,11 +108,12 @@ void Replica::Impl::route_requests() {
   std::vector<Forwarder::Command> waited = take_waiting(leader);
   if (leads) {
     std::vector<Incoming> requests;
-    requests.reserve(waited.size() + turn.size());
+    requests.reserve(waited.size());
     for (Forwarder::Command& command : waited) {
       requests.push_back(
           {command.origin, command.is_write, std::move(command.request), command.leader_deadline});
     }
+    if (requests.empty()) requests.swap(turn);
     std::ranges::move(turn, std::back_inserter(requests));
     turn.clear();
     keep_for_next_turn(requests);
