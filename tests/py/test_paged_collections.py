@@ -3,6 +3,8 @@
 import itertools
 from pathlib import Path
 
+import redis
+
 from conftest import StartCluster
 from kvcluster import Client, LocalCluster
 from kvcluster.replies import mapping
@@ -105,25 +107,37 @@ def test_checkpoints_and_comparisons_go_on_while_many_pages_wait_to_be_hashed(
     cluster.assert_hashes_equal(full=True)
 
 
+def inline_batches(cluster: LocalCluster) -> int:
+    return int(mapping(cluster.status(1).fields["storage"])["inline_batches"])
+
+
 def test_a_node_says_that_it_frees_pages_and_leaves_its_syncs_to_the_writer_meanwhile(
     start_cluster: StartCluster,
 ) -> None:
     cluster = start_cluster(nodes=1, faults=False)
-
-    def inline_batches() -> int:
-        return int(mapping(cluster.status(1).fields["storage"])["inline_batches"])
-
     with cluster.client() as client:
         for _ in range(20):
             client.rpush("list", *[bytes(600)] * 2000)  # each fills a page
         assert cluster.info(1)["lazyfree_pending_objects"] == "0"
-        inline = inline_batches()
+        inline = inline_batches(cluster)
         client.delete("list")
     assert cluster.info(1)["lazyfree_pending_objects"] == "1"
     cluster.wait_for(
         lambda: cluster.info(1)["lazyfree_pending_objects"] == "0", what="no pages", timeout=60
     )
-    assert inline_batches() <= inline + 1, "that of DEL, and none of some 600 purges"
+    assert inline_batches(cluster) <= inline + 1, "that of DEL, and none of some 600 purges"
+
+
+def test_a_node_leaves_its_syncs_to_the_writer_while_clients_read(
+    start_cluster: StartCluster,
+) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    with redis.Redis.from_url(f"redis://{cluster.address(1)}") as client:
+        client.set("k", "v")
+        inline = inline_batches(cluster)
+        for _ in range(100):
+            client.pipeline(transaction=False).get("other").set("k", "v").execute()
+    assert inline_batches(cluster) == inline
 
 
 def test_a_restored_cluster_has_them(start_cluster: StartCluster, tmp_path: Path) -> None:
