@@ -18,7 +18,7 @@ class EchoingHost final : public ScriptHost {
   }
 };
 
-constexpr const char* kScripts[] = {
+constexpr BytesView kScripts[] = {
     "return redis.call('ECHO', KEYS[1] .. ARGV[1])",
     // The collector runs: many times, and for a part of a cycle.
     "for i = 1, 20000 do local t = {i} end",
@@ -39,7 +39,7 @@ constexpr const char* kScripts[] = {
     "error({err = 'call'})",
 };
 
-class ScriptMemory : public testing::TestWithParam<std::tuple<const char*, FeatureLevel>> {};
+class ScriptMemory : public testing::TestWithParam<std::tuple<BytesView, FeatureLevel>> {};
 
 INSTANTIATE_TEST_SUITE_P(, ScriptMemory,
                          testing::Combine(testing::ValuesIn(kScripts),
