@@ -1,7 +1,6 @@
 #include "base/lasting_bytes.hpp"
 
 #include <sys/mman.h>
-#include <unistd.h>
 
 #include <cstddef>
 #include <cstdint>
@@ -9,7 +8,8 @@
 namespace kvcluster {
 namespace {
 
-constexpr std::size_t kWorthACall = std::size_t{8} << 10U;
+constexpr std::size_t kPageBytes = 4096;  // a system with larger ones refuses most calls
+constexpr std::size_t kWorthACall = 2 * kPageBytes;
 // MADV_POPULATE_WRITE, of Linux 5.14. Older headers lack it; older kernels refuse, and fault later.
 constexpr int kPopulateWrite = 23;
 
@@ -17,7 +17,6 @@ constexpr int kPopulateWrite = 23;
 
 Bytes lasting_copy(BytesView bytes) {
   if (bytes.size() < kWorthACall) return Bytes(bytes);
-  static const auto kPageBytes = static_cast<std::size_t>(sysconf(_SC_PAGESIZE));
   Bytes copy;
   copy.reserve(bytes.size());
   const std::size_t before = reinterpret_cast<std::uintptr_t>(copy.data()) % kPageBytes;
