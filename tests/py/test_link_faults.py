@@ -187,14 +187,12 @@ def test_a_narrow_link_carries_a_large_value(cluster: LocalCluster, client: Clie
     cluster.assert_hashes_equal(full=True)
 
 
-def test_large_values_on_slow_lines_cost_no_election(cluster: LocalCluster) -> None:
+def test_large_values_on_slow_lines_cost_no_election(cluster: LocalCluster, client: Client) -> None:
     """Heartbeats wait behind the entries: that a part of these arrives is a sign of life, too."""
     term = cluster.status(cluster.wait_for_leader()).term
     cluster.bandwidth(1_250_000)
-    # Each takes 0.8 s. One that is sent again after a second would wait behind itself.
-    with cluster.client(attempt_timeout=5) as client:
-        for number in range(5):
-            client.put(f"k{number}", b"x" * 1_000_000)
+    for number in range(5):
+        client.put(f"k{number}", b"x" * 1_000_000)
     assert cluster.status(cluster.wait_for_leader()).term == term
 
 
