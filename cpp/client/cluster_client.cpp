@@ -88,7 +88,9 @@ Result<kv::Reply> ClusterClient::ask(const std::vector<std::string>& args, Ask t
 }
 
 Result<kv::Reply> ClusterClient::call(const std::vector<std::string>& args, CommandKind kind) {
-  RetriedCall call(kind, options_.patience, directory_, now());
+  std::size_t bytes = 0;
+  for (const std::string& word : args) bytes += word.size();
+  RetriedCall call(kind, bytes, options_.patience, directory_, now());
   while (true) {
     auto step = call.next(now());
     if (auto* const result = std::get_if<Result<kv::Reply>>(&step)) return std::move(*result);

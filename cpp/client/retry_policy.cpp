@@ -19,11 +19,15 @@ constexpr Duration kOutOfReach = std::chrono::seconds(5);
 constexpr Duration kLateRefusal = milliseconds(50);
 // Two nodes may each believe that the other leads.
 constexpr int kRedirectionsAtOnce = 3;
+// A command that is repeated while it is still on a slow line only waits behind itself.
+constexpr std::size_t kBytesPerAttempt = 256U << 10U;
 
 }  // namespace
 
-RetriedCall::RetriedCall(CommandKind kind, Patience patience, Directory& directory, Instant now)
+RetriedCall::RetriedCall(CommandKind kind, std::size_t bytes, Patience patience,
+                         Directory& directory, Instant now)
     : kind_(kind),
+      bytes_(bytes),
       patience_(patience),
       directory_(directory),
       deadline_(now + patience.call),
@@ -38,9 +42,11 @@ RetriedCall::Step RetriedCall::next(Instant now) {
   asked_ = now;
   const Duration left = deadline_ - now;
   const Duration attempt = std::min(left, patience_.attempt);
+  const Duration for_its_size = attempt * static_cast<int>(1 + (bytes_ / kBytesPerAttempt));
+  const Duration share = std::max(attempt, std::min(for_its_size, left / 2));
   // Where nobody else could be asked, or may be, the answer is worth all the time.
   const bool is_last = kind_ == CommandKind::kWrite || directory_.size() == 1;
-  return Ask{.connect = attempt, .answer = is_last ? left : attempt};
+  return Ask{.connect = attempt, .answer = is_last ? left : share};
 }
 
 // A node that knows no leader keeps a command for a while before it refuses. A write that is cut

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <variant>
@@ -19,6 +20,7 @@ namespace kvcluster::client {
 struct Patience {
   Duration call = std::chrono::seconds(5);  // all its attempts together
   // One attempt that another node could repeat: one that hangs must not use up the whole time.
+  // A large command has it once more for every 256 KiB, up to half of the time that is left.
   Duration attempt = std::chrono::seconds(1);
 };
 
@@ -47,8 +49,9 @@ class RetriedCall {
   // Errors: kUnavailable: certainly not applied. kTimeout: the outcome is not known.
   using Step = std::variant<Ask, Pause, Result<kv::Reply>>;
 
-  // Requires: `directory` outlives this.
-  RetriedCall(CommandKind kind, Patience patience, Directory& directory, Instant now);
+  // `bytes`: of the command's words. Requires: `directory` outlives this.
+  RetriedCall(CommandKind kind, std::size_t bytes, Patience patience, Directory& directory,
+              Instant now);
 
   [[nodiscard]] Step next(Instant now);
 
@@ -64,6 +67,7 @@ class RetriedCall {
   [[nodiscard]] bool is_late(Instant now) const;
 
   CommandKind kind_;
+  std::size_t bytes_;
   Patience patience_;
   Directory& directory_;
   Instant deadline_;

@@ -47,6 +47,8 @@ WINDOW = 64
 # What ended an attempt that had only just connected.
 NO_TIME_LEFT = "connecting took all the time"
 _REDIRECTIONS_AT_ONCE = 3
+# A command that is repeated while it is still on a slow line only waits behind itself.
+_BYTES_PER_ATTEMPT = 256 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +96,8 @@ class Policy:
     Attributes:
         timeout: for the whole call, all its attempts together.
         attempt_timeout: for one attempt that another node could repeat: one that hangs must not
-            use up the whole time.
+            use up the whole time. A large command has it once more for every 256 KiB, up to half
+            of the time that is left.
     """
 
     timeout: float = 5.0
@@ -244,10 +247,12 @@ class _Calls:
     ) -> Attempt:
         whole = max(self._remaining, _SHORTEST_ATTEMPT_SECONDS)
         part = min(whole, self._policy.attempt_timeout)
+        size = sum(len(word) for frame in frames for word in frame)
+        share = max(part, min(part * (1 + size // _BYTES_PER_ATTEMPT), whole / 2))
         # Where nobody else could be asked, or may be, the answer is worth all the time.
         is_last = len(self._directory.nodes) == 1 or not all(call.repeatable for call in calls)
         wait = min(sum(call.command.wait_seconds for call in calls), LONGEST_WAIT_SECONDS)
-        return Attempt(address, frames, wait + (whole if calls and is_last else part), part)
+        return Attempt(address, frames, wait + (whole if calls and is_last else share), part)
 
     def _look_for_the_leader(self) -> Generator[Step, Outcome, None]:
         """CLUSTER SLOTS names the leader first, then the others."""

@@ -196,6 +196,15 @@ def test_large_values_on_slow_lines_cost_no_election(cluster: LocalCluster, clie
     assert cluster.status(cluster.wait_for_leader()).term == term
 
 
+def test_a_large_write_that_takes_longer_than_an_attempt_is_not_repeated(
+    cluster: LocalCluster, client: Client
+) -> None:
+    """It takes 1.3 s. Its repeats would wait behind it and behind each other, until the end."""
+    cluster.bandwidth(800_000)
+    client.put("k", b"x" * 1_000_000)
+    assert client.get("k") == b"x" * 1_000_000
+
+
 def test_a_ring_of_five_agrees_again_when_healed(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=5)
     cluster.ring()

@@ -37,6 +37,9 @@ class Story:
                 self.directory = HomeDirectory([(node, 1) for node in nodes], (nodes[0], 1))
             case ["client", "has", time, "ms"]:
                 self.call_seconds = int(time) / 1000
+            case ["client", "writes", "once", size, "KiB"]:
+                words = ("SET", "k", bytes(int(size) << 10))
+                self.begin(commands.raw(words, is_write=True), Sessions())
             case ["client", "reads" | "writes" as verb, *once]:
                 self.begin(READ if verb == "reads" else WRITE, Sessions() if once else None)
             case ["client", *_]:

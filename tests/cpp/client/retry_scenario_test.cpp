@@ -45,10 +45,13 @@ class Story {
       words >> time;
       patience_.call = std::chrono::milliseconds(time);
     } else if (verb == "reads" || verb == "writes") {
-      const CommandKind kind = verb == "reads"                 ? CommandKind::kRead
-                               : line.ends_with("writes once") ? CommandKind::kWriteOnce
-                                                               : CommandKind::kWrite;
-      call_ = std::make_unique<RetriedCall>(kind, patience_, *directory_, now_);
+      std::string once;
+      std::size_t size_kib = 0;
+      words >> once >> size_kib;
+      const CommandKind kind = verb == "reads"  ? CommandKind::kRead
+                               : once == "once" ? CommandKind::kWriteOnce
+                                                : CommandKind::kWrite;
+      call_ = std::make_unique<RetriedCall>(kind, size_kib << 10U, patience_, *directory_, now_);
     } else {
       return does(line);
     }
