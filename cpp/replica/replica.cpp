@@ -84,6 +84,7 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     if (std::holds_alternative<raft::RequestVote>(raft_message->body)) {
       self.send(from, self.clock_report(/*for_next_term=*/true));
     }
+    self.notice_reads(*raft_message);
     self.step(raft::Receive{std::move(*raft_message)});
   } else if (auto* forward = std::get_if<Forward>(&message)) {
     self.receive_forward(from, std::move(*forward));

@@ -185,7 +185,8 @@ class Replica {
   // A follower has much to apply, and no request waits for that. For 25 ms at most, all else comes
   // first: apply() takes smaller parts, and the owner lets other threads run before each.
   [[nodiscard]] bool is_at_leisure(Instant now) const;
-  // When a client last asked for a read, here or through a peer.
+  // When a client last asked for a read, here, through a peer, or at a leader that needs this
+  // node to confirm it.
   [[nodiscard]] Instant last_read() const;
   // Has the next calls of apply() hash what is unsettled, until the state is nearly_settled().
   void settle_soon();

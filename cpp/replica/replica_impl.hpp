@@ -50,6 +50,7 @@ struct Replica::Impl {
   // requests.cpp
   void submit(RequestBatch& batch);
   void receive_forward(NodeId from, Forward forward);
+  void notice_reads(const raft::Message& message);
   void read_locally(Origin origin, Slice request, Index min_index);
   void route_requests();
   void keep_for_next_turn(std::vector<Incoming>& requests);
@@ -162,6 +163,7 @@ struct Replica::Impl {
   FeatureLevel level = kFirstLevel;  // of the state when `level_at` was applied
   Index level_at;
   std::uint64_t read_rounds = 0;
+  std::uint64_t leader_read_round = 0;  // the last one that this node was sent
   Instant last_read = Instant::min();
   LastCommands last_writes;  // appended here, or sent to the leader
   LastCommands executed;     // forwarded, and answered or perhaps applied; reads, too

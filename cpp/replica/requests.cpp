@@ -84,6 +84,14 @@ void Replica::Impl::receive_forward(NodeId from, Forward forward) {
   turn.push_back({origin, forward.is_write, std::move(forward.request), now + options.leader_wait});
 }
 
+// A new read round means that the leader's clients wait for this node's answer. With leases they do
+// not, and every heartbeat opens one.
+void Replica::Impl::notice_reads(const raft::Message& message) {
+  const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
+  if (append == nullptr || options.raft.lease_reads) return;
+  if (std::exchange(leader_read_round, append->read_round) != append->read_round) last_read = now;
+}
+
 // One turn's writes are one batch of the log, whose size is bounded; the others follow in order.
 void Replica::Impl::keep_for_next_turn(std::vector<Incoming>& requests) {
   std::size_t bytes = 0;

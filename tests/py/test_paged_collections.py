@@ -3,6 +3,7 @@
 import itertools
 from pathlib import Path
 
+import pytest
 import redis
 
 from conftest import StartCluster
@@ -108,7 +109,8 @@ def test_checkpoints_and_comparisons_go_on_while_many_pages_wait_to_be_hashed(
 
 
 def inline_batches(cluster: LocalCluster) -> int:
-    return int(mapping(cluster.status(1).fields["storage"])["inline_batches"])
+    storages = (mapping(status.fields["storage"]) for status in cluster.statuses().values())
+    return sum(int(storage["inline_batches"]) for storage in storages)
 
 
 def test_a_node_says_that_it_frees_pages_and_leaves_its_syncs_to_the_writer_meanwhile(
@@ -128,12 +130,14 @@ def test_a_node_says_that_it_frees_pages_and_leaves_its_syncs_to_the_writer_mean
     assert inline_batches(cluster) <= inline + 1, "that of DEL, and none of some 600 purges"
 
 
-def test_a_node_leaves_its_syncs_to_the_writer_while_clients_read(
-    start_cluster: StartCluster,
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_all_nodes_leave_their_syncs_to_the_writer_while_clients_read(
+    start_cluster: StartCluster, nodes: int
 ) -> None:
-    cluster = start_cluster(nodes=1, faults=False)
-    with redis.Redis.from_url(f"redis://{cluster.address(1)}") as client:
+    cluster = start_cluster(nodes=nodes, faults=False)
+    with redis.Redis.from_url(f"redis://{cluster.address(cluster.wait_for_leader())}") as client:
         client.set("k", "v")
+        cluster.wait_for_convergence()
         inline = inline_batches(cluster)
         for _ in range(100):
             client.pipeline(transaction=False).get("other").set("k", "v").execute()
