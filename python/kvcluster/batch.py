@@ -61,6 +61,18 @@ class Batch(Collections, Databases, Dumps, Functions, Keys, Queues):
         """Yields the new revision, or None when `key` is not at `revision`."""
         return self.add(commands.cas(key, value, revision=revision))
 
+    def exists(self, *keys: Key) -> Batch:
+        """Yields how many of the keys there are."""
+        return self.add(commands.exists(*keys))
+
+    def expire(self, key: Key, ttl: float) -> Batch:
+        """Yields whether there is such a key. `ttl` in seconds."""
+        return self.add(commands.expire(key, ttl))
+
+    def ttl(self, key: Key) -> Batch:
+        """Yields the seconds to live, or None."""
+        return self.add(commands.ttl(key))
+
     def xadd(self, key: Key, fields: Mapping[Any, Value], **options: int) -> Batch:
         """Yields the message's number. `options` as those of `Client.xadd`."""
         return self.add(commands.xadd(key, fields, **options))

@@ -154,7 +154,15 @@ def optional_int(reply: Reply) -> int | None:
     return None if reply is None else int(reply)
 
 
-def _seconds_left(reply: Reply) -> float | None:
+def optional_text(reply: Reply) -> str | None:
+    return None if reply is None else replies.text(reply)
+
+
+def flags(reply: Reply) -> list[bool]:
+    return [is_one(item) for item in reply]
+
+
+def optional_seconds(reply: Reply) -> float | None:
     return int(reply) / 1000 if int(reply) >= 0 else None
 
 
@@ -223,7 +231,7 @@ def restore(key: Key, payload: bytes, *, ttl: float | None, replace: bool) -> Co
 
 
 def ttl(key: Key) -> Command[float | None]:
-    return reading(_seconds_left, "PTTL", key)
+    return reading(optional_seconds, "PTTL", key)
 
 
 def mget(keys: Sequence[Key]) -> Command[list[bytes | None]]:

@@ -1,14 +1,29 @@
-"""Commands that reach beyond the client's database."""
+"""Commands on whole databases."""
 
 from __future__ import annotations
 
-from kvcluster.commands import Command, done, is_one, writing
+from kvcluster.commands import Command, done, is_one, reading, writing
 from kvcluster.replies import Key
 from kvcluster.shared_method import shared_method
 
 
 class Databases:
     """There are 16 databases; a client's `db` says which one it uses. Needs feature level 4."""
+
+    @shared_method
+    def dbsize(self) -> Command[int]:
+        """How many keys the client's database has."""
+        return reading(int, "DBSIZE")
+
+    @shared_method
+    def flushdb(self) -> Command[None]:
+        """Deletes all keys of the client's database."""
+        return writing(done, "FLUSHDB")
+
+    @shared_method
+    def flushall(self) -> Command[None]:
+        """Deletes all keys of all databases."""
+        return writing(done, "FLUSHALL")
 
     @shared_method
     def move(self, key: Key, db: int) -> Command[bool]:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from kvcluster import commands
-from kvcluster.commands import Command, done, reading, writing
+from kvcluster.commands import Command, done, flags, reading, writing
 from kvcluster.replies import Key, Value
 from kvcluster.shared_method import shared_method
 
@@ -68,7 +68,10 @@ def _libraries(reply: Any) -> list[Library]:
 
 
 class Functions:
-    """Libraries of Lua functions. They are replicated like keys, and need feature level 4."""
+    """Libraries of Lua functions. They are replicated like keys, and need feature level 4.
+
+    The `script_` methods manage the scripts that the cluster remembers for `register_script`.
+    """
 
     @shared_method
     def function_load(self, code: str | bytes, *, replace: bool = False) -> Command[str]:
@@ -118,3 +121,18 @@ class Functions:
         """Loads all libraries of a payload, or none. With "append" a library that exists is an
         error, "replace" overwrites it, and "flush" deletes all libraries first."""
         return writing(done, "FUNCTION", "RESTORE", payload, policy)
+
+    @shared_method
+    def script_load(self, script: str | bytes) -> Command[str]:
+        """Makes the cluster remember a script without running it; its SHA-1."""
+        return writing(bytes.decode, "SCRIPT", "LOAD", script)
+
+    @shared_method
+    def script_exists(self, *sha1s: str) -> Command[list[bool]]:
+        """Whether the cluster remembers each of the scripts."""
+        return reading(flags, "SCRIPT", "EXISTS", *sha1s)
+
+    @shared_method
+    def script_flush(self) -> Command[None]:
+        """Forgets all scripts. A registered one sends its text again."""
+        return writing(done, "SCRIPT", "FLUSH")

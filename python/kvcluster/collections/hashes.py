@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from kvcluster.collections.overloaded import one_or_many, picking
 from kvcluster.commands import (
     Command,
     is_one,
@@ -14,6 +15,7 @@ from kvcluster.commands import (
     writing,
 )
 from kvcluster.replies import Key, Value
+from kvcluster.scans import Page, in_pairs, iterator_of, page
 from kvcluster.shared_method import shared_method
 
 
@@ -52,6 +54,21 @@ class Hashes:
         return reading(list, "HKEYS", key)
 
     @shared_method
+    def hvals(self, key: Key) -> Command[list[bytes]]:
+        """The values of all fields."""
+        return reading(list, "HVALS", key)
+
+    @shared_method
+    def hstrlen(self, key: Key, field: Value) -> Command[int]:
+        """How many bytes the value of a field has; 0 when there is none."""
+        return reading(int, "HSTRLEN", key, field)
+
+    @one_or_many
+    def hrandfield(self, key: Key, count: int | None = None) -> Command[bytes | list[bytes] | None]:
+        """As `srandmember`, of the names of the fields."""
+        return picking("HRANDFIELD", key, count)
+
+    @shared_method
     def hexists(self, key: Key, field: Value) -> Command[bool]:
         """Whether the hash has the field."""
         return reading(is_one, "HEXISTS", key, field)
@@ -75,3 +92,13 @@ class Hashes:
     def hincrbyfloat(self, key: Key, field: Value, by: float) -> Command[float]:
         """Adds to a number (a missing one is 0); the sum."""
         return writing(float, "HINCRBYFLOAT", key, field, repr(float(by)))
+
+    @shared_method
+    def hscan(
+        self, key: Key, *, cursor: int = 0, match: Key | None = None, count: int | None = None
+    ) -> Command[Page[tuple[bytes, bytes]]]:
+        """As `scan`, of the pairs of a field and its value."""
+        return page(in_pairs, "HSCAN", key, cursor, match=match, count=count)
+
+    hscan_iter = iterator_of(hscan)
+    """As `scan_iter`, of the pairs of a field and its value."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Literal, TypeAlias
 
-from kvcluster.collections.overloaded import one_or_many
-from kvcluster.commands import Command, done, optional_bytes, reading, writing
+from kvcluster.collections.overloaded import one_or_many, positions
+from kvcluster.commands import Command, done, optional_bytes, optional_int, reading, writing
 from kvcluster.replies import Key, Reply, Value
 from kvcluster.shared_method import shared_method
 
@@ -74,6 +74,22 @@ class Lists:
     def lindex(self, key: Key, index: int) -> Command[bytes | None]:
         """The element at an index. None: there is none."""
         return reading(optional_bytes, "LINDEX", key, index)
+
+    @positions
+    def lpos(
+        self, key: Key, value: Value, count: int | None = None, *, rank: int = 1, maxlen: int = 0
+    ) -> Command[int | list[int] | None]:
+        """The index of the first element that is equal to `value`, None when none is.
+
+        Args:
+            count: gives a list of at most so many indices; 0: of all.
+            rank: 2 begins with the second match; -1 with the last one, and goes backwards.
+            maxlen: looks at no more than so many elements; 0: at all.
+        """
+        words = ("LPOS", key, value, "RANK", rank, "MAXLEN", maxlen)
+        if count is None:
+            return reading(optional_int, *words)
+        return reading(list, *words, "COUNT", count)
 
     @shared_method
     def llen(self, key: Key) -> Command[int]:

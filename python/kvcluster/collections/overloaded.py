@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias, TypeVar, overload
 
-from kvcluster.commands import Command
-from kvcluster.replies import Key
+from kvcluster.commands import Command, optional_bytes, reading
+from kvcluster.replies import Key, Value
 from kvcluster.shared_method import Shared, Soon, method_of
 
 if TYPE_CHECKING:
@@ -20,6 +20,7 @@ Pairs = TypeVar("Pairs", covariant=True)
 # An end of a range of scores. A number belongs to the range, "(5" is the first that does not.
 Bound: TypeAlias = float | str
 Scored: TypeAlias = tuple[bytes, float]
+Aggregate: TypeAlias = Literal["SUM", "MIN", "MAX"]
 
 
 class _OneOrMany(Protocol[One, Many]):
@@ -37,6 +38,31 @@ def one_or_many(
     _OneOrMany[Batch, Batch],
 ]:
     """With a count it gives a list."""
+    return method_of(command)
+
+
+def picking(name: str, key: Key, count: int | None) -> Command[Any]:
+    """SRANDMEMBER and its kind."""
+    return reading(optional_bytes, name, key) if count is None else reading(list, name, key, count)
+
+
+class _Positions(Protocol[One, Many]):
+    @overload
+    def __call__(self, key: Key, value: Value, *, rank: int = 1, maxlen: int = 0) -> One: ...
+    @overload
+    def __call__(
+        self, key: Key, value: Value, count: int, *, rank: int = 1, maxlen: int = 0
+    ) -> Many: ...
+
+
+def positions(
+    command: Callable[..., Command[Any]],
+) -> Shared[
+    _Positions[int | None, list[int]],
+    _Positions[Soon[int | None], Soon[list[int]]],
+    _Positions[Batch, Batch],
+]:
+    """`lpos`: with a count it gives a list."""
     return method_of(command)
 
 
@@ -109,4 +135,52 @@ def by_score(
     _ByScore[Batch, Batch],
 ]:
     """`zrangebyscore`: with scores it gives pairs."""
+    return method_of(command)
+
+
+class _Combined(Protocol[Members, Pairs]):
+    @overload
+    def __call__(
+        self,
+        *keys: Key,
+        weights: Sequence[float] = (),
+        aggregate: Aggregate = "SUM",
+        with_scores: Literal[False] = False,
+    ) -> Members: ...
+    @overload
+    def __call__(
+        self,
+        *keys: Key,
+        weights: Sequence[float] = (),
+        aggregate: Aggregate = "SUM",
+        with_scores: Literal[True],
+    ) -> Pairs: ...
+
+
+def combined(
+    command: Callable[..., Command[Any]],
+) -> Shared[
+    _Combined[list[bytes], list[Scored]],
+    _Combined[Soon[list[bytes]], Soon[list[Scored]]],
+    _Combined[Batch, Batch],
+]:
+    """`zunion` and `zinter`: with scores they give pairs."""
+    return method_of(command)
+
+
+class _Difference(Protocol[Members, Pairs]):
+    @overload
+    def __call__(self, *keys: Key, with_scores: Literal[False] = False) -> Members: ...
+    @overload
+    def __call__(self, *keys: Key, with_scores: Literal[True]) -> Pairs: ...
+
+
+def difference(
+    command: Callable[..., Command[Any]],
+) -> Shared[
+    _Difference[list[bytes], list[Scored]],
+    _Difference[Soon[list[bytes]], Soon[list[Scored]]],
+    _Difference[Batch, Batch],
+]:
+    """`zdiff`: with scores it gives pairs."""
     return method_of(command)

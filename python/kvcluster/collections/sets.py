@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from kvcluster.collections.overloaded import one_or_many
-from kvcluster.commands import Command, is_one, optional_bytes, reading, writing
+from kvcluster.collections.overloaded import one_or_many, picking
+from kvcluster.commands import Command, flags, is_one, optional_bytes, reading, writing
 from kvcluster.replies import Key, Value
+from kvcluster.scans import Page, iterator_of, page
 from kvcluster.shared_method import shared_method
 
 
@@ -32,6 +33,11 @@ class Sets:
         return reading(is_one, "SISMEMBER", key, member)
 
     @shared_method
+    def smismember(self, key: Key, *members: Value) -> Command[list[bool]]:
+        """Whether the set has each of the members, in their order."""
+        return reading(flags, "SMISMEMBER", key, *members)
+
+    @shared_method
     def scard(self, key: Key) -> Command[int]:
         """How many members there are."""
         return reading(int, "SCARD", key)
@@ -50,9 +56,7 @@ class Sets:
     ) -> Command[bytes | list[bytes] | None]:
         """Any member, None when there is none. With a `count`: a list of at most so many; below 0:
         of exactly so many, in which a member may come again."""
-        if count is None:
-            return reading(optional_bytes, "SRANDMEMBER", key)
-        return reading(list, "SRANDMEMBER", key, count)
+        return picking("SRANDMEMBER", key, count)
 
     @shared_method
     def smove(self, source: Key, target: Key, member: Value) -> Command[bool]:
@@ -63,6 +67,11 @@ class Sets:
     def sinter(self, *keys: Key) -> Command[set[bytes]]:
         """The members that all of the sets have."""
         return reading(set, "SINTER", *keys)
+
+    @shared_method
+    def sintercard(self, *keys: Key, limit: int = 0) -> Command[int]:
+        """How many members `sinter` would give. It stops counting at `limit`, unless that is 0."""
+        return reading(int, "SINTERCARD", len(keys), *keys, "LIMIT", limit)
 
     @shared_method
     def sunion(self, *keys: Key) -> Command[set[bytes]]:
@@ -88,3 +97,13 @@ class Sets:
     def sdiffstore(self, target: Key, *keys: Key) -> Command[int]:
         """Puts what `sdiff` would give in place of what `target` held; how many they are."""
         return writing(int, "SDIFFSTORE", target, *keys)
+
+    @shared_method
+    def sscan(
+        self, key: Key, *, cursor: int = 0, match: Key | None = None, count: int | None = None
+    ) -> Command[Page[bytes]]:
+        """As `scan`, of the members."""
+        return page(list, "SSCAN", key, cursor, match=match, count=count)
+
+    sscan_iter = iterator_of(sscan)
+    """As `scan_iter`, of the members."""

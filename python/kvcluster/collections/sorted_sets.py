@@ -5,12 +5,22 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypeAlias
 
-from kvcluster.collections.overloaded import Bound, Scored, by_rank, by_score
+from kvcluster.collections.overloaded import (
+    Aggregate,
+    Bound,
+    Scored,
+    by_rank,
+    by_score,
+    combined,
+    difference,
+    one_or_many,
+    picking,
+)
 from kvcluster.commands import Command, optional_float, optional_int, reading, writing
 from kvcluster.replies import Key, Reply, Value
+from kvcluster.scans import Page, in_pairs, iterator_of, page
 from kvcluster.shared_method import shared_method
 
-Aggregate: TypeAlias = Literal["SUM", "MIN", "MAX"]
 Extreme: TypeAlias = Literal["MIN", "MAX"]
 
 
@@ -76,10 +86,7 @@ class SortedSets:
 
     @shared_method
     def zremrangebylex(self, key: Key, low: Value, high: Value) -> Command[int]:
-        """Removes the members from `low` to `high`, where all have one score; how many there were.
-
-        `"[a"` includes the a, `"(a"` leaves it out, `"-"` and `"+"` leave out nothing.
-        """
+        """Removes the members that `zrangebylex` would give; how many there were."""
         return writing(int, "ZREMRANGEBYLEX", key, low, high)
 
     @shared_method
@@ -106,6 +113,18 @@ class SortedSets:
         return reading(optional_float, "ZSCORE", key, member)
 
     @shared_method
+    def zmscore(self, key: Key, *members: Value) -> Command[list[float | None]]:
+        """The scores of some members, in their order; None for one that is missing."""
+        return reading(lambda reply: list(map(optional_float, reply)), "ZMSCORE", key, *members)
+
+    @one_or_many
+    def zrandmember(
+        self, key: Key, count: int | None = None
+    ) -> Command[bytes | list[bytes] | None]:
+        """As `srandmember`."""
+        return picking("ZRANDMEMBER", key, count)
+
+    @shared_method
     def zrank(self, key: Key, member: Value, *, reverse: bool = False) -> Command[int | None]:
         """How many members come before this one; with `reverse`: behind it. None: it is not
         there."""
@@ -120,6 +139,11 @@ class SortedSets:
     def zcount(self, key: Key, low: Bound = "-inf", high: Bound = "+inf") -> Command[int]:
         """How many members have scores from `low` to `high`."""
         return reading(int, "ZCOUNT", key, _number(low), _number(high))
+
+    @shared_method
+    def zlexcount(self, key: Key, low: Value = "-", high: Value = "+") -> Command[int]:
+        """How many members `zrangebylex` would give."""
+        return reading(int, "ZLEXCOUNT", key, low, high)
 
     @by_rank
     def zrange(
@@ -160,14 +184,58 @@ class SortedSets:
             reverse: lists them from the highest score on.
             with_scores: gives pairs of a member and its score.
         """
-        ends = [_number(low), _number(high)]
-        words: list[Value] = ["BYSCORE"]
-        if reverse:
-            ends.reverse()
-            words.append("REV")
-        if offset or count is not None:
-            words += ["LIMIT", offset, -1 if count is None else count]
-        return _members(with_scores, "ZRANGE", key, *ends, *words)
+        words = _between("BYSCORE", _number(low), _number(high), offset, count, reverse)
+        return _members(with_scores, "ZRANGE", key, *words)
+
+    @shared_method
+    def zrangebylex(
+        self,
+        key: Key,
+        low: Value,
+        high: Value,
+        *,
+        offset: int = 0,
+        count: int | None = None,
+        reverse: bool = False,
+    ) -> Command[list[bytes]]:
+        """As `zrangebyscore`, with the members from `low` to `high`, where all have one score.
+
+        `"[a"` includes the a, `"(a"` leaves it out, `"-"` and `"+"` leave out nothing.
+        """
+        return reading(list, "ZRANGE", key, *_between("BYLEX", low, high, offset, count, reverse))
+
+    @combined
+    def zunion(
+        self,
+        *keys: Key,
+        weights: Sequence[float] = (),
+        aggregate: Aggregate = "SUM",
+        with_scores: bool = False,
+    ) -> Command[list[bytes] | list[Scored]]:
+        """The members that `zunionstore` would store, the lowest score first. `with_scores` gives
+        pairs of a member and its score."""
+        return _members(with_scores, "ZUNION", *_combining(keys, weights, aggregate))
+
+    @combined
+    def zinter(
+        self,
+        *keys: Key,
+        weights: Sequence[float] = (),
+        aggregate: Aggregate = "SUM",
+        with_scores: bool = False,
+    ) -> Command[list[bytes] | list[Scored]]:
+        """As `zunion`, with the members that all of the keys have."""
+        return _members(with_scores, "ZINTER", *_combining(keys, weights, aggregate))
+
+    @difference
+    def zdiff(self, *keys: Key, with_scores: bool = False) -> Command[list[bytes] | list[Scored]]:
+        """As `zunion`, with the members of the first key that no other one has."""
+        return _members(with_scores, "ZDIFF", len(keys), *keys)
+
+    @shared_method
+    def zintercard(self, *keys: Key, limit: int = 0) -> Command[int]:
+        """How many members `zinter` would give. It stops counting at `limit`, unless that is 0."""
+        return reading(int, "ZINTERCARD", len(keys), *keys, "LIMIT", limit)
 
     @shared_method
     def zrangestore(
@@ -186,19 +254,31 @@ class SortedSets:
             weights: one for each key; its scores are multiplied by it.
             aggregate: makes one score of those that a member has.
         """
-        return _combining("ZUNIONSTORE", target, keys, weights, aggregate)
+        return writing(int, "ZUNIONSTORE", target, *_combining(keys, weights, aggregate))
 
     @shared_method
     def zinterstore(
         self, target: Key, *keys: Key, weights: Sequence[float] = (), aggregate: Aggregate = "SUM"
     ) -> Command[int]:
         """As `zunionstore`, with the members that all of the keys have."""
-        return _combining("ZINTERSTORE", target, keys, weights, aggregate)
+        return writing(int, "ZINTERSTORE", target, *_combining(keys, weights, aggregate))
 
     @shared_method
     def zdiffstore(self, target: Key, *keys: Key) -> Command[int]:
         """As `zunionstore`, with the members of the first key that no other one has."""
         return writing(int, "ZDIFFSTORE", target, len(keys), *keys)
+
+    @shared_method
+    def zscan(
+        self, key: Key, *, cursor: int = 0, match: Key | None = None, count: int | None = None
+    ) -> Command[Page[Scored]]:
+        """As `scan`, of the pairs of a member and its score."""
+        return page(
+            lambda items: _pairs(in_pairs(items)), "ZSCAN", key, cursor, match=match, count=count
+        )
+
+    zscan_iter = iterator_of(zscan)
+    """As `scan_iter`, of the pairs of a member and its score."""
 
 
 def key_and_members(reply: Reply) -> tuple[bytes, list[Scored]] | None:
@@ -206,11 +286,18 @@ def key_and_members(reply: Reply) -> tuple[bytes, list[Scored]] | None:
     return None if reply is None else (bytes(reply[0]), _pairs(reply[1]))
 
 
-def _combining(
-    name: str, target: Key, keys: Sequence[Key], weights: Sequence[float], aggregate: Aggregate
-) -> Command[int]:
+def _between(
+    by: str, low: Value, high: Value, offset: int, count: int | None, reverse: bool
+) -> list[Value]:
+    words = [high, low, by, "REV"] if reverse else [low, high, by]
+    if offset or count is not None:
+        words += ["LIMIT", offset, -1 if count is None else count]
+    return words
+
+
+def _combining(keys: Sequence[Key], weights: Sequence[float], aggregate: Aggregate) -> list[Value]:
     weighted = ["WEIGHTS", *map(_number, weights)] if weights else []
-    return writing(int, name, target, len(keys), *keys, *weighted, "AGGREGATE", aggregate)
+    return [len(keys), *keys, *weighted, "AGGREGATE", aggregate]
 
 
 def _members(with_scores: bool, *words: Value) -> Command[Any]:
