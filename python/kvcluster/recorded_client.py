@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from kvcluster import commands, history
 from kvcluster.batch import Batch
 from kvcluster.client import Client
+from kvcluster.collections import Hashes, Lists, Sets, SortedSets
 from kvcluster.commands import Command, Word
 from kvcluster.errors import KvError
 from kvcluster.history import Action, History
@@ -15,9 +17,28 @@ from kvcluster.replies import Key, Value, Versioned
 
 T = TypeVar("T")
 
+# What cpp/check/collection.hpp models of the four types, and which arguments behind the key are
+# numbers.
+_COLLECTION_COMMANDS = {
+    **dict.fromkeys((b"HSET", b"HDEL", b"HGET", b"HLEN", b"HGETALL"), slice(0)),
+    **dict.fromkeys((b"LPUSH", b"RPUSH", b"LLEN"), slice(0)),
+    **dict.fromkeys((b"SADD", b"SREM", b"SISMEMBER", b"SCARD", b"SMEMBERS"), slice(0)),
+    **dict.fromkeys((b"ZREM", b"ZSCORE", b"ZRANK", b"ZCARD"), slice(0)),
+    **dict.fromkeys((b"LPOP", b"RPOP", b"LRANGE", b"ZPOPMIN", b"ZRANGE"), slice(None)),
+    **dict.fromkeys((b"ZADD", b"ZINCRBY"), slice(0, None, 2)),
+    b"HINCRBY": slice(1, None),
+}
 
-class RecordedClient:
-    """The verbs of `Client` that the checker knows, each recorded with its times and outcome.
+
+class RecordedClient(Hashes, Lists, Sets, SortedSets):
+    """Verbs of `Client` that the checker knows, each recorded with its times and outcome.
+
+    Of collections it records these, alone or in a transaction: `hset`, `hdel`, `hincrby`, `hget`,
+    `hlen`, `hgetall`; `lpush`, `rpush`, `lpop`, `rpop`, `llen`, `lrange`; `sadd`, `srem`,
+    `sismember`, `scard`, `smembers`; `zadd`, `zrem`, `zincrby`, `zpopmin`, `zscore`, `zrank`,
+    `zcard`, `zrange`. Any other method, a keyword option, or a score or number that is no 32-bit
+    integer raises `ValueError`, and nothing is sent. Bitmaps, HyperLogLogs and places are not
+    recorded.
 
     Args:
         process: who calls, as explanations show it. One at a time: give each thread its own.
@@ -73,6 +94,9 @@ class RecordedClient:
         call.ok(*answers)
         return answers
 
+    def _one(self, command: Command[Any]) -> Any:  # what the methods of collections call
+        return self._record(command, lambda: self._client.pipeline(Batch().add(command))[0])
+
     def _record(self, command: Command[T], send: Callable[[], T]) -> T:
         call = self._history.invoke(self._process, action_of(command))
         answer = self._run(call, send)
@@ -115,7 +139,17 @@ def action_of(command: Command[Any]) -> Action:
             return history.cas_revision(key, value, revision=int(revision))
         case [b"APPEND", key, text]:
             return history.append(key, text)
+        case [name, key, *arguments] if name in _COLLECTION_COMMANDS:
+            where = _COLLECTION_COMMANDS[name]
+            if all(map(_is_int32, arguments[where])):
+                arguments[where] = [b"%d" % float(word) for word in arguments[where]]
+                return history.on_collection(name.decode(), key, *arguments)
     raise ValueError(f"the checker does not know {b' '.join(words)!r}")
+
+
+def _is_int32(word: bytes) -> bool:
+    """A whole score is sent as `7.0`."""
+    return bool(re.fullmatch(rb"-?\d+(\.0)?", word)) and -(2**31) <= float(word) < 2**31
 
 
 def _bytes(word: Word) -> bytes:

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from kvcluster.aio import AsyncClient
     from kvcluster.batch import Batch
     from kvcluster.client import Client
+    from kvcluster.recorded_client import RecordedClient
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -41,7 +42,9 @@ class Shared(Protocol[OfClient, OfAsyncClient, OfBatch]):
     """A method as each of the three classes has it."""
 
     @overload
-    def __get__(self, owner: Client, kind: type[Client]) -> OfClient: ...
+    def __get__(
+        self, owner: Client | RecordedClient, kind: type[Client | RecordedClient]
+    ) -> OfClient: ...
     @overload
     def __get__(self, owner: AsyncClient, kind: type[AsyncClient]) -> OfAsyncClient: ...
     @overload

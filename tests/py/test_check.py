@@ -5,6 +5,8 @@ from __future__ import annotations
 import itertools
 import random
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -196,10 +198,21 @@ def test_an_error_is_recorded_by_what_it_says_of_the_outcome(
     assert [each.outcome for each in history] == [outcome]
 
 
-def test_what_the_checker_does_not_know_is_not_sent(history: History) -> None:
+@pytest.mark.parametrize(
+    "batch",
+    [
+        Batch().put("x", "1", ttl=5),
+        Batch().hvals("h"),
+        Batch().zadd("z", {"a": 0.5}),
+        Batch().zadd("z", {"a": 1}, if_missing=True, count_changed=True),
+        Batch().zrange("z", with_scores=True),
+        Batch().hincrby("h", "n", 2**31),
+    ],
+)
+def test_what_the_checker_does_not_know_is_not_sent(history: History, batch: Batch) -> None:
     client = RecordedClient(history, ScriptedClient([True]), process=1)
     with pytest.raises(ValueError, match="does not know"):
-        client.transaction(Batch().put("x", "1", ttl=5))
+        client.transaction(batch)
     assert len(history) == 0
 
 
@@ -230,6 +243,54 @@ def test_threads_on_a_real_cluster_leave_a_linearizable_history(cluster: LocalCl
     assert_linearizable(history)
     twice = next(each for each in history if each.actions[0].kind is Kind.INCR)
     assert not check([*history, twice]).linearizable
+
+
+def use_collections(client: RecordedClient, name: str, score: int) -> None:
+    """Every command on collections that the checker knows."""
+    client.hset("h", {name: score, "last": name})
+    client.hincrby("h", "n", score)
+    client.hget("h", "last"), client.hlen("h"), client.hgetall("h"), client.hdel("h", name)
+    client.lpush("l", name), client.rpush("l", name, score), client.llen("l"), client.lrange("l")
+    client.lpop("l"), client.rpop("l", 2)
+    client.sadd("s", name), client.sismember("s", name), client.scard("s"), client.smembers("s")
+    client.zadd("z", {name: score}), client.zincrby("z", -2, name), client.zscore("z", name)
+    client.zrank("z", name), client.zcard("z"), client.zrange("z"), client.zpopmin("z")
+    client.transaction(Batch().srem("s", name).zrem("z", name).hset("h", {"a": 1}).llen("h"))
+
+
+def test_collections_are_linearizable_over_a_killed_leader(cluster: LocalCluster) -> None:
+    history = History()
+    under_way, killed = threading.Event(), threading.Event()
+
+    def work(process: int, plain: Client) -> None:
+        client = RecordedClient(history, plain, process=process)
+        for number in itertools.count():
+            is_last = killed.is_set()
+            use_collections(client, f"{process}-{number}", number)
+            under_way.set()
+            if is_last:
+                return
+
+    with cluster.client(timeout=30) as plain, ThreadPoolExecutor() as pool:
+        workers = [pool.submit(work, process, plain) for process in range(3)]
+        try:
+            assert under_way.wait(30)
+            cluster.kill(cluster.wait_for_leader())
+        finally:
+            killed.set()
+        for worker in workers:
+            worker.result()
+    assert check(history).finding is Finding.LINEARIZABLE
+
+
+def test_any_falsified_answer_of_a_collection_is_rejected(history: History, client: Client) -> None:
+    use_collections(RecordedClient(history, client, process=1), "a", 7)
+    assert check(history).finding is Finding.LINEARIZABLE
+    for at, operation in enumerate(history):
+        first, *others = operation.actions
+        falsified = history.operations()
+        falsified[at] = replace(operation, actions=(first.answered(99), *others))
+        assert check(falsified).finding is Finding.VIOLATION, operation
 
 
 # Histories of a store that does each thing at one moment between call and return.
