@@ -58,7 +58,8 @@ class Client(Collections, Databases, Dumps, Functions, Keys, Queues):
         nodes: `"host:port"` each; one is enough, the others are learned from it.
         db: the database, 0 to 15.
         timeout: seconds for a whole call, all its attempts together.
-        attempt_timeout: seconds for one attempt, before another node is asked.
+        attempt_timeout: seconds for one attempt, before another node is asked; a large command
+            has them once more for every 256 KiB.
         username: the user to log in as (`ACL SETUSER`); None: `default`.
         password: sent as AUTH on every connection.
         tls: encrypts, and checks the nodes' certificates: True, or a context that knows their CA,
