@@ -146,15 +146,62 @@ Answer names_in_range(Elements& elements, Arguments ends) {
   return words;
 }
 
+Answer get_bit(Elements& elements, Arguments offset) {
+  const auto found = find_element(elements, offset[0]);
+  return Words{found == elements.end() ? "0" : found->value};
+}
+
+// A bit that is 0 stays an element: the key is there.
+Answer set_bit(Elements& elements, Arguments offset_and_bit) {
+  Answer before = get_bit(elements, offset_and_bit);
+  put_element(elements, offset_and_bit[0], offset_and_bit[1]);
+  return before;
+}
+
+Answer count_bits(Elements& elements, Arguments /*none*/) {
+  return integer_reply(std::ranges::count(elements, "1", &Element::value));
+}
+
+Answer add_to_estimate(Elements& elements, Arguments names) {
+  return integer_reply(add_members(elements, names) == integer_reply(0) ? 0 : 1);
+}
+
+Bytes place_of(Arguments degrees) { return degrees[0] + "," + degrees[1]; }
+
+Answer add_places(Elements& elements, Arguments triples) {
+  std::int64_t added = 0;
+  for (std::size_t at = 0; at < triples.size(); at += 3) {
+    added += put_element(elements, triples[at + 2], place_of(triples.subspan(at)));
+  }
+  return integer_reply(added);
+}
+
+// Whole degrees are more than a kilometre apart.
+Answer names_at_place(Elements& elements, Arguments search) {
+  Words words;
+  for (const Element& each : elements) {
+    if (each.value == place_of(search.subspan(1))) words.push_back(each.name);
+  }
+  return words;
+}
+
 struct ModelledCommand {
   BytesView name;
   BytesView type;
-  // A letter an argument, 'w' for any word and 'n' for a number.
+  // A letter an argument: 'w' for any word, 'n' for a number, or one of kFixedWords.
   BytesView required;
   BytesView repeated;
   Answer (*run)(Elements&, Arguments);
   std::size_t unordered = 0;  // the reply is groups of so many words in any order; 0: in order
 };
+
+constexpr auto kFixedWords = std::to_array<std::pair<char, BytesView>>(
+    {{'F', "FROMLONLAT"}, {'R', "BYRADIUS"}, {'1', "1"}, {'K', "KM"}});
+
+bool fits_letter(char letter, BytesView word) {
+  if (letter == 'n') return std::in_range<std::int32_t>(parse_number(word).value_or(INT64_MAX));
+  return letter == 'w' || std::ranges::count(kFixedWords, std::pair(letter, word)) > 0;
+}
 
 constexpr auto kModelledCommands = std::to_array<ModelledCommand>({
     {"HSET", "hash", "ww", "ww", put_pairs<0>},
@@ -182,6 +229,13 @@ constexpr auto kModelledCommands = std::to_array<ModelledCommand>({
     {"ZRANK", "zset", "w", "", rank_of},
     {"ZCARD", "zset", "", "", count_elements},
     {"ZRANGE", "zset", "nn", "", names_in_range},
+    {"SETBIT", "bitmap", "nn", "", set_bit},
+    {"GETBIT", "bitmap", "n", "", get_bit},
+    {"BITCOUNT", "bitmap", "", "", count_bits},
+    {"PFADD", "hyperloglog", "w", "w", add_to_estimate},
+    {"PFCOUNT", "hyperloglog", "", "", count_elements},
+    {"GEOADD", "geo", "nnw", "nnw", add_places},
+    {"GEOSEARCH", "geo", "FnnR1K", "", names_at_place, 1},
 });
 
 struct Collection {
@@ -240,9 +294,7 @@ bool is_modelled(BytesView command) {
   const Arguments arguments = Arguments(words).subspan(1);
   Bytes letters(row->required);
   while (letters.size() < arguments.size() && !row->repeated.empty()) letters += row->repeated;
-  return std::ranges::equal(letters, arguments, [](char letter, const Bytes& word) {
-    return letter == 'w' || std::in_range<std::int32_t>(parse_number(word).value_or(INT64_MAX));
-  });
+  return std::ranges::equal(letters, arguments, fits_letter);
 }
 
 std::optional<CollectionEffect> run_on_collection(const std::optional<Bytes>& value,

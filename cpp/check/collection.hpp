@@ -1,12 +1,17 @@
-// The sequential model of hashes, lists, sets and sorted sets: a whole collection is one value. It
-// shares no code with the store.
+// The sequential model of hashes, lists, sets, sorted sets and what is built like them: a whole
+// collection is one value. It shares no code with the store.
 //
 //   hash        HSET HDEL HINCRBY HGET HLEN HGETALL
 //   list        LPUSH RPUSH LPOP RPOP LLEN LRANGE
 //   set         SADD SREM SISMEMBER SCARD SMEMBERS
 //   sorted set  ZADD ZREM ZINCRBY ZPOPMIN ZSCORE ZRANK ZCARD ZRANGE
+//   bitmap      SETBIT GETBIT BITCOUNT
+//   HyperLogLog PFADD PFCOUNT
+//   geo         GEOADD, GEOSEARCH FROMLONLAT longitude latitude BYRADIUS 1 KM
 //
-// Commands take no options, except the count of a pop. Numbers and scores are 32-bit integers.
+// Commands take no options, except the count of a pop. Numbers, scores and degrees are 32-bit
+// integers. The last three are types of their own here: their keys take no other commands. A
+// HyperLogLog counts exactly, as a real one does with up to 100 elements in different registers.
 #pragma once
 
 #include <optional>

@@ -13,13 +13,14 @@ namespace kvcluster::sim {
 namespace {
 
 // A command with blanks: #x is the key x, ? one of the judged keys, %m a member, %v a new value,
-// %n a small number, %t a time in milliseconds, %l a new version of kLibrary.
+// %n a small number, %b a bit, %t a time in milliseconds, %l a new version of kLibrary.
 struct CallPattern {
   BytesView words;
   BytesView repeated{};  // follows once, or many times
 };
 
-constexpr auto kJudgedKeys = std::to_array<BytesView>({"hash", "list", "set", "zset"});
+constexpr auto kJudgedKeys =
+    std::to_array<BytesView>({"hash", "list", "set", "zset", "bitmap", "estimate", "geo"});
 
 constexpr auto kJudgedAdditions = std::to_array<CallPattern>({
     {"HSET #hash", "%m %v"},
@@ -27,6 +28,9 @@ constexpr auto kJudgedAdditions = std::to_array<CallPattern>({
     {"RPUSH #list", "%v"},
     {"SADD #set", "%m"},
     {"ZADD #zset", "%n %m"},
+    {"SETBIT #bitmap %n %b"},
+    {"PFADD #estimate", "%m"},
+    {"GEOADD #geo", "%b %n %m"},
 });
 
 constexpr auto kJudgedChanges = std::to_array<CallPattern>({
@@ -53,6 +57,10 @@ constexpr auto kJudgedReads = std::to_array<CallPattern>({
     {"ZRANK #zset %m"},
     {"ZCARD #zset"},
     {"ZRANGE #zset %n -1"},
+    {"GETBIT #bitmap %n"},
+    {"BITCOUNT #bitmap"},
+    {"PFCOUNT #estimate"},
+    {"GEOSEARCH #geo FROMLONLAT %b %n BYRADIUS 1 KM"},
 });
 
 // Writes only.
@@ -83,7 +91,6 @@ constexpr auto kUnjudgedCalls = std::to_array<CallPattern>({
     {"PFMERGE #audience #visitors"},
     {"GEOADD #places", "%n %n %m"},
     {"GEOSEARCHSTORE #ranks #places FROMLONLAT %n %n BYRADIUS %t km STOREDIST"},
-    {"FUNCTION LOAD REPLACE %l"},
     {"FCALL push 1 #queue %m"},
 });
 
@@ -98,7 +105,10 @@ constexpr auto kRoundTrips = std::to_array<BytesView>({
 constexpr BytesView kLibrary =
     "#!lua name=queues\n"
     "redis.register_function('push', function(keys, args) "
-    "return redis.call('RPUSH', keys[1], args[1], '{}', math.random(100)) end)";
+    "return redis.call('RPUSH', keys[1], args[1], '{}', math.random(100)) end)\n"
+    "local function call(keys, args) return redis.call(unpack(args)) end\n"
+    "redis.register_function('write', call)\n"
+    "redis.register_function{{function_name='read', callback=call, flags={{'no-writes'}}}}";
 
 // Answers like DEL; the collection lives on under another key until it expires.
 constexpr BytesView kRetireScript =
@@ -120,8 +130,9 @@ class CallDrawer {
     const std::uint64_t choice = random_.below(100);
     if (choice < 30) return write(one_of(kJudgedAdditions));
     if (choice < 47) return write(one_of(kJudgedChanges));
-    if (choice < 70) return judged(check::ActionKind::kReadCollection, one_of(kJudgedReads));
+    if (choice < 70) return read(one_of(kJudgedReads));
     if (choice < 75) return removal();
+    if (choice < 78) return {.words = filled({"FUNCTION LOAD REPLACE %l"})};
     return {.words = filled(one_of(kUnjudgedCalls))};
   }
 
@@ -139,8 +150,20 @@ class CallDrawer {
             check::Action{.kind = kind, .key = words[1], .argument = check::pack_words(command)}};
   }
 
+  // The same by a function of kLibrary, which fails until a client has loaded that.
+  static TypedCall by_function(BytesView command, BytesView function, TypedCall call) {
+    call.words.insert(call.words.begin(), {Bytes(command), Bytes(function), "1", call.words[1]});
+    return call;
+  }
+
+  TypedCall read(const CallPattern& pattern) {
+    TypedCall call = judged(check::ActionKind::kReadCollection, pattern);
+    return random_.chance(1, 10) ? by_function("FCALL_RO", "read", std::move(call)) : call;
+  }
+
   TypedCall write(const CallPattern& pattern) {
     TypedCall call = judged(check::ActionKind::kWriteCollection, pattern);
+    if (random_.chance(1, 20)) return by_function("FCALL", "write", std::move(call));
     if (!random_.chance(1, 5)) return call;
     const Bytes script = fmt::format(
         "if redis.call('EXISTS', KEYS[1]) == 1 then {} end return redis.call(unpack(ARGV))",
@@ -173,6 +196,7 @@ class CallDrawer {
     if (blank.starts_with('#')) return Bytes(blank.substr(1)) + suffix_;
     if (blank == "?") return Bytes(one_of(kJudgedKeys)) + suffix_;
     if (blank == "%n") return std::to_string(random_.below(10));
+    if (blank == "%b") return std::to_string(random_.below(2));
     if (blank == "%t") return std::to_string(random_.between(1, 3000));
     if (blank == "%v") return fmt::format("{}-{}", unique_, ++values_).append(kElementPadding, '.');
     if (blank == "%l") return fmt::format(kLibrary, unique_);

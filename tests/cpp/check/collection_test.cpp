@@ -86,6 +86,34 @@ TEST(Collections, ASortedSetIsOrderedByScoreThenByMember) {
   });
 }
 
+TEST(Collections, ABitmapTellsEachBitAsItWasSetLast) {
+  expect_only_these_replies({
+      writes({"SETBIT", "7", "1"}, {"0"}),
+      writes({"SETBIT", "9", "1"}, {"0"}),
+      writes({"SETBIT", "7", "0"}, {"1"}),
+      reads({"GETBIT", "7"}, {"0"}),
+      reads({"GETBIT", "9"}, {"1"}),
+      reads({"BITCOUNT"}, {"1"}),
+  });
+}
+
+TEST(Collections, ASmallHyperLogLogCountsEachElementOnce) {
+  expect_only_these_replies({
+      writes({"PFADD", "a", "b"}, {"1"}),
+      writes({"PFADD", "b"}, {"0"}),
+      reads({"PFCOUNT"}, {"2"}),
+  });
+}
+
+TEST(Collections, AMemberIsFoundAtItsLastPlace) {
+  expect_only_these_replies({
+      writes({"GEOADD", "1", "2", "a", "1", "2", "b", "2", "1", "c"}, {"3"}),
+      reads({"GEOSEARCH", "FROMLONLAT", "1", "2", "BYRADIUS", "1", "KM"}, {"b", "a"}),
+      writes({"GEOADD", "2", "1", "a"}, {"0"}),
+      reads({"GEOSEARCH", "FROMLONLAT", "1", "2", "BYRADIUS", "1", "KM"}, {"b"}),
+  });
+}
+
 TEST(Collections, AnElementThatTwoClientsPoppedIsAViolation) {
   const Verdict verdict = check_linearizable({ok(1, 0, 1, writes({"RPUSH", "a", "b"}, {"2"})),
                                               ok(2, 2, 5, writes({"LPOP"}, {"a"})),
@@ -133,7 +161,11 @@ TEST(Collections, AKeyKeepsItsTypeUntilItsLastElementIsGone) {
 
 TEST(Collections, ACommandWithoutAModelLeavesTheVerdictUndecided) {
   for (const Words& command :
-       std::vector<Words>{{}, {"SPOP"}, {"HSET", "a"}, {"ZADD", "0.5", "a"}}) {
+       std::vector<Words>{{},
+                          {"SPOP"},
+                          {"HSET", "a"},
+                          {"ZADD", "0.5", "a"},
+                          {"GEOSEARCH", "FROMLONLAT", "1", "2", "BYRADIUS", "900", "KM"}}) {
     EXPECT_EQ(in_turn({writes(command, {"1"})}).finding, Finding::kUndecided);
   }
 }

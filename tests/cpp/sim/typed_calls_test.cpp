@@ -19,6 +19,7 @@ TEST(TypedCalls, AreCarriedOutByAStateMachineAsTheCheckerExpects) {
   Random random(1);
   check::History history;
   std::map<Bytes, int> successes;  // by command
+  bool has_library = false;
   for (std::int64_t now = 0; now < 2000; ++now) {
     TypedCall call = draw_typed_call(random, std::to_string(now / 400), std::to_string(now));
     Bytes encoded;
@@ -27,7 +28,9 @@ TEST(TypedCalls, AreCarriedOutByAStateMachineAsTheCheckerExpects) {
     ASSERT_NE(info->is_write, call.action && check::is_read(call.action->kind)) << call.words[0];
     const kv::Reply reply = machine.run_encoded(encoded, info->is_write);
     successes[call.words[0]] += reply.is_error() ? 0 : 1;
-    if (!call.action) continue;
+    const bool lacks_function = call.words[0].starts_with("FCALL") && !has_library;
+    has_library = has_library || call.words[0] == "FUNCTION";
+    if (!call.action || lacks_function) continue;
     ASSERT_TRUE(take_answer(*call.action, reply)) << kv::shown(reply);
     history.push_back({.invoked = now, .returned = now, .actions = {*call.action}});
   }
