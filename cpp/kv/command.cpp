@@ -85,6 +85,8 @@ std::vector<BytesView> flag_names(const Command& command) {
 std::vector<BytesView> categories(const Command& command, BytesView subcommand) {
   std::vector<BytesView> found;
   for (const auto& [name, flags, group] : kCategories) {
+    // As in Redis, the right to read is none to run scripts that only read.
+    if (name == "@read" && command.group == "scripting") continue;
     if (command.has(flags) || command.group == group) found.push_back(name);
   }
   found.emplace_back(command.has(Command::kFast) ? "@fast" : "@slow");

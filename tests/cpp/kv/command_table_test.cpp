@@ -71,6 +71,8 @@ TEST(Categories, FollowFromFlagsAndGroup) {
               UnorderedElementsAre("@read", "@keyspace", "@dangerous", "@slow"));
   EXPECT_THAT(categories(*find_data_command("xread")),
               UnorderedElementsAre("@read", "@stream", "@blocking", "@slow"));
+  EXPECT_THAT(categories(*find_data_command("eval_ro")),
+              UnorderedElementsAre("@scripting", "@slow"));
   EXPECT_THAT(categories(*find_data_command("kv.cas")),
               UnorderedElementsAre("@write", "@string", "@fast"));
 }
