@@ -23,6 +23,13 @@ def _typed(line: str) -> tuple[list[str], str]:
     return words[:-1], words[-1]
 
 
+def _innermost(line: str) -> tuple[list[str], str]:
+    """As `_typed`, of the command that `KV.ONCE client sequence` carries."""
+    words, current = _typed(line)
+    is_carried = len(words) > 2 and words[0].upper() == "KV.ONCE"
+    return words[3:] if is_carried else words, current
+
+
 def _is_one_word(key: str) -> bool:
     """Whether it can be typed as it stands."""
     return key.isprintable() and [word.value for word in parse(key)] == [key.encode()]
@@ -70,7 +77,7 @@ class ShellCompleter(Completer):
     def get_completions(
         self, document: Document, complete_event: CompleteEvent
     ) -> Iterator[Completion]:
-        words, current = _typed(document.text_before_cursor)
+        words, current = _innermost(document.text_before_cursor)
         if not words:
             yield from self._names(current)
             return
@@ -86,7 +93,7 @@ class ShellCompleter(Completer):
         known = [*self.get_completions(document, complete_event)]
         for completion in known:
             yield completion
-        words, current = _typed(document.text_before_cursor)
+        words, current = _innermost(document.text_before_cursor)
         if not words or not self._takes_key(words):
             return
         seen = {completion.text for completion in known}
@@ -116,7 +123,7 @@ class ShellCompleter(Completer):
         if entry is None:
             return False
         following = remaining(entry.syntax, words[1:])[:1]
-        return entry.is_key(len(words)) or following == [Item("key")]
+        return entry.is_key(len(words)) or following in ([Item("key")], [Item("destination")])
 
     def _arguments(self, words: list[str]) -> Iterable[str]:
         name, *arguments = words
