@@ -107,6 +107,7 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
   RequestInfo info = info_of(request);
   info.returns_pop = returns_pop;
   info.publishes = request.operation == Operation::kPublish;
+  info.is_scripting = command.group == "scripting";
   info.of_node = command.has(DataCommand::kOfNode);
   info.block_ms = call.block_ms;
   // It may name keys besides; cluster clients go by the first.

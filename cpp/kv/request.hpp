@@ -48,6 +48,7 @@ struct RequestInfo {
   FeatureLevel level = kFirstLevel;  // below, programs may not know it
   bool returns_pop = false;          // unless its delivery is confirmed: queue/popped.hpp
   bool publishes = false;
+  bool is_scripting = false;  // it may run or compile Lua
 };
 
 // True when `name` (any case) is a data command that encode_request knows.

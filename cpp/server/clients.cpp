@@ -31,6 +31,8 @@ constexpr std::size_t kShareOfStrangers = 4;
 
 // A node that stops lets its clients go in so many shares, but for few clients.
 constexpr std::size_t kShares = 100;
+// A pipeline that is cut off in the middle is sent again, all of it: it has so long to end.
+constexpr auto kPipelineGrace = std::chrono::seconds(1);
 constexpr std::size_t kLeastShare = 5;
 
 }  // namespace
@@ -296,7 +298,8 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   std::uint64_t next_id = 1;
   absl::flat_hash_map<std::uint64_t, std::unique_ptr<Client>> clients;
   std::optional<std::vector<std::uint64_t>> staying;  // once the node stops: still read from
-  std::size_t share = 0;                              // of these, that leave together
+  Instant pipelines_end_by{};
+  std::size_t share = 0;  // of these, that leave together
   absl::flat_hash_map<const net::ClientConnection*, std::uint64_t> ids;
   std::vector<std::uint64_t> unauthenticated;
   Client* last = nullptr;  // completions of one client come in runs
@@ -372,16 +375,25 @@ bool Clients::stop_reading() {
     // All at once they would hold up the nodes that they go to.
     impl_->staying.emplace();
     for (const auto& [id, client] : impl_->clients) impl_->staying->push_back(id);
+    impl_->pipelines_end_by = impl_->view.now() + kPipelineGrace;
     impl_->share = std::max(kLeastShare, impl_->staying->size() / kShares);
   }
   std::vector<std::uint64_t>& staying = *impl_->staying;
+  const bool is_patient =
+      serves(impl_->view.phase()) && impl_->view.now() < impl_->pipelines_end_by;
+  std::vector<std::uint64_t> later;
   for (std::size_t count = std::min(impl_->share, staying.size()); count > 0; --count) {
     Impl::Client* const client = impl_->find(staying.back());
     staying.pop_back();
     if (client == nullptr) continue;
+    if (is_patient && client->session.is_held_by_window()) {
+      later.push_back(client->session.client().id);
+      continue;
+    }
     client->session.stop();
     impl_->after_progress(*client);
   }
+  staying.insert(staying.begin(), later.begin(), later.end());
   return !staying.empty();
 }
 

@@ -37,6 +37,7 @@ class ReplyQueue {
     std::uint16_t hash_slot = 0;
     bool is_write = false;
     bool returns_pop = false;  // as kv::RequestInfo has it
+    bool in_window = false;    // ScriptWindow counts it
     bool is_silent = false;    // CLIENT REPLY
     std::uint32_t receivers = 0;
     std::size_t values = 0;  // as kv::RequestInfo has it

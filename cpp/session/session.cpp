@@ -90,7 +90,9 @@ std::uint64_t Session::connection_of(std::uint64_t completion_id) {
 
 bool Session::blocked() const {
   const settings::ClientLimits& limits = context_.options.client_limits;
+  // With a full window the next command is still read, to see that the pipeline goes on.
   return watching_ || selecting_ || catching_up_ || waiting() || held_back() ||
+         (is_held_by_window_ && script_window_.is_full()) ||
          replies_.size() >= limits.max_pipeline_depth ||
          replies_.held_bytes() > limits.max_output_buffer / 2 ||
          under_way_bytes_ > limits.max_output_buffer / 2;
@@ -118,6 +120,7 @@ std::size_t Session::feed(BytesView input) {
   if (!has_input_left_ && !input.empty()) answered_when_asked_ = replies_.first_waiting();
   const std::size_t used = run_commands(input);
   has_input_left_ = used < input.size();
+  is_held_by_window_ = has_input_left_ && script_window_.is_full();
   return used;
 }
 
@@ -125,7 +128,8 @@ std::size_t Session::run_commands(BytesView input) {
   std::size_t used = 0;
   client_.last_used = context_.view.now();
   // What is answered at once is bounded, too: the rest comes when the client has taken that.
-  while (!client_.closing && !blocked() && replies_.output_bytes() <= output_room()) {
+  while (!client_.closing && !blocked() && !script_window_.is_full() &&
+         replies_.output_bytes() <= output_room()) {
     const std::size_t asked = request_bytes_;
     switch (parser_.parse(input.substr(used))) {
       case wire::RespParser::Outcome::kCommand:
@@ -293,6 +297,7 @@ void Session::run_data(Args args) {
       mode, {.kind = kind,
              .hash_slot = slot,
              .returns_pop = info->returns_pop,
+             .in_window = info->is_scripting,
              .receivers = info->publishes ? receivers_of(context_.subscriptions, args.last(3)) : 0,
              .values = values_in_reply(*info, args)});
   if (kind == ReplyKind::kKeyNames) key_names_for_.emplace(id, client_.rights);

@@ -23,6 +23,7 @@
 #include "session/client_state.hpp"
 #include "session/command_dispatch.hpp"
 #include "session/reply_queue.hpp"
+#include "session/script_window.hpp"
 #include "session/session_context.hpp"
 #include "session/transaction.hpp"
 #include "wire/resp_parser.hpp"
@@ -48,8 +49,8 @@ class Session {
   // The id of the connection that a completion belongs to.
   [[nodiscard]] static std::uint64_t connection_of(std::uint64_t completion_id);
 
-  // Takes no more input before a completion: the pipeline is full, what is being read may take too
-  // much memory, or the next command depends on a reply (WATCH).
+  // Takes no more input before a completion: the pipeline or its window of scripts is full, what is
+  // being read may take too much memory, or the next command depends on a reply (WATCH).
   [[nodiscard]] bool blocked() const;
   // Takes no more input at all; to be closed once idle() and all output is sent.
   [[nodiscard]] bool closing() const { return client_.closing; }
@@ -82,6 +83,8 @@ class Session {
   // False: there may be more.
   bool tell_changes(const replica::ChangeRing& ring, std::size_t room, std::size_t& revisions,
                     bool progress);
+  // The rest of a pipeline has arrived, and waits for the scripts before it.
+  [[nodiscard]] bool is_held_by_window() const { return is_held_by_window_; }
   // No reply is due.
   [[nodiscard]] bool idle() const { return replies_.empty(); }
   [[nodiscard]] std::size_t pending_replies() const { return replies_.size(); }
@@ -240,6 +243,7 @@ class Session {
   ReplyQueue replies_;
   wire::RespParser parser_;
   Transaction transaction_;
+  ScriptWindow script_window_;
   std::size_t request_bytes_ = 0;                // requests without an answer
   std::size_t under_way_bytes_ = 0;              // likewise, and what their answers may come to
   std::size_t large_value_bytes_ = kUsualValue;  // what the next value may take, by those of late
@@ -276,6 +280,7 @@ class Session {
   // A row of commands is over when all that came is read and answered.
   std::size_t writes_in_row_ = 0;
   bool has_input_left_ = false;
+  bool is_held_by_window_ = false;  // that input, which may have writes, too
   // Until the replies before this number have left, messages wait behind them.
   std::uint64_t messages_from_ = 0;
   Bytes watch_changes_;                     // kept for its memory

@@ -47,6 +47,7 @@ std::uint64_t Session::commit(Mode mode, ReplyQueue::Waiting waiting) {
   // What is written now may be read next.
   large_value_bytes_ = std::max(large_value_bytes_, context_.batch.open_bytes());
   under_way_bytes_ += waiting.bytes;
+  if (waiting.in_window) script_window_.asked();
   const std::uint64_t number = replies_.add_waiting(waiting);
   const std::uint64_t id = (client_.id << kNumberBits) | (number & kNumberMask);
   context_.batch.commit(id, client_.id, mode,
@@ -68,6 +69,11 @@ void Session::complete(replica::Completion&& completion) {
       hang_up();
     }
   }
+  if (waiting.in_window && replied) {
+    script_window_.answered(waiting.is_write, context_.replies_at - waiting.since);
+  } else if (waiting.in_window) {
+    script_window_.failed();
+  }
   if (replied && waiting.returns_pop) note_pop(completion);
   if (replied && client_.tracks) note_own_write(completion.index);
   const Index index = replied ? completion.index : Index{};
@@ -87,7 +93,7 @@ void Session::complete(replica::Completion&& completion) {
 // Clients answer LOADING by sending their whole pipeline again, with the writes that were applied.
 // Those of Redis Cluster know the other errors.
 kv::Reply Session::told_of(kv::Reply refusal, const ReplyQueue::Waiting& waiting) const {
-  const bool beside_writes = writes_in_row_ > (waiting.is_write ? 1 : 0);
+  const bool beside_writes = is_held_by_window_ || writes_in_row_ > (waiting.is_write ? 1 : 0);
   const bool redirects = context_.options.follower_mode == settings::FollowerMode::kRedirect;
   if (client_.knows_outcomes || beside_writes || redirects) return refusal;
   return as_loading(std::move(refusal));

@@ -65,6 +65,7 @@ void Session::run_exec(Args args) {
   for (const auto& [place, answer] : local) held += memory_of(answer);
   const std::uint64_t id = commit(Mode::kWrite, {.kind = ReplyKind::kExec,
                                                  .hash_slot = slot_of(info->key),
+                                                 .in_window = true,
                                                  .values = info->values,
                                                  .request_bytes = held});
   if (ended.selected()) selecting_ = {id, *ended.selected()};

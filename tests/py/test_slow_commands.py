@@ -1,5 +1,7 @@
 """Slow commands on real nodes: what they cost, and SLOWLOG and LATENCY as redis-py reads them."""
 
+import socket
+
 import pytest
 import redis
 
@@ -27,6 +29,41 @@ def test_endless_scripts_cost_no_election(
                 client.execute_command(command, ENDLESS, 0)
     cluster.assert_hashes_equal()
     assert cluster.status(cluster.wait_for_leader()).term == term
+
+
+@pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
+@pytest.mark.parametrize("at_the_leader", [True, False])
+def test_a_pipeline_of_endless_scripts_takes_turns_with_other_clients(
+    start_cluster: StartCluster, command: str, at_the_leader: bool
+) -> None:
+    cluster = start_cluster(faults=False)
+    leader = cluster.wait_for_leader()
+    port = cluster.port(leader if at_the_leader else leader % 3 + 1)
+    with socket.create_connection(("127.0.0.1", port)) as looping, redis.Redis(port=port) as other:
+
+        def scripts_ended() -> int:
+            return int(other.info("commandstats")[f"cmdstat_{command.lower()}"]["calls"])
+
+        looping.sendall(f'{command} "while true do end" 0\r\n'.encode() * 300)
+        assert b"too long" in looping.recv(1000)
+        for _ in range(3):
+            before = scripts_ended()
+            other.set("k", "v")
+            assert scripts_ended() - before < 20
+        assert scripts_ended() < 100, "all this was while the pipeline had just begun"
+
+
+def test_a_node_that_is_stopped_finishes_a_pipeline_of_scripts(start_cluster: StartCluster) -> None:
+    """Cut off in the middle, a library would send all of it again."""
+    cluster = start_cluster()
+    follower = cluster.wait_for_leader() % 3 + 1
+    cluster.delay(20)
+    with socket.create_connection(("127.0.0.1", cluster.port(follower))) as connection:
+        connection.sendall(b"""EVAL "return redis.call('INCR', 'n')" 0\r\n""" * 20)
+        with connection.makefile("rb") as replies:
+            assert replies.readline() == b":1\r\n"
+            cluster.stop(follower)
+            assert replies.readlines() == [b":%d\r\n" % n for n in range(2, 21)]
 
 
 def test_a_long_script_shows_as_a_command_and_as_a_turn(start_cluster: StartCluster) -> None:
