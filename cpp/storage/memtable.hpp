@@ -73,13 +73,14 @@ class Memtable {
   // for order, and is touched only when a cell comes, goes or moves. Under a hash stands the first
   // of a chain of cells, nearly always the only one.
   struct Cells {
-    static constexpr unsigned kPartBits = 5;
+    static constexpr unsigned kPartBits = 7;
     CellOrder ordered;
     mutable Cell* last = nullptr;          // found last: a write looks for a key two or three times
     mutable Cell* last_but_one = nullptr;  // a queue is used at both its ends
     // What prefetch() has found, the next one last: in this order they are likely to be looked for.
     mutable std::vector<Cell*> expected;
-    // By the hash's highest bits. One table would take milliseconds to grow.
+    // By the hash's highest bits. One table would take milliseconds to grow; so would a few, which
+    // all grow within a few turns, into memory that the system has yet to give.
     std::array<absl::flat_hash_map<std::uint64_t, Cell*, AsItIs>, 1U << kPartBits> parts;
 
     [[nodiscard]] bool was_last(BytesView key) const {
