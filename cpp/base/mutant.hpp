@@ -49,6 +49,8 @@ namespace kvcluster {
   X(SessionForgotten, "a repeat of KV.ONCE is executed again")                                 \
   X(SessionsNotInSnapshot, "a snapshot leaves the sessions out")                               \
   X(ReadRoundReused, "answers from before the read count for its round")                       \
+  X(BarrierSkipped, "a dry run starts before the leader has applied its whole log")            \
+  X(DryRunLeaks, "a dry run writes to the real state")                                         \
   /* the order of one connection */                                                            \
   X(ReadSkipsOwnWrite, "a read does not wait for the write before it")                         \
   X(ForwardedReadOvertakes, "a forwarded read does not wait for the write before it")          \

@@ -19,11 +19,13 @@ kv_layer(kv
     command_syntax.cpp
     command_table.cpp
     databases.cpp
+    dry_run.cpp
     dump_commands.cpp
+    effects.cpp
     encode_internal.cpp
     encode_request.cpp
-    entry_work.cpp
     error_line.cpp
+    executor.cpp
     expiry_commands.cpp
     expiry_options.cpp
     function_commands.cpp
@@ -43,15 +45,16 @@ kv_layer(kv
     keyspace_commands.cpp
     keyspace_databases.cpp
     keyspace_expiry.cpp
-    keyspace_undo.cpp
     kv_commands.cpp
     lcs_command.cpp
     list_commands.cpp
     long_double.cpp
     map_table.cpp
     meta.cpp
+    meter.cpp
     object_commands.cpp
     operation.cpp
+    overlay_table.cpp
     parse_command.cpp
     rdb/packed.cpp
     rdb/payload.cpp
@@ -115,7 +118,6 @@ kv_layer(kv
     stream/write_commands.cpp
     stream/write_options.cpp
     string_commands.cpp
-    undoable_table.cpp
     unsettled_records.cpp
     user.cpp
     user_rights.cpp

@@ -70,9 +70,9 @@ Reply configure(const Writing& writing, const Request& request) {
 constexpr OperationSpec kSettingOperations[] = {
     {.number = Operation::kConfigure,
      .write = configure,
+     .path = direct,
      .args = {2, kAnyCount, KeyPositions::kNone},
-     .fits = configure_fits,
-     .level = kClusterSettingsLevel},
+     .fits = configure_fits},
 };
 
 }  // namespace

@@ -1,12 +1,26 @@
 #include "kv/command_entry.hpp"
 
 #include "base/codec.hpp"
+#include "kv/command_table.hpp"
 #include "kv/request.hpp"
+#include "kv/user.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 constexpr char kSenderMark = '\xF0';  // no request begins with it
+
+// Of several commands with one operation, the shortest name is the general one: SET, not PSETEX.
+BytesView command_name(Operation operation) {
+  if (operation == Operation::kTransaction) return "exec";
+  if (operation == Operation::kEffects) return "eval";
+  BytesView name;
+  for (const DataCommand* command : data_commands()) {
+    const bool is_shorter = name.empty() || command->name.size() < name.size();
+    if (command->operation == operation && is_shorter) name = command->name;
+  }
+  return name.empty() ? "internal" : name;
+}
 
 }  // namespace
 
@@ -39,8 +53,17 @@ std::optional<CommandEntry> decode_command_entry(BytesView payload) {
 
 bool is_command_entry(BytesView payload) {
   const auto entry = decode_command_entry(payload);
-  return entry && entry->level <= kKnownLevels.newest &&
-         (entry->request.empty() || inspect_request(entry->request));
+  if (!entry || entry->level > kKnownLevels.newest) return false;
+  if (entry->request.empty()) return true;
+  const auto info = inspect_request(entry->request);
+  return info && !info->is_scripting;
+}
+
+EntryDescription describe_entry(BytesView payload) {
+  const BytesView request = decode_command_entry(payload).value_or(CommandEntry{}).request;
+  if (request.empty()) return {.command = "clock", .user = "none"};
+  const auto [operation, user] = summarize_request(request);
+  return {.command = command_name(operation), .user = user.empty() ? kDefaultUser : user};
 }
 
 }  // namespace kvcluster::kv

@@ -46,6 +46,7 @@ extern const CommandFamily kBitFieldCommands;
 extern const CommandFamily kBlockingCommands;
 extern const CommandFamily kCollectionCommands;
 extern const CommandFamily kDumpCommands;
+extern const CommandFamily kEffectsCommands;
 extern const CommandFamily kExpiryCommands;
 extern const CommandFamily kFunctionCommands;
 extern const CommandFamily kGeoCommands;

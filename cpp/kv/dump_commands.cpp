@@ -128,10 +128,6 @@ bool restore_fits(const Request& request) {
          can_be_restored(static_cast<RecordType>(request.numbers[1]));
 }
 
-std::uint64_t restored_length(const Request& request, std::uint64_t /*old*/) {
-  return request.args[1].size();
-}
-
 // --- RESTORE: parsing ---
 
 // IDLETIME and FREQ have no effect, because no key is ever evicted.
@@ -208,22 +204,14 @@ Status parse_restore(Call& call, Request& request) {
 }
 
 constexpr OperationSpec kDumpOperations[] = {
-    {.number = Operation::kDump,
-     .read = dump_key,
-     .values = whole_reply,
-     .level = kCollectionsLevel},
-    {.number = Operation::kRefuseRestore,
-     .read = refuse_restore,
-     .args = kKeyAndValue,
-     .level = kCollectionsLevel},
+    {.number = Operation::kDump, .read = dump_key, .values = whole_reply},
+    {.number = Operation::kRefuseRestore, .read = refuse_restore, .args = kKeyAndValue},
     {.number = Operation::kRestore,
      .write = restore_key,
      .args = kKeyAndValue,
      .numbers = 2,
      .flags = kExpiryFlags | flag::kIfMissing,
-     .fits = restore_fits,
-     .length = restored_length,
-     .level = kCollectionsLevel},
+     .fits = restore_fits},
 };
 
 constexpr DataCommand kDumpRows[] = {

@@ -22,8 +22,10 @@ Result<RequestInfo> inspect_plain(BytesView encoded) {
   return info_of(*request);
 }
 
-// Where one may be as large as any reply, so is the whole.
-void add_values(RequestInfo& to, const RequestInfo& one) {
+void add_command(RequestInfo& to, const RequestInfo& one) {
+  to.is_write |= one.is_write;
+  to.is_scripting |= one.is_scripting;
+  if (to.key.empty()) to.key = one.key;
   const bool whole = std::max(to.values, one.values) == RequestInfo::kWholeReply;
   to.values = whole ? RequestInfo::kWholeReply : to.values + one.values;
 }
@@ -57,12 +59,11 @@ Result<RequestInfo> inspect_carried(BytesView encoded, bool may_be_once) {
 Result<RequestInfo> inspect_transaction(BytesView encoded, bool may_carry_once) {
   const auto transaction = decode_transaction(encoded);
   if (!transaction) return std::unexpected(transaction.error());
-  RequestInfo info{.is_write = true, .key = {}};
+  RequestInfo info;
   for (const BytesView request : transaction->requests) {
     const auto carried = inspect_carried(request, may_carry_once);
     if (!carried) return carried;
-    if (info.key.empty()) info.key = carried->key;
-    add_values(info, *carried);
+    add_command(info, *carried);
   }
   return info;
 }
@@ -110,21 +111,13 @@ Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
                   fmt::format("ERR a watched key must have 1 to {} bytes", kMaxKeyBytes));
     }
   }
-  RequestInfo info{.is_write = true, .key = {}};
-  Encoder encoder(out);
-  encoder.u8(static_cast<std::uint8_t>(Operation::kTransaction));
-  encoder.varint(watched.size());
-  for (const Watched& watch : watched) {
-    encoder.bytes(watch.key);
-    encoder.varint(watch.revision | (std::uint64_t{watch.database} << kWatchedDatabaseShift));
-  }
-  encoder.varint(encoded_commands.size());
+  RequestInfo info;
+  encode_transaction_header(watched, encoded_commands.size(), out);
   for (const Bytes& command : encoded_commands) {
     const auto carried = inspect_carried(command, true);
     KV_CHECK(carried, "a queued command is what encode_request made");
-    if (info.key.empty()) info.key = carried->key;
-    add_values(info, *carried);
-    encoder.bytes(command);
+    add_command(info, *carried);
+    Encoder(out).bytes(command);
   }
   return info;
 }

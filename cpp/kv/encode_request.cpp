@@ -59,30 +59,8 @@ std::size_t count_keys(const Request& request) {
   return std::max<std::size_t>(count, 1);
 }
 
-// Elements of a collection that take about as long as one key. They count against the same limit.
-constexpr std::size_t kElementsOfAKey = 10;
-
-std::size_t count_elements(const Request& request) {
-  const OperationSpec& operation = *find_operation(request.operation);
-  const bool names_elements =
-      operation.level >= kCollectionsLevel && operation.args.keys == KeyPositions::kFirst;
-  return names_elements ? request.args.size() - 1 : 0;
-}
-
 // Every argument is a key or a value.
 Status check_sizes(const Request& request, const Limits& limits) {
-  const std::size_t count = count_keys(request);
-  if (count > limits.max_transaction_commands) {
-    return fail(ErrorCode::kLimitExceeded,
-                fmt::format("ERR a command with {} keys: the limit is {}; send several commands",
-                            count, limits.max_transaction_commands));
-  }
-  if (const std::size_t most = kElementsOfAKey * limits.max_transaction_commands;
-      count_elements(request) > most) {
-    return limit_exceeded(
-        fmt::format("ERR a command with {} elements: the limit is {}; send several commands",
-                    count_elements(request), most));
-  }
   const KeyPositions keys = find_operation(request.operation)->args.keys;
   for (std::size_t i = 0; i < request.args.size(); ++i) {
     const BytesView arg = request.args[i];
@@ -103,16 +81,16 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
   const bool returns_pop =
       blocking && asker.returns_pops && operation.pops && (operation.flags & flag::kMayReturn) != 0;
   if (returns_pop) request.flags |= flag::kMayReturn;
+  request.user = asker.logged_user;
   encode(request, out);
   RequestInfo info = info_of(request);
   info.returns_pop = returns_pop;
   info.publishes = request.operation == Operation::kPublish;
-  info.is_scripting = command.group == "scripting";
   info.of_node = command.has(DataCommand::kOfNode);
   info.block_ms = call.block_ms;
   // It may name keys besides; cluster clients go by the first.
   if (command.parse == parse_script && request.numbers[0] > 0) info.key = args[3];
-  info.keys = std::max(count_keys(request), count_elements(request) / kElementsOfAKey);
+  info.keys = count_keys(request);
   return info;
 }
 

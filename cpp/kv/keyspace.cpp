@@ -33,6 +33,17 @@ Bytes own_key(BytesView name) { return Bytes(2, '\0').append(name); }
 
 }  // namespace
 
+Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
+    : table_(overlay, base.meter()),
+      hash_(hash),
+      databases_(base.databases_),
+      purged_up_to_(base.purged_up_to_),
+      session_count_(base.session_count_),
+      own_count_(base.own_count_),
+      longest_value_(base.longest_value_),
+      erased_(base.erased_),
+      expiry_start_(base.expiry_start_) {}
+
 StreamHead Keyspace::head_in(const Slot& slot) {
   const bool is_legacy = slot.stored && slot.record.type == RecordType::kStream;
   return is_legacy ? decode_stream_head(slot.record.value) : StreamHead{};
@@ -68,7 +79,6 @@ std::uint64_t Keyspace::last_revision(const Slot& slot) const {
 
 void Keyspace::note_erased(const Slot& slot) {
   std::uint64_t& newest = erased_[place_among_erased(slot)];
-  if (table_.can_undo()) erased_before_.emplace_back(&newest, newest);
   newest = std::max(newest, slot.record.revision);
 }
 
@@ -86,7 +96,7 @@ void Keyspace::publish(const Publication& publication) {
 }
 
 void Keyspace::notify(const Request* cause) {
-  if (!notifications_.enabled()) return;
+  if (!notifications_.enabled() || observer_ == nullptr) return;
   for (const Publication& each : notifications_.take(cause)) observer_->published(each);
 }
 

@@ -25,13 +25,13 @@
 #include "kv/collection/name_hashes.hpp"
 #include "kv/collection/pages.hpp"
 #include "kv/databases.hpp"
+#include "kv/metered_table.hpp"
 #include "kv/queue/notifications.hpp"
 #include "kv/record.hpp"
 #include "kv/scan_marks.hpp"
 #include "kv/state_hash.hpp"
 #include "kv/stream/legacy_record.hpp"
 #include "kv/table.hpp"
-#include "kv/undoable_table.hpp"
 #include "kv/unsettled_records.hpp"
 
 namespace kvcluster::kv {
@@ -67,8 +67,10 @@ class Keyspace {
   static constexpr std::size_t kFewRecords = 10'000;
   static constexpr std::uint64_t kFewBytes = 32U << 20U;
 
-  Keyspace(Table& table, StateHash& hash);
-  ~Keyspace();
+  Keyspace(Table& table, StateHash& hash, Meter& meter) : table_(table, meter), hash_(hash) {}
+  // Forks `base` for a dry run. `overlay` lies over the table of `base`.
+  // Requires: base.pages().write_back() was called.
+  Keyspace(const Keyspace& base, Table& overlay, StateHash& hash);
   Keyspace(const Keyspace&) = delete;
   Keyspace& operator=(const Keyspace&) = delete;
 
@@ -186,11 +188,9 @@ class Keyspace {
   // Table::fetch() for as much of them as the next purge reads.
   [[nodiscard]] bool fetch_for_purge() const;
 
-  // From here on all changes can be undone, until keep_changes() or undo_changes(). Nobody is told
-  // of a change before it is kept. Requires: no flush(), unless flushes_one_by_one().
-  void begin_undoable();
-  void keep_changes();
-  void undo_changes();
+  [[nodiscard]] Meter& meter() const { return table_.meter(); }
+  // Grows with every change of the table.
+  [[nodiscard]] std::uint64_t writes() const { return table_.writes(); }
 
   [[nodiscard]] std::uint64_t key_count() const { return total(databases_.keys); }
   [[nodiscard]] std::uint64_t session_count() const { return session_count_; }
@@ -269,7 +269,7 @@ class Keyspace {
   void put(const Slot& slot, const Record& record, bool another = false);
   void note_erased(const Slot& slot);
 
-  UndoableTable table_;
+  MeteredTable table_;
   StateHash& hash_;
   UnsettledRecords unsettled_{table_, hash_};
   Pages pages_{table_, hash_, unsettled_};
@@ -301,11 +301,7 @@ class Keyspace {
   };
   static ExpiryStart nothing_expires();
   mutable ExpiryStart expiry_start_;
-  // What undo_changes() restores beside the table.
-  struct Before;
-  const std::unique_ptr<Before> before_;
-  std::vector<std::pair<std::uint64_t*, std::uint64_t>> erased_before_;  // changes of erased_
-  Bytes fresh_;                                                          // kept for its memory
+  Bytes fresh_;  // kept for its memory
 };
 
 }  // namespace kvcluster::kv

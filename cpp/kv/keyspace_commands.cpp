@@ -235,15 +235,15 @@ constexpr OperationSpec kKeyspaceOperations[] = {
      .fits = scan_fits,
      .values = values_of_scan},
     {.number = Operation::kRandomKey, .read = random_key, .args = kNoArgs},
-    {.number = Operation::kDelete, .write = remove, .args = kManyKeys, .length = nothing_left},
-    {.number = Operation::kFlush, .write = flush, .args = kNoArgs},
-    {.number = Operation::kFlushAll, .write = flush_all, .args = kNoArgs, .level = kDatabasesLevel},
+    {.number = Operation::kDelete, .write = remove, .path = direct, .args = kManyKeys},
+    {.number = Operation::kFlush, .write = flush, .path = direct_alone, .args = kNoArgs},
+    {.number = Operation::kFlushAll, .write = flush_all, .path = direct_alone, .args = kNoArgs},
     {.number = Operation::kSwapDatabases,
      .write = swap_databases,
+     .path = direct,
      .args = kNoArgs,
      .numbers = 2,
-     .fits = swap_fits,
-     .level = kDatabasesLevel},
+     .fits = swap_fits},
 };
 
 constexpr DataCommand kKeyspaceRows[] = {

@@ -30,10 +30,6 @@ Reply compare_and_set(const Writing& writing, const Request& request) {
   return number(writing.index.value());
 }
 
-std::uint64_t length_of_compare_and_set(const Request& request, std::uint64_t old) {
-  return std::max<std::uint64_t>(old, request.args[1].size());
-}
-
 bool compare_and_set_fits(const Request& request) { return request.numbers[0] >= 0; }
 
 Status parse_revision(const Call& call, Request& request) {
@@ -163,16 +159,15 @@ constexpr OperationSpec kKvOperations[] = {
     {.number = Operation::kGetRevision, .read = get_revision, .values = one_each},
     {.number = Operation::kCompareAndSet,
      .write = compare_and_set,
+     .path = direct,
      .args = kKeyAndValue,
      .numbers = 1,
-     .fits = compare_and_set_fits,
-     .length = length_of_compare_and_set},
+     .fits = compare_and_set_fits},
     {.number = Operation::kCompareAndDelete,
      .write = compare_and_delete,
+     .path = direct,
      .numbers = 1,
-     .fits = compare_and_set_fits,
-     .length = nothing_left,
-     .level = 2},
+     .fits = compare_and_set_fits},
     {.number = Operation::kRevisions,
      .read = revisions,
      .args = {0, kAnyCount, KeyPositions::kNone}},
@@ -187,6 +182,7 @@ constexpr OperationSpec kKvOperations[] = {
     {.number = Operation::kFullHash, .read = full_hash, .args = kNoArgs},
     {.number = Operation::kSetWallAhead,
      .write = set_wall_ahead,
+     .path = direct,
      .args = kNoArgs,
      .numbers = 1,
      .fits = set_wall_ahead_fits},

@@ -119,8 +119,7 @@ constexpr OperationSpec kLcsOperations[] = {
      .args = kTwoKeys,
      .numbers = 1,
      .flags = kLcsLength | kLcsIndexes | kLcsMatchLengths,
-     .values = whole_reply,
-     .level = kCollectionsLevel},
+     .values = whole_reply},
 };
 
 constexpr DataCommand kLcsRows[] = {

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "base/check.hpp"
+#include "kv/effects.hpp"
 #include "kv/long_double.hpp"
 
 namespace kvcluster::kv {
@@ -16,6 +18,12 @@ std::optional<Reply> refusal_behind_prefix(const OperationSpec& operation, const
   // Its messages stand under the name of the key, whatever the database.
   if (request.operation == Operation::kStreamAdd) return upgraded_meanwhile();
   return std::nullopt;
+}
+
+Random seeded(std::initializer_list<std::uint64_t> parts) {
+  Random random(0);
+  for (const std::uint64_t part : parts) random = Random(random.next() ^ part);
+  return random;
 }
 
 }  // namespace
@@ -34,7 +42,13 @@ void Writing::put(const Slot& slot, BytesView value, WallMillis expire_at_ms) co
 
 Reply run_request(Reading reading, const Request& request) {
   reading.database = request.database;
-  return find_operation(request.operation)->read(reading, request);
+  KV_CHECK(!is_write(request.operation), "a write goes through the log");
+  Meter& meter = reading.meter();
+  meter.tick(1 + request.args.size());
+  const std::size_t charged = meter.charged();
+  Reply reply = find_operation(request.operation)->read(reading, request);
+  meter.end_command(charged, reply);
+  return reply;
 }
 
 Reply run_request(Writing&& writing, const Request& request) {
@@ -44,8 +58,19 @@ Reply run_request(Writing&& writing, const Request& request) {
   if (writing.keyspace.partition_of(request.database) != Partition::kData) {
     if (auto refusal = refusal_behind_prefix(operation, request)) return *std::move(refusal);
   }
+  // The writes that a recorded write makes in turn are repeated with it.
+  Effects* const effects = operation.runs_lua ? nullptr : std::exchange(writing.effects, nullptr);
+  Meter& meter = writing.meter();
+  meter.tick(1 + request.args.size());
+  const std::size_t charged = meter.charged();
+  const auto changes = [&] { return writing.keyspace.writes() + writing.draws.writes; };
+  const std::uint64_t changes_before = changes();
   Reply reply = operation.write(writing, request);
   writing.keyspace.notify(&request);
+  meter.end_command(charged, reply);
+  if (effects != nullptr && (!reply.is_error() || changes() != changes_before)) {
+    effects->add(request, meter);
+  }
   return reply;
 }
 
@@ -91,11 +116,12 @@ Reply too_many_items() {
 }
 
 Random random_of(const Reading& reading) {
-  const Keyspace::Counters drawn =
-      reading.state == nullptr ? Keyspace::Counters() : reading.keyspace.counters();
-  reading.budget.spend(1);  // the next one draws others
-  return Random(reading.index.value() ^ (reading.shown_now << 20U) ^ (drawn.found + drawn.missed) ^
-                (std::uint64_t{reading.budget.looked_at()} << 40U));
+  return seeded(
+      {reading.index.value(), reading.shown_now, reading.draws.seed, ~reading.draws.reads++});
+}
+
+Random random_of(const Writing& writing) {
+  return seeded({writing.index.value(), writing.now, writing.draws.seed, writing.draws.writes++});
 }
 
 Reply string_in(const Slot& slot, ReplyBudget& budget) {

@@ -16,6 +16,7 @@
 
 namespace kvcluster::kv {
 
+class Effects;
 class Scripts;
 class StateMachine;
 class Users;
@@ -67,6 +68,15 @@ class ReplyBudget {
   ReplyBudget* whole_ = nullptr;
 };
 
+// Counts the random draws of one command or script. Reads and writes are counted separately,
+// because followers repeat only the writes of a script and must draw the same numbers as the
+// leader.
+struct Draws {
+  std::uint64_t seed = 0;
+  std::uint64_t reads = 0;
+  std::uint64_t writes = 0;
+};
+
 struct Reading {
   const Keyspace& keyspace;
   Index index;              // of the newest entry in the state
@@ -76,10 +86,12 @@ struct Reading {
   ReplyBudget& budget;
   const Users& users;
   Scripts& scripts;
+  Draws& draws;
   // nullptr in the middle of an entry, when there is no state that another node could compare.
   const StateMachine* state;
   Database database = 0;
 
+  [[nodiscard]] Meter& meter() const { return keyspace.meter(); }
   [[nodiscard]] Slot find(BytesView key) const { return keyspace.look_up(database, key, now); }
   [[nodiscard]] Partition partition() const { return keyspace.partition_of(database); }
 };
@@ -92,11 +104,15 @@ struct Writing {
   Scripts& scripts;
   Index index;  // of the entry: the revision of what it writes
   ReplyBudget& budget;
+  Draws& draws;
+  Effects* effects = nullptr;  // collects the writes of a script
   Database database = 0;
 
+  [[nodiscard]] Meter& meter() const { return keyspace.meter(); }
   [[nodiscard]] Slot find(BytesView key) const { return keyspace.find(database, key, now); }
   [[nodiscard]] Reading reading() const {
-    return {keyspace, index, now, now, wall_ahead, budget, users, scripts, nullptr, database};
+    return {keyspace, index,   now,   now,     wall_ahead, budget,
+            users,    scripts, draws, nullptr, database};
   }
   // Puts a string in the place of what the slot holds; a time that is over erases it.
   void put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const;
@@ -121,11 +137,28 @@ inline constexpr RequestArgs kManyKeys = {1, kAnyCount, KeyPositions::kEvery};
 inline constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone, 2};
 inline constexpr RequestArgs kPairs = {2, kAnyCount, KeyPositions::kEverySecond};
 
+// How a write reaches the log.
+enum class Path : std::uint8_t {
+  kEvaluated,    // after a dry run
+  kDirectAlone,  // directly, except in a transaction, which could multiply its cost
+  kDirect,       // directly: its cost is proportional to its size
+};
+inline Path evaluated(const Request& /*request*/) { return Path::kEvaluated; }
+inline Path direct_alone(const Request& /*request*/) { return Path::kDirectAlone; }
+inline Path direct(const Request& /*request*/) { return Path::kDirect; }
+// Requires: the first number of the request is the count.
+inline Path path_of_pop(const Request& request) {
+  return request.numbers[0] <= 1 ? Path::kDirectAlone : Path::kEvaluated;
+}
+
 struct OperationSpec {
   Operation number;
   // What runs it: one of the two.
   Reply (*read)(const Reading&, const Request&) = nullptr;
   Reply (*write)(const Writing&, const Request&) = nullptr;
+  Path (*path)(const Request&) = evaluated;
+  // It is logged as its effects, and may change the state only through run_request().
+  bool runs_lua = false;
   RequestArgs args = kOneKey;
   std::uint8_t item = 0;     // the argument that names a field or a member of the key; 0: none
   std::uint8_t numbers = 0;  // how many
@@ -134,10 +167,6 @@ struct OperationSpec {
   bool (*fits)(const Request&) = nullptr;
   // RequestInfo::values; nullptr: none.
   std::size_t (*values)(const Request&) = nullptr;
-  // Of a write: how long it leaves the value of its key, at most, which was `old` long. nullptr: as
-  // it was.
-  std::uint64_t (*length)(const Request&, std::uint64_t old) = nullptr;
-  FeatureLevel level = kFirstLevel;  // that brought it
   // Of a write that may block: the type that it takes elements from; or else whether it would
   // answer anything but nil.
   std::optional<RecordType> pops{};
@@ -147,7 +176,6 @@ struct OperationSpec {
 inline std::size_t one_value(const Request& /*request*/) { return 1; }
 inline std::size_t one_each(const Request& request) { return request.args.size(); }
 inline std::size_t whole_reply(const Request& /*request*/) { return RequestInfo::kWholeReply; }
-inline std::uint64_t nothing_left(const Request& /*request*/, std::uint64_t /*old*/) { return 0; }
 
 // nullptr: there is none of this number that a plain request may have.
 [[nodiscard]] const OperationSpec* find_operation(Operation operation);
@@ -183,6 +211,7 @@ inline std::uint64_t nothing_left(const Request& /*request*/, std::uint64_t /*ol
 [[nodiscard]] Reply too_many_items();
 // For commands that answer by chance. Inside an entry every node draws the same.
 [[nodiscard]] Random random_of(const Reading& reading);
+[[nodiscard]] Random random_of(const Writing& writing);
 // The string in a slot; nil: there is none.
 [[nodiscard]] Reply string_in(const Slot& slot, ReplyBudget& budget);
 

@@ -2,6 +2,7 @@
 // forwarding, the log and the state machine.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -21,6 +22,12 @@ struct Limits {
   // A command counts as often as it has keys, also outside a transaction.
   std::size_t max_transaction_commands = 10'000;
   std::size_t max_range_items = 10'000;  // of KV.RANGE, KEYS, SCAN's COUNT
+  // A command, a transaction, or the writes and the reply of a script.
+  std::size_t max_request_bytes = 64U << 20U;
+  // What one read or dry run may allocate: Lua heap, overlay and reply.
+  std::size_t max_memory_bytes = 512U << 20U;
+  // One read or dry run.
+  std::chrono::milliseconds max_execution_time{10'000};
 };
 
 // Who asks. What a script asks for goes by this on every node, and by the limits of the one that
@@ -31,6 +38,7 @@ struct Asker {
   Database database = 0;                     // SELECT
   bool is_script = false;
   bool returns_pops = false;  // --return-pops
+  BytesView logged_user{};    // see Request::user
 };
 
 // What the owner must know of a request without decoding it.
@@ -85,7 +93,8 @@ struct Watched {
   Database database = 0;
 };
 
-// One request out of the queued, already encoded commands of MULTI ... EXEC. It is always a write.
+// One request out of the queued, already encoded commands of MULTI ... EXEC.
+// It is a write if any of the commands is.
 // Errors: kLimitExceeded.
 [[nodiscard]] Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
                                                      std::span<const Bytes> encoded_commands,
@@ -103,6 +112,10 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
 
 // Checks bytes that came from a peer. Errors: kCorruption.
 [[nodiscard]] Result<RequestInfo> inspect_request(BytesView encoded);
+
+// Whether the leader must evaluate this write before logging it (dry_run.hpp).
+// Requires: inspect_request() accepts it.
+[[nodiscard]] bool needs_dry_run(BytesView encoded);
 
 // All that it carries is of commands that may not take memory (Command::kDenyOom), such as DEL: it
 // is taken while the disk is full, and may make room.

@@ -30,6 +30,17 @@ BytesView counted_bytes(Decoder& in) { return in.raw(shortest_varint(in)); }
 
 constexpr std::uint8_t kDatabaseMark = 0xF0;  // above all operations
 
+constexpr char kUserMark = '\xEF';
+
+// Removes the user's name from the front, if there is one.
+BytesView take_user(BytesView& encoded) {
+  if (!encoded.starts_with(kUserMark)) return {};
+  Decoder in(encoded.substr(1));
+  const BytesView user = counted_bytes(in);
+  if (in.ok() && !user.empty()) encoded = in.raw(in.remaining());
+  return user;
+}
+
 // Takes it off the front.
 Database take_database(BytesView& encoded) {
   const auto first = static_cast<std::uint8_t>(encoded.empty() ? 0 : encoded.front());
@@ -60,11 +71,14 @@ RequestInfo info_of(const Request& request) {
   return {.is_write = is_write(request.operation),
           .key = keyed ? request.args.front() : BytesView(),
           .values = operation.values == nullptr ? 0 : operation.values(request),
-          .level =
-              request.database == 0 ? operation.level : std::max(operation.level, kDatabasesLevel)};
+          .is_scripting = operation.runs_lua};
 }
 
 [[gnu::flatten]] void encode(const Request& request, Bytes& out) {
+  if (!request.user.empty()) {
+    out.push_back(kUserMark);
+    Encoder(out).bytes(request.user);
+  }
   const std::size_t numbers = find_operation(request.operation)->numbers;
   std::size_t most = 3 + (numbers + 1) * kMostVarintBytes;
   for (const BytesView arg : request.args) most += kMostVarintBytes + arg.size();
@@ -78,6 +92,17 @@ RequestInfo info_of(const Request& request) {
   });
 }
 
+void encode_transaction_header(std::span<const Watched> watched, std::size_t count, Bytes& out) {
+  Encoder encoder(out);
+  encoder.u8(static_cast<std::uint8_t>(Operation::kTransaction));
+  encoder.varint(watched.size());
+  for (const Watched& watch : watched) {
+    encoder.bytes(watch.key);
+    encoder.varint(watch.revision | (std::uint64_t{watch.database} << kWatchedDatabaseShift));
+  }
+  encoder.varint(count);
+}
+
 void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out) {
   Encoder encoder(out);
   encoder.u8(static_cast<std::uint8_t>(Operation::kOnce));
@@ -86,12 +111,43 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out) {
 }
 
 Result<Operation> peek_operation(BytesView encoded) {
+  take_user(encoded);
   take_database(encoded);
   if (encoded.empty()) return malformed();
   const auto operation = static_cast<Operation>(encoded.front());
   const bool carries = operation == Operation::kOnce || operation == Operation::kTransaction;
   if (!carries && find_operation(operation) == nullptr) return malformed();
   return operation;
+}
+
+RequestSummary summarize_request(BytesView encoded) {
+  const Operation operation = peek_operation(encoded).value();
+  if (operation == Operation::kOnce) return summarize_request(decode_once(encoded).value().request);
+  if (operation != Operation::kTransaction) return {operation, take_user(encoded)};
+  Decoder in(encoded.substr(1));
+  for (std::uint64_t watched = in.varint(); watched > 0; --watched) {
+    in.bytes();
+    in.varint();
+  }
+  return {operation, in.varint() == 0 ? BytesView() : summarize_request(in.bytes()).user};
+}
+
+bool needs_dry_run(BytesView encoded) {
+  const auto path_of = [](BytesView command) {
+    const auto request = decode_request(command);
+    // A KV.ONCE inside a transaction may return a saved reply of any size.
+    return request ? find_operation(request->operation)->path(*request) : Path::kEvaluated;
+  };
+  switch (peek_operation(encoded).value()) {
+    case Operation::kOnce:
+      return needs_dry_run(decode_once(encoded).value().request);
+    case Operation::kTransaction:
+      return std::ranges::any_of(
+          decode_transaction(encoded).value().requests,
+          [&](BytesView command) { return path_of(command) != Path::kDirect; });
+    default:
+      return path_of(encoded) == Path::kEvaluated;
+  }
 }
 
 bool needs_no_room(BytesView encoded) {
@@ -117,6 +173,7 @@ bool flushes_all(BytesView encoded, FeatureLevel level) {
 }
 
 [[gnu::flatten]] PeekedNames peek_names(BytesView encoded) {
+  take_user(encoded);
   Decoder in(encoded);
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));
   if (!in.ok() || operation == nullptr) return {};
@@ -138,6 +195,7 @@ bool flushes_all(BytesView encoded, FeatureLevel level) {
 namespace {
 
 [[gnu::flatten]] bool decode_into(BytesView encoded, Request& request) {
+  request.user = take_user(encoded);
   request.database = take_database(encoded);
   Decoder in(encoded);
   request.operation = static_cast<Operation>(in.u8());

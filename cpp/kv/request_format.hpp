@@ -1,6 +1,7 @@
 // The encoded form of requests: what travels in forwarding, the log and the WAL.
 //
 // A plain request:
+//   [u8 0xEF | bytes user, unless that is the default user]
 //   [u8 0xF0 + database, unless that is 0]
 //   u8 operation | u8 flags | numbers, each a zigzag varint | varint count | count x bytes
 // where `bytes` is a varint length and the bytes, and the operation tells how many numbers there
@@ -146,6 +147,7 @@ enum class Operation : std::uint8_t {
 
   kPublish = 116,      // args: channel, message; flag kSharded
   kConfirmPops = 117,  // args: indices of entries, 8 bytes each, big-endian
+  kEffects = 126,      // effects.hpp
   kLastWrite = 127,
 
   kItemCount = 128,    // number: the RecordType
@@ -279,6 +281,7 @@ struct Request {
   std::array<std::int64_t, 3> numbers{};
   absl::InlinedVector<BytesView, 4> args{};
   Database database = 0;
+  BytesView user{};  // the sender, for crash reports and sessions; empty for the default user
 
   [[nodiscard]] bool has(std::uint8_t bit) const { return (flags & bit) != 0; }
 };
@@ -336,6 +339,8 @@ enum class KeyPositions : std::uint8_t {
 }
 
 void encode(const Request& request, Bytes& out);
+// To be followed by `count` requests, each with its length.
+void encode_transaction_header(std::span<const Watched> watched, std::size_t count, Bytes& out);
 void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
 // The same as a client gives it. Errors: as encode_request.
 [[nodiscard]] Status encode_session(BytesView client, BytesView sequence, Bytes& out);
@@ -352,6 +357,13 @@ struct PeekedNames {
 [[nodiscard]] PeekedNames peek_names(BytesView encoded);
 // Errors: kCorruption.
 [[nodiscard]] Result<Operation> peek_operation(BytesView encoded);
+// The operation of a request, or of the one inside KV.ONCE, and its Request::user.
+struct RequestSummary {
+  Operation operation;
+  BytesView user;
+};
+// Allocates nothing. Requires: inspect_request() accepts it.
+[[nodiscard]] RequestSummary summarize_request(BytesView encoded);
 // Views into `encoded`. They accept exactly what is encoded here. Errors: kCorruption.
 [[nodiscard]] Result<Request> decode_request(BytesView encoded);
 [[nodiscard]] Result<OnceRequest> decode_once(BytesView encoded);

@@ -9,13 +9,13 @@
 
 #include "base/bytes.hpp"
 #include "kv/databases.hpp"
-#include "kv/undoable_table.hpp"
+#include "kv/metered_table.hpp"
 
 namespace kvcluster::kv {
 
 class ScanMarks {
  public:
-  explicit ScanMarks(UndoableTable& table) : table_(table) {}
+  explicit ScanMarks(MeteredTable& table) : table_(table) {}
 
   // The key that has this number. The mark of a deleted key stays for a while: it still tells a
   // place.
@@ -27,7 +27,7 @@ class ScanMarks {
   void key_deleted(Partition partition, BytesView key);
 
  private:
-  UndoableTable& table_;
+  MeteredTable& table_;
 };
 
 }  // namespace kvcluster::kv

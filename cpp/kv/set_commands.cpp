@@ -132,7 +132,7 @@ Reply set_pop(const Writing& writing, const Request& request) {
   // The first members are as good a sample as any: they are ordered by their hashes.
   if (!may_change(writing.budget, count) || !may_copy(writing.budget, members, {.count = count}))
     return too_many_items();
-  Random random = random_of(writing.reading());
+  Random random = random_of(writing);
   std::vector<Reply> popped;
   for (std::uint64_t i = 0; i < count; ++i) {
     const std::uint64_t rank = random.below(members.size());
@@ -190,43 +190,39 @@ constexpr OperationSpec kSetOperations[] = {
      .args = kKeyAndValues,
      .item = 1,
      .flags = flag::kAlone,
-     .fits = set_has_fits,
-     .level = kCollectionsLevel},
+     .fits = set_has_fits},
     {.number = Operation::kSetCombine,
      .read = set_combined,
      .args = kManyKeys,
      .numbers = 1,
      .fits = has_set_operation,
-     .values = whole_reply,
-     .level = kCollectionsLevel},
+     .values = whole_reply},
     {.number = Operation::kSetCount,
      .read = set_count_intersection,
      .args = kManyKeys,
      .numbers = 1,
-     .fits = limit_fits,
-     .level = kCollectionsLevel},
+     .fits = limit_fits},
     {.number = Operation::kSetAdd,
      .write = set_add,
+     .path = direct,
      .args = kKeyAndValues,
-     .item = 1,
-     .level = kCollectionsLevel},
+     .item = 1},
     {.number = Operation::kSetPop,
      .write = set_pop,
+     .path = path_of_pop,
      .numbers = 1,
      .flags = flag::kCounted,
      .fits = pop_fits,
-     .values = popped_values,
-     .level = kCollectionsLevel},
+     .values = popped_values},
     {.number = Operation::kSetMove,
      .write = set_move,
-     .args = {3, 3, KeyPositions::kFirstTwo},
-     .level = kCollectionsLevel},
+     .path = direct,
+     .args = {3, 3, KeyPositions::kFirstTwo}},
     {.number = Operation::kSetStore,
      .write = set_store_combined,
      .args = {2, kAnyCount, KeyPositions::kEvery},
      .numbers = 1,
-     .fits = has_set_operation,
-     .level = kCollectionsLevel},
+     .fits = has_set_operation},
 };
 
 constexpr DataCommand kSetRows[] = {

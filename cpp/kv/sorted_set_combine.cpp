@@ -237,20 +237,17 @@ constexpr OperationSpec kCombineOperations[] = {
      .numbers = 2,
      .flags = flag::kWithValues,
      .fits = score_combine_fits,
-     .values = whole_reply,
-     .level = kCollectionsLevel},
+     .values = whole_reply},
     {.number = Operation::kScoreCombineCount,
      .read = score_count_intersection,
      .args = kManyKeys,
      .numbers = 1,
-     .fits = limit_fits,
-     .level = kCollectionsLevel},
+     .fits = limit_fits},
     {.number = Operation::kScoreStore,
      .write = score_store_combined,
      .args = {3, kAnyCount, KeyPositions::kAllButLast},
      .numbers = 2,
-     .fits = score_combine_fits,
-     .level = kCollectionsLevel},
+     .fits = score_combine_fits},
 };
 
 constexpr DataCommand kCombineRows[] = {

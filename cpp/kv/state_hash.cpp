@@ -1,7 +1,6 @@
 #include "kv/state_hash.hpp"
 
 #include "base/codec.hpp"
-#include "base/long_work.hpp"
 
 namespace kvcluster::kv {
 
@@ -11,8 +10,16 @@ StateHash::StateHash(const HashKey& key) : key_(key), sum_(key), parts_(key) {
   for (std::uint64_t& half : name_key_) half = in.u64();
 }
 
+StateHash::StateHash(const StateHash& base, bool counts_only)
+    : key_(base.key_),
+      name_key_(base.name_key_),
+      sum_(base.sum_),
+      parts_(base.parts_),
+      counts_only_(counts_only) {}
+
+StateHash StateHash::counting_copy() const { return {*this, /*counts_only=*/true}; }
+
 [[gnu::flatten]] void StateHash::set_element(Space space, BytesView key, BytesView stored) {
-  LongWork::takes_up(stored.size());
   element_.clear();
   append_at_most(element_, 1 + kMostVarintBytes + key.size() + stored.size(), [&](auto encoder) {
     encoder.u8(static_cast<std::uint8_t>(space));
@@ -28,16 +35,20 @@ void StateHash::set_element(StatePart part, BytesView payload) {
   encoder.raw(payload);
 }
 
-MultisetHash::Term StateHash::add(Space space, BytesView key, BytesView stored) {
+MultisetHash::Term StateHash::term_of(Space space, BytesView key, BytesView stored) {
+  if (counts_only_) return {};
   set_element(space, key, stored);
-  const MultisetHash::Term term = sum_.term(element_);
+  return sum_.term(element_);
+}
+
+MultisetHash::Term StateHash::add(Space space, BytesView key, BytesView stored) {
+  const MultisetHash::Term term = term_of(space, key, stored);
   sum_.add(term);
   return term;
 }
 
 void StateHash::remove(Space space, BytesView key, BytesView stored) {
-  set_element(space, key, stored);
-  sum_.remove(element_);
+  sum_.remove(term_of(space, key, stored));
 }
 
 void StateHash::remove(Space space, BytesView key, const Table::Noted& stored) {

@@ -45,6 +45,8 @@ struct StateParts {
 class StateHash {
  public:
   explicit StateHash(const HashKey& key);
+  // A copy for a dry run: it keeps count() up to date, but hashes no records.
+  [[nodiscard]] StateHash counting_copy() const;
 
   // Returns what it added, to be given to remove() where that is kept.
   MultisetHash::Term add(Space space, BytesView key, BytesView stored);
@@ -59,9 +61,6 @@ class StateHash {
   void add(const StateParts& parts);
   // All records, however many there are.
   void remove_records() { sum_ = parts_; }
-  // Goes back to an earlier sum(). Requires: only records have changed since.
-  void undo(const MultisetHash& earlier) { sum_ = earlier; }
-  [[nodiscard]] const MultisetHash& sum() const { return sum_; }
 
   [[nodiscard]] const HashKey& key() const { return key_; }
   // For the order of names in collections: the first half of BLAKE2b-256 of "names" under key().
@@ -75,6 +74,8 @@ class StateHash {
   void restore_parts(const StateParts& parts);
 
  private:
+  StateHash(const StateHash& base, bool counts_only);
+  [[nodiscard]] MultisetHash::Term term_of(Space space, BytesView key, BytesView stored);
   void set_element(Space space, BytesView key, BytesView stored);
   void set_element(StatePart part, BytesView payload);
 
@@ -82,7 +83,8 @@ class StateHash {
   SipKey name_key_{};
   MultisetHash sum_;
   MultisetHash parts_;  // of what is no record, which is in `sum_`, too
-  Bytes element_;       // kept for its memory
+  bool counts_only_ = false;
+  Bytes element_;  // kept for its memory
 };
 
 // The incremental hash computed anew. O(state).

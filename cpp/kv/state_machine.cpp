@@ -5,7 +5,6 @@
 #include "kv/state_machine.hpp"
 
 #include <absl/container/inlined_vector.h>
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <functional>
@@ -20,8 +19,8 @@
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
 #include "kv/command_entry.hpp"
-#include "kv/entry_work.hpp"
-#include "kv/error_line.hpp"
+#include "kv/dry_run.hpp"
+#include "kv/executor.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/meta.hpp"
 #include "kv/operation.hpp"
@@ -43,19 +42,8 @@ enum class EntryType : std::uint8_t {
 
 constexpr std::size_t kEntryHeadBytes = 21;  // in the history
 constexpr std::size_t kShortPayloadBytes = 512;
+constexpr std::size_t kHashedAtATime = 1U << 20U;  // between progress reports
 constexpr WallMillis kNoTimeIsLater = std::numeric_limits<WallMillis>::max();
-
-template <typename T>
-T trusted(Result<T> decoded) {
-  KV_CHECK(decoded, "an entry holds what was checked before it was proposed");
-  return *std::move(decoded);
-}
-
-// To a KV.ONCE in a transaction, which may have been applied, now or before.
-Reply repeat_alone(Index index) {
-  return Reply::error(error_line("UNCERTAIN", {{"index", index.value()}},
-                                 "the reply is too large: repeat it alone"));
-}
 
 void prefetch(const Table& table, const Keyspace& keyspace, std::span<const BytesView> all,
               const auto& request_in) {
@@ -101,151 +89,28 @@ struct StateMachine::Impl {
       encoder.raw(copied);
     });
     meta.history.update(entry_head);
-    if (copied.size() < payload.size()) meta.history.update(payload);
+    for (std::size_t done = copied.size(); done < payload.size(); done += kHashedAtATime) {
+      const BytesView part = payload.substr(done, kHashedAtATime);
+      meter.tick_bytes(part.size());
+      meta.history.update(part);
+    }
     meta.index = at.index;
     meta.term = at.term;
     if (observer != nullptr) observer->applied(at.index);
   }
 
-  // Since WATCH found this revision.
-  [[nodiscard]] bool is_unchanged(const Slot& slot, std::uint64_t revision) const;
-
-  // What is due, and the request of a timer.
-  void purge(Index index, ReplyBudget& budget) {
-    const Bytes timed = keyspace.purge_due(meta.time);
-    keyspace.notify(nullptr);
-    if (!timed.empty()) run_plain(trusted(decode_request(timed)), index, budget);
-  }
-
-  Reply run(BytesView encoded, Index index, ReplyBudget& budget);
-  Reply run_alone(BytesView encoded, Index index, ReplyBudget& budget);
-  Reply run_plain(const Request& request, Index index, ReplyBudget& budget);
-  Reply run_once(BytesView encoded, Index index, ReplyBudget& budget);
-  Reply run_transaction(BytesView encoded, Index index, ReplyBudget& budget);
-
   Table& table;
   Meta meta;
   StateHash hash{HashKey{}};
-  Keyspace keyspace{table, hash};
+  Meter meter;
+  Keyspace keyspace{table, hash, meter};
   Users users{hash, meta.users};
   Scripts scripts{keyspace};
+  Executor executor{keyspace, users, scripts, meta.time, meta.wall_ahead};
   ChangeObserver* observer = nullptr;
   std::optional<Digests> last_digests;
-  std::size_t session_bytes = 0;        // of the kept replies that this entry has read and written
-  Bytes entry_head;                     // kept for its memory
-  mutable std::uint64_t looked_at = 0;  // ReplyBudget::looked_at() of all since the start
+  Bytes entry_head;  // kept for its memory
 };
-
-Reply StateMachine::Impl::run_alone(BytesView encoded, Index index, ReplyBudget& budget) {
-  const auto request = decode_request(encoded);
-  KV_CHECK(request, "an entry holds what was checked before it was proposed");
-  if (changes_too_much(keyspace, meta.time, {&*request, 1})) return too_much_changed();
-  return run_plain(*request, index, budget);
-}
-
-Reply StateMachine::Impl::run_plain(const Request& request, Index index, ReplyBudget& budget) {
-  return run_request(Writing{keyspace, meta.time, meta.wall_ahead, users, scripts, index, budget},
-                     request);
-}
-
-// Exactly once (dissertation, 6.3): the reply of a client's last command is part of the state, and
-// a repeat gets it again. A command that failed is kept too: the repeat must not succeed instead.
-Reply StateMachine::Impl::run_once(BytesView encoded, Index index, ReplyBudget& budget) {
-  const OnceRequest once = trusted(decode_once(encoded));
-  if (session_bytes > kMaxChangedBytes && keyspace.level() >= kLongValuesLevel) {
-    return repeat_alone(index);
-  }
-  const auto last = keyspace.session(once.client);
-  if (last) session_bytes += last->reply.size();
-  if (last && !mutated(Mutant::kSessionForgotten)) {
-    if (once.sequence == last->sequence) {
-      auto kept = decode_reply(last->reply);
-      KV_CHECK(kept, "a kept reply is damaged");
-      return *std::move(kept);
-    }
-    if (once.sequence < last->sequence) {
-      return Reply::error(
-          fmt::format("ERR KV.ONCE sequence {} is older than the last one, {}, of this client",
-                      once.sequence, last->sequence));
-    }
-  }
-  Reply reply;
-  Bytes kept;
-  const Operation carried = trusted(peek_operation(once.request));
-  if (carried == Operation::kTransaction) {
-    reply = run_transaction(once.request, index, budget);
-  } else {
-    ReplyBudget kept_budget(ReplyBudget::kKeptBytes, budget);
-    reply = run_alone(once.request, index, is_write(carried) ? budget : kept_budget);
-  }
-  encode_kept(reply, kept);
-  const bool may_answer_much = carried == Operation::kTransaction ||
-                               carried == Operation::kRunScript ||
-                               carried == Operation::kRunFunction;
-  if (may_answer_much && kept.size() > ReplyBudget::kKeptBytes) {
-    kept.clear();
-    encode_kept(Reply::error(error_line("APPLIED", {{"index", index.value()}},
-                                        "the reply is gone: it was too large to be kept")),
-                kept);
-  }
-  session_bytes += kept.size();
-  keyspace.write_session(once.client, {.sequence = once.sequence,
-                                       .revision = index.value(),
-                                       .last_used_ms = meta.time,
-                                       .reply = kept});
-  return reply;
-}
-
-bool StateMachine::Impl::is_unchanged(const Slot& slot, std::uint64_t revision) const {
-  if (slot.live) return revision == keyspace.last_revision(slot);
-  if (revision == 0) return true;  // of older logs, which did not say since when it was missing
-  return (revision & kMissingSince) != 0 &&
-         keyspace.last_revision(slot) <= (revision & ~kMissingSince);
-}
-
-Reply StateMachine::Impl::run_transaction(BytesView payload, Index index, ReplyBudget& budget) {
-  const TransactionRequest transaction = trusted(decode_transaction(payload));
-  for (const auto& [key, revision, database] : transaction.watched) {
-    if (!is_unchanged(keyspace.find(database, key, meta.time), revision)) return Reply::nil_array();
-  }
-  std::vector<Request> requests;  // what KV.ONCE carries, too
-  requests.reserve(transaction.requests.size());
-  for (const BytesView encoded : transaction.requests) {
-    const bool is_once = trusted(peek_operation(encoded)) == Operation::kOnce;
-    const BytesView plain = is_once ? trusted(decode_once(encoded)).request : encoded;
-    requests.push_back(trusted(decode_request(plain)));
-  }
-  if (changes_too_much(keyspace, meta.time, requests)) return too_much_changed();
-  std::vector<Reply> replies;
-  replies.reserve(requests.size());
-  ReplyBudget together;  // what sessions had kept, and many small items, count too
-  for (std::size_t i = 0; i < requests.size(); ++i) {
-    const Operation operation = trusted(peek_operation(transaction.requests[i]));
-    const bool is_once = operation == Operation::kOnce;
-    Reply reply = is_once ? run_once(transaction.requests[i], index, budget)
-                          : run_plain(requests[i], index, budget);
-    // What a plain write answers is told nowhere else; a session's can be asked again.
-    const bool fits = together.take(memory_of(reply));
-    if (!fits && is_once) {
-      reply = repeat_alone(index);
-    } else if (!fits && !is_write(operation)) {
-      reply = reply_too_large();
-    }
-    replies.push_back(std::move(reply));
-  }
-  return Reply::array(std::move(replies));
-}
-
-Reply StateMachine::Impl::run(BytesView encoded, Index index, ReplyBudget& budget) {
-  switch (trusted(peek_operation(encoded))) {
-    case Operation::kOnce:
-      return run_once(encoded, index, budget);
-    case Operation::kTransaction:
-      return run_transaction(encoded, index, budget);
-    default:
-      return run_alone(encoded, index, budget);
-  }
-}
 
 StateMachine::StateMachine(Table& table, std::size_t little_unsettled)
     : impl_(std::make_unique<Impl>(table)), little_unsettled_(little_unsettled) {}
@@ -290,19 +155,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   impl_->begin(at);
   const auto entry = decode_command_entry(payload);
   KV_CHECK(entry, "a command entry begins with its time");
-  const BytesView request = entry->request;
-  impl_->meta.time = std::max(impl_->meta.time, std::min(entry->time, kMaxTimeMs));
-  impl_->keyspace.begin_entry(entry->level);
-  impl_->session_bytes = 0;
-  ReplyBudget budget;
-  if (entry->purges) impl_->purge(at.index, budget);
-  Reply reply = request.empty() ? Reply::ok() : impl_->run(request, at.index, budget);
-  if (const std::uint64_t owed = impl_->keyspace.owed_bytes(); owed > 0) {
-    impl_->keyspace.allow_to_free(owed);
-    impl_->purge(at.index, budget);
-  }
-  impl_->keyspace.end_entry();
-  impl_->looked_at += budget.looked_at();
+  Reply reply = impl_->executor.apply(at.index, *entry);
   if (unsettled() > most_unsettled()) settle(most_unsettled() - little_unsettled_);
   impl_->finish(at, EntryType::kCommand, payload);
   return reply;
@@ -346,25 +199,16 @@ std::optional<std::int64_t> StateMachine::wall_ahead_in(BytesView payload) {
   return request ? std::optional(request->numbers[0]) : std::nullopt;
 }
 
-Reply StateMachine::read(BytesView encoded_request, WallMillis now) const {
-  const auto request = decode_request(encoded_request);
-  if (!request) return Reply::error("ERR " + request.error().context);
-  KV_CHECK(!is_write(request->operation), "a write goes through the log");
-  ReplyBudget budget;
-  const WallMillis cluster_time = impl_->meta.time;
-  Reply reply = run_request(Reading{.keyspace = impl_->keyspace,
-                                    .index = impl_->meta.index,
-                                    .now = cluster_time,
-                                    .shown_now = std::max(cluster_time, now),
-                                    .wall_ahead = impl_->meta.wall_ahead,
-                                    .budget = budget,
-                                    .users = impl_->users,
-                                    .scripts = impl_->scripts,
-                                    .state = this},
-                            *request);
-  impl_->looked_at += budget.looked_at();
-  return reply;
+Reply StateMachine::read(BytesView encoded_request, WallMillis now, const Limits& limits) const {
+  return impl_->executor.read(*this, encoded_request, now, limits);
 }
+
+DryRun StateMachine::dry_run() const {
+  impl_->keyspace.pages().write_back();
+  return {impl_->table, impl_->hash, impl_->keyspace, impl_->users, impl_->scripts, impl_->meta};
+}
+
+void StateMachine::set_progress(Progress* progress) { impl_->meter.set_progress(progress); }
 
 Index StateMachine::applied() const { return impl_->meta.index; }
 
@@ -409,8 +253,7 @@ const std::shared_ptr<const UserMap>& StateMachine::users() const { return impl_
 bool StateMachine::full() const { return impl_->table.full(); }
 
 std::uint64_t StateMachine::work() const {
-  constexpr std::uint64_t kRecordInBytes = 100;
-  return impl_->keyspace.hashed_bytes() + kRecordInBytes * impl_->looked_at;
+  return impl_->keyspace.hashed_bytes() + impl_->meter.work();
 }
 
 std::size_t StateMachine::unsettled() const { return impl_->keyspace.unsettled(); }

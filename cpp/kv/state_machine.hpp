@@ -24,6 +24,8 @@
 
 namespace kvcluster::kv {
 
+class DryRun;
+
 struct Digests {
   Index index;
   Digest history;  // BLAKE2b-256 of all entries up to `index`
@@ -44,6 +46,8 @@ class StateMachine {
   // Tells of every change from now on; nullptr: nobody. `observer` must outlive the state machine,
   // or be taken back.
   void observe(ChangeObserver* observer);
+  // Sets the port that long work reports to, with the same lifetime rule.
+  void set_progress(Progress* progress);
 
   // The bytes of an entry as they are hashed into the history: every node sees the same.
   struct LogPosition {
@@ -86,7 +90,10 @@ class StateMachine {
 
   // Answers a read at the current state. `now` only refines what TTL shows.
   // Requires: `encoded_request` is not a write.
-  [[nodiscard]] Reply read(BytesView encoded_request, WallMillis now = 0) const;
+  [[nodiscard]] Reply read(BytesView encoded_request, WallMillis now = 0,
+                           const Limits& limits = {}) const;
+  // Starts a dry run of the entries after applied(). It must end before the next non-const call.
+  [[nodiscard]] DryRun dry_run() const;
 
   [[nodiscard]] Index applied() const;
   [[nodiscard]] Term applied_term() const;

@@ -110,13 +110,6 @@ bool set_fits(const Request& request) {
          request.flags == (flag::kIntegerReply | flag::kIfMissing);
 }
 
-// A condition may not hold.
-std::uint64_t length_of_set(const Request& request, std::uint64_t old) {
-  const std::uint64_t length = request.args[1].size();
-  const bool conditional = request.has(flag::kIfMissing) || request.has(flag::kIfPresent);
-  return conditional ? std::max(old, length) : length;
-}
-
 std::size_t values_of_set(const Request& request) { return request.has(flag::kReturnOld) ? 1 : 0; }
 
 Status parse_set(Call& call, Request& request) {
@@ -199,8 +192,6 @@ Reply increment(const Writing& writing, const Request& request) {
   return Reply::integer(*sum);
 }
 
-std::uint64_t length_of_integer(const Request& /*request*/, std::uint64_t /*old*/) { return 20; }
-
 template <bool negate>
 Status parse_increment(Call& call, Request& request) {
   request.args = {call.args[1]};
@@ -214,11 +205,6 @@ Status parse_increment(Call& call, Request& request) {
 
 // What takes as long to write as such a number to add.
 constexpr std::uint64_t kLongInBytes = 500'000;
-
-std::uint64_t length_of_sum(const Request& request, std::uint64_t old) {
-  constexpr std::uint64_t kShort = 40;
-  return old > kShort || takes_long(request.args[1]) ? std::max(old, kLongInBytes) : kShort;
-}
 
 // Each node computes the sum itself, and all must come to the same.
 Reply increment_float(const Writing& writing, const Request& request) {
@@ -252,10 +238,6 @@ Reply append_to_value(const Writing& writing, const Request& request) {
 
 bool append_fits(const Request& request) { return is_size(request.numbers[0]); }
 
-std::uint64_t length_of_append(const Request& request, std::uint64_t old) {
-  return old + request.args[1].size();
-}
-
 Status parse_append(Call& call, Request& request) {
   request.numbers[0] = value_limit(call.limits);
   return parse_as_given(call, request);
@@ -278,11 +260,6 @@ Reply set_range(const Writing& writing, const Request& request) {
   return Reply::integer(static_cast<std::int64_t>(value.size()));
 }
 
-std::uint64_t length_of_set_range(const Request& request, std::uint64_t old) {
-  const std::uint64_t end = static_cast<std::uint64_t>(request.numbers[0]) + request.args[1].size();
-  return end > static_cast<std::uint64_t>(request.numbers[1]) ? old : std::max(old, end);
-}
-
 bool set_range_fits(const Request& request) {
   return request.numbers[0] >= 0 && is_size(request.numbers[1]);
 }
@@ -295,6 +272,10 @@ Status parse_set_range(Call& call, Request& request) {
   return {};
 }
 
+Path path_of_set(const Request& request) {
+  return request.has(flag::kReturnOld) ? Path::kEvaluated : Path::kDirect;
+}
+
 constexpr OperationSpec kStringOperations[] = {
     {.number = Operation::kGet, .read = get, .values = one_each},
     {.number = Operation::kMget, .read = mget, .args = kManyKeys, .values = one_each},
@@ -302,38 +283,32 @@ constexpr OperationSpec kStringOperations[] = {
     {.number = Operation::kGetRange, .read = get_range, .numbers = 2, .values = one_each},
     {.number = Operation::kSet,
      .write = set,
+     .path = path_of_set,
      .args = kKeyAndValue,
      .numbers = 1,
      .flags = 0xFF & ~flag::kPersist,
      .fits = set_fits,
-     .values = values_of_set,
-     .length = length_of_set},
-    {.number = Operation::kMset, .write = mset, .args = kPairs},
-    {.number = Operation::kMsetnx, .write = msetnx, .args = kPairs},
-    {.number = Operation::kGetDelete,
-     .write = get_delete,
-     .values = one_each,
-     .length = nothing_left},
-    {.number = Operation::kIncrement,
-     .write = increment,
-     .numbers = 1,
-     .length = length_of_integer},
+     .values = values_of_set},
+    {.number = Operation::kMset, .write = mset, .path = direct, .args = kPairs},
+    {.number = Operation::kMsetnx, .write = msetnx, .path = direct, .args = kPairs},
+    {.number = Operation::kGetDelete, .write = get_delete, .values = one_each},
+    {.number = Operation::kIncrement, .write = increment, .path = direct, .numbers = 1},
     {.number = Operation::kIncrementFloat,
      .write = increment_float,
-     .args = kKeyAndValue,
-     .length = length_of_sum},
+     .path = direct_alone,
+     .args = kKeyAndValue},
     {.number = Operation::kAppend,
      .write = append_to_value,
+     .path = direct,
      .args = kKeyAndValue,
      .numbers = 1,
-     .fits = append_fits,
-     .length = length_of_append},
+     .fits = append_fits},
     {.number = Operation::kSetRange,
      .write = set_range,
+     .path = direct_alone,
      .args = kKeyAndValue,
      .numbers = 2,
-     .fits = set_range_fits,
-     .length = length_of_set_range},
+     .fits = set_range_fits},
 };
 
 constexpr DataCommand kStringRows[] = {

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "base/long_work.hpp"
 
 namespace kvcluster::kv {
 
@@ -28,10 +27,7 @@ void UnsettledRecords::list(Space space, BytesView key, std::size_t weight) {
 
 // The newest first: they may still be in a processor cache.
 void UnsettledRecords::settle(std::size_t left) {
-  KV_CHECK(!table_.can_undo(), "an undone record would be unsettled again");
   constexpr std::size_t kPrefetched = 32;
-  constexpr std::size_t kGroupsUntold = 32;
-  std::size_t groups = 0;
   for (const Space space : kHashedSpaces) {
     std::vector<Listed>& listed = keys_[std::to_underlying(space)];
     while (weight_ > left && !listed.empty()) {
@@ -43,7 +39,6 @@ void UnsettledRecords::settle(std::size_t left) {
       }
       settle(space, keys);
       listed.resize(listed.size() - keys.size());
-      if (++groups % kGroupsUntold == 0) LongWork::goes_on();
     }
   }
 }

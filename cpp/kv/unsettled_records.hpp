@@ -2,7 +2,7 @@
 // in a moment is hashed once.
 //
 // Until then the record's term is zero, in the hash and in the table's note alike. So it is
-// counted, replaced, erased and undone as any other record is. Invariant: the key of each record
+// counted, replaced and erased as any other record is. Invariant: the key of each record
 // with such a note is listed here.
 //
 // Thread-safety: none; one owner.
@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "kv/metered_table.hpp"
 #include "kv/state_hash.hpp"
 #include "kv/table.hpp"
-#include "kv/undoable_table.hpp"
 
 namespace kvcluster::kv {
 
@@ -24,7 +24,7 @@ class UnsettledRecords {
  public:
   static constexpr Table::Note kNoTerm{};
 
-  UnsettledRecords(UndoableTable& table, StateHash& hash) : table_(table), hash_(hash) {}
+  UnsettledRecords(MeteredTable& table, StateHash& hash) : table_(table), hash_(hash) {}
 
   [[nodiscard]] static bool contains(const Table::Noted& stored) {
     return stored.note != nullptr && *stored.note == kNoTerm;
@@ -34,7 +34,7 @@ class UnsettledRecords {
   // For a long value that is put with kNoTerm, whether or not the record was unsettled before.
   void weigh(Space space, BytesView key, std::size_t bytes);
   // Hashes the newest ones until weight() is at most `left`. After 0 the state hash is that of what
-  // is in the table. Requires: nothing can be undone.
+  // is in the table.
   void settle(std::size_t left);
   // Each of them once.
   using Visitor = std::function<void(Space space, BytesView key, BytesView stored)>;
@@ -52,7 +52,7 @@ class UnsettledRecords {
   void list(Space space, BytesView key, std::size_t weight);
   void settle(Space space, std::span<const BytesView> keys);
 
-  UndoableTable& table_;
+  MeteredTable& table_;
   StateHash& hash_;
   // By space. Some may be gone, or have a term by now.
   std::array<std::vector<Listed>, kSpaceCount> keys_;

@@ -115,10 +115,12 @@ bool remove_users_fits(const Request& request) {
 constexpr OperationSpec kUserOperations[] = {
     {.number = Operation::kChangeUser,
      .write = change_user,
+     .path = direct,
      .args = {1, 1 + kMaxUserRules, KeyPositions::kNone},
      .fits = change_user_fits},
     {.number = Operation::kRemoveUsers,
      .write = remove_users,
+     .path = direct,
      .args = {1, kMaxUserRules, KeyPositions::kNone},
      .fits = remove_users_fits},
     {.number = Operation::kAppliedIndex, .read = applied_index, .args = kNoArgs},

@@ -37,10 +37,6 @@ bool offset_fits(const Request& request) {
   return request.numbers[0] >= 0 && request.numbers[0] < kMostBits;
 }
 
-std::uint64_t length_with_bit(const Request& request, std::uint64_t old) {
-  return std::max<std::uint64_t>(old, byte_of(request.numbers[0]) + 1);
-}
-
 bool set_bit_fits(const Request& request) {
   return offset_fits(request) && (request.numbers[1] == 0 || request.numbers[1] == 1);
 }
@@ -250,21 +246,19 @@ constexpr OperationSpec kBitOperations[] = {
      .values = one_each},  // no more are under way at a time than if they were read
     {.number = Operation::kSetBit,
      .write = set_bit,
+     .path = direct_alone,
      .numbers = 2,
-     .fits = set_bit_fits,
-     .length = length_with_bit},
+     .fits = set_bit_fits},
     {.number = Operation::kBitPosition,
      .read = bit_position,
      .numbers = 2,
      .flags = flag::kInBits | flag::kFindOne | flag::kHasEnd,
-     .values = one_each,
-     .level = kCollectionsLevel},
+     .values = one_each},
     {.number = Operation::kBitCombine,
      .write = bit_combine,
      .args = {2, kAnyCount, KeyPositions::kEvery},
      .numbers = 1,
-     .fits = bit_combine_fits,
-     .level = kCollectionsLevel},
+     .fits = bit_combine_fits},
 };
 
 constexpr DataCommand kBitRows[] = {

@@ -134,10 +134,6 @@ bool bit_fields_fit(const Request& request) {
   return (length > 0) == is_write(request.operation) && length <= kHardMaxValueBytes;
 }
 
-std::uint64_t length_with_fields(const Request& request, std::uint64_t old) {
-  return std::max<std::uint64_t>(old, written_length(*field_actions_of(request)));
-}
-
 std::vector<KeyUse> bit_field_keys(Arguments args) {
   const bool writes = std::ranges::any_of(args.subspan(2), [](BytesView word) {
     return parse_field_verb(word).value_or(FieldVerb::kGet) != FieldVerb::kGet;
@@ -208,14 +204,11 @@ constexpr OperationSpec kBitFieldOperations[] = {
     {.number = Operation::kReadBitFields,
      .read = read_bit_fields,
      .args = kKeyAndAnyValues,
-     .fits = bit_fields_fit,
-     .level = kCollectionsLevel},
+     .fits = bit_fields_fit},
     {.number = Operation::kWriteBitFields,
      .write = write_bit_fields,
      .args = kKeyAndValues,
-     .fits = bit_fields_fit,
-     .length = length_with_fields,
-     .level = kCollectionsLevel},
+     .fits = bit_fields_fit},
 };
 
 constexpr DataCommand kBitFieldRows[] = {

@@ -11,7 +11,6 @@
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
-#include "base/long_work.hpp"
 #include "base/prefetch.hpp"
 #include "kv/big_endian.hpp"
 
@@ -23,7 +22,6 @@ constexpr std::uint64_t kNewestNumber = 0;
 // In the place of a damaged one: a number that is used again could close a tree into a ring.
 constexpr std::uint64_t kFarNumber = std::uint64_t{1} << (8 * Page::kNumberBytes - 1);
 constexpr std::size_t kMostBranches = 4096;  // of which there are copies: 5 MiB
-constexpr unsigned kReadsUntold = 256;
 // Of the kept ways, in the search for one: many a key that is sought was not expected.
 constexpr std::ptrdiff_t kMostPassedOver = 8;
 
@@ -49,7 +47,7 @@ bool Pages::is_key(BytesView key) { return key.starts_with(kMark); }
 std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1)); }
 
 [[gnu::flatten]] Page Pages::get(std::uint64_t number) const {
-  if (++reads_ % kReadsUntold == 0) LongWork::goes_on();
+  table_.meter().tick();
   const auto copy = branches_.find(number);
   return copy != branches_.end() ? copy->second.page : read(number);
 }
@@ -193,7 +191,6 @@ void Pages::recount(std::uint64_t number, std::size_t child, std::int64_t more) 
   changed_bytes_ += copy.page.bytes().size();
   if (copy.is_newer) return;
   put(number, copy.page.bytes());
-  if (table_.can_undo()) return;
   copy.is_newer = true;
   newer_.push_back(number);
 }

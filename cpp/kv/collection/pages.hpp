@@ -12,7 +12,7 @@
 // counts change with every item that comes or goes: in the copy alone, until write_back().
 //
 // Invariant: a copy is what the table has, or is newer. Then the table has an unsettled page of the
-// same size, so that it knows what a checkpoint needs, and nothing can be undone.
+// same size, so that it knows what a checkpoint needs.
 //
 // The ways of the next commands are gone together and beforehand, to fetch their leaves, and kept
 // so that nobody goes them twice. Invariant: of the branches on a kept way only counts have
@@ -31,8 +31,8 @@
 
 #include "base/bytes.hpp"
 #include "kv/collection/page.hpp"
+#include "kv/metered_table.hpp"
 #include "kv/state_hash.hpp"
-#include "kv/undoable_table.hpp"
 #include "kv/unsettled_records.hpp"
 
 namespace kvcluster::kv {
@@ -63,7 +63,7 @@ struct Way {
 
 class Pages {
  public:
-  Pages(UndoableTable& table, StateHash& hash, UnsettledRecords& unsettled)
+  Pages(MeteredTable& table, StateHash& hash, UnsettledRecords& unsettled)
       : table_(table), hash_(hash), unsettled_(unsettled) {}
 
   // Valid until the next change or write_back(). Without bytes: it was damaged, and what is
@@ -152,7 +152,7 @@ class Pages {
   void recount_in_table(std::uint64_t number, std::size_t child, std::int64_t more);
   void put(std::uint64_t number, BytesView page);
 
-  UndoableTable& table_;
+  MeteredTable& table_;
   StateHash& hash_;
   UnsettledRecords& unsettled_;
   mutable absl::flat_hash_map<std::uint64_t, Copy, Spread> branches_;
@@ -162,7 +162,6 @@ class Pages {
   Bytes scratch_;
   std::uint64_t changed_bytes_ = 0;
   std::uint64_t long_bytes_ = 0;
-  mutable unsigned reads_ = 0;  // for LongWork
 };
 
 }  // namespace kvcluster::kv

@@ -64,10 +64,6 @@ Reply sketch_merge(const Writing& writing, const Request& request) {
   return Reply::ok();
 }
 
-std::uint64_t sketch_length(const Request& /*request*/, std::uint64_t old) {
-  return std::max<std::uint64_t>(old, HyperLogLog::kDenseBytes);
-}
-
 std::vector<KeyUse> sketch_merge_keys(Arguments args) {
   std::vector<KeyUse> uses = {{args[1], access::kBoth}};
   for (const BytesView key : args.subspan(2)) uses.push_back({key, access::kRead});
@@ -77,19 +73,13 @@ std::vector<KeyUse> sketch_merge_keys(Arguments args) {
 constexpr OperationSpec kSketchOperations[] = {
     {.number = Operation::kSketchAdd,
      .write = sketch_add,
-     .args = kKeyAndAnyValues,
-     .length = sketch_length,
-     .level = kCollectionsLevel},
+     .path = direct_alone,
+     .args = kKeyAndAnyValues},
     {.number = Operation::kSketchCount,
      .read = sketch_count,
      .args = kManyKeys,
-     .values = one_each,
-     .level = kCollectionsLevel},
-    {.number = Operation::kSketchMerge,
-     .write = sketch_merge,
-     .args = kManyKeys,
-     .length = sketch_length,
-     .level = kCollectionsLevel},
+     .values = one_each},
+    {.number = Operation::kSketchMerge, .write = sketch_merge, .args = kManyKeys},
 };
 
 constexpr DataCommand kSketchRows[] = {

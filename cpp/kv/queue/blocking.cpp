@@ -44,8 +44,7 @@ constexpr OperationSpec kBlockingOperations[] = {
     {.number = Operation::kProbe,
      .read = probe,
      .args = {1, 1, KeyPositions::kNone},
-     .fits = probe_fits,
-     .level = kCollectionsLevel},
+     .fits = probe_fits},
 };
 
 Request blocking_request(BytesView encoded) {

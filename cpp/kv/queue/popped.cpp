@@ -25,9 +25,9 @@ bool confirmation_fits(const Request& request) { return request.args[0].size() %
 constexpr OperationSpec kPoppedOperations[] = {
     {.number = Operation::kConfirmPops,
      .write = confirm_pops,
+     .path = direct,
      .args = {1, 1, KeyPositions::kNone},
-     .fits = confirmation_fits,
-     .level = kCollectionsLevel},
+     .fits = confirmation_fits},
 };
 
 }  // namespace

@@ -29,10 +29,10 @@ Status parse_publish(Call& call, Request& request) {
 constexpr OperationSpec kPublishOperations[] = {
     {.number = Operation::kPublish,
      .write = publish_message,
+     .path = direct,
      .args = {2, 2, KeyPositions::kNone},
      .flags = flag::kSharded,
-     .fits = publish_fits,
-     .level = kCollectionsLevel},
+     .fits = publish_fits},
 };
 
 constexpr DataCommand kPublishRows[] = {

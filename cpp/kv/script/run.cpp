@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "kv/command_table.hpp"
-#include "kv/entry_work.hpp"
 #include "kv/script/work.hpp"
 #include "kv/scripts.hpp"
 #include "kv/user_rights.hpp"
@@ -155,13 +154,11 @@ class ScriptRun final : public ScriptHost {
 
   Reply run_parsed(Request& request) {
     const OperationSpec& operation = *find_operation(request.operation);
-    if (operation.level > asker_.level) return unknown_in_script();
     if (operation.write != nullptr && writing_ == nullptr) {
       return Reply::error("ERR Write commands are not allowed from read-only scripts.");
     }
     // As if it had come through the log.
     std::ranges::fill(std::span(request.numbers).subspan(operation.numbers), 0);
-    if (changes_too_much(reading_.keyspace, reading_.now, {&request, 1})) return too_much_changed();
     const bool flushes =
         request.operation == Operation::kFlush || request.operation == Operation::kFlushAll;
     if (flushes && asker_.level >= kSearchesLevel) {  // to find that out, each is looked at
@@ -255,14 +252,9 @@ Reply run_program(const Reading& reading, const Writing* writing, const ScriptRe
                         .seed = reading.index.value(),
                         .most_steps = steps_left(reading.budget),
                         .level = asked.asker.level};
-  if (writing != nullptr) writing->keyspace.begin_undoable();
   ScriptResult result = reading.scripts.interpreter(asked.asker.level).run(call, host);
   spend_steps(reading.budget, result.steps);
   const bool fits = reading.budget.take(memory_of(result.reply));
-  // Who is told to ask for less will run it again.
-  const bool is_undone = result.cut_off || (!fits && asked.asker.level >= kSearchesLevel);
-  if (writing != nullptr)
-    is_undone ? writing->keyspace.undo_changes() : writing->keyspace.keep_changes();
   if (!fits) return reply_too_large();
   return std::move(result.reply);
 }

@@ -230,13 +230,11 @@ constexpr OperationSpec kSortOperations[] = {
      .read = sort_and_answer,
      .args = kKeyAndAnyValues,
      .fits = sort_fits,
-     .values = sort_reply_values,
-     .level = kCollectionsLevel},
+     .values = sort_reply_values},
     {.number = Operation::kSortStore,
      .write = sort_and_store,
      .args = {2, kAnyCount, KeyPositions::kFirstTwo},
-     .fits = sort_fits,
-     .level = kCollectionsLevel},
+     .fits = sort_fits},
 };
 
 constexpr DataCommand kSortRows[] = {

@@ -226,14 +226,12 @@ constexpr OperationSpec kClaimOperations[] = {
      .write = run_claim<xclaim_options, &Claim::by_ids>,
      .args = {5, kAnyCount, KeyPositions::kFirst},
      .fits = words_fit<xclaim_options>,
-     .values = whole_reply,
-     .level = kCollectionsLevel},
+     .values = whole_reply},
     {.number = Operation::kGroupAutoClaim,
      .write = run_claim<xautoclaim_options, &Claim::by_scan>,
      .args = {5, kAnyCount, KeyPositions::kFirst},
      .fits = words_fit<xautoclaim_options>,
-     .values = whole_reply,
-     .level = kCollectionsLevel},
+     .values = whole_reply},
 };
 
 constexpr DataCommand kClaimRows[] = {

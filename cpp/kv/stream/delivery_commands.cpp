@@ -148,13 +148,12 @@ constexpr OperationSpec kDeliveryOperations[] = {
      .flags = flag::kNoAck,
      .fits = xreadgroup_fits,
      .values = whole_reply,
-     .level = kCollectionsLevel,
      .is_ready = group_read_is_ready},
     {.number = Operation::kGroupAcknowledge,
      .write = xack,
+     .path = direct,
      .args = {3, kAnyCount, KeyPositions::kFirst},
-     .fits = words_fit<check_xack>,
-     .level = kCollectionsLevel},
+     .fits = words_fit<check_xack>},
 };
 
 constexpr DataCommand kDeliveryRows[] = {

@@ -4,8 +4,6 @@
 #include <utility>
 #include <vector>
 
-#include "kv/entry_work.hpp"
-
 namespace kvcluster::kv {
 
 Part ranks_of_ids(const Sequence& items, const Bytes& prefix, IdRange range) {
@@ -125,11 +123,11 @@ bool ChangingStream::convert() {
   std::size_t bytes = 0;
   visit({.count = size()}, [&](StreamId id, BytesView fields) {
     bytes += all.emplace_back(id.key(), fields).second.size();
-    return bytes <= kMaxChangedBytes;
+    return bytes <= Keyspace::kFewBytes;
   });
   // As many bytes as an entry may change use up its budget.
-  writing_.budget.spend(bytes / (kMaxChangedBytes / ReplyBudget::kRecords));
-  if (bytes > kMaxChangedBytes) return false;
+  writing_.budget.spend(bytes / (Keyspace::kFewBytes / ReplyBudget::kRecords));
+  if (bytes > Keyspace::kFewBytes) return false;
   assign(items_of_pairs(all));
   legacy_.reset();  // the keyspace erases the elements when their record is replaced
   return true;

@@ -12,7 +12,6 @@ kv_test(kv
     digests_test.cpp
     dump_commands_test.cpp
     encode_request_test.cpp
-    entry_work_test.cpp
     error_line_test.cpp
     expect_test.cpp
     expiry_commands_test.cpp

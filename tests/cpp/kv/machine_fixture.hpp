@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
 #include "kv/state_machine.hpp"
 
@@ -64,9 +65,13 @@ struct ShowReply {
 inline std::string shown(const Reply& reply) { return std::visit(ShowReply{}, reply.value); }
 
 template <typename Records>
-class MachineOn {
+class MachineOn : Progress {
  public:
-  MachineOn() { state.apply_genesis({.index = next(), .term = Term(1)}, test_key(), "genesis"); }
+  virtual ~MachineOn() = default;
+  MachineOn() {
+    state.set_progress(this);
+    state.apply_genesis({.index = next(), .term = Term(1)}, test_key(), "genesis");
+  }
 
   // The reply, in its short form. A write becomes an entry at the clock's time, a read does not.
   std::string run(const Words& words) {
@@ -78,7 +83,17 @@ class MachineOn {
   std::string run_line(const std::string& line) { return run(words_in(line)); }
 
   Reply run_encoded(BytesView encoded, bool is_write) {
-    if (!is_write) return state.read(encoded, clock_ms);
+    if (!is_write) return state.read(encoded, clock_ms, limits);
+    if (!needs_dry_run(encoded)) return log(encoded);
+    const Evaluation evaluation =
+        state.dry_run().evaluate({.time = clock_ms, .request = encoded}, limits);
+    Reply reply = log(evaluation.request);
+    EXPECT_TRUE(table.damaged() || shown(reply) == shown(evaluation.reply))
+        << "the dry run and the entry disagree";
+    return reply;
+  }
+
+  Reply log(BytesView encoded) {
     Bytes payload;
     StateMachine::encode_entry(clock_ms, encoded, payload, level);
     return apply(payload);
@@ -126,11 +141,16 @@ class MachineOn {
 
   Records table;
   StateMachine state{table};
+  Limits limits;
   Database database = 0;  // of run()
   WallMillis clock_ms = kStartMs;
   FeatureLevel level = kKnownLevels.newest;  // of the cluster, for run()
 
  private:
+  Instant report_progress() override {
+    const auto now = std::chrono::steady_clock::now().time_since_epoch();
+    return Instant(std::chrono::duration_cast<Duration>(now));
+  }
   [[nodiscard]] Index next() const { return state.applied().next(); }
 };
 using Machine = MachineOn<MapTable>;

@@ -43,7 +43,8 @@ class SequenceTest : public ::testing::Test {
 
   MapTable table;
   StateHash hash{test_key()};
-  Keyspace keyspace{table, hash};
+  Meter meter;
+  Keyspace keyspace{table, hash, meter};
 };
 
 std::string some_text(Random& random) {
@@ -189,18 +190,6 @@ TEST_F(SequenceTest, ABranchThatAJoinMadeTooLargeIsSplitByItsNextChange) {
   ASSERT_GT(keyspace.pages().get(sequence.root()).bytes().size(), Sequence::kPageBytes);
   sequence.insert(sequence.find("d"), {"d", {}});
   EXPECT_LE(keyspace.pages().get(sequence.root()).bytes().size(), Sequence::kPageBytes);
-}
-
-TEST_F(SequenceTest, ChangesThatAreUndoneLeaveNoCopyOfABranch) {
-  ChangingSequence sequence(keyspace, {});
-  for (std::uint64_t i = 0; i < 1000; ++i) sequence.insert(sequence.at(i), {{}, std::to_string(i)});
-  const Sequence before(keyspace, sequence.size(), sequence.root());
-  keyspace.begin_undoable();
-  sequence.erase(0, 1);
-  EXPECT_EQ(sequence.at(400).item.value, "401");
-  keyspace.undo_changes();
-  EXPECT_EQ(before.at(400).item.value, "400");
-  expect_exact_hash();
 }
 
 TEST_F(SequenceTest, ARestoredTableLeavesNoCopyOfABranch) {

@@ -1,36 +1,42 @@
-// A table whose last changes can be taken back: a script that is cut off has changed nothing.
+// Forwards to a Table and ticks the Meter for every access. All commands reach the table through
+// this class, so they need no time checks of their own.
 //
 // Thread-safety: none; one owner.
 #pragma once
 
-#include <optional>
+#include <cstdint>
 #include <span>
-#include <vector>
 
 #include "base/bytes.hpp"
-#include "base/check.hpp"
+#include "kv/meter.hpp"
 #include "kv/table.hpp"
 
 namespace kvcluster::kv {
 
-class UndoableTable {
+class MeteredTable {
  public:
-  explicit UndoableTable(Table& table) : table_(table) {}
+  MeteredTable(Table& table, Meter& meter) : table_(table), meter_(meter) {}
 
-  // From now on changes can be undone, until keep() or undo().
-  void begin() { records_ = true; }
-  void keep();
-  // Everything is as it was at begin().
-  void undo();
-  [[nodiscard]] bool can_undo() const { return records_; }
+  [[nodiscard]] Meter& meter() const { return meter_; }
+  // The number of modifications since construction.
+  [[nodiscard]] std::uint64_t writes() const { return writes_; }
 
-  // As in Table.
-  [[nodiscard]] auto get(Space space, BytesView key) const { return table_.get(space, key); }
+  // See Table.
+  [[nodiscard]] auto get(Space space, BytesView key) const {
+    meter_.tick();
+    return table_.get(space, key);
+  }
   [[nodiscard]] auto get_noted(Space space, BytesView key) const {
-    return table_.get_noted(space, key);
+    auto found = table_.get_noted(space, key);
+    meter_.tick_bytes(found ? found->value.size() : 0);
+    return found;
   }
   void scan(Space space, BytesView from, const Table::Visitor& visitor) const {
-    table_.scan(space, from, visitor);
+    meter_.tick();
+    table_.scan(space, from, [&](BytesView key, BytesView value) {
+      meter_.tick_bytes(value.size());
+      return visitor(key, value);
+    });
   }
   void prefetch(Space space, std::span<const BytesView> keys) const {
     table_.prefetch(space, keys);
@@ -41,40 +47,36 @@ class UndoableTable {
   }
   [[nodiscard]] bool damaged() const { return table_.damaged(); }
   void put(Space space, BytesView key, BytesView value) {
-    if (records_) record(space, key);
+    count_write(value.size());
     table_.put(space, key, value);
   }
   void put_noted(Space space, BytesView key, BytesView value, const Table::Note& note) {
-    if (records_) record(space, key);
+    count_write(value.size());
     table_.put_noted(space, key, value, note);
   }
   [[nodiscard]] bool edit(Space space, BytesView key, const Table::Edit& edit) {
-    return !records_ && table_.edit(space, key, edit);
+    count_write(0);
+    return table_.edit(space, key, edit);
   }
   void note(Space space, BytesView key, const Table::Note& note) { table_.note(space, key, note); }
   void erase(Space space, BytesView key) {
-    if (records_) record(space, key);
+    count_write(0);
     table_.erase(space, key);
   }
-  // Requires: nothing that can be undone.
   void clear() {
-    KV_CHECK(!records_, "what is cleared cannot be undone");
+    count_write(0);
     table_.clear();
   }
 
  private:
-  struct Old {
-    Space space;
-    std::size_t key_bytes;
-    std::optional<std::size_t> value_bytes;  // nullopt: there was none
-    std::optional<Table::Note> note;
-  };
-  void record(Space space, BytesView key);
+  void count_write(std::size_t bytes) {
+    ++writes_;
+    meter_.tick_bytes(bytes);
+  }
 
   Table& table_;
-  bool records_ = false;
-  std::vector<Old> old_;
-  Bytes bytes_;  // their keys and values, one after the other
+  Meter& meter_;
+  std::uint64_t writes_ = 0;
 };
 
 }  // namespace kvcluster::kv

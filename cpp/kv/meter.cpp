@@ -1,0 +1,39 @@
+#include "kv/meter.hpp"
+
+#include <fmt/format.h>
+
+#include <string_view>
+
+namespace kvcluster::kv {
+namespace {
+
+[[noreturn]] void throw_limit(std::string_view subject, std::string_view setting, auto value) {
+  throw LimitExceeded(
+      fmt::format("{} exceeded {} ({}). Nothing was changed. Split the request or raise the limit.",
+                  subject, setting, value));
+}
+
+}  // namespace
+
+void Meter::check_time() {
+  next_check_ = ticks_ + kTicksPerCheck;
+  if (progress_ == nullptr) return;
+  const Instant now = progress_->report_progress();
+  if (request_.limits == nullptr) return;
+  if (!request_.started) request_.started = now;
+  const auto limit = request_.limits->max_execution_time;
+  if (now - *request_.started > limit) {
+    throw_limit("the execution time", "max-execution-time-ms", limit.count());
+  }
+}
+
+void Meter::check_logged_size(std::size_t bytes) const {
+  const std::size_t limit = request_.limits->max_request_bytes;
+  if (bytes > limit) throw_limit("the script's writes and reply", "max-request-bytes", limit);
+}
+
+void Meter::throw_out_of_memory() const {
+  throw_limit("the working memory", "max-request-memory-bytes", request_.limits->max_memory_bytes);
+}
+
+}  // namespace kvcluster::kv

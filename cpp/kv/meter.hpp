@@ -1,0 +1,128 @@
+// Tracks the time and memory that a request uses, and reports progress during long work.
+//
+// Limits are enforced only inside a Meter::Scope, that is, in reads and dry runs. Neither changes
+// the replicated state, so a request can be abandoned at any point. Applying an entry has no
+// limits.
+//
+// Thread-safety: none; one owner.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <stdexcept>
+
+#include "base/bytes.hpp"
+#include "base/time.hpp"
+#include "kv/reply.hpp"
+#include "kv/request.hpp"
+
+namespace kvcluster::kv {
+
+// Aborts a read or a dry run. what() names the setting and its value. Never leaves this layer.
+class LimitExceeded : public std::runtime_error {
+ public:
+  using std::runtime_error::runtime_error;
+};
+
+// The port through which a long request reads the clock and lets its node send heartbeats.
+class Progress {
+ public:
+  // Returns the current time. Called in the middle of a request: must not use the state machine.
+  virtual Instant report_progress() = 0;
+
+ protected:
+  ~Progress() = default;
+};
+
+class Meter {
+ public:
+  // Enforces `limits` on one request. Requires: no other Scope is open; `limits` outlives it.
+  class Scope {
+   public:
+    Scope(Meter& meter, const Limits& limits) : meter_(meter) { meter.request_ = {&limits}; }
+    ~Scope() { meter_.request_.limits = nullptr; }
+    Scope(const Scope&) = delete;
+    Scope& operator=(const Scope&) = delete;
+
+   private:
+    Meter& meter_;
+  };
+
+  // Without a port there is no time limit.
+  void set_progress(Progress* progress) { progress_ = progress; }
+
+  // Counts steps of work, each roughly one table access. Ticks only decide how often the clock is
+  // read, so they need not be accurate or equal on all nodes.
+  void tick(std::size_t steps = 1) {
+    ticks_ += steps;
+    if (ticks_ >= next_check_) [[unlikely]]
+      check_time();
+  }
+  // Counts the work of copying, comparing or hashing `bytes`.
+  void tick_bytes(std::size_t bytes) { tick(1 + bytes / kBytesPerTick); }
+  // Reports progress and checks the time limit now.
+  void check_time();
+  // All work since construction, as an equivalent number of bytes.
+  [[nodiscard]] std::uint64_t work() const { return ticks_ * kBytesPerTick; }
+
+  // Accounts for memory that the current command is about to allocate. A failed call adds nothing.
+  void charge(std::size_t bytes) { add(bytes, request_.charged); }
+  void release(std::size_t bytes) { request_.charged -= std::min(bytes, request_.charged); }
+  [[nodiscard]] std::size_t charged() const { return request_.charged; }
+  // Returns a charged copy of `bytes`.
+  [[nodiscard]] Reply bulk(BytesView bytes) {
+    charge(sizeof(Reply) + bytes.size());
+    tick_bytes(bytes.size());
+    return Reply::bulk(bytes);
+  }
+  // Ends a command that started when charged() was `before`: only its reply stays charged.
+  void end_command(std::size_t before, const Reply& reply) {
+    if (request_.limits == nullptr) return;
+    request_.charged = before;
+    charge(memory_of(reply));
+  }
+
+  // Like charge() and release(), for memory that outlives the command: the overlay and the effects.
+  void retain(std::size_t bytes) { add(bytes, request_.retained); }
+  void release_retained(std::size_t bytes) {
+    request_.retained -= std::min(bytes, request_.retained);
+  }
+
+  // The working memory that the request has left, in bytes.
+  [[nodiscard]] std::size_t available() const {
+    if (request_.limits == nullptr) return SIZE_MAX;
+    const std::size_t limit = request_.limits->max_memory_bytes;
+    return limit - std::min(limit, request_.charged + request_.retained);
+  }
+
+  // Checks the size of what the request is about to log. Requires: a Scope is open.
+  void check_logged_size(std::size_t bytes) const;
+
+ private:
+  static constexpr std::size_t kBytesPerTick = 128;
+  static constexpr std::size_t kTicksPerCheck = 256;
+
+  struct Usage {
+    const Limits* limits = nullptr;
+    std::size_t charged = 0;
+    std::size_t retained = 0;
+    // Set by the first check, so that a short request never reads the clock.
+    std::optional<Instant> started{};
+  };
+
+  void add(std::size_t bytes, std::size_t& counter) {
+    if (bytes > available()) [[unlikely]]
+      throw_out_of_memory();
+    counter += bytes;
+  }
+  [[noreturn]] void throw_out_of_memory() const;
+
+  Progress* progress_ = nullptr;
+  std::uint64_t ticks_ = 0;
+  std::uint64_t next_check_ = kTicksPerCheck;
+  Usage request_;
+};
+
+}  // namespace kvcluster::kv
