@@ -48,12 +48,6 @@ bool begins_http(BytesView name) {
   return equals_ignoring_case(name, "post") || equals_ignoring_case(name, "host:");
 }
 
-// KV.ONCE client sequence EXEC
-bool is_exec_in_session(Args args) {
-  return args.size() == 4 && equals_ignoring_case(args[0], "kv.once") &&
-         equals_ignoring_case(args[3], "exec");
-}
-
 }  // namespace
 
 Session::Session(std::uint64_t id, std::string address, SessionContext& context, Bytes& output)

@@ -177,6 +177,7 @@ class Session {
 
   // session_users.cpp
   void execute_as_user(const LocalCommand* local, Args args);
+  void fail_transaction(const kv::Command& rejected, Args args);
   [[nodiscard]] bool asks_cluster(const kv::Command& command) const;
   [[nodiscard]] bool admit(const kv::Command& command, Args args);
   [[nodiscard]] bool settle_login();

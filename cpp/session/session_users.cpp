@@ -45,7 +45,10 @@ bool keep_visible(const kv::UserRights& rights, std::vector<kv::Reply>& keys) {
 void Session::execute_as_user(const LocalCommand* local, Args args) {
   const kv::Command* command = local;
   if (command == nullptr) command = kv::find_data_command(args[0]);
-  if (command != nullptr && command->takes(args.size()) && !admit(*command, args)) return;
+  if (command != nullptr && command->takes(args.size()) && !admit(*command, args)) {
+    if (!catching_up_) fail_transaction(*command, args);
+    return;
+  }
   const bool in_session = command != nullptr && command->name == "kv.once" && args.size() > 3 &&
                           !args[1].empty() && args[1].size() <= kv::kMaxClientBytes;
   if (!in_session || (client_.user == kv::kDefaultUser && !args[1].starts_with(kOwnSession))) {
@@ -55,6 +58,14 @@ void Session::execute_as_user(const LocalCommand* local, Args args) {
   std::vector<BytesView> own(args.begin(), args.end());
   own[1] = session;
   dispatch(local, own);
+}
+
+// A rejected command makes the open transaction fail at EXEC. A rejected EXEC discards it.
+void Session::fail_transaction(const kv::Command& rejected, Args args) {
+  if (!transaction_.active()) return;
+  if (rejected.name != "exec" && !is_exec_in_session(args)) return transaction_.refuse();
+  transaction_.clear();
+  client_.in_transaction = false;
 }
 
 // Whether it goes beyond this node and the very state that its users are from.
@@ -119,11 +130,8 @@ void Session::refuse(const kv::AccessRefusal& refusal) {
                           client_.address);
   const std::string text = refusal_text(refusal);
   if (in_transaction && of_command && refusal.object == "exec") {
-    transaction_.clear();
-    client_.in_transaction = false;
     return reply_error("EXECABORT Transaction discarded because of: " + text);
   }
-  if (in_transaction) transaction_.refuse();
   reply_error(text);
 }
 

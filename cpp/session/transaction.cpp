@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "kv/command.hpp"
+
 namespace kvcluster::session {
 
 void Transaction::clear() {
@@ -58,6 +60,11 @@ void Transaction::unwatch() {
 std::size_t Transaction::memory_bytes() const {
   return bytes_ + encoded_.capacity() * sizeof(Bytes) +
          local_replies_.capacity() * sizeof(LocalReplies::value_type) + watched_bytes_;
+}
+
+bool is_exec_in_session(std::span<const BytesView> args) {
+  return args.size() == 4 && kv::equals_ignoring_case(args[0], "kv.once") &&
+         kv::equals_ignoring_case(args[3], "exec");
 }
 
 kv::Reply merge_replies(kv::Reply applied, LocalReplies local) {

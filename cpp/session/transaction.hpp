@@ -77,6 +77,9 @@ class Transaction {
   std::size_t watched_bytes_ = 0;
 };
 
+// Whether the command is `KV.ONCE client sequence EXEC`.
+[[nodiscard]] bool is_exec_in_session(std::span<const BytesView> args);
+
 // EXEC's reply: `applied` holds the replies of the data commands, in order; anything else than an
 // array (nil, an error) stays as it is.
 [[nodiscard]] kv::Reply merge_replies(kv::Reply applied, LocalReplies local);

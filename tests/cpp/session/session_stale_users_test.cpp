@@ -49,6 +49,36 @@ TEST_F(SessionUsers, AskTheClusterNothingBeforeItsUsersAreKnown) {
   EXPECT_EQ(received(), "$-1\r\n");
 }
 
+TEST_F(SessionUsers, ACommandRefusedBeforeTheUsersAreKnownAbortsItsTransaction) {
+  context().access.doubt();
+  view.lead(0);
+  ask({"RESET"});
+  ask({"MULTI"});
+  send({"SET", "a", "1"});
+  fail(only_request().id, Outcome::kNoLeader);
+  resume();
+  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
+  view.lead(1);
+  send({"SET", "b", "1"});
+  reply(only_request().id, kv::Reply::integer(1));
+  resume();
+  EXPECT_EQ(received(), "+QUEUED\r\n");
+  EXPECT_TRUE(ask({"EXEC"}).starts_with("-EXECABORT "));
+  EXPECT_TRUE(requests().empty());
+}
+
+TEST_F(SessionUsers, AnExecRefusedBeforeTheUsersAreKnownEndsItsTransaction) {
+  context().access.doubt();
+  view.lead(0);
+  ask({"RESET"});
+  ask({"MULTI"});
+  send({"KV.ONCE", "client", "1", "EXEC"});
+  fail(only_request().id, Outcome::kNoLeader);
+  resume();
+  EXPECT_TRUE(received().starts_with("-"));
+  EXPECT_EQ(ask({"MULTI"}), "+OK\r\n");
+}
+
 TEST_F(SessionUsers, ANodeWithoutAClusterLetsInWhomItKnows) {
   view.node_options.password = "secret";
   context().access.doubt();
