@@ -6,6 +6,7 @@ import pytest
 import typer
 
 from kvcluster.chaos import ChaosOptions, Fault, Kind, Report, draw_plan, run_chaos
+from kvcluster.chaos.clients import Crowd
 from kvcluster.chaos.faults import Injected, Injector
 from kvcluster.chaos.html import page, role_spans
 from kvcluster.chaos.verdict import judge_counters, judge_linearizability, judge_progress
@@ -144,6 +145,21 @@ def test_a_transfer_hands_the_lead_over(cluster: LocalCluster) -> None:
     cluster.wait_for_leader(among=[target])
 
 
+def test_every_kind_of_call_succeeds_without_faults(cluster: LocalCluster) -> None:
+    cluster.wait_for_leader()
+    crowd = Crowd(cluster.nodes, clients=3, seed=1, pipelines=0, pause_seconds=0)
+    crowd.start()
+    try:
+        cluster.wait_for(lambda: len(crowd.history) > 1000, what="1,000 calls", timeout=60)
+    finally:
+        crowd.stop()
+    assert crowd.look_at_all()[1] == 0
+    assert not crowd.troubles
+    calls = list(crowd.history)
+    for check in [judge_counters(calls), *judge_linearizability(calls)]:
+        assert check.passed, check
+
+
 def test_a_short_run_with_many_faults_keeps_every_promise(tmp_path: Path) -> None:
     report = run_chaos(
         ChaosOptions(seed=20, seconds=15, every_seconds=0.8, artifacts=tmp_path / "kept")
@@ -151,5 +167,8 @@ def test_a_short_run_with_many_faults_keeps_every_promise(tmp_path: Path) -> Non
     assert report.passed, report.text()
     assert len(report.faults) >= 10, report.text()
     assert report.outcomes()["ok"] > 500, report.text()
+    answered = (call for call in report.calls if call.outcome is Outcome.OK)
+    kinds = {action.kind.value for call in answered for action in call.actions}
+    assert {"read_collection", "write_collection"} <= kinds
     names = {file.name for file in (tmp_path / "kept").iterdir()}
     assert {"summary.txt", "chaos.html", "timeline.txt", "history.jsonl", "node-1.log"} <= names

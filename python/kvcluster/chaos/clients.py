@@ -9,12 +9,15 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 
-from kvcluster import history
+from kvcluster import commands, history
 from kvcluster.aio import AsyncClient
 from kvcluster.batch import Batch
+from kvcluster.chaos import collection_calls
+from kvcluster.chaos.collection_calls import Words
 from kvcluster.chaos.pipelines import Pipeline
-from kvcluster.errors import Corruption, KvError
-from kvcluster.history import Action, History, Kind
+from kvcluster.chaos.verdict import is_write
+from kvcluster.errors import CommandError, Corruption, KvError
+from kvcluster.history import Action, History
 
 # A key lives that long; then the clients go on with new ones, so that the history of one key does
 # not grow beyond what can be checked in seconds.
@@ -26,12 +29,19 @@ _CALL_SECONDS = 3.0
 _ATTEMPT_SECONDS = 0.7
 _JOIN_SECONDS = 30.0
 
+_CALL_SCRIPT = "return redis.call(unpack(ARGV))"
+# Loses an increment if it is evaluated on any state but the one that its SET is applied to.
+_INCREMENT_SCRIPT = """
+local sum = (redis.call('GET', KEYS[1]) or 0) + 1
+redis.call('SET', KEYS[1], sum)
+return sum
+"""
+_FAILING_SCRIPT = """
+redis.call('SET', KEYS[1], ARGV[1])
+return redis.error_reply('EXPECTED the script failed after its write')
+"""
+
 Send = Callable[[], Awaitable[Sequence[object]]]
-
-
-def is_write(actions: Sequence[Action]) -> bool:
-    """True when they may change something."""
-    return any(action.kind is not Kind.GET for action in actions)
 
 
 class _Worker:
@@ -44,6 +54,7 @@ class _Worker:
         self._client = AsyncClient(
             crowd.nodes, timeout=_CALL_SECONDS, attempt_timeout=_ATTEMPT_SECONDS
         )
+        self._increment = self._client.register_script(_INCREMENT_SCRIPT)
         # What it last saw of a key, for its next CAS.
         self._revisions: dict[str, int] = {}
         self._values = 0
@@ -58,6 +69,8 @@ class _Worker:
 
     async def read(self, key: bytes) -> bool:
         """A last look, when all is calm; whether it was answered."""
+        if words := collection_calls.full_read(key.decode()):
+            return await self._carry_out(*self._collection_command(words))
         return await self._carry_out([history.get(key)], lambda: self._get(key.decode()))
 
     async def close(self) -> None:
@@ -71,6 +84,7 @@ class _Worker:
         value = f"{self._number}.{self._values}"  # nobody writes it twice
         revision = self._revisions.get(key, 0)
         client = self._client
+        words = collection_calls.draw(self._chance, epoch, value)
         calls: list[tuple[int, list[Action], Send]] = [
             (35, [history.get(key)], lambda: self._get(key)),
             (25, [history.put(key, value)], lambda: _listed(client.put(key, value))),
@@ -79,6 +93,11 @@ class _Worker:
             (12, [history.incr(counter)], lambda: _listed(client.incr(counter))),
             (4, [history.delete(key)], lambda: _listed(client.delete(key))),
             (12, *self._transaction(epoch, value)),
+            (8, [history.incr(counter)], lambda: _listed(self._increment([counter]))),
+            (3, [history.put(key, value)], lambda: self._put_and_fail(key, value)),
+            (20, *self._collection_command(words)),
+            (6, *self._collection_script(words)),
+            (4, *self._collection_transaction(words)),
         ]  # fmt: skip
         _, actions, send = self._chance.choices(calls, [weight for weight, *_ in calls])[0]
         await self._carry_out(actions, send)
@@ -111,6 +130,33 @@ class _Worker:
         if written is not None:
             self._revisions[key] = written
         return [written]
+
+    async def _put_and_fail(self, key: str, value: str) -> Sequence[object]:
+        """A script's own error does not undo its earlier writes."""
+        try:
+            await self._client.eval(_FAILING_SCRIPT, [key], [value])
+        except CommandError as error:
+            if error.code != "EXPECTED":
+                raise
+        return [True]
+
+    def _collection_command(self, words: Words) -> tuple[list[Action], Send]:
+        return [history.on_collection(*words)], lambda: _listed(self._client.execute(*words))
+
+    def _collection_script(self, words: Words) -> tuple[list[Action], Send]:
+        actions = [history.on_collection(*words)]
+        return actions, lambda: _listed(
+            self._client.eval(_CALL_SCRIPT, [words[1]], words, read_only=not is_write(actions))
+        )
+
+    def _collection_transaction(self, words: Words) -> tuple[list[Action], Send]:
+        """The command, followed by a read of its whole collection."""
+        parts = [words, collection_calls.full_read(words[1])]
+        batch = Batch()
+        for part in parts:
+            batch.add(commands.raw(part, is_write=True))
+        actions = [history.on_collection(*part) for part in parts]
+        return actions, lambda: self._client.transaction(batch)
 
     def _transaction(self, epoch: int, value: str) -> tuple[list[Action], Send]:
         """Over a pair of keys that only transactions touch."""

@@ -8,9 +8,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from kvcluster.chaos.clients import is_write
 from kvcluster.chaos.faults import Injected
-from kvcluster.chaos.verdict import Check
+from kvcluster.chaos.verdict import Check, is_write
 from kvcluster.history import Operation, Outcome
 from kvcluster.timeline import Event
 

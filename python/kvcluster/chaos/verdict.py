@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from kvcluster.history import Kind, Operation, Outcome
+from kvcluster.history import Action, Kind, Operation, Outcome
 
 _SHOWN = 3
 # Of which a leader takes two to give up a disk that hangs, and an election less than one.
@@ -22,10 +22,15 @@ class Check:
     detail: str
 
 
+def is_write(actions: Sequence[Action]) -> bool:
+    """Whether any of the actions may change data."""
+    return any(action.kind not in (Kind.GET, Kind.READ_COLLECTION) for action in actions)
+
+
 def judge_progress(calls: Sequence[Operation]) -> Check:
     """Nothing is lost where nothing was written: such a run proves nothing."""
     written = sum(
-        call.outcome is Outcome.OK and any(action.kind is not Kind.GET for action in call.actions)
+        call.outcome is Outcome.OK and is_write(call.actions)
         for call in calls
     )
     return Check("writes were acknowledged", written > 0, f"{written} of {len(calls)} calls")

@@ -1,0 +1,57 @@
+"""Random commands on hashes, lists, sets and sorted sets, all modelled by the checker."""
+
+from __future__ import annotations
+
+import random
+
+Words = tuple[str, ...]
+
+_MEMBERS = 24
+# With this length a collection grows to several pages and shrinks back into its key's record.
+_ELEMENT_BYTES = 100
+
+_FULL_READS = {
+    "hash": "HGETALL {key}",
+    "list": "LRANGE {key} 0 -1",
+    "set": "SMEMBERS {key}",
+    "zset": "ZRANGE {key} 0 -1",
+}
+_COMMANDS = {
+    "hash": (
+        "HSET {key} {member} {value}",
+        "HDEL {key} {member}",
+        "HINCRBY {key} count {number}",
+        "HGET {key} {member}",
+    ),
+    "list": (
+        "LPUSH {key} {value}",
+        "RPUSH {key} {value} {member}",
+        "LPOP {key}",
+        "RPOP {key} {number}",
+        "LLEN {key}",
+    ),
+    "set": ("SADD {key} {member}", "SREM {key} {member}", "SISMEMBER {key} {member}"),
+    "zset": (
+        "ZADD {key} {number} {member}",
+        "ZINCRBY {key} {number} {member}",
+        "ZPOPMIN {key} 1",
+        "ZRANK {key} {member}",
+    ),
+}
+
+
+def draw(chance: random.Random, epoch: int, value: str) -> Words:
+    """A command on one of the epoch's collections. Its second word is the key."""
+    kind = chance.choice(list(_COMMANDS))
+    line = chance.choice(_COMMANDS[kind]).format(
+        key=f"{epoch}:{kind}",
+        member=f"m{chance.randrange(_MEMBERS)}".ljust(_ELEMENT_BYTES, "."),
+        value=value.ljust(_ELEMENT_BYTES, "."),
+        number=chance.randint(1, 3),
+    )
+    return tuple(line.split())
+
+
+def full_read(key: str) -> Words:
+    """The command that reads the whole collection. Empty if `draw` never uses the key."""
+    return tuple(_FULL_READS.get(key.partition(":")[2], "").format(key=key).split())
