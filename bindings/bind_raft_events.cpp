@@ -56,10 +56,13 @@ void register_connections(py::module_& module) {
               optional("log_end", &PeerConnected::log_end,
                        "The index at which its log ended when that process began."),
               optional("term", &PeerConnected::term, "Its term."));
-  value_class(
-      module, "PeerAlive", "A peer gave a sign of life, and can say no more yet.",
-      required("peer", &PeerAlive::peer, "Its id."),
-      optional("data_flows", &PeerAlive::data_flows, "False: it only says that it is busy."));
+  value_class(module, "PeerAlive", "A peer gave a sign of life, and can say no more yet.",
+              required("peer", &PeerAlive::peer, "Its id."));
+  value_class(module, "PeerBusy", "A peer is in the middle of long work.",
+              required("peer", &raft::PeerBusy::peer, "Its id."),
+              optional("elapsed_us", &raft::PeerBusy::elapsed, "Time since that work began."));
+  value_class(module, "Resumed", "This node was busy and processed no events.",
+              required("stall_us", &raft::Resumed::stall, "Duration of the stall."));
   value_class(module, "PeerLost", "A peer closed its connection: its process has probably ended.",
               required("peer", &PeerLost::peer, "Its id."));
 }

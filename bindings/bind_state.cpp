@@ -10,10 +10,12 @@
 #include "casters.hpp"
 #include "errors.hpp"
 #include "kv/command_entry.hpp"
+#include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
 #include "kv/request.hpp"
 #include "kv/state_machine.hpp"
 #include "replica/genesis.hpp"
+#include "server/clock.hpp"
 #include "setting_class.hpp"
 
 namespace kvcluster::python {
@@ -91,8 +93,10 @@ py::bytes encode_commands(const std::vector<std::pair<py::bytes, std::uint64_t>>
 }
 
 // A state machine with the table that it stands on. What would break its invariants is refused.
-class MemoryState {
+class MemoryState final : kv::Progress {
  public:
+  MemoryState() { state_.set_progress(this); }
+
   [[nodiscard]] const StateMachine& state() const { return state_; }
 
   void apply_genesis(Term term, const HashKey& key, const py::bytes& payload) {
@@ -108,18 +112,29 @@ class MemoryState {
     const BytesView bytes = view(payload);
     const auto entry = kv::decode_command_entry(bytes);
     if (!entry) throw py::value_error("a command entry begins with its time, 8 bytes");
-    if (!entry->request.empty()) value_or_throw(inspect_request(entry->request));
+    if (!entry->request.empty() && value_or_throw(inspect_request(entry->request)).is_scripting) {
+      throw py::value_error("the log holds the effects of a script: use prepare_entry");
+    }
     return to_python(state_.apply(next(term), bytes));
   }
 
-  [[nodiscard]] py::object read(const py::bytes& request, WallMillis now_ms) const {
+  [[nodiscard]] py::bytes prepare_entry(WallMillis time_ms, const py::bytes& request,
+                                        const Limits& limits) const {
+    value_or_throw(inspect_request(view(request)));
+    return kv::prepare_entry(state_, time_ms, view(request), limits);
+  }
+
+  [[nodiscard]] py::object read(const py::bytes& request, WallMillis now_ms,
+                                const Limits& limits) const {
     if (value_or_throw(inspect_request(view(request))).is_write) {
       throw py::value_error("a write goes through the log: apply it");
     }
-    return to_python(state_.read(view(request), now_ms));
+    return to_python(state_.read(view(request), now_ms, limits));
   }
 
  private:
+  Instant report_progress() override { return server::monotonic_now(); }
+
   [[nodiscard]] StateMachine::LogPosition next(Term term) const {
     if (term < state_.applied_term()) throw py::value_error("terms never go down along a log");
     return {state_.applied().next(), term};
@@ -218,7 +233,11 @@ void register_state(py::module_& module) {
       .def("apply", &MemoryState::apply, py::arg("term"), py::arg("payload"),
            "A command entry, as encode_entry made it; gives the command's reply. Raises ValueError "
            "or Corruption for other bytes.")
-      .def("read", &MemoryState::read, py::arg("request"), py::arg("now_ms"),
+      .def("prepare_entry", &MemoryState::prepare_entry, py::arg("time_ms"), py::arg("request"),
+           py::arg("limits"),
+           "Returns the payload that a leader would log next for a write, after a dry run if it "
+           "needs one.")
+      .def("read", &MemoryState::read, py::arg("request"), py::arg("now_ms"), py::arg("limits"),
            "Answers a read at the current state. Raises ValueError for a write.")
       .def_property_readonly("applied", show(&StateMachine::applied), "The newest applied index.")
       .def_property_readonly("applied_term", show(&StateMachine::applied_term), "Its term.")

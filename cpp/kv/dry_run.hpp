@@ -30,9 +30,6 @@ class DryRun {
   Reply apply(const CommandEntry& direct_write);
   [[nodiscard]] Evaluation evaluate(const CommandEntry& entry, const Limits& limits);
 
-  // A damaged record was read. The results are meaningless and must not be logged.
-  [[nodiscard]] bool damaged() const { return overlay_.damaged(); }
-
  private:
   Index next_index();
 

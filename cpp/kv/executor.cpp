@@ -172,6 +172,7 @@ bool Executor::watched_key_changed(const TransactionRequest& transaction) const 
     const Slot slot = keyspace_.find(watched.database, watched.key, time_);
     const std::uint64_t revision = keyspace_.last_revision(slot);
     if (slot.live) return revision != watched.revision;
+    if (watched.revision == 0) return false;  // it only has to be missing now
     return (watched.revision & kMissingSince) == 0 ||
            revision > (watched.revision & ~kMissingSince);
   });

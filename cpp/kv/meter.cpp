@@ -23,7 +23,8 @@ void Meter::check_time() {
   if (!request_.started) request_.started = now;
   const auto limit = request_.limits->max_execution_time;
   if (now - *request_.started > limit) {
-    throw_limit("the execution time", "max-execution-time-ms", limit.count());
+    throw_limit("the execution time", "max-execution-time-ms",
+                limit / std::chrono::milliseconds(1));
   }
 }
 

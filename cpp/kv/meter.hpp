@@ -52,6 +52,9 @@ class Meter {
 
   // Without a port there is no time limit.
   void set_progress(Progress* progress) { progress_ = progress; }
+  [[nodiscard]] std::optional<Instant> report_progress() const {
+    return progress_ != nullptr ? std::optional(progress_->report_progress()) : std::nullopt;
+  }
 
   // Counts steps of work, each roughly one table access. Ticks only decide how often the clock is
   // read, so they need not be accurate or equal on all nodes.

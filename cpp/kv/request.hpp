@@ -11,6 +11,7 @@
 #include "base/bytes.hpp"
 #include "base/feature_level.hpp"
 #include "base/result.hpp"
+#include "base/time.hpp"
 #include "kv/databases.hpp"
 
 namespace kvcluster::kv {
@@ -27,7 +28,7 @@ struct Limits {
   // What one read or dry run may allocate: Lua heap, overlay and reply.
   std::size_t max_memory_bytes = 512U << 20U;
   // One read or dry run.
-  std::chrono::milliseconds max_execution_time{10'000};
+  Duration max_execution_time = std::chrono::seconds(10);
 };
 
 // Who asks. What a script asks for goes by this on every node, and by the limits of the one that

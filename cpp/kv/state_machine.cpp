@@ -210,6 +210,10 @@ DryRun StateMachine::dry_run() const {
 
 void StateMachine::set_progress(Progress* progress) { impl_->meter.set_progress(progress); }
 
+std::optional<Instant> StateMachine::report_progress() const {
+  return impl_->meter.report_progress();
+}
+
 Index StateMachine::applied() const { return impl_->meta.index; }
 
 Term StateMachine::applied_term() const { return impl_->meta.term; }

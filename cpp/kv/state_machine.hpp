@@ -48,6 +48,8 @@ class StateMachine {
   void observe(ChangeObserver* observer);
   // Sets the port that long work reports to, with the same lifetime rule.
   void set_progress(Progress* progress);
+  // Reports to that port and returns its time; nullopt if there is no port.
+  [[nodiscard]] std::optional<Instant> report_progress() const;
 
   // The bytes of an entry as they are hashed into the history: every node sees the same.
   struct LogPosition {

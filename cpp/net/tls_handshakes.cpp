@@ -34,7 +34,7 @@ struct TlsHandshakes::Impl : std::enable_shared_from_this<TlsHandshakes::Impl> {
   using Pointer = std::shared_ptr<Handshake>;
 
   Impl(asio::io_context& context, asio::thread_pool& pool, const Options& given, Failed on_failure)
-      : io(context), worker(pool), options(given), failed(std::move(on_failure)), timer(context) {}
+      : worker(pool), options(given), failed(std::move(on_failure)), timer(context) {}
 
   void work(const Pointer& handshake);
   void worked(const Pointer& handshake, const Status& shaken);
@@ -46,7 +46,6 @@ struct TlsHandshakes::Impl : std::enable_shared_from_this<TlsHandshakes::Impl> {
   [[nodiscard]] bool make_room();
   void watch_deadline();
 
-  asio::io_context& io;
   asio::thread_pool& worker;
   Options options;
   Failed failed;
@@ -61,10 +60,10 @@ struct TlsHandshakes::Impl : std::enable_shared_from_this<TlsHandshakes::Impl> {
 // The worker sees the session alone: the socket may be closed meanwhile.
 void TlsHandshakes::Impl::work(const Pointer& handshake) {
   handshake->working = true;
-  asio::post(worker, [self = shared_from_this(), handshake = Pointer(handshake)]() mutable {
+  asio::post(worker, [self = shared_from_this(), handshake = Pointer(handshake),
+                      back = handshake->stream.get_executor()]() mutable {
     Status shaken = handshake->gone ? kvcluster::fail(ErrorCode::kClosed, "it is closed")
                                     : handshake->tls->shake_hands(TlsSession::kNoSocket);
-    asio::io_context& back = self->io;
     asio::post(back, [self = std::move(self), handshake = std::move(handshake),
                       shaken = std::move(shaken)] { self->worked(handshake, shaken); });
   });

@@ -57,6 +57,11 @@ void Node::connection_closed(std::uint64_t connection) {
   if (engine_) engine_->replica.connection_closed(connection);
 }
 
+void Node::set_limits(const kv::Limits& limits) {
+  options_.replica.limits = limits;
+  if (engine_) engine_->replica.set_limits(limits);
+}
+
 void Node::transfer_leadership(NodeId to) {
   if (!engine_) return;
   engine_->replica.transfer_leadership(now(), to);

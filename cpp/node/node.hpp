@@ -34,7 +34,7 @@
 
 namespace kvcluster::node {
 
-class Node {
+class Node final : kv::Progress {
  public:
   struct Options {
     replica::Options replica;
@@ -63,6 +63,7 @@ class Node {
   void connection_closed(std::uint64_t connection);
   // kNoNode: to the best follower. Nothing when this node does not lead.
   void transfer_leadership(NodeId to);
+  void set_limits(const kv::Limits& limits);
   // A client takes a backup. Requires: serves(phase()).
   void back_up(const BackupRequest& request) { engine_->checkpoints.ask(request); }
   // See replica::Replica. Errors: also kUnavailable when this node is no member.
@@ -76,9 +77,8 @@ class Node {
   // --- the loop
 
   void turn();
-  // From the middle of a command that takes long (base/long_work.hpp): its peers hear that this
-  // node lives, so that a slow script costs no election.
-  void still_working();
+  // Extends the timeouts of the peers. Call it before long work that does not report progress.
+  void announce_busy();
   // When it wants the next one at the latest.
   [[nodiscard]] Instant next_turn() const;
 
@@ -135,6 +135,7 @@ class Node {
   [[nodiscard]] Status begin(raft::Restored restored, BytesView state_machine_meta);
 
   // turn.cpp
+  Instant report_progress() override;
   // True when another pass has something to do at once.
   [[nodiscard]] Result<bool> pass();
   [[nodiscard]] Result<bool> exchange();
@@ -198,9 +199,9 @@ class Node {
   std::optional<Instant> stuck_since_;  // a committed entry finds no room
   Instant next_deadline_{};
   Instant next_housekeeping_{};
-  // Of long work in this turn.
-  std::optional<Instant> next_sign_of_life_;
-  bool gave_sign_of_life_ = false;
+  // The first progress report of this turn, and the last Busy message.
+  std::optional<Instant> work_began_;
+  std::optional<Instant> announced_busy_;
 
   // While it stops.
   Instant stop_deadline_{};

@@ -132,6 +132,7 @@ Node::Engine::Engine(Node& node, std::unique_ptr<kv::StateMachine> machine, raft
           log_bytes) {
   feed.restored(state->applied());
   state->observe(&feed);
+  state->set_progress(&node);
 }
 
 raft::PersistBatch first_batch(const replica::Genesis& genesis) {

@@ -25,7 +25,7 @@ void Node::turn() {
     if (!again) return fail(again.error());
     busy_ = *again;
     // After long work the peers' answers are read first: the timers would take them for silent.
-    if (!busy_ || gave_sign_of_life_) break;
+    if (!busy_ || announced_busy_) break;
   }
   if (phase_ == Phase::kEnded) return;
   if (engine_ && !damaged()) {
@@ -33,8 +33,9 @@ void Node::turn() {
     if (engine_->replica.is_at_leisure(now())) ports_.machine.give_way();
     if (engine_->replica.apply(now())) busy_ = true;
   }
-  next_sign_of_life_.reset();
-  gave_sign_of_life_ = false;
+  if (engine_ && announced_busy_) engine_->replica.resumed(now(), now() - *work_began_);
+  work_began_.reset();
+  announced_busy_.reset();
   if (now() >= next_housekeeping_) {
     const Status done = housekeeping(now());
     if (!done) return fail(done.error());
@@ -42,14 +43,23 @@ void Node::turn() {
   go_on_stopping();
 }
 
-void Node::still_working() {
-  const Duration pause = options_.replica.raft.heartbeat_interval / 2;
-  if (!next_sign_of_life_) next_sign_of_life_ = now() + pause;
-  if (!engine_ || now() < *next_sign_of_life_) return;
-  next_sign_of_life_ = now() + pause;
-  gave_sign_of_life_ = true;
-  for (const NodeId peer : engine_->replica.who_needs_signs_of_life()) {
-    if (ports_.peers.introduced(peer)) ports_.network.send_at_once(peer, replica::SignOfLife{});
+Instant Node::report_progress() {
+  const Instant at = now();
+  if (!work_began_) work_began_ = at;
+  const Duration silence = at - announced_busy_.value_or(*work_began_);
+  if (silence >= options_.replica.raft.heartbeat_interval / 2) announce_busy();
+  return at;
+}
+
+void Node::announce_busy() {
+  announced_busy_ = now();
+  if (!work_began_) work_began_ = announced_busy_;
+  ports_.observer.on_busy();
+  if (!engine_) return;
+  const replica::Busy busy{
+      static_cast<std::uint32_t>((now() - *work_began_) / std::chrono::milliseconds(1))};
+  for (const NodeId peer : engine_->replica.peers_awaiting_heartbeats()) {
+    if (ports_.peers.introduced(peer)) ports_.network.send_at_once(peer, busy);
   }
 }
 

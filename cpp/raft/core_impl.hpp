@@ -186,6 +186,8 @@ struct Core::Impl {
   void on(ReadRequest event);
   void on(PeerConnected event);
   void on(PeerAlive event);
+  void on(PeerBusy event);
+  void on(Resumed event);
   void on(PeerLost event);
   void on(Applied event);
   void on(Compact event);

@@ -55,7 +55,17 @@ struct PeerConnected {
 // wait; or it says that it receives one, and cannot answer any yet.
 struct PeerAlive {
   NodeId peer;
-  bool data_flows = true;  // false: it only says that it is busy, which excuses nothing else
+};
+
+// The peer is in the middle of long work, and may be silent for up to Config::disk_stall_timeout.
+struct PeerBusy {
+  NodeId peer;
+  Duration elapsed{};  // since that work began
+};
+
+// This node was busy and processed no events. That time is not held against its disk or followers.
+struct Resumed {
+  Duration stall;
 };
 
 // A peer closed its connection: its process has probably ended.
@@ -115,7 +125,7 @@ struct StorageFull {
 };
 
 using Event = std::variant<Tick, Receive, Propose, Persisted, ReadRequest, PeerConnected, PeerAlive,
-                           PeerLost, Applied, Compact, SnapshotChunk, SnapshotUnavailable,
-                           SnapshotStored, TransferLeadership, StorageFull>;
+                           PeerBusy, Resumed, PeerLost, Applied, Compact, SnapshotChunk,
+                           SnapshotUnavailable, SnapshotStored, TransferLeadership, StorageFull>;
 
 }  // namespace kvcluster::raft

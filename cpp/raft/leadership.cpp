@@ -91,7 +91,8 @@ void Core::Impl::tick_leader() {
 }
 
 bool Core::Impl::recently_active(const Progress& peer) const {
-  return peer.active && now - peer.last_active < config.election_timeout_max;
+  return peer.active &&
+         (now - peer.last_active < config.election_timeout_max || now < peer.busy_until);
 }
 
 bool Core::Impl::has_active_quorum() const {

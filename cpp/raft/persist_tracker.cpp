@@ -13,6 +13,10 @@ std::optional<Instant> PersistTracker::unanswered_since() const {
   return std::max(in_flight_.front().since, answered_);
 }
 
+void PersistTracker::postpone(Duration by, Instant now) {
+  if (const auto since = unanswered_since()) answered_ = std::min(now, *since + by);
+}
+
 std::uint64_t PersistTracker::open(Index last, Instant now) {
   in_flight_.push_back({next_sequence_, last, now});
   return next_sequence_++;

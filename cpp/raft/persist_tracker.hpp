@@ -26,6 +26,8 @@ class PersistTracker {
   [[nodiscard]] Index durable_index() const { return durable_index_; }
   // Since when the disk owes an answer and has given none; empty when no batch is in flight.
   [[nodiscard]] std::optional<Instant> unanswered_since() const;
+  // Moves that time forward, but not beyond `now`.
+  void postpone(Duration by, Instant now);
 
   // Hands out the next number for a batch after which the log is durable up to `last`.
   std::uint64_t open(Index last, Instant now);

@@ -53,6 +53,7 @@ struct Progress {
   std::uint64_t acked_round = 0;            // the newest read round it answered
   Instant promised_until = Instant::min();  // it elects nobody else, by this node's clock (6.4.1)
   Instant last_active{};
+  Instant busy_until = Instant::min();   // see PeerBusy
   bool active = true;                    // false: its connection is closed
   bool storage_full = false;             // as it said last
   bool last_reserve = false;             // likewise

@@ -135,13 +135,35 @@ void Core::Impl::on(PeerConnected event) {
 void Core::Impl::on(PeerAlive event) {
   if (Progress* peer = find_progress(event.peer)) {
     peer->last_active = now;
-    if (!event.data_flows) return;
     peer->inflight_since = now;  // what it was sent is on its way, and not lost
     peer->snapshot.arrived = true;
   } else if (role() == Role::kFollower && event.peer == leader) {
     // That it is committed waits behind, too.
-    if (uncommitted_since && event.data_flows) uncommitted_since = now;
+    if (uncommitted_since) uncommitted_since = now;
     postpone_election();
+  }
+}
+
+void Core::Impl::on(PeerBusy event) {
+  if (Progress* peer = find_progress(event.peer)) {
+    peer->busy_until = now + config.disk_stall_timeout;
+  } else if (role() == Role::kFollower && event.peer == leader) {
+    if (uncommitted_since)
+      uncommitted_since =
+          std::min(now, *uncommitted_since + std::min(event.elapsed, now - last_heard));
+    postpone_election();
+    if (!leader_is_stuck()) election_deadline += config.disk_stall_timeout;
+  }
+}
+
+void Core::Impl::on(Resumed event) {
+  const auto postpone = [&](Instant& since) { since = std::min(now, since + event.stall); };
+  tracker.postpone(event.stall, now);
+  if (uncommitted_since) postpone(*uncommitted_since);
+  if (role() != Role::kLeader) return;
+  for (Progress& peer : lead().progress) {
+    postpone(peer.last_active);
+    postpone(peer.inflight_since);
   }
 }
 

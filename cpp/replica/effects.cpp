@@ -199,6 +199,9 @@ void Replica::Impl::role_may_have_changed() {
     for (const Forwarder::Command& command : forwarder.take_foreign()) {
       finish(command.origin, Completion::Outcome::kNotLeader);
     }
+    while (!barrier.empty())
+      turn.emplace_back(barrier.pop()).leader_deadline = now + options.leader_wait;
+    std::ranges::sort(turn, {}, [](const Incoming& request) { return request.origin.number; });
     // Its sender takes a forwarded write for lost unless it is appended in the term that it names.
     std::erase_if(turn, [this](const Incoming& request) {
       if (!request.origin.local()) finish(request.origin, Completion::Outcome::kNotLeader);

@@ -171,12 +171,13 @@ std::vector<Forwarder::Command> Forwarder::gave_up(Instant now) {
   return commands;
 }
 
-Instant Forwarder::next_deadline() const {
-  Instant next = Instant::max();
-  if (!sent_.empty() && !mutated(Mutant::kForwardNeverExpires))
-    next = sent_.begin()->second.deadline;
-  if (!waiting_.empty()) next = std::min(next, waiting_.begin()->second.leader_deadline);
-  return next;
+Instant Forwarder::next_reply_deadline() const {
+  if (sent_.empty() || mutated(Mutant::kForwardNeverExpires)) return Instant::max();
+  return sent_.begin()->second.deadline;
+}
+
+Instant Forwarder::next_leader_deadline() const {
+  return waiting_.empty() ? Instant::max() : waiting_.begin()->second.leader_deadline;
 }
 
 }  // namespace kvcluster::replica

@@ -92,7 +92,9 @@ class Forwarder {
   [[nodiscard]] std::vector<Command> expired(Instant now);
   // Waiting commands that found no leader in time.
   [[nodiscard]] std::vector<Command> gave_up(Instant now);
-  [[nodiscard]] Instant next_deadline() const;
+  // When expired() and gave_up() next return something.
+  [[nodiscard]] Instant next_reply_deadline() const;
+  [[nodiscard]] Instant next_leader_deadline() const;
 
   [[nodiscard]] std::size_t size() const { return waiting_.size() + sent_.size(); }
 

@@ -158,7 +158,7 @@ void Replica::Impl::without_answer(std::vector<Forwarder::Command> commands) {
 
 void Replica::Impl::ask_again(Forwarder::Command command) {
   // One that takes a leader so long that another is elected would end them all.
-  if (now >= command.origin.ask_until)
+  if (now >= extended(command.origin.ask_until))
     return finish(command.origin, Completion::Outcome::kNoLeader);
   forwarder.wait(std::move(command));
 }

@@ -22,7 +22,7 @@ class LastCommands {
 
   // Appended by this node at `index` in `term`; without them: sent to the leader.
   void add(const Origin& origin, Term term = {}, Index index = {}) {
-    const auto [at, is_first] = newer_.try_emplace(key(origin));
+    const auto [at, is_first] = newer_.try_emplace(origin.connection_key());
     Command& newest = at->second;
     if (is_first && older_.contains(at->first)) newest = older_.at(at->first);
     newest = {std::max(newest.number, origin.number), term, index};
@@ -54,19 +54,15 @@ class LastCommands {
   }
 
  private:
-  using Key = std::pair<std::uint64_t, std::uint64_t>;  // node, connection
   struct Command {
     std::uint64_t number = 0;
     Term term;
     Index index;
   };
 
-  [[nodiscard]] static Key key(const Origin& origin) {
-    return {origin.node.value(), origin.connection};
-  }
   [[nodiscard]] const Command* find(const Origin& origin) const {
     for (const auto* commands : {&newer_, &older_}) {
-      const auto found = commands->find(key(origin));
+      const auto found = commands->find(origin.connection_key());
       if (found != commands->end()) return &found->second;
     }
     return nullptr;
@@ -75,8 +71,8 @@ class LastCommands {
   Duration kept_;
   Instant next_turn_{};
   // Their order decides nothing.
-  absl::flat_hash_map<Key, Command> newer_;
-  absl::flat_hash_map<Key, Command> older_;
+  absl::flat_hash_map<Origin::ConnectionKey, Command> newer_;
+  absl::flat_hash_map<Origin::ConnectionKey, Command> older_;
 };
 
 }  // namespace kvcluster::replica

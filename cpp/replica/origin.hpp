@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <utility>
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
@@ -16,6 +17,9 @@ struct Origin {
   Instant ask_until = Instant::max();  // afterwards no other leader is asked
 
   [[nodiscard]] bool local() const { return node == kNoNode; }
+  // Identifies the connection in the whole cluster.
+  using ConnectionKey = std::pair<std::uint64_t, std::uint64_t>;
+  [[nodiscard]] ConnectionKey connection_key() const { return {node.value(), connection}; }
 };
 
 }  // namespace kvcluster::replica

@@ -119,14 +119,14 @@ struct JoinRequest {
   friend bool operator==(const JoinRequest&, const JoinRequest&) = default;
 };
 
-// The sender is in the middle of a long command, or answers a leader that is.
-struct SignOfLife {
-  static constexpr FeatureLevel kLevel = 4;
-  friend bool operator==(const SignOfLife&, const SignOfLife&) = default;
+// The heartbeat of a node that is in the middle of long work. It extends the receiver's timeouts.
+struct Busy {
+  std::uint32_t elapsed_ms = 0;  // since the sender last processed events
+  friend bool operator==(const Busy&, const Busy&) = default;
 };
 
 using PeerMessage = std::variant<raft::Message, Forward, ForwardReply, RootReport, RootVerdict,
-                                 GenesisOffer, ClockReport, JoinRequest, SignOfLife>;
+                                 GenesisOffer, ClockReport, JoinRequest, Busy>;
 
 struct Outgoing {
   NodeId to;

@@ -31,7 +31,7 @@ Replica::Impl::Impl(const Options& given, raft::Restored restored, kv::StateMach
       reads(
           [this](BytesView request) {
             const std::uint64_t before = state.work();
-            kv::Reply reply = state.read(request, clock.time(now));
+            kv::Reply reply = state.read(request, clock.time(now), options.limits);
             return PendingReads::Evaluated{std::move(reply), state.work() - before};
           },
           given.max_reply_bytes,
@@ -111,9 +111,11 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
       if (self.core.configuration().is_voter(from)) self.clock.heard(now, from, *clocks);
       if (clocks->is_receiving) self.step(raft::PeerAlive{from});
     }
-  } else if (std::holds_alternative<SignOfLife>(message)) {
-    self.step(raft::PeerAlive{.peer = from, .data_flows = false});
-    if (from == self.core.leader()) self.send(from, SignOfLife{});
+  } else if (const auto* busy = std::get_if<Busy>(&message)) {
+    const Duration elapsed = std::chrono::milliseconds(busy->elapsed_ms);
+    self.step(raft::PeerBusy{from, elapsed});
+    self.restart_timeouts();
+    self.hold_purges_after(elapsed);
   }
   // A GenesisOffer is for the empty; this replica was born already.
   return {};
@@ -164,16 +166,24 @@ void Replica::peer_alive(Instant now, NodeId peer) {
   impl_->send(peer, report);
 }
 
-std::vector<NodeId> Replica::who_needs_signs_of_life() const {
+std::vector<NodeId> Replica::peers_awaiting_heartbeats() const {
   const raft::Core& core = impl_->core;
   std::vector<NodeId> peers;
-  if (core.configuration().level < SignOfLife::kLevel) return peers;
   for (const raft::Member& member : core.configuration().members) {
     const bool waits = core.role() == raft::Role::kLeader || member.id == core.leader();
     if (waits && member.id != impl_->options.raft.self) peers.push_back(member.id);
   }
   return peers;
 }
+
+void Replica::resumed(Instant now, Duration stall) {
+  impl_->now = now;
+  impl_->step(raft::Resumed{stall});
+  if (impl_->core.leader() != kNoNode) impl_->restart_timeouts();
+  impl_->hold_purges_after(stall);
+}
+
+void Replica::set_limits(const kv::Limits& limits) { impl_->options.limits = limits; }
 
 void Replica::peer_lost(Instant now, NodeId peer) {
   impl_->now = now;
@@ -272,9 +282,7 @@ FeatureLevel Replica::Impl::feature_level() {
 bool Replica::Impl::configure(const raft::Configuration& next) {
   Bytes payload;
   raft::encode(next, payload);
-  raft::Propose propose;
-  propose.items.push_back({raft::EntryKind::kConfiguration, Slice::of(std::move(payload))});
-  return step(std::move(propose)).value().accepted;
+  return propose({{raft::EntryKind::kConfiguration, Slice::of(std::move(payload))}}).accepted;
 }
 
 Output Replica::end_turn(Instant now, WallMillis wall) {
@@ -288,7 +296,7 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   self.route_requests();
   self.send_fence_if_due();
   if (ticks) self.compare_clocks();  // with a heartbeat, in one frame
-  self.propose_clock_if_due();
+  if (self.barrier.empty()) self.propose_clock_if_due();
   self.compare_roots();
   self.tell_applied();
   self.finish_overdue();
@@ -302,11 +310,9 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   Output out = std::exchange(self.out, {});
   self.reply_bytes = 0;
   out.diverged = self.roots.status().diverged;
-  // What is committed is answered when it is applied, however late.
-  const Instant writes_end = self.committed.empty() ? self.writes.next_deadline() : Instant::max();
-  out.next_deadline = std::min({self.core.next_deadline(), writes_end, self.reads.next_deadline(),
-                                self.forwarder.next_deadline(), self.former_leader_deadline});
-  out.next_deadline = std::min(out.next_deadline, self.next_clock_deadline());
+  out.next_deadline = std::min({self.core.next_deadline(), self.next_timeout(),
+                                self.former_leader_deadline, self.next_clock_deadline()});
+  if (self.barrier_is_open()) out.next_deadline = now;
   if (self.applies_from > now) out.next_deadline = std::min(out.next_deadline, self.applies_from);
   if (more_answers || (!self.turn.empty() && !self.log_is_full())) out.next_deadline = now;
   if (self.forwarder.anyone_waits() && now < self.leader_declines_until) {
@@ -332,7 +338,8 @@ const kv::StateMachine& Replica::state() const { return impl_->state; }
 RootStatus Replica::roots() const { return impl_->roots.status(); }
 
 std::size_t Replica::pending_requests() const {
-  return impl_->writes.size() + impl_->reads.size() + impl_->forwarder.size() + impl_->turn.size();
+  return impl_->writes.size() + impl_->reads.size() + impl_->forwarder.size() + impl_->turn.size() +
+         impl_->barrier.size();
 }
 
 bool Replica::leads() const { return impl_->core.ready(); }

@@ -144,7 +144,10 @@ class Replica {
   // A part of a large message came from the peer.
   void peer_alive(Instant now, NodeId peer);
   // They would take this node's silence for its end. May be asked in the middle of a command.
-  [[nodiscard]] std::vector<NodeId> who_needs_signs_of_life() const;
+  [[nodiscard]] std::vector<NodeId> peers_awaiting_heartbeats() const;
+  // This node was busy for `stall` and could not process events.
+  void resumed(Instant now, Duration stall);
+  void set_limits(const kv::Limits& limits);
   void peer_lost(Instant now, NodeId peer);
   void checkpointed(Instant now, Index through);  // a durable checkpoint covers the log so far
   void snapshot_chunk(Instant now, raft::SnapshotChunk chunk);

@@ -1,7 +1,7 @@
 // The inside of Replica: the parts that wait, and the loop that feeds consensus and applies what it
-// commits. One file a concern: requests.cpp (what clients and peers ask), forwarding.cpp (what
-// becomes of commands that went to the leader), effects.cpp (what consensus says), replica.cpp (the
-// turn).
+// commits. One file a concern: requests.cpp (what clients and peers ask), proposals.cpp (how a
+// leader logs it), forwarding.cpp (what becomes of commands that went to the leader), effects.cpp
+// (what consensus says), replica.cpp (the turn).
 #pragma once
 
 #include <chrono>
@@ -12,9 +12,11 @@
 #include <utility>
 #include <vector>
 
+#include "kv/command_entry.hpp"
 #include "kv/keyspace.hpp"
 #include "kv/state_machine.hpp"
 #include "raft/core.hpp"
+#include "replica/barrier.hpp"
 #include "replica/cluster_clock.hpp"
 #include "replica/forwarder.hpp"
 #include "replica/hash_pace.hpp"
@@ -35,18 +37,6 @@ struct Replica::Impl {
   Impl(const Options& given, raft::Restored restored, kv::StateMachine& machine, std::uint64_t seed,
        Instant start);
 
-  // A request that is to be proposed or read in this turn.
-  struct Incoming {
-    Origin origin;
-    bool is_write = false;
-    Slice request;
-    Instant leader_deadline;
-    // A write of this turn's batch: the entry's payload, that is room for the time stamp and then
-    // the request. The room lies in a buffer that nobody else has seen yet. Else: none.
-    Slice payload{};
-    char* stamp_room = nullptr;
-  };
-
   // requests.cpp
   void submit(RequestBatch& batch);
   void receive_forward(NodeId from, Forward forward);
@@ -54,8 +44,8 @@ struct Replica::Impl {
   void read_locally(Origin origin, Slice request, Index min_index);
   void route_requests();
   void keep_for_next_turn(std::vector<Incoming>& requests);
-  void propose_and_read(std::vector<Incoming> requests);
-  std::vector<raft::Propose::Item> stamp(std::vector<Incoming>& requests);
+  // Refuses a write that the full disk cannot take. Returns whether it did.
+  bool refuse_for_space(const Incoming& request, const std::string& error);
   void not_appended(Incoming request);
   [[nodiscard]] bool time_has_begun() const;
   // Leader: the cluster's time.
@@ -83,9 +73,28 @@ struct Replica::Impl {
     return clock.report(now, wall, ahead);
   }
   void finish_overdue();
+  [[nodiscard]] Instant next_timeout() const;
+  // A busy cluster is not a failed one: every open request gets a full timeout from now.
+  void restart_timeouts() { timeouts_from = now + options.request_timeout; }
+  [[nodiscard]] Instant extended(Instant deadline) const {
+    return std::max(deadline, timeouts_from);
+  }
+  // A purge would return popped elements whose confirmations were delayed by the stall.
+  void hold_purges_after(Duration stall);
   [[nodiscard]] FeatureLevel feature_level();
   // Deletes are refused, too.
   [[nodiscard]] bool room_is_spent() const;
+
+  // proposals.cpp
+  void serve_as_leader(std::vector<Incoming> requests);
+  [[nodiscard]] bool barrier_is_open() const;
+  void evaluate_batch();
+  void begin_purge_batch();
+  [[nodiscard]] kv::CommandEntry entry_for(const Incoming& write, WallMillis time);
+  [[nodiscard]] std::vector<raft::Propose::Item> stamp(std::vector<Incoming>& requests);
+  [[nodiscard]] raft::Proposed propose(std::vector<raft::Propose::Item> items);
+  // Registers the proposed writes and starts the reads, in the order of `requests`.
+  void await_results(std::vector<Incoming> requests, const raft::Proposed& proposed);
 
   // forwarding.cpp
   [[nodiscard]] Forwarder::Connections hold_back(NodeId leader);
@@ -157,6 +166,9 @@ struct Replica::Impl {
 
   std::vector<Incoming> turn;  // requests of this turn, in order of arrival
   std::uint64_t asked = 0;     // how often
+  Barrier barrier;
+  Instant timeouts_from = Instant::min();
+  Instant purges_from = Instant::min();
   DiskRoom disk;
   Term flushed_in;                   // a FLUSHALL was taken though the room was spent
   Index applied_told;                // the core knows of it

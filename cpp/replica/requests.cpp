@@ -1,23 +1,24 @@
 // What clients ask, of this node or through a peer that forwards: to the log, to the state, or on
 // to the leader.
-#include <absl/container/flat_hash_set.h>
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstring>
 #include <iterator>
 #include <memory>
 
 #include "base/mutant.hpp"
 #include "kv/command_entry.hpp"
 #include "kv/keyspace.hpp"
+#include "kv/queue/popped.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {
 namespace {
 
 constexpr WallMillis kClockRetryMs = 10;
+// A significant part of the time in which a pop must be confirmed.
+constexpr Duration kLongStall = std::chrono::milliseconds(kv::kReturnAfterMs / 5);
 constexpr std::size_t kStampBytes = kv::StateMachine::kEntryTimeBytes;
 static_assert(kStampBytes == sizeof(WallMillis));
 
@@ -125,7 +126,7 @@ void Replica::Impl::route_requests() {
     std::ranges::move(turn, std::back_inserter(requests));
     turn.clear();
     keep_for_next_turn(requests);
-    propose_and_read(std::move(requests));
+    serve_as_leader(std::move(requests));
     return;
   }
   for (Incoming& request : std::exchange(turn, {})) {
@@ -137,47 +138,6 @@ void Replica::Impl::route_requests() {
         {request.origin, request.is_write, std::move(request.request), request.leader_deadline});
   }
   send_to_leader(std::move(waited), leader);
-}
-
-// Stamps the writes among `requests` with the time. The stamp goes into the room before each
-// request; those that have none (they came from a peer, or waited) are copied into a buffer that
-// has.
-std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& requests) {
-  const WallMillis time = cluster_now();
-  std::size_t copied_bytes = 0;
-  for (const Incoming& request : requests) {
-    if (request.is_write && request.stamp_room == nullptr) {
-      copied_bytes += request.request.size() + kv::CommandEntry::kMostHeadBytes;
-    }
-  }
-  const auto copies = std::make_shared<Bytes>();
-  copies->reserve(copied_bytes);  // its bytes must not move: slices point into them
-  std::vector<raft::Propose::Item> items;
-  items.reserve(requests.size());
-  const FeatureLevel logged_level = core.configuration().level;
-  const bool names_senders = logged_level >= kv::kSenderLevel;
-  const bool all_purge = logged_level < kv::kPurgePaceLevel;
-  purge_pace.look(time, state.expiry_deadline(time), state.keyspace().changed_bytes());
-  purge_pace.begin_batch(!room_is_spent(), state.keyspace().is_freeing());
-  for (Incoming& request : requests) {
-    if (!request.is_write) continue;
-    const kv::CommandEntry entry{.time = time,
-                                 .sender = names_senders ? request.origin.node : kNoNode,
-                                 .forward_id = request.origin.id,
-                                 .request = request.request.view(),
-                                 .purges = all_purge || purge_pace.next_purges(),
-                                 .level = logged_level};
-    if (request.stamp_room != nullptr) {
-      const std::uint64_t stamp = entry.stamp();
-      std::memcpy(request.stamp_room, &stamp, kStampBytes);
-      items.push_back({raft::EntryKind::kCommand, std::move(request.payload)});
-      continue;
-    }
-    const std::size_t begin = copies->size();
-    encode(entry, *copies);
-    items.push_back({raft::EntryKind::kCommand, Slice(copies, BytesView(*copies).substr(begin))});
-  }
-  return items;
 }
 
 // What could not be committed would wait in the log, and its outcome be unknown.
@@ -194,63 +154,18 @@ bool Replica::Impl::room_is_spent() const {
   return disk.spent || (core.voter_on_last_reserve() != kNoNode && !core.majority_may_have_room());
 }
 
-void Replica::Impl::propose_and_read(std::vector<Incoming> requests) {
-  if (requests.empty()) return;
-  const bool spent = room_is_spent();
-  if (!spent) flushed_in = Term{};
-  bool flushes = false;
-  if (const auto refused = refusal()) {
-    std::erase_if(requests, [&](const Incoming& request) {
-      const BytesView asked_for = request.request.view();
-      if (!request.is_write) return false;
-      if (!spent && (asked_for.empty() || kv::needs_no_room(asked_for))) return false;
-      // The last way out, where no checkpoint fits. More would take the room of elections.
-      if (flushed_in != core.term() && !flushes && kv::flushes_all(asked_for, feature_level())) {
-        flushes = true;
-        return false;
-      }
-      finish(request.origin, Completion::Outcome::kRefused, {}, *refused);
-      return true;
-    });
+bool Replica::Impl::refuse_for_space(const Incoming& request, const std::string& error) {
+  if (!request.is_write) return false;
+  const BytesView write = request.request.view();
+  if (!room_is_spent() && (request.is_fence() || kv::needs_no_room(write))) return false;
+  // One FLUSHALL is the last resort when no checkpoint fits. More would use up the space that
+  // elections need.
+  if (flushed_in != core.term() && kv::flushes_all(write, feature_level())) {
+    if (core.may_propose()) flushed_in = core.term();
+    return false;
   }
-  // What is not accepted is not copied either: it will be tried again with every turn.
-  raft::Propose propose;
-  purge_pace.client_asks(now);
-  if (core.may_propose()) propose.items = stamp(requests);
-  raft::Proposed proposed;
-  if (!propose.items.empty()) proposed = step(std::move(propose)).value();
-  if (flushes && proposed.accepted) flushed_in = proposed.term;
-  Index next = proposed.first;
-  std::vector<PendingReads::Read> turn_reads;
-  // Whose write could not be appended: what the same connection asked after it must not overtake
-  // it.
-  absl::flat_hash_set<std::pair<std::uint64_t, std::uint64_t>> held_up;
-  for (Incoming& request : requests) {
-    const std::pair connection{request.origin.node.value(), request.origin.connection};
-    if (request.is_write && !proposed.accepted) held_up.insert(connection);
-    const bool overtakes = !request.is_write && mutated(Mutant::kWaitingWriteOvertaken);
-    if (!held_up.empty() && !overtakes && held_up.contains(connection)) {
-      not_appended(std::move(request));
-      continue;
-    }
-    if (request.is_write) {
-      writes.add({next, proposed.term, request.origin, now + options.request_timeout});
-      last_writes.add(request.origin, proposed.term, next);
-      next = next.next();
-      continue;
-    }
-    Index needed = core.commit_index();
-    if (!mutated(Mutant::kReadSkipsOwnWrite) &&
-        (request.origin.local() || !mutated(Mutant::kForwardedReadOvertakes))) {
-      needed = std::max(needed, last_writes.index(request.origin, core.term()));
-    }
-    if (!mutated(Mutant::kReadBeforeNoop)) needed = std::max(needed, leader_first_index);
-    turn_reads.push_back({request.origin, std::move(request.request), needed});
-  }
-  if (turn_reads.empty()) return;
-  const std::uint64_t round = ++read_rounds;
-  reads.add(round, std::move(turn_reads), state.applied(), now + options.request_timeout);
-  step(raft::ReadRequest{round});
+  finish(request.origin, Completion::Outcome::kRefused, {}, error);
+  return true;
 }
 
 // Certainly not in any log. A leader that takes nothing for a moment keeps a peer's command, too:
@@ -261,7 +176,7 @@ void Replica::Impl::not_appended(Incoming request) {
   const bool another_leads = !leads && core.leader() != kNoNode;
   if ((!leads && !request.origin.local()) || (another_leads && !options.forward_to_leader)) {
     finish(request.origin, Completion::Outcome::kNotLeader);
-  } else if (now >= request.origin.ask_until) {
+  } else if (now >= extended(request.origin.ask_until)) {
     finish(request.origin, Completion::Outcome::kNoLeader);
   } else if (forwarder.size() >= options.max_pending_requests) {
     finish(request.origin, Completion::Outcome::kRefused, {},
@@ -272,7 +187,26 @@ void Replica::Impl::not_appended(Incoming request) {
   }
 }
 
+void Replica::Impl::hold_purges_after(Duration stall) {
+  if (stall >= kLongStall) purges_from = now + kLongStall;
+}
+
+Instant Replica::Impl::next_timeout() const {
+  // A committed write is answered when it is applied, however late.
+  const Instant write = committed.empty() ? writes.next_deadline() : Instant::max();
+  const Instant leader = forwarder.next_leader_deadline();
+  return std::min(core.leader() == kNoNode ? leader : extended(leader),
+                  extended(std::min({write, reads.next_deadline(), forwarder.next_reply_deadline(),
+                                     barrier.next_deadline()})));
+}
+
 void Replica::Impl::finish_overdue() {
+  if (now >= timeouts_from || core.leader() == kNoNode) {
+    for (const Forwarder::Command& command : forwarder.gave_up(now)) {
+      finish(command.origin, Completion::Outcome::kNoLeader);
+    }
+  }
+  if (now < timeouts_from) return;
   // What is committed is answered as soon as it is applied.
   const Instant patience = committed.empty() ? now : Instant::min();
   for (const PendingWrites::Write& write : writes.expired(patience)) {
@@ -294,8 +228,10 @@ void Replica::Impl::finish_overdue() {
       finish(command.origin, Completion::Outcome::kNoLeader);
     }
   }
-  for (const Forwarder::Command& command : forwarder.gave_up(now)) {
-    finish(command.origin, Completion::Outcome::kNoLeader);
+  while (barrier.next_deadline() <= now) {
+    finish(barrier.pop().origin, Completion::Outcome::kRefused, {},
+           "TRYAGAIN the leader could not commit earlier writes in time; this command was not "
+           "applied");
   }
 }
 
@@ -309,11 +245,11 @@ WallMillis Replica::Impl::cluster_now() {
 }
 
 Instant Replica::Impl::next_clock_deadline() {
-  if (!may_propose_clock()) return Instant::max();
+  if (!may_propose_clock() || !barrier.empty()) return Instant::max();
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
   if (!due) return Instant::max();
-  const Instant ready = std::max(purge_pace.rest_ends(), purge_pace.next_fetch());
+  const Instant ready = std::max({purge_pace.rest_ends(), purge_pace.next_fetch(), purges_from});
   if (ready > now) return ready;
   // What is due already was not accepted in this turn: not tried again at once.
   const WallMillis wait_ms = *due > time ? *due - time : kClockRetryMs;
@@ -323,7 +259,7 @@ Instant Replica::Impl::next_clock_deadline() {
 
 // Nothing expires by a local clock: the leader moves the time inside the log when something is due.
 void Replica::Impl::propose_clock_if_due() {
-  if (!may_propose_clock()) return;
+  if (!may_propose_clock() || now < purges_from) return;
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
   purge_pace.look(time, due, state.keyspace().changed_bytes());
@@ -338,9 +274,8 @@ void Replica::Impl::propose_clock_if_due() {
   } else {
     return;
   }
-  raft::Propose propose;
-  propose.items.push_back({raft::EntryKind::kCommand, Slice::of(std::move(payload))});
-  const raft::Proposed proposed = step(std::move(propose)).value();
+  const raft::Proposed proposed =
+      propose({{raft::EntryKind::kCommand, Slice::of(std::move(payload))}});
   if (!proposed.accepted) return;
   clock_entry = proposed.first;
   purge_pace.clock_proposed(now);

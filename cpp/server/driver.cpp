@@ -11,7 +11,6 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "base/long_work.hpp"
 #include "server/clock.hpp"
 #include "server/http_pages.hpp"
 
@@ -22,6 +21,7 @@ namespace {
 // Of one turn; what is left is taken by the next one, so that nobody waits for ever.
 constexpr int kMaxHandlers = 512;
 constexpr auto kLongestDrain = std::chrono::milliseconds(10);
+constexpr auto kHttpPollInterval = std::chrono::milliseconds(20);
 // Where all must speak TLS, a silent connection is no client of Redis's that may be so.
 constexpr auto kFirstBytesOfTls = std::chrono::seconds(10);
 // Of the memory of all clients: for replies that are made, but not yet written to a connection.
@@ -151,7 +151,7 @@ Status Driver::listen() {
   }
   if (options_.http_port) {
     auto http = HttpServer::open(
-        io_, turn_, {options_.host, *options_.http_port},
+        http_io_, http_turn_, {options_.host, *options_.http_port},
         [this](BytesView path) { return http_page(path, clients_.context()); }, listen.client_tls);
     if (!http) return std::unexpected(std::move(http).error());
     http_ = std::move(*http);
@@ -181,6 +181,7 @@ void Driver::reload() {
 void Driver::change_options(const settings::NodeOptions& options) {
   options_ = options;
   KV_CHECK(log_->set_level(options_.log_level).has_value(), "CONFIG SET takes known levels only");
+  node_.set_limits(options_.limits);
   clients_.options_changed();
 }
 
@@ -192,13 +193,16 @@ void Driver::run_leftovers() {
 }
 
 void Driver::run() {
-  const LongWork long_work([this] { node_.still_working(); });
   while (node_.phase() != node::Phase::kEnded) {
     wait_and_drain();
     const Instant begin = monotonic_now();
     node_.turn();
     clients_.note_latency(session::LatencyEvent::kTurn, monotonic_now() - begin);
     note_sync();
+    if (begin >= next_http_poll_) {
+      next_http_poll_ = begin + kHttpPollInterval;
+      poll_http(/*probes_only=*/false);
+    }
   }
   clients_.stop_listening();
   peer_listener_.reset();
@@ -210,12 +214,25 @@ void Driver::run() {
 }
 
 void Driver::wait_and_drain() {
-  const Duration wait = node_.next_turn() - monotonic_now();
+  const Instant until = std::min(node_.next_turn(), http_ ? next_http_poll_ : Instant::max());
+  const Duration wait = until - monotonic_now();
   if (wait > Duration::zero() && io_.run_one_for(wait) == 0) return;
   const Instant end = monotonic_now() + kLongestDrain;
   for (int handled = 0; handled < kMaxHandlers && io_.poll_one() > 0; ++handled) {
     if (monotonic_now() > end) break;
   }
+}
+
+void Driver::poll_http(bool probes_only) {
+  // A page such as /status may itself report progress.
+  if (!http_ || std::exchange(polls_http_, true)) return;
+  http_->set_probes_only(probes_only);
+  http_io_.restart();
+  for (int handled = 0; handled < kMaxHandlers; ++handled) {
+    if (http_io_.poll_one() == 0) break;
+  }
+  http_turn_.flush();
+  polls_http_ = false;
 }
 
 void Driver::note_sync() {

@@ -103,12 +103,14 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   void give_way() const override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
   void on_turn(const replica::Replica& replica) override;
+  void on_busy() override { poll_http(/*probes_only=*/true); }
 
   // driver_status.cpp
   [[nodiscard]] std::vector<session::MemberStatus> member_statuses() const;
   [[nodiscard]] session::StorageStatus storage_status() const;
 
   void wait_and_drain();
+  void poll_http(bool probes_only);
   // Tells the clients of the sync that the log has made since the last call, if it has.
   void note_sync();
 
@@ -120,6 +122,11 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   asio::io_context io_{1};
   asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
   net::Turn turn_;
+  // HTTP has its own event queue, so that probes can be answered in the middle of a long request.
+  asio::io_context http_io_{1};
+  net::Turn http_turn_;
+  Instant next_http_poll_{};
+  bool polls_http_ = false;
   std::shared_ptr<const net::PeerTls> peer_tls_;
   std::unique_ptr<Certificates> certificates_;  // null: clients speak plainly
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <map>
 #include <optional>
 #include <utility>
 
@@ -60,6 +61,11 @@ std::optional<std::size_t> head_size(BytesView bytes) {
   return crlf < lf ? crlf + 4 : lf + 2;
 }
 
+bool is_probe(BytesView head) {
+  const BytesView target = head.substr(head.find(' ') + 1);
+  return target.starts_with("/healthz") || target.starts_with("/readyz");
+}
+
 bool is_one_word(BytesView text) {
   return std::ranges::none_of(
       text, [](char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7F'; });
@@ -99,6 +105,7 @@ struct HttpServer::Impl final : net::ClientHandler {
   // Who asks for the node's health is not kept out by those who never finish their question.
   void accept(net::Incoming incoming) {
     if (connections.size() == kMaxConnections) {
+      deferred.erase(connections.front().get());
       connections.front()->close();
       connections.pop_front();
     }
@@ -110,6 +117,10 @@ struct HttpServer::Impl final : net::ClientHandler {
   std::size_t on_bytes(net::ClientConnection& connection, BytesView bytes) override {
     const auto size = head_size(bytes);
     if (!size && bytes.size() < kMaxHeadBytes) return 0;
+    if (size && probes_only && !is_probe(bytes)) {
+      deferred.try_emplace(&connection, bytes);
+      return bytes.size();
+    }
     connection.output() += size ? answer_http(bytes.substr(0, *size), handler)
                                 : refuse(431, "the request is too long");
     connection.close_after_flush();
@@ -117,6 +128,7 @@ struct HttpServer::Impl final : net::ClientHandler {
   }
 
   void on_closed(net::ClientConnection& connection, const std::string& /*why*/) override {
+    deferred.erase(&connection);
     std::erase(connections, connection.shared_from_this());
   }
 
@@ -124,6 +136,8 @@ struct HttpServer::Impl final : net::ClientHandler {
   net::Turn& turn;
   std::unique_ptr<net::Listener> listener;
   std::deque<std::shared_ptr<net::ClientConnection>> connections;  // oldest first
+  bool probes_only = false;
+  std::map<net::ClientConnection*, Bytes> deferred;  // requests of some of the connections
 };
 
 HttpServer::HttpServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -149,6 +163,14 @@ Result<std::unique_ptr<HttpServer>> HttpServer::open(asio::io_context& io, net::
   if (!listener) return std::unexpected(listener.error());
   impl->listener = std::move(*listener);
   return std::unique_ptr<HttpServer>(new HttpServer(std::move(impl)));
+}
+
+void HttpServer::set_probes_only(bool probes_only) {
+  impl_->probes_only = probes_only;
+  if (probes_only) return;
+  for (const auto& [connection, request] : std::exchange(impl_->deferred, {})) {
+    impl_->on_bytes(*connection, request);
+  }
 }
 
 std::uint16_t HttpServer::port() const { return impl_->listener->address().port; }

@@ -39,6 +39,9 @@ class HttpServer {
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
+  // While set, only /healthz and /readyz are answered. Other requests wait until it is cleared.
+  void set_probes_only(bool probes_only);
+
   // As bound.
   [[nodiscard]] std::uint16_t port() const;
 

@@ -323,7 +323,8 @@ kv::Asker Session::asker() const {
   return {.user = client_.rights == nullptr ? BytesView() : BytesView(client_.user),
           .level = context_.view.feature_level(),
           .database = transaction_.selected().value_or(client_.database),
-          .returns_pops = context_.options.return_pops};
+          .returns_pops = context_.options.return_pops,
+          .logged_user = client_.user == kv::kDefaultUser ? BytesView() : BytesView(client_.user)};
 }
 
 void Session::queue_data(Args args) {

@@ -63,11 +63,12 @@ void Session::run_exec(Args args) {
   LocalReplies local = ended.take_local_replies();
   std::size_t held = 0;
   for (const auto& [place, answer] : local) held += memory_of(answer);
-  const std::uint64_t id = commit(Mode::kWrite, {.kind = ReplyKind::kExec,
-                                                 .hash_slot = slot_of(info->key),
-                                                 .in_window = true,
-                                                 .values = info->values,
-                                                 .request_bytes = held});
+  const std::uint64_t id =
+      commit(info->is_write ? Mode::kWrite : Mode::kRead, {.kind = ReplyKind::kExec,
+                                                           .hash_slot = slot_of(info->key),
+                                                           .in_window = true,
+                                                           .values = info->values,
+                                                           .request_bytes = held});
   if (ended.selected()) selecting_ = {id, *ended.selected()};
   if (!local.empty()) exec_local_replies_.emplace(id, std::move(local));
 }

@@ -15,6 +15,7 @@
 #include "kv/request.hpp"
 #include "net/endpoint.hpp"
 #include "raft/configuration.hpp"
+#include "settings/memory_limit.hpp"
 
 namespace kvcluster::settings {
 
@@ -105,7 +106,7 @@ struct NodeOptions {
   Duration request_timeout = std::chrono::milliseconds(5000);
   Duration leader_wait = Duration::zero();  // see patience_for_leader()
   std::size_t watch_buffer_bytes = 16U << 20U;
-  kv::Limits limits;
+  kv::Limits limits = default_limits();
   ClientLimits client_limits;
 
   // --- consensus ---

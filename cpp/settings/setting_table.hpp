@@ -128,6 +128,15 @@ inline constexpr auto kRows<kv::Limits> = std::to_array<Row<kv::Limits>>({
     {&kv::Limits::max_range_items,
      {"max-range-items", kNoFlag,
       "Keys in one reply of KV.RANGE and KEYS, and in one COUNT of SCAN"}},
+    {&kv::Limits::max_memory_bytes,
+     {"max-request-memory-bytes", "BYTES",
+      "Working memory of one request: Lua heap, changed data and reply. The default is capped at a "
+      "quarter of the cgroup memory limit",
+      Details{
+          .least = 1U << 20U, .most = kMaxSize, .python = "max_memory_bytes", .is_live = true}}},
+    {&kv::Limits::max_execution_time,
+     {"max-execution-time-ms", "MS", "Execution time of one command, transaction or script",
+      Details{.least = 1, .most = kMaxMillis, .is_live = true}}},
 });
 
 template <>

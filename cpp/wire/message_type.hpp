@@ -20,7 +20,7 @@ enum class MessageType : std::uint8_t {
   kGenesisOffer = 20,
   kClockReport = 21,
   kJoinRequest = 22,
-  kSignOfLife = 23,
+  kBusy = 23,
 };
 
 // An entry's kind, term, index and payload length, before its payload.

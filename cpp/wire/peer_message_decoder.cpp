@@ -64,8 +64,8 @@ Result<replica::PeerMessage> MessageReader::body(std::uint8_t type) {
       return clock_report();
     case MessageType::kJoinRequest:
       return join_request();
-    case MessageType::kSignOfLife:
-      return replica::SignOfLife{};
+    case MessageType::kBusy:
+      return replica::Busy{decoder_.u32()};
   }
   return malformed(fmt::format("unknown type {}", type));
 }

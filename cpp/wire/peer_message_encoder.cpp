@@ -148,7 +148,10 @@ class MessageWriter {
     encoder_.bytes(message.newcomer.address);
     encoder_.u64(message.newcomer.replaces.value());
   }
-  void operator()(const replica::SignOfLife&) { type(MessageType::kSignOfLife); }
+  void operator()(const replica::Busy& message) {
+    type(MessageType::kBusy);
+    encoder_.u32(message.elapsed_ms);
+  }
 
  private:
   void type(MessageType type) { encoder_.u8(static_cast<std::uint8_t>(type)); }

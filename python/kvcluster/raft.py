@@ -40,6 +40,7 @@ from kvcluster._core.raft import (
     MemberRole,
     Message,
     PeerAlive,
+    PeerBusy,
     PeerConnected,
     PeerLost,
     PeerStatus,
@@ -53,6 +54,7 @@ from kvcluster._core.raft import (
     Receive,
     RequestVote,
     Restored,
+    Resumed,
     Role,
     SnapshotChunk,
     SnapshotRead,
@@ -76,6 +78,8 @@ Event = (
     | ReadRequest
     | PeerConnected
     | PeerAlive
+    | PeerBusy
+    | Resumed
     | PeerLost
     | Applied
     | Compact
@@ -293,6 +297,7 @@ __all__ = [
     "MemberRole",
     "Message",
     "PeerAlive",
+    "PeerBusy",
     "PeerConnected",
     "PeerLost",
     "PeerStatus",
@@ -306,6 +311,7 @@ __all__ = [
     "Receive",
     "RequestVote",
     "Restored",
+    "Resumed",
     "Role",
     "SnapshotChunk",
     "SnapshotRead",

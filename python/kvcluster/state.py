@@ -71,7 +71,7 @@ class StateMachine:
             ValueError: the term is older than the newest one.
         """
         request = self._encode(command)
-        return self._apply(encode_entry(time_ms, request), term)
+        return self._apply(self._native.prepare_entry(time_ms, request, self._limits), term)
 
     def apply_transaction(
         self,
@@ -98,7 +98,9 @@ class StateMachine:
         seen = [(_bytes(key), revision) for key, revision in (watched or {}).items()]
         requests = [self._encode(command) for command in commands]
         request = encode_transaction(seen, requests, self._limits)
-        replies: list[Reply] | None = self._apply(encode_entry(time_ms, request), term)
+        replies: list[Reply] | None = self._apply(
+            self._native.prepare_entry(time_ms, request, self._limits), term
+        )
         return replies
 
     def apply_entry(self, entry: Entry) -> Reply:
@@ -133,7 +135,7 @@ class StateMachine:
             CommandError: the command is wrong, or its reply is an error.
             ValueError: the command is a write.
         """
-        return _value(self._native.read(self._encode(command), now_ms))
+        return _value(self._native.read(self._encode(command), now_ms, self._limits))
 
     @property
     def applied(self) -> int:

@@ -7,6 +7,7 @@
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "kv/command_table.hpp"
+#include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
 #include "kv/request_format.hpp"
 #include "kv/state_machine.hpp"
@@ -45,9 +46,7 @@ class Twins {
       KV_CHECK(first_.read(encoded, now_) == second_.read(encoded, now_), "reads agree");
       return;
     }
-    Bytes payload;
-    StateMachine::encode_entry(now_, encoded, payload);
-    apply(payload);
+    apply(prepare_entry(first_, now_, encoded));
   }
 
   void pass(WallMillis ms) {

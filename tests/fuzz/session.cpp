@@ -7,6 +7,7 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
+#include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
 #include "session/fake_node_view.hpp"
 #include "wire/resp_reply_parser.hpp"
@@ -71,8 +72,7 @@ class Conversation {
 
   kv::Reply run(BytesView request, bool is_write) {
     if (!is_write) return state_.read(request, view_.wall());
-    Bytes payload;
-    kv::StateMachine::encode_entry(view_.wall(), request, payload);
+    const Bytes payload = kv::prepare_entry(state_, view_.wall(), request);
     return state_.apply({.index = state_.applied().next(), .term = Term(1)}, payload);
   }
 

@@ -171,7 +171,15 @@ class PeerConnected:
 @_value
 class PeerAlive:
     peer: int
-    data_flows: bool = ...
+
+@_value
+class PeerBusy:
+    peer: int
+    elapsed_us: int = ...
+
+@_value
+class Resumed:
+    stall_us: int
 
 @_value
 class PeerLost:
@@ -217,6 +225,8 @@ Event: TypeAlias = (
     | ReadRequest
     | PeerConnected
     | PeerAlive
+    | PeerBusy
+    | Resumed
     | PeerLost
     | Applied
     | Compact

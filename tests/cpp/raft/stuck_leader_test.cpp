@@ -38,7 +38,7 @@ TEST(RaftStuckLeader, IsReplacedByAVoterThatReachesAQuorum) {
 TEST(RaftStuckLeader, IsReplacedThoughItSaysThatItIsBusy) {
   Cluster cluster = cluster_with_a_stuck_leader();
   for (int i = 0; i < 60; ++i) {
-    static_cast<void>(cluster.step(2, PeerAlive{.peer = node_id(1), .data_flows = false}));
+    static_cast<void>(cluster.step(2, PeerBusy{.peer = node_id(1), .elapsed = 25ms}));
     cluster.advance(100ms);
   }
   EXPECT_GT(cluster.leader(), 1U);

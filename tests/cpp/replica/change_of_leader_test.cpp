@@ -25,28 +25,33 @@ TEST(ChangeOfLeader, ACutOffLeaderAnswersNoRead) {
   EXPECT_EQ(cluster.completions[read].outcome, Outcome::kNoLeader);
 }
 
-// Nothing else gets through: as while the leader runs a long script, and then its followers do.
-TEST(ChangeOfLeader, SignsOfLifeKeepALeaderAndWithoutThemItIsReplaced) {
+TEST(ChangeOfLeader, ALongRequestCausesNoElectionAndNoTimeout) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();
+  const auto follower = cluster.other_than(leader);
   const Term term = cluster.at(leader).core().term();
   cluster.run_ms(100);
-  cluster.is_lost = [](const PeerMessage& message) {
-    return !std::holds_alternative<SignOfLife>(message);
-  };
-  EXPECT_EQ(cluster.at(cluster.other_than(leader)).who_needs_signs_of_life().size(), 1U)
-      << "to its leader";
-  for (int i = 0; i < 40; ++i) {
-    for (const NodeId peer : cluster.at(leader).who_needs_signs_of_life()) {
-      ASSERT_TRUE(cluster.at(peer.value()).receive(cluster.now(), NodeId(leader), SignOfLife{}));
+  // The write is appended everywhere, but neither durable nor committed, when the stall begins.
+  const auto write = cluster.submit(follower, {"SET", "k", "v"});
+  cluster.turn(follower);
+  cluster.deliver();
+  cluster.deliver();
+  for (std::uint32_t elapsed_ms = 25; elapsed_ms <= 10'000; elapsed_ms += 25) {
+    cluster.stand_still_ms(25);
+    for (const NodeId peer : cluster.at(leader).peers_awaiting_heartbeats()) {
+      ASSERT_TRUE(
+          cluster.at(peer.value()).receive(cluster.now(), NodeId(leader), Busy{elapsed_ms}));
       cluster.turn(peer.value());
     }
-    cluster.run_ms(25);
   }
+  cluster.at(leader).resumed(cluster.now(), std::chrono::seconds(10));
+  cluster.turn(leader);
+  EXPECT_EQ(cluster.finish(follower, write).reply, kv::Reply::ok());
   for (const std::uint64_t id : {1U, 2U, 3U}) {
     EXPECT_EQ(cluster.at(id).core().leader(), NodeId(leader));
     EXPECT_EQ(cluster.at(id).core().term(), term);
   }
+  cluster.cut(leader);
   cluster.run_ms(1000);
   EXPECT_FALSE(cluster.at(leader).leads());
 }

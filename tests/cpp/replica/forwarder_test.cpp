@@ -114,10 +114,10 @@ TEST(Forwarder, GivesUpWaitingForALeaderAtTheDeadline) {
   Forwarder forwarder;
   forwarder.wait(command(10, true, 600));
   forwarder.wait(command(11, true, 700));
-  EXPECT_EQ(forwarder.next_deadline(), at(600));
+  EXPECT_EQ(forwarder.next_leader_deadline(), at(600));
   EXPECT_TRUE(forwarder.gave_up(at(599)).empty());
   EXPECT_EQ(forwarder.gave_up(at(600)).size(), 1U);
-  EXPECT_EQ(forwarder.next_deadline(), at(700));
+  EXPECT_EQ(forwarder.next_leader_deadline(), at(700));
 }
 
 Forwarder::Command named_write(std::uint64_t id) {
@@ -152,7 +152,7 @@ TEST(Forwarder, ASentCommandExpires) {
   (void)forwarder.send({NodeId(2)}, command(10, true), at(100));
   EXPECT_TRUE(forwarder.expired(at(99)).empty());
   EXPECT_EQ(forwarder.expired(at(100)).size(), 1U);
-  EXPECT_EQ(forwarder.next_deadline(), Instant::max());
+  EXPECT_EQ(forwarder.next_reply_deadline(), Instant::max());
 }
 
 }  // namespace

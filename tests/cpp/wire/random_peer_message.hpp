@@ -59,7 +59,7 @@ class RandomPeerMessage {
         return replica::JoinRequest{std::move(newcomer)};
       }
       case 13:
-        return replica::SignOfLife{};
+        return replica::Busy{};
       default:
         return replica::GenesisOffer{genesis(), entry_id(), configuration()};
     }

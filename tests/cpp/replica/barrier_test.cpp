@@ -1,0 +1,89 @@
+// Requests that need a dry run: batching, order, leader changes and timeouts.
+#include "replica/replica_cluster.hpp"
+
+namespace kvcluster::replica {
+namespace {
+
+class BarrierTest : public ::testing::Test {
+ protected:
+  static constexpr const char* kDouble = "return redis.call('INCRBY', 'n', redis.call('GET', 'n'))";
+
+  // Appends SET n 1, which cannot commit until release_disks().
+  void block_log() {
+    for (const std::uint64_t id : {1U, 2U, 3U}) {
+      if (id != leader) cluster.hold_disk(id);
+    }
+    cluster.submit(leader, {"SET", "n", "1"}, 9);
+    cluster.turn(leader);
+  }
+  void release_disks() {
+    for (const std::uint64_t id : {1U, 2U, 3U}) cluster.release_disk(id);
+  }
+
+  ReplicaCluster cluster;
+  std::uint64_t leader = cluster.wait_for_leader();
+  std::uint64_t follower = cluster.other_than(leader);
+};
+
+TEST_F(BarrierTest, WritesWaitForTheLogAndKeepTheirOrder) {
+  block_log();
+  const Index last = cluster.at(leader).core().last_index();
+  const auto first = cluster.submit(leader, {"EVAL", kDouble, "0"});
+  const auto read = cluster.submit(leader, {"GET", "n"});
+  cluster.submit(leader, {"INCR", "n"});
+  const auto second = cluster.submit(leader, {"EVAL", kDouble, "0"});
+  const auto unrelated_read = cluster.submit(leader, {"GET", "n"}, 2);
+  EXPECT_EQ(cluster.finish(leader, unrelated_read).reply, kv::Reply::nil());
+  EXPECT_EQ(cluster.at(leader).core().last_index(), last);
+
+  release_disks();
+  EXPECT_EQ(cluster.finish(leader, second).reply, kv::Reply::integer(6));
+  EXPECT_EQ(cluster.finish(leader, first).reply, kv::Reply::integer(2));
+  EXPECT_EQ(cluster.finish(leader, read).reply, bulk("2"));
+  cluster.run_ms(100);
+  cluster.expect_equal_states();
+}
+
+TEST_F(BarrierTest, LaterRequestsDoNotSeeTheWritesOfAnAbortedOne) {
+  cluster.at(leader).set_limits({.max_memory_bytes = 1U << 20U});
+  cluster.submit(leader, {"SET", "n", "1"});
+  const auto aborted = cluster.submit(
+      leader, {"EVAL", "for i = 1, 1e5 do redis.call('MSET', 'n', i, i, i) end", "0"});
+  const auto next = cluster.submit(leader, {"EVAL", kDouble, "0"});
+  EXPECT_EQ(cluster.finish(leader, next).reply, kv::Reply::integer(2));
+  EXPECT_TRUE(cluster.completions.at(aborted).reply.is_error());
+  EXPECT_EQ(cluster.state(leader).key_count(), 1U);
+}
+
+TEST_F(BarrierTest, AWaitingRequestMovesToTheNextLeader) {
+  block_log();
+  const auto script = cluster.submit(leader, {"EVAL", kDouble, "0"});
+  cluster.turn(leader);
+  cluster.at(leader).transfer_leadership(cluster.now(), NodeId(follower));
+  release_disks();
+  EXPECT_EQ(cluster.finish(leader, script).reply, kv::Reply::integer(2));
+  EXPECT_TRUE(cluster.at(follower).leads());
+}
+
+TEST_F(BarrierTest, AForwardedRequestRunsOnceIfTheLinkBreaksWhileItWaits) {
+  block_log();
+  const auto script = cluster.submit(follower, {"EVAL", kDouble, "0"});
+  cluster.turn(follower);
+  cluster.run_ms(10);
+  cluster.reset_link(leader, follower);
+  cluster.run_ms(100);
+  release_disks();
+  EXPECT_EQ(cluster.finish(follower, script).reply, kv::Reply::integer(2));
+  EXPECT_EQ(cluster.call(leader, {"GET", "n"}).reply, bulk("2"));
+}
+
+TEST_F(BarrierTest, ARequestThatTimesOutWhileWaitingIsNeverApplied) {
+  block_log();
+  EXPECT_EQ(cluster.call(leader, {"EVAL", kDouble, "0"}).outcome, Completion::Outcome::kRefused);
+  release_disks();
+  cluster.run_ms(1000);
+  EXPECT_EQ(cluster.call(leader, {"GET", "n"}).reply, bulk("1"));
+}
+
+}  // namespace
+}  // namespace kvcluster::replica

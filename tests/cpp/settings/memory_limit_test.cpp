@@ -1,0 +1,40 @@
+#include "settings/memory_limit.hpp"
+
+#include <gtest/gtest.h>
+
+#include <fstream>
+
+#include "storage/temporary_directory.hpp"
+
+namespace kvcluster::settings {
+namespace {
+
+class MemoryLimit : public ::testing::Test {
+ protected:
+  void write(const char* name, const char* text) const {
+    std::filesystem::create_directories((root / name).parent_path());
+    std::ofstream(root / name) << text;
+  }
+
+  storage::TemporaryDirectory directory;
+  std::filesystem::path root = directory.path();
+};
+
+TEST_F(MemoryLimit, IsAbsentWithoutCgroups) { EXPECT_EQ(read_memory_limit(root), SIZE_MAX); }
+
+TEST_F(MemoryLimit, IsTheLowestOfAllAncestors) {
+  write("proc/self/cgroup", "0::/a/b\n");
+  write("sys/fs/cgroup/memory.max", "9000\n");
+  write("sys/fs/cgroup/a/memory.max", "4000\n");
+  write("sys/fs/cgroup/a/b/memory.max", "max\n");
+  EXPECT_EQ(read_memory_limit(root), 4000U);
+}
+
+TEST_F(MemoryLimit, IsFoundInAContainerWithCgroupV1) {
+  write("proc/self/cgroup", "3:cpu:/\n2:memory:/not/mounted\n");
+  write("sys/fs/cgroup/memory/memory.limit_in_bytes", "5000\n");
+  EXPECT_EQ(read_memory_limit(root), 5000U);
+}
+
+}  // namespace
+}  // namespace kvcluster::settings
