@@ -32,7 +32,6 @@ include(ProfileGuided)
 include(Dependencies)
 include(StaticLibraries)
 include(KvLayer)
-include(MeteredLua)
 include(SourceCommit)
 include(MutantProgram)
 

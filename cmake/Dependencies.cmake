@@ -51,7 +51,8 @@ kv_find_package(OpenSSL libssl-dev)
 
 kv_find_library(lmdb lmdb.h lmdb liblmdb-dev)
 kv_find_library(b2 blake2.h b2 libb2-dev)
-kv_find_library(lua lua5.1/lua.hpp "" liblua5.1-0-dev) # linked by MeteredLua.cmake
+# The C++ build raises errors as exceptions, so that destructors run.
+kv_find_library(lua lua5.1/lua.hpp lua5.1-c++ liblua5.1-0-dev)
 kv_find_library(tcmalloc gperftools/tcmalloc.h tcmalloc_minimal libgoogle-perftools-dev)
 
 # Debian has no archive of liblzf, but ships its sources for static linking.

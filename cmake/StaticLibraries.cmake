@@ -1,7 +1,7 @@
 # With KVCLUSTER_STATIC_LIBRARIES, which the wheel sets, programs and Python module run where none of
 # the Debian packages is installed that they were built with. Programs get all libraries linked in.
-# So does the module, but for those whose archives are not position-independent (LMDB, Abseil): it
-# takes their shared libraries along, in its own folder.
+# So does the module, but for those whose archives are not position-independent (LMDB, Lua, Abseil):
+# it takes their shared libraries along, in its own folder.
 #
 # Compile flags stay as they are, so that one compiler cache serves both ways.
 
@@ -15,7 +15,7 @@ function(kv_install_module module folder)
   target_link_options(${module} PRIVATE LINKER:--as-needed LINKER:--disable-new-dtags)
   set_target_properties(${module} PROPERTIES INSTALL_RPATH "$ORIGIN")
   install(TARGETS ${module}
-          RUNTIME_DEPENDENCIES PRE_INCLUDE_REGEXES "^lib(lmdb|absl_)" PRE_EXCLUDE_REGEXES "."
+          RUNTIME_DEPENDENCIES PRE_INCLUDE_REGEXES "^lib(lmdb|lua|absl_)" PRE_EXCLUDE_REGEXES "."
           LIBRARY DESTINATION ${folder} COMPONENT wheel EXCLUDE_FROM_ALL)
 endfunction()
 
@@ -73,6 +73,7 @@ function(kv_link_either_dep name library package)
   kv_link_either(kvcluster::dep_${name} "${KVCLUSTER_SHARED_${name}}")
 endfunction()
 kv_link_either_dep(lmdb lmdb liblmdb-dev)
+kv_link_either_dep(lua lua5.1-c++ liblua5.1-0-dev)
 
 # Debian has no archive of fmt, but its headers hold all of it.
 add_library(kvcluster_fmt STATIC cmake/fmt_library.cpp)

@@ -30,7 +30,6 @@ kv_layer(kv
     expiry_options.cpp
     function_commands.cpp
     function_options.cpp
-    functions.cpp
     geo/area.cpp
     geo/geo_commands.cpp
     geo/geo_options.cpp
@@ -73,22 +72,24 @@ kv_layer(kv
     scan_marks.cpp
     scan_options.cpp
     score_range.cpp
-    script/arena.cpp
     script/base_library.cpp
     script/bit_library.cpp
-    script/constant_objects.cpp
     script/context.cpp
     script/environment.cpp
     script/interpreter.cpp
+    script/json_decoder.cpp
     script/json_library.cpp
-    script/lua_meter.cpp
     script/pack_library.cpp
     script/pattern.cpp
     script/redis_library.cpp
     script/register_function.cpp
     script/run.cpp
+    script/sandbox.cpp
     script/sha1.cpp
+    script/stored_libraries.cpp
+    script/stored_scripts.cpp
     script/string_library.cpp
+    script/table_library.cpp
     script/table_shape.cpp
     script/values.cpp
     script_commands.cpp
@@ -123,12 +124,7 @@ kv_layer(kv
     user_rights.cpp
     users.cpp
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
-  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua kvcluster::dep_lzf
-                  nlohmann_json::nlohmann_json OpenSSL::Crypto)
-
-kv_add_metered_lua(kvcluster_kv script/lua_meter.cpp)
-# Its names are short, and for itself.
-set_source_files_properties(script/lua_meter.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua kvcluster::dep_lzf OpenSSL::Crypto)
 
 # A fused multiply-add rounds differently, and only some processors have it: replicas would diverge.
 target_compile_options(kvcluster_kv PRIVATE -ffp-contract=off)

@@ -8,8 +8,9 @@
 #include "kv/command_table.hpp"
 #include "kv/function_options.hpp"
 #include "kv/glob.hpp"
-#include "kv/rdb/value.hpp"
+#include "kv/rdb/payload.hpp"
 #include "kv/script/run.hpp"
+#include "kv/script/stored_libraries.hpp"
 #include "kv/scripts.hpp"
 
 namespace kvcluster::kv {
@@ -17,21 +18,28 @@ namespace {
 
 using enum Command::Flag;
 
+// Precedes the source of each library in a FUNCTION DUMP payload.
+constexpr std::uint8_t kLibraryOpcode = 245;
+
 // --- FCALL ---
 
 // `writing`: nullptr for FCALL_RO.
 Reply call_function(const Reading& reading, const Writing* writing, const Request& request) {
-  ScriptRequest asked(request);
-  // The node that took the request may not have heard of the upgrade yet.
-  asked.asker.level = std::max(asked.asker.level, kFunctionsLevel);
-  const Program* const program = reading.scripts.functions().find(asked.script);
-  if (program == nullptr) return Reply::error("ERR Function not found");
-  const bool writes = program->library->functions[program->function].writes();
-  if (writes && writing == nullptr) {
+  const ScriptRequest call(request);
+  const auto function = find_function(reading.keyspace, call.script);
+  if (!function) return Reply::error("ERR Function not found");
+  if (function->writes && writing == nullptr) {
     return Reply::error("ERR Can not execute a script with write flag using *_ro command.");
   }
-  if (!has_user(reading, asked)) return user_was_deleted();
-  return run_program(reading, writes ? writing : nullptr, asked, *program);
+  if (!has_user(reading, call)) return user_was_deleted();
+  const auto load = [&](Interpreter& interpreter) -> Status {
+    const auto library = find_library(reading.keyspace, function->library);
+    if (!library) return invalid_argument("ERR Library not found");  // the table is damaged
+    KV_TRY(interpreter.load_library(library->text, reading.meter()));
+    return {};
+  };
+  return run_program(reading, function->writes ? writing : nullptr, call,
+                     {.id = function->library_id, .name = function->name, .load = load});
 }
 
 Reply call_writing(const Writing& writing, const Request& request) {
@@ -44,58 +52,79 @@ Reply call_reading(const Reading& reading, const Request& request) {
 
 // --- changes ---
 
-// `taken`: libraries whose names it must not have.
-Result<Library> load_library(const Writing& writing, const Request& request, BytesView text,
-                             const Functions::Libraries& taken) {
-  const auto name = library_name(text);
-  if (!name) return std::unexpected(name.error());
-  if (taken.contains(*name)) {
+using EncodedLibraries = std::map<Bytes, Bytes, std::less<>>;  // by name
+
+// Runs a library to find its functions, and adds it to `out`.
+Status compile_library(const Writing& writing, BytesView source, bool must_be_new,
+                       EncodedLibraries& out) {
+  const auto name = library_name(source);
+  KV_TRY(name);
+  if (out.contains(*name) || (must_be_new && find_library(writing.keyspace, *name))) {
     return invalid_argument(fmt::format("ERR Library '{}' already exists", *name));
   }
-  Library library{.name = Bytes(*name), .text = Bytes(text)};
-  const auto counting = counting_at(writing.keyspace.level(), request.has(flag::kSurcharged));
-  const Status loaded = writing.scripts.interpreter(kFunctionsLevel)
-                            .load(library, steps_left(writing.budget), counting);
-  spend_steps(writing.budget, library.steps);
-  if (!loaded) return std::unexpected(loaded.error());
-  if (library.functions.empty()) return invalid_argument("ERR No functions registered");
-  return library;
+  auto functions = Interpreter().load_library(source, writing.meter());
+  if (!functions) return std::unexpected(functions.error());
+  if (functions->empty()) return invalid_argument("ERR No functions registered");
+  writing.scripts.evict(library_id(source));  // reloading resets a library's variables
+  writing.meter().charge(source.size());
+  out.emplace(*name, encode_library({Bytes(*name), Bytes(source), *std::move(functions)}));
+  return {};
+}
+
+Status compile_payload(const Writing& writing, BytesView payload, EncodedLibraries& out) {
+  const auto body = rdb::body_of(payload);
+  KV_TRY(body);
+  for (rdb::Reader in(*body, kMaxSourceBytes); in.remaining() > 0;) {
+    if (in.u8() != kLibraryOpcode) return invalid_argument("ERR given type is not a function");
+    const BytesView source = in.string();
+    if (!in.ok()) return invalid_argument("ERR failed loading the given functions payload");
+    KV_TRY(compile_library(writing, source, false, out));
+  }
+  return {};
+}
+
+LoadPolicy load_policy(const Request& request) {
+  return static_cast<LoadPolicy>(request.numbers[0]);
+}
+
+bool load_policy_fits(const Request& request) {
+  return request.numbers[0] >= 0 && request.numbers[0] <= std::to_underlying(LoadPolicy::kFlush);
 }
 
 // FUNCTION LOAD and FUNCTION RESTORE
 Reply load_libraries(const Writing& writing, const Request& request) {
-  Functions& functions = writing.scripts.functions();
-  const auto policy = static_cast<LoadPolicy>(request.numbers[0]);
-  const bool must_be_new = request.has(flag::kAlone) && policy == LoadPolicy::kAppend;
-  Functions::Libraries added;
-  Bytes name;
-  for (const BytesView text : request.args) {
-    auto library =
-        load_library(writing, request, text, must_be_new ? functions.libraries() : added);
-    if (!library) return Reply::error(library.error().context);
-    name = library->name;
-    added.emplace(name, *std::move(library));
-  }
-  const Status kept = functions.add(std::move(added), policy);
-  if (!kept) return Reply::error(kept.error().context);
-  return request.has(flag::kAlone) ? Reply::bulk(name) : Reply::ok();
+  const bool is_source = request.has(flag::kAlone);
+  const bool appends = load_policy(request) == LoadPolicy::kAppend;
+  EncodedLibraries libraries;
+  const Status compiled = is_source ? compile_library(writing, request.args[0], appends, libraries)
+                                    : compile_payload(writing, request.args[0], libraries);
+  if (!compiled) return Reply::error(compiled.error().context);
+  Request store{.operation = Operation::kStoreLibraries, .numbers = request.numbers};
+  for (const auto& [name, encoded] : libraries) store.args.push_back(encoded);
+  Reply reply = run_request(Writing(writing), store);
+  if (!is_source || reply.is_error()) return reply;
+  return Reply::bulk(libraries.begin()->first);
 }
 
-bool libraries_fit(const Request& request) {
-  const auto is_short = [](BytesView text) { return check_script(text).has_value(); };
-  return request.numbers[0] >= 0 &&
-         request.numbers[0] <= static_cast<std::int64_t>(LoadPolicy::kFlush) &&
-         (!request.has(flag::kAlone) || request.args.size() == 1) &&
-         std::ranges::all_of(request.args, is_short);
+Reply apply_store_libraries(const Writing& writing, const Request& request) {
+  Libraries libraries;
+  for (const BytesView encoded : request.args) {
+    writing.meter().charge(2 * encoded.size());  // the library and its record
+    const auto library = decode_library(encoded);
+    if (!library) return Reply::error("ERR malformed library");
+    libraries.emplace(library->name, *library);
+  }
+  const Status stored = store_libraries(writing.keyspace, libraries, load_policy(request));
+  return stored ? Reply::ok() : Reply::error(stored.error().context);
 }
 
 Reply delete_library(const Writing& writing, const Request& request) {
-  const bool found = writing.scripts.functions().remove(request.args[0]);
+  const bool found = erase_library(writing.keyspace, request.args[0]);
   return found ? Reply::ok() : Reply::error("ERR Library not found");
 }
 
 Reply flush_libraries(const Writing& writing, const Request& /*request*/) {
-  writing.scripts.functions().flush();
+  erase_libraries(writing.keyspace);
   return Reply::ok();
 }
 
@@ -127,42 +156,34 @@ Reply describe_library(const Library& library, bool with_code) {
 Reply list_libraries(const Reading& reading, const Request& request) {
   const Bytes pattern = lower_case(request.args[0]);
   std::vector<Reply> listed;
-  for (const auto& [name, library] : reading.scripts.functions().libraries()) {
-    if (!reading.budget.look()) return too_many_items();
-    std::size_t steps = 0;
-    const bool matches = glob_matches(pattern, lower_case(name), steps);
-    reading.budget.spend(steps / ReplyBudget::kStepsOfARecord);
-    if (!matches) continue;
+  visit_libraries(reading.keyspace, [&](const Library& library) {
+    if (!glob_matches(pattern, lower_case(library.name))) return;
     listed.push_back(describe_library(library, request.has(flag::kWithValues)));
-    const std::size_t bytes = memory_of(listed.back());
-    reading.budget.spend(library.functions.size() + bytes / ReplyBudget::kBytesOfARecord);
-    if (!reading.budget.take(bytes)) return reply_too_large();
-  }
+    reading.meter().charge(memory_of(listed.back()));
+  });
   return Reply::array(std::move(listed));
-}
-
-bool library_pattern_fits(const Request& request) {
-  return request.args[0].size() <= kMaxPatternBytes;
 }
 
 Reply dump_libraries(const Reading& reading, const Request& /*request*/) {
   Bytes payload;
-  for (const auto& [name, library] : reading.scripts.functions().libraries()) {
-    const std::size_t records = 1 + library.text.size() / rdb::kBytesOfARecord;
-    if (!reading.budget.look(records)) return too_many_items();
+  visit_libraries(reading.keyspace, [&](const Library& library) {
+    reading.meter().charge(library.text.size());
     Encoder(payload).u8(kLibraryOpcode);
     rdb::append_string(library.text, payload);
-  }
+  });
   rdb::seal(payload);
-  return reading.budget.take(payload.size()) ? Reply::bulk(payload) : reply_too_large();
+  return reading.meter().bulk(payload);
 }
 
 Reply function_stats(const Reading& reading, const Request& /*request*/) {
-  const Functions& functions = reading.scripts.functions();
-  const auto count = static_cast<std::int64_t>(functions.count());
-  const Reply counts = Reply::map(
-      {{Reply::bulk("libraries_count"), Reply::integer(std::ssize(functions.libraries()))},
-       {Reply::bulk("functions_count"), Reply::integer(count)}});
+  std::int64_t libraries = 0;
+  std::int64_t functions = 0;
+  visit_libraries(reading.keyspace, [&](const Library& library) {
+    ++libraries;
+    functions += std::ssize(library.functions);
+  });
+  const Reply counts = Reply::map({{Reply::bulk("libraries_count"), Reply::integer(libraries)},
+                                   {Reply::bulk("functions_count"), Reply::integer(functions)}});
   return Reply::map({{Reply::bulk("running_script"), Reply::nil()},
                      {Reply::bulk("engines"), Reply::map({{Reply::bulk("LUA"), counts}})}});
 }
@@ -207,7 +228,6 @@ constexpr OperationSpec kFunctionOperations[] = {
      .read = list_libraries,
      .args = kLibraryArg,
      .flags = flag::kWithValues,
-     .fits = library_pattern_fits,
      .values = whole_reply},
     {.number = Operation::kDumpLibraries,
      .read = dump_libraries,
@@ -217,16 +237,23 @@ constexpr OperationSpec kFunctionOperations[] = {
     {.number = Operation::kFunctionHelp, .read = function_help, .args = kNoArgs},
     {.number = Operation::kRunFunction,
      .write = call_writing,
+     .runs_lua = true,
      .args = kScriptArgs,
      .numbers = 1,
      .fits = script_fits,
      .values = one_value},
     {.number = Operation::kLoadLibraries,
      .write = load_libraries,
+     .runs_lua = true,
+     .args = kLibraryArg,
+     .numbers = 1,
+     .flags = flag::kAlone,
+     .fits = load_policy_fits},
+    {.number = Operation::kStoreLibraries,
+     .write = apply_store_libraries,
      .args = {0, kAnyCount, KeyPositions::kNone},
      .numbers = 1,
-     .flags = flag::kAlone | flag::kSurcharged,
-     .fits = libraries_fit},
+     .fits = load_policy_fits},
     {.number = Operation::kDeleteLibrary, .write = delete_library, .args = kLibraryArg},
     {.number = Operation::kFlushLibraries, .write = flush_libraries, .args = kNoArgs},
 };

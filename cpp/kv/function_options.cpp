@@ -6,12 +6,7 @@
 #include <optional>
 
 #include "kv/command.hpp"
-#include "kv/functions.hpp"
-#include "kv/glob.hpp"
-#include "kv/rdb/payload.hpp"
-#include "kv/script/interpreter.hpp"
-#include "kv/script/work.hpp"
-#include "kv/script_options.hpp"
+#include "kv/script/stored_libraries.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -27,10 +22,6 @@ Status parse_function_words(Call& call, Request& request) {
   return {};
 }
 
-std::uint8_t surcharged(const Call& call) {
-  return call.asker.level >= kLoadSurchargeLevel ? flag::kSurcharged : 0;
-}
-
 Status parse_function_load(Call& call, Request& request) {
   for (const BytesView option : call.args.subspan(2, call.args.size() - 3)) {
     if (!is_option(option, "REPLACE")) {
@@ -38,24 +29,8 @@ Status parse_function_load(Call& call, Request& request) {
     }
     request.numbers[0] = static_cast<std::int64_t>(LoadPolicy::kReplace);
   }
-  request.flags = flag::kAlone | surcharged(call);
+  request.flags = flag::kAlone;
   request.args = {call.args.back()};
-  return check_script(call.args.back());
-}
-
-// The texts of the libraries become the arguments.
-Status unpack_libraries(BytesView body, Call& call, Request& request) {
-  constexpr std::size_t kMaxLibraries = 10'000;  // more would not load in time, nor more bytes
-  rdb::Reader in(body, ScriptWork::kMostSteps);
-  for (std::size_t count = 1; in.remaining() > 0; ++count) {
-    if (in.u8() != kLibraryOpcode) return invalid_argument("ERR given type is not a function");
-    const BytesView text = in.string();
-    KV_TRY(check_script(text));
-    Encoder(call.made).bytes(text);
-    if (count > kMaxLibraries) in.mark_too_large();
-  }
-  if (!in.ok()) return invalid_argument("ERR failed loading the given functions payload");
-  for (Decoder texts(call.made); texts.remaining() > 0;) request.args.push_back(texts.bytes());
   return {};
 }
 
@@ -70,10 +45,8 @@ Status parse_function_restore(Call& call, Request& request) {
     }
     request.numbers[0] = policy - std::begin(kPolicies);
   }
-  const auto body = rdb::body_of(call.args[2]);
-  if (!body) return std::unexpected(body.error());
-  request.flags = surcharged(call);
-  return unpack_libraries(*body, call, request);
+  request.args = {call.args[2]};
+  return {};
 }
 
 Status parse_function_flush(Call& call, Request& /*request*/) {
@@ -97,8 +70,7 @@ Status parse_function_list(Call& call, Request& request) {
     }
   }
   request.args = {pattern.value_or("*")};
-  if (request.args[0].size() <= kMaxPatternBytes) return {};
-  return limit_exceeded(fmt::format("ERR a pattern has at most {} bytes", kMaxPatternBytes));
+  return {};
 }
 
 // A function ends by itself before the node reads another command.

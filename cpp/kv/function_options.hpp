@@ -1,16 +1,11 @@
 // What clients give to FUNCTION. All errors carry the text of the reply.
 #pragma once
 
-#include <cstdint>
-
 #include "base/bytes.hpp"
 #include "base/result.hpp"
 #include "kv/parse_command.hpp"
 
 namespace kvcluster::kv {
-
-// In the body of a FUNCTION DUMP payload, this byte comes before the text of each library.
-inline constexpr std::uint8_t kLibraryOpcode = 245;
 
 // Chooses the operation by the subcommand.
 [[nodiscard]] Status parse_function_command(Call& call, Request& request);

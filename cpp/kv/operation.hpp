@@ -133,7 +133,7 @@ inline constexpr RequestArgs kKeyAndValues = {2, kAnyCount, KeyPositions::kFirst
 inline constexpr RequestArgs kKeyAndAnyValues = {1, kAnyCount, KeyPositions::kFirst};
 inline constexpr RequestArgs kTwoKeys = {2, 2, KeyPositions::kEvery};
 inline constexpr RequestArgs kManyKeys = {1, kAnyCount, KeyPositions::kEvery};
-// A script or a function, its terms, and then what it is given: first its keys, if it has any.
+// A script or a function, its user, and then what it is given: first its keys, if it has any.
 inline constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone, 2};
 inline constexpr RequestArgs kPairs = {2, kAnyCount, KeyPositions::kEverySecond};
 

@@ -26,7 +26,6 @@ enum class Tag : std::uint8_t {
   kPairs = 13,
 };
 
-constexpr int kMaxDepth = 8;
 // What is taken ahead of the items themselves: a count from a peer must not size an allocation.
 constexpr std::size_t kMaxReserve = 1024;
 
@@ -77,7 +76,7 @@ struct EncodeValue {
   }
 };
 
-Reply decode_item(Decoder& in, int depth);
+Reply decode_item(Decoder& in, std::size_t depth);
 
 // The number of items, each of which takes at least `item_bytes` bytes.
 std::size_t decode_count(Decoder& in, std::size_t item_bytes) {
@@ -89,7 +88,7 @@ std::size_t decode_count(Decoder& in, std::size_t item_bytes) {
   return static_cast<std::size_t>(count);
 }
 
-Reply decode_array(Decoder& in, Array::Kind kind, int depth) {
+Reply decode_array(Decoder& in, Array::Kind kind, std::size_t depth) {
   const std::size_t count = decode_count(in, 1);
   std::vector<Reply> items;
   items.reserve(std::min(count, kMaxReserve));
@@ -98,7 +97,7 @@ Reply decode_array(Decoder& in, Array::Kind kind, int depth) {
   return {Array{.items = std::move(items), .kind = kind}};
 }
 
-Reply decode_map(Decoder& in, bool in_pairs, int depth) {
+Reply decode_map(Decoder& in, bool in_pairs, std::size_t depth) {
   const std::size_t count = decode_count(in, 2);
   std::vector<std::pair<Reply, Reply>> items;
   items.reserve(std::min(count, kMaxReserve));
@@ -110,8 +109,8 @@ Reply decode_map(Decoder& in, bool in_pairs, int depth) {
   return in_pairs ? Reply::map_of_pairs(std::move(items)) : Reply::map(std::move(items));
 }
 
-Reply decode_item(Decoder& in, int depth) {
-  if (depth > kMaxDepth) {
+Reply decode_item(Decoder& in, std::size_t depth) {
+  if (depth > kMaxReplyDepth) {
     in.mark_bad();
     return Reply::nil();
   }

@@ -14,6 +14,9 @@ namespace kvcluster::kv {
 
 struct Reply;
 
+// Allows a script's reply of 1,000 levels plus what encloses it, such as the array of EXEC.
+inline constexpr std::size_t kMaxReplyDepth = 1024;
+
 struct Nil {
   bool of_array = false;  // in the place of an array: RESP2 tells the two apart
   friend bool operator==(const Nil&, const Nil&) = default;

@@ -126,10 +126,14 @@ enum class Operation : std::uint8_t {
   kSortStore = 93,       // sort/sort_commands.cpp
 
   kRunFunction = 96,    // as kRunScript, with the function's name
-  kLoadLibraries = 97,  // number: LoadPolicy; args: texts; flag kAlone: FUNCTION LOAD
+  kLoadLibraries = 97,  // number: LoadPolicy; args: a payload, or with kAlone a source
   kDeleteLibrary = 98,
   kFlushLibraries = 99,
   kRestore = 100,  // numbers: expiry, the RecordType; args: key, rdb::Value::content
+
+  // Effects of the commands that compile Lua.
+  kStoreScript = 101,     // args: source; flag kPinned
+  kStoreLibraries = 102,  // number: LoadPolicy; args: encode_library() of each
 
   // Streams. Unless noted, the arguments are the command's own (stream/parsing.hpp).
   kMessageAdd = 104,
@@ -259,8 +263,8 @@ inline constexpr std::uint8_t kByIncrement = 0x02;   // INCR
 inline constexpr std::uint8_t kMayReturn = 0x40;
 // kPublish
 inline constexpr std::uint8_t kSharded = 0x01;
-// kLoadLibraries: it was taken at kLoadSurchargeLevel or above.
-inline constexpr std::uint8_t kSurcharged = 0x02;
+// kStoreScript
+inline constexpr std::uint8_t kPinned = 0x01;
 }  // namespace flag
 
 // The latest time that an entry's stamp counts for: the year 287396. A relative expiry is bounded

@@ -1,4 +1,4 @@
-// Scripts: run as a part of their entry, alike on every node.
+// EVAL and SCRIPT. Lua runs on one node; the log receives only the writes that it made.
 #include <fmt/format.h>
 
 #include <utility>
@@ -7,6 +7,7 @@
 #include "kv/command_table.hpp"
 #include "kv/script/run.hpp"
 #include "kv/script/sha1.hpp"
+#include "kv/script/stored_scripts.hpp"
 #include "kv/script_options.hpp"
 #include "kv/scripts.hpp"
 
@@ -17,41 +18,45 @@ using enum Command::Flag;
 
 Reply no_such_script() { return Reply::error("NOSCRIPT No matching script. Please use EVAL."); }
 
-// Compiling counts from kFunctionsLevel on.
-Status compile(const Reading& reading, FeatureLevel level, const Program& script) {
-  if (level >= kFunctionsLevel && steps_left(reading.budget) == 0) {
-    return invalid_argument("ERR this transaction has taken too long to compile another script");
-  }
-  std::uint64_t steps = 0;
-  Status compiled = reading.scripts.interpreter(level).check(script, steps);
-  spend_steps(reading.budget, steps);
-  return compiled;
+// Goes through run_request(), so that it becomes an effect of the current request.
+void replicate_script(const Writing& writing, BytesView source, std::uint8_t flags) {
+  const Request store{.operation = Operation::kStoreScript, .flags = flags, .args = {source}};
+  static_cast<void>(run_request(Writing(writing), store));  // cannot fail
+}
+
+Reply run_stored_script(const Reading& reading, const Writing* writing, const ScriptRequest& call,
+                        BytesView sha1) {
+  const auto load = [&](Interpreter& interpreter) {
+    return interpreter.load_script(script_source(reading.keyspace, sha1), reading.meter());
+  };
+  return run_program(reading, writing, call, {.id = sha1, .name = sha1, .load = load});
+}
+
+Reply run_new_script(const Reading& reading, const Writing* writing, const ScriptRequest& call,
+                     BytesView sha1) {
+  const auto head = script_head(call.script);
+  if (!head) return Reply::error(head.error().context);
+  Status compiled;
+  const auto load = [&](Interpreter& interpreter) {
+    return compiled = interpreter.load_script(call.script, reading.meter());
+  };
+  Reply reply = run_program(reading, head->writes ? writing : nullptr, call,
+                            {.id = sha1, .name = sha1, .load = load});
+  if (compiled && writing != nullptr) replicate_script(*writing, call.script, 0);
+  return reply;
 }
 
 // `writing`: nullptr for a read.
 Reply run_script(const Reading& reading, const Writing* writing, const Request& request) {
-  const ScriptRequest asked(request);
-  Scripts& scripts = reading.scripts;
+  const ScriptRequest call(request);
+  if (!has_user(reading, call)) return user_was_deleted();
   const bool by_name = request.has(flag::kByName);
-  auto known = by_name ? scripts.by_sha1(asked.script) : scripts.by_text(asked.script);
-  Bytes computed;  // unless the script is known, and the client sent it or its name in lower case
-  if (!known) {
-    computed = by_name ? lower_case(asked.script) : sha1_hex(asked.script);
-    known = scripts.by_sha1(computed);  // of two with one SHA-1 the known one runs, as in Redis
+  reading.meter().tick_bytes(call.script.size());
+  const Bytes sha1 = by_name ? lower_case(call.script) : sha1_hex(call.script);
+  if (const auto stored = find_script(reading.keyspace, sha1)) {
+    return run_stored_script(reading, stored->writes ? writing : nullptr, call, sha1);
   }
-  if (!known && by_name) return no_such_script();
-  const BytesView sha1 = known ? known->sha1 : computed;
-  const BytesView text = known ? known->text : asked.script;
-  const Result<ScriptHead> head = known ? known->head : script_head(text);
-  if (!head) return Reply::error(head.error().context);
-  const Program script{.name = sha1, .code = text.substr(head->bytes)};
-  if (!has_user(reading, asked)) return user_was_deleted();
-  if (!known && writing != nullptr) {
-    const Status compiled = compile(reading, asked.asker.level, script);
-    if (!compiled) return Reply::error(compiled.error().context);
-    scripts.pass(sha1, text, writing->index);
-  }
-  return run_program(reading, head->writes ? writing : nullptr, asked, script);
+  return by_name ? no_such_script() : run_new_script(reading, writing, call, sha1);
 }
 
 Reply run_writing(const Writing& writing, const Request& request) {
@@ -69,29 +74,33 @@ Reply load_script(const Writing& writing, const Request& request) {
   const auto head = script_head(text);
   if (!head) return Reply::error(head.error().context);
   const Bytes sha1 = sha1_hex(text);
-  const FeatureLevel level = request.has(flag::kCounted) ? kFunctionsLevel : kFunctionsLevel - 1;
-  const Status compiled =
-      compile(writing.reading(), level, {.name = sha1, .code = text.substr(head->bytes)});
-  if (!compiled) return Reply::error(compiled.error().context);
-  if (writing.scripts.load(sha1, text, writing.index)) return Reply::bulk(sha1);
-  // A session keeps the reply, so an older program must come to the same words.
-  const std::string many = writing.keyspace.level() >= kLongValuesLevel
-                               ? fmt::format(", and are at most {}", Scripts::kMaxLoaded)
-                               : "";
-  return Reply::error(
-      fmt::format("ERR all loaded scripts together take at most {} MiB{}: see SCRIPT FLUSH",
-                  Scripts::kMaxLoadedBytes >> 20U, many));
+  const auto stored = find_script(writing.keyspace, sha1);
+  if (!stored) {
+    const Status compiled = Interpreter().load_script(text, writing.meter());
+    if (!compiled) return Reply::error(compiled.error().context);
+  }
+  if (!stored || !stored->is_pinned) replicate_script(writing, text, flag::kPinned);
+  return Reply::bulk(sha1);
 }
 
+Reply apply_store_script(const Writing& writing, const Request& request) {
+  const BytesView source = request.args[0];
+  store_script(writing.keyspace, source,
+               {.is_pinned = request.has(flag::kPinned), .writes = script_head(source)->writes});
+  return Reply::ok();
+}
+
+bool stored_script_fits(const Request& request) { return script_head(request.args[0]).has_value(); }
+
 Reply flush_scripts(const Writing& writing, const Request& /*request*/) {
-  writing.scripts.flush();
+  erase_scripts(writing.keyspace);
   return Reply::ok();
 }
 
 Reply known_scripts(const Reading& reading, const Request& request) {
   std::vector<Reply> known;
   for (const BytesView sha1 : request.args) {
-    known.push_back(Reply::integer(reading.scripts.has(lower_case(sha1)) ? 1 : 0));
+    known.push_back(Reply::integer(find_script(reading.keyspace, lower_case(sha1)) ? 1 : 0));
   }
   return Reply::array(std::move(known));
 }
@@ -105,8 +114,6 @@ Status parse_script_command(Call& call, Request& request) {
   };
   if (is_option(subcommand, "LOAD")) {
     if (given.size() != 1) return wrong_count();
-    KV_TRY(check_new_script(given[0]));
-    if (call.asker.level >= kFunctionsLevel) request.flags = flag::kCounted;
   } else if (is_option(subcommand, "EXISTS")) {
     if (given.empty()) return wrong_count();
     request.operation = Operation::kKnownScripts;
@@ -118,7 +125,7 @@ Status parse_script_command(Call& call, Request& request) {
     return is_known ? Status()
                     : invalid_argument("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   } else if (is_option(subcommand, "KILL")) {
-    // They end by themselves.
+    // A node reads no commands while it runs a script.
     return invalid_argument("NOTBUSY No scripts in execution right now.");
   } else {
     return no_such_command(fmt::format(
@@ -126,10 +133,6 @@ Status parse_script_command(Call& call, Request& request) {
   }
   request.args.assign(given.begin(), given.end());
   return {};
-}
-
-bool loaded_script_fits(const Request& request) {
-  return check_script(request.args[0]).has_value();
 }
 
 constexpr OperationSpec kScriptOperations[] = {
@@ -145,6 +148,7 @@ constexpr OperationSpec kScriptOperations[] = {
      .args = {1, kAnyCount, KeyPositions::kNone}},
     {.number = Operation::kRunScript,
      .write = run_writing,
+     .runs_lua = true,
      .args = kScriptArgs,
      .numbers = 1,
      .flags = flag::kByName,
@@ -152,9 +156,13 @@ constexpr OperationSpec kScriptOperations[] = {
      .values = one_value},
     {.number = Operation::kLoadScript,
      .write = load_script,
+     .runs_lua = true,
+     .args = {1, 1, KeyPositions::kNone}},
+    {.number = Operation::kStoreScript,
+     .write = apply_store_script,
      .args = {1, 1, KeyPositions::kNone},
-     .flags = flag::kCounted,  // its compiling is
-     .fits = loaded_script_fits},
+     .flags = flag::kPinned,
+     .fits = stored_script_fits},
     {.number = Operation::kFlushScripts, .write = flush_scripts, .args = kNoArgs},
 };
 

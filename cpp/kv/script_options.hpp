@@ -1,9 +1,8 @@
-// What a script is run with, and the form in which the log carries it:
-//   args: the text, its SHA-1 or a function's name | the terms | keys... | arguments...
-//   terms: varint x 4 Limits | u8 Asker::level | Asker::user to the end
+// The request of EVAL, FCALL and their variants:
+//   number: how many keys
+//   args: the source, its SHA-1 or a function's name | the user | keys... | arguments...
 #pragma once
 
-#include <cstddef>
 #include <span>
 
 #include "base/bytes.hpp"
@@ -23,8 +22,7 @@ struct ScriptRequest {
   explicit ScriptRequest(const Request& request);
 
   BytesView script;
-  Limits limits;
-  Asker asker;
+  BytesView user;  // empty: unrestricted
   std::span<const BytesView> keys;
   std::span<const BytesView> arguments;
 };
@@ -32,14 +30,8 @@ struct ScriptRequest {
 // The first line of a script may say what it needs: "#!lua flags=no-writes".
 struct ScriptHead {
   bool writes = true;
-  std::size_t bytes = 0;  // without the end of the line
 };
 // Errors: kInvalidArgument, with the text of the reply.
 [[nodiscard]] Result<ScriptHead> script_head(BytesView text);
-
-// Errors: kLimitExceeded.
-[[nodiscard]] Status check_script(BytesView text);
-// Of a client: also that it compiles quickly. Older logs may hold scripts that do not.
-[[nodiscard]] Status check_new_script(BytesView text);
 
 }  // namespace kvcluster::kv

@@ -105,7 +105,7 @@ struct StateMachine::Impl {
   Meter meter;
   Keyspace keyspace{table, hash, meter};
   Users users{hash, meta.users};
-  Scripts scripts{keyspace};
+  Scripts scripts;
   Executor executor{keyspace, users, scripts, meta.time, meta.wall_ahead};
   ChangeObserver* observer = nullptr;
   std::optional<Digests> last_digests;
@@ -318,7 +318,6 @@ Status StateMachine::restore(BytesView meta) {
   impl_->hash.restore_parts(parts_of(impl_->meta));
   const Counts& counts = restored->counts;
   impl_->keyspace.restore(counts.keys, counts.sessions, counts.longest_value, counts.erased);
-  impl_->scripts.restore();
   impl_->last_digests.reset();
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};

@@ -15,7 +15,6 @@ std::uint32_t check_bits(lua_State* lua, int argument) {
   constexpr double kEnd = 4294967296.0;
   const double number = luaL_checknumber(lua, argument);
   if (!std::isfinite(number)) return 0;
-  spend_from_level_four(lua, 1);
   // Exact, as fmod is, which takes a step for each bit.
   const double whole = std::rint(number);
   return static_cast<std::uint32_t>(whole - std::floor(whole / kEnd) * kEnd);
@@ -47,7 +46,7 @@ int to_hex(lua_State* lua) {
   const std::uint32_t bits = check_bits(lua, 1);
   const std::int32_t asked =
       lua_isnoneornil(lua, 2) ? 8 : static_cast<std::int32_t>(check_bits(lua, 2));
-  const std::int64_t digits = asked;  // which has no opposite in 32 bits when it is the least one
+  const std::int64_t digits = asked;  // negating INT32_MIN would overflow (CVE-2024-31449)
   const auto shown = std::min<std::int64_t>(std::abs(digits), 8);
   const Bytes all = digits < 0 ? fmt::format("{:08X}", bits) : fmt::format("{:08x}", bits);
   push_string(lua, BytesView(all).substr(static_cast<std::size_t>(8 - shown)));

@@ -1,18 +1,15 @@
-// What the functions that a script can call share. They are Lua's C functions: an error that one
-// raises is a C++ exception, so what it holds is destroyed.
+// Shared by the C functions that scripts can call. All failures are raised as Lua errors.
 #pragma once
 
-#include <array>
-#include <cstdint>
+#include <cstddef>
 #include <lua5.1/lua.hpp>
 #include <span>
 #include <vector>
 
 #include "base/bytes.hpp"
 #include "base/random.hpp"
-#include "kv/script/arena.hpp"
 #include "kv/script/interpreter.hpp"
-#include "kv/script/work.hpp"
+#include "kv/script/sandbox.hpp"
 
 namespace kvcluster::kv {
 
@@ -24,99 +21,81 @@ struct JsonSettings {
   bool encodes_invalid_numbers = false;
 };
 
-struct ScriptContext {
-  FeatureLevel level = kFunctionsLevel;
-  Arena arena;
-  ScriptWork work;
+// A sandbox with the state of the current call.
+struct ScriptContext : Sandbox {
   Random random{0};
   const ScriptCall* call = nullptr;
   ScriptHost* host = nullptr;
   std::vector<LibraryFunction>* registered = nullptr;  // while a library loads
   JsonSettings json;
-  bool resp3 = false;          // redis.setresp(3)
-  void* joined = nullptr;      // where Lua joins strings (..)
-  std::size_t watch_for = 0;   // a block of so many bytes is that place
-  bool makes_string = false;   // what is allocated now is one
-  bool has_collected = false;  // since the interpreter was put back
-  // Of the tables that next() went through lately, where it was: the key, as far as one tells it.
-  struct Traversal {
-    const void* table = nullptr;
-    std::uint64_t key = 0;
-  };
-  std::array<Traversal, 16> traversals{};
+  bool resp3 = false;  // redis.setresp(3)
 
-  // By LuaMeter. Otherwise the work inside an instruction is estimated.
-  [[nodiscard]] bool is_metered() const { return level >= kFunctionsLevel; }
   [[nodiscard]] static ScriptContext& of(lua_State* lua) {
-    void* context = nullptr;
-    lua_getallocf(lua, &context);
-    return *static_cast<ScriptContext*>(context);
+    return static_cast<ScriptContext&>(Sandbox::of(lua));
   }
 };
 
-// Where the registry has a function of the library. A script is function 0.
-[[nodiscard]] inline int entry_point(std::size_t function) {
-  return 1 + static_cast<int>(function);
-}
+// Slots of the Lua registry.
+inline constexpr int kProgramSlot = 1;  // the script, or a table of the library's functions by name
+inline constexpr int kErrorHandlerSlot = 2;
 
-// Raises an error that no handler of xpcall sees.
-void stop_script(lua_State* lua);
-// Raises an error when the script has used up what it may; nobody can catch that for long.
-void spend(lua_State* lua, std::uint64_t steps);
-inline void spend_on_bytes(lua_State* lua, std::size_t bytes) {
-  spend(lua, 1 + bytes / ScriptWork::kBytesOfAStep);
-}
+// Counts one step of a loop, and the bytes that it processes.
+inline void tick(lua_State* lua, std::size_t bytes = 0) { Sandbox::of(lua).tick(bytes); }
 
-// For work that was not counted below kFunctionsLevel.
-inline void spend_from_level_four(lua_State* lua, std::uint64_t steps) {
-  if (ScriptContext::of(lua).level >= kFunctionsLevel) spend(lua, steps);
-}
+// Builds a string in charged memory. Unlike luaL_Buffer, it leaves the stack alone.
+class StringBuilder {
+ public:
+  explicit StringBuilder(lua_State* lua) : sandbox_(Sandbox::of(lua)) {}
+  ~StringBuilder() { sandbox_.meter().release(capacity_); }
+  StringBuilder(const StringBuilder&) = delete;
+  StringBuilder& operator=(const StringBuilder&) = delete;
 
-// For work that counts more from kSurchargeLevel on. The next spend() ends the script, if need be.
-inline void surcharge(lua_State* lua, std::uint64_t steps) {
-  ScriptContext::of(lua).work.surcharge(steps);
-}
+  void reserve(std::size_t size);
+  void append(BytesView part) {
+    if (part.size() > capacity_ - bytes_.size()) reserve(bytes_.size() + part.size());
+    sandbox_.tick(part.size());
+    bytes_ += part;
+  }
+  void append(char byte) { append({&byte, 1}); }
+  [[nodiscard]] BytesView view() const { return bytes_; }
 
-// The argument at this place, a string or a number. Errors: as luaL_checklstring.
+ private:
+  Sandbox& sandbox_;
+  Bytes bytes_;
+  std::size_t capacity_ = 0;
+};
+
+// Like luaL_checklstring, lua_tolstring and lua_pushlstring.
 [[nodiscard]] BytesView check_string(lua_State* lua, int argument);
-// What is on the stack; a number there becomes a string.
 [[nodiscard]] BytesView string_at(lua_State* lua, int index);
 void push_string(lua_State* lua, BytesView bytes);
-// The first key for lua_next(), when a function of ours begins to go through a table.
-void push_first_key(lua_State* lua);
-// To a string that is being made.
-void append(lua_State* lua, BytesView part, Bytes& out);
 
-// Pushes a function. False: pushes the text of an error instead.
-[[nodiscard]] bool compile_text(lua_State* lua, BytesView text, const char* name);
-
-// Into the table on top of the stack.
 struct LuaFunction {
   const char* name;
-  lua_CFunction function;  // nullptr: there is none of this name any more
+  lua_CFunction function;  // nullptr: removes the field
 };
+// Sets fields of the table on top of the stack.
 void set_functions(lua_State* lua, std::span<const LuaFunction> functions);
-// Replaces one of its functions by `wrapper`, which reaches the original by call_wrapped().
-void wrap_function(lua_State* lua, const char* name, lua_CFunction wrapper);
+// Like set_functions(), but each function can reach the one that it replaces by call_wrapped().
+void wrap_functions(lua_State* lua, std::span<const LuaFunction> wrappers);
+// Calls the C function in upvalue 1 on the current stack. Requires: it has no upvalues itself.
 int call_wrapped(lua_State* lua);
-// As call_wrapped(), and what it answers is counted.
-int call_counted(lua_State* lua);
-// From now on, what these functions of it answer is counted.
-void count_functions(lua_State* lua, std::span<const char* const> names);
+// Opens one of Lua's standard libraries, and pushes its table.
+void push_standard_library(lua_State* lua, lua_CFunction open);
 
 // --- the libraries, each with its table in the globals ---
 
-void open_base_library(lua_State* lua);    // what Lua has, without files, processes and clocks
+void open_base_library(lua_State* lua);    // global functions, coroutine, math
+void open_table_library(lua_State* lua);   // table
 void open_string_library(lua_State* lua);  // string
 void open_json_library(lua_State* lua);    // cjson
 void open_bit_library(lua_State* lua);     // bit
 void open_pack_library(lua_State* lua);    // cmsgpack, struct
 void open_redis_library(lua_State* lua);   // redis
-// No new globals from here on.
-void close_globals(lua_State* lua);
 
 // Pushes the table of the few globals that a library has while it loads.
 void push_loading_globals(lua_State* lua);
 int register_function(lua_State* lua);
+int decode_json(lua_State* lua);
 
 }  // namespace kvcluster::kv

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <vector>
 
@@ -12,7 +11,8 @@
 
 namespace kvcluster::kv {
 
-struct ScriptImage;
+// Lua's lexer overflows an int on sources of a gigabyte (CVE-2025-46819).
+inline constexpr std::size_t kMaxSourceBytes = std::size_t{64} << 20U;
 
 // What a script or a function may declare. Only the first has an effect. The order is on disk.
 inline constexpr std::array<BytesView, 5> kScriptFlags = {"no-writes", "allow-oom", "allow-stale",
@@ -30,18 +30,13 @@ struct Library {
   Bytes name{};
   Bytes text{};                              // with its first line, "#!lua name=..."
   std::vector<LibraryFunction> functions{};  // in the order of registration
-  std::uint64_t steps = 0;                   // of loading it (ScriptWork)
-  // A cache of this node, and not a part of the state.
-  mutable std::shared_ptr<const ScriptImage> image{};
 };
 
 // Of a library or a function: the text of the error; nullopt: the name is valid.
 [[nodiscard]] inline std::optional<BytesView> wrong_name(BytesView name) {
-  constexpr std::size_t kMaxBytes = 255;
   const auto is_allowed = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';
   };
-  if (name.size() > kMaxBytes) return "ERR Names of libraries and functions have at most 255 bytes";
   if (!name.empty() && std::ranges::all_of(name, is_allowed)) return std::nullopt;
   return "ERR Library names can only contain letters, numbers, or underscores(_) and must be at "
          "least one character long";

@@ -16,11 +16,10 @@ namespace {
 
 constexpr int kPackDepth = 16;  // what is deeper is nil
 
-void append_tagged(lua_State* lua, std::uint8_t tag, std::uint64_t number, std::size_t size,
-                   Bytes& out) {
+void append_tagged(std::uint8_t tag, std::uint64_t number, std::size_t size, StringBuilder& out) {
   Bytes bytes(1, static_cast<char>(tag));
   append_big_endian(number, size, bytes);
-  append(lua, bytes, out);
+  out.append(bytes);
 }
 
 // The head of something that has a length: of three forms the shortest that holds it. `small`: the
@@ -36,22 +35,22 @@ constexpr Heads kStringHeads = {0xA0, 32, 0xD9, 0xDA, 0xDB};
 constexpr Heads kArrayHeads = {0x90, 16, 0, 0xDC, 0xDD};
 constexpr Heads kMapHeads = {0x80, 16, 0, 0xDE, 0xDF};
 
-void append_head(lua_State* lua, const Heads& heads, std::uint64_t size, Bytes& out) {
+void append_head(const Heads& heads, std::uint64_t size, StringBuilder& out) {
   if (size < heads.small_end) {
-    append_tagged(lua, static_cast<std::uint8_t>(heads.small | size), 0, 0, out);
+    append_tagged(static_cast<std::uint8_t>(heads.small | size), 0, 0, out);
   } else if (size <= 0xFF && heads.one_byte != 0) {
-    append_tagged(lua, heads.one_byte, size, 1, out);
+    append_tagged(heads.one_byte, size, 1, out);
   } else if (size <= 0xFFFF) {
-    append_tagged(lua, heads.two_bytes, size, 2, out);
+    append_tagged(heads.two_bytes, size, 2, out);
   } else {
-    append_tagged(lua, heads.four_bytes, size, 4, out);
+    append_tagged(heads.four_bytes, size, 4, out);
   }
 }
 
-void append_integer(lua_State* lua, std::int64_t number, Bytes& out) {
+void append_packed_integer(std::int64_t number, StringBuilder& out) {
   const auto bits = static_cast<std::uint64_t>(number);
   if (number >= -32 && number <= 127)
-    return append_tagged(lua, static_cast<std::uint8_t>(bits), 0, 0, out);
+    return append_tagged(static_cast<std::uint8_t>(bits), 0, 0, out);
   constexpr std::uint8_t kUnsigned = 0xCC;
   constexpr std::uint8_t kSigned = 0xD0;
   for (std::uint8_t power = 0; power < 4; ++power) {
@@ -59,42 +58,39 @@ void append_integer(lua_State* lua, std::int64_t number, Bytes& out) {
     const std::int64_t half = size == 8 ? 0 : std::int64_t{1} << (8 * size - 1);
     const bool fits = size == 8 || (number >= 0 ? number < 2 * half : number >= -half);
     if (!fits) continue;
-    return append_tagged(lua,
-                         static_cast<std::uint8_t>((number >= 0 ? kUnsigned : kSigned) + power),
+    return append_tagged(static_cast<std::uint8_t>((number >= 0 ? kUnsigned : kSigned) + power),
                          bits, size, out);
   }
 }
 
-void append_number(lua_State* lua, double number, Bytes& out) {
+void append_packed_number(double number, StringBuilder& out) {
   constexpr double kEnd = 9223372036854775808.0;  // 2^63
   if (std::floor(number) == number && number >= -kEnd && number < kEnd) {
-    return append_integer(lua, static_cast<std::int64_t>(number), out);
+    return append_packed_integer(static_cast<std::int64_t>(number), out);
   }
   const auto shorter = static_cast<float>(number);
   if (static_cast<double>(shorter) == number) {
-    return append_tagged(lua, 0xCA, std::bit_cast<std::uint32_t>(shorter), 4, out);
+    return append_tagged(0xCA, std::bit_cast<std::uint32_t>(shorter), 4, out);
   }
-  append_tagged(lua, 0xCB, std::bit_cast<std::uint64_t>(number), 8, out);
+  append_tagged(0xCB, std::bit_cast<std::uint64_t>(number), 8, out);
 }
 
-void append_packed(lua_State* lua, int index, int depth, Bytes& out) {
-  surcharge(lua, 2);
+void append_packed(lua_State* lua, int index, int depth, StringBuilder& out) {
   const int type = lua_type(lua, index);
   if (type == LUA_TSTRING) {
     const BytesView text = string_at(lua, index);
-    append_head(lua, kStringHeads, text.size(), out);
-    return append(lua, text, out);
+    append_head(kStringHeads, text.size(), out);
+    return out.append(text);
   }
-  if (type == LUA_TNUMBER) return append_number(lua, lua_tonumber(lua, index), out);
+  if (type == LUA_TNUMBER) return append_packed_number(lua_tonumber(lua, index), out);
   if (type == LUA_TBOOLEAN) {
-    return append_tagged(lua, lua_toboolean(lua, index) != 0 ? 0xC3 : 0xC2, 0, 0, out);
+    return append_tagged(lua_toboolean(lua, index) != 0 ? 0xC3 : 0xC2, 0, 0, out);
   }
-  if (type != LUA_TTABLE || depth == kPackDepth) return append_tagged(lua, 0xC0, 0, 0, out);
+  if (type != LUA_TTABLE || depth == kPackDepth) return append_tagged(0xC0, 0, 0, out);
   luaL_checkstack(lua, 4, "MessagePack");
-  spend_from_level_four(lua, 10);
   const TableShape shape = shape_of(lua, index);
   if (shape.is_array && shape.last == shape.count) {
-    append_head(lua, kArrayHeads, shape.count, out);
+    append_head(kArrayHeads, shape.count, out);
     for (int i = 1; i <= static_cast<int>(shape.count); ++i) {
       lua_rawgeti(lua, index, i);
       append_packed(lua, lua_gettop(lua), depth + 1, out);
@@ -103,9 +99,9 @@ void append_packed(lua_State* lua, int index, int depth, Bytes& out) {
     return;
   }
   std::uint64_t count = 0;
-  for (push_first_key(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) ++count;
-  append_head(lua, kMapHeads, count, out);
-  for (push_first_key(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) {
+  for (lua_pushnil(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) ++count;
+  append_head(kMapHeads, count, out);
+  for (lua_pushnil(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) {
     append_packed(lua, lua_gettop(lua) - 1, depth + 1, out);
     append_packed(lua, lua_gettop(lua), depth + 1, out);
   }
@@ -114,9 +110,9 @@ void append_packed(lua_State* lua, int index, int depth, Bytes& out) {
 int pack(lua_State* lua) {
   const int count = lua_gettop(lua);
   luaL_argcheck(lua, count > 0, 0, "MessagePack pack needs input.");
-  Bytes out;
+  StringBuilder out(lua);
   for (int i = 1; i <= count; ++i) append_packed(lua, i, 0, out);
-  push_string(lua, out);
+  push_string(lua, out.view());
   return 1;
 }
 
@@ -129,8 +125,7 @@ class Unpacker {
   [[nodiscard]] std::size_t left() const { return in_.size(); }
 
   void push_next(int depth = 0) {
-    spend(lua_, 5);
-    ScriptContext::of(lua_).work.saw_depth(static_cast<std::size_t>(depth));
+    tick(lua_);
     if (depth > kMaxNesting) luaL_error(lua_, "Bad data format in input.");
     luaL_checkstack(lua_, 4, "MessagePack");
     const auto tag = static_cast<std::uint8_t>(number(1));
@@ -189,7 +184,7 @@ class Unpacker {
   }
 
  private:
-  static constexpr int kMaxNesting = 150;  // below Lua's bound for calls within calls
+  static constexpr int kMaxNesting = 1000;  // bounds the C stack
 
   BytesView take(std::uint64_t size) {
     if (size > in_.size()) luaL_error(lua_, "Missing bytes in input.");
@@ -266,13 +261,12 @@ struct FormatItem {
 
 class Format {
  public:
-  Format(lua_State* lua, BytesView text) : lua_(lua), text_(text) {
-    spend_from_level_four(lua, text.size());
-  }
+  Format(lua_State* lua, BytesView text) : lua_(lua), text_(text) {}
 
   // The next item of what is `at` bytes long so far; nullopt: the end.
   std::optional<FormatItem> next(std::size_t at) {
     while (!text_.empty()) {
+      tick(lua_);
       const char kind = text_.front();
       text_.remove_prefix(1);
       switch (kind) {
@@ -301,7 +295,7 @@ class Format {
     std::size_t value = 0;
     while (!text_.empty() && text_.front() >= '0' && text_.front() <= '9') {
       value = 10 * value + static_cast<std::size_t>(text_.front() - '0');
-      if (value > Arena::kBytes) luaL_error(lua_, "integral size overflow");
+      if (value > INT32_MAX) luaL_error(lua_, "integral size overflow");
       text_.remove_prefix(1);
     }
     return value;
@@ -358,11 +352,11 @@ class Format {
   bool big_endian_ = false;
 };
 
-void append_ordered(lua_State* lua, std::uint64_t bits, const FormatItem& item, Bytes& out) {
+void append_ordered(std::uint64_t bits, const FormatItem& item, StringBuilder& out) {
   Bytes bytes;
   append_big_endian(bits, item.size, bytes);
   if (!item.big_endian) std::ranges::reverse(bytes);
-  append(lua, bytes, out);
+  out.append(bytes);
 }
 
 std::uint64_t bits_of(const FormatItem& item, BytesView bytes) {
@@ -373,18 +367,18 @@ std::uint64_t bits_of(const FormatItem& item, BytesView bytes) {
 
 int pack_struct(lua_State* lua) {
   Format format(lua, check_string(lua, 1));
-  Bytes out;
+  StringBuilder out(lua);
   int argument = 1;
-  while (const auto item = format.next(out.size())) {
-    append(lua, Bytes(item->padding, '\0'), out);
+  while (const auto item = format.next(out.view().size())) {
+    out.append(Bytes(item->padding, '\0'));
     if (item->kind == 'x') {
-      append(lua, BytesView("\0", 1), out);
+      out.append(BytesView("\0", 1));
     } else if (item->kind == 's' || item->kind == 'c') {
       const BytesView text = check_string(lua, ++argument);
       const std::size_t size = item->kind == 's' || item->size == 0 ? text.size() : item->size;
       luaL_argcheck(lua, size <= text.size(), argument, "string too short");
-      append(lua, text.substr(0, size), out);
-      if (item->kind == 's') append(lua, BytesView("\0", 1), out);
+      out.append(text.substr(0, size));
+      if (item->kind == 's') out.append(BytesView("\0", 1));
     } else {
       const double number = luaL_checknumber(lua, ++argument);
       std::uint64_t bits = 0;
@@ -398,10 +392,10 @@ int pack_struct(lua_State* lua) {
         bits = number < 0 ? static_cast<std::uint64_t>(static_cast<std::int64_t>(number))
                           : static_cast<std::uint64_t>(number);
       }
-      append_ordered(lua, bits, *item, out);
+      append_ordered(bits, *item, out);
     }
   }
-  push_string(lua, out);
+  push_string(lua, out.view());
   return 1;
 }
 
@@ -440,7 +434,6 @@ int unpack_struct(lua_State* lua) {
     if (item->kind == 's') {
       const std::size_t end = text.find('\0', at);
       if (end == BytesView::npos) {
-        spend_from_level_four(lua, (text.size() - at) / ScriptWork::kBytesOfAStep);
         return luaL_error(lua, "unfinished string in data");
       }
       push_string(lua, text.substr(at, end - at));

@@ -57,14 +57,14 @@ std::optional<std::size_t> Pattern::match(std::size_t start) {
 }
 
 Pattern::End Pattern::match(std::size_t at, std::size_t item) {
-  if (depth_ == kMostDepth) luaL_error(lua_, "pattern too complex");
-  ScriptContext::of(lua_).work.saw_depth(static_cast<std::size_t>(++depth_));
+  if (depth_ == kMaxDepth) luaL_error(lua_, "pattern too complex");
+  ++depth_;
   const auto leave = [this](End end) {
     --depth_;
     return end;
   };
   while (item < pattern_.size()) {
-    spend(lua_, 1);
+    sandbox_.tick();
     const char head = pattern_[item];
     const char next = item + 1 < pattern_.size() ? pattern_[item + 1] : '\0';
     if (head == '(') {
@@ -117,7 +117,7 @@ Pattern::End Pattern::match(std::size_t at, std::size_t item) {
 }
 
 Pattern::End Pattern::open_capture(std::size_t at, std::size_t item, std::ptrdiff_t length) {
-  if (count_ == kMostCaptures) luaL_error(lua_, "too many captures");
+  if (count_ == kMaxCaptures) luaL_error(lua_, "too many captures");
   captures_.at(static_cast<std::size_t>(count_)) = {.start = at, .length = length};
   ++count_;
   const End end = match(at, item);
@@ -161,7 +161,7 @@ Pattern::End Pattern::balanced(std::size_t at, std::size_t item) const {
   if (at == text_.size() || text_[at] != open) return std::nullopt;
   std::size_t depth = 1;
   for (std::size_t i = at + 1; i < text_.size(); ++i) {
-    spend(lua_, 1);
+    sandbox_.tick();
     if (text_[i] == close) {
       if (--depth == 0) return i + 1;
     } else if (text_[i] == open) {
@@ -176,7 +176,7 @@ Pattern::End Pattern::repeated(std::size_t at, char digit) const {
   const Capture& first = capture(digit - '1');
   if (first.length < 0) luaL_error(lua_, "invalid capture index");
   const BytesView again = text_.substr(first.start, static_cast<std::size_t>(first.length));
-  spend_on_bytes(lua_, again.size());
+  sandbox_.tick(again.size());
   return text_.substr(at).starts_with(again) ? End(at + again.size()) : std::nullopt;
 }
 
@@ -200,7 +200,7 @@ std::size_t Pattern::end_of(std::size_t item) const {
     const bool is_escape = pattern_[item] == '%';
     ++item;
     if (is_escape && item < pattern_.size()) ++item;
-    spend(lua_, 1);
+    sandbox_.tick();
   } while (item == pattern_.size() || pattern_[item] != ']');
   return item + 1;
 }
@@ -212,7 +212,7 @@ bool Pattern::in_set(char byte, std::size_t set, std::size_t end) const {
   if (!wanted) ++i;
   const auto number = [](char c) { return static_cast<unsigned char>(c); };
   for (; i < last; ++i) {
-    spend(lua_, 1);
+    sandbox_.tick();
     if (pattern_[i] == '%') {
       if (in_class(byte, pattern_[++i])) return wanted;
     } else if (i + 2 < last && pattern_[i + 1] == '-') {
@@ -228,7 +228,7 @@ bool Pattern::in_set(char byte, std::size_t set, std::size_t end) const {
 }
 
 bool Pattern::fits(std::size_t at, std::size_t item, std::size_t end) const {
-  spend(lua_, 1);
+  sandbox_.tick();
   if (at == text_.size()) return false;
   switch (pattern_[item]) {
     case '.':

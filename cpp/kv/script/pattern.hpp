@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "base/bytes.hpp"
+#include "kv/script/sandbox.hpp"
 
 namespace kvcluster::kv {
 
@@ -16,7 +17,7 @@ class Pattern {
  public:
   // Both must outlive it. Errors, here and below, are raised in `lua`.
   Pattern(lua_State* lua, BytesView text, BytesView pattern)
-      : lua_(lua), text_(text), pattern_(pattern) {}
+      : lua_(lua), sandbox_(Sandbox::of(lua)), text_(text), pattern_(pattern) {}
 
   // Where a match that begins at `start` ends; nullopt: there is none.
   [[nodiscard]] std::optional<std::size_t> match(std::size_t start);
@@ -29,8 +30,8 @@ class Pattern {
   int push_captures(std::size_t start, std::size_t end) const;
 
  private:
-  static constexpr int kMostCaptures = 32;
-  static constexpr int kMostDepth = 200;
+  static constexpr int kMaxCaptures = 32;
+  static constexpr int kMaxDepth = 200;
 
   struct Capture {
     static constexpr std::ptrdiff_t kOpen = -1;
@@ -55,9 +56,10 @@ class Pattern {
   [[nodiscard]] const Capture& capture(int number) const;
 
   lua_State* lua_;
+  Sandbox& sandbox_;
   BytesView text_;
   BytesView pattern_;
-  std::array<Capture, kMostCaptures> captures_{};
+  std::array<Capture, kMaxCaptures> captures_{};
   int count_ = 0;
   int depth_ = 0;
 };

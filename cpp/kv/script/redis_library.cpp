@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include <array>
-#include <cstdio>
+#include <charconv>
 
 #include "kv/script/context.hpp"
 #include "kv/script/environment.hpp"
@@ -17,56 +17,65 @@ namespace {
 constexpr const char* kRedisVersion = "7.0.0";
 constexpr int kRedisVersionNumber = 0x070000;
 
-using CallWords = absl::InlinedVector<BytesView, 8>;
+// Replaces a number by its text, with more digits than Lua's own conversion keeps.
+void format_argument(lua_State* lua, int index) {
+  constexpr int kPrecision = 17;
+  std::array<char, 32> digits{};
+  const auto printed = std::to_chars(digits.begin(), digits.end(), lua_tonumber(lua, index),
+                                     std::chars_format::general, kPrecision);
+  push_string(lua, {digits.data(), printed.ptr});
+  lua_replace(lua, index);
+}
 
-// Makes words of all arguments. Numbers stand on the stack as strings afterwards. Errors: the
-// reply.
-std::optional<Reply> take_words(lua_State* lua, CallWords& words) {
+// Passes all arguments to the host. The reply is not charged.
+Reply call_host(lua_State* lua, Reply (ScriptHost::*method)(std::span<const BytesView>)) {
   const int count = lua_gettop(lua);
   if (count == 0) {
     return Reply::error("ERR Please specify at least one argument for this redis lib call");
   }
+  absl::InlinedVector<BytesView, 8> words;
+  std::size_t bytes = 0;
   for (int i = 1; i <= count; ++i) {
-    if (lua_type(lua, i) == LUA_TNUMBER) {
-      surcharge(lua, 30);
-      std::array<char, 40> digits{};
-      const int size = std::snprintf(digits.data(), digits.size(), "%.17g", lua_tonumber(lua, i));
-      push_string(lua, {digits.data(), static_cast<std::size_t>(size)});
-      lua_replace(lua, i);
-    } else if (lua_type(lua, i) != LUA_TSTRING) {
+    if (lua_type(lua, i) == LUA_TNUMBER) format_argument(lua, i);
+    if (lua_type(lua, i) != LUA_TSTRING) {
       return Reply::error("ERR Lua redis lib command arguments must be strings or integers");
     }
-    words.push_back(string_at(lua, i));
+    bytes += words.emplace_back(string_at(lua, i)).size();
   }
-  return std::nullopt;
+  ScriptContext& context = ScriptContext::of(lua);
+  // Commands assume that their arguments fit in memory, but these may repeat one long string.
+  context.charge(bytes);
+  Meter& meter = context.meter();
+  const std::size_t before = meter.charged() - bytes;
+  Reply reply;
+  context.guard([&] { reply = (context.host->*method)(words); });
+  meter.release(meter.charged() - before);
+  return reply;
+}
+
+// Replaces the arguments, which may have filled the stack, by `reply`.
+void return_reply(lua_State* lua, const Reply& reply) {
+  Sandbox& sandbox = Sandbox::of(lua);
+  const std::size_t bytes = memory_of(reply);
+  lua_settop(lua, 0);
+  sandbox.charge(bytes);
+  push_reply(lua, reply);
+  sandbox.meter().release(bytes);
 }
 
 // redis.call, which raises an error, and redis.pcall, which returns it.
 template <bool kRaises>
 int call_command(lua_State* lua) {
-  CallWords words;
-  std::optional<Reply> reply = take_words(lua, words);
-  if (!reply) {
-    std::uint64_t steps = 0;
-    reply = ScriptContext::of(lua).host->call(words, steps);
-    spend(lua, steps);
-  }
-  // The arguments may have filled the stack.
-  if (ScriptContext::of(lua).level >= kFunctionsLevel) lua_settop(lua, 0);
-  push_reply(lua, *reply);
-  if (kRaises && reply->is_error()) return lua_error(lua);
-  return 1;
+  const Reply reply = call_host(lua, &ScriptHost::call);
+  return_reply(lua, reply);
+  return kRaises && reply.is_error() ? lua_error(lua) : 1;
 }
 
 int may_call(lua_State* lua) {
-  CallWords words;
-  std::optional<Reply> refusal = take_words(lua, words);
-  std::uint64_t steps = 0;
-  if (!refusal) refusal = ScriptContext::of(lua).host->may_call(words, steps);
-  spend(lua, steps);
-  push_reply(lua, *refusal);
-  if (refusal->is_error()) return lua_error(lua);
-  lua_pushboolean(lua, refusal->value == Reply::integer(1).value ? 1 : 0);
+  const Reply reply = call_host(lua, &ScriptHost::may_call);
+  return_reply(lua, reply);
+  if (reply.is_error()) return lua_error(lua);
+  lua_pushboolean(lua, reply == Reply::integer(1) ? 1 : 0);
   return 1;
 }
 
@@ -93,8 +102,7 @@ int status_reply(lua_State* lua) {
 int sha1_hex_of(lua_State* lua) {
   if (lua_gettop(lua) != 1) return luaL_error(lua, "wrong number of arguments");
   const BytesView text = check_string(lua, 1);
-  surcharge(lua, 40);
-  spend_on_bytes(lua, 8 * text.size());
+  tick(lua, text.size());
   push_string(lua, sha1_hex(text));
   return 1;
 }
@@ -107,13 +115,13 @@ int set_resp(lua_State* lua) {
   return 0;
 }
 
-// Every node runs the whole script: there is nothing to choose.
+// Scripts are always replicated by their effects.
 int answer_yes(lua_State* lua) {
   lua_pushboolean(lua, 1);
   return 1;
 }
 
-// A line on each node, as often as it applies the script, would help nobody.
+// Scripts cannot write to the log, be debugged, or exclude a write from replication.
 int do_nothing(lua_State* /*lua*/) { return 0; }
 
 constexpr LuaFunction kRedisFunctions[] = {

@@ -20,7 +20,7 @@ void require(lua_State* lua, bool condition, BytesView error) {
 Bytes required_string(lua_State* lua, int index, BytesView error) {
   require(lua, lua_isstring(lua, index) != 0, error);
   const BytesView text = string_at(lua, index);
-  spend(lua, text.size());  // it becomes a part of the state
+  Sandbox::of(lua).charge(sizeof(LibraryFunction) + text.size());
   return Bytes(text);
 }
 
@@ -50,7 +50,7 @@ LibraryFunction named_arguments(lua_State* lua) {
   lua_settop(lua, kCallbackPlace);
   LibraryFunction function;
   bool has_name = false;
-  for (push_first_key(lua); lua_next(lua, 1) != 0; lua_pop(lua, 1)) {
+  for (lua_pushnil(lua); lua_next(lua, 1) != 0; lua_pop(lua, 1)) {
     const Bytes key = lower_case(required_string(
         lua, -2, "ERR named argument key given to redis.register_function is not a string"));
     if (key == "function_name") {
@@ -89,18 +89,18 @@ LibraryFunction positional_arguments(lua_State* lua) {
 }  // namespace
 
 int register_function(lua_State* lua) {
-  constexpr std::uint64_t kStepsOfAFunction = 200;
   std::vector<LibraryFunction>* const functions = ScriptContext::of(lua).registered;
   require(lua, functions != nullptr,
           "ERR redis.register_function can only be called on FUNCTION LOAD command");
-  spend(lua, kStepsOfAFunction + functions->size());
   LibraryFunction function =
       lua_gettop(lua) == 1 ? named_arguments(lua) : positional_arguments(lua);
   const auto error = wrong_name(function.name);
   require(lua, !error, error.value_or(""));
-  require(lua, std::ranges::count(*functions, function.name, &LibraryFunction::name) == 0,
+  lua_rawgeti(lua, LUA_REGISTRYINDEX, kProgramSlot);
+  require(lua, !push_field(lua, lua_gettop(lua), function.name.c_str(), LUA_TFUNCTION),
           "ERR Function already exists in the library");
-  lua_rawseti(lua, LUA_REGISTRYINDEX, entry_point(functions->size()));
+  lua_pushvalue(lua, kCallbackPlace);
+  lua_setfield(lua, -2, function.name.c_str());
   functions->push_back(std::move(function));
   return 0;
 }

@@ -1,7 +1,5 @@
-// string: Lua's own functions where they take no longer than their result is long; new ones for the
-// others.
+// string: Lua's own functions, except for those that would have no bound on their time.
 #include <algorithm>
-#include <cmath>
 #include <cstring>
 
 #include "kv/script/context.hpp"
@@ -21,7 +19,6 @@ std::size_t check_start(lua_State* lua, int argument, std::size_t size) {
 }
 
 int find_plain(lua_State* lua, BytesView text, BytesView wanted, std::size_t start) {
-  spend_on_bytes(lua, 8 * (text.size() - start + wanted.size()));
   const void* const found =
       memmem(text.data() + start, text.size() - start, wanted.data(), wanted.size());
   if (found == nullptr) {
@@ -40,7 +37,6 @@ int search(lua_State* lua) {
   const BytesView text = check_string(lua, 1);
   BytesView wanted = check_string(lua, 2);
   std::size_t start = std::min(check_start(lua, 3, text.size()), text.size());
-  spend_from_level_four(lua, wanted.size() / 4);
   const bool is_plain =
       lua_toboolean(lua, 4) != 0 || wanted.find_first_of(kOfPatterns) == BytesView::npos;
   if (kFind && is_plain) return find_plain(lua, text, wanted, start);
@@ -85,24 +81,24 @@ int all_matches(lua_State* lua) {
 
 // %0 to %9 stand for what was matched.
 void append_text(lua_State* lua, const Pattern& pattern, std::size_t start, std::size_t end,
-                 Bytes& out) {
+                 StringBuilder& out) {
   const BytesView text = string_at(lua, 3);
   for (std::size_t i = 0; i < text.size(); ++i) {
     const std::size_t plain = std::min(text.find('%', i), text.size());
-    append(lua, text.substr(i, plain - i), out);
+    out.append(text.substr(i, plain - i));
     i = plain;
     if (i == text.size()) return;
     const char what = ++i < text.size() ? text[i] : '\0';
     if (what < '0' || what > '9') {
-      append(lua, {&what, 1}, out);
+      out.append(what);
       continue;
     }
     if (what == '0') {
-      append(lua, string_at(lua, 1).substr(start, end - start), out);
+      out.append(string_at(lua, 1).substr(start, end - start));
       continue;
     }
     pattern.push_capture(what - '1', start, end);
-    append(lua, string_at(lua, -1), out);
+    out.append(string_at(lua, -1));
     lua_pop(lua, 1);
   }
 }
@@ -110,8 +106,7 @@ void append_text(lua_State* lua, const Pattern& pattern, std::size_t start, std:
 // What stands in the place of a match, by the third argument of string.gsub: a string, a table or a
 // function.
 void append_replacement(lua_State* lua, const Pattern& pattern, std::size_t start, std::size_t end,
-                        Bytes& out) {
-  surcharge(lua, 4);
+                        StringBuilder& out) {
   const int type = lua_type(lua, 3);
   if (type == LUA_TNUMBER || type == LUA_TSTRING) {
     return append_text(lua, pattern, start, end, out);
@@ -124,9 +119,9 @@ void append_replacement(lua_State* lua, const Pattern& pattern, std::size_t star
     lua_call(lua, pattern.push_captures(start, end), 1);
   }
   if (lua_toboolean(lua, -1) == 0) {
-    append(lua, string_at(lua, 1).substr(start, end - start), out);
+    out.append(string_at(lua, 1).substr(start, end - start));
   } else if (lua_isstring(lua, -1) != 0) {
-    append(lua, string_at(lua, -1), out);
+    out.append(string_at(lua, -1));
   } else {
     luaL_error(lua, "invalid replacement value (a %s)", luaL_typename(lua, -1));
   }
@@ -145,7 +140,7 @@ int replace_matches(lua_State* lua) {
   const bool only_there = wanted.starts_with('^');
   if (only_there) wanted.remove_prefix(1);
   Pattern pattern(lua, text, wanted);
-  Bytes out;
+  StringBuilder out(lua);
   lua_Integer count = 0;
   std::size_t at = 0;
   while (count < most) {
@@ -157,68 +152,29 @@ int replace_matches(lua_State* lua) {
     if (end && *end > at) {
       at = *end;
     } else if (at < text.size()) {
-      append(lua, text.substr(at++, 1), out);
+      out.append(text.substr(at++, 1));
     } else {
       break;
     }
     if (only_there) break;
   }
-  if (at < text.size()) append(lua, text.substr(at), out);
-  push_string(lua, out);
+  if (at < text.size()) out.append(text.substr(at));
+  push_string(lua, out.view());
   lua_pushinteger(lua, count);
   return 2;
 }
 
 int repeat_string(lua_State* lua) {
   const BytesView text = check_string(lua, 1);
-  Bytes out;
-  if (text.empty()) {
-    push_string(lua, {});
-    return 1;
-  }
-  for (lua_Integer left = luaL_checkinteger(lua, 2); left > 0; --left) append(lua, text, out);
-  push_string(lua, out);
+  const auto count = std::clamp<lua_Integer>(luaL_checkinteger(lua, 2), 0, INT32_MAX);
+  const std::size_t size = text.size() * static_cast<std::size_t>(count);
+  StringBuilder out(lua);
+  out.reserve(size);
+  out.append(text.substr(0, size));
+  while (out.view().size() < size) out.append(out.view().substr(0, size - out.view().size()));
+  push_string(lua, out.view());
   return 1;
 }
-
-// Without reading all of a long string.
-bool may_be_number(lua_State* lua, int place) {
-  if (lua_type(lua, place) != LUA_TSTRING) return true;
-  return BytesView(" \t\n\v\f\r+-.0123456789").contains(*lua_tostring(lua, place));
-}
-
-// A number far from 1 is printed by arithmetic on hundreds of digits.
-std::uint64_t steps_to_print(double number) {
-  constexpr int kUsualExponent = 64;
-  int exponent = 0;
-  if (std::isfinite(number)) std::frexp(number, &exponent);
-  return static_cast<std::uint64_t>(std::max(std::abs(exponent) - kUsualExponent, 0));
-}
-
-// Before the call: it may fail after most of its work, or answer with little.
-int count_format(lua_State* lua) {
-  constexpr std::uint64_t kStepsOfAnArgument = 40;
-  const int count = lua_gettop(lua);
-  for (int place = 1; place <= count; ++place) {
-    const std::size_t bytes = lua_type(lua, place) == LUA_TSTRING ? lua_objlen(lua, place) : 0;
-    spend(lua, (place == 1 ? 0 : kStepsOfAnArgument) + bytes / 8);
-    if (may_be_number(lua, place)) spend(lua, steps_to_print(lua_tonumber(lua, place)));
-  }
-  return call_counted(lua);
-}
-
-// For those that make their result one byte at a time.
-int count_each_byte(lua_State* lua) {
-  constexpr std::size_t kMadeInAStep = 4;
-  if (lua_type(lua, 1) == LUA_TSTRING) surcharge(lua, lua_objlen(lua, 1) / kMadeInAStep);
-  return call_counted(lua);
-}
-
-constexpr LuaFunction kCountedStringFunctions[] = {
-    {"byte", call_counted},     {"char", call_counted},       {"format", count_format},
-    {"lower", count_each_byte}, {"reverse", count_each_byte}, {"sub", call_counted},
-    {"upper", count_each_byte},
-};
 
 constexpr LuaFunction kStringFunctions[] = {
     {"find", search<true>},    {"gfind", all_matches},   {"gmatch", all_matches},
@@ -228,17 +184,7 @@ constexpr LuaFunction kStringFunctions[] = {
 }  // namespace
 
 void open_string_library(lua_State* lua) {
-  lua_pushcfunction(lua, luaopen_string);
-  lua_call(lua, 0, 0);
-  lua_getglobal(lua, "string");
-  for (const auto& [name, counted] : kCountedStringFunctions) {
-    wrap_function(lua, name, ScriptContext::of(lua).is_metered() ? counted : call_counted);
-  }
-  if (ScriptContext::of(lua).level < kFunctionsLevel) {
-    set_functions(lua, {{{"dump", nullptr}}});
-  } else {
-    count_functions(lua, {{"dump"}});  // nothing can load the result
-  }
+  push_standard_library(lua, luaopen_string);
   set_functions(lua, kStringFunctions);
   lua_pop(lua, 1);
 }

@@ -10,9 +10,8 @@ namespace kvcluster::kv {
 
 TableShape shape_of(lua_State* lua, int index) {
   TableShape shape;
-  for (push_first_key(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) {
-    surcharge(lua, 3);
-    spend(lua, 1);
+  for (lua_pushnil(lua); lua_next(lua, index) != 0; lua_pop(lua, 1)) {
+    tick(lua);
     const double key = lua_type(lua, -2) == LUA_TNUMBER ? lua_tonumber(lua, -2) : 0;
     if (key < 1 || key > std::numeric_limits<int>::max() || std::floor(key) != key) {
       lua_pop(lua, 2);

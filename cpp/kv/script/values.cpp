@@ -15,8 +15,9 @@
 namespace kvcluster::kv {
 namespace {
 
-// decode_reply() takes no deeper one, and others than this node may have to.
-constexpr int kReplyDepth = 8;
+// Bounds the C stack. decode_reply() accepts this depth, also inside a transaction.
+constexpr int kMaxTableDepth = 1000;
+static_assert(kMaxTableDepth + 1 < kMaxReplyDepth);
 
 // As a cast on x86 does it, also where C++ says nothing.
 std::int64_t to_integer(double number) {
@@ -27,21 +28,12 @@ std::int64_t to_integer(double number) {
   return static_cast<std::int64_t>(number);
 }
 
-// Pushes the field of the table at `index`; false: it has none of this type, and nothing is pushed.
-bool push_field(lua_State* lua, int index, const char* name, int type) {
-  lua_pushstring(lua, name);
-  lua_rawget(lua, index);
-  if (lua_type(lua, -1) == type) return true;
-  lua_pop(lua, 1);
-  return false;
-}
-
 Reply reply_of(lua_State* lua, int index, int depth);
 
 Reply reply_of_map(lua_State* lua, int depth) {
   std::vector<std::pair<Reply, Reply>> items;
   const int map = lua_gettop(lua);
-  for (push_first_key(lua); lua_next(lua, map) != 0; lua_pop(lua, 1)) {
+  for (lua_pushnil(lua); lua_next(lua, map) != 0; lua_pop(lua, 1)) {
     Reply key = reply_of(lua, lua_gettop(lua) - 1, depth + 1);
     items.emplace_back(std::move(key), reply_of(lua, lua_gettop(lua), depth + 1));
   }
@@ -51,38 +43,32 @@ Reply reply_of_map(lua_State* lua, int depth) {
 Reply reply_of_set(lua_State* lua, int depth) {
   std::vector<Reply> members;
   const int set = lua_gettop(lua);
-  for (push_first_key(lua); lua_next(lua, set) != 0; lua_pop(lua, 1)) {
+  for (lua_pushnil(lua); lua_next(lua, set) != 0; lua_pop(lua, 1)) {
     members.push_back(reply_of(lua, lua_gettop(lua) - 1, depth + 1));
   }
   return Reply::set(std::move(members));
 }
 
-// Of the string on top of the stack. One table may stand in a reply many times.
-Bytes reply_line(lua_State* lua) {
-  spend_from_level_four(lua, lua_objlen(lua, -1) / ScriptWork::kBytesOfAStep);
-  return Bytes(string_at(lua, -1));
+// Each copy is charged, because one string can appear in a reply many times.
+Bytes copy_of_string(lua_State* lua, int index) {
+  const BytesView text = string_at(lua, index);
+  Sandbox::of(lua).charge(text.size());
+  return Bytes(text);
 }
 
 Reply reply_of_table(lua_State* lua, int index, int depth) {
-  const FeatureLevel level = ScriptContext::of(lua).level;
-  // One level is left for the array of a transaction.
-  if (level >= kFunctionsLevel && depth == kReplyDepth - 1) {
-    return Reply::error("ERR reached lua stack limit");
-  }
-  if (depth == kReplyDepth) {
-    luaL_error(lua, "the reply is nested deeper than %d levels", kReplyDepth);
-  }
+  if (depth == kMaxTableDepth) return Reply::error("ERR reached lua stack limit");
   luaL_checkstack(lua, 4, "a reply");
   Reply reply;
   if (push_field(lua, index, "err", LUA_TSTRING)) {
-    reply = Reply::error(reply_line(lua));
+    reply = Reply::error(copy_of_string(lua, -1));
   } else if (push_field(lua, index, "ok", LUA_TSTRING)) {
-    reply = Reply::simple(reply_line(lua));
+    reply = Reply::simple(copy_of_string(lua, -1));
   } else if (push_field(lua, index, "double", LUA_TNUMBER)) {
     reply = {lua_tonumber(lua, -1)};
   } else if (push_field(lua, index, "map", LUA_TTABLE)) {
     reply = reply_of_map(lua, depth);
-  } else if (level >= kFunctionsLevel && push_field(lua, index, "set", LUA_TTABLE)) {
+  } else if (push_field(lua, index, "set", LUA_TTABLE)) {
     reply = reply_of_set(lua, depth);
   } else {
     std::vector<Reply> items;
@@ -100,11 +86,10 @@ Reply reply_of_table(lua_State* lua, int index, int depth) {
 
 // Requires: an index from the bottom of the stack.
 Reply reply_of(lua_State* lua, int index, int depth) {
-  spend(lua, 5);
+  Sandbox::of(lua).charge(2 * sizeof(Reply));  // vectors grow by doubling
   switch (lua_type(lua, index)) {
     case LUA_TSTRING:
-      spend_on_bytes(lua, lua_objlen(lua, index));
-      return Reply::bulk(string_at(lua, index));
+      return {BulkString{copy_of_string(lua, index)}};
     case LUA_TNUMBER:
       return Reply::integer(to_integer(lua_tonumber(lua, index)));
     case LUA_TBOOLEAN: {
@@ -124,7 +109,7 @@ struct Pusher {
   bool resp3;
 
   void push(const Reply& reply) const {
-    spend(lua, 5);
+    tick(lua);
     luaL_checkstack(lua, 4, "a reply");
     std::visit(*this, reply.value);
   }
@@ -208,6 +193,14 @@ Reply reply_at(lua_State* lua, int index) {
 
 void push_reply(lua_State* lua, const Reply& reply) {
   Pusher{.lua = lua, .resp3 = ScriptContext::of(lua).resp3}.push(reply);
+}
+
+bool push_field(lua_State* lua, int index, const char* name, int type) {
+  lua_pushstring(lua, name);
+  lua_rawget(lua, index);
+  if (lua_type(lua, -1) == type) return true;
+  lua_pop(lua, 1);
+  return false;
 }
 
 void push_tagged(lua_State* lua, const char* field, BytesView text) {

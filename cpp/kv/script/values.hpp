@@ -15,6 +15,9 @@ namespace kvcluster::kv {
 // script has asked for RESP3.
 void push_reply(lua_State* lua, const Reply& reply);
 
+// Pushes a field of the table at the positive `index` if it has this type, else returns false.
+[[nodiscard]] bool push_field(lua_State* lua, int index, const char* name, int type);
+
 // A table with one field, such as err.
 void push_tagged(lua_State* lua, const char* field, BytesView text);
 

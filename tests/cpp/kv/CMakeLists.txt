@@ -37,9 +37,8 @@ kv_test(kv
     request_encoding_test.cpp
     scan_test.cpp
     sequence_test.cpp
-    script_image_test.cpp
     script_language_test.cpp
-    script_meter_test.cpp
+    script_sandbox_test.cpp
     script_test.cpp
     session_test.cpp
     sort_commands_test.cpp

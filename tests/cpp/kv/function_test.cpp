@@ -29,20 +29,45 @@ TEST(Functions, AreCalledByNameInAnyCaseAndSurviveFlushes) {
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
-TEST(Functions, EveryCallStartsFromTheLoadedLibraryAlsoAfterARestart) {
+TEST(Functions, VariablesOfALibraryBelongToOneUserAndOneInterpreter) {
   Machine machine;
-  machine.run({"EVAL", "return cjson.encode({})", "0"});
-  machine.run(
-      library_with("lib", "f", "n = n + 1 return {n, tostring({}), gcinfo()}", "local n = 0"));
-  const std::string first = machine.run({"FCALL", "f", "0"});
-  EXPECT_TRUE(first.starts_with("[1 \"table")) << first;
-  EXPECT_EQ(machine.run({"FCALL", "f", "0"}), first);
+  const Words load = library_with("lib", "f", "n = n + 1 kept = ('x'):rep(args[1] or 0) return n",
+                                  "local n, kept = 0");
+  machine.run(load);
+  EXPECT_EQ(machine.run({"FCALL", "f", "0"}), "1");
+  Bytes change;
+  encode_change_user("bob", std::vector<Bytes>{"on", "+fcall"}, change);
+  machine.run_encoded(change, true);
+  Bytes call;
+  ASSERT_TRUE(encode_words({"FCALL", "f", "0"}, call, {}, {.user = "bob"}));
+  EXPECT_EQ(shown(machine.run_encoded(call, true)), "1");
+  EXPECT_EQ(machine.run({"FCALL", "f", "0", "7e7"}), "2");
+  EXPECT_EQ(machine.run({"FCALL", "f", "0"}), "1") << "too large for the cache";
+  EXPECT_TRUE(machine.run({"FCALL", "f", "0", "2e9"}).contains("max-request-memory-bytes"));
+  EXPECT_EQ(machine.run({"FCALL", "f", "0"}), "1") << "discarded by the abort";
+  machine.run(load);
+  EXPECT_EQ(machine.run({"FCALL", "f", "0"}), "1") << "reloaded";
+}
+
+TEST(Functions, AnAbortedTransactionKeepsTheOldLibrary) {
+  Machine machine;
+  machine.run(library_with("lib", "f", "return 1"));
+  const Words replace = library_with("lib", "f", "return 2");
+  const Words call = {"FCALL", "f", "0"};
+  EXPECT_TRUE(machine.run_transaction({replace, call, {"EVAL", "return ('x'):rep(2e9)", "0"}})
+                  .starts_with("-EXECABORT"));
+  EXPECT_EQ(machine.run_transaction({call, replace, call}), "[1 \"lib\" 2]");
+}
+
+TEST(Functions, AreCompiledOnFirstUseAfterARestart) {
+  Machine machine;
+  machine.run(library_with("lib", "f", "return 1"));
   Bytes meta;
   machine.state.encode_meta(meta);
   Machine restarted;
   restarted.table = machine.table;
   ASSERT_TRUE(restarted.state.restore(meta));
-  EXPECT_EQ(restarted.run({"FCALL", "f", "0"}), first);
+  EXPECT_EQ(restarted.run({"FCALL", "f", "0"}), "1");
   EXPECT_EQ(restarted.run({"FUNCTION", "LIST", "WITHCODE"}),
             machine.run({"FUNCTION", "LIST", "WITHCODE"}));
 }
@@ -50,19 +75,13 @@ TEST(Functions, EveryCallStartsFromTheLoadedLibraryAlsoAfterARestart) {
 TEST(Functions, LoadingIsBoundedAndAFailureKeepsTheOldLibrary) {
   Machine machine;
   machine.run(library_with("lib", "f", "return 1"));
-  for (const char* setup : {"while true do end", "local s = 'x' while true do s = s .. s end"}) {
-    EXPECT_TRUE(machine.run(library_with("lib", "f", "", setup)).ends_with("LOAD timeout"));
-  }
+  EXPECT_TRUE(
+      machine.run(library_with("lib", "f", "", "while true do end")).ends_with("LOAD timeout"));
+  machine.limits.max_memory_bytes = 4U << 20U;
+  EXPECT_TRUE(
+      machine.run(library_with("lib", "f", "", "local s = 'x' while true do s = s .. s end"))
+          .contains("max-request-memory-bytes"));
   EXPECT_EQ(machine.run({"FCALL", "f", "0"}), "1");
-}
-
-TEST(Functions, AllLibrariesShareOneBound) {
-  Machine machine;
-  const BytesView slow = "for i = 1, 3e6 do end";
-  EXPECT_EQ(machine.run(library_with("one", "f", "", slow)), "\"one\"");
-  EXPECT_EQ(machine.run(library_with("one", "f", slow, slow)), "\"one\"");
-  EXPECT_EQ(machine.run({"FCALL", "f", "0"}), "nil") << "a call does not pay for loading";
-  EXPECT_TRUE(machine.run(library_with("two", "g", "", slow)).starts_with("-ERR all libraries"));
 }
 
 TEST(Functions, OneThatIsCutOffHasChangedNothing) {
@@ -70,7 +89,8 @@ TEST(Functions, OneThatIsCutOffHasChangedNothing) {
   machine.run({"SET", "k", "v"});
   machine.run(library_with("lib", "f", "redis.call('del', 'k') while true do end"));
   const Digest before = machine.state.full_digest();
-  EXPECT_TRUE(machine.run({"FCALL", "f", "0"}).starts_with("-ERR the script took too long"));
+  machine.limits.max_execution_time = std::chrono::milliseconds(30);
+  EXPECT_TRUE(machine.run({"FCALL", "f", "0"}).contains("max-execution-time-ms"));
   EXPECT_EQ(machine.state.full_digest(), before);
   EXPECT_TRUE(machine.hash_is_exact());
 }

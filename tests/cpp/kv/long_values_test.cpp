@@ -8,7 +8,6 @@
 #include "kv/keyspace.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/operation.hpp"
-#include "kv/scripts.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -283,15 +282,6 @@ TEST_F(LongValues, InABranchAreNotCopiedForEachOfItsCounts) {
   const std::clock_t usual = time_to_add("short");
   EXPECT_LT(time_to_add("long"), 20 * usual);
   EXPECT_TRUE(machine.hash_is_exact());
-}
-
-TEST_F(LongValues, ShortScriptsAreBoundedByTheirNumber) {
-  const auto load = [&](std::size_t number) {
-    return machine.run({"SCRIPT", "LOAD", fmt::format("return {}", number)});
-  };
-  for (std::size_t i = 0; i < Scripts::kMaxLoaded; ++i) ASSERT_EQ(load(i).size(), 42U);
-  EXPECT_TRUE(load(Scripts::kMaxLoaded).contains("at most 50000"));
-  EXPECT_EQ(load(0).size(), 42U);
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
 // Scripts as a part of the state machine.
 #include "kv/machine_fixture.hpp"
-#include "kv/script/interpreter.hpp"
+#include "kv/script/stored_scripts.hpp"
 #include "kv/scripts.hpp"
 
 namespace kvcluster::kv {
@@ -32,8 +32,8 @@ TEST(Scripts, OneThatIsCutOffHasChangedNothing) {
   const std::string script =
       "redis.call('set', 'a', 'new') redis.call('set', 'b', '1') redis.call('del', 'gone') "
       "redis.call('xadd', 's', '*', 'f', 'w') redis.call('del', 's') while true do end";
-  EXPECT_TRUE(machine.run({"EVAL", script, "0"}).starts_with("-ERR the script took too long"));
-  machine.run({"SCRIPT", "FLUSH"});  // EVAL keeps the text
+  machine.limits.max_execution_time = std::chrono::milliseconds(30);
+  EXPECT_TRUE(machine.run({"EVAL", script, "0"}).contains("max-execution-time-ms"));
   EXPECT_EQ(machine.state.full_digest(), before);
   EXPECT_TRUE(machine.hash_is_exact());
   EXPECT_EQ(machine.run({"DBSIZE"}), "3");
@@ -42,36 +42,15 @@ TEST(Scripts, OneThatIsCutOffHasChangedNothing) {
   EXPECT_EQ(machine.run({"EXISTS", "a"}), "0");
 }
 
-TEST(Scripts, ManyKeysAreNotFlushedInTheMidstOfAScript) {
+TEST(Scripts, FlushAnyNumberOfKeysUnlessAborted) {
   Machine machine;
   for (int i = 0; i < 10'001; ++i) machine.run({"SET", std::to_string(i), "v"});
-  EXPECT_TRUE(machine.run({"EVAL", "redis.call('flushall')", "0"})
-                  .starts_with("-ERR a script cannot flush so many keys"));
-  for (int i = 0; i < 10; ++i) machine.run({"DEL", std::to_string(i)});
-  machine.run({"SCRIPT", "FLUSH"});
-  EXPECT_TRUE(machine.run({"EVAL", "redis.call('flushall') while true do end", "0"})
-                  .starts_with("-ERR the script took too long"));
-  EXPECT_EQ(machine.run({"DBSIZE"}), "9991");
+  EXPECT_TRUE(machine.run({"EVAL", "redis.call('flushall') return ('x'):rep(2e9)", "0"})
+                  .contains("max-request-memory-bytes"));
+  EXPECT_EQ(machine.run({"DBSIZE"}), "10001");
+  machine.run({"EVAL", "redis.call('flushall') redis.call('set', 'a', 1)", "0"});
+  EXPECT_EQ(machine.run({"DBSIZE"}), "1");
   EXPECT_TRUE(machine.hash_is_exact());
-}
-
-// What a node still has in memory makes commands quicker, and no script longer.
-TEST(Scripts, TakeTheSameStepsOnANodeThatWasRestarted) {
-  const std::string script =
-      "for i = 1, 28 do redis.call('set', 'k' .. i, ('q'):rep(1000):rep(1000)) end return 'done'";
-  Machine machine;
-  const std::string first = machine.run({"EVAL", script, "0"});
-  Bytes meta;
-  machine.state.encode_meta(meta);
-  StateMachine restarted(machine.table);
-  ASSERT_TRUE(restarted.restore(meta));
-  Bytes encoded;
-  ASSERT_TRUE(encode_words({"EVAL", script, "0"}, encoded));
-  Bytes payload;
-  StateMachine::encode_entry(kStartMs, encoded, payload);
-  const Reply again =
-      restarted.apply({.index = restarted.applied().next(), .term = Term(1)}, payload);
-  EXPECT_EQ(shown(again), first);
 }
 
 TEST(Scripts, EvalshaFindsWhatEvalAndLoadBrought) {
@@ -104,14 +83,14 @@ TEST(Scripts, ARestoredStateKnowsThem) {
 
 TEST(Scripts, OfThoseThatEvalBroughtTheNewestStay) {
   Machine machine;
-  machine.run({"SCRIPT", "LOAD", "return 'loaded'"});
+  machine.run({"EVAL", "return 'loaded'", "0"});
+  const std::string pinned = machine.run({"SCRIPT", "LOAD", "return 'loaded'"}).substr(1, 40);
   machine.run({"EVAL", "return 1", "0"});
-  for (std::size_t i = 0; i < Scripts::kMaxPassing; ++i) {
+  for (std::size_t i = 0; i < kMaxUnpinnedScripts; ++i) {
     machine.run({"EVAL", "return 'x" + std::to_string(i) + "'", "0"});
   }
   EXPECT_EQ(machine.run({"SCRIPT", "EXISTS", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"}), "[0]");
-  EXPECT_EQ(machine.run({"EVALSHA", "fe3d0f5b8ed4f6cf5d7dc6b7d3bd5ed8f2a3e7f9", "0"}),
-            "-NOSCRIPT No matching script. Please use EVAL.");
+  EXPECT_EQ(machine.run({"EVALSHA", pinned, "0"}), "\"loaded\"");
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
@@ -166,12 +145,51 @@ TEST(Scripts, AskForNoMoreThanTheirUserMay) {
   EXPECT_EQ(run_as_bob({"EVAL", "return redis.acl_check_cmd('del', 'mine:1')", "0"}), "nil");
 }
 
-TEST(Scripts, InATransactionTheyShareItsTime) {
+TEST(Scripts, ALimitAbortsTheWholeTransaction) {
   Machine machine;
-  const Words endless = {"EVAL", "while true do end", "0"};
-  const std::string reply = machine.run_transaction({endless, endless, {"SET", "a", "1"}, endless});
-  EXPECT_TRUE(reply.ends_with("nothing that it did was kept]"));
-  EXPECT_EQ(machine.run({"GET", "a"}), "\"1\"");
+  const Digest before = machine.state.full_digest();
+  machine.limits.max_execution_time = std::chrono::milliseconds(30);
+  EXPECT_TRUE(machine
+                  .run_transaction({{"SCRIPT", "LOAD", "return 1"},
+                                    {"SET", "a", "1"},
+                                    {"EVAL", "while true do end", "0"}})
+                  .starts_with("-EXECABORT"));
+  EXPECT_EQ(machine.state.full_digest(), before);
+}
+
+TEST(Scripts, ATransactionRunsThousandsOfLongScripts) {
+  Machine machine;
+  const std::string source =
+      std::string(30'000, ' ') + "return redis.call('rpush', KEYS[1], 'job')";
+  const std::string sha1 = machine.run({"SCRIPT", "LOAD", source}).substr(1, 40);
+  const std::vector<Words> calls(5000, {"EVALSHA", sha1, "1", "jobs"});
+  EXPECT_TRUE(machine.run_transaction(calls).ends_with(" 4999 5000]"));
+  EXPECT_EQ(machine.run({"LLEN", "jobs"}), "5000");
+}
+
+TEST(Scripts, NumbersArePassedToCommandsWithAllDigits) {
+  EXPECT_EQ(
+      Machine().run({"EVAL", "return {redis.call('echo', 2^53), redis.call('echo', 0.1)}", "0"}),
+      R"(["9007199254740992" "0.10000000000000001"])");
+}
+
+TEST(Scripts, TheCacheEvictsTheLeastRecentlyUsedInterpreter) {
+  Scripts cache;
+  const auto is_cached = [&cache](std::size_t id) {
+    bool cached = true;
+    const auto load = [&cached](Interpreter&) {
+      cached = false;
+      return Status();
+    };
+    EXPECT_EQ(cache.run("", std::to_string(id), load, [](Interpreter&) { return Reply::ok(); }),
+              Reply::ok());
+    return cached;
+  };
+  for (std::size_t id = 0; id < Scripts::kMaxInterpreters; ++id) EXPECT_FALSE(is_cached(id));
+  EXPECT_TRUE(is_cached(0));
+  EXPECT_FALSE(is_cached(Scripts::kMaxInterpreters));
+  EXPECT_TRUE(is_cached(0));
+  EXPECT_FALSE(is_cached(1));
 }
 
 TEST(Scripts, ARepeatInASessionGetsTheSameReply) {
@@ -200,25 +218,6 @@ TEST(Scripts, WhatACommandAnswersWrongIsTold) {
             "-ERR Number of keys can't be greater than number of args");
   EXPECT_EQ(machine.run({"EVAL", "return KEYS[1]", "-1", "a"}),
             "-ERR Number of keys can't be negative");
-}
-
-// SHA-1 has collisions, and not every node has compiled the same scripts: reads run on one.
-TEST(Interpreter, RunsTheCodeThatItIsGivenWhateverItSawUnderThatName) {
-  struct NoHost final : ScriptHost {
-    Reply call(std::span<const BytesView> /*words*/, std::uint64_t& /*steps*/) override {
-      return Reply::error("ERR no commands");
-    }
-    Reply may_call(std::span<const BytesView> words, std::uint64_t& steps) override {
-      return call(words, steps);
-    }
-  } host;
-  Interpreter interpreter(kKnownLevels.newest);
-  for (const Bytes number : {"1", "2", "1"}) {
-    const Bytes code = "return " + number;
-    const ScriptCall call{
-        .program = {.name = "same", .code = code}, .keys = {}, .arguments = {}, .most_steps = 1000};
-    EXPECT_EQ(shown(interpreter.run(call, host).reply), number);
-  }
 }
 
 }  // namespace
