@@ -44,6 +44,7 @@ kv_layer(kv
     keyspace_commands.cpp
     keyspace_databases.cpp
     keyspace_expiry.cpp
+    keyspace_garbage.cpp
     kv_commands.cpp
     lcs_command.cpp
     list_commands.cpp
@@ -68,7 +69,6 @@ kv_layer(kv
     record.cpp
     reply.cpp
     request_format.cpp
-    scan_cursor.cpp
     scan_marks.cpp
     scan_options.cpp
     score_range.cpp
@@ -108,8 +108,6 @@ kv_layer(kv
     stream/group_commands.cpp
     stream/id.cpp
     stream/info_commands.cpp
-    stream/legacy_options.cpp
-    stream/legacy_record.cpp
     stream/parsing.cpp
     stream/read_commands.cpp
     stream/read_options.cpp

@@ -32,8 +32,6 @@ constexpr ClusterSetting kClusterSettings[] = {
     {"zset-max-listpack-value", "64", any_count, "zset-max-ziplist-value"},
 };
 
-Bytes record_of(const ClusterSetting& setting) { return Bytes("@setting:").append(setting.name); }
-
 Status check_settings(Arguments pairs) {
   std::vector<const ClusterSetting*> seen;
   for (std::size_t at = 0; at < pairs.size(); at += 2) {
@@ -61,7 +59,8 @@ bool configure_fits(const Request& request) { return check_settings(request.args
 Reply configure(const Writing& writing, const Request& request) {
   for (std::size_t at = 0; at < request.args.size(); at += 2) {
     const ClusterSetting& setting = *find_cluster_setting(request.args[at]);
-    writing.keyspace.write_own_record(record_of(setting), *setting.normalize(request.args[at + 1]));
+    writing.keyspace.write_own_record(Space::kSetting, setting.name,
+                                      *setting.normalize(request.args[at + 1]));
   }
   writing.keyspace.reconfigure();
   return Reply::ok();
@@ -92,7 +91,7 @@ const ClusterSetting* find_cluster_setting(BytesView name) {
 
 BytesView setting_text(const Keyspace& keyspace, BytesView name) {
   const ClusterSetting& setting = *find_cluster_setting(name);
-  return keyspace.own_record(record_of(setting)).value_or(setting.initial);
+  return keyspace.own_record(Space::kSetting, setting.name).value_or(setting.initial);
 }
 
 std::uint64_t setting_count(const Keyspace& keyspace, BytesView name) {

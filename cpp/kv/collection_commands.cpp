@@ -142,7 +142,7 @@ bool item_scan_fits(const Request& request) {
 
 template <RecordType type>
 Status parse_item_scan(Call& call, Request& request) {
-  const auto options = parse_scan_options(call.args.subspan(2), call.limits, false);
+  const auto options = parse_scan_options(call.args.subspan(2), false);
   if (!options) return std::unexpected(options.error());
   request.numbers = {static_cast<std::int64_t>(type), options->cursor, options->count};
   request.args = {call.args[1], options->pattern};

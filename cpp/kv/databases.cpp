@@ -9,10 +9,14 @@
 namespace kvcluster::kv {
 
 Databases::Databases() {
-  auto prefix = std::to_underlying(Partition::kFirstPrefix);
-  for (Database database = 1; database < kDatabases; ++database) {
-    partitions[database] = Partition{prefix++};
+  for (Database database = 0; database < kDatabases; ++database) {
+    partitions[database] = Partition{database};
   }
+}
+
+// A partition is only ever replaced by a higher one, so the highest is always in use.
+Partition Databases::unused_partition() const {
+  return Partition{std::to_underlying(std::ranges::max(partitions)) + 1};
 }
 
 std::optional<Database> Databases::owner_of(Partition partition) const {
@@ -25,7 +29,7 @@ Bytes Databases::encode() const {
   Bytes stored;
   Encoder encoder(stored);
   for (Database database = 0; database < kDatabases; ++database) {
-    encoder.u8(std::to_underlying(partitions[database]));
+    encoder.varint(std::to_underlying(partitions[database]));
     encoder.varint(replaced_at[database]);
   }
   return stored;
@@ -34,7 +38,7 @@ Bytes Databases::encode() const {
 void Databases::decode(BytesView stored) {
   Decoder in(stored);
   for (Database database = 0; database < kDatabases; ++database) {
-    partitions[database] = Partition{in.u8()};
+    partitions[database] = Partition{in.varint()};
     replaced_at[database] = in.varint();
   }
   KV_CHECK(in.finished(), "the stored databases are damaged");

@@ -1,9 +1,7 @@
 // The 16 databases, and where the table keeps the keys of each.
 //
-// A database points to a partition of the table. Partition 0 is the space kData; any other is the
-// keys of kStream that begin with its number, as one byte. SWAPDB exchanges two pointers, and
-// FLUSHDB points to an empty partition while the old one is erased little by little: neither takes
-// longer for more keys.
+// A database points to a partition of Space::kData. SWAPDB exchanges two pointers. FLUSHDB points
+// the database to a new partition, and the old one is freed lazily. Both take constant time.
 #pragma once
 
 #include <array>
@@ -13,7 +11,7 @@
 
 #include "base/bytes.hpp"
 #include "base/feature_level.hpp"
-#include "kv/table.hpp"
+#include "kv/table_key.hpp"
 
 namespace kvcluster::kv {
 
@@ -25,40 +23,21 @@ inline constexpr Database kDatabases = 16;
 // Below this level there is only database 0.
 inline constexpr FeatureLevel kDatabasesLevel = 4;
 
-// In kStream, keys that begin with 0 or 1 are elements of streams, and with 0xFF pages.
-enum class Partition : std::uint8_t { kData = 0, kFirstPrefix = 2, kLastPrefix = 0xFE };
-
-// Where the table has a key of a partition. It borrows the key.
-class TableKey {
- public:
-  TableKey(Partition partition, BytesView key) : key_(key) {
-    if (partition != Partition::kData)
-      prefixed_.append(1, static_cast<char>(partition)).append(key);
-  }
-  [[nodiscard]] Space space() const { return prefixed_.empty() ? Space::kData : Space::kStream; }
-  [[nodiscard]] BytesView bytes() const { return prefixed_.empty() ? key_ : BytesView(prefixed_); }
-
- private:
-  BytesView key_;
-  Bytes prefixed_;
-};
-
 using KeyCounts = std::array<std::uint64_t, kDatabases>;
 [[nodiscard]] inline std::uint64_t total(const KeyCounts& counts) {
   return std::reduce(counts.begin(), counts.end());
 }
 
 struct Databases {
-  // Database 0 in kData, the others in the first prefixes; all are empty.
+  // Database n starts empty, in partition n.
   Databases();
 
   // nullopt: the partition is free, or is being erased.
   [[nodiscard]] std::optional<Database> owner_of(Partition partition) const;
-  [[nodiscard]] std::size_t max_key_bytes(Database database) const {
-    return partitions[database] == Partition::kData ? kMaxKeyBytes : kMaxKeyBytes - 1;
-  }
+  // Returns a partition that has never held a key.
+  [[nodiscard]] Partition unused_partition() const;
 
-  // For each database: u8 partition | varint replaced_at. The counts are kept with Meta.
+  // For each database: varint partition | varint replaced_at. The counts are kept with Meta.
   [[nodiscard]] Bytes encode() const;
   // Requires: bytes that encode() made.
   void decode(BytesView stored);

@@ -23,7 +23,7 @@ using enum Command::Flag;
 
 bool can_be_restored(RecordType type) {
   return type == RecordType::kString || type == RecordType::kList || type == RecordType::kSet ||
-         type == RecordType::kPagedStream || rdb::has_pairs(type);
+         type == RecordType::kStream || rdb::has_pairs(type);
 }
 
 Reply dump_key(const Reading& reading, const Request& request) {
@@ -170,7 +170,7 @@ Status parse_restored_value(Call& call, Request& request) {
   const auto body = rdb::body_of(call.args[3]);
   if (!body) return std::unexpected(body.error());
   if (rdb::holds_stream(*body)) {
-    request.numbers[1] = static_cast<std::int64_t>(RecordType::kPagedStream);
+    request.numbers[1] = static_cast<std::int64_t>(RecordType::kStream);
     call.made = *body;
     return {};
   }

@@ -105,12 +105,6 @@ Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
                             "each is {}",
                             encoded_commands.size(), watched.size(), most));
   }
-  for (const Watched& watch : watched) {
-    if (watch.key.empty() || watch.key.size() > kMaxKeyBytes) {
-      return fail(ErrorCode::kInvalidArgument,
-                  fmt::format("ERR a watched key must have 1 to {} bytes", kMaxKeyBytes));
-    }
-  }
   RequestInfo info;
   encode_transaction_header(watched, encoded_commands.size(), out);
   for (const Bytes& command : encoded_commands) {
@@ -151,13 +145,11 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
 bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions, Bytes& out) {
   auto request = decode_request(encoded);
   KV_CHECK(request, "it is a read of streams");
-  const bool legacy = request->operation == Operation::kStreamRead;
   std::vector<Bytes> ids(request->args.size() / 2);  // the arguments are views into them
-  if (positions.size() != (legacy ? 1 : 2) * ids.size()) return false;
-  request->flags = legacy ? std::uint8_t{0} : flag::kResumed;
+  if (positions.size() != 2 * ids.size()) return false;
+  request->flags = flag::kResumed;
   for (std::size_t i = 0; i < ids.size(); ++i) {
-    ids[i] = legacy ? std::to_string(positions[i])
-                    : StreamId{.ms = positions[2 * i], .sequence = positions[2 * i + 1]}.text();
+    ids[i] = StreamId{.ms = positions[2 * i], .sequence = positions[2 * i + 1]}.text();
     request->args[2 * i + 1] = ids[i];
   }
   encode(*request, out);

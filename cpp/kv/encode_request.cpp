@@ -30,16 +30,6 @@ std::unexpected<Error> unknown_command(Arguments args) {
   return no_such_command(text + quoted);
 }
 
-Status check_key(BytesView key, const Limits& limits) {
-  const std::size_t limit = std::min(limits.max_key_bytes, kMaxKeyBytes);
-  if (key.empty()) return invalid_argument("ERR a key must not be empty");
-  if (key.size() > limit) {
-    return fail(ErrorCode::kLimitExceeded,
-                fmt::format("ERR a key of {} bytes: the limit is {}", key.size(), limit));
-  }
-  return {};
-}
-
 Status check_value(BytesView value, const Limits& limits) {
   const auto limit = static_cast<std::size_t>(value_limit(limits));
   if (value.size() > limit) {
@@ -63,9 +53,7 @@ std::size_t count_keys(const Request& request) {
 Status check_sizes(const Request& request, const Limits& limits) {
   const KeyPositions keys = find_operation(request.operation)->args.keys;
   for (std::size_t i = 0; i < request.args.size(); ++i) {
-    const BytesView arg = request.args[i];
-    KV_TRY(is_key_at(keys, i, request.args.size()) ? check_key(arg, limits)
-                                                   : check_value(arg, limits));
+    if (!is_key_at(keys, i, request.args.size())) KV_TRY(check_value(request.args[i], limits));
   }
   return {};
 }

@@ -157,7 +157,7 @@ Reply list_libraries(const Reading& reading, const Request& request) {
   const Bytes pattern = lower_case(request.args[0]);
   std::vector<Reply> listed;
   visit_libraries(reading.keyspace, [&](const Library& library) {
-    if (!glob_matches(pattern, lower_case(library.name))) return;
+    if (!glob_matches(pattern, lower_case(library.name), reading.meter())) return;
     listed.push_back(describe_library(library, request.has(flag::kWithValues)));
     reading.meter().charge(memory_of(listed.back()));
   });

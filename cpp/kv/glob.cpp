@@ -4,6 +4,8 @@
 #include <optional>
 #include <utility>
 
+#include "kv/meter.hpp"
+
 namespace kvcluster::kv {
 namespace {
 
@@ -53,9 +55,8 @@ Step match_one(BytesView pattern, char byte) {
   }
 }
 
-}  // namespace
-
-bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps, std::size_t most_steps) {
+// Calls `spend` with the pattern bytes that each step reads, and fails as soon as it returns false.
+bool match_glob(BytesView pattern, BytesView text, const auto& spend) {
   std::size_t p = 0;
   std::size_t t = 0;
   // Where to go on when a guess about the last '*' was wrong. Earlier stars need no second guess:
@@ -64,6 +65,7 @@ bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps, std::si
   std::size_t star_end = 0;
   while (t < text.size()) {
     if (p < pattern.size() && pattern[p] == '*') {
+      if (!spend(1U)) return false;
       after_star = ++p;
       if (p == pattern.size()) return true;
       star_end = t;
@@ -71,19 +73,37 @@ bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps, std::si
     }
     if (p < pattern.size()) {
       const Step step = match_one(pattern.substr(p), text[t]);
-      steps += step.pattern_bytes;
+      if (!spend(step.pattern_bytes)) return false;
       if (step.matches) {
         p += step.pattern_bytes;
         ++t;
         continue;
       }
     }
-    if (!after_star || steps > most_steps) return false;
+    if (!after_star) return false;
     p = *after_star;
     t = ++star_end;
   }
-  while (p < pattern.size() && pattern[p] == '*') ++p;
+  while (p < pattern.size() && pattern[p] == '*' && spend(1U)) ++p;
   return p == pattern.size();
+}
+
+}  // namespace
+
+bool glob_matches(BytesView pattern, BytesView text, Meter& meter) {
+  constexpr std::size_t kStepsPerReport = 4096;
+  std::size_t steps = 0;
+  const bool matches = match_glob(pattern, text, [&](std::size_t more) {
+    steps += more;
+    if (steps >= kStepsPerReport) meter.tick_bytes(std::exchange(steps, 0));
+    return true;
+  });
+  meter.tick_bytes(steps);
+  return matches;
+}
+
+bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps, std::size_t most_steps) {
+  return match_glob(pattern, text, [&](std::size_t more) { return (steps += more) <= most_steps; });
 }
 
 Bytes glob_prefix(BytesView pattern) {

@@ -8,8 +8,13 @@
 
 namespace kvcluster::kv {
 
+class Meter;
+
 // A longer pattern is refused, so that one match costs at most this times the key's length.
 inline constexpr std::size_t kMaxPatternBytes = 1024;
+
+// Takes O(pattern * text) in the worst case, so the meter's time limit may abort it.
+[[nodiscard]] bool glob_matches(BytesView pattern, BytesView text, Meter& meter);
 
 // `steps` grows by what it took: a nanosecond or two each. Once it is beyond `most_steps`, the
 // match is given up: the result is false, and means nothing.

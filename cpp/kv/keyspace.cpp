@@ -8,7 +8,6 @@
 #include "base/crc32c.hpp"
 #include "kv/cluster_settings.hpp"
 #include "kv/collection/collection.hpp"
-#include "kv/stream/legacy_record.hpp"
 #include "kv/stream/stream_record.hpp"
 
 namespace kvcluster::kv {
@@ -19,6 +18,9 @@ namespace {
 constexpr std::uint64_t kBusyEntries = 256;
 constexpr std::size_t kLongestBusyBytes = 1024;
 
+// Spaces other than kData have a single partition.
+constexpr Partition kOwnPartition{};
+
 std::size_t place_among_erased(const Slot& slot) {
   return (crc32c(slot.key) ^ std::to_underlying(slot.partition)) %
          std::tuple_size_v<ErasedRevisions>;
@@ -28,38 +30,27 @@ RootPages root_pages(const Slot& slot) {
   return is_collection(slot.record.type) ? pages_of(slot.record) : RootPages();
 }
 
-// In kStream a key begins with the length of the stream's key, which is never 0.
-Bytes own_key(BytesView name) { return Bytes(2, '\0').append(name); }
-
 }  // namespace
 
 Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
     : table_(overlay, base.meter()),
       hash_(hash),
       databases_(base.databases_),
-      purged_up_to_(base.purged_up_to_),
       session_count_(base.session_count_),
-      own_count_(base.own_count_),
       longest_value_(base.longest_value_),
       erased_(base.erased_),
-      expiry_start_(base.expiry_start_) {}
-
-StreamHead Keyspace::head_in(const Slot& slot) {
-  const bool is_legacy = slot.stored && slot.record.type == RecordType::kStream;
-  return is_legacy ? decode_stream_head(slot.record.value) : StreamHead{};
-}
+      expiry_start_(base.expiry_start_),
+      garbage_start_(base.garbage_start_) {}
 
 // Each part is made where it is returned: to copy what was just written stalls the processor.
 Slot Keyspace::find(Partition partition, BytesView key, WallMillis now) const {
-  const TableKey place(partition, key);
-  const bool fits = place.bytes().size() <= kMaxKeyBytes;
   Slot slot{.key = key,
-            .stored = fits ? table_.get_noted(place.space(), place.bytes()) : std::nullopt,
+            .stored = table_.get_noted(Space::kData, TableKey(partition, key).view()),
             .record = {},
             .live = false,
             .partition = partition};
   if (slot.stored) {
-    new (&slot.record) Record(decode_record(slot.stored->value));
+    new (&slot.record) Record(decode_record(value_in_stored(key, slot.stored->value)));
     slot.live = !slot.record.due(now);
   }
   return slot;
@@ -115,123 +106,103 @@ void Keyspace::write(const Slot& slot, const Record& record, bool another) {
   } else if (observer_ != nullptr) {
     tell(ChangeKind::kStream, slot, decode_stream(record).last_id.text());
   }
-  put(slot, record, another);
-}
-
-void Keyspace::put(const Slot& slot, const Record& record, bool another) {
   // Read before the first change of the table ends the slot's views.
-  const StreamHead replaced = record.type == RecordType::kStream ? StreamHead{} : head_in(slot);
   const bool goes_on = is_collection(record.type) && !another;
   const RootPages pages = goes_on ? RootPages() : root_pages(slot);
   longest_value_ = std::max(longest_value_, std::uint64_t{record.value.size()});
-  fresh_.clear();
+  begin_stored_value(slot.key, fresh_);
   encode(record, fresh_);
-  const TableKey place(slot.partition, slot.key);
+  const TableKey position(slot.partition, slot.key);
   const bool is_busy = slot.stored && record.revision - slot.record.revision <= kBusyEntries &&
                        fresh_.size() <= kLongestBusyBytes;
-  replace(place.space(), place.bytes(), slot.stored, slot.record.expire_at_ms, fresh_,
+  replace(Space::kData, position.view(), slot.stored, slot.record.expire_at_ms, fresh_,
           record.expire_at_ms, is_busy);
   if (!slot.stored) {
     ++databases_.keys[*databases_.owner_of(slot.partition)];
-    marks_.key_added(slot.partition, slot.key);
+    marks_.key_added(slot.partition, position.view(), record.revision);
   }
-  erase_elements(slot.key, replaced.first, replaced.last + 1);
   for (const std::uint64_t page : pages) abandon(page);
 }
 
 bool Keyspace::erase(const Slot& slot, bool without_pages) {
   const bool was_live = slot.live;
-  const StreamHead head = head_in(slot);
   const RootPages pages = without_pages ? RootPages() : root_pages(slot);
   if (slot.stored) {
     tell(was_live ? ChangeKind::kDelete : ChangeKind::kExpire, slot);
-    if (const auto database = databases_.owner_of(slot.partition)) {
+    const auto database = databases_.owner_of(slot.partition);
+    if (database) {
       --databases_.keys[*database];
       if (!was_live) ++counters_.expired;
       note_erased(slot);
     }
-    const TableKey place(slot.partition, slot.key);
-    remove(place.space(), place.bytes(), *slot.stored, slot.record.expire_at_ms);
-    marks_.key_deleted(slot.partition, slot.key);
+    const TableKey position(slot.partition, slot.key);
+    remove(Space::kData, position.view(), *slot.stored, slot.record.expire_at_ms);
+    marks_.key_deleted(slot.partition, position.view(), database.has_value());
   }
-  erase_elements(slot.key, head.first, head.last + 1);
   for (const std::uint64_t page : pages) abandon(page);
   return was_live;
 }
 
-void Keyspace::scan(Partition partition, BytesView from, const Visitor& visitor) const {
-  const TableKey prefix(partition, {});
-  const TableKey first(partition, from.substr(0, kMaxKeyBytes - prefix.bytes().size()));
-  table_.scan(first.space(), first.bytes(), [&](BytesView key, BytesView stored) {
-    if (!key.starts_with(prefix.bytes())) return false;
-    key.remove_prefix(prefix.bytes().size());
-    return key < from || visitor(key, decode_record(stored));
+void Keyspace::erase_at(BytesView position, const Table::Noted& stored, WallMillis now) {
+  const StoredPair pair = decode_pair(position, stored.value);
+  const Bytes key(pair.key);  // a long key is a view into the record that is being erased
+  const Record record = decode_record(pair.value);
+  erase({.key = key,
+         .stored = stored,
+         .record = record,
+         .live = !record.due(now),
+         .partition = pair.partition});
+}
+
+void Keyspace::scan(Partition partition, BytesView from, Visitor visitor) const {
+  const TableKey first(partition, {});
+  table_.scan(Space::kData, std::max(from, first.view()),
+              [&](BytesView position, BytesView stored) {
+                const StoredPair pair = decode_pair(position, stored);
+                return pair.partition == partition &&
+                       visitor({position, pair.key, decode_record(pair.value)});
+              });
+}
+
+std::vector<Bytes> Keyspace::positions_from(Partition partition, BytesView from,
+                                            std::size_t max_count) const {
+  std::vector<Bytes> positions;
+  scan(partition, from, [&](const ScannedKey& each) {
+    positions.emplace_back(each.position);
+    return positions.size() < max_count;
   });
+  return positions;
 }
 
-std::optional<BytesView> Keyspace::own_record(BytesView name) const {
-  return table_.get(Space::kStream, own_key(name));
+std::optional<BytesView> Keyspace::own_record(Space space, BytesView name) const {
+  const auto stored = table_.get(space, TableKey(kOwnPartition, name).view());
+  if (!stored) return std::nullopt;
+  return value_in_stored(name, *stored);
 }
 
-void Keyspace::write_own_record(BytesView name, BytesView value) {
-  const Bytes key = own_key(name);
-  if (const auto old = table_.get(Space::kStream, key)) {
-    hash_.remove(Space::kStream, key, *old);
-  } else {
-    ++own_count_;
-  }
-  hash_.add(Space::kStream, key, value);
-  hashed_bytes_ += value.size();
-  table_.put(Space::kStream, key, value);
+void Keyspace::write_own_record(Space space, BytesView name, BytesView value) {
+  const TableKey key(kOwnPartition, name);
+  begin_stored_value(name, fresh_);
+  replace(space, key.view(), table_.get_noted(space, key.view()), 0, fresh_.append(value), 0);
 }
 
-void Keyspace::erase_own_record(BytesView name) {
-  erase_element(own_key(name));
-  --own_count_;
+void Keyspace::erase_own_record(Space space, BytesView name) {
+  const TableKey key(kOwnPartition, name);
+  if (const auto stored = table_.get_noted(space, key.view()))
+    remove(space, key.view(), *stored, 0);
 }
 
-void Keyspace::scan_own_records(const OwnVisitor& visitor) const {
-  const Bytes first = own_key({});
-  table_.scan(Space::kStream, first, [&](BytesView key, BytesView value) {
-    if (!key.starts_with(first)) return false;
-    visitor(key.substr(first.size()), value);
-    return true;
+void Keyspace::scan_own_records(Space space, BytesView prefix, OwnVisitor visitor) const {
+  const TableKey first(kOwnPartition, sort_prefix(prefix));
+  table_.scan(space, first.view(), [&](BytesView key, BytesView stored) {
+    const StoredPair pair = decode_pair(key, stored);
+    if (pair.key.starts_with(prefix)) visitor(pair.key, pair.value);
+    return key.starts_with(first.view());
   });
-}
-
-void Keyspace::add_element(BytesView key, std::uint64_t sequence, BytesView value) {
-  const Bytes element = stream_element_key(key, sequence);
-  changed_bytes_ += value.size();
-  hash_.add(Space::kStream, element, value);
-  table_.put(Space::kStream, element, value);
 }
 
 void Keyspace::announce_message(BytesView key, StreamId id, BytesView fields) {
   if (observer_ != nullptr) observer_->message_added(key, id, fields);
-}
-
-void Keyspace::erase_element(BytesView element_key) {
-  const auto stored = table_.get(Space::kStream, element_key);
-  if (!stored && table_.damaged()) return;
-  KV_CHECK(stored, "a stream has all the elements that its record names");
-  changed_bytes_ += element_key.size() + stored->size();
-  hash_.remove(Space::kStream, element_key, *stored);
-  table_.erase(Space::kStream, element_key);
-}
-
-void Keyspace::erase_elements(BytesView key, std::uint64_t first, std::uint64_t end) {
-  for (std::uint64_t sequence = first; sequence < end; ++sequence) {
-    erase_element(stream_element_key(key, sequence));
-  }
-}
-
-void Keyspace::scan_elements(BytesView key, std::uint64_t first, std::uint64_t last,
-                             const ElementVisitor& visitor) const {
-  const Bytes end = stream_element_key(key, last);
-  table_.scan(Space::kStream, stream_element_key(key, first),
-              [&](BytesView element, BytesView value) {
-                return element <= end && visitor(stream_sequence(element), value);
-              });
 }
 
 std::optional<Session> Keyspace::session(BytesView client) const {
@@ -291,7 +262,7 @@ void Keyspace::settle(std::size_t left) {
 StateHash Keyspace::settled_hash() const {
   StateHash hash = hash_;
   unsettled_.visit([&](Space space, BytesView key, BytesView stored) {
-    const bool is_page = space == Space::kStream && Pages::is_key(key);
+    const bool is_page = space == Space::kPage;
     hash.remove(UnsettledRecords::kNoTerm);
     hash.add(space, key, is_page ? pages_.newest(Pages::number_in(key), stored) : stored);
   });

@@ -1,10 +1,8 @@
 // Records, sessions and their expiry over a Table: every change goes through here, and takes the
 // state hash, the counts and the expiry index with it.
 //
-// Invariant: kExpiry holds exactly one entry for each record and session that will expire; before
-// them, due at any time, the pages and partitions that nothing needs any more; behind them, at the
-// time that never comes, the marks to which SCAN's cursors lead back. Invariant: the state hash is
-// the hash of what is in the table, after settle().
+// Invariant: Space::kExpiry has exactly one entry for each key, session and timer that will expire.
+// Invariant: after settle(), the state hash is the hash of the table's contents.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -30,7 +28,6 @@
 #include "kv/record.hpp"
 #include "kv/scan_marks.hpp"
 #include "kv/state_hash.hpp"
-#include "kv/stream/legacy_record.hpp"
 #include "kv/table.hpp"
 #include "kv/unsettled_records.hpp"
 
@@ -42,21 +39,26 @@ struct Slot {
   std::optional<Table::Noted> stored;  // also of a record that is due but not yet purged
   Record record;                       // decoded from `stored`
   bool live = false;                   // stored, and not due
-  Partition partition = Partition::kData;
+  Partition partition{};
+};
+
+// The views are valid during the visit only.
+struct ScannedKey {
+  BytesView position;  // its table key
+  BytesView key;
+  Record record;
 };
 
 // Of the records that were erased, the newest revision, by the checksum of their keys: enough for
 // WATCH to notice that a missing key came and went.
 using ErasedRevisions = std::array<std::uint64_t, 1024>;
 
-// From this level on, the leaves of what is abandoned are purged in the order of their numbers.
-inline constexpr FeatureLevel kLeavesInOrderLevel = 9;
 // From this level on, few long values count as much as many short ones wherever work is bounded.
 inline constexpr FeatureLevel kLongValuesLevel = 10;
 
 class Keyspace {
  public:
-  // How many due records, and elements of due streams, one entry purges at most: the work of an
+  // How many due records and pages one entry purges at most: the work of an
   // entry is bounded, what is left over counts as missing and goes with the next entries.
   static constexpr std::size_t kMaxPurge = 64;
   // Likewise in bytes, which are hashed once more: of what it purges and abandons. The record or
@@ -87,23 +89,20 @@ class Keyspace {
   void end_entry() { level_ = kKnownLevels.newest; }
   // Behind an entry's command: twice the bytes of the long values that it has written. Unless it
   // frees so much more, they could come faster than purges take them.
-  [[nodiscard]] std::uint64_t owed_bytes() const {
-    return level_ >= kLongValuesLevel ? 2 * (long_bytes() - long_before_entry_) : 0;
-  }
+  [[nodiscard]] std::uint64_t owed_bytes() const { return 2 * (long_bytes() - long_before_entry_); }
   // From here on, in the place of what is left of kMaxFreedBytes.
   void allow_to_free(std::uint64_t bytes) { frees_until_ = freed_bytes_ + bytes; }
   [[nodiscard]] FeatureLevel level() const { return level_; }
 
-  // Requires: a key that is not empty. One that is too long for the database is missing.
   [[nodiscard]] Slot find(Database database, BytesView key, WallMillis now) const {
     return find(partition_of(database), key, now);
   }
   // Puts `record` in place of what `slot` holds. Its value may be a part of slot.record.value.
-  // Anything but a stream takes the elements of a stream with it, and anything but a collection the
-  // pages of one. A collection goes on with the pages that are there, unless it is `another` one.
+  // A collection keeps the pages of the old record unless it is `another` one. Otherwise they are
+  // abandoned.
   void write(const Slot& slot, const Record& record, bool another = false);
-  // True when a live record was erased. The elements of a stream go with it: O(elements). The pages
-  // of a collection go little by little, unless they are another record's now, or gone.
+  // Returns whether the key was live. Its pages are freed lazily. Pass `without_pages` if they are
+  // already gone or now belong to another key.
   bool erase(const Slot& slot, bool without_pages = false);
 
   [[nodiscard]] const Databases& databases() const { return databases_; }
@@ -113,8 +112,7 @@ class Keyspace {
   // Erases the keys of all databases. Sessions stay: a flush must not let a command apply twice.
   // `revision`: of the entry that says so.
   void flush_all(std::uint64_t revision);
-  // Of one database. False, and nothing changes: too many flushed ones are still being erased.
-  [[nodiscard]] bool flush(Database database, std::uint64_t revision);
+  void flush(Database database, std::uint64_t revision);
   // So few, and so short, that they are erased one by one, and watchers are told of each.
   [[nodiscard]] bool flushes_one_by_one() const;
   void swap_databases(Database one, Database other, std::uint64_t revision);
@@ -123,22 +121,13 @@ class Keyspace {
   // The entry that last changed the key, for WATCH. For a missing key it is an upper bound.
   [[nodiscard]] std::uint64_t last_revision(const Slot& slot) const;
 
-  // Ascending from the first key >= `from`; also visits records that are due.
-  using Visitor = std::function<bool(BytesView key, const Record& record)>;
-  void scan(Partition partition, BytesView from, const Visitor& visitor) const;
+  // Visits keys in table order (table_key.hpp), including expired ones, until the visitor returns
+  // false. Starts at the position `from`, or at the first key if that is empty.
+  using Visitor = absl::FunctionRef<bool(const ScannedKey&)>;
+  void scan(Partition partition, BytesView from, Visitor visitor) const;
 
   // Tells the observer of a message, after the record of its stream was written.
   void announce_message(BytesView key, StreamId id, BytesView fields);
-
-  // The elements of a legacy stream. Whoever changes them writes the stream's record as well.
-  // Requires: an element that is not there yet.
-  void add_element(BytesView key, std::uint64_t sequence, BytesView value);
-  // Requires: all from `first` up to `end`, which is excluded, are there.
-  void erase_elements(BytesView key, std::uint64_t first, std::uint64_t end);
-  // Visits first..last, ascending, until the visitor returns false.
-  using ElementVisitor = std::function<bool(std::uint64_t sequence, BytesView value)>;
-  void scan_elements(BytesView key, std::uint64_t first, std::uint64_t last,
-                     const ElementVisitor& visitor) const;
 
   // What is too large for a record of its own: see Sequence.
   [[nodiscard]] const Pages& pages() const { return pages_; }
@@ -163,13 +152,13 @@ class Keyspace {
   // After a change of the cluster's settings.
   void reconfigure();
 
-  // Records that no key has: nobody can name them, and no FLUSHALL erases them.
-  [[nodiscard]] std::optional<BytesView> own_record(BytesView name) const;
-  void write_own_record(BytesView name, BytesView value);
-  // Requires: it is there.
-  void erase_own_record(BytesView name);
-  using OwnVisitor = std::function<void(BytesView name, BytesView value)>;
-  void scan_own_records(const OwnVisitor& visitor) const;
+  // Records that do not belong to a key, such as scripts and settings. Names have any length.
+  // Requires: a hashed space that is accessed only through these methods.
+  [[nodiscard]] std::optional<BytesView> own_record(Space space, BytesView name) const;
+  void write_own_record(Space space, BytesView name, BytesView value);
+  void erase_own_record(Space space, BytesView name);
+  using OwnVisitor = absl::FunctionRef<void(BytesView name, BytesView value)>;
+  void scan_own_records(Space space, BytesView prefix, OwnVisitor visitor) const;
 
   [[nodiscard]] std::optional<Session> session(BytesView client) const;
   void write_session(BytesView client, const Session& session);
@@ -223,51 +212,50 @@ class Keyspace {
 
  private:
   [[nodiscard]] Slot find(Partition partition, BytesView key, WallMillis now) const;
-  // Empty unless the slot holds a legacy stream.
-  [[nodiscard]] static StreamHead head_in(const Slot& slot);
   // `is_busy`: it will probably change again before the state hash is asked for.
   void replace(Space space, BytesView key, const std::optional<Table::Noted>& old,
                WallMillis old_expiry, BytesView fresh, WallMillis fresh_expiry,
                bool is_busy = false);
   void remove(Space space, BytesView key, const Table::Noted& old, WallMillis old_expiry);
   void unhash(Space space, BytesView key, const Table::Noted& old);
-  void index_expiry(WallMillis time, Space space, BytesView key);
-  void unindex_expiry(WallMillis time, Space space, BytesView key);
-  [[nodiscard]] std::vector<Bytes> keys_from(Partition partition, BytesView from,
-                                             std::size_t most) const;
-  // Of the values; it stops counting once they are too many for a flush one by one.
-  [[nodiscard]] std::uint64_t bytes_to_flush(Database database) const;
+  // Erases the key at `position`, as expired if it is due at `now`.
+  void erase_at(BytesView position, const Table::Noted& stored, WallMillis now);
+  [[nodiscard]] std::vector<Bytes> positions_from(Partition partition, BytesView from,
+                                                  std::size_t max_count) const;
+  void tell(ChangeKind kind, const Slot& slot, BytesView value = {});
+  void note_erased(const Slot& slot);
+
+  // keyspace_databases.cpp
+  [[nodiscard]] bool is_small(Database database) const;
   void flush_one_by_one(Database database);
   void flush_at_once(std::uint64_t revision);
   void note_replaced(Database database, std::uint64_t revision);
-  [[nodiscard]] std::optional<Partition> free_partition() const;
-  // Its keys go little by little, with later entries.
-  void drop(Partition partition);
-  [[nodiscard]] bool is_dropped(Partition partition) const;
-  [[nodiscard]] bool has_freed_enough() const;
-  [[nodiscard]] std::uint64_t long_bytes() const { return long_bytes_ + pages_.long_bytes(); }
-  // False: this entry purges nothing more.
-  bool purge(Space space, BytesView key, WallMillis expected_expiry, std::size_t& work);
-  bool purge_record(const Slot& slot, std::size_t& work);
-  void purge_partition(Partition partition, std::size_t& work);
+
+  // keyspace_expiry.cpp
+  [[nodiscard]] static Bytes expiry_key(WallMillis time, Space space, BytesView key);
+  void index_expiry(WallMillis time, Space space, BytesView key);
+  void unindex_expiry(WallMillis time, Space space, BytesView key);
+  // Returns the first index entries that are due, and advances expiry_start_.
+  std::vector<Bytes> next_due(WallMillis now, std::size_t max_count) const;
+  void expire(Space space, BytesView key, WallMillis expected_expiry);
   Bytes take_timer(BytesView key);
   [[nodiscard]] std::vector<Bytes> timer_keys(std::size_t most) const;
-  // Its leaves are noted in the index, to go later in the order of their numbers.
-  [[nodiscard]] bool collects_leaves(const Page& page) const;
-  [[nodiscard]] std::size_t work_to_purge(const Page& page) const;
-  [[nodiscard]] bool fetch_partition(Partition partition) const;
-  // Requires: the pages themselves are at hand.
-  [[nodiscard]] bool fetch_children(std::span<const std::uint64_t> pages) const;
-  void purge_page(BytesView key, std::size_t& work);
+
+  // keyspace_garbage.cpp. `key` is a key of Space::kGarbage. `work` is what is left of kMaxPurge.
+  void add_garbage(const Bytes& key, BytesView value = "");
   void abandon_leaf(std::uint64_t page);
+  void drop(Partition partition);
+  // Returns the first keys, up to and including that of a partition, and advances garbage_start_.
+  [[nodiscard]] std::vector<Bytes> next_garbage(std::size_t max_count) const;
+  void purge_garbage(std::size_t& work);
+  void purge_page(BytesView key, std::size_t& work);
   void purge_leaves(BytesView key, std::size_t& work);
-  // Adds an entry of the expiry index, or changes its value.
-  void put_in_index(WallMillis time, BytesView place);
-  void erase_element(BytesView element_key);
-  void tell(ChangeKind kind, const Slot& slot, BytesView value = {});
-  // write() without telling of it.
-  void put(const Slot& slot, const Record& record, bool another = false);
-  void note_erased(const Slot& slot);
+  void purge_partition(BytesView key, std::size_t& work);
+  // Requires: the pages themselves have been fetched.
+  [[nodiscard]] bool fetch_children(std::span<const std::uint64_t> pages) const;
+  [[nodiscard]] bool fetch_partition(Partition partition, BytesView from) const;
+  [[nodiscard]] bool has_freed_enough() const { return freed_bytes_ >= frees_until_; }
+  [[nodiscard]] std::uint64_t long_bytes() const { return long_bytes_ + pages_.long_bytes(); }
 
   MeteredTable table_;
   StateHash& hash_;
@@ -279,10 +267,7 @@ class Keyspace {
   ScanMarks marks_{table_};
   Notifications notifications_;
   Databases databases_;
-  // Nothing of this dropped partition is left before this key: the next look begins there.
-  std::pair<Partition, Bytes> purged_up_to_;
   std::uint64_t session_count_ = 0;
-  std::uint64_t own_count_ = 0;  // of own records
   std::uint64_t hashed_bytes_ = 0;
   std::uint64_t changed_bytes_ = 0;
   std::uint64_t freed_bytes_ = 0;
@@ -299,9 +284,9 @@ class Keyspace {
     WallMillis time = 0;
     Bytes key;
   };
-  static ExpiryStart nothing_expires();
   mutable ExpiryStart expiry_start_;
-  Bytes fresh_;  // kept for its memory
+  mutable Bytes garbage_start_;  // likewise for Space::kGarbage
+  Bytes fresh_;                  // kept for its memory
 };
 
 }  // namespace kvcluster::kv

@@ -1,5 +1,3 @@
-// Keys, whatever they hold.
-#include <fmt/format.h>
 
 #include <algorithm>
 
@@ -12,12 +10,6 @@ namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
-
-// One more key is looked at, and matched against a pattern. False: enough.
-bool look(ReplyBudget& budget, const Record& record, std::size_t steps) {
-  return budget.look(1 + steps / ReplyBudget::kStepsOfARecord +
-                     record.value.size() / ReplyBudget::kBytesOfARecord);
-}
 
 Reply exists(const Reading& reading, const Request& request) {
   const auto count =
@@ -37,98 +29,68 @@ Reply database_size(const Reading& reading, const Request& /*request*/) {
 
 // --- KEYS and SCAN ---
 
+// Visits the keys that may match `pattern`, from the position `from` on.
+void scan_candidates(const Reading& reading, BytesView pattern, BytesView from,
+                     Keyspace::Visitor visitor) {
+  reading.meter().tick_bytes(pattern.size());
+  const TableKey first(reading.partition(), sort_prefix(glob_prefix(pattern)));
+  reading.keyspace.scan(reading.partition(), std::max(from, first.view()),
+                        [&](const ScannedKey& each) {
+                          return each.position.starts_with(first.view()) && visitor(each);
+                        });
+}
+
+bool is_live_match(const Reading& reading, BytesView pattern, const ScannedKey& each) {
+  return !each.record.due(reading.now) && glob_matches(pattern, each.key, reading.meter());
+}
+
 Reply keys(const Reading& reading, const Request& request) {
   const BytesView pattern = request.args[0];
-  if (pattern.size() > kMaxPatternBytes) return Reply::error(pattern_too_long(pattern));
-  const auto most = static_cast<std::uint64_t>(request.numbers[0]);
-  const Bytes prefix = glob_prefix(pattern);
   std::vector<Reply> found;
-  Reply failure = Reply::nil();
-  reading.keyspace.scan(reading.partition(), prefix, [&](BytesView key, const Record& record) {
-    if (!key.starts_with(prefix)) return false;
-    std::size_t steps = 0;
-    const bool matches = glob_matches(pattern, key, steps);
-    if (!look(reading.budget, record, steps)) {
-      failure = too_many_records();
-      return false;
-    }
-    if (record.due(reading.now) || !matches) return true;
-    if (found.size() == most) {
-      failure = Reply::error(fmt::format("ERR more than {} keys match: use SCAN", most));
-    } else if (!reading.budget.take(key.size())) {
-      failure = reply_too_large();
-    } else {
-      found.push_back(Reply::bulk(key));
-    }
-    return !failure.is_error();
+  scan_candidates(reading, pattern, {}, [&](const ScannedKey& each) {
+    if (is_live_match(reading, pattern, each)) found.push_back(reading.meter().bulk(each.key));
+    return true;
   });
-  return failure.is_error() ? failure : Reply::array(std::move(found));
+  return Reply::array(std::move(found));
 }
 
-Status parse_keys(Call& call, Request& request) {
-  request.numbers[0] = static_cast<std::int64_t>(call.limits.max_range_items);
-  const BytesView pattern = call.args[1];
-  if (pattern.size() > kMaxPatternBytes) return limit_exceeded(pattern_too_long(pattern));
-  return parse_as_given(call, request);
-}
-
-// Where the page begins, and the last mark before it. A cursor whose mark is gone, or that nobody
-// gave, begins again: a scan may meet a key twice, and misses none.
-std::pair<Bytes, Mark> start_of_page(const Reading& reading, std::uint64_t cursor) {
-  const std::uint32_t number = mark_of(cursor);
-  const auto key = number == 0 ? std::optional(BytesView())
-                               : reading.keyspace.marks().find(reading.partition(), number);
-  auto place = key ? place_of(cursor, *key) : std::nullopt;
-  if (!place) return {};
-  return {*std::move(place), Mark{.number = number, .key = Bytes(*key)}};
-}
-
+// A page ends at the first mark after COUNT keys that is older than the scan. There are finitely
+// many of those, so the scan ends even if new keys keep appearing ahead of it, as they do when
+// names contain a counter or a timestamp. A cursor whose mark is unknown restarts the scan.
 Reply scan(const Reading& reading, const Request& request) {
+  // After this many bytes of keys beyond COUNT, a new mark also ends the page.
+  constexpr std::size_t kMaxExtraBytes = 4U << 20U;
   const BytesView pattern = request.args[0];
   const BytesView wanted_type = request.args[1];
-  if (pattern.size() > kMaxPatternBytes) return Reply::error(pattern_too_long(pattern));
-  const auto most = static_cast<std::uint64_t>(request.numbers[1]);
-  const Bytes prefix = glob_prefix(pattern);
-  auto [place, mark] = start_of_page(reading, static_cast<std::uint64_t>(request.numbers[0]));
-  std::uint64_t next = 0;  // stays so at the end of the keys that may match
-  std::uint64_t examined = 0;
-  Bytes last_examined;
-  Reply failure = Reply::nil();
+  const ScanMarks& marks = reading.keyspace.marks();
+  const ScanCursor cursor(static_cast<std::uint64_t>(request.numbers[0]), reading.index.value());
+  const Bytes from = marks.position_of(reading.partition(), cursor.mark()).value_or(Bytes());
+  std::int64_t examined = 0;
+  std::size_t extra_bytes = 0;
+  std::uint64_t next = 0;
   std::vector<Reply> found;
-  reading.keyspace.scan(
-      reading.partition(), std::max(place, prefix), [&](BytesView key, const Record& record) {
-        if (!key.starts_with(prefix)) return false;
-        if (const std::uint32_t number = mark_number(key);
-            number != 0 && reading.keyspace.marks().find(reading.partition(), number) == key) {
-          mark = {.number = number, .key = Bytes(key)};
-        }
-        // A page ends where a cursor can lead back to.
-        if (examined >= most && place_before(key, mark) > last_examined) {
-          next = cursor_to(key, mark);
-          return false;
-        }
-        std::size_t steps = 0;
-        const bool matches = glob_matches(pattern, key, steps) && !record.due(reading.now) &&
-                             (wanted_type.empty() || wanted_type == type_name(record.type));
-        // No smaller COUNT would spare the values on the way to that place.
-        const bool is_beyond = examined >= most && reading.keyspace.level() >= kLongValuesLevel;
-        if (!look(reading.budget, is_beyond ? Record() : record, steps)) {
-          failure = too_many_records();
-        } else if (!reading.budget.take(key.size())) {
-          failure = reply_too_large();
-        }
-        if (failure.is_error()) return false;
-        ++examined;
-        last_examined.assign(key);
-        if (matches) found.push_back(Reply::bulk(key));
-        return true;
-      });
-  if (failure.is_error()) return failure;
-  return Reply::array({Reply::bulk(std::to_string(next)), Reply::array(std::move(found))});
+  scan_candidates(reading, pattern, from, [&](const ScannedKey& each) {
+    if (++examined > request.numbers[1]) {
+      const auto mark = marks.at(reading.partition(), each.position);
+      if (mark && (!cursor.started_before(mark->created) || extra_bytes > kMaxExtraBytes)) {
+        next = cursor.continue_at(mark->number);
+        return false;
+      }
+      extra_bytes += each.key.size();
+    }
+    const bool has_type = wanted_type.empty() || wanted_type == type_name(each.record.type);
+    if (has_type && is_live_match(reading, pattern, each)) {
+      found.push_back(reading.meter().bulk(each.key));
+    }
+    return true;
+  });
+  std::vector<Reply> page = {Reply::bulk(std::to_string(next))};
+  page.push_back(Reply::array(std::move(found)));  // an initializer list would copy the keys
+  return Reply::array(std::move(page));
 }
 
 Status parse_scan(Call& call, Request& request) {
-  const auto options = parse_scan_options(call.args.subspan(1), call.limits, true);
+  const auto options = parse_scan_options(call.args.subspan(1), true);
   if (!options) return std::unexpected(options.error());
   request.numbers = {options->cursor, options->count};
   request.args = {options->pattern, options->type};
@@ -148,16 +110,13 @@ Reply random_key(const Reading& reading, const Request& /*request*/) {
   constexpr std::uint64_t kMostAhead = 256;
   const Keyspace& keyspace = reading.keyspace;
   Random random = random_of(reading);
-  const auto number = static_cast<std::uint32_t>(random.below(kMostMarks));
+  const auto number = static_cast<std::uint32_t>(random.next());
   std::uint64_t ahead = random.below(
       std::clamp<std::uint64_t>(keyspace.databases().keys[reading.database], 1, kMostAhead));
   std::optional<Bytes> chosen;
-  bool enough = false;
-  const auto choose = [&](BytesView key, const Record& record) {
-    enough = !look(reading.budget, record, 0);
-    if (enough) return false;
-    if (record.due(reading.now)) return true;
-    chosen = Bytes(key);
+  const auto choose = [&](const ScannedKey& each) {
+    if (each.record.due(reading.now)) return true;
+    chosen = Bytes(each.key);
     if (ahead == 0) return false;
     --ahead;
     return true;
@@ -165,13 +124,9 @@ Reply random_key(const Reading& reading, const Request& /*request*/) {
   keyspace.scan(reading.partition(),
                 keyspace.marks().first_from(reading.partition(), number).value_or(Bytes()), choose);
   // The first key follows the last one.
-  if (!enough && (!chosen || ahead > 0)) keyspace.scan(reading.partition(), {}, choose);
-  if (enough && (!chosen || keyspace.level() < kLongValuesLevel)) return too_many_records();
-  if (!chosen) return Reply::nil();
-  return Reply::bulk(reading.find(*chosen).key);  // which is counted, so that the next one differs
+  if (!chosen || ahead > 0) keyspace.scan(reading.partition(), {}, choose);
+  return chosen ? reading.meter().bulk(*chosen) : Reply::nil();
 }
-
-bool has_positive_number(const Request& request) { return request.numbers[0] > 0; }
 
 // --- writes ---
 
@@ -184,8 +139,8 @@ Reply remove(const Writing& writing, const Request& request) {
 }
 
 Reply flush(const Writing& writing, const Request& /*request*/) {
-  if (writing.keyspace.flush(writing.database, writing.index.value())) return Reply::ok();
-  return Reply::error("TRYAGAIN the keys of earlier flushes are still being erased");
+  writing.keyspace.flush(writing.database, writing.index.value());
+  return Reply::ok();
 }
 
 Reply flush_all(const Writing& writing, const Request& /*request*/) {
@@ -210,8 +165,7 @@ Status parse_swap(Call& call, Request& request) {
   return swap_fits(request) ? Status() : no_such_database();
 }
 
-Status parse_flush(Call& call, Request& request) {
-  if (call.asker.level < kDatabasesLevel) request.operation = Operation::kFlush;  // there is one
+Status parse_flush(Call& call, Request& /*request*/) {
   const Arguments options = call.args.subspan(1);
   const bool known =
       options.empty() || is_option(options[0], "ASYNC") || is_option(options[0], "SYNC");
@@ -225,8 +179,6 @@ constexpr OperationSpec kKeyspaceOperations[] = {
     {.number = Operation::kKeys,
      .read = keys,
      .args = {1, 1, KeyPositions::kNone},
-     .numbers = 1,
-     .fits = has_positive_number,
      .values = whole_reply},
     {.number = Operation::kScan,
      .read = scan,
@@ -257,8 +209,8 @@ constexpr DataCommand kKeyspaceRows[] = {
      "Deletes the keys of all databases.", Operation::kFlushAll, parse_flush},
     {"flushdb", "[ASYNC|SYNC]", kWrite | kKeyspace | kDangerous, "server",
      "Deletes all keys of the selected database.", Operation::kFlush, parse_flush},
-    {"keys", "pattern", kReadonly | kDangerous, "generic",
-     "The keys that match a pattern, in order.", Operation::kKeys, parse_keys},
+    {"keys", "pattern", kReadonly | kDangerous, "generic", "The keys that match a pattern.",
+     Operation::kKeys},
     {"randomkey", "", kReadonly, "generic", "One of the keys.", Operation::kRandomKey},
     {"scan", "cursor [MATCH pattern] [COUNT count] [TYPE type]", kReadonly, "generic",
      "Iterates over the keys.", Operation::kScan, parse_scan},

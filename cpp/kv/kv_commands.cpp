@@ -1,6 +1,6 @@
 // Our own commands: revisions, ranges of keys, the state hash, sessions. A record's revision is the
 // index of the entry that wrote it.
-#include <fmt/format.h>
+#include <set>
 
 #include "kv/command_table.hpp"
 #include "kv/state_machine.hpp"
@@ -61,9 +61,6 @@ Reply revisions(const Reading& reading, const Request& request) {
   std::vector<Reply> found;
   found.reserve(request.args.size());
   for (const BytesView key : request.args) {
-    if (key.empty() || key.size() > kMaxKeyBytes) {
-      return Reply::error(fmt::format("ERR a key must have 1 to {} bytes", kMaxKeyBytes));
-    }
     const Slot slot = reading.find(key);
     found.push_back(number(slot.live ? reading.keyspace.last_revision(slot)
                                      : kMissingSince | reading.index.value()));
@@ -82,51 +79,58 @@ bool set_wall_ahead_fits(const Request& request) { return is_wall_ahead(request.
 
 // --- KV.RANGE ---
 
+Reply range_row(const Reading& reading, BytesView key, const Record& record) {
+  Meter& meter = reading.meter();
+  meter.charge(2 * sizeof(Reply));
+  return Reply::array({meter.bulk(key), meter.bulk(record.value), number(record.revision)});
+}
+
 Reply range(const Reading& reading, const Request& request) {
+  const BytesView start = request.args[0];
   const BytesView end = request.args[1];
-  const auto most = static_cast<std::uint64_t>(request.numbers[0]);
+  const auto limit = static_cast<std::uint64_t>(request.numbers[0]);
   std::vector<Reply> found;
-  Reply failure = Reply::nil();
-  reading.keyspace.scan(
-      reading.partition(), request.args[0], [&](BytesView key, const Record& record) {
-        if (!end.empty() && key >= end) return false;
-        if (!reading.budget.look(1 + record.value.size() / ReplyBudget::kBytesOfARecord)) {
-          failure = too_many_records();
-          return false;
-        }
-        if (record.due(reading.now) || record.type != RecordType::kString) return true;
-        if (found.size() == most) {
-          // Who gave a limit asked for a page; who gave none would take a part for the whole.
-          if (!request.has(flag::kRangeLimited)) {
-            failure = Reply::error(fmt::format("ERR more than {} keys: give a LIMIT", most));
-          }
-          return false;
-        }
-        if (!reading.budget.take(key.size() + record.value.size())) {
-          failure = reply_too_large();
-          return false;
-        }
-        found.push_back(
-            Reply::array({Reply::bulk(key), Reply::bulk(record.value), number(record.revision)}));
-        return true;
-      });
-  return failure.is_error() ? failure : Reply::array(std::move(found));
+  // The table does not order long keys with the same sort prefix. This holds the smallest of them.
+  std::set<Bytes> run;
+  const auto finish_run = [&] {
+    for (const Bytes& key : run) {
+      found.push_back(range_row(reading, key, reading.find(key).record));
+      reading.meter().release(key.size());
+    }
+    run.clear();
+  };
+  const TableKey first(reading.partition(), sort_prefix(start));
+  reading.keyspace.scan(reading.partition(), first.view(), [&](const ScannedKey& each) {
+    if (!run.empty() && sort_prefix(*run.begin()) != sort_prefix(each.key)) finish_run();
+    if (found.size() == limit) return false;
+    if (!end.empty() && each.key >= end) return sort_prefix(each.key) < end;
+    const Record& record = each.record;
+    if (each.key < start || record.due(reading.now) || record.type != RecordType::kString)
+      return true;
+    if (!is_long_key(each.key)) {
+      found.push_back(range_row(reading, each.key, record));
+      return true;
+    }
+    reading.meter().charge(each.key.size());
+    run.emplace(each.key);
+    if (found.size() + run.size() > limit) {
+      reading.meter().release(run.extract(std::prev(run.end())).value().size());
+    }
+    return true;
+  });
+  finish_run();
+  return Reply::array(std::move(found));
 }
 
 bool range_fits(const Request& request) { return request.numbers[0] > 0; }
 
 Status parse_range(Call& call, Request& request) {
-  const auto most = static_cast<std::int64_t>(call.limits.max_range_items);
   request.args = {call.args[1], call.args[2]};
-  request.numbers[0] = most;
+  request.numbers[0] = INT64_MAX;
   if (call.args.size() == 3) return {};
   if (call.args.size() != 5 || !is_option(call.args[3], "LIMIT")) return syntax_error();
   KV_TRY(parse_numbers(call.args.subspan(4, 1), request));
-  if (request.numbers[0] < 1 || request.numbers[0] > most) {
-    return invalid_argument(fmt::format("ERR LIMIT must be from 1 to {}", most));
-  }
-  request.flags = flag::kRangeLimited;
-  return {};
+  return range_fits(request) ? Status() : invalid_argument("ERR LIMIT must be positive");
 }
 
 // --- KV.HASH ---
@@ -175,7 +179,6 @@ constexpr OperationSpec kKvOperations[] = {
      .read = range,
      .args = {2, 2, KeyPositions::kNone},
      .numbers = 1,
-     .flags = flag::kRangeLimited,
      .fits = range_fits,
      .values = whole_reply},
     {.number = Operation::kHash, .read = hash, .args = kNoArgs},

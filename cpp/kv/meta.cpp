@@ -10,11 +10,7 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 6;
-constexpr std::uint8_t kWithoutDatabases = 5;
-constexpr std::uint8_t kWithoutUsers = 4;
-constexpr std::uint8_t kWithoutErased = 3;
-constexpr std::uint8_t kWithoutWallAhead = 2;
+constexpr std::uint8_t kVersion = 7;
 
 void encode_optional(const std::optional<Bytes>& payload, Encoder& out) {
   out.boolean(payload.has_value());
@@ -41,9 +37,7 @@ StateParts parts_of(const Meta& meta) {
 
 void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes& out) {
   Encoder encoder(out);
-  const auto others = std::span(counts.keys).subspan(1);
-  const bool has_databases = std::ranges::max(others) > 0;
-  encoder.u8(has_databases ? kVersion : kWithoutDatabases);
+  encoder.u8(kVersion);
   encoder.u64(meta.index.value());
   encoder.u64(meta.term.value());
   encoder.u64(meta.time);
@@ -53,21 +47,19 @@ void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes
   encoder.bytes(history);
   encoder.raw({reinterpret_cast<const char*>(hash.key().data()), hash.key().size()});
   hash.encode(out);
-  encoder.u64(counts.keys[0]);
+  for (const std::uint64_t keys : counts.keys) encoder.varint(keys);
   encoder.u64(counts.sessions);
   encode_optional(meta.genesis, encoder);
   encode_optional(meta.configuration, encoder);
   encoder.varint(counts.longest_value);
   for (const std::uint64_t revision : counts.erased) encoder.varint(revision);
   encoder.bytes(meta.users);
-  if (!has_databases) return;
-  for (const std::uint64_t keys : others) encoder.varint(keys);
 }
 
 Result<RestoredMeta> decode_meta(BytesView in) {
   Decoder decoder(in);
   const std::uint8_t version = decoder.u8();
-  if (decoder.ok() && (version > kVersion || version < kWithoutWallAhead)) {
+  if (decoder.ok() && version != kVersion) {
     return fail(ErrorCode::kVersionMismatch,
                 fmt::format("state of format {}: this version reads {}", version, kVersion));
   }
@@ -75,23 +67,18 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   meta.index = Index(decoder.u64());
   meta.term = Term(decoder.u64());
   meta.time = decoder.u64();
-  if (version != kWithoutWallAhead) meta.wall_ahead = static_cast<std::int64_t>(decoder.u64());
+  meta.wall_ahead = static_cast<std::int64_t>(decoder.u64());
   const auto history = Blake2b256::decode(decoder.bytes());
   const BytesView key = decoder.raw(sizeof(HashKey));
   const BytesView sum = decoder.raw(MultisetHash::kEncodedSize);
   Counts counts;
-  counts.keys[0] = decoder.u64();
+  for (std::uint64_t& keys : counts.keys) keys = decoder.varint();
   counts.sessions = decoder.u64();
   meta.genesis = decode_optional(decoder);
   meta.configuration = decode_optional(decoder);
-  if (version > kWithoutErased) {
-    counts.longest_value = decoder.varint();
-    for (std::uint64_t& revision : counts.erased) revision = decoder.varint();
-  }
-  if (version > kWithoutUsers) meta.users = decoder.bytes();
-  if (version > kWithoutDatabases) {
-    for (std::uint64_t& keys : std::span(counts.keys).subspan(1)) keys = decoder.varint();
-  }
+  counts.longest_value = decoder.varint();
+  for (std::uint64_t& revision : counts.erased) revision = decoder.varint();
+  meta.users = decoder.bytes();
   if (!decoder.finished() || !history || meta.time > kMaxTimeMs ||
       !is_wall_ahead(meta.wall_ahead)) {
     return fail(ErrorCode::kCorruption, "the saved state of the state machine is malformed");

@@ -1,12 +1,11 @@
 // What a state machine knows beside its table; saved with each checkpoint.
 //
-//   u8 version (5 or 6) | u64 index | u64 term | u64 time_ms | u64 wall_ahead, since version 3
+//   u8 version (7) | u64 index | u64 term | u64 time_ms | u64 wall_ahead
 //   | bytes history | hash key (32)
-//   | sum of the state hash (72) | u64 keys | u64 sessions
+//   | sum of the state hash (72) | 16 x varint keys | u64 sessions
 //   | u8 has genesis | bytes genesis | u8 has configuration | bytes configuration
-//   | varint longest value | 1024 x varint erased revision (both since version 4)
-//   | bytes users (since version 5)
-//   | 15 x varint keys of the databases 1 to 15 (version 6, which is written when they have any)
+//   | varint longest value | 1024 x varint erased revision
+//   | bytes users
 // where `bytes` is a varint length and the bytes; the history is Blake2b256's state between
 // entries.
 #pragma once
@@ -45,7 +44,7 @@ struct Meta {
 struct Counts {
   KeyCounts keys{};
   std::uint64_t sessions = 0;
-  std::uint64_t longest_value = kHardMaxValueBytes;  // unless it is known
+  std::uint64_t longest_value = 0;
   ErasedRevisions erased{};
 };
 

@@ -18,11 +18,6 @@ using enum Command::Flag;
 
 // --- RENAME, MOVE, COPY ---
 
-// Of a legacy stream: all messages would have to be written again in one entry.
-Reply stream_keeps_its_name() {
-  return Reply::error("ERR a stream cannot be renamed or copied: add its messages to another one");
-}
-
 // With its expiry.
 void write_again(const Writing& writing, const Slot& source, BytesView value, BytesView key) {
   const Record record{.type = source.record.type,
@@ -39,7 +34,6 @@ Reply rename(const Writing& writing, const Request& request) {
   if (!source.live) return Reply::error(std::string(kNoSuchKey));
   if (request.has(flag::kIfMissing) && writing.find(next).live) return Reply::integer(0);
   if (key != next) {
-    if (source.record.type == RecordType::kStream) return stream_keeps_its_name();
     write_again(writing, source, source.record.value, next);
     writing.keyspace.erase(writing.find(key), true);
   }
@@ -56,10 +50,6 @@ bool other_database_fits(const Request& request) {
   return is_database(request.numbers[0]) && request.numbers[0] != request.database;
 }
 
-bool has_room_for(const Writing& writing, BytesView key) {
-  return key.size() <= writing.keyspace.databases().max_key_bytes(writing.database);
-}
-
 std::unexpected<Error> same_object() {
   return invalid_argument("ERR source and destination objects are the same");
 }
@@ -69,8 +59,6 @@ Reply move_key(const Writing& writing, const Request& request) {
   const Writing target = in_other_database(writing, request);
   const Slot source = writing.find(key);
   if (!source.live || target.find(key).live) return Reply::integer(0);
-  if (!has_room_for(target, key)) return key_too_long();
-  if (source.record.type == RecordType::kStream) return stream_keeps_its_name();
   write_again(target, source, source.record.value, key);
   writing.keyspace.erase(writing.find(key), true);
   return Reply::integer(1);
@@ -89,7 +77,6 @@ Reply copy(const Writing& writing, const Request& request) {
   const Slot source = writing.keyspace.find(request.database, request.args[0], writing.now);
   if (!source.live) return Reply::integer(0);
   if (request.has(flag::kIfMissing) && writing.find(request.args[1]).live) return Reply::integer(0);
-  if (source.record.type == RecordType::kStream) return stream_keeps_its_name();
   if (!is_collection(source.record.type)) {
     write_again(writing, source, source.record.value, request.args[1]);
     return Reply::integer(1);
@@ -101,8 +88,7 @@ Reply copy(const Writing& writing, const Request& request) {
 }
 
 Reply copy_to_database(const Writing& writing, const Request& request) {
-  const Writing target = in_other_database(writing, request);
-  return has_room_for(target, request.args[1]) ? copy(target, request) : key_too_long();
+  return copy(in_other_database(writing, request), request);
 }
 
 Status parse_copy(Call& call, Request& request) {

@@ -9,17 +9,6 @@
 namespace kvcluster::kv {
 namespace {
 
-// What cannot be written into a partition whose keys have a prefix.
-std::optional<Reply> refusal_behind_prefix(const OperationSpec& operation, const Request& request) {
-  for (std::size_t i = 0; i < request.args.size(); ++i) {
-    const bool is_key = is_key_at(operation.args.keys, i, request.args.size());
-    if (is_key && request.args[i].size() >= kMaxKeyBytes) return key_too_long();
-  }
-  // Its messages stand under the name of the key, whatever the database.
-  if (request.operation == Operation::kStreamAdd) return upgraded_meanwhile();
-  return std::nullopt;
-}
-
 Random seeded(std::initializer_list<std::uint64_t> parts) {
   Random random(0);
   for (const std::uint64_t part : parts) random = Random(random.next() ^ part);
@@ -55,9 +44,6 @@ Reply run_request(Writing&& writing, const Request& request) {
   const OperationSpec& operation = *find_operation(request.operation);
   if (operation.write == nullptr) return run_request(writing.reading(), request);
   writing.database = request.database;
-  if (writing.keyspace.partition_of(request.database) != Partition::kData) {
-    if (auto refusal = refusal_behind_prefix(operation, request)) return *std::move(refusal);
-  }
   // The writes that a recorded write makes in turn are repeated with it.
   Effects* const effects = operation.runs_lua ? nullptr : std::exchange(writing.effects, nullptr);
   Meter& meter = writing.meter();
@@ -87,17 +73,8 @@ Reply too_many_long_numbers() {
       "send fewer at a time");
 }
 
-Reply key_too_long() {
-  return Reply::error(fmt::format("ERR a key of {} bytes: the limit in this database is {}",
-                                  kMaxKeyBytes, kMaxKeyBytes - 1));
-}
-
 Reply wrong_type() {
   return Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value");
-}
-
-Reply upgraded_meanwhile() {
-  return Reply::error("TRYAGAIN the cluster was upgraded while this command was on its way");
 }
 
 Reply reply_too_large() { return Reply::error("ERR the reply is too large: ask for less"); }

@@ -200,11 +200,7 @@ inline std::size_t whole_reply(const Request& /*request*/) { return RequestInfo:
   return slot.live ? slot.record.value : BytesView();
 }
 [[nodiscard]] Reply wrong_type();
-// See Databases::max_key_bytes().
-[[nodiscard]] Reply key_too_long();
 [[nodiscard]] Reply reply_too_large();
-// For a request of an older feature level that the state can no longer answer.
-[[nodiscard]] Reply upgraded_meanwhile();
 // Of a read that has looked at as many records as it may.
 [[nodiscard]] Reply too_many_records();
 // Of a command on more items of a collection than it may look at, or change.

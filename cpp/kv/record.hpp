@@ -11,19 +11,16 @@ namespace kvcluster::kv {
 // Written to disk: values are never reused.
 enum class RecordType : std::uint8_t {
   kString = 0,
-  kStream = 1,  // created below feature level 4: stream/legacy_record.hpp
+  kStream = 1,
   kHash = 2,
   kList = 3,
   kSet = 4,
   kSortedSet = 5,
-  kPagedStream = 6,
 };
-inline constexpr RecordType kLastRecordType = RecordType::kPagedStream;
+inline constexpr RecordType kLastRecordType = RecordType::kSortedSet;
 // It may have pages.
-[[nodiscard]] constexpr bool is_collection(RecordType type) { return type >= RecordType::kHash; }
-[[nodiscard]] constexpr bool is_stream(RecordType type) {
-  return type == RecordType::kStream || type == RecordType::kPagedStream;
-}
+[[nodiscard]] constexpr bool is_collection(RecordType type) { return type != RecordType::kString; }
+[[nodiscard]] constexpr bool is_stream(RecordType type) { return type == RecordType::kStream; }
 // As TYPE says it.
 [[nodiscard]] BytesView type_name(RecordType type);
 

@@ -4,7 +4,6 @@
 
 #include "base/codec.hpp"
 #include "kv/operation.hpp"
-#include "kv/table.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -49,13 +48,7 @@ Database take_database(BytesView& encoded) {
   return static_cast<Database>(first - kDatabaseMark);
 }
 
-bool is_key(BytesView key) { return !key.empty() && key.size() <= kMaxKeyBytes; }
-
 bool keys_fit(KeyPositions keys, const Request& request) {
-  if (keys == KeyPositions::kFirst) return is_key(request.args.front());  // nearly always
-  for (std::size_t i = 0; i < request.args.size(); ++i) {
-    if (is_key_at(keys, i, request.args.size()) && !is_key(request.args[i])) return false;
-  }
   return keys != KeyPositions::kEverySecond || request.args.size() % 2 == 0;
 }
 
@@ -248,7 +241,6 @@ Result<TransactionRequest> decode_transaction(BytesView encoded) {
   for (std::uint64_t i = 0; i < watched && in.ok(); ++i) {
     const BytesView key = counted_bytes(in);
     const std::uint64_t revision = shortest_varint(in);
-    if (!is_key(key)) in.mark_bad();
     const std::uint64_t database = (revision >> kWatchedDatabaseShift) % kDatabases;
     transaction.watched.push_back(
         {key, revision - (database << kWatchedDatabaseShift), static_cast<Database>(database)});

@@ -38,17 +38,14 @@ enum class Operation : std::uint8_t {
   kGetRange = 5,  // numbers: start, end
   kTtl = 6,       // flags: kTtlMillis, kTtlAbsolute
   kType = 7,
-  kKeys = 8,  // number: most keys to answer; args: pattern
+  kKeys = 8,  // args: pattern
   kDbsize = 9,
   kGetRevision = 10,  // KV.GET
-  kRange = 11,        // KV.RANGE; number: limit; args: start, end; flag kRangeLimited
+  kRange = 11,        // KV.RANGE; number: limit; args: start, end
   kHash = 12,         // KV.HASH
   kFullHash = 13,
   kRevisions = 14,
-  // 15 was SCAN's while its cursors belonged to one node.
   kStreamLength = 16,
-  kStreamRange = 17,  // numbers: first and last sequence, limit; flags kRangeLimited, kReverse
-  kStreamRead = 18,   // number: most messages a stream; args: key, position, key, position...
   kStreamInfo = 19,
   kScan = 20,         // numbers: cursor, keys to examine; args: pattern, type name
   kObject = 21,       // flags: kReferences, kFrequency; none: the encoding
@@ -71,10 +68,8 @@ enum class Operation : std::uint8_t {
   kSetRange = 40,   // numbers: offset, most bytes of the result
   kExpire = 41,     // number: expiry
   kPersist = 42,
-  kCompareAndSet = 43,  // KV.CAS; number: revision
-  kFlush = 44,          // one database
-  kStreamAdd = 45,   // numbers: sequence (0: any), MAXLEN; args: key, field, value, field, value...
-  kStreamTrim = 46,  // numbers: 0, MAXLEN
+  kCompareAndSet = 43,     // KV.CAS; number: revision
+  kFlush = 44,             // one database
   kIncrementFloat = 47,    // args: key, by how much
   kRename = 48,            // args: key, its next name; flag kIfMissing
   kCopy = 49,              // args: key, another one; flag kIfMissing
@@ -191,7 +186,7 @@ enum class Operation : std::uint8_t {
   kDump = 163,
   kRefuseRestore = 164,  // args: key, the error to answer if it is missing
 
-  kMessageRange = 166,    // number: limit; args: key, start, end; flags as kStreamRange
+  kMessageRange = 166,    // number: limit; args: key, start, end; flags kRangeLimited, kReverse
   kMessageRead = 167,     // stream/read_options.hpp; flags kReadPositions, kResumed
   kStreamFullInfo = 168,  // number: most rows of each list, or 0
   kGroupInfo = 169,
@@ -220,12 +215,11 @@ inline constexpr std::uint8_t kIfLess = 0x80;
 // kTtl
 inline constexpr std::uint8_t kTtlMillis = 0x01;
 inline constexpr std::uint8_t kTtlAbsolute = 0x02;
-// kRange, kStreamRange
+// kMessageRange
 inline constexpr std::uint8_t kRangeLimited = 0x01;
-// kStreamRange
 inline constexpr std::uint8_t kReverse = 0x02;
-// kStreamRead: where there is nothing new, the reply is the state's index and then the positions,
-// as integers, instead of nil. kMessageRead likewise, with two integers for each position.
+// kMessageRead: if nothing is new, the reply is the state's index followed by two integers for each
+// position, instead of nil.
 inline constexpr std::uint8_t kReadPositions = 0x01;
 // kMessageRead: the client waits already, and goes on waiting if a key has another type now.
 inline constexpr std::uint8_t kResumed = 0x02;
@@ -240,10 +234,6 @@ inline constexpr std::uint8_t kFindOne = 0x02;
 inline constexpr std::uint8_t kHasEnd = 0x04;
 // kReadScript, kRunScript: the first argument is the SHA-1 of the script.
 inline constexpr std::uint8_t kByName = 0x01;
-// kStreamAdd (with kIfPresent for NOMKSTREAM), kStreamTrim
-inline constexpr std::uint8_t kTrim = 0x01;      // to MAXLEN
-inline constexpr std::uint8_t kTrimSome = 0x02;  // a bounded number of messages at a time
-inline constexpr std::uint8_t kTrimOne = 0x04;   // with kTrimSome: one
 // Of collections. Those of kSet's conditions mean the same.
 inline constexpr std::uint8_t kCounted = 0x01;      // a count was given: the answer is an array
 inline constexpr std::uint8_t kAlone = 0x01;        // one thing was asked for: no array

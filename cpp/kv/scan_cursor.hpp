@@ -1,36 +1,37 @@
-// SCAN's cursors. Redis's clients take a number; this one leads any node back to a place among the
-// keys, whatever was written and deleted since, and no node remembers it.
-//
-// One key of 32, chosen by its checksum, is a mark: the keyspace finds it by a number of 27 bits. A
-// cursor names a mark shortly before its place, how many bytes the place has in common with it, and
-// the two bytes behind these. That is 53 bits: some clients hold cursors as doubles.
+// The cursor of SCAN: 21 bits for the period in which the scan started, then 32 bits for the mark
+// (scan_marks.hpp) at which the next page starts. Some clients hold a cursor in a double, so it
+// has only 53 bits.
 #pragma once
 
 #include <cstdint>
-#include <optional>
-
-#include "base/bytes.hpp"
 
 namespace kvcluster::kv {
 
-inline constexpr std::uint32_t kMostMarks = 1U << 27U;
+class ScanCursor {
+ public:
+  // `revision` is the current one. The cursor 0 starts a scan.
+  ScanCursor(std::uint64_t cursor, std::uint64_t revision)
+      : mark_(static_cast<std::uint32_t>(cursor)), start_period_(revision / kPeriodRevisions) {
+    // The start of a scan that outlasts kPeriods moves forward. That affects only page sizes.
+    if (cursor != 0) start_period_ -= (start_period_ - (cursor >> kMarkBits)) % kPeriods;
+  }
 
-// The number under which a key is found, below kMostMarks; 0: it is no mark.
-[[nodiscard]] std::uint32_t mark_number(BytesView key);
+  [[nodiscard]] std::uint32_t mark() const { return mark_; }
+  [[nodiscard]] bool started_before(std::uint64_t revision) const {
+    return start_period_ < revision / kPeriodRevisions;
+  }
+  // Returns the cursor that continues this scan at `mark`.
+  [[nodiscard]] std::uint64_t continue_at(std::uint32_t mark) const {
+    return (start_period_ % kPeriods) << kMarkBits | mark;
+  }
 
-struct Mark {
-  std::uint32_t number = 0;  // 0: the beginning of all keys
-  Bytes key{};
+ private:
+  static constexpr unsigned kMarkBits = 32;
+  static constexpr std::uint64_t kPeriods = std::uint64_t{1} << 21U;
+  static constexpr std::uint64_t kPeriodRevisions = 32;
+
+  std::uint32_t mark_;
+  std::uint64_t start_period_;
 };
-
-// Where a cursor for `key` leads to: up to `key`, at most. Requires: `mark` is not after `key`.
-[[nodiscard]] BytesView place_before(BytesView key, const Mark& mark);
-// Never 0, which begins and ends a scan.
-[[nodiscard]] std::uint64_t cursor_to(BytesView key, const Mark& mark);
-
-// The mark that a cursor names.
-[[nodiscard]] std::uint32_t mark_of(std::uint64_t cursor);
-// nullopt: no cursor that was made with this mark.
-[[nodiscard]] std::optional<Bytes> place_of(std::uint64_t cursor, BytesView mark);
 
 }  // namespace kvcluster::kv

@@ -35,11 +35,10 @@ Bytes pattern_too_long(BytesView pattern) {
                      kMaxPatternBytes);
 }
 
-Result<ScanOptions> parse_scan_options(Arguments args, const Limits& limits, bool with_type) {
+Result<ScanOptions> parse_scan_options(Arguments args, bool with_type) {
   const auto cursor = parse_cursor(args[0]);
   if (!cursor) return std::unexpected(cursor.error());
   ScanOptions found{.cursor = *cursor};
-  const auto most = static_cast<std::int64_t>(limits.max_range_items);
   for (std::size_t at = 1; at < args.size(); at += 2) {
     if (at + 1 == args.size()) return syntax_error();
     const BytesView value = args[at + 1];
@@ -51,13 +50,10 @@ Result<ScanOptions> parse_scan_options(Arguments args, const Limits& limits, boo
       const auto number = parse_number(value);
       if (!number) return std::unexpected(number.error());
       if (*number < 1) return syntax_error();
-      found.count = std::min(*number, most);
+      found.count = *number;
     } else {
       return syntax_error();
     }
-  }
-  if (found.pattern.size() > kMaxPatternBytes) {
-    return limit_exceeded(pattern_too_long(found.pattern));
   }
   return found;
 }

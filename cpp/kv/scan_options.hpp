@@ -18,7 +18,6 @@ struct ScanOptions {
   BytesView type{};  // in small letters where there is such a type
 };
 // `args` begins with the cursor.
-[[nodiscard]] Result<ScanOptions> parse_scan_options(Arguments args, const Limits& limits,
-                                                     bool with_type);
+[[nodiscard]] Result<ScanOptions> parse_scan_options(Arguments args, bool with_type);
 
 }  // namespace kvcluster::kv

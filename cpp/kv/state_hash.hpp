@@ -1,14 +1,13 @@
 // The state hash: which bytes of the state are hashed, and how.
 //
 // Elements of the multiset, each one bound to where it stands:
-//   a record   u8 space | varint key length | key | stored value, for kData, kSession and kStream
+//   a record   u8 space | varint key length | key | stored value, for each of kHashedSpaces
 //   genesis    u8 0xF0 | payload
 //   membership u8 0xF1 | payload of the newest configuration entry
 //   users      u8 0xF2 | their text, as ACL LIST shows it, a line each; once there was a change
-// kExpiry is derived from the records and not hashed.
 //
 // The canonical digest is an unkeyed BLAKE2b-256 over the same things in a fixed order: the records
-// of kData, kSession and kStream, in that order and each space ascending by key, every one as
+// of kHashedSpaces, in that order and each space ascending by key, every one as
 //   u8 space | varint key length | key | varint value length | stored value
 // and then genesis, membership and users, each (when there is one) as
 //   u8 0xF0, 0xF1 or 0xF2 | varint length | payload
@@ -27,9 +26,6 @@ namespace kvcluster::kv {
 
 // Elements that are no records. Beyond every Space, so that the two cannot be taken for each other.
 enum class StatePart : std::uint8_t { kGenesis = 0xF0, kMembership = 0xF1, kUsers = 0xF2 };
-
-inline constexpr std::array<Space, 3> kHashedSpaces = {Space::kData, Space::kSession,
-                                                       Space::kStream};
 
 // What is hashed beside the table.
 struct StateParts {

@@ -53,7 +53,7 @@ void prefetch(const Table& table, const Keyspace& keyspace, std::span<const Byte
   PeekedNames first;  // of those with the last key, until a second one comes
   for (const BytesView each : all) {
     const PeekedNames names = peek_names(request_in(each));
-    if (names.key.empty()) continue;
+    if (names.key.empty() || is_long_key(names.key)) continue;
     if (keys.empty() || !same_bytes(names.key, keys.back())) {
       keys.push_back(names.key);
       first = names;
@@ -63,6 +63,9 @@ void prefetch(const Table& table, const Keyspace& keyspace, std::span<const Byte
     if (!first.item.empty()) leaves.add(first.key, std::exchange(first.item, {}), first.score);
     if (!names.item.empty()) leaves.add(names.key, names.item, names.score);
   }
+  absl::InlinedVector<TableKey, StateMachine::kExpectedEntries> positions;
+  positions.reserve(keys.size());
+  for (BytesView& key : keys) key = positions.emplace_back(keyspace.partition_of(0), key).view();
   table.prefetch(Space::kData, keys);
   leaves.prefetch();
 }

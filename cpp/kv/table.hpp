@@ -12,19 +12,12 @@
 #include <span>
 
 #include "base/bytes.hpp"
+#include "kv/space.hpp"
 
 namespace kvcluster::kv {
 
-// Written to disk: values are never reused.
-enum class Space : std::uint8_t {
-  kData = 0,     // user key -> Record
-  kSession = 1,  // client id -> Session
-  kExpiry = 2,   // big-endian expiry time || BLAKE2b-128 of space and key -> space and key
-  kStream = 3,   // stream elements
-};
-inline constexpr std::size_t kSpaceCount = 4;
-
 // Keys of every space are 1 to 511 bytes (LMDB's limit), and sorted as unsigned bytes.
+// table_key.hpp maps the keys of clients, which have any length, to these.
 inline constexpr std::size_t kMaxKeyBytes = 511;
 
 class Table {

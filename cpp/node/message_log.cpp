@@ -24,11 +24,9 @@ void MessageLog::delivered(BytesView stream, kv::StreamId id, BytesView fields) 
   }
   // As python/kvcluster/chat/message.py stores it.
   const bool chat = pairs.size() == 2 && pairs[0].first == "from" && pairs[1].first == "text";
-  // A stream that counts its messages has the ids 0-n, or n-0 if it is a legacy stream.
-  const std::uint64_t sequence = id.ms == 0 ? id.sequence : id.ms;
-  const bool is_number = id.ms == 0 || id.sequence == 0;
+  // A stream that counts its messages has the ids 0-n.
   std::string line =
-      fmt::format("{} [seq={}]", stream, is_number ? std::to_string(sequence) : id.text());
+      fmt::format("{} [seq={}]", stream, id.ms == 0 ? std::to_string(id.sequence) : id.text());
   if (chat) {
     line += fmt::format(" node_{}: {}", pairs[0].second, pairs[1].second);
   } else {
@@ -39,7 +37,9 @@ void MessageLog::delivered(BytesView stream, kv::StreamId id, BytesView fields) 
     while (end > 0 && (static_cast<unsigned char>(line[end]) & 0xC0U) == 0x80) --end;  // UTF-8
     line.replace(end, line.size(), "...");
   }
-  log_.debug(line, {{"event", "delivered"}, {"stream", stream}, {"seq", sequence}});
+  log_.debug(
+      line,
+      {{"event", "delivered"}, {"stream", stream}, {"seq", id.ms == 0 ? id.sequence : id.ms}});
 }
 
 }  // namespace kvcluster::node

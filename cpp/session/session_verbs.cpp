@@ -92,12 +92,6 @@ void Session::run_watch(Args args) {
     return reply_error(
         fmt::format("ERR a connection watches at most {} keys", limits.max_transaction_commands));
   }
-  for (const BytesView key : keys) {
-    if (key.empty() || key.size() > limits.max_key_bytes) {
-      return reply_error(
-          fmt::format("ERR a key is 1 to {} bytes long, not {}", limits.max_key_bytes, key.size()));
-    }
-  }
   const std::uint16_t slot = slot_of(keys.front());
   if (const auto error = refusal(true, slot)) return reply_error(*error);
   const FeatureLevel level = client_.database == 0 ? kFirstLevel : kv::kDatabasesLevel;

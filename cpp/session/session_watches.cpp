@@ -99,10 +99,6 @@ void Session::run_key_watch(Args args) {
     return reply_error("ERR syntax error; use KV.WATCH prefix [FROM revision]");
   }
   const BytesView prefix = args[1];
-  if (prefix.size() > kv::kMaxKeyBytes) {
-    return reply_error(
-        fmt::format("ERR a prefix of {} bytes: the limit is {}", prefix.size(), kv::kMaxKeyBytes));
-  }
   if (const auto error = refusal(false, 0)) return reply_error(*error);
   const replica::ChangeRing* const ring = context_.view.changes();
   if (context_.options.watch_buffer_bytes == 0) {

@@ -10,13 +10,12 @@
 namespace kvcluster::sim {
 namespace {
 
-// The n of 0-n, or of a legacy stream's n-0. For any other reply 0, which no message has.
+// The n of 0-n. For any other reply 0, which no message has.
 std::uint64_t id_in(const kv::Reply& reply) {
   const auto* text = std::get_if<kv::BulkString>(&reply.value);
   if (text == nullptr) return 0;
   const kv::StreamId id = kv::parse_stream_id(text->bytes).value_or(kv::StreamId());
-  if (id.ms == 0) return id.sequence;
-  return id.sequence == 0 ? id.ms : 0;
+  return id.ms == 0 ? id.sequence : 0;
 }
 
 }  // namespace

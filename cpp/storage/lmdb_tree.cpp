@@ -31,8 +31,12 @@ constexpr unsigned int kMaxReaders = 64;
 // At least 64 for each reader and 192 before them (lmdb's mdb.c, MDB_txninfo).
 constexpr std::uint64_t kLockFileBytes = 8192;
 // By space, and at last the one of the meta record. Written to disk: never renamed.
-constexpr std::array<const char*, kv::kSpaceCount + 1> kNames = {"data", "session", "expiry",
-                                                                 "stream", "meta"};
+constexpr auto kNames = [] {
+  std::array<const char*, kv::kSpaceCount + 1> names{};
+  std::ranges::transform(kv::kSpaces, names.begin(), &kv::SpaceSpec::name);
+  names.back() = "meta";
+  return names;
+}();
 // The disk is busy with it for about as long as with a few records of the log.
 constexpr std::uint64_t kSyncPart = 256U << 10U;
 constexpr off_t kFreedPart = 2U << 20U;

@@ -70,7 +70,7 @@ Cell* Memtable::Cells::take_expected(BytesView key) const {
   if (cells.was_last(key)) return cells.last;
   prefetch_next_tail();
   if (Cell* const expected = cells.take_expected(key)) return cells.last = expected;
-  return cells.last = find(cells, hash_(key), key, space == kv::Space::kStream);
+  return cells.last = find(cells, hash_(key), key, space == kv::Space::kPage);
 }
 
 const Cell* Memtable::find(kv::Space space, BytesView key) const { return look_up(space, key); }

@@ -27,7 +27,7 @@ Status SnapshotCheck::open() {
 
 Status SnapshotCheck::add(const SnapshotRecord& record) {
   KV_TRY(open());
-  if (std::ranges::find(kv::kHashedSpaces, record.space) != kv::kHashedSpaces.end()) {
+  if (kv::spec_of(record.space).is_hashed) {
     found_->add(record.space, record.key, record.value);
   }
   return {};

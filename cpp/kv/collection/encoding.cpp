@@ -36,7 +36,6 @@ BytesView encoding_of(const Keyspace& keyspace, const Record& record) {
       if (parse_integer(record.value)) return "int";
       return record.value.size() <= kShort ? "embstr" : "raw";
     case RecordType::kStream:
-    case RecordType::kPagedStream:
       return "stream";
     case RecordType::kList:
       return "quicklist";

@@ -17,7 +17,6 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr char kMark = '\xFF';
 constexpr std::uint64_t kNewestNumber = 0;
 // In the place of a damaged one: a number that is used again could close a tree into a ring.
 constexpr std::uint64_t kFarNumber = std::uint64_t{1} << (8 * Page::kNumberBytes - 1);
@@ -30,21 +29,19 @@ class PageKey {
  public:
   explicit PageKey(std::uint64_t number) {
     const std::uint64_t reversed = std::byteswap(number);
-    std::memcpy(&bytes_[1], &reversed, sizeof(reversed));
+    std::memcpy(bytes_.data(), &reversed, sizeof(reversed));
   }
   [[nodiscard]] BytesView view() const { return {bytes_.data(), bytes_.size()}; }
 
  private:
-  std::array<char, Pages::kKeyBytes> bytes_{kMark};
+  std::array<char, sizeof(std::uint64_t)> bytes_{};
 };
 
 }  // namespace
 
 Bytes Pages::key_of(std::uint64_t number) { return Bytes(PageKey(number).view()); }
 
-bool Pages::is_key(BytesView key) { return key.starts_with(kMark); }
-
-std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1)); }
+std::uint64_t Pages::number_in(BytesView key) { return big_endian(key); }
 
 [[gnu::flatten]] Page Pages::get(std::uint64_t number) const {
   table_.meter().tick();
@@ -53,7 +50,7 @@ std::uint64_t Pages::number_in(BytesView key) { return big_endian(key.substr(1))
 }
 
 Page Pages::read(std::uint64_t number) const {
-  const auto stored = table_.get_noted(Space::kStream, PageKey(number).view());
+  const auto stored = table_.get_noted(Space::kPage, PageKey(number).view());
   Page page(stored ? stored->value : BytesView());
   KV_CHECK(!page.bytes().empty() || table_.damaged(), "a collection has all of its pages");
   if (!page.is_leaf()) keep_copy(number, page);
@@ -122,7 +119,7 @@ bool Pages::pass_upper_branches(const Page* root, Expected& each) const {
   }
   absl::InlinedVector<BytesView, Table::kPrefetchedKeys> views;
   for (const PageKey& leaf : leaves) views.emplace_back(leaf.view());
-  table_.prefetch(Space::kStream, views);
+  table_.prefetch(Space::kPage, views);
 }
 
 const Way* Pages::way_to(Sought key) const {
@@ -138,7 +135,7 @@ bool Pages::fetch(std::span<const std::uint64_t> numbers) const {
   const std::vector<PageKey> keys(numbers.begin(), numbers.end());
   std::vector<BytesView> views(keys.size());
   std::ranges::transform(keys, views.begin(), &PageKey::view);
-  return table_.fetch(Space::kStream, views, 1);
+  return table_.fetch(Space::kPage, views, 1);
 }
 
 void Pages::forget(std::uint64_t number) {
@@ -149,7 +146,7 @@ void Pages::forget(std::uint64_t number) {
 }
 
 std::uint64_t Pages::add(BytesView page) {
-  const auto newest = table_.get(Space::kStream, key_of(kNewestNumber));
+  const auto newest = table_.get(Space::kPage, key_of(kNewestNumber));
   const std::uint64_t without = !newest && table_.damaged() ? kFarNumber : 0;
   const std::uint64_t number = (newest ? Decoder(*newest).varint() : without) + 1;
   Bytes encoded;
@@ -178,7 +175,7 @@ void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& sp
                          .room = Page::kFullBytes,
                          .write = write_there};
   changed_bytes_ += bytes;
-  if (old_bytes > Page::kFullBytes || !table_.edit(Space::kStream, PageKey(number).view(), edit)) {
+  if (old_bytes > Page::kFullBytes || !table_.edit(Space::kPage, PageKey(number).view(), edit)) {
     put(number, old.spliced(splice));
   }
 }
@@ -205,7 +202,7 @@ void Pages::recount_in_table(std::uint64_t number, std::size_t child, std::int64
                          .room = old.size(),
                          .write = write_there};
   changed_bytes_ += old.size();
-  if (!table_.edit(Space::kStream, PageKey(number).view(), edit)) {
+  if (!table_.edit(Space::kPage, PageKey(number).view(), edit)) {
     Bytes page(old);
     write_there(page.data());
     put(number, page);
@@ -215,21 +212,21 @@ void Pages::recount_in_table(std::uint64_t number, std::size_t child, std::int64
 
 void Pages::put(std::uint64_t number, BytesView page) {
   const PageKey key(number);
-  const auto old = table_.get_noted(Space::kStream, key.view());
+  const auto old = table_.get_noted(Space::kPage, key.view());
   if (!old || !UnsettledRecords::contains(*old)) {
-    if (old) hash_.remove(Space::kStream, key.view(), *old);
-    unsettled_.add(Space::kStream, key.view());
+    if (old) hash_.remove(Space::kPage, key.view(), *old);
+    unsettled_.add(Space::kPage, key.view());
   }
-  if (page.size() > 2 * Page::kFullBytes) unsettled_.weigh(Space::kStream, key.view(), page.size());
-  table_.put_noted(Space::kStream, key.view(), page, UnsettledRecords::kNoTerm);
+  if (page.size() > 2 * Page::kFullBytes) unsettled_.weigh(Space::kPage, key.view(), page.size());
+  table_.put_noted(Space::kPage, key.view(), page, UnsettledRecords::kNoTerm);
 }
 
 void Pages::erase(std::uint64_t number) {
   const PageKey key(number);
-  if (const auto old = table_.get_noted(Space::kStream, key.view())) {  // else it is damaged
-    hash_.remove(Space::kStream, key.view(), *old);
+  if (const auto old = table_.get_noted(Space::kPage, key.view())) {  // else it is damaged
+    hash_.remove(Space::kPage, key.view(), *old);
   }
-  table_.erase(Space::kStream, key.view());
+  table_.erase(Space::kPage, key.view());
   forget(number);
 }
 

@@ -1,8 +1,8 @@
 // The pages of collections that are too large for their key's own record. A page has a number that
 // is never used again, so that a key changes its name, or goes, without a look at its pages.
 //
-// In kStream, where no element of a stream has such a key:
-//   0xFF | u64 number, big-endian -> the page (page.hpp); under number 0: the newest number, varint
+// In Space::kPage:
+//   u64 number, big-endian -> the page (page.hpp); under number 0: the newest number, varint
 //
 // A busy page changes many times in a moment. So pages are hashed late (unsettled_records.hpp), and
 // until then a leaf is changed where it stands in the table.
@@ -111,10 +111,8 @@ class Pages {
   [[nodiscard]] std::uint64_t long_bytes() const { return long_bytes_; }
   static constexpr std::size_t kLongBytes = 16U << 10U;
 
-  // Where a page stands in kStream, and which one stands there.
-  static constexpr std::size_t kKeyBytes = 1 + sizeof(std::uint64_t);
+  // Convert between page numbers and keys of Space::kPage.
   [[nodiscard]] static Bytes key_of(std::uint64_t number);
-  [[nodiscard]] static bool is_key(BytesView key);
   [[nodiscard]] static std::uint64_t number_in(BytesView key);
 
  private:

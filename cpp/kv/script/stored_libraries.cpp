@@ -1,7 +1,8 @@
-// Records:
-//   library/<name>                 bytes name | bytes source | functions to the end, each:
-//                                  bytes name | u8 flags | u8 has description | [bytes description]
-//   function/<name in lower case>  bytes name | bytes library | bytes library_id | u8 writes
+// Space::kLibrary, by name:
+//   bytes name | bytes source | functions to the end
+//   function: bytes name | u8 flags | u8 has description | [bytes description]
+// Space::kFunction, by name in lower case:
+//   bytes name | bytes library | bytes library_id | u8 writes
 #include "kv/script/stored_libraries.hpp"
 
 #include <fmt/format.h>
@@ -18,9 +19,6 @@
 
 namespace kvcluster::kv {
 namespace {
-
-Bytes library_record(BytesView name) { return Bytes("library/").append(name); }
-Bytes function_record(BytesView name) { return "function/" + lower_case(name); }
 
 Library library_in(BytesView record, Meter& meter) {
   meter.tick_bytes(record.size());
@@ -47,7 +45,7 @@ Status check_conflicts(const Keyspace& keyspace, const Libraries& added, LoadPol
 }
 
 void write_library(Keyspace& keyspace, const Library& library) {
-  keyspace.write_own_record(library_record(library.name), encode_library(library));
+  keyspace.write_own_record(Space::kLibrary, library.name, encode_library(library));
   const Bytes id = library_id(library.text);
   for (const LibraryFunction& function : library.functions) {
     Bytes record;
@@ -56,7 +54,7 @@ void write_library(Keyspace& keyspace, const Library& library) {
     out.bytes(library.name);
     out.bytes(id);
     out.boolean(function.writes());
-    keyspace.write_own_record(function_record(function.name), record);
+    keyspace.write_own_record(Space::kFunction, lower_case(function.name), record);
   }
 }
 
@@ -92,7 +90,7 @@ std::optional<Library> decode_library(BytesView encoded) {
 }
 
 std::optional<StoredFunction> find_function(const Keyspace& keyspace, BytesView name) {
-  const auto record = keyspace.own_record(function_record(name));
+  const auto record = keyspace.own_record(Space::kFunction, lower_case(name));
   if (!record) return std::nullopt;
   Decoder in(*record);
   return StoredFunction{.name = Bytes(in.bytes()),
@@ -102,14 +100,14 @@ std::optional<StoredFunction> find_function(const Keyspace& keyspace, BytesView 
 }
 
 std::optional<Library> find_library(const Keyspace& keyspace, BytesView name) {
-  const auto record = keyspace.own_record(library_record(name));
+  const auto record = keyspace.own_record(Space::kLibrary, name);
   if (!record) return std::nullopt;
   return library_in(*record, keyspace.meter());
 }
 
 void visit_libraries(const Keyspace& keyspace, absl::FunctionRef<void(const Library&)> visitor) {
-  keyspace.scan_own_records([&](BytesView name, BytesView record) {
-    if (name.starts_with("library/")) visitor(library_in(record, keyspace.meter()));
+  keyspace.scan_own_records(Space::kLibrary, "", [&](BytesView, BytesView record) {
+    visitor(library_in(record, keyspace.meter()));
   });
 }
 
@@ -125,9 +123,9 @@ Status store_libraries(Keyspace& keyspace, const Libraries& added, LoadPolicy po
 bool erase_library(Keyspace& keyspace, BytesView name) {
   const auto library = find_library(keyspace, name);
   if (!library) return false;
-  keyspace.erase_own_record(library_record(name));
+  keyspace.erase_own_record(Space::kLibrary, name);
   for (const LibraryFunction& function : library->functions) {
-    keyspace.erase_own_record(function_record(function.name));
+    keyspace.erase_own_record(Space::kFunction, lower_case(function.name));
   }
   return true;
 }

@@ -34,9 +34,7 @@ using SortedValues = std::vector<std::optional<BytesView>>;
 std::optional<BytesView> look_up_pattern(const Reading& reading, const SortPattern& pattern,
                                          BytesView element) {
   if (pattern.kind == SortPattern::Kind::kElement) return element;
-  const std::size_t length = pattern.prefix.size() + element.size() + pattern.suffix.size();
-  if (pattern.kind == SortPattern::Kind::kNothing || length == 0 || length > kMaxKeyBytes)
-    return std::nullopt;
+  if (pattern.kind == SortPattern::Kind::kNothing) return std::nullopt;
   const Bytes key = Bytes(pattern.prefix).append(element).append(pattern.suffix);
   const Slot slot = reading.find(key);
   reading.budget.spend(1 + pattern.field.size() / kSortedBytesOfARecord +

@@ -63,7 +63,6 @@ Reply xgroup_set(const Writing& writing, const Request& request) {
   if (creates && group.exists())
     return Reply::error("BUSYGROUP Consumer Group name already exists");
   if (!creates && !group.exists()) return no_such_group(request.args[0], group.name());
-  if (!stream.convert()) return too_long_to_convert();
   group.move_to({.last_delivered = start.id.value_or(stream.record().last_id), .read = start.read});
   stream.save();
   return Reply::ok();

@@ -7,7 +7,6 @@
 #include "kv/command_table.hpp"
 #include "kv/error_line.hpp"
 #include "kv/stream/group.hpp"
-#include "kv/stream/legacy_options.hpp"
 #include "kv/stream/parsing.hpp"
 #include "kv/stream/replies.hpp"
 
@@ -290,7 +289,7 @@ constexpr OperationSpec kStreamInfoOperations[] = {
 constexpr DataCommand kStreamInfoRows[] = {
     {"xinfo", "CONSUMERS|GROUPS|STREAM key [group|FULL] [COUNT count]", kReadonly, "stream",
      "Describes a stream, its groups, or the consumers of a group.", Operation::kStreamInfo,
-     parse_by_level<parse_legacy_info, parse_xinfo, Operation::kStreamInfo>},
+     parse_xinfo},
     {"xpending", "key group [[IDLE milliseconds] start end count [consumer]]", kReadonly, "stream",
      "The messages that a group has delivered and nobody has acknowledged.",
      Operation::kGroupPending, parse_words<xpending_options>},

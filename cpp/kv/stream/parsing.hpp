@@ -32,14 +32,6 @@ template <auto kReadWords>
   return kReadWords(request.args).has_value();
 }
 
-// The Parser of a command that is older than feature level 4. Its row names the legacy operation.
-template <Parser kLegacy, Parser kCurrent, Operation kCurrentOperation>
-[[nodiscard]] Status parse_by_level(Call& call, Request& request) {
-  if (call.asker.level < kCollectionsLevel) return kLegacy(call, request);
-  request.operation = kCurrentOperation;
-  return kCurrent(call, request);
-}
-
 [[nodiscard]] Status check_stream_ids(Arguments ids);
 // Of groups and consumers.
 [[nodiscard]] Status check_group_names(Arguments names);

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "kv/command_table.hpp"
-#include "kv/stream/legacy_options.hpp"
 #include "kv/stream/parsing.hpp"
 #include "kv/stream/read_options.hpp"
 #include "kv/stream/replies.hpp"
@@ -15,13 +14,6 @@ namespace {
 
 using enum Command::Flag;
 
-// A node that lags behind an upgrade still sends legacy reads, which have lost the second part of
-// their ids. Only a stream whose ids are n-0 can answer them.
-bool needs_whole_ids(const Slot& slot) {
-  return slot.live && slot.record.type == RecordType::kPagedStream &&
-         !decode_stream(slot.record).numbered;
-}
-
 Reply xlen(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_than_stream(slot)) return wrong_type();
@@ -30,12 +22,11 @@ Reply xlen(const Reading& reading, const Request& request) {
 
 // --- XRANGE, XREVRANGE ---
 
-Reply messages_in_range(const Reading& reading, const Request& request, IdRange ids,
-                        std::int64_t most) {
+Reply xrange(const Reading& reading, const Request& request) {
+  const IdRange ids = *parse_id_range(request.args[1], request.args[2]);
+  const std::int64_t most = request.numbers[0];
   const Slot slot = reading.find(request.args[0]);
   if (is_other_than_stream(slot)) return wrong_type();
-  if (request.operation == Operation::kStreamRange && needs_whole_ids(slot))
-    return upgraded_meanwhile();
   if (most == 0 && slot.live) return Reply::nil_array();
   const Stream stream(reading.keyspace, slot);
   Part ranks = stream.ranks(ids);
@@ -52,15 +43,6 @@ Reply messages_in_range(const Reading& reading, const Request& request, IdRange 
   auto* const messages = std::get_if<Array>(&reply.value);
   if (messages != nullptr && request.has(flag::kReverse)) std::ranges::reverse(messages->items);
   return reply;
-}
-
-Reply xrange(const Reading& reading, const Request& request) {
-  return messages_in_range(reading, request, *parse_id_range(request.args[1], request.args[2]),
-                           request.numbers[0]);
-}
-
-Reply legacy_xrange(const Reading& reading, const Request& request) {
-  return messages_in_range(reading, request, legacy_range(request), request.numbers[2]);
 }
 
 Status parse_xrange(Call& call, Request& request) {
@@ -101,7 +83,6 @@ Reply xread(const Reading& reading, const Request& request) {
   std::vector<std::pair<Reply, Reply>> found;
   std::vector<Reply> positions = {counter_reply(reading.index.value())};
   MessagePage page(reading.budget);
-  const bool legacy = request.operation == Operation::kStreamRead;
   for (std::size_t i = 0; i < request.args.size() && !page.full(); i += 2) {
     const BytesView key = request.args[i];
     const Slot slot = reading.find(key);
@@ -109,12 +90,11 @@ Reply xread(const Reading& reading, const Request& request) {
       if (request.has(flag::kResumed)) continue;
       return wrong_type();
     }
-    if (legacy && needs_whole_ids(slot)) return upgraded_meanwhile();
     const Stream stream(reading.keyspace, slot);
     const BytesView position = request.args[i + 1];
     const StreamId after = position == "$" ? stream.record().last_id : *parse_stream_id(position);
     positions.push_back(counter_reply(after.ms));
-    if (!legacy) positions.push_back(counter_reply(after.sequence));
+    positions.push_back(counter_reply(after.sequence));
     std::vector<Reply> messages = messages_after(stream, after, request.numbers[0], page);
     if (!messages.empty()) found.emplace_back(Reply::bulk(key), Reply::array(std::move(messages)));
   }
@@ -142,36 +122,20 @@ constexpr OperationSpec kStreamReadOperations[] = {
      .flags = flag::kReadPositions | flag::kResumed,
      .fits = xread_fits,
      .values = whole_reply},
-    {.number = Operation::kStreamRange,
-     .read = legacy_xrange,
-     .numbers = 3,
-     .flags = flag::kRangeLimited | flag::kReverse,
-     .fits = legacy_range_fits,
-     .values = whole_reply},
-    {.number = Operation::kStreamRead,
-     .read = xread,
-     .args = kKeysAndPositions,
-     .numbers = 1,
-     .flags = flag::kReadPositions,
-     .fits = legacy_read_fits,
-     .values = whole_reply},
 };
-
-constexpr Parser kParseXrange =
-    parse_by_level<parse_legacy_range, parse_xrange, Operation::kMessageRange>;
 
 constexpr DataCommand kStreamReadRows[] = {
     {"xlen", "key", kReadonly | kFast | kNoValue, "stream", "How many messages a stream holds.",
      Operation::kStreamLength},
     {"xrange", "key start end [COUNT count]", kReadonly, "stream",
-     "The messages of a stream from one id to another.", Operation::kStreamRange, kParseXrange},
+     "The messages of a stream from one id to another.", Operation::kMessageRange, parse_xrange},
     {"xread", "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
      kReadonly | kBlocking | kMovableKeys, "stream",
-     "The messages of streams after an id each; may wait for one.", Operation::kStreamRead,
-     parse_by_level<parse_legacy_read, parse_xread, Operation::kMessageRead>},
+     "The messages of streams after an id each; may wait for one.", Operation::kMessageRead,
+     parse_xread},
     {"xrevrange", "key end start [COUNT count]", kReadonly, "stream",
-     "The messages of a stream from one id back to another.", Operation::kStreamRange, kParseXrange,
-     flag::kReverse},
+     "The messages of a stream from one id back to another.", Operation::kMessageRange,
+     parse_xrange, flag::kReverse},
 };
 
 }  // namespace

@@ -58,10 +58,4 @@ Reply no_such_key_or_group(BytesView key, BytesView group, BytesView suffix) {
       fmt::format("NOGROUP No such key '{}' or consumer group '{}'{}", key, group, suffix));
 }
 
-Reply too_long_to_convert() {
-  return Reply::error(
-      "ERR this stream has the format of an older release and is too long to convert in one go: "
-      "shorten it with XTRIM, or add its messages to a new stream");
-}
-
 }  // namespace kvcluster::kv

@@ -47,7 +47,5 @@ class MessagePage {
 // Redis words it in two ways, depending on the command.
 [[nodiscard]] Reply no_such_group(BytesView key, BytesView group);
 [[nodiscard]] Reply no_such_key_or_group(BytesView key, BytesView group, BytesView suffix = {});
-// When ChangingStream::convert() fails.
-[[nodiscard]] Reply too_long_to_convert();
 
 }  // namespace kvcluster::kv

@@ -1,9 +1,7 @@
 // A stream: messages in the order of their ids, and the consumer groups that read them.
 //
 // A stream is two sequences (stream_record.hpp), so it is renamed, deleted and trimmed as cheaply
-// as any collection. One that was created below feature level 4 is a legacy stream
-// (legacy_record.hpp). The classes here hide the difference for reading, adding and trimming;
-// any other change converts a legacy stream first.
+// as any collection.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -15,7 +13,6 @@
 #include "kv/collection/collection.hpp"
 #include "kv/collection/sequence.hpp"
 #include "kv/operation.hpp"
-#include "kv/stream/legacy_record.hpp"
 #include "kv/stream/stream_record.hpp"
 
 namespace kvcluster::kv {
@@ -36,7 +33,6 @@ class Stream {
   Stream(const Keyspace& keyspace, const Slot& slot);
 
   [[nodiscard]] const StreamRecord& record() const { return record_; }
-  [[nodiscard]] bool is_legacy() const { return legacy_.has_value(); }
   [[nodiscard]] std::uint64_t size() const;
   [[nodiscard]] Sequence groups() const { return {keyspace_, record_.groups}; }
 
@@ -46,7 +42,6 @@ class Stream {
   void visit(Part part, const Visitor& visitor) const;
   // 0-0 when there is no message.
   [[nodiscard]] StreamId first_id() const;
-  // Requires: !is_legacy().
   [[nodiscard]] std::optional<BytesView> fields_of(StreamId id) const;
 
  protected:
@@ -55,23 +50,17 @@ class Stream {
   const Keyspace& keyspace_;
   BytesView key_;
   StreamRecord record_;
-  std::optional<StreamHead> legacy_;
 };
 
 // Whoever changes a stream calls save() afterwards. No argument may be a view into the keyspace.
 class ChangingStream : public Stream {
  public:
-  // `type_if_new` says which type of stream a missing key becomes.
-  ChangingStream(const Writing& writing, const Slot& slot,
-                 RecordType type_if_new = RecordType::kPagedStream);
+  ChangingStream(const Writing& writing, const Slot& slot);
 
-  // Requires: an id above the last one; in a legacy stream, the next number.
+  // Requires: an id above the last one.
   void append(StreamId id, BytesView fields);
   void erase_oldest(std::uint64_t count);
 
-  // Moves the messages of a legacy stream into pages. False, and nothing has changed: that would
-  // take too long. All methods below require it, except save().
-  [[nodiscard]] bool convert();
   // Replaces all messages. Requires: items as stream_record.hpp describes them, in order.
   void assign(std::span<const Item> all);
   // False: there is no such message.

@@ -1,5 +1,5 @@
-// The value of a record of the type kPagedStream:
-//   u8 numbered | id last | id max deleted | varint added | varint groups created
+// The value of a record of the type kStream:
+//   id last | id max deleted | varint added | varint groups created
 //   | bytes messages | bytes groups
 // An id is two varints. The last two are sequences as a record holds them (sequence.hpp). A message
 // is an item: StreamId::key() -> field, value, field, value..., each as varint length | bytes.
@@ -15,7 +15,6 @@
 namespace kvcluster::kv {
 
 struct StreamRecord {
-  bool numbered = false;  // it began as a legacy stream, and its ids go on as n-0
   StreamId last_id{};
   StreamId max_deleted_id{};
   std::uint64_t added = 0;  // messages, ever
@@ -25,8 +24,7 @@ struct StreamRecord {
 };
 
 void encode(const StreamRecord& stream, Bytes& out);
-// Both sequences of a legacy stream are empty.
-// Requires: a record of either type of stream; anything else is damage and ends the process.
+// Requires: the record of a stream; anything else is damage and ends the process.
 [[nodiscard]] StreamRecord decode_stream(const Record& record);
 
 }  // namespace kvcluster::kv

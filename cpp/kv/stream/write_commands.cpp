@@ -1,5 +1,3 @@
-// XADD, XTRIM, XDEL and XSETID.
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -7,7 +5,6 @@
 #include "base/codec.hpp"
 #include "kv/command_table.hpp"
 #include "kv/error_line.hpp"
-#include "kv/stream/legacy_options.hpp"
 #include "kv/stream/parsing.hpp"
 #include "kv/stream/replies.hpp"
 #include "kv/stream/write_options.hpp"
@@ -25,7 +22,6 @@ std::uint64_t approximate_excess(const Stream& stream, std::uint64_t excess,
                                  const StreamTrim& options) {
   constexpr std::uint64_t kBlockMessages = 100;
   const std::uint64_t limit = options.limit.value_or(100 * kBlockMessages);
-  if (stream.is_legacy()) return std::min(excess, legacy_trim_step(limit));
   if (limit > 0) excess = std::min(excess, limit);
   if (excess == stream.size()) return excess;
   const std::uint64_t gone = stream.record().added - stream.size();
@@ -44,10 +40,8 @@ std::uint64_t excess_of(const Stream& stream, const StreamTrim& options) {
 Reply xtrim(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_other_than_stream(slot)) return wrong_type();
-  const bool legacy = request.operation == Operation::kStreamTrim;
   ChangingStream stream(writing, slot);
-  const std::uint64_t excess =
-      excess_of(stream, legacy ? legacy_trim_options(request) : *xtrim_options(request.args));
+  const std::uint64_t excess = excess_of(stream, *xtrim_options(request.args));
   stream.erase_oldest(excess);
   stream.save();
   return counter_reply(excess);
@@ -60,24 +54,9 @@ std::unexpected<Error> ids_exhausted() {
       "ERR The stream has exhausted the last possible ID, unable to add more items");
 }
 
-// A client that counts messages with "0-*" or "0-n" need not know that this stream writes "n-0".
-Result<StreamId> next_numbered_id(StreamId last, const StreamAdd& options) {
-  if (last.ms == UINT64_MAX) return ids_exhausted();
-  const StreamId next{.ms = last.ms + 1};
-  const bool is_next = options.ms.value_or(0) == 0
-                           ? options.sequence.value_or(next.ms) == next.ms
-                           : options.ms == next.ms && options.sequence.value_or(0) == 0;
-  if (is_next) return next;
-  return invalid_argument(
-      fmt::format("ERR the next id of this stream is {}: ids are contiguous, so XADD takes '*' "
-                  "or exactly that one",
-                  next.text()));
-}
-
 Result<StreamId> next_message_id(const Writing& writing, const StreamRecord& stream,
                                  const StreamAdd& options) {
   const StreamId last = stream.last_id;
-  if (stream.numbered) return next_numbered_id(last, options);
   const auto lowest = last.next();
   if (!lowest) return ids_exhausted();
   if (!options.ms) {
@@ -92,12 +71,13 @@ Result<StreamId> next_message_id(const Writing& writing, const StreamRecord& str
       "ERR The ID specified in XADD is equal or smaller than the target stream top item");
 }
 
-Reply add_message(const Writing& writing, BytesView key, const StreamAdd& options,
-                  RecordType type_if_new) {
+Reply xadd(const Writing& writing, const Request& request) {
+  const BytesView key = request.args[0];
+  const StreamAdd options = *xadd_options(request.args);
   const Slot slot = writing.find(key);
   if (is_other_than_stream(slot)) return wrong_type();
   if (!slot.live && !options.creates_stream) return Reply::nil();
-  ChangingStream stream(writing, slot, type_if_new);
+  ChangingStream stream(writing, slot);
   const auto id = next_message_id(writing, stream.record(), options);
   if (!id) return Reply::error(id.error().context);
   Bytes fields;
@@ -108,22 +88,6 @@ Reply add_message(const Writing& writing, BytesView key, const StreamAdd& option
   stream.save();
   writing.keyspace.announce_message(key, *id, fields);
   return id_reply(*id);
-}
-
-Reply xadd(const Writing& writing, const Request& request) {
-  return add_message(writing, request.args[0], *xadd_options(request.args),
-                     RecordType::kPagedStream);
-}
-
-Reply legacy_xadd(const Writing& writing, const Request& request) {
-  StreamAdd options = legacy_add_options(request);
-  // A node that lags behind an upgrade may send this to a stream that counts with 0-n.
-  const Slot slot = writing.find(request.args[0]);
-  const bool is_paged = slot.live && slot.record.type == RecordType::kPagedStream;
-  if (is_paged && decode_stream(slot.record).last_id.ms == 0) {
-    options.sequence = std::exchange(options.ms, 0U);
-  }
-  return add_message(writing, request.args[0], options, RecordType::kStream);
 }
 
 Status parse_xadd(Call& call, Request& request) {
@@ -143,7 +107,6 @@ Reply xdel(const Writing& writing, const Request& request) {
   const Arguments ids = Arguments(request.args).subspan(1);
   if (!may_change(writing.budget, ids.size())) return too_many_items();
   ChangingStream stream(writing, slot);
-  if (!stream.convert()) return too_long_to_convert();
   std::uint64_t erased = 0;
   for (const BytesView id : ids) {
     if (stream.erase(*parse_stream_id(id))) ++erased;
@@ -167,15 +130,12 @@ Reply xsetid(const Writing& writing, const Request& request) {
     return Reply::error(
         "ERR The entries_added specified in XSETID is smaller than the target stream length");
   }
-  if (!stream.convert()) return too_long_to_convert();
   const bool stays = asked.max_deleted_id == StreamId();
   stream.set_counters(asked.last_id, added,
                       stays ? stream.record().max_deleted_id : asked.max_deleted_id);
   stream.save();
   return Reply::ok();
 }
-
-constexpr std::uint8_t kLegacyTrimFlags = flag::kTrim | flag::kTrimSome | flag::kTrimOne;
 
 constexpr OperationSpec kStreamWriteOperations[] = {
     {.number = Operation::kMessageAdd,
@@ -197,32 +157,21 @@ constexpr OperationSpec kStreamWriteOperations[] = {
      .path = direct,
      .args = kKeyAndValues,
      .fits = words_fit<xsetid_options>},
-    {.number = Operation::kStreamAdd,
-     .write = legacy_xadd,
-     .args = {3, kAnyCount, KeyPositions::kFirst},
-     .numbers = 2,
-     .flags = kLegacyTrimFlags | flag::kIfPresent,
-     .fits = legacy_add_fits},
-    {.number = Operation::kStreamTrim,
-     .write = xtrim,
-     .numbers = 2,
-     .flags = kLegacyTrimFlags,
-     .fits = legacy_trim_fits},
 };
 
 constexpr DataCommand kStreamWriteRows[] = {
     {"xadd",
      "key [NOMKSTREAM] [MAXLEN [=|~] count|MINID [=|~] id] *|id field value [field value ...]",
      kWrite | kDenyOom | kFast, "stream", "Adds a message to a stream; its id.",
-     Operation::kStreamAdd, parse_by_level<parse_legacy_add, parse_xadd, Operation::kMessageAdd>},
+     Operation::kMessageAdd, parse_xadd},
     {"xdel", "key id [id ...]", kWrite | kFast, "stream",
      "Deletes messages of a stream; how many there were.", Operation::kMessageDelete,
      parse_words<check_xdel>},
     {"xsetid", "key id [ENTRIESADDED count] [MAXDELETEDID id]", kWrite | kDenyOom | kFast, "stream",
      "Sets the last id of a stream.", Operation::kStreamSetId, parse_words<xsetid_options>},
     {"xtrim", "key MAXLEN|MINID [=|~] threshold", kWrite, "stream",
-     "Deletes the oldest messages of a stream; how many that were.", Operation::kStreamTrim,
-     parse_by_level<parse_legacy_trim, parse_words<xtrim_options>, Operation::kMessageTrim>},
+     "Deletes the oldest messages of a stream; how many that were.", Operation::kMessageTrim,
+     parse_words<xtrim_options>},
 };
 
 }  // namespace

@@ -23,9 +23,9 @@ kv_test(kv
     inspect_request_test.cpp
     keyspace_commands_test.cpp
     lcs_command_test.cpp
-    legacy_stream_test.cpp
     long_double_test.cpp
     long_work_test.cpp
+    long_keys_test.cpp
     long_values_test.cpp
     map_table_test.cpp
     name_hashes_test.cpp
@@ -42,6 +42,7 @@ kv_test(kv
     script_test.cpp
     session_test.cpp
     sort_commands_test.cpp
+    stream_commands_test.cpp
     stream_test.cpp
     string_commands_test.cpp
     transaction_test.cpp

@@ -20,7 +20,7 @@ class AbandonedPages : public testing::Test {
 
   [[nodiscard]] std::vector<std::uint64_t> leaves() const {
     std::vector<std::uint64_t> numbers;
-    machine.table.scan(Space::kStream, Pages::key_of(1), [&](BytesView key, BytesView page) {
+    machine.table.scan(Space::kPage, Pages::key_of(1), [&](BytesView key, BytesView page) {
       if (Page(page).is_leaf()) numbers.push_back(Pages::number_in(key));
       return true;
     });
@@ -43,7 +43,7 @@ class AbandonedPages : public testing::Test {
     EXPECT_TRUE(machine.hash_is_exact());
     for (int i = 0; i < kMembers; ++i) ASSERT_EQ(machine.run({"SREM", "stays", member(i)}), "1");
     purge_all(SIZE_MAX);
-    machine.table.scan(Space::kStream, Pages::key_of(1), [](BytesView key, BytesView) {
+    machine.table.scan(Space::kPage, Pages::key_of(1), [](BytesView key, BytesView) {
       ADD_FAILURE() << "page " << Pages::number_in(key) << " is left";
       return false;
     });
@@ -74,31 +74,9 @@ TEST_F(AbandonedPages, AreSaidToBeFreedUntilTheLastOneIsGone) {
   EXPECT_FALSE(keyspace.is_freeing());
 }
 
-// Nodes of other versions must take the same pages with each entry: else it takes a feature level.
-TEST_F(AbandonedPages, EachEntryTakesWhatItTookAtLevelNine) {
-  machine.level = 9;
-  machine.run({"DEL", "goes"});
-  Blake2b256 states;
-  while (machine.state.next_expiry()) {
-    machine.pass(1);
-    states.update(machine.state.digests().state.view());
-  }
-  EXPECT_EQ(states.digest().hex(),
-            "52bdd2fb04430d37993e624ee1b9fe82990c8bf0ca96781de88232db2bcf7d0c");
-}
-
-TEST_F(AbandonedPages, TheyGoBranchByBranchWhileAnOlderProgramMayTakePart) {
-  machine.level = kLeavesInOrderLevel - 1;
-  machine.run({"DEL", "goes"});
-  EXPECT_FALSE(std::ranges::is_sorted(purge_all(2 * Keyspace::kMaxPurge)));
-  expect_only_the_other_set_is_left();
-}
-
-TEST_F(AbandonedPages, AnUpgradeAndARestartMayComeInTheMiddle) {
-  machine.level = kLeavesInOrderLevel - 1;
+TEST_F(AbandonedPages, ARestartMayComeInTheMiddle) {
   machine.run({"DEL", "goes"});
   for (int i = 0; i < 3; ++i) machine.pass(1);
-  machine.level = kLeavesInOrderLevel;
   for (int entries = 0; machine.state.next_expiry(); ++entries) {
     ASSERT_LT(entries, 1000);
     Bytes meta;
@@ -106,7 +84,6 @@ TEST_F(AbandonedPages, AnUpgradeAndARestartMayComeInTheMiddle) {
     Machine restarted;
     restarted.table = machine.table;
     restarted.clock_ms = machine.clock_ms;
-    restarted.level = machine.level;
     ASSERT_TRUE(restarted.state.restore(meta));
     machine.pass(1);
     restarted.pass(1);
@@ -114,22 +91,6 @@ TEST_F(AbandonedPages, AnUpgradeAndARestartMayComeInTheMiddle) {
     ASSERT_TRUE(restarted.table == machine.table);
   }
   expect_only_the_other_set_is_left();
-}
-
-// Both times are those that the index uses for pages.
-TEST(AbandonedPagesAndKeys, AreToldApartWhenTheClusterIsMillisecondsOld) {
-  Machine machine;
-  machine.clock_ms = 0;
-  machine.run({"SET", "\x03\xFF", "v", "PX", "1"});
-  machine.run({"SET", "\xFF", "v", "PX", "2"});
-  machine.database = 1;
-  machine.run({"SET", "\xFF", "v", "PX", "2"});
-  for (int i = 0; i < 40; ++i) machine.run({"RPUSH", "list", Bytes(900, 'v')});
-  machine.run({"DEL", "list"});
-  for (int i = 0; i < 4; ++i) machine.pass(1);
-  EXPECT_EQ(machine.state.key_count(), 0U);
-  EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
-  EXPECT_TRUE(machine.hash_is_exact());
 }
 
 }  // namespace

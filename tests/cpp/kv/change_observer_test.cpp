@@ -85,12 +85,9 @@ TEST_F(ChangeObserverTest, TellsOfStreams) {
   EXPECT_EQ(changes_of({"XADD", "room", "MAXLEN", "1", "0-*", "f", "v"}), "stream room=0-2");
   EXPECT_EQ(changes_of({"XTRIM", "room", "MAXLEN", "0"}), "stream room=0-2");
   EXPECT_EQ(changes_of({"SET", "room", "x"}), "put room=x");
-  machine.level = 3;  // a legacy stream expires piece by piece
   for (int i = 0; i < 100; ++i) changes_of({"XADD", "long", "0-*", "f", "v"});
   changes_of({"PEXPIRE", "long", "10"});
   machine.pass(10);
-  EXPECT_EQ(recorder.entry, "") << "only a part of it is purged";
-  machine.pass(0);
   EXPECT_EQ(recorder.entry, "expire long");
 }
 
@@ -154,8 +151,8 @@ TEST(ChangeObserverHistory, TheChangesMakeTheState) {
     }
     for (int i = 0; i < 50; ++i) machine.pass(0);  // until nothing that is due is left
     std::map<std::string, std::string> state;
-    machine.table.scan(Space::kData, "", [&](BytesView key, BytesView) {
-      const std::string name(key);
+    machine.table.scan(Space::kData, "", [&](BytesView key, BytesView stored) {
+      const std::string name(decode_pair(key, stored).key);
       const std::string value = machine.run({"GET", name});
       if (value.starts_with("-WRONGTYPE")) {
         const std::string info = machine.run({"XINFO", "STREAM", name});

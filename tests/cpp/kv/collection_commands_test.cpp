@@ -156,7 +156,7 @@ TEST(Collections, AreRenamedCopiedAndExpireAsAWhole) {
   for (int i = 0; i < 100; ++i) machine.pass(20);
   EXPECT_EQ(machine.run({"KEYS", "*"}), "[\"y\"]");
   std::size_t left = 0;
-  machine.table.scan(Space::kStream, {}, [&](BytesView, BytesView) {
+  machine.table.scan(Space::kPage, {}, [&](BytesView, BytesView) {
     ++left;
     return true;
   });

@@ -20,7 +20,7 @@ class SeveralDatabases : public testing::Test {
   }
   std::size_t records() {
     std::size_t count = 0;
-    for (const Space space : {Space::kData, Space::kStream}) {
+    for (const Space space : {Space::kData, Space::kPage}) {
       machine.table.scan(space, {}, [&](BytesView, BytesView) { return ++count > 0; });
     }
     return count;
@@ -80,7 +80,7 @@ TEST_F(SeveralDatabases, ALargeOneIsEmptyAtOnceAndErasedLittleByLittle) {
     for (int i = 0; i < 200; ++i) machine.pass(1000);
     EXPECT_FALSE(machine.state.next_expiry());
     EXPECT_EQ(in(large, {"GETDEL", "key9999"}), R"("new")");
-    EXPECT_EQ(records(), 2U);  // the key that is kept, and where the databases are
+    EXPECT_EQ(records(), 1U);
   }
   EXPECT_EQ(machine.state.key_count(), 1U);
 }
@@ -104,15 +104,13 @@ TEST_F(SeveralDatabases, AScriptThatIsCutOffHasSwappedNothing) {
   EXPECT_EQ(in(0, {"GET", "k"}), "nil");
 }
 
-TEST_F(SeveralDatabases, TheLongestKeyFitsOnlyIntoTheFirst) {
-  const std::string key(kMaxKeyBytes, 'k');
-  const std::string refused = "-ERR a key of 511 bytes: the limit in this database is 510";
-  EXPECT_EQ(in(0, {"SET", key, "v"}), "+OK");
-  EXPECT_EQ(in(0, {"MOVE", key, "1"}), refused);
-  EXPECT_EQ(in(0, {"COPY", key, key, "DB", "1"}), refused);
-  EXPECT_EQ(in(1, {"MSET", "a", "v", key, "v"}), refused);
-  EXPECT_EQ(in(1, {"GET", key}), "nil");
-  EXPECT_EQ(in(1, {"KEYS", key}), "[]");
+TEST_F(SeveralDatabases, PartitionsAreNeverReused) {
+  Databases databases;
+  for (std::uint64_t flushes = 0; flushes < 1000; ++flushes) {
+    ASSERT_EQ(databases.unused_partition(), Partition{kDatabases + flushes});
+    databases.partitions[flushes % 3] = databases.unused_partition();
+    databases.decode(databases.encode());
+  }
 }
 
 }  // namespace

@@ -54,8 +54,8 @@ TEST(Digests, TheStateIsTheMultisetOfItsParts) {
   MultisetHash expected(test_key());
   expected.add("\xF0genesis");
   expected.add("\xF1members");
-  // space, key length, key, type, revision 4, no expiry, value
-  expected.add(std::string("\x00\x03key\x00\x04\x00value", 13));
+  // space, key length, partition, key, type, revision 4, no expiry, value
+  expected.add(std::string("\x00\x04\x00key\x00\x04\x00value", 14));
   EXPECT_EQ(state.digests().state, expected.root(4));
   EXPECT_EQ(state.digests().keys, 1U);
 }
@@ -66,15 +66,15 @@ TEST(Digests, TheCanonicalDigestCanBeRepeatedOnADump) {
   machine.run({"SET", "a", "1"});
   machine.state.apply_empty({.index = Index(4), .term = Term(1)}, "members", true);
   const std::string dump = std::string(
-                               "\x00\x01"
+                               "\x00\x02\x00"
                                "a\x04\x00\x03\x00"
                                "1",
-                               8) +
+                               9) +
                            std::string(
-                               "\x00\x01"
+                               "\x00\x02\x00"
                                "b\x04\x00\x02\x00"
                                "2",
-                               8) +
+                               9) +
                            "\xF0\x07genesis\xF1\x07members";
   EXPECT_EQ(machine.state.full_digest(), blake2b_256(dump));
 }
@@ -113,9 +113,9 @@ TEST(Digests, AFlippedBitInTheTableIsFound) {
   Machine machine;
   machine.run({"SET", "a", "1"});
   EXPECT_TRUE(machine.hash_is_exact());
-  Bytes damaged(*machine.table.get(Space::kData, "a"));
+  Bytes damaged(*machine.table.get(Space::kData, TableKey({}, "a").view()));
   damaged.back() ^= 1;
-  machine.table.put(Space::kData, "a", damaged);
+  machine.table.put(Space::kData, TableKey({}, "a").view(), damaged);
   EXPECT_FALSE(machine.hash_is_exact());
 }
 

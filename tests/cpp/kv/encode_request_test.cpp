@@ -100,21 +100,6 @@ TEST(EncodeRequest, TheSmallestNumberCannotBeNegated) {
   EXPECT_EQ(refusal({"DECRBY", "a", "-9223372036854775808"}), "ERR decrement would overflow");
 }
 
-TEST(EncodeRequest, AnEmptyKeyIsRefused) {
-  EXPECT_EQ(refusal({"GET", ""}), "ERR a key must not be empty");
-  EXPECT_EQ(refusal({"MSET", "a", "1", "", "2"}), "ERR a key must not be empty");
-}
-
-TEST(EncodeRequest, AKeyOf511BytesIsTheLongest) {
-  EXPECT_EQ(refusal({"GET", std::string(511, 'k')}), "accepted");
-  EXPECT_EQ(refusal({"GET", std::string(512, 'k')}), "ERR a key of 512 bytes: the limit is 511");
-}
-
-TEST(EncodeRequest, NoSettingMakesKeysLongerThanTheTableTakes) {
-  EXPECT_EQ(refusal({"GET", std::string(512, 'k')}, {.max_key_bytes = 1000}),
-            "ERR a key of 512 bytes: the limit is 511");
-}
-
 TEST(EncodeRequest, AValueBeyondTheLimitIsRefused) {
   const Limits limits{.max_value_bytes = 4};
   EXPECT_EQ(refusal({"SET", "a", "1234"}, limits), "accepted");
@@ -123,9 +108,9 @@ TEST(EncodeRequest, AValueBeyondTheLimitIsRefused) {
             "ERR a value of 5 bytes: the limit is 4");
 }
 
-TEST(EncodeRequest, TheLimitOfARangeIsBounded) {
-  EXPECT_EQ(refusal({"KV.RANGE", "", "", "LIMIT", "0"}), "ERR LIMIT must be from 1 to 10000");
-  EXPECT_EQ(refusal({"KV.RANGE", "", "", "LIMIT", "10001"}), "ERR LIMIT must be from 1 to 10000");
+TEST(EncodeRequest, TheLimitOfARangeIsPositive) {
+  EXPECT_EQ(refusal({"KV.RANGE", "", "", "LIMIT", "0"}), "ERR LIMIT must be positive");
+  EXPECT_EQ(refusal({"KV.RANGE", "", "", "LIMIT", "10001"}), "accepted");
   EXPECT_EQ(refusal({"KV.RANGE", "", "", "LIMIT"}), kSyntax);
 }
 

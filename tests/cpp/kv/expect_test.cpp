@@ -9,7 +9,7 @@ namespace {
 
 struct WatchedTable final : MapTable {
   void prefetch(Space space, std::span<const BytesView> keys) const override {
-    if (space == Space::kStream) pages.insert(pages.end(), keys.begin(), keys.end());
+    if (space == Space::kPage) pages.insert(pages.end(), keys.begin(), keys.end());
   }
   mutable std::vector<Bytes> pages;
 };
@@ -96,7 +96,7 @@ TEST_F(Expect, BringsTheLeafThatHoldsAName) {
     const Digests before = state.digests();
     const std::vector<Bytes> pages = pages_brought_for(words);
     ASSERT_EQ(pages.size(), 1U) << words[0];
-    const BytesView leaf = table.get(Space::kStream, pages[0]).value();
+    const BytesView leaf = table.get(Space::kPage, pages[0]).value();
     EXPECT_TRUE(Page(leaf).is_leaf()) << words[0];
     EXPECT_TRUE(leaf.contains(words[words[0] == "ZINCRBY" ? 3 : 2])) << words[0];
     EXPECT_EQ(state.digests(), before);
@@ -118,7 +118,7 @@ TEST_F(Expect, BringsAlsoTheLeafWhereANewScoreBelongs) {
   const std::vector<Bytes> pages = pages_brought_for({"ZADD", "z", "4002.5", name(7)});
   ASSERT_EQ(pages.size(), 2U);
   for (const Bytes& page : pages) {
-    EXPECT_TRUE(table.get(Space::kStream, page).value().contains(name(7)));
+    EXPECT_TRUE(table.get(Space::kPage, page).value().contains(name(7)));
   }
 }
 

@@ -57,7 +57,7 @@ TEST(Expiry, PurgedRecordsLeaveTableCountAndHash) {
   machine.run({"SET", "b", "1"});
   machine.pass(100);
   EXPECT_EQ(machine.state.key_count(), 1U);
-  EXPECT_FALSE(machine.table.get(Space::kData, "a"));
+  EXPECT_FALSE(machine.table.get(Space::kData, TableKey({}, "a").view()));
   EXPECT_TRUE(machine.hash_is_exact());
 }
 

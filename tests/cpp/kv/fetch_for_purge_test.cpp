@@ -37,6 +37,7 @@ struct ColdTable final : MapTable {
     return fetched.size() == before;
   }
   static bool is_cold(Space space, BytesView key) {
+    if (space == Space::kGarbage || space == Space::kScanMark) return false;
     return space != Space::kExpiry || big_endian(key.substr(0, sizeof(WallMillis))) == kExpiresAt;
   }
   void read(Space space, BytesView key) const {

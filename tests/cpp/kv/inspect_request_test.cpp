@@ -174,19 +174,6 @@ TEST(InspectRequest, RefusesOnceInsideATransactionInsideOnce) {
   EXPECT_FALSE(inspect_request(outer));
 }
 
-TEST(InspectRequest, RefusesKeysThatTheTableCannotHold) {
-  Bytes encoded;
-  Request request{.operation = Operation::kGet};
-  request.args = {BytesView()};
-  encode(request, encoded);
-  EXPECT_FALSE(inspect_request(encoded));
-  const std::string long_key(512, 'k');
-  request.args = {long_key};
-  encoded.clear();
-  encode(request, encoded);
-  EXPECT_FALSE(inspect_request(encoded));
-}
-
 TEST(InspectRequest, RefusesAResultBeyondTheHardLimit) {
   Request request{.operation = Operation::kSetRange};
   request.numbers = {0, static_cast<std::int64_t>(kHardMaxValueBytes) + 1};

@@ -1,4 +1,6 @@
 // KEYS, KV.GET, KV.CAS, KV.RANGE, KV.HASH and FLUSHALL.
+#include <gmock/gmock.h>
+
 #include "kv/machine_fixture.hpp"
 #include "kv/operation.hpp"
 
@@ -12,33 +14,13 @@ TEST(KeyspaceCommands, KeysAnswersInOrder) {
   EXPECT_EQ(machine.run({"KEYS", "a*"}), "[\"a\" \"ab\"]");
 }
 
-TEST(KeyspaceCommands, KeysRefusesMoreThanItsLimit) {
+TEST(KeyspaceCommands, ListingsReturnAnyNumberOfKeys) {
+  constexpr int kKeys = 10'500;
   Machine machine;
-  machine.run({"MSET", "a", "1", "b", "2", "c", "3"});
-  Bytes encoded;
-  ASSERT_TRUE(encode_words({"KEYS", "*"}, encoded, {.max_range_items = 2}));
-  EXPECT_EQ(shown(machine.run_encoded(encoded, false)), "-ERR more than 2 keys match: use SCAN");
-}
-
-TEST(KeyspaceCommands, KeysLooksAtNoMoreThanTakesAMoment) {
-  Machine machine;
-  for (std::size_t i = 0; i < ReplyBudget::kRecords; ++i) {
-    machine.run({"SET", "k" + std::to_string(i), "1"});
+  for (int i = 0; i < kKeys; ++i) machine.run({"SET", "k" + std::to_string(i), "1"});
+  for (const char* line : {"KEYS *", "SCAN 0 COUNT 20000", "KV.RANGE a z"}) {
+    EXPECT_EQ(std::ranges::count(machine.run_line(line), 'k'), kKeys) << line;
   }
-  EXPECT_EQ(machine.run({"KEYS", "*x*"}), "[]");
-  const std::string refusal =
-      "-ERR this would keep the other clients waiting: no more than 100000 keys are looked at in "
-      "one "
-      "go, and fewer where that takes longer; use SCAN, with a smaller COUNT";
-  EXPECT_EQ(machine.run_transaction({{"KEYS", "*x*"}, {"KEYS", "*x*"}, {"KEYS", "kx*"}}),
-            "[[] " + refusal + " []]")
-      << "an entry is one go";
-  EXPECT_EQ(machine.run_transaction(
-                {{"KV.ONCE", "a", "1", "KEYS", "*x*"}, {"KV.ONCE", "b", "1", "KEYS", "*x*"}}),
-            "[[] " + refusal + "]");
-  machine.run({"SET", "other", "1"});
-  EXPECT_EQ(machine.run({"KEYS", "*x*"}), refusal);
-  EXPECT_EQ(machine.run({"KEYS", "other*"}), "[\"other\"]") << "a prefix leads to its keys";
 }
 
 // Every replica must have the same state, however it deletes.
@@ -79,11 +61,18 @@ TEST(KeyspaceCommands, AFlushAfterARestoreKeepsWhatIsNoRecord) {
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
-TEST(KeyspaceCommands, TooLongAPatternIsAnError) {
+TEST(KeyspaceCommands, AHostilePatternEndsAtTheTimeLimit) {
+  struct FastClock final : Progress {
+    Instant report_progress() override { return now += std::chrono::seconds(1); }
+    Instant now;
+  } clock;
   Machine machine;
-  const std::string text = "ERR a pattern of 1025 bytes: the limit is 1024";
-  EXPECT_EQ(machine.run({"SCAN", "0", "MATCH", std::string(1025, '*')}), "-" + text);
-  EXPECT_EQ(machine.run({"KEYS", std::string(1025, '*')}), "-" + text);
+  machine.run({"SET", std::string(200'000, 'a'), "v"});
+  machine.state.keyspace().meter().set_progress(&clock);
+  const std::string pattern = "*" + std::string(100'000, 'a') + "b";
+  EXPECT_THAT(machine.run({"KEYS", pattern}), testing::HasSubstr("max-execution-time-ms"));
+  EXPECT_THAT(machine.run({"SCAN", "0", "MATCH", pattern}),
+              testing::HasSubstr("max-execution-time-ms"));
 }
 
 TEST(KeyspaceCommands, TheRevisionOfAKeyIsTheIndexOfItsLastWrite) {
@@ -119,14 +108,6 @@ TEST(KeyspaceCommands, RangeExcludesItsEnd) {
   EXPECT_EQ(machine.run({"KV.RANGE", "c", "a"}), "[]");
 }
 
-TEST(KeyspaceCommands, RangeWithoutALimitNeverPassesAPartForTheWhole) {
-  Machine machine;
-  machine.run({"MSET", "a", "1", "b", "2", "c", "3"});
-  Bytes encoded;
-  ASSERT_TRUE(encode_words({"KV.RANGE", "", ""}, encoded, {.max_range_items = 2}));
-  EXPECT_EQ(shown(machine.run_encoded(encoded, false)), "-ERR more than 2 keys: give a LIMIT");
-}
-
 TEST(KeyspaceCommands, HashShowsBothDigestsOfTheAppliedIndex) {
   Machine machine;
   machine.run({"SET", "a", "1"});
@@ -158,11 +139,15 @@ TEST(KeyspaceCommands, FlushallGoesThroughMoreThanOnePage) {
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
-TEST(KeyspaceCommands, ARangeLargerThanAReplyMayBeIsAnError) {
+TEST(KeyspaceCommands, ListingsCountAsWorkingMemory) {
   Machine machine;
-  const std::string value(1U << 20U, 'v');
-  for (int i = 0; i < 65; ++i) machine.run({"SET", std::to_string(i), value});
-  EXPECT_EQ(machine.run({"KV.RANGE", "", ""}), "-ERR the reply is too large: ask for less");
+  for (int i = 0; i < 20; ++i)
+    machine.run({"SET", std::string(10'000, 'k') + std::to_string(i), "v"});
+  machine.limits.max_memory_bytes = 100'000;
+  for (const char* line : {"KEYS *", "SCAN 0 COUNT 20", "KV.RANGE a z"}) {
+    EXPECT_THAT(machine.run_line(line), testing::HasSubstr("max-request-memory-bytes")) << line;
+  }
+  EXPECT_THAT(machine.run_line("KV.RANGE a z LIMIT 2"), testing::StartsWith("[["));
 }
 
 TEST(KeyspaceCommands, TheRevisionOfAMissingKeySaysSinceWhen) {
@@ -174,14 +159,6 @@ TEST(KeyspaceCommands, TheRevisionOfAMissingKeySaysSinceWhen) {
   const auto missing = static_cast<std::int64_t>(kMissingSince | machine.index());
   EXPECT_EQ(machine.run_encoded(encoded, false),
             Reply::array({Reply::integer(2), Reply::integer(missing)}));
-}
-
-TEST(KeyspaceCommands, RevisionsOfAnImpossibleKeyAreAnError) {
-  Machine machine;
-  Bytes encoded;
-  const std::vector<BytesView> keys = {""};
-  encode_revisions(keys, encoded);
-  EXPECT_EQ(shown(machine.run_encoded(encoded, false)), "-ERR a key must have 1 to 511 bytes");
 }
 
 }  // namespace

@@ -48,7 +48,7 @@ class LongValues : public testing::TestWithParam<Case> {
   }
   [[nodiscard]] std::size_t stored_bytes() const {
     std::size_t bytes = 0;
-    for (const Space space : {Space::kData, Space::kStream}) {
+    for (const Space space : {Space::kData, Space::kPage}) {
       machine.table.scan(space, {}, [&](BytesView, BytesView value) {
         bytes += value.size();
         return true;

@@ -39,18 +39,6 @@ TEST(ObjectCommands, ACopyTakesNoPlaceUnlessTold) {
   EXPECT_EQ(machine.run({"COPY", "a", "b", "DB", "16"}), "-ERR DB index is out of range");
 }
 
-TEST(ObjectCommands, ALegacyStreamKeepsItsNameButLosesItToAString) {
-  Machine machine;
-  machine.level = 3;
-  machine.run({"XADD", "s", "*", "f", "v"});
-  machine.run({"SET", "a", "1"});
-  EXPECT_TRUE(machine.run({"RENAME", "s", "t"}).starts_with("-ERR a stream cannot"));
-  EXPECT_TRUE(machine.run({"COPY", "s", "t"}).starts_with("-ERR a stream cannot"));
-  EXPECT_EQ(machine.run({"RENAME", "a", "s"}), "+OK");
-  EXPECT_EQ(machine.run({"GET", "s"}), "\"1\"");
-  EXPECT_TRUE(machine.hash_is_exact());
-}
-
 TEST(ObjectCommands, MemoryGrowsWithWhatAKeyHolds) {
   Machine machine;
   machine.run({"SET", "a", std::string(1000, 'v')});

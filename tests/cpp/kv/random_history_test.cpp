@@ -5,7 +5,6 @@
 #include "base/random.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/record.hpp"
-#include "kv/stream/legacy_record.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -147,22 +146,6 @@ Words random_command(Random& random) {
   }
 }
 
-// Each element belongs to a stream's record, which names no other.
-void expect_elements_of_streams_only(const Machine& machine) {
-  std::uint64_t named = 0;
-  machine.table.scan(Space::kData, "", [&](BytesView, BytesView stored) {
-    const Record record = decode_record(stored);
-    if (record.type == RecordType::kStream) named += decode_stream_head(record.value).length();
-    return true;
-  });
-  std::uint64_t held = 0;
-  machine.table.scan(Space::kStream, "", [&](BytesView key, BytesView) {
-    return key < Pages::key_of(0) && ++held > 0;
-  });
-  EXPECT_EQ(held, named);
-  EXPECT_GT(held, 0U);
-}
-
 WallMillis random_step(Random& random) {
   // Now and then long enough for sessions to be forgotten.
   return random.chance(1, 500) ? WallMillis{8} * 24 * 3'600'000 : random.below(60);
@@ -175,9 +158,7 @@ std::vector<Bytes> random_payloads(std::uint64_t seed) {
   while (payloads.size() < kCommands) {
     clock_ms += random_step(random);
     Bytes encoded;
-    // Both types of streams meet the operations of both levels.
-    const Asker asker = random.chance(1, 4) ? Asker() : Asker{.level = 3};
-    const auto info = encode_words(random_command(random), encoded, {}, asker);
+    const auto info = encode_words(random_command(random), encoded);
     EXPECT_TRUE(info) << "seed " << seed;
     if (!info || !info->is_write) continue;
     StateMachine::encode_entry(clock_ms, encoded, payloads.emplace_back());
@@ -213,7 +194,6 @@ TEST(RandomHistory, TheIncrementalHashIsTheRecomputedOne) {
     std::uint64_t keys = 0;
     machine.table.scan(Space::kData, "", [&](BytesView, BytesView) { return ++keys > 0; });
     EXPECT_EQ(machine.state.key_count(), keys);
-    expect_elements_of_streams_only(machine);
   }
 }
 
@@ -253,9 +233,9 @@ TEST(RandomHistory, TheExpiryIndexIsExact) {
     for (const Bytes& payload : random_payloads(seed)) machine.apply(payload);
     // Far in the future nothing that expires is left, and nothing that stays is gone.
     std::uint64_t staying = 0;
-    machine.table.scan(Space::kData, "", [&](BytesView key, BytesView) {
+    machine.table.scan(Space::kData, "", [&](BytesView key, BytesView stored) {
       Bytes encoded;
-      EXPECT_TRUE(encode_words({"PTTL", std::string(key)}, encoded));
+      EXPECT_TRUE(encode_words({"PTTL", Bytes(decode_pair(key, stored).key)}, encoded));
       if (shown(machine.state.read(encoded, 0)) == "-1") ++staying;
       return true;
     });

@@ -70,7 +70,7 @@ const std::vector<Sample>& samples() {
     {"EXPIRE k 10 XX GT", "2961a09c0101016b"},
     {"EXPIREAT k -5 NX", "29128f4e01016b"},
     {"EXPIRETIME k", "060201016b"},
-    {"FLUSHALL", "2c0000"},
+    {"FLUSHALL", "390000"},
     {"FLUSHDB ASYNC", "2c0000"},
     {"GET k", "010001016b"},
     {"GETBIT k 9", "18001201016b"},
@@ -101,15 +101,15 @@ const std::vector<Sample>& samples() {
     {"INCR k", "26000201016b"},
     {"INCRBY k 300", "2600d80401016b"},
     {"INCRBYFLOAT k 0.5", "2f0002016b03302e35"},
-    {"KEYS a*", "0800a09c010102612a"},
+    {"KEYS a*", "08000102612a"},
     {"KV.CAD k 7", "35000e01016b"},
     {"KV.CAS k 7 v", "2b000e02016b0176"},
     {"KV.GET k", "0a0001016b"},
     {"KV.HASH", "0c0000"},
     {"KV.HASH FULL", "0d0000"},
     {"KV.ONCE c 300 SET k v", "400163ac0220000002016b0176"},
-    {"KV.RANGE a z", "0b00a09c01020161017a"},
-    {"KV.RANGE a z LIMIT 5", "0b010a020161017a"},
+    {"KV.RANGE a z", "0b00feffffffffffffffff01020161017a"},
+    {"KV.RANGE a z LIMIT 5", "0b000a020161017a"},
     {"LINDEX l -1", "89000101016c"},
     {"LINSERT l AFTER a b", "4d0103016c01610162"},
     {"LLEN l", "80000601016c"},
@@ -186,9 +186,9 @@ const std::vector<Sample>& samples() {
     {"TTL k", "060001016b"},
     {"TYPE k", "070001016b"},
     {"UNLINK k", "210001016b"},
-    {"XADD k * f v", "2d00000003016b01660176"},
-    {"XADD k NOMKSTREAM MAXLEN ~ 9 5 f v", "2d230a1203016b01660176"},
-    {"XADD k MAXLEN ~ 9 LIMIT 5 * f v", "2d07001203016b01660176"},
+    {"XADD k * f v", "680004016b012a01660176"},
+    {"XADD k NOMKSTREAM MAXLEN ~ 9 5 f v", "680008016b0a4e4f4d4b53545245414d064d41584c454e017e0139013501660176"},
+    {"XADD k MAXLEN ~ 9 LIMIT 5 * f v", "680009016b064d41584c454e017e0139054c494d49540135012a01660176"},
     {"XACK k g 1", "710003016b01670131"},
     {"XAUTOCLAIM k g c 5 0", "730005016b0167016301350130"},
     {"XCLAIM k g c 5 1", "720005016b0167016301350131"},
@@ -200,14 +200,14 @@ const std::vector<Sample>& samples() {
     {"XGROUP SETID k g 0", "6c0003016b01670130"},
     {"XINFO STREAM k", "130001016b"},
     {"XLEN k", "100001016b"},
-    {"XRANGE k - + COUNT 2", "110100feffffffffffffffff010401016b"},
-    {"XRANGE k 3 5", "1100060aa09c0101016b"},
-    {"XREAD COUNT 2 STREAMS k l 0 $", "12000404016b0130016c0124"},
-    {"XREVRANGE k + -", "110200feffffffffffffffff01a09c0101016b"},
+    {"XRANGE k - + COUNT 2", "a6010403016b012d012b"},
+    {"XRANGE k 3 5", "a600a09c0103016b01330135"},
+    {"XREAD COUNT 2 STREAMS k l 0 $", "a7000404016b0130016c0124"},
+    {"XREVRANGE k + -", "a602a09c0103016b012d012b"},
     {"XPENDING k g", "ab0002016b0167"},
     {"XREADGROUP GROUP g c COUNT 2 NOACK STREAMS k >", "70020402016b0601670163013e"},
     {"XSETID k 5", "6b0002016b0135"},
-    {"XTRIM k MAXLEN 9", "2e01001201016b"},
+    {"XTRIM k MAXLEN 9", "690003016b064d41584c454e0139"},
     {"ZADD z 1.5 a 2 b", "520005017a08bff8000000000000016108c0000000000000000162"},
     {"ZADD z XX GT CH 1 a", "526103017a08bff00000000000000161"},
     {"ZCARD z", "80000a01017a"},
@@ -257,14 +257,13 @@ TEST(RequestEncoding, NeverChanges) {
   for (const Sample& sample : samples()) {
     Bytes encoded;
     const Limits limits = {.max_value_bytes = 1U << 20U};  // APPEND and SETRANGE carry it
-    ASSERT_TRUE(encode_words(words_in(sample.command), encoded, limits, {.level = 3}))
-        << sample.command;
+    ASSERT_TRUE(encode_words(words_in(sample.command), encoded, limits)) << sample.command;
     EXPECT_EQ(hex(encoded), sample.hex) << sample.command;
     EXPECT_TRUE(inspect_request(encoded)) << sample.command;
   }
 }
 
-TEST(RequestEncoding, OfStreamsFromLevelFourOnNeverChanges) {
+TEST(RequestEncoding, OfStreamsNeverChanges) {
   const std::vector<Sample> streams = {
       {"XADD k * f v", "680004016b012a01660176"},
       {"XINFO CONSUMERS k g", "aa0002016b0167"},
@@ -301,12 +300,12 @@ TEST(RequestEncoding, OfWhatTheNodeAsksItselfNeverChanges) {
 
   const std::vector<BytesView> xread = {"XREAD", "BLOCK", "5", "STREAMS", "k", "$"};
   Bytes blocking;
-  ASSERT_TRUE(encode_blocking_request(xread, {}, blocking, {.level = 3}));
-  EXPECT_EQ(hex(blocking), "1201a09c0102016b0124");
-  const std::vector<std::uint64_t> positions = {5};
+  ASSERT_TRUE(encode_blocking_request(xread, {}, blocking));
+  EXPECT_EQ(hex(blocking), "a701a09c0102016b0124");
+  const std::vector<std::uint64_t> positions = {5, 0};
   Bytes resumed;
   ASSERT_TRUE(encode_resumed_read(blocking, positions, resumed));
-  EXPECT_EQ(hex(resumed), "1200a09c0102016b0135");
+  EXPECT_EQ(hex(resumed), "a702a09c0102016b03352d30");
 }
 
 TEST(RequestEncoding, OfATransactionNeverChanges) {

@@ -57,7 +57,7 @@ std::string key_of(int family, int number, Random& random) {
     case 2:
       return fmt::format("user:{}:profile:settings:theme:{}", number / 50, number % 50);
     case 3:
-      return std::string(1 + static_cast<std::size_t>(number) % 500, 'x');
+      return std::string(1 + static_cast<std::size_t>(number) % kMaxShortKeyBytes, 'x');
     case 4: {
       Bytes key;
       for (std::uint64_t left = random.between(1, 4); left > 0; --left) {
@@ -173,35 +173,67 @@ TEST(Scan, GoesOnAfterARestart) {
   EXPECT_EQ(restored.read(next, 0), machine.run_encoded(next, false));
 }
 
-TEST(Scan, AStateWithoutMarksGetsThem) {
+TEST(Scan, ReturnsNoKeyTwiceWhenTheKeyAtTheCursorIsDeleted) {
   Random random(12);
   Machine machine;
-  fill(machine, 0, 1000, random);
-  const auto whole = scan_all(machine);
-  std::vector<Bytes> marks;
-  machine.table.scan(Space::kExpiry, "", [&](BytesView key, BytesView) {
-    marks.emplace_back(key);
-    return true;
+  fill(machine, 1, 2000, random);
+  const auto found = scan_all(machine, {"COUNT", "50"}, [&](const ScanPage& page) {
+    machine.run({"DEL", scan(machine, page.cursor).keys.front()});
+    for (int i = 0; i < 100; ++i) {
+      const std::string key = key_of(1, i, random);
+      machine.run({"SET", key, "v"});
+      machine.run({"DEL", key});
+    }
   });
-  EXPECT_GT(marks.size(), 10U);
-  for (const Bytes& mark : marks) machine.table.erase(Space::kExpiry, mark);
-  Bytes meta;
-  machine.state.encode_meta(meta);
-  ASSERT_TRUE(machine.state.restore(meta));
-  EXPECT_EQ(scan_all(machine), whole);
+  EXPECT_EQ(std::ranges::adjacent_find(found, std::greater_equal()), found.end());
 }
 
-// Half of them at most are left over, and a database that was emptied forgets them as it fills.
-TEST(Scan, MarksOfDeletedKeysGo) {
+TEST(Scan, EndsWhileNewKeysAppearAheadOfTheCursor) {
+  constexpr int kKeys = 1000;
   Machine machine;
-  for (int number = 0; number < 50'000; ++number) {
-    const std::string key = fmt::format("job:{}", number);
-    machine.run({"SET", key, "v"});
-    if (number >= 100) machine.run({"DEL", fmt::format("job:{}", number - 100)});
+  int created = 0;
+  const auto replace_oldest = [&](int count) {
+    for (; count > 0; --count, ++created) {
+      machine.run({"SET", fmt::format("job:{:08}", created + kKeys), "v"});
+      machine.run({"DEL", fmt::format("job:{:08}", created)});
+    }
+  };
+  replace_oldest(kKeys);
+  const auto found = scan_all(machine, {}, [&](const ScanPage&) {
+    if (created < 20 * kKeys) replace_oldest(100);
+  });
+  EXPECT_LT(found.size(), 2U * kKeys);
+}
+
+TEST(Scan, PagesThroughKeysWithALongCommonPrefix) {
+  Machine machine;
+  const std::string prefix(600, 'p');
+  for (int i = 0; i < 1000; ++i) machine.run({"SET", prefix + std::to_string(i), "v"});
+  const auto found = scan_all(machine, {"MATCH", prefix + "*"},
+                              [](const ScanPage& page) { EXPECT_LT(page.keys.size(), 200U); });
+  EXPECT_EQ(found.size(), 1000U);
+  EXPECT_EQ(std::set(found.begin(), found.end()).size(), 1000U);
+}
+
+TEST(ScanMarks, KeepsOnlyTheNewestTombstones) {
+  constexpr std::size_t kTombstones = 8;
+  MapTable table;
+  Meter meter;
+  MeteredTable metered(table, meter);
+  ScanMarks marks(metered, kTombstones);
+  std::vector<std::uint32_t> numbers;
+  for (int i = 0; numbers.size() < 5 * kTombstones; ++i) {
+    const Bytes position = std::to_string(i);
+    for (std::size_t repeat = 0; repeat < 3; ++repeat) {
+      marks.key_added({}, position, 1);
+      if (const auto mark = marks.at({}, position); mark && repeat == 0)
+        numbers.push_back(mark->number);
+      marks.key_deleted({}, position, true);
+    }
   }
-  int marks = 0;
-  machine.table.scan(Space::kExpiry, "", [&](BytesView, BytesView) { return ++marks > 0; });
-  EXPECT_LT(marks, 100);
+  for (std::size_t i = 0; i < numbers.size(); ++i) {
+    EXPECT_EQ(marks.position_of({}, numbers[i]).has_value(), i + kTombstones >= numbers.size());
+  }
 }
 
 // Which records are asked for.
@@ -227,7 +259,7 @@ TEST(Scan, ANewKeyAsksForNoOtherOne) {
     StateMachine::encode_entry(kStartMs, encoded, payload);
     table.asked.clear();
     state.apply({.index = state.applied().next(), .term = Term(1)}, payload);
-    for (const Bytes& asked : table.asked) EXPECT_EQ(asked, words[1]);
+    for (const Bytes& asked : table.asked) EXPECT_EQ(asked, TableKey({}, words[1]).view());
   };
   for (int number = 0; number < 2000; ++number) {
     run({"SET", fmt::format("key:{}", number), "v"});
@@ -266,11 +298,14 @@ TEST(Scan, ChecksItsOptionsAsRedisDoes) {
   EXPECT_EQ(machine.run({"SCAN", "0", "TYPE", "nothing"}), "[\"0\" []]");
 }
 
-TEST(ScanCursor, FitsIntoADouble) {
-  const std::string longest(511, '\xFF');
-  const Mark mark{.number = kMostMarks - 1, .key = longest.substr(0, 509)};
-  EXPECT_LT(cursor_to(longest, mark), std::uint64_t{1} << 53U);
-  EXPECT_EQ(place_of(cursor_to(longest, mark), mark.key), longest);
+TEST(ScanCursor, FitsIntoADoubleAndKeepsTheStartOfTheScan) {
+  constexpr std::uint64_t kStart = (std::uint64_t{1} << 52U) - 1;
+  const std::uint64_t encoded = ScanCursor(0, kStart).continue_at(UINT32_MAX);
+  EXPECT_LT(encoded, std::uint64_t{1} << 53U);
+  const ScanCursor cursor(encoded, kStart + 1'000'000);
+  EXPECT_EQ(cursor.mark(), UINT32_MAX);
+  EXPECT_FALSE(cursor.started_before(kStart));
+  EXPECT_TRUE(cursor.started_before(kStart + 100));
 }
 
 }  // namespace

@@ -22,7 +22,7 @@ class SequenceTest : public ::testing::Test {
  protected:
   [[nodiscard]] std::size_t pages() const {
     std::size_t count = 0;
-    table.scan(Space::kStream, {}, [&](BytesView, BytesView) {
+    table.scan(Space::kPage, {}, [&](BytesView, BytesView) {
       ++count;
       return true;
     });
@@ -217,7 +217,7 @@ TEST_F(SequenceTest, CountsAreRightWithMoreBranchesThanThereAreCopiesOf) {
     for (const std::uint64_t root : roots) {
       ChangingSequence sequence(keyspace, items, root);
       sequence.insert(sequence.at(0), {{}, "first"});
-      const BytesView stored = table.get(Space::kStream, Pages::key_of(root)).value();
+      const BytesView stored = table.get(Space::kPage, Pages::key_of(root)).value();
       ASSERT_EQ(Page(stored).items(0, 2), items + 1);
       ASSERT_EQ(keyspace.pages().get(root).bytes(), stored);
     }

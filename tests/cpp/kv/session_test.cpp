@@ -81,9 +81,9 @@ TEST(Sessions, ASessionSurvivesARestore) {
   ASSERT_TRUE(encode_words({"KV.ONCE", "c", "1", "INCR", "a"}, encoded));
   StateMachine::encode_entry(kStartMs, encoded, payload);
   EXPECT_EQ(shown(restored.apply({.index = Index(3), .term = Term(2)}, payload)), "1");
-  EXPECT_EQ(*machine.table.get(Space::kData, "a"), std::string("\x00\x02\x00"
-                                                               "1",
-                                                               4));
+  EXPECT_EQ(*machine.table.get(Space::kData, TableKey({}, "a").view()), std::string("\x00\x02\x00"
+                                                                                    "1",
+                                                                                    4));
 }
 
 TEST(Sessions, AnIdleSessionIsForgottenAfterSevenDays) {

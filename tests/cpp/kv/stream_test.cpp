@@ -19,21 +19,16 @@ class Streams : public ::testing::Test {
   void add(int count) {
     for (int i = 0; i < count; ++i) machine.run({"XADD", "s", "0-*", "f", "v"});
   }
-  void add_legacy(int count) {
-    machine.level = 3;
-    add(count);
-    machine.level = kKnownLevels.newest;
-  }
   void deliver(int count) {
     add(count);
     run("XGROUP CREATE s g 0");
     while (run("XREADGROUP GROUP g ann STREAMS s >").starts_with('{')) continue;
   }
-  // Pages and legacy elements after all purging, without the counter of the pages.
+  // Pages after all purging, without the counter of the pages.
   std::uint64_t stored() {
     while (machine.state.next_expiry()) machine.pass(1000);
     std::uint64_t count = 0;
-    machine.table.scan(Space::kStream, "", [&](BytesView, BytesView) { return ++count > 0; });
+    machine.table.scan(Space::kPage, "", [&](BytesView, BytesView) { return ++count > 0; });
     return count - 1;
   }
   Machine machine;
@@ -100,53 +95,6 @@ TEST_F(Streams, AWaitingReadKeepsBothPartsOfItsPosition) {
   EXPECT_EQ(shown(machine.state.read(resumed, 0)), R"({"s":[["7-4" ["f" "v"]]]})");
   run("SET s x");
   EXPECT_EQ(shown(machine.state.read(resumed, 0)), "nil");
-}
-
-TEST_F(Streams, ALegacyStreamGoesOnNumbering) {
-  add_legacy(2);
-  EXPECT_EQ(run("XADD s * f v"), "\"3-0\"");
-  EXPECT_EQ(run("XADD s MINID 2-1 0-* f v"), "\"4-0\"");
-  EXPECT_THAT(run("XADD s 9-9 f v"), HasSubstr("the next id of this stream is 5-0"));
-  EXPECT_EQ(run("XRANGE s - (4-0"), R"([["3-0" ["f" "v"]]])");
-  EXPECT_EQ(run("XINFO GROUPS s"), "[]");
-}
-
-TEST_F(Streams, ALegacyStreamIsConvertedWhenItMustBe) {
-  for (const char* change : {"XDEL s 0", "XSETID s 200", "XGROUP CREATE s g 0"}) {
-    add_legacy(200);
-    run("PEXPIRE s 50");
-    const std::string before = run("XRANGE s - +");
-    EXPECT_THAT(run("RENAME s t"), HasSubstr("cannot be renamed"));
-    run(change);
-    EXPECT_EQ(run("RENAME s t"), "+OK") << change;
-    EXPECT_EQ(run("XRANGE t - +"), before);
-    EXPECT_EQ(run("XADD t * f v"), "\"201-0\"");
-    EXPECT_EQ(stored(), 0U) << "it has expired";
-  }
-}
-
-TEST_F(Streams, ALongLegacyStreamIsTrimmedBeforeItIsConverted) {
-  add_legacy(20'000);
-  EXPECT_THAT(run("XGROUP CREATE s g 0"), HasSubstr("shorten it with XTRIM"));
-  run("XTRIM s MAXLEN 100");
-  EXPECT_EQ(run("XGROUP CREATE s g 0"), "+OK");
-}
-
-TEST_F(Streams, ARequestFromBeforeTheUpgradeMayMeetANewStream) {
-  add(2);
-  machine.level = 3;
-  EXPECT_EQ(run("XTRIM s MAXLEN 1"), "1");
-  EXPECT_THAT(run("XRANGE s 0-2 +"), HasSubstr("TRYAGAIN"));
-  EXPECT_THAT(run("XREAD STREAMS s 0-2"), HasSubstr("TRYAGAIN"));
-  EXPECT_EQ(run("XADD s * f v"), "\"0-3\"");
-  run("SWAPDB 0 1");
-  EXPECT_THAT(run("XADD s * f v"), HasSubstr("TRYAGAIN"));
-}
-
-TEST_F(Streams, ScriptsOfOldLogsGetTheOldAnswers) {
-  machine.level = 3;
-  EXPECT_THAT(run("EVAL return(redis.call('xadd','s','0-*','f','v')) 0"), HasSubstr("than 0-0"));
-  EXPECT_EQ(run("EVAL return(redis.call('xadd','s','*','f','v')) 0"), "\"1-0\"");
 }
 
 TEST_F(Streams, MessagesBecomeIdleByClusterTime) {
@@ -231,7 +179,6 @@ TEST_F(Streams, AGroupCalledStreamsHidesNoKey) {
 
 TEST_F(Streams, AFullDiskRefusesMessagesButNotTheirRemoval) {
   EXPECT_TRUE(needs_room(Operation::kMessageAdd));
-  EXPECT_TRUE(needs_room(Operation::kStreamAdd));
   EXPECT_FALSE(needs_room(Operation::kMessageTrim));
   EXPECT_FALSE(needs_room(Operation::kGroupDestroy));
 }

@@ -227,7 +227,7 @@ TEST(StringCommands, GetrangeCountsNegativeOffsetsFromTheEnd) {
 TEST(StringCommands, ACommandForStringsRefusesAnotherType) {
   Machine machine;
   // A stream, as the table holds one: type, revision, no expiry.
-  machine.table.put(Space::kData, "s", std::string("\x01\x01\x00", 3));
+  machine.table.put(Space::kData, TableKey({}, "s").view(), std::string("\x01\x01\x00", 3));
   const std::string wrong = "-WRONGTYPE Operation against a key holding the wrong kind of value";
   EXPECT_EQ(machine.run({"GET", "s"}), wrong);
   EXPECT_EQ(machine.run({"INCR", "s"}), wrong);

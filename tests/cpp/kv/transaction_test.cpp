@@ -169,15 +169,6 @@ TEST(Transactions, TooManyCommandsAreRefused) {
   EXPECT_TRUE(out.empty());
 }
 
-TEST(Transactions, AWatchedKeyThatCannotExistIsRefused) {
-  Bytes out;
-  const std::vector<Watched> watched = {{"", 0}};
-  const auto info = encode_transaction(watched, {}, {}, out);
-  ASSERT_FALSE(info);
-  EXPECT_EQ(info.error().code, ErrorCode::kInvalidArgument);
-  EXPECT_TRUE(out.empty());
-}
-
 TEST(Transactions, TheFirstKeyOfTheCommandsIsTheKeyOfTheTransaction) {
   std::vector<Bytes> commands(2);
   ASSERT_TRUE(encode_words({"DBSIZE"}, commands[0]));

@@ -8,7 +8,8 @@ namespace kvcluster::kv {
 namespace {
 
 bool is_unsettled(const Machine& machine, BytesView key) {
-  return UnsettledRecords::contains(machine.table.get_noted(Space::kData, key).value());
+  return UnsettledRecords::contains(
+      machine.table.get_noted(Space::kData, TableKey({}, key).view()).value());
 }
 
 TEST(UnsettledRecords, ABusyRecordIsHashedWhenTheHashIsAskedFor) {
@@ -89,7 +90,7 @@ TEST(UnsettledRecords, TheTableDoesNotGrowWhenTheyAreSettled) {
   Machine machine;
   const auto bytes_of_pages = [&] {
     std::size_t bytes = 0;
-    machine.table.scan(Space::kStream, {}, [&](BytesView, BytesView page) {
+    machine.table.scan(Space::kPage, {}, [&](BytesView, BytesView page) {
       bytes += page.size();
       return true;
     });

@@ -202,7 +202,7 @@ TEST(Memtable, MayBeAskedToBringAnyKeysNear) {
   const Memtable below;
   table.prefetch(Space::kData, keys, nullptr);
   table.prefetch(Space::kData, keys, &below);
-  table.prefetch(Space::kStream, std::array<BytesView, 2>{"a", "unknown"}, &table);
+  table.prefetch(Space::kPage, std::array<BytesView, 2>{"a", "unknown"}, &table);
   EXPECT_EQ(value_of(table, "a"), "one");
 }
 

@@ -1,0 +1,207 @@
+// The basic stream commands, and what other commands do to them.
+#include <map>
+
+#include "kv/machine_fixture.hpp"
+#include "kv/queue/blocking.hpp"
+
+namespace kvcluster::kv {
+namespace {
+
+constexpr const char* kWrongType =
+    "-WRONGTYPE Operation against a key holding the wrong kind of value";
+
+class StreamCommands : public ::testing::Test {
+ public:
+  ~StreamCommands() override { EXPECT_TRUE(machine.hash_is_exact()); }
+
+ protected:
+  std::string run(const Words& words) { return machine.run(words); }
+  // The ids are 1-0, 2-0 and so on.
+  void add(const std::string& key, int count) {
+    for (int i = 0; i < count; ++i)
+      run({"XADD", key, std::to_string(++last_ids[key]), "n", std::to_string(i)});
+  }
+  std::map<std::string, int> last_ids;
+  Machine machine;
+};
+
+TEST_F(StreamCommands, FieldsComeInPairs) {
+  const char* const arity = "-ERR wrong number of arguments for 'xadd' command";
+  EXPECT_EQ(run({"XADD", "room", "*", "a", "b", "c"}), arity);
+  EXPECT_EQ(run({"XADD", "room", "MAXLEN", "3", "*"}), arity);
+  EXPECT_EQ(run({"XADD", "room", "1-*", "", ""}), "\"1-0\"");
+  EXPECT_EQ(run({"XRANGE", "room", "1", "1"}), "[[\"1-0\" [\"\" \"\"]]]");
+}
+
+TEST_F(StreamCommands, NoMkStreamLeavesAMissingStreamMissing) {
+  EXPECT_EQ(run({"XADD", "room", "NOMKSTREAM", "*", "a", "b"}), "nil");
+  EXPECT_EQ(run({"EXISTS", "room"}), "0");
+  add("room", 1);
+  EXPECT_EQ(run({"XADD", "room", "NOMKSTREAM", "2-*", "a", "b"}), "\"2-0\"");
+}
+
+TEST_F(StreamCommands, MaxlenTrimsTheOldest) {
+  add("room", 10);
+  EXPECT_EQ(run({"XADD", "room", "MAXLEN", "3", "11-*", "n", "x"}), "\"11-0\"");
+  EXPECT_EQ(run({"XLEN", "room"}), "3");
+  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "COUNT", "1"}), "[[\"9-0\" [\"n\" \"8\"]]]");
+  EXPECT_EQ(run({"XADD", "room", "MAXLEN", "=", "0", "12-*", "n", "x"}), "\"12-0\"");
+  EXPECT_EQ(run({"XLEN", "room"}), "0");
+  EXPECT_EQ(run({"EXISTS", "room"}), "1");
+  EXPECT_EQ(run({"XADD", "room", "13-*", "n", "x"}), "\"13-0\"");
+  EXPECT_TRUE(run({"XADD", "room", "MAXLEN", "-1", "*", "n", "x"}).starts_with("-ERR The MAXLEN"));
+}
+
+TEST_F(StreamCommands, RangesAreInclusiveUnlessTheySayOtherwise) {
+  add("room", 5);
+  const auto ids = [&](const Words& words) {
+    const std::string shown_reply = run(words);
+    std::string found;
+    for (std::size_t at = shown_reply.find("-0\""); at != std::string::npos;
+         at = shown_reply.find("-0\"", at + 1)) {
+      found += shown_reply[at - 1];
+    }
+    return found;
+  };
+  EXPECT_EQ(ids({"XRANGE", "room", "2", "4"}), "234");
+  EXPECT_EQ(ids({"XRANGE", "room", "(2", "(4"}), "34");
+  EXPECT_EQ(ids({"XRANGE", "room", "(2-0", "(4-0"}), "3");
+  EXPECT_EQ(ids({"XRANGE", "room", "2-0", "4-5"}), "234");
+  EXPECT_EQ(ids({"XRANGE", "room", "2-1", "(4-1"}), "34");
+  EXPECT_EQ(ids({"XRANGE", "room", "(2-3", "+"}), "345");
+  EXPECT_EQ(ids({"XRANGE", "room", "-", "-"}), "");
+  EXPECT_EQ(ids({"XRANGE", "room", "+", "-"}), "");
+  EXPECT_EQ(ids({"XRANGE", "room", "4", "2"}), "");
+  EXPECT_EQ(ids({"XRANGE", "room", "0", "9223372036854775807"}), "12345");
+  EXPECT_EQ(ids({"XRANGE", "room", "-", "+", "COUNT", "2"}), "12");
+  EXPECT_EQ(ids({"XREVRANGE", "room", "+", "-"}), "54321");
+  EXPECT_EQ(ids({"XREVRANGE", "room", "(5-0", "2", "COUNT", "2"}), "43");
+  EXPECT_EQ(ids({"XREVRANGE", "room", "(4", "-"}), "4321");
+  EXPECT_EQ(run({"XRANGE", "nowhere", "-", "+"}), "[]");
+  EXPECT_TRUE(run({"XRANGE", "room", "a", "+"}).starts_with("-ERR Invalid stream ID"));
+  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "COUNT", "0"}), "nil");
+  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "COUNT", "-1"}), "nil");
+  EXPECT_EQ(ids({"XRANGE", "room", "-", "+", "COUNT", "20000"}), "12345");
+  EXPECT_EQ(ids({"XREVRANGE", "room", "1-18446744073709551615", "-"}), "1");
+  EXPECT_EQ(ids({"XREVRANGE", "room", "18446744073709551615-0", "4"}), "54");
+  EXPECT_EQ(run({"XRANGE", "room", "18446744073709551615", "+"}), "[]");
+  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "LIMIT", "2"}), "-ERR syntax error");
+  EXPECT_EQ(run({"XRANGE", "room", "(18446744073709551615-18446744073709551615", "+"}),
+            "-ERR invalid start ID for the interval");
+}
+
+TEST_F(StreamCommands, ReadGoesOnAfterAnId) {
+  add("a", 3);
+  add("b", 1);
+  EXPECT_EQ(run({"XREAD", "STREAMS", "a", "1"}),
+            "{\"a\":[[\"2-0\" [\"n\" \"1\"]] [\"3-0\" [\"n\" \"2\"]]]}");
+  EXPECT_EQ(run({"XREAD", "COUNT", "1", "STREAMS", "a", "b", "none", "0", "0-0", "0"}),
+            "{\"a\":[[\"1-0\" [\"n\" \"0\"]]] \"b\":[[\"1-0\" [\"n\" \"0\"]]]}");
+  EXPECT_EQ(run({"XREAD", "STREAMS", "a", "3-0"}), "nil");
+  EXPECT_EQ(run({"XREAD", "STREAMS", "a", "$"}), "nil");
+  EXPECT_EQ(run({"XREAD", "BLOCK", "100", "STREAMS", "a", "99"}), "nil") << "as without BLOCK";
+}
+
+TEST_F(StreamCommands, ReadAfterATrimBeginsWithTheOldestThatIsLeft) {
+  add("room", 9);
+  run({"XTRIM", "room", "MAXLEN", "1"});
+  EXPECT_EQ(run({"XREAD", "STREAMS", "room", "2"}), "{\"room\":[[\"9-0\" [\"n\" \"8\"]]]}");
+}
+
+TEST_F(StreamCommands, MalformedReadsAreRefused) {
+  EXPECT_TRUE(run({"XREAD", "STREAMS", "a", "b", "0"}).starts_with("-ERR Unbalanced"));
+  EXPECT_EQ(run({"XREAD", "COUNT", "1", "a", "0"}), "-ERR syntax error");
+  EXPECT_EQ(run({"XREAD", "BLOCK", "-1", "STREAMS", "a", "0"}), "-ERR timeout is negative");
+  EXPECT_EQ(run({"XREAD", "BLOCK", "x", "STREAMS", "a", "0"}),
+            "-ERR timeout is not an integer or out of range");
+  EXPECT_TRUE(run({"XREAD", "STREAMS", "a", ">"}).starts_with("-ERR The > ID can be"));
+  EXPECT_TRUE(run({"XREAD", "STREAMS", "a", "-1"}).starts_with("-ERR Invalid stream ID"));
+}
+
+TEST_F(StreamCommands, ABlockingReadAnswersWithItsPositions) {
+  add("a", 3);
+  const Words words = {"XREAD", "BLOCK", "0", "COUNT", "7", "STREAMS", "a", "b", "$", "5"};
+  Bytes encoded;
+  const auto info =
+      encode_blocking_request(std::vector<BytesView>(words.begin(), words.end()), {}, encoded);
+  ASSERT_TRUE(info);
+  EXPECT_EQ(info->block_ms, 0);
+  EXPECT_EQ(info->key, "a");
+  EXPECT_EQ(shown(machine.state.read(encoded, 0)),
+            "[" + std::to_string(machine.index()) + " 3 0 5 0]");
+  EXPECT_EQ(awaited_keys(encoded), (std::vector<AwaitedKey>{{.key = "a"}, {.key = "b"}}));
+  Bytes resumed;
+  ASSERT_TRUE(encode_resumed_read(encoded, std::vector<std::uint64_t>{3, 0, 5, 0}, resumed));
+  EXPECT_EQ(shown(machine.state.read(resumed, 0)), "nil");
+  add("a", 1);
+  EXPECT_EQ(shown(machine.state.read(resumed, 0)), "{\"a\":[[\"4-0\" [\"n\" \"0\"]]]}");
+}
+
+TEST_F(StreamCommands, StreamsAndStringsDoNotMix) {
+  run({"SET", "string", "1"});
+  add("room", 2);
+  for (const Words& words : std::vector<Words>{{"XADD", "string", "*", "a", "b"},
+                                               {"XLEN", "string"},
+                                               {"XRANGE", "string", "-", "+"},
+                                               {"XREAD", "STREAMS", "string", "0"},
+                                               {"XTRIM", "string", "MAXLEN", "0"},
+                                               {"XINFO", "STREAM", "string"},
+                                               {"GET", "room"},
+                                               {"APPEND", "room", "x"},
+                                               {"INCR", "room"},
+                                               {"GETDEL", "room"},
+                                               {"STRLEN", "room"},
+                                               {"KV.CAS", "room", "0", "x"},
+                                               {"KV.GET", "room"},
+                                               {"SET", "room", "x", "GET"}}) {
+    EXPECT_EQ(run(words), kWrongType) << words[0];
+  }
+  EXPECT_EQ(run({"TYPE", "room"}), "+stream");
+  EXPECT_EQ(run({"XLEN", "room"}), "2");
+}
+
+TEST_F(StreamCommands, KeysCountStreamsNotMessages) {
+  add("room", 7);
+  run({"SET", "string", "1"});
+  EXPECT_EQ(run({"DBSIZE"}), "2");
+  EXPECT_EQ(run({"KEYS", "*"}), "[\"room\" \"string\"]");
+  EXPECT_EQ(run({"SCAN", "0", "TYPE", "stream"}), "[\"0\" [\"room\"]]");
+}
+
+TEST_F(StreamCommands, AnExpiryStaysWithTheStream) {
+  add("room", 2);
+  EXPECT_EQ(run({"PEXPIRE", "room", "1000"}), "1");
+  add("room", 1);
+  EXPECT_EQ(run({"PTTL", "room"}), "1000");
+  EXPECT_EQ(run({"PERSIST", "room"}), "1");
+  EXPECT_EQ(run({"XLEN", "room"}), "3");
+  run({"PEXPIRE", "room", "10"});
+  machine.pass(10);
+  EXPECT_EQ(run({"XLEN", "room"}), "0");
+  EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
+}
+
+TEST_F(StreamCommands, ExactlyOnceAndInTransactions) {
+  EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "room", "1-*", "text", "hi"}), "\"1-0\"");
+  EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "room", "1-*", "text", "hi"}), "\"1-0\"");
+  EXPECT_EQ(run({"XLEN", "room"}), "1");
+  EXPECT_EQ(machine.run_transaction({{"XADD", "room", "2", "a", "b"},
+                                     {"XLEN", "room"},
+                                     {"XREAD", "BLOCK", "0", "STREAMS", "room", "$"},
+                                     {"XADD", "room", "1", "a", "b"},
+                                     {"XADD", "room", "3", "a", "b"}}),
+            "[\"2-0\" 2 nil -ERR The ID specified in XADD is equal or smaller than "
+            "the target stream top item \"3-0\"]");
+  EXPECT_EQ(run({"KV.ONCE", "ann", "2", "XREAD", "BLOCK", "0", "STREAMS", "room", "$"}), "nil");
+}
+
+TEST_F(StreamCommands, EachMessageMovesTheRevision) {
+  add("room", 1);
+  const std::uint64_t seen = machine.index();
+  EXPECT_EQ(machine.run_transaction({{"XLEN", "room"}}, {{"room", seen}}), "[1]");
+  add("room", 1);
+  EXPECT_EQ(machine.run_transaction({{"XLEN", "room"}}, {{"room", seen}}), "nil");
+}
+
+}  // namespace
+}  // namespace kvcluster::kv
