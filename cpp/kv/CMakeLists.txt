@@ -45,6 +45,7 @@ kv_layer(kv
     keyspace_databases.cpp
     keyspace_expiry.cpp
     keyspace_garbage.cpp
+    keyspace_sessions.cpp
     kv_commands.cpp
     lcs_command.cpp
     list_commands.cpp

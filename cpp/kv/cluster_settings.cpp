@@ -20,6 +20,14 @@ Result<Bytes> any_count(BytesView value) {
   return any_integer(value);
 }
 
+Result<Bytes> session_seconds(BytesView value) {
+  constexpr std::int64_t kMin = 60;  // a session must outlive the retries of its client
+  const std::int64_t seconds = parse_integer(value).value_or(0);
+  if (seconds >= kMin && seconds <= INT32_MAX) return Bytes(value);
+  return invalid_argument(
+      fmt::format("argument must be between {} and {} inclusive", kMin, INT32_MAX));
+}
+
 // Redis's thresholds change what OBJECT ENCODING answers, and never how a value is stored.
 constexpr ClusterSetting kClusterSettings[] = {
     {"hash-max-listpack-entries", "128", any_count, "hash-max-ziplist-entries"},
@@ -27,6 +35,7 @@ constexpr ClusterSetting kClusterSettings[] = {
     {"list-compress-depth", "0", any_count},
     {"list-max-listpack-size", "-2", any_integer, "list-max-ziplist-size"},
     {kNotifySetting, "", normalize_event_classes},
+    {kSessionTimeoutSetting, "86400", session_seconds},
     {"set-max-intset-entries", "512", any_count},
     {"zset-max-listpack-entries", "128", any_count, "zset-max-ziplist-entries"},
     {"zset-max-listpack-value", "64", any_count, "zset-max-ziplist-value"},

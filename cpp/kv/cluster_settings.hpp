@@ -17,6 +17,9 @@ class Keyspace;
 
 inline constexpr FeatureLevel kClusterSettingsLevel = 4;
 
+// Seconds after which an idle session of KV.ONCE is deleted.
+inline constexpr BytesView kSessionTimeoutSetting = "session-timeout";
+
 struct ClusterSetting {
   BytesView name;
   BytesView initial;

@@ -117,15 +117,15 @@ Reply Executor::run_once(BytesView encoded, Bytes* logged) {
           fmt::format("ERR KV.ONCE sequence {} is older than the last one, {}, of this client",
                       once.sequence, last->sequence));
     }
-    return trusted(decode_reply(last->reply));
+    return keyspace_.saved_reply(once.client, *last);
   }
   Reply reply = run(once.request, logged);
-  Bytes kept;
-  encode(reply, kept);
-  keyspace_.write_session(once.client, {.sequence = once.sequence,
-                                        .revision = index_.value(),
-                                        .last_used_ms = time_,
-                                        .reply = kept});
+  keyspace_.write_session({.client = once.client,
+                           .user = summarize_request(once.request).user,
+                           .sequence = once.sequence,
+                           .revision = index_.value(),
+                           .now = time_,
+                           .reply = reply});
   return reply;
 }
 

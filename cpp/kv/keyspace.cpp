@@ -37,6 +37,7 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
       hash_(hash),
       databases_(base.databases_),
       session_count_(base.session_count_),
+      session_timeout_ms_(base.session_timeout_ms_),
       longest_value_(base.longest_value_),
       erased_(base.erased_),
       expiry_start_(base.expiry_start_),
@@ -91,7 +92,10 @@ void Keyspace::notify(const Request* cause) {
   for (const Publication& each : notifications_.take(cause)) observer_->published(each);
 }
 
-void Keyspace::reconfigure() { notifications_.configure(setting_text(*this, kNotifySetting)); }
+void Keyspace::reconfigure() {
+  notifications_.configure(setting_text(*this, kNotifySetting));
+  session_timeout_ms_ = 1000 * setting_count(*this, kSessionTimeoutSetting);
+}
 
 void Keyspace::write(const Slot& slot, const Record& record, bool another) {
   if (slot.stored && !slot.live) {  // it is due, and no purge has come to it yet
@@ -203,22 +207,6 @@ void Keyspace::scan_own_records(Space space, BytesView prefix, OwnVisitor visito
 
 void Keyspace::announce_message(BytesView key, StreamId id, BytesView fields) {
   if (observer_ != nullptr) observer_->message_added(key, id, fields);
-}
-
-std::optional<Session> Keyspace::session(BytesView client) const {
-  const auto stored = table_.get(Space::kSession, client);
-  if (!stored) return std::nullopt;
-  return decode_session(*stored);
-}
-
-void Keyspace::write_session(BytesView client, const Session& session) {
-  const auto old = table_.get_noted(Space::kSession, client);
-  const WallMillis old_expiry =
-      old ? session_expiry_ms(decode_session(old->value).last_used_ms) : 0;
-  fresh_.clear();
-  encode(session, fresh_);
-  replace(Space::kSession, client, old, old_expiry, fresh_,
-          session_expiry_ms(session.last_used_ms));
 }
 
 void Keyspace::replace(Space space, BytesView key, const std::optional<Table::Noted>& old,

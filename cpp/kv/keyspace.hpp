@@ -161,7 +161,19 @@ class Keyspace {
   void scan_own_records(Space space, BytesView prefix, OwnVisitor visitor) const;
 
   [[nodiscard]] std::optional<Session> session(BytesView client) const;
-  void write_session(BytesView client, const Session& session);
+  // The reply to a duplicate of the session's last command; APPLIED if it was evicted.
+  [[nodiscard]] Reply saved_reply(BytesView client, const Session& session) const;
+  struct SessionUpdate {
+    BytesView client;
+    BytesView user;  // see Request::user
+    std::uint64_t sequence;
+    std::uint64_t revision;
+    WallMillis now;
+    const Reply& reply;
+  };
+  void write_session(const SessionUpdate& update);
+  // Evicts the long replies of these users.
+  void erase_replies_of(std::span<const BytesView> users);
 
   // A request that is to be run at some time, unless it is cancelled before, or all is flushed.
   void set_timer(std::uint64_t id, WallMillis at, BytesView request);
@@ -257,6 +269,13 @@ class Keyspace {
   [[nodiscard]] bool has_freed_enough() const { return freed_bytes_ >= frees_until_; }
   [[nodiscard]] std::uint64_t long_bytes() const { return long_bytes_ + pages_.long_bytes(); }
 
+  struct ReplyUsage;
+  [[nodiscard]] ReplyUsage reply_usage() const;
+  void write_reply_usage(const ReplyUsage& usage);
+  void save_long_reply(const SessionUpdate& update, BytesView reply);
+  void erase_long_reply(BytesView key);
+  void erase_long_reply_of(BytesView client);
+
   MeteredTable table_;
   StateHash& hash_;
   UnsettledRecords unsettled_{table_, hash_};
@@ -268,6 +287,7 @@ class Keyspace {
   Notifications notifications_;
   Databases databases_;
   std::uint64_t session_count_ = 0;
+  WallMillis session_timeout_ms_ = kSessionIdleMs;
   std::uint64_t hashed_bytes_ = 0;
   std::uint64_t changed_bytes_ = 0;
   std::uint64_t freed_bytes_ = 0;

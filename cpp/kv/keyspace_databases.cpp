@@ -91,8 +91,7 @@ void Keyspace::flush_at_once(std::uint64_t revision) {
       table_.put(space, key, stored);
       continue;
     }
-    const WallMillis expiry =
-        space == Space::kSession ? session_expiry_ms(decode_session(stored).last_used_ms) : 0;
+    const WallMillis expiry = space == Space::kSession ? decode_session(stored).expire_at_ms : 0;
     replace(space, key, std::nullopt, 0, stored, expiry);
   }
 }

@@ -107,11 +107,12 @@ Bytes Keyspace::purge_due(WallMillis now) {
 }
 
 void Keyspace::expire(Space space, BytesView key, WallMillis expected_expiry) {
+  if (space == Space::kSession) erase_long_reply_of(key);
   const auto stored = table_.get_noted(space, key);
   if (table_.damaged()) return;  // index and records need not agree any more
   KV_CHECK(stored, "the expiry index names what is not there");
   const WallMillis expiry = space == Space::kSession
-                                ? session_expiry_ms(decode_session(stored->value).last_used_ms)
+                                ? decode_session(stored->value).expire_at_ms
                                 : decode_record(decode_pair(key, stored->value).value).expire_at_ms;
   KV_CHECK(expiry == expected_expiry, "the expiry index names another time than the record");
   freed_bytes_ += stored->value.size();

@@ -34,7 +34,7 @@ void encode(const Session& session, Bytes& out) {
   Encoder encoder(out);
   encoder.varint(session.sequence);
   encoder.varint(session.revision);
-  encoder.varint(session.last_used_ms);
+  encoder.varint(session.expire_at_ms);
   encoder.raw(session.reply);
 }
 
@@ -43,15 +43,10 @@ Session decode_session(BytesView stored) {
   Session session;
   session.sequence = decoder.varint();
   session.revision = decoder.varint();
-  session.last_used_ms = decoder.varint();
+  session.expire_at_ms = decoder.varint();
   session.reply = decoder.raw(decoder.remaining());
   KV_CHECK(decoder.ok(), "a stored session is damaged");
   return session;
-}
-
-WallMillis session_expiry_ms(WallMillis last_used_ms) {
-  constexpr WallMillis kHourMs = 3'600'000;
-  return (last_used_ms / kHourMs + 1) * kHourMs + kSessionIdleMs;
 }
 
 }  // namespace kvcluster::kv

@@ -40,21 +40,19 @@ void encode(const Record& record, Bytes& out);
 [[nodiscard]] Record decode_record(BytesView stored);
 
 // kSession, the key being the client's id:
-// varint sequence | varint revision | varint last_used_ms | encoded reply to the end.
+// varint sequence | varint revision | varint expire_at_ms | encoded reply to the end.
 struct Session {
   std::uint64_t sequence = 0;   // of the last command applied
   std::uint64_t revision = 0;   // the log index of that command
-  WallMillis last_used_ms = 0;  // in cluster time
-  BytesView reply;              // to be given again; borrowed
+  WallMillis expire_at_ms = 0;  // in cluster time
+  BytesView reply;              // borrowed; empty if it is long (keyspace_sessions.cpp)
 };
 
 void encode(const Session& session, Bytes& out);
 // Requires: bytes that encode() made.
 [[nodiscard]] Session decode_session(BytesView stored);
 
-// A session that was idle for seven days of cluster time is forgotten: far beyond any client's
-// deadline. Rounded up to the hour, so that a busy session moves in the expiry index once an hour.
-inline constexpr WallMillis kSessionIdleMs = WallMillis{7} * 24 * 3600 * 1000;
-[[nodiscard]] WallMillis session_expiry_ms(WallMillis last_used_ms);
+// The default of the cluster setting session-timeout: one day, far beyond any client's deadline.
+inline constexpr WallMillis kSessionIdleMs = 86'400'000;
 
 }  // namespace kvcluster::kv

@@ -25,6 +25,7 @@ enum class Space : std::uint8_t {
   kScript,
   kLibrary,
   kFunction,
+  kReply,
 };
 
 struct SpaceSpec {
@@ -47,6 +48,7 @@ inline constexpr auto kSpaces = std::to_array<SpaceSpec>({
     {.space = Space::kScript, .name = "script", .survives_flush = true},
     {.space = Space::kLibrary, .name = "library", .survives_flush = true},
     {.space = Space::kFunction, .name = "function", .survives_flush = true},
+    {.space = Space::kReply, .name = "reply", .survives_flush = true},
 });
 inline constexpr std::size_t kSpaceCount = kSpaces.size();
 

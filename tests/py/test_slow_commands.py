@@ -1,6 +1,10 @@
 """Slow commands on real nodes: what they cost, and SLOWLOG and LATENCY as redis-py reads them."""
 
+import json
 import socket
+from concurrent.futures import ThreadPoolExecutor, wait
+from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 import redis
@@ -85,3 +89,41 @@ def test_a_slow_disk_shows_as_syncs_of_the_log(start_cluster: StartCluster) -> N
         client.set("k", "v")
         assert client.latency_history("wal-sync")[-1][1] >= 20
         assert client.slowlog_get()[0]["command"] == b"set ... (arguments not kept)"
+
+
+@pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
+def test_a_request_that_outlasts_every_timeout_only_delays_others(
+    start_cluster: StartCluster, tmp_path: Path, command: str
+) -> None:
+    """The request, disk-stall and pop-confirmation timeouts are all at most 5 seconds."""
+    ports = {node: tmp_path / f"{node}.json" for node in (1, 2, 3)}
+    cluster = start_cluster(
+        faults=False,
+        options={"max-execution-time-ms": 6000, "return-pops": True, "http-port": 0},
+        node_options={node: {"ports-file": str(file)} for node, file in ports.items()},
+    )
+    leader = cluster.wait_for_leader()
+    term = cluster.status(leader).term
+    http = f"http://127.0.0.1:{json.loads(ports[leader].read_text())['http_port']}"
+
+    def fetch(path: str, timeout: float) -> bytes:
+        with urlopen(http + path, timeout=timeout) as page:
+            return bytes(page.read())
+
+    with (
+        redis.Redis(port=cluster.port(leader % 3 + 1), socket_timeout=None) as client,
+        ThreadPoolExecutor() as pool,
+    ):
+        client.rpush("jobs", "job")
+        assert client.lpop("jobs") == b"job"
+        script = pool.submit(client.execute_command, command, ENDLESS, 0)
+        assert not wait([script], timeout=0.3).done
+        write = pool.submit(client.incr, "n")
+        metrics = pool.submit(fetch, "/metrics", 30)
+        while not script.done():
+            assert fetch("/healthz", 2) == fetch("/readyz", 2) == b"ok\n"
+        assert "max-execution-time-ms (6000)" in str(script.exception())
+        assert write.result() == 1
+        assert b"kvcluster_is_leader 1" in metrics.result()
+        assert client.blpop(["jobs"], 2) is None, "the delivered job must not return"
+    assert cluster.status(leader).term == term

@@ -10,6 +10,7 @@ kv_test(kv
     damaged_records_test.cpp
     databases_test.cpp
     digests_test.cpp
+    dry_run_test.cpp
     dump_commands_test.cpp
     encode_request_test.cpp
     error_line_test.cpp

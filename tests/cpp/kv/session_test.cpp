@@ -1,4 +1,5 @@
 // KV.ONCE: exactly-once commands (dissertation, 6.3).
+#include "kv/cluster_settings.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/record.hpp"
 
@@ -61,12 +62,50 @@ TEST(Sessions, AReadGoesThroughTheLogAndIsKept) {
   EXPECT_EQ(machine.run({"KV.ONCE", "c", "1", "GET", "a"}), "\"old\"");
 }
 
-TEST(Sessions, AReadTooLargeToBeKeptIsAnError) {
+std::size_t saved_reply_bytes(const Machine& machine) {
+  std::size_t bytes = 0;
+  machine.table.scan(Space::kReply, {}, [&](BytesView, BytesView value) {
+    bytes += value.size();
+    return true;
+  });
+  return bytes;
+}
+
+TEST(Sessions, LongRepliesShareAQuotaAndTheOldestAreEvicted) {
   Machine machine;
-  const std::string value(600'000, 'v');
-  machine.run({"MSET", "a", value, "b", value});
-  EXPECT_EQ(machine.run({"KV.ONCE", "c", "1", "MGET", "a", "b"}),
-            "-ERR the reply is too large: ask for less");
+  machine.run({"KV.ONCE", "short", "1", "SET", "a", std::string(8U << 20U, 'v')});
+  for (int i = 0; i < 10; ++i) machine.run({"KV.ONCE", std::to_string(i), "1", "GET", "a"});
+  EXPECT_LE(saved_reply_bytes(machine), 64U << 20U);
+  EXPECT_TRUE(machine.run({"KV.ONCE", "2", "1", "DEL", "a"}).starts_with("-APPLIED index=5 "));
+  EXPECT_TRUE(machine.run({"KV.ONCE", "3", "1", "DEL", "a"}).starts_with("\"vvv"));
+  EXPECT_EQ(machine.run({"KV.ONCE", "short", "1", "DEL", "a"}), "+OK");
+  EXPECT_EQ(machine.run({"EXISTS", "a"}), "1");
+  EXPECT_TRUE(machine.hash_is_exact());
+}
+
+TEST(Sessions, ALongReplyIsFreedByTheNextCommandOrByExpiry) {
+  Machine machine;
+  machine.log(encode_settings(std::array<BytesView, 2>{"session-timeout", "60"}).value());
+  machine.run({"SET", "a", std::string(2000, 'v')});
+  for (const char* sequence : {"1", "2", "3"}) machine.run({"KV.ONCE", "c", sequence, "GET", "a"});
+  EXPECT_EQ(saved_reply_bytes(machine) / 2000, 1U);
+  machine.pass(63'000);
+  EXPECT_EQ(saved_reply_bytes(machine) / 2000, 0U);
+  EXPECT_EQ(machine.state.session_count(), 0U);
+}
+
+TEST(Sessions, DeletingAUserEvictsItsRepliesButKeepsItsSequenceNumbers) {
+  Machine machine;
+  machine.run({"SET", "a", std::string(2000, 'v')});
+  Bytes read;
+  ASSERT_TRUE(encode_words({"KV.ONCE", "c", "1", "GET", "a"}, read, {}, {.logged_user = "ann"}));
+  machine.run_encoded(read, true);
+  machine.run({"KV.ONCE", "other", "1", "GET", "a"});
+  Bytes removal;
+  encode_remove_users(std::array<BytesView, 1>{"ann"}, removal);
+  machine.log(removal);
+  EXPECT_TRUE(shown(machine.run_encoded(read, true)).starts_with("-APPLIED "));
+  EXPECT_EQ(saved_reply_bytes(machine) / 2000, 1U);
 }
 
 TEST(Sessions, ASessionSurvivesARestore) {
@@ -86,7 +125,7 @@ TEST(Sessions, ASessionSurvivesARestore) {
                                                                                     4));
 }
 
-TEST(Sessions, AnIdleSessionIsForgottenAfterSevenDays) {
+TEST(Sessions, AnIdleSessionIsForgottenAfterOneDay) {
   Machine machine;
   machine.run({"KV.ONCE", "c", "1", "INCR", "a"});
   machine.pass(kSessionIdleMs);

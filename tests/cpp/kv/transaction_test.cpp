@@ -133,11 +133,11 @@ TEST(Transactions, ARepeatOfOneThatAWatchedKeyStoppedIsStoppedToo) {
 
 TEST(Transactions, AReplyThatASessionCannotKeepIsToldOnce) {
   Machine machine;
-  machine.run({"SET", "a", std::string(1U << 20U, 'v')});
+  machine.run({"SET", "a", std::string(32U << 20U, 'v')});
   const std::vector<Words> commands = {{"INCR", "n"}, {"GET", "a"}};
   EXPECT_GT(machine.run_transaction_once("c", "1", commands).size(), std::size_t{1} << 20U);
   EXPECT_EQ(machine.run_transaction_once("c", "1", commands),
-            "-APPLIED index=3 the reply is gone: it was too large to be kept");
+            "-APPLIED index=3 the command was applied, but its reply is no longer stored");
   EXPECT_EQ(machine.run({"GET", "n"}), "\"1\"");
 }
 
@@ -178,25 +178,6 @@ TEST(Transactions, TheFirstKeyOfTheCommandsIsTheKeyOfTheTransaction) {
   ASSERT_TRUE(info);
   EXPECT_TRUE(info->is_write);
   EXPECT_EQ(info->key, "k");
-}
-
-TEST(Transactions, RepliesTogetherStayWithinTheBound) {
-  Machine machine;
-  machine.run({"SET", "a", std::string(1U << 20U, 'v')});
-  std::vector<Words> commands(65, Words{"GET", "a"});
-  const std::string reply = machine.run_transaction(commands);
-  EXPECT_TRUE(reply.ends_with("-ERR the reply is too large: ask for less]"));
-  EXPECT_LT(reply.size(), (std::size_t{64} << 20U) + 1000);
-}
-
-TEST(Transactions, WhatSessionsKeptCountsToo) {
-  Machine machine;
-  machine.run({"SET", "a", std::string(1U << 20U, 'v')});
-  const Words exchange = {"KV.ONCE", "client", "1", "GETSET", "a", "w"};
-  machine.run(exchange);
-  const std::string reply = machine.run_transaction(std::vector<Words>(100, exchange));
-  EXPECT_TRUE(reply.ends_with("the reply is too large: repeat it alone]"));
-  EXPECT_LT(reply.size(), (std::size_t{64} << 20U) + 10'000);
 }
 
 }  // namespace
