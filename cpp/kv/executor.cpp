@@ -28,20 +28,20 @@ Reply log_reply(Reply reply, Bytes* logged) {
   return reply;
 }
 
-Reply abort_error(BytesView request, const LimitExceeded& limit) {
+Reply abort_error(BytesView request, BytesView cause) {
   const bool is_transaction = peek_operation(request) == Operation::kTransaction;
   return Reply::error(fmt::format(
-      "{} {}", is_transaction ? "EXECABORT Transaction discarded because" : "ERR", limit.what()));
+      "{} {}", is_transaction ? "EXECABORT Transaction discarded because" : "ERR", cause));
 }
 
 // The session records the error, so that a delayed duplicate cannot succeed later.
-Evaluation aborted(BytesView request, const LimitExceeded& limit) {
+Evaluation aborted(BytesView request, BytesView cause) {
   Bytes logged;
   if (const auto once = decode_once(request)) {
     encode_once_header(once->client, once->sequence, logged);
     request = once->request;
   }
-  Reply error = log_reply(abort_error(request, limit), &logged);
+  Reply error = log_reply(abort_error(request, cause), &logged);
   return {.request = std::move(logged), .reply = std::move(error), .aborted = true};
 }
 
@@ -65,7 +65,11 @@ Evaluation Executor::evaluate(Index index, const CommandEntry& entry, const Limi
       keyspace_.meter().check_logged_size(result.request.size());
     }
   } catch (const LimitExceeded& limit) {
-    return aborted(entry.request, limit);
+    return aborted(entry.request, limit.what());
+  }
+  // A bug in a command's parser must not put an entry into the log that no node can apply.
+  if (result.request != entry.request && !inspect_request(result.request)) {
+    return aborted(entry.request, "the script's writes or reply cannot be replicated.");
   }
   end_entry();
   return result;
@@ -204,7 +208,7 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
     if (!request) return Reply::error("ERR " + request.error().context);
     return run_request(reading, *request);
   } catch (const LimitExceeded& limit) {
-    return abort_error(encoded, limit);
+    return abort_error(encoded, limit.what());
   }
 }
 

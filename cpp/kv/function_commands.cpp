@@ -220,6 +220,7 @@ constexpr RequestArgs kLibraryArg = {1, 1, KeyPositions::kNone};
 constexpr OperationSpec kFunctionOperations[] = {
     {.number = Operation::kReadFunction,
      .read = call_reading,
+     .runs_lua = true,
      .args = kScriptArgs,
      .numbers = 1,
      .fits = script_fits,

@@ -157,7 +157,8 @@ struct OperationSpec {
   Reply (*read)(const Reading&, const Request&) = nullptr;
   Reply (*write)(const Writing&, const Request&) = nullptr;
   Path (*path)(const Request&) = evaluated;
-  // It is logged as its effects, and may change the state only through run_request().
+  // It is logged as its effects, even if it is a read inside a transaction. It may change the state
+  // only through run_request().
   bool runs_lua = false;
   RequestArgs args = kOneKey;
   std::uint8_t item = 0;     // the argument that names a field or a member of the key; 0: none

@@ -138,6 +138,7 @@ Status parse_script_command(Call& call, Request& request) {
 constexpr OperationSpec kScriptOperations[] = {
     {.number = Operation::kReadScript,
      .read = run_reading,
+     .runs_lua = true,
      .args = kScriptArgs,
      .numbers = 1,
      .flags = flag::kByName,
