@@ -4,9 +4,12 @@ kv_layer(kv
     bitmap/bitfield_commands.cpp
     cluster_settings.cpp
     collection/collection.cpp
+    collection/combine.cpp
     collection/dictionary.cpp
     collection/encoding.cpp
+    collection/leaf_entry.cpp
     collection/name_hashes.cpp
+    collection/overflow.cpp
     collection/page.cpp
     collection/pages.cpp
     collection/score.cpp

@@ -7,6 +7,7 @@
 
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection/sorted_set.hpp"
 #include "kv/command_table.hpp"
 #include "kv/glob.hpp"
@@ -72,7 +73,8 @@ class NamedItems {
     }
     if (set_.order().root() != 0) {
       return scan_names(set_.scores(), cursor, most, [&](BytesView name, BytesView value) {
-        return visitor({.name = name, .value = {}, .score = score_in(value)});
+        const Scored each = scored_name(set_.order().keyspace(), name, value);
+        return visitor({.name = each.member, .value = {}, .score = each.score});
       });
     }
     set_.order().visit(Direction::kForward, 0,
@@ -97,43 +99,25 @@ class NamedItems {
 
 // --- HSCAN, SSCAN, ZSCAN ---
 
-// For one name: enough to look for a word in the longest.
-constexpr std::size_t kMostStepsOfAName = std::size_t{32} << 20U;
-
 Reply item_scan(const Reading& reading, const Request& request) {
   const RecordType type = type_in(request);
   const BytesView pattern = request.args[1];
-  if (pattern.size() > kMaxPatternBytes) return Reply::error(pattern_too_long(pattern));
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, type)) return wrong_type();
   const NamedItems items(reading, type, collection_in(slot));
   std::vector<Reply> found;
-  Reply failure = Reply::nil();
-  const std::size_t most_steps =
-      reading.keyspace.level() >= kLongValuesLevel ? kMostStepsOfAName : SIZE_MAX;
-  const std::uint64_t next = items.scan(
-      static_cast<std::uint64_t>(request.numbers[1]),
-      static_cast<std::uint64_t>(request.numbers[2]), [&](const Named& named) {
-        std::size_t steps = 0;
-        const bool matches = glob_matches(pattern, named.name, steps, most_steps);
-        if (!reading.budget.look(1 + steps / ReplyBudget::kStepsOfARecord)) {
-          failure = too_many_items();
-        } else if (steps > most_steps) {
-          failure = Reply::error(
-              "ERR this would keep the other clients waiting: an element is too long for this "
-              "pattern; use a simpler one, or none");
-        } else if (matches && !reading.budget.take(named.name.size() + named.value.size())) {
-          failure = reply_too_large();
-        }
-        if (failure.is_error()) return false;
-        if (!matches) return true;
-        found.push_back(Reply::bulk(named.name));
-        if (type == RecordType::kHash) found.push_back(Reply::bulk(named.value));
-        if (type == RecordType::kSortedSet) found.push_back(Reply::bulk(score_text(named.score)));
-        return true;
-      });
-  if (failure.is_error()) return failure;
-  return Reply::array({Reply::bulk(std::to_string(next)), Reply::array(std::move(found))});
+  Meter& meter = reading.meter();
+  const std::uint64_t next =
+      items.scan(static_cast<std::uint64_t>(request.numbers[1]),
+                 static_cast<std::uint64_t>(request.numbers[2]), [&](const Named& named) {
+                   if (!glob_matches(pattern, named.name, meter)) return true;
+                   found.push_back(meter.bulk(named.name));
+                   if (type == RecordType::kHash) found.push_back(meter.bulk(named.value));
+                   if (type == RecordType::kSortedSet)
+                     found.push_back(meter.bulk(score_text(named.score)));
+                   return true;
+                 });
+  return array_of(Reply::bulk(std::to_string(next)), Reply::array(std::move(found)));
 }
 
 bool item_scan_fits(const Request& request) {
@@ -151,18 +135,6 @@ Status parse_item_scan(Call& call, Request& request) {
 
 // --- HRANDFIELD, SRANDMEMBER, ZRANDMEMBER ---
 
-// Different ones below `size` (Floyd's way). Requires: count <= size.
-std::vector<std::uint64_t> some_ranks(Random& random, std::uint64_t count, std::uint64_t size) {
-  std::vector<std::uint64_t> ranks;
-  absl::flat_hash_set<std::uint64_t> taken;
-  for (std::uint64_t last = size - count; last < size; ++last) {
-    const std::uint64_t drawn = random.below(last + 1);
-    ranks.push_back(taken.insert(drawn).second ? drawn : last);
-    taken.insert(ranks.back());
-  }
-  return ranks;
-}
-
 Reply random_items(const Reading& reading, const Request& request) {
   const RecordType type = type_in(request);
   const Slot slot = reading.find(request.args[0]);
@@ -175,31 +147,29 @@ Reply random_items(const Reading& reading, const Request& request) {
   // A negative count: so many, and each may come again.
   const std::uint64_t count = asked < 0 ? 0 - static_cast<std::uint64_t>(asked)
                                         : std::min(static_cast<std::uint64_t>(asked), items.size());
-  if (!reading.budget.look(std::min<std::uint64_t>(count, ReplyBudget::kRecords)) ||
-      count > ReplyBudget::kRecords) {
-    return too_many_items();
-  }
-  std::vector<std::uint64_t> ranks;
-  if (asked < 0) {
-    for (std::uint64_t i = 0; i < count; ++i) ranks.push_back(random.below(items.size()));
-  } else {
-    ranks = some_ranks(random, count, items.size());
-  }
-  std::vector<Reply> found;
   const bool with_values = request.has(flag::kWithValues);
-  for (const std::uint64_t rank : ranks) {
+  Meter& meter = reading.meter();
+  std::vector<Reply> found = metered_reserve(meter, with_values ? 2 * count : count);
+  absl::flat_hash_set<std::uint64_t> taken;
+  if (asked > 0) meter.charge(2 * count * sizeof(std::uint64_t));
+  for (std::uint64_t left = count; left > 0; --left) {
+    // Floyd's algorithm draws distinct ranks.
+    const std::uint64_t last = items.size() - (asked < 0 ? 1 : left);
+    std::uint64_t rank = random.below(last + 1);
+    if (asked > 0 && !taken.insert(rank).second) taken.insert(rank = last);
     const Named named = items.at(rank);
-    if (!reading.budget.take(named.name.size() + named.value.size())) return reply_too_large();
-    found.push_back(Reply::bulk(named.name));
+    found.push_back(meter.bulk(named.name));
     if (!with_values) continue;
-    found.push_back(type == RecordType::kHash ? Reply::bulk(named.value) : Reply{named.score});
+    found.push_back(type == RecordType::kHash ? meter.bulk(named.value)
+                                              : charged(meter, {named.score}));
   }
   if (!is_counted) return std::move(found.front());
   return with_values ? Reply::pairs(std::move(found)) : Reply::array(std::move(found));
 }
 
 bool random_items_fit(const Request& request) {
-  return has_named_type(request) && (request.has(flag::kCounted) || request.numbers[1] == 1);
+  return has_named_type(request) && request.numbers[1] != INT64_MIN &&
+         (request.has(flag::kCounted) || request.numbers[1] == 1);
 }
 
 template <RecordType type>
@@ -215,8 +185,7 @@ Status parse_random_items(Call& call, Request& request) {
     return syntax_error();
   }
   constexpr std::int64_t kMost = INT64_MAX / 2;
-  const bool takes_any = !has_option && call.asker.level >= kAsInRedisLevel;
-  if (*count < -kMost || (*count > kMost && !takes_any))
+  if (*count < -kMost || (*count > kMost && has_option))
     return invalid_argument("ERR value is out of range");
   request.numbers[1] = *count;
   request.flags = flag::kCounted;
@@ -236,12 +205,7 @@ Reply item_remove(const Writing& writing, const Request& request) {
   std::int64_t removed = 0;
   if (type == RecordType::kSortedSet) {
     ChangingSortedSet set(writing.keyspace, collection_in(slot));
-    for (const BytesView member : names) {
-      const auto score = set.score(member);
-      if (!score) continue;
-      set.erase(member, *score);
-      ++removed;
-    }
+    for (const BytesView member : names) removed += set.erase(member) ? 1 : 0;
     if (removed > 0) store(writing, key, type, set);
   } else {
     ChangingSequence items(writing.keyspace, collection_in(slot));

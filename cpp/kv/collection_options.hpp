@@ -3,13 +3,10 @@
 
 #include <cstdint>
 
+#include "kv/collection/combine.hpp"
 #include "kv/parse_command.hpp"
 
 namespace kvcluster::kv {
-
-enum class SetOperation : std::uint8_t { kUnion, kIntersection, kDifference };
-// What becomes of the scores of a member that several sorted sets have.
-enum class Aggregate : std::uint8_t { kSum, kMin, kMax };
 
 // The first number is a SetOperation.
 [[nodiscard]] bool has_set_operation(const Request& request);

@@ -1,6 +1,7 @@
 // Hashes: fields with a value each.
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/command_table.hpp"
 #include "kv/integer.hpp"
 #include "kv/long_double.hpp"
@@ -16,15 +17,13 @@ Reply hash_get(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kHash)) return wrong_type();
   const Sequence fields(reading.keyspace, collection_in(slot));
-  const Sequence::Place place = find_name(fields, request.args[1]);
+  const Sequence::Place place = locate_name(fields, request.args[1]);
   if (request.has(flag::kOnlyWhether)) return Reply::integer(place.found ? 1 : 0);
-  const BytesView value = place.item.value;
   if (request.has(flag::kOnlyLength)) {
-    return Reply::integer(static_cast<std::int64_t>(value.size()));
+    return Reply::integer(static_cast<std::int64_t>(place.entry().value_bytes()));
   }
   if (!place.found) return Reply::nil();
-  if (!reading.budget.take(value.size())) return reply_too_large();
-  return Reply::bulk(value);
+  return reading.meter().bulk(fields.load(place).value);
 }
 
 bool hash_get_fits(const Request& request) {
@@ -35,12 +34,11 @@ Reply hash_get_many(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kHash)) return wrong_type();
   const Sequence fields(reading.keyspace, collection_in(slot));
-  std::vector<Reply> values;
-  values.reserve(request.args.size() - 1);
+  Meter& meter = reading.meter();
+  std::vector<Reply> values = metered_reserve(meter, request.args.size() - 1);
   for (std::size_t i = 1; i < request.args.size(); ++i) {
     const Sequence::Place place = find_name(fields, request.args[i]);
-    if (!reading.budget.take(place.item.value.size())) return reply_too_large();
-    values.push_back(place.found ? Reply::bulk(place.item.value) : Reply::nil());
+    values.push_back(place.found ? meter.bulk(place.item.value) : Reply::nil());
   }
   return Reply::array(std::move(values));
 }
@@ -49,26 +47,20 @@ Reply hash_all(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kHash)) return wrong_type();
   const Sequence fields(reading.keyspace, collection_in(slot));
-  if (!may_look_at(reading.budget, fields.size())) return too_many_items();
   const bool with_names = request.has(flag::kNames);
-  const bool with_values = request.has(flag::kValues);
-  std::vector<Reply> single;
-  std::vector<std::pair<Reply, Reply>> both;
-  bool fits = true;
-  fields.visit(Direction::kForward, 0, [&](const Item& item) {
-    const BytesView name = name_of(fields, item);
-    fits =
-        reading.budget.take((with_names ? name.size() : 0) + (with_values ? item.value.size() : 0));
-    if (!fits) return false;
-    if (with_names && with_values) {
-      both.emplace_back(Reply::bulk(name), Reply::bulk(item.value));
-    } else {
-      single.push_back(Reply::bulk(with_names ? name : item.value));
-    }
-    return true;
+  Meter& meter = reading.meter();
+  if (with_names && request.has(flag::kValues)) {
+    auto pairs = metered_reserve<std::pair<Reply, Reply>>(meter, fields.size());
+    fields.for_each(Direction::kForward, 0, fields.size(), [&](const Item& item) {
+      pairs.emplace_back(meter.bulk(name_of(fields, item)), meter.bulk(item.value));
+    });
+    return Reply::map(std::move(pairs));
+  }
+  std::vector<Reply> found = metered_reserve(meter, fields.size());
+  fields.for_each(Direction::kForward, 0, fields.size(), [&](const Item& item) {
+    found.push_back(meter.bulk(with_names ? name_of(fields, item) : item.value));
   });
-  if (!fits) return reply_too_large();
-  return with_names && with_values ? Reply::map(std::move(both)) : Reply::array(std::move(single));
+  return Reply::array(std::move(found));
 }
 
 // --- writes ---
@@ -78,7 +70,7 @@ Reply hash_set(const Writing& writing, const Request& request) {
   const Slot slot = slot_to_change(writing, key);
   if (is_other_type(slot, RecordType::kHash)) return wrong_type();
   ChangingSequence fields(writing.keyspace, collection_in(slot));
-  if (request.has(flag::kIfMissing) && find_name(fields, request.args[1]).found) {
+  if (request.has(flag::kIfMissing) && locate_name(fields, request.args[1]).found) {
     return Reply::integer(0);
   }
   std::int64_t added = 0;
@@ -99,6 +91,13 @@ Status parse_hash_set(Call& call, Request& request) {
   return parse_as_given(call, request);
 }
 
+// HINCRBY must not pay for reading an overflow page. A value that long is not an integer, and
+// neither is its empty inline part.
+BytesView addend_at(const Sequence& fields, const Sequence::Place& place, const Request& request) {
+  return request.operation == Operation::kHashIncrement ? place.item.value
+                                                        : fields.load(place).value;
+}
+
 // Puts what `change` makes of the field's value into its place.
 template <typename Change>
 Reply change_field(const Writing& writing, const Request& request, const Change& change) {
@@ -106,9 +105,9 @@ Reply change_field(const Writing& writing, const Request& request, const Change&
   const Slot slot = slot_to_change(writing, key);
   if (is_other_type(slot, RecordType::kHash)) return wrong_type();
   ChangingSequence fields(writing.keyspace, collection_in(slot));
-  const Sequence::Place place = find_name(fields, request.args[1]);
+  const Sequence::Place place = locate_name(fields, request.args[1]);
   Bytes value;
-  Reply reply = change(place.found ? place.item.value : "0", value);
+  Reply reply = change(place.found ? addend_at(fields, place, request) : "0", value);
   if (reply.is_error()) return reply;
   set_name(fields, request.args[1], value);
   store(writing, key, RecordType::kHash, fields);
@@ -133,7 +132,7 @@ Status parse_hash_increment(Call& call, Request& request) {
 
 Reply hash_increment_float(const Writing& writing, const Request& request) {
   return change_field(writing, request, [&](BytesView old, Bytes& value) {
-    if (!may_add_floats(writing, old, request.args[2])) return too_many_long_numbers();
+    writing.meter().check_time();  // a large exponent takes long
     const auto increment = parse_long_double(request.args[2]);
     if (!increment) return Reply::error("ERR value is not a valid float");
     const auto number = parse_long_double(old);

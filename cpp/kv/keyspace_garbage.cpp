@@ -10,7 +10,7 @@
 #include "base/check.hpp"
 #include "kv/big_endian.hpp"
 #include "kv/collection/collection.hpp"
-#include "kv/collection/page.hpp"
+#include "kv/collection/overflow.hpp"
 #include "kv/keyspace.hpp"
 
 namespace kvcluster::kv {
@@ -42,8 +42,10 @@ Bytes garbage_key(Garbage kind, std::uint64_t id) {
 Garbage garbage_kind(BytesView key) { return static_cast<Garbage>(key.front()); }
 std::uint64_t garbage_id(BytesView key) { return big_endian(key.substr(1)); }
 
-void append_children(const Page& page, std::vector<std::uint64_t>& out) {
-  for (std::size_t at = 0; !page.is_leaf() && at < page.size(); ++at) out.push_back(page.child(at));
+std::vector<std::uint64_t> pages_owned_by(const Page& page) {
+  std::vector<std::uint64_t> owned;
+  append_owned_pages(page, 0, page.size(), owned);
+  return owned;
 }
 
 void append_leaves(std::uint64_t first, BytesView bitmap, std::vector<std::uint64_t>& out) {
@@ -55,8 +57,7 @@ void append_leaves(std::uint64_t first, BytesView bitmap, std::vector<std::uint6
 bool collects_leaves(const Page& page) { return page.level() == 1 && page.size() > kFewLeaves; }
 
 std::size_t work_to_purge(const Page& page) {
-  if (page.is_leaf()) return 1;
-  return 1 + page.size() / (collects_leaves(page) ? kCollectedLeavesPerStep : 1);
+  return 1 + pages_owned_by(page).size() / (collects_leaves(page) ? kCollectedLeavesPerStep : 1);
 }
 
 }  // namespace
@@ -73,7 +74,7 @@ void Keyspace::abandon(std::uint64_t page) {
     const Page content = pages_.get(page);
     if (content.bytes().empty()) return;  // damaged
     freed_bytes_ += content.bytes().size();
-    if (content.is_leaf()) return pages_.erase(page);
+    if (pages_owned_by(content).empty()) return pages_.erase(page);
   }
   freed_bytes_ += kQueuedPageBytes;
   add_garbage(garbage_key(Garbage::kTree, page));
@@ -128,8 +129,7 @@ void Keyspace::purge_page(BytesView key, std::size_t& work) {
   table_.erase(Space::kGarbage, key);
   const Page page = pages_.get(number);
   const bool collects = collects_leaves(page);
-  std::vector<std::uint64_t> children;
-  append_children(page, children);
+  const std::vector<std::uint64_t> children = pages_owned_by(page);
   work -= std::min(work, work_to_purge(page));
   freed_bytes_ += page.bytes().size();
   pages_.erase(number);
@@ -199,7 +199,7 @@ bool Keyspace::fetch_children(std::span<const std::uint64_t> pages) const {
     const Page page = pages_.get(number);
     work += work_to_purge(page);
     bytes += page.bytes().size();
-    if (!collects_leaves(page)) append_children(page, children);
+    if (!collects_leaves(page)) append_owned_pages(page, 0, page.size(), children);
   }
   return pages_.fetch(children);
 }

@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "kv/collection/collection.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection/sequence.hpp"
 #include "kv/command_table.hpp"
 #include "kv/error_line.hpp"
@@ -23,20 +24,16 @@ std::optional<std::uint64_t> rank_of(std::int64_t place, std::uint64_t size) {
 }
 
 // Visits the ranks of the elements that are equal to `wanted`, among the first `most` from an end,
-// until the visitor returns false. False: to go on would keep others waiting.
+// until the visitor returns false.
 template <typename Visitor>
-bool find_elements(const Sequence& list, BytesView wanted, bool backward, std::uint64_t most,
-                   ReplyBudget& budget, const Visitor& visitor) {
-  constexpr std::uint64_t kCountedTogether = 64;
+void find_elements(const Sequence& list, BytesView wanted, bool backward, std::uint64_t most,
+                   const Visitor& visitor) {
   std::uint64_t seen = 0;
-  bool fits = true;
   list.visit(backward ? Direction::kBackward : Direction::kForward, 0, [&](const Item& item) {
-    fits = budget.look(item.value.size() / ReplyBudget::kBytesOfARecord) &&
-           (++seen % kCountedTogether != 0 || may_look_at(budget, kCountedTogether));
-    return fits && (item.value != wanted || visitor(backward ? list.size() - seen : seen - 1)) &&
+    ++seen;
+    return (item.value != wanted || visitor(backward ? list.size() - seen : seen - 1)) &&
            seen < most;
   });
-  return fits;
 }
 
 // --- reads ---
@@ -47,9 +44,7 @@ Reply list_index(const Reading& reading, const Request& request) {
   const Sequence list(reading.keyspace, collection_in(slot));
   const auto rank = rank_of(request.numbers[0], list.size());
   if (!rank) return Reply::nil();
-  const BytesView value = list.at(*rank).item.value;
-  if (!reading.budget.take(value.size())) return reply_too_large();
-  return Reply::bulk(value);
+  return reading.meter().bulk(list.at(*rank).item.value);
 }
 
 Status parse_list_index(Call& call, Request& request) {
@@ -62,16 +57,10 @@ Reply list_range(const Reading& reading, const Request& request) {
   if (is_other_type(slot, RecordType::kList)) return wrong_type();
   const Sequence list(reading.keyspace, collection_in(slot));
   const Part part = part_of(request.numbers[0], request.numbers[1], list.size());
-  if (part.count == 0) return Reply::array({});
-  if (!may_look_at(reading.budget, part.count)) return too_many_items();
-  std::vector<Reply> found;
-  bool fits = true;
-  list.visit(Direction::kForward, part.first, [&](const Item& item) {
-    fits = reading.budget.take(item.value.size());
-    if (fits) found.push_back(Reply::bulk(item.value));
-    return fits && found.size() < part.count;
-  });
-  return fits ? Reply::array(std::move(found)) : reply_too_large();
+  std::vector<Reply> found = metered_reserve(reading.meter(), part.count);
+  list.for_each(Direction::kForward, part.first, part.count,
+                [&](const Item& item) { found.push_back(reading.meter().bulk(item.value)); });
+  return Reply::array(std::move(found));
 }
 
 Reply list_find(const Reading& reading, const Request& request) {
@@ -87,14 +76,13 @@ Reply list_find(const Reading& reading, const Request& request) {
   std::vector<Reply> found;
   const auto take = [&](std::uint64_t place) {
     if (skipped == 0) {
-      found.push_back(Reply::integer(static_cast<std::int64_t>(place)));
+      metered_push(reading.meter(), found, Reply::integer(static_cast<std::int64_t>(place)));
     } else {
       --skipped;
     }
     return count == 0 || std::ssize(found) < count;
   };
-  const bool fits = find_elements(list, request.args[1], backward, looked_at, reading.budget, take);
-  if (!fits) return too_many_items();
+  find_elements(list, request.args[1], backward, looked_at, take);
   if (request.has(flag::kCounted)) return Reply::array(std::move(found));
   return found.empty() ? Reply::nil() : std::move(found.front());
 }
@@ -145,7 +133,7 @@ Reply list_set(const Writing& writing, const Request& request) {
   ChangingSequence list(writing.keyspace, collection_in(slot));
   const auto rank = rank_of(request.numbers[0], list.size());
   if (!rank) return Reply::error("ERR index out of range");
-  list.replace(list.at(*rank), element(request.args[1]));
+  list.replace(list.locate_rank(*rank), element(request.args[1]));
   store(writing, key, RecordType::kList, list);
   return Reply::ok();
 }
@@ -166,11 +154,10 @@ Reply list_insert(const Writing& writing, const Request& request) {
     pivot = place;
     return false;
   };
-  if (!find_elements(list, request.args[1], false, list.size(), writing.budget, take))
-    return too_many_items();
+  find_elements(list, request.args[1], false, list.size(), take);
   if (!pivot) return Reply::integer(-1);
   const std::uint64_t rank = *pivot + (request.has(flag::kBehind) ? 1 : 0);
-  list.insert(list.at(rank), element(request.args[2]));
+  list.insert(list.locate_rank(rank), element(request.args[2]));
   store(writing, key, RecordType::kList, list);
   return Reply::integer(static_cast<std::int64_t>(list.size()));
 }
@@ -195,19 +182,22 @@ Reply list_remove(const Writing& writing, const Request& request) {
   const std::uint64_t most = asked == 0 ? list.size()
                              : backward ? 0 - static_cast<std::uint64_t>(asked)
                                         : static_cast<std::uint64_t>(asked);
-  std::vector<std::uint64_t> ranks;
-  const auto take = [&](std::uint64_t place) {
-    ranks.push_back(place);
-    return ranks.size() < most;
+  std::vector<Part> runs;  // of adjacent matches
+  std::uint64_t removed = 0;
+  const auto take = [&](std::uint64_t rank) {
+    if (runs.empty() ||
+        rank != (backward ? runs.back().first - 1 : runs.back().first + runs.back().count)) {
+      metered_push(writing.meter(), runs, {.first = rank});
+    }
+    runs.back() = {.first = std::min(runs.back().first, rank), .count = runs.back().count + 1};
+    return ++removed < most;
   };
-  if (!find_elements(list, request.args[1], backward, list.size(), writing.budget, take))
-    return too_many_items();
-  if (ranks.empty()) return Reply::integer(0);
-  if (!may_change(writing.budget, ranks.size())) return too_many_items();
-  if (!backward) std::ranges::reverse(ranks);  // the last first: the others keep their places
-  for (const std::uint64_t rank : ranks) list.erase(rank, 1);
+  find_elements(list, request.args[1], backward, list.size(), take);
+  if (runs.empty()) return Reply::integer(0);
+  if (!backward) std::ranges::reverse(runs);  // the last first: the others keep their places
+  for (const Part run : runs) list.erase(run.first, run.count);
   store(writing, key, RecordType::kList, list);
-  return Reply::integer(std::ssize(ranks));
+  return Reply::integer(static_cast<std::int64_t>(removed));
 }
 
 Status parse_list_remove(Call& call, Request& request) {

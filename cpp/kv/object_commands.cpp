@@ -81,7 +81,6 @@ Reply copy(const Writing& writing, const Request& request) {
     write_again(writing, source, source.record.value, request.args[1]);
     return Reply::integer(1);
   }
-  if (!may_copy(writing, source.record)) return too_many_items();
   const Bytes value = copy_of_collection(writing, source.record);
   write_again(writing, source, value, request.args[1]);
   return Reply::integer(1);

@@ -186,7 +186,7 @@ enum class Operation : std::uint8_t {
   kDump = 163,
   kRefuseRestore = 164,  // args: key, the error to answer if it is missing
 
-  kMessageRange = 166,    // number: limit; args: key, start, end; flags kRangeLimited, kReverse
+  kMessageRange = 166,    // number: limit; args: key, start, end; flag kReverse
   kMessageRead = 167,     // stream/read_options.hpp; flags kReadPositions, kResumed
   kStreamFullInfo = 168,  // number: most rows of each list, or 0
   kGroupInfo = 169,
@@ -216,7 +216,6 @@ inline constexpr std::uint8_t kIfLess = 0x80;
 inline constexpr std::uint8_t kTtlMillis = 0x01;
 inline constexpr std::uint8_t kTtlAbsolute = 0x02;
 // kMessageRange
-inline constexpr std::uint8_t kRangeLimited = 0x01;
 inline constexpr std::uint8_t kReverse = 0x02;
 // kMessageRead: if nothing is new, the reply is the state's index followed by two integers for each
 // position, instead of nil.

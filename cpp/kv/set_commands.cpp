@@ -1,12 +1,10 @@
 // Sets.
-#include <absl/container/flat_hash_set.h>
 
 #include <algorithm>
-#include <expected>
-#include <memory>
 
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection_options.hpp"
 #include "kv/command_table.hpp"
 
@@ -22,9 +20,9 @@ Reply set_has(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kSet)) return wrong_type();
   const Sequence members(reading.keyspace, collection_in(slot));
-  std::vector<Reply> found;
+  std::vector<Reply> found = metered_reserve(reading.meter(), request.args.size() - 1);
   for (const BytesView member : std::span(request.args).subspan(1)) {
-    found.push_back(Reply::integer(find_name(members, member).found ? 1 : 0));
+    found.push_back(Reply::integer(locate_name(members, member).found ? 1 : 0));
   }
   return request.has(flag::kAlone) ? std::move(found.front()) : Reply::array(std::move(found));
 }
@@ -33,61 +31,17 @@ bool set_has_fits(const Request& request) {
   return !request.has(flag::kAlone) || request.args.size() == 2;
 }
 
-// The members that several sets make together.
-std::expected<std::vector<Bytes>, Reply> combine(const Reading& reading,
-                                                 std::span<const BytesView> keys,
-                                                 SetOperation operation,
-                                                 std::uint64_t most = UINT64_MAX) {
-  std::vector<std::unique_ptr<const Sequence>> sets;
-  for (const BytesView key : keys) {
-    const Slot slot = reading.find(key);
-    if (is_other_type(slot, RecordType::kSet)) return std::unexpected(wrong_type());
-    sets.push_back(std::make_unique<const Sequence>(reading.keyspace, collection_in(slot)));
-  }
-  std::vector<Bytes> found;
-  const auto add = [&](const Sequence& set, const auto& wanted) {
-    if (!may_look_at(reading.budget, set.size())) return false;
-    const std::size_t times = operation == SetOperation::kUnion ? 1 : sets.size();
-    if (!may_copy(reading.budget, set, {.count = set.size()}, times)) return false;
-    set.visit(Direction::kForward, 0, [&](const Item& item) {
-      const BytesView name = name_of(set, item);
-      if (wanted(name)) found.emplace_back(name);
-      return found.size() < most;
-    });
-    return true;
-  };
-  if (operation == SetOperation::kUnion) {
-    absl::flat_hash_set<Bytes> known;
-    const auto is_new = [&](BytesView name) {
-      return sets.size() == 1 || known.insert(Bytes(name)).second;
-    };
-    for (const auto& set : sets) {
-      if (!add(*set, is_new)) return std::unexpected(too_many_items());
-    }
-    return found;
-  }
-  const bool in_all = operation == SetOperation::kIntersection;
-  if (in_all) std::ranges::sort(sets, {}, [](const auto& set) { return set->size(); });
-  const auto others = std::span(sets).subspan(1);
-  const auto is_wanted = [&](BytesView name) {
-    return std::ranges::all_of(
-        others, [&](const auto& set) { return find_name(*set, name).found == in_all; });
-  };
-  const bool fits = may_look_at(reading.budget, sets.front()->size() * 4 * others.size()) &&
-                    add(*sets.front(), is_wanted);
-  if (!fits) return std::unexpected(too_many_items());
-  return found;
+Combination set_combination(Arguments keys, const Request& request) {
+  return {.keys = keys,
+          .operation = static_cast<SetOperation>(request.numbers[0]),
+          .type = RecordType::kSet};
 }
 
 Reply set_combined(const Reading& reading, const Request& request) {
-  auto members = combine(reading, request.args, static_cast<SetOperation>(request.numbers[0]));
-  if (!members) return std::move(members).error();
-  std::vector<Reply> found;
-  found.reserve(members->size());
-  for (const Bytes& member : *members) {
-    if (!reading.budget.take(member.size())) return reply_too_large();
-    found.push_back(Reply::bulk(member));
-  }
+  const auto members = combine_sets(reading, set_combination(request.args, request));
+  if (!members) return wrong_type();
+  std::vector<Reply> found = metered_reserve(reading.meter(), members->size());
+  for (const Scored& each : *members) found.push_back(reading.meter().bulk(each.member));
   return Reply::set(std::move(found));
 }
 
@@ -99,9 +53,10 @@ Status parse_set_combined(Call& call, Request& request) {
 
 Reply set_count_intersection(const Reading& reading, const Request& request) {
   const auto limit = static_cast<std::uint64_t>(request.numbers[0]);
-  const auto members =
-      combine(reading, request.args, SetOperation::kIntersection, limit == 0 ? UINT64_MAX : limit);
-  if (!members) return members.error();
+  const auto members = combine_sets(
+      reading,
+      {.keys = request.args, .operation = kIntersection, .type = RecordType::kSet, .limit = limit});
+  if (!members) return wrong_type();
   return Reply::integer(static_cast<std::int64_t>(members->size()));
 }
 
@@ -129,15 +84,12 @@ Reply set_pop(const Writing& writing, const Request& request) {
   ChangingSequence members(writing.keyspace, collection_in(slot));
   const std::uint64_t count =
       std::min(static_cast<std::uint64_t>(request.numbers[0]), members.size());
-  // The first members are as good a sample as any: they are ordered by their hashes.
-  if (!may_change(writing.budget, count) || !may_copy(writing.budget, members, {.count = count}))
-    return too_many_items();
   Random random = random_of(writing);
-  std::vector<Reply> popped;
+  std::vector<Reply> popped = metered_reserve(writing.meter(), count);
   for (std::uint64_t i = 0; i < count; ++i) {
-    const std::uint64_t rank = random.below(members.size());
-    popped.push_back(Reply::bulk(name_of(members, members.at(rank).item)));
-    members.erase(rank, 1);
+    const Sequence::Place place = members.at(random.below(members.size()));
+    popped.push_back(writing.meter().bulk(name_of(members, place.item)));
+    members.erase(place);
   }
   if (count > 0) store(writing, key, RecordType::kSet, members);
   return is_counted ? Reply::set(std::move(popped)) : std::move(popped.front());
@@ -161,7 +113,7 @@ Reply set_move(const Writing& writing, const Request& request) {
   if (is_other_type(source, RecordType::kSet) || is_other_type(writing.find(to), RecordType::kSet))
     return wrong_type();
   ChangingSequence old(writing.keyspace, collection_in(source));
-  if (from == to) return Reply::integer(find_name(old, member).found ? 1 : 0);
+  if (from == to) return Reply::integer(locate_name(old, member).found ? 1 : 0);
   if (!erase_name(old, member)) return Reply::integer(0);
   store(writing, from, RecordType::kSet, old);
   ChangingSequence next(writing.keyspace, collection_in(slot_to_change(writing, to)));
@@ -171,17 +123,14 @@ Reply set_move(const Writing& writing, const Request& request) {
 
 Reply set_store_combined(const Writing& writing, const Request& request) {
   const BytesView key = request.args[0];
-  const auto members = combine(writing.reading(), std::span(request.args).subspan(1),
-                               static_cast<SetOperation>(request.numbers[0]));
-  if (!members) return members.error();
-  if (!may_change(writing.budget, members->size() / kItemsBuiltAsOne)) return too_many_items();
-  replace_all(writing, key);
-  std::vector<Item> items;
-  for (const Bytes& member : *members) items.push_back({member, {}});
+  const auto members =
+      combine_sets(writing.reading(), set_combination(Arguments(request.args).subspan(1), request));
+  if (!members) return wrong_type();
+  auto items = metered_reserve<Item>(writing.meter(), members->size());
+  for (const Scored& each : *members) metered_push(writing.meter(), items, {each.member, {}});
   ChangingSequence made(writing.keyspace, {});
   assign_names(made, items);
-  if (!items.empty()) store(writing, key, RecordType::kSet, made);
-  return Reply::integer(static_cast<std::int64_t>(items.size()));
+  return store_result(writing, key, RecordType::kSet, made);
 }
 
 constexpr OperationSpec kSetOperations[] = {

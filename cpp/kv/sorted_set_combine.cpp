@@ -1,13 +1,10 @@
 // What several sorted sets, or sets, make together: ZUNION, ZINTER, ZDIFF and their kind.
-#include <absl/container/flat_hash_map.h>
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <cmath>
-#include <expected>
-#include <memory>
+#include <vector>
 
 #include "kv/collection/collection.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection/sorted_set.hpp"
 #include "kv/collection_options.hpp"
 #include "kv/command_table.hpp"
@@ -19,161 +16,44 @@ namespace {
 using enum Command::Flag;
 using enum SetOperation;
 
-// A sorted set, or a set, whose members have the score 1.
-class Source {
- public:
-  Source(const Reading& reading, const Slot& slot, double weight, std::size_t place)
-      : is_set_(slot.live && slot.record.type == RecordType::kSet),
-        keeps_nan_(reading.keyspace.level() >= kAsInRedisLevel),
-        weight_(weight),
-        place_(place),
-        members_(reading.keyspace, is_set_ ? collection_in(slot) : BytesView()),
-        scores_(reading.keyspace, is_set_ ? BytesView() : collection_in(slot)) {}
-
-  [[nodiscard]] std::uint64_t size() const { return is_set_ ? members_.size() : scores_.size(); }
-  // Redis takes the smallest first, which decides the last digit of a sum.
-  [[nodiscard]] auto turn() const { return std::pair(size(), place_); }
-  // May be no number, as in Redis: that makes a sum 0, and is neither least nor greatest.
-  [[nodiscard]] std::optional<double> score(BytesView member) const {
-    if (!is_set_) {
-      const auto found = scores_.score(member);
-      if (!found) return std::nullopt;
-      return keeps_nan_ ? weight_ * *found : weighted(*found);
-    }
-    return find_name(members_, member).found ? std::optional(weighted(1)) : std::nullopt;
-  }
-  [[nodiscard]] bool may_be_copied(ReplyBudget& budget, std::uint64_t times) const {
-    return may_copy(budget, is_set_ ? members_ : scores_.order(), {.count = size()}, times);
-  }
-  template <typename Visitor>
-  void visit(const Visitor& visitor) const {
-    if (is_set_) {
-      members_.visit(Direction::kForward, 0, [&](const Item& item) {
-        return visitor(Scored{.member = name_of(members_, item), .score = weighted(1)});
-      });
-    } else {
-      scores_.order().visit(Direction::kForward, 0, [&](const Item& item) {
-        const Scored each = scored(item);
-        return visitor(Scored{.member = each.member, .score = weighted(each.score)});
-      });
-    }
-  }
-
- private:
-  // Nothing is not a number here: infinity times 0 is 0.
-  [[nodiscard]] double weighted(double score) const {
-    const double product = weight_ * score;
-    return std::isnan(product) ? 0 : product;
-  }
-
-  bool is_set_;
-  bool keeps_nan_;
-  double weight_;
-  std::size_t place_;  // among the keys
-  Sequence members_;
-  SortedSet scores_;
-};
-
-double aggregated(double a, double b, Aggregate aggregate) {
-  if (aggregate == Aggregate::kMin) return std::min(a, b);
-  if (aggregate == Aggregate::kMax) return std::max(a, b);
-  const double sum = a + b;
-  return std::isnan(sum) ? 0 : sum;  // of both infinities
-}
-
-// The last argument has the weights; empty: all are 1.
-double weight_of(BytesView weights, std::size_t place) {
-  return weights.empty() ? 1 : score_in(weights.substr(place * sizeof(double)));
-}
-
-using Members = std::vector<std::pair<Bytes, double>>;
-
-// In order. `args`: keys, weights.
-std::expected<Members, Reply> combine(const Reading& reading, std::span<const BytesView> args,
-                                      const Request& request, std::uint64_t most = UINT64_MAX) {
-  const auto operation = static_cast<SetOperation>(request.numbers[0]);
-  const auto aggregate = static_cast<Aggregate>(request.numbers[1]);
-  std::vector<std::unique_ptr<const Source>> sources;
-  std::uint64_t all = 0;
-  for (std::size_t i = 0; i + 1 < args.size(); ++i) {
-    const Slot slot = reading.find(args[i]);
-    if (is_other_type(slot, RecordType::kSortedSet) && slot.record.type != RecordType::kSet) {
-      return std::unexpected(wrong_type());
-    }
-    sources.push_back(std::make_unique<const Source>(reading, slot, weight_of(args.back(), i), i));
-    all += sources.back()->size();
-  }
-  if (reading.keyspace.level() >= kAsInRedisLevel && operation != SetOperation::kDifference) {
-    std::ranges::sort(sources, {}, &Source::turn);
-  } else if (operation == SetOperation::kIntersection) {
-    std::ranges::sort(sources, {}, &Source::size);
-  }
-  Members members;
-  if (operation == SetOperation::kUnion) {
-    if (!may_look_at(reading.budget, 4 * all)) return std::unexpected(too_many_items());
-    absl::flat_hash_map<BytesView, double> sums;
-    for (const auto& source : sources) {
-      if (!source->may_be_copied(reading.budget, 1)) return std::unexpected(too_many_items());
-      source->visit([&](const Scored& each) {
-        const auto [place, is_new] = sums.try_emplace(each.member, each.score);
-        if (!is_new) place->second = aggregated(place->second, each.score, aggregate);
-        return true;
-      });
-    }
-    members.assign(sums.begin(), sums.end());
-  } else {
-    const bool in_all = operation == SetOperation::kIntersection;
-    const auto others = std::span(sources).subspan(1);
-    const std::uint64_t looks = sources.front()->size() * (1 + 4 * others.size());
-    if (!may_look_at(reading.budget, looks) ||
-        !sources.front()->may_be_copied(reading.budget, sources.size()))
-      return std::unexpected(too_many_items());
-    sources.front()->visit([&](Scored each) {
-      for (const auto& other : others) {
-        const auto score = other->score(each.member);
-        if (score.has_value() != in_all) return true;
-        if (score) each.score = aggregated(each.score, *score, aggregate);
-      }
-      members.emplace_back(each.member, each.score);
-      return members.size() < most;
-    });
-  }
-  std::ranges::sort(members, {}, [](const auto& member) {
-    return std::pair(member.second, BytesView(member.first));
-  });
-  return members;
+// `args` holds the keys, and then one argument with all weights.
+Combination score_combination(Arguments args, const Request& request) {
+  return {.keys = args.first(args.size() - 1),
+          .operation = static_cast<SetOperation>(request.numbers[0]),
+          .type = RecordType::kSortedSet,
+          .aggregate = static_cast<Aggregate>(request.numbers[1]),
+          .weights = args.back()};
 }
 
 Reply score_combined(const Reading& reading, const Request& request) {
-  const auto members = combine(reading, request.args, request);
-  if (!members) return members.error();
+  auto members = combine_sets(reading, score_combination(request.args, request));
+  if (!members) return wrong_type();
+  Meter& meter = reading.meter();
+  metered_sort(meter, *members, [&](const Scored& a, const Scored& b) {
+    return a.score != b.score ? a.score < b.score : metered_compare(meter, a.member, b.member) < 0;
+  });
   const bool with_scores = request.has(flag::kWithValues);
-  std::vector<Reply> found;
+  std::vector<Reply> found = metered_reserve(meter, members->size() * (with_scores ? 2 : 1));
   for (const auto& [member, score] : *members) {
-    if (!reading.budget.take(member.size())) return reply_too_large();
-    found.push_back(Reply::bulk(member));
-    if (with_scores) found.push_back({score});
+    found.push_back(meter.bulk(member));
+    if (with_scores) metered_push(meter, found, {score});
   }
   return with_scores ? Reply::pairs(std::move(found)) : Reply::array(std::move(found));
 }
 
 Reply score_count_intersection(const Reading& reading, const Request& request) {
   const auto limit = static_cast<std::uint64_t>(request.numbers[0]);
-  Request all = request;
-  all.numbers = {static_cast<std::int64_t>(SetOperation::kIntersection), 0};
-  all.args.push_back({});
-  const auto members = combine(reading, all.args, all, limit == 0 ? UINT64_MAX : limit);
-  if (!members) return members.error();
-  return Reply::integer(static_cast<std::int64_t>(members->size()));
+  const auto members = combine_sets(reading, {.keys = request.args,
+                                              .operation = kIntersection,
+                                              .type = RecordType::kSortedSet,
+                                              .limit = limit});
+  return members ? Reply::integer(std::ssize(*members)) : wrong_type();
 }
 
 Reply score_store_combined(const Writing& writing, const Request& request) {
-  const auto found = combine(writing.reading(), std::span(request.args).subspan(1), request);
-  if (!found) return found.error();
-  if (!may_change(writing.budget, found->size() / kItemsBuiltAsOne)) return too_many_items();
-  std::vector<Scored> members;
-  for (const auto& [member, score] : *found) members.push_back({member, score});
-  return store_members(writing, request.args[0], members);
+  const auto members = combine_sets(writing.reading(),
+                                    score_combination(Arguments(request.args).subspan(1), request));
+  return members ? store_members(writing, request.args[0], *members) : wrong_type();
 }
 
 bool score_combine_fits(const Request& request) {

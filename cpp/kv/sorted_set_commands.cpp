@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "kv/collection/collection.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection/sorted_set.hpp"
 #include "kv/collection_options.hpp"
 #include "kv/command_table.hpp"
@@ -21,7 +22,7 @@ Reply scores_of_members(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kSortedSet)) return wrong_type();
   const SortedSet set(reading.keyspace, collection_in(slot));
-  std::vector<Reply> found;
+  std::vector<Reply> found = metered_reserve(reading.meter(), request.args.size() - 1);
   for (const BytesView member : std::span(request.args).subspan(1)) {
     const auto score = set.score(member);
     found.push_back(score ? Reply{*score} : Reply::nil());
@@ -43,26 +44,26 @@ Reply score_rank(const Reading& reading, const Request& request) {
       static_cast<std::int64_t>(request.has(flag::kReverse) ? set.size() - 1 - *found : *found));
 }
 
+std::vector<Reply> window_replies(const Sequence& order, const ScoreWindow& window,
+                                  bool with_scores) {
+  Meter& meter = order.keyspace().meter();
+  std::vector<Reply> replies = metered_reserve(meter, window.count * (with_scores ? 2 : 1));
+  order.for_each(window.direction, window.skipped, window.count, [&](const Item& item) {
+    const Scored each = scored(item);
+    replies.push_back(meter.bulk(each.member));
+    if (with_scores) metered_push(meter, replies, {each.score});
+  });
+  return replies;
+}
+
 Reply score_range(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kSortedSet)) return wrong_type();
   const SortedSet set(reading.keyspace, collection_in(slot));
   const ScoreWindow window = window_of(set, request, 1);
   if (window.count == 0) return Reply::array({});
-  if (!may_look_at(reading.budget, window.count)) return too_many_items();
   const bool with_scores = request.has(flag::kWithValues);
-  std::vector<Reply> found;
-  std::uint64_t left = window.count;
-  bool fits = true;
-  set.order().visit(window.direction, window.skipped, [&](const Item& item) {
-    const Scored each = scored(item);
-    fits = reading.budget.take(each.member.size());
-    if (!fits) return false;
-    found.push_back(Reply::bulk(each.member));
-    if (with_scores) found.push_back({each.score});
-    return --left > 0;
-  });
-  if (!fits) return reply_too_large();
+  std::vector<Reply> found = window_replies(set.order(), window, with_scores);
   return with_scores ? Reply::pairs(std::move(found)) : Reply::array(std::move(found));
 }
 
@@ -172,20 +173,12 @@ Status parse_score_increment(Call& call, Request& request) {
 
 // --- ZPOPMIN and its kind, ZREMRANGEBYSCORE and its kind ---
 
-bool may_remove(const Writing& writing, const Sequence& order, Part part) {
-  return may_change(writing.budget, part.count) && may_copy(writing.budget, order, part);
-}
-
 // Takes out some at an end, the outermost first: members and scores, in turn.
 std::vector<Reply> pop_some(ChangingSortedSet& set, bool at_end, std::uint64_t some) {
-  std::vector<Reply> popped;
-  if (some == 0) return popped;
-  set.order().visit(at_end ? Direction::kBackward : Direction::kForward, 0, [&](const Item& item) {
-    const Scored each = scored(item);
-    popped.push_back(Reply::bulk(each.member));
-    popped.push_back({each.score});
-    return popped.size() < 2 * some;
-  });
+  const Direction direction = at_end ? Direction::kBackward : Direction::kForward;
+  if (some == 0) return {};
+  std::vector<Reply> popped =
+      window_replies(set.order(), {.direction = direction, .count = some}, true);
   set.erase_ranks(at_end ? set.size() - some : 0, some);
   return popped;
 }
@@ -196,8 +189,6 @@ Reply score_pop(const Writing& writing, const Request& request) {
   if (is_other_type(slot, RecordType::kSortedSet)) return wrong_type();
   ChangingSortedSet set(writing.keyspace, collection_in(slot));
   const std::uint64_t some = std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
-  if (!may_remove(writing, set.order(), part_at_end(request.has(flag::kAtEnd), some, set.size())))
-    return too_many_items();
   std::vector<Reply> popped = pop_some(set, request.has(flag::kAtEnd), some);
   if (some > 0) store(writing, key, RecordType::kSortedSet, set);
   keep_popped(writing, request, key, popped);
@@ -221,8 +212,6 @@ Reply score_pop_any(const Writing& writing, const Request& request) {
     if (!slot.live) continue;
     ChangingSortedSet set(writing.keyspace, collection_in(slot));
     const std::uint64_t some = std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
-    if (!may_remove(writing, set.order(), part_at_end(request.has(flag::kAtEnd), some, set.size())))
-      return too_many_items();
     std::vector<Reply> popped = pop_some(set, request.has(flag::kAtEnd), some);
     store(writing, key, RecordType::kSortedSet, set);
     keep_popped(writing, request, key, popped);
@@ -230,11 +219,13 @@ Reply score_pop_any(const Writing& writing, const Request& request) {
       popped.insert(popped.begin(), Reply::bulk(key));
       return Reply::array(std::move(popped));
     }
+    writing.meter().charge(3 * some * sizeof(Reply));
     std::vector<Reply> pairs;
+    pairs.reserve(some);
     for (std::size_t i = 0; i < popped.size(); i += 2) {
-      pairs.push_back(Reply::array({std::move(popped[i]), std::move(popped[i + 1])}));
+      pairs.push_back(array_of(std::move(popped[i]), std::move(popped[i + 1])));
     }
-    return Reply::array({Reply::bulk(key), Reply::array(std::move(pairs))});
+    return array_of(Reply::bulk(key), Reply::array(std::move(pairs)));
   }
   return Reply::nil_array();
 }
@@ -251,9 +242,6 @@ Reply score_remove_range(const Writing& writing, const Request& request) {
       window_of(SortedSet(writing.keyspace, collection_in(slot)), request, 1);
   if (window.count == 0) return Reply::integer(0);
   ChangingSortedSet set(writing.keyspace, collection_in(slot));
-  const bool all = window.count == set.size();
-  if (!all && !may_remove(writing, set.order(), {window.lowest(set.size()), window.count}))
-    return too_many_items();
   set.erase_ranks(window.lowest(set.size()), window.count);
   store(writing, key, RecordType::kSortedSet, set);
   return Reply::integer(static_cast<std::int64_t>(window.count));
@@ -265,20 +253,10 @@ Reply score_store_range(const Writing& writing, const Request& request) {
   if (is_other_type(source, RecordType::kSortedSet)) return wrong_type();
   const SortedSet set(writing.keyspace, collection_in(source));
   const ScoreWindow window = window_of(set, request, 2);
-  if (!may_change(writing.budget, window.count / kItemsBuiltAsOne) ||
-      !may_copy(writing.budget, set.order(), {window.lowest(set.size()), window.count}))
-    return too_many_items();
-  std::vector<std::pair<Bytes, double>> copies;
-  if (window.count > 0) {
-    set.order().visit(window.direction, window.skipped, [&](const Item& item) {
-      const Scored each = scored(item);
-      copies.emplace_back(each.member, each.score);
-      return copies.size() < window.count;
-    });
-  }
-  std::vector<Scored> members;
-  members.reserve(copies.size());
-  for (const auto& [member, score] : copies) members.push_back({member, score});
+  auto members = metered_reserve<Scored>(writing.meter(), window.count);
+  set.order().for_each(window.direction, window.skipped, window.count, [&](const Item& item) {
+    metered_push(writing.meter(), members, scored(item));
+  });
   return store_members(writing, key, members);
 }
 
@@ -383,11 +361,11 @@ constexpr DataCommand kSortedSetRows[] = {
     {"zmscore", "key member [member ...]", kReadonly | kFast, "sorted-set",
      "The scores of members.", Operation::kScores},
     {"zpopmax", "key [count]", kWrite | kFast | kReadsToo, "sorted-set",
-     "Removes the members with the highest scores_of_members, and returns them.",
-     Operation::kScorePop, parse_score_pop, flag::kAtEnd},
+     "Removes the members with the highest scores, and returns them.", Operation::kScorePop,
+     parse_score_pop, flag::kAtEnd},
     {"zpopmin", "key [count]", kWrite | kFast | kReadsToo, "sorted-set",
-     "Removes the members with the lowest scores_of_members, and returns them.",
-     Operation::kScorePop, parse_score_pop},
+     "Removes the members with the lowest scores, and returns them.", Operation::kScorePop,
+     parse_score_pop},
     {"zrange", "key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", kReadonly,
      "sorted-set", "The members in a range of ranks, scores or names.", Operation::kScoreRange,
      parse_score_range},
@@ -417,7 +395,7 @@ constexpr DataCommand kSortedSetRows[] = {
      "The members in a range of names, from the last down.", Operation::kScoreRange,
      parse_named_score_range, kByMember | kReverse},
     {"zrevrangebyscore", "key max min [WITHSCORES] [LIMIT offset count]", kReadonly, "sorted-set",
-     "The members with a score in a score_range, from the highest down.", Operation::kScoreRange,
+     "The members with a score in a range, from the highest down.", Operation::kScoreRange,
      parse_named_score_range, kReverse},
     {"zrevrank", "key member", kReadonly | kFast, "sorted-set",
      "How many members have a higher score.", Operation::kScoreRank, parse_as_given, kReverse},

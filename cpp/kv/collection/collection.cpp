@@ -5,6 +5,7 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "kv/collection/sequence.hpp"
+#include "kv/collection/sorted_set.hpp"
 #include "kv/operation.hpp"
 #include "kv/stream/stream_record.hpp"
 
@@ -28,26 +29,9 @@ Bytes copy_of_stream(const Writing& writing, StreamRecord stream) {
   return value;
 }
 
-constexpr std::uint64_t kCopiedBytesOfARecord = ReplyBudget::kReplyBytes / ReplyBudget::kRecords;
-
 Sequence row_below(const Keyspace& keyspace, std::uint64_t root) {
   const Page page = keyspace.pages().get(root);
   return {keyspace, page.items(0, page.size()), root};
-}
-
-struct Measured {
-  std::uint64_t items = 0;
-  std::uint64_t bytes = 0;
-};
-
-// It stops once there are more bytes than any command may copy.
-Measured measure(const Sequence& items, Part part) {
-  Measured seen;
-  items.visit(Direction::kForward, part.first, [&](const Item& item) {
-    seen.bytes += encoded_bytes(item);
-    return ++seen.items < part.count && seen.bytes <= ReplyBudget::kReplyBytes;
-  });
-  return seen;
 }
 
 }  // namespace
@@ -60,7 +44,6 @@ RootPages pages_of(const Record& record) {
   const std::uint64_t root = in.varint();
   if (root == 0) return {};
   const std::uint64_t scores = record.type == RecordType::kSortedSet ? in.varint() : 0;
-  if (name_hash_in(record.value) == NameHash::kSipHash) in.u8();
   KV_CHECK(in.finished(), "a stored collection is damaged");
   return scores == 0 ? RootPages{root} : RootPages{root, scores};
 }
@@ -113,13 +96,12 @@ Bytes copy_of_collection(const Writing& writing, const Record& record) {
   const RootPages pages = pages_of(record);
   if (pages.empty()) return Bytes(record.value);
   if (is_stream(record.type)) return copy_of_stream(writing, decode_stream(record));
+  if (record.type == RecordType::kSortedSet)
+    return ChangingSortedSet::copy(writing.keyspace, record.value);
   Bytes value;
   Encoder encoder(value);
   encoder.varint(items_of(record));
-  for (const std::uint64_t page : pages) {
-    encoder.varint(ChangingSequence::copy(writing.keyspace, page));
-  }
-  append_name_hash(name_hash_in(record.value), value);
+  encoder.varint(ChangingSequence::copy(writing.keyspace, pages.front()));
   return value;
 }
 
@@ -145,38 +127,16 @@ bool may_change(ReplyBudget& budget, std::uint64_t items) {
          budget.look(static_cast<std::size_t>(items * kRecordsOfAnItem));
 }
 
-bool may_copy(ReplyBudget& budget, const Sequence& items, Part part, std::uint64_t times) {
-  if (part.count * times == 0) return true;
-  if (part.count * times == 1) {  // a short one is free, whatever its entry has done before
-    const Keyspace& keyspace = items.keyspace();
-    const bool all_are_short =
-        keyspace.longest_value() + sizeof(std::uint16_t) < kCopiedBytesOfARecord;
-    if (keyspace.level() < kLongValuesLevel || all_are_short) return true;
-    const std::uint64_t records = encoded_bytes(items.at(part.first).item) / kCopiedBytesOfARecord;
-    return records == 0 || budget.look(records);
-  }
-  if (!budget.look(0)) return false;
-  const Measured seen = measure(items, part);
-  const std::uint64_t records = seen.bytes * times / kCopiedBytesOfARecord;
-  budget.spend(std::min<std::uint64_t>(records, ReplyBudget::kRecords));
-  return records <= ReplyBudget::kRecords;
-}
-
-bool may_copy(const Writing& writing, const Record& record) {
-  return may_change(writing.budget, items_of(record) / kItemsBuiltAsOne) &&
-         std::ranges::all_of(pages_of(record), [&](std::uint64_t root) {
-           const Sequence row = row_below(writing.keyspace, root);
-           return may_copy(writing.budget, row, {.count = row.size()});
-         });
-}
-
 std::uint64_t bytes_in_pages(const Keyspace& keyspace, const Record& record,
                              std::uint64_t samples) {
   std::uint64_t bytes = 0;
   for (const std::uint64_t root : pages_of(record)) {
     const Sequence row = row_below(keyspace, root);
-    const Measured seen = measure(row, {.count = samples});
-    if (seen.items > 0) bytes += seen.bytes / seen.items * row.size();
+    const std::uint64_t sampled = std::min(samples, row.size());
+    std::uint64_t sampled_bytes = 0;
+    row.for_each(Direction::kForward, 0, sampled,
+                 [&](const Item& item) { sampled_bytes += encoded_bytes(item); });
+    if (sampled > 0) bytes += sampled_bytes / sampled * row.size();
   }
   return bytes;
 }

@@ -7,21 +7,15 @@
 #include <cstdint>
 
 #include "base/bytes.hpp"
-#include "base/feature_level.hpp"
 #include "kv/record.hpp"
+#include "kv/reply.hpp"
 
 namespace kvcluster::kv {
 
 class Keyspace;
 class ReplyBudget;
-class Sequence;
 struct Slot;
 struct Writing;
-
-// That brought them.
-inline constexpr FeatureLevel kCollectionsLevel = 4;
-// From this level on, scores are combined in Redis's order, and random members take any count.
-inline constexpr FeatureLevel kAsInRedisLevel = 10;
 
 // The pages that a record refers to; all others are below them. None for what is no collection.
 using RootPages = absl::InlinedVector<std::uint64_t, 2>;
@@ -49,6 +43,13 @@ void store(const Writing& writing, BytesView key, RecordType type, std::uint64_t
            BytesView value);
 // Erases what is there, so that another collection can be made in its place.
 void replace_all(const Writing& writing, BytesView key);
+// Replaces whatever the key holds with a newly built collection, and returns its size.
+template <typename Row>
+Reply store_result(const Writing& writing, BytesView key, RecordType type, const Row& row) {
+  replace_all(writing, key);
+  if (row.size() > 0) store(writing, key, type, row);
+  return Reply::integer(static_cast<std::int64_t>(row.size()));
+}
 // Under another key, too: with pages of its own.
 [[nodiscard]] Bytes copy_of_collection(const Writing& writing, const Record& record);
 
@@ -58,24 +59,12 @@ struct Part {
   std::uint64_t count = 0;
 };
 [[nodiscard]] Part part_of(std::int64_t first, std::int64_t last, std::uint64_t size);
-// `count` items at one end of `size`.
-[[nodiscard]] inline Part part_at_end(bool last, std::uint64_t count, std::uint64_t size) {
-  return {.first = last ? size - count : 0, .count = count};
-}
 
 // So many items are looked at, or changed. False: it would keep others waiting.
 [[nodiscard]] bool may_look_at(ReplyBudget& budget, std::uint64_t items);
 [[nodiscard]] bool may_change(ReplyBudget& budget, std::uint64_t items);
-// Likewise by their bytes, where items are copied or hashed, `times` each: 64 MiB in all.
-// Requires: their number was allowed.
-[[nodiscard]] bool may_copy(ReplyBudget& budget, const Sequence& items, Part part,
-                            std::uint64_t times = 1);
-// By number and bytes, for copy_of_collection().
-[[nodiscard]] bool may_copy(const Writing& writing, const Record& record);
 // About the bytes of all pages of a record, by the first `samples` items of each row.
 [[nodiscard]] std::uint64_t bytes_in_pages(const Keyspace& keyspace, const Record& record,
                                            std::uint64_t samples);
-// Those that are written all at once take as long as so many fewer.
-inline constexpr std::uint64_t kItemsBuiltAsOne = 10;
 
 }  // namespace kvcluster::kv

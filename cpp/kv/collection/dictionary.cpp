@@ -4,9 +4,11 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.hpp"
 #include "base/same_bytes.hpp"
 #include "kv/big_endian.hpp"
 #include "kv/collection/collection.hpp"
+#include "kv/collection/item_buffer.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -14,24 +16,35 @@ namespace {
 constexpr std::size_t kHashBytes = NameHashes::kHashBytes;
 
 BytesView long_key(const Sequence& names, BytesView name, Bytes& room) {
-  return names.keyspace().name_hashes().key_of(names.name_hash(), name, room);
+  return names.keyspace().name_hashes().key_of(name, room);
+}
+
+void assign_hashed(ChangingSequence& names, std::span<const Item> items) {
+  ItemBuffer hashed(names.keyspace().meter(), items.size());
+  Bytes buffer;
+  for (const Item& item : items) hashed.add({long_key(names, item.key, buffer), item.value});
+  hashed.sort_by_key();
+  names.assign_pages(hashed.items());
 }
 
 void make_long(ChangingSequence& names) {
-  std::vector<std::pair<Bytes, Bytes>> copies;  // views end with the first page
-  names.visit(Direction::kForward, 0, [&](const Item& item) {
-    copies.emplace_back(item.key, item.value);
-    return true;
-  });
-  const std::vector<Item> items = items_of_pairs(copies);
-  assign_names(names, items, true);
+  std::vector<Item> items;
+  names.for_each(Direction::kForward, 0, names.size(),
+                 [&](const Item& item) { items.push_back(item); });
+  assign_hashed(names, items);
 }
 
 }  // namespace
 
-Sequence::Place find_name(const Sequence& names, BytesView name) {
+Sequence::Place locate_name(const Sequence& names, BytesView name) {
   Bytes room;
-  return names.root() == 0 ? names.find_equal(name) : names.find(long_key(names, name, room));
+  return names.root() == 0 ? names.find_equal(name) : names.locate(long_key(names, name, room));
+}
+
+Sequence::Place find_name(const Sequence& names, BytesView name) {
+  Sequence::Place place = locate_name(names, name);
+  place.item = names.load(place);
+  return place;
 }
 
 BytesView name_of(const Sequence& names, const Item& item) {
@@ -45,40 +58,25 @@ bool set_name(ChangingSequence& names, BytesView name, BytesView value) {
   if (names.root() == 0 && !is_short) make_long(names);
   Bytes room;
   const BytesView key = is_short ? name : long_key(names, name, room);
-  const Sequence::Place place = is_short ? names.find_equal(key) : names.find(key);
+  const Sequence::Place place = is_short ? names.find_equal(key) : names.locate(key);
   const bool is_new = !place.found;
   if (is_new) {
     names.insert(place, {key, value});
-  } else if (place.item.value != value) {
+  } else if (place.item.value != value || !place.leaf.is_plain(place.index)) {
     names.replace(place, {key, value});
   }
   return is_new;
 }
 
 bool erase_name(ChangingSequence& names, BytesView name) {
-  const Sequence::Place place = find_name(names, name);
+  const Sequence::Place place = locate_name(names, name);
   if (place.found) names.erase(place);
   return place.found;
 }
 
-void assign_names(ChangingSequence& names, std::span<const Item> items, bool in_pages) {
-  std::size_t bytes = Page::kHeadBytes;
-  for (const Item& item : items) bytes += encoded_bytes(item);
-  if (!in_pages && bytes <= Sequence::kOwnPageBytes) {
-    names.erase(0, names.size());
-    for (const Item& item : items) names.insert(names.at(names.size()), item);
-    return;
-  }
-  std::vector<std::pair<Bytes, BytesView>> keyed;
-  keyed.reserve(items.size());
-  Bytes room;
-  const Keyspace& keyspace = names.keyspace();
-  const NameHash hash = keyspace.level() >= kSipHashLevel ? NameHash::kSipHash : NameHash::kBlake2b;
-  for (const Item& item : items) {
-    keyed.emplace_back(keyspace.name_hashes().key_of(hash, item.key, room), item.value);
-  }
-  std::ranges::sort(keyed);
-  names.assign_pages(items_of_pairs(keyed), hash);
+void assign_names(ChangingSequence& names, std::span<const Item> items) {
+  KV_CHECK(names.size() == 0, "only an empty dictionary is filled in bulk");
+  Sequence::fit_in_record(items) ? names.assign(items) : assign_hashed(names, items);
 }
 
 std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor, std::uint64_t count,
@@ -111,13 +109,12 @@ void ExpectedLeaves::add(BytesView key, BytesView name, BytesView score) {
   if (!same_bytes(std::exchange(key_, key), key)) {
     const Record record = keyspace_.find(Database{0}, key, 0).record;
     const RootPages roots = pages_of(record);
-    hash_ = name_hash_in(record.value);
     root_ = roots.empty() ? 0 : roots.back();
     order_root_ = record.type == RecordType::kSortedSet && root_ != 0 ? roots.front() : 0;
   }
   if (root_ == 0 || name.size() > NameHashes::kLongestRemembered) return;
   if (names_.empty()) keyspace_.name_hashes().expect_others();
-  const BytesView hashed = keyspace_.name_hashes().expect(hash_, name);
+  const BytesView hashed = keyspace_.name_hashes().expect(name);
   Pages::Sought& sought = names_.emplace_back();
   sought.root = root_;
   sought.head = Page::short_head_of(hashed);

@@ -18,13 +18,15 @@ namespace kvcluster::kv {
 
 // Where a name is, or belongs.
 [[nodiscard]] Sequence::Place find_name(const Sequence& names, BytesView name);
+// Like find_name(), by Sequence::locate().
+[[nodiscard]] Sequence::Place locate_name(const Sequence& names, BytesView name);
 [[nodiscard]] BytesView name_of(const Sequence& names, const Item& item);
 
 // True when it was not there.
 bool set_name(ChangingSequence& names, BytesView name, BytesView value);
 bool erase_name(ChangingSequence& names, BytesView name);
-// All at once. Requires: no name twice; in pages: long, whatever it takes.
-void assign_names(ChangingSequence& names, std::span<const Item> items, bool in_pages = false);
+// Fills an empty dictionary. The items may be views into the keyspace. Requires: distinct names.
+void assign_names(ChangingSequence& names, std::span<const Item> items);
 
 // Some names from a cursor on, and the next cursor; 0: that was all. Who goes on so meets every
 // name that is there all the time. False from the visitor ends it, and the cursor is of no use.
@@ -48,7 +50,6 @@ class ExpectedLeaves {
   BytesView key_;                 // the last one
   std::uint64_t root_ = 0;        // of its dictionary; 0: it has none in pages
   std::uint64_t order_root_ = 0;  // likewise, of a sorted set's order
-  NameHash hash_{};
   absl::InlinedVector<Pages::Sought, 2 * Table::kPrefetchedKeys> names_;
 };
 

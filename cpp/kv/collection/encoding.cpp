@@ -1,7 +1,5 @@
 #include "kv/collection/encoding.hpp"
 
-#include <algorithm>
-
 #include "kv/cluster_settings.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
@@ -10,12 +8,9 @@
 namespace kvcluster::kv {
 namespace {
 
-// Whatever the settings say, a longer collection is not looked through.
-constexpr std::uint64_t kMostPackedItems = 10'000;
-
 template <typename Predicate>
 bool all_of(const Sequence& items, std::uint64_t most, const Predicate& predicate) {
-  if (items.size() > std::min(most, kMostPackedItems)) return false;
+  if (items.size() > most) return false;
   bool all = true;
   items.visit(Direction::kForward, 0, [&](const Item& item) {
     all = predicate(item);

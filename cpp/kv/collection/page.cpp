@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/check.hpp"
-#include "base/codec.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -45,13 +44,6 @@ inline std::uint64_t head_of(BytesView key, const char* end) {
 }
 
 }  // namespace
-
-Item Page::long_item(BytesView stored) {
-  Decoder in(stored);
-  const BytesView key = in.bytes();
-  KV_CHECK(in.ok(), "a stored page is damaged");
-  return {.key = key, .value = in.raw(in.remaining())};
-}
 
 std::uint64_t Page::items(std::size_t first, std::size_t end) const {
   if (is_leaf()) return end - first;
@@ -150,14 +142,6 @@ void Page::splice_to(char* to, const Splice& splice) const {
 
 Bytes Page::spliced(const Splice& splice) const {
   const std::size_t bytes = bytes_after(splice);
-  if (is_wide_ || bytes > UINT16_MAX) {
-    std::vector<BytesView> entries;
-    entries.reserve(size_ + splice.fresh.size());
-    for (std::size_t at = 0; at < splice.first; ++at) entries.push_back(entry(at));
-    entries.insert(entries.end(), splice.fresh.begin(), splice.fresh.end());
-    for (std::size_t at = splice.end; at < size_; ++at) entries.push_back(entry(at));
-    return of(level_, entries);
-  }
   Bytes page;
   page.resize_and_overwrite(bytes, [&](char* to, std::size_t /*room*/) {
     splice_to(to, splice);
@@ -169,35 +153,19 @@ Bytes Page::spliced(const Splice& splice) const {
 Bytes Page::of(unsigned level, std::span<const BytesView> entries) {
   std::size_t entry_bytes = 0;
   for (const BytesView each : entries) entry_bytes += each.size();
-  const bool is_wide = entry_bytes > UINT16_MAX;
-  const std::size_t bytes = kHeadBytes + entries.size() * (is_wide ? 4 : 2) + entry_bytes;
+  const std::size_t bytes = kHeadBytes + entries.size() * sizeof(std::uint16_t) + entry_bytes;
   Bytes page;
   page.resize_and_overwrite(bytes, [&](char* to, std::size_t /*room*/) {
-    to = put_number<std::uint8_t>(to, level | (is_wide ? kWidePage : 0));
+    to = put_number<std::uint8_t>(to, level);
     to = put_number<std::uint16_t>(to, entries.size());
     for (std::size_t end = 0; const BytesView each : entries) {
       end += each.size();
-      to = is_wide ? put_number<std::uint32_t>(to, end) : put_number<std::uint16_t>(to, end);
+      to = put_number<std::uint16_t>(to, end);
     }
     for (const BytesView each : entries) to = put_bytes(to, each);
     return bytes;
   });
   return page;
-}
-
-Bytes item_entry(const Item& item) {
-  Bytes entry;
-  item_entry(item, entry);
-  return entry;
-}
-
-BytesView item_entry(const Item& item, Bytes& entry) {
-  entry.clear();
-  append_at_most(entry, encoded_bytes(item), [&](auto encoder) {
-    encoder.bytes(item.key);
-    encoder.raw(item.value);
-  });
-  return entry;
 }
 
 Bytes child_entry(std::uint64_t page, std::uint64_t items, BytesView key) {
@@ -207,13 +175,8 @@ Bytes child_entry(std::uint64_t page, std::uint64_t items, BytesView key) {
   return entry.append(key);
 }
 
-std::size_t encoded_bytes(const Item& item) {
-  std::size_t bytes = sizeof(std::uint16_t) + 1 + item.key.size() + item.value.size();
-  for (std::size_t size = item.key.size(); size >= 0x80; size >>= 7U) ++bytes;
-  return bytes;
-}
-
 BytesView shortest_between(BytesView before, BytesView key) {
+  key = key.substr(0, kKeyPrefixBytes);
   const auto common = std::ranges::mismatch(before, key).in2 - key.begin();
   return key.substr(0, static_cast<std::size_t>(common) + 1);
 }

@@ -1,11 +1,12 @@
 // A page: u8 level | u16 count | count x u16 where an entry ends, counted from the first | entries.
-// Where the entries take 64 KiB or more, the level has its highest bit set and the ends are u32.
 // So the n-th entry is found at once, and a key by binary search.
 //
-// On level 0 the entries are items, each varint length of the key | key | value. Above they are
-// children, each u48 page | u40 items below it | key: no item below it has a smaller key, and those
-// before it have smaller ones. The first child's key does not count: whatever is before the second
-// belongs to it. All numbers are little-endian.
+// On level 0 the entries are items (leaf_entry.hpp). Above they are children, each u48 page | u40
+// items below it | separator. No key below a child is smaller than its separator, and all keys
+// before it are smaller. The first child's separator is ignored. Numbers are little-endian.
+//
+// A separator of kKeyPrefixBytes may be truncated, so keys that start with it can be on both sides.
+// For those keys, the first key below the child is the separator.
 #pragma once
 
 #include <cstdint>
@@ -17,13 +18,9 @@
 #include "base/bytes.hpp"
 #include "base/check.hpp"
 #include "base/prefetch.hpp"
+#include "kv/collection/leaf_entry.hpp"
 
 namespace kvcluster::kv {
-
-struct Item {
-  BytesView key;
-  BytesView value;
-};
 
 // Views of pairs of strings.
 template <typename Pairs>
@@ -40,8 +37,11 @@ class Page {
  public:
   static constexpr std::size_t kHeadBytes = 3;
 
-  // A change splits a page that is larger, unless it has a single item or up to three children.
-  static constexpr std::size_t kFullBytes = 1024;
+  static constexpr BytesView kEmptyLeaf{"\0\0\0", kHeadBytes};
+
+  // The maximum size of a leaf or branch. Four of them, with their keys and checksums, fit into an
+  // LMDB page of 4 KiB.
+  static constexpr std::size_t kFullBytes = 992;
 
   // What a key begins with, as a number: a smaller one is of a smaller key.
   using Head = std::uint32_t;
@@ -51,11 +51,9 @@ class Page {
   explicit Page(BytesView bytes = {}, const Head* heads = nullptr) : bytes_(bytes), heads_(heads) {
     if (bytes.empty()) return;
     KV_CHECK(bytes.size() >= kHeadBytes, "a stored page is damaged");
-    const auto first = load<std::uint8_t>(bytes.data());
-    level_ = first & ~kWidePage;
-    is_wide_ = (first & kWidePage) != 0;
+    level_ = load<std::uint8_t>(bytes.data());
     size_ = load<std::uint16_t>(bytes.data() + 1);
-    const std::size_t before_entries = kHeadBytes + size_ * (is_wide_ ? 4 : 2);
+    const std::size_t before_entries = kHeadBytes + size_ * sizeof(std::uint16_t);
     KV_CHECK(before_entries <= bytes.size(), "a stored page is damaged");
     entries_ = {bytes.data() + before_entries, bytes.size() - before_entries};
   }
@@ -75,12 +73,19 @@ class Page {
   [[nodiscard]] BytesView key(std::size_t at) const {
     return is_leaf() ? item(at).key : entry(at).substr(kChildBytes);
   }
-  // Of a leaf.
+  // These three require a leaf. A plain entry has no flags, so its item is entirely inline.
+  [[nodiscard]] bool is_plain(std::size_t at) const {
+    const char* const header = entry(at).data();
+    return load<std::uint8_t>(header) < 0x80U ||
+           load<std::uint8_t>(header + 1) < (LeafEntry::kFirstFlag >> 7U);
+  }
+  [[nodiscard]] LeafEntry leaf_entry(std::size_t at) const { return decode_leaf_entry(entry(at)); }
+  // The inline part of an item.
   [[nodiscard]] Item item(std::size_t at) const {
     const BytesView stored = entry(at);
     const std::size_t length = load<std::uint8_t>(stored.data());
     if (length >= 0x80U || length >= stored.size()) [[unlikely]] {
-      return long_item(stored);
+      return decode_leaf_entry(stored).item;
     }
     const char* const key = stored.data() + 1;
     return {.key = {key, length}, .value = {key + length, stored.size() - 1 - length}};
@@ -96,6 +101,7 @@ class Page {
   // The items in or below the entries from `first` up to `end`.
   [[nodiscard]] std::uint64_t items(std::size_t first, std::size_t end) const;
   // In a leaf, the first item whose key is not smaller. Above, the child that the key belongs to.
+  // Requires: `wanted` is shorter than kKeyPrefixBytes.
   [[nodiscard]] std::size_t search(BytesView wanted) const;
   // Of the keys of a page above the leaves.
   [[nodiscard]] std::vector<Head> heads() const;
@@ -120,7 +126,6 @@ class Page {
     std::span<const BytesView> fresh{};
   };
   [[nodiscard]] Bytes spliced(const Splice& splice) const;
-  // Its size, as long as this page and that one are below 64 KiB.
   [[nodiscard]] std::size_t bytes_after(const Splice& splice) const;
   // Writes such a one to `to`, which may be where this one stands.
   void splice_to(char* to, const Splice& splice) const;
@@ -135,10 +140,8 @@ class Page {
   static constexpr std::size_t kCountBytes = 5;
 
  private:
-  static constexpr unsigned kWidePage = 0x80;
   static constexpr std::size_t kChildBytes = kNumberBytes + kCountBytes;
 
-  [[nodiscard]] static Item long_item(BytesView stored);
   template <typename Number>
   [[nodiscard]] static Number load(const char* from) {
     Number number = 0;
@@ -148,8 +151,7 @@ class Page {
   [[nodiscard, gnu::always_inline]] std::size_t begin_of(std::size_t at) const {
     if (at == 0) return 0;
     const char* const ends = bytes_.data() + kHeadBytes;
-    return is_wide_ ? load<std::uint32_t>(ends + 4 * (at - 1))
-                    : load<std::uint16_t>(ends + 2 * (at - 1));
+    return load<std::uint16_t>(ends + sizeof(std::uint16_t) * (at - 1));
   }
   [[nodiscard]] const char* child_at(std::size_t at) const {
     const std::size_t begin = begin_of(at);
@@ -163,19 +165,12 @@ class Page {
   const Head* heads_;
   std::size_t size_ = 0;
   unsigned level_ = 0;
-  bool is_wide_ = false;
 };
 
-// Entries, for Page.
-[[nodiscard]] Bytes item_entry(const Item& item);
-// The same, in the place of what `entry` holds.
-BytesView item_entry(const Item& item, Bytes& entry);
 [[nodiscard]] Bytes child_entry(std::uint64_t page, std::uint64_t items, BytesView key);
-// What an item adds to a page.
-[[nodiscard]] std::size_t encoded_bytes(const Item& item);
 
-// As short as it can be: greater than `before`, and not greater than `key`.
-// Requires: before < key, or both empty.
+// The shortest separator between two adjacent keys, truncated to kKeyPrefixBytes. The inline parts
+// of the keys are sufficient.
 [[nodiscard]] BytesView shortest_between(BytesView before, BytesView key);
 
 }  // namespace kvcluster::kv

@@ -58,7 +58,7 @@ Page Pages::read(std::uint64_t number) const {
 }
 
 [[gnu::noinline]] void Pages::keep_copy(std::uint64_t number, const Page& page) const {
-  if (page.bytes().size() > Page::kFullBytes || branches_.size() >= kMostBranches) return;
+  if (branches_.size() >= kMostBranches) return;
   Copy& copy = branches_[number];
   if (!page.key(page.size() - 1).empty()) copy.memory = page.heads();
   copy.heads = static_cast<std::uint16_t>(copy.memory.size());
@@ -158,7 +158,7 @@ std::uint64_t Pages::add(BytesView page) {
 
 void Pages::write(std::uint64_t number, BytesView page) {
   changed_bytes_ += page.size();
-  if (page.size() > kLongBytes) long_bytes_ += page.size();
+  if (page.size() > Page::kFullBytes) long_bytes_ += page.size();
   put(number, page);
   const bool had_copy = branches_.contains(number);
   forget(number);
@@ -175,7 +175,7 @@ void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& sp
                          .room = Page::kFullBytes,
                          .write = write_there};
   changed_bytes_ += bytes;
-  if (old_bytes > Page::kFullBytes || !table_.edit(Space::kPage, PageKey(number).view(), edit)) {
+  if (!table_.edit(Space::kPage, PageKey(number).view(), edit)) {
     put(number, old.spliced(splice));
   }
 }
@@ -192,22 +192,11 @@ void Pages::recount(std::uint64_t number, std::size_t child, std::int64_t more) 
   newer_.push_back(number);
 }
 
-// Where it stands, if that can be: long keys make a branch as long as they are.
 void Pages::recount_in_table(std::uint64_t number, std::size_t child, std::int64_t more) {
-  const BytesView old = get(number).bytes();
-  if (old.empty()) return;  // damaged
-  const auto write_there = [&](char* page) { Page({page, old.size()}).recount(page, child, more); };
-  const Table::Edit edit{.note = UnsettledRecords::kNoTerm,
-                         .bytes = old.size(),
-                         .room = old.size(),
-                         .write = write_there};
-  changed_bytes_ += old.size();
-  if (!table_.edit(Space::kPage, PageKey(number).view(), edit)) {
-    Bytes page(old);
-    write_there(page.data());
-    put(number, page);
-  }
-  forget(number);
+  Bytes page(get(number).bytes());
+  if (page.empty()) return;  // damaged
+  Page(page).recount(page.data(), child, more);
+  write(number, page);
 }
 
 void Pages::put(std::uint64_t number, BytesView page) {

@@ -107,7 +107,7 @@ class Pages {
 
   // Since this object was made, by the entries alone.
   [[nodiscard]] std::uint64_t changed_bytes() const { return changed_bytes_; }
-  // Likewise, of the pages that are so long that a purge takes fewer of them.
+  // The same for overflow pages that are larger than a leaf.
   [[nodiscard]] std::uint64_t long_bytes() const { return long_bytes_; }
   static constexpr std::size_t kLongBytes = 16U << 10U;
 

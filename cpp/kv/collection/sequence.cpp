@@ -12,12 +12,8 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr BytesView kEmptyPage("\0\0\0", Page::kHeadBytes);
 // In the place of one in a damaged page. Its key has room for a score, or for the hash of a name.
 constexpr Item kLostItem{.key = BytesView("\0\0\0\0\0\0\0\0", sizeof(double)), .value = {}};
-// A new page above the leaves takes so many children however long their keys are: otherwise a
-// level could have as many pages as the one below it.
-constexpr std::size_t kLeastChildren = 2;
 
 std::size_t room_of(BytesView entry) { return sizeof(std::uint16_t) + entry.size(); }
 
@@ -56,29 +52,23 @@ std::size_t child_by_rank(const Page& page, std::uint64_t& rank, std::uint64_t& 
 }  // namespace
 
 Sequence::Sequence(const Keyspace& keyspace, BytesView stored)
-    : keyspace_(keyspace), own_(kEmptyPage) {
+    : keyspace_(keyspace), own_(Page::kEmptyLeaf) {
   if (stored.empty()) return;
   Decoder in(stored);
   items_ = in.varint();
   root_ = in.varint();
   if (root_ == 0) own_ = in.raw(in.remaining());
-  if (root_ != 0) name_hash_ = name_hash_in(stored);
   KV_CHECK(in.ok() && !own_.empty(), "a stored collection is damaged");
 }
 
-Sequence::Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root,
-                   NameHash name_hash)
-    : keyspace_(keyspace),
-      items_(root == 0 ? 0 : items),
-      root_(root),
-      name_hash_(name_hash),
-      own_(kEmptyPage) {}
+Sequence::Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root)
+    : keyspace_(keyspace), items_(root == 0 ? 0 : items), root_(root), own_(Page::kEmptyLeaf) {}
 
 Sequence::Place Sequence::find_equal(BytesView key) const {
   const Page own(own_);
   std::size_t index = 0;
   while (index < own.size() && own.key(index) != key) ++index;
-  return at(index);
+  return locate_rank(index);
 }
 
 template <typename Choose>
@@ -94,18 +84,47 @@ void Sequence::descend(Place& place, const Choose& choose) const {
   if (place.found) place.item = place.leaf.item(place.index);
 }
 
+std::size_t Sequence::search_long(const Page& content, BytesView key) const {
+  const auto is_before = [&](std::size_t index) {
+    if (content.is_leaf()) return compare_key(keyspace_, content.leaf_entry(index), key) < 0;
+    const BytesView separator = content.key(index);
+    if (separator != key.substr(0, kKeyPrefixBytes)) return separator < key;
+    Page first = page(content.child(index));
+    while (!first.is_leaf()) first = page(first.child(0));
+    return first.size() > 0 && compare_key(keyspace_, first.leaf_entry(0), key) <= 0;
+  };
+  const auto indices = std::views::iota(content.is_leaf() ? 0U : 1U, unsigned(content.size()));
+  return static_cast<std::size_t>(std::ranges::partition_point(indices, is_before) -
+                                  indices.begin());
+}
+
 Sequence::Place Sequence::find(BytesView key) const {
+  Place place = locate(key);
+  place.item = load(place);
+  return place;
+}
+
+Sequence::Place Sequence::locate(BytesView key) const {
   const Way* const known = keyspace_.pages().way_to({root_, Page::short_head_of(key)});
   Place place{known != nullptr ? Way(*known) : Way{.page = root_}};
-  descend(place, [key](const Page& content) { return content.search(key); });
-  if (place.item.key != key) {
-    place.found = false;
-    place.item = {};
+  if (key.size() < kKeyPrefixBytes) [[likely]] {
+    descend(place, [key](const Page& content) { return content.search(key); });
+    place.found = place.found && place.item.key == key;
+  } else {
+    descend(place, [&](const Page& content) { return search_long(content, key); });
+    place.found = place.found && compare_key(keyspace_, place.entry(), key) == 0;
   }
+  if (!place.found) place.item = {};
   return place;
 }
 
 Sequence::Place Sequence::at(std::uint64_t rank) const {
+  Place place = locate_rank(rank);
+  place.item = load(place);
+  return place;
+}
+
+Sequence::Place Sequence::locate_rank(std::uint64_t rank) const {
   std::uint64_t items = items_;
   Place place{{.page = root_}};
   descend(place, [&](const Page& content) {
@@ -136,7 +155,7 @@ bool Sequence::visit(const Page& content, Direction direction, std::uint64_t& sk
       continue;
     }
     const bool goes_on = content.is_leaf()
-                             ? visitor(content.item(at))
+                             ? visitor(load(content, at))
                              : visit(page(content.child(at)), direction, skipped, visitor);
     if (!goes_on) return false;
   }
@@ -150,7 +169,6 @@ void ChangingSequence::encode(Bytes& out) const {
     encoder.varint(root_);
     encoder.raw(own);
   });
-  if (root_ != 0) append_name_hash(name_hash_, out);
 }
 
 // --- one page ---
@@ -164,14 +182,11 @@ void ChangingSequence::change_leaf(const Place& place, const Page::Splice& splic
   }
   Pages& pages = keyspace_.pages();
   pages.splice(place.page, old, splice);
-  const auto is_calm = [more](std::size_t page_bytes) {
-    return page_bytes <= kPageBytes && (more >= 0 || !is_small(page_bytes));
-  };
   // Nearly always no page comes or goes. The root has no neighbour to be joined with.
   const bool keeps_shape =
-      is_calm(bytes) && std::ranges::all_of(place.path, [&](const auto& step) {
-        return step.page == root_ ? step.bytes <= kPageBytes : is_calm(step.bytes);
-      });
+      more >= 0 || (!is_small(bytes) && std::ranges::none_of(place.path, [&](const auto& step) {
+        return step.page != root_ && is_small(step.bytes);
+      }));
   if (!keeps_shape)
     return climb(place, {{.page = place.page, .is_small = is_small(bytes)}}, more, cut);
   if (more == 0) return;
@@ -183,7 +198,7 @@ ChangingSequence::Children ChangingSequence::write_page(std::uint64_t number, By
                                                         Cut cut) {
   const Page fresh(content);
   if (fresh.size() == 0) {
-    if (number != 0) fresh.is_leaf() ? keyspace_.abandon(number) : keyspace_.pages().erase(number);
+    if (number != 0) keyspace_.pages().erase(number);
     return {};
   }
   if (content.size() > (number == 0 ? kOwnPageBytes : kPageBytes)) return split(number, fresh, cut);
@@ -202,7 +217,6 @@ ChangingSequence::Children ChangingSequence::write_page(std::uint64_t number, By
 ChangingSequence::Children ChangingSequence::split(std::uint64_t number, const Page& content,
                                                    Cut cut) {
   const std::size_t all = content.bytes().size();
-  const std::size_t least = content.is_leaf() ? 1 : kLeastChildren;
   const auto end_of_piece = [&](std::size_t first) {
     if (all <= kPageBytes) return content.size();
     std::size_t most = kPageBytes;
@@ -211,10 +225,9 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, const P
     std::size_t end = first;
     for (std::size_t bytes = Page::kHeadBytes; end < content.size(); ++end) {
       bytes += room_of(content.entry(end));
-      if (end - first >= least && bytes > most) break;
+      if (end > first && bytes > most) break;
     }
-    if (end == content.size() || content.size() - end >= least) return end;
-    return end - first > least ? end - 1 : content.size();  // no child is left alone
+    return end;
   };
   Children children;
   for (std::size_t first = 0, end = 0; first < content.size(); first = end) {
@@ -235,9 +248,9 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, const P
   return children;
 }
 
-// The page is full, or is one large item: it stays as it is.
-ChangingSequence::Children ChangingSequence::insert_beside(const Place& place, const Item& item,
-                                                           BytesView entry) {
+// Starts a new leaf at an end of the sequence, so that its neighbour stays full.
+ChangingSequence::Children ChangingSequence::insert_beside(const Place& place, BytesView entry) {
+  const Item item = decode_leaf_entry(entry).item;
   const Page& old = place.leaf;
   const bool before = place.index == 0;
   Child neighbour{.page = place.page, .items = old.size()};
@@ -266,6 +279,7 @@ std::optional<Bytes> ChangingSequence::join(const Page& above, std::size_t index
   if (damaged || first.bytes().size() + second.bytes().size() > kPageBytes * 3 / 4)
     return std::nullopt;
   std::vector<BytesView> moved = entries_of(second, 0, second.size());
+  static_assert(kKeyPrefixBytes <= kPageBytes / 4);
   Bytes with_key;
   if (!second.is_leaf()) {  // from here on its first key counts
     with_key = child_entry(second.child(0), second.items_below(0), above.key(at + 1));
@@ -291,10 +305,7 @@ void ChangingSequence::climb(const Place& place, Children children, std::int64_t
     if (stays) {
       const std::uint64_t items = above.items_below(index) + static_cast<std::uint64_t>(more);
       if (more < 0 && children[0].is_small) content = join(above, index, items);
-      // As join() may leave it: it is split.
-      if (!content && bytes > kPageBytes && above.size() >= 2 * kLeastChildren) {
-        above.recount(content.emplace(above.bytes()).data(), index, more);
-      } else if (!content) {
+      if (!content) {
         children[0].page = number;
         children[0].is_small = is_small(bytes);
         keyspace_.pages().recount(number, index, more);
@@ -318,7 +329,7 @@ void ChangingSequence::set_root(Children children, bool shrinks) {
   while (children.size() > 1)
     children = add_pages(children, page(children.front().page).level() + 1);
   root_ = children.empty() ? 0 : children.front().page;
-  if (children.empty() || root_ != 0) own_ = kEmptyPage;
+  if (children.empty() || root_ != 0) own_ = Page::kEmptyLeaf;
   while (shrinks) {
     const Page content = page(root_);
     if (content.is_leaf() || content.size() > 1) return;
@@ -335,7 +346,7 @@ ChangingSequence::Children ChangingSequence::add_pages(const Children& children,
     for (std::size_t bytes = Page::kHeadBytes; at < children.size(); ++at) {
       Bytes entry = child_entry(children[at].page, children[at].items, children[at].key);
       bytes += room_of(entry);
-      if (entries.size() >= kLeastChildren && bytes > kPageBytes) break;
+      if (bytes > kPageBytes) break;
       entries.push_back(std::move(entry));
       parent.items += children[at].items;
     }
@@ -347,46 +358,56 @@ ChangingSequence::Children ChangingSequence::add_pages(const Children& children,
 
 // --- changes ---
 
-BytesView ChangingSequence::entry_of(const Item& item, Bytes& room) {
-  const bool is_short = encoded_bytes(item) <= kPageBytes;
-  const BytesView entry = item_entry(item, is_short ? keyspace_.pages().scratch() : room);
-  keyspace_.note_length(entry.size());
-  return entry;
+template <typename Edit>
+Overflow ChangingSequence::with_entry(const Place& place, const Item& item, const Edit& change) {
+  if (place.leaf.bytes().empty()) return {};  // damaged
+  keyspace_.note_length(item.key.size() + item.value.size());
+  if (!needs_overflow(item)) [[likely]] {
+    change(place, item_entry(item, keyspace_.pages().scratch()));
+    return {};
+  }
+  const Bytes leaf(place.leaf.bytes());
+  Place stable = place;
+  stable.leaf = Page(leaf);
+  if (root_ == 0) {
+    root_ = stable.page = keyspace_.pages().add(leaf);
+    own_ = Page::kEmptyLeaf;
+  }
+  const LeafEntry entry = store_overflow(keyspace_, item);
+  change(stable, encode_leaf_entry(entry));
+  return entry.long_key;
 }
 
-void ChangingSequence::insert(const Place& place, const Item& item) {
-  Bytes room;
-  const BytesView entry = entry_of(item, room);
-  const Page& old = place.leaf;
-  const std::size_t bytes = old.bytes().size();
-  if (bytes == 0) return;  // damaged
+Overflow ChangingSequence::insert(const Place& place, const Item& item) {
+  return with_entry(place, item,
+                    [this](const Place& target, BytesView entry) { insert_entry(target, entry); });
+}
+
+void ChangingSequence::insert_entry(const Place& place, BytesView entry) {
   Cut cut = Cut::kInHalf;
   if (place.is_first) cut = Cut::kAfterFirst;
   if (place.is_last) cut = Cut::kBeforeLast;
-  const bool at_an_end = place.index == 0 || place.index == old.size();
-  const bool stays = place.page != 0 && at_an_end && bytes + room_of(entry) > kPageBytes &&
-                     (cut != Cut::kInHalf || bytes > kPageBytes);
-  if (stays) return climb(place, insert_beside(place, item, entry), 1, cut);
+  const bool is_full = place.page != 0 && place.leaf.bytes().size() + room_of(entry) > kPageBytes;
+  if (is_full && cut != Cut::kInHalf) return climb(place, insert_beside(place, entry), 1, cut);
   change_leaf(place, {place.index, place.index, {&entry, 1}}, cut);
 }
 
 void ChangingSequence::replace(const Place& place, const Item& item) {
-  Bytes room;
-  const BytesView entry = entry_of(item, room);
-  if (place.index >= place.leaf.size()) return;  // damaged
-  // Nothing else pays for freeing a long item that makes room for a short one.
-  if (place.leaf.bytes().size() > 2 * (entry.size() + kPageBytes) && place.leaf.size() == 1 &&
-      keyspace_.level() >= kLongValuesLevel) {
-    keyspace_.abandon(place.page);
-    const std::uint64_t fresh = keyspace_.pages().add(Page::of(0, {&entry, 1}));
-    return climb(place, {{.page = fresh, .items = 1}}, 0, Cut::kInHalf);
-  }
-  change_leaf(place, {place.index, place.index + 1, {&entry, 1}}, Cut::kInHalf);
+  with_entry(place, item, [this](const Place& target, BytesView entry) {
+    replace_entries(target, {target.index, target.index + 1, {&entry, 1}});
+  });
+}
+
+void ChangingSequence::replace_entries(const Place& place, const Page::Splice& splice) {
+  if (splice.end > place.leaf.size()) return;  // damaged
+  std::vector<std::uint64_t> unused;
+  append_owned_pages(place.leaf, splice.first, splice.end, unused);
+  change_leaf(place, splice, Cut::kInHalf);
+  for (const std::uint64_t number : unused) keyspace_.abandon(number);
 }
 
 void ChangingSequence::erase_in_leaf(const Place& place, std::size_t count) {
-  if (place.index + count > place.leaf.size()) return;  // damaged
-  change_leaf(place, {place.index, place.index + count}, Cut::kInHalf);
+  replace_entries(place, {place.index, place.index + count});
 }
 
 void ChangingSequence::erase(std::uint64_t first, std::uint64_t count) {
@@ -423,24 +444,45 @@ std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t co
   return erased;
 }
 
-void ChangingSequence::assign_pages(std::span<const Item> items, NameHash name_hash) {
-  name_hash_ = name_hash;
+bool Sequence::fit_in_record(std::span<const Item> items) {
+  std::size_t bytes = Page::kHeadBytes;
+  for (const Item& item : items) {
+    bytes += encoded_bytes(item);
+    if (bytes > kOwnPageBytes) return false;
+  }
+  return true;
+}
+
+void ChangingSequence::assign(std::span<const Item> items) {
+  if (!fit_in_record(items)) return assign_pages(items);
+  erase(0, items_);
+  for (const Item& item : items) insert(locate_rank(items_), item);
+}
+
+void ChangingSequence::assign_pages(std::span<const Item> items) {
   if (root_ != 0) keyspace_.abandon(root_);
   items_ = items.size();
   Children leaves;
-  for (std::size_t at = 0; at < items.size();) {
-    Child leaf;
-    if (at > 0) leaf.key = shortest_between(items[at - 1].key, items[at].key);
-    std::vector<Bytes> entries;
-    for (std::size_t bytes = Page::kHeadBytes; at < items.size(); ++at) {
-      bytes += encoded_bytes(items[at]);
-      if (!entries.empty() && bytes > kPageBytes) break;
-      keyspace_.note_length(entries.emplace_back(item_entry(items[at])).size());
-    }
-    leaf.items = entries.size();
-    leaf.page = keyspace_.pages().add(Page::of(0, views_of(entries)));
+  std::vector<Bytes> entries;  // of the next leaf, which starts at items[first]
+  std::size_t first = 0;
+  std::size_t bytes = Page::kHeadBytes;
+  const auto add_leaf = [&] {
+    Child leaf{.page = keyspace_.pages().add(Page::of(0, views_of(entries))),
+               .items = entries.size()};
+    if (first > 0) leaf.key = shortest_between(items[first - 1].key, items[first].key);
     leaves.push_back(std::move(leaf));
+    first += entries.size();
+    entries.clear();
+    bytes = Page::kHeadBytes;
+  };
+  for (const Item& item : items) {
+    keyspace_.note_length(item.key.size() + item.value.size());
+    Bytes entry = encode_leaf_entry(store_overflow(keyspace_, item));
+    if (bytes + room_of(entry) > kPageBytes) add_leaf();
+    bytes += room_of(entry);
+    entries.push_back(std::move(entry));
   }
+  if (!entries.empty()) add_leaf();
   set_root(std::move(leaves), false);
 }
 
@@ -448,12 +490,13 @@ std::uint64_t ChangingSequence::copy(Keyspace& keyspace, std::uint64_t page) {
   const Bytes bytes(keyspace.pages().get(page).bytes());  // views end with the first new page
   if (bytes.empty()) return page;                         // damaged
   const Page content(bytes);
-  if (content.is_leaf()) return keyspace.pages().add(bytes);
   std::vector<Bytes> copies;
   copies.reserve(content.size());
   for (std::size_t at = 0; at < content.size(); ++at) {
-    copies.push_back(
-        child_entry(copy(keyspace, content.child(at)), content.items_below(at), content.key(at)));
+    copies.push_back(content.is_leaf()
+                         ? encode_leaf_entry(copy_overflow(keyspace, content.leaf_entry(at)))
+                         : child_entry(copy(keyspace, content.child(at)), content.items_below(at),
+                                       content.key(at)));
   }
   return keyspace.pages().add(Page::of(content.level(), views_of(copies)));
 }

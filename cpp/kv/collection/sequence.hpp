@@ -7,8 +7,10 @@
 // A row is ordered by the keys of its items, as unsigned bytes; or all keys are empty, and the
 // place of an item is what the caller makes it (a list).
 //
-// In the record: varint items | varint page; or, for it, 0 and the page itself. A dictionary in
-// pages also names its hash (name_hashes.hpp).
+// In the record: varint items | varint page; or, for it, 0 and the page itself.
+//
+// Invariant: no leaf or branch exceeds kPageBytes. Long keys and values are in overflow pages
+// (overflow.hpp), and the page in a record has none of those.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -20,6 +22,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "kv/collection/overflow.hpp"
 #include "kv/collection/page.hpp"
 #include "kv/keyspace.hpp"
 
@@ -33,17 +36,17 @@ class Sequence {
   static constexpr std::size_t kPageBytes = Page::kFullBytes;
   // Of the one in the key's own record, which is written with every change.
   static constexpr std::size_t kOwnPageBytes = 512;
+  static_assert(kOwnPageBytes <= kMaxInlineKeyBytes);
+
+  [[nodiscard]] static bool fit_in_record(std::span<const Item> items);
 
   // `stored`: what a record begins with; empty: a row without items.
   Sequence(const Keyspace& keyspace, BytesView stored);
   // One that stands in pages.
-  Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root,
-           NameHash name_hash = {});
+  Sequence(const Keyspace& keyspace, std::uint64_t items, std::uint64_t root);
 
   [[nodiscard]] std::uint64_t size() const { return items_; }
   [[nodiscard]] const Keyspace& keyspace() const { return keyspace_; }
-  // Of a dictionary in pages.
-  [[nodiscard]] NameHash name_hash() const { return name_hash_; }
   // The page that is the first of all; 0: it is in the record.
   [[nodiscard]] std::uint64_t root() const { return root_; }
 
@@ -53,6 +56,8 @@ class Sequence {
     std::size_t index = 0;  // in it; is_last: no item is at it, either
     bool found = false;
     Item item{};  // when it was found
+
+    [[nodiscard]] LeafEntry entry() const { return found ? leaf.leaf_entry(index) : LeafEntry(); }
   };
   // The first item whose key is not smaller; found: it is this key.
   [[nodiscard]] Place find(BytesView key) const;
@@ -60,18 +65,43 @@ class Sequence {
   [[nodiscard]] Place find_equal(BytesView key) const;
   // Found unless rank is size(), which is the largest.
   [[nodiscard]] Place at(std::uint64_t rank) const;
+  // Like find() and at(), but Place::item is only the inline part. The cost does not depend on the
+  // size of stored items.
+  [[nodiscard]] Place locate(BytesView key) const;
+  [[nodiscard]] Place locate_rank(std::uint64_t rank) const;
+  // Returns the whole item at a place.
+  [[nodiscard]] Item load(const Place& place) const {
+    return place.found ? load(place.leaf, place.index) : place.item;
+  }
   // How many items are before it.
   [[nodiscard]] std::uint64_t rank_of(const Place& place) const;
-  [[nodiscard]] std::uint64_t rank_of(BytesView key) const { return rank_of(find(key)); }
+  [[nodiscard]] std::uint64_t rank_of(BytesView key) const { return rank_of(locate(key)); }
 
   // From an end on, without the first `skipped`, until the visitor returns false.
   using Visitor = std::function<bool(const Item& item)>;
   void visit(Direction direction, std::uint64_t skipped, const Visitor& visitor) const;
+  // Visits exactly `count` items, unless there are fewer.
+  template <typename Action>
+  void for_each(Direction direction, std::uint64_t skipped, std::uint64_t count,
+                const Action& action) const {
+    if (count == 0) return;
+    visit(direction, skipped, [&](const Item& item) {
+      action(item);
+      return --count > 0;
+    });
+  }
 
  protected:
   [[nodiscard]] Page page(std::uint64_t number) const {
-    return number == 0 ? Page(own_) : keyspace_.pages().get(number);
+    if (number != 0) return keyspace_.pages().get(number);
+    keyspace_.meter().tick();
+    return Page(own_);
   }
+  [[nodiscard]] Item load(const Page& leaf, std::size_t index) const {
+    return leaf.is_plain(index) ? leaf.item(index) : load_item(keyspace_, leaf.leaf_entry(index));
+  }
+  // Page::search() for a key that truncated keys may not be sufficient to place.
+  [[nodiscard]] std::size_t search_long(const Page& content, BytesView key) const;
   // Goes on to a leaf. `choose`: the index to go on with, in each page.
   template <typename Choose>
   void descend(Place& place, const Choose& choose) const;
@@ -81,7 +111,6 @@ class Sequence {
   const Keyspace& keyspace_;
   std::uint64_t items_ = 0;
   std::uint64_t root_ = 0;
-  NameHash name_hash_{};
   BytesView own_;  // the page in the record
 };
 
@@ -91,9 +120,8 @@ class ChangingSequence : public Sequence {
  public:
   ChangingSequence(Keyspace& keyspace, BytesView stored)
       : Sequence(keyspace, stored), keyspace_(keyspace) {}
-  ChangingSequence(Keyspace& keyspace, std::uint64_t items, std::uint64_t root,
-                   NameHash name_hash = {})
-      : Sequence(keyspace, items, root, name_hash), keyspace_(keyspace) {}
+  ChangingSequence(Keyspace& keyspace, std::uint64_t items, std::uint64_t root)
+      : Sequence(keyspace, items, root), keyspace_(keyspace) {}
   ChangingSequence(const ChangingSequence&) = delete;
   ChangingSequence& operator=(const ChangingSequence&) = delete;
 
@@ -106,15 +134,23 @@ class ChangingSequence : public Sequence {
     return root_ == 0 && own_.size() + encoded_bytes(item) - old <= kOwnPageBytes;
   }
   // Requires: the place is of this sequence, and the keyspace did not change since.
-  void insert(const Place& place, const Item& item);
+  // Returns the overflow of the key, if it has one.
+  Overflow insert(const Place& place, const Item& item);
   // Puts another item in the place of one. Requires: its key belongs there.
   void replace(const Place& place, const Item& item);
+  // Replaces the item at a place, or inserts one if none was found.
+  void put(const Place& place, const Item& item) {
+    if (place.found) return replace(place, item);
+    insert(place, item);
+  }
   // Requires: it was found.
   void erase(const Place& place) { erase_in_leaf(place, 1); }
   void erase(std::uint64_t first, std::uint64_t count);
 
-  // These instead of all that was there; in pages, even where the record had room.
-  void assign_pages(std::span<const Item> items, NameHash name_hash = {});
+  // Replaces all items.
+  void assign(std::span<const Item> items);
+  // Like assign(), but uses pages even if the items fit into the record.
+  void assign_pages(std::span<const Item> items);
   // The pages from this one down once more, for another key.
   static std::uint64_t copy(Keyspace& keyspace, std::uint64_t page);
 
@@ -129,13 +165,18 @@ class ChangingSequence : public Sequence {
   // Where a page that is too large is cut: at the ends of the row so that the others stay full.
   enum class Cut : std::uint8_t { kInHalf, kBeforeLast, kAfterFirst };
 
-  // `room`: for that of a long item.
-  BytesView entry_of(const Item& item, Bytes& room);
+  // Passes the item's entry to `change`, with a place that is valid after overflow pages were
+  // added.
+  template <typename Edit>
+  Overflow with_entry(const Place& place, const Item& item, const Edit& change);
+  void insert_entry(const Place& place, BytesView entry);
+  // change_leaf() that also frees the overflow pages of the removed entries.
+  void replace_entries(const Place& place, const Page::Splice& splice);
   void change_leaf(const Place& place, const Page::Splice& splice, Cut cut);
   // Returns what stands in the place of the page now: nothing, itself, or its pieces.
   Children write_page(std::uint64_t number, Bytes content, Cut cut);
   Children split(std::uint64_t number, const Page& content, Cut cut);
-  Children insert_beside(const Place& place, const Item& item, BytesView entry);
+  Children insert_beside(const Place& place, BytesView entry);
   // Tells the pages above, up to the root.
   void climb(const Place& place, Children children, std::int64_t more, Cut cut);
   // Joins a small child, which has `items` now, with a neighbour. Returns the new content of the

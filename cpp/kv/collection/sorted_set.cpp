@@ -1,11 +1,40 @@
 #include "kv/collection/sorted_set.hpp"
 
-#include <algorithm>
-
 #include "base/codec.hpp"
+#include "base/digest.hpp"
 #include "kv/collection/collection.hpp"
+#include "kv/collection/item_buffer.hpp"
 
 namespace kvcluster::kv {
+namespace {
+
+bool member_overflows(BytesView member) {
+  return sizeof(double) + member.size() > kMaxInlineKeyBytes;
+}
+
+Bytes dictionary_value(double score, Overflow member = {}) {
+  Bytes value = score_key(score);
+  if (member) Encoder(value).u64(member.page);
+  return value;
+}
+
+}  // namespace
+
+BytesView dictionary_key(const Keyspace& keyspace, BytesView member, Bytes& buffer) {
+  if (!member_overflows(member)) return keyspace.name_hashes().key_of(member, buffer);
+  keyspace.meter().tick_bytes(member.size());
+  buffer = keyspace.name_hashes().key_of(blake2b_256(member).view(), buffer);
+  buffer[0] ^= 1;  // differs from the key of a short member that equals the digest
+  return buffer;
+}
+
+Scored scored_name(const Keyspace& keyspace, BytesView name, BytesView value) {
+  if (value.size() > sizeof(double)) {
+    const BytesView key = read_overflow(keyspace, Decoder(value.substr(sizeof(double))).u64());
+    if (!key.empty()) return scored({key, {}});  // otherwise it is damaged
+  }
+  return {.member = name, .score = score_in(value)};
+}
 
 std::uint64_t dictionary_page(BytesView stored) {
   const RootPages pages = pages_of({.type = RecordType::kSortedSet, .value = stored});
@@ -16,79 +45,89 @@ void ChangingSortedSet::encode(Bytes& out) const {
   if (order_.root() == 0) return order_.encode(out);
   Encoder encoder(out);
   for (const std::uint64_t number : {size(), order_.root(), scores_.root()}) encoder.varint(number);
-  append_name_hash(scores_.name_hash(), out);
 }
 
-void ChangingSortedSet::add_dictionary() {
-  std::vector<std::pair<Bytes, Bytes>> copies;
-  order_.visit(Direction::kForward, 0, [&](const Item& item) {
-    copies.emplace_back(scored(item).member, item.key.substr(0, sizeof(double)));
-    return true;
+void ChangingSortedSet::rebuild_dictionary() {
+  if (order_.root() == 0) return scores_.erase(0, scores_.size());
+  const Keyspace& keyspace = order_.keyspace();
+  ItemBuffer names(keyspace.meter(), size());
+  Bytes buffer;
+  order_.for_each(Direction::kForward, 0, size(), [&](const Item& item) {
+    const auto [member, score] = scored(item);
+    Overflow overflow;
+    if (member_overflows(member))
+      overflow = order_.locate_rank(names.items().size()).entry().long_key;
+    names.add({dictionary_key(keyspace, member, buffer), dictionary_value(score, overflow)});
   });
-  const std::vector<Item> items = items_of_pairs(copies);
-  assign_names(scores_, items, true);
+  names.sort_by_key();
+  scores_.assign_pages(names.items());
 }
 
 void ChangingSortedSet::set(BytesView member, double score, const Member& old) {
   if (old.score == score) return;
-  const bool was_short = order_.root() == 0;
-  if (old.place.found) scores_.replace(old.place, {Bytes(old.place.item.key), score_key(score)});
+  const bool had_dictionary = order_.root() != 0;
+  Bytes buffer;
+  const BytesView name = had_dictionary ? dictionary_key(order_.keyspace(), member, buffer) : "";
+  // The place is valid only until the first change.
+  if (had_dictionary && !member_overflows(member))
+    scores_.put(old.place, {name, dictionary_value(score)});
   const Bytes key = score_key(score).append(member);
-  // First the new one, so that the set is never empty.
-  order_.insert(order_.find(key), {key, {}});
-  if (old.score) order_.erase(order_.find(score_key(*old.score).append(member)));
-  if (order_.root() == 0) return;
-  if (was_short) {
-    add_dictionary();
-  } else if (!old.score) {
-    set_name(scores_, member, score_key(score));
-  }
+  // Insert first, so that the set is never empty.
+  const Overflow overflow = order_.insert(order_.locate(key), {key, {}});
+  if (old.score) order_.erase(order_.locate(score_key(*old.score).append(member)));
+  if (!had_dictionary) return rebuild_dictionary();
+  if (overflow) scores_.put(scores_.locate(name), {name, dictionary_value(score, overflow)});
 }
 
-void ChangingSortedSet::erase(BytesView member, double score) {
-  if (order_.root() != 0) erase_name(scores_, member);
-  order_.erase(order_.find(score_key(score).append(member)));
+bool ChangingSortedSet::erase(BytesView member) {
+  const Member old = find(member);
+  if (!old.score) return false;
+  if (old.place.found) scores_.erase(old.place);
+  order_.erase(order_.locate(score_key(*old.score).append(member)));
+  return true;
 }
 
 void ChangingSortedSet::erase_ranks(std::uint64_t first, std::uint64_t count) {
-  if (order_.root() != 0 && count == size()) {
-    scores_.erase(0, count);
-  } else if (order_.root() != 0) {
-    std::vector<Bytes> members;
-    members.reserve(count);
-    order_.visit(Direction::kForward, first, [&](const Item& item) {
-      members.emplace_back(scored(item).member);
-      return members.size() < count;
-    });
-    for (const Bytes& member : members) erase_name(scores_, member);
+  if (order_.root() == 0 || count > size() / 2) {
+    order_.erase(first, count);
+    return rebuild_dictionary();
   }
+  const Keyspace& keyspace = order_.keyspace();
+  ItemBuffer names(keyspace.meter(), count);
+  Bytes buffer;
+  order_.for_each(Direction::kForward, first, count, [&](const Item& item) {
+    names.add({dictionary_key(keyspace, scored(item).member, buffer), {}});
+  });
+  names.sort_by_key();  // consecutive erasures then share their pages
+  for (const Item& name : names.items()) scores_.erase(scores_.locate(name.key));
   order_.erase(first, count);
 }
 
 void ChangingSortedSet::assign(std::span<const Scored> members) {
-  erase_ranks(0, size());
-  std::vector<Bytes> keys;
-  keys.reserve(members.size());
-  for (const Scored& each : members) keys.push_back(score_key(each.score).append(each.member));
-  std::ranges::sort(keys);
-  std::size_t bytes = Page::kHeadBytes;
-  std::vector<Item> items;
-  items.reserve(keys.size());
-  for (const Bytes& key : keys) bytes += encoded_bytes(items.emplace_back(key, BytesView()));
-  if (bytes > Sequence::kOwnPageBytes) {
-    order_.assign_pages(items);
-    return add_dictionary();
+  {
+    ItemBuffer keys(order_.keyspace().meter(), members.size());
+    for (const Scored& each : members) keys.add({score_key(each.score).append(each.member), {}});
+    keys.sort_by_key();
+    order_.assign(keys.items());
   }
-  for (const Item& item : items) order_.insert(order_.at(order_.size()), item);
+  rebuild_dictionary();
+}
+
+// The dictionary cannot be copied, because it refers to the overflow pages of the original.
+Bytes ChangingSortedSet::copy(Keyspace& keyspace, BytesView stored) {
+  const Sequence original(keyspace, stored);
+  ChangingSortedSet set(keyspace, original.size(),
+                        ChangingSequence::copy(keyspace, original.root()));
+  set.rebuild_dictionary();
+  Bytes value;
+  set.encode(value);
+  return value;
 }
 
 Reply store_members(const Writing& writing, BytesView key, std::span<const Scored> members) {
-  replace_all(writing, key);
-  if (members.empty()) return Reply::integer(0);
   ChangingSortedSet set(writing.keyspace, {});
   set.assign(members);
-  store(writing, key, RecordType::kSortedSet, set);
-  return Reply::integer(std::ssize(members));
+  return store_result(writing, key, RecordType::kSortedSet, set);
 }
 
 }  // namespace kvcluster::kv

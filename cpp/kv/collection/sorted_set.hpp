@@ -2,7 +2,10 @@
 //
 // A sequence has them in that order, as score (8 bytes, score.hpp) | member. When it no longer fits
 // into the record, a dictionary has the score of each member besides. In the record: the sequence,
-// then, when that is in pages, the dictionary's: varint page, and its hash (name_hashes.hpp).
+// then, when that is in pages, the dictionary's: varint page.
+//
+// A member that overflows in the sequence is stored only there. The dictionary has its digest as
+// the name, and score | u64 overflow page as the value.
 #pragma once
 
 #include <cstdint>
@@ -30,13 +33,20 @@ struct Scored {
 // The page with the dictionary; 0: there is none.
 [[nodiscard]] std::uint64_t dictionary_page(BytesView stored);
 
+// The key of a member in the dictionary. Valid until the next call, and while `buffer` lives.
+[[nodiscard]] BytesView dictionary_key(const Keyspace& keyspace, BytesView member, Bytes& buffer);
+// Decodes a name and value of the dictionary.
+[[nodiscard]] Scored scored_name(const Keyspace& keyspace, BytesView name, BytesView value);
+
 template <typename Row>  // Sequence, or ChangingSequence
 class SortedSetOf {
  public:
   template <typename Keys>
   SortedSetOf(Keys& keyspace, BytesView stored)
-      : order_(keyspace, stored),
-        scores_(keyspace, order_.size(), dictionary_page(stored), order_.name_hash()) {}
+      : order_(keyspace, stored), scores_(keyspace, order_.size(), dictionary_page(stored)) {}
+  // For a sequence whose dictionary is still to be built.
+  SortedSetOf(Keyspace& keyspace, std::uint64_t members, std::uint64_t order_root)
+      : order_(keyspace, members, order_root), scores_(keyspace, {}) {}
 
   [[nodiscard]] std::uint64_t size() const { return order_.size(); }
   [[nodiscard]] const Sequence& order() const { return order_; }
@@ -50,7 +60,9 @@ class SortedSetOf {
       const auto found = in_record(member);
       return {.score = found ? std::optional(found->second) : std::nullopt};
     }
-    Member found{.score = std::nullopt, .place = find_name(scores_, member)};
+    Bytes buffer;
+    Member found{.score = std::nullopt,
+                 .place = scores_.locate(dictionary_key(order_.keyspace(), member, buffer))};
     if (found.place.found) found.score = score_in(found.place.item.value);
     return found;
   }
@@ -64,7 +76,7 @@ class SortedSetOf {
     const auto known = score(member);
     return known ? std::optional(order_.rank_of(score_key(*known).append(member))) : std::nullopt;
   }
-  // Members by a cursor of ZSCAN, with score_key() as their values.
+  // The dictionary, for ZSCAN. See scored_name().
   [[nodiscard]] const Sequence& scores() const { return scores_; }
 
  protected:
@@ -94,13 +106,17 @@ class ChangingSortedSet : public SortedSetOf<ChangingSequence> {
   void encode(Bytes& out) const;
   // `old`: what find() says of it now.
   void set(BytesView member, double score, const Member& old);
-  void erase(BytesView member, double score);
+  // Returns false if there is no such member.
+  bool erase(BytesView member);
   void erase_ranks(std::uint64_t first, std::uint64_t count);
-  // Instead of what was there. Requires: no member twice.
+  // Replaces all members, which may be views into the keyspace. Requires: distinct members.
   void assign(std::span<const Scored> members);
 
+  // Returns the record value of a copy with its own pages. Requires: a sorted set in pages.
+  [[nodiscard]] static Bytes copy(Keyspace& keyspace, BytesView stored);
+
  private:
-  void add_dictionary();
+  void rebuild_dictionary();
 };
 
 // These members under a key, instead of whatever was there; how many they are.

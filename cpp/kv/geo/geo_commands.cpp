@@ -6,6 +6,7 @@
 #include <expected>
 
 #include "kv/collection/collection.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection/sorted_set.hpp"
 #include "kv/command_table.hpp"
 #include "kv/geo/geo_options.hpp"
@@ -16,11 +17,6 @@ namespace geo {
 namespace {
 
 using enum Command::Flag;
-
-// To decode a place and measure its distance takes as long as a look at so many records.
-constexpr std::size_t kRecordsOfAPlace = 2;
-// A search copies so many bytes of members in the time of a look at one record.
-constexpr std::size_t kMemberBytesOfARecord = 128;
 
 // Text with four decimals, in RESP3 too.
 Reply distance_reply(double distance) {
@@ -43,11 +39,10 @@ template <Reply (*describe)(std::optional<double>)>
 Reply describe_members(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kSortedSet)) return wrong_type();
-  if (!reading.budget.afford(kRecordsOfAPlace * request.args.size())) return too_many_items();
   const SortedSet set(reading.keyspace, collection_in(slot));
   std::vector<Reply> replies;
   for (const BytesView member : std::span(request.args).subspan(1)) {
-    replies.push_back(describe(set.score(member)));
+    replies.push_back(charged(reading.meter(), describe(set.score(member))));
   }
   return Reply::array(std::move(replies));
 }
@@ -67,7 +62,7 @@ bool distance_fits(const Request& request) { return parse_unit(request.args[3]).
 // --- searches ---
 
 struct Hit {
-  Bytes member;
+  BytesView member;
   double score;
   double distance;    // in the unit of the search
   std::size_t place;  // before sorting: breaks ties
@@ -75,24 +70,20 @@ struct Hit {
 using Hits = std::vector<Hit>;
 
 // The first `most` members in the area, cell by cell.
-std::expected<Hits, Reply> scan_area(const Sequence& order, const Search& search, std::size_t most,
-                                     ReplyBudget& budget) {
+Hits scan_area(const Sequence& order, const Search& search, std::size_t most) {
   Hits hits;
   for (const Cell& cell : search.area.cells()) {
     const double end = cell.end_score();
-    if (!budget.look(4)) return std::unexpected(too_many_items());  // to find where it begins
-    bool may_go_on = true;
     const std::uint64_t first = order.rank_of(score_key(cell.first_score()));
     order.visit(Direction::kForward, first, [&](const Item& item) {
       const auto [member, score] = scored(item);
       if (score >= end || hits.size() == most) return false;
       if (const auto distance = search.area.distance_inside_m(point_of(score))) {
-        hits.push_back({Bytes(member), score, *distance / search.unit_m, hits.size()});
+        metered_push(order.keyspace().meter(), hits,
+                     {member, score, *distance / search.unit_m, hits.size()});
       }
-      may_go_on = budget.look(kRecordsOfAPlace + member.size() / kMemberBytesOfARecord);
-      return may_go_on;
+      return true;
     });
-    if (!may_go_on) return std::unexpected(too_many_items());
   }
   return hits;
 }
@@ -110,45 +101,44 @@ std::expected<Hits, Reply> find_hits(const Reading& reading, const Request& requ
   }
   const std::size_t count =
       request.numbers[0] == 0 ? SIZE_MAX : static_cast<std::size_t>(request.numbers[0]);
-  auto hits =
-      scan_area(set.order(), search, request.has(kStopAtCount) ? count : SIZE_MAX, reading.budget);
-  if (!hits) return hits;
+  Hits hits = scan_area(set.order(), search, request.has(kStopAtCount) ? count : SIZE_MAX);
   if (request.has(kNearestFirst | kFarthestFirst)) {
     const double sign = request.has(kNearestFirst) ? 1 : -1;
-    std::ranges::sort(*hits, {},
-                      [sign](const Hit& hit) { return std::pair(sign * hit.distance, hit.place); });
+    metered_sort(reading.meter(), hits, [sign](const Hit& a, const Hit& b) {
+      return std::pair(sign * a.distance, a.place) < std::pair(sign * b.distance, b.place);
+    });
   }
-  hits->resize(std::min(hits->size(), count));
+  hits.resize(std::min(hits.size(), count));
   return hits;
 }
 
-Reply hit_reply(const Hit& hit, const Request& request) {
-  if (!request.has(kWithAnything)) return Reply::bulk(hit.member);
-  std::vector<Reply> parts = {Reply::bulk(hit.member)};
-  if (request.has(kWithDistance)) parts.push_back(distance_reply(hit.distance));
-  if (request.has(kWithHash)) parts.push_back(Reply::integer(static_cast<std::int64_t>(hit.score)));
-  if (request.has(kWithPoint)) parts.push_back(point_reply(hit.score));
+Reply hit_reply(Meter& meter, const Hit& hit, const Request& request) {
+  if (!request.has(kWithAnything)) return meter.bulk(hit.member);
+  meter.charge(sizeof(Reply));
+  std::vector<Reply> parts;
+  parts.push_back(meter.bulk(hit.member));
+  const auto add = [&](Reply part) { parts.push_back(charged(meter, std::move(part))); };
+  if (request.has(kWithDistance)) add(distance_reply(hit.distance));
+  if (request.has(kWithHash)) add(Reply::integer(static_cast<std::int64_t>(hit.score)));
+  if (request.has(kWithPoint)) add(point_reply(hit.score));
   return Reply::array(std::move(parts));
 }
 
 Reply search_and_answer(const Reading& reading, const Request& request) {
   const auto hits = find_hits(reading, request);
   if (!hits) return hits.error();
-  std::vector<Reply> replies;
-  for (const Hit& hit : *hits) {
-    replies.push_back(hit_reply(hit, request));
-    if (!reading.budget.take(memory_of(replies.back()))) return reply_too_large();
-  }
+  std::vector<Reply> replies = metered_reserve(reading.meter(), hits->size());
+  for (const Hit& hit : *hits) replies.push_back(hit_reply(reading.meter(), hit, request));
   return Reply::array(std::move(replies));
 }
 
 Reply search_and_store(const Writing& writing, const Request& request) {
   const auto hits = find_hits(writing.reading(), request);
   if (!hits) return hits.error();
-  if (!may_change(writing.budget, hits->size() / kItemsBuiltAsOne)) return too_many_items();
   std::vector<Scored> members;
   for (const Hit& hit : *hits) {
-    members.push_back({hit.member, request.has(kWithDistance) ? hit.distance : hit.score});
+    metered_push(writing.meter(), members,
+                 {hit.member, request.has(kWithDistance) ? hit.distance : hit.score});
   }
   return store_members(writing, request.args[0], members);
 }

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "kv/collection/collection.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection/sequence.hpp"
 #include "kv/collection_options.hpp"
 #include "kv/command_table.hpp"
@@ -13,7 +14,7 @@ namespace {
 using enum Command::Flag;
 
 void push_at(ChangingSequence& list, bool at_end, BytesView value) {
-  list.insert(list.at(at_end ? list.size() : 0), {.key = {}, .value = value});
+  list.insert(list.locate_rank(at_end ? list.size() : 0), {.key = {}, .value = value});
 }
 
 Reply list_push(const Writing& writing, const Request& request) {
@@ -29,30 +30,21 @@ Reply list_push(const Writing& writing, const Request& request) {
   return Reply::integer(static_cast<std::int64_t>(list.size()));
 }
 
-bool may_pop(const Writing& writing, const Request& request, const Sequence& list,
-             std::uint64_t count) {
-  // What may return is pushed again, one by one.
-  const auto may_take = request.has(flag::kMayReturn) ? may_change : may_look_at;
-  return may_take(writing.budget, count) &&
-         may_copy(writing.budget, list, part_at_end(request.has(flag::kAtEnd), count, list.size()));
-}
-
-// With one way down the tree, unless the leaf goes. Requires: there is one.
+// Requires: the list is not empty.
 Reply pop_one(ChangingSequence& list, bool at_end) {
   const std::uint64_t rank = at_end ? list.size() - 1 : 0;
   const Sequence::Place outermost = list.at(rank);
-  Reply popped = Reply::bulk(outermost.item.value);
-  outermost.leaf.size() > 1 ? list.erase(outermost) : list.erase(rank, 1);
+  Reply popped = list.keyspace().meter().bulk(outermost.item.value);
+  list.erase(outermost);
   return popped;
 }
 
 // Takes out some at an end, the outermost first. Requires: at least one.
 std::vector<Reply> pop_some(ChangingSequence& list, bool at_end, std::uint64_t count) {
-  std::vector<Reply> popped;
-  list.visit(at_end ? Direction::kBackward : Direction::kForward, 0, [&](const Item& item) {
-    popped.push_back(Reply::bulk(item.value));
-    return popped.size() < count;
-  });
+  Meter& meter = list.keyspace().meter();
+  std::vector<Reply> popped = metered_reserve(meter, count);
+  list.for_each(at_end ? Direction::kBackward : Direction::kForward, 0, count,
+                [&](const Item& item) { popped.push_back(meter.bulk(item.value)); });
   popped.resize(count);  // a damaged page gives fewer
   list.erase(at_end ? list.size() - count : 0, count);
   return popped;
@@ -77,7 +69,6 @@ Reply list_pop(const Writing& writing, const Request& request) {
   if (!slot.live) return is_counted ? Reply::nil_array() : Reply::nil();
   ChangingSequence list(writing.keyspace, collection_in(slot));
   const std::uint64_t count = std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
-  if (!may_pop(writing, request, list, count)) return too_many_items();
   return count == 0 ? Reply::array({}) : pop(writing, request, key, list, count, !is_counted);
 }
 
@@ -98,9 +89,8 @@ Reply list_pop_any(const Writing& writing, const Request& request) {
     ChangingSequence list(writing.keyspace, collection_in(slot));
     const std::uint64_t count =
         std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
-    if (!may_pop(writing, request, list, count)) return too_many_items();
     Reply taken = pop(writing, request, key, list, count, request.has(flag::kAlone));
-    return Reply::array({Reply::bulk(key), std::move(taken)});
+    return array_of(Reply::bulk(key), std::move(taken));
   }
   return Reply::nil_array();
 }
@@ -121,13 +111,12 @@ Reply list_move(const Writing& writing, const Request& request) {
   {
     ChangingSequence list(writing.keyspace, collection_in(source));
     const std::uint64_t rank = request.has(flag::kAtEnd) ? list.size() - 1 : 0;
-    if (!may_copy(writing.budget, list, {.first = rank, .count = 1})) return too_many_items();
     value = list.at(rank).item.value;
     if (from == to) {  // which must not go meanwhile
       push_at(list, request.has(flag::kToEnd), value);
       list.erase(request.has(flag::kToEnd) ? rank : rank + 1, 1);
       store(writing, from, RecordType::kList, list);
-      return Reply::bulk(value);
+      return {BulkString{std::move(value)}};
     }
     list.erase(rank, 1);
     store(writing, from, RecordType::kList, list);
@@ -135,7 +124,7 @@ Reply list_move(const Writing& writing, const Request& request) {
   ChangingSequence list(writing.keyspace, collection_in(slot_to_change(writing, to)));
   push_at(list, request.has(flag::kToEnd), value);
   store(writing, to, RecordType::kList, list);
-  return Reply::bulk(value);
+  return {BulkString{std::move(value)}};
 }
 
 Status parse_list_move(Call& call, Request& request) {

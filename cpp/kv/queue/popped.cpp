@@ -49,6 +49,7 @@ void keep_popped(const Writing& writing, const Request& pop, BytesView key,
   std::vector<Bytes> scores;
   scores.reserve(popped.size());  // the arguments are views of them
   for (const Reply& item : std::views::reverse(popped)) {
+    writing.meter().charge(memory_of(item));
     if (const auto* const score = std::get_if<double>(&item.value)) {
       push.args.push_back(scores.emplace_back(score_key(*score)));
     } else if (const auto* const text = std::get_if<BulkString>(&item.value)) {

@@ -42,9 +42,13 @@ class StreamReader {
         group.move_to(
             {.last_delivered = found.position.last_delivered, .read = counters_.added - *lag});
       }
-      for (const auto& [consumer, seen_ms] : found.consumers)
-        group.touch_consumer(consumer, seen_ms);
-      for (const PendingMessage& message : found.pending) group.set_pending(message);
+      for (const auto& [consumer_name, consumer] : found.consumers) {
+        const ConsumerId owner = group.touch_consumer(consumer_name, consumer.seen_ms);
+        for (PendingMessage message : consumer.pending) {
+          message.consumer = owner;
+          group.set_pending(message);
+        }
+      }
     }
     Bytes value;
     encode(stream.record(), value);
@@ -55,10 +59,13 @@ class StreamReader {
   static constexpr std::size_t kWorkOfAChange = 5;
   static constexpr std::size_t kKeyBytes = 16;
 
+  struct FoundConsumer {
+    std::int64_t seen_ms = 0;
+    std::vector<PendingMessage> pending{};
+  };
   struct FoundGroup {
     GroupPosition position;
-    std::map<Bytes, std::int64_t> consumers;
-    std::vector<PendingMessage> pending;
+    std::map<Bytes, FoundConsumer> consumers;
   };
 
   // Both return whether reading goes on.
@@ -84,7 +91,6 @@ class StreamReader {
 
   Bytes read_name() {
     Bytes name(in_.string());
-    if (name.size() > kMaxGroupNameBytes) in_.mark_too_large();
     return name;
   }
 
@@ -168,11 +174,12 @@ class StreamReader {
 
   void read_consumer(FoundGroup& group, std::map<StreamId, PendingMessage>& unowned) {
     const Bytes name = read_name();
-    require(group.consumers.emplace(name, read_time()).second);
+    const auto [consumer, is_new] = group.consumers.emplace(name, FoundConsumer{read_time()});
+    require(is_new);
     for (auto left = in_.length(); left > 0; --left) {
       const auto found = unowned.find(id_in(in_.raw(kKeyBytes)));
       if (!require(found != unowned.end())) return;
-      group.pending.emplace_back(found->second).consumer = name;
+      consumer->second.pending.push_back(found->second);
       unowned.erase(found);
     }
   }

@@ -7,6 +7,8 @@
 #include <tuple>
 
 #include "kv/collection/collection.hpp"
+#include "kv/collection/item_buffer.hpp"
+#include "kv/collection/metered.hpp"
 #include "kv/collection/sorted_set.hpp"
 #include "kv/command_table.hpp"
 #include "kv/sort/sort_options.hpp"
@@ -16,9 +18,6 @@ namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
-
-// So many bytes are sorted, hashed or stored in the time of a look at one record.
-constexpr std::size_t kSortedBytesOfARecord = 256;
 
 struct SortEntry {
   BytesView element;
@@ -30,25 +29,19 @@ using SortEntries = std::vector<SortEntry>;
 // Views into the keyspace; nullopt: GET found nothing.
 using SortedValues = std::vector<std::optional<BytesView>>;
 
-// Counts its work; the caller asks the budget whether it may go on.
 std::optional<BytesView> look_up_pattern(const Reading& reading, const SortPattern& pattern,
                                          BytesView element) {
   if (pattern.kind == SortPattern::Kind::kElement) return element;
   if (pattern.kind == SortPattern::Kind::kNothing) return std::nullopt;
   const Bytes key = Bytes(pattern.prefix).append(element).append(pattern.suffix);
   const Slot slot = reading.find(key);
-  reading.budget.spend(1 + pattern.field.size() / kSortedBytesOfARecord +
-                       (slot.live ? slot.record.value.size() : 0) / ReplyBudget::kBytesOfARecord);
+  reading.meter().tick_bytes(key.size() + pattern.field.size());
   const RecordType wanted = pattern.field.empty() ? RecordType::kString : RecordType::kHash;
   if (!slot.live || slot.record.type != wanted) return std::nullopt;
   if (pattern.field.empty()) return slot.record.value;
   const Sequence::Place place =
       find_name(Sequence(reading.keyspace, slot.record.value), pattern.field);
   return place.found ? std::optional(place.item.value) : std::nullopt;
-}
-
-bool may_sort_bytes(ReplyBudget& budget, std::optional<BytesView> value) {
-  return budget.afford(value.value_or("").size() / kSortedBytesOfARecord);
 }
 
 // Unlike a score, a weight may be empty or begin with spaces.
@@ -64,22 +57,16 @@ Part part_within_limit(const SortOptions& options, std::uint64_t size) {
   return {.first = first, .count = std::min(most, size - first)};
 }
 
-std::expected<SortEntries, Reply> read_sort_entries(const Reading& reading, const Record& record,
-                                                    Direction direction, Part part) {
-  if (!reading.budget.afford(part.count)) return std::unexpected(too_many_items());
-  SortEntries entries;
-  if (part.count == 0) return entries;
-  entries.reserve(part.count);
+SortEntries read_sort_entries(const Reading& reading, const Record& record, Direction direction,
+                              Part part) {
+  auto entries = metered_reserve<SortEntry>(reading.meter(), part.count);
   const Sequence items(reading.keyspace, record.value);
-  items.visit(direction, part.first, [&](const Item& item) {
+  items.for_each(direction, part.first, part.count, [&](const Item& item) {
     BytesView element = item.value;
     if (record.type == RecordType::kSet) element = name_of(items, item);
     if (record.type == RecordType::kSortedSet) element = scored(item).member;
-    if (!may_sort_bytes(reading.budget, element)) return false;
-    entries.push_back({element, entries.size()});
-    return entries.size() < part.count;
+    metered_push(reading.meter(), entries, {element, entries.size()});
   });
-  if (entries.size() < part.count) return std::unexpected(too_many_items());
   return entries;
 }
 
@@ -87,7 +74,7 @@ std::expected<void, Reply> sort_by_weight(const Reading& reading, const SortOpti
                                           SortEntries& entries) {
   for (SortEntry& entry : entries) {
     const auto weight = look_up_pattern(reading, options.by, entry.element);
-    if (!may_sort_bytes(reading.budget, weight)) return std::unexpected(too_many_items());
+    reading.meter().tick_bytes(weight.value_or("").size());
     if (options.alphabetic) {
       entry.text = weight;
     } else if (const auto number = parse_sort_weight(weight.value_or(""))) {
@@ -97,6 +84,8 @@ std::expected<void, Reply> sort_by_weight(const Reading& reading, const SortOpti
     }
   }
   std::ranges::sort(entries, [&](const SortEntry& a, const SortEntry& b) {
+    reading.meter().tick_bytes(
+        std::min(a.text.value_or(a.element).size(), b.text.value_or(b.element).size()));
     const std::partial_ordering order =
         options.alphabetic ? a.text <=> b.text
                            : std::tie(a.number, a.element) <=> std::tie(b.number, b.element);
@@ -114,12 +103,12 @@ std::expected<SortEntries, Reply> sorted_entries(const Reading& reading, const R
     return read_sort_entries(reading, record,
                              options.descending ? Direction::kBackward : Direction::kForward, part);
   }
-  auto entries =
+  SortEntries entries =
       read_sort_entries(reading, record, Direction::kForward, {.count = items_of(record)});
-  if (!entries) return entries;
-  KV_TRY(sort_by_weight(reading, options, *entries));
-  const auto kept = std::span(*entries).subspan(part.first, part.count);
-  return SortEntries(kept.begin(), kept.end());
+  KV_TRY(sort_by_weight(reading, options, entries));
+  entries.resize(part.first + part.count);
+  entries.erase(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(part.first));
+  return entries;
 }
 
 // The key, then the options.
@@ -145,14 +134,15 @@ std::expected<SortedValues, Reply> sorted_values(const Reading& reading, const R
   }
   const auto entries = sorted_entries(reading, slot.record, options);
   if (!entries) return std::unexpected(entries.error());
-  if (!may_look_at(reading.budget, entries->size() * options.get.size()))
-    return std::unexpected(too_many_items());
+  const std::size_t count = entries->size() * std::max<std::size_t>(options.get.size(), 1);
+  reading.meter().charge(count * sizeof(SortedValues::value_type));
   SortedValues values;
+  values.reserve(count);
   for (const SortEntry& entry : *entries) {
     if (options.get.empty()) values.emplace_back(entry.element);
     for (const SortPattern& pattern : options.get) {
+      reading.meter().tick();
       values.push_back(look_up_pattern(reading, pattern, entry.element));
-      if (!may_sort_bytes(reading.budget, values.back())) return std::unexpected(too_many_items());
     }
   }
   return values;
@@ -161,36 +151,22 @@ std::expected<SortedValues, Reply> sorted_values(const Reading& reading, const R
 Reply sort_and_answer(const Reading& reading, const Request& request) {
   const auto values = sorted_values(reading, request);
   if (!values) return values.error();
-  std::vector<Reply> replies;
+  Meter& meter = reading.meter();
+  std::vector<Reply> replies = metered_reserve(meter, values->size());
   for (const auto& value : *values) {
-    if (value && !reading.budget.take(value->size())) return reply_too_large();
-    replies.push_back(value ? Reply::bulk(*value) : Reply::nil());
+    replies.push_back(value ? meter.bulk(*value) : charged(meter, Reply::nil()));
   }
   return Reply::array(std::move(replies));
-}
-
-// Requires: an empty list.
-void fill_list(ChangingSequence& list, const std::vector<Bytes>& elements) {
-  std::vector<Item> items;
-  std::size_t bytes = 0;
-  for (const Bytes& element : elements)
-    bytes += encoded_bytes(items.emplace_back(BytesView(), element));
-  if (bytes >= Sequence::kOwnPageBytes) return list.assign_pages(items);
-  for (const Item& item : items) list.insert(list.at(list.size()), item);
 }
 
 Reply sort_and_store(const Writing& writing, const Request& request) {
   const auto values = sorted_values(writing.reading(), request);
   if (!values) return values.error();
-  if (!may_change(writing.budget, values->size() / kItemsBuiltAsOne)) return too_many_items();
-  std::vector<Bytes> elements;  // the views end with the first change
-  for (const auto& value : *values) elements.emplace_back(value.value_or(""));
-  replace_all(writing, request.args[0]);
-  if (elements.empty()) return Reply::integer(0);
+  ItemBuffer elements(writing.meter(), values->size());
+  for (const auto& value : *values) elements.add({{}, value.value_or("")});
   ChangingSequence list(writing.keyspace, {});
-  fill_list(list, elements);
-  store(writing, request.args[0], RecordType::kList, list);
-  return Reply::integer(std::ssize(elements));
+  list.assign(elements.items());
+  return store_result(writing, request.args[0], RecordType::kList, list);
 }
 
 Status parse_sort(Call& call, Request& request) {
@@ -208,10 +184,11 @@ Status parse_sort(Call& call, Request& request) {
 
 bool sort_fits(const Request& request) { return sort_options_of(request).has_value(); }
 
-// With GET even a short list can make a long reply: it counts as the longest MGET.
+// With GET even a short list can make a long reply. The session takes kWholeReply for one value if
+// the list is short, so an estimate is returned instead.
 std::size_t sort_reply_values(const Request& request) {
-  return sort_options_of(request)->get.empty() ? RequestInfo::kWholeReply
-                                               : Limits().max_transaction_commands;
+  constexpr std::size_t kManyValues = 10'000;
+  return sort_options_of(request)->get.empty() ? RequestInfo::kWholeReply : kManyValues;
 }
 
 std::vector<KeyUse> sort_source_key(Arguments args) { return {{args[1], access::kRead}}; }

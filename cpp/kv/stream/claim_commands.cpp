@@ -63,7 +63,6 @@ Status parse_claim_value(Arguments rest, ClaimOptions& options) {
 
 Result<ClaimOptions> xclaim_options(Arguments words) {
   ClaimOptions options;
-  KV_TRY(check_group_names(words.subspan(1, 2)));
   KV_TRY(parse_into(options.min_idle_ms, parse_claim_number(words[3], "min-idle-time")));
   for (const BytesView text : words.subspan(4)) {
     const auto id = parse_stream_id(text);
@@ -86,7 +85,6 @@ Result<ClaimOptions> xclaim_options(Arguments words) {
 Result<ClaimOptions> xautoclaim_options(Arguments words) {
   constexpr std::int64_t kMaxClaimCount = INT64_MAX / 16;  // as in Redis
   ClaimOptions options;
-  KV_TRY(check_group_names(words.subspan(1, 2)));
   KV_TRY(
       parse_into(options.min_idle_ms, parse_claim_number(words[3], "min-idle-time", "XAUTOCLAIM")));
   KV_TRY(parse_into(options.range, parse_id_range(words[4], "+")));
@@ -119,11 +117,6 @@ class Claim {
   [[nodiscard]] bool has_group() const { return group_.exists(); }
 
   Reply by_ids() {
-    if (!may_change(writing_.budget, kItemsOfAClaim * options_.ids.size())) return too_many_items();
-    for (const StreamId id : options_.ids) {
-      const std::size_t bytes = message_reply_bytes(shown_fields(id), writing_.budget);
-      if (!writing_.budget.take(bytes)) return reply_too_large();
-    }
     if (options_.last_delivered > group_.position().last_delivered) {
       group_.move_to({.last_delivered = options_.last_delivered, .read = group_.position().read});
     }
@@ -132,44 +125,31 @@ class Claim {
       if (message ? is_due(*message) : options_.force)
         take(message.value_or(PendingMessage{.id = id}));
     }
-    save();
+    stream_.save();
     return Reply::array(std::move(claimed_));
   }
 
   Reply by_scan() {
     constexpr std::int64_t kLooksForAClaim = 10;
-    constexpr std::size_t kWorkOfALook = 2;
-    constexpr std::size_t kWorkOfAClaim = 5 * kItemsOfAClaim;
     std::int64_t looks = options_.count * kLooksForAClaim;
-    MessagePage page(writing_.budget, kWorkOfAClaim);
     std::vector<PendingMessage> due;
     StreamId cursor;
     group_.visit_pending({}, options_.range, [&](const PendingMessage& message) {
-      bool goes_on =
-          looks-- > 0 && std::ssize(due) < options_.count && writing_.budget.look(kWorkOfALook);
-      if (goes_on && is_due(message)) {
-        goes_on = page.take(shown_fields(message.id));
-        if (goes_on) due.push_back(message);
-      }
+      const bool goes_on = looks-- > 0 && std::ssize(due) < options_.count;
+      if (goes_on && is_due(message)) metered_push(writing_.meter(), due, message);
       if (!goes_on) cursor = message.id;
       return goes_on;
     });
-    for (PendingMessage& message : due) take(std::move(message));
-    save();
-    return Reply::array(
-        {id_reply(cursor), Reply::array(std::move(claimed_)), Reply::array(std::move(deleted_))});
+    for (const PendingMessage& message : due) take(message);
+    stream_.save();
+    return array_of(id_reply(cursor), Reply::array(std::move(claimed_)),
+                    Reply::array(std::move(deleted_)));
   }
 
  private:
-  static constexpr std::size_t kItemsOfAClaim = 3;
-
   [[nodiscard]] bool is_due(const PendingMessage& message) const {
     return now_ms_ - message.delivered_at_ms >= options_.min_idle_ms ||
            !stream_.fields_of(message.id);
-  }
-
-  [[nodiscard]] BytesView shown_fields(StreamId id) const {
-    return options_.only_ids ? BytesView() : stream_.fields_of(id).value_or(BytesView());
   }
 
   // A time in the future, or before 1970, counts as now.
@@ -182,14 +162,16 @@ class Claim {
 
   // A message that was deleted from the stream stops being pending instead.
   void take(PendingMessage message) {
+    Meter& meter = writing_.meter();
     const auto fields = stream_.fields_of(message.id);
     if (!fields) {
-      if (group_.acknowledge(message.id)) deleted_.push_back(id_reply(message.id));
+      if (group_.acknowledge(message.id)) deleted_.push_back(meter.bulk(message.id.text()));
       return;
     }
-    claimed_.push_back(options_.only_ids ? id_reply(message.id)
-                                         : message_reply(message.id, *fields));
-    message.consumer = consumer_;
+    claimed_.push_back(options_.only_ids ? meter.bulk(message.id.text())
+                                         : message_reply(meter, message.id, *fields));
+    if (owner_ == ConsumerId::kNone) owner_ = group_.touch_consumer(consumer_, now_ms_);
+    message.consumer = owner_;
     message.delivered_at_ms = delivery_time_ms();
     if (!options_.only_ids) ++message.deliveries;
     if (options_.deliveries >= 0)
@@ -197,15 +179,11 @@ class Claim {
     group_.set_pending(message);
   }
 
-  void save() {
-    if (!claimed_.empty()) group_.touch_consumer(consumer_, now_ms_);
-    stream_.save();
-  }
-
   const Writing& writing_;
   ChangingStream stream_;
   ChangingGroup group_;
   BytesView consumer_;
+  ConsumerId owner_ = ConsumerId::kNone;  // the consumer is created by its first claim
   ClaimOptions options_;
   std::int64_t now_ms_;
   std::vector<Reply> claimed_;

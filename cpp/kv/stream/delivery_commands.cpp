@@ -22,21 +22,17 @@ class GroupDelivery {
         request_(request),
         asked_(*decode_group_read(request)),
         now_ms_(static_cast<std::int64_t>(writing.now)),
-        page_(writing.budget, kWorkOfAMessage) {}
+        meter_(writing.meter()) {}
 
   Reply run() {
-    if (!writing_.budget.look(asked_.after.size())) return too_many_items();
     if (auto error = missing_group()) return *std::move(error);
-    for (std::size_t i = 0; i < asked_.after.size() && !page_.full(); ++i) {
+    for (std::size_t i = 0; i < asked_.after.size(); ++i) {
       serve(request_.args[i], asked_.after[i]);
     }
-    if (page_.failed()) return reply_too_large();
     return found_.empty() ? Reply::nil_array() : Reply::map_of_pairs(std::move(found_));
   }
 
  private:
-  static constexpr std::size_t kWorkOfAMessage = 10;  // two items change
-
   // Checked first, so that an error never hides a delivery.
   [[nodiscard]] std::optional<Reply> missing_group() const {
     for (const BytesView key : Arguments(request_.args).first(asked_.after.size())) {
@@ -52,28 +48,27 @@ class GroupDelivery {
   void serve(BytesView key, std::optional<StreamId> after) {
     ChangingStream stream(writing_, writing_.find(key));
     ChangingGroup group(stream, asked_.group);
+    // A read of pending messages has a reply even if there are none.
+    if (!after && group.unread().count == 0) return;
+    const ConsumerId consumer = group.touch_consumer(asked_.consumer, now_ms_);
     std::vector<Reply> messages =
-        after ? deliver_again(stream, group, *after) : deliver_new(stream, group);
-    // An empty list says that nothing more is pending.
-    if (messages.empty() && (!after || page_.full())) return;
-    group.touch_consumer(asked_.consumer, now_ms_);
+        after ? deliver_again(stream, group, *after) : deliver_new(stream, group, consumer);
     stream.save();
-    found_.emplace_back(Reply::bulk(key), Reply::array(std::move(messages)));
+    found_.emplace_back(meter_.bulk(key), Reply::array(std::move(messages)));
   }
 
-  std::vector<Reply> deliver_new(const Stream& stream, ChangingGroup& group) {
+  std::vector<Reply> deliver_new(const Stream& stream, ChangingGroup& group, ConsumerId consumer) {
     std::vector<Reply> messages;
     std::vector<StreamId> ids;
     stream.visit(group.unread(), [&](StreamId id, BytesView fields) {
-      if (!page_.take(fields)) return false;
-      messages.push_back(message_reply(id, fields));
-      ids.push_back(id);
+      messages.push_back(message_reply(meter_, id, fields));
+      metered_push(meter_, ids, id);
       return std::ssize(messages) < request_.numbers[0];
     });
     group.advance_over(ids);
     if (request_.has(flag::kNoAck)) return messages;
     for (const StreamId id : ids) {
-      group.set_pending({.id = id, .consumer = Bytes(asked_.consumer), .delivered_at_ms = now_ms_});
+      group.set_pending({.id = id, .consumer = consumer, .delivered_at_ms = now_ms_});
     }
     return messages;
   }
@@ -83,9 +78,8 @@ class GroupDelivery {
     std::vector<PendingMessage> delivered;
     group.visit_pending(asked_.consumer, IdRange::after(after), [&](const PendingMessage& message) {
       const BytesView fields = stream.fields_of(message.id).value_or(BytesView());
-      if (!page_.take(fields)) return false;
-      messages.push_back(message_reply(message.id, fields));
-      if (!fields.empty()) delivered.push_back(message);
+      messages.push_back(message_reply(meter_, message.id, fields));
+      if (!fields.empty()) metered_push(meter_, delivered, message);
       return std::ssize(messages) < request_.numbers[0];
     });
     for (PendingMessage& message : delivered) {
@@ -100,7 +94,7 @@ class GroupDelivery {
   const Request& request_;
   GroupRead asked_;
   std::int64_t now_ms_;
-  MessagePage page_;
+  Meter& meter_;
   std::vector<std::pair<Reply, Reply>> found_;
 };
 
@@ -131,7 +125,6 @@ Reply xack(const Writing& writing, const Request& request) {
   ChangingGroup group(stream, request.args[1]);
   if (!group.exists()) return Reply::integer(0);
   const Arguments ids = Arguments(request.args).subspan(2);
-  if (!may_change(writing.budget, ids.size())) return too_many_items();
   std::uint64_t acknowledged = 0;
   for (const BytesView id : ids) {
     if (group.acknowledge(*parse_stream_id(id))) ++acknowledged;
@@ -143,7 +136,7 @@ Reply xack(const Writing& writing, const Request& request) {
 constexpr OperationSpec kDeliveryOperations[] = {
     {.number = Operation::kGroupRead,
      .write = xreadgroup,
-     .args = {2, kMaxReadStreams + 1, KeyPositions::kAllButLast},
+     .args = {2, kAnyCount, KeyPositions::kAllButLast},
      .numbers = 1,
      .flags = flag::kNoAck,
      .fits = xreadgroup_fits,

@@ -1,10 +1,12 @@
 #include "kv/stream/group.hpp"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
+#include "kv/collection/metered.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -23,7 +25,7 @@ PendingMessage decode_pending(const Item& item) {
   PendingMessage message{.id = StreamId::from_key(item.key),
                          .delivered_at_ms = static_cast<std::int64_t>(in.varint()),
                          .deliveries = in.varint()};
-  message.consumer = in.raw(in.remaining());
+  message.consumer = ConsumerId{in.varint()};
   KV_CHECK(in.ok(), "a stored pending message is damaged");
   return message;
 }
@@ -56,7 +58,8 @@ class AddedMessages {
 // --- reading ---
 
 Group::Group(const Stream& stream, BytesView name) : stream_(stream), name_(name) {
-  const Sequence::Place place = stream.groups().find(group_key(name));
+  stream.meter().tick_bytes(name.size());
+  const Sequence::Place place = stream.groups().locate(group_key(name));
   if (!place.found) return;
   Decoder in(place.item.value);
   number_ = in.varint();
@@ -82,10 +85,14 @@ Bytes Group::prefix() const {
 
 Bytes Group::consumer_key(BytesView consumer) const { return (prefix() + 'c').append(consumer); }
 
-Bytes Group::pending_prefix(Owner owner) const {
-  Bytes key = prefix() + (owner ? 'o' : 'p');
-  if (owner) Encoder(key).bytes(*owner);
+Bytes Group::numbered_key(char kind, ConsumerId consumer) const {
+  Bytes key = prefix() + kind;
+  Encoder(key).varint(std::to_underlying(consumer));
   return key;
+}
+
+Bytes Group::pending_prefix(Owner owner) const {
+  return owner ? numbered_key('o', find_consumer(*owner)) : prefix() + 'p';
 }
 
 Part Group::unread() const { return stream_.ranks(IdRange::after(position_.last_delivered)); }
@@ -104,16 +111,23 @@ std::uint64_t Group::consumer_count() const {
   return ranks_of_prefix(stream_.groups(), consumer_key({})).count;
 }
 
-bool Group::has_consumer(BytesView consumer) const {
-  return stream_.groups().find(consumer_key(consumer)).found;
+ConsumerId Group::find_consumer(BytesView consumer) const {
+  stream_.meter().tick_bytes(consumer.size());
+  const Sequence::Place place = stream_.groups().locate(consumer_key(consumer));
+  return place.found ? ConsumerId{Decoder(place.item.value).varint()} : ConsumerId::kNone;
+}
+
+BytesView Group::consumer_name(ConsumerId consumer) const {
+  return stream_.groups().find(numbered_key('n', consumer)).item.value;
 }
 
 void Group::visit_consumers(const ConsumerVisitor& visitor) const {
   const Sequence items = stream_.groups();
   const Bytes start = consumer_key({});
   visit_ranks(items, ranks_of_prefix(items, start), [&](const Item& item) {
-    return visitor(item.key.substr(start.size()),
-                   static_cast<std::int64_t>(Decoder(item.value).varint()));
+    Decoder in(item.value);
+    in.varint();
+    return visitor(item.key.substr(start.size()), static_cast<std::int64_t>(in.varint()));
   });
 }
 
@@ -122,7 +136,7 @@ std::uint64_t Group::pending_count(Owner owner) const {
 }
 
 std::optional<PendingMessage> Group::pending(StreamId id) const {
-  const Sequence::Place place = stream_.groups().find(pending_prefix() + id.key());
+  const Sequence::Place place = stream_.groups().locate(pending_prefix() + id.key());
   return place.found ? std::optional(decode_pending(place.item)) : std::nullopt;
 }
 
@@ -146,12 +160,6 @@ void Group::visit_pending(Owner owner, IdRange range, const PendingVisitor& visi
 }
 
 // --- changing ---
-
-void ChangingGroup::erase_item(BytesView key) {
-  const Sequence items = stream_.groups();
-  const Sequence::Place place = items.find(key);
-  if (place.found) changing_.erase_group_items({.first = items.rank_of(place), .count = 1});
-}
 
 void ChangingGroup::move_to(const GroupPosition& target) {
   if (!exists()) number_ = changing_.next_group_number();
@@ -177,48 +185,59 @@ void ChangingGroup::advance_over(std::span<const StreamId> ids) {
 
 void ChangingGroup::destroy() {
   changing_.erase_group_items(ranks_of_prefix(stream_.groups(), prefix()));
-  erase_item(group_key(name_));
+  changing_.erase_group_item(group_key(name_));
   number_ = 0;
 }
 
-void ChangingGroup::touch_consumer(BytesView consumer, std::int64_t now_ms) {
+ConsumerId ChangingGroup::touch_consumer(BytesView consumer, std::int64_t now_ms) {
+  ConsumerId id = find_consumer(consumer);
+  if (id == ConsumerId::kNone) {
+    id = ConsumerId{changing_.next_group_number()};
+    changing_.put_group_item({.key = numbered_key('n', id), .value = consumer});
+  }
   Bytes value;
-  Encoder(value).varint(static_cast<std::uint64_t>(now_ms));
+  Encoder encoder(value);
+  encoder.varint(std::to_underlying(id));
+  encoder.varint(static_cast<std::uint64_t>(now_ms));
   changing_.put_group_item({.key = consumer_key(consumer), .value = value});
+  return id;
 }
 
 void ChangingGroup::remove_consumer(BytesView consumer) {
-  const Part owned = ranks_of_ids(stream_.groups(), pending_prefix(consumer), {});
+  const ConsumerId owner = find_consumer(consumer);
+  if (owner == ConsumerId::kNone) return;
+  const Part owned = ranks_of_ids(stream_.groups(), numbered_key('o', owner), {});
   std::vector<StreamId> ids;
   visit_ranks(stream_.groups(), owned, [&](const Item& item) {
-    ids.push_back(StreamId::from_key(item.key));
+    metered_push(stream_.meter(), ids, StreamId::from_key(item.key));
     return true;
   });
   changing_.erase_group_items(owned);
-  for (const StreamId id : ids) erase_item(pending_prefix() + id.key());
-  erase_item(consumer_key(consumer));
+  for (const StreamId id : ids) changing_.erase_group_item(pending_prefix() + id.key());
+  changing_.erase_group_item(consumer_key(consumer));
+  changing_.erase_group_item(numbered_key('n', owner));
 }
 
 void ChangingGroup::set_pending(const PendingMessage& message) {
   const Bytes id = message.id.key();
   const auto old = pending(message.id);
   if (!old || old->consumer != message.consumer) {
-    if (old) erase_item(pending_prefix(old->consumer) + id);
-    changing_.put_group_item({.key = pending_prefix(message.consumer) + id, .value = {}});
+    if (old) changing_.erase_group_item(numbered_key('o', old->consumer) + id);
+    changing_.put_group_item({.key = numbered_key('o', message.consumer) + id, .value = {}});
   }
   Bytes value;
   Encoder encoder(value);
   encoder.varint(static_cast<std::uint64_t>(message.delivered_at_ms));
   encoder.varint(message.deliveries);
-  encoder.raw(message.consumer);
+  encoder.varint(std::to_underlying(message.consumer));
   changing_.put_group_item({.key = pending_prefix() + id, .value = value});
 }
 
 bool ChangingGroup::acknowledge(StreamId id) {
   const auto message = pending(id);
   if (!message) return false;
-  erase_item(pending_prefix(message->consumer) + id.key());
-  erase_item(pending_prefix() + id.key());
+  changing_.erase_group_item(numbered_key('o', message->consumer) + id.key());
+  changing_.erase_group_item(pending_prefix() + id.key());
   return true;
 }
 

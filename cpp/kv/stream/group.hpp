@@ -1,11 +1,12 @@
 // A consumer group: how far it has read its stream, its consumers, and the messages that they were
 // given and have not acknowledged.
 //
-// All groups of a stream share one sequence. Each group has a number, a varint from 1 on:
-//   0 | group name                          -> varint number | id last delivered | varint read + 1
-//   number | 'c' | consumer name            -> varint time last seen
-//   number | 'o' | bytes consumer name | id -> nothing: the consumer owns this pending message
-//   number | 'p' | id                       -> varint time | varint deliveries | consumer name
+// All groups of a stream share one sequence. Groups and consumers have numbers, varints from 1 on:
+//   0 | group name              -> varint group | id last delivered | varint read + 1
+//   group | 'c' | consumer name -> varint consumer | varint time last seen
+//   group | 'n' | consumer      -> consumer name
+//   group | 'o' | consumer | id -> nothing: the consumer owns this pending message
+//   group | 'p' | id            -> varint time | varint deliveries | varint consumer
 // So every count is a difference of two ranks, and a group is erased as a range: both O(log n).
 // Times are cluster time, so a step of the wall clock makes no message idle.
 //
@@ -22,8 +23,8 @@
 
 namespace kvcluster::kv {
 
-// Of a group or a consumer: several keys must fit into a page.
-inline constexpr std::size_t kMaxGroupNameBytes = 256;
+// Pending messages refer to a consumer by number, so their size does not depend on its name.
+enum class ConsumerId : std::uint64_t { kNone = 0 };
 
 struct GroupPosition {
   StreamId last_delivered{};
@@ -32,7 +33,7 @@ struct GroupPosition {
 
 struct PendingMessage {
   StreamId id{};
-  Bytes consumer{};
+  ConsumerId consumer{};
   std::int64_t delivered_at_ms = 0;
   std::uint64_t deliveries = 1;
 };
@@ -55,7 +56,8 @@ class Group {
   [[nodiscard]] std::optional<std::uint64_t> lag() const;
 
   [[nodiscard]] std::uint64_t consumer_count() const;
-  [[nodiscard]] bool has_consumer(BytesView consumer) const;
+  [[nodiscard]] ConsumerId find_consumer(BytesView consumer) const;
+  [[nodiscard]] BytesView consumer_name(ConsumerId consumer) const;
   using ConsumerVisitor = std::function<bool(BytesView consumer, std::int64_t seen_at_ms)>;
   void visit_consumers(const ConsumerVisitor& visitor) const;
 
@@ -71,6 +73,7 @@ class Group {
  protected:
   [[nodiscard]] Bytes prefix() const;
   [[nodiscard]] Bytes consumer_key(BytesView consumer) const;
+  [[nodiscard]] Bytes numbered_key(char kind, ConsumerId consumer) const;
   [[nodiscard]] Bytes pending_prefix(Owner owner = {}) const;
 
   const Stream& stream_;
@@ -91,18 +94,16 @@ class ChangingGroup : public Group {
   void destroy();
 
   // Creates the consumer if it does not exist.
-  void touch_consumer(BytesView consumer, std::int64_t now_ms);
+  ConsumerId touch_consumer(BytesView consumer, std::int64_t now_ms);
   // With its pending messages, one by one.
   void remove_consumer(BytesView consumer);
 
-  // Takes the message from the consumer that had it. The caller touches the new one.
+  // Takes the message from the consumer that had it.
   void set_pending(const PendingMessage& message);
   // False: it was not pending.
   bool acknowledge(StreamId id);
 
  private:
-  void erase_item(BytesView key);
-
   ChangingStream& changing_;
 };
 

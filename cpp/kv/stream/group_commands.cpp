@@ -1,5 +1,4 @@
 // XGROUP: creates and removes consumer groups and their consumers.
-#include <fmt/format.h>
 
 #include "kv/command_table.hpp"
 #include "kv/stream/group.hpp"
@@ -90,20 +89,14 @@ Reply destroy_group(const Writing& /*writing*/, Arguments /*words*/, ChangingGro
 
 Reply create_consumer(const Writing& writing, Arguments words, ChangingGroup& group) {
   if (!group.exists()) return no_such_group(words[0], words[1]);
-  if (group.has_consumer(words[2])) return Reply::integer(0);
+  if (group.find_consumer(words[2]) != ConsumerId::kNone) return Reply::integer(0);
   group.touch_consumer(words[2], static_cast<std::int64_t>(writing.now));
   return Reply::integer(1);
 }
 
-Reply delete_consumer(const Writing& writing, Arguments words, ChangingGroup& group) {
+Reply delete_consumer(const Writing& /*writing*/, Arguments words, ChangingGroup& group) {
   if (!group.exists()) return no_such_group(words[0], words[1]);
   const std::uint64_t pending = group.pending_count(words[2]);
-  if (!may_change(writing.budget, pending)) {
-    return Reply::error(fmt::format(
-        "ERR this would keep the other clients waiting: the consumer has {} pending messages; "
-        "acknowledge or claim them first",
-        pending));
-  }
   group.remove_consumer(words[2]);
   return counter_reply(pending);
 }
@@ -119,15 +112,7 @@ Reply xgroup_help(const Reading& /*reading*/, const Request& /*request*/) {
   });
 }
 
-Status check_xgroup(const Request& request) {
-  const Arguments names = Arguments(request.args).subspan(1);
-  if (request.operation != Operation::kGroupSet) return check_group_names(names);
-  const auto start = group_start_of(request);
-  if (!start) return std::unexpected(start.error());
-  return check_group_names(names.first(1));
-}
-
-bool xgroup_fits(const Request& request) { return check_xgroup(request).has_value(); }
+bool xgroup_fits(const Request& request) { return group_start_of(request).has_value(); }
 
 constexpr StreamSubcommand kXgroupSubcommands[] = {
     {"create", -5, Operation::kGroupSet, flag::kIfMissing},
@@ -140,7 +125,9 @@ constexpr StreamSubcommand kXgroupSubcommands[] = {
 
 Status parse_xgroup(Call& call, Request& request) {
   KV_TRY(parse_stream_subcommand(call, "XGROUP", kXgroupSubcommands, request));
-  return request.operation == Operation::kGroupHelp ? Status() : check_xgroup(request);
+  if (request.operation != Operation::kGroupSet) return {};
+  GroupStart checked;
+  return parse_into(checked, group_start_of(request));
 }
 
 constexpr OperationSpec kGroupOperations[] = {
@@ -152,17 +139,15 @@ constexpr OperationSpec kGroupOperations[] = {
      .fits = xgroup_fits},
     {.number = Operation::kGroupDestroy,
      .write = change_group<destroy_group>,
-     .args = kKeyAndValue,
-     .fits = xgroup_fits},
+     .path = direct,
+     .args = kKeyAndValue},
     {.number = Operation::kConsumerCreate,
      .write = change_group<create_consumer>,
      .path = direct,
-     .args = {3, 3, KeyPositions::kFirst},
-     .fits = xgroup_fits},
+     .args = {3, 3, KeyPositions::kFirst}},
     {.number = Operation::kConsumerDelete,
      .write = change_group<delete_consumer>,
-     .args = {3, 3, KeyPositions::kFirst},
-     .fits = xgroup_fits},
+     .args = {3, 3, KeyPositions::kFirst}},
     {.number = Operation::kGroupHelp, .read = xgroup_help, .args = kNoArgs},
 };
 

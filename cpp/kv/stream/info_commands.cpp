@@ -16,37 +16,11 @@ namespace {
 using enum Command::Flag;
 using InfoFields = std::vector<std::pair<Reply, Reply>>;
 
-// The rows of a report. It is complete, or an error: a part would be taken for the whole.
-class ReportRows {
- public:
-  explicit ReportRows(ReplyBudget& budget) : budget_(budget) {}
-
-  // Each returns false once the report has failed. A row that is an error fails it.
-  bool skip() {
-    fits_ = fits_ && budget_.look();
-    return fits_;
-  }
-  bool add(Reply row) {
-    constexpr std::size_t kWorkOfARow = 4;
-    fits_ = fits_ && !row.is_error() && budget_.look(kWorkOfARow) && budget_.take(memory_of(row));
-    rows_.push_back(std::move(row));
-    return fits_;
-  }
-
-  [[nodiscard]] std::uint64_t size() const { return rows_.size(); }
-  Reply finish() { return fits_ ? Reply::array(std::move(rows_)) : too_many_items(); }
-
- private:
-  ReplyBudget& budget_;
-  std::vector<Reply> rows_;
-  bool fits_ = true;
-};
-
-Reply map_or_error(InfoFields fields) {
-  for (const auto& [name, value] : fields) {
-    if (value.is_error()) return value;
-  }
-  return Reply::map(std::move(fields));
+// Charges for the short fields of a report. Lists are appended later, and charge for themselves.
+InfoFields charged_fields(const Reading& reading, InfoFields fields) {
+  for (const auto& [name, value] : fields)
+    reading.meter().charge(memory_of(name) + memory_of(value));
+  return fields;
 }
 
 Reply counter_or_nil(std::optional<std::uint64_t> counter) {
@@ -83,8 +57,7 @@ Reply describe_stream(const Reading& reading, const Request& /*request*/, const 
     Reply message = Reply::nil();
     if (stream.size() == 0) return message;
     stream.visit({.first = rank, .count = 1}, [&](StreamId id, BytesView fields) {
-      const std::size_t bytes = message_reply_bytes(fields, reading.budget);
-      if (reading.budget.take(bytes)) message = message_reply(id, fields);
+      message = message_reply(reading.meter(), id, fields);
       return false;
     });
     return message;
@@ -97,76 +70,84 @@ Reply describe_stream(const Reading& reading, const Request& /*request*/, const 
 }
 
 Reply describe_groups(const Reading& reading, const Request& /*request*/, const Stream& stream) {
-  ReportRows rows(reading.budget);
+  std::vector<Reply> rows;
   Group::visit_all(stream, [&](const Group& group) {
-    return rows.add(
-        Reply::map({{Reply::bulk("name"), Reply::bulk(group.name())},
-                    {Reply::bulk("consumers"), counter_reply(group.consumer_count())},
-                    {Reply::bulk("pending"), counter_reply(group.pending_count())},
-                    {Reply::bulk("last-delivered-id"), id_reply(group.position().last_delivered)},
-                    {Reply::bulk("entries-read"), counter_or_nil(group.position().read)},
-                    {Reply::bulk("lag"), counter_or_nil(group.lag())}}));
+    rows.push_back(Reply::map(charged_fields(
+        reading, {{Reply::bulk("name"), Reply::bulk(group.name())},
+                  {Reply::bulk("consumers"), counter_reply(group.consumer_count())},
+                  {Reply::bulk("pending"), counter_reply(group.pending_count())},
+                  {Reply::bulk("last-delivered-id"), id_reply(group.position().last_delivered)},
+                  {Reply::bulk("entries-read"), counter_or_nil(group.position().read)},
+                  {Reply::bulk("lag"), counter_or_nil(group.lag())}})));
+    return true;
   });
-  return rows.finish();
+  return Reply::array(std::move(rows));
 }
 
 Reply describe_consumers(const Reading& reading, const Request& request, const Stream& stream) {
   const Group group(stream, request.args[1]);
   if (!group.exists()) return no_such_group(request.args[0], group.name());
-  ReportRows rows(reading.budget);
+  std::vector<Reply> rows;
   group.visit_consumers([&](BytesView consumer, std::int64_t seen_at_ms) {
-    return rows.add(
-        Reply::map({{Reply::bulk("name"), Reply::bulk(consumer)},
-                    {Reply::bulk("pending"), counter_reply(group.pending_count(consumer))},
-                    {Reply::bulk("idle"), Reply::integer(idle_since(reading, seen_at_ms))}}));
+    rows.push_back(Reply::map(charged_fields(
+        reading, {{Reply::bulk("name"), Reply::bulk(consumer)},
+                  {Reply::bulk("pending"), counter_reply(group.pending_count(consumer))},
+                  {Reply::bulk("idle"), Reply::integer(idle_since(reading, seen_at_ms))}})));
+    return true;
   });
-  return rows.finish();
+  return Reply::array(std::move(rows));
 }
 
 Reply pending_in_full(const Reading& reading, const Group& group, Group::Owner owner,
                       std::uint64_t most) {
-  ReportRows rows(reading.budget);
+  std::vector<Reply> rows;
   group.visit_pending(owner, {}, [&](const PendingMessage& message) {
     std::vector<Reply> row = {id_reply(message.id)};
-    if (!owner) row.push_back(Reply::bulk(message.consumer));
+    if (!owner) row.push_back(Reply::bulk(group.consumer_name(message.consumer)));
     row.push_back(Reply::integer(message.delivered_at_ms + reading.wall_ahead));
     row.push_back(counter_reply(message.deliveries));
-    return rows.add(Reply::array(std::move(row))) && rows.size() < most;
+    rows.push_back(charged(reading.meter(), Reply::array(std::move(row))));
+    return rows.size() < most;
   });
-  return rows.finish();
+  return Reply::array(std::move(rows));
 }
 
 Reply group_in_full(const Reading& reading, const Group& group, std::uint64_t most) {
-  ReportRows consumers(reading.budget);
+  std::vector<Reply> consumers;
   group.visit_consumers([&](BytesView consumer, std::int64_t seen_at_ms) {
-    return consumers.add(
-        map_or_error({{Reply::bulk("name"), Reply::bulk(consumer)},
-                      {Reply::bulk("seen-time"), Reply::integer(seen_at_ms + reading.wall_ahead)},
-                      {Reply::bulk("pel-count"), counter_reply(group.pending_count(consumer))},
-                      {Reply::bulk("pending"), pending_in_full(reading, group, consumer, most)}}));
+    InfoFields row = charged_fields(
+        reading, {{Reply::bulk("name"), Reply::bulk(consumer)},
+                  {Reply::bulk("seen-time"), Reply::integer(seen_at_ms + reading.wall_ahead)},
+                  {Reply::bulk("pel-count"), counter_reply(group.pending_count(consumer))}});
+    row.emplace_back(Reply::bulk("pending"), pending_in_full(reading, group, consumer, most));
+    consumers.push_back(Reply::map(std::move(row)));
+    return true;
   });
-  return map_or_error(
-      {{Reply::bulk("name"), Reply::bulk(group.name())},
-       {Reply::bulk("last-delivered-id"), id_reply(group.position().last_delivered)},
-       {Reply::bulk("entries-read"), counter_or_nil(group.position().read)},
-       {Reply::bulk("lag"), counter_or_nil(group.lag())},
-       {Reply::bulk("pel-count"), counter_reply(group.pending_count())},
-       {Reply::bulk("pending"), pending_in_full(reading, group, {}, most)},
-       {Reply::bulk("consumers"), consumers.finish()}});
+  InfoFields report = charged_fields(
+      reading, {{Reply::bulk("name"), Reply::bulk(group.name())},
+                {Reply::bulk("last-delivered-id"), id_reply(group.position().last_delivered)},
+                {Reply::bulk("entries-read"), counter_or_nil(group.position().read)},
+                {Reply::bulk("lag"), counter_or_nil(group.lag())},
+                {Reply::bulk("pel-count"), counter_reply(group.pending_count())}});
+  report.emplace_back(Reply::bulk("pending"), pending_in_full(reading, group, {}, most));
+  report.emplace_back(Reply::bulk("consumers"), Reply::array(std::move(consumers)));
+  return Reply::map(std::move(report));
 }
 
 Reply describe_in_full(const Reading& reading, const Request& request, const Stream& stream) {
   const std::uint64_t most =
       request.numbers[0] > 0 ? static_cast<std::uint64_t>(request.numbers[0]) : UINT64_MAX;
   InfoFields report = stream_counters(stream);
-  report.emplace_back(
-      Reply::bulk("entries"),
-      messages_reply(stream, {.count = std::min(most, stream.size())}, reading.budget));
-  ReportRows groups(reading.budget);
-  Group::visit_all(
-      stream, [&](const Group& group) { return groups.add(group_in_full(reading, group, most)); });
-  report.emplace_back(Reply::bulk("groups"), groups.finish());
-  return map_or_error(std::move(report));
+  report.emplace_back(Reply::bulk("entries"),
+                      Reply::array(message_replies(reading.meter(), stream,
+                                                   {.count = std::min(most, stream.size())})));
+  std::vector<Reply> groups;
+  Group::visit_all(stream, [&](const Group& group) {
+    groups.push_back(group_in_full(reading, group, most));
+    return true;
+  });
+  report.emplace_back(Reply::bulk("groups"), Reply::array(std::move(groups)));
+  return Reply::map(std::move(report));
 }
 
 Reply xinfo_help(const Reading& /*reading*/, const Request& /*request*/) {
@@ -188,7 +169,7 @@ constexpr StreamSubcommand kXinfoSubcommands[] = {
 Status parse_xinfo(Call& call, Request& request) {
   constexpr std::int64_t kDefaultRows = 10;
   KV_TRY(parse_stream_subcommand(call, "XINFO", kXinfoSubcommands, request));
-  if (request.operation == Operation::kConsumerInfo) return check_group_names(call.args.last(1));
+  if (request.operation == Operation::kConsumerInfo) return {};
   if (call.args.size() <= 3) return {};
   const Arguments options = call.args.subspan(3);
   const bool counted = options.size() == 3 && is_option(options[1], "COUNT");
@@ -213,7 +194,6 @@ struct PendingQuery {
 };
 
 Result<PendingQuery> xpending_options(Arguments words) {
-  KV_TRY(check_group_names(words.subspan(1, 1)));
   Arguments rest = words.subspan(2);
   PendingQuery query{.summary = rest.empty()};
   if (query.summary) return query;
@@ -233,17 +213,17 @@ Reply pending_summary(const Reading& reading, const Group& group) {
   if (total == 0) {
     return Reply::array({Reply::integer(0), Reply::nil(), Reply::nil(), Reply::nil_array()});
   }
-  ReportRows rows(reading.budget);
+  std::vector<Reply> rows;
   group.visit_consumers([&](BytesView consumer, std::int64_t /*seen_at_ms*/) {
     const std::uint64_t owned = group.pending_count(consumer);
-    if (owned == 0) return rows.skip();
-    return rows.add(Reply::array({Reply::bulk(consumer), Reply::bulk(std::to_string(owned))}));
+    if (owned == 0) return true;
+    rows.push_back(charged(reading.meter(),
+                           array_of(Reply::bulk(consumer), Reply::bulk(std::to_string(owned)))));
+    return true;
   });
-  Reply consumers = rows.finish();
-  if (consumers.is_error()) return consumers;
   const IdRange ends = group.pending_ends();
-  return Reply::array(
-      {counter_reply(total), id_reply(ends.first), id_reply(ends.last), std::move(consumers)});
+  return array_of(counter_reply(total), id_reply(ends.first), id_reply(ends.last),
+                  Reply::array(std::move(rows)));
 }
 
 Reply xpending(const Reading& reading, const Request& request) {
@@ -254,15 +234,18 @@ Reply xpending(const Reading& reading, const Request& request) {
   if (!group.exists()) return no_such_key_or_group(request.args[0], group.name());
   const PendingQuery query = *xpending_options(request.args);
   if (query.summary) return pending_summary(reading, group);
-  ReportRows rows(reading.budget);
+  std::vector<Reply> rows;
   group.visit_pending(query.owner, query.range, [&](const PendingMessage& message) {
     if (std::cmp_greater_equal(rows.size(), query.count)) return false;
     const std::int64_t idle_ms = idle_since(reading, message.delivered_at_ms);
-    if (idle_ms < query.min_idle_ms) return rows.skip();
-    return rows.add(Reply::array({id_reply(message.id), Reply::bulk(message.consumer),
-                                  Reply::integer(idle_ms), counter_reply(message.deliveries)}));
+    if (idle_ms < query.min_idle_ms) return true;
+    rows.push_back(
+        charged(reading.meter(),
+                array_of(id_reply(message.id), Reply::bulk(group.consumer_name(message.consumer)),
+                         Reply::integer(idle_ms), counter_reply(message.deliveries))));
+    return true;
   });
-  return rows.finish();
+  return Reply::array(std::move(rows));
 }
 
 std::size_t first_and_last(const Request& /*request*/) { return 2; }

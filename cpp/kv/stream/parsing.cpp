@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "kv/command.hpp"
-#include "kv/stream/group.hpp"
+#include "kv/stream/id.hpp"
 
 namespace kvcluster::kv {
 
@@ -12,23 +12,6 @@ Status check_stream_ids(Arguments ids) {
     if (!parse_stream_id(id)) return invalid_stream_id();
   }
   return {};
-}
-
-Status check_group_names(Arguments names) {
-  for (const BytesView name : names) {
-    if (name.size() <= kMaxGroupNameBytes) continue;
-    return limit_exceeded(fmt::format("ERR a group or consumer name of {} bytes: the limit is {}",
-                                      name.size(), kMaxGroupNameBytes));
-  }
-  return {};
-}
-
-Status check_message_size(Arguments fields, const Limits& limits) {
-  std::size_t bytes = 0;
-  for (const BytesView field : fields) bytes += field.size();
-  const auto limit = static_cast<std::size_t>(value_limit(limits));
-  if (bytes <= limit) return {};
-  return limit_exceeded(fmt::format("ERR a message of {} bytes: the limit is {}", bytes, limit));
 }
 
 Status parse_stream_subcommand(const Call& call, BytesView upper_name,

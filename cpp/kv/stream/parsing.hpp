@@ -33,9 +33,6 @@ template <auto kReadWords>
 }
 
 [[nodiscard]] Status check_stream_ids(Arguments ids);
-// Of groups and consumers.
-[[nodiscard]] Status check_group_names(Arguments names);
-[[nodiscard]] Status check_message_size(Arguments fields, const Limits& limits);
 
 // Of XGROUP or XINFO.
 struct StreamSubcommand {

@@ -1,5 +1,4 @@
 // XLEN, XRANGE, XREVRANGE and XREAD.
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
@@ -32,17 +31,12 @@ Reply xrange(const Reading& reading, const Request& request) {
   Part ranks = stream.ranks(ids);
   const auto limit = static_cast<std::uint64_t>(most);
   if (ranks.count > limit) {
-    // A client that gave no count would take a part for the whole.
-    if (!request.has(flag::kRangeLimited)) {
-      return Reply::error(fmt::format("ERR more than {} messages: give a COUNT", most));
-    }
     if (request.has(flag::kReverse)) ranks.first += ranks.count - limit;
     ranks.count = limit;
   }
-  Reply reply = messages_reply(stream, ranks, reading.budget);
-  auto* const messages = std::get_if<Array>(&reply.value);
-  if (messages != nullptr && request.has(flag::kReverse)) std::ranges::reverse(messages->items);
-  return reply;
+  std::vector<Reply> messages = message_replies(reading.meter(), stream, ranks);
+  if (request.has(flag::kReverse)) std::ranges::reverse(messages);
+  return Reply::array(std::move(messages));
 }
 
 Status parse_xrange(Call& call, Request& request) {
@@ -51,11 +45,10 @@ Status parse_xrange(Call& call, Request& request) {
   if (request.has(flag::kReverse)) std::swap(request.args[1], request.args[2]);
   const auto ids = parse_id_range(request.args[1], request.args[2]);
   if (!ids) return std::unexpected(ids.error());
-  auto most = static_cast<std::int64_t>(call.limits.max_range_items);
+  std::int64_t most = INT64_MAX;
   for (std::size_t at = 4; at < args.size(); at += 2) {
     if (at + 1 == args.size() || !is_option(args[at], "COUNT")) return syntax_error();
     KV_TRY(parse_into(most, parse_number(args[at + 1])));
-    request.flags |= flag::kRangeLimited;
   }
   request.numbers[0] = std::max<std::int64_t>(most, 0);
   return {};
@@ -67,23 +60,11 @@ bool xrange_fits(const Request& request) {
 
 // --- XREAD ---
 
-std::vector<Reply> messages_after(const Stream& stream, StreamId after, std::int64_t most,
-                                  MessagePage& page) {
-  std::vector<Reply> messages;
-  if (after >= stream.record().last_id) return messages;
-  stream.visit(stream.ranks(IdRange::after(after)), [&](StreamId id, BytesView fields) {
-    if (!page.take(fields)) return false;
-    messages.push_back(message_reply(id, fields));
-    return std::ssize(messages) < most;
-  });
-  return messages;
-}
-
 Reply xread(const Reading& reading, const Request& request) {
   std::vector<std::pair<Reply, Reply>> found;
   std::vector<Reply> positions = {counter_reply(reading.index.value())};
-  MessagePage page(reading.budget);
-  for (std::size_t i = 0; i < request.args.size() && !page.full(); i += 2) {
+  Meter& meter = reading.meter();
+  for (std::size_t i = 0; i < request.args.size(); i += 2) {
     const BytesView key = request.args[i];
     const Slot slot = reading.find(key);
     if (is_other_than_stream(slot)) {
@@ -93,18 +74,18 @@ Reply xread(const Reading& reading, const Request& request) {
     const Stream stream(reading.keyspace, slot);
     const BytesView position = request.args[i + 1];
     const StreamId after = position == "$" ? stream.record().last_id : *parse_stream_id(position);
-    positions.push_back(counter_reply(after.ms));
-    positions.push_back(counter_reply(after.sequence));
-    std::vector<Reply> messages = messages_after(stream, after, request.numbers[0], page);
-    if (!messages.empty()) found.emplace_back(Reply::bulk(key), Reply::array(std::move(messages)));
+    metered_push(meter, positions, counter_reply(after.ms));
+    metered_push(meter, positions, counter_reply(after.sequence));
+    if (after >= stream.record().last_id) continue;
+    Part ranks = stream.ranks(IdRange::after(after));
+    ranks.count = std::min(ranks.count, static_cast<std::uint64_t>(request.numbers[0]));
+    if (ranks.count == 0) continue;
+    found.emplace_back(meter.bulk(key), Reply::array(message_replies(meter, stream, ranks)));
   }
-  if (page.failed()) return reply_too_large();
   if (!found.empty()) return Reply::map_of_pairs(std::move(found));
   return request.has(flag::kReadPositions) ? Reply::array(std::move(positions))
                                            : Reply::nil_array();
 }
-
-constexpr RequestArgs kKeysAndPositions = {2, 2 * kMaxReadStreams, KeyPositions::kEverySecond};
 
 constexpr OperationSpec kStreamReadOperations[] = {
     {.number = Operation::kStreamLength, .read = xlen},
@@ -112,12 +93,12 @@ constexpr OperationSpec kStreamReadOperations[] = {
      .read = xrange,
      .args = {3, 3, KeyPositions::kFirst},
      .numbers = 1,
-     .flags = flag::kRangeLimited | flag::kReverse,
+     .flags = flag::kReverse,
      .fits = xrange_fits,
      .values = whole_reply},
     {.number = Operation::kMessageRead,
      .read = xread,
-     .args = kKeysAndPositions,
+     .args = kPairs,
      .numbers = 1,
      .flags = flag::kReadPositions | flag::kResumed,
      .fits = xread_fits,

@@ -2,9 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <array>
-
 #include "base/codec.hpp"
 #include "kv/integer.hpp"
 #include "kv/stream/parsing.hpp"
@@ -73,13 +70,7 @@ Status parse_read_words(Call& call, Request& request, ReadWords& words) {
   }
   words.keys = streams.first(streams.size() / 2);
   words.positions = streams.last(streams.size() / 2);
-  if (words.keys.size() > kMaxReadStreams) {
-    return limit_exceeded(fmt::format("ERR an XREAD of {} streams: the limit is {}",
-                                      words.keys.size(), kMaxReadStreams));
-  }
-  // A reader goes on where it stopped, so a bound takes nothing away.
-  const auto most = static_cast<std::int64_t>(call.limits.max_range_items);
-  request.numbers[0] = request.numbers[0] > 0 ? std::min(request.numbers[0], most) : most;
+  if (request.numbers[0] <= 0) request.numbers[0] = INT64_MAX;
   return {};
 }
 
@@ -135,7 +126,6 @@ Status parse_xreadgroup(Call& call, Request& request) {
 Result<GroupRead> decode_group_read(const Request& request) {
   Decoder in(request.args.back());
   GroupRead asked{.group = in.bytes(), .consumer = in.bytes()};
-  KV_TRY(check_group_names(std::array{asked.group, asked.consumer}));
   asked.after.resize(request.args.size() - 1);
   for (auto& after : asked.after) KV_TRY(parse_into(after, parse_group_position(in.bytes())));
   if (!in.finished() || request.numbers[0] <= 0) return syntax_error();

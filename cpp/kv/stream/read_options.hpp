@@ -9,9 +9,6 @@
 
 namespace kvcluster::kv {
 
-// Of one command.
-inline constexpr std::size_t kMaxReadStreams = 256;
-
 // The request's number is the most messages to take from each stream. Its arguments are key,
 // position, key, position...; a position is an id or "$".
 [[nodiscard]] Status parse_xread(Call& call, Request& request);

@@ -8,7 +8,7 @@ namespace kvcluster::kv {
 
 Part ranks_of_ids(const Sequence& items, const Bytes& prefix, IdRange range) {
   const std::uint64_t first = items.rank_of(prefix + range.first.key());
-  const Sequence::Place last = items.find(prefix + range.last.key());
+  const Sequence::Place last = items.locate(prefix + range.last.key());
   const std::uint64_t end = items.rank_of(last) + (last.found ? 1 : 0);
   return {.first = first, .count = end - std::min(first, end)};
 }
@@ -72,7 +72,7 @@ void ChangingStream::edit(Bytes& stored, const Edit& apply) {
 
 void ChangingStream::append(StreamId id, BytesView fields) {
   edit(record_.messages, [&](ChangingSequence& items) {
-    items.insert(items.at(items.size()), {.key = id.key(), .value = fields});
+    items.insert(items.locate_rank(items.size()), {.key = id.key(), .value = fields});
   });
   record_.last_id = id;
   ++record_.added;
@@ -88,7 +88,7 @@ void ChangingStream::assign(std::span<const Item> all) {
 }
 
 bool ChangingStream::erase(StreamId id) {
-  const Sequence::Place place = messages().find(id.key());
+  const Sequence::Place place = messages().locate(id.key());
   if (!place.found) return false;
   const std::uint64_t rank = messages().rank_of(place);
   edit(record_.messages, [&](ChangingSequence& items) { items.erase(rank, 1); });
@@ -104,13 +104,12 @@ void ChangingStream::set_counters(StreamId last_id, std::uint64_t added, StreamI
 }
 
 void ChangingStream::put_group_item(const Item& item) {
+  edit(record_.groups, [&](ChangingSequence& items) { items.put(items.locate(item.key), item); });
+}
+
+void ChangingStream::erase_group_item(BytesView key) {
   edit(record_.groups, [&](ChangingSequence& items) {
-    const Sequence::Place place = items.find(item.key);
-    if (place.found) {
-      items.replace(place, item);
-    } else {
-      items.insert(place, item);
-    }
+    if (const Sequence::Place place = items.locate(key); place.found) items.erase(place);
   });
 }
 

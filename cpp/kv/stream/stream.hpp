@@ -34,6 +34,7 @@ class Stream {
 
   [[nodiscard]] const StreamRecord& record() const { return record_; }
   [[nodiscard]] std::uint64_t size() const;
+  [[nodiscard]] Meter& meter() const { return keyspace_.meter(); }
   [[nodiscard]] Sequence groups() const { return {keyspace_, record_.groups}; }
 
   [[nodiscard]] Part ranks(IdRange range) const;
@@ -70,6 +71,7 @@ class ChangingStream : public Stream {
   // For group.hpp.
   std::uint64_t next_group_number() { return ++record_.groups_created; }
   void put_group_item(const Item& item);
+  void erase_group_item(BytesView key);
   void erase_group_items(Part part);
 
   // Writes the key's record if anything has changed. The key keeps its expiry.

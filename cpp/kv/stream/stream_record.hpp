@@ -17,8 +17,8 @@ namespace kvcluster::kv {
 struct StreamRecord {
   StreamId last_id{};
   StreamId max_deleted_id{};
-  std::uint64_t added = 0;  // messages, ever
-  std::uint64_t groups_created = 0;
+  std::uint64_t added = 0;           // messages, ever
+  std::uint64_t groups_created = 0;  // including consumers, which are numbered by the same counter
   Bytes messages{};
   Bytes groups{};
 };

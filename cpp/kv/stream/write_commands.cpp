@@ -90,13 +90,6 @@ Reply xadd(const Writing& writing, const Request& request) {
   return id_reply(*id);
 }
 
-Status parse_xadd(Call& call, Request& request) {
-  StreamAdd options;
-  KV_TRY(parse_into(options, xadd_options(call.args.subspan(1))));
-  KV_TRY(check_message_size(options.fields, call.limits));
-  return parse_as_given(call, request);
-}
-
 // --- XDEL, XSETID ---
 
 Status check_xdel(Arguments words) { return check_stream_ids(words.subspan(1)); }
@@ -105,7 +98,6 @@ Reply xdel(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_other_than_stream(slot)) return wrong_type();
   const Arguments ids = Arguments(request.args).subspan(1);
-  if (!may_change(writing.budget, ids.size())) return too_many_items();
   ChangingStream stream(writing, slot);
   std::uint64_t erased = 0;
   for (const BytesView id : ids) {
@@ -145,6 +137,7 @@ constexpr OperationSpec kStreamWriteOperations[] = {
      .fits = words_fit<xadd_options>},
     {.number = Operation::kMessageTrim,
      .write = xtrim,
+     .path = direct,
      .args = kKeyAndValues,
      .fits = words_fit<xtrim_options>},
     {.number = Operation::kMessageDelete,
@@ -163,7 +156,7 @@ constexpr DataCommand kStreamWriteRows[] = {
     {"xadd",
      "key [NOMKSTREAM] [MAXLEN [=|~] count|MINID [=|~] id] *|id field value [field value ...]",
      kWrite | kDenyOom | kFast, "stream", "Adds a message to a stream; its id.",
-     Operation::kMessageAdd, parse_xadd},
+     Operation::kMessageAdd, parse_words<xadd_options>},
     {"xdel", "key id [id ...]", kWrite | kFast, "stream",
      "Deletes messages of a stream; how many there were.", Operation::kMessageDelete,
      parse_words<check_xdel>},

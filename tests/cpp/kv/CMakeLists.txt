@@ -23,6 +23,7 @@ kv_test(kv
     hyperloglog_test.cpp
     inspect_request_test.cpp
     keyspace_commands_test.cpp
+    large_collections_test.cpp
     lcs_command_test.cpp
     long_double_test.cpp
     long_work_test.cpp
@@ -31,6 +32,7 @@ kv_test(kv
     map_table_test.cpp
     name_hashes_test.cpp
     object_commands_test.cpp
+    overflow_test.cpp
     page_test.cpp
     popped_test.cpp
     random_history_test.cpp

@@ -254,30 +254,16 @@ TEST(Collections, AreTheSameOnEveryNode) {
   }
 }
 
-TEST(CollectionBounds, FewLargeElementsCountAsManySmallOnes) {
+TEST(Collections, LongElementsCountAsWorkingMemory) {
   Machine machine;
   for (char letter = 'a'; letter < 'j'; ++letter)
     machine.run({"RPUSH", "l", std::string(8U << 20U, letter)});
-  machine.run({"SADD", "s", std::string(8U << 20U, 'x')});
-  Words intersection(20, "s");
-  intersection[0] = "SINTERSTORE";
-  for (const Words& words : {Words{"COPY", "l", "m"}, Words{"LPOP", "l", "9"}, intersection}) {
-    EXPECT_TRUE(machine.run(words).starts_with("-ERR this would keep the other")) << words[0];
+  machine.limits.max_memory_bytes = 32U << 20U;
+  for (const Words& words : {Words{"COPY", "l", "m"}, Words{"LPOP", "l", "9"}}) {
+    EXPECT_TRUE(machine.run(words).contains("max-request-memory-bytes")) << words[0];
   }
   EXPECT_EQ(machine.run({"LLEN", "l"}), "9");
   EXPECT_EQ(std::stoull(machine.run({"MEMORY", "USAGE", "l"})) >> 20U, 72U);
-}
-
-TEST(CollectionBounds, ASearchCountsOnlyTheElementsThatItPasses) {
-  Machine machine;
-  Words push(100'002, "l");
-  push[0] = "RPUSH";
-  for (int i = 0; i < 5; ++i) machine.run(push);
-  EXPECT_EQ(machine.run({"LINSERT", "l", "AFTER", "l", "m"}), "500001");
-  EXPECT_EQ(machine.run({"LREM", "l", "1", "m"}), "1");
-  EXPECT_TRUE(machine.run({"LREM", "l", "1", "m"}).starts_with("-ERR this would keep the other"));
-  push.emplace_back("l");
-  EXPECT_TRUE(machine.run(push).starts_with("-ERR a command with 100001 elements"));
 }
 
 }  // namespace

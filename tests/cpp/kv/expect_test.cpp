@@ -123,16 +123,9 @@ TEST_F(Expect, BringsAlsoTheLeafWhereANewScoreBelongs) {
 }
 
 // Nodes of other versions must come to the same pages: another hash takes a feature level.
-TEST_F(Expect, ChangesNeitherRepliesNorPagesAtLevelEight) {
-  level = 8;
+TEST_F(Expect, ChangesNeitherRepliesNorPages) {
   EXPECT_EQ(compare_with_a_machine_that_expects_nothing(),
-            "6e7c1a4a46865632afe6df4ed29cf7b8eefa6032fe691d0896be732ea8de08c9");
-}
-
-TEST_F(Expect, ChangesNeitherRepliesNorPagesAtLevelNine) {
-  level = 9;
-  EXPECT_EQ(compare_with_a_machine_that_expects_nothing(),
-            "d4061e7790661cdb4a5f93ac05ee5372022cdb6885ed62cb57a32b0ca0f672eb");
+            "f191425c550dd22cd6d6c710fb68e977a11bfccc3e1ab2ec6bad9419f77bc843");
 }
 
 TEST_F(Expect, KeepsNoWayThroughThePagesOfBeforeASnapshot) {

@@ -10,8 +10,6 @@
 namespace kvcluster::kv {
 namespace {
 
-using testing::HasSubstr;
-
 TEST(Geo, TrigonometryIsAsExactAsLibm) {
   for (int i = -5000; i <= 5000; ++i) {
     const double x = i / 5000.0;
@@ -53,13 +51,6 @@ TEST(Geo, AnAreaMayBeEmptyOrEndless) {
   EXPECT_EQ(machine.run_line("GEOSEARCHSTORE h g FROMMEMBER here BYBOX inf inf m STOREDIST"), "2");
   EXPECT_EQ(machine.run_line("GEOSEARCHSTORE g g FROMMEMBER here BYRADIUS 0 m"), "1");
   EXPECT_TRUE(machine.hash_is_exact());
-}
-
-TEST(Geo, TheSearchesOfAnEntryShareItsBudget) {
-  Machine machine;
-  machine.run({"GEOADD", "g", "1", "1", Bytes(std::size_t{1} << 20U, 'm')});
-  const std::vector<Words> searches(20, {"GEORADIUS", "g", "1", "1", "9", "m", "STORE", "h"});
-  EXPECT_THAT(machine.run_transaction(searches), HasSubstr("waiting"));
 }
 
 }  // namespace

@@ -1,8 +1,6 @@
 // A few long values take as much time and memory as many short ones, and are bounded as those are.
 #include <fmt/format.h>
 
-#include <ctime>
-
 #include "kv/collection/collection.hpp"
 #include "kv/command_entry.hpp"
 #include "kv/keyspace.hpp"
@@ -130,12 +128,11 @@ TEST_P(ALongValueIsCopied, NoMoreOftenThanATransactionMay) {
   std::vector<Words> commands;
   commands.reserve(200);
   for (int i = 0; i < 200; ++i) commands.push_back(numbered(GetParam().command, i));
-  const std::uint64_t before = machine.state.keyspace().changed_bytes();
-  const std::string replies = machine.run_transaction(commands);
-  EXPECT_FALSE(replies.starts_with("[-")) << replies.substr(0, 200);
-  EXPECT_LT(replies.size(), 70 * kMiB);
-  // A sorted set has each member twice.
-  EXPECT_LT(machine.state.keyspace().changed_bytes() - before, 140 * kMiB);
+  machine.limits.max_memory_bytes = 16 * kMiB;
+  const std::size_t before = stored_bytes();
+  const std::string reply = machine.run_transaction(commands).substr(0, 200);
+  EXPECT_TRUE(reply.contains("max-request-memory-bytes")) << reply;
+  EXPECT_EQ(stored_bytes(), before);
 }
 
 constexpr Case kCopying[] = {
@@ -158,22 +155,6 @@ constexpr Case kCopying[] = {
     {"XADD stream 1-1 field LONG", "XAUTOCLAIM stream group two 0 0"},
 };
 INSTANTIATE_TEST_SUITE_P(By, ALongValueIsCopied, testing::ValuesIn(kCopying));
-
-TEST_F(LongValues, CountAsOftenAsACommandNamesTheirKey) {
-  fill("SADD set LONG", 1);
-  for (Words command : {Words{"SUNIONSTORE", "new"}, Words{"ZUNIONSTORE", "new", "200"}}) {
-    command.insert(command.end(), 200, "set");
-    EXPECT_EQ(machine.run(command), shown(too_many_items()));
-  }
-}
-
-TEST_F(LongValues, AShortElementIsMovedBehindThem) {
-  fill("RPUSH list LONG", 1);
-  fill("RPUSH jobs short", 1);
-  std::vector<Words> commands(100, {"COPY", "list", "new", "REPLACE"});
-  commands.push_back({"RPOPLPUSH", "jobs", "taken"});
-  EXPECT_TRUE(machine.run_transaction(commands).ends_with(" \"short\"]"));
-}
 
 TEST_F(LongValues, KeptForASessionAreToldSoOftenOnlyAndThenAlone) {
   fill("SET text LONG", 1);
@@ -259,9 +240,10 @@ TEST_F(LongValues, APatternThatTakesTooLongForOneIsRefused) {
   const auto scan = [&](const std::string& pattern) {
     return machine.run({"SSCAN", "set", "0", "MATCH", pattern});
   };
-  EXPECT_TRUE(scan("*" + std::string(1000, 'v') + "x").contains("too long for this pattern"));
   EXPECT_EQ(scan("*absent*"), R"(["0" []])");
   EXPECT_TRUE(scan("*LONG").ends_with("LONG\"]]"));
+  machine.limits.max_execution_time = std::chrono::milliseconds(20);
+  EXPECT_TRUE(scan("*" + std::string(10'000, '?') + "x*").contains("max-execution-time-ms"));
 }
 
 TEST_F(LongValues, DoNotKeepTheirKeysFromBeingListed) {
@@ -269,19 +251,6 @@ TEST_F(LongValues, DoNotKeepTheirKeysFromBeingListed) {
     machine.run({"SET", fmt::format("file:{}", i), Bytes(15 * kMiB, 'v')});
   EXPECT_TRUE(machine.run({"SCAN", "0", "COUNT", "1"}).ends_with("\"file:9\"]]"));
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(machine.run({"RANDOMKEY"}).starts_with("\"file:"));
-}
-
-// Members that begin alike are told apart, in the branches, by keys as long as they are.
-TEST_F(LongValues, InABranchAreNotCopiedForEachOfItsCounts) {
-  const auto time_to_add = [&](const std::string& key) {
-    const std::clock_t began = std::clock();
-    EXPECT_EQ(machine.run(repeated("ZADD " + key + " 1# #", 3000)), "3000");
-    return std::clock() - began;
-  };
-  fill("ZADD long 0 LONG#", 6);
-  const std::clock_t usual = time_to_add("short");
-  EXPECT_LT(time_to_add("long"), 20 * usual);
-  EXPECT_TRUE(machine.hash_is_exact());
 }
 
 }  // namespace

@@ -19,7 +19,7 @@ Bytes some_bytes(Random& random, std::size_t most) {
 
 std::vector<Bytes> some_entries(Random& random, std::size_t most, std::size_t longest) {
   std::vector<Bytes> entries(random.below(most + 1));
-  for (Bytes& entry : entries) entry = item_entry({{}, some_bytes(random, longest)});
+  for (Bytes& entry : entries) item_entry({{}, some_bytes(random, longest)}, entry);
   return entries;
 }
 
@@ -30,7 +30,7 @@ Bytes page_of(unsigned level, const std::vector<Bytes>& entries) {
 TEST(Page, ASplicedOneIsThatOfItsEntriesAlsoWhereItStands) {
   Random random(1);
   for (int round = 0; round < 20'000; ++round) {
-    const std::size_t longest = round % 100 == 0 ? 30'000 : random.below(40);  // wide ones, too
+    const std::size_t longest = round % 100 == 0 ? 900 : random.below(40);
     std::vector<Bytes> entries = some_entries(random, 8, longest);
     const std::vector<Bytes> fresh = some_entries(random, 3, longest);
     const std::vector<BytesView> views(fresh.begin(), fresh.end());
@@ -42,7 +42,6 @@ TEST(Page, ASplicedOneIsThatOfItsEntriesAlsoWhereItStands) {
     entries.insert(place, fresh.begin(), fresh.end());
     const Bytes after = page_of(0, entries);
     ASSERT_EQ(Page(before).spliced(splice), after) << round;
-    if (std::max(before.size(), after.size()) > UINT16_MAX) continue;
 
     ASSERT_EQ(Page(before).bytes_after(splice), after.size()) << round;
     std::vector<char> there(std::max(before.size(), after.size()));

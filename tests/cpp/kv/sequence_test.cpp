@@ -9,8 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "base/codec.hpp"
-#include "base/digest.hpp"
 #include "base/random.hpp"
 #include "kv/collection/dictionary.hpp"
 #include "kv/machine_fixture.hpp"
@@ -167,31 +165,6 @@ TEST_F(SequenceTest, OrdersKeysThatDifferOnlyInLengthOrInTheirLastByte) {
   }
 }
 
-// When a page is split is part of the state: programs that differ in it have other hashes.
-TEST_F(SequenceTest, ABranchThatAJoinMadeTooLargeIsSplitByItsNextChange) {
-  const auto add_page = [&](unsigned level, const std::vector<Bytes>& entries) {
-    return keyspace.pages().add(
-        Page::of(level, std::vector<BytesView>(entries.begin(), entries.end())));
-  };
-  // With a leaf for each key.
-  const auto add_branch = [&](const std::vector<Bytes>& keys) {
-    std::vector<Bytes> children;
-    for (const Bytes& key : keys) {
-      const BytesView least = children.empty() ? BytesView() : key;
-      children.push_back(child_entry(add_page(0, {item_entry({key, {}})}), 1, least));
-    }
-    return add_page(1, children);
-  };
-  const Bytes between(980, 'm');  // it comes down into the joined page
-  const std::uint64_t root = add_page(2, {child_entry(add_branch({"a", "b", "c"}), 3, {}),
-                                          child_entry(add_branch({"x", "y", "z"}), 3, between)});
-  ChangingSequence sequence(keyspace, 6, root);
-  sequence.erase(sequence.find("z"));
-  ASSERT_GT(keyspace.pages().get(sequence.root()).bytes().size(), Sequence::kPageBytes);
-  sequence.insert(sequence.find("d"), {"d", {}});
-  EXPECT_LE(keyspace.pages().get(sequence.root()).bytes().size(), Sequence::kPageBytes);
-}
-
 TEST_F(SequenceTest, ARestoredTableLeavesNoCopyOfABranch) {
   ChangingSequence sequence(keyspace, {});
   for (std::uint64_t i = 0; i < 1000; ++i) sequence.insert(sequence.at(i), {{}, std::to_string(i)});
@@ -270,25 +243,9 @@ TEST_F(SequenceTest, WhatIsAbandonedGoesLittleByLittle) {
 
 // --- dictionaries ---
 
-TEST(NameHashes, AreTheSameWhetherTheyAreRememberedOrNot) {
-  const StateHash state(test_key());
-  NameHashes hashes(state);
-  Random random(1);
-  for (int step = 0; step < 5000; ++step) {
-    const std::string name = some_text(random);
-    Bytes room;
-    ASSERT_EQ(hashes.key_of(NameHash::kBlake2b, name, room),
-              Bytes(blake2b_256(name).view().substr(0, 6)) + name);
-    Bytes quick;
-    Encoder(quick).u64(siphash13(state.name_key(), name));
-    ASSERT_EQ(hashes.key_of(NameHash::kSipHash, name, room), quick.substr(0, 6) + name);
-  }
-}
-
 TEST_F(SequenceTest, ADictionaryIsWhatAMapIs) {
   for (std::uint64_t seed = 1; seed <= 8; ++seed) {
     Random random(seed);
-    keyspace.begin_entry(seed <= 4 ? kSipHashLevel - 1 : kSipHashLevel);
     ChangingSequence names(keyspace, {});
     std::map<std::string, std::string> model;
     const std::uint64_t most = seed % 2 == 0 ? 10 : 3000;

@@ -16,10 +16,13 @@ TEST(Sort, TakesNumbersUnlessItIsAlpha) {
   EXPECT_EQ(machine.run_line("SORT l ALPHA DESC LIMIT 0 2"), R"(["x" "10"])");
 }
 
-TEST(Sort, FindsNothingUnderAnImpossibleKey) {
+TEST(Sort, LooksUpEmptyAndLongKeys) {
   Machine machine;
   machine.run({"RPUSH", "l", "", Bytes(600, 'k')});
   EXPECT_EQ(machine.run_line("SORT l BY * GET *->f"), "[nil nil]");
+  machine.run({"HSET", "", "f", "empty"});
+  machine.run({"HSET", Bytes(600, 'k'), "f", "long"});
+  EXPECT_EQ(machine.run_line("SORT l BY * GET *->f"), R"(["empty" "long"])");
 }
 
 TEST(Sort, MayStoreInThePlaceOfItsSource) {
@@ -37,8 +40,9 @@ TEST(Sort, DoesNotMultiplyALargeValueWithoutBound) {
   Machine machine;
   machine.run({"SET", "1", Bytes(std::size_t{1} << 20U, 'v')});
   for (int i = 0; i < 100; ++i) machine.run_line("RPUSH l 1");
-  EXPECT_THAT(machine.run_line("SORT l BY * ALPHA"), HasSubstr("waiting"));
-  EXPECT_THAT(machine.run_line("SORT l GET * STORE l"), HasSubstr("waiting"));
+  machine.limits.max_memory_bytes = 32U << 20U;
+  EXPECT_THAT(machine.run_line("SORT l GET *"), HasSubstr("max-request-memory-bytes"));
+  EXPECT_THAT(machine.run_line("SORT l GET * STORE l"), HasSubstr("max-request-memory-bytes"));
   EXPECT_EQ(machine.run_line("LINDEX l 0"), R"("1")");
 }
 

@@ -109,14 +109,13 @@ TEST_F(Streams, MessagesBecomeIdleByClusterTime) {
             R"([{"name":"ann" "pending":0 "idle":100} {"name":"bob" "pending":1 "idle":0}])");
 }
 
-TEST_F(Streams, ALongPendingListIsWorkedOnInParts) {
+TEST_F(Streams, ALongPendingListIsCountedCheaplyAndDeletedAtOnce) {
   deliver(20'000);
   const std::uint64_t before = machine.state.work();
   EXPECT_EQ(run("XPENDING s g"), R"([20000 "0-1" "0-20000" [["ann" "20000"]]])");
-  EXPECT_THAT(run("XGROUP DELCONSUMER s g ann"), HasSubstr("claim them first"));
   EXPECT_EQ(run("XACK s g 0-10000"), "1");
-  EXPECT_LT(machine.state.work() - before, 10'000U) << "a few pages";
-  EXPECT_TRUE(run("XAUTOCLAIM s g bob 0 - COUNT 99999 JUSTID").starts_with("[\"0-5884\""));
+  EXPECT_LT(machine.state.work() - before, 50'000U) << "reads and writes of a few pages";
+  EXPECT_EQ(run("XGROUP DELCONSUMER s g ann"), "19999");
   EXPECT_EQ(run("XGROUP DESTROY s g"), "1");
   run("XTRIM s MAXLEN 0");
   EXPECT_EQ(stored(), 0U);
@@ -125,13 +124,14 @@ TEST_F(Streams, ALongPendingListIsWorkedOnInParts) {
 TEST_F(Streams, WhatDoesNotFitIntoAReplyIsNotDelivered) {
   run("XGROUP CREATE s g $ MKSTREAM");
   for (int i = 0; i < 2; ++i) machine.run({"XADD", "s", "0-*", "f", std::string(3'000'000, 'v')});
-  run("XREADGROUP GROUP g ann STREAMS s >");
-  EXPECT_EQ(run("XPENDING s g"), R"([1 "0-1" "0-1" [["ann" "1"]]])");
+  machine.limits.max_memory_bytes = 4U << 20U;
+  EXPECT_THAT(run("XREADGROUP GROUP g ann STREAMS s >"), HasSubstr("max-request-memory-bytes"));
+  EXPECT_EQ(run("XPENDING s g"), "[0 nil nil nil]");
 }
 
 TEST_F(Streams, ManyGroupsWithLongNamesStayApart) {
   add(3);
-  const std::string name(253, 'n');
+  const std::string name(2000, 'n');
   const auto group = [&](int number) { return name + std::to_string(number); };
   for (int i = 0; i < 300; ++i) {
     machine.run({"XGROUP", "CREATE", "s", group(i), "0"});
@@ -142,7 +142,6 @@ TEST_F(Streams, ManyGroupsWithLongNamesStayApart) {
     EXPECT_EQ(machine.run({"XGROUP", "DESTROY", "s", group(i)}), "1");
   }
   EXPECT_EQ(stored(), 0U);
-  EXPECT_THAT(machine.run({"XGROUP", "CREATE", "s", group(1000), "0"}), HasSubstr("limit is 256"));
 }
 
 TEST_F(Streams, APayloadKeepsTheTimesOfDeliveries) {

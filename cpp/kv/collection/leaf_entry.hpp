@@ -1,0 +1,53 @@
+// The stored form of an item in a leaf:
+//   varint key length + flags | key | [key overflow] | [value overflow] | [u64 expiry time] | value
+// Each optional part has a flag. An overflow is u64 page | u32 length (overflow.hpp).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "base/bytes.hpp"
+#include "base/time.hpp"
+
+namespace kvcluster::kv {
+
+struct Item {
+  BytesView key;
+  BytesView value;
+};
+
+// A longer key is stored in an overflow page.
+inline constexpr std::size_t kMaxInlineKeyBytes = 512;
+// The leaf keeps a prefix of this length of such a key. Separators are truncated to it, too.
+inline constexpr std::size_t kKeyPrefixBytes = 128;
+
+// A reference to a key or value outside the leaf.
+struct Overflow {
+  std::uint64_t page = 0;
+  std::uint32_t bytes = 0;
+
+  explicit operator bool() const { return page != 0; }
+};
+
+struct LeafEntry {
+  static constexpr std::size_t kFirstFlag = 1U << 10U;
+  static_assert(kMaxInlineKeyBytes < kFirstFlag);
+
+  Item item;  // the inline part: a prefix of a long key, and nothing of a long value
+  Overflow long_key{};
+  Overflow long_value{};
+  WallMillis expire_at_ms = 0;  // reserved for hash fields; 0 means no expiry
+
+  [[nodiscard]] std::size_t value_bytes() const { return item.value.size() + long_value.bytes; }
+};
+
+[[nodiscard]] Bytes encode_leaf_entry(const LeafEntry& entry);
+// Requires: an encoded entry. Anything else stops the process.
+[[nodiscard]] LeafEntry decode_leaf_entry(BytesView stored);
+
+// Replaces the contents of `entry` with an entry that has no optional parts, and returns it.
+BytesView item_entry(const Item& item, Bytes& entry);
+// The bytes that such an entry adds to a page.
+[[nodiscard]] std::size_t encoded_bytes(const Item& item);
+
+}  // namespace kvcluster::kv
