@@ -2,11 +2,13 @@
 // (storage/).
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
 #include "node/directory_state.hpp"
+#include "server/crash_reporter.hpp"
 #include "storage/restored_directory.hpp"
 #include "storage/snapshot_check.hpp"
 #include "value_class.hpp"
@@ -22,9 +24,10 @@ namespace {
 
 class CheckedRestore {
  public:
-  CheckedRestore(const std::string& directory, NodeId node, const raft::Incarnation& incarnation) {
+  CheckedRestore(const std::string& directory, NodeId node, const raft::Incarnation& incarnation,
+                 Index min_revision) {
     require(node != kNoNode, "the id of a node is 1 or more");
-    restore_ = value_or_throw(RestoredDirectory::begin(directory, node, incarnation));
+    restore_ = value_or_throw(RestoredDirectory::begin(directory, node, incarnation, min_revision));
   }
 
   void take(BytesView data) {
@@ -41,6 +44,15 @@ class CheckedRestore {
  private:
   std::unique_ptr<RestoredDirectory> restore_;
 };
+
+// An entry that crashed the node crashes this process too, with the same last line.
+void apply_directory_log(DirectoryState& self) {
+  settings::NodeOptions options;
+  options.id = self.facts().identity.node;
+  const auto log = value_or_throw(server::NodeLog::open(options));
+  const server::CrashReporter crash_reporter(*log);
+  [&self]() noexcept { self.apply_log(); }();  // an exception must abort while the reporter lives
+}
 
 // Each part goes to Python as it comes: the state may be larger than memory.
 void write_directory(DirectoryState& self, const py::function& sink) {
@@ -127,14 +139,26 @@ void register_backup(py::module_& module) {
           py::arg("frames"), py::arg("until_index"), py::arg("until_wall_ms"),
           "Applies archived entries up to an index and a moment; whether more may follow. Only for "
           "a directory that was made for this. Raises Corruption, StorageError.")
+      .def(
+          "describe",
+          [](const DirectoryState& self, Index index) {
+            const auto [command, user] = value_or_throw(self.describe(index));
+            return std::pair(std::string(command), py::bytes(user.data(), user.size()));
+          },
+          py::arg("index"), "The command and the user of an unapplied entry. Raises ValueError.")
+      .def(
+          "skip", [](DirectoryState& self, Index index) { value_or_throw(self.skip(index)); },
+          py::arg("index"), "Replaces an unapplied entry with a no-op. Raises ValueError.")
+      .def("apply_log", &apply_directory_log, py::call_guard<py::gil_scoped_release>(),
+           "Applies the log in memory. A crash names its entry on standard error.")
       .def("write_to", &write_directory, py::arg("sink"),
            "Gives the whole state as the stream of a snapshot, part by part. Once.");
   py::class_<CheckedRestore>(
       module, "Restore",
       "A new data directory with the state of a snapshot. Until finish() has returned no node "
       "starts on it.")
-      .def(py::init<const std::string&, NodeId, const raft::Incarnation&>(), py::arg("directory"),
-           py::arg("node"), py::arg("incarnation"),
+      .def(py::init<const std::string&, NodeId, const raft::Incarnation&, Index>(),
+           py::arg("directory"), py::arg("node"), py::arg("incarnation"), py::arg("min_revision"),
            "`incarnation`: 16 random bytes. Raises ValueError where there is something already.")
       .def("take", &take_unlocked<CheckedRestore>, py::arg("data"),
            "The next bytes. Raises Corruption, StorageError.")

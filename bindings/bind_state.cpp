@@ -149,7 +149,9 @@ void register_genesis(py::module_& module) {
   using replica::Predecessor;
   value_class(module, "Predecessor", "The cluster whose state a new one began with.",
               required("cluster_id", &Predecessor::cluster_id, "16 bytes."),
-              required("last", &Predecessor::last, "The newest entry that is in the state."));
+              required("last", &Predecessor::last, "The newest entry that is in the state."),
+              optional("min_index", &Predecessor::min_index,
+                       "Lower bound for the index of the new genesis."));
   value_class(module, "Genesis", "Entry 1 of every log: which cluster this is, and whose.",
               required("cluster_id", &Genesis::cluster_id, "16 random bytes."),
               required("hash_key", &Genesis::hash_key, "32 random bytes, for the state hash."),

@@ -126,7 +126,7 @@ void StateMachine::observe(ChangeObserver* observer) {
 }
 
 void StateMachine::apply_genesis(LogPosition at, const HashKey& key, BytesView payload) {
-  impl_->begin(at);
+  KV_CHECK(at.index > applied() && at.term >= applied_term(), "a genesis only skips forward");
   StateHash& hash = impl_->hash;
   Meta& meta = impl_->meta;
   if (at.index == Index(1)) {

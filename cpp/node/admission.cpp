@@ -1,5 +1,6 @@
 // Who is let in: what a node thinks of a peer's Hello, before anything else is believed.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>
@@ -91,6 +92,9 @@ Status Peers::admit(Instant now, const Peer& peer, const replica::Hello& theirs)
 }
 
 Status Peers::let_in(Instant now, Peer& peer, const replica::Hello& theirs) {
+  peer.lost_disk = replica_ != nullptr && replica::admit(theirs, options_.self, cluster_id_,
+                                                         replica_->core().configuration())
+                                                  .verdict == Verdict::kReplace;
   const Status admitted = admit(now, peer, theirs);
   if (!admitted) {
     refused_by_us(theirs.from, peer, admitted.error().context);
@@ -98,6 +102,24 @@ Status Peers::let_in(Instant now, Peer& peer, const replica::Hello& theirs) {
   }
   if (!peer.hello || !replica::is_outdated(theirs, *peer.hello)) peer.hello = theirs;
   return {};
+}
+
+std::string Peers::explain_lost_quorum() const {
+  if (replica_ == nullptr || replica_->core().leader() != kNoNode) return {};
+  std::set<std::uint64_t> empty;
+  for (const auto& [id, peer] : peers_) {
+    if (peer.lost_disk) empty.insert(id.value());
+  }
+  const auto may_have_data = [&empty](NodeId id) { return !empty.contains(id.value()); };
+  if (empty.empty() || raft::reached_by_quorum(replica_->core().configuration(), may_have_data)) {
+    return {};
+  }
+  return fmt::format(
+      "the quorum is lost: node(s) {} came back with an empty data directory, and the other "
+      "members "
+      "are not a majority. Put the original directories back, or stop this node and run "
+      "'kvcluster recover' (see 'A lost quorum' in the operations guide)",
+      fmt::join(empty, ","));
 }
 
 void Peers::refused_by_us(NodeId id, Peer& peer, const std::string& sentence) {

@@ -126,10 +126,39 @@ Result<std::unique_ptr<DirectoryState>> DirectoryState::open(const std::string& 
   return found;
 }
 
-void DirectoryState::apply_log() {
-  for (const raft::Entry& entry : std::exchange(entries_, {})) {
-    replica::apply_entry(*state_, entry);
+Result<std::size_t> DirectoryState::position_of(Index index) const {
+  if (index > facts_.last.index) {
+    return fail(ErrorCode::kInvalidArgument,
+                fmt::format("{} has no entry {}: its log ends at entry {}", directory_->path(),
+                            index.value(), facts_.last.index.value()));
   }
+  const Index first = std::max(applied(), Index(1)).next();
+  if (index < first) {
+    return fail(ErrorCode::kInvalidArgument,
+                fmt::format("entry {} is already part of the state in {}: only entries from {} on "
+                            "can be omitted. Use another node's directory or a backup",
+                            index.value(), directory_->path(), first.value()));
+  }
+  return index.value() - entries_.front().index.value();
+}
+
+Result<kv::EntryDescription> DirectoryState::describe(Index index) const {
+  const auto position = position_of(index);
+  if (!position) return std::unexpected(position.error());
+  return replica::describe_entry(entries_[*position]);
+}
+
+Status DirectoryState::skip(Index index) {
+  const auto position = position_of(index);
+  if (!position) return std::unexpected(position.error());
+  entries_[*position].kind = raft::EntryKind::kNoop;
+  entries_[*position].payload = {};
+  return {};
+}
+
+void DirectoryState::apply_log() {
+  for (const raft::Entry& entry : entries_) replica::apply_entry(*state_, entry);
+  entries_.clear();
 }
 
 // When it was proposed, by the wall clocks. Of an entry without a time 0: it belongs to the one

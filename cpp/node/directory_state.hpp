@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "kv/command_entry.hpp"
 #include "kv/state_machine.hpp"
 #include "replica/log_frames.hpp"
 #include "storage/checkpoint.hpp"
@@ -54,14 +55,24 @@ class DirectoryState {
   [[nodiscard]] Result<bool> replay(BytesView frames, const Until& until);
   [[nodiscard]] Index applied() const { return state_->applied(); }
 
+  // The next two take an entry of the log that is not applied yet, other than the genesis.
+  // Errors: kInvalidArgument: there is no such entry.
+  //
+  // The views are valid until the entry is skipped or applied.
+  [[nodiscard]] Result<kv::EntryDescription> describe(Index index) const;
+  // Replaces the entry with a no-op, in memory only.
+  [[nodiscard]] Status skip(Index index);
+  // Applies the entries that follow the checkpoint, whether or not they are known to be committed.
+  void apply_log();
+
   // The state with all entries of the log, as the stream of a snapshot. Once.
   // Errors: kCorruption; those of the sink.
   [[nodiscard]] Status write_to(const storage::SnapshotSink& sink);
 
  private:
   DirectoryState() = default;
-  // What the log holds after the checkpoint.
-  void apply_log();
+  // The position of an entry in entries_.
+  [[nodiscard]] Result<std::size_t> position_of(Index index) const;
   [[nodiscard]] Status check_proof(Index index, const Digest& history) const;
   [[nodiscard]] Status write_back();
   [[nodiscard]] WallMillis wall_of(const raft::Entry& entry) const;

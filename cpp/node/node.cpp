@@ -105,6 +105,9 @@ replica::Condition Node::why() const {
   if (failure_) return {false, "the node has failed: " + failure_->message()};
   replica::Condition condition =
       engine_ ? engine_->replica.why(now()) : replica::Condition{false, ports_.peers.why()};
+  if (std::string lost = ports_.peers.explain_lost_quorum(); !lost.empty()) {
+    condition = {false, std::move(lost)};
+  }
   if (repair_.mark()) condition = {false, explain_repair() + "; " + condition.sentence};
   return condition;
 }

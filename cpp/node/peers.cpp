@@ -260,13 +260,14 @@ void Peers::introduce(Instant now, Peer& peer) {
       return;
     case Verdict::kReplace:
       if (!genesis_) return;
-      refused_by_us(theirs.from, peer,
-                    fmt::format("node {} has come back with an empty data directory: it is taken "
-                                "in anew when nothing was heard for {} s of the one that it had",
-                                theirs.from.value(),
-                                std::chrono::duration_cast<std::chrono::seconds>(
-                                    options_.replace_lost_disk_after)
-                                    .count()));
+      refused_by_us(
+          theirs.from, peer,
+          fmt::format(
+              "node {} has come back with an empty data directory: if the other members have a "
+              "quorum, it rejoins once its previous instance has been silent for {} s",
+              theirs.from.value(),
+              std::chrono::duration_cast<std::chrono::seconds>(options_.replace_lost_disk_after)
+                  .count()));
       // A peer that this node does not know for longer has its time from then on, too.
       if (now - std::max(peer.absent_since, joined_at_) >= options_.replace_lost_disk_after) {
         replica_->claim(now, theirs);

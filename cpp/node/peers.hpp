@@ -166,6 +166,8 @@ class Peers {
   [[nodiscard]] FeatureLevel feature_level() const;
   // While there is no replica. What it waits for, in plain words.
   [[nodiscard]] std::string why() const;
+  // Explains that too many members lost their disks to elect a leader. Empty if that is not so.
+  [[nodiscard]] std::string explain_lost_quorum() const;
   // It was taken out of the cluster, for all that it can know.
   [[nodiscard]] bool removed(Instant now) const;
   // A leader that says so; kNoNode: none does.
@@ -198,6 +200,7 @@ class Peers {
     Instant alive_told;                     // to the replica
     bool connected = false;
     bool introduced = false;
+    bool lost_disk = false;  // its latest Hello came from a new, empty data directory
     std::optional<replica::Hello> hello;
     std::string refused_here;  // the last sentence each, so that it is told once
     std::string refused_there;

@@ -6,6 +6,7 @@
 
 #include "kv/meta.hpp"
 #include "node/node.hpp"
+#include "storage/restored_directory.hpp"
 
 namespace kvcluster::node {
 namespace {
@@ -170,10 +171,15 @@ Status Node::hold_backup(BytesView state_machine_meta) {
   if (!state) return std::unexpected(std::move(state).error());
   auto genesis = replica::decode_genesis(state->meta.genesis.value_or(Bytes()));
   if (!genesis) return std::unexpected(std::move(genesis).error());
+  const auto min_revision = store_->min_revision();
+  if (!min_revision) return std::unexpected(min_revision.error());
+  // A cluster averages less than one entry per microsecond, so the wall clock is ahead of every
+  // revision issued so far, including those of an earlier restore of the same backup.
+  const Index wall_us = std::min(Index(ports_.machine.wall() * 1000), storage::kMaxFirstRevision);
   backup_ = Bytes(state_machine_meta);
   const raft::EntryId last{state->meta.term, state->meta.index};
-  ports_.peers.hold_backup({genesis->cluster_id, last}, state->hash.key(),
-                           store_->identity().level);
+  ports_.peers.hold_backup({genesis->cluster_id, last, std::max(wall_us, *min_revision)},
+                           state->hash.key(), store_->identity().level);
   ports_.log.info(fmt::format("the data directory holds a backup at index {}: a new cluster begins "
                               "with it as soon as its first members are there, who begin empty",
                               last.index.value()),
@@ -181,7 +187,7 @@ Status Node::hold_backup(BytesView state_machine_meta) {
   return {};
 }
 
-// The genesis is the next entry after the backup's. It stands in a checkpoint, and the log begins
+// The genesis follows the backup's last entry. It is stored in a checkpoint, and the log begins
 // behind it, as behind a snapshot. After a crash in between the directory holds a backup still.
 Status Node::form_with_backup(const replica::Genesis& genesis) {
   storage::CheckpointMeta meta;
@@ -203,13 +209,14 @@ Status Node::form_with_backup(const replica::Genesis& genesis) {
   meta.installed = true;
   KV_TRY(store_->write_checkpoint(store_->begin_checkpoint(std::move(meta)), {}));
   backup_.clear();
-  ports_.log.info(
-      fmt::format("a new cluster is formed, with the backup up to index {}; members: {}",
-                  genesis.predecessor->last.index.value(), genesis.configuration.members.size()),
-      {{"event", "formed"},
-       {"cluster", replica::to_hex(genesis.cluster_id)},
-       {"members", genesis.configuration.members.size()},
-       {"index", genesis.predecessor->last.index}});
+  ports_.log.info(fmt::format("a new cluster is formed, with the backup up to index {}; revisions "
+                              "continue at {}; members: {}",
+                              genesis.predecessor->last.index.value(),
+                              genesis.entry().index.value(), genesis.configuration.members.size()),
+                  {{"event", "formed"},
+                   {"cluster", replica::to_hex(genesis.cluster_id)},
+                   {"members", genesis.configuration.members.size()},
+                   {"index", genesis.predecessor->last.index}});
   return reopen();
 }
 

@@ -1,11 +1,23 @@
 #include "replica/apply_entry.hpp"
 
+#include <atomic>
+
 #include "base/check.hpp"
 #include "replica/genesis.hpp"
 
 namespace kvcluster::replica {
+namespace {
 
-kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry) {
+constinit thread_local std::atomic<const raft::Entry*> current_entry = nullptr;
+
+// The fences emit no instructions. They keep the compiler from moving work across the store.
+void set_current_entry(const raft::Entry* entry) {
+  std::atomic_signal_fence(std::memory_order_seq_cst);
+  current_entry.store(entry, std::memory_order_relaxed);
+  std::atomic_signal_fence(std::memory_order_seq_cst);
+}
+
+kv::Reply apply_by_kind(kv::StateMachine& state, const raft::Entry& entry) {
   const kv::StateMachine::LogPosition at{entry.index, entry.term};
   switch (entry.kind) {
     case raft::EntryKind::kCommand:
@@ -24,6 +36,22 @@ kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry) {
     }
   }
   return kv::Reply::nil();
+}
+
+}  // namespace
+
+kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry) {
+  set_current_entry(&entry);
+  kv::Reply reply = apply_by_kind(state, entry);
+  set_current_entry(nullptr);
+  return reply;
+}
+
+const raft::Entry* entry_being_applied() { return current_entry.load(std::memory_order_relaxed); }
+
+kv::EntryDescription describe_entry(const raft::Entry& entry) {
+  if (entry.kind == raft::EntryKind::kCommand) return kv::describe_entry(entry.payload.view());
+  return {.command = "raft", .user = "none"};
 }
 
 }  // namespace kvcluster::replica

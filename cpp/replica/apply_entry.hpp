@@ -1,6 +1,7 @@
 // How an entry of the log reaches the state machine, by its kind.
 #pragma once
 
+#include "kv/command_entry.hpp"
 #include "kv/state_machine.hpp"
 #include "raft/log_entry.hpp"
 
@@ -9,5 +10,12 @@ namespace kvcluster::replica {
 // Gives the reply to a command; nil for all else. Requires: it is the next entry, and was checked
 // before it was appended.
 kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry);
+
+// The entry that this thread is applying, or nullptr. Only for the handler of a fatal signal: it
+// stays set when an exception leaves apply_entry(), so that the resulting abort can report it.
+[[nodiscard]] const raft::Entry* entry_being_applied();
+
+// Extends kv::describe_entry() to all kinds of entries. Async-signal-safe.
+[[nodiscard]] kv::EntryDescription describe_entry(const raft::Entry& entry);
 
 }  // namespace kvcluster::replica

@@ -154,6 +154,14 @@ std::string Bootstrap::why() const {
         list(holders));
   }
   if (options_.joins) return "this node is empty, and waits until a cluster takes it in";
+  for (const auto& [id, hello] : peers_) {
+    if (hello.cluster_id == kNoCluster || options_.predecessor) continue;
+    return fmt::format(
+        "this node has an empty data directory and waits for the cluster of node {} to admit it. "
+        "That needs a majority of members that still have their data. Without one, run 'kvcluster "
+        "recover' (see 'A lost quorum' in the operations guide)",
+        id.value());
+  }
   std::vector<NodeId> missing;
   for (const auto& member : options_.members) {
     if (member.id != options_.self && !peers_.contains(member.id)) missing.push_back(member.id);

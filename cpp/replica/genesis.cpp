@@ -26,7 +26,8 @@ void read_into(Decoder& decoder, std::array<std::uint8_t, N>& bytes) {
 
 raft::EntryId Genesis::entry() const {
   if (!predecessor) return {Term{1}, Index{1}};
-  return {Term(predecessor->last.term.value() + 1), predecessor->last.index.next()};
+  return {predecessor->last.term.next(),
+          std::max(predecessor->last.index.next(), predecessor->min_index)};
 }
 
 void encode(const Genesis& genesis, Bytes& out) {
@@ -41,6 +42,7 @@ void encode(const Genesis& genesis, Bytes& out) {
   encoder.raw(view_of(genesis.predecessor->cluster_id));
   encoder.u64(genesis.predecessor->last.term.value());
   encoder.u64(genesis.predecessor->last.index.value());
+  encoder.u64(genesis.predecessor->min_index.value());
 }
 
 Result<Genesis> decode_genesis(BytesView in) {
@@ -59,6 +61,7 @@ Result<Genesis> decode_genesis(BytesView in) {
     read_into(decoder, predecessor.cluster_id);
     predecessor.last.term = Term(decoder.u64());
     predecessor.last.index = Index(decoder.u64());
+    predecessor.min_index = Index(decoder.u64());
   }
   if (!decoder.finished()) return fail(ErrorCode::kCorruption, "the genesis is malformed");
   auto configuration = raft::decode_configuration(members);

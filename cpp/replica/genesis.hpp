@@ -22,6 +22,9 @@ inline constexpr ClusterId kNoCluster{};
 struct Predecessor {
   ClusterId cluster_id{};
   raft::EntryId last;  // that is in the state
+  // Lower bound for the index of the new genesis. The old cluster may have issued revisions after
+  // `last`, and the new one must not reuse them.
+  Index min_index{};
 
   friend bool operator==(const Predecessor&, const Predecessor&) = default;
 };

@@ -12,6 +12,7 @@
 
 #include "base/check.hpp"
 #include "server/clock.hpp"
+#include "server/crash_reporter.hpp"
 #include "server/http_pages.hpp"
 
 namespace kvcluster::server {
@@ -193,6 +194,7 @@ void Driver::run_leftovers() {
 }
 
 void Driver::run() {
+  const CrashReporter crash_reporter(*log_);
   while (node_.phase() != node::Phase::kEnded) {
     wait_and_drain();
     const Instant begin = monotonic_now();

@@ -44,7 +44,16 @@ LogSink::~LogSink() {
 
 void LogSink::hurry() { until_ = Clock::now() + kLastLines; }
 
+void LogSink::write_last(std::string_view line) {
+  crashed_ = true;
+  hurry();
+  // Wait for the log thread to finish its line. The process exits with the mutex held.
+  while (!mutex_.try_lock() && Clock::now() < until_.load()) ::poll(nullptr, 0, 1);
+  write(line.data(), line.size());
+}
+
 void LogSink::sink_it_(const spdlog::details::log_msg& message) {
+  if (crashed_) return;
   if (reopen_.exchange(false) && !path_.empty()) {
     // Without a new one the old one still takes the lines.
     if (const int fresh = open_file(path_); fresh >= 0) ::close(std::exchange(descriptor_, fresh));

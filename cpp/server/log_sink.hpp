@@ -9,6 +9,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <string_view>
 
 #include "base/result.hpp"
 
@@ -25,6 +26,8 @@ class LogSink final : public spdlog::sinks::base_sink<std::mutex> {
   void reopen() { reopen_ = true; }
   // From now on lines that are not taken within half a second in all are given up.
   void hurry();
+  // Writes `line` from a crashing thread and blocks all later lines. Takes at most half a second.
+  void write_last(std::string_view line);
 
  protected:
   void sink_it_(const spdlog::details::log_msg& message) override;
@@ -39,6 +42,7 @@ class LogSink final : public spdlog::sinks::base_sink<std::mutex> {
   const std::string path_;
   int descriptor_;
   std::atomic<bool> reopen_ = false;
+  std::atomic<bool> crashed_ = false;
   std::atomic<Clock::time_point> until_ = Clock::time_point::max();
 };
 

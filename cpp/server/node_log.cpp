@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -85,6 +86,35 @@ std::string as_json(NodeId node, std::string_view sentence,
   return object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace).substr(1);
 }
 
+// A crash report must fit into the inline storage, because the heap may be corrupt.
+using CrashText = fmt::basic_memory_buffer<char, 1024>;
+constexpr std::size_t kMaxCrashUserBytes = 128;
+
+std::string_view text_of(const CrashText& text) { return {text.data(), text.size()}; }
+
+// Avoids gmtime(), which takes a lock.
+CrashText crash_timestamp() {
+  namespace chrono = std::chrono;
+  const auto now = chrono::floor<chrono::microseconds>(chrono::system_clock::now());
+  const auto midnight = chrono::floor<chrono::days>(now);
+  const chrono::year_month_day date(midnight);
+  const chrono::hh_mm_ss time(now - midnight);
+  CrashText text;
+  fmt::format_to(fmt::appender(text), "{}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}Z", int{date.year()},
+                 unsigned{date.month()}, unsigned{date.day()}, time.hours().count(),
+                 time.minutes().count(), time.seconds().count(), time.subseconds().count());
+  return text;
+}
+
+// Replaces the bytes that JSON would have to escape.
+CrashText sanitized_user(std::string_view user) {
+  CrashText text;
+  for (const char c : user.substr(0, kMaxCrashUserBytes)) {
+    text.push_back(c >= ' ' && c <= '~' && c != '"' && c != '\\' ? c : '?');
+  }
+  return text;
+}
+
 }  // namespace
 
 Result<std::shared_ptr<NodeLog>> NodeLog::open(const settings::NodeOptions& options) {
@@ -136,6 +166,30 @@ void NodeLog::write(LogLevel level, std::string_view sentence,
   logger_->log(spdlog_level(level), format_ == settings::LogFormat::kJson
                                         ? as_json(node_, sentence, fields)
                                         : as_text(sentence));
+}
+
+void NodeLog::write_crash(std::string_view signal, Index index, std::string_view command,
+                          std::string_view user) {
+  const CrashText time = crash_timestamp();
+  const CrashText name = sanitized_user(user);
+  CrashText message;
+  fmt::format_to(fmt::appender(message),
+                 "crashed with {} while applying entry {} (command {}, user {}). If this repeats, "
+                 "see 'An entry that crashes nodes' in the operations guide",
+                 signal, index.value(), command, text_of(name));
+  CrashText line;
+  if (format_ == settings::LogFormat::kJson) {
+    fmt::format_to(fmt::appender(line),
+                   R"({{"time":"{}","level":"critical","node":{},"message":"{}",)"
+                   R"("event":"crashed","index":{},"command":"{}","user":"{}"}})",
+                   text_of(time), node_.value(), text_of(message), index.value(), command,
+                   text_of(name));
+  } else {
+    fmt::format_to(fmt::appender(line), "{} critical node {}: {}", text_of(time), node_.value(),
+                   text_of(message));
+  }
+  line.push_back('\n');
+  sink_->write_last(text_of(line));
 }
 
 // Once there is room for it again.

@@ -46,6 +46,10 @@ class NodeLog final : public node::EventLog {
   [[nodiscard]] bool wants(LogLevel level) const override;
   void write(LogLevel level, std::string_view sentence,
              std::initializer_list<LogField> fields) override;
+  // Writes the last line of the log synchronously, at any log level. Does not allocate, so a
+  // signal handler may call it.
+  void write_crash(std::string_view signal, Index index, std::string_view command,
+                   std::string_view user);
 
   // Errors: kInvalidArgument.
   [[nodiscard]] Status set_level(std::string_view name);

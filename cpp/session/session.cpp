@@ -170,6 +170,7 @@ bool Session::execute_or_wait(Args args) {
   handler_ran_ = false;
   execute(local, args);
   if (catching_up_) return false;
+  client_.catch_up = CatchUp::kNone;
   if (figures != nullptr) note_command(*figures, args, before);
   if (client_.tracks) end_caching(args[0]);
   if (client_.replies == ReplyMode::kSkipThis) client_.replies = ReplyMode::kOn;

@@ -81,17 +81,13 @@ bool Session::asks_cluster(const kv::Command& command) const {
 
 // False: it was answered, or waits.
 bool Session::admit(const kv::Command& command, Args args) {
-  const bool confirmed = context_.access.confirmed();
-  if ((!confirmed || client_.catch_up != CatchUp::kNone) && asks_cluster(command)) {
-    const bool waited = std::exchange(client_.catch_up, CatchUp::kNone) != CatchUp::kNone;
-    if (!confirmed && !refusal(true, 0)) {
-      if (waited) {
-        reply(behind_);
-      } else {
-        catch_up();
-      }
-      return false;
+  if (!context_.access.confirmed() && asks_cluster(command) && !refusal(true, 0)) {
+    if (client_.catch_up == CatchUp::kHere) {
+      reply(behind_);
+    } else {
+      catch_up();
     }
+    return false;
   }
   if (!command.has(kv::Command::kNoAuth) && !settle_login()) {
     client_.closing = true;

@@ -115,6 +115,19 @@ void Session::run_key_watch(Args args) {
   }
   const Index from = asked ? Index(static_cast<std::uint64_t>(*asked)) : ring->last().next();
   if (from < ring->oldest()) return reply_error(no_longer_kept(from, ring->oldest()));
+  if (from > ring->last().next()) {
+    // Either this node lags or the revision does not exist. A linearizable read decides.
+    const bool has_waited = client_.catch_up == CatchUp::kHere;
+    if (!has_waited && !refusal(true, 0)) return catch_up();
+    if (!has_waited || behind_.is_error()) {
+      return reply_error(fmt::format("TRYAGAIN this node has not reached revision {}: it is at {}",
+                                     from.value(), ring->last().value()));
+    }
+    return reply_error(
+        fmt::format("ERR revision {} is in the future: the cluster is at {}. Read the keys, then "
+                    "watch from there",
+                    from.value(), ring->last().value()));
+  }
   watches.add(client_.id, prefix, from, client_.database);
   reply(kv::Reply::integer(static_cast<std::int64_t>(from.value())));
 }

@@ -20,6 +20,11 @@ T& at_index(std::vector<T>& values, std::uint64_t index) {
   return values[index];
 }
 
+// The first index from `from` on that is not compacted. A restore skips about 2^51 indexes.
+Index first_in_log(const raft::Core& core, Index from) {
+  return core.entry(from) ? from : std::max(from, core.status().first_index);
+}
+
 std::uint64_t hash_entry(const raft::Entry& entry) {
   return mixed(hash_bytes(entry.payload.view()), static_cast<std::uint64_t>(entry.kind));
 }
@@ -230,7 +235,7 @@ void Invariants::batch_made(std::uint8_t id, const raft::PersistBatch& batch) {
 }
 
 void Invariants::entry_made(std::uint8_t id, const raft::Entry& entry, Term prev_term) {
-  std::vector<KnownEntry>& same_index = at_index(entries_, entry.index.value());
+  std::vector<KnownEntry>& same_index = entries_[entry.index];
   const auto known = std::ranges::find(same_index, entry.term, &KnownEntry::term);
   const std::uint64_t hash = hash_entry(entry);
   if (known == same_index.end()) {
@@ -280,8 +285,9 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
     if (core.role() == raft::Role::kLeader) check_counted(id, core);
     if (commit > committed_.index) {
       if (leaders_members_.empty()) leaders_members_.push_back(core.configuration());
-      for (Index index = committed_.index.next(); index <= commit; index = index.next()) {
-        at_index(committed_by_, index.value()) = leaders_members_.size();
+      for (Index index = first_in_log(core, committed_.index.next()); index <= commit;
+           index = index.next()) {
+        committed_by_[index] = leaders_members_.size();
       }
       if (const auto entry = core.entry(commit)) {
         committed_ = entry->id();
@@ -290,13 +296,14 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
     }
   }
   if (applied <= node.applied) return;
-  for (Index index = node.applied.next(); index <= applied; index = index.next()) {
+  for (Index index = first_in_log(core, node.applied.next()); index <= applied;
+       index = index.next()) {
     if (const auto entry = core.entry(index)) applied_one(id, *entry);
   }
   node.applied = applied;
   if (node.digest_wrong) return;
   const kv::Digests now = state.peek_digests();
-  Digested& known = at_index(digests_, applied.value());
+  Digested& known = digests_[applied];
   if (known.by == 0) {
     known = {id, now.history, now.state};
   } else if (known.history != now.history || known.state != now.state) {
@@ -393,7 +400,7 @@ void Invariants::uncertain(std::uint8_t id, Duration asked, Duration patience) {
 }
 
 void Invariants::applied_one(std::uint8_t id, const raft::Entry& entry) {
-  Applied& known = at_index(applied_, entry.index.value());
+  Applied& known = applied_[entry.index];
   const std::uint64_t hash = hash_entry(entry);
   if (known.by == 0) {
     known = {entry.term, hash, id};
@@ -456,14 +463,14 @@ void Invariants::became_leader(std::uint8_t id, Term term, const raft::Core& cor
 }
 
 void Invariants::acknowledged(std::uint8_t id, Index index) {
-  const Applied& known = at_index(applied_, index.value());
+  const Applied& known = applied_[index];
   if (known.by == 0) return;  // applied in this turn; the turn's end will come here again
   const auto holds = [&](NodeId member) {
     const Node& node = nodes_[member.value()];
     return node.synced.covers({known.term, index}) || node.lost.covers({known.term, index});
   };
   // The leader may have changed the members in the turn in which it committed the entry.
-  const std::size_t newest = at_index(committed_by_, index.value());
+  const std::size_t newest = committed_by_[index];
   for (std::size_t at = newest; at > 0 && at + 2 > newest; --at) {
     if (raft::reached_by_quorum(leaders_members_[at - 1], holds)) return;
   }

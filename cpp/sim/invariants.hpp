@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -211,19 +212,19 @@ class Invariants {
   Duration at_{};
   Duration leader_changed_at_{};  // or what it knows of it, on any node
   std::optional<Violation> violation_;
-  std::vector<Node> nodes_;                              // by id
-  std::vector<std::uint8_t> leaders_;                    // by term; 0: none seen
-  std::vector<std::vector<std::uint8_t>> votes_;         // by node, then term; 0: none told
-  std::vector<std::vector<KnownEntry>> entries_;         // by index
-  std::vector<Applied> applied_;                         // by index
-  std::vector<Digested> digests_;                        // by index
+  std::vector<Node> nodes_;                       // by id
+  std::vector<std::uint8_t> leaders_;             // by term; 0: none seen
+  std::vector<std::vector<std::uint8_t>> votes_;  // by node, then term; 0: none sent
+  std::unordered_map<Index, std::vector<KnownEntry>> entries_;
+  std::unordered_map<Index, Applied> applied_;
+  std::unordered_map<Index, Digested> digests_;
   std::map<Index, raft::Configuration> configurations_;  // applied
   raft::Configuration members_;
   Index members_since_;
   // As the newest leader of each moment had them, committed or not.
   std::vector<raft::Configuration> leaders_members_;
   std::pair<Term, Index> leaders_members_since_;
-  std::vector<std::size_t> committed_by_;  // by index: how many of these there were
+  std::unordered_map<Index, std::size_t> committed_by_;  // how many of these there were
   raft::EntryId committed_;
   Term committed_in_;  // a term in which it was seen to be committed
   Term newest_term_;

@@ -6,6 +6,8 @@
 #include <system_error>
 #include <utility>
 
+#include "base/codec.hpp"
+#include "base/crc32c.hpp"
 #include "storage/wal.hpp"
 
 namespace kvcluster::storage {
@@ -13,6 +15,15 @@ namespace {
 
 // While it stands beside a directory without an identity, nobody takes that for an empty one.
 constexpr const char* kUnfinished = "unfinished-restore";
+constexpr const char* kMinRevisionFile = "MIN_REVISION";
+
+Bytes encode_min_revision(Index revision) {
+  Bytes out;
+  Encoder encoder(out);
+  encoder.u64(revision.value());
+  encoder.u32(crc32c(out));
+  return out;
+}
 
 Status check_is_empty(const DataDirectory& directory) {
   const auto names = directory.disk().list("");
@@ -29,6 +40,17 @@ Status check_is_empty(const DataDirectory& directory) {
 }
 
 }  // namespace
+
+Result<Index> read_min_revision(Disk& disk) {
+  const auto raw = read_file(disk, kMinRevisionFile, encode_min_revision({}).size());
+  if (!raw && raw.error().code == ErrorCode::kNotFound) return Index{};
+  if (!raw) return std::unexpected(raw.error());
+  const Index revision(Decoder(*raw).u64());
+  if (*raw == encode_min_revision(revision)) return revision;
+  return fail(ErrorCode::kCorruption,
+              fmt::format("{}/{} is damaged: restore the backup again, into a new directory",
+                          disk.path(), kMinRevisionFile));
+}
 
 RestoredDirectory::RestoredDirectory(std::unique_ptr<DataDirectory> directory,
                                      const Identity& identity, bool made)
@@ -48,7 +70,13 @@ RestoredDirectory::~RestoredDirectory() {
 }
 
 Result<std::unique_ptr<RestoredDirectory>> RestoredDirectory::begin(
-    const std::string& path, NodeId node, const raft::Incarnation& incarnation) {
+    const std::string& path, NodeId node, const raft::Incarnation& incarnation,
+    Index min_revision) {
+  if (min_revision > kMaxFirstRevision) {
+    return fail(ErrorCode::kInvalidArgument,
+                fmt::format("the minimum revision {} exceeds the limit of {}", min_revision.value(),
+                            kMaxFirstRevision.value()));
+  }
   std::error_code ignored;
   const bool made = !std::filesystem::exists(path, ignored);
   auto directory = DataDirectory::open(path, node);
@@ -58,6 +86,7 @@ Result<std::unique_ptr<RestoredDirectory>> RestoredDirectory::begin(
   std::unique_ptr<RestoredDirectory> restored(
       new RestoredDirectory(std::move(*directory), {node, incarnation, {}}, made));
   KV_TRY(replace_file(disk, kUnfinished, {}));
+  KV_TRY(replace_file(disk, kMinRevisionFile, encode_min_revision(min_revision)));
   KV_TRY(CheckpointStore::create(disk, {}));
   auto checkpoints = CheckpointStore::open(disk, {});
   if (!checkpoints) return std::unexpected(std::move(checkpoints).error());

@@ -1,7 +1,7 @@
 // A new data directory that begins with the state of a snapshot: a backup is restored.
 //
 // It belongs to no cluster yet. The node that is started on it founds one with its first members,
-// who begin empty, and its genesis is the next entry after the snapshot's (replica::Genesis).
+// who begin empty, and its genesis follows the snapshot's last entry (replica::Genesis).
 //
 // Thread-safety: none.
 #pragma once
@@ -18,13 +18,21 @@
 
 namespace kvcluster::storage {
 
+// The highest revision at which a cluster can start. It leaves 7 * 10^12 revisions below 2^53, up
+// to which Lua, JavaScript and Prometheus represent integers exactly.
+inline constexpr Index kMaxFirstRevision{9'000'000'000'000'000};
+
+// Returns the `min_revision` that the directory was restored with, or 0. Errors: kCorruption, kIo.
+[[nodiscard]] Result<Index> read_min_revision(Disk& disk);
+
 class RestoredDirectory {
  public:
-  // `incarnation`: sixteen random bytes.
-  // Errors: kInvalidArgument: there is something at `path` already, which is not touched; kBusy: a
-  // node runs there; kIo, kDiskFull.
+  // `incarnation`: sixteen random bytes. `min_revision`: lower bound for the new cluster's
+  // revisions. Errors: kInvalidArgument: there is something at `path` already, which is not
+  // touched, or `min_revision` exceeds kMaxFirstRevision; kBusy: a node runs there; kIo, kDiskFull.
   [[nodiscard]] static Result<std::unique_ptr<RestoredDirectory>> begin(
-      const std::string& path, NodeId node, const raft::Incarnation& incarnation);
+      const std::string& path, NodeId node, const raft::Incarnation& incarnation,
+      Index min_revision = {});
   // What was not finished is removed. After a kill it stays, and no node starts on it.
   ~RestoredDirectory();
 

@@ -7,6 +7,7 @@
 
 #include "base/check.hpp"
 #include "kv/meta.hpp"
+#include "storage/restored_directory.hpp"
 #include "storage/set_aside.hpp"
 #include "storage/wal_recovery.hpp"
 
@@ -177,6 +178,8 @@ Status Store::begin_repair(const RepairMark& mark) {
   KV_TRY(end_regaining(directory_->disk()));
   return write_repair_mark(directory_->disk(), mark);
 }
+
+Result<Index> Store::min_revision() const { return read_min_revision(directory_->disk()); }
 
 Status Store::set_cluster(const ClusterId& cluster) {
   Identity identity = this->identity();

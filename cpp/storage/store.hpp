@@ -59,6 +59,8 @@ class Store {
   ~Store();
 
   [[nodiscard]] const Identity& identity() const { return *directory_->identity(); }
+  // See read_min_revision().
+  [[nodiscard]] Result<Index> min_revision() const;
   // See DataDirectory.
   [[nodiscard]] Status check_place() const { return directory_->check_place(); }
   // Once the cluster is known. Durable on return. Errors: kWrongIdentity when it is another one.

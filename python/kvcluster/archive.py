@@ -162,6 +162,7 @@ def restore_archive(
     node: int = 1,
     index: int | None = None,
     at: datetime | None = None,
+    min_revision: int = 0,
 ) -> BackupInfo:
     """Makes the data directory of a node as `restore_backup` does, with the state of any moment.
 
@@ -171,6 +172,7 @@ def restore_archive(
         node: the id of the node that will run on it.
         index: of the last entry that is wanted; None: all.
         at: what was written later is left out. Without a time zone it is the local time.
+        min_revision: as in `restore_backup`.
 
     Raises:
         ValueError: the archive does not reach there, or there is something in `data_dir`.
@@ -178,7 +180,13 @@ def restore_archive(
     """
     moment = at.astimezone() if at is not None else None
     base = _base_for(source, index, moment)
-    with new_directory(data_dir, node) as restore, _scratch_beside(Path(data_dir)) as scratch:
+    # Entries after the chosen moment were issued too.
+    issued = [last for _, last, _ in _logs(source)] + [each.index for each in _bases(source)]
+    min_revision = max(min_revision, max(issued) + 1)
+    with (
+        new_directory(data_dir, node, min_revision) as restore,
+        _scratch_beside(Path(data_dir)) as scratch,
+    ):
         restore_backup(child_of(source, base.name), scratch / "state")
         state = _core.backup.Directory(str(scratch / "state"))
         until = int(moment.timestamp() * 1000) if moment is not None else _NO_LIMIT

@@ -26,10 +26,11 @@ from typing import Protocol
 import zstandard
 
 from kvcluster import _core
-from kvcluster.backup_target import Place, reading
+from kvcluster.backup_target import Place, Target, reading
 from kvcluster.errors import Corruption
 
 READ_BYTES = 1 << 20
+_LEVEL = 3
 _MAGIC = b"\x28\xb5\x2f\xfd"  # of Zstandard
 # Read behind the end of a file: where that is cut short, this is taken for its checksum, and wrong.
 _NOTHING = zstandard.ZstdCompressor().compress(b"")
@@ -84,6 +85,26 @@ def backup_info(summary: _core.backup.Summary) -> BackupInfo:
     )
 
 
+class BackupWriter:
+    """Verifies and compresses a snapshot stream into a target. The caller commits the target."""
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        self._check = _core.backup.Check()
+        self._compressor = zstandard.ZstdCompressor(level=_LEVEL, write_checksum=True).compressobj()
+
+    def take(self, data: bytes) -> None:
+        """Writes the next part of the stream."""
+        self._check.take(data)
+        self._target.write(self._compressor.compress(data))
+
+    def finish(self) -> BackupInfo:
+        """Flushes the output. Raises Corruption if the stream is incomplete or damaged."""
+        info = backup_info(self._check.finish())
+        self._target.write(self._compressor.flush())
+        return info
+
+
 def verify_backup(source: Place) -> BackupInfo:
     """Reads a whole backup and computes its digests anew.
 
@@ -97,7 +118,9 @@ def verify_backup(source: Place) -> BackupInfo:
     return _read(source, [])
 
 
-def restore_backup(source: Place, data_dir: str | os.PathLike[str], *, node: int = 1) -> BackupInfo:
+def restore_backup(
+    source: Place, data_dir: str | os.PathLike[str], *, node: int = 1, min_revision: int = 0
+) -> BackupInfo:
     """Makes the data directory of one node out of a backup, for a new cluster.
 
     Start that node on it, and all others of the new cluster with empty directories, as at any first
@@ -108,22 +131,26 @@ def restore_backup(source: Place, data_dir: str | os.PathLike[str], *, node: int
         source: as in `verify_backup`.
         data_dir: is made; it must be empty, or missing.
         node: the id of the node that will run on it.
+        min_revision: lower bound for new revisions. They also exceed the backup's index, and the
+            wall clock in microseconds at the node's first start.
 
     Raises:
         ValueError: there is something in `data_dir` already; it was not touched.
         Corruption: as `verify_backup`; nothing is left in `data_dir`.
         StorageError: likewise, or the disk is full.
     """
-    with new_directory(data_dir, node) as restore:
+    with new_directory(data_dir, node, min_revision) as restore:
         info = _read(source, [restore])
         restore.finish()
     return info
 
 
 @contextmanager
-def new_directory(data_dir: str | os.PathLike[str], node: int) -> Iterator[_core.backup.Restore]:
+def new_directory(
+    data_dir: str | os.PathLike[str], node: int, min_revision: int
+) -> Iterator[_core.backup.Restore]:
     """A data directory that is being made; nothing is left of it unless it was finished."""
-    restore = _core.backup.Restore(os.fspath(data_dir), node, secrets.token_bytes(16))
+    restore = _core.backup.Restore(os.fspath(data_dir), node, secrets.token_bytes(16), min_revision)
     try:
         yield restore
     finally:

@@ -7,10 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
-import zstandard
-
-from kvcluster import _core
-from kvcluster.backup import BackupInfo, backup_info
+from kvcluster.backup import BackupInfo, BackupWriter
 from kvcluster.backup_target import Target
 from kvcluster.connection import Connection
 from kvcluster.directory import Address
@@ -24,7 +21,6 @@ _PART_SECONDS = 60.0
 # So long a node whose connection was lost is looked for again, before another one is asked.
 _RECONNECT_SECONDS = 5.0
 _PAUSE_SECONDS = 0.1
-_LEVEL = 3
 
 Connect: TypeAlias = Callable[[Address], Connection]
 Progress: TypeAlias = Callable[[int, int], object]
@@ -97,18 +93,14 @@ def _candidates(nodes: Sequence[Address], connect: Connect) -> tuple[list[_Candi
 def _take_from(
     address: Address, connect: Connect, at_least: int, target: Target, progress: Progress | None
 ) -> BackupInfo:
-    check = _core.backup.Check()
-    compressor = zstandard.ZstdCompressor(level=_LEVEL, write_checksum=True).compressobj()
+    writer = BackupWriter(target)
     done = 0
     for part, about in _parts(address, connect, at_least):
-        check.take(part)
-        target.write(compressor.compress(part))
+        writer.take(part)
         done += len(part)
         if progress is not None:
             progress(done, max(about, done))
-    info = backup_info(check.finish())
-    target.write(compressor.flush())
-    return info
+    return writer.finish()
 
 
 def _parts(address: Address, connect: Connect, at_least: int) -> Iterator[tuple[bytes, int]]:

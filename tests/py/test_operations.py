@@ -1,7 +1,6 @@
-"""What the operations page tells people to do works: restarts, backups, the copy of the records."""
+"""The procedures on the operations page work as written."""
 
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -40,8 +39,9 @@ def test_every_script_of_the_page_is_tried() -> None:
     ]
 
 
-def test_the_chapter_that_errors_of_nodes_name_is_there() -> None:
-    assert "\n## A dead node\n" in PAGE.read_text()
+@pytest.mark.parametrize("title", ["A dead node", "A lost quorum", "An entry that crashes nodes"])
+def test_the_chapter_that_errors_of_nodes_name_is_there(title: str) -> None:
+    assert f"\n## {title}\n" in PAGE.read_text()
 
 
 def test_a_node_that_others_can_reach_takes_the_secrets_that_are_made_here(tmp_path: Path) -> None:
@@ -94,33 +94,3 @@ def test_a_flushall_is_undone(desk: Desk) -> None:
     restored = "kvcluster up --dir data/undone"
     tour = script("kvcluster archive").replace(restored, f"{restored} --port 0")
     assert "hello" in desk.tour(VENV + tour).splitlines()
-
-
-def test_the_records_of_a_lone_survivor_go_to_a_new_cluster(
-    start_cluster: StartCluster, tmp_path: Path
-) -> None:
-    [program] = [body for language, body in BLOCKS if language == "python"]
-    (tmp_path / "copy_records.py").write_text(program)
-    old, new = start_cluster(faults=False), start_cluster(faults=False)
-    with old.client() as client:
-        client.mset({f"key-{number:04}": number for number in range(1200)})
-        client.put("soon", "gone", ttl=1000)
-        for number in range(1, 131):
-            client.xadd("log", {"n": number}, maxlen=120)
-    old.wait_for_convergence()
-    survivor, *others = old.running
-    for node in others:
-        old.kill(node)
-    done = subprocess.run(
-        [sys.executable, tmp_path / "copy_records.py", old.address(survivor), new.nodes[0]],
-        capture_output=True,
-        text=True,
-    )
-    assert (done.returncode, done.stdout) == (0, "1202 keys\n"), done.stderr
-    with new.client() as client:
-        assert client.get("key-1199") == b"1199"
-        assert 900 < (client.ttl("soon") or 0) <= 1000
-        assert len(client.range("key-", "key.", limit=2000)) == 1200
-        messages = client.xrange("log")
-        assert [message.sequence for message in messages] == list(range(11, 131))
-        assert messages[-1].fields == {b"n": b"130"}

@@ -1,5 +1,7 @@
 """What is left of a cluster that has lost its majority becomes a new one, and only then."""
 
+import shutil
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -8,7 +10,15 @@ import pytest
 
 from conftest import StartCluster
 from kvcluster import LocalCluster, StorageError, Unavailable
-from kvcluster.recovery import inspect_directory, may_lack_writes, newest_of, recover
+from kvcluster.backup import verify_backup
+from kvcluster.member_probe import MemberProbe, Presence
+from kvcluster.recovery import (
+    backup_directory,
+    inspect_directory,
+    may_lack_writes,
+    newest_of,
+    recover,
+)
 
 
 def fill(cluster: LocalCluster) -> None:
@@ -100,3 +110,83 @@ def test_directories_of_two_clusters_are_not_mixed(start_cluster: StartCluster) 
     left = [inspect_directory(each.data_dir(1)) for each in clusters]
     with pytest.raises(ValueError, match="different clusters"):
         newest_of(left)
+
+
+def lose_two_disks(cluster: LocalCluster) -> None:
+    """Nodes 1 and 2 come back empty. Returns when node 3 has reported that and is stopped."""
+    fill(cluster)
+    for node in (1, 2):
+        cluster.kill(node)
+        shutil.rmtree(cluster.data_dir(node))
+    for node in (1, 2):
+        cluster.restart(node)
+    wait_for_why(cluster, 3, b"the quorum is lost: node(s) 1,2 came back with an empty")
+    wait_for_why(cluster, 2, b"this node has an empty data directory")
+    cluster.kill(3)
+
+
+def wait_for_why(cluster: LocalCluster, node: int, words: bytes) -> None:
+    def reported() -> bool:
+        status = cluster.statuses().get(node)
+        return status is not None and words in status.fields["why"]
+
+    cluster.wait_for(reported, what=f"KV.WHY of node {node}", timeout=20)
+
+
+def test_members_with_empty_disks_do_not_block_a_recovery(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(faults=False)
+    lose_two_disks(cluster)
+    old = cluster.data_dir(3).rename(cluster.directory / "old")
+    target = ("--data-dir", str(cluster.data_dir(3)), "--min-revision", str(2**52))
+    done = command(str(old), *target, "--yes")
+    assert done.returncode == 0, done.stderr
+    assert "Node 1 runs with an empty data directory." in done.stdout
+    cluster.restart(3)
+    cluster.wait_for_leader()
+    with cluster.client() as client:
+        assert client.get("key-99") == b"99"
+        assert client.execute("KV.CAS", "lock", 0, "holder") > 2**52
+
+
+def test_members_count_until_they_are_identified_as_empty(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    password = tmp_path / "password"
+    password.touch(mode=0o600)
+    password.write_text("secret")
+    cluster = start_cluster(options={"requirepass-file": str(password)})  # has separate peer ports
+    lose_two_disks(cluster)
+    survivor = str(cluster.data_dir(3))
+    refused = command(survivor)
+    assert refused.returncode == 1
+    assert "cannot identify nodes 1 and 2" in refused.stderr
+    access = ("--nodes", ",".join(cluster.nodes), "--password-file", str(password))
+    done = command(survivor, *access)
+    assert done.returncode == 0, done.stderr
+
+
+def test_an_open_port_or_another_cluster_is_no_member(calm_cluster: LocalCluster) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        members = {1: proxy.getsockname(), 2: ("127.0.0.1", calm_cluster.port(2))}
+        findings = MemberProbe().survey("ab" * 16, members)
+    assert [each.presence for each in findings.values()] == [Presence.ABSENT, Presence.REPLACED]
+
+
+def test_the_backup_of_a_stopped_node_equals_that_of_the_running_one(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    cluster = start_cluster(faults=False)
+    fill(cluster)
+    with cluster.client(db=7) as client:
+        client.execute("HSET", "hash", "field", "value")
+        client.execute("RPUSH", "list", *range(1000))
+        online = client.backup(tmp_path / "online")
+    cluster.wait_for_convergence()
+    file = tmp_path / "offline"
+    with pytest.raises(Unavailable, match="in use by process"):
+        backup_directory(cluster.data_dir(1), file)
+    cluster.kill_all()
+    for node in cluster.ids:  # One has a checkpoint from the online backup, two only a log.
+        offline = backup_directory(cluster.data_dir(node), file)
+        assert verify_backup(file) == offline
+        assert offline.records == online.records

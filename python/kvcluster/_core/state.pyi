@@ -13,6 +13,7 @@ def _value(cls: type[_T], /) -> type[_T]: ...
 class Predecessor:
     cluster_id: bytes
     last: EntryId
+    min_index: int = ...
 
 @_value
 class Genesis:

@@ -12,7 +12,14 @@ import typer
 from typer.core import TyperGroup
 
 from kvcluster.cli import show
-from kvcluster.cli.place import DEFAULT_DIRECTORY, ClusterAccess, OtherDirectory, talks_to_cluster
+from kvcluster.cli.place import (
+    DEFAULT_DIRECTORY,
+    ClusterAccess,
+    OtherDirectory,
+    only_one,
+    talks_to_cluster,
+)
+from kvcluster.cli.recover import MinRevision, Skip, StopBefore, loss_report
 from kvcluster.wording import counted
 
 if TYPE_CHECKING:
@@ -57,20 +64,42 @@ def take(
             "fsspec."
         ),
     ],
+    data_dir: Annotated[
+        Path | None,
+        typer.Option(help="Data directory of a stopped node to back up.", show_default=False),
+    ] = None,
+    skip: Skip = None,
+    stop_before: StopBefore = None,
 ) -> None:
-    """Back up a running cluster; `take` may be left out.
+    """Back up a running cluster or a stopped node; `take` may be left out.
 
-    The file has all that was acknowledged before, at one entry of the log. It comes from a
-    follower, and clients go on meanwhile. FILE is replaced when the backup is whole.
+    The backup of a cluster has every write that was acknowledged before it began. A follower
+    provides it while clients keep working. FILE is replaced when the backup is complete.
     """
+    if data_dir is not None:
+        from kvcluster.recovery import Omit, backup_directory, losses
+
+        cluster = {"--dir": access.directory, "--nodes": access.nodes, "--port": access.port}
+        only_one({"--data-dir": data_dir, **cluster})
+        omit = Omit(skip or (), stop_before)
+        for line in loss_report(losses(data_dir, omit)):
+            show.note(line)
+        info = backup_directory(data_dir, file, omit=omit)
+    elif skip or stop_before:
+        raise ValueError("--skip and --stop-before need --data-dir")
+    else:
+        info = _backup_cluster(access, file)
+    show.note(f"{'standard output' if file == '-' else file}: {_what(info)}")
+
+
+def _backup_cluster(access: ClusterAccess, file: str) -> BackupInfo:
     with access.client() as client:
         progress = _Progress() if sys.stderr.isatty() else None
         try:
-            info = client.backup(file, progress=progress)
+            return client.backup(file, progress=progress)
         finally:
             if progress is not None:
                 progress.end()
-    show.note(f"{'standard output' if file == '-' else file}: {_what(info)}")
 
 
 @app.command()
@@ -109,6 +138,7 @@ def restore(
         int | None,
         typer.Option(help="Of an archive: the last entry that is wanted.", min=1),
     ] = None,
+    min_revision: MinRevision = 0,
 ) -> None:
     """Make a new cluster out of a backup, or out of any moment of an archive.
 
@@ -125,9 +155,11 @@ def restore(
         raise ValueError("--id goes with --data-dir: kvcluster up begins a new cluster with node 1")
     place = data_dir or new_cluster_in(directory or DEFAULT_DIRECTORY) / f"node-{node}"
     if at is not None or index is not None or is_archive(file):
-        info = restore_archive(file, place, node=node, index=index, at=at)
+        info = restore_archive(
+            file, place, node=node, index=index, at=at, min_revision=min_revision
+        )
     else:
-        info = restore_backup(file, place, node=node)
+        info = restore_backup(file, place, node=node, min_revision=min_revision)
     show.line(f"restored into {place}: {_what(info)}")
     if data_dir is not None:
         show.line(

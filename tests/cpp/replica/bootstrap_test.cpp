@@ -130,7 +130,7 @@ TEST(Bootstrap, RefusesAnOfferThatKnowsAnotherIncarnationOfIt) {
   EXPECT_FALSE(taker.genesis());
 }
 
-constexpr Predecessor kBackup = {{9}, {Term(4), Index(70)}};
+constexpr Predecessor kBackup = {{9}, {Term(4), Index(70)}, Index(50)};
 
 Bootstrap::Options with_backup(std::uint64_t self) {
   Bootstrap::Options given = options(self);
@@ -181,6 +181,12 @@ TEST(Bootstrap, ABackupIsNotGivenUpForAClusterThatWasFormedWithoutIt) {
   const Status refused = holder.offered(offer(genesis));
   ASSERT_FALSE(refused);
   EXPECT_NE(refused.error().context.find("without it"), std::string::npos);
+}
+
+TEST(Genesis, SkipsToItsMinimumIndex) {
+  Genesis genesis{cluster(7), {1}, {options(2).members}, kBackup};
+  genesis.predecessor->min_index = Index(5000);
+  EXPECT_EQ(genesis.entry(), (raft::EntryId{Term(5), Index(5000)}));
 }
 
 TEST(Genesis, IsReadAsItWasWritten) {

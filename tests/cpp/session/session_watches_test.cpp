@@ -55,9 +55,34 @@ TEST_F(SessionWatches, BeginsWhereItIsToldTo) {
   apply({{kPut, "k", "2"}});
   EXPECT_EQ(ask({"KV.WATCH", "k", "FROM", "2"}), ":2\r\n");
   EXPECT_TRUE(told().find("$1\r\n2\r\n") != Bytes::npos);
-  EXPECT_EQ(ask({"KV.WATCH", "", "from", "9"}), ":9\r\n");
-  apply({{kPut, "k", "3"}});
-  EXPECT_EQ(told().find(":9"), Bytes::npos) << "the future has not come";
+  EXPECT_EQ(ask({"KV.WATCH", "", "from", "3"}), ":3\r\n");
+}
+
+TEST_F(SessionWatches, AFutureRevisionIsRefused) {
+  hello();
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    EXPECT_EQ(ask({"KV.WATCH", "k", "FROM", "2"}), "");
+    reply(only_request().id, kv::Reply::integer(0));
+    resume();
+    EXPECT_TRUE(received().starts_with("-ERR revision 2 is in the future"));
+  }
+}
+
+TEST_F(SessionWatches, ALaggingNodeCatchesUpBeforeItChecksTheRevision) {
+  hello();
+  EXPECT_EQ(ask({"KV.WATCH", "k", "FROM", "2"}), "");
+  apply({{kPut, "k", "1"}});
+  reply(only_request().id, kv::Reply::integer(1));
+  resume();
+  EXPECT_EQ(received(), ":2\r\n");
+}
+
+TEST_F(SessionWatches, ANodeThatCannotCatchUpAsksForARetry) {
+  hello();
+  EXPECT_EQ(ask({"KV.WATCH", "k", "FROM", "2"}), "");
+  fail(only_request().id, Outcome::kNotLeader);
+  resume();
+  EXPECT_TRUE(received().starts_with("-TRYAGAIN this node has not reached revision 2"));
 }
 
 TEST_F(SessionWatches, TheNextRevisionIsTheUsualBeginning) {
