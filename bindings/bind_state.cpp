@@ -205,7 +205,7 @@ void register_encoding(py::module_& module) {
       },
       py::arg("time_ms"), py::arg("request"),
       "The payload of a command entry: the leader's clock in milliseconds since the Unix epoch, "
-      "the newest feature level, then the encoded command; with an empty one it only moves the "
+      "then the encoded command; with an empty one it only moves the "
       "time.");
 }
 

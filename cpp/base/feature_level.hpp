@@ -3,7 +3,7 @@
 // the entry on that raises the cluster to that level (raft::RaiseLevel). Until then a program that
 // does not know it may run beside this one, and take its place again.
 //
-// docs/operations.md, "Upgrades", says what each level brought.
+// There is one level so far. See "Upgrades" in docs/operations.md.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +26,8 @@ struct FeatureLevels {
 };
 
 inline constexpr FeatureLevel kFirstLevel = 1;
-inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = 10};
+inline constexpr FeatureLevels kKnownLevels{.oldest = kFirstLevel, .newest = kFirstLevel};
+// A level without features. Tests announce it to exercise an upgrade.
+inline constexpr FeatureLevel kTestLevel = kKnownLevels.newest + 1;
 
 }  // namespace kvcluster

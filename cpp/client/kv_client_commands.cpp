@@ -66,7 +66,7 @@ std::vector<std::string> with(std::string name, const std::vector<std::string>& 
 
 void add_writes(CLI::App& app, const WordsPtr& words, Request& chosen) {
   auto* put = app.add_subcommand("put", "Store VALUE under KEY");
-  put->add_option("key", words->key, "1 to 511 bytes")->required();
+  put->add_option("key", words->key, "Name of the key")->required();
   put->add_option("value", words->value, "the bytes to store")->required();
   put->add_option("--ttl-ms", words->number, "forget it after so many milliseconds")
       ->check(at_least(1));
@@ -149,7 +149,7 @@ void add_reads(CLI::App& app, const WordsPtr& words, Request& chosen) {
 
 void add_streams(CLI::App& app, const WordsPtr& words, Request& chosen) {
   auto* add = app.add_subcommand("xadd", "Append a message to the stream KEY; prints its id");
-  add->add_option("key", words->key, "1 to 511 bytes")->required();
+  add->add_option("key", words->key, "Name of the key")->required();
   add->add_option("fields", words->many, "FIELD VALUE, one pair or more")->required();
   add->add_option("--maxlen", words->limit, "keep only the newest so many messages")
       ->check(at_least(0));

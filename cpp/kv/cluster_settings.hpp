@@ -8,14 +8,11 @@
 #include <span>
 
 #include "base/bytes.hpp"
-#include "base/feature_level.hpp"
 #include "base/result.hpp"
 
 namespace kvcluster::kv {
 
 class Keyspace;
-
-inline constexpr FeatureLevel kClusterSettingsLevel = 4;
 
 // Seconds after which an idle session of KV.ONCE is deleted.
 inline constexpr BytesView kSessionTimeoutSetting = "session-timeout";

@@ -39,9 +39,7 @@ std::optional<CommandEntry> decode_command_entry(BytesView payload) {
   Decoder in(payload);
   const std::uint64_t stamp = in.u64();
   CommandEntry entry{.time = stamp & CommandEntry::kLatestTime,
-                     .purges = (stamp & CommandEntry::kPurgesNothing) == 0,
-                     .level = static_cast<FeatureLevel>((stamp & ~CommandEntry::kPurgesNothing) >>
-                                                        CommandEntry::kTimeBits)};
+                     .purges = (stamp & CommandEntry::kPurgesNothing) == 0};
   if (in.ok() && payload.substr(sizeof(stamp)).starts_with(kSenderMark)) {
     in.u8();
     entry.sender = NodeId(in.varint());
@@ -53,7 +51,7 @@ std::optional<CommandEntry> decode_command_entry(BytesView payload) {
 
 bool is_command_entry(BytesView payload) {
   const auto entry = decode_command_entry(payload);
-  if (!entry || entry->level > kKnownLevels.newest) return false;
+  if (!entry) return false;
   if (entry->request.empty()) return true;
   const auto info = inspect_request(entry->request);
   return info && !info->is_scripting;

@@ -10,7 +10,6 @@
 #include <optional>
 
 #include "base/bytes.hpp"
-#include "base/feature_level.hpp"
 #include "kv/table_key.hpp"
 
 namespace kvcluster::kv {
@@ -20,8 +19,6 @@ inline constexpr Database kDatabases = 16;
 [[nodiscard]] constexpr bool is_database(std::int64_t number) {
   return number >= 0 && number < kDatabases;
 }
-// Below this level there is only database 0.
-inline constexpr FeatureLevel kDatabasesLevel = 4;
 
 using KeyCounts = std::array<std::uint64_t, kDatabases>;
 [[nodiscard]] inline std::uint64_t total(const KeyCounts& counts) {

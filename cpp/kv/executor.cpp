@@ -79,7 +79,7 @@ void Executor::begin_entry(Index index, const CommandEntry& entry) {
   index_ = index;
   position_ = 0;
   time_ = std::max(time_, std::min(entry.time, kMaxTimeMs));
-  keyspace_.begin_entry(entry.level);
+  keyspace_.begin_entry();
   if (entry.purges) purge();
 }
 
@@ -88,7 +88,6 @@ void Executor::end_entry() {
     keyspace_.allow_to_free(owed);
     purge();
   }
-  keyspace_.end_entry();
 }
 
 void Executor::purge() {

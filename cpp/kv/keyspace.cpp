@@ -196,12 +196,11 @@ void Keyspace::erase_own_record(Space space, BytesView name) {
     remove(space, key.view(), *stored, 0);
 }
 
-void Keyspace::scan_own_records(Space space, BytesView prefix, OwnVisitor visitor) const {
-  const TableKey first(kOwnPartition, sort_prefix(prefix));
-  table_.scan(space, first.view(), [&](BytesView key, BytesView stored) {
+void Keyspace::scan_own_records(Space space, OwnVisitor visitor) const {
+  table_.scan(space, {}, [&](BytesView key, BytesView stored) {
     const StoredPair pair = decode_pair(key, stored);
-    if (pair.key.starts_with(prefix)) visitor(pair.key, pair.value);
-    return key.starts_with(first.view());
+    visitor(pair.key, pair.value);
+    return true;
   });
 }
 

@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "base/feature_level.hpp"
 #include "base/time.hpp"
 #include "kv/change.hpp"
 #include "kv/collection/name_hashes.hpp"
@@ -53,9 +52,6 @@ struct ScannedKey {
 // WATCH to notice that a missing key came and went.
 using ErasedRevisions = std::array<std::uint64_t, 1024>;
 
-// From this level on, few long values count as much as many short ones wherever work is bounded.
-inline constexpr FeatureLevel kLongValuesLevel = 10;
-
 class Keyspace {
  public:
   // How many due records and pages one entry purges at most: the work of an
@@ -79,20 +75,15 @@ class Keyspace {
   // nullptr: nobody. It must outlive the keyspace, or be taken back.
   void observe(ChangeObserver* observer) { observer_ = observer; }
 
-  // `level`: CommandEntry::level.
-  void begin_entry(FeatureLevel level) {
-    level_ = level;
+  void begin_entry() {
     allow_to_free(kMaxFreedBytes);
     long_before_entry_ = long_bytes();
   }
-  // What is read between two entries changes no state, so it goes by the newest rules.
-  void end_entry() { level_ = kKnownLevels.newest; }
   // Behind an entry's command: twice the bytes of the long values that it has written. Unless it
   // frees so much more, they could come faster than purges take them.
   [[nodiscard]] std::uint64_t owed_bytes() const { return 2 * (long_bytes() - long_before_entry_); }
   // From here on, in the place of what is left of kMaxFreedBytes.
   void allow_to_free(std::uint64_t bytes) { frees_until_ = freed_bytes_ + bytes; }
-  [[nodiscard]] FeatureLevel level() const { return level_; }
 
   [[nodiscard]] Slot find(Database database, BytesView key, WallMillis now) const {
     return find(partition_of(database), key, now);
@@ -158,7 +149,7 @@ class Keyspace {
   void write_own_record(Space space, BytesView name, BytesView value);
   void erase_own_record(Space space, BytesView name);
   using OwnVisitor = absl::FunctionRef<void(BytesView name, BytesView value)>;
-  void scan_own_records(Space space, BytesView prefix, OwnVisitor visitor) const;
+  void scan_own_records(Space space, OwnVisitor visitor) const;
 
   [[nodiscard]] std::optional<Session> session(BytesView client) const;
   // The reply to a duplicate of the session's last command; APPLIED if it was evicted.
@@ -281,7 +272,6 @@ class Keyspace {
   UnsettledRecords unsettled_{table_, hash_};
   Pages pages_{table_, hash_, unsettled_};
   mutable NameHashes name_hashes_{hash_};
-  FeatureLevel level_ = kKnownLevels.newest;
   ChangeObserver* observer_ = nullptr;
   ScanMarks marks_{table_};
   Notifications notifications_;

@@ -62,7 +62,7 @@ Reply run_request(Writing&& writing, const Request& request) {
 
 bool may_add_floats(const Writing& writing, BytesView one, BytesView other) {
   if (!takes_long(one) && !takes_long(other)) return true;
-  if (writing.keyspace.level() >= kLongValuesLevel && !writing.budget.look(0)) return false;
+  if (!writing.budget.look(0)) return false;
   writing.budget.spend(ReplyBudget::kRecordsOfLongNumber);
   return true;
 }

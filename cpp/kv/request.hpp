@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "base/feature_level.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/databases.hpp"
@@ -34,9 +33,8 @@ struct Limits {
 // Who asks. What a script asks for goes by this on every node, and by the limits of the one that
 // took it.
 struct Asker {
-  BytesView user{};                          // empty: he may do everything
-  FeatureLevel level = kKnownLevels.newest;  // of the cluster
-  Database database = 0;                     // SELECT
+  BytesView user{};       // empty: he may do everything
+  Database database = 0;  // SELECT
   bool is_script = false;
   bool returns_pops = false;  // --return-pops
   BytesView logged_user{};    // see Request::user
@@ -53,9 +51,8 @@ struct RequestInfo {
   static constexpr std::size_t kWholeReply = SIZE_MAX;
   // Of encode_blocking_request only: the client may wait so long; 0: for ever.
   std::optional<std::int64_t> block_ms{};
-  std::size_t keys = 1;              // how many it names; at least one
-  FeatureLevel level = kFirstLevel;  // below, programs may not know it
-  bool returns_pop = false;          // unless its delivery is confirmed: queue/popped.hpp
+  std::size_t keys = 1;      // how many it names; at least one
+  bool returns_pop = false;  // unless its delivery is confirmed: queue/popped.hpp
   bool publishes = false;
   bool is_scripting = false;  // it may run or compile Lua
 };
@@ -121,7 +118,7 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
 // All that it carries is of commands that may not take memory (Command::kDenyOom), such as DEL: it
 // is taken while the disk is full, and may make room.
 [[nodiscard]] bool needs_no_room(BytesView encoded);
-// It is FLUSHALL, alone or in KV.ONCE, in a cluster at this level.
-[[nodiscard]] bool flushes_all(BytesView encoded, FeatureLevel level);
+// It is FLUSHALL, alone or in KV.ONCE.
+[[nodiscard]] bool flushes_all(BytesView encoded);
 
 }  // namespace kvcluster::kv

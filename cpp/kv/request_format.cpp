@@ -157,12 +157,11 @@ bool needs_no_room(BytesView encoded) {
   return !needs_room(*operation);
 }
 
-bool flushes_all(BytesView encoded, FeatureLevel level) {
+bool flushes_all(BytesView encoded) {
   const auto operation = peek_operation(encoded);
-  if (operation == Operation::kFlush) return level < kDatabasesLevel;  // there is one
   if (operation != Operation::kOnce) return operation == Operation::kFlushAll;
   const auto once = decode_once(encoded);
-  return once && flushes_all(once->request, level);
+  return once && flushes_all(once->request);
 }
 
 [[gnu::flatten]] PeekedNames peek_names(BytesView encoded) {

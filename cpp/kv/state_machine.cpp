@@ -174,24 +174,22 @@ void StateMachine::expect_reads(std::span<const BytesView> requests) const {
   prefetch(impl_->table, impl_->keyspace, requests, std::identity());
 }
 
-void StateMachine::encode_entry(WallMillis time, BytesView encoded_request, Bytes& out,
-                                FeatureLevel level) {
+void StateMachine::encode_entry(WallMillis time, BytesView encoded_request, Bytes& out) {
   KV_CHECK(!encoded_request.empty(), "an entry without a request only moves the time");
-  encode(CommandEntry{.time = time, .request = encoded_request, .level = level}, out);
+  encode(CommandEntry{.time = time, .request = encoded_request}, out);
 }
 
-void StateMachine::encode_clock_entry(WallMillis time, Bytes& out, FeatureLevel level) {
-  encode(CommandEntry{.time = time, .level = level}, out);
+void StateMachine::encode_clock_entry(WallMillis time, Bytes& out) {
+  encode(CommandEntry{.time = time}, out);
 }
 
-void StateMachine::encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ahead, Bytes& out,
-                                           FeatureLevel level) {
+void StateMachine::encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ahead, Bytes& out) {
   Request request;
   request.operation = Operation::kSetWallAhead;
   request.numbers[0] = wall_ahead;
   Bytes encoded;
   encode(request, encoded);
-  encode_entry(time, encoded, out, level);
+  encode_entry(time, encoded, out);
 }
 
 std::optional<std::int64_t> StateMachine::wall_ahead_in(BytesView payload) {

@@ -12,7 +12,6 @@
 
 #include "base/bytes.hpp"
 #include "base/digest.hpp"
-#include "base/feature_level.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
 #include "kv/change.hpp"
@@ -77,16 +76,12 @@ class StateMachine {
 
   // The payload of a command entry that names no sender (command_entry.hpp): the time, then the
   // request, unchanged. So a leader can keep room for the time and stamp it in place.
-  // `level`: the cluster's.
   static constexpr std::size_t kEntryTimeBytes = 8;
-  static void encode_entry(WallMillis time, BytesView encoded_request, Bytes& out,
-                           FeatureLevel level = kKnownLevels.newest);
+  static void encode_entry(WallMillis time, BytesView encoded_request, Bytes& out);
   // An entry that only moves the cluster time, so that what is due expires.
-  static void encode_clock_entry(WallMillis time, Bytes& out,
-                                 FeatureLevel level = kKnownLevels.newest);
+  static void encode_clock_entry(WallMillis time, Bytes& out);
   // One that also says where the wall clocks stand now.
-  static void encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ahead, Bytes& out,
-                                      FeatureLevel level = kKnownLevels.newest);
+  static void encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ahead, Bytes& out);
   // What such an entry says of them; nullopt: another one.
   [[nodiscard]] static std::optional<std::int64_t> wall_ahead_in(BytesView payload);
 

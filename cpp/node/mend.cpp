@@ -60,9 +60,7 @@ void Node::judge_disk_space() {
     refusing_writes_ = disk_space_.full();
     tell_disk_space();
   }
-  constexpr FeatureLevel kLastReserveLevel = 5;
-  const bool last_reserve =
-      disk_space_.on_last_reserve() && engine_->replica.feature_level() >= kLastReserveLevel;
+  const bool last_reserve = disk_space_.on_last_reserve();
   const replica::Replica::DiskRoom& told = engine_->replica.disk_room();
   if (told.refusal.has_value() == disk_space_.full() && told.spent == disk_space_.spent() &&
       told.scarce == disk_space_.scarce() && told.last_reserve == last_reserve) {

@@ -163,7 +163,6 @@ class Peers {
   [[nodiscard]] std::set<NodeId> take_lost() { return std::exchange(lost_, {}); }
   [[nodiscard]] const replica::ClusterId& cluster_id() const { return cluster_id_; }
   [[nodiscard]] Upgrade upgrade() const;
-  [[nodiscard]] FeatureLevel feature_level() const;
   // While there is no replica. What it waits for, in plain words.
   [[nodiscard]] std::string why() const;
   // Explains that too many members lost their disks to elect a leader. Empty if that is not so.

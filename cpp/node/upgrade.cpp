@@ -7,10 +7,6 @@
 
 namespace kvcluster::node {
 
-FeatureLevel Peers::feature_level() const {
-  return replica_ == nullptr ? kFirstLevel : replica_->feature_level();
-}
-
 Upgrade Peers::upgrade() const {
   Upgrade upgrade;
   if (replica_ == nullptr) return upgrade;

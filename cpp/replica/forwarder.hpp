@@ -43,7 +43,7 @@ class Forwarder {
     bool is_write = false;
     Slice request;
     Instant leader_deadline;  // when it gives up waiting for a leader
-    bool is_named = false;    // a write, sent to a leader that names its sender in the log
+    bool is_named = false;    // a write that this node would find in its log
   };
 
   using Connections = std::set<std::uint64_t>;

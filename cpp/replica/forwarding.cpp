@@ -51,15 +51,13 @@ std::vector<Forwarder::Command> Replica::Impl::take_waiting(NodeId leader) {
 
 void Replica::Impl::send_to_leader(std::vector<Forwarder::Command> commands, NodeId leader) {
   if (commands.empty()) return;
-  // A level that is applied here is in the log of every leader that this node may follow.
-  const bool is_named = std::min(feature_level(), core.configuration().level) >= kv::kSenderLevel;
   for (Forwarder::Command& command : commands) {
     if (!options.forward_to_leader) {
       finish(command.origin, Completion::Outcome::kNotLeader);
       continue;
     }
     if (command.is_write) last_writes.add(command.origin);
-    command.is_named = command.is_write && is_named;
+    command.is_named = command.is_write;
     send(leader,
          forwarder.send({leader, core.term()}, std::move(command), now + options.request_timeout));
   }

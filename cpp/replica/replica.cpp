@@ -269,15 +269,7 @@ FeatureLevel level_of(const kv::StateMachine& state) {
 
 }  // namespace
 
-FeatureLevel Replica::feature_level() const { return impl_->feature_level(); }
-
-// It is asked for every command, and decoded at most once a turn.
-FeatureLevel Replica::Impl::feature_level() {
-  if (level < kKnownLevels.newest && std::exchange(level_at, state.applied()) != state.applied()) {
-    level = level_of(state);
-  }
-  return level;
-}
+FeatureLevel Replica::feature_level() const { return level_of(impl_->state); }
 
 bool Replica::Impl::configure(const raft::Configuration& next) {
   Bytes payload;

@@ -81,7 +81,6 @@ struct Replica::Impl {
   }
   // A purge would return popped elements whose confirmations were delayed by the stall.
   void hold_purges_after(Duration stall);
-  [[nodiscard]] FeatureLevel feature_level();
   // Deletes are refused, too.
   [[nodiscard]] bool room_is_spent() const;
 
@@ -170,10 +169,8 @@ struct Replica::Impl {
   Instant timeouts_from = Instant::min();
   Instant purges_from = Instant::min();
   DiskRoom disk;
-  Term flushed_in;                   // a FLUSHALL was taken though the room was spent
-  Index applied_told;                // the core knows of it
-  FeatureLevel level = kFirstLevel;  // of the state when `level_at` was applied
-  Index level_at;
+  Term flushed_in;     // a FLUSHALL was taken though the room was spent
+  Index applied_told;  // the core knows of it
   std::uint64_t read_rounds = 0;
   std::uint64_t leader_read_round = 0;  // the last one that this node was sent
   Instant last_read = Instant::min();

@@ -160,7 +160,7 @@ bool Replica::Impl::refuse_for_space(const Incoming& request, const std::string&
   if (!room_is_spent() && (request.is_fence() || kv::needs_no_room(write))) return false;
   // One FLUSHALL is the last resort when no checkpoint fits. More would use up the space that
   // elections need.
-  if (flushed_in != core.term() && kv::flushes_all(write, feature_level())) {
+  if (flushed_in != core.term() && kv::flushes_all(write)) {
     if (core.may_propose()) flushed_in = core.term();
     return false;
   }
@@ -267,10 +267,9 @@ void Replica::Impl::propose_clock_if_due() {
   const bool rests = purge_pace.rest_ends() > now;
   Bytes payload;
   if (wall_ahead) {
-    kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload,
-                                              core.configuration().level);
+    kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload);
   } else if (due && *due <= time && !purge_waits_for_disk() && !rests) {
-    kv::StateMachine::encode_clock_entry(time, payload, core.configuration().level);
+    kv::StateMachine::encode_clock_entry(time, payload);
   } else {
     return;
   }

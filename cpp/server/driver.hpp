@@ -82,9 +82,6 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
                                                            bool dry_run) override {
     return node_.change_members(change, dry_run);
   }
-  [[nodiscard]] FeatureLevel feature_level() const override {
-    return membership_.peers().feature_level();
-  }
   [[nodiscard]] node::Upgrade upgrade() const override { return membership_.peers().upgrade(); }
   [[nodiscard]] bool joins() const override {
     return membership_.peers().joins() && node_.replica() == nullptr;

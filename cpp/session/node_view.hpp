@@ -108,8 +108,6 @@ class NodeView {
   // See replica::Replica. Errors: also kUnavailable when this node is no member.
   [[nodiscard]] virtual Result<raft::Configuration> change_members(const raft::MemberChange& change,
                                                                    bool dry_run) = 0;
-  // Of the cluster, as far as this node knows. Cheap: asked for every command.
-  [[nodiscard]] virtual FeatureLevel feature_level() const = 0;
   [[nodiscard]] virtual node::Upgrade upgrade() const = 0;
   // It is empty, and waits until a cluster takes it in.
   [[nodiscard]] virtual bool joins() const = 0;

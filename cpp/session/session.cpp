@@ -247,7 +247,6 @@ void Session::propose(const LogRequest& request) {
   if (const auto error = refusal(true, 0)) return reply_error(*error);
   const auto info = kv::inspect_request(request.encoded);
   if (!info) return reply_error("ERR " + info.error().context);
-  if (const auto error = awaits_upgrade(info->level)) return reply_error(*error);
   context_.batch.begin().append(request.encoded);
   commit(Mode::kWrite, {});
 }
@@ -270,10 +269,6 @@ void Session::run_data(Args args) {
     return reply_error(
         "ERR KV.HASH FULL looks at all keys, and the others would miss their leader meanwhile: ask "
         "a follower");
-  }
-  if (const auto error = awaits_upgrade(info->level)) {
-    context_.batch.abandon();
-    return reply_error(*error);
   }
   const Mode mode = info->is_write ? Mode::kWrite : info->of_node ? Mode::kLocalRead : read_mode();
   const std::uint16_t slot = slot_of(info->key);
@@ -322,7 +317,6 @@ std::size_t Session::values_in_reply(const kv::RequestInfo& info, Args args) {
 // A script asks in the client's name, on all nodes.
 kv::Asker Session::asker() const {
   return {.user = client_.rights == nullptr ? BytesView() : BytesView(client_.user),
-          .level = context_.view.feature_level(),
           .database = transaction_.selected().value_or(client_.database),
           .returns_pops = context_.options.return_pops,
           .logged_user = client_.user == kv::kDefaultUser ? BytesView() : BytesView(client_.user)};
@@ -343,9 +337,7 @@ void Session::queue_data(Args args) {
     transaction_.refuse();
     return reply(forbidden_in_transaction(kv::find_data_command(args[0])->name));
   }
-  auto error = awaits_upgrade(info->level);
-  if (!error) error = refusal(true, slot_of(info->key));
-  if (error) {
+  if (const auto error = refusal(true, slot_of(info->key))) {
     transaction_.refuse();
     return reply_error(*error);
   }
@@ -374,16 +366,6 @@ void Session::queue_reply(kv::Reply answer) {
     return reply_error(queued.error().context);
   }
   reply(kv::Reply::simple("QUEUED"));
-}
-
-std::optional<std::string> Session::awaits_upgrade(FeatureLevel needed) const {
-  if (needed <= kKnownLevels.oldest) return std::nullopt;
-  const FeatureLevel level = context_.view.feature_level();
-  if (needed <= level) return std::nullopt;
-  return fmt::format(
-      "ERR this command needs feature level {}, and the cluster is at {}: 'kvcluster upgrade "
-      "status' says what is missing",
-      needed, level);
 }
 
 std::optional<std::string> Session::refusal(bool linearizable, std::uint16_t slot) const {

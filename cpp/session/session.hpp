@@ -213,8 +213,6 @@ class Session {
   void end_forbidden_subscriptions();
 
   [[nodiscard]] kv::Asker asker() const;
-  // Why the others may not know such a request, as an error text; nullopt when they do.
-  [[nodiscard]] std::optional<std::string> awaits_upgrade(FeatureLevel needed) const;
   // Why this node cannot take such a request now, as an error text; nullopt when it can.
   [[nodiscard]] std::optional<std::string> refusal(bool linearizable, std::uint16_t slot) const;
   // Whether this node leads others, and has so many keys that they would miss it while it looks at

@@ -94,8 +94,6 @@ void Session::run_watch(Args args) {
   }
   const std::uint16_t slot = slot_of(keys.front());
   if (const auto error = refusal(true, slot)) return reply_error(*error);
-  const FeatureLevel level = client_.database == 0 ? kFirstLevel : kv::kDatabasesLevel;
-  if (const auto error = awaits_upgrade(level)) return reply_error(*error);
   kv::encode_revisions(keys, context_.batch.begin(), client_.database);
   commit(Mode::kRead, {.kind = ReplyKind::kWatch, .hash_slot = slot});
   watch_keys_.assign(keys.begin(), keys.end());

@@ -266,8 +266,8 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
     {&NodeOptions::seed, {"seed", "N", "For the random election timeouts; 0: from the system"}},
     {&NodeOptions::newest_feature_level,
      {"newest-feature-level", "LEVEL",
-      "Takes part like a program that knows no higher one, to try an upgrade; 0: as it is",
-      Details{.most = kKnownLevels.newest}}},
+      "Highest feature level to announce, for testing upgrades only; 0: the real one",
+      Details{.most = kTestLevel}}},
 
     {&NodeOptions::wal_segment_bytes,
      {"wal-segment-bytes", "BYTES", "Size of one segment of the log",

@@ -105,7 +105,7 @@ bool Cluster::upgrade(const Fault& fault) {
   if (fault.amount == 0) {
     if (scheduler_.now() - went_back_ < kAllNoticed) return false;
     for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
-      if (node(id).leads()) node(id).change_members(raft::RaiseLevel{kKnownLevels.newest});
+      if (node(id).leads()) node(id).change_members(raft::RaiseLevel{kTestLevel});
     }
     return true;
   }
@@ -119,7 +119,7 @@ bool Cluster::upgrade(const Fault& fault) {
   }
   resume(fault.node);
   victim.end(Node::End::kKilled);
-  victim.set_newest_level(goes_back ? kFirstLevel : kKnownLevels.newest);
+  victim.set_newest_level(goes_back ? kFirstLevel : kTestLevel);
   start_later(fault.node, fault.lasts);
   return true;
 }

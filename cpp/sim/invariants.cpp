@@ -200,7 +200,6 @@ void Invariants::started(std::uint8_t id, const raft::Restored& restored, bool r
   all_cuts_synced(node);
   node.applied = restored.applied;
   node.commit = {};
-  node.finds_writes = false;
   newest_term_ = std::max(newest_term_, restored.hard_state.current_term);
 }
 
@@ -261,12 +260,6 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
   const Index commit = core.commit_index();
   const Index applied = state.applied();
   newest_term_ = std::max(newest_term_, core.term());
-  if (core.leader() != node.leader || core.term() != node.term) leader_changed_at_ = at_;
-  node.leader = core.leader();
-  node.term = core.term();
-  if (!node.finds_writes) node.blind_at = at_;
-  node.finds_writes = core.configuration().level >= kv::kSenderLevel &&
-                      (node.finds_writes || core.configured_at() <= applied);
   if (commit < node.commit || applied < node.applied) {
     report(Check::kNeverBack, id,
            fmt::format("node {}: commit {} -> {}, applied {} -> {}", id, node.commit.value(),
@@ -391,12 +384,10 @@ void Invariants::uncertain(std::uint8_t id, Duration asked, Duration patience) {
   const Node& node = nodes_[id];
   if (at_ - asked >= patience - patience / 20) return;  // clocks differ by a few per cent
   if (node.skipped_at >= asked) return;
-  const bool was_blind = !node.finds_writes || node.blind_at >= asked;
-  if (was_blind && std::max(leader_changed_at_, node.leader_lost_at) >= asked) return;
-  report(Check::kUncertain, id,
-         fmt::format("node {} did not know after {} ms what became of a write, though {}", id,
-                     (at_ - asked).count() / 1000,
-                     was_blind ? "nothing was lost since it was asked" : "its log would tell"));
+  report(
+      Check::kUncertain, id,
+      fmt::format("node {} did not know after {} ms what became of a write that its log would show",
+                  id, (at_ - asked).count() / 1000));
 }
 
 void Invariants::applied_one(std::uint8_t id, const raft::Entry& entry) {

@@ -134,12 +134,8 @@ class Invariants {
   // A client was told that the write at `index` was applied.
   void acknowledged(std::uint8_t node, Index index);
 
-  // The node has heard that its connections with the peer are lost.
-  void link_lost(std::uint8_t node, NodeId peer) {
-    if (nodes_[node].leader == peer) nodes_[node].leader_lost_at = at_;
-  }
   // The snapshot may hide what the node's clients wait for, and those of its followers.
-  void snapshot_installed(std::uint8_t node) { leader_changed_at_ = nodes_[node].skipped_at = at_; }
+  void snapshot_installed(std::uint8_t node) { nodes_[node].skipped_at = at_; }
   // A client was told that nobody knows whether its write, asked of the node at `asked`, is
   // applied.
   void uncertain(std::uint8_t node, Duration asked, Duration patience);
@@ -191,12 +187,7 @@ class Invariants {
     Index configured_at;
     Index commit;
     Index applied;
-    NodeId leader;  // that it knows
-    Term term;
-    Duration leader_lost_at{};  // the connection to it
-    Duration skipped_at{};      // entries, by a snapshot
-    bool finds_writes = false;  // that it forwarded, in the log: kv::kSenderLevel
-    Duration blind_at{};        // when it last did not
+    Duration skipped_at{};  // entries, by a snapshot
   };
 
   void observe_members(const raft::Core& core);
@@ -210,7 +201,6 @@ class Invariants {
   static void all_cuts_synced(Node& node);
 
   Duration at_{};
-  Duration leader_changed_at_{};  // or what it knows of it, on any node
   std::optional<Violation> violation_;
   std::vector<Node> nodes_;                       // by id
   std::vector<std::uint8_t> leaders_;             // by term; 0: none seen

@@ -27,7 +27,6 @@ Node::Node(std::uint8_t id, NodeId self, World& world)
       random_(stream(world.seed, Stream::kNodes, id)),
       workers_(id, world.profile, world.seed, disk_, world.coverage, world.invariants) {
   joins_ = self.value() > world.profile.founders;
-  if (world.profile.upgrade_interval > Duration{}) program_.newest = kFirstLevel;
   for (auto& byte : incarnation_) byte = static_cast<std::uint8_t>(random_.between(1, 255));
 }
 

@@ -223,9 +223,7 @@ class Node final : public PeerHandler,
   void on_introduced(NodeId peer) override {
     world_.invariants.introduced(id_, peer, peers_->hello(peer)->run);
   }
-  void on_lost(NodeId peer, const std::string& /*why*/) override {
-    world_.invariants.link_lost(id_, peer);
-  }
+  void on_lost(NodeId /*peer*/, const std::string& /*why*/) override {}
   void on_refused(NodeId peer, std::string_view by_whom, const std::string& sentence) override;
   void on_hello_changed() override;
   void on_stale_link(NodeId peer) override;

@@ -11,7 +11,7 @@ namespace kvcluster::storage {
 namespace {
 
 constexpr BytesView kIdentityMagic = "KVID";
-constexpr std::uint16_t kIdentityVersion = 2;
+constexpr std::uint16_t kIdentityVersion = 3;
 
 template <typename Array>
 BytesView view_of(const Array& bytes) {
@@ -24,7 +24,7 @@ void encode(const Identity& identity, Bytes& out) {
   Bytes checked;
   Encoder encoder(checked);
   encoder.u16(kIdentityVersion);
-  encoder.u16(identity.level == kFirstLevel ? 0 : identity.level);
+  encoder.u16(identity.level);
   encoder.u64(identity.node.value());
   encoder.raw(view_of(identity.incarnation));
   encoder.raw(view_of(identity.cluster));
@@ -43,14 +43,15 @@ Result<Identity> decode_identity(BytesView in) {
                 "see 'A dead node' in the operations guide");
   }
   if (const std::uint16_t version = decoder.u16(); version != kIdentityVersion) {
-    return fail(ErrorCode::kVersionMismatch,
-                fmt::format("the data directory has format {}, this program knows {}; start the "
-                            "program version that wrote it",
-                            version, kIdentityVersion));
+    return fail(
+        ErrorCode::kVersionMismatch,
+        fmt::format("the data directory has format {}, but this version of kvcluster reads only "
+                    "format {}. Use the version that wrote it, or start with an empty directory",
+                    version, kIdentityVersion));
   }
   const std::uint16_t level = decoder.u16();
   Identity identity;
-  identity.level = level == 0 ? kFirstLevel : static_cast<FeatureLevel>(level);
+  identity.level = static_cast<FeatureLevel>(level);
   identity.node = NodeId(decoder.u64());
   std::memcpy(identity.incarnation.data(), decoder.raw(16).data(), 16);
   std::memcpy(identity.cluster.data(), decoder.raw(16).data(), 16);

@@ -48,8 +48,9 @@ Result<std::optional<SnapshotHeader>> take_snapshot_header(BytesView& in) {
   }
   if (const std::uint16_t version = decoder.u16(); version != kSnapshotVersion) {
     return fail(ErrorCode::kVersionMismatch,
-                fmt::format("the snapshot has format {}, this program knows {}", version,
-                            kSnapshotVersion));
+                fmt::format("the backup or snapshot has format {}, but this version of kvcluster "
+                            "reads only format {}. Use the version that wrote it",
+                            version, kSnapshotVersion));
   }
   decoder.u16();
   SnapshotHeader header;

@@ -148,10 +148,7 @@ class Client(Collections, Databases, Dumps, Functions, Keys, Queues):
         return self._one(commands.cas(key, value, revision=revision))
 
     def cad(self, key: Key, *, revision: int) -> bool:
-        """Deletes `key` if it is at `revision`, to give up a lock that may be another's by now.
-
-        Needs feature level 2, as a cluster has it from the start, or after `finish_upgrade`.
-        """
+        """Deletes `key` if it is at `revision`, to give up a lock that may be another's by now."""
         return self._one(commands.cad(key, revision=revision))
 
     def range(self, start: Key = "", end: Key = "", *, limit: int | None = None) -> list[KeyValue]:
@@ -317,8 +314,6 @@ class Client(Collections, Databases, Dumps, Functions, Keys, Queues):
         Args:
             script: its text. `KEYS` and `ARGV` are what `keys` and `args` give it.
             read_only: it only reads, so that no entry is made; a write in it is an error.
-
-        Needs feature level 3, as a cluster has it from the start, or after `finish_upgrade`.
 
         Raises:
             CommandError: the script has failed. What it wrote before stands, unless it was ended

@@ -8,7 +8,7 @@ from kvcluster.shared_method import shared_method
 
 
 class Databases:
-    """There are 16 databases; a client's `db` says which one it uses. Needs feature level 4."""
+    """There are 16 databases; a client's `db` says which one it uses."""
 
     @shared_method
     def dbsize(self) -> Command[int]:

@@ -9,7 +9,7 @@ from kvcluster.shared_method import shared_method
 
 
 class Dumps:
-    """Copies keys between clusters, or from and to Redis 7.0. Needs feature level 4."""
+    """Copies keys between clusters, or from and to Redis 7.0."""
 
     @shared_method
     def dump(self, key: Key) -> Command[bytes | None]:

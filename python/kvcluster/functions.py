@@ -68,7 +68,7 @@ def _libraries(reply: Any) -> list[Library]:
 
 
 class Functions:
-    """Libraries of Lua functions. They are replicated like keys, and need feature level 4.
+    """Libraries of Lua functions. They are replicated like keys.
 
     The `script_` methods manage the scripts that the cluster remembers for `register_script`.
     """

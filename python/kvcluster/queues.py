@@ -14,7 +14,7 @@ from kvcluster.shared_method import shared_method
 
 
 class Queues:
-    """Blocking pops, and publishing. Needs feature level 4.
+    """Blocking pops, and publishing.
 
     A pop takes from the first of its keys that has an element. It waits up to `timeout` seconds
     for one, on top of the client's own timeout, and then gives None. In a transaction it does not

@@ -264,7 +264,7 @@ def versioned(reply: Reply) -> Versioned | None:
 
 
 def sequence(reply: Reply) -> int:
-    """Of an id `0-n`, or `n-0` in a stream from before feature level 4."""
+    """The `n` of an id `0-n`, or the first part of any other id."""
     first, second = map(int, text(reply).split("-"))
     return first or second
 

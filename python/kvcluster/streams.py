@@ -24,7 +24,7 @@ def needs_last_id(position: Position) -> bool:
 
 
 def id_of(position: Position, last_id: str) -> str:
-    """Message n has the id 0-n, or n-0 in a stream from before feature level 4."""
+    """Position n is the id 0-n in a stream that counts its messages, and n-0 in any other."""
     if isinstance(position, str):
         return last_id if position == NEWEST else position
     return f"0-{position}" if last_id.startswith("0-") else f"{position}-0"

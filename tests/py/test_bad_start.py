@@ -4,6 +4,7 @@ import os
 import signal
 import socket
 import subprocess
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -197,3 +198,14 @@ def test_damage_in_the_middle_of_the_log_is_refused_and_nothing_is_cut(
     assert done.returncode == STORAGE, (done.returncode, done.stderr)
     assert segment.name in done.stderr
     assert segment.read_bytes() == bytes(content)
+
+
+def test_a_directory_in_an_old_format_is_refused(repository: Path, tmp_path: Path) -> None:
+    data = tmp_path / "old"
+    with tarfile.open(repository / "tests" / "data" / "format-2.tar.xz") as archive:
+        archive.extractall(data, filter="data")
+    files = [path for path in data.rglob("*") if path.is_file() and path.name != "LOCK"]
+    before = [path.read_bytes() for path in files]
+    done = run("kvstore", *NODE, "--data-dir", str(data), folder=tmp_path)
+    assert_one_clear_line(done, STORAGE, "the data directory has format 2")
+    assert [path.read_bytes() for path in files] == before

@@ -205,11 +205,6 @@ def test_a_value_over_the_limit_is_refused_and_nothing_else(kv: Client) -> None:
     assert kv.get("k") is None
 
 
-def test_a_key_over_the_limit_is_refused(kv: Client) -> None:
-    with pytest.raises(CommandError, match="511"):
-        kv.put("k" * 512, "v")
-
-
 def test_nobody_there_is_unavailable() -> None:
     unused = ReservedPort()
     with (

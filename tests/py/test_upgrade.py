@@ -1,30 +1,23 @@
 """A cluster goes from one program to the next while it serves, and back until that is finished.
 
-The older program is this one with `--newest-feature-level 1`, or the `kvstore` in
-$KVCLUSTER_OLD_BIN_DIR: one that was built from the last commit of the level before.
+There is only one real feature level. The new program is this one with `--newest-feature-level 2`.
 """
 
 from __future__ import annotations
 
 import itertools
-import os
 from collections.abc import Mapping
 from typing import Any
 
 import pytest
 
-from kvcluster import Client, CommandError, LocalCluster
+from kvcluster import CommandError, LocalCluster
 from test_membership import constant_writes
 
-OLD_PROGRAM = os.environ.get("KVCLUSTER_OLD_BIN_DIR")
 LEVEL = "newest-feature-level"
 # How restart() makes a node run the one program or the other.
-OLD: Mapping[str, Any] = {"bin_dir": OLD_PROGRAM} if OLD_PROGRAM else {"options": {LEVEL: 1}}
+OLD: Mapping[str, Any] = {"options": {LEVEL: 1}}
 NEW: Mapping[str, Any] = {"options": {LEVEL: 2}}
-if OLD_PROGRAM:
-    from kvcluster.binaries import find_binary
-
-    NEW = {"bin_dir": find_binary("kvstore").parent}
 
 
 def old_cluster() -> LocalCluster:
@@ -76,23 +69,8 @@ def test_one_node_after_the_other_goes_on_to_the_new_program(order: tuple[int, .
         cluster.assert_hashes_equal(full=True)
 
 
-def test_what_is_new_waits_for_the_last_old_program() -> None:
-    with old_cluster() as cluster, cluster.client(timeout=10.0) as client:
-        for node in (1, 2):
-            cluster.restart(node, **NEW)
-            follow(cluster, node)
-        client.put("lock", "mine")
-        revision = client.execute("KV.GET", "lock")[1]
-        with (
-            Client(cluster.nodes[:1]) as asks_new,
-            pytest.raises(CommandError, match=r"feature level 2|unknown command"),
-        ):
-            asks_new.cad("lock", revision=revision)
-        assert client.get("lock") == b"mine"
-
-
 def test_an_old_program_refuses_the_directory_of_an_upgraded_cluster() -> None:
-    with LocalCluster(nodes=3, faults=False) as cluster, cluster.client() as client:
+    with LocalCluster(nodes=3, faults=False, **NEW) as cluster, cluster.client() as client:
         status = client.upgrade_status()
         assert status.level == status.next, "a new cluster has all that its programs know"
         client.put("k", "v")

@@ -106,7 +106,7 @@ std::optional<Library> find_library(const Keyspace& keyspace, BytesView name) {
 }
 
 void visit_libraries(const Keyspace& keyspace, absl::FunctionRef<void(const Library&)> visitor) {
-  keyspace.scan_own_records(Space::kLibrary, "", [&](BytesView, BytesView record) {
+  keyspace.scan_own_records(Space::kLibrary, [&](BytesView, BytesView record) {
     visitor(library_in(record, keyspace.meter()));
   });
 }

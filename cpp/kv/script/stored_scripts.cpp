@@ -62,7 +62,7 @@ void store_script(Keyspace& keyspace, BytesView source, StoredScript script) {
 
 void erase_scripts(Keyspace& keyspace) {
   std::vector<Bytes> names;
-  keyspace.scan_own_records(Space::kScript, "",
+  keyspace.scan_own_records(Space::kScript,
                             [&](BytesView name, BytesView) { names.emplace_back(name); });
   for (const Bytes& name : names) keyspace.erase_own_record(Space::kScript, name);
 }

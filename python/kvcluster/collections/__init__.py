@@ -6,8 +6,6 @@ awaited, and a batch yields it. `execute` sends whatever is not here.
 
 A key that is missing is an empty collection, and one that becomes empty is gone. Where the key
 holds something else, each method raises a `CommandError` with the code `WRONGTYPE`.
-
-They need feature level 4, as a cluster has it from the start, or after `finish_upgrade`.
 """
 
 from __future__ import annotations

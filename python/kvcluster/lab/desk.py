@@ -159,7 +159,7 @@ class Desk:
             KvError: as `AsyncClient.put`.
         """
         if not 1 <= len(key.encode()) <= _KEY_BYTES_MAX:
-            raise ValueError(f"a key has 1 to {_KEY_BYTES_MAX} bytes")
+            raise ValueError(f"a key has 1 to {_KEY_BYTES_MAX} bytes here")
         if len(value.encode()) > _VALUE_BYTES_MAX:
             raise ValueError(f"a value has at most {_VALUE_BYTES_MAX} bytes here")
         took = await self._put(key, value)

@@ -25,7 +25,7 @@ class Expect : public testing::Test {
     Bytes request;
     EXPECT_TRUE(encode_words(words, request));
     Bytes payload;
-    StateMachine::encode_entry(kStartMs, request, payload, level);
+    StateMachine::encode_entry(kStartMs, request, payload);
     return payload;
   }
   void apply(const Words& words) { state.apply({state.applied().next(), Term(1)}, entry(words)); }
@@ -78,7 +78,6 @@ class Expect : public testing::Test {
     return state.digests().state.hex();
   }
 
-  FeatureLevel level = kKnownLevels.newest;
   WatchedTable table;
   StateMachine state{table};
 };

@@ -73,14 +73,6 @@ TEST_P(LongValuesGo, OneWithEachEntry) {
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
-TEST_P(LongValuesGo, ManyAtOnceWhileAnOlderProgramMayTakePart) {
-  machine.level = kLongValuesLevel - 1;
-  fill(GetParam().fill, 40);
-  machine.run(repeated(GetParam().command, 40));
-  for (int entries = 0; entries < 3; ++entries) machine.pass(1000);
-  EXPECT_LT(stored_bytes(), 2 * kMiB);
-}
-
 constexpr Case kFreeing[] = {
     {"RPUSH list LONG", "DEL list"},
     {"RPUSH list LONG", "PEXPIRE list 1"},

@@ -76,7 +76,7 @@ class MachineOn : Progress {
   // The reply, in its short form. A write becomes an entry at the clock's time, a read does not.
   std::string run(const Words& words) {
     Bytes encoded;
-    const auto info = encode_words(words, encoded, {}, {.level = level, .database = database});
+    const auto info = encode_words(words, encoded, {}, {.database = database});
     if (!info) return "-" + info.error().context;
     return shown(run_encoded(encoded, info->is_write));
   }
@@ -95,7 +95,7 @@ class MachineOn : Progress {
 
   Reply log(BytesView encoded) {
     Bytes payload;
-    StateMachine::encode_entry(clock_ms, encoded, payload, level);
+    StateMachine::encode_entry(clock_ms, encoded, payload);
     return apply(payload);
   }
 
@@ -130,7 +130,7 @@ class MachineOn : Progress {
   void pass(WallMillis ms) {
     clock_ms += ms;
     Bytes payload;
-    StateMachine::encode_clock_entry(clock_ms, payload, level);
+    StateMachine::encode_clock_entry(clock_ms, payload);
     apply(payload);
   }
 
@@ -144,7 +144,6 @@ class MachineOn : Progress {
   Limits limits;
   Database database = 0;  // of run()
   WallMillis clock_ms = kStartMs;
-  FeatureLevel level = kKnownLevels.newest;  // of the cluster, for run()
 
  private:
   Instant report_progress() override {

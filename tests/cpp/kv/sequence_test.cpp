@@ -29,7 +29,7 @@ class SequenceTest : public ::testing::Test {
   // As the entries that follow do it.
   void purge() {
     for (int i = 0; i < 10'000 && keyspace.expiry_deadline(10); ++i) {
-      keyspace.begin_entry(keyspace.level());
+      keyspace.begin_entry();
       keyspace.purge_due(10);
     }
     EXPECT_EQ(keyspace.expiry_deadline(10), std::nullopt);

@@ -34,7 +34,6 @@ class PeersTest : public ::testing::Test, PeersHandler {
       options.first_members.push_back({NodeId(id), raft::MemberRole::kVoter, {}, "told"});
     }
     options.force = force;
-    options.levels = {kFirstLevel, kFirstLevel};
     options.new_cluster_id = filled(99);
     options.replace_lost_disk_after = replace_after;
     PeersHandler& handler = *this;
@@ -99,7 +98,7 @@ class PeersTest : public ::testing::Test, PeersHandler {
 
   bool adds_late = false;  // as a node that restarts does
   Duration replace_after{};
-  replica::ReplicaCluster cluster{3, true, 0, replica::Options{}.max_reply_bytes, kFirstLevel};
+  replica::ReplicaCluster cluster{3};
   std::optional<Peers> peers;
   std::vector<std::string> told;
   std::string refusal;

@@ -83,19 +83,6 @@ TEST(ChangeOfLeader, AWriteWhoseIndexWentToAnotherLeaderIsCertainlyNotApplied) {
   EXPECT_EQ(cluster.call(new_leader, {"GET", "k"}).reply, kv::Reply::nil());
 }
 
-TEST(ChangeOfLeader, BelowLevelFourAWriteSentToALeaderThatDiesIsUncertainAndIsNotSentAgain) {
-  ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, 3);
-  const auto leader = cluster.wait_for_leader();
-  const auto follower = cluster.other_than(leader);
-  const auto write = cluster.submit(follower, {"INCR", "n"});
-  cluster.turn(follower);  // on its way
-  cluster.crash(leader);
-  cluster.finish(follower, write);
-  EXPECT_EQ(cluster.completions[write].outcome, Outcome::kUncertain);
-  const auto next = cluster.wait_for_leader();
-  EXPECT_EQ(cluster.call(next, {"GET", "n"}).reply, kv::Reply::nil());
-}
-
 TEST(ChangeOfLeader, CommandsWaitThroughAnElectionAndThenSucceed) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();

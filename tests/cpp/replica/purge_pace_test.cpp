@@ -105,8 +105,8 @@ TEST(PurgePace, TheClockRestsOnlyWhileMuchIsDueAndClientsAsk) {
 
 // Many keys expire at once, an entry of the clock is on its way, and 256 writes arrive together.
 // Gives how many purges the last of them has waited for.
-std::uint64_t purges_before_a_batch_ends(FeatureLevel level) {
-  ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, level);
+std::uint64_t purges_before_a_batch_ends() {
+  ReplicaCluster cluster(3);
   const std::uint64_t leader = cluster.wait_for_leader();
   for (int i = 0; i < 20'000; ++i) {
     cluster.submit(leader, {"SET", std::to_string(i), "v", "PX", "100"});
@@ -131,13 +131,7 @@ std::uint64_t purges_before_a_batch_ends(FeatureLevel level) {
   return expired / kv::Keyspace::kMaxPurge;
 }
 
-TEST(PurgePace, FewEntriesOfABatchPurge) {
-  EXPECT_EQ(purges_before_a_batch_ends(kv::kPurgePaceLevel), 1U + 4U);
-}
-
-TEST(PurgePace, AllDoWhileAnOlderProgramMayTakePart) {
-  EXPECT_EQ(purges_before_a_batch_ends(kv::kPurgePaceLevel - 1), 1U + 256U);
-}
+TEST(PurgePace, FewEntriesOfABatchPurge) { EXPECT_EQ(purges_before_a_batch_ends(), 1U + 4U); }
 
 TEST(PurgePace, ALeaderRestsAfterASlowPurgeThatAClientHasWaitedFor) {
   ReplicaCluster cluster;
@@ -229,41 +223,21 @@ TEST_F(PurgeFromDisk, WhereNothingIsEverFetchedOnlyTheFirstPurgeWaits) {
   cluster.expect_equal_states();
 }
 
-TEST(PurgePace, EntriesNameTheLevelOnlyWhenAllProgramsKnowOfThat) {
-  for (const FeatureLevel level : {FeatureLevel{kv::kStampedLevel - 1}, kv::kStampedLevel}) {
-    ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, level);
-    const std::uint64_t leader = cluster.wait_for_leader();
-    cluster.call(leader, {"SET", "k", "v", "PX", "10"});
-    cluster.call(cluster.other_than(leader), {"SET", "forwarded", "v"});
-    cluster.run_ms(1000);
-    const raft::Core& core = cluster.at(leader).core();
-    int commands = 0;
-    for (Index at(2); at <= core.last_index(); at = at.next()) {
-      const raft::Entry entry = core.entry(at).value();
-      if (entry.kind != raft::EntryKind::kCommand) continue;
-      ++commands;
-      EXPECT_EQ(kv::decode_command_entry(entry.payload.view()).value().level,
-                level == kv::kStampedLevel ? level : 0);
-    }
-    EXPECT_GE(commands, 3) << "one of the clock, too";
-  }
-}
-
 TEST(PurgePace, ArrivalsAreLookedAtAfterAFewPurges) {
-  ReplicaCluster cluster(3, true, 0, Options{}.max_reply_bytes, kv::kPurgePaceLevel - 1);
+  ReplicaCluster cluster(3);
   const std::uint64_t leader = cluster.wait_for_leader();
-  std::vector<std::string> words = {"RPUSH", "list"};
-  words.resize(2000, std::string(600, 'v'));
-  for (int i = 0; i < 3; ++i) cluster.call(leader, words);
+  for (int i = 0; i < 1000; ++i)
+    cluster.submit(leader, {"SET", std::to_string(i), "v", "PX", "100"});
+  cluster.turn(leader);
+  cluster.run_ms(50);
   cluster.table(leader).is_full = true;
-  cluster.submit(leader, {"DEL", "list"});
-  for (int i = 0; i < 100; ++i) cluster.submit(leader, {"SET", "k", "v"});
+  cluster.run_ms(100);
+  for (int i = 0; i < 1000; ++i) cluster.submit(leader, {"SET", "k", "v"});
   cluster.turn(leader);
   cluster.run_ms(5);
   cluster.table(leader).is_full = false;
-  const Index before = cluster.state(leader).applied();
   EXPECT_TRUE(cluster.at(leader).apply(cluster.now()));
-  EXPECT_LT(cluster.state(leader).applied(), before.plus(10));
+  EXPECT_EQ(cluster.state(leader).counters().expired, 4 * kv::Keyspace::kMaxPurge);
 }
 
 }  // namespace

@@ -260,14 +260,6 @@ TEST(Replica, FullDisksKeepTheLastReserveOfEveryVoterForAFlush) {
   EXPECT_EQ(cluster.call(leader, {"DEL", "k"}).outcome, Outcome::kReplied) << "too late for it";
 }
 
-TEST(Replica, ASpentDiskTakesTheFlushOfALevelWithOneDatabase) {
-  ReplicaCluster cluster(1, true, 0, Options{}.max_reply_bytes, kv::kDatabasesLevel - 1);
-  const auto leader = cluster.wait_for_leader();
-  cluster.at(leader).set_disk_room({.refusal = "OOM", .spent = true});
-  EXPECT_EQ(cluster.call(leader, {"DEL", "k"}).outcome, Outcome::kRefused);
-  EXPECT_EQ(cluster.call(leader, {"FLUSHDB"}).reply, kv::Reply::ok());
-}
-
 TEST(Replica, NothingIsAppendedThatNoFrameBetweenPeersCouldCarry) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();

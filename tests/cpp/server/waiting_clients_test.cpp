@@ -79,7 +79,6 @@ class FrontPopTest : public FrontTest {
  protected:
   FrontPopTest() {
     view.node_options.return_pops = true;
-    view.known.level = kKnownLevels.newest;
     answer.reset();
     kv::encode_confirmation(std::vector{Index(7)}, confirmation);
   }

@@ -46,7 +46,6 @@ class FakeNodeView final : public NodeView {
     if (next && !dry_run) begun.push_back(*next);
     return next;
   }
-  [[nodiscard]] FeatureLevel feature_level() const override { return known.level; }
   [[nodiscard]] node::Upgrade upgrade() const override { return known; }
   [[nodiscard]] bool joins() const override { return false; }
   [[nodiscard]] Status join(const std::string& addresses, NodeId replaces) override {

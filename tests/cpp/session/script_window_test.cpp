@@ -62,7 +62,6 @@ TEST(ScriptWindow, DoesNotGrowWithScriptsThatComeOneByOne) {
 }
 
 TEST_F(SessionTest, AWriteBehindAFullWindowBelongsToThePipeline) {
-  view.known.level = kKnownLevels.newest;
   for (std::size_t i = 0; i < ScriptWindow::kFirstSize; ++i) send_bytes("EVAL_RO return 0\n");
   EXPECT_FALSE(session().blocked()) << "its socket is read on";
   send_bytes("INCR a\n");
@@ -73,7 +72,6 @@ TEST_F(SessionTest, AWriteBehindAFullWindowBelongsToThePipeline) {
 class WindowOfASession : public SessionTest, public testing::WithParamInterface<const char*> {};
 
 TEST_P(WindowOfASession, PausesReadingUntilAReplyComes) {
-  view.known.level = kKnownLevels.newest;
   for (int i = 0; i < 10; ++i) send_bytes(GetParam());
   const auto first = requests();
   ASSERT_EQ(first.size(), ScriptWindow::kFirstSize);

@@ -27,8 +27,6 @@ TEST_F(SessionTest, ClientInfoTellsOfTrackingAndOfAWait) {
 
 class PauseOfWrites : public SessionTest {
  protected:
-  PauseOfWrites() { view.known.level = kKnownLevels.newest; }
-
   // The last of these commands, which alone is sent during the pause, on a connection of its own.
   bool waits(const std::vector<Words>& commands) {
     Bytes output;

@@ -12,8 +12,6 @@ using ::testing::Not;
 
 class SessionStats : public SessionTest {
  protected:
-  SessionStats() { view.known.level = kKnownLevels.newest; }
-
   // The cluster answers after so long.
   void run(const Words& words, Duration took, const kv::Reply& answer = kv::Reply::ok()) {
     send(words);

@@ -13,7 +13,6 @@ class SessionStreams : public SessionTest {
   SessionStreams() {
     state.apply_genesis({.index = Index(1), .term = Term(1)}, {}, "");
     view.machine = &state;
-    view.known.level = kKnownLevels.newest;
   }
 
   // Applied on this node, by whoever.

@@ -166,7 +166,6 @@ TEST_F(SessionTest, APipelineIsNotOverWhileACommandOfItIsStillArriving) {
 }
 
 TEST_F(SessionTest, TheErrorOfAScriptThatRanIsNotTakenForARefusal) {
-  view.known.level = kKnownLevels.newest;
   send({"EVAL", "return {err='TRYAGAIN later'}", "0"});
   reply(only_request().id, Reply::error("TRYAGAIN later"));
   EXPECT_EQ(received(), "-TRYAGAIN later\r\n");

@@ -193,7 +193,6 @@ TEST_F(SessionTracking, NoloopHidesNothingThatAnEntryDoesBeside) {
 }
 
 TEST_F(SessionTracking, TheKeysThatAScriptNamesAreTracked) {
-  view.known.level = kKnownLevels.newest;
   track();
   send_bytes("EVAL script 1 a b\r\nSET c 1\r\n");
   for (const Request& request : requests()) reply(request.id, kv::Reply::nil());

@@ -95,7 +95,6 @@ TEST_F(SessionUsers, WithoutTheRightForAKeyNoCommandReachesIt) {
 
 TEST_F(SessionUsers, AScriptAsksInTheNameOfItsUser) {
   become({"+eval", "+kv.once", "+get", "~app:*"});
-  view.known.level = kKnownLevels.newest;
   for (const Words& words : {Words{"EVAL", "return redis.call('get', 'other')", "0"},
                              {"KV.ONCE", "c", "1", "EVAL", "return redis.call('get', 'b')", "0"}}) {
     send(words);
@@ -127,7 +126,6 @@ TEST_F(SessionUsers, ReadingAndWritingAreTwoRights) {
 }
 
 TEST_F(SessionUsers, AKeyAfterStoreNeedsTheRightToWrite) {
-  view.known.level = kKnownLevels.newest;
   become({"allcommands", "%R~r*", "%W~w*"});
   EXPECT_TRUE(may({"SORT", "r", "STORE", "w"}));
   EXPECT_FALSE(may({"SORT", "r", "STORE", "w", "BY", "STORE", "STORE", "r"}));
@@ -136,7 +134,6 @@ TEST_F(SessionUsers, AKeyAfterStoreNeedsTheRightToWrite) {
 }
 
 TEST_F(SessionUsers, ThePatternsOfSortNeedTheRightToReadAllKeys) {
-  view.known.level = kKnownLevels.newest;
   become({"allcommands", "~r*", "%W~*"});
   EXPECT_TRUE(ask({"SORT", "r", "BY", "r*"}).starts_with("-ERR BY option of SORT denied"));
   EXPECT_TRUE(ask({"SORT_RO", "r", "GET", "*"}).starts_with("-ERR GET option of SORT denied"));

@@ -234,7 +234,7 @@ TEST_P(SnapshotTest, AnotherClustersSnapshotIsRefused) {
 TEST_P(SnapshotTest, ANewerFormatIsRefused) {
   make_old_state();
   Bytes stream = make_stream();
-  stream[4] = 2;
+  stream[4] = 1;
   expect_refused(stream, ErrorCode::kVersionMismatch);
 }
 

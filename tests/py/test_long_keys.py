@@ -1,0 +1,68 @@
+"""Keys of any length, and the empty key, on real nodes."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from typing import Any
+
+import pytest
+import redis
+
+from kvcluster import LocalCluster
+
+KEYS = [b"", b"k" * 600, b"k" * 100_000]
+
+
+def test_keys_survive_a_restart() -> None:
+    with LocalCluster(nodes=1, faults=False) as cluster:
+        with cluster.client() as client:
+            for key in KEYS:
+                assert client.get(key) is None
+                client.put(key, key, ttl=300)
+        cluster.stop(1)
+        cluster.restart(1)
+        cluster.wait_for_leader()
+        with cluster.client() as client:
+            assert [client.get(key) for key in KEYS] == KEYS
+            assert [row[0] for row in client.execute("KV.RANGE", "", "")] == KEYS
+
+
+@pytest.mark.parametrize("key", KEYS, ids=len)
+def test_a_write_reaches_all_clients_that_wait_for_the_key(
+    calm_cluster: LocalCluster, key: bytes
+) -> None:
+    follower = calm_cluster.port(calm_cluster.wait_for_leader() % 3 + 1)
+    with ExitStack() as stack:
+
+        def connect(*commands: tuple[Any, ...]) -> Any:
+            made: Any = redis.Connection(
+                host="127.0.0.1", port=follower, socket_timeout=20, protocol=2
+            )  # type: ignore[no-untyped-call]
+            stack.callback(made.disconnect)
+            for command in commands:
+                made.send_command(*command)
+                made.read_response()
+            return made
+
+        client = stack.enter_context(calm_cluster.client())
+        client.execute("CONFIG", "SET", "notify-keyspace-events", "Kl")
+        stack.callback(client.execute, "CONFIG", "SET", "notify-keyspace-events", "")
+        changes = stack.enter_context(client.watch(key))
+        subscriber = connect(("SUBSCRIBE", b"__keyspace@0__:" + key))
+        transaction = connect(("WATCH", key), ("MULTI",))
+        tracker = connect()
+        tracker.send_command("CLIENT", "ID")
+        tracker_id = tracker.read_response()
+        tracker.send_command("SUBSCRIBE", "__redis__:invalidate")
+        tracker.read_response()
+        waiter = connect(("CLIENT", "TRACKING", "ON", "REDIRECT", tracker_id), ("LLEN", key))
+        waiter.send_command("BLPOP", key, 0)
+
+        client.execute("RPUSH", key, "job")
+
+        assert waiter.read_response() == [key, b"job"]
+        assert next(iter(changes)).key == key
+        assert subscriber.read_response()[2] == b"rpush"
+        assert tracker.read_response()[2] == [key]
+        transaction.send_command("EXEC")
+        assert transaction.read_response() is None
