@@ -34,14 +34,7 @@ class TableKey {
  public:
   static constexpr std::size_t kMaxBytes = kMostVarintBytes + kMaxShortKeyBytes + sizeof(Digest);
 
-  TableKey(Partition partition, BytesView key) {
-    FixedRoom buffer(bytes_.data(), kMaxBytes);
-    BasicEncoder encoder(buffer);
-    encoder.varint(std::to_underlying(partition));
-    encoder.raw(sort_prefix(key));
-    if (is_long_key(key)) encoder.raw(blake2b_256(key).view());
-    size_ = kMaxBytes - buffer.left();
-  }
+  TableKey(Partition partition, BytesView key);
 
   [[nodiscard]] BytesView view() const { return {bytes_.data(), size_}; }
 
