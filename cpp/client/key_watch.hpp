@@ -27,7 +27,7 @@ class KeyWatch {
   // Waits for what comes next:
   //   an integer: the watch stands, at cluster.last_node(); all changes from this revision on come;
   //   an array: what one entry of the log changed, a row each: revision, kind, key and, where there
-  //     is one, value;
+  //     is one, value. A put of a string longer than 32 KiB has none;
   //   an error: the watch has ended. COMPACTED: what would come next is no longer kept.
   // Errors: as of ClusterClient::call: no node serves the watch.
   [[nodiscard]] Result<kv::Reply> next();

@@ -121,6 +121,7 @@ kv_layer(kv
     stream/write_commands.cpp
     stream/write_options.cpp
     string_commands.cpp
+    string_value.cpp
     table_key.cpp
     unsettled_records.cpp
     user.cpp

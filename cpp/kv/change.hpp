@@ -19,6 +19,7 @@ enum class ChangeKind : std::uint8_t {
   kStream = 3,  // the messages, the groups or the expiry of a stream changed; value: last id
   // A hash, a list, a set or a sorted set was changed, or its expiry; value: which of them.
   kCollection = 4,
+  kPutChunked = 5,  // like kPut, for a chunked string; no value
 };
 
 // The views end with the call.

@@ -1,10 +1,8 @@
-// DUMP and RESTORE. The node that receives a payload unpacks it, and the log gets plain elements.
-// Only a stream goes into the log as it came, and is unpacked when it is applied.
+// DUMP and RESTORE. RESTORE checks its whole payload before the first write, so the dry run keeps a
+// damaged payload out of the log.
 #include <absl/container/flat_hash_set.h>
-#include <fmt/format.h>
 
 #include <algorithm>
-#include <cmath>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -15,49 +13,44 @@
 #include "kv/expiry_options.hpp"
 #include "kv/rdb/stream.hpp"
 #include "kv/rdb/value.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
 
-bool can_be_restored(RecordType type) {
-  return type == RecordType::kString || type == RecordType::kList || type == RecordType::kSet ||
-         type == RecordType::kStream || rdb::has_pairs(type);
-}
-
 Reply dump_key(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (!slot.live) return Reply::nil();
-  auto payload = is_stream(slot.record.type) ? rdb::write_stream(reading, slot)
-                                             : rdb::write_value(reading, slot.record);
-  if (!payload) return too_many_items();
-  if (!reading.budget.take(payload->size())) return reply_too_large();
-  rdb::seal(*payload);
-  return {BulkString{*std::move(payload)}};
+  Bytes payload = is_stream(slot.record.type) ? rdb::write_stream(reading, slot)
+                                              : rdb::write_value(reading, slot.record);
+  rdb::seal(payload, reading.meter());
+  return {BulkString{std::move(payload)}};
 }
 
 // --- RESTORE: applying ---
 
-// Of rdb::Value::content. Empty: it is malformed, or has a name twice.
-std::vector<Item> restored_items(RecordType type, BytesView content, ReplyBudget& budget) {
+// Returns nullopt if a field or member occurs twice.
+std::optional<std::vector<Item>> restored_items(const rdb::Value& value, Meter& meter) {
+  const std::size_t count = value.elements / (rdb::has_pairs(value.type) ? 2 : 1);
+  const std::size_t name_count = value.type == RecordType::kList ? 0 : count;
+  meter.charge(count * sizeof(Item) + name_count * 2 * sizeof(BytesView));
   std::vector<Item> items;
+  items.reserve(count);
   absl::flat_hash_set<BytesView> names;
-  Decoder in(content);
-  while (in.remaining() > 0 && items.size() < rdb::kMaxItems) {
+  names.reserve(name_count);
+  for (Decoder in(value.content); in.remaining() > 0; meter.tick()) {
     Item& item = items.emplace_back();
-    if (type != RecordType::kList) item.key = in.bytes();
-    if (type != RecordType::kSet) item.value = in.bytes();
-    if (type != RecordType::kList && !names.insert(item.key).second) in.mark_bad();
-    if (type != RecordType::kSortedSet) continue;
-    if (item.value.size() != sizeof(double) || std::isnan(score_in(item.value))) in.mark_bad();
+    if (value.type != RecordType::kList) item.key = in.bytes();
+    if (value.type != RecordType::kSet) item.value = in.bytes();
+    if (value.type != RecordType::kList && !names.insert(item.key).second) return std::nullopt;
   }
-  budget.spend(items.size() * ReplyBudget::kRecords / rdb::kMaxItems);
-  if (!in.finished()) items.clear();
   return items;
 }
 
 Bytes build_sorted_set(Keyspace& keyspace, std::span<const Item> items) {
+  keyspace.meter().charge(items.size() * sizeof(Scored));
   std::vector<Scored> members;
   members.reserve(items.size());
   for (const Item& item : items) members.push_back({item.key, score_in(item.value)});
@@ -70,62 +63,70 @@ Bytes build_sorted_set(Keyspace& keyspace, std::span<const Item> items) {
 
 // Writes the pages of a new collection, and returns the value for its record.
 Bytes build_collection(Keyspace& keyspace, RecordType type, std::span<const Item> items) {
-  constexpr std::size_t kFewItems = 128;  // may fit into the record
   if (type == RecordType::kSortedSet) return build_sorted_set(keyspace, items);
   ChangingSequence sequence(keyspace, {});
   if (type != RecordType::kList) {
     assign_names(sequence, items);
-  } else if (items.size() > kFewItems) {
-    sequence.assign_pages(items);
   } else {
-    for (const Item& item : items) sequence.insert(sequence.at(sequence.size()), item);
+    sequence.assign(items);
   }
   Bytes value;
   sequence.encode(value);
   return value;
 }
 
-Reply busy_key() { return Reply::error("BUSYKEY Target key name already exists."); }
+// Like Writing::put(), for a collection whose pages were just written.
+void put_collection(const Writing& writing, BytesView key, Record record) {
+  record.revision = writing.index.value();
+  if (!record.due(writing.now)) return writing.keyspace.write(writing.find(key), record, true);
+  writing.keyspace.erase(writing.find(key));
+  for (const std::uint64_t page : pages_of(record)) writing.keyspace.abandon(page);
+}
 
+// Returns false, and writes nothing, if the body is malformed.
+bool restore_from_body(const Writing& writing, BytesView key, BytesView body,
+                       WallMillis expire_at_ms) {
+  const auto put = [&](RecordType type, BytesView stored) {
+    put_collection(writing, key, {.type = type, .expire_at_ms = expire_at_ms, .value = stored});
+  };
+  if (rdb::holds_stream(body)) {
+    const auto stream = rdb::restore_stream(writing, body);
+    if (stream) put(RecordType::kStream, *stream);
+    return stream.has_value();
+  }
+  rdb::Reader in(body, writing.meter());
+  const rdb::Value value = rdb::read_value(in);
+  if (!in.finished()) return false;
+  if (value.type == RecordType::kString) {
+    writing.put(writing.find(key), value.content, expire_at_ms);
+    return true;
+  }
+  const auto items = restored_items(value, writing.meter());
+  if (items) put(value.type, build_collection(writing.keyspace, value.type, *items));
+  return items.has_value();
+}
+
+Result<WallMillis> restored_expiry(const Writing& writing, const Request& request) {
+  Request ttl;
+  KV_TRY(
+      parse_expiry("restore", request.args[1], {.relative = !request.has(flag::kAbsolute)}, ttl));
+  if (ttl.numbers[0] < 0) return invalid_argument("ERR Invalid TTL value, must be >= 0");
+  if (ttl.numbers[0] == 0) return WallMillis{0};
+  return static_cast<WallMillis>(std::max<std::int64_t>(requested_expiry_ms(ttl, writing), 1));
+}
+
+// Reports errors in Redis's order: the key, the TTL, the payload.
 Reply restore_key(const Writing& writing, const Request& request) {
   const BytesView key = request.args[0];
-  if (request.has(flag::kIfMissing) && writing.find(key).live) return busy_key();
-  Record record{.type = static_cast<RecordType>(request.numbers[1]),
-                .revision = writing.index.value(),
-                .value = request.args[1]};
-  std::vector<Item> items;
-  if (record.type != RecordType::kString && !is_stream(record.type)) {
-    if (!writing.budget.look()) return too_many_items();
-    items = restored_items(record.type, record.value, writing.budget);
-    if (items.empty()) return Reply::error(Bytes(rdb::kBadFormat));
+  if (request.has(flag::kIfMissing) && writing.find(key).live) {
+    return Reply::error("BUSYKEY Target key name already exists.");
   }
-  if (request.has(kExpiryFlags)) {
-    const std::int64_t expiry_ms = requested_expiry_ms(request, writing);
-    record.expire_at_ms = static_cast<WallMillis>(std::max<std::int64_t>(expiry_ms, 1));
-  }
-  if (record.due(writing.now)) {
-    writing.keyspace.erase(writing.find(key));
-    return Reply::ok();
-  }
-  Result<Bytes> built;
-  if (record.type != RecordType::kString) {
-    built = is_stream(record.type) ? rdb::restore_stream(writing, record.value)
-                                   : build_collection(writing.keyspace, record.type, items);
-    if (!built) return Reply::error(built.error().context);
-    record.value = *built;
-  }
-  writing.keyspace.write(writing.find(key), record, true);
+  const auto expiry = restored_expiry(writing, request);
+  if (!expiry) return Reply::error(expiry.error().context);
+  const auto body = rdb::body_of(request.args[2], writing.meter());
+  if (!body) return Reply::error(body.error().context);
+  if (!restore_from_body(writing, key, *body, *expiry)) return Reply::error(Bytes(rdb::kBadFormat));
   return Reply::ok();
-}
-
-// Redis reports a key that exists before it reports a wrong time or payload.
-Reply refuse_restore(const Reading& reading, const Request& request) {
-  return reading.find(request.args[0]).live ? busy_key() : Reply::error(Bytes(request.args[1]));
-}
-
-bool restore_fits(const Request& request) {
-  return expiry_fits(request, kExpiryFlags) && std::in_range<std::uint8_t>(request.numbers[1]) &&
-         can_be_restored(static_cast<RecordType>(request.numbers[1]));
 }
 
 // --- RESTORE: parsing ---
@@ -140,13 +141,15 @@ Status check_eviction_hint(BytesView hint, BytesView text) {
   return *number < 0 ? invalid_argument("ERR Invalid IDLETIME value, must be >= 0") : Status();
 }
 
-Status parse_restore_options(Arguments options, Request& request, ExpiryUnit& unit) {
+Status parse_restore(Call& call, Request& request) {
+  request.args = {call.args[1], call.args[2], call.args[3]};
+  const Arguments options = call.args.subspan(4);
   BytesView hint;  // the two exclude each other
   for (std::size_t at = 0; at < options.size(); ++at) {
     if (is_option(options[at], "REPLACE")) {
-      request.flags = 0;
+      request.flags &= static_cast<std::uint8_t>(~flag::kIfMissing);
     } else if (is_option(options[at], "ABSTTL")) {
-      unit.relative = false;
+      request.flags |= flag::kAbsolute;
     } else {
       if (hint.empty()) hint = is_option(options[at], "FREQ") ? "FREQ" : "IDLETIME";
       if (!is_option(options[at], hint) || at + 1 == options.size()) return syntax_error();
@@ -156,62 +159,12 @@ Status parse_restore_options(Arguments options, Request& request, ExpiryUnit& un
   return {};
 }
 
-Status parse_restore_ttl(const Call& call, ExpiryUnit unit, Request& request) {
-  if (call.args[2] == "0") return {};
-  KV_TRY(parse_expiry(call.name, call.args[2], unit, request));
-  if (request.numbers[0] < 0) return invalid_argument("ERR Invalid TTL value, must be >= 0");
-  return {};
-}
-
-// Into call.made.
-Status parse_restored_value(Call& call, Request& request) {
-  constexpr std::size_t kElementsOfARecord = 8;
-  call.records = call.args[3].size() / rdb::kBytesOfARecord;
-  const auto body = rdb::body_of(call.args[3]);
-  if (!body) return std::unexpected(body.error());
-  if (rdb::holds_stream(*body)) {
-    request.numbers[1] = static_cast<std::int64_t>(RecordType::kStream);
-    call.made = *body;
-    return {};
-  }
-  const auto max_bytes = static_cast<std::size_t>(value_limit(call.limits));
-  rdb::Reader in(*body, max_bytes);
-  rdb::Value value = rdb::read_value(in);
-  call.records += in.expanded_bytes() / rdb::kBytesOfARecord + value.elements / kElementsOfARecord;
-  if (in.is_too_large()) {
-    return limit_exceeded(fmt::format("ERR a payload may hold at most {} elements and {} bytes",
-                                      rdb::kMaxItems, max_bytes));
-  }
-  if (!in.finished()) return invalid_argument(Bytes(rdb::kBadFormat));
-  request.numbers[1] = static_cast<std::int64_t>(value.type);
-  call.made = std::move(value.content);
-  return {};
-}
-
-Status parse_restore(Call& call, Request& request) {
-  ExpiryUnit unit;
-  KV_TRY(parse_restore_options(call.args.subspan(4), request, unit));
-  Status parsed = parse_restore_ttl(call, unit, request);
-  if (parsed) parsed = parse_restored_value(call, request);
-  if (!parsed) {
-    if (!request.has(flag::kIfMissing)) return parsed;
-    request.operation = Operation::kRefuseRestore;
-    request.flags = 0;
-    call.made = parsed.error().context;
-  }
-  request.args = {call.args[1], call.made};
-  return {};
-}
-
 constexpr OperationSpec kDumpOperations[] = {
     {.number = Operation::kDump, .read = dump_key, .values = whole_reply},
-    {.number = Operation::kRefuseRestore, .read = refuse_restore, .args = kKeyAndValue},
     {.number = Operation::kRestore,
      .write = restore_key,
-     .args = kKeyAndValue,
-     .numbers = 2,
-     .flags = kExpiryFlags | flag::kIfMissing,
-     .fits = restore_fits},
+     .args = {3, 3, KeyPositions::kFirst},
+     .flags = flag::kAbsolute | flag::kIfMissing},
 };
 
 constexpr DataCommand kDumpRows[] = {

@@ -86,7 +86,9 @@ void Executor::begin_entry(Index index, const CommandEntry& entry) {
 void Executor::end_entry() {
   if (const std::uint64_t owed = keyspace_.owed_bytes(); owed > 0) {
     keyspace_.allow_to_free(owed);
-    purge();
+    // One purge frees a bounded number of pages, and a long string has thousands.
+    constexpr std::uint64_t kBytesPerPurge = Keyspace::kMaxPurge * Page::kFullBytes;
+    for (std::uint64_t bytes = 0; bytes < owed; bytes += kBytesPerPurge) purge();
   }
 }
 

@@ -7,6 +7,7 @@
 #include "kv/command_table.hpp"
 #include "kv/expiry_options.hpp"
 #include "kv/integer.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -111,7 +112,7 @@ Reply persist(const Writing& writing, const Request& request) {
 
 Reply get_expire(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
-  Reply value = string_in(slot, writing.budget);
+  Reply value = string_in(writing.keyspace, slot);
   if (!slot.live || value.is_error()) return value;
   if (!request.has(flag::kPersist)) {
     expire_at(writing, slot, requested_expiry_ms(request, writing));

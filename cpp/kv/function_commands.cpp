@@ -72,9 +72,9 @@ Status compile_library(const Writing& writing, BytesView source, bool must_be_ne
 }
 
 Status compile_payload(const Writing& writing, BytesView payload, EncodedLibraries& out) {
-  const auto body = rdb::body_of(payload);
+  const auto body = rdb::body_of(payload, writing.meter());
   KV_TRY(body);
-  for (rdb::Reader in(*body, kMaxSourceBytes); in.remaining() > 0;) {
+  for (rdb::Reader in(*body, writing.meter()); in.remaining() > 0;) {
     if (in.u8() != kLibraryOpcode) return invalid_argument("ERR given type is not a function");
     const BytesView source = in.string();
     if (!in.ok()) return invalid_argument("ERR failed loading the given functions payload");
@@ -171,7 +171,7 @@ Reply dump_libraries(const Reading& reading, const Request& /*request*/) {
     Encoder(payload).u8(kLibraryOpcode);
     rdb::append_string(library.text, payload);
   });
-  rdb::seal(payload);
+  rdb::seal(payload, reading.meter());
   return reading.meter().bulk(payload);
 }
 

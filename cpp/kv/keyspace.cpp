@@ -9,6 +9,7 @@
 #include "kv/cluster_settings.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/stream/stream_record.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -27,7 +28,7 @@ std::size_t place_among_erased(const Slot& slot) {
 }
 
 RootPages root_pages(const Slot& slot) {
-  return is_collection(slot.record.type) ? pages_of(slot.record) : RootPages();
+  return may_have_pages(slot.record.type) ? pages_of(slot.record) : RootPages();
 }
 
 }  // namespace
@@ -105,13 +106,16 @@ void Keyspace::write(const Slot& slot, const Record& record, bool another) {
   // Before the change: the record's value may be a view that it ends.
   if (record.type == RecordType::kString) {
     tell(ChangeKind::kPut, slot, record.value);
+  } else if (record.type == RecordType::kChunkedString) {
+    tell(ChangeKind::kPutChunked, slot);
+    note_length(decode_chunked_string(record.value).size);
   } else if (!is_stream(record.type)) {
     tell(ChangeKind::kCollection, slot, type_name(record.type));
   } else if (observer_ != nullptr) {
     tell(ChangeKind::kStream, slot, decode_stream(record).last_id.text());
   }
   // Read before the first change of the table ends the slot's views.
-  const bool goes_on = is_collection(record.type) && !another;
+  const bool goes_on = may_have_pages(record.type) && !another;
   const RootPages pages = goes_on ? RootPages() : root_pages(slot);
   longest_value_ = std::max(longest_value_, std::uint64_t{record.value.size()});
   begin_stored_value(slot.key, fresh_);

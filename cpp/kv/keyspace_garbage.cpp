@@ -217,7 +217,7 @@ bool Keyspace::fetch_partition(Partition partition, BytesView from) const {
     if (record.expire_at_ms != 0) {
       expiries.push_back(expiry_key(record.expire_at_ms, Space::kData, each.position));
     }
-    if (is_collection(record.type)) std::ranges::copy(pages_of(record), std::back_inserter(roots));
+    std::ranges::copy(pages_of(record), std::back_inserter(roots));
     bytes += each.key.size() + record.value.size();
     return ++records < kMaxPurge && bytes < kMaxFreedBytes;
   });

@@ -4,6 +4,7 @@
 
 #include "kv/command_table.hpp"
 #include "kv/state_machine.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -12,13 +13,21 @@ using enum Command::Flag;
 
 Reply number(std::uint64_t value) { return Reply::integer(static_cast<std::int64_t>(value)); }
 
+// Appends a value and its revision to `row`. An initializer list would copy the value.
+Reply with_revision(std::vector<Reply> row, Reply value, const Record& record) {
+  row.reserve(row.size() + 2);
+  row.push_back(std::move(value));
+  row.push_back(number(record.revision));
+  return Reply::array(std::move(row));
+}
+
 // --- KV.GET, KV.CAS ---
 
 Reply get_revision(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
-  Reply value = string_in(slot, reading.budget);
+  Reply value = string_in(reading.keyspace, slot);
   if (!slot.live || value.is_error()) return value;
-  return Reply::array({std::move(value), number(slot.record.revision)});
+  return with_revision({}, std::move(value), slot.record);
 }
 
 Reply compare_and_set(const Writing& writing, const Request& request) {
@@ -82,7 +91,7 @@ bool set_wall_ahead_fits(const Request& request) { return is_wall_ahead(request.
 Reply range_row(const Reading& reading, BytesView key, const Record& record) {
   Meter& meter = reading.meter();
   meter.charge(2 * sizeof(Reply));
-  return Reply::array({meter.bulk(key), meter.bulk(record.value), number(record.revision)});
+  return with_revision({meter.bulk(key)}, StringValue(reading.keyspace, record).reply(), record);
 }
 
 Reply range(const Reading& reading, const Request& request) {
@@ -105,8 +114,7 @@ Reply range(const Reading& reading, const Request& request) {
     if (found.size() == limit) return false;
     if (!end.empty() && each.key >= end) return sort_prefix(each.key) < end;
     const Record& record = each.record;
-    if (each.key < start || record.due(reading.now) || record.type != RecordType::kString)
-      return true;
+    if (each.key < start || record.due(reading.now) || !is_string(record.type)) return true;
     if (!is_long_key(each.key)) {
       found.push_back(range_row(reading, each.key, record));
       return true;

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "kv/collection/collection.hpp"
 #include "kv/command_table.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -14,11 +14,6 @@ constexpr std::uint8_t kLcsLength = 0x01;
 constexpr std::uint8_t kLcsIndexes = 0x02;
 constexpr std::uint8_t kLcsMatchLengths = 0x04;
 
-// So many cells of the table are filled in the time of a look at one record.
-constexpr std::size_t kLcsCellsOfARecord = 100;
-static_assert(kLcsCellsOfARecord * ReplyBudget::kRecords < std::size_t{UINT16_MAX} * UINT16_MAX,
-              "the length of the shorter string fits into a cell");
-
 // A part of the subsequence that has no gap in either string.
 struct CommonRun {
   std::size_t in_a;
@@ -27,15 +22,21 @@ struct CommonRun {
 };
 
 // The last run comes first. Of several longest subsequences it finds the one that Redis finds.
-std::vector<CommonRun> common_runs(BytesView a, BytesView b) {
-  std::vector<std::uint16_t> table((a.size() + 1) * (b.size() + 1));
+std::vector<CommonRun> common_runs(BytesView a, BytesView b, Meter& meter) {
+  const std::size_t cells = (a.size() + 1) * (b.size() + 1);
+  meter.charge(cells * sizeof(std::uint32_t));
+  std::vector<std::uint32_t> table;
+  table.reserve(cells);
+  table.resize(b.size() + 1);
   // Of the first i bytes of a and the first j of b.
-  const auto longest = [&](std::size_t i, std::size_t j) -> std::uint16_t& {
+  const auto longest = [&](std::size_t i, std::size_t j) -> std::uint32_t& {
     return table[i * (b.size() + 1) + j];
   };
   for (std::size_t i = 0; i < a.size(); ++i) {
+    meter.tick_bytes(b.size() * sizeof(std::uint32_t));
+    table.resize(table.size() + b.size() + 1);
     for (std::size_t j = 0; j < b.size(); ++j) {
-      const auto diagonal = static_cast<std::uint16_t>(longest(i, j) + (a[i] == b[j] ? 1 : 0));
+      const std::uint32_t diagonal = longest(i, j) + (a[i] == b[j] ? 1U : 0U);
       longest(i + 1, j + 1) = std::max({diagonal, longest(i, j + 1), longest(i + 1, j)});
     }
   }
@@ -76,16 +77,12 @@ Reply common_subsequence(const Reading& reading, const Request& request) {
   if (is_wrong_type(first) || is_wrong_type(second)) {
     return Reply::error("ERR The specified keys must contain string values");
   }
-  const BytesView a = string_or_empty(first);
-  const BytesView b = string_or_empty(second);
-  if (!reading.budget.afford((a.size() + 1) * (b.size() + 1) / kLcsCellsOfARecord)) {
-    return Reply::error(
-        "ERR this would keep the other clients waiting: the strings are too long for LCS");
-  }
-  const std::vector<CommonRun> runs = common_runs(a, b);
+  const Bytes a = StringValue(reading.keyspace, first).read();
+  const Bytes b = StringValue(reading.keyspace, second).read();
+  const std::vector<CommonRun> runs = common_runs(a, b, reading.meter());
   Bytes common;
   for (auto run = runs.rbegin(); run != runs.rend(); ++run)
-    common += a.substr(run->in_a, run->length);
+    common.append(a, run->in_a, run->length);
   if (request.has(kLcsLength)) return Reply::integer(std::ssize(common));
   if (!request.has(kLcsIndexes)) return Reply::bulk(common);
   return Reply::map({{Reply::bulk("matches"), common_runs_reply(runs, request)},

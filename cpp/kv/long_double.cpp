@@ -173,13 +173,6 @@ std::optional<int> parse_exponent(BytesView text) {
 
 }  // namespace
 
-bool takes_long(BytesView number) {
-  constexpr std::size_t kShort = 40;
-  constexpr std::size_t kNear = 4;  // e-99
-  return number.size() > kShort ||
-         number.size() - std::min(number.find_first_of("eEpP"), number.size()) > kNear;
-}
-
 std::optional<LongDouble> parse_long_double(BytesView text) {
   constexpr std::size_t kMaxText = std::size_t{5} * 1024;  // as in Redis
   if (text.size() >= kMaxText) return std::nullopt;

@@ -20,9 +20,6 @@ struct LongDouble {
 // What strtold() takes, in the C locale; nullopt: nothing, not a number, or one out of range.
 [[nodiscard]] std::optional<LongDouble> parse_long_double(BytesView text);
 
-// Numbers of thousands of digits, or so far from 1, take some hundred microseconds.
-[[nodiscard]] bool takes_long(BytesView number);
-
 // Infinite as soon as one of them is.
 [[nodiscard]] LongDouble sum_of(const LongDouble& a, const LongDouble& b);
 

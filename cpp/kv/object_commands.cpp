@@ -9,7 +9,6 @@
 #include "kv/command_table.hpp"
 #include "kv/error_line.hpp"
 #include "kv/integer.hpp"
-#include "kv/stream/stream.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -77,10 +76,6 @@ Reply copy(const Writing& writing, const Request& request) {
   const Slot source = writing.keyspace.find(request.database, request.args[0], writing.now);
   if (!source.live) return Reply::integer(0);
   if (request.has(flag::kIfMissing) && writing.find(request.args[1]).live) return Reply::integer(0);
-  if (!is_collection(source.record.type)) {
-    write_again(writing, source, source.record.value, request.args[1]);
-    return Reply::integer(1);
-  }
   const Bytes value = copy_of_collection(writing, source.record);
   write_again(writing, source, value, request.args[1]);
   return Reply::integer(1);
@@ -159,34 +154,15 @@ Status parse_object(Call& call, Request& request) {
   return {};
 }
 
-// Of the record in memory and on disk: about as much in each. Those of a stream's messages are
-// taken for as large as the oldest ones.
+// Estimates the bytes of a key, in memory or on disk, from its first elements.
 Reply memory_usage(const Reading& reading, const Request& request) {
-  constexpr std::uint64_t kBesides = 48;
+  constexpr std::uint64_t kOverheadBytes = 48;
   const BytesView key = request.args[0];
   const Slot slot = reading.find(key);
   if (!slot.live) return Reply::nil();
-  std::uint64_t bytes = kBesides + key.size() + slot.record.value.size();
-  if (is_stream(slot.record.type)) {
-    const Stream stream(reading.keyspace, slot);
-    const auto most = static_cast<std::uint64_t>(request.numbers[0]);
-    std::uint64_t seen = 0;
-    std::uint64_t seen_bytes = 0;
-    bool enough = false;
-    stream.visit({.count = stream.size()}, [&](StreamId /*id*/, BytesView message) {
-      seen_bytes += kBesides + key.size() + message.size();
-      enough = !reading.budget.look();
-      return !enough && ++seen < most;
-    });
-    if (enough) return too_many_records();
-    if (seen > 0) bytes += seen_bytes * stream.size() / seen;
-  }
-  if (is_collection(slot.record.type) && !is_stream(slot.record.type)) {
-    const auto samples =
-        std::min(static_cast<std::uint64_t>(request.numbers[0]), items_of(slot.record));
-    if (!may_look_at(reading.budget, samples)) return too_many_items();
-    bytes += bytes_in_pages(reading.keyspace, slot.record, samples);
-  }
+  const auto samples = static_cast<std::uint64_t>(request.numbers[0]);
+  const std::uint64_t bytes = kOverheadBytes + key.size() + slot.record.value.size() +
+                              bytes_in_pages(reading.keyspace, slot.record, samples);
   return Reply::integer(static_cast<std::int64_t>(bytes));
 }
 
@@ -202,7 +178,6 @@ Status parse_memory(Call& call, Request& request) {
   if (!is_option(call.args[1], "USAGE")) return unknown_subcommand("MEMORY", call.args[1], "usage");
   if (call.args.size() < 3) return wrong_arity("memory|usage");
   constexpr std::int64_t kSamples = 5;
-  const auto most = static_cast<std::int64_t>(call.limits.max_range_items);
   request.args = {call.args[2]};
   request.numbers[0] = kSamples;
   if (call.args.size() == 3) return {};
@@ -210,7 +185,7 @@ Status parse_memory(Call& call, Request& request) {
   const auto samples = parse_number(call.args[4]);
   if (!samples) return std::unexpected(samples.error());
   if (*samples < 0) return syntax_error();
-  request.numbers[0] = *samples == 0 ? most : std::min(*samples, most);
+  request.numbers[0] = *samples == 0 ? INT64_MAX : *samples;
   return {};
 }
 

@@ -4,7 +4,7 @@
 
 #include "base/check.hpp"
 #include "kv/effects.hpp"
-#include "kv/long_double.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -18,14 +18,19 @@ Random seeded(std::initializer_list<std::uint64_t> parts) {
 }  // namespace
 
 void Writing::put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const {
-  const Record record{.type = RecordType::kString,
-                      .revision = index.value(),
-                      .expire_at_ms = expire_at_ms,
-                      .value = value};
+  Record record{.type = RecordType::kString,
+                .revision = index.value(),
+                .expire_at_ms = expire_at_ms,
+                .value = value};
   if (record.due(now)) {
     keyspace.erase(slot);
-  } else {
+  } else if (value.size() <= kMaxInlineStringBytes) [[likely]] {
     keyspace.write(slot, record);
+  } else {
+    const Bytes chunks = split_into_chunks(keyspace, value);  // invalidates the slot's views
+    record.type = RecordType::kChunkedString;
+    record.value = chunks;
+    keyspace.write(find(slot.key), record, true);
   }
 }
 
@@ -60,19 +65,6 @@ Reply run_request(Writing&& writing, const Request& request) {
   return reply;
 }
 
-bool may_add_floats(const Writing& writing, BytesView one, BytesView other) {
-  if (!takes_long(one) && !takes_long(other)) return true;
-  if (!writing.budget.look(0)) return false;
-  writing.budget.spend(ReplyBudget::kRecordsOfLongNumber);
-  return true;
-}
-
-Reply too_many_long_numbers() {
-  return Reply::error(
-      "ERR this would keep the other clients waiting: numbers of so many digits take long to add; "
-      "send fewer at a time");
-}
-
 Reply wrong_type() {
   return Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value");
 }
@@ -99,13 +91,6 @@ Random random_of(const Reading& reading) {
 
 Random random_of(const Writing& writing) {
   return seeded({writing.index.value(), writing.now, writing.draws.seed, writing.draws.writes++});
-}
-
-Reply string_in(const Slot& slot, ReplyBudget& budget) {
-  if (!slot.live) return Reply::nil();
-  if (is_wrong_type(slot)) return wrong_type();
-  if (!budget.take(slot.record.value.size())) return reply_too_large();
-  return Reply::bulk(slot.record.value);
 }
 
 }  // namespace kvcluster::kv

@@ -33,9 +33,8 @@ class ReplyBudget {
   // some ten milliseconds' work, and nobody else is served meanwhile.
   static constexpr std::size_t kRecords = 100'000;
   // What takes as long as a look at one record.
-  static constexpr std::size_t kStepsOfARecord = 64;         // of glob_matches()
-  static constexpr std::size_t kBytesOfARecord = 4096;       // of a value, read once
-  static constexpr std::size_t kRecordsOfLongNumber = 5000;  // takes_long()
+  static constexpr std::size_t kStepsOfARecord = 64;    // of glob_matches()
+  static constexpr std::size_t kBytesOfARecord = 4096;  // of a value, read once
 
   explicit ReplyBudget(std::size_t bytes = kReplyBytes) : left_(bytes) {}
   // Of a part of an entry: what it looks at is taken from the whole, which outlives it.
@@ -185,20 +184,13 @@ inline std::size_t whole_reply(const Request& /*request*/) { return RequestInfo:
 [[nodiscard]] Reply run_request(Reading reading, const Request& request);
 [[nodiscard]] Reply run_request(Writing&& writing, const Request& request);
 
-// Pays for a sum of numbers that take long. False: the entry has done enough.
-[[nodiscard]] bool may_add_floats(const Writing& writing, BytesView one, BytesView other);
-[[nodiscard]] Reply too_many_long_numbers();
-
 // A command of this operation may take memory: Command::kDenyOom.
 [[nodiscard]] bool needs_room(Operation operation);
 
 // --- what the functions share ---
 
 [[nodiscard]] inline bool is_wrong_type(const Slot& slot) {
-  return slot.live && slot.record.type != RecordType::kString;
-}
-[[nodiscard]] inline BytesView string_or_empty(const Slot& slot) {
-  return slot.live ? slot.record.value : BytesView();
+  return slot.live && !is_string(slot.record.type);
 }
 [[nodiscard]] Reply wrong_type();
 [[nodiscard]] Reply reply_too_large();
@@ -209,7 +201,5 @@ inline std::size_t whole_reply(const Request& /*request*/) { return RequestInfo:
 // For commands that answer by chance. Inside an entry every node draws the same.
 [[nodiscard]] Random random_of(const Reading& reading);
 [[nodiscard]] Random random_of(const Writing& writing);
-// The string in a slot; nil: there is none.
-[[nodiscard]] Reply string_in(const Slot& slot, ReplyBudget& budget);
 
 }  // namespace kvcluster::kv

@@ -25,7 +25,6 @@ struct Call {
   const Asker& asker;
   std::optional<std::int64_t> block_ms{};  // out: how long the client may be kept waiting
   Bytes made{};                            // what an argument of the request may be a view of
-  std::size_t records = 0;                 // out: the work of a slow parser, as ReplyBudget counts
 };
 // Where the keys stand among the arguments of a command that says it by itself: the first, and how
 // many.

@@ -6,7 +6,7 @@
 namespace kvcluster::kv {
 
 BytesView type_name(RecordType type) {
-  constexpr BytesView kNames[] = {"string", "stream", "hash", "list", "set", "zset"};
+  constexpr BytesView kNames[] = {"string", "stream", "hash", "list", "set", "zset", "string"};
   return kNames[static_cast<std::size_t>(type)];
 }
 

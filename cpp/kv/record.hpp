@@ -16,10 +16,14 @@ enum class RecordType : std::uint8_t {
   kList = 3,
   kSet = 4,
   kSortedSet = 5,
+  kChunkedString = 6,  // see string_value.hpp
 };
-inline constexpr RecordType kLastRecordType = RecordType::kSortedSet;
-// It may have pages.
-[[nodiscard]] constexpr bool is_collection(RecordType type) { return type != RecordType::kString; }
+inline constexpr RecordType kLastRecordType = RecordType::kChunkedString;
+[[nodiscard]] constexpr bool is_string(RecordType type) {
+  return type == RecordType::kString || type == RecordType::kChunkedString;
+}
+[[nodiscard]] constexpr bool is_collection(RecordType type) { return !is_string(type); }
+[[nodiscard]] constexpr bool may_have_pages(RecordType type) { return type != RecordType::kString; }
 [[nodiscard]] constexpr bool is_stream(RecordType type) { return type == RecordType::kStream; }
 // As TYPE says it.
 [[nodiscard]] BytesView type_name(RecordType type);

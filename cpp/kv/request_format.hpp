@@ -49,7 +49,7 @@ enum class Operation : std::uint8_t {
   kStreamInfo = 19,
   kScan = 20,         // numbers: cursor, keys to examine; args: pattern, type name
   kObject = 21,       // flags: kReferences, kFrequency; none: the encoding
-  kMemoryUsage = 22,  // number: messages of a stream to look at
+  kMemoryUsage = 22,  // number: elements to sample
   kRandomKey = 23,
   kGetBit = 24,    // number: offset
   kBitCount = 25,  // numbers: start, end; flag kInBits
@@ -64,9 +64,9 @@ enum class Operation : std::uint8_t {
   kGetDelete = 36,
   kGetExpire = 37,  // GETEX; number: expiry
   kIncrement = 38,  // number: by how much
-  kAppend = 39,     // number: most bytes of the result
-  kSetRange = 40,   // numbers: offset, most bytes of the result
-  kExpire = 41,     // number: expiry
+  kAppend = 39,
+  kSetRange = 40,  // number: offset
+  kExpire = 41,    // number: expiry
   kPersist = 42,
   kCompareAndSet = 43,     // KV.CAS; number: revision
   kFlush = 44,             // one database
@@ -124,7 +124,7 @@ enum class Operation : std::uint8_t {
   kLoadLibraries = 97,  // number: LoadPolicy; args: a payload, or with kAlone a source
   kDeleteLibrary = 98,
   kFlushLibraries = 99,
-  kRestore = 100,  // numbers: expiry, the RecordType; args: key, rdb::Value::content
+  kRestore = 100,  // args: key, TTL, payload
 
   // Effects of the commands that compile Lua.
   kStoreScript = 101,     // args: source; flag kPinned
@@ -184,7 +184,6 @@ enum class Operation : std::uint8_t {
   kFunctionStats = 161,
   kFunctionHelp = 162,
   kDump = 163,
-  kRefuseRestore = 164,  // args: key, the error to answer if it is missing
 
   kMessageRange = 166,    // number: limit; args: key, start, end; flag kReverse
   kMessageRead = 167,     // stream/read_options.hpp; flags kReadPositions, kResumed

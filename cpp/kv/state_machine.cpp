@@ -27,6 +27,7 @@
 #include "kv/request_format.hpp"
 #include "kv/scripts.hpp"
 #include "kv/state_hash.hpp"
+#include "kv/string_value.hpp"
 #include "kv/users.hpp"
 
 namespace kvcluster::kv {
@@ -239,6 +240,7 @@ std::uint64_t StateMachine::longest_value() const { return impl_->keyspace.longe
 
 std::uint64_t StateMachine::value_bytes(Database database, BytesView key) const {
   const Slot slot = impl_->keyspace.find(database, key, impl_->meta.time);
+  if (is_string(slot.record.type)) return StringValue(impl_->keyspace, slot.record).size();
   return pages_of(slot.record).empty() ? slot.record.value.size() : longest_value();
 }
 

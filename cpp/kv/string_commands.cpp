@@ -7,24 +7,21 @@
 #include "kv/expiry_options.hpp"
 #include "kv/integer.hpp"
 #include "kv/long_double.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
 
-// What a write may grow a value to travels with the request: nodes whose limits differ must still
-// answer alike.
 Reply string_too_long() {
   return Reply::error("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
 }
 
-bool is_size(std::int64_t number) {
-  return number >= 0 && static_cast<std::uint64_t>(number) <= kHardMaxValueBytes;
-}
-
-BytesView string_or_nothing(const Slot& slot) {
-  return slot.live ? slot.record.value : BytesView();
+// The text that INCR and INCRBYFLOAT parse. A chunked string is too long to be a number.
+BytesView number_text_in(const Writing& writing, const Slot& slot) {
+  if (!slot.live) return "0";
+  return StringValue(writing.keyspace, slot.record).inline_bytes().value_or(BytesView());
 }
 
 // Keeps the expiry.
@@ -35,16 +32,16 @@ void change_value(const Writing& writing, const Slot& slot, BytesView value) {
 // --- reads ---
 
 Reply get(const Reading& reading, const Request& request) {
-  return string_in(reading.find(request.args[0]), reading.budget);
+  return string_in(reading.keyspace, reading.find(request.args[0]));
 }
 
 Reply mget(const Reading& reading, const Request& request) {
+  reading.meter().charge(request.args.size() * sizeof(Reply));
   std::vector<Reply> values;
   values.reserve(request.args.size());
   for (const BytesView key : request.args) {
     const Slot slot = reading.find(key);
-    values.push_back(is_wrong_type(slot) ? Reply::nil() : string_in(slot, reading.budget));
-    if (values.back().is_error()) return std::move(values.back());
+    values.push_back(is_wrong_type(slot) ? Reply::nil() : string_in(reading.keyspace, slot));
   }
   return Reply::array(std::move(values));
 }
@@ -52,13 +49,13 @@ Reply mget(const Reading& reading, const Request& request) {
 Reply string_length(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  return Reply::integer(static_cast<std::int64_t>(string_or_nothing(slot).size()));
+  return Reply::integer(std::ssize(StringValue(reading.keyspace, slot)));
 }
 
 Reply get_range(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  const BytesView value = string_or_nothing(slot);
+  const StringValue value(reading.keyspace, slot);
   const auto size = static_cast<std::int64_t>(value.size());
   std::int64_t start = request.numbers[0];
   std::int64_t end = request.numbers[1];
@@ -67,10 +64,8 @@ Reply get_range(const Reading& reading, const Request& request) {
   if (end < 0) end = std::max<std::int64_t>(size + end, 0);
   end = std::min(end, size - 1);
   if (start > end) return Reply::bulk({});
-  const BytesView part =
-      value.substr(static_cast<std::size_t>(start), static_cast<std::size_t>(end - start + 1));
-  if (!reading.budget.take(part.size())) return reply_too_large();
-  return Reply::bulk(part);
+  const auto count = static_cast<std::size_t>(end - start + 1);
+  return {BulkString{value.read(static_cast<std::size_t>(start), count)}};
 }
 
 Status parse_get_range(Call& call, Request& request) {
@@ -91,7 +86,7 @@ Reply set(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   Reply old = Reply::nil();
   if (request.has(flag::kReturnOld)) {
-    old = string_in(slot, writing.budget);
+    old = string_in(writing.keyspace, slot);
     if (old.is_error()) return old;
   }
   const bool refused =
@@ -170,7 +165,7 @@ Status parse_mset(Call& call, Request& request) {
 
 Reply get_delete(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
-  Reply value = string_in(slot, writing.budget);
+  Reply value = string_in(writing.keyspace, slot);
   if (slot.live && !value.is_error()) writing.keyspace.erase(slot);
   return value;
 }
@@ -178,13 +173,9 @@ Reply get_delete(const Writing& writing, const Request& request) {
 Reply increment(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  std::int64_t number = 0;
-  if (slot.live) {
-    const auto stored = parse_integer(slot.record.value);
-    if (!stored) return Reply::error("ERR value is not an integer or out of range");
-    number = *stored;
-  }
-  const auto sum = checked_add(number, request.numbers[0]);
+  const auto number = parse_integer(number_text_in(writing, slot));
+  if (!number) return Reply::error("ERR value is not an integer or out of range");
+  const auto sum = checked_add(*number, request.numbers[0]);
   if (!sum) return Reply::error("ERR increment or decrement would overflow");
   std::array<char, 24> text{};
   const auto written = std::to_chars(text.data(), text.data() + text.size(), *sum);
@@ -203,16 +194,11 @@ Status parse_increment(Call& call, Request& request) {
   return {};
 }
 
-// What takes as long to write as such a number to add.
-constexpr std::uint64_t kLongInBytes = 500'000;
-
 // Each node computes the sum itself, and all must come to the same.
 Reply increment_float(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  if (!may_add_floats(writing, string_or_nothing(slot), request.args[1]))
-    return too_many_long_numbers();
-  const auto number = parse_long_double(slot.live ? slot.record.value : "0");
+  const auto number = parse_long_double(number_text_in(writing, slot));
   const auto increment = parse_long_double(request.args[1]);
   if (!number || !increment) return Reply::error("ERR value is not a valid float");
   const LongDouble sum = sum_of(*number, *increment);
@@ -222,53 +208,35 @@ Reply increment_float(const Writing& writing, const Request& request) {
   return Reply::bulk(text);
 }
 
+// Returns the new length of the string.
+Reply write_at_offset(StringEditor& editor, std::size_t offset, BytesView bytes) {
+  if (offset + bytes.size() > kMaxStringBytes) return string_too_long();
+  editor.write(offset, bytes);
+  editor.store();
+  return Reply::integer(std::ssize(editor.value()));
+}
+
 Reply append_to_value(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  const BytesView old = string_or_nothing(slot);
-  const BytesView suffix = request.args[1];
-  const auto most = static_cast<std::size_t>(request.numbers[0]);
-  if (old.size() + suffix.size() > most) return string_too_long();
-  Bytes value;
-  value.reserve(old.size() + suffix.size());
-  value.append(old).append(suffix);
-  change_value(writing, slot, value);
-  return Reply::integer(static_cast<std::int64_t>(value.size()));
-}
-
-bool append_fits(const Request& request) { return is_size(request.numbers[0]); }
-
-Status parse_append(Call& call, Request& request) {
-  request.numbers[0] = value_limit(call.limits);
-  return parse_as_given(call, request);
+  StringEditor editor(writing, slot);
+  return write_at_offset(editor, editor.value().size(), request.args[1]);
 }
 
 Reply set_range(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  const BytesView old = string_or_nothing(slot);
-  const BytesView part = request.args[1];
-  if (part.empty()) return Reply::integer(static_cast<std::int64_t>(old.size()));
-  const auto offset = static_cast<std::uint64_t>(request.numbers[0]);
-  const auto most = static_cast<std::uint64_t>(request.numbers[1]);
-  if (offset > most || part.size() > most - offset) return string_too_long();
-  const auto start = static_cast<std::size_t>(offset);
-  Bytes value(old);
-  if (value.size() < start + part.size()) value.resize(start + part.size());  // with zero bytes
-  value.replace(start, part.size(), part);
-  change_value(writing, slot, value);
-  return Reply::integer(static_cast<std::int64_t>(value.size()));
+  StringEditor editor(writing, slot);
+  if (request.args[1].empty()) return Reply::integer(std::ssize(editor.value()));
+  return write_at_offset(editor, static_cast<std::size_t>(request.numbers[0]), request.args[1]);
 }
 
-bool set_range_fits(const Request& request) {
-  return request.numbers[0] >= 0 && is_size(request.numbers[1]);
-}
+bool set_range_fits(const Request& request) { return request.numbers[0] >= 0; }
 
 Status parse_set_range(Call& call, Request& request) {
   request.args = {call.args[1], call.args[3]};
   KV_TRY(parse_numbers(call.args.subspan(2, 1), request));
   if (request.numbers[0] < 0) return invalid_argument("ERR offset is out of range");
-  request.numbers[1] = value_limit(call.limits);
   return {};
 }
 
@@ -297,23 +265,18 @@ constexpr OperationSpec kStringOperations[] = {
      .write = increment_float,
      .path = direct_alone,
      .args = kKeyAndValue},
-    {.number = Operation::kAppend,
-     .write = append_to_value,
-     .path = direct,
-     .args = kKeyAndValue,
-     .numbers = 1,
-     .fits = append_fits},
+    {.number = Operation::kAppend, .write = append_to_value, .path = direct, .args = kKeyAndValue},
     {.number = Operation::kSetRange,
      .write = set_range,
      .path = direct_alone,
      .args = kKeyAndValue,
-     .numbers = 2,
+     .numbers = 1,
      .fits = set_range_fits},
 };
 
 constexpr DataCommand kStringRows[] = {
     {"append", "key value", kWrite | kDenyOom | kFast, "string",
-     "Appends to the value of a key; creates it when missing.", Operation::kAppend, parse_append},
+     "Appends to the value of a key; creates it when missing.", Operation::kAppend},
     {"decr", "key", kWrite | kDenyOom | kFast | kReadsToo, "string",
      "Takes one from the integer under a key.", Operation::kIncrement, parse_increment<true>},
     {"decrby", "key decrement", kWrite | kDenyOom | kFast | kReadsToo, "string",

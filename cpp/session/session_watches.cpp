@@ -25,6 +25,7 @@ constexpr std::size_t kToFindAPlace = 16;
 BytesView name_of(kv::ChangeKind kind) {
   switch (kind) {
     case kv::ChangeKind::kPut:
+    case kv::ChangeKind::kPutChunked:
       return "put";
     case kv::ChangeKind::kDelete:
       return "delete";
@@ -42,9 +43,8 @@ void append_change(const kv::Change& change, Bytes& out) {
   wire::encode_array_head(3, out);
   wire::encode_bulk(name_of(change.kind), out);
   wire::encode_bulk(change.key, out);
-  const bool is_gone =
-      change.kind == kv::ChangeKind::kDelete || change.kind == kv::ChangeKind::kExpire;
-  if (!is_gone) {
+  using enum kv::ChangeKind;
+  if (change.kind == kPut || change.kind == kStream || change.kind == kCollection) {
     wire::encode_bulk(change.value, out);
   } else {
     wire::encode_nil(wire::RespVersion::kResp3, out);

@@ -76,7 +76,8 @@ class Change:
             hash, list, set or sorted set was written.
         key: the whole key.
         value: what was put; of a stream the id of its newest message; of a `change` the type of the
-            key: `hash`, `list`, `set` or `zset`; otherwise None.
+            key: `hash`, `list`, `set` or `zset`; otherwise None. A `put` of a string longer than
+            32 KiB also has None: read the key to get its value. An empty string is `b""`.
     """
 
     revision: int

@@ -3,6 +3,7 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
+#include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
 #include "kv/rdb/payload.hpp"
 #include "kv/state_machine.hpp"
@@ -10,30 +11,49 @@
 namespace kvcluster::kv {
 namespace {
 
-Reply send(StateMachine& state, const std::vector<BytesView>& words) {
+constexpr Limits kLimits = {.max_memory_bytes = 1U << 20U};
+
+// Advances with the work done, so that a library that loops hits the time limit reproducibly.
+class WorkClock final : public Progress {
+ public:
+  Instant report_progress() override { return now_ += std::chrono::milliseconds(1); }
+
+ private:
+  Instant now_{};
+};
+
+Reply send(StateMachine& state, const std::vector<BytesView>& words, const Limits& limits = {}) {
   Bytes request;
   const auto info = encode_request(words, {}, request);
   if (!info) return Reply::error(info.error().context);
   KV_CHECK(inspect_request(request), "peers accept what a node has encoded");
   if (!info->is_write) return state.read(request);
+  const Evaluation evaluation = state.dry_run().evaluate({.time = 1, .request = request}, limits);
+  if (evaluation.reply.is_error()) {
+    KV_CHECK(evaluation.request != request, "a rejected payload stays out of the log");
+  }
   Bytes entry;
-  StateMachine::encode_entry(1, request, entry);
+  StateMachine::encode_entry(1, evaluation.request, entry);
   return state.apply({.index = state.applied().next(), .term = Term(1)}, entry);
 }
 
 void run(fuzz::FuzzInput input) {
   Bytes payload(input.rest());
-  rdb::seal(payload);
+  Meter meter;
+  rdb::seal(payload, meter);
   MapTable table;
+  WorkClock clock;
   StateMachine state(table);
+  state.set_progress(&clock);
   state.apply_genesis({.index = Index(1), .term = Term(1)}, HashKey{}, "genesis");
-  send(state, {"FUNCTION", "RESTORE", payload});
+  send(state, {"FUNCTION", "RESTORE", payload}, kLimits);
   send(state, {"SET", "key", "old"});
   const Digest before = state.full_digest();
-  if (send(state, {"RESTORE", "key", "0", payload, "REPLACE"}).is_error()) {
+  if (send(state, {"RESTORE", "key", "0", payload, "REPLACE"}, kLimits).is_error()) {
     KV_CHECK(state.full_digest() == before, "a refused payload changes nothing");
     return;
   }
+  state.set_progress(nullptr);
   const Reply dumped = send(state, {"DUMP", "key"});
   send(state, {"RESTORE", "copy", "0", std::get<BulkString>(dumped.value).bytes});
   KV_CHECK(send(state, {"DUMP", "copy"}) == dumped, "a value survives DUMP and RESTORE");

@@ -111,3 +111,12 @@ def test_keys_are_renamed_and_copied(kv: Client, calm_cluster: LocalCluster) -> 
     assert kv.copy("taken", "there", db=3)
     with calm_cluster.client(db=3) as other:
         assert other.lrange("there") == [b"a"]
+
+
+def test_a_bloom_filter_may_use_every_bit_offset(kv: Client) -> None:
+    offsets = [0, 2**26 - 1, 2**30 - 1, 2**31, 2**32 - 2, 2**32 - 1]
+    batch = Batch()
+    for offset in offsets * 2:
+        batch.setbit("filter", offset)
+    assert kv.transaction(batch) == [False] * 6 + [True] * 6
+    assert [kv.getbit("filter", 2**31), kv.getbit("filter", 2**31 + 1)] == [True, False]

@@ -111,6 +111,16 @@ def test_every_kind_of_change_is_seen_in_order(kv: Client) -> None:
     assert revisions == sorted(set(revisions))
 
 
+def test_a_put_of_a_long_string_has_no_value(kv: Client) -> None:
+    longest = b"x" * 32768
+    with kv.watch("s") as watch:
+        kv.put("s", longest)
+        kv.put("s", longest + b"x")
+        kv.put("s", "")
+        seen = take(watch, 3)
+    assert told(seen) == [("put", b"s", longest), ("put", b"s", None), ("put", b"s", b"")]
+
+
 def test_changes_of_one_entry_share_a_revision(kv: Client) -> None:
     with kv.watch() as watch:
         kv.transaction(Batch().put("t:1", "1").put("t:2", "2").delete("t:1"))

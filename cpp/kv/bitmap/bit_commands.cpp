@@ -4,9 +4,7 @@
 #include <cstring>
 #include <functional>
 
-#include "base/long_work.hpp"
 #include "kv/bitmap/bits.hpp"
-#include "kv/collection/collection.hpp"
 #include "kv/command_table.hpp"
 
 namespace kvcluster::kv {
@@ -17,45 +15,41 @@ using enum Command::Flag;
 Reply get_bit(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  return Reply::integer(slot.live && bit_at(slot.record.value, request.numbers[0]) ? 1 : 0);
+  return Reply::integer(bit_at(StringValue(reading.keyspace, slot), request.numbers[0]) ? 1 : 0);
 }
 
 Reply set_bit(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
   const auto [offset, bit, unused] = request.numbers;
-  Bytes value(slot.live ? slot.record.value : BytesView());
-  const bool old = bit_at(value, offset);
-  const std::size_t at = byte_of(offset);
-  if (value.size() <= at) value.resize(at + 1);  // with zero bytes
-  set_bit_at(value, offset, bit == 1);
-  writing.put(slot, value, slot.live ? slot.record.expire_at_ms : 0);
+  StringEditor editor(writing, slot);
+  const bool extended = editor.extend(byte_of(offset) + 1);
+  Bytes byte = editor.value().read(byte_of(offset), 1);
+  const bool old = bit_at(byte, offset % 8);
+  if (extended || old != (bit == 1)) {
+    set_bit_at(byte, offset % 8, bit == 1);
+    editor.write(byte_of(offset), byte);
+    editor.store();
+  }
   return Reply::integer(old ? 1 : 0);
 }
 
 bool offset_fits(const Request& request) {
-  return request.numbers[0] >= 0 && request.numbers[0] < kMostBits;
+  return request.numbers[0] >= 0 && request.numbers[0] < kMaxBitmapBits;
 }
 
 bool set_bit_fits(const Request& request) {
   return offset_fits(request) && (request.numbers[1] == 0 || request.numbers[1] == 1);
 }
 
-Status parse_offset(BytesView text, std::int64_t most, Request& request) {
-  const auto offset = parse_number(text);
-  if (!offset || *offset < 0 || *offset >= most) return wrong_offset();
-  request.numbers[0] = *offset;
-  return {};
-}
-
-Status parse_get_bit(Call& call, Request& request) {
+Status parse_key_and_offset(Call& call, Request& request) {
   request.args = {call.args[1]};
-  return parse_offset(call.args[2], kMostBits, request);
+  request.numbers[0] = parse_number(call.args[2]).value_or(-1);
+  return offset_fits(request) ? Status() : wrong_offset();
 }
 
 Status parse_set_bit(Call& call, Request& request) {
-  request.args = {call.args[1]};
-  KV_TRY(parse_offset(call.args[2], 8 * value_limit(call.limits), request));
+  KV_TRY(parse_key_and_offset(call, request));
   if (call.args[3] != "0" && call.args[3] != "1") {
     return invalid_argument("ERR bit is not an integer or out of range");
   }
@@ -71,7 +65,7 @@ struct BitRange {
 };
 
 // The bits of a value from the request's first number to its second.
-BitRange bit_range(BytesView value, const Request& request) {
+BitRange bit_range(const StringValue& value, const Request& request) {
   const std::int64_t unit = request.has(flag::kInBits) ? 1 : 8;
   const std::int64_t size = static_cast<std::int64_t>(value.size()) * 8 / unit;
   auto [start, end, unused] = request.numbers;
@@ -101,18 +95,18 @@ std::int64_t ones_in(BytesView bytes) {
 Reply bit_count(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  if (!slot.live) return Reply::integer(0);
-  const BytesView value = slot.record.value;
+  const StringValue value(reading.keyspace, slot);
   const auto [start, end, unused] = request.numbers;
   if (start < 0 && end < 0 && start > end) return Reply::integer(0);
   auto [first, behind] = bit_range(value, request);
-  if (first == behind) return Reply::integer(0);
-  if (!reading.budget.look(1 + byte_of(behind - first) / kBytesOfALook)) return too_many_records();
   std::int64_t ones = 0;
   // Whole bytes, and the bits before and after them.
   for (; first < behind && first % 8 != 0; ++first) ones += bit_at(value, first) ? 1 : 0;
   const std::int64_t whole = std::max(first, behind / 8 * 8);
-  ones += ones_in(value.substr(byte_of(first), byte_of(whole - first)));
+  value.visit(byte_of(first), byte_of(whole - first), [&](BytesView piece) {
+    ones += ones_in(piece);
+    return true;
+  });
   for (std::int64_t at = whole; at < behind; ++at) ones += bit_at(value, at) ? 1 : 0;
   return Reply::integer(ones);
 }
@@ -127,13 +121,15 @@ Status parse_bit_count(Call& call, Request& request) {
 }
 
 // The end of the range when it has no such bit.
-std::int64_t find_bit(BytesView value, BitRange range, bool bit) {
-  const BytesView whole_bytes = value.substr(0, byte_of(range.behind));
+std::int64_t find_bit(const StringValue& value, BitRange range, bool bit) {
   std::int64_t at = range.first;
   while (at < range.behind && bit_at(value, at) != bit) {
     if (++at % 8 != 0) continue;
-    const std::size_t byte = whole_bytes.find_first_not_of(bit ? '\0' : '\xFF', byte_of(at));
-    at = 8 * static_cast<std::int64_t>(std::min(byte, whole_bytes.size()));
+    value.visit(byte_of(at), byte_of(range.behind - at), [&](BytesView piece) {
+      const std::size_t found = piece.find_first_not_of(bit ? '\0' : '\xFF');
+      at += 8 * static_cast<std::int64_t>(std::min(found, piece.size()));
+      return found == BytesView::npos;
+    });
   }
   return at;
 }
@@ -143,11 +139,10 @@ Reply bit_position(const Reading& reading, const Request& request) {
   if (is_wrong_type(slot)) return wrong_type();
   const bool bit = request.has(flag::kFindOne);
   if (!slot.live) return Reply::integer(bit ? -1 : 0);
-  const BitRange range = bit_range(slot.record.value, request);
+  const StringValue value(reading.keyspace, slot);
+  const BitRange range = bit_range(value, request);
   if (range.first == range.behind) return Reply::integer(-1);
-  if (!reading.budget.look()) return too_many_records();
-  const std::int64_t at = find_bit(slot.record.value, range, bit);
-  reading.budget.spend(byte_of(at - range.first) / kBytesOfALook);
+  const std::int64_t at = find_bit(value, range, bit);
   // Unless the range was given an end, zeros follow the value.
   const bool found = at < range.behind || (!bit && !request.has(flag::kHasEnd));
   return Reply::integer(found ? at : -1);
@@ -173,7 +168,7 @@ enum class BitOperator : std::uint8_t { kAnd, kOr, kXor, kNot };
 
 // Requires: the result is at least as long as the source.
 template <typename Combine>
-void combine_bytes(BytesView source, Bytes& result, Combine combine) {
+void combine_bytes(BytesView source, char* result, Combine combine) {
   constexpr std::size_t kWord = sizeof(std::uint64_t);
   std::size_t at = 0;
   for (std::uint64_t a = 0, b = 0; at + kWord <= source.size(); at += kWord) {
@@ -185,41 +180,51 @@ void combine_bytes(BytesView source, Bytes& result, Combine combine) {
   for (; at < source.size(); ++at) result[at] = static_cast<char>(combine(result[at], source[at]));
 }
 
-// Shorter sources go on with zeros.
-Bytes combined_bits(BitOperator how, std::span<const BytesView> sources) {
-  const auto [shortest, longest] = std::ranges::minmax(sources, {}, std::ranges::size);
-  const bool from_ones = how == BitOperator::kAnd || how == BitOperator::kNot;
-  Bytes result(from_ones ? shortest.size() : 0, '\xFF');
-  result.resize(longest.size());
-  for (const BytesView source : sources) {
-    LongWork::takes_up(source.size());
+// Combines the bytes of `source` from `offset` into `block`. A short source is padded with zeros.
+void combine_into_block(BitOperator how, const StringValue& source, std::size_t offset,
+                        Bytes& block) {
+  char* next = block.data();
+  source.visit(offset, block.size(), [&](BytesView piece) {
     if (how == BitOperator::kAnd) {
-      combine_bytes(source, result, std::bit_and());
+      combine_bytes(piece, next, std::bit_and());
     } else if (how == BitOperator::kOr) {
-      combine_bytes(source, result, std::bit_or());
+      combine_bytes(piece, next, std::bit_or());
     } else {
-      combine_bytes(source, result, std::bit_xor());
+      combine_bytes(piece, next, std::bit_xor());
     }
-  }
-  return result;
+    next += piece.size();
+    return true;
+  });
+  if (how == BitOperator::kAnd) std::fill(next, block.data() + block.size(), '\0');
 }
 
+// Works chunk by chunk, so a sparse result needs little memory.
 Reply bit_combine(const Writing& writing, const Request& request) {
-  std::vector<BytesView> sources;
-  for (const BytesView key : std::span(request.args).subspan(1)) {
+  const Arguments sources = std::span(request.args).subspan(1);
+  std::size_t size = 0;
+  for (const BytesView key : sources) {
     const Slot slot = writing.find(key);
     if (is_wrong_type(slot)) return wrong_type();
-    sources.push_back(string_or_empty(slot));
-    if (!writing.budget.look(1 + sources.back().size() / kBytesOfALook)) return too_many_items();
+    size = std::max(size, StringValue(writing.keyspace, slot).size());
   }
-  const Bytes result = combined_bits(static_cast<BitOperator>(request.numbers[0]), sources);
-  const Slot destination = writing.find(request.args[0]);
-  if (result.empty()) {
-    writing.keyspace.erase(destination);
-  } else {
-    writing.put(destination, result, 0);
+  if (size == 0) {
+    writing.keyspace.erase(writing.find(request.args[0]));
+    return Reply::integer(0);
   }
-  return Reply::integer(std::ssize(result));
+  const auto how = static_cast<BitOperator>(request.numbers[0]);
+  const char initial = how == BitOperator::kAnd || how == BitOperator::kNot ? '\xFF' : '\0';
+  StringEditor result(writing, request.args[0]);
+  result.extend(size);
+  for (std::size_t offset = 0; offset < size; offset += kStringChunkBytes) {
+    Bytes block(std::min(kStringChunkBytes, size - offset), initial);
+    // Each write invalidates the views of the sources, so they are looked up again.
+    for (const BytesView key : sources) {
+      combine_into_block(how, {writing.keyspace, writing.find(key)}, offset, block);
+    }
+    result.write(offset, block);
+  }
+  result.store();
+  return Reply::integer(static_cast<std::int64_t>(size));
 }
 
 bool bit_combine_fits(const Request& request) {
@@ -270,7 +275,7 @@ constexpr DataCommand kBitRows[] = {
     {"bitpos", "key bit [first [last [BYTE|BIT]]]", kReadonly, "bitmap",
      "Where the first 0 or 1 of a value is.", Operation::kBitPosition, parse_bit_position},
     {"getbit", "key offset", kReadonly | kFast, "bitmap", "One bit of a value.", Operation::kGetBit,
-     parse_get_bit},
+     parse_key_and_offset},
     {"setbit", "key offset bit", kWrite | kDenyOom | kReadsToo, "bitmap",
      "Sets one bit of a value; what it was.", Operation::kSetBit, parse_set_bit},
 };

@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "kv/bitmap/bits.hpp"
-#include "kv/collection/collection.hpp"
 #include "kv/command_table.hpp"
 #include "kv/integer.hpp"
 #include "kv/user.hpp"
@@ -30,17 +29,25 @@ struct BitField {
     if (!is_signed) return static_cast<std::int64_t>(bits) & highest();
     return static_cast<std::int64_t>(bits << (64 - width)) >> (64 - width);
   }
-  [[nodiscard]] std::int64_t read(BytesView value) const {
+  // The bytes that the field overlaps.
+  [[nodiscard]] Bytes bytes_in(const StringValue& value) const {
+    return value.read(byte_of(offset), byte_of(offset % 8 + width + 7));
+  }
+  [[nodiscard]] std::int64_t read(const StringValue& value) const {
+    const Bytes bytes = bytes_in(value);
     std::uint64_t bits = 0;
     for (std::int64_t i = 0; i < width; ++i) {
-      bits = (bits << 1U) | (bit_at(value, offset + i) ? 1U : 0U);
+      bits = (bits << 1U) | (bit_at(bytes, offset % 8 + i) ? 1U : 0U);
     }
     return wrap(bits);
   }
-  void write(Bytes& value, std::int64_t number) const {
+  // Requires: the string is long enough.
+  void write(StringEditor& editor, std::int64_t number) const {
+    Bytes bytes = bytes_in(editor.value());
     for (std::int64_t i = 0; i < width; ++i) {
-      set_bit_at(value, offset + i, ((number >> (width - 1 - i)) & 1) != 0);
+      set_bit_at(bytes, offset % 8 + i, ((number >> (width - 1 - i)) & 1) != 0);
     }
+    editor.write(byte_of(offset), bytes);
   }
 };
 
@@ -70,7 +77,7 @@ Result<BitField> parse_bit_field(BytesView type, BytesView offset) {
   const bool in_fields = offset.starts_with('#');
   const std::int64_t unit = in_fields ? width : 1;
   const auto place = parse_integer(offset.substr(in_fields ? 1 : 0));
-  if (!place || *place < 0 || *place > (kMostBits - 1) / unit) return wrong_offset();
+  if (!place || *place < 0 || *place > (kMaxBitmapBits - 1) / unit) return wrong_offset();
   return BitField{.offset = *place * unit, .width = width, .is_signed = is_signed};
 }
 
@@ -118,20 +125,17 @@ Status parse_bit_fields(Call& call, Request& request) {
   KV_TRY(parse_as_given(call, request));
   const auto actions = field_actions_of(request);
   if (!actions) return std::unexpected(actions.error());
-  const auto length = static_cast<std::int64_t>(written_length(*actions));
+  const std::size_t length = written_length(*actions);
   if (length > 0 && !is_write(request.operation)) {
     return invalid_argument("ERR BITFIELD_RO only supports the GET subcommand");
   }
-  if (length > value_limit(call.limits)) return wrong_offset();
   if (length == 0) request.operation = Operation::kReadBitFields;
   return {};
 }
 
 bool bit_fields_fit(const Request& request) {
   const auto actions = field_actions_of(request);
-  if (!actions) return false;
-  const std::size_t length = written_length(*actions);
-  return (length > 0) == is_write(request.operation) && length <= kHardMaxValueBytes;
+  return actions && (written_length(*actions) > 0) == is_write(request.operation);
 }
 
 std::vector<KeyUse> bit_field_keys(Arguments args) {
@@ -160,44 +164,51 @@ std::optional<std::int64_t> next_field_value(const FieldAction& action, std::int
   return too_large ? field.highest() : field.lowest();
 }
 
-Reply run_field_action(const FieldAction& action, Bytes& value) {
-  const std::int64_t old = action.field.read(value);
+// Sets `changed` if the action modifies the string.
+Reply run_field_action(const FieldAction& action, StringEditor& editor, bool& changed) {
+  const std::int64_t old = action.field.read(editor.value());
   if (action.verb == FieldVerb::kGet) return Reply::integer(old);
   const auto next = next_field_value(action, old);
   if (!next) return Reply::nil();
-  action.field.write(value, *next);
+  if (*next != old) {
+    action.field.write(editor, *next);
+    changed = true;
+  }
   return Reply::integer(action.verb == FieldVerb::kSet ? old : *next);
+}
+
+Reply reply_to_actions(Meter& meter, const FieldActions& actions, const auto& run) {
+  meter.charge(actions.size() * (sizeof(FieldAction) + sizeof(Reply)));
+  std::vector<Reply> replies;
+  replies.reserve(actions.size());
+  for (const FieldAction& action : actions) {
+    meter.tick();
+    replies.push_back(run(action));
+  }
+  return Reply::array(std::move(replies));
 }
 
 Reply read_bit_fields(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  if (!may_look_at(reading.budget, request.args.size())) return too_many_items();
+  const StringValue value(reading.keyspace, slot);
   const FieldActions actions = *field_actions_of(request);
-  std::vector<Reply> replies;
-  replies.reserve(actions.size());
-  for (const FieldAction& action : actions) {
-    replies.push_back(Reply::integer(action.field.read(string_or_empty(slot))));
-  }
-  return Reply::array(std::move(replies));
+  return reply_to_actions(reading.meter(), actions, [&](const FieldAction& action) {
+    return Reply::integer(action.field.read(value));
+  });
 }
 
 Reply write_bit_fields(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  if (!may_look_at(writing.budget, request.args.size())) return too_many_items();
   const FieldActions actions = *field_actions_of(request);
-  Bytes value(string_or_empty(slot));
-  value.resize(std::max(value.size(), written_length(actions)));
-  std::vector<Reply> replies;
-  replies.reserve(actions.size());
-  for (const FieldAction& action : actions) replies.push_back(run_field_action(action, value));
-  if (value == string_or_empty(slot)) {
-    writing.budget.spend(value.size() / kBytesOfALook);  // a write would have counted the copy
-  } else {
-    writing.put(slot, value, slot.live ? slot.record.expire_at_ms : 0);
-  }
-  return Reply::array(std::move(replies));
+  StringEditor editor(writing, slot);
+  bool changed = editor.extend(written_length(actions));
+  Reply reply = reply_to_actions(writing.meter(), actions, [&](const FieldAction& action) {
+    return run_field_action(action, editor, changed);
+  });
+  if (changed) editor.store();
+  return reply;
 }
 
 constexpr OperationSpec kBitFieldOperations[] = {

@@ -4,12 +4,11 @@
 #include <cstdint>
 
 #include "kv/parse_command.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 
-inline constexpr std::int64_t kMostBits = 8 * static_cast<std::int64_t>(kHardMaxValueBytes);
-// So many bytes are counted, searched or combined in the time of a look at one record.
-inline constexpr std::size_t kBytesOfALook = 512;
+inline constexpr std::int64_t kMaxBitmapBits = 8 * static_cast<std::int64_t>(kMaxStringBytes);
 
 [[nodiscard]] inline unsigned mask_of(std::int64_t offset) {
   return 0x80U >> static_cast<unsigned>(offset % 8);
@@ -22,6 +21,10 @@ inline constexpr std::size_t kBytesOfALook = 512;
 [[nodiscard]] inline bool bit_at(BytesView value, std::int64_t offset) {
   if (byte_of(offset) >= value.size()) return false;
   return (static_cast<std::uint8_t>(value[byte_of(offset)]) & mask_of(offset)) != 0;
+}
+
+[[nodiscard]] inline bool bit_at(const StringValue& value, std::int64_t offset) {
+  return bit_at(value.read(byte_of(offset), 1), offset % 8);
 }
 
 // Requires: the value is long enough.

@@ -8,25 +8,33 @@
 #include "kv/collection/sorted_set.hpp"
 #include "kv/operation.hpp"
 #include "kv/stream/stream_record.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
-// A stream is two sequences. Each is stored as a list is.
-Record part_of_stream(BytesView sequence) { return {.type = RecordType::kList, .value = sequence}; }
+// The sequences of a stream and of a chunked string are stored like lists.
+Record sequence_record(BytesView sequence) {
+  return {.type = RecordType::kList, .value = sequence};
+}
 
 RootPages pages_of_stream(const StreamRecord& stream) {
-  RootPages pages = pages_of(part_of_stream(stream.messages));
-  for (const std::uint64_t page : pages_of(part_of_stream(stream.groups))) pages.push_back(page);
+  RootPages pages = pages_of(sequence_record(stream.messages));
+  for (const std::uint64_t page : pages_of(sequence_record(stream.groups))) pages.push_back(page);
   return pages;
 }
 
 Bytes copy_of_stream(const Writing& writing, StreamRecord stream) {
-  stream.messages = copy_of_collection(writing, part_of_stream(stream.messages));
-  stream.groups = copy_of_collection(writing, part_of_stream(stream.groups));
+  stream.messages = copy_of_collection(writing, sequence_record(stream.messages));
+  stream.groups = copy_of_collection(writing, sequence_record(stream.groups));
   Bytes value;
   encode(stream, value);
   return value;
+}
+
+Bytes copy_of_chunks(const Writing& writing, const ChunkedString& string) {
+  const Bytes chunks = copy_of_collection(writing, sequence_record(string.chunks));
+  return encode(ChunkedString{.size = string.size, .chunks = chunks});
 }
 
 Sequence row_below(const Keyspace& keyspace, std::uint64_t root) {
@@ -37,7 +45,10 @@ Sequence row_below(const Keyspace& keyspace, std::uint64_t root) {
 }  // namespace
 
 RootPages pages_of(const Record& record) {
-  if (!is_collection(record.type) || record.value.empty()) return {};
+  if (!may_have_pages(record.type) || record.value.empty()) return {};
+  if (is_string(record.type)) {
+    return pages_of(sequence_record(decode_chunked_string(record.value).chunks));
+  }
   if (is_stream(record.type)) return pages_of_stream(decode_stream(record));
   Decoder in(record.value);
   in.varint();
@@ -51,7 +62,7 @@ RootPages pages_of(const Record& record) {
 std::uint64_t items_of(const Record& record) {
   if (!is_stream(record.type)) return record.value.empty() ? 0 : Decoder(record.value).varint();
   const StreamRecord stream = decode_stream(record);
-  return items_of(part_of_stream(stream.messages)) + items_of(part_of_stream(stream.groups));
+  return items_of(sequence_record(stream.messages)) + items_of(sequence_record(stream.groups));
 }
 
 bool is_other_type(const Slot& slot, RecordType wanted) {
@@ -95,6 +106,7 @@ void replace_all(const Writing& writing, BytesView key) {
 Bytes copy_of_collection(const Writing& writing, const Record& record) {
   const RootPages pages = pages_of(record);
   if (pages.empty()) return Bytes(record.value);
+  if (is_string(record.type)) return copy_of_chunks(writing, decode_chunked_string(record.value));
   if (is_stream(record.type)) return copy_of_stream(writing, decode_stream(record));
   if (record.type == RecordType::kSortedSet)
     return ChangingSortedSet::copy(writing.keyspace, record.value);
@@ -113,18 +125,6 @@ Part part_of(std::int64_t first, std::int64_t last, std::uint64_t size) {
   if (first > last) return {};
   return {.first = static_cast<std::uint64_t>(first),
           .count = static_cast<std::uint64_t>(last - first + 1)};
-}
-
-bool may_look_at(ReplyBudget& budget, std::uint64_t items) {
-  constexpr std::uint64_t kItemsOfARecord = 4;
-  return items / kItemsOfARecord < ReplyBudget::kRecords &&
-         budget.look(static_cast<std::size_t>(items / kItemsOfARecord));
-}
-
-bool may_change(ReplyBudget& budget, std::uint64_t items) {
-  constexpr std::uint64_t kRecordsOfAnItem = 5;
-  return items < ReplyBudget::kRecords / kRecordsOfAnItem &&
-         budget.look(static_cast<std::size_t>(items * kRecordsOfAnItem));
 }
 
 std::uint64_t bytes_in_pages(const Keyspace& keyspace, const Record& record,

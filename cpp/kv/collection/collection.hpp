@@ -13,11 +13,10 @@
 namespace kvcluster::kv {
 
 class Keyspace;
-class ReplyBudget;
 struct Slot;
 struct Writing;
 
-// The pages that a record refers to; all others are below them. None for what is no collection.
+// The pages that a record refers to; all others are below them.
 using RootPages = absl::InlinedVector<std::uint64_t, 2>;
 [[nodiscard]] RootPages pages_of(const Record& record);
 // Requires: a collection.
@@ -60,9 +59,6 @@ struct Part {
 };
 [[nodiscard]] Part part_of(std::int64_t first, std::int64_t last, std::uint64_t size);
 
-// So many items are looked at, or changed. False: it would keep others waiting.
-[[nodiscard]] bool may_look_at(ReplyBudget& budget, std::uint64_t items);
-[[nodiscard]] bool may_change(ReplyBudget& budget, std::uint64_t items);
 // About the bytes of all pages of a record, by the first `samples` items of each row.
 [[nodiscard]] std::uint64_t bytes_in_pages(const Keyspace& keyspace, const Record& record,
                                            std::uint64_t samples);

@@ -30,6 +30,8 @@ BytesView encoding_of(const Keyspace& keyspace, const Record& record) {
     case RecordType::kString:
       if (parse_integer(record.value)) return "int";
       return record.value.size() <= kShort ? "embstr" : "raw";
+    case RecordType::kChunkedString:
+      return "raw";
     case RecordType::kStream:
       return "stream";
     case RecordType::kList:

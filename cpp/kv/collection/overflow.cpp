@@ -52,6 +52,10 @@ LeafEntry store_overflow(Keyspace& keyspace, const Item& item) {
   return entry;
 }
 
+void overwrite_overflow(Keyspace& keyspace, std::uint64_t page, BytesView value) {
+  keyspace.pages().write(page, Bytes(Page::kEmptyLeaf).append(value));
+}
+
 LeafEntry copy_overflow(Keyspace& keyspace, LeafEntry entry) {
   if (entry.long_key) {
     entry.long_key = add_key_pages(keyspace, Bytes(read_overflow(keyspace, entry.long_key.page)));

@@ -1,5 +1,5 @@
 // Overflow pages hold the keys and values that are too long for a leaf. Such a page is an empty
-// leaf followed by the bytes. It never changes, and exactly one leaf entry owns it.
+// leaf followed by the bytes. Exactly one leaf entry owns it.
 //
 // Reading a page verifies its checksum, which takes time proportional to its size. A key of 16 KiB
 // or more is therefore followed by pages with its first 1/16, 1/256 and so on. With these, the cost
@@ -22,6 +22,8 @@ class Keyspace;
 
 // Writes the overflow pages that the item needs, if any. The result borrows from the item.
 [[nodiscard]] LeafEntry store_overflow(Keyspace& keyspace, const Item& item);
+// Requires: the page holds a value.
+void overwrite_overflow(Keyspace& keyspace, std::uint64_t page, BytesView value);
 // Returns the same entry with overflow pages of its own.
 [[nodiscard]] LeafEntry copy_overflow(Keyspace& keyspace, LeafEntry entry);
 

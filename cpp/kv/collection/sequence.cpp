@@ -392,7 +392,24 @@ void ChangingSequence::insert_entry(const Place& place, BytesView entry) {
   change_leaf(place, {place.index, place.index, {&entry, 1}}, cut);
 }
 
+bool ChangingSequence::overwrite_value(const Place& place, const Item& item) {
+  if (!place.found) return false;  // damaged
+  LeafEntry entry = place.leaf.leaf_entry(place.index);
+  if (entry.long_key || entry.item.key != item.key) return false;
+  if (!entry.long_value || entry.long_value.bytes > Pages::kLongBytes) return false;
+  if (entry.long_value.bytes != item.value.size()) {
+    keyspace_.note_length(item.key.size() + item.value.size());
+    entry.long_value.bytes = static_cast<std::uint32_t>(item.value.size());
+    const Bytes encoded = encode_leaf_entry(entry);
+    change_leaf(place, {place.index, place.index + 1, std::array{BytesView(encoded)}},
+                Cut::kInHalf);
+  }
+  overwrite_overflow(keyspace_, entry.long_value.page, item.value);
+  return true;
+}
+
 void ChangingSequence::replace(const Place& place, const Item& item) {
+  if (needs_overflow(item) && overwrite_value(place, item)) return;
   with_entry(place, item, [this](const Place& target, BytesView entry) {
     replace_entries(target, {target.index, target.index + 1, {&entry, 1}});
   });

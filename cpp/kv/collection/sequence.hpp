@@ -183,6 +183,9 @@ class ChangingSequence : public Sequence {
   // page above; nullopt: they do not fit into one.
   std::optional<Bytes> join(const Page& above, std::size_t index, std::uint64_t items);
   void set_root(Children children, bool shrinks);
+  // Reuses the overflow page of the old value, so that repeated changes leave no garbage. Returns
+  // false if there is no such page, or if it is so long that it must be freed lazily.
+  bool overwrite_value(const Place& place, const Item& item);
   void erase_in_leaf(const Place& place, std::size_t count);
   std::uint64_t erase_some(std::uint64_t first, std::uint64_t count);
   Children add_pages(const Children& children, unsigned level);

@@ -21,6 +21,8 @@ class HyperLogLog {
   static constexpr std::size_t kHeaderBytes = 16;
   // encode() makes no longer string.
   static constexpr std::size_t kDenseBytes = kHeaderBytes + kRegisterBytes;
+  // decode() accepts no longer string: a run has at most two bytes.
+  static constexpr std::size_t kMaxValidBytes = kHeaderBytes + 2 * kRegisters;
 
   // Errors: kInvalidArgument, with the whole text of the reply.
   [[nodiscard]] static Result<HyperLogLog> decode(BytesView stored);

@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <expected>
 
-#include "kv/collection/collection.hpp"
 #include "kv/command_table.hpp"
 #include "kv/hyperloglog/hyperloglog.hpp"
+#include "kv/string_value.hpp"
 #include "kv/user.hpp"
 
 namespace kvcluster::kv {
@@ -12,13 +12,13 @@ namespace {
 
 using enum Command::Flag;
 
-// A pass over all registers takes as long as a look at so many records.
-constexpr std::size_t kRecordsOfASketch = 250;
-
-std::expected<HyperLogLog, Reply> sketch_in(const Slot& slot) {
+std::expected<HyperLogLog, Reply> sketch_in(const Keyspace& keyspace, const Slot& slot) {
+  keyspace.meter().tick_bytes(HyperLogLog::kRegisterBytes);
   if (!slot.live) return HyperLogLog();
   if (is_wrong_type(slot)) return std::unexpected(wrong_type());
-  auto sketch = HyperLogLog::decode(slot.record.value);
+  const Bytes stored = StringValue(keyspace, slot).read(0, HyperLogLog::kMaxValidBytes + 1);
+  auto sketch = HyperLogLog::decode(stored);
+  keyspace.meter().release(stored.size());
   if (!sketch) return std::unexpected(Reply::error(sketch.error().context));
   return *std::move(sketch);
 }
@@ -28,12 +28,10 @@ void put_sketch(const Writing& writing, const Slot& slot, const HyperLogLog& ske
 }
 
 std::expected<HyperLogLog, Reply> union_of_sketches(const Reading& reading, Arguments keys) {
-  if (!reading.budget.afford(kRecordsOfASketch * keys.size()))
-    return std::unexpected(too_many_items());
-  auto all = sketch_in(reading.find(keys.front()));
+  auto all = sketch_in(reading.keyspace, reading.find(keys.front()));
   if (!all) return all;
   for (const BytesView key : keys.subspan(1)) {
-    auto next = sketch_in(reading.find(key));
+    auto next = sketch_in(reading.keyspace, reading.find(key));
     if (!next) return next;
     all->merge(*next);
   }
@@ -41,13 +39,14 @@ std::expected<HyperLogLog, Reply> union_of_sketches(const Reading& reading, Argu
 }
 
 Reply sketch_add(const Writing& writing, const Request& request) {
-  writing.budget.spend(kRecordsOfASketch / 10);  // it skips the empty registers
   const Slot slot = writing.find(request.args[0]);
-  auto sketch = sketch_in(slot);
+  auto sketch = sketch_in(writing.keyspace, slot);
   if (!sketch) return sketch.error();
   bool changed = !slot.live;
-  for (const BytesView element : std::span(request.args).subspan(1))
+  for (const BytesView element : std::span(request.args).subspan(1)) {
+    writing.meter().tick_bytes(element.size());
     changed |= sketch->add(element);
+  }
   if (changed) put_sketch(writing, slot, *sketch);
   return Reply::integer(changed ? 1 : 0);
 }

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "kv/big_endian.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv::rdb {
 namespace {
@@ -35,10 +36,12 @@ constexpr auto kCrcTables = [] {
   return tables;
 }();
 
-std::uint64_t crc64(BytesView bytes) {
+std::uint64_t crc64(BytesView bytes, Meter& meter) {
+  constexpr std::size_t kBlockBytes = 4096;
   std::uint64_t crc = 0;
   Decoder in(bytes);
   while (in.remaining() >= sizeof(crc)) {
+    if (in.remaining() % kBlockBytes < sizeof(crc)) meter.tick_bytes(kBlockBytes);
     const std::uint64_t word = crc ^ in.u64();
     crc = 0;
     for (std::size_t i = 0; i < 8; ++i) crc ^= kCrcTables[7 - i][(word >> (8 * i)) & 0xFFU];
@@ -63,18 +66,18 @@ void append_string(BytesView text, Bytes& body) {
   body += text;
 }
 
-void seal(Bytes& body) {
+void seal(Bytes& body, Meter& meter) {
   Encoder out(body);
   out.u16(kRdbVersion);
-  out.u64(crc64(body));
+  out.u64(crc64(body, meter));
 }
 
-Result<BytesView> body_of(BytesView payload) {
+Result<BytesView> body_of(BytesView payload, Meter& meter) {
   if (payload.size() >= kFooterBytes) {
     const std::size_t size = payload.size() - kFooterBytes;
     Decoder footer(payload.substr(size));
     const BytesView checked = payload.substr(0, size + sizeof(kRdbVersion));
-    if (footer.u16() <= kRdbVersion && footer.u64() == crc64(checked))
+    if (footer.u16() <= kRdbVersion && footer.u64() == crc64(checked, meter))
       return payload.substr(0, size);
   }
   return fail(ErrorCode::kInvalidArgument, "ERR DUMP payload version or checksum are wrong");
@@ -94,6 +97,7 @@ std::uint64_t Reader::length_from(std::uint8_t first) {
 }
 
 BytesView Reader::string() {
+  meter_.tick();
   const std::uint8_t first = u8();
   if (first == kCompressed) return decompress();
   if (first < kInteger8 || first > kInteger32) return raw(length_from(first));
@@ -106,10 +110,13 @@ BytesView Reader::decompress() {
   const std::uint64_t compressed_size = length();
   const std::uint64_t size = length();
   const BytesView compressed = raw(compressed_size);
-  if (size == 0 || size > kBestRatio * compressed.size()) mark_bad();
-  if (size > max_expanded_bytes_ - expanded_bytes_) mark_too_large();
+  if (size == 0 || size > kBestRatio * compressed.size() || size > kMaxStringBytes) mark_bad();
   if (!ok()) return {};
-  expanded_bytes_ += size;
+  if (size > charged_) {
+    meter_.charge(size - charged_);
+    charged_ = size;
+  }
+  meter_.tick_bytes(size);
   buffer_.resize(size);
   if (lzf_decompress(compressed.data(), static_cast<unsigned>(compressed.size()), buffer_.data(),
                      static_cast<unsigned>(size)) == size) {
@@ -117,11 +124,6 @@ BytesView Reader::decompress() {
   }
   mark_bad();
   return {};
-}
-
-void Reader::mark_too_large() {
-  if (ok()) is_too_large_ = true;
-  mark_bad();
 }
 
 }  // namespace kvcluster::kv::rdb

@@ -10,6 +10,7 @@
 #include "base/bytes.hpp"
 #include "base/codec.hpp"
 #include "base/result.hpp"
+#include "kv/meter.hpp"
 
 namespace kvcluster::kv::rdb {
 
@@ -18,10 +19,10 @@ inline constexpr BytesView kBadFormat = "ERR Bad data format";
 void append_length(std::uint64_t length, Bytes& body);
 void append_string(BytesView text, Bytes& body);
 // Turns a body into a payload.
-void seal(Bytes& body);
+void seal(Bytes& body, Meter& meter);
 
 // Errors: kInvalidArgument, with the text of the reply.
-[[nodiscard]] Result<BytesView> body_of(BytesView payload);
+[[nodiscard]] Result<BytesView> body_of(BytesView payload, Meter& meter);
 
 // Two's complement, little-endian. Requires: 1 to 8 bytes.
 [[nodiscard]] std::int64_t read_signed(Decoder& in, std::size_t bytes);
@@ -29,26 +30,21 @@ void seal(Bytes& body);
 // Reads a body. As with any Decoder, a failure lasts and ok() reports it.
 class Reader : public Decoder {
  public:
-  // All compressed strings together may expand to `max_expanded_bytes`.
-  Reader(BytesView body, std::size_t max_expanded_bytes)
-      : Decoder(body), max_expanded_bytes_(max_expanded_bytes) {}
+  // `meter` is charged for decompression.
+  Reader(BytesView body, Meter& meter) : Decoder(body), meter_(meter) {}
+
+  [[nodiscard]] Meter& meter() const { return meter_; }
 
   std::uint64_t length() { return length_from(u8()); }
   // Valid until the next call.
   BytesView string();
 
-  // Fails because of a limit; the format may be right.
-  void mark_too_large();
-  [[nodiscard]] bool is_too_large() const { return is_too_large_; }
-  [[nodiscard]] std::size_t expanded_bytes() const { return expanded_bytes_; }
-
  private:
   std::uint64_t length_from(std::uint8_t first);
   BytesView decompress();
 
-  std::size_t max_expanded_bytes_;
-  std::size_t expanded_bytes_ = 0;
-  bool is_too_large_ = false;
+  Meter& meter_;
+  std::size_t charged_ = 0;  // for buffer_
   Bytes buffer_;
 };
 

@@ -25,11 +25,11 @@ inline constexpr std::uint8_t kStreamType = 19;
   return body.starts_with(char{kStreamType}) || body.starts_with(char{kOldStreamType});
 }
 
-// nullopt: it takes more work than the budget has left. Requires: a stream.
-[[nodiscard]] std::optional<Bytes> write_stream(const Reading& reading, const Slot& slot);
+// Requires: a stream.
+[[nodiscard]] Bytes write_stream(const Reading& reading, const Slot& slot);
 
 // Writes the pages of a new stream, and returns the value for its record.
-// Errors: with the text of the reply; nothing was written.
-[[nodiscard]] Result<Bytes> restore_stream(const Writing& writing, BytesView body);
+// Returns nullopt, and writes nothing, if the body is malformed.
+[[nodiscard]] std::optional<Bytes> restore_stream(const Writing& writing, BytesView body);
 
 }  // namespace kvcluster::kv::rdb

@@ -4,10 +4,8 @@
 #include <vector>
 
 #include "kv/integer.hpp"
-#include "kv/parse_command.hpp"
 #include "kv/rdb/packed.hpp"
 #include "kv/rdb/stream.hpp"
-#include "kv/rdb/value.hpp"
 #include "kv/stream/group.hpp"
 
 namespace kvcluster::kv::rdb {
@@ -17,18 +15,14 @@ namespace {
 class StreamReader {
  public:
   StreamReader(const Writing& writing, BytesView body)
-      : writing_(writing),
-        in_(body, ReplyBudget::kRecords * kBytesOfARecord),
-        has_counters_(in_.u8() == kStreamType) {}
+      : writing_(writing), in_(body, writing.meter()), has_counters_(in_.u8() == kStreamType) {}
 
-  Status read() {
-    for (auto left = in_.length(); left > 0 && pay(1); --left) read_node();
+  // Returns false if the body is malformed.
+  [[nodiscard]] bool read() {
+    for (auto left = in_.length(); left > 0 && in_.ok(); --left) read_node();
     read_counters();
-    for (auto left = in_.length(); left > 0 && pay(kWorkOfAChange); --left) read_group();
-    writing_.budget.spend(in_.expanded_bytes() / kBytesOfARecord);
-    if (in_.is_too_large())
-      return limit_exceeded("ERR this stream is too large to restore in one go");
-    return in_.finished() ? Status() : invalid_argument(Bytes(kBadFormat));
+    for (auto left = in_.length(); left > 0 && in_.ok(); --left) read_group();
+    return in_.finished();
   }
 
   [[nodiscard]] Bytes build() const {
@@ -56,7 +50,6 @@ class StreamReader {
   }
 
  private:
-  static constexpr std::size_t kWorkOfAChange = 5;
   static constexpr std::size_t kKeyBytes = 16;
 
   struct FoundConsumer {
@@ -68,14 +61,15 @@ class StreamReader {
     std::map<Bytes, FoundConsumer> consumers;
   };
 
-  // Both return whether reading goes on.
+  // Returns whether reading continues.
   bool require(bool condition) {
     if (!condition) in_.mark_bad();
     return in_.ok();
   }
-  bool pay(std::size_t records) {
-    if (!writing_.budget.look(records)) in_.mark_too_large();
-    return in_.ok();
+
+  void charge(std::size_t bytes) {
+    writing_.meter().charge(bytes);
+    writing_.meter().tick_bytes(bytes);
   }
 
   StreamId id_in(BytesView key) {
@@ -90,8 +84,9 @@ class StreamReader {
   }
 
   Bytes read_name() {
-    Bytes name(in_.string());
-    return name;
+    const BytesView name = in_.string();
+    charge(sizeof(FoundGroup) + name.size());
+    return Bytes(name);
   }
 
   std::span<const Bytes> take_elements(std::uint64_t count) {
@@ -107,12 +102,15 @@ class StreamReader {
   }
 
   void read_node() {
-    constexpr std::size_t kElementsOfARecord = 8;
     const StreamId base = id_in(in_.string());
     std::vector<Bytes> all;
+    std::size_t node_bytes = 0;
     require(unpack_listpack(in_.string(), [&](BytesView element) {
+      const std::size_t bytes = 2 * sizeof(Bytes) + element.size();  // the vector doubles
+      charge(bytes);
+      node_bytes += bytes;
       all.emplace_back(element);
-      return all.size() % kElementsOfARecord != 0 || pay(1);
+      return true;
     }));
     elements_ = all;
     take_elements(2);  // how many messages are live, and deleted
@@ -120,6 +118,7 @@ class StreamReader {
     require(take_integer() == 0);
     while (!elements_.empty() && in_.ok()) read_message(base, common_fields);
     elements_ = {};
+    writing_.meter().release(node_bytes);
   }
 
   void read_message(StreamId base, std::span<const Bytes> common_fields) {
@@ -134,10 +133,11 @@ class StreamReader {
     Bytes fields;
     Encoder encoder(fields);
     for (std::size_t i = 0; i < words.size(); ++i) {
+      charge(2 + words[i].size() + (only_values ? common_fields[i].size() : 0));
       if (only_values) encoder.bytes(common_fields[i]);
       encoder.bytes(words[i]);
     }
-    pay(1 + fields.size() / kBytesOfARecord);
+    charge(sizeof(messages_.front()) + kKeyBytes + sizeof(Item));
     messages_.emplace_back(id.key(), std::move(fields));
     highest_ = id;
   }
@@ -161,14 +161,14 @@ class StreamReader {
     const std::uint64_t passed = has_counters_ ? in_.length() : UINT64_MAX;
     if (passed != UINT64_MAX) group.position.read = passed;
     std::map<StreamId, PendingMessage> unowned;
-    for (auto left = in_.length(); left > 0 && pay(2 * kWorkOfAChange); --left) {
+    for (auto left = in_.length(); left > 0 && in_.ok(); --left) {
       const PendingMessage message{.id = id_in(in_.raw(kKeyBytes)),
                                    .delivered_at_ms = read_time(),
                                    .deliveries = in_.length()};
+      charge(2 * sizeof(message));
       require(unowned.emplace(message.id, message).second);
     }
-    for (auto left = in_.length(); left > 0 && pay(kWorkOfAChange); --left)
-      read_consumer(group, unowned);
+    for (auto left = in_.length(); left > 0 && in_.ok(); --left) read_consumer(group, unowned);
     require(unowned.empty() && groups_.emplace(std::move(name), std::move(group)).second);
   }
 
@@ -196,9 +196,9 @@ class StreamReader {
 
 }  // namespace
 
-Result<Bytes> restore_stream(const Writing& writing, BytesView body) {
+std::optional<Bytes> restore_stream(const Writing& writing, BytesView body) {
   StreamReader reader(writing, body);
-  KV_TRY(reader.read());
+  if (!reader.read()) return std::nullopt;
   return reader.build();
 }
 

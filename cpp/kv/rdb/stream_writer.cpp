@@ -2,7 +2,6 @@
 
 #include "kv/rdb/packed.hpp"
 #include "kv/rdb/stream.hpp"
-#include "kv/rdb/value.hpp"
 #include "kv/stream/group.hpp"
 
 namespace kvcluster::kv::rdb {
@@ -24,12 +23,12 @@ class StreamWriter {
   StreamWriter(const Reading& reading, const Slot& slot)
       : reading_(reading), stream_(reading.keyspace, slot) {}
 
-  std::optional<Bytes> write() && {
+  Bytes write() && {
     constexpr std::uint64_t kMessagesOfANode = 100;
     const std::uint64_t size = stream_.size();
     Encoder(body_).u8(kStreamType);
     append_length((size + kMessagesOfANode - 1) / kMessagesOfANode, body_);
-    for (std::uint64_t first = 0; first < size && pay(); first += kMessagesOfANode) {
+    for (std::uint64_t first = 0; first < size; first += kMessagesOfANode) {
       write_node({.first = first, .count = std::min(kMessagesOfANode, size - first)});
     }
     append_length(size, body_);
@@ -40,17 +39,19 @@ class StreamWriter {
     append_length(Group::count(stream_), body_);
     Group::visit_all(stream_, [this](const Group& group) {
       write_group(group);
-      return pay(kWorkOfALookUp);
+      return charge_body();
     });
-    if (!pay()) return std::nullopt;
     return std::move(body_);
   }
 
  private:
-  static constexpr std::size_t kWorkOfALookUp = 4;
-
-  // Once it has failed, it always does.
-  bool pay(std::size_t records = 1) { return reading_.budget.look(records); }
+  // Charges for what the body has grown by, which is at most one node or name. Returns true, so
+  // that a visitor continues.
+  bool charge_body() {
+    reading_.meter().charge(body_.size() - charged_);
+    charged_ = body_.size();
+    return true;
+  }
 
   void write_id(StreamId id) {
     append_length(id.ms, body_);
@@ -68,13 +69,19 @@ class StreamWriter {
     node.add_integer(0);  // common fields
     node.add_integer(0);
     StreamId base;
+    std::size_t node_bytes = 0;
     stream_.visit(ranks, [&](StreamId id, BytesView fields) {
       if (base == StreamId()) base = id;
+      // The node and its finished copy exist besides the body.
+      reading_.meter().charge(2 * fields.size());
+      node_bytes += 2 * fields.size();
       pack_message(base, id, fields, node);
-      return pay(1 + fields.size() / kBytesOfARecord);
+      return true;
     });
     append_string(base.key(), body_);
     append_string(node.finish(), body_);
+    reading_.meter().release(node_bytes);
+    charge_body();
   }
 
   void write_group(const Group& group) {
@@ -86,7 +93,7 @@ class StreamWriter {
       body_ += message.id.key();
       write_time(message.delivered_at_ms);
       append_length(message.deliveries, body_);
-      return pay();
+      return charge_body();
     });
     append_length(group.consumer_count(), body_);
     group.visit_consumers([&](BytesView consumer, std::int64_t seen_at_ms) {
@@ -95,20 +102,21 @@ class StreamWriter {
       append_length(group.pending_count(consumer), body_);
       group.visit_pending(consumer, {}, [this](const PendingMessage& message) {
         body_ += message.id.key();
-        return pay(kWorkOfALookUp);
+        return charge_body();
       });
-      return pay(kWorkOfALookUp);
+      return charge_body();
     });
   }
 
   const Reading& reading_;
   Stream stream_;
   Bytes body_;
+  std::size_t charged_ = 0;
 };
 
 }  // namespace
 
-std::optional<Bytes> write_stream(const Reading& reading, const Slot& slot) {
+Bytes write_stream(const Reading& reading, const Slot& slot) {
   return StreamWriter(reading, slot).write();
 }
 

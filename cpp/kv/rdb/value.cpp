@@ -4,11 +4,12 @@
 #include <bit>
 #include <cmath>
 #include <limits>
+#include <optional>
 #include <utility>
 
-#include "kv/collection/collection.hpp"
 #include "kv/collection/sorted_set.hpp"
 #include "kv/rdb/packed.hpp"
+#include "kv/string_value.hpp"
 
 namespace kvcluster::kv::rdb {
 namespace {
@@ -56,6 +57,24 @@ void write_item(RecordType type, const Sequence& items, const Item& item, Bytes&
   }
   if (type != RecordType::kList) append_string(name_of(items, item), body);
   if (type != RecordType::kSet) append_string(item.value, body);
+}
+
+std::uint8_t plain_encoding_of(RecordType type) {
+  return std::ranges::find(kEncodings, type, &Encoding::type)->number;
+}
+
+Bytes write_string(const StringValue& value, Meter& meter) {
+  constexpr std::size_t kMaxFramingBytes = 32;  // so that seal() does not reallocate
+  meter.charge(value.size());
+  Bytes body;
+  body.reserve(value.size() + kMaxFramingBytes);
+  Encoder(body).u8(plain_encoding_of(RecordType::kString));
+  append_length(value.size(), body);
+  value.visit(0, value.size(), [&](BytesView piece) {
+    body += piece;
+    return true;
+  });
+  return body;
 }
 
 class CollectionReader {
@@ -119,7 +138,9 @@ class CollectionReader {
   }
 
   void add(BytesView element) {
-    if (++value_.elements > kMaxItems * elements_of_an_item()) return in_.mark_too_large();
+    in_.meter().charge(kMostVarintBytes + element.size());
+    in_.meter().tick_bytes(element.size());
+    ++value_.elements;
     Encoder(value_.content).bytes(element);
   }
 
@@ -130,25 +151,17 @@ class CollectionReader {
 
 }  // namespace
 
-std::optional<Bytes> write_value(const Reading& reading, const Record& record) {
-  Bytes body;
-  Encoder(body).u8(std::ranges::find(kEncodings, record.type, &Encoding::type)->number);
-  if (record.type == RecordType::kString) {
-    if (!reading.budget.look(record.value.size() / kBytesOfARecord)) return std::nullopt;
-    append_string(record.value, body);
-    return body;
-  }
+Bytes write_value(const Reading& reading, const Record& record) {
+  if (is_string(record.type)) return write_string({reading.keyspace, record}, reading.meter());
   const Sequence items(reading.keyspace, record.value);
-  if (!may_look_at(reading.budget, items.size())) return std::nullopt;
+  Bytes body;
+  Encoder(body).u8(plain_encoding_of(record.type));
   append_length(items.size(), body);
-  bool in_budget = true;
   items.visit(Direction::kForward, 0, [&](const Item& item) {
-    const std::size_t paid = body.size() / kBytesOfARecord;
+    reading.meter().charge(1 + item.key.size() + item.value.size());
     write_item(record.type, items, item, body);
-    in_budget = reading.budget.look(body.size() / kBytesOfARecord - paid);
-    return in_budget;
+    return true;
   });
-  if (!in_budget) return std::nullopt;
   return body;
 }
 
@@ -158,8 +171,10 @@ Value read_value(Reader& in) {
     in.mark_bad();
     return {};
   }
-  if (encoding->layout == Layout::kString) return {.content = Bytes(in.string())};
-  return CollectionReader(in, *encoding).read();
+  if (encoding->layout != Layout::kString) return CollectionReader(in, *encoding).read();
+  const BytesView string = in.string();
+  in.meter().charge(string.size());
+  return {.content = Bytes(string)};
 }
 
 }  // namespace kvcluster::kv::rdb

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstddef>
-#include <optional>
 
 #include "base/bytes.hpp"
 #include "kv/operation.hpp"
@@ -12,15 +11,10 @@
 
 namespace kvcluster::kv::rdb {
 
-// Copying and checksumming so many bytes takes as long as a look at a record (ReplyBudget).
-inline constexpr std::size_t kBytesOfARecord = 256;
-// As many as COPY writes.
-inline constexpr std::size_t kMaxItems = 200'000;
+// Requires: not a stream.
+[[nodiscard]] Bytes write_value(const Reading& reading, const Record& record);
 
-// nullopt: it takes more work than the budget has left. Requires: not a stream.
-[[nodiscard]] std::optional<Bytes> write_value(const Reading& reading, const Record& record);
-
-// A value without RDB's encodings, as the log carries it.
+// A value without RDB's encodings.
 struct Value {
   RecordType type = RecordType::kString;
   // A string as it is. Otherwise elements, each a varint length and its bytes. In a hash a value

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <compare>
 #include <expected>
+#include <forward_list>
 #include <tuple>
 
 #include "kv/collection/collection.hpp"
@@ -12,6 +13,7 @@
 #include "kv/collection/sorted_set.hpp"
 #include "kv/command_table.hpp"
 #include "kv/sort/sort_options.hpp"
+#include "kv/string_value.hpp"
 #include "kv/user.hpp"
 
 namespace kvcluster::kv {
@@ -26,19 +28,26 @@ struct SortEntry {
   std::optional<BytesView> text{};  // its weight with ALPHA
 };
 using SortEntries = std::vector<SortEntry>;
-// Views into the keyspace; nullopt: GET found nothing.
+// Owns the contiguous copies of the chunked strings that patterns found.
+using StringCopies = std::forward_list<Bytes>;
+// Views into the keyspace or the StringCopies; nullopt: GET found nothing.
 using SortedValues = std::vector<std::optional<BytesView>>;
 
 std::optional<BytesView> look_up_pattern(const Reading& reading, const SortPattern& pattern,
-                                         BytesView element) {
+                                         BytesView element, StringCopies& copies) {
   if (pattern.kind == SortPattern::Kind::kElement) return element;
   if (pattern.kind == SortPattern::Kind::kNothing) return std::nullopt;
   const Bytes key = Bytes(pattern.prefix).append(element).append(pattern.suffix);
   const Slot slot = reading.find(key);
   reading.meter().tick_bytes(key.size() + pattern.field.size());
-  const RecordType wanted = pattern.field.empty() ? RecordType::kString : RecordType::kHash;
-  if (!slot.live || slot.record.type != wanted) return std::nullopt;
-  if (pattern.field.empty()) return slot.record.value;
+  if (!slot.live) return std::nullopt;
+  if (pattern.field.empty()) {
+    if (is_wrong_type(slot)) return std::nullopt;
+    const StringValue value(reading.keyspace, slot);
+    if (const auto bytes = value.inline_bytes()) return bytes;
+    return copies.emplace_front(value.read());
+  }
+  if (slot.record.type != RecordType::kHash) return std::nullopt;
   const Sequence::Place place =
       find_name(Sequence(reading.keyspace, slot.record.value), pattern.field);
   return place.found ? std::optional(place.item.value) : std::nullopt;
@@ -72,8 +81,9 @@ SortEntries read_sort_entries(const Reading& reading, const Record& record, Dire
 
 std::expected<void, Reply> sort_by_weight(const Reading& reading, const SortOptions& options,
                                           SortEntries& entries) {
+  StringCopies copies;
   for (SortEntry& entry : entries) {
-    const auto weight = look_up_pattern(reading, options.by, entry.element);
+    const auto weight = look_up_pattern(reading, options.by, entry.element, copies);
     reading.meter().tick_bytes(weight.value_or("").size());
     if (options.alphabetic) {
       entry.text = weight;
@@ -120,7 +130,8 @@ Result<SortOptions> sort_options_of(const Request& request) {
   return parse_sort_options(sort_words(request).subspan(1));
 }
 
-std::expected<SortedValues, Reply> sorted_values(const Reading& reading, const Request& request) {
+std::expected<SortedValues, Reply> sorted_values(const Reading& reading, const Request& request,
+                                                 StringCopies& copies) {
   const Slot slot = reading.find(sort_words(request).front());
   if (!slot.live) return SortedValues();
   const RecordType type = slot.record.type;
@@ -142,14 +153,15 @@ std::expected<SortedValues, Reply> sorted_values(const Reading& reading, const R
     if (options.get.empty()) values.emplace_back(entry.element);
     for (const SortPattern& pattern : options.get) {
       reading.meter().tick();
-      values.push_back(look_up_pattern(reading, pattern, entry.element));
+      values.push_back(look_up_pattern(reading, pattern, entry.element, copies));
     }
   }
   return values;
 }
 
 Reply sort_and_answer(const Reading& reading, const Request& request) {
-  const auto values = sorted_values(reading, request);
+  StringCopies copies;
+  const auto values = sorted_values(reading, request, copies);
   if (!values) return values.error();
   Meter& meter = reading.meter();
   std::vector<Reply> replies = metered_reserve(meter, values->size());
@@ -160,7 +172,8 @@ Reply sort_and_answer(const Reading& reading, const Request& request) {
 }
 
 Reply sort_and_store(const Writing& writing, const Request& request) {
-  const auto values = sorted_values(writing.reading(), request);
+  StringCopies copies;
+  const auto values = sorted_values(writing.reading(), request, copies);
   if (!values) return values.error();
   ItemBuffer elements(writing.meter(), values->size());
   for (const auto& value : *values) elements.add({{}, value.value_or("")});

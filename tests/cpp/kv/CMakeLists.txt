@@ -48,6 +48,7 @@ kv_test(kv
     stream_commands_test.cpp
     stream_test.cpp
     string_commands_test.cpp
+    string_value_test.cpp
     transaction_test.cpp
     unsettled_records_test.cpp
     users_test.cpp

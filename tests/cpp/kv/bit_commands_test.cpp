@@ -27,9 +27,10 @@ TEST(BitCommands, SetbitKeepsTheExpiry) {
 }
 
 TEST(BitCommands, AnOffsetBeyondTheLongestValueIsRefused) {
-  Bytes encoded;
-  EXPECT_TRUE(encode_words({"SETBIT", "a", "79", "1"}, encoded, {.max_value_bytes = 10}));
-  EXPECT_FALSE(encode_words({"SETBIT", "a", "80", "1"}, encoded, {.max_value_bytes = 10}));
+  Machine machine;
+  EXPECT_EQ(machine.run_line("SETBIT a 4294967295 1"), "0");
+  EXPECT_EQ(machine.run_line("SETBIT a 4294967296 1"),
+            "-ERR bit offset is not an integer or out of range");
 }
 
 TEST(BitCommands, AnyRangeIsCounted) {
@@ -69,12 +70,13 @@ TEST(BitCommands, BitopPadsShorterValuesWithZeros) {
   EXPECT_EQ(machine.run_line("BITCOUNT a"), "0");
 }
 
-TEST(BitCommands, WhatBitopMakesCountsForTheCommandsAfterIt) {
+TEST(BitCommands, BitopNeedsMemoryOnlyForNonzeroChunks) {
   Machine machine;
+  machine.limits.max_memory_bytes = 500'000;
   machine.run_line("SETBIT long 8000000 1");
-  std::vector<Words> commands(100, {"APPEND", "new", "x"});
-  commands[0] = {"BITOP", "NOT", "new", "long"};
-  EXPECT_TRUE(machine.run_transaction(commands).starts_with("-ERR this would keep"));
+  EXPECT_EQ(machine.run_line("BITOP OR new long missing"), "1000001");
+  EXPECT_TRUE(machine.run_line("BITOP NOT new long").contains("max-request-memory-bytes"));
+  EXPECT_EQ(machine.run_line("BITCOUNT new"), "1");
 }
 
 }  // namespace

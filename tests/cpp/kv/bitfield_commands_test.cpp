@@ -29,18 +29,18 @@ TEST(BitFields, AreReadWithoutAnEntry) {
   EXPECT_EQ(machine.index(), before);
 }
 
-TEST(BitFields, EndWithinTheLongestValue) {
+TEST(BitFields, StartWithinTheLongestValue) {
   Machine machine;
-  EXPECT_THAT(machine.run_line("BITFIELD a SET u8 134217721 1"), HasSubstr("out of range"));
+  EXPECT_EQ(machine.run_line("BITFIELD a SET u8 4294967295 7 GET u8 4294967295"), "[0 7]");
+  EXPECT_THAT(machine.run_line("BITFIELD a SET u8 4294967296 1"), HasSubstr("out of range"));
   EXPECT_THAT(machine.run_line("BITFIELD a GET i64 #288230376151711744"),
               HasSubstr("out of range"));
 }
 
-TEST(BitFields, CountAsAChangeOfTheWholeValue) {
+TEST(BitFields, ATransactionMayChangeALongValueRepeatedly) {
   Machine machine;
   const std::vector<Words> commands(9, {"BITFIELD", "a", "INCRBY", "u8", "100000000", "1"});
-  EXPECT_THAT(machine.run_transaction(commands), HasSubstr("waiting"));
-  EXPECT_EQ(machine.run_line("EXISTS a"), "0");
+  EXPECT_EQ(machine.run_transaction(commands), "[[1] [2] [3] [4] [5] [6] [7] [8] [9]]");
 }
 
 }  // namespace

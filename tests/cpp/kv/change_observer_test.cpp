@@ -118,6 +118,7 @@ TEST(ChangeObserverHistory, TheChangesMakeTheState) {
       const std::string key(change.key);
       switch (change.kind) {
         case ChangeKind::kPut:
+        case ChangeKind::kPutChunked:
         case ChangeKind::kStream:
         case ChangeKind::kCollection:
           values[key] = std::string(change.value);

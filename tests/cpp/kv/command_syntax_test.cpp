@@ -46,7 +46,8 @@ constexpr const char* kNumber = "#";  // stands for any
 std::string example_of(const Argument& argument) {
   if (argument.name == "payload") {
     Bytes empty_string(2, '\0');
-    rdb::seal(empty_string);
+    Meter meter;
+    rdb::seal(empty_string, meter);
     return empty_string;
   }
   if (argument.type == "integer" || argument.type == "unix-time") return kNumber;

@@ -84,8 +84,8 @@ struct Checkpoint {
       }
     }
     for (const char* command :
-         {"PFADD counter a b c", "SETBIT bits 9000 1", "EXPIRE other 900", "COPY set set DB 1",
-          "KV.ONCE client 1 INCR number", "SCRIPT LOAD return(1)"}) {
+         {"PFADD counter a b c", "SETBIT bits 9000 1", "SETBIT bits 280000 1", "EXPIRE other 900",
+          "COPY set set DB 1", "KV.ONCE client 1 INCR number", "SCRIPT LOAD return(1)"}) {
       run(command);
     }
     run("XGROUP CREATE stream group 0");

@@ -8,12 +8,37 @@ namespace {
 using namespace std::string_literals;
 
 Bytes payload_of(Bytes body) {
-  rdb::seal(body);
+  Meter meter;
+  rdb::seal(body, meter);
   return body;
 }
 
 std::string restore_body(Machine& machine, const Bytes& body) {
   return machine.run({"RESTORE", "k", "0", payload_of(body), "REPLACE"});
+}
+
+std::size_t logged_bytes(Machine& machine, const Bytes& body) {
+  Bytes request;
+  EXPECT_TRUE(encode_words({"RESTORE", "k", "0", payload_of(body), "REPLACE"}, request));
+  const CommandEntry entry{.time = machine.clock_ms, .request = request};
+  return machine.state.dry_run().evaluate(entry, machine.limits).request.size();
+}
+
+// An RDB string that LZF expands to 1 + 264 * `runs` times 'x'.
+Bytes compressed_string(std::size_t runs) {
+  Bytes string = "\xC3";
+  rdb::append_length(2 + 3 * runs, string);
+  rdb::append_length(1 + 264 * runs, string);
+  string += "\0x"s;
+  for (std::size_t i = 0; i < runs; ++i) string += "\xE0\xFF\0"s;
+  return string;
+}
+
+Bytes list_body(std::size_t count, const Bytes& element) {
+  Bytes body = "\1";
+  rdb::append_length(count, body);
+  for (std::size_t i = 0; i < count; ++i) body += element;
+  return body;
 }
 
 // "a", 5, "b", -300
@@ -73,17 +98,31 @@ TEST(Restore, AMalformedBodyChangesNothing) {
   EXPECT_EQ(machine.run({"GET", "k"}), "\"old\"");
 }
 
-TEST(Restore, BoundsWhatAPayloadExpandsTo) {
+TEST(Restore, ADamagedPayloadStaysOutOfTheLog) {
   Machine machine;
-  Bytes list = "\1";
-  rdb::append_length(rdb::kMaxItems + 1, list);
-  list.append(rdb::kMaxItems + 1, '\0');
-  EXPECT_TRUE(restore_body(machine, list).starts_with("-ERR a payload may hold at most"));
-  Bytes compressed = "\0\xC3"s;
-  rdb::append_length(300'000, compressed);
-  rdb::append_length(20'000'000, compressed);
-  compressed.append(300'000, '\xFF');
-  EXPECT_TRUE(restore_body(machine, compressed).starts_with("-ERR a payload may hold at most"));
+  const Bytes body = list_body(10'000, "\1a");
+  EXPECT_GT(logged_bytes(machine, body), body.size());
+  EXPECT_LT(logged_bytes(machine, body + "x"), 100U);
+}
+
+TEST(Restore, ABombHitsTheMemoryLimitAndStaysOutOfTheLog) {
+  Machine machine;
+  machine.limits.max_memory_bytes = 1'000'000;
+  EXPECT_EQ(restore_body(machine, '\0' + compressed_string(200)), "+OK");
+  for (const Bytes& body : {'\0' + compressed_string(10'000),
+                            list_body(100, compressed_string(100)), list_body(50'000, "\0"s)}) {
+    EXPECT_TRUE(restore_body(machine, body).contains("max-request-memory-bytes"));
+    EXPECT_LT(logged_bytes(machine, body), 200U);
+  }
+  EXPECT_EQ(machine.run({"STRLEN", "k"}), "52801");
+}
+
+TEST(Restore, TakesAnyNumberOfElementsAndSoDoCopyAndDump) {
+  Machine machine;
+  const Bytes body = list_body(410'000, "\1a");
+  EXPECT_EQ(restore_body(machine, body), "+OK");
+  EXPECT_EQ(machine.run({"COPY", "k", "copy"}), "1");
+  EXPECT_TRUE(machine.run({"DUMP", "copy"}) == '"' + payload_of(body) + '"');
 }
 
 TEST(Restore, SetsTheExpiryAndLeavesNoPagesOfTheOldValue) {

@@ -49,10 +49,20 @@ TEST(HyperLogLog, AMergeKeepsTheElementsAndTheExpiryOfItsDestination) {
   EXPECT_EQ(machine.run_line("PTTL a"), "500");
 }
 
-TEST(HyperLogLog, TooManyAreNotCountedAtOnce) {
-  Words words(402, "a");
+TEST(HyperLogLog, AnyNumberOfSketchesIsCounted) {
+  Machine machine;
+  machine.run_line("PFADD a x y");
+  Words words(500, "a");
   words[0] = "PFCOUNT";
-  EXPECT_THAT(Machine().run(words), HasSubstr("waiting"));
+  EXPECT_EQ(machine.run(words), "2");
+}
+
+TEST(HyperLogLog, AChunkedStringIsRejectedWithoutReadingAllOfIt) {
+  Machine machine;
+  machine.limits.max_memory_bytes = 100'000;
+  machine.run_line("PFADD a x");
+  machine.run_line("SETRANGE a 500000000 x");
+  EXPECT_THAT(machine.run_line("PFCOUNT a"), HasSubstr("INVALIDOBJ"));
 }
 
 }  // namespace

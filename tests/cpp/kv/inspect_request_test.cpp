@@ -174,9 +174,9 @@ TEST(InspectRequest, RefusesOnceInsideATransactionInsideOnce) {
   EXPECT_FALSE(inspect_request(outer));
 }
 
-TEST(InspectRequest, RefusesAResultBeyondTheHardLimit) {
+TEST(InspectRequest, RefusesANegativeOffset) {
   Request request{.operation = Operation::kSetRange};
-  request.numbers = {0, static_cast<std::int64_t>(kHardMaxValueBytes) + 1};
+  request.numbers = {-1};
   request.args = {"a", "x"};
   Bytes encoded;
   encode(request, encoded);

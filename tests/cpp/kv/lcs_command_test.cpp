@@ -16,10 +16,11 @@ TEST(Lcs, AnswersTheTextItsLengthOrItsPlaces) {
             R"({"matches":[[[4 7] [5 8] 4]] "len":6})");
 }
 
-TEST(Lcs, RefusesLongStrings) {
+TEST(Lcs, IsLimitedOnlyByTheMemoryForItsTable) {
   Machine machine;
-  machine.run({"SET", "a", Bytes(4000, 'a')});
-  EXPECT_THAT(machine.run_line("LCS a a"), HasSubstr("too long"));
+  machine.run({"MSET", "long", Bytes(40'000, 'a'), "short", Bytes(300, 'a')});
+  EXPECT_EQ(machine.run_line("LCS long short LEN"), "300");
+  EXPECT_THAT(machine.run_line("LCS long long"), HasSubstr("max-request-memory-bytes"));
 }
 
 }  // namespace

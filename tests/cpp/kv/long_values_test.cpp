@@ -161,16 +161,6 @@ TEST_F(LongValues, KeptForASessionAreToldSoOftenOnlyAndThenAlone) {
   EXPECT_EQ(machine.run(commands.back()), "1");
 }
 
-TEST_F(LongValues, SoAreNumbersWithALargeExponent) {
-  for (const char* command : {"INCRBYFLOAT text 1", "HINCRBYFLOAT hash field 1"}) {
-    fill("SET text 1e4000", 1);
-    fill("HSET hash field 1e4000", 1);
-    const std::string replies = machine.run_transaction(std::vector(100, words_in(command)));
-    EXPECT_TRUE(replies.starts_with("[\"")) << replies.substr(0, 200);
-    EXPECT_TRUE(replies.ends_with(shown(too_many_long_numbers()) + "]"));
-  }
-}
-
 TEST_F(LongValues, AFlushLeavesLoadedScriptsWhereTheyAre) {
   for (std::size_t i = 0; i < 2 * Keyspace::kFewRecords; ++i) {
     machine.run({"SCRIPT", "LOAD", fmt::format("return {}", i)});

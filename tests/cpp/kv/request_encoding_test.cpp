@@ -19,7 +19,7 @@ struct Sample {
 const std::vector<Sample>& samples() {
   // clang-format off
   static const std::vector<Sample> kSamples = {
-    {"APPEND k v", "27008080800102016b0176"},
+    {"APPEND k v", "270002016b0176"},
     {"BITCOUNT k", "1900000101016b"},
     {"BITCOUNT k 1 9 BIT", "1901021201016b"},
     {"BITFIELD k SET u8 0 1", "590005016b0353455402753801300131"},
@@ -153,7 +153,7 @@ const std::vector<Sample>& samples() {
     {"FUNCTION FLUSH", "630000"},
     {"FUNCTION LIST WITHCODE", "9f0401012a"},
     {"FUNCTION LOAD REPLACE 1", "610102010131"},
-    {"RESTORE k 0 x", "a40002016b2e4552522044554d50207061796c6f61642076657273696f6e206f7220636865636b73756d206172652077726f6e67"},
+    {"RESTORE k 0 x", "641003016b01300178"},
     {"SCRIPT EXISTS 1", "1c00010131"},
     {"SCRIPT FLUSH", "380000"},
     {"SCRIPT LOAD 1", "3700010131"},
@@ -166,7 +166,7 @@ const std::vector<Sample>& samples() {
     {"SETBIT k 9 1", "3200120201016b"},
     {"SETEX k 10 v", "2001a09c0102016b0176"},
     {"SETNX k v", "20900002016b0176"},
-    {"SETRANGE k 3 v", "2800068080800102016b0176"},
+    {"SETRANGE k 3 v", "28000602016b0176"},
     {"SINTER k l", "87000202016b016c"},
     {"SINTERCARD 2 k l LIMIT 3", "88000602016b016c"},
     {"SINTERSTORE d k l", "490002030164016b016c"},

@@ -155,12 +155,13 @@ TEST_F(Streams, APayloadKeepsTheTimesOfDeliveries) {
 TEST_F(Streams, ADamagedPayloadIsRefusedOrMakesAUsableStream) {
   deliver(2);
   const std::string quoted = run("DUMP s");
-  const Bytes body(*rdb::body_of(BytesView(quoted).substr(1, quoted.size() - 2)));
+  Meter meter;
+  const Bytes body(*rdb::body_of(BytesView(quoted).substr(1, quoted.size() - 2), meter));
   for (std::size_t at = 1; at < body.size(); ++at) {
     for (const char byte : {'\0', '\2', '\x7F', '\x81', '\xFF'}) {
       Bytes payload = body;
       payload[at] = byte;
-      rdb::seal(payload);
+      rdb::seal(payload, meter);
       if (machine.run({"RESTORE", "s", "0", payload, "REPLACE"}) != "+OK") continue;
       run("XAUTOCLAIM s g bob 0 -");
       EXPECT_TRUE(run("XINFO STREAM s FULL").starts_with("{\"length\":2")) << at;

@@ -185,14 +185,19 @@ TEST(StringCommands, AppendAnswersWithTheNewLength) {
   EXPECT_EQ(machine.run({"STRLEN", "b"}), "0");
 }
 
-TEST(StringCommands, AppendStopsAtTheLimitOfTheNodeThatTookTheCommand) {
+TEST(StringCommands, ATransactionMayAddManyFloatsWithLargeExponents) {
   Machine machine;
-  machine.run({"SET", "a", "12345"});
-  Bytes encoded;
-  ASSERT_TRUE(encode_words({"APPEND", "a", "678"}, encoded, {.max_value_bytes = 7}));
-  EXPECT_EQ(shown(machine.run_encoded(encoded, true)),
+  const std::vector commands(30, words_in("INCRBYFLOAT a 1e4000"));
+  EXPECT_FALSE(machine.run_transaction(commands).contains('-'));
+}
+
+TEST(StringCommands, AppendStopsAt512MiB) {
+  Machine machine;
+  machine.run_line("SETRANGE a 536870910 x");
+  EXPECT_EQ(machine.run_line("APPEND a yz"),
             "-ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-  EXPECT_EQ(machine.run({"GET", "a"}), "\"12345\"");
+  EXPECT_EQ(machine.run_line("APPEND a y"), "536870912");
+  EXPECT_EQ(machine.run_line("GETRANGE a -2 -1"), R"("xy")");
 }
 
 TEST(StringCommands, SetrangeFillsAGapWithZeroBytes) {
