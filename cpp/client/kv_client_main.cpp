@@ -51,6 +51,7 @@ Exit codes:
   0  done
   1  not found (or: a compare-and-set met another revision; what a watch wants is no longer kept)
   2  wrong usage, or the command itself was refused; nothing was changed
+     (or: a script failed, and keeps its earlier writes)
   3  certainly not applied: no node could take it in time (or: what was read cannot be written out)
   4  outcome unknown: it may yet be applied; only with --client-id and --seq may it be sent again
      (or: it was applied, and its answer cannot be written out))";

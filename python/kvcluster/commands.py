@@ -34,6 +34,7 @@ Word: TypeAlias = str | bytes
 SUBSCRIBING = frozenset(
     {"SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE"}
 )
+_WRITING_SCRIPTS = frozenset({"EVAL", "EVALSHA", "FCALL"})
 # They change what a connection answers from then on, or end it; a client uses its own again.
 _OF_ONE_CONNECTION = frozenset(
     {
@@ -87,6 +88,14 @@ class Command(Generic[T]):
         if not self.is_write or self.has_session or self.takes_no_session or self.wait_seconds:
             return False
         return not any(replies.text(words[0]).upper() == "KV.ONCE" for words in self.queued)
+
+    def error(self, message: str) -> CommandError:
+        """The exception for an error reply. A script may have written before it failed."""
+        error = CommandError(message)
+        name = self.words[3:4] if self.has_session else self.words[:1]
+        if name and replies.text(name[0]).upper() in _WRITING_SCRIPTS:
+            error.outcome = "unknown"
+        return error
 
 
 def _word(value: Value) -> Word:
@@ -388,7 +397,7 @@ def transaction(parts: Sequence[Command[Any]]) -> Command[list[Any]]:
 
     def read(reply: Reply) -> list[Any]:
         return [
-            CommandError(str(item)) if isinstance(item, Exception) else part.read(item)
+            part.error(str(item)) if isinstance(item, Exception) else part.read(item)
             for part, item in zip(parts, reply, strict=True)
         ]
 

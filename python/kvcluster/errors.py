@@ -7,6 +7,7 @@ answers it:
 `NotLeader`        `"not applied"`  no leader was found
 `Unavailable`      `"not applied"`  no node could take it in time
 `CommandError`     `"not applied"`  the command itself is wrong
+`CommandError`     `"unknown"`      a script failed; its earlier writes are kept
 `StorageError`     `"not applied"`  the node cannot write
 `Timeout`          `"unknown"`      it may be applied, now or later
 `ReplyLost`        `"applied"`      once; only what it answered is lost
@@ -85,6 +86,8 @@ class Unavailable(KvError):
 
 class CommandError(KvError):
     """The command was refused for what it says: arity, type, range. Not applied.
+
+    For a script or function that may write, `outcome` is `"unknown"`: it keeps earlier writes.
 
     `code` is the first word of the node's answer, `ERR` or `WRONGTYPE` for instance.
     """

@@ -166,12 +166,12 @@ def _answer_of(answers: Sequence[Reply | ErrorReply]) -> Reply | ErrorReply:
     return last
 
 
-def _final_error(error: ErrorReply) -> KvError:
+def _final_error(command: Command[Any], error: ErrorReply) -> KvError:
     if error.meaning is Meaning.APPLIED:
         return ReplyLost(error.message, error)
     if error.code == "OOM":
         return StorageError(error.message, error)
-    return CommandError(error.message)
+    return command.error(error.message)
 
 
 class _Calls:
@@ -338,7 +338,7 @@ class _Calls:
                 call.fail(Timeout(f"the outcome is unknown: {reason}", error))
                 return True
             case Meaning.REFUSED | Meaning.NOTHING_TAKEN | Meaning.APPLIED:
-                call.fail(_final_error(error))
+                call.fail(_final_error(call.command, error))
                 return True
             case Meaning.UNKNOWN:
                 self._reason, self._reason_reply = reason, error

@@ -6,6 +6,7 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
+#include "fuzz/step_clock.hpp"
 #include "kv/command_table.hpp"
 #include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
@@ -34,8 +35,10 @@ bool is_modest(BytesView encoded) {
 class Twins {
  public:
   Twins() {
-    for (StateMachine* machine : {&first_, &second_})
+    for (StateMachine* machine : {&first_, &second_}) {
+      machine->set_progress(&clock_);
       machine->apply_genesis(next(*machine), {}, "");
+    }
   }
 
   // Bytes as a peer might send them.
@@ -80,6 +83,7 @@ class Twins {
     KV_CHECK(decode_reply(kept), "a reply can be kept");
   }
 
+  fuzz::StepClock clock_;
   MapTable table_;
   MapTable other_table_;
   StateMachine first_{table_};

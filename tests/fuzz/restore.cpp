@@ -3,6 +3,7 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
+#include "fuzz/step_clock.hpp"
 #include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
 #include "kv/rdb/payload.hpp"
@@ -12,15 +13,6 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr Limits kLimits = {.max_memory_bytes = 1U << 20U};
-
-// Advances with the work done, so that a library that loops hits the time limit reproducibly.
-class WorkClock final : public Progress {
- public:
-  Instant report_progress() override { return now_ += std::chrono::milliseconds(1); }
-
- private:
-  Instant now_{};
-};
 
 Reply send(StateMachine& state, const std::vector<BytesView>& words, const Limits& limits = {}) {
   Bytes request;
@@ -42,7 +34,7 @@ void run(fuzz::FuzzInput input) {
   Meter meter;
   rdb::seal(payload, meter);
   MapTable table;
-  WorkClock clock;
+  fuzz::StepClock clock;
   StateMachine state(table);
   state.set_progress(&clock);
   state.apply_genesis({.index = Index(1), .term = Term(1)}, HashKey{}, "genesis");

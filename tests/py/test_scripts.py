@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterator
 
 import pytest
+import redis
 
 from kvcluster import AsyncClient, Batch, Client, CommandError, LocalCluster
 
@@ -36,6 +37,7 @@ def test_an_error_of_a_script_is_one_of_the_command(kv: Client) -> None:
             "redis.call('set', KEYS[1], 'v') return redis.error_reply('MINE it is wrong')", ["k"]
         )
     assert raised.value.code == "MINE"
+    assert raised.value.outcome == "unknown"
     assert kv.get("k") == b"v"
 
 
@@ -111,3 +113,52 @@ def test_a_script_cannot_call_the_blocking_pops_that_redis_refuses(kv: Client) -
     with pytest.raises(CommandError, match="not allowed from script"):
         kv.eval("return redis.call('blpop', 'jobs', 0)")
     assert kv.eval("return redis.call('blmpop', 0, 1, 'jobs', 'left')") is None
+
+
+def test_only_a_failed_script_that_may_write_has_an_unknown_outcome(kv: Client) -> None:
+    batch = Batch().eval("error('x')").eval("error('x')", read_only=True)
+    assert [error.outcome for error in kv.transaction(batch)] == ["unknown", "not applied"]
+
+
+@pytest.fixture
+def plain(kv: Client, calm_cluster: LocalCluster) -> Iterator[redis.Redis]:
+    """A redis-py client of the empty cluster. Afterwards all nodes must have the same data."""
+    port = calm_cluster.port(calm_cluster.wait_for_leader())
+    with redis.Redis(port=port, socket_timeout=60) as client:
+        yield client
+    calm_cluster.assert_hashes_equal()
+
+
+def test_nondeterministic_scripts_leave_all_nodes_equal(plain: redis.Redis) -> None:
+    script = """
+        redis.call('set', 'address', tostring({}) .. math.random())
+        redis.call('set', 'seen', redis.call('srandmember', 'set'))
+        return redis.call('spop', 'set', 50)"""
+    plain.sadd("set", *range(100))
+    assert plain.smismember("set", plain.eval(script, 0)) == [0] * 50
+
+
+def test_a_transaction_of_scripts_stores_a_whole_batch(plain: redis.Redis) -> None:
+    comment = "--" + "a long library " * 700
+    sha1 = plain.script_load(f"{comment}\nreturn redis.call('rpush', KEYS[1], ARGV[1])")
+    transaction = plain.pipeline()
+    for job in range(5000):
+        transaction.evalsha(sha1, 1, "jobs", job)
+    assert transaction.execute() == [*range(1, 5001)]
+
+
+def test_one_script_moves_a_backlog_of_due_jobs(plain: redis.Redis) -> None:
+    script = """
+        local due = redis.call('zrangebyscore', 'delayed', '-inf', 200)
+        redis.call('zremrangebyrank', 'delayed', 0, #due - 1)
+        for _, job in ipairs(due) do redis.call('rpush', 'queue', job) end
+        return due"""
+    plain.zadd("delayed", {f"{job:x>600}": 100 for job in range(12_000)} | {"later": 9999})
+    assert len(plain.eval(script, 0)) == plain.llen("queue") == 12_000
+    assert plain.zrange("delayed", 0, -1) == [b"later"]
+
+
+def test_a_script_moves_a_member_around_two_long_ones(plain: redis.Redis) -> None:
+    plain.zadd("z", {"m" * (1 << 20) + end: 0 for end in "ab"})
+    moves = ["-1", "n", "1", "n"] * 1900
+    assert plain.eval("return redis.call('zadd', 'z', unpack(ARGV))", 0, *moves) == 1

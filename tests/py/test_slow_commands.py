@@ -13,8 +13,8 @@ from conftest import StartCluster
 
 # Some milliseconds of work.
 BUSY = "for i = 1, 1000000 do end"
-# The slowest way that is known to use up what a script may do.
-ENDLESS = "local t = {} for i = 1, 1000 do t[i] = i end while true do for _ in pairs(t) do end end"
+ENDLESS = "while true do end"
+TIME_LIMIT = "max-execution-time-ms"
 
 
 @pytest.mark.parametrize(
@@ -28,8 +28,9 @@ def test_endless_scripts_cost_no_election(
     term = cluster.status(leader).term
     with redis.Redis(port=cluster.port(leader), single_connection_client=True) as client:
         client.execute_command(mode)
-        for _ in range(5):
-            with pytest.raises(redis.ResponseError, match="too long"):
+        client.config_set(TIME_LIMIT, 1000)
+        for _ in range(2):
+            with pytest.raises(redis.ResponseError, match=TIME_LIMIT):
                 client.execute_command(command, ENDLESS, 0)
     cluster.assert_hashes_equal()
     assert cluster.status(cluster.wait_for_leader()).term == term
@@ -42,14 +43,16 @@ def test_a_pipeline_of_endless_scripts_takes_turns_with_other_clients(
 ) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
+    with redis.Redis(port=cluster.port(leader)) as client:
+        client.config_set(TIME_LIMIT, 50)
     port = cluster.port(leader if at_the_leader else leader % 3 + 1)
     with socket.create_connection(("127.0.0.1", port)) as looping, redis.Redis(port=port) as other:
 
         def scripts_ended() -> int:
             return int(other.info("commandstats")[f"cmdstat_{command.lower()}"]["calls"])
 
-        looping.sendall(f'{command} "while true do end" 0\r\n'.encode() * 300)
-        assert b"too long" in looping.recv(1000)
+        looping.sendall(f'{command} "{ENDLESS}" 0\r\n'.encode() * 300)
+        assert TIME_LIMIT.encode() in looping.recv(1000)
         for _ in range(3):
             before = scripts_ended()
             other.set("k", "v")

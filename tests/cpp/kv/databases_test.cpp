@@ -99,7 +99,7 @@ TEST_F(SeveralDatabases, WatchSeesItsOwnDatabaseAndASwap) {
 
 TEST_F(SeveralDatabases, AScriptThatIsCutOffHasSwappedNothing) {
   in(1, {"SET", "k", "v"});
-  in(0, {"EVAL", "redis.call('swapdb', 0, 1) while true do end", "0"});
+  in(0, {"EVAL", "redis.call('swapdb', 0, 1) string.rep('x', 2e9)", "0"});
   EXPECT_EQ(in(1, {"DBSIZE"}), "1");
   EXPECT_EQ(in(0, {"GET", "k"}), "nil");
 }

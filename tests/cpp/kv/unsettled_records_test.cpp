@@ -110,7 +110,7 @@ Words busy_command(Random& random) {
       "redis.call('zincrby', 'z', i, ARGV[2]) redis.call('incr', 'n') end ";
   if (random.chance(1, 1000)) return {"FLUSHALL"};
   if (random.chance(1, 500)) return {"DEL", "n", "l"};
-  if (random.chance(1, 1000)) return {"EVAL", changes + "while true do end", "0", value, name};
+  if (random.chance(1, 1000)) return {"EVAL", changes + "string.rep('x', 2e9)", "0", value, name};
   if (random.chance(1, 50)) return {"EVAL", changes, "0", value, name};
   const Words usual[] = {{"INCR", "n"},
                          {"SET", "s", value, "PX", "60000"},
