@@ -40,6 +40,8 @@ LUA = [
     "return redis.status_reply(ARGV[1])",
     "error(ARGV[1])",
     "error({err = 'MY ' .. ARGV[1]})",
+    "error(ARGV[1] == ARGV[2])",
+    "return (select(2, load(function() error(ARGV[1]) end))) ~= nil",
     "return nosuch",
     "nosuch = 1",
     "redis.call = nil",

@@ -153,7 +153,8 @@ def test_one_script_moves_a_backlog_of_due_jobs(plain: redis.Redis) -> None:
         redis.call('zremrangebyrank', 'delayed', 0, #due - 1)
         for _, job in ipairs(due) do redis.call('rpush', 'queue', job) end
         return due"""
-    plain.zadd("delayed", {f"{job:x>600}": 100 for job in range(12_000)} | {"later": 9999})
+    due = {f'{{"id":{job},"data":"{"x" * 600}"}}': 100 for job in range(12_000)}
+    plain.zadd("delayed", due | {"later": 9999})
     assert len(plain.eval(script, 0)) == plain.llen("queue") == 12_000
     assert plain.zrange("delayed", 0, -1) == [b"later"]
 

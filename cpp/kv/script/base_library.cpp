@@ -18,11 +18,16 @@ int protected_call(lua_State* lua) {
   return results;
 }
 
-int load_source(lua_State* lua, BytesView source, const char* default_name) {
-  if (Sandbox::of(lua).compile(source, luaL_optstring(lua, 2, default_name))) return 1;
+// Returns nil and the error on top of the stack.
+int load_failure(lua_State* lua) {
   lua_pushnil(lua);
   lua_insert(lua, -2);
   return 2;
+}
+
+int load_source(lua_State* lua, BytesView source, const char* default_name) {
+  const char* const name = luaL_optstring(lua, 2, default_name);
+  return Sandbox::of(lua).compile(source, name) ? 1 : load_failure(lua);
 }
 
 int load_string(lua_State* lua) {
@@ -36,9 +41,10 @@ int load_pieces(lua_State* lua) {
   StringBuilder source(lua);
   for (bool more = true; more; lua_pop(lua, 1)) {
     lua_pushvalue(lua, 1);
-    lua_call(lua, 0, 1);
+    if (lua_pcall(lua, 0, 1, 0) != 0) return load_failure(lua);
     if (!lua_isnil(lua, -1) && lua_isstring(lua, -1) == 0) {
-      return luaL_error(lua, "reader function must return a string");
+      lua_pushliteral(lua, "reader function must return a string");
+      return load_failure(lua);
     }
     const BytesView piece = string_at(lua, -1);
     source.append(piece);

@@ -29,6 +29,8 @@ void to_error_text(lua_State* lua) {
     lua_pushliteral(lua, "ERR ");
     lua_pushvalue(lua, error);
     lua_concat(lua, 2);
+  } else if (lua_isboolean(lua, error)) {
+    lua_pushstring(lua, lua_toboolean(lua, error) != 0 ? "ERR true" : "ERR false");
   } else if (!lua_istable(lua, error)) {
     lua_pushfstring(lua, "ERR %s", luaL_typename(lua, error));
   } else if (!push_field(lua, error, "err", LUA_TSTRING)) {

@@ -135,6 +135,14 @@ void Sandbox::collect_garbage() {
 
 // --- time ---
 
+void Sandbox::check_time() {
+  constexpr std::size_t kTicks = 16;  // about one interval of the hook
+  guard([&] {
+    meter_->tick(kTicks);  // the node yields to other clients by the count of ticks
+    meter_->check_time();
+  });
+}
+
 // One instruction can scan a whole string or table, so large ones shorten the hook's interval.
 void Sandbox::set_hook() {
   constexpr std::size_t kMaxInterval = 256;

@@ -51,9 +51,8 @@ class Sandbox {
   void tick(std::size_t bytes = 0) {
     guard([&] { meter_->tick_bytes(bytes); });
   }
-  void check_time() {
-    guard([&] { meter_->check_time(); });
-  }
+  // For a step of unknown cost: reads the clock now.
+  void check_time();
   // Accounts for memory outside the Lua heap.
   void charge(std::size_t bytes) {
     collect_unless_available(bytes);
