@@ -92,7 +92,7 @@ class CommandError(KvError):
     `code` is the first word of the node's answer, `ERR` or `WRONGTYPE` for instance.
     """
 
-    outcome = "not applied"
+    outcome: WriteOutcome = "not applied"
 
     def __init__(self, message: str) -> None:
         super().__init__(message, ErrorReply(message))

@@ -197,7 +197,16 @@ def test_a_cluster_of_it_runs_in_an_empty_environment(python: Path, tmp_path: Pa
     ours = [path for path in loaded if "kvcluster" in path or path.endswith("/kvstore")]
     assert any(path.endswith("/kvstore") for path in ours), loaded
     assert [path for path in ours if not path.startswith(str(python.parents[1]))] == []
-    debian = ("liblmdb", "liblua", "libb2", "libfmt", "libspdlog", "libabsl", "libgomp", "libtcmalloc")
+    debian = (
+        "liblmdb",
+        "liblua",
+        "libb2",
+        "libfmt",
+        "libspdlog",
+        "libabsl",
+        "libgomp",
+        "libtcmalloc",
+    )
     foreign = [path for path in loaded if Path(path).name.startswith(debian)]
     assert [path for path in foreign if not path.startswith(str(python.parents[1]))] == []
 
