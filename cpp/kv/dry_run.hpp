@@ -30,6 +30,10 @@ class DryRun {
   Reply apply(const CommandEntry& direct_write);
   [[nodiscard]] Evaluation evaluate(const CommandEntry& entry, const Limits& limits);
 
+  [[nodiscard]] bool aborted() const { return aborted_; }
+  [[nodiscard]] const Keyspace& keyspace() const { return keyspace_; }
+  [[nodiscard]] const OverlayTable& overlay() const { return overlay_; }
+
  private:
   Index next_index();
 

@@ -10,6 +10,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <utility>
 
 #include "kv/meter.hpp"
 #include "kv/table.hpp"
@@ -34,9 +35,12 @@ class OverlayTable final : public Table {
   [[nodiscard]] bool damaged() const override { return base_.damaged(); }
   void clear() override;
 
- private:
   using Changes = std::map<Bytes, std::optional<Bytes>, std::less<>>;  // nullopt: a tombstone
+  [[nodiscard]] const Changes& changes(Space space) const {
+    return changes_[std::to_underlying(space)];
+  }
 
+ private:
   void set(Space space, BytesView key, std::optional<BytesView> value);
 
   const Table& base_;

@@ -110,6 +110,8 @@ class Observer {
   virtual void on_begin(const raft::Restored& /*restored*/) {}
   // The replica has ended its turn, and nothing of it has left the node.
   virtual void on_turn(const replica::Replica& /*replica*/) {}
+  // A request has done another slice of work. The simulator advances its clock here.
+  virtual void on_progress() {}
   // The node is in the middle of long work, and making progress. Must not call back into it.
   virtual void on_busy() {}
 

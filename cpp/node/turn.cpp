@@ -44,6 +44,7 @@ void Node::turn() {
 }
 
 Instant Node::report_progress() {
+  ports_.observer.on_progress();
   const Instant at = now();
   if (!work_began_) work_began_ = at;
   const Duration silence = at - announced_busy_.value_or(*work_began_);

@@ -155,6 +155,7 @@ void Replica::Impl::apply(const raft::Entry& entry) {
   if (entry.index <= state.applied()) return;  // a snapshot covered it
   const bool begins_term = entry.term > state.applied_term();
   kv::Reply result = apply_entry(state, entry);
+  if (options.observer != nullptr) options.observer->on_applied(entry.id(), result);
   // Terms never go down along a log: what an earlier leader took is applied by now, or never.
   if (begins_term) {
     for (const PendingWrites::Write& write : writes.older_than(entry.term)) replaced(write.origin);

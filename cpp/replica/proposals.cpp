@@ -73,6 +73,10 @@ void Replica::Impl::evaluate_batch() {
       if (request.needs_dry_run) {
         evaluation = dry_run.evaluate(entry, options.limits);
         entry.request = evaluation.request;
+        if (options.observer != nullptr) {
+          const Index index(first.value() + items.size());
+          options.observer->on_evaluated({core.term(), index}, dry_run, evaluation.reply);
+        }
       } else if (barrier.needs_dry_run()) {
         dry_run.apply(entry);
       }

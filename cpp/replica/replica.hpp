@@ -21,6 +21,17 @@
 
 namespace kvcluster::replica {
 
+// Lets the simulator check that dry run and apply agree. Must not call back into the replica.
+class EntryObserver {
+ public:
+  virtual void on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run,
+                            const kv::Reply& reply) = 0;
+  virtual void on_applied(raft::EntryId entry, const kv::Reply& reply) = 0;
+
+ protected:
+  ~EntryObserver() = default;
+};
+
 struct Options {
   raft::Config raft;
   kv::Limits limits;
@@ -39,6 +50,7 @@ struct Options {
   std::size_t max_reply_bytes = 64U << 20U;
   // Entries that are applied between two looks at what has arrived: half a millisecond's work.
   std::size_t applied_at_a_time = 512;
+  EntryObserver* observer = nullptr;  // optional; must outlive the replica
 };
 
 // The requests of one turn, encoded back to back into one buffer that becomes the entries' own.

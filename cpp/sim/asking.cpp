@@ -64,7 +64,7 @@ bool take_answer(check::Action& action, const kv::Reply& reply) {
       }
       return true;
     case check::ActionKind::kDelete:
-      action.succeeded = number != nullptr && *number == 1;
+      action.succeeded = number != nullptr ? *number == 1 : text_of(reply).has_value();  // GETDEL
       return true;
     case check::ActionKind::kCompareRevision:
       action.succeeded = number != nullptr;

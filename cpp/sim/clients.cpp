@@ -131,13 +131,17 @@ void Clients::wake(std::uint32_t number) {
   next.value = number;
   const auto mean = static_cast<std::uint64_t>(profile_.think_time.count()) / burst_ + 1;
   scheduler_.after(Duration(static_cast<Duration::rep>(client.random.below(2 * mean))), next);
-  if (client.open >= (burst_ > 1 ? kMostOpenInBurst : 1)) return;
-  requests_.push_back(make_request(number));
-  Request& request = requests_.back();
+  if (client.open >= (burst_ > 1 ? kMostOpenInBurst : 1) || stays_blocked(client)) return;
+  start(make_request(number));
+}
+
+void Clients::start(Request request) {
+  Client& client = clients_[request.client];
   request.deadline = scheduler_.now() + kGiveUp;
   ++client.open;
   client.once_open = client.once_open || request.once;
   ++counters_.asked;
+  requests_.push_back(std::move(request));
   open_.push_back(requests_.size() - 1);
   send(requests_.size() - 1);
 }
@@ -225,6 +229,10 @@ void Clients::completed(std::uint8_t node, replica::Completion completion) {
 
 void Clients::connections_lost(std::uint8_t node) {
   pipelines_.connections_lost(node);
+  messages_.disconnect(node);
+  for (Client& client : clients_) {
+    if (client.blocked && client.blocked->node == node) client.blocked.reset();
+  }
   for (const std::uint64_t number : open_) {
     const Request& request = requests_[number];
     if (request.node != node || !request.delivered) continue;
@@ -312,6 +320,10 @@ void Clients::finish(std::uint64_t number, check::Outcome outcome) {
     for (Tag& tag : tags_[request.record.actions.front().key]) {
       if (tag.tag == request.tag) tag.answered = true;
     }
+  }
+  for (const Bytes& message : request.messages) {
+    if (outcome == check::Outcome::kOk) messages_.acknowledged(message);
+    if (outcome == check::Outcome::kFailed) messages_.failed(message);
   }
   request.record.outcome = outcome;
   if (trace_.with_timeline()) note(request, outcome);

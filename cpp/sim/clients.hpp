@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,8 @@
 #include "check/history.hpp"
 #include "kv/state_machine.hpp"
 #include "sim/asking.hpp"
+#include "sim/evaluated_calls.hpp"
+#include "sim/messages.hpp"
 #include "sim/node.hpp"
 #include "sim/pipelines.hpp"
 #include "sim/streams.hpp"
@@ -51,6 +54,7 @@ class Clients final : public CompletionSink {
   void on_event(const Event& event);
   void completed(std::uint8_t node, replica::Completion completion) override;
   void connections_lost(std::uint8_t node) override;
+  void notify(std::uint8_t node, const node::News& news) override;
 
   // The last write that a client was told of as applied.
   [[nodiscard]] Instant last_write_answered() const { return last_write_answered_; }
@@ -62,6 +66,13 @@ class Clients final : public CompletionSink {
   void check_one_effect(std::uint8_t node, const kv::StateMachine& state);
 
  private:
+  struct BlockedPop {
+    Bytes key;
+    std::uint8_t node = 0;
+    Term term;
+    Index empty_at;
+    Instant deadline;
+  };
   struct Client {
     std::string session;
     std::uint64_t sequence = 0;
@@ -73,6 +84,7 @@ class Clients final : public CompletionSink {
     Index seen{};
     std::map<Bytes, std::uint64_t> revisions{};  // of keys, as last told
     std::uint64_t appended = 0;
+    std::optional<BlockedPop> blocked{};
   };
   struct Request {
     std::uint32_t client = 0;
@@ -91,6 +103,9 @@ class Clients final : public CompletionSink {
     std::uint64_t known_revision = 0;  // a local read: what its client has seen of the key
     std::string tag;                   // APPEND
     std::optional<StreamCall> stream;
+    std::vector<EvaluatedCall> calls;
+    std::vector<Bytes> messages;  // published by this request
+    bool blocks = false;          // BLPOP
     Instant deadline;
   };
   struct Tag {
@@ -100,6 +115,7 @@ class Clients final : public CompletionSink {
 
   // clients.cpp
   void wake(std::uint32_t client);
+  void start(Request request);
   void send(std::uint64_t number);
   void again(std::uint64_t number, Duration delay);
   void lost(std::uint64_t number, bool delivered);
@@ -114,13 +130,28 @@ class Clients final : public CompletionSink {
   [[nodiscard]] Duration latency(Random& random) const;
 
   // workload.cpp
+  [[nodiscard]] Request new_write(std::uint32_t client) const;
   [[nodiscard]] Request make_request(std::uint32_t client);
   void encode(Request& request, std::vector<Bytes> words, kv::Database database = 0);
+  void encode_transaction(Request& request, std::span<const kv::Watched> watched,
+                          std::span<const Bytes> commands);
   void make_stream_call(Request& request, Client& client, const Bytes& prefix);
   void make_typed_call(Request& request, Client& client, const Bytes& prefix);
   void make_transaction(Request& request, Client& client, const Bytes& prefix);
   // Takes the reply into the record. False: it is an error.
   [[nodiscard]] bool take_reply(Request& request, const kv::Reply& reply, Index index);
+
+  // workload_evaluated.cpp
+  void make_evaluated_request(Request& request, Client& client, const Bytes& prefix);
+  [[nodiscard]] bool take_evaluated_reply(Request& request, const kv::Reply& reply);
+
+  // workload_queues.cpp
+  void make_queue_request(Request& request, Client& client, const Bytes& prefix);
+  static void make_blocking_pop(Request& request, const Bytes& key);
+  [[nodiscard]] bool take_pop_reply(Request& request, const kv::Reply& reply, Index index);
+  [[nodiscard]] bool has_element(const BlockedPop& pop) const;
+  // Ends a wait that has timed out, and checks that it missed no element.
+  [[nodiscard]] bool stays_blocked(Client& client);
 
   const Profile& profile_;
   Scheduler& scheduler_;
@@ -136,6 +167,7 @@ class Clients final : public CompletionSink {
   check::History history_;
   std::map<Bytes, std::vector<Tag>> tags_;  // by key
   Streams streams_;
+  Messages messages_{invariants_};
   std::uint64_t connections_ = 0;
   std::uint64_t burst_ = 1;
   bool stopped_ = false;

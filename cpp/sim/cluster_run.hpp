@@ -12,7 +12,7 @@ bool Cluster::run_until(Instant end, Done&& done) {
   constexpr Instant kBeginning{std::chrono::seconds(1)};
   while (!scheduler_.empty() && scheduler_.next_at() < end) {
     const Event event = scheduler_.pop();
-    invariants_.set_time(event.at - kBeginning);
+    invariants_.set_time(scheduler_.now() - kBeginning);
     dispatch(event);
     watch_elections();
     watch_outpaced();
@@ -20,7 +20,7 @@ bool Cluster::run_until(Instant end, Done&& done) {
     if (done()) return true;
   }
   scheduler_.advance_to(end);
-  invariants_.set_time(end - kBeginning);
+  invariants_.set_time(scheduler_.now() - kBeginning);
   return done();
 }
 

@@ -60,6 +60,22 @@ namespace kvcluster::sim {
   X(OnceRepeated, "an exactly-once command was sent again")                    \
   X(OnceAnsweredAgain, "a repeat was answered from the session")               \
   X(ScriptRun, "a client's write was asked by a script")                       \
+  X(ScriptBySha, "EVALSHA ran a stored script")                                \
+  X(ScriptUnknown, "EVALSHA did not find its script")                          \
+  X(ScriptFailed, "a script failed after a write")                             \
+  X(ScriptDrew, "a script drew at random")                                     \
+  X(TimeExceeded, "a request exceeded the execution time")                     \
+  X(MemoryExceeded, "a request exceeded the working memory")                   \
+  X(SizeExceeded, "a script exceeded the request size")                        \
+  X(TransactionAborted, "a limit aborted a transaction")                       \
+  X(WriteTransaction, "a mixed transaction was applied")                       \
+  X(ReadTransaction, "a transaction ran without a log entry")                  \
+  X(DryRunCompared, "an applied entry was compared with its dry run")          \
+  X(DryRunReplaced, "another leader replaced an evaluated entry")              \
+  X(BusyAnnounced, "a long request sent heartbeats")                           \
+  X(PopWoken, "a blocked pop was woken")                                       \
+  X(PopWokenInNewTerm, "a blocked pop was woken after an election")            \
+  X(MessageDelivered, "a node delivered published messages")                   \
   X(ReadExpired, "a read was not answered in time")                            \
   X(LocalReadWaited, "a local read waited for its index")                      \
   X(Pipelined, "a row of commands was answered in order")                      \
@@ -84,7 +100,7 @@ namespace kvcluster::sim {
   X(LevelRaised, "a cluster went on to the next feature level")                \
   X(ProgramBack, "a node went back to the older program")                      \
   X(CloneRefused, "a second process of a member was refused")                  \
-  X(QuorumLost, "in the end fewer nodes than a quorum were whole")             \
+  X(QuorumNotReady, "healing began with most voters starting or in repair")    \
   X(RootsCompared, "state hashes were compared")
 
 enum class Path : std::uint8_t {

@@ -69,6 +69,12 @@ std::string_view to_string(Check check) {
       return "uncertain without need";
     case Check::kStreams:
       return "streams";
+    case Check::kDryRun:
+      return "dry run";
+    case Check::kMessages:
+      return "messages";
+    case Check::kWakeUps:
+      return "wake-ups";
     case Check::kRecovers:
       return "recovery";
     case Check::kRefusesWiped:

@@ -44,6 +44,9 @@ enum class Check : std::uint8_t {
   kAnswers,             // each command is answered once, and in time
   kUncertain,           // a write's outcome is unknown for a reason only
   kStreams,             // what the clients were told of messages in streams
+  kDryRun,              // applying an entry gives the reply and data of its dry run
+  kMessages,            // published messages arrive once, in the same order on all nodes
+  kWakeUps,             // no client stays blocked on a list that has an element
   kRecovers,            // a node starts from whatever a crash left
   kRefusesWiped,        // a member with an emptied disk takes no part
   kLiveness,            // a healed quorum elects and commits within a bound

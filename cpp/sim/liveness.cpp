@@ -72,15 +72,15 @@ void Cluster::choose_quorum() {
   for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
     if (!node(id).impaired() && (node(id).serves() || node(id).formed())) whole.push_back(id);
   }
-  if (members_change() || is_being_born()) {
-    // A change under way may need anybody.
+  const std::size_t needed = profile_.nodes / 2U + 1;
+  if (members_change() || is_being_born() || whole.size() < needed) {
+    // A membership change, the first election or a repair may need any node.
     quorum_.clear();
     for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
       if (!node(id).given_up()) quorum_.push_back(id);
     }
     return;
   }
-  const std::size_t needed = profile_.nodes / 2U + 1;
   for (std::size_t i = whole.size(); i > 1; --i) std::swap(whole[i - 1], whole[random.below(i)]);
   if (whole.size() > needed) whole.resize(random.between(needed, whole.size()));
   std::ranges::sort(whole);
@@ -200,14 +200,9 @@ bool Cluster::outsider_was_elected() const {
 // each.
 void Cluster::liveness_phase() {
   choose_quorum();
-  // A wrong digest may have spread with snapshots.
   const bool most_are_sound = raft::reached_by_quorum(
       invariants_.members(), [this](NodeId member) { return nodes_[member.value()]->sound(); });
-  const std::size_t needed = profile_.nodes / 2U + 1;
-  if (members_change() ? !most_are_sound : quorum_.size() < needed) {
-    coverage_.hit(Path::kQuorumLost);
-    return;  // nothing is promised
-  }
+  if (!most_are_sound) coverage_.hit(Path::kQuorumNotReady);
   healing_ = true;
   heal_quorum();
   fail_outsiders();

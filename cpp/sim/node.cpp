@@ -156,6 +156,7 @@ void Node::make_node() {
   const Profile& profile = world_.profile;
   node::Node::Options options;
   options.replica = profile.replica;
+  options.replica.observer = this;
   options.replica.raft.self = self_;
   options.replica.raft.priority = profile.priorities[self_.value()];
   options.replica.raft.primary = profile.primary == self_.value();

@@ -9,6 +9,7 @@
 #include <array>
 #include <cstdint>
 #include <initializer_list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -23,6 +24,7 @@
 #include "sim/coverage.hpp"
 #include "sim/invariants.hpp"
 #include "sim/network.hpp"
+#include "sim/prediction.hpp"
 #include "sim/profile.hpp"
 #include "sim/scheduler.hpp"
 #include "sim/trace.hpp"
@@ -37,6 +39,7 @@ class CompletionSink {
   virtual void completed(std::uint8_t node, replica::Completion completion) = 0;
   // All client connections of the node are gone.
   virtual void connections_lost(std::uint8_t node) = 0;
+  virtual void notify(std::uint8_t /*node*/, const node::News& /*news*/) {}
 
  protected:
   ~CompletionSink() = default;
@@ -59,7 +62,8 @@ class Node final : public PeerHandler,
                    node::Clients,
                    node::Network,
                    node::EventLog,
-                   node::Observer {
+                   node::Observer,
+                   replica::EntryObserver {
  public:
   // `id` is its machine, and its place in the network. A clone of a member speaks as `self`.
   Node(std::uint8_t id, NodeId self, World& world);
@@ -143,6 +147,7 @@ class Node final : public PeerHandler,
   [[nodiscard]] bool whole() const { return serves() && sound(); }
   // It takes who speaks to it as this peer for the member.
   [[nodiscard]] bool is_connected(NodeId peer) const { return running_ && peers_->connected(peer); }
+  [[nodiscard]] bool has_reported_all_changes() const { return reported_ == state().applied(); }
   [[nodiscard]] bool digest_wrong() const { return digest_wrong_; }
   [[nodiscard]] bool damaged() const { return damaged_; }
   [[nodiscard]] bool wiped() const { return wiped_; }
@@ -203,9 +208,9 @@ class Node final : public PeerHandler,
   // node::Clients
   [[nodiscard]] replica::RequestBatch& batch() override { return batch_; }
   void complete(replica::Completion&& completion) override;
-  void changes_applied() override {}
-  [[nodiscard]] bool awaits_keys() const override { return false; }
-  void tell(const node::News& /*news*/) override {}
+  void changes_applied() override { reported_ = state().applied(); }
+  [[nodiscard]] bool awaits_keys() const override { return world_.profile.queue_percent > 0; }
+  void tell(const node::News& news) override { world_.clients.notify(id_, news); }
   [[nodiscard]] bool stop_reading() override { return false; }
   [[nodiscard]] std::size_t pending_replies() const override { return unanswered_; }
   void close_all() override { world_.clients.connections_lost(id_); }
@@ -236,6 +241,12 @@ class Node final : public PeerHandler,
   void on_begin(const raft::Restored& restored) override;
   void on_turn(const replica::Replica& replica) override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
+  void on_progress() override;
+  void on_busy() override { world_.coverage.hit(Path::kBusyAnnounced); }
+  // replica::EntryObserver
+  void on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run,
+                    const kv::Reply& reply) override;
+  void on_applied(raft::EntryId entry, const kv::Reply& reply) override;
 
   // node_damage.cpp
   void set_digest_wrong(bool wrong);
@@ -274,6 +285,8 @@ class Node final : public PeerHandler,
   std::array<std::vector<replica::PeerMessage>, sim::Network::kMaxNodes> outbox_;
   replica::RequestBatch batch_;
   std::size_t unanswered_ = 0;
+  Index reported_;  // clients were notified of the changes up to here
+  std::map<raft::EntryId, Prediction> predictions_;
   Instant wake_at_ = Instant::max();
   std::int64_t wall_wrong_by_ms_ = 0;
 

@@ -177,6 +177,8 @@ void Node::write(node::LogLevel level, std::string_view sentence,
 
 void Node::on_begin(const raft::Restored& restored) {
   formed_ = true;
+  reported_ = {};
+  predictions_.clear();
   const storage::Wal& wal = node_->store()->wal();
   if (world_.invariants.synced(id_) < wal.last()) world_.coverage.hit(Path::kUnsyncedSurvived);
   if (!restored.repair_floor && restored.applied > Index{} && restored.entries.empty() &&
@@ -210,6 +212,34 @@ void Node::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& cor
     if (step.kind == raft::Trace::Kind::kTransferStarted) world_.invariants.handing_over();
     if (world_.trace.with_timeline()) note("raft", describe(step));
   }
+}
+
+// A turn cannot be interrupted, so the whole simulated world stalls while a request runs.
+void Node::on_progress() {
+  world_.scheduler.advance_to(world_.scheduler.now() + world_.profile.progress_time);
+  world_.invariants.set_time(world_.scheduler.now() - kOrigin);
+}
+
+void Node::on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run, const kv::Reply& reply) {
+  predictions_.try_emplace(entry, dry_run, reply);
+}
+
+// Only the node that evaluated an entry compares. The state hash covers the other nodes.
+void Node::on_applied(raft::EntryId entry, const kv::Reply& reply) {
+  const auto predicted = predictions_.extract(entry);
+  while (!predictions_.empty() && predictions_.begin()->first < entry) {
+    if (predictions_.begin()->first.index >= entry.index)
+      world_.coverage.hit(Path::kDryRunReplaced);
+    predictions_.erase(predictions_.begin());
+  }
+  if (predicted.empty()) return;
+  world_.coverage.hit(Path::kDryRunCompared);
+  const kv::Table& table = node_->store()->table();
+  const auto difference = predicted.mapped().compare(reply, state().keyspace(), table);
+  if (!difference || table.damaged()) return;
+  world_.invariants.report(
+      Check::kDryRun, id_,
+      fmt::format("entry {}: {} differs from the dry run", entry.index.value(), *difference));
 }
 
 }  // namespace kvcluster::sim

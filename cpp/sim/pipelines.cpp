@@ -6,6 +6,8 @@
 #include <chrono>
 #include <utility>
 
+#include "sim/evaluated_calls.hpp"
+
 namespace kvcluster::sim {
 namespace {
 
@@ -165,7 +167,9 @@ Pipelines::Command Pipelines::make_command(std::uint64_t which) {
     if (mode == Mode::kWrite) action.argument = kind == ActionKind::kAdd ? "1" : words.back();
   };
   const std::uint64_t choice = random.below(100);
-  if (choice < 30) {
+  if (choice >= 60 && random.chance(profile_.evaluated_percent, 100)) {
+    ask(Mode::kWrite, ActionKind::kAdd, counter, {"EVAL", Bytes(kIncrementScript), "1", counter});
+  } else if (choice < 30) {
     ask(Mode::kWrite, ActionKind::kPut, key,
         {"SET", key, make_value(random, fmt::format("w{}", ++values_), profile_.value_bytes)});
   } else if (choice < 60) {

@@ -117,6 +117,19 @@ void draw_types(Random random, Profile& profile) {
   profile.chunk_bytes = std::max<std::size_t>(profile.chunk_bytes, 2000);
 }
 
+// The limits are low, so that a runaway script costs little real time.
+void draw_evaluation(Random random, Profile& profile) {
+  if (random.chance(1, 3))
+    profile.queue_percent = static_cast<std::uint32_t>(random.between(5, 40));
+  if (!random.chance(2, 5)) return;
+  profile.evaluated_percent = static_cast<std::uint32_t>(random.between(10, 60));
+  profile.progress_time = Duration(pick<Duration::rep>(random, {25, 200, 1500}));
+  kv::Limits& limits = profile.replica.limits;
+  limits.max_execution_time = 40 * profile.progress_time;
+  limits.max_memory_bytes = 512U << 10U;
+  limits.max_request_bytes = 64U << 10U;
+}
+
 // So little that comparisons and checkpoints wait for the hash, as they do under a real load.
 void draw_hash_pace(Random random, Profile& profile) {
   if (random.chance(1, 3)) profile.little_unsettled = pick<std::size_t>(random, {1, 1, 3});
@@ -189,6 +202,7 @@ Profile draw_profile(std::uint64_t seed) {
   draw_upgrades(stream(seed, Stream::kProfile, 12), profile);
   draw_beginning(stream(seed, Stream::kProfile, 13), profile);
   draw_types(stream(seed, Stream::kProfile, 14), profile);
+  draw_evaluation(stream(seed, Stream::kProfile, 17), profile);
   draw_hash_pace(stream(seed, Stream::kProfile, 16), profile);
   // From a state that is always a little old to one that is always new.
   profile.replica.applied_at_a_time = pick<std::size_t>(random, {1, 3, 20, 512});
@@ -240,7 +254,8 @@ std::string describe(const Profile& profile) {
       "{} nodes, election timeout {}-{} ms, heartbeat {} ms, latency {}-{} us, loss {}/1000, "
       "duplicates {}/1000, reordered {}/1000, {}sync {}-{} us, segments of {}, checkpoint each {} "
       "bytes, chunks of {}, retained {}, append {}, page {}, {} clients each {} ms, {} % on "
-      "streams, {} % on collections, {} pipelines of {}; a fault each {} ms: {}",
+      "streams, {} % on collections, {} % on queues, {} % evaluated, {} pipelines of {}; a fault "
+      "each {} ms: {}",
       profile.nodes, raft.election_timeout_min.count() / 1000,
       raft.election_timeout_max.count() / 1000, raft.heartbeat_interval.count() / 1000,
       profile.latency_min.count(), profile.latency_max.count(), profile.loss_permille,
@@ -248,7 +263,8 @@ std::string describe(const Profile& profile) {
       profile.sync_min.count(), profile.sync_max.count(), profile.wal.segment_bytes,
       profile.checkpoint_bytes, profile.chunk_bytes, raft.retained_log_bytes, raft.max_append_bytes,
       raft.max_committed_per_step, profile.clients, profile.think_time.count() / 1000,
-      profile.stream_percent, profile.typed_percent, profile.pipelines, profile.pipeline_depth,
+      profile.stream_percent, profile.typed_percent, profile.queue_percent,
+      profile.evaluated_percent, profile.pipelines, profile.pipeline_depth,
       profile.fault_interval.count() / 1000, kinds);
 }
 

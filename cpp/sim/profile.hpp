@@ -71,18 +71,21 @@ struct Profile {
   Duration replace_lost_disk_after{};
   // Clocks
   std::array<std::int32_t, 8> drift_ppm{};  // of each node's monotonic clock
+  Duration progress_time{};                 // passes with each progress report of a request
 
   // Clients
   std::uint8_t clients = 4;
   Duration think_time{};  // mean, between two requests of a client
   std::uint8_t keys = 3;
-  std::size_t value_bytes = 0;       // of the largest values; else they are a few
-  std::uint32_t stream_percent = 0;  // of the requests are about streams
-  std::uint32_t typed_percent = 0;   // of the others are about collections: typed_calls.hpp
-  std::uint8_t typed_database = 0;   // where those are
-  std::uint8_t pipelines = 0;        // connections that do not wait for replies
-  std::uint64_t pipeline_depth = 2;  // commands in a row, at most
-  Duration pipeline_pause{};         // mean, between two rows
+  std::size_t value_bytes = 0;          // of the largest values; else they are a few
+  std::uint32_t stream_percent = 0;     // of the requests are about streams
+  std::uint32_t typed_percent = 0;      // of the others are about collections: typed_calls.hpp
+  std::uint8_t typed_database = 0;      // where those are
+  std::uint32_t queue_percent = 0;      // of the rest are blocking pops, pushes and messages
+  std::uint32_t evaluated_percent = 0;  // of the rest come from evaluated_calls.hpp
+  std::uint8_t pipelines = 0;           // connections that do not wait for replies
+  std::uint64_t pipeline_depth = 2;     // commands in a row, at most
+  Duration pipeline_pause{};            // mean, between two rows
 
   // Faults: 0 means that there are none of the kind.
   std::array<std::uint32_t, kFaultKinds> weights{};

@@ -73,7 +73,7 @@ class Scheduler {
     std::pop_heap(heap_.begin(), heap_.end(), Later{});
     const Event event = heap_.back();
     heap_.pop_back();
-    now_ = event.at;
+    advance_to(event.at);  // it is overdue after a long request
     return event;
   }
   void advance_to(Instant when) { now_ = std::max(now_, when); }

@@ -29,7 +29,8 @@ Bytes text_or_nothing(const kv::Reply& reply) {
 }
 
 bool may_stand_in_script(BytesView command) {
-  return command != "EVAL" && command != "FCALL" && command != "FUNCTION";
+  return !command.starts_with("EVAL") && command != "SCRIPT" && command != "FCALL" &&
+         command != "FUNCTION";
 }
 
 bool read_several_pages(const Action& action) {
@@ -54,17 +55,32 @@ void Clients::encode(Request& request, std::vector<Bytes> words, kv::Database da
   request.encoded = encode_words(words, database);
 }
 
+void Clients::encode_transaction(Request& request, std::span<const kv::Watched> watched,
+                                 std::span<const Bytes> commands) {
+  Client& client = clients_[request.client];
+  const auto encoded =
+      request.once ? kv::encode_transaction_once(client.session, std::to_string(++client.sequence),
+                                                 watched, commands, {}, request.encoded)
+                   : kv::encode_transaction(watched, commands, {}, request.encoded);
+  KV_CHECK(encoded, "clients send valid transactions");
+}
+
+Clients::Request Clients::new_write(std::uint32_t client) const {
+  Request request;
+  request.client = client;
+  request.record.process = client;
+  request.record.invoked = (scheduler_.now() - kOrigin).count();
+  request.mode = Mode::kWrite;
+  return request;
+}
+
 Clients::Request Clients::make_request(std::uint32_t number) {
   Client& client = clients_[number];
   Random& random = client.random;
-  const std::int64_t at = (scheduler_.now() - kOrigin).count();
-  Request request;
-  request.client = number;
-  request.record.process = number;
-  request.record.invoked = at;
-  request.mode = Mode::kWrite;
+  Request request = new_write(number);
   request.once = !client.once_open && random.chance(1, 2);
-  const Bytes prefix = fmt::format("{}.{}", key_epoch(at), random.below(profile_.keys));
+  const Bytes prefix =
+      fmt::format("{}.{}", key_epoch(request.record.invoked), random.below(profile_.keys));
   const Bytes value =
       make_value(random, fmt::format("v{}", requests_.size()), profile_.value_bytes);
   const Bytes key = "r" + prefix;
@@ -81,6 +97,14 @@ Clients::Request Clients::make_request(std::uint32_t number) {
   }
   if (profile_.typed_percent > 0 && random.below(100) < profile_.typed_percent) {
     make_typed_call(request, client, prefix);
+    return request;
+  }
+  if (random.chance(profile_.queue_percent, 100)) {
+    make_queue_request(request, client, prefix);
+    return request;
+  }
+  if (random.chance(profile_.evaluated_percent, 100)) {
+    make_evaluated_request(request, client, prefix);
     return request;
   }
   const std::uint64_t choice = random.below(100);
@@ -180,14 +204,12 @@ void Clients::make_transaction(Request& request, Client& client, const Bytes& pr
   if (known != client.revisions.end() && client.random.chance(1, 2)) {
     watched.push_back({key, known->second});
   }
-  const auto encoded =
-      request.once ? kv::encode_transaction_once(client.session, std::to_string(++client.sequence),
-                                                 watched, commands, {}, request.encoded)
-                   : kv::encode_transaction(watched, commands, {}, request.encoded);
-  KV_CHECK(encoded, "clients ask what the store knows");
+  encode_transaction(request, watched, commands);
 }
 
 bool Clients::take_reply(Request& request, const kv::Reply& reply, Index index) {
+  if (!request.calls.empty()) return take_evaluated_reply(request, reply);
+  if (request.blocks) return take_pop_reply(request, reply, index);
   Client& client = clients_[request.client];
   std::vector<Action>& actions = request.record.actions;
   if (actions.size() > 1) {

@@ -12,8 +12,7 @@ import pytest
 
 from kvcluster import CommandError, LocalCluster
 from kvcluster.chaos.clients import Crowd
-from kvcluster.chaos.verdict import is_write
-from kvcluster.chaos.verdict import judge_counters, judge_linearizability, judge_progress
+from kvcluster.chaos.verdict import is_write, judge_counters, judge_linearizability, judge_progress
 from kvcluster.history import Operation, Outcome
 
 

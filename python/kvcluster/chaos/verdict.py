@@ -29,10 +29,7 @@ def is_write(actions: Sequence[Action]) -> bool:
 
 def judge_progress(calls: Sequence[Operation]) -> Check:
     """Nothing is lost where nothing was written: such a run proves nothing."""
-    written = sum(
-        call.outcome is Outcome.OK and is_write(call.actions)
-        for call in calls
-    )
+    written = sum(call.outcome is Outcome.OK and is_write(call.actions) for call in calls)
     return Check("writes were acknowledged", written > 0, f"{written} of {len(calls)} calls")
 
 

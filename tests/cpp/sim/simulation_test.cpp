@@ -38,9 +38,15 @@ TEST(Simulation, OfManySeedsFindsNothing) {
   }
   EXPECT_LE(undecided, 1) << "a search that gives up checks nothing";
   EXPECT_GT(answered, 10'000U);
-  for (const Path path : {Path::kSnapshotInstalled, Path::kTornTail, Path::kLogTruncated,
-                          Path::kSegmentTurned, Path::kOnceAnsweredAgain, Path::kStreamTrimmed,
-                          Path::kRepairEnded, Path::kCloneRefused, Path::kCollectionInPages}) {
+  for (const Path path :
+       {Path::kSnapshotInstalled,  Path::kTornTail,          Path::kLogTruncated,
+        Path::kSegmentTurned,      Path::kOnceAnsweredAgain, Path::kStreamTrimmed,
+        Path::kRepairEnded,        Path::kCloneRefused,      Path::kCollectionInPages,
+        Path::kScriptBySha,        Path::kScriptFailed,      Path::kScriptDrew,
+        Path::kTimeExceeded,       Path::kMemoryExceeded,    Path::kSizeExceeded,
+        Path::kTransactionAborted, Path::kWriteTransaction,  Path::kReadTransaction,
+        Path::kDryRunCompared,     Path::kDryRunReplaced,    Path::kPopWoken,
+        Path::kMessageDelivered}) {
     EXPECT_GT(coverage.count(path), 0U) << kPathNames[static_cast<std::size_t>(path)].name;
   }
 }
