@@ -47,6 +47,9 @@ class Barrier {
   [[nodiscard]] Instant next_deadline() const {
     return empty() ? Instant::max() : queue_.front().origin.ask_until;
   }
+  [[nodiscard]] bool has_connection(const Origin& origin) const {
+    return queued_by_connection_.contains(origin.connection_key());
+  }
   [[nodiscard]] bool needs_dry_run() const { return dry_runs_ > 0; }
   [[nodiscard]] bool empty() const { return queue_.empty(); }
   [[nodiscard]] std::size_t size() const { return queue_.size(); }

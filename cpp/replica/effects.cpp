@@ -70,7 +70,8 @@ std::optional<raft::Proposed> Replica::Impl::step(raft::Event event) {
 // Not proven to lead: the reads were not answered, so another leader may answer them.
 void Replica::Impl::ask_elsewhere(std::vector<PendingReads::Read> unproven) {
   for (PendingReads::Read& read : unproven) {
-    if (last_writes.overtook(read.origin)) {
+    // A retry would queue behind the later requests of its connection.
+    if (last_writes.overtook(read.origin) || barrier.has_connection(read.origin)) {
       refuse_overtaken(read.origin);
     } else {
       not_appended({read.origin, false, std::move(read.request), now + options.leader_wait});

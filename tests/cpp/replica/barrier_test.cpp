@@ -44,6 +44,21 @@ TEST_F(BarrierTest, WritesWaitForTheLogAndKeepTheirOrder) {
   cluster.expect_equal_states();
 }
 
+TEST_F(BarrierTest, ARejectedReadIsNotRetriedBehindALaterWriteOfItsConnection) {
+  cluster.max_pending_reads = 1;
+  cluster.crash(leader);
+  cluster.start(leader);
+  cluster.lead(leader);
+  block_log();
+  cluster.submit(leader, {"GET", "n"}, 2);
+  cluster.turn(leader);
+  const auto read = cluster.submit(leader, {"GET", "n"});
+  cluster.submit(leader, {"EVAL", kDouble, "0"});
+  cluster.turn(leader);
+  release_disks();
+  EXPECT_EQ(cluster.finish(leader, read).outcome, Completion::Outcome::kRefused);
+}
+
 TEST_F(BarrierTest, LaterRequestsDoNotSeeTheWritesOfAnAbortedOne) {
   cluster.at(leader).set_limits({.max_memory_bytes = 1U << 20U});
   cluster.submit(leader, {"SET", "n", "1"});

@@ -154,6 +154,7 @@ class ReplicaCluster {
     node.state = std::make_unique<kv::StateMachine>(*node.table);
     Options options;
     options.raft.self = NodeId(id);
+    options.raft.max_pending_reads = max_pending_reads;
     options.forward_to_leader = forward_;
     options.max_reply_bytes = max_reply_bytes_;
     raft::Restored restored;
@@ -193,6 +194,9 @@ class ReplicaCluster {
   // The link of `id` to the others takes no forwarded command.
   void refuse_forwards(std::uint64_t id) { no_forwards_.insert(id); }
   void take_forwards(std::uint64_t id) { no_forwards_.erase(id); }
+
+  // Applies to nodes that start from now on.
+  std::size_t max_pending_reads = raft::Config{}.max_pending_reads;
 
   // Messages that get lost on the way.
   std::function<bool(const PeerMessage&)> is_lost = [](const PeerMessage&) { return false; };
