@@ -11,7 +11,7 @@ namespace {
 
 using Kind = StreamCall::Kind;
 
-kv::Reply id(std::uint64_t sequence) { return kv::Reply::bulk(std::to_string(sequence) + "-0"); }
+kv::Reply id(std::uint64_t sequence) { return kv::Reply::bulk("0-" + std::to_string(sequence)); }
 
 kv::Reply message(std::uint64_t sequence, const std::string& text) {
   return kv::Reply::array(
