@@ -6,17 +6,28 @@ import argparse
 import re
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 from kvcluster.wording import table
+from tests.compatibility.at_size import size_checks
+from tests.compatibility.checks import Checks, run_checks
+from tests.compatibility.job_libraries import LIBRARIES, library_checks
 from tests.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
 from tests.compatibility.running import run_suite
-from tests.compatibility.servers import redis_program
+from tests.compatibility.servers import cluster_of_three, redis_program, redis_server
+from tests.compatibility.size_cases import FAMILIES
 from tests.compatibility.sources import RESP_REPOSITORY, FetchError
 from tests.compatibility.suites import suites
 
 _ROOT = Path(__file__).resolve().parents[2]
 _PAGE = _ROOT / "docs" / "compatibility.md"
+_PLACE = _ROOT / "build" / "compatibility"
+# The title, the parts and the checks of each suite that must pass completely.
+_AT_SIZE: dict[str, tuple[str, list[str], Checks]] = {
+    "size": ("Commands at size", list(FAMILIES), size_checks),
+    "libraries": ("Job libraries at size", list(LIBRARIES), partial(library_checks, _PLACE)),
+}
 
 
 def _say(line: str) -> None:
@@ -30,13 +41,13 @@ def _redis_version() -> str:
     return found[1] if found else "of an unknown version"
 
 
-def main() -> int:
+def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./dev compat",
         description="Runs other people's tests of Redis against three nodes; writes a page.",
     )
     parser.add_argument(
-        "--only", choices=suites(), help="one suite; the rest of the page stays as it is"
+        "--only", choices=[*_AT_SIZE, *suites()], help="one suite; the rest of the page stays as it is"
     )
     parser.add_argument(
         "--resp-repository",
@@ -44,20 +55,52 @@ def main() -> int:
         default=RESP_REPOSITORY,
         help="a local clone of resp-compatibility [%(default)s]",
     )
+    parser.add_argument(
+        "--bullmq-repository", metavar="FOLDER", type=Path, help="a clone of BullMQ; adds its tests"
+    )
+    trial = parser.add_argument_group("trial runs of size and libraries, which write no page")
+    trial.add_argument("--scale", type=float, default=1.0, help="fraction of the full size")
+    trial.add_argument("--part", help="one family of commands, or one library")
+    trial.add_argument("--on-redis", action="store_true", help="test Redis instead of a cluster")
     arguments = parser.parse_args()
-    place = _ROOT / "build" / "compatibility"
-    place.mkdir(parents=True, exist_ok=True)
-    sections, troubles = [], []
-    fetchers = suites(arguments.resp_repository)
-    for name in [arguments.only] if arguments.only else fetchers:
+    arguments.is_trial = arguments.scale != 1 or arguments.part or arguments.on_redis
+    if arguments.is_trial and arguments.only not in _AT_SIZE:
+        parser.error("--scale, --part and --on-redis need --only size or --only libraries")
+    if arguments.part and arguments.part not in (parts := _AT_SIZE[arguments.only][1]):
+        parser.error(f"--part must be one of {', '.join(parts)}")
+    return arguments
+
+
+def _run(name: str, arguments: argparse.Namespace) -> Section:
+    if name not in _AT_SIZE:
         _say(f"fetching {name}")
+        suite = suites(arguments.resp_repository, arguments.bullmq_repository)[name](_PLACE)
+        return Section(suite.title, suite.version, run_suite(suite, _PLACE, _say))
+    title, parts, checks = _AT_SIZE[name]
+    start = redis_server if arguments.on_redis else cluster_of_three
+    chosen = [arguments.part] if arguments.part else parts
+    units = [run_checks(checks, part, start, arguments.scale, _say) for part in chosen]
+    return Section(title, "-", units)
+
+
+def main() -> int:
+    arguments = _parse_arguments()
+    _PLACE.mkdir(parents=True, exist_ok=True)
+    names = [*_AT_SIZE, *suites()]
+    if arguments.bullmq_repository is None:
+        names.remove("bullmq")
+    sections, troubles = [], []
+    for name in [arguments.only] if arguments.only else names:
         try:
-            suite = fetchers[name](place)
+            section = _run(name, arguments)
         except FetchError as error:
             troubles.append(f"{name} was not run, because it could not be fetched: {error}")
             continue
-        sections.append(Section(suite.title, suite.version, run_suite(suite, place, _say)))
-        _PAGE.write_text(page(_redis_version(), sections[-1], _PAGE.read_text()))
+        sections.append(section)
+        if name in _AT_SIZE:
+            troubles += [f"failed: {failure.name}" for failure in section.failures]
+        if not arguments.is_trial:
+            _PAGE.write_text(page(_redis_version(), section, _PAGE.read_text()))
     _say("\n".join(table(SUMMARY_HEADINGS, summary(sections))))
     for trouble in troubles:
         print(trouble, file=sys.stderr)

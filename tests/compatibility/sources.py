@@ -14,6 +14,8 @@ from pathlib import Path
 
 # Each suite of source packages that the machine knows as binary packages.
 _SOURCE_LINES = "deb-src $(REPO_URI) $(RELEASE) $(COMPONENT)"
+_NPM_INSTALL = ("install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund")
+BULLMQ_REPOSITORY = "https://github.com/taskforcesh/bullmq"
 RESP_REPOSITORY = "https://github.com/tair-opensource/resp-compatibility"
 RESP_COMMIT = "ed92742275c71141e554230e68b108ea4a91b805"
 
@@ -111,6 +113,31 @@ def fetch_resp_compatibility(place: Path, repository: str) -> Path:
             "and name its folder: ./dev compat --only resp --resp-repository FOLDER"
         ) from None
     return source
+
+
+def install_node_project(place: Path, project: Path) -> Path:
+    """A copy of the folder `project` below `place`, with its dependencies installed."""
+    copy = place / project.name
+    shutil.copytree(project, copy, dirs_exist_ok=True)
+    _npm(copy, *_NPM_INSTALL)
+    return copy
+
+
+def prepare_bullmq(clone: Path | None) -> Path:
+    """Installs the dependencies of a BullMQ clone and generates its scripts, in that clone."""
+    if clone is None or not (clone / "vitest.config.ts").exists():
+        raise FetchError(f"clone {BULLMQ_REPOSITORY} and pass --bullmq-repository FOLDER")
+    if not (clone / "src" / "scripts" / "index.ts").exists():
+        _npm(clone, *_NPM_INSTALL, "--legacy-peer-deps")
+        _npm(clone, "run", "generate:raw:scripts")
+        _npm(clone, "run", "transform:commands")
+    return clone.resolve()
+
+
+def _npm(folder: Path, *words: str) -> None:
+    if shutil.which("npm") is None:
+        raise FetchError("npm is missing: these tests need Node.js (https://nodejs.org)")
+    _run(["npm", *words], folder)
 
 
 def _run(command: Sequence[str], place: Path | None = None) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -20,6 +21,7 @@ from tests.compatibility.sources import (
     fetch_resp_compatibility,
     go_test_program,
     pinned,
+    prepare_bullmq,
 )
 
 _HERE = Path(__file__).resolve().parent
@@ -29,6 +31,7 @@ _LEFT_OUT = "-slow -needs:debug -needs:repl"
 # Tests of what is no single Redis: the marks of redis-py, and files that are slow to find it out.
 _OTHER_MARKS = "not onlycluster and not redismod and not ssl"
 _OTHER_FILES = ("*cluster*", "*scenario*", "*maint_notifications*", "*multidb*", "*sentinel.py")
+_VITEST = "node_modules/.bin/vitest"
 _ASYNQ = "github.com/hibiken/asynq@v0.26.0"
 _REDISLOCK = "github.com/bsm/redislock@v0.10.0"
 
@@ -187,7 +190,29 @@ class RespSuite:
         return Command(words, self.source, {"PYTHONPATH": f"{self.source}:{_ROOT}"})
 
 
-Suite = RedisSuite | RedisPySuite | RespSuite | PythonLibrarySuite | GoLibrarySuite
+@dataclass(frozen=True)
+class BullMqSuite:
+    """BullMQ's default tests. Many depend on timing, so a failed test gets two more attempts."""
+
+    source: Path
+    title = "The tests of BullMQ"
+
+    @property
+    def version(self) -> str:
+        return f"BullMQ {json.loads((self.source / 'package.json').read_text())['version']}"
+
+    def parts(self) -> list[str]:
+        words = [_VITEST, "list", "--filesOnly"]
+        listed = subprocess.run(words, cwd=self.source, capture_output=True, text=True, check=True)
+        return sorted(Path(file).name for file in listed.stdout.split())
+
+    def command(self, part: str, port: int, outcomes: Path) -> Command:
+        words = [_VITEST, "run", "--retry=2", f"--reporter={_HERE / 'record_outcomes.mjs'}"]
+        redirect = {"NODE_OPTIONS": f'--require "{_HERE / "usual_port" / "redirect.cjs"}"'}
+        return Command([*words, f"tests/{part}"], self.source, _recording(port, outcomes) | redirect)
+
+
+Suite = BullMqSuite | RedisSuite | RedisPySuite | RespSuite | PythonLibrarySuite | GoLibrarySuite
 
 
 def _tcl(place: Path) -> Suite:
@@ -245,7 +270,7 @@ def _redislock(place: Path) -> Suite:
     return suite
 
 
-def suites(resp_repository: str = RESP_REPOSITORY) -> dict[str, Callable[[Path], Suite]]:
+def suites(resp_repository: str = RESP_REPOSITORY, bullmq_repository: Path | None = None) -> dict[str, Callable[[Path], Suite]]:
     """By the name of each suite, what fetches it into a folder."""
     return {
         "tcl": _tcl,
@@ -256,4 +281,5 @@ def suites(resp_repository: str = RESP_REPOSITORY) -> dict[str, Callable[[Path],
         "kombu": _kombu,
         "asynq": _asynq,
         "redislock": _redislock,
+        "bullmq": lambda _place: BullMqSuite(prepare_bullmq(bullmq_repository)),
     }

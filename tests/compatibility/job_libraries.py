@@ -1,0 +1,49 @@
+"""Runs job libraries with large backlogs.
+
+Each program in `libraries/` takes a port, a number of jobs and the name of a scenario. It verifies
+the result itself, because these libraries ignore some errors.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from tests.compatibility.checks import Check, CheckError
+from tests.compatibility.sources import install_node_project
+
+_PROGRAMS = Path(__file__).resolve().parent / "libraries"
+_TIMEOUT_SECONDS = 300
+
+# For each library: its program, and the number of jobs in each scenario.
+LIBRARIES = {
+    "bullmq": ("bullmq_jobs.mjs", {"flow": 1_000, "drain": 100_000, "clean": 100_000}),
+    "bull": ("bull_jobs.mjs", {"addBulk": 5_000}),
+    "laravel": ("laravel_jobs.php", {"due": 60_000}),
+    "rq": ("rq_jobs.py", {"expired": 25_000}),
+    "celery": ("celery_jobs.py", {"group": 10_500}),
+}
+
+
+def library_checks(place: Path, part: str, port: int, scale: float) -> Iterator[Check]:
+    """The checks of one library in `LIBRARIES`. Packages from npm are installed below `place`."""
+    program, scenarios = LIBRARIES[part]
+    if program.endswith(".mjs"):
+        words = ["node", str(install_node_project(place, _PROGRAMS) / program)]
+    else:
+        words = ["php" if program.endswith(".php") else sys.executable, str(_PROGRAMS / program)]
+    for scenario, full_size in scenarios.items():
+        jobs = max(int(full_size * scale), 1)
+        yield f"{scenario}, {jobs:,} jobs", partial(_run, [*words, str(port), str(jobs), scenario])
+
+
+def _run(words: list[str]) -> None:
+    try:
+        done = subprocess.run(words, capture_output=True, text=True, timeout=_TIMEOUT_SECONDS)
+    except subprocess.TimeoutExpired:
+        raise CheckError(f"timed out after {_TIMEOUT_SECONDS} s") from None
+    if done.returncode != 0:
+        raise CheckError((done.stdout + done.stderr)[-2000:])
