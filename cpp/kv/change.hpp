@@ -36,7 +36,6 @@ struct Publication {
   Bytes message;
   bool is_sharded = false;
 };
-inline constexpr std::size_t kMaxChannelBytes = 1024;
 
 // Changes to be kept over a restart. What the rows hold is for who made them.
 struct KeptChanges {

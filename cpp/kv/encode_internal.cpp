@@ -98,13 +98,7 @@ Status encode_session(BytesView client, BytesView sequence, Bytes& out) {
 Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
                                        std::span<const Bytes> encoded_commands,
                                        const Limits& limits, Bytes& out) {
-  const std::size_t most = limits.max_transaction_commands;
-  if (encoded_commands.size() > most || watched.size() > most) {
-    return fail(ErrorCode::kLimitExceeded,
-                fmt::format("ERR a transaction of {} commands and {} watched keys: the limit of "
-                            "each is {}",
-                            encoded_commands.size(), watched.size(), most));
-  }
+  const std::size_t before = out.size();
   RequestInfo info;
   encode_transaction_header(watched, encoded_commands.size(), out);
   for (const Bytes& command : encoded_commands) {
@@ -113,7 +107,9 @@ Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
     add_command(info, *carried);
     Encoder(out).bytes(command);
   }
-  return info;
+  if (out.size() - before <= limits.max_request_bytes) return info;
+  out.resize(before);
+  return fail(ErrorCode::kLimitExceeded, request_too_large(limits));
 }
 
 Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence,

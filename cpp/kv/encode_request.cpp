@@ -1,16 +1,13 @@
 // Arguments of a client -> the encoded form of a request.
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <iterator>
 
-#include "kv/collection/collection.hpp"
 #include "kv/command_table.hpp"
 #include "kv/parse_command.hpp"
 #include "kv/request.hpp"
 #include "kv/request_format.hpp"
 #include "kv/script_options.hpp"
-#include "kv/table.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -30,34 +27,6 @@ std::unexpected<Error> unknown_command(Arguments args) {
   return no_such_command(text + quoted);
 }
 
-Status check_value(BytesView value, const Limits& limits) {
-  const auto limit = static_cast<std::size_t>(value_limit(limits));
-  if (value.size() > limit) {
-    return fail(ErrorCode::kLimitExceeded,
-                fmt::format("ERR a value of {} bytes: the limit is {}", value.size(), limit));
-  }
-  return {};
-}
-
-std::size_t count_keys(const Request& request) {
-  const KeyPositions keys = find_operation(request.operation)->args.keys;
-  if (keys == KeyPositions::kNone || keys == KeyPositions::kFirst) return 1;  // nearly always
-  std::size_t count = 0;
-  for (std::size_t i = 0; i < request.args.size(); ++i) {
-    if (is_key_at(keys, i, request.args.size())) ++count;
-  }
-  return std::max<std::size_t>(count, 1);
-}
-
-// Every argument is a key or a value.
-Status check_sizes(const Request& request, const Limits& limits) {
-  const KeyPositions keys = find_operation(request.operation)->args.keys;
-  for (std::size_t i = 0; i < request.args.size(); ++i) {
-    if (!is_key_at(keys, i, request.args.size())) KV_TRY(check_value(request.args[i], limits));
-  }
-  return {};
-}
-
 Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, const Limits& limits,
                                  const Asker& asker, bool blocking, Bytes& out) {
   Request request;
@@ -70,7 +39,12 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
       blocking && asker.returns_pops && operation.pops && (operation.flags & flag::kMayReturn) != 0;
   if (returns_pop) request.flags |= flag::kMayReturn;
   request.user = asker.logged_user;
+  const std::size_t before = out.size();
   encode(request, out);
+  if (out.size() - before > limits.max_request_bytes) {
+    out.resize(before);
+    return limit_exceeded(request_too_large(limits));
+  }
   RequestInfo info = info_of(request);
   info.returns_pop = returns_pop;
   info.publishes = request.operation == Operation::kPublish;
@@ -78,7 +52,6 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
   info.block_ms = call.block_ms;
   // It may name keys besides; cluster clients go by the first.
   if (command.parse == parse_script && request.numbers[0] > 0) info.key = args[3];
-  info.keys = count_keys(request);
   return info;
 }
 
@@ -107,8 +80,14 @@ Status parse_request(const DataCommand& command, Call& call, Request& request) {
   request.operation = command.operation;
   request.flags = command.request_flags;
   request.database = call.asker.database;
-  KV_TRY(command.parse(call, request));
-  return check_sizes(request, call.limits);
+  return command.parse(call, request);
+}
+
+Bytes request_too_large(const Limits& limits) {
+  return fmt::format(
+      "ERR the request exceeded max-request-bytes ({}). Nothing was changed. Split the request or "
+      "raise the limit.",
+      limits.max_request_bytes);
 }
 
 bool is_data_command(BytesView name) { return find_data_command(name) != nullptr; }

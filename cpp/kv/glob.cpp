@@ -55,7 +55,7 @@ Step match_one(BytesView pattern, char byte) {
   }
 }
 
-// Calls `spend` with the pattern bytes that each step reads, and fails as soon as it returns false.
+// Calls `spend` with the pattern bytes that each step reads.
 bool match_glob(BytesView pattern, BytesView text, const auto& spend) {
   std::size_t p = 0;
   std::size_t t = 0;
@@ -65,7 +65,7 @@ bool match_glob(BytesView pattern, BytesView text, const auto& spend) {
   std::size_t star_end = 0;
   while (t < text.size()) {
     if (p < pattern.size() && pattern[p] == '*') {
-      if (!spend(1U)) return false;
+      spend(1U);
       after_star = ++p;
       if (p == pattern.size()) return true;
       star_end = t;
@@ -73,7 +73,7 @@ bool match_glob(BytesView pattern, BytesView text, const auto& spend) {
     }
     if (p < pattern.size()) {
       const Step step = match_one(pattern.substr(p), text[t]);
-      if (!spend(step.pattern_bytes)) return false;
+      spend(step.pattern_bytes);
       if (step.matches) {
         p += step.pattern_bytes;
         ++t;
@@ -84,7 +84,7 @@ bool match_glob(BytesView pattern, BytesView text, const auto& spend) {
     p = *after_star;
     t = ++star_end;
   }
-  while (p < pattern.size() && pattern[p] == '*' && spend(1U)) ++p;
+  for (; p < pattern.size() && pattern[p] == '*'; ++p) spend(1U);
   return p == pattern.size();
 }
 
@@ -96,14 +96,9 @@ bool glob_matches(BytesView pattern, BytesView text, Meter& meter) {
   const bool matches = match_glob(pattern, text, [&](std::size_t more) {
     steps += more;
     if (steps >= kStepsPerReport) meter.tick_bytes(std::exchange(steps, 0));
-    return true;
   });
   meter.tick_bytes(steps);
   return matches;
-}
-
-bool glob_matches(BytesView pattern, BytesView text, std::size_t& steps, std::size_t most_steps) {
-  return match_glob(pattern, text, [&](std::size_t more) { return (steps += more) <= most_steps; });
 }
 
 Bytes glob_prefix(BytesView pattern) {

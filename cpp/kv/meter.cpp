@@ -16,8 +16,10 @@ namespace {
 }  // namespace
 
 void Meter::check_time() {
+  const bool is_long_step = ticks_ >= next_check_ + kLongWorkBytes / kBytesPerTick;
   next_check_ = ticks_ + kTicksPerCheck;
   if (progress_ == nullptr) return;
+  if (is_long_step) progress_->announce_busy();
   const Instant now = progress_->report_progress();
   if (request_.limits == nullptr) return;
   if (!request_.started) request_.started = now;

@@ -20,17 +20,23 @@
 
 namespace kvcluster::kv {
 
-// Aborts a read or a dry run. what() names the setting and its value. Never leaves this layer.
+// Aborts a read or a dry run. what() names the setting and its value. The owner of the Scope
+// catches it.
 class LimitExceeded : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
 };
+
+// Processing this many bytes in one step can take a heartbeat interval.
+inline constexpr std::size_t kLongWorkBytes = 4U << 20U;
 
 // The port through which a long request reads the clock and lets its node send heartbeats.
 class Progress {
  public:
   // Returns the current time. Called in the middle of a request: must not use the state machine.
   virtual Instant report_progress() = 0;
+  // Called before a long step that cannot report progress, such as one large copy.
+  virtual void announce_busy() {}
 
  protected:
   ~Progress() = default;

@@ -47,10 +47,6 @@ std::optional<Arguments> take_option(Arguments& words, BytesView upper_case, std
   return std::exchange(words, words.subspan(1 + values)).subspan(1, values);
 }
 
-std::int64_t value_limit(const Limits& limits) {
-  return static_cast<std::int64_t>(std::min(limits.max_value_bytes, kHardMaxValueBytes));
-}
-
 std::unexpected<Error> invalid_argument(Bytes text) {
   return fail(ErrorCode::kInvalidArgument, std::move(text));
 }

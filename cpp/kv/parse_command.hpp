@@ -58,9 +58,6 @@ template <typename Enum>
   return std::nullopt;
 }
 
-// Of a value, as far as any peer would take it.
-[[nodiscard]] std::int64_t value_limit(const Limits& limits);
-
 [[nodiscard]] std::unexpected<Error> invalid_argument(Bytes text);
 [[nodiscard]] std::unexpected<Error> limit_exceeded(Bytes text);
 [[nodiscard]] std::unexpected<Error> syntax_error();

@@ -33,11 +33,8 @@ void put_tag(Encoder& out, Tag tag) { out.u8(static_cast<std::uint8_t>(tag)); }
 
 struct EncodeValue {
   Encoder& out;
-  bool kept;  // with a session
 
-  void operator()(const Nil& nil) {
-    put_tag(out, nil.of_array && !kept ? Tag::kNilArray : Tag::kNil);
-  }
+  void operator()(const Nil& nil) { put_tag(out, nil.of_array ? Tag::kNilArray : Tag::kNil); }
   void operator()(const SimpleString& simple) {
     put_tag(out, Tag::kSimple);
     out.bytes(simple.text);
@@ -149,7 +146,8 @@ Reply decode_item(Decoder& in, std::size_t depth) {
 }
 
 // What an item takes beside its bytes; the same on every machine.
-constexpr std::size_t kItemBytes = 64;
+constexpr std::size_t kItemBytes = 40;
+static_assert(sizeof(Reply) <= kItemBytes);
 
 struct MeasureValue {
   std::size_t operator()(const SimpleString& simple) const { return simple.text.size(); }
@@ -179,12 +177,7 @@ std::size_t memory_of(const Reply& reply) {
 
 void encode(const Reply& reply, Bytes& out) {
   Encoder encoder(out);
-  std::visit(EncodeValue{.out = encoder, .kept = false}, reply.value);
-}
-
-void encode_kept(const Reply& reply, Bytes& out) {
-  Encoder encoder(out);
-  std::visit(EncodeValue{.out = encoder, .kept = true}, reply.value);
+  std::visit(EncodeValue{encoder}, reply.value);
 }
 
 Result<Reply> decode_reply(BytesView in) {

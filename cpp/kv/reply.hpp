@@ -82,11 +82,9 @@ inline bool operator==(const Map& a, const Map& b) {
 // Bytes, those of all items included.
 [[nodiscard]] std::size_t memory_of(const Reply& reply);
 
-// A compact binary form, sent with forwarded commands.
+// A compact binary form, for forwarded replies, sessions and the log.
 void encode(const Reply& reply, Bytes& out);
-// As a session keeps it, which is part of the state: a nil array is nil there.
-void encode_kept(const Reply& reply, Bytes& out);
-// Errors: kCorruption. Nesting is bounded.
+// Errors: kCorruption. Nesting is bounded by kMaxReplyDepth.
 [[nodiscard]] Result<Reply> decode_reply(BytesView in);
 
 }  // namespace kvcluster::kv

@@ -30,6 +30,12 @@ struct Limits {
   Duration max_execution_time = std::chrono::seconds(10);
 };
 
+// The highest value of Limits::max_request_bytes. Peer frames and the WAL are sized for it.
+inline constexpr std::size_t kMaxRequestLimit = 128U << 20U;
+
+// The error reply for a command or transaction above Limits::max_request_bytes.
+[[nodiscard]] Bytes request_too_large(const Limits& limits);
+
 // Who asks. What a script asks for goes by this on every node, and by the limits of the one that
 // took it.
 struct Asker {
@@ -51,7 +57,6 @@ struct RequestInfo {
   static constexpr std::size_t kWholeReply = SIZE_MAX;
   // Of encode_blocking_request only: the client may wait so long; 0: for ever.
   std::optional<std::int64_t> block_ms{};
-  std::size_t keys = 1;      // how many it names; at least one
   bool returns_pop = false;  // unless its delivery is confirmed: queue/popped.hpp
   bool publishes = false;
   bool is_scripting = false;  // it may run or compile Lua

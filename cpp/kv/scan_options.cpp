@@ -30,11 +30,6 @@ BytesView known_type(BytesView text) {
 
 }  // namespace
 
-Bytes pattern_too_long(BytesView pattern) {
-  return fmt::format("ERR a pattern of {} bytes: the limit is {}", pattern.size(),
-                     kMaxPatternBytes);
-}
-
 Result<ScanOptions> parse_scan_options(Arguments args, bool with_type) {
   const auto cursor = parse_cursor(args[0]);
   if (!cursor) return std::unexpected(cursor.error());

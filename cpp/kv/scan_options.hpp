@@ -9,8 +9,6 @@
 
 namespace kvcluster::kv {
 
-[[nodiscard]] Bytes pattern_too_long(BytesView pattern);
-
 struct ScanOptions {
   std::int64_t cursor = 0;
   std::int64_t count = 10;

@@ -94,11 +94,12 @@ StateHash recompute_state_hash(const Table& table, const StateParts& parts, cons
   return hash;
 }
 
-Digest canonical_digest(const Table& table, const StateParts& parts) {
+Digest canonical_digest(const Table& table, const StateParts& parts, Meter& meter) {
   Blake2b256 hash;
   Bytes piece;
   for (const Space space : kHashedSpaces) {
     table.scan(space, {}, [&](BytesView key, BytesView stored) {
+      meter.tick_bytes(stored.size());
       piece.clear();
       Encoder encoder(piece);
       encoder.u8(static_cast<std::uint8_t>(space));

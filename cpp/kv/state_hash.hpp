@@ -20,6 +20,7 @@
 #include "base/bytes.hpp"
 #include "base/digest.hpp"
 #include "base/siphash.hpp"
+#include "kv/meter.hpp"
 #include "kv/table.hpp"
 
 namespace kvcluster::kv {
@@ -87,6 +88,6 @@ class StateHash {
 [[nodiscard]] StateHash recompute_state_hash(const Table& table, const StateParts& parts,
                                              const HashKey& key);
 // The canonical digest. O(state).
-[[nodiscard]] Digest canonical_digest(const Table& table, const StateParts& parts);
+[[nodiscard]] Digest canonical_digest(const Table& table, const StateParts& parts, Meter& meter);
 
 }  // namespace kvcluster::kv

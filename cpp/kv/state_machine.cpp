@@ -291,7 +291,7 @@ Digest StateMachine::history() const { return impl_->meta.history.digest(); }
 
 Digest StateMachine::full_digest() const {
   impl_->keyspace.settle();
-  return canonical_digest(impl_->table, parts_of(impl_->meta));
+  return canonical_digest(impl_->table, parts_of(impl_->meta), impl_->meter);
 }
 
 Digest StateMachine::recompute_state_digest() const {

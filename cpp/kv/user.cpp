@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/glob.hpp"
 #include "kv/parse_command.hpp"
 
 namespace kvcluster::kv {
@@ -14,12 +13,12 @@ namespace {
 
 using Refusal = std::optional<BytesView>;
 
-constexpr std::size_t kMaxUserNameBytes = 128;
+constexpr std::size_t kMaxQuotedRuleBytes = 1024;
 constexpr std::size_t kPasswordDigits = 64;
 
 constexpr BytesView kWrongSyntax = "Syntax error";
 constexpr BytesView kTooManyRules =
-    "A user has at most 1000 passwords, patterns and rules, and a pattern at most 1024 bytes";
+    "A user has at most 1000 passwords, command rules and selectors";
 constexpr BytesView kAfterAllKeys =
     "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have "
     "any effect. Try 'resetkeys' to start with an empty list of patterns";
@@ -60,6 +59,20 @@ void add_command_rule(Bytes rule, std::vector<Bytes>& rules) {
 
 // --- keys and channels ---
 
+Refusal reset_keys(bool allow_all, Selector& selector) {
+  selector.all_keys = allow_all;
+  selector.keys.clear();
+  selector.key_positions.clear();
+  return {};
+}
+
+Refusal reset_channels(bool allow_all, Selector& selector) {
+  selector.all_channels = allow_all;
+  selector.channels.clear();
+  selector.channel_positions.clear();
+  return {};
+}
+
 Refusal add_key_pattern(BytesView rule, Selector& selector) {
   if (selector.all_keys) return kAfterAllKeys;
   KeyPattern added{.access = 0, .pattern = {}};
@@ -79,44 +92,32 @@ Refusal add_key_pattern(BytesView rule, Selector& selector) {
   }
   added.pattern = rule.substr(at);
   if (has_blank(added.pattern)) return kWrongSyntax;
-  if (added.pattern.size() > kMaxPatternBytes) return kTooManyRules;
-  const auto known = std::ranges::find(selector.keys, added.pattern, &KeyPattern::pattern);
-  if (known != selector.keys.end()) added.access |= known->access;
-  if (added.pattern == "*" && added.access == access::kBoth) {
-    selector.all_keys = true;
-    selector.keys.clear();
-  } else if (known == selector.keys.end()) {
-    selector.keys.push_back(std::move(added));
-  } else {
-    known->access = added.access;
-  }
+  const auto [position, is_new] =
+      selector.key_positions.emplace(added.pattern, selector.keys.size());
+  if (is_new) selector.keys.push_back(added);
+  KeyPattern& merged = selector.keys[position->second];
+  merged.access |= added.access;
+  if (merged.pattern == "*" && merged.access == access::kBoth) return reset_keys(true, selector);
   return {};
 }
 
 Refusal add_channel(BytesView pattern, Selector& selector) {
   if (selector.all_channels) return kAfterAllChannels;
   if (has_blank(pattern)) return kWrongSyntax;
-  if (pattern.size() > kMaxPatternBytes) return kTooManyRules;
-  if (std::ranges::find(selector.channels, pattern) == selector.channels.end()) {
+  if (selector.channel_positions.emplace(pattern, selector.channels.size()).second) {
     selector.channels.emplace_back(pattern);
   }
   return {};
 }
 
 Refusal apply_to_selector(BytesView rule, Selector& selector) {
-  const auto set_all = [](bool all, bool& whole, auto& patterns) {
-    whole = all;
-    patterns.clear();
-    return Refusal();
-  };
-  if (is_option(rule, "ALLKEYS") || rule == "~*")
-    return set_all(true, selector.all_keys, selector.keys);
-  if (is_option(rule, "RESETKEYS")) return set_all(false, selector.all_keys, selector.keys);
+  if (is_option(rule, "ALLKEYS") || rule == "~*") return reset_keys(true, selector);
+  if (is_option(rule, "RESETKEYS")) return reset_keys(false, selector);
   if (is_option(rule, "ALLCHANNELS") || rule == "&*") {
-    return set_all(true, selector.all_channels, selector.channels);
+    return reset_channels(true, selector);
   }
   if (is_option(rule, "RESETCHANNELS")) {
-    return set_all(false, selector.all_channels, selector.channels);
+    return reset_channels(false, selector);
   }
   if (is_option(rule, "ALLCOMMANDS") || is_option(rule, "+@ALL")) {
     selector.commands = {"+@all"};
@@ -181,7 +182,7 @@ Refusal change_passwords(BytesView rule, User& user) {
 std::size_t count_rules(const User& user) {
   std::size_t count = user.passwords.size();
   for (const Selector& selector : user.selectors) {
-    count += selector.commands.size() + selector.keys.size() + selector.channels.size();
+    count += selector.commands.size();
   }
   return count;
 }
@@ -218,10 +219,9 @@ User default_user() {
 }
 
 bool is_user_name(BytesView name) {
-  return !name.empty() && name.size() <= kMaxUserNameBytes &&
-         std::ranges::none_of(name, [](char byte) {
-           return static_cast<unsigned char>(byte) <= ' ' || byte == '\x7f';
-         });
+  return !name.empty() && std::ranges::none_of(name, [](char byte) {
+    return static_cast<unsigned char>(byte) <= ' ' || byte == '\x7f';
+  });
 }
 
 std::optional<BytesView> apply_rule(BytesView rule, User& user) {
@@ -244,7 +244,7 @@ Result<std::vector<Bytes>> join_selectors(std::span<const BytesView> words) {
   }
   if (first_of_open.empty()) return rules;
   return invalid_argument(fmt::format("ERR Unmatched parenthesis in acl selector starting at '{}'.",
-                                      first_of_open.substr(0, kMaxPatternBytes)));
+                                      first_of_open.substr(0, kMaxQuotedRuleBytes)));
 }
 
 Bytes describe_commands(const Selector& selector) {

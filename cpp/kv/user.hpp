@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <optional>
 #include <span>
 #include <vector>
@@ -36,6 +37,9 @@ struct Selector {
   std::vector<KeyPattern> keys;
   bool all_channels = false;
   std::vector<Bytes> channels;  // patterns
+  // The position of each pattern in `keys` and `channels`.
+  std::map<Bytes, std::size_t> key_positions{};
+  std::map<Bytes, std::size_t> channel_positions{};
 
   friend bool operator==(const Selector&, const Selector&) = default;
 };
@@ -54,10 +58,11 @@ struct User {
 inline constexpr BytesView kDefaultUser = "default";
 [[nodiscard]] User default_user();
 
-// So many passwords, patterns and rules a user has at most.
+// Of a user's passwords and command rules together. Each selector has at least one rule, and each
+// rule is expanded against all commands.
 inline constexpr std::size_t kMaxUserRules = 1000;
 
-// Without blanks and control characters, 1 to 128 bytes.
+// Not empty, and without blanks or control characters.
 [[nodiscard]] bool is_user_name(BytesView name);
 
 // Changes the user by one word of ACL SETUSER. The reason why that cannot be, in Redis's words;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <span>
 
-#include "kv/change.hpp"
 #include "kv/glob.hpp"
 #include "kv/parse_command.hpp"
 #include "kv/sort/sort_options.hpp"
@@ -68,10 +67,10 @@ std::vector<KeyUse> keys_used(const Command& command, Arguments args) {
   return uses;
 }
 
-bool has_access(const Selector& selector, const KeyUse& use, std::size_t& steps) {
+bool has_access(const Selector& selector, const KeyUse& use, Meter& meter) {
   return selector.all_keys || std::ranges::any_of(selector.keys, [&](const KeyPattern& pattern) {
-           return steps < UserRights::kMostSteps && (pattern.access & use.access) == use.access &&
-                  glob_matches(pattern.pattern, use.key, steps);
+           return (pattern.access & use.access) == use.access &&
+                  glob_matches(pattern.pattern, use.key, meter);
          });
 }
 
@@ -136,22 +135,21 @@ BytesView forbidden_sort_option(const Selector& selector, const Command& command
 // --- channels ---
 
 // A pattern must be one of the user's, to the letter, as in Redis.
-bool has_channel(const Selector& selector, BytesView channel, bool is_pattern, std::size_t& steps) {
+bool has_channel(const Selector& selector, BytesView channel, bool is_pattern, Meter& meter) {
   if (selector.all_channels) return true;
   return std::ranges::any_of(selector.channels, [&](const Bytes& allowed) {
-    ++steps;
-    if (steps >= UserRights::kMostSteps || channel.size() > kMaxChannelBytes) return false;
-    return is_pattern ? allowed == channel : glob_matches(allowed, channel, steps);
+    meter.tick();
+    return is_pattern ? allowed == channel : glob_matches(allowed, channel, meter);
   });
 }
 
 std::optional<BytesView> forbidden_channel(const Selector& selector, const Command& command,
-                                           Arguments args, std::size_t& steps) {
+                                           Arguments args, Meter& meter) {
   const bool is_pattern = command.syntax.starts_with("pattern");
   if (command.group != "pubsub" || !(is_pattern || command.syntax.starts_with("channel")))
     return std::nullopt;
   for (const BytesView channel : command.counts.arity > 0 ? args.subspan(1, 1) : args.subspan(1)) {
-    if (!has_channel(selector, channel, is_pattern, steps)) return channel;
+    if (!has_channel(selector, channel, is_pattern, meter)) return channel;
   }
   return std::nullopt;
 }
@@ -192,7 +190,7 @@ UserRights::Commands UserRights::commands_of(const Selector& selector,
 }
 
 std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments args,
-                                               std::size_t& steps) const {
+                                               Meter& meter) const {
   const BytesView word = args.size() > 1 ? args[1] : BytesView();
   std::optional<AccessRefusal> refusal;
   std::optional<std::vector<KeyUse>> keys;
@@ -208,10 +206,7 @@ std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments
     if (!allowed && !command.has(Command::kNoAuth)) continue;
     if (!keys) keys = keys_used(command, args);
     const auto forbidden = std::ranges::find_if(
-        *keys, [&](const KeyUse& use) { return !has_access(selectors_[i], use, steps); });
-    if (steps >= kMostSteps) {
-      return AccessRefusal{.of = AccessRefusal::Of::kTooLong, .object = Bytes(command.name)};
-    }
+        *keys, [&](const KeyUse& use) { return !has_access(selectors_[i], use, meter); });
     if (forbidden != keys->end()) {
       // Of several selectors the one that came furthest tells the key, as in Redis.
       if (!refusal || refusal->of != AccessRefusal::Of::kKey ||
@@ -219,9 +214,8 @@ std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments
         furthest = forbidden - keys->begin();
         refusal = {.of = AccessRefusal::Of::kKey, .object = Bytes(forbidden->key)};
       }
-    } else if (const auto channel = forbidden_channel(selectors_[i], command, args, steps)) {
-      refusal = {.of = AccessRefusal::Of::kChannel,
-                 .object = Bytes(channel->substr(0, kMaxChannelBytes))};
+    } else if (const auto channel = forbidden_channel(selectors_[i], command, args, meter)) {
+      refusal = {.of = AccessRefusal::Of::kChannel, .object = Bytes(*channel)};
     } else if (!has_unnamed_keys(selectors_[i], command, args)) {
       refusal = {.of = AccessRefusal::Of::kAllKeys, .object = Bytes(command.name)};
     } else if (const BytesView option = forbidden_sort_option(selectors_[i], command, args);
@@ -235,16 +229,15 @@ std::optional<AccessRefusal> UserRights::judge(const Command& command, Arguments
   return refusal;
 }
 
-bool UserRights::may_see(BytesView key, std::size_t& steps) const {
+bool UserRights::may_see(BytesView key, Meter& meter) const {
   return std::ranges::any_of(selectors_, [&](const Selector& selector) {
-    return has_access(selector, {.key = key, .access = 0}, steps);
+    return has_access(selector, {.key = key, .access = 0}, meter);
   });
 }
 
-bool UserRights::may_hear(BytesView channel, bool is_pattern) const {
-  std::size_t steps = 0;
+bool UserRights::may_hear(BytesView channel, bool is_pattern, Meter& meter) const {
   return std::ranges::any_of(selectors_, [&](const Selector& selector) {
-    return has_channel(selector, channel, is_pattern, steps);
+    return has_channel(selector, channel, is_pattern, meter);
   });
 }
 

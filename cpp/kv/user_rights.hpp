@@ -13,6 +13,7 @@
 
 #include "base/bytes.hpp"
 #include "kv/command.hpp"
+#include "kv/meter.hpp"
 #include "kv/user.hpp"
 
 namespace kvcluster::kv {
@@ -25,7 +26,6 @@ struct AccessRefusal {
     kAllKeys,      // the command reaches keys that it does not name; object: its name
     kSortPattern,  // needs the right to read all keys; object: "BY" or "GET"
     kChannel,      // object: the channel, or the pattern
-    kTooLong,      // to find out would keep others waiting; object: its name
   };
   Of of = Of::kCommand;
   Bytes object{};
@@ -41,20 +41,12 @@ class UserRights {
   [[nodiscard]] bool everything() const { return everything_; }
   // nullopt: he may. Requires: command.takes(args.size()).
   [[nodiscard]] std::optional<AccessRefusal> judge(const Command& command,
-                                                   std::span<const BytesView> args) const {
-    std::size_t steps = 0;
-    return judge(command, args, steps);
-  }
-  // `steps` grows by what matching the patterns took.
-  [[nodiscard]] std::optional<AccessRefusal> judge(const Command& command,
                                                    std::span<const BytesView> args,
-                                                   std::size_t& steps) const;
-  // KEYS and SCAN tell him of this key: he may do something with it. `steps` grows by what it took.
-  [[nodiscard]] bool may_see(BytesView key, std::size_t& steps) const;
-  // Of matching patterns, for one command: some milliseconds.
-  static constexpr std::size_t kMostSteps = 4'000'000;
+                                                   Meter& meter) const;
+  // Whether KEYS and SCAN return this key: the user has some access to it.
+  [[nodiscard]] bool may_see(BytesView key, Meter& meter) const;
   // Whether a subscription may stay. `is_pattern`: of PSUBSCRIBE.
-  [[nodiscard]] bool may_hear(BytesView channel, bool is_pattern) const;
+  [[nodiscard]] bool may_hear(BytesView channel, bool is_pattern, Meter& meter) const;
   [[nodiscard]] bool may_see_all_keys() const;
 
  private:

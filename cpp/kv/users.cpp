@@ -55,6 +55,10 @@ Reply Users::change(BytesView name, std::span<const BytesView> rules) {
   UserMap users = *all_;
   users.insert_or_assign(Bytes(name), std::move(user));
   if (replace(std::move(users))) return Reply::ok();
+  return too_large();
+}
+
+Reply Users::too_large() {
   return Reply::error(fmt::format("ERR all users together take at most {} bytes", kMaxBytes));
 }
 
@@ -117,12 +121,12 @@ constexpr OperationSpec kUserOperations[] = {
     {.number = Operation::kChangeUser,
      .write = change_user,
      .path = direct,
-     .args = {1, 1 + kMaxUserRules, KeyPositions::kNone},
+     .args = {1, kAnyCount, KeyPositions::kNone},
      .fits = change_user_fits},
     {.number = Operation::kRemoveUsers,
      .write = remove_users,
      .path = direct,
-     .args = {1, kMaxUserRules, KeyPositions::kNone},
+     .args = {1, kAnyCount, KeyPositions::kNone},
      .fits = remove_users_fits},
     {.number = Operation::kAppliedIndex, .read = applied_index, .args = kNoArgs},
 };

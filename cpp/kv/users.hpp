@@ -24,6 +24,7 @@ class Users {
  public:
   // Of the text that is kept: it is written with every checkpoint.
   static constexpr std::size_t kMaxBytes = std::size_t{1} << 20U;
+  [[nodiscard]] static Reply too_large();
 
   // `text`: where their text stands, "user NAME RULES" a line, in order; empty while nobody has
   // changed anything. Both outlive this object.
@@ -52,9 +53,9 @@ class Users {
 
 // --- the requests of the log ---
 
-// `rules`: apply_rule()'s. Requires: is_user_name(name), at most kMaxUserRules.
+// `rules`: apply_rule()'s. Requires: is_user_name(name).
 void encode_change_user(BytesView name, std::span<const Bytes> rules, Bytes& out);
-// Requires: is_user_name(), each; at most kMaxUserRules.
+// Requires: is_user_name(), each.
 void encode_remove_users(std::span<const BytesView> names, Bytes& out);
 // A read whose reply is the index of the state, as an integer.
 void encode_applied_index(Bytes& out);

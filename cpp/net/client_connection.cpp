@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <asio/buffer.hpp>
 #include <asio/error.hpp>
 #include <asio/post.hpp>
@@ -13,6 +14,11 @@ namespace kvcluster::net {
 namespace {
 
 constexpr std::size_t kOutputKept = 16U << 10U;  // capacity kept when all is written
+
+// The spare capacity of a large buffer has not been written, so it takes no physical memory.
+std::size_t resident_bytes(const Bytes& buffer) {
+  return std::min(buffer.capacity(), buffer.size() + kOutputKept);
+}
 
 void clear(Bytes& buffer) {
   buffer.clear();
@@ -42,8 +48,7 @@ ClientConnection::ClientConnection(Private /*key*/, Incoming incoming, Turn& tur
       options_(options),
       memory_(options.memory_total),
       input_(options.max_input_bytes),
-      timer_(stream_.get_executor()),
-      stall_timer_(stream_.get_executor()) {
+      timer_(stream_.get_executor()) {
   input_.assign(incoming.read_ahead);
   count_memory();
   if (options.keepalive > Duration::zero()) {
@@ -62,16 +67,17 @@ void ClientConnection::set_max_input(std::size_t bytes) {
 
 void ClientConnection::count_memory() {
   if (closed_) return;
-  memory_.set(sizeof(*this) + input_.capacity() + output_.capacity() + writing_.capacity());
+  memory_.set(sizeof(*this) + input_.memory_bytes() + resident_bytes(output_) +
+              resident_bytes(writing_));
 }
 
-void ClientConnection::pause_reading() {
-  paused_ = true;
-  if (write_pending_) watch_stall();
+void ClientConnection::buffer_input() {
+  resume_reading();
+  flow_ = Flow::kBuffering;
 }
 
 void ClientConnection::resume_reading() {
-  paused_ = false;
+  flow_ = Flow::kReading;
   if (resume_posted_ || closed_) return;
   resume_posted_ = true;
   asio::post(stream_.get_executor(), [self = shared_from_this()] {
@@ -86,7 +92,8 @@ void ClientConnection::resume_reading() {
 
 void ClientConnection::read() {
   if (closed_ || reading_ || ended_) return;
-  if (paused_ && !closing_) return;
+  if (flow_ == Flow::kPaused && !closing_) return;
+  if (end_deferred_) return on_end_of_input();
   const ReadBuffer::Space space = input_.prepare();
   count_memory();
   if (space.size == 0) {
@@ -112,6 +119,9 @@ void ClientConnection::on_read(std::size_t size) {
 }
 
 void ClientConnection::on_end_of_input() {
+  const bool will_deliver_again = !closing_ && (flow_ != Flow::kReading || resume_posted_);
+  end_deferred_ = will_deliver_again && !input_.view().empty();
+  if (end_deferred_) return;
   ended_ = true;
   if (!lingering_ && (closing_ || handler_->on_end_of_input(*this))) return;
   fail("closed by the client");
@@ -123,7 +133,7 @@ void ClientConnection::deliver() {
     input_.consume(input_.view().size());
     return read();
   }
-  if (paused_) return;
+  if (flow_ == Flow::kPaused) return;
   const std::size_t used = handler_->on_bytes(*this, input_.view());
   if (closed_) return;
   input_.consume(used);
@@ -132,9 +142,6 @@ void ClientConnection::deliver() {
 
 void ClientConnection::flush() {
   if (closed_) return;
-  if (output_bytes() > options_.max_output_bytes) {
-    return fail(fmt::format("does not read its replies: {} bytes wait", output_bytes()));
-  }
   if (write_pending_) return count_memory();  // its completion goes on with the rest
   std::size_t written = 0;
   while (written < output_.size()) {
@@ -145,7 +152,6 @@ void ClientConnection::flush() {
     if (error) return fail(fmt::format("writing failed: {}", error.message()));
   }
   if (written > 0) active_ = true;
-  given_ += written;
   if (written < output_.size()) {
     clear(writing_);
     writing_.swap(output_);
@@ -156,12 +162,11 @@ void ClientConnection::flush() {
   clear(output_);
   count_memory();
   if (closing_) return linger();
-  if (paused_) handler_->on_drained(*this);
+  if (flow_ != Flow::kReading) handler_->on_drained(*this);
 }
 
 void ClientConnection::write_later() {
   write_pending_ = true;
-  if (paused_) watch_stall();
   stream_.async_write_some(
       asio::buffer(writing_.data() + written_, writing_.size() - written_),
       InMemory(write_memory_,
@@ -171,7 +176,6 @@ void ClientConnection::write_later() {
                  if (error) return self->fail(fmt::format("writing failed: {}", error.message()));
                  self->active_ = true;
                  self->written_ += size;
-                 self->given_ += size;
                  if (self->writing_left() > 0) return self->write_later();
                  clear(self->writing_);
                  self->written_ = 0;
@@ -195,26 +199,6 @@ void ClientConnection::watch_last() {
     if (self->untaken_bytes() < self->last_untaken_) return self->watch_last();
     self->fail("did not take its last replies in time");
   });
-}
-
-void ClientConnection::watch_stall() {
-  if (std::exchange(stall_watched_, true)) return;
-  stall_taken_ = taken_bytes();
-  stall_timer_.expires_after(options_.stall_deadline);
-  stall_timer_.async_wait([weak = weak_from_this()](const std::error_code& error) {
-    const auto self = weak.lock();
-    if (error || !self || self->closed_) return;
-    self->stall_watched_ = false;
-    if (!self->paused_ || !self->write_pending_ || self->closing_) return;
-    if (self->taken_bytes() > self->stall_taken_) return self->watch_stall();
-    self->fail("takes none of its replies");
-  });
-}
-
-// Below zero at first, in TLS: what it adds is not among the bytes that were given.
-std::int64_t ClientConnection::taken_bytes() const {
-  return static_cast<std::int64_t>(given_) -
-         static_cast<std::int64_t>(unsent_bytes(stream_.socket()));
 }
 
 std::size_t ClientConnection::untaken_bytes() const {
@@ -256,7 +240,6 @@ void ClientConnection::close() {
   if (closed_) return;
   closed_ = true;
   timer_.cancel();
-  stall_timer_.cancel();
   stream_.close();
   memory_.set(0);
   slot_ = ConnectionSlot();

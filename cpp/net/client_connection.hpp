@@ -34,7 +34,7 @@ class ClientHandler {
   // The client sends no more, but may still read. True: replies are on their way, and the owner
   // will call close_after_flush(). False: it is closed now.
   virtual bool on_end_of_input(ClientConnection& /*connection*/) { return false; }
-  // The client has taken all that waited for it while reading is paused.
+  // All output was written after pause_reading() or buffer_input().
   virtual void on_drained(ClientConnection& /*connection*/) {}
   // The client waits for something: it is not idle, although nothing comes or goes.
   virtual bool is_awaited(ClientConnection& /*connection*/) { return false; }
@@ -46,8 +46,6 @@ class ClientHandler {
 struct ClientOptions {
   // One command must fit; when the buffer is full and nothing is used up the connection closes.
   std::size_t max_input_bytes = (16U << 20U) + (64U << 10U);
-  // A client that does not read its replies is closed when so much waits for it.
-  std::size_t max_output_bytes = 64U << 20U;
   // Closed after one to two times this without a byte in or out, unless it waits for something;
   // zero: never.
   Duration idle_deadline{0};
@@ -56,9 +54,6 @@ struct ClientOptions {
   Duration keepalive{0};
   // A closing client that has taken nothing for so long takes no more of its last replies.
   Duration last_deadline = std::chrono::seconds(2);
-  // So does one from which nothing more is read until it has taken what waits for it: it may be
-  // busy with sending, and would never read.
-  Duration stall_deadline = std::chrono::seconds(30);
   // Where the memory of all connections is summed up; nullptr: nowhere.
   MemoryShare::Total memory_total{};
 };
@@ -94,8 +89,13 @@ class ClientConnection final : public Flushable,
   // Likewise, and counted from now.
   void set_idle_deadline(Duration deadline);
 
+  enum class Flow : std::uint8_t { kReading, kBuffering, kPaused };
+  [[nodiscard]] Flow flow() const { return flow_; }
   // Stops and continues the flow of on_bytes, for a bound on the depth of a pipeline.
-  void pause_reading();
+  void pause_reading() { flow_ = Flow::kPaused; }
+  // Keeps reading for a handler that consumes nothing until on_drained(). A client may send its
+  // whole pipeline before it reads a reply, so pausing would deadlock.
+  void buffer_input();
   // on_bytes follows from the io_context, not from inside this call.
   void resume_reading();
 
@@ -118,13 +118,10 @@ class ClientConnection final : public Flushable,
   void linger();
   void watch_idle();
   void watch_last();
-  void watch_stall();
   void fail(const std::string& why);
   [[nodiscard]] std::size_t writing_left() const { return writing_.size() - written_; }
   // With what the system holds for the client.
   [[nodiscard]] std::size_t untaken_bytes() const;
-  // By the client, since the beginning.
-  [[nodiscard]] std::int64_t taken_bytes() const;
 
   Stream stream_;
   ConnectionSlot slot_;
@@ -138,19 +135,16 @@ class ClientConnection final : public Flushable,
   std::size_t written_ = 0;
   std::size_t last_untaken_ = 0;  // when a closing client was last looked at
   asio::steady_timer timer_;      // the idle deadline, and the last one of a lingering close
-  std::uint64_t given_ = 0;       // to the system, since the beginning
-  std::int64_t stall_taken_ = 0;  // when a client that may take nothing was last looked at
-  asio::steady_timer stall_timer_;
   OpMemory read_memory_;
   OpMemory write_memory_;
   bool reading_ = false;  // a read is pending
   bool write_pending_ = false;
   bool resume_posted_ = false;
-  bool paused_ = false;
-  bool stall_watched_ = false;
-  bool active_ = true;      // since the idle timer last looked
-  bool ended_ = false;      // the client sends no more
-  bool closing_ = false;    // nothing more is delivered; closes when all is written
+  Flow flow_ = Flow::kReading;
+  bool end_deferred_ = false;  // the end of input follows bytes that the handler must see first
+  bool active_ = true;         // since the idle timer last looked
+  bool ended_ = false;         // the client sends no more
+  bool closing_ = false;       // nothing more is delivered; closes when all is written
   bool lingering_ = false;  // all is written; what still comes is dropped until the client closes
   bool closed_ = false;
 };

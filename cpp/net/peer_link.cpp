@@ -29,6 +29,8 @@ using Clock = asio::steady_timer::clock_type;
 
 // An up link that lasted this long was a healthy one: the next dial starts without a backoff.
 constexpr auto kHealthy = std::chrono::seconds(1);
+// A batch of this size takes no more messages, because growing would copy it.
+constexpr std::size_t kFullBatchBytes = 8U << 20U;
 
 }  // namespace
 
@@ -303,6 +305,7 @@ bool PeerLink::Impl::send(const replica::PeerMessage& message) {
 // know any more whose messages it held.
 bool PeerLink::Impl::add(const replica::PeerMessage& message) {
   using Added = wire::PeerFrameBuilder::Added;
+  if (builder.bytes() >= kFullBatchBytes) queue_batch();
   Added added = builder.add(message);
   if (added == Added::kFull) {
     queue_batch();

@@ -19,8 +19,12 @@
 #include "net/peer_tls.hpp"
 #include "net/turn.hpp"
 #include "replica/peer_message.hpp"
+#include "wire/peer_message_codec.hpp"
 
 namespace kvcluster::net {
+
+// The size of the entries, request or reply that the message carries.
+using wire::payload_bytes;
 
 class PeerLink;
 
@@ -49,7 +53,8 @@ struct PeerLinkOptions {
   Duration hello_deadline = std::chrono::seconds(2);
   Duration backoff_min = std::chrono::milliseconds(10);
   Duration backoff_max = std::chrono::milliseconds(500);  // also after a refusal
-  std::size_t max_queue_bytes = 32U << 20U;
+  // The largest message must fit beside ordinary traffic.
+  std::size_t max_queue_bytes = replica::kMaxRequestBytes + (32U << 20U);
   std::uint64_t seed = 0;  // of the backoff's jitter
   // The secret that is proved; null: none. With `plain_too` a peer that knows none is dialed
   // without it.

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/lasting_bytes.hpp"
+#include "kv/meter.hpp"
 #include "net/tcp.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
@@ -122,6 +123,7 @@ Result<bool> PeerSession::take_frame() {
   const auto head = wire::decode_frame_head(input.substr(0, wire::kFrameHeadBytes));
   if (!head) return std::unexpected(head.error());
   if (input.size() < wire::kFrameHeadBytes + head->length) return false;
+  if (head->length >= kv::kLongWorkBytes) handler_->on_progress(*this);
   // One copy a frame; all its payloads share it from here on.
   const auto content = std::make_shared<const Bytes>(
       lasting_copy(input.substr(wire::kFrameHeadBytes, head->length)));

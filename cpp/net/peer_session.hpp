@@ -65,6 +65,8 @@ class PeerSession final : public std::enable_shared_from_this<PeerSession> {
   [[nodiscard]] const std::optional<replica::Hello>& hello() const { return hello_; }
   [[nodiscard]] const std::string& remote() const { return remote_; }
   [[nodiscard]] std::uint64_t bytes_received() const { return bytes_received_; }
+  // Received and not yet decoded.
+  [[nodiscard]] std::size_t buffered_bytes() const { return input_.view().size(); }
 
  private:
   void read();

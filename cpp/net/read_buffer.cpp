@@ -35,6 +35,7 @@ void ReadBuffer::commit(std::size_t size) {
   filled_ = size == prepared_;
   prepared_ -= size;
   end_ += size;
+  max_end_ = std::max(max_end_, end_);
 }
 
 void ReadBuffer::consume(std::size_t size) {
@@ -57,7 +58,7 @@ void ReadBuffer::reallocate(std::size_t capacity) {
   memory_ = std::move(memory);
   capacity_ = capacity;
   begin_ = 0;
-  end_ = held;
+  end_ = max_end_ = held;
 }
 
 }  // namespace kvcluster::net

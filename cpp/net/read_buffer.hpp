@@ -2,6 +2,7 @@
 // large message made it take.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <memory>
 
@@ -33,6 +34,8 @@ class ReadBuffer {
   void set_max_bytes(std::size_t max_bytes) { max_bytes_ = max_bytes; }
   // Of memory, whether or not there is anything in it.
   [[nodiscard]] std::size_t capacity() const { return capacity_; }
+  // Excludes the part of a large buffer that has never been written.
+  [[nodiscard]] std::size_t memory_bytes() const { return std::min(capacity_, max_end_ + kBulk); }
 
  private:
   static constexpr std::size_t kFirst = 4U << 10U;      // thousands of connections are mostly idle
@@ -46,6 +49,7 @@ class ReadBuffer {
   std::size_t capacity_ = 0;
   std::size_t begin_ = 0;
   std::size_t end_ = 0;
+  std::size_t max_end_ = 0;  // since the last reallocation
   std::size_t prepared_ = 0;
   bool filled_ = false;  // the last read took all of its room
 };

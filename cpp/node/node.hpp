@@ -34,7 +34,7 @@
 
 namespace kvcluster::node {
 
-class Node final : kv::Progress {
+class Node final : public kv::Progress {
  public:
   struct Options {
     replica::Options replica;
@@ -78,7 +78,7 @@ class Node final : kv::Progress {
 
   void turn();
   // Extends the timeouts of the peers. Call it before long work that does not report progress.
-  void announce_busy();
+  void announce_busy() override;
   // When it wants the next one at the latest.
   [[nodiscard]] Instant next_turn() const;
 
@@ -136,6 +136,7 @@ class Node final : kv::Progress {
 
   // turn.cpp
   Instant report_progress() override;
+  void end_long_work();
   // True when another pass has something to do at once.
   [[nodiscard]] Result<bool> pass();
   [[nodiscard]] Result<bool> exchange();

@@ -20,6 +20,7 @@ constexpr auto kHousekeeping = std::chrono::milliseconds(250);
 
 void Node::turn() {
   busy_ = false;
+  end_long_work();  // of the sessions and the network, since the last turn
   for (int i = 0; i < kMaxPasses && phase_ != Phase::kEnded; ++i) {
     const auto again = pass();
     if (!again) return fail(again.error());
@@ -33,14 +34,18 @@ void Node::turn() {
     if (engine_->replica.is_at_leisure(now())) ports_.machine.give_way();
     if (engine_->replica.apply(now())) busy_ = true;
   }
-  if (engine_ && announced_busy_) engine_->replica.resumed(now(), now() - *work_began_);
-  work_began_.reset();
-  announced_busy_.reset();
+  end_long_work();
   if (now() >= next_housekeeping_) {
     const Status done = housekeeping(now());
     if (!done) return fail(done.error());
   }
   go_on_stopping();
+}
+
+void Node::end_long_work() {
+  if (engine_ && announced_busy_) engine_->replica.resumed(now(), now() - *work_began_);
+  work_began_.reset();
+  announced_busy_.reset();
 }
 
 Instant Node::report_progress() {

@@ -140,7 +140,10 @@ void Core::Impl::on(PeerAlive event) {
   } else if (role() == Role::kFollower && event.peer == leader) {
     // That it is committed waits behind, too.
     if (uncommitted_since) uncommitted_since = now;
+    // Keeps an extension by PeerBusy, because the next one waits behind this message.
+    const Instant extended = election_deadline;
     postpone_election();
+    election_deadline = std::max(election_deadline, extended);
   }
 }
 

@@ -13,6 +13,7 @@
 #include "base/feature_level.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
+#include "kv/request.hpp"
 #include "raft/membership_change.hpp"
 #include "raft/message.hpp"
 #include "replica/genesis.hpp"
@@ -44,7 +45,7 @@ struct Hello {
 // Of a request's encoded form, and of a reply that is passed on: each must fit into one frame
 // between peers. A larger entry could be logged by its leader but never reach a follower, and
 // nothing behind it would ever be committed.
-inline constexpr std::size_t kMaxRequestBytes = (16U << 20U) + (64U << 10U);
+inline constexpr std::size_t kMaxRequestBytes = kv::kMaxRequestLimit + (64U << 10U);
 inline constexpr std::size_t kMaxForwardedReplyBytes = kMaxRequestBytes;
 
 // A client's command, passed on to the leader.

@@ -44,7 +44,7 @@ struct Options {
   Duration request_timeout = std::chrono::milliseconds(5000);
   std::size_t max_pending_requests = 200'000;  // beyond: kRefused with -TRYAGAIN
   // Of the writes that one turn appends; the others follow in order. A larger one goes alone.
-  std::size_t max_turn_bytes = 2 * kMaxRequestBytes;
+  std::size_t max_turn_bytes = 32U << 20U;
   // Replies that are made before others have left, to writes as to reads: what asks for more waits,
   // and so does the state, since a read sees it at its index. One more may be as large as any.
   std::size_t max_reply_bytes = 64U << 20U;

@@ -39,6 +39,7 @@ constexpr std::size_t kLeastShare = 5;
 
 struct Clients::Impl final : net::ClientHandler, ClientHost {
   using Client = ConnectedClient;
+  using Flow = net::ClientConnection::Flow;
 
   Impl(asio::io_context& the_io, net::Turn& the_turn, session::NodeView& the_view,
        node::EventLog& the_log)
@@ -63,7 +64,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     client.last_used = ++uses;
     std::ignore = connection.output();  // what the session appends leaves at the end of this turn
     const std::uint64_t watches = context.key_watches.added();
-    const std::size_t used = client.session.feed(bytes);
+    const std::size_t used = connection.flow() == Flow::kBuffering ? 0 : client.session.feed(bytes);
     if (context.key_watches.added() != watches) waiting.tell_watchers_soon();
     after_progress(client);
     close_killed();
@@ -135,24 +136,27 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     }
     if (client.session.held_back()) hold_back(client);
     if (client.session.closing() && client.session.idle()) return connection.close_after_flush();
-    const settings::ClientLimits& limits = context.options.client_limits;
-    if (connection.output_bytes() + client.session.held_bytes() > most_output(limits)) {
-      return drop(client);
-    }
-    // Who waits for a key may do so for ever: that it has gone must be noticed, so its socket is
-    // still read, and what comes is kept until the wait is over.
-    const bool waits = client.session.waiting();
     waiting.arm();
-    const bool over = std::exchange(client.waited, waits) && !waits;
-    const bool full = connection.output_bytes() > client.session.output_room();
-    const bool pause = !waits && (full || client.session.blocked() || client.session.closing());
-    if (pause == client.paused && (pause || !over)) return;
-    client.paused = pause;
-    if (pause) {
-      connection.pause_reading();
-    } else {
-      connection.resume_reading();
+    const bool waits = client.session.waiting();
+    const bool wait_ended = std::exchange(client.waited, waits) && !waits;
+    const Flow flow = flow_of(client);
+    if (flow == connection.flow() && !wait_ended) return;
+    switch (flow) {
+      case Flow::kReading:
+        return connection.resume_reading();
+      case Flow::kBuffering:
+        return connection.buffer_input();
+      case Flow::kPaused:
+        return connection.pause_reading();
     }
+  }
+
+  static Flow flow_of(const Client& client) {
+    // A blocking command can wait forever, so its socket is read to detect a disconnect.
+    if (client.session.waiting()) return Flow::kReading;
+    if (client.session.blocked() || client.session.closing()) return Flow::kPaused;
+    if (client.connection->output_bytes() <= client.session.output_limit()) return Flow::kReading;
+    return client.authenticated ? Flow::kBuffering : Flow::kPaused;
   }
 
   // Closes at once a client that does not take part.
@@ -386,7 +390,7 @@ bool Clients::stop_reading() {
     Impl::Client* const client = impl_->find(staying.back());
     staying.pop_back();
     if (client == nullptr) continue;
-    if (is_patient && client->session.is_held_by_window()) {
+    if (is_patient && client->session.is_throttled()) {
       later.push_back(client->session.client().id);
       continue;
     }

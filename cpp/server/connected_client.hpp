@@ -16,10 +16,6 @@
 
 namespace kvcluster::server {
 
-// What waits for a client, beyond which it is closed. From half of `max_output_buffer` on nothing
-// more is read from it, but what it had asked for before may come to as much again, and one more
-// reply may be as large as all that.
-[[nodiscard]] std::size_t most_output(const settings::ClientLimits& limits);
 // What may have come from a client and wait to be used up.
 [[nodiscard]] std::size_t most_input(const settings::NodeOptions& options, bool authenticated);
 // `memory`: where the connections' memory is summed up.
@@ -42,8 +38,7 @@ struct ConnectedClient {
   bool authenticated;           // when it was last looked at
   bool held_back = false;       // nothing is read from it for a while
   bool got_messages = false;    // since it was last looked at
-  bool paused = false;
-  bool waited = false;  // for a key, when it was last looked at
+  bool waited = false;          // for a key, when it was last looked at
 };
 
 // Who keeps the clients of a node.

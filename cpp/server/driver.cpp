@@ -26,7 +26,7 @@ constexpr auto kHttpPollInterval = std::chrono::milliseconds(20);
 // Where all must speak TLS, a silent connection is no client of Redis's that may be so.
 constexpr auto kFirstBytesOfTls = std::chrono::seconds(10);
 // Of the memory of all clients: for replies that are made, but not yet written to a connection.
-constexpr std::size_t kShareOfReplies = 8;
+constexpr std::size_t kShareOfReplies = 32;
 // So long without a write, the log is idle.
 constexpr auto kIdle = std::chrono::milliseconds(500);
 
@@ -90,7 +90,9 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
           },
           [this](node::CheckpointerReport report) { node_.worked(std::move(report)); }),
       node_(node_options(options_, random.seed, fresh_incarnation),
-            {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {}
+            {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {
+  membership_.network().set_progress(node_);
+}
 
 Driver::~Driver() = default;
 
@@ -219,10 +221,18 @@ void Driver::wait_and_drain() {
   const Instant until = std::min(node_.next_turn(), http_ ? next_http_poll_ : Instant::max());
   const Duration wait = until - monotonic_now();
   if (wait > Duration::zero() && io_.run_one_for(wait) == 0) return;
-  const Instant end = monotonic_now() + kLongestDrain;
+  // After a long handler, reads the heartbeats that arrived meanwhile before timers are checked.
+  if (drain() > options_.heartbeat_interval) drain();
+}
+
+Duration Driver::drain() {
+  const Instant begin = monotonic_now();
+  Duration spent{};
   for (int handled = 0; handled < kMaxHandlers && io_.poll_one() > 0; ++handled) {
-    if (monotonic_now() > end) break;
+    spent = monotonic_now() - begin;
+    if (spent > kLongestDrain) break;
   }
+  return spent;
 }
 
 void Driver::poll_http(bool probes_only) {

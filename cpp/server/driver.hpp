@@ -74,6 +74,7 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   // These two are the node's clocks, too.
   [[nodiscard]] Instant now() const override;
   [[nodiscard]] WallMillis wall() const override;
+  [[nodiscard]] kv::Progress& progress() override { return node_; }
   void change_options(const settings::NodeOptions& options) override;
   void transfer_leadership(NodeId to) override { node_.transfer_leadership(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override;
@@ -107,6 +108,8 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   [[nodiscard]] session::StorageStatus storage_status() const;
 
   void wait_and_drain();
+  // Runs ready handlers, and returns the time that they took.
+  Duration drain();
   void poll_http(bool probes_only);
   // Tells the clients of the sync that the log has made since the last call, if it has.
   void note_sync();

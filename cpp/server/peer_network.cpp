@@ -73,7 +73,12 @@ void PeerNetwork::accept(net::Incoming incoming) {
   sessions_.push_back(net::PeerSession::start(std::move(incoming), *this, options));
 }
 
+void PeerNetwork::announce_if_large(std::size_t bytes) {
+  if (bytes >= kv::kLongWorkBytes && progress_ != nullptr) progress_->announce_busy();
+}
+
 bool PeerNetwork::send(NodeId to, const replica::PeerMessage& message) {
+  announce_if_large(net::payload_bytes(message));
   const auto peer = connections_.find(to);
   return peer != connections_.end() && peer->second.link->send(message);
 }
@@ -107,6 +112,7 @@ void PeerNetwork::on_link_up(net::PeerLink& /*link*/, const replica::Hello& thei
 }
 
 void PeerNetwork::on_progress(net::PeerSession& session) {
+  announce_if_large(session.buffered_bytes());
   peers_.alive(monotonic_now(), session.hello()->from);
 }
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "kv/meter.hpp"
 #include "net/endpoint.hpp"
 #include "net/listener.hpp"
 #include "net/peer_link.hpp"
@@ -36,6 +37,9 @@ class PeerNetwork final : net::PeerLinkHandler, net::PeerSessionHandler {
   ~PeerNetwork();
   PeerNetwork(const PeerNetwork&) = delete;
   PeerNetwork& operator=(const PeerNetwork&) = delete;
+
+  // `progress` is notified before a large message is copied and checksummed.
+  void set_progress(kv::Progress& progress) { progress_ = &progress; }
 
   // Starts to dial; one that is there already and cannot be reached is dialed at this address.
   void add_peer(NodeId peer, net::Endpoint address);
@@ -87,6 +91,7 @@ class PeerNetwork final : net::PeerLinkHandler, net::PeerSessionHandler {
   void on_progress(net::PeerSession& session) override;
   void on_session_closed(net::PeerSession& session, const std::string& why) override;
 
+  void announce_if_large(std::size_t bytes);
   void close_session(Peer& peer);
 
   asio::io_context& io_;
@@ -95,6 +100,7 @@ class PeerNetwork final : net::PeerLinkHandler, net::PeerSessionHandler {
   node::Peers& peers_;
   [[nodiscard]] std::unique_ptr<net::PeerLink> dial(NodeId peer, net::Endpoint address);
 
+  kv::Progress* progress_ = nullptr;
   std::map<NodeId, Peer> connections_;
   std::vector<std::unique_ptr<net::PeerLink>> joining_;      // to nodes whose ids are not known yet
   std::vector<std::shared_ptr<net::PeerSession>> sessions_;  // all that are open

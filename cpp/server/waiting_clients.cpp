@@ -186,15 +186,19 @@ void WaitingClients::deliver(const node::News::Message& message) {
   const kv::Publication& publication = message.publication;
   if (!publication.is_sharded && publication.channel == session::kSwitchChannel) return;
   std::vector<Delivery> deliveries;  // first: subscribers may be closed while they are served
-  context_.subscriptions.match(publication.channel, publication.is_sharded,
-                               [&](ChannelKind kind, BytesView name, const auto& subscribers) {
-                                 Delivery& delivery =
-                                     deliveries.emplace_back(kind, name, publication);
-                                 for (const auto& [connection, after] : subscribers) {
-                                   if (after < message.index)
-                                     delivery.connections.push_back(connection);
-                                 }
-                               });
+  const Connections skipped = context_.subscriptions.match(
+      context_.view, publication.channel, publication.is_sharded,
+      [&](ChannelKind kind, BytesView name, const auto& subscribers) {
+        Delivery& delivery = deliveries.emplace_back(kind, name, publication);
+        for (const auto& [connection, after] : subscribers) {
+          if (after < message.index) delivery.connections.push_back(connection);
+        }
+      });
+  for (const std::uint64_t id : skipped) {
+    if (ConnectedClient* const client = host_.find(id)) {
+      close_subscriber(*client, "matching the patterns exceeded --max-execution-time-ms");
+    }
+  }
   for (Delivery& each : deliveries) {
     Delivery delivery = std::move(each);  // one copy of the message at a time
     delivery.add(publication.message);
@@ -250,7 +254,7 @@ void WaitingClients::review_receivers() {
     if (client == nullptr) continue;
     client->got_messages = false;
     const Session& session = client->session;
-    if (client->connection->output_bytes() + session.held_bytes() <= session.output_room()) {
+    if (client->connection->output_bytes() + session.held_bytes() <= session.output_limit()) {
       host_.after_progress(*client);
       continue;
     }

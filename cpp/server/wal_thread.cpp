@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "kv/request.hpp"
 #include "server/clock.hpp"
 
 namespace kvcluster::server {
@@ -15,7 +16,8 @@ namespace kvcluster::server {
 namespace {
 
 constexpr std::size_t kMaxWalJobs = 1'000'000;
-constexpr std::size_t kMaxQueuedBytes = 256U << 20U;
+// Raft can exceed each of its bounds by one request of the maximum size.
+constexpr std::size_t kMaxQueuedBytes = 4 * kv::kMaxRequestLimit;
 // How often a batch that found no room is tried again.
 constexpr auto kDiskFullRetry = std::chrono::milliseconds(100);
 

@@ -32,7 +32,7 @@ class WalThread {
   WalThread& operator=(const WalThread&) = delete;
 
   // Bounded by consensus: a leader stops proposing at Config::max_uncommitted_bytes, and sends no
-  // follower more than max_inflight_bytes that are not acknowledged. Beyond twice that something is
+  // follower more than max_inflight_bytes that are not acknowledged. Far beyond that something is
   // broken. Errors: kLimitExceeded.
   [[nodiscard]] Status push(storage::WriterJob job);
 

@@ -3,7 +3,7 @@ kv_layer(session
           command_docs.cpp commands_acl.cpp commands_client.cpp commands_config.cpp
           commands_connection.cpp commands_introspection.cpp commands_kv.cpp commands_members.cpp
           commands_pubsub.cpp commands_topology.cpp commands_tracking.cpp commands_upgrade.cpp
-          hash_slot.cpp info_text.cpp key_waits.cpp key_watches.cpp master_switch.cpp
+          hash_slot.cpp info_text.cpp key_waits.cpp key_watches.cpp local_limits.cpp master_switch.cpp
           members_view.cpp metric_table.cpp reply_queue.cpp session.cpp session_backup.cpp
           session_blocking.cpp session_client_line.cpp session_pause.cpp session_replies.cpp
           session_subscriptions.cpp session_tracking.cpp session_users.cpp session_verbs.cpp

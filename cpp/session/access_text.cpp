@@ -8,10 +8,6 @@
 namespace kvcluster::session {
 namespace {
 
-constexpr const char* kTakesLong =
-    "to match so many keys with the patterns of this user would keep others waiting: send fewer at "
-    "a time";
-
 std::string sort_pattern_text(const kv::AccessRefusal& refusal) {
   return refusal.object + " option of SORT denied due to insufficient ACL permissions.";
 }
@@ -27,8 +23,6 @@ std::string refusal_text(const kv::AccessRefusal& refusal) {
       return "NOPERM this user has no permissions to access one of the keys used as arguments";
     case kv::AccessRefusal::Of::kChannel:
       return "NOPERM this user has no permissions to access one of the channels used as arguments";
-    case kv::AccessRefusal::Of::kTooLong:
-      return fmt::format("ERR {}", kTakesLong);
     case kv::AccessRefusal::Of::kSortPattern:
       return "ERR " + sort_pattern_text(refusal);
     case kv::AccessRefusal::Of::kAllKeys:
@@ -46,8 +40,6 @@ std::string dry_run_text(const kv::AccessRefusal& refusal) {
       return fmt::format("This user has no permissions to access the '{}' key", refusal.object);
     case kv::AccessRefusal::Of::kChannel:
       return fmt::format("This user has no permissions to access the '{}' channel", refusal.object);
-    case kv::AccessRefusal::Of::kTooLong:
-      return kTakesLong;
     case kv::AccessRefusal::Of::kSortPattern:
       return sort_pattern_text(refusal);
     case kv::AccessRefusal::Of::kAllKeys:
@@ -58,8 +50,9 @@ std::string dry_run_text(const kv::AccessRefusal& refusal) {
 }
 
 std::optional<kv::AccessRefusal> judge_whole(const kv::UserRights& rights,
-                                             const kv::Command& command, Args args, bool alone) {
-  if (auto refusal = rights.judge(command, args)) return refusal;
+                                             const kv::Command& command, Args args,
+                                             kv::Meter& meter, bool alone) {
+  if (auto refusal = rights.judge(command, args, meter)) return refusal;
   const bool tells_names = command.name == "keys" || command.name == "scan";
   if (tells_names && !alone && !rights.may_see_all_keys()) {
     return kv::AccessRefusal{.of = kv::AccessRefusal::Of::kAllKeys, .object = Bytes(command.name)};
@@ -68,7 +61,7 @@ std::optional<kv::AccessRefusal> judge_whole(const kv::UserRights& rights,
   const Args carried = args.subspan(3);
   const kv::Command* const inner = find_command(carried[0]);
   if (inner == nullptr || !inner->takes(carried.size()) || inner == &command) return std::nullopt;
-  return judge_whole(rights, *inner, carried, false);
+  return judge_whole(rights, *inner, carried, meter, false);
 }
 
 }  // namespace kvcluster::session

@@ -19,6 +19,6 @@ namespace kvcluster::session {
 [[nodiscard]] std::optional<kv::AccessRefusal> judge_whole(const kv::UserRights& rights,
                                                            const kv::Command& command,
                                                            std::span<const BytesView> args,
-                                                           bool alone = true);
+                                                           kv::Meter& meter, bool alone = true);
 
 }  // namespace kvcluster::session

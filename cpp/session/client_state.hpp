@@ -30,6 +30,9 @@ enum class CatchUp : std::uint8_t {
 // CLIENT REPLY. Messages and other pushes are sent in any mode.
 enum class ReplyMode : std::uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 
+// SLOWLOG and ACL LOG outlive a connection, so they truncate the names that a client chose.
+inline constexpr std::size_t kMaxLoggedNameBytes = 1024;
+
 struct ClientState {
   std::uint64_t id = 0;
   const Session* session = nullptr;  // which has this state

@@ -13,6 +13,7 @@
 #include "kv/command_table.hpp"
 #include "session/access_text.hpp"
 #include "session/command_docs.hpp"
+#include "session/local_limits.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::session {
@@ -145,9 +146,9 @@ Answer acl_set_user(const LocalCall& call) {
   if (!kv::is_user_name(name)) {
     return Reply::error("ERR Usernames can't contain spaces or null characters");
   }
-  if (call.args.size() - 3 > kv::kMaxUserRules) {
-    return Reply::error(fmt::format("ERR more than {} rules at once", kv::kMaxUserRules));
-  }
+  std::size_t bytes = 0;
+  for (const BytesView word : call.args.subspan(2)) bytes += word.size() + 1;
+  if (bytes > kv::Users::kMaxBytes) return kv::Users::too_large();
   if (!has_newest_users(call)) return Reply::nil();
   auto rules = kv::join_selectors(call.args.subspan(3));
   if (!rules) return Reply::error(rules.error().context);
@@ -173,9 +174,6 @@ Answer acl_delete_users(const LocalCall& call) {
   const Args names = call.args.subspan(2);
   if (std::ranges::find(names, kv::kDefaultUser) != names.end()) {
     return Reply::error("ERR The 'default' user cannot be removed");
-  }
-  if (names.size() > kv::kMaxUserRules) {
-    return Reply::error(fmt::format("ERR more than {} names at once", kv::kMaxUserRules));
   }
   std::vector<BytesView> possible;  // others are no user's
   std::ranges::copy_if(names, std::back_inserter(possible), kv::is_user_name);
@@ -225,8 +223,10 @@ Answer acl_dry_run(const LocalCall& call) {
   if (!command->takes(asked.size())) return wrong_arity(command->name);
   const AccessControl::Rights rights = access.rights_of(call.args[2]);
   if (rights == nullptr) return Reply::ok();
-  const auto refusal = judge_whole(*rights, *command, asked);
-  return refusal ? Reply::bulk(dry_run_text(*refusal)) : Reply::ok();
+  return limited_reply(call.context.view, [&](kv::Meter& meter) {
+    const auto refusal = judge_whole(*rights, *command, asked, meter);
+    return refusal ? Reply::bulk(dry_run_text(*refusal)) : Reply::ok();
+  });
 }
 
 Answer acl_make_password(const LocalCall& call) {

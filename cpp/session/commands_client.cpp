@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -51,15 +52,13 @@ Reply client_list(const LocalCall& call) {
     if (!filter) return unknown_type(options[1]);
     wanted = *filter;
   } else if (options.size() > 1 && equals_ignoring_case(options[0], "id")) {
-    std::vector<std::uint64_t> ids;
+    std::set<std::uint64_t> ids;
     for (const BytesView text : options.subspan(1)) {
       const auto id = wire::parse_decimal(text);
       if (!id || *id < 1) return Reply::error("ERR Invalid client ID");
-      ids.push_back(static_cast<std::uint64_t>(*id));
+      ids.insert(static_cast<std::uint64_t>(*id));
     }
-    wanted = [ids = std::move(ids)](const ClientState& client) {
-      return std::ranges::find(ids, client.id) != ids.end();
-    };
+    wanted = [ids = std::move(ids)](const ClientState& client) { return ids.contains(client.id); };
   } else if (!options.empty()) {
     return syntax_error();
   }

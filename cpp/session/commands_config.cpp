@@ -12,6 +12,7 @@
 #include "kv/cluster_settings.hpp"
 #include "kv/glob.hpp"
 #include "session/info_text.hpp"
+#include "session/local_limits.hpp"
 #include "settings/setting_change.hpp"
 #include "settings/setting_text.hpp"
 
@@ -63,16 +64,11 @@ NamesAndValues known_settings(const NodeView& view) {
   return known;
 }
 
-Reply config_get(const LocalCall& call) {
-  constexpr std::size_t kMostSteps = 1'000'000;  // a millisecond or two
+Reply config_get(const LocalCall& call, kv::Meter& meter) {
   std::vector<std::pair<Reply, Reply>> found;
-  std::size_t steps = 0;
   for (const auto& [name, value] : known_settings(call.context.view)) {
     for (const BytesView pattern : call.args.subspan(2)) {
-      if (pattern.size() > kv::kMaxPatternBytes || steps > kMostSteps) {
-        return Reply::error("ERR the pattern is too long");
-      }
-      if (!equals_ignoring_case(pattern, name) && !kv::glob_matches(pattern, name, steps)) continue;
+      if (!equals_ignoring_case(pattern, name) && !kv::glob_matches(pattern, name, meter)) continue;
       const bool is_replicated = kv::find_cluster_setting(name) != nullptr;
       if (is_replicated && !call.client.in_transaction && !has_caught_up(call.client))
         return Reply::nil();
@@ -137,7 +133,9 @@ Reply config_reset_stats(const LocalCall& call) {
 
 Answer run_config(const LocalCall& call) {
   if (equals_ignoring_case(call.args[1], "get")) {
-    return call.args.size() < 3 ? wrong_arity("config|get") : config_get(call);
+    if (call.args.size() < 3) return wrong_arity("config|get");
+    return limited_reply(call.context.view,
+                         [&](kv::Meter& meter) { return config_get(call, meter); });
   }
   if (equals_ignoring_case(call.args[1], "set")) return config_set(call);
   if (equals_ignoring_case(call.args[1], "resetstat")) return config_reset_stats(call);

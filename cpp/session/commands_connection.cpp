@@ -13,7 +13,6 @@ namespace {
 
 using kv::Reply;
 
-constexpr std::size_t kMaxNameBytes = 256;
 constexpr const char* kWrongPass = "WRONGPASS invalid username-password pair or user is disabled.";
 // After a wrong password a connection is not read from for so long, and keeps its place even when
 // the client has gone: whoever guesses takes a place for each guess.
@@ -38,13 +37,14 @@ bool authenticate(const LocalCall& call, BytesView user, BytesView password) {
   constexpr std::size_t kLongestName = 128;
   ++call.context.counters.auth_failures;
   call.client.held_until = call.context.view.now() + kWrongPasswordPause;
-  call.context.access_log.add(call.context.view.now(),
-                              {.reason = "auth",
-                               .in_transaction = false,
-                               .object = Bytes(call.args[0].substr(0, kLongestName)),
-                               .user = Bytes(user.substr(0, kLongestName)),
-                               .client = call.client.session->client_line()},
-                              call.client.address);
+  call.context.access_log.add(
+      call.context.view.now(),
+      {.reason = "auth",
+       .in_transaction = false,
+       .object = Bytes(call.args[0].substr(0, kLongestName)),
+       .user = Bytes(user.substr(0, kLongestName)),
+       .client = call.client.session->client_line().substr(0, kMaxLoggedNameBytes)},
+      call.client.address);
   return false;
 }
 
@@ -65,14 +65,12 @@ Reply hello_map(const LocalCall& call) {
 }  // namespace
 
 bool valid_name(BytesView name) {
-  return name.size() <= kMaxNameBytes &&
-         std::ranges::all_of(name, [](char c) { return c > ' ' && c < 0x7F; });
+  return std::ranges::all_of(name, [](char c) { return c > ' ' && c < 0x7F; });
 }
 
 Reply invalid_name(BytesView what) {
-  return Reply::error(fmt::format(
-      "ERR {} cannot contain spaces, newlines or special characters, nor be longer than {} bytes",
-      what, kMaxNameBytes));
+  return Reply::error(
+      fmt::format("ERR {} cannot contain spaces, newlines or special characters.", what));
 }
 
 Reply run_auth(const LocalCall& call) {

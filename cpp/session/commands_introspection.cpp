@@ -11,6 +11,7 @@
 #include "kv/glob.hpp"
 #include "session/command_docs.hpp"
 #include "session/info_text.hpp"
+#include "session/local_limits.hpp"
 
 namespace kvcluster::session {
 namespace {
@@ -18,7 +19,7 @@ namespace {
 using kv::Reply;
 
 // `filter`: nothing, or FILTERBY, a kind and a value.
-Reply command_list(Args filter) {
+Reply command_list(Args filter, kv::Meter& meter) {
   const auto is_by = [&](BytesView kind) {
     return filter.size() == 3 && equals_ignoring_case(filter[0], "filterby") &&
            equals_ignoring_case(filter[1], kind);
@@ -26,7 +27,6 @@ Reply command_list(Args filter) {
   if (!filter.empty() && !is_by("module") && !is_by("aclcat") && !is_by("pattern"))
     return Reply::error("ERR syntax error");
   std::vector<Reply> names;
-  std::size_t steps = 0;
   for (const kv::Command* command : all_commands()) {
     std::vector<Bytes> words = kv::subcommands(*command);
     words.emplace_back();  // the command itself
@@ -37,8 +37,7 @@ Reply command_list(Args filter) {
       };
       if (filter.empty() ||
           (is_by("aclcat") && std::ranges::any_of(categories(*command, word), is_wanted)) ||
-          (is_by("pattern") &&
-           kv::glob_matches(filter[2].substr(0, kv::kMaxPatternBytes), name, steps))) {
+          (is_by("pattern") && kv::glob_matches(filter[2], name, meter))) {
         names.push_back(Reply::bulk(name));
       }
     }
@@ -60,7 +59,10 @@ Reply run_command(const LocalCall& call) {
       !equals_ignoring_case(subcommand, "getkeys")) {
     return Reply::error("ERR more names than there are commands");
   }
-  if (equals_ignoring_case(subcommand, "list")) return command_list(rest);
+  if (equals_ignoring_case(subcommand, "list")) {
+    return limited_reply(call.context.view,
+                         [&](kv::Meter& meter) { return command_list(rest, meter); });
+  }
   if (equals_ignoring_case(subcommand, "docs")) return command_docs(rest);
   if (equals_ignoring_case(subcommand, "info")) {
     if (rest.empty()) return all_command_infos();

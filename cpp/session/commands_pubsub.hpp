@@ -8,6 +8,6 @@ namespace kvcluster::session {
 [[nodiscard]] kv::Reply run_pubsub(const LocalCall& call);
 
 // `publish`: the three words of a PUBLISH or an SPUBLISH.
-[[nodiscard]] std::uint32_t receivers_of(const Subscriptions& subscriptions, Args publish);
+[[nodiscard]] std::uint32_t receivers_of(const SessionContext& context, Args publish);
 
 }  // namespace kvcluster::session

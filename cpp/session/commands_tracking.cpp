@@ -17,25 +17,23 @@ using kv::Reply;
 // By Tracking::Mode.
 constexpr std::array<BytesView, 4> kTrackingModes = {"", "optin", "optout", "bcast"};
 
-// `known`: how many of the prefixes are from earlier commands.
-Status add_prefix(BytesView prefix, std::size_t known, Tracking& tracking) {
-  if (tracking.prefixes.size() == KeyWatches::kMaxOfConnection ||
-      prefix.size() > kv::kMaxKeyBytes) {
-    return invalid_argument(fmt::format("ERR a connection tracks at most {} prefixes of {} bytes",
-                                        KeyWatches::kMaxOfConnection, kv::kMaxKeyBytes));
+// `held` has the prefixes of earlier commands, or is nullptr.
+Status add_prefix(BytesView prefix, const HeldKeys* held, Tracking& tracking) {
+  const auto next = tracking.prefixes.lower_bound(prefix);
+  const bool covers_next = next != tracking.prefixes.end() && next->starts_with(prefix);
+  const Bytes* const other = covers_next ? &*next : tracking.prefix_of(prefix);
+  if (other == nullptr) {
+    tracking.prefixes.emplace(prefix);
+    tracking.prefix_bytes += prefix.size();
+    return {};
   }
-  for (std::size_t at = 0; at < tracking.prefixes.size(); ++at) {
-    const BytesView other = tracking.prefixes[at];
-    if (other == prefix) return {};
-    if (!other.starts_with(prefix) && !prefix.starts_with(other)) continue;
-    const Bytes overlap =
-        at < known ? fmt::format("'{}' overlaps with an existing prefix '{}'", prefix, other)
-                   : fmt::format("'{}' overlaps with another provided prefix '{}'", other, prefix);
-    return invalid_argument(
-        fmt::format("ERR Prefix {}. Prefixes for a single client must not overlap.", overlap));
-  }
-  tracking.prefixes.emplace_back(prefix);
-  return {};
+  if (*other == prefix) return {};
+  const Bytes overlap =
+      held != nullptr && held->tracking.prefixes.contains(*other)
+          ? fmt::format("'{}' overlaps with an existing prefix '{}'", prefix, *other)
+          : fmt::format("'{}' overlaps with another provided prefix '{}'", *other, prefix);
+  return invalid_argument(
+      fmt::format("ERR Prefix {}. Prefixes for a single client must not overlap.", overlap));
 }
 
 // Only to the same user: anybody else would get words that he did not ask for.
@@ -62,14 +60,13 @@ Status set_switch(BytesView option, Tracking& tracking) {
   return invalid_argument("ERR OPTIN, OPTOUT and BCAST are not compatible");
 }
 
-Status parse_tracking(const LocalCall& call, Tracking& tracking) {
-  const std::size_t known = tracking.prefixes.size();
+Status parse_tracking(const LocalCall& call, const HeldKeys* held, Tracking& tracking) {
   for (std::size_t at = 3; at < call.args.size(); ++at) {
     const BytesView option = call.args[at];
     const bool has_value = at + 1 < call.args.size();
     Status taken;
     if (has_value && equals_ignoring_case(option, "prefix")) {
-      taken = add_prefix(call.args[++at], known, tracking);
+      taken = add_prefix(call.args[++at], held, tracking);
     } else if (has_value && equals_ignoring_case(option, "redirect")) {
       taken = set_redirection(call, call.args[++at], tracking);
     } else {
@@ -83,8 +80,11 @@ Status parse_tracking(const LocalCall& call, Tracking& tracking) {
 Status start_tracking(const LocalCall& call) {
   const HeldKeys* const held = call.context.key_watches.held(call.client.id);
   Tracking tracking;
-  if (held != nullptr) tracking.prefixes = held->tracking.prefixes;
-  KV_TRY(parse_tracking(call, tracking));
+  if (held != nullptr) {
+    tracking.prefixes = held->tracking.prefixes;
+    tracking.prefix_bytes = held->tracking.prefix_bytes;
+  }
+  KV_TRY(parse_tracking(call, held, tracking));
   const bool broadcasts = tracking.mode == Tracking::Mode::kBroadcast;
   if (held != nullptr && broadcasts != (held->tracking.mode == Tracking::Mode::kBroadcast)) {
     return invalid_argument(
@@ -93,7 +93,7 @@ Status start_tracking(const LocalCall& call) {
   }
   if (!broadcasts && !tracking.prefixes.empty())
     return invalid_argument("ERR PREFIX option requires BCAST mode to be enabled");
-  if (broadcasts && tracking.prefixes.empty()) tracking.prefixes.emplace_back();
+  if (broadcasts && tracking.prefixes.empty()) tracking.prefixes.emplace();
   if (call.context.options.watch_buffer_bytes == 0) {
     return invalid_argument("ERR this node keeps no changes: it runs with --watch-buffer-bytes 0");
   }

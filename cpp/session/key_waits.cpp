@@ -15,13 +15,11 @@ std::uint64_t supply_of(const kv::StateMachine* state, const kv::AwaitedKey& key
   return slot.live && slot.record.type == key.type ? kv::items_of(slot.record) : 0;
 }
 
-bool KeyWaits::add(std::uint64_t connection, std::vector<kv::AwaitedKey> keys, Instant deadline) {
-  if (waits_.size() >= max_waits_) return false;
+void KeyWaits::add(std::uint64_t connection, std::vector<kv::AwaitedKey> keys, Instant deadline) {
   const auto [at, added] = waits_.emplace(connection, Wait{std::move(keys), deadline, ++tickets_});
   KV_CHECK(added, "a connection waits once");
   for (const kv::AwaitedKey& key : at->second.keys) lines_[key].emplace(tickets_, connection);
   by_deadline_.emplace(deadline, connection);
-  return true;
 }
 
 void KeyWaits::remove(std::uint64_t connection) {

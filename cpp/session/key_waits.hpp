@@ -28,12 +28,9 @@ namespace kvcluster::session {
 
 class KeyWaits {
  public:
-  explicit KeyWaits(std::size_t max_waits) : max_waits_(max_waits) {}
-
-  // At the end of each key's line. False when so many wait that one more may not. `deadline`:
-  // Instant::max() when there is none. Requires: the connection does not wait yet.
-  [[nodiscard]] bool add(std::uint64_t connection, std::vector<kv::AwaitedKey> keys,
-                         Instant deadline);
+  // Joins the end of each key's line. `deadline`: Instant::max() when there is none.
+  // Requires: the connection does not wait yet.
+  void add(std::uint64_t connection, std::vector<kv::AwaitedKey> keys, Instant deadline);
   // Nothing when it does not wait.
   void remove(std::uint64_t connection);
 
@@ -73,7 +70,6 @@ class KeyWaits {
 
   void serve_line(const kv::AwaitedKey& key, std::uint64_t left, const Offer& offer);
 
-  std::size_t max_waits_;
   std::uint64_t tickets_ = 0;
   std::map<std::uint64_t, Wait> waits_;  // by connection
   std::map<kv::AwaitedKey, Line> lines_;

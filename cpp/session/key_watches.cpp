@@ -35,10 +35,15 @@ void HeldKeys::wrote(Index revision) {
   if (tracking.no_loop && own_revisions.size() < kMostRevisions) own_revisions.insert(revision);
 }
 
+const Bytes* Tracking::prefix_of(BytesView key) const {
+  const auto after = prefixes.upper_bound(key);
+  if (after == prefixes.begin()) return nullptr;
+  const Bytes& candidate = *std::prev(after);
+  return key.starts_with(candidate) ? &candidate : nullptr;
+}
+
 bool HeldKeys::may_hold(BytesView key) const {
-  return replies.contains(key) || std::ranges::any_of(tracking.prefixes, [key](BytesView prefix) {
-           return key.starts_with(prefix);
-         });
+  return replies.contains(key) || tracking.prefix_of(key) != nullptr;
 }
 
 void HeldKeys::forget(BytesView key) {
@@ -151,8 +156,10 @@ std::size_t KeyWatches::memory_bytes(std::uint64_t connection) const {
   for (const KeyWatch& watch : found->second) {
     bytes += watch.prefix.size();
     if (watch.held == nullptr) continue;
-    const std::size_t places = watch.held->replies.size() + watch.held->own_revisions.size();
-    bytes += places * HeldKeys::kPlaceBytes + watch.held->key_bytes;
+    const std::size_t places = watch.held->replies.size() + watch.held->own_revisions.size() +
+                               watch.held->tracking.prefixes.size();
+    bytes +=
+        places * HeldKeys::kPlaceBytes + watch.held->key_bytes + watch.held->tracking.prefix_bytes;
   }
   return bytes;
 }

@@ -27,9 +27,13 @@ struct Tracking {
     kBroadcast,  // all keys with one of the prefixes, read or not
   };
   Mode mode = Mode::kReads;
-  std::vector<Bytes> prefixes{};
+  std::set<Bytes, std::less<>> prefixes{};  // Invariant: none starts with another
+  std::size_t prefix_bytes = 0;
   std::uint64_t redirect = 0;  // the connection that is told; 0: this one
   bool no_loop = false;        // it is not told of its own writes
+
+  // Returns the prefix that `key` starts with, or nullptr.
+  [[nodiscard]] const Bytes* prefix_of(BytesView key) const;
 };
 
 // CLIENT TRACKING: the keys whose values a client may hold in its own memory.

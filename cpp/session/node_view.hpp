@@ -9,6 +9,7 @@
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
+#include "kv/meter.hpp"
 #include "kv/state_machine.hpp"
 #include "node/backups.hpp"
 #include "node/peers.hpp"
@@ -95,6 +96,8 @@ class NodeView {
   [[nodiscard]] virtual Instant now() const = 0;
   [[nodiscard]] virtual WallMillis wall() const = 0;
 
+  // Keeps long work from causing an election.
+  [[nodiscard]] virtual kv::Progress& progress() = 0;
   // They become options(), in place. Requires: only live settings differ.
   virtual void change_options(const settings::NodeOptions& options) = 0;
   // Hands the leadership over; kNoNode: to the best follower. Nothing when this node does not lead.

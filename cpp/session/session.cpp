@@ -17,8 +17,6 @@ namespace {
 
 using Mode = replica::RequestBatch::Mode;
 
-// What a node answers by itself is about few things. Some of it costs far more than its bytes.
-constexpr std::size_t kMostLocalArguments = 1024;
 // After so long with one client the others have their turn.
 constexpr auto kLongestTurn = std::chrono::milliseconds(2);
 constexpr auto kRest = std::chrono::milliseconds(1);
@@ -33,12 +31,9 @@ wire::RespLimits limits_before_auth(const settings::ClientLimits& limits) {
 }
 
 wire::RespLimits limits_after_auth(const settings::NodeOptions& options) {
-  // A short limit for values is none for keys and other words.
-  const std::size_t bulk = std::max<std::size_t>(options.limits.max_value_bytes, 64U << 10U);
-  return {.max_args = options.client_limits.max_args,
-          .max_bulk_bytes = bulk,
+  return {.max_bulk_bytes = options.limits.max_request_bytes,
           .max_inline_bytes = options.client_limits.max_inline_bytes,
-          .max_query_buffer = std::max(options.client_limits.max_query_buffer, 2 * bulk),
+          .max_query_buffer = options.limits.max_request_bytes,
           .authenticated = true};
 }
 
@@ -53,9 +48,7 @@ bool begins_http(BytesView name) {
 Session::Session(std::uint64_t id, std::string address, SessionContext& context, Bytes& output)
     : context_(context),
       replies_(output),
-      parser_(limits_before_auth(context.options.client_limits)),
-      transaction_(context.options.client_limits.max_query_buffer,
-                   context.options.limits.max_transaction_commands) {
+      parser_(limits_before_auth(context.options.client_limits)) {
   KV_CHECK(id < (std::uint64_t{1} << (64 - kNumberBits)), "a connection's id is below 2^40");
   KV_CHECK(context.options.client_limits.max_pipeline_depth < kNumberMask,
            "numbers of pending replies must differ");
@@ -83,16 +76,19 @@ std::uint64_t Session::connection_of(std::uint64_t completion_id) {
 }
 
 bool Session::blocked() const {
-  const settings::ClientLimits& limits = context_.options.client_limits;
   // With a full window the next command is still read, to see that the pipeline goes on.
   return watching_ || selecting_ || catching_up_ || waiting() || held_back() ||
-         (is_held_by_window_ && script_window_.is_full()) ||
-         replies_.size() >= limits.max_pipeline_depth ||
+         is_pipeline_full() || (is_throttled_ && script_window_.is_full());
+}
+
+bool Session::is_pipeline_full() const {
+  const settings::ClientLimits& limits = context_.options.client_limits;
+  return replies_.size() >= limits.max_pipeline_depth ||
          replies_.held_bytes() > limits.max_output_buffer / 2 ||
          under_way_bytes_ > limits.max_output_buffer / 2;
 }
 
-std::size_t Session::output_room() const {
+std::size_t Session::output_limit() const {
   const settings::ClientLimits& limits = context_.options.client_limits;
   return client_.authenticated ? limits.max_output_buffer / 2 : limits.max_unauthenticated_bytes;
 }
@@ -106,15 +102,19 @@ std::size_t Session::memory_bytes() const {
       blocked_ ? 5 * blocked_->request.size() + kPlaceInLine * blocked_->words.size() : 0;
   return sizeof(*this) + request_bytes_ + replies_.memory_bytes() + parser_.memory_bytes() +
          transaction_.memory_bytes() + watches + waits + client_.subscribed.memory_bytes +
-         kept_command_bytes_;
+         kept_command_bytes_ + client_.name.size() + client_.library_name.size() +
+         client_.library_version.size();
 }
 
 std::size_t Session::feed(BytesView input) {
   if (replies_.empty() && !has_input_left_) writes_in_row_ = 0;
   if (!has_input_left_ && !input.empty()) answered_when_asked_ = replies_.first_waiting();
+  if (input.size() + transaction_.request_bytes() >= kv::kLongWorkBytes) {
+    context_.view.progress().announce_busy();
+  }
   const std::size_t used = run_commands(input);
   has_input_left_ = used < input.size();
-  is_held_by_window_ = has_input_left_ && script_window_.is_full();
+  is_throttled_ = has_input_left_ && (is_pipeline_full() || script_window_.is_full());
   return used;
 }
 
@@ -123,8 +123,9 @@ std::size_t Session::run_commands(BytesView input) {
   client_.last_used = context_.view.now();
   // What is answered at once is bounded, too: the rest comes when the client has taken that.
   while (!client_.closing && !blocked() && !script_window_.is_full() &&
-         replies_.output_bytes() <= output_room()) {
+         replies_.output_bytes() <= output_limit()) {
     const std::size_t asked = request_bytes_;
+    apply_limits();
     switch (parser_.parse(input.substr(used))) {
       case wire::RespParser::Outcome::kCommand:
         if (!execute_or_wait(parser_.args())) return used;
@@ -135,7 +136,7 @@ std::size_t Session::run_commands(BytesView input) {
         return used + parser_.consumed();
       case wire::RespParser::Outcome::kTooLarge:
         if (transaction_.active()) transaction_.refuse();
-        reply_error(parser_.error());
+        reply_error(kv::request_too_large(context_.options.limits));
         break;
       case wire::RespParser::Outcome::kError:
         ++context_.counters.protocol_errors;
@@ -208,11 +209,6 @@ void Session::run_local(const LocalCommand& command, Args args) {
     return reply(wrong_arity(command.name));
   }
   const auto* const shapes = std::get_if<SessionHandler>(&command.handler);
-  if (std::holds_alternative<LocalHandler>(command.handler) && args.size() > kMostLocalArguments) {
-    if (transaction_.active()) transaction_.refuse();
-    return reply_error(
-        fmt::format("ERR more than {} arguments for '{}'", kMostLocalArguments - 1, command.name));
-  }
   if (transaction_.active()) {
     switch (command.in_transaction) {
       case InTransaction::kRun:
@@ -234,7 +230,6 @@ void Session::run_local(const LocalCommand& command, Args args) {
   } while (runs_again());
   if (catching_up_) return;
   if (const auto* const request = std::get_if<LogRequest>(&answer)) return propose(*request);
-  apply_limits();
   // HELLO 2: no push may follow.
   if (client_.version == wire::RespVersion::kResp2)
     context_.key_watches.remove_prefixes(client_.id);
@@ -263,13 +258,6 @@ void Session::run_data(Args args) {
     client_.closing = begins_http(args[0]);
     return reply_error(info.error().context);
   }
-  const bool looks_at_all_keys = info->of_node && args.size() > 1;
-  if (looks_at_all_keys && is_too_busy_for_all_keys()) {
-    context_.batch.abandon();
-    return reply_error(
-        "ERR KV.HASH FULL looks at all keys, and the others would miss their leader meanwhile: ask "
-        "a follower");
-  }
   const Mode mode = info->is_write ? Mode::kWrite : info->of_node ? Mode::kLocalRead : read_mode();
   const std::uint16_t slot = slot_of(info->key);
   if (const auto error = refusal(mode != Mode::kLocalRead, slot)) {
@@ -283,13 +271,13 @@ void Session::run_data(Args args) {
     return block(args, std::move(request), *info, mode);
   }
   const ReplyKind kind = kind_of(*info, args[0]);
-  const std::uint64_t id = commit(
-      mode, {.kind = kind,
-             .hash_slot = slot,
-             .returns_pop = info->returns_pop,
-             .in_window = info->is_scripting,
-             .receivers = info->publishes ? receivers_of(context_.subscriptions, args.last(3)) : 0,
-             .values = values_in_reply(*info, args)});
+  const std::uint64_t id =
+      commit(mode, {.kind = kind,
+                    .hash_slot = slot,
+                    .returns_pop = info->returns_pop,
+                    .in_window = info->is_scripting,
+                    .receivers = info->publishes ? receivers_of(context_, args.last(3)) : 0,
+                    .values = values_in_reply(*info, args)});
   if (kind == ReplyKind::kKeyNames) key_names_for_.emplace(id, client_.rights);
 }
 
@@ -341,12 +329,9 @@ void Session::queue_data(Args args) {
     transaction_.refuse();
     return reply_error(*error);
   }
-  if (const Status queued = transaction_.queue(std::move(encoded), info->keys); !queued) {
-    transaction_.refuse();
-    return reply_error(queued.error().context);
-  }
+  transaction_.queue(std::move(encoded));
   if (client_.tracks) note_held_keys(args, *info);
-  reply(kv::Reply::simple("QUEUED"));
+  confirm_queued();
 }
 
 // It runs at once, so it changes nothing.
@@ -361,11 +346,17 @@ void Session::queue_local(const LocalCommand& command, Args args) {
 }
 
 void Session::queue_reply(kv::Reply answer) {
-  if (const Status queued = transaction_.queue_local(std::move(answer)); !queued) {
-    transaction_.refuse();
-    return reply_error(queued.error().context);
+  transaction_.queue_local(std::move(answer));
+  confirm_queued();
+}
+
+void Session::confirm_queued() {
+  const kv::Limits& limits = context_.options.limits;
+  if (transaction_.request_bytes() <= limits.max_request_bytes) {
+    return reply(kv::Reply::simple("QUEUED"));
   }
-  reply(kv::Reply::simple("QUEUED"));
+  transaction_.refuse();
+  reply_error(kv::request_too_large(limits));
 }
 
 std::optional<std::string> Session::refusal(bool linearizable, std::uint16_t slot) const {
@@ -378,12 +369,6 @@ std::optional<std::string> Session::refusal(bool linearizable, std::uint16_t slo
     return std::nullopt;
   }
   return not_leader_error(view, slot);
-}
-
-bool Session::is_too_busy_for_all_keys() const {
-  const NodeView& view = context_.view;
-  return view.leads() && view.state() != nullptr &&
-         view.state()->key_count() > kv::ReplyBudget::kRecords && !view.status().core.peers.empty();
 }
 
 std::uint16_t Session::slot_of(BytesView key) const {
@@ -403,12 +388,13 @@ void Session::become_default() {
   client_.authenticated = access.is_open();
   client_.rights = access.rights_of(kv::kDefaultUser);
   if (client_.authenticated && !access.confirmed()) client_.assumed_users = access.users();
-  apply_limits();
 }
 
+// AUTH, RESET and CONFIG SET change the limits, starting with the next command.
 void Session::apply_limits() {
-  if (client_.authenticated == limits_authenticated_) return;
-  limits_authenticated_ = client_.authenticated;
+  const std::size_t limit = client_.authenticated ? context_.options.limits.max_request_bytes : 0;
+  if (limit == parser_limit_ || !parser_.is_between_commands()) return;
+  parser_limit_ = limit;
   parser_.set_limits(client_.authenticated ? limits_after_auth(context_.options)
                                            : limits_before_auth(context_.options.client_limits));
 }

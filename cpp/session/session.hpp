@@ -58,8 +58,8 @@ class Session {
   // go_on(), at client().held_until.
   [[nodiscard]] bool held_back() const { return client_.held_until != Instant{}; }
   void go_on() { client_.held_until = Instant{}; }
-  // Replies that the client has not taken, beyond which no more of its commands are read.
-  [[nodiscard]] std::size_t output_room() const;
+  // Replies that the client has not taken, beyond which its next commands wait.
+  [[nodiscard]] std::size_t output_limit() const;
   // A blocking command is under way: blocked(), for as long as the client likes.
   [[nodiscard]] bool waiting() const { return blocked_.has_value(); }
   // One of the keys that it waits for has changed. See KeyWaits::Offer.
@@ -83,8 +83,8 @@ class Session {
   // False: there may be more.
   bool tell_changes(const replica::ChangeRing& ring, std::size_t room, std::size_t& revisions,
                     bool progress);
-  // The rest of a pipeline has arrived, and waits for the scripts before it.
-  [[nodiscard]] bool is_held_by_window() const { return is_held_by_window_; }
+  // The rest of a pipeline has arrived, and waits for the replies before it.
+  [[nodiscard]] bool is_throttled() const { return is_throttled_; }
   // No reply is due.
   [[nodiscard]] bool idle() const { return replies_.empty(); }
   [[nodiscard]] std::size_t pending_replies() const { return replies_.size(); }
@@ -111,6 +111,7 @@ class Session {
   // Values are taken for about so large until others are met, or known to be in the state.
   static constexpr std::size_t kUsualValue = std::size_t{1} << 20U;
 
+  [[nodiscard]] bool is_pipeline_full() const;
   [[nodiscard]] std::size_t run_commands(BytesView input);
   [[nodiscard]] bool execute_or_wait(Args args);
   void rest_after_long_turn();
@@ -126,6 +127,8 @@ class Session {
   void queue_local(const LocalCommand& command, Args args);
   // It takes its place in EXEC's answer.
   void queue_reply(kv::Reply answer);
+  // Replies QUEUED, or aborts a transaction that has grown too large.
+  void confirm_queued();
 
   // The handlers of local commands.
   friend std::span<const LocalCommand> local_commands();
@@ -191,7 +194,7 @@ class Session {
   // Of the blocking command that is under way.
   [[nodiscard]] std::optional<kv::AccessRefusal> judge_blocked() const;
   void end_forbidden_watches();
-  [[nodiscard]] static kv::Reply own_keys(const kv::UserRights* rights, kv::Reply reply);
+  [[nodiscard]] kv::Reply own_keys(const kv::UserRights* rights, kv::Reply reply) const;
   void become_default();
 
   // session_blocking.cpp
@@ -215,9 +218,6 @@ class Session {
   [[nodiscard]] kv::Asker asker() const;
   // Why this node cannot take such a request now, as an error text; nullopt when it can.
   [[nodiscard]] std::optional<std::string> refusal(bool linearizable, std::uint16_t slot) const;
-  // Whether this node leads others, and has so many keys that they would miss it while it looks at
-  // all of them.
-  [[nodiscard]] bool is_too_busy_for_all_keys() const;
   [[nodiscard]] std::uint16_t slot_of(BytesView key) const;
   // The request that was just encoded into the batch becomes one of this turn.
   // `waiting.request_bytes`: what else waits with it, for its answer.
@@ -246,7 +246,7 @@ class Session {
   std::size_t request_bytes_ = 0;                // requests without an answer
   std::size_t under_way_bytes_ = 0;              // likewise, and what their answers may come to
   std::size_t large_value_bytes_ = kUsualValue;  // what the next value may take, by those of late
-  bool limits_authenticated_ = false;            // which limits the parser has
+  std::size_t parser_limit_ = 0;  // the max_request_bytes that the parser has; 0 before AUTH
 
   bool handler_ran_ = false;  // of the last command, if that was a local one
   // By the number of the reply: for SLOWLOG, should they take long.
@@ -279,7 +279,7 @@ class Session {
   // A row of commands is over when all that came is read and answered.
   std::size_t writes_in_row_ = 0;
   bool has_input_left_ = false;
-  bool is_held_by_window_ = false;  // that input, which may have writes, too
+  bool is_throttled_ = false;  // that input waits for the pipeline, and may contain writes
   // Until the replies before this number have left, messages wait behind them.
   std::uint64_t messages_from_ = 0;
   Bytes watch_changes_;                     // kept for its memory

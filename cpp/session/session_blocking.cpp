@@ -72,10 +72,7 @@ void Session::block(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   const bool bounded = *info.block_ms > 0 && *info.block_ms < kLongestWaitMs;
   command.deadline =
       bounded ? context_.view.now() + std::chrono::milliseconds(*info.block_ms) : Instant::max();
-  if (!context_.key_waits.add(client_.id, std::move(keys), command.deadline)) {
-    command.ending =
-        kv::Reply::error("TRYAGAIN so many clients wait on this node that one more may not");
-  }
+  context_.key_waits.add(client_.id, std::move(keys), command.deadline);
   const bool probes = info.is_write && command.step == Step::kReading;
   context_.batch.begin().append(probes ? command.local_read : command.request);
   command.id = commit(probes ? Mode::kRead : mode, {.kind = ReplyKind::kBlocking,

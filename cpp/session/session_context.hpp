@@ -42,7 +42,7 @@ struct SessionContext {
   AccessControl access{options};
   AccessLog access_log{};
   KeyWatches key_watches{};
-  KeyWaits key_waits{options.client_limits.max_blocked_reads};
+  KeyWaits key_waits{};
   Subscriptions subscriptions{};
   MasterSwitch master_switch{};
   std::set<std::uint64_t> with_unconfirmed_pops{};  // connections

@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/operation.hpp"
 #include "session/client_errors.hpp"
 #include "session/session.hpp"
 
@@ -35,10 +34,9 @@ std::uint64_t Session::commit(Mode mode, ReplyQueue::Waiting waiting) {
       break;
   }
   // All that came in one turn is answered at once, before the client takes any of it.
-  constexpr std::size_t kMost = kv::ReplyBudget::kReplyBytes;
   const std::size_t expected = waiting.values == kv::RequestInfo::kWholeReply
-                                   ? kMost
-                                   : std::min(waiting.values * large_value_bytes_, kMost);
+                                   ? context_.options.client_limits.max_output_buffer
+                                   : waiting.values * large_value_bytes_;
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
   waiting.request_bytes += context_.batch.open_bytes();
@@ -93,7 +91,7 @@ void Session::complete(replica::Completion&& completion) {
 // Clients answer LOADING by sending their whole pipeline again, with the writes that were applied.
 // Those of Redis Cluster know the other errors.
 kv::Reply Session::told_of(kv::Reply refusal, const ReplyQueue::Waiting& waiting) const {
-  const bool beside_writes = is_held_by_window_ || writes_in_row_ > (waiting.is_write ? 1 : 0);
+  const bool beside_writes = is_throttled_ || writes_in_row_ > (waiting.is_write ? 1 : 0);
   const bool redirects = context_.options.follower_mode == settings::FollowerMode::kRedirect;
   if (client_.knows_outcomes || beside_writes || redirects) return refusal;
   return as_loading(std::move(refusal));
@@ -102,6 +100,7 @@ kv::Reply Session::told_of(kv::Reply refusal, const ReplyQueue::Waiting& waiting
 void Session::answer(std::uint64_t id, const ReplyQueue::Waiting& waiting, const kv::Reply& reply) {
   count_error(reply);
   if (waiting.figures != nullptr) note_answer(id, waiting, reply.is_error());
+  if (memory_of(reply) >= kv::kLongWorkBytes) context_.view.progress().announce_busy();
   Bytes& out = replies_.fill(id, kNumberMask);
   const std::size_t before = out.size();
   if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);

@@ -2,18 +2,14 @@
 // that the cluster had at its arrival, so that no older message reaches it.
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "session/command_docs.hpp"
+#include "session/local_limits.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {
 namespace {
-
-// Each message is matched against all patterns of a node: some milliseconds at worst.
-constexpr std::size_t kMostMatchingSteps = 4'000'000;
-constexpr std::size_t kMostSubscriptions = 100'000;  // of a connection and a kind
 
 ChannelKind kind_of_command(BytesView name) {
   if (name.starts_with('p')) return ChannelKind::kPattern;
@@ -25,30 +21,13 @@ void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& ou
   wire::encode_array_head(count, out);
 }
 
-std::optional<std::string> beyond_limits(const LocalCall& call, ChannelKind kind) {
-  const Args names = call.args.subspan(1);
-  if (std::ranges::max(names, {}, &BytesView::size).size() > kv::kMaxChannelBytes) {
-    return fmt::format("ERR a channel or a pattern has at most {} bytes", kv::kMaxChannelBytes);
-  }
-  if (kind == ChannelKind::kPattern &&
-      call.context.subscriptions.steps_with(names) > kMostMatchingSteps) {
-    return "ERR to match all patterns of this node would keep its clients waiting: use fewer, or "
-           "patterns that end at their first *";
-  }
-  if (call.client.subscribed.of(kind).size() + names.size() <= kMostSubscriptions)
-    return std::nullopt;
-  return fmt::format("ERR a connection subscribes to at most {} channels", kMostSubscriptions);
-}
-
 }  // namespace
 
 void Session::run_subscribe(Args args) {
   const BytesView command = find_local_command(args[0])->name;
   const ChannelKind kind = kind_of_command(command);
   const bool has_waited = std::exchange(client_.catch_up, CatchUp::kNone) == CatchUp::kHere;
-  auto error = beyond_limits({args, client_, context_}, kind);
-  if (!error) error = refusal(false, 0);
-  if (error) return reply_error(*error);
+  if (const auto error = refusal(false, 0)) return reply_error(*error);
   // A node that may not ask the cluster goes by what it has.
   if (!has_waited && !refusal(true, 0)) return catch_up();
   if (has_waited && behind_.is_error()) return reply(behind_);
@@ -122,9 +101,10 @@ bool Session::answer_as_subscriber(const LocalCommand* local, Args args) {
 
 // As in Redis, by closing the connection.
 void Session::end_forbidden_subscriptions() {
+  kv::Meter meter = unlimited_meter(context_.view);
   for (const ChannelKind kind : kChannelKinds) {
     for (const Bytes& name : client_.subscribed.of(kind)) {
-      if (!client_.rights->may_hear(name, kind == ChannelKind::kPattern)) return stop();
+      if (!client_.rights->may_hear(name, kind == ChannelKind::kPattern, meter)) return stop();
     }
   }
 }

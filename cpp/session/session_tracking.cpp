@@ -10,6 +10,7 @@
 
 #include "kv/command_table.hpp"
 #include "kv/record.hpp"
+#include "session/local_limits.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {
@@ -28,9 +29,8 @@ bool notes_read(const HeldKeys& held) {
 }
 
 // A prefix may cover keys whose names the user must not learn.
-bool may_be_told(const kv::UserRights* rights, BytesView key) {
-  std::size_t steps = 0;
-  return rights == nullptr || rights->may_see(key, steps);
+bool may_be_told(const kv::UserRights* rights, BytesView key, kv::Meter& meter) {
+  return rights == nullptr || rights->may_see(key, meter);
 }
 
 // An entry also ends keys whose time is over, and returns pops that nobody has confirmed.
@@ -48,21 +48,18 @@ struct ChangedKey {
 // The arrays of keys that tell of one entry's changes, each key once.
 std::vector<kv::Reply> invalidations_of(const Tracking& tracking,
                                         const std::vector<ChangedKey>& changed) {
-  std::vector<std::vector<kv::Reply>> groups(tracking.prefixes.size());
+  std::vector<kv::Reply> arrays;
+  std::map<BytesView, std::vector<kv::Reply>> by_prefix;
   std::set<BytesView> seen;
   for (const ChangedKey& each : changed) {
     if (!seen.insert(each.key).second) continue;
-    const auto prefix = std::ranges::find_if(
-        tracking.prefixes, [&](BytesView one) { return each.key.starts_with(one); });
-    auto& group = prefix == tracking.prefixes.end()
-                      ? groups.emplace_back()
-                      : *(groups.begin() + (prefix - tracking.prefixes.begin()));
-    group.push_back(kv::Reply::bulk(each.key));
+    if (const Bytes* const prefix = tracking.prefix_of(each.key)) {
+      by_prefix[*prefix].push_back(kv::Reply::bulk(each.key));
+    } else {
+      arrays.push_back(kv::Reply::array({kv::Reply::bulk(each.key)}));
+    }
   }
-  std::vector<kv::Reply> arrays;
-  for (std::vector<kv::Reply>& keys : groups) {
-    if (!keys.empty()) arrays.push_back(kv::Reply::array(std::move(keys)));
-  }
+  for (auto& [prefix, keys] : by_prefix) arrays.push_back(kv::Reply::array(std::move(keys)));
   return arrays;
 }
 
@@ -143,6 +140,7 @@ bool Session::evict_held_keys(HeldKeys& held, Bytes& out) {
 
 bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
                         std::size_t& revisions, Bytes& out) {
+  kv::Meter meter = unlimited_meter(context_.view);
   HeldKeys& held = *watch.held;
   // RESP2 has no pushes: they wait for HELLO 3.
   if (client_.version == wire::RespVersion::kResp2 && held.tracking.redirect == 0) return true;
@@ -174,7 +172,7 @@ bool Session::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::s
     changed.clear();
     const auto revision = ring.read(watch.cursor, [&](const kv::Change& change) {
       revisions -= std::min<std::size_t>(revisions, 1);
-      if (held.may_hold(change.key) && may_be_told(client_.rights.get(), change.key))
+      if (held.may_hold(change.key) && may_be_told(client_.rights.get(), change.key, meter))
         changed.push_back({Bytes(change.key), is_surely_of_request(change)});
     });
     if (revision && *revision > held.told_by) {  // applied since

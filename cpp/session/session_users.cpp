@@ -13,6 +13,7 @@
 #include "kv/error_line.hpp"
 #include "session/access_text.hpp"
 #include "session/client_errors.hpp"
+#include "session/local_limits.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {
@@ -28,14 +29,11 @@ Bytes own_session(BytesView user, BytesView client) {
   return kOwnSession + Bytes(blake2b_256(fmt::format("{} {}", user, client)).view());
 }
 
-// False: that would take too long.
-bool keep_visible(const kv::UserRights& rights, std::vector<kv::Reply>& keys) {
-  std::size_t steps = 0;
+void keep_visible(const kv::UserRights& rights, std::vector<kv::Reply>& keys, kv::Meter& meter) {
   std::erase_if(keys, [&](const kv::Reply& key) {
     const auto* const name = std::get_if<kv::BulkString>(&key.value);
-    return name != nullptr && !rights.may_see(name->bytes, steps);
+    return name != nullptr && !rights.may_see(name->bytes, meter);
   });
-  return steps < kv::UserRights::kMostSteps;
 }
 
 }  // namespace
@@ -95,7 +93,14 @@ bool Session::admit(const kv::Command& command, Args args) {
     return false;
   }
   if (client_.rights == nullptr) return true;
-  const auto refused = judge_whole(*client_.rights, command, args, !transaction_.active());
+  std::optional<kv::AccessRefusal> refused;
+  const Status checked = run_limited(context_.view, [&](kv::Meter& meter) {
+    refused = judge_whole(*client_.rights, command, args, meter, !transaction_.active());
+  });
+  if (!checked) {
+    reply_error(checked.error().context);
+    return false;
+  }
   if (refused) refuse(*refused);
   return !refused;
 }
@@ -120,9 +125,9 @@ void Session::refuse(const kv::AccessRefusal& refusal) {
   context_.access_log.add(context_.view.now(),
                           {.reason = of_command ? "command" : of_what,
                            .in_transaction = in_transaction,
-                           .object = refusal.object,
+                           .object = refusal.object.substr(0, kMaxLoggedNameBytes),
                            .user = client_.user,
-                           .client = client_line()},
+                           .client = client_line().substr(0, kMaxLoggedNameBytes)},
                           client_.address);
   const std::string text = refusal_text(refusal);
   if (in_transaction && of_command && refusal.object == "exec") {
@@ -200,7 +205,6 @@ void Session::users_changed() {
   AccessControl& access = context_.access;
   if (!client_.authenticated && client_.user == kv::kDefaultUser && access.is_open()) {
     client_.authenticated = true;
-    apply_limits();
   }
   if (!client_.authenticated) return;
   if (access.find(client_.user) == nullptr || !settle_login()) {
@@ -220,7 +224,8 @@ void Session::users_changed() {
 std::optional<kv::AccessRefusal> Session::judge_blocked() const {
   if (client_.rights == nullptr) return std::nullopt;
   const std::vector<BytesView> words(blocked_->words.begin(), blocked_->words.end());
-  return client_.rights->judge(*kv::find_data_command(words[0]), words);
+  kv::Meter meter = unlimited_meter(context_.view);
+  return client_.rights->judge(*kv::find_data_command(words[0]), words, meter);
 }
 
 void Session::end_forbidden_watches() {
@@ -236,22 +241,25 @@ void Session::end_forbidden_watches() {
       return false;
     }
     const Bytes prefix = watch.prefix;
+    kv::Meter meter = unlimited_meter(context_.view);
     const auto refusal = client_.rights->judge(*find_local_command("kv.watch"),
-                                               std::vector<BytesView>{"kv.watch", prefix});
+                                               std::vector<BytesView>{"kv.watch", prefix}, meter);
     if (refusal) append_unwatch(prefix, watch.cursor.next, refusal_text(*refusal), out);
     return refusal.has_value();
   });
   if (watches.empty()) context_.key_watches.remove(client_.id);
 }
 
-kv::Reply Session::own_keys(const kv::UserRights* rights, kv::Reply reply) {
+kv::Reply Session::own_keys(const kv::UserRights* rights, kv::Reply reply) const {
   auto* const found = std::get_if<kv::Array>(&reply.value);
   if (found == nullptr) return reply;
   // SCAN: a cursor, then the keys.
   auto* const page =
       found->items.size() == 2 ? std::get_if<kv::Array>(&found->items[1].value) : nullptr;
-  if (keep_visible(*rights, page == nullptr ? found->items : page->items)) return reply;
-  return kv::Reply::error(refusal_text({.of = kv::AccessRefusal::Of::kTooLong}));
+  return limited_reply(context_.view, [&](kv::Meter& meter) {
+    keep_visible(*rights, page == nullptr ? found->items : page->items, meter);
+    return std::move(reply);
+  });
 }
 
 }  // namespace kvcluster::session

@@ -1,5 +1,4 @@
 // The commands that shape a session: transactions, WATCH, RESET.
-#include <fmt/format.h>
 
 #include <utility>
 
@@ -31,9 +30,7 @@ void Session::run_discard(Args /*args*/) {
 
 void Session::run_exec(Args args) {
   if (!transaction_.active()) return reply_error("ERR EXEC without MULTI");
-  Transaction ended =
-      std::exchange(transaction_, Transaction(context_.options.client_limits.max_query_buffer,
-                                              context_.options.limits.max_transaction_commands));
+  Transaction ended = std::exchange(transaction_, {});
   client_.in_transaction = false;
   if (ended.failed()) {
     return reply_error("EXECABORT Transaction discarded because of previous errors.");
@@ -57,7 +54,9 @@ void Session::run_exec(Args args) {
                                         limits, buffer);
   if (!info) {
     context_.batch.abandon();
-    return reply_error(info.error().context);
+    const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
+    return reply_error((is_limit ? "EXECABORT Transaction discarded because of: " : "") +
+                       info.error().context);
   }
   if (client_.tracks) note_held_keys_of_transaction();
   LocalReplies local = ended.take_local_replies();
@@ -87,11 +86,6 @@ void Session::run_select(Args args) {
 void Session::run_watch(Args args) {
   if (transaction_.active()) return reply_error("ERR WATCH inside MULTI is not allowed");
   const Args keys = args.subspan(1);
-  const kv::Limits& limits = context_.options.limits;
-  if (transaction_.watched().size() + keys.size() > limits.max_transaction_commands) {
-    return reply_error(
-        fmt::format("ERR a connection watches at most {} keys", limits.max_transaction_commands));
-  }
   const std::uint16_t slot = slot_of(keys.front());
   if (const auto error = refusal(true, slot)) return reply_error(*error);
   kv::encode_revisions(keys, context_.batch.begin(), client_.database);
@@ -140,8 +134,6 @@ kv::Reply Session::finish(const ReplyQueue::Waiting& waiting, std::uint64_t id, 
         if (std::holds_alternative<kv::Array>(reply.value)) client_.database = selecting_->database;
         selecting_.reset();
       }
-      // What a session has kept does not tell it from another nil.
-      if (std::holds_alternative<kv::Nil>(reply.value)) return kv::Reply::nil_array();
       return local.empty() ? std::move(reply)
                            : merge_replies(std::move(reply), std::move(local.mapped()));
     }

@@ -9,14 +9,15 @@
 #include <functional>
 #include <map>
 #include <set>
-#include <span>
 #include <utility>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
 
 namespace kvcluster::session {
 
+class NodeView;
 struct ClientState;
 
 enum class ChannelKind : std::uint8_t { kChannel, kPattern, kShard };
@@ -50,16 +51,14 @@ class Subscriptions {
   }
 
   // Visits the subscribers of a channel, then those of each pattern that matches it. The visitor
-  // changes no subscription.
+  // changes no subscription. If matching exceeds the execution time limit, returns the subscribers
+  // of the remaining patterns.
   using Visitor =
       std::function<void(ChannelKind kind, BytesView name, const Subscribers& subscribers)>;
-  void match(BytesView channel, bool is_sharded, const Visitor& visitor) const;
-
-  // What match() takes at most for the longest channel, with these patterns added.
-  [[nodiscard]] std::size_t steps_with(std::span<const BytesView> patterns) const;
+  std::vector<std::uint64_t> match(NodeView& view, BytesView channel, bool is_sharded,
+                                   const Visitor& visitor) const;
 
  private:
-  std::size_t steps_ = 0;
   std::array<ByName, kChannelKinds.size()> by_name_;
 };
 

@@ -1,48 +1,28 @@
 #include "session/transaction.hpp"
 
-#include <fmt/format.h>
-
 #include "kv/command.hpp"
 
 namespace kvcluster::session {
 
-void Transaction::clear() {
-  active_ = false;
-  failed_ = false;
-  selected_.reset();
+void Transaction::clear() { *this = {}; }
+
+void Transaction::refuse() {
+  failed_ = true;
   bytes_ = 0;
-  commands_ = 0;
   encoded_.clear();
   local_replies_.clear();
-  unwatch();
 }
 
-Status Transaction::take_room(std::size_t bytes, std::size_t commands) {
-  if (commands > max_commands_ - commands_) {
-    return fail(ErrorCode::kLimitExceeded,
-                fmt::format("ERR a transaction holds at most {} commands, each of which counts as "
-                            "often as it has keys: send several transactions",
-                            max_commands_));
-  }
-  if (bytes > max_bytes_ - bytes_) {
-    return fail(ErrorCode::kLimitExceeded,
-                fmt::format("ERR a transaction holds at most {} bytes", max_bytes_));
-  }
-  bytes_ += bytes;
-  commands_ += commands;
-  return {};
-}
-
-Status Transaction::queue(Bytes encoded, std::size_t keys) {
-  KV_TRY(take_room(encoded.size(), keys));
+void Transaction::queue(Bytes encoded) {
+  if (failed_) return;
+  bytes_ += encoded.size();
   encoded_.push_back(std::move(encoded));
-  return {};
 }
 
-Status Transaction::queue_local(kv::Reply reply) {
-  KV_TRY(take_room(memory_of(reply), 1));
-  local_replies_.emplace_back(encoded_.size() + local_replies_.size(), std::move(reply));
-  return {};
+void Transaction::queue_local(kv::Reply reply) {
+  if (failed_) return;
+  bytes_ += memory_of(reply);
+  local_replies_.emplace_back(size(), std::move(reply));
 }
 
 void Transaction::watch(kv::Watched key) {

@@ -16,7 +16,6 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "base/result.hpp"
 #include "kv/reply.hpp"
 #include "kv/request.hpp"
 
@@ -27,21 +26,18 @@ using LocalReplies = std::vector<std::pair<std::size_t, kv::Reply>>;
 
 class Transaction {
  public:
-  explicit Transaction(std::size_t max_bytes, std::size_t max_commands)
-      : max_bytes_(max_bytes), max_commands_(max_commands) {}
-
   [[nodiscard]] bool active() const { return active_; }
   [[nodiscard]] bool failed() const { return failed_; }
   void begin() { active_ = true; }
-  // EXEC will refuse.
-  void refuse() { failed_ = true; }
+  // Makes EXEC fail, and discards the commands that are queued before and after.
+  void refuse();
   // EXEC, DISCARD, RESET: nothing is left, nor watched.
   void clear();
 
-  // Errors: kLimitExceeded, with the text of the error reply.
-  // `keys`: of the command, which counts as often.
-  [[nodiscard]] Status queue(Bytes encoded, std::size_t keys = 1);
-  [[nodiscard]] Status queue_local(kv::Reply reply);
+  void queue(Bytes encoded);
+  void queue_local(kv::Reply reply);
+  // The size of the queued commands and local replies.
+  [[nodiscard]] std::size_t request_bytes() const { return bytes_; }
 
   // The database of the commands that are queued from now on.
   void select(kv::Database database) { selected_ = database; }
@@ -61,15 +57,10 @@ class Transaction {
   [[nodiscard]] std::size_t memory_bytes() const;
 
  private:
-  [[nodiscard]] Status take_room(std::size_t bytes, std::size_t commands);
-
-  std::size_t max_bytes_;
-  std::size_t max_commands_;
   bool active_ = false;
   bool failed_ = false;
   std::optional<kv::Database> selected_;
   std::size_t bytes_ = 0;
-  std::size_t commands_ = 0;
   std::vector<Bytes> encoded_;
   LocalReplies local_replies_;
   std::vector<kv::Watched> watched_;

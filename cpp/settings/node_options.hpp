@@ -2,6 +2,7 @@
 // Python may set. What is said of each stands in setting_table.hpp.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -59,13 +60,11 @@ struct PeerAddress {
 // Bounds on what clients may ask for, each checked before memory is taken.
 struct ClientLimits {
   std::size_t max_connections = 10'000;
-  std::size_t max_memory = 256U << 20U;  // of all clients together
-  std::size_t max_args = 1U << 20U;
+  // Of all clients together. Above the default working memory, so that any one reply fits.
+  std::size_t max_memory = std::min<std::size_t>(1U << 30U, memory_limit_bytes() / 3);
   std::size_t max_inline_bytes = 64U << 10U;
-  std::size_t max_query_buffer = 64U << 20U;
   std::size_t max_output_buffer = 64U << 20U;
   std::size_t max_pipeline_depth = 10'000;  // then reading pauses
-  std::size_t max_blocked_reads = 10'000;
   std::size_t max_tracked_keys = 100'000;
   std::size_t max_unauthenticated_bytes = 4096;
   std::size_t max_unauthenticated_args = 16;

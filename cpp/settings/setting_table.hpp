@@ -71,28 +71,22 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
       Details{.least = 1, .most = 1'000'000, .redis = "maxclients", .is_live = true}}},
     {&ClientLimits::max_memory,
      {"max-client-memory-bytes", "BYTES",
-      "What all clients together may hold of this node's memory: their requests, and the replies "
-      "that they have not taken; beyond, those that hold most are closed",
+      "Memory for the buffered requests and unread replies of all clients. Above it the largest "
+      "clients are disconnected. The default is at most a third of the cgroup memory limit",
       Details{.least = 1U << 20U,
               .most = kMaxSize,
               .redis = "maxmemory-clients",
               .python = "max_client_memory"}}},
-    {&ClientLimits::max_args, {"max-args", kNoFlag, "Words of one command"}},
     {&ClientLimits::max_inline_bytes,
      {"max-inline-bytes", kNoFlag, "Length of one inline command"}},
-    {&ClientLimits::max_query_buffer,
-     {"max-query-buffer", kNoFlag, "Bytes received and not yet answered"}},
     {&ClientLimits::max_output_buffer,
      {"max-output-bytes", "BYTES",
-      "Replies that a client has not taken: from half of it on no more of its commands are "
-      "read, at twice as much it is closed",
+      "Unread output of one client. At half of this size its commands wait, and a subscriber is "
+      "disconnected",
       Details{.least = 1U << 20U, .most = 1U << 30U, .python = "max_output_buffer"}}},
     {&ClientLimits::max_pipeline_depth,
      {"max-pipeline-depth", "N", "Commands of one connection that wait for a reply",
       Details{.least = 1, .most = 1'000'000, .is_live = true}}},
-    {&ClientLimits::max_blocked_reads,
-     {"max-blocked-reads", "N", "Clients that wait in BLPOP, XREAD BLOCK and their kind at a time",
-      Details{.most = 1'000'000}}},
     {&ClientLimits::max_tracked_keys,
      {"max-tracked-keys", "N",
       "Keys that CLIENT TRACKING notes for one connection; beyond, it is told to forget some",
@@ -116,18 +110,14 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
 
 template <>
 inline constexpr auto kRows<kv::Limits> = std::to_array<Row<kv::Limits>>({
-    {&kv::Limits::max_key_bytes, {"max-key-bytes", kNoFlag, "The longest key, up to 511 bytes"}},
-    // One entry must fit into one frame between peers.
-    {&kv::Limits::max_value_bytes,
-     {"max-value-bytes", "BYTES", "The longest value, up to 16 MiB",
-      Details{.least = 1, .most = 16U << 20U, .redis = "proto-max-bulk-len"}}},
-    {&kv::Limits::max_transaction_commands,
-     {"max-transaction-commands", kNoFlag,
-      "Commands between MULTI and EXEC, each as often as it has keys; so many keys one command may "
-      "have"}},
-    {&kv::Limits::max_range_items,
-     {"max-range-items", kNoFlag,
-      "Keys in one reply of KV.RANGE and KEYS, and in one COUNT of SCAN"}},
+    {&kv::Limits::max_request_bytes,
+     {"max-request-bytes", "BYTES",
+      "Maximum size of a command, a transaction, or the writes and reply of a script, up to 128 "
+      "MiB",
+      Details{.least = 1U << 10U,
+              .most = kv::kMaxRequestLimit,
+              .redis = "proto-max-bulk-len",
+              .is_live = true}}},
     {&kv::Limits::max_memory_bytes,
      {"max-request-memory-bytes", "BYTES",
       "Working memory of one request: Lua heap, changed data and reply. The default is capped at a "

@@ -19,7 +19,8 @@ inline constexpr std::array<char, 4> kSnapshotMagic = {'K', 'V', 'S', 'N'};
 inline constexpr std::uint16_t kSnapshotVersion = 2;
 inline constexpr std::size_t kSnapshotPrefixBytes = 32;  // up to and with the meta's length
 inline constexpr std::size_t kMaxSnapshotMetaBytes = 16U << 20U;
-inline constexpr std::size_t kMaxSnapshotValueBytes = 64U << 20U;
+// A record can hold a key and a value that each came in a request of the maximum size.
+inline constexpr std::size_t kMaxSnapshotValueBytes = 512U << 20U;
 inline constexpr std::size_t kRecordPrefixBytes = 1 + 2 + 4;
 inline constexpr std::uint8_t kTrailerTag = 0xFF;  // in the place of a record's space
 inline constexpr std::size_t kTrailerBytes = 1 + 8 * kv::kSpaceCount + 32;

@@ -189,7 +189,7 @@ Status Wal::flush() {
   written_ += pending_.size();
   unsynced_ = true;
   if (pending_.capacity() > 2 * options_.write_buffer_bytes) {
-    pending_ = Bytes();
+    Bytes().swap(pending_);  // assignment would keep the capacity
   } else {
     pending_.clear();
   }

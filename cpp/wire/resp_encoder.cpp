@@ -90,6 +90,8 @@ void encode_integer(std::int64_t number, Bytes& out) { append_head(':', number, 
 
 void encode_bulk(BytesView bytes, Bytes& out) {
   append_head('$', bytes.size(), out);
+  // Otherwise the final two bytes would reallocate and copy a large value.
+  if (out.capacity() - out.size() < bytes.size() + 2) out.reserve(out.size() + bytes.size() + 2);
   out.append(bytes);
   out.append("\r\n");
 }

@@ -217,8 +217,6 @@ void RespParser::drop_command() {
   dropping_ = true;
   start_ = at_;
   extents_.clear();
-  error_ = fmt::format("ERR the command is too large: a value has at most {} bytes, a command {}",
-                       limits_.max_bulk_bytes, limits_.max_query_buffer);
 }
 
 RespParser::Step RespParser::drop_bulk(BytesView input) {

@@ -6,7 +6,7 @@
 //   switch (parser.parse(buffer)) {
 //     kCommand:  use parser.args(); ...
 //     kEmpty:    nothing; parse again
-//     kTooLarge: answer parser.error(); the command is gone, those behind it are not
+//     kTooLarge: answer with an error; the command is gone, those behind it are not
 //     kError:    answer parser.error(), then close
 //     kNeedMore: read more
 //   }
@@ -26,7 +26,7 @@
 namespace kvcluster::wire {
 
 struct RespLimits {
-  std::size_t max_args = 1U << 20U;
+  std::size_t max_args = INT32_MAX;
   std::size_t max_bulk_bytes = 8U << 20U;
   // What is longer, up to this, is dropped as it comes, with its command; beyond, it is an error.
   std::size_t max_dropped_bytes = 512U << 20U;
@@ -62,7 +62,7 @@ class RespParser {
   // After kCommand: at least one. Views into the last input (an inline command's: into the parser);
   // valid until that buffer changes or parse is called again.
   [[nodiscard]] std::span<const BytesView> args() const { return args_; }
-  // After kError: "ERR Protocol error: ...", without the leading '-'. After kTooLarge: why.
+  // After kError: "ERR Protocol error: ...", without the leading '-'.
   [[nodiscard]] const std::string& error() const { return error_; }
   // After kNeedMore: how long the unconsumed input must at least become; a hint for the buffer.
   // Never above max_query_buffer.
@@ -74,7 +74,8 @@ class RespParser {
            unquoted_.capacity();
   }
 
-  // From the next command on.
+  [[nodiscard]] bool is_between_commands() const { return state_ == State::kStart; }
+  // Requires: is_between_commands().
   void set_limits(const RespLimits& limits) { limits_ = limits; }
 
  private:

@@ -20,11 +20,13 @@
 
 namespace kvcluster::wire {
 
+// The defaults are far above a node's default working memory. They only catch a corrupt stream.
 struct ReplyLimits {
-  std::size_t max_bulk_bytes = 64U << 20U;
-  std::size_t max_line_bytes = 64U << 10U;
-  std::size_t max_reply_bytes = 256U << 20U;  // of one whole reply, with its framing
-  std::size_t max_depth = 32;
+  std::size_t max_bulk_bytes = 1U << 30U;
+  std::size_t max_line_bytes = 1U << 30U;
+  std::size_t max_reply_bytes = std::size_t{8} << 30U;  // of one whole reply, with its framing
+  // RESP can take two levels for one level of a Reply: an array of pairs.
+  std::size_t max_depth = 2 * kv::kMaxReplyDepth;
 };
 
 class RespReplyParser {

@@ -66,7 +66,7 @@ class Client(Collections, Databases, Dumps, Functions, Keys, Queues):
             `ssl.create_default_context(cafile="ca.pem")`.
         exactly_once: False sends plain writes, which are never repeated once sent.
         home: the node to keep to for as long as it answers, instead of the leader; it passes
-            commands on, and replies of up to 16 MiB. When it is lost the client moves to another
+            commands on, and replies of up to 128 MiB. When it is lost the client moves to another
             one.
 
     Every call may raise, besides what it lists itself:

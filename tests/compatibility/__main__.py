@@ -47,7 +47,9 @@ def _parse_arguments() -> argparse.Namespace:
         description="Runs other people's tests of Redis against three nodes; writes a page.",
     )
     parser.add_argument(
-        "--only", choices=[*_AT_SIZE, *suites()], help="one suite; the rest of the page stays as it is"
+        "--only",
+        choices=[*_AT_SIZE, *suites()],
+        help="one suite; the rest of the page stays as it is",
     )
     parser.add_argument(
         "--resp-repository",

@@ -209,7 +209,9 @@ class BullMqSuite:
     def command(self, part: str, port: int, outcomes: Path) -> Command:
         words = [_VITEST, "run", "--retry=2", f"--reporter={_HERE / 'record_outcomes.mjs'}"]
         redirect = {"NODE_OPTIONS": f'--require "{_HERE / "usual_port" / "redirect.cjs"}"'}
-        return Command([*words, f"tests/{part}"], self.source, _recording(port, outcomes) | redirect)
+        return Command(
+            [*words, f"tests/{part}"], self.source, _recording(port, outcomes) | redirect
+        )
 
 
 Suite = BullMqSuite | RedisSuite | RedisPySuite | RespSuite | PythonLibrarySuite | GoLibrarySuite
@@ -270,7 +272,9 @@ def _redislock(place: Path) -> Suite:
     return suite
 
 
-def suites(resp_repository: str = RESP_REPOSITORY, bullmq_repository: Path | None = None) -> dict[str, Callable[[Path], Suite]]:
+def suites(
+    resp_repository: str = RESP_REPOSITORY, bullmq_repository: Path | None = None
+) -> dict[str, Callable[[Path], Suite]]:
     """By the name of each suite, what fetches it into a folder."""
     return {
         "tcl": _tcl,

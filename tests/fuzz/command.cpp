@@ -16,7 +16,7 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr Limits kLimits = {.max_value_bytes = 4096, .max_transaction_commands = 8};
+constexpr Limits kLimits = {.max_request_bytes = 4096};
 constexpr WallMillis kStartMs = 1'700'000'000'000;
 
 // A value may be grown to half a gigabyte, and that is what the input would do.

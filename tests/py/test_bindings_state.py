@@ -69,8 +69,8 @@ def test_a_write_is_no_read() -> None:
 
 
 def test_limits_are_those_given() -> None:
-    state = StateMachine(limits=Limits(max_value_bytes=3))
-    with pytest.raises(CommandError, match="the limit is 3"):
+    state = StateMachine(limits=Limits(max_request_bytes=3))
+    with pytest.raises(CommandError, match=r"max-request-bytes \(3\)"):
         state.apply("SET", "key", "four")
 
 

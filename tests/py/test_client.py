@@ -186,8 +186,8 @@ def test_the_client_knows_which_commands_of_a_node_read(kv: Client) -> None:
 
 
 def test_a_transaction_that_is_too_large_is_refused_and_not_unknown(kv: Client) -> None:
-    with pytest.raises(CommandError, match="too large"):
-        kv.transaction(Batch().put("k", b"x" * (17 << 20)))
+    with pytest.raises(CommandError, match="max-request-bytes"):
+        kv.transaction(Batch().put("k", b"x" * (65 << 20)))
     assert kv.get("k") is None
 
 
@@ -201,7 +201,7 @@ def test_hash_and_status_describe_one_node(kv: Client) -> None:
 
 def test_a_value_over_the_limit_is_refused_and_nothing_else(kv: Client) -> None:
     with pytest.raises(CommandError):
-        kv.put("k", b"v" * (17 << 20))
+        kv.put("k", b"v" * (65 << 20))
     assert kv.get("k") is None
 
 

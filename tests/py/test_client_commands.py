@@ -90,12 +90,6 @@ def test_commands_are_listed_by_pattern_and_category(connect: Connect) -> None:
     ]
 
 
-def test_patterns_that_take_long_to_match_are_refused(connect: Connect) -> None:
-    patterns = " ".join(f"*{'a' * 500}{number}" for number in range(200))
-    with pytest.raises(redis.ResponseError, match="would keep its clients waiting"):
-        ask(connect(), f"PSUBSCRIBE {patterns}")
-
-
 def test_a_cluster_client_finds_counted_keys_without_asking(calm_cluster: LocalCluster) -> None:
     with redis.Redis(port=calm_cluster.port(1)) as client:
         parser = CommandsParser(client)  # type: ignore[no-untyped-call]

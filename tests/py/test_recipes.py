@@ -262,10 +262,10 @@ def test_a_full_queue_passes_what_a_consumer_that_died_had_finished(kv: Client, 
     assert queue.put("more work") == 2
 
 
-def test_items_that_are_too_large_for_one_reply_are_taken(
+def test_large_items_are_taken_through_a_follower(
     calm_cluster: LocalCluster, kv: Client, name: str
 ) -> None:
-    count, body = 17, b"v" * 1_000_000  # a follower hands on 16 MiB
+    count, body = 17, b"v" * 1_000_000
     queue = Queue(kv, name)
     for _ in range(count):
         queue.put(body)

@@ -134,7 +134,7 @@ def test_any_node_goes_on_with_a_scan(calm_cluster: LocalCluster) -> None:
         node.close()
 
 
-def test_values_of_16_mib_are_kept_and_larger_ones_refused(start_cluster: StartCluster) -> None:
+def test_values_of_16_mib_are_kept_and_oversized_ones_refused(start_cluster: StartCluster) -> None:
     # They take the disks of a busy machine longer than an ordinary election timeout.
     cluster = start_cluster(faults=False, election_timeout_ms=(3000, 6000))
     leader = cluster.wait_for_leader()
@@ -144,9 +144,9 @@ def test_values_of_16_mib_are_kept_and_larger_ones_refused(start_cluster: StartC
             assert connection.set("large", value) is True
             assert connection.get("large") == value
             pipeline = connection.pipeline(transaction=False)
-            pipeline.set("larger", bytes(40 << 20)).set("behind", "1").get("behind")
+            pipeline.set("larger", bytes(65 << 20)).set("behind", "1").get("behind")
             refused, *behind = pipeline.execute(raise_on_error=False)
-            assert "too large" in str(refused)
+            assert "max-request-bytes" in str(refused)
             assert behind == [True, b"1"]
             # Together more than a client may leave waiting.
             for _ in range(12):

@@ -1,5 +1,4 @@
 // Messages go through the log, so every node hands them to its subscribers in the same order.
-#include <fmt/format.h>
 
 #include "kv/collection/collection.hpp"
 #include "kv/command_table.hpp"
@@ -17,30 +16,20 @@ Reply publish_message(const Writing& writing, const Request& request) {
   return Reply::integer(0);
 }
 
-bool publish_fits(const Request& request) { return request.args[0].size() <= kMaxChannelBytes; }
-
-Status parse_publish(Call& call, Request& request) {
-  KV_TRY(parse_as_given(call, request));
-  if (publish_fits(request)) return {};
-  return limit_exceeded(fmt::format("ERR a channel of {} bytes: the limit is {}",
-                                    request.args[0].size(), kMaxChannelBytes));
-}
-
 constexpr OperationSpec kPublishOperations[] = {
     {.number = Operation::kPublish,
      .write = publish_message,
      .path = direct,
      .args = {2, 2, KeyPositions::kNone},
-     .flags = flag::kSharded,
-     .fits = publish_fits},
+     .flags = flag::kSharded},
 };
 
 constexpr DataCommand kPublishRows[] = {
     {"publish", "channel message", kFast | kDenyOom, "pubsub",
      "Sends a message to the subscribers on all nodes; how many this node has.",
-     Operation::kPublish, parse_publish},
+     Operation::kPublish, parse_as_given},
     {"spublish", "channel message", kFast | kDenyOom, "pubsub",
-     "As PUBLISH, to the subscribers of a shard channel.", Operation::kPublish, parse_publish,
+     "As PUBLISH, to the subscribers of a shard channel.", Operation::kPublish, parse_as_given,
      flag::kSharded},
 };
 

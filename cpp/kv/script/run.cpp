@@ -116,7 +116,7 @@ class ScriptRun final : public ScriptHost {
 
   std::optional<Bytes> refuse(const Command& command, std::span<const BytesView> words) const {
     if (rights_ == nullptr) return std::nullopt;
-    const auto refusal = rights_->judge(command, words);
+    const auto refusal = rights_->judge(command, words, reading_.meter());
     // Sent by themselves they tell a user of his own keys; what a script gets nobody can sort out.
     const bool tells_names = command.name == "keys" || command.name == "scan";
     if (!refusal && (!tells_names || rights_->may_see_all_keys())) return std::nullopt;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "session/local_limits.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::session {
@@ -90,10 +91,11 @@ Reply histogram_of(const CallCounts& counts) {
                      {Reply::bulk("histogram_usec"), Reply::map(std::move(buckets))}});
 }
 
-Reply latency_histogram(const LocalCall& call) {
+Reply histograms_of(const LocalCall& call, kv::Meter& meter) {
   const Args wanted = call.args.subspan(2);
   std::vector<std::pair<Reply, Reply>> told;
   for (const auto& [name, figures] : call.context.command_stats.all()) {
+    meter.tick_bytes(wanted.size_bytes());
     const auto names_it = [whole = BytesView(name)](BytesView word) {
       return equals_ignoring_case(word, whole) ||
              equals_ignoring_case(word, whole.substr(0, whole.find('|')));
@@ -103,6 +105,11 @@ Reply latency_histogram(const LocalCall& call) {
     }
   }
   return Reply::map(std::move(told));
+}
+
+Reply latency_histogram(const LocalCall& call) {
+  return limited_reply(call.context.view,
+                       [&](kv::Meter& meter) { return histograms_of(call, meter); });
 }
 
 Reply latency_history(const LocalCall& call) {

@@ -5,6 +5,7 @@
 
 #include <array>
 
+#include "session/local_limits.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {
@@ -32,7 +33,8 @@ void Session::push_monitored(BytesView lines) {
 void Session::end_forbidden_monitor() {
   if (!context_.monitors.contains(client_.id)) return;
   constexpr std::array<BytesView, 1> kWords = {"monitor"};
-  if (client_.rights->judge(*find_local_command(kWords[0]), kWords)) stop();
+  kv::Meter meter = unlimited_meter(context_.view);
+  if (client_.rights->judge(*find_local_command(kWords[0]), kWords, meter)) stop();
 }
 
 }  // namespace kvcluster::session

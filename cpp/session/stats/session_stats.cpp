@@ -72,7 +72,7 @@ void Session::log_slow(ShownCommand command, Duration took) {
                          .took = took,
                          .command = std::move(command),
                          .address = client_.address,
-                         .client_name = client_.name},
+                         .client_name = client_.name.substr(0, kMaxLoggedNameBytes)},
                         context_.options.slow_log_entries);
 }
 

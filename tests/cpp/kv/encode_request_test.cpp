@@ -100,12 +100,11 @@ TEST(EncodeRequest, TheSmallestNumberCannotBeNegated) {
   EXPECT_EQ(refusal({"DECRBY", "a", "-9223372036854775808"}), "ERR decrement would overflow");
 }
 
-TEST(EncodeRequest, AValueBeyondTheLimitIsRefused) {
-  const Limits limits{.max_value_bytes = 4};
-  EXPECT_EQ(refusal({"SET", "a", "1234"}, limits), "accepted");
-  EXPECT_EQ(refusal({"SET", "a", "12345"}, limits), "ERR a value of 5 bytes: the limit is 4");
-  EXPECT_EQ(refusal({"MSET", "a", "1", "b", "12345"}, limits),
-            "ERR a value of 5 bytes: the limit is 4");
+TEST(EncodeRequest, ARequestAboveTheLimitIsRefused) {
+  const Limits limits{.max_request_bytes = 100};
+  const std::string value(60, 'v');
+  EXPECT_EQ(refusal({"SET", "a", value}, limits), "accepted");
+  EXPECT_EQ(refusal({"MSET", "a", value, "b", value}, limits), request_too_large(limits));
 }
 
 TEST(EncodeRequest, TheLimitOfARangeIsPositive) {

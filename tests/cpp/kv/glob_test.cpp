@@ -2,58 +2,65 @@
 
 #include <gtest/gtest.h>
 
+#include "kv/meter.hpp"
+
 namespace kvcluster::kv {
 namespace {
 
+bool is_glob_match(BytesView pattern, BytesView text) {
+  Meter meter;
+  return glob_matches(pattern, text, meter);
+}
+
 TEST(Glob, WithoutSpecialBytesComparesAll) {
-  EXPECT_TRUE(glob_matches("abc", "abc"));
-  EXPECT_FALSE(glob_matches("abc", "abcd"));
-  EXPECT_FALSE(glob_matches("abcd", "abc"));
+  EXPECT_TRUE(is_glob_match("abc", "abc"));
+  EXPECT_FALSE(is_glob_match("abc", "abcd"));
+  EXPECT_FALSE(is_glob_match("abcd", "abc"));
 }
 
 TEST(Glob, AStarTakesAnyBytesAlsoNone) {
-  EXPECT_TRUE(glob_matches("*", "x"));
-  EXPECT_TRUE(glob_matches("a*", "a"));
-  EXPECT_TRUE(glob_matches("a*c*", "abbcbb"));
-  EXPECT_FALSE(glob_matches("a*c", "abcb"));
-  EXPECT_TRUE(glob_matches("**b", "aab"));
+  EXPECT_TRUE(is_glob_match("*", "x"));
+  EXPECT_TRUE(is_glob_match("a*", "a"));
+  EXPECT_TRUE(is_glob_match("a*c*", "abbcbb"));
+  EXPECT_FALSE(is_glob_match("a*c", "abcb"));
+  EXPECT_TRUE(is_glob_match("**b", "aab"));
 }
 
 TEST(Glob, AQuestionMarkTakesOneByte) {
-  EXPECT_TRUE(glob_matches("a?c", "abc"));
-  EXPECT_FALSE(glob_matches("a?c", "ac"));
+  EXPECT_TRUE(is_glob_match("a?c", "abc"));
+  EXPECT_FALSE(is_glob_match("a?c", "ac"));
 }
 
 TEST(Glob, AClassTakesOneOfItsBytes) {
-  EXPECT_TRUE(glob_matches("[ab]x", "bx"));
-  EXPECT_FALSE(glob_matches("[ab]x", "cx"));
-  EXPECT_TRUE(glob_matches("[a-c]", "b"));
-  EXPECT_FALSE(glob_matches("[a-c]", "d"));
+  EXPECT_TRUE(is_glob_match("[ab]x", "bx"));
+  EXPECT_FALSE(is_glob_match("[ab]x", "cx"));
+  EXPECT_TRUE(is_glob_match("[a-c]", "b"));
+  EXPECT_FALSE(is_glob_match("[a-c]", "d"));
 }
 
-TEST(Glob, AReversedRangeIsTurnedRound) { EXPECT_TRUE(glob_matches("[c-a]", "b")); }
+TEST(Glob, AReversedRangeIsTurnedRound) { EXPECT_TRUE(is_glob_match("[c-a]", "b")); }
 
 TEST(Glob, ANegatedClassTakesAllOthers) {
-  EXPECT_TRUE(glob_matches("[^a]", "b"));
-  EXPECT_FALSE(glob_matches("[^a]", "a"));
+  EXPECT_TRUE(is_glob_match("[^a]", "b"));
+  EXPECT_FALSE(is_glob_match("[^a]", "a"));
 }
 
 TEST(Glob, AnOpenClassEndsWithThePattern) {
-  EXPECT_TRUE(glob_matches("[ab", "a"));
-  EXPECT_FALSE(glob_matches("[", "["));
+  EXPECT_TRUE(is_glob_match("[ab", "a"));
+  EXPECT_FALSE(is_glob_match("[", "["));
 }
 
 TEST(Glob, ABackslashTakesTheSpecialMeaningAway) {
-  EXPECT_TRUE(glob_matches("a\\*", "a*"));
-  EXPECT_FALSE(glob_matches("a\\*", "ab"));
-  EXPECT_TRUE(glob_matches("[\\]]", "]"));
-  EXPECT_TRUE(glob_matches("a\\", "a\\"));
+  EXPECT_TRUE(is_glob_match("a\\*", "a*"));
+  EXPECT_FALSE(is_glob_match("a\\*", "ab"));
+  EXPECT_TRUE(is_glob_match("[\\]]", "]"));
+  EXPECT_TRUE(is_glob_match("a\\", "a\\"));
 }
 
 TEST(Glob, ManyStarsStayCheap) {
   std::string pattern;
   for (int i = 0; i < 500; ++i) pattern += "a*";
-  EXPECT_FALSE(glob_matches(pattern + "b", std::string(511, 'a')));
+  EXPECT_FALSE(is_glob_match(pattern + "b", std::string(511, 'a')));
 }
 
 TEST(Glob, ThePrefixEndsAtTheFirstSpecialByte) {

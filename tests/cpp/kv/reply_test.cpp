@@ -45,6 +45,12 @@ TEST(ReplyCodec, RefusesACountBeyondTheBytes) {
   EXPECT_FALSE(decode_reply("\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"));
 }
 
+TEST(ReplyCodec, DecodesAThousandLevelsInsideATransaction) {
+  Bytes deep;
+  for (int i = 0; i <= 1000; ++i) deep += "\x08\x01";
+  EXPECT_TRUE(decode_reply(deep + '\0'));
+}
+
 TEST(ReplyCodec, RefusesNestingBeyondItsBound) {
   Bytes deep;
   for (int i = 0; i < 100'000; ++i) deep += "\x08\x01";

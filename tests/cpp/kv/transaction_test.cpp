@@ -163,7 +163,8 @@ TEST(Transactions, TooManyCommandsAreRefused) {
   ASSERT_TRUE(encode_words({"GET", "a"}, command));
   const std::vector<Bytes> commands(3, command);
   Bytes out;
-  const auto info = encode_transaction({}, commands, {.max_transaction_commands = 2}, out);
+  const auto info =
+      encode_transaction({}, commands, {.max_request_bytes = 2 * command.size()}, out);
   ASSERT_FALSE(info);
   EXPECT_EQ(info.error().code, ErrorCode::kLimitExceeded);
   EXPECT_TRUE(out.empty());

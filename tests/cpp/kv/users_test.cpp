@@ -62,9 +62,11 @@ TEST(UserRules, AWrongOneIsRefusedWithItsReason) {
   EXPECT_TRUE(made_by({"&*", "&a"}).starts_with("-Adding a pattern after the * pattern"));
   EXPECT_TRUE(made_by({"!" + kHash}).starts_with("-The password you are trying to remove"));
   EXPECT_TRUE(made_by({"#" + std::string(64, 'A')}).starts_with("-The password hash must be"));
-  EXPECT_TRUE(made_by({"~" + std::string(1025, 'a')}).starts_with("-A user has at most 1000"));
+  EXPECT_TRUE(made_by({"~" + std::string(5000, 'a')}).contains(std::string(5000, 'a')));
   Words many;
   for (int i = 0; i <= 1000; ++i) many.push_back("~" + std::to_string(i));
+  EXPECT_TRUE(made_by(many).contains("~999 ~1000"));
+  many.assign(1000, "(+get)");
   EXPECT_TRUE(made_by(many).starts_with("-A user has at most 1000"));
 }
 

@@ -136,7 +136,7 @@ TEST(CliOptions, NumbersAreChecked) {
   EXPECT_TRUE(contains(refused("--id 0"), "--id"));
   EXPECT_TRUE(contains(refused("--id x"), "--id"));
   EXPECT_TRUE(contains(refused("--port 70000"), "--port"));
-  EXPECT_TRUE(contains(refused("--max-value-bytes 0"), "--max-value-bytes"));
+  EXPECT_TRUE(contains(refused("--max-request-bytes 0"), "--max-request-bytes"));
   EXPECT_TRUE(contains(refused("--max-connections 0"), "--max-connections"));
   EXPECT_TRUE(contains(refused("--heartbeat-ms 0"), "--heartbeat-ms"));
 }

@@ -170,20 +170,6 @@ TEST_F(ClientConnectionTest, ClosesWhenACommandDoesNotFit) {
   EXPECT_EQ(closed[0], "a command does not fit into 10000 bytes");
 }
 
-TEST_F(ClientConnectionTest, ClosesAClientThatNeverReadsItsReplies) {
-  options.max_output_bytes = 1U << 20U;
-  RawClient client(loop, listener->address());
-  client.send("x");
-  ASSERT_TRUE(loop.run_until([&] { return client.received() == "x"; }));
-  client.stop_reading();
-  for (int turn = 0; turn < 1000 && closed.empty(); ++turn) {
-    connection->output().append(64U << 10U, 'r');
-    loop.turn_once();
-  }
-  ASSERT_EQ(closed.size(), 1U);
-  EXPECT_NE(closed[0].find("does not read its replies"), std::string::npos);
-}
-
 TEST_F(ClientConnectionTest, DeliversNothingWhilePaused) {
   serve = [](ClientConnection& to, BytesView bytes) {
     to.pause_reading();
@@ -252,55 +238,6 @@ TEST_F(ClientConnectionTest, AClosingClientThatGoesOnReadingGetsItsLastReplies) 
   read();
   EXPECT_TRUE(loop.run_until([&] { return ended; }));
   EXPECT_EQ(received, kReply);
-  pace.cancel();
-  loop.turn_once();
-}
-
-TEST_F(ClientConnectionTest, APausedClientThatTakesNoneOfItsRepliesIsClosed) {
-  options.stall_deadline = std::chrono::milliseconds(50);
-  serve = [](ClientConnection& to, BytesView bytes) {
-    to.output().append(32U << 20U, 'r');  // more than the system holds for it
-    to.pause_reading();
-    return bytes.size();
-  };
-  asio::ip::tcp::socket client(loop.io);
-  client.connect({asio::ip::make_address("127.0.0.1"), listener->address().port});
-  client.write_some(asio::buffer("x", 1));
-  ASSERT_TRUE(loop.run_until([&] { return !closed.empty(); }));
-  EXPECT_EQ(closed.front(), "takes none of its replies");
-}
-
-// There is always as much waiting for it as before.
-TEST_F(ClientConnectionTest, APausedClientThatTakesItsRepliesMayGoOnForAnyTime) {
-  options.stall_deadline = std::chrono::milliseconds(500);
-  constexpr std::size_t kWaiting = 32U << 20U;
-  serve = [](ClientConnection& to, BytesView bytes) {
-    to.output().append(kWaiting, 'r');
-    to.pause_reading();
-    return bytes.size();
-  };
-  asio::ip::tcp::socket client(loop.io);
-  client.connect({asio::ip::make_address("127.0.0.1"), listener->address().port});
-  client.write_some(asio::buffer("x", 1));
-  client.non_blocking(true);
-  std::vector<char> all(8U << 20U);
-  asio::steady_timer pace(loop.io);
-  const std::function<void()> read = [&] {
-    std::error_code error;
-    client.read_some(asio::buffer(all), error);
-    if (connection && connection->output_bytes() < kWaiting) {
-      connection->output().append(kWaiting - connection->output_bytes(), 'r');
-    }
-    pace.expires_after(std::chrono::milliseconds(10));
-    pace.async_wait([&](const std::error_code& stopped) {
-      if (!stopped) read();
-    });
-  };
-  read();
-  const auto until = std::chrono::steady_clock::now() + 4 * options.stall_deadline;
-  ASSERT_TRUE(
-      loop.run_until([&] { return !closed.empty() || std::chrono::steady_clock::now() > until; }));
-  EXPECT_TRUE(closed.empty()) << closed.front();
   pace.cancel();
   loop.turn_once();
 }

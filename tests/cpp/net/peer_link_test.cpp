@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "net/peer_node.hpp"
+#include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
 #include "wire/random_peer_message.hpp"
 
@@ -67,7 +68,8 @@ TEST_F(PeerLinkTest, CarriesAMessageOfManyMegabytes) {
 
 TEST_F(PeerLinkTest, DropsAMessageThatNoFrameCanHoldAndStaysUp) {
   join();
-  EXPECT_FALSE(one.link->send(replica::Forward{1, 1, true, Slice::of(Bytes(17U << 20U, 'v'))}));
+  EXPECT_FALSE(one.link->send(
+      replica::Forward{1, 1, true, Slice::of(Bytes(wire::kMaxFrameBytes + 1, 'v'))}));
   EXPECT_TRUE(one.link->send(heartbeat(1, 2)));
   ASSERT_TRUE(loop.run_until([&] { return two.received.size() == 1; }));
   EXPECT_EQ(one.link->counters().messages_dropped, 1U);

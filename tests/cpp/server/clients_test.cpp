@@ -139,17 +139,14 @@ TEST_F(FrontTest, AClientThatReadsItsRepliesLateGetsThemAll) {
   EXPECT_EQ(front->context().counters.slow_clients_closed, 0U);
 }
 
-TEST_F(FrontTest, AClientIsClosedWhenMoreWaitsForItThanMay) {
+TEST_F(FrontTest, AReplyAboveTheOutputLimitIsDelivered) {
   view.node_options.client_limits.max_output_buffer = 1U << 20U;
-  answer = kv::Reply::bulk(Bytes(3U << 20U, 'x'));
+  const Bytes value(3'000'000, 'x');
+  answer = kv::Reply::bulk(value);
   open();
   auto client = connect();
-  send(client, "GET k\r\n");
-  ASSERT_TRUE(run_until([&] {
-    return front->context().counters.connections_open == 0 &&
-           front->context().counters.connections_accepted == 1;
-  }));
-  EXPECT_EQ(front->context().counters.slow_clients_closed, 1U);
+  send(client, "GET k\r\nQUIT\r\n");
+  EXPECT_TRUE(receive_all(client) == "$3000000\r\n" + value + "\r\n+OK\r\n");
 }
 
 TEST_F(FrontTest, AllClientsTogetherHoldNoMoreThanTheirLimit) {

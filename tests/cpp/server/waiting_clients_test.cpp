@@ -6,7 +6,9 @@ namespace kvcluster::server {
 namespace {
 
 // As the state answers a read that found nothing: with its index and the positions.
-kv::Reply nothing_new() { return kv::Reply::array({kv::Reply::integer(1), kv::Reply::integer(0)}); }
+kv::Reply nothing_new() {
+  return kv::Reply::array({kv::Reply::integer(1), kv::Reply::integer(0), kv::Reply::integer(0)});
+}
 
 TEST_F(FrontTest, AReadThatWaitsEndsWithItsTime) {
   answer = nothing_new();

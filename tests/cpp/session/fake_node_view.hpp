@@ -10,7 +10,7 @@
 
 namespace kvcluster::session {
 
-class FakeNodeView final : public NodeView {
+class FakeNodeView final : public NodeView, public kv::Progress {
  public:
   [[nodiscard]] const settings::NodeOptions& options() const override { return node_options; }
   [[nodiscard]] node::Phase phase() const override { return current.phase; }
@@ -29,6 +29,9 @@ class FakeNodeView final : public NodeView {
   [[nodiscard]] const replica::ChangeRing* changes() const override { return ring; }
   [[nodiscard]] Instant now() const override { return time += step; }
   [[nodiscard]] WallMillis wall() const override { return 1'700'000'000'123; }
+  kv::Progress& progress() override { return *this; }
+  Instant report_progress() override { return now(); }
+  void announce_busy() override { ++long_work_announcements; }
   void change_options(const settings::NodeOptions& options) override { node_options = options; }
   void transfer_leadership(NodeId to) override { transfers.push_back(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override {
@@ -86,6 +89,7 @@ class FakeNodeView final : public NodeView {
   const kv::StateMachine* machine = nullptr;
   const replica::ChangeRing* ring = nullptr;
   std::vector<NodeId> transfers;
+  int long_work_announcements = 0;
   std::vector<node::BackupRequest> backups;
   std::vector<raft::Entry> log;
   std::vector<raft::Configuration> begun;

@@ -23,10 +23,10 @@ Connections offered(KeyWaits& waits, std::uint64_t elements, Index applied = {})
 }
 
 TEST(KeyWaits, OffersEachElementToOneWaiterInTheOrderOfAsking) {
-  KeyWaits waits(10);
-  EXPECT_TRUE(waits.add(3, {list("a"), list("b")}, Instant::max()));
-  EXPECT_TRUE(waits.add(1, {list("b"), list("b")}, Instant::max()));
-  EXPECT_TRUE(waits.add(2, {list("b")}, Instant::max()));
+  KeyWaits waits;
+  waits.add(3, {list("a"), list("b")}, Instant::max());
+  waits.add(1, {list("b"), list("b")}, Instant::max());
+  waits.add(2, {list("b")}, Instant::max());
   waits.key_changed(1, "b");
   waits.key_changed(0, "c");
   EXPECT_EQ(offered(waits, 2), Connections{});
@@ -40,16 +40,15 @@ TEST(KeyWaits, OffersEachElementToOneWaiterInTheOrderOfAsking) {
 }
 
 TEST(KeyWaits, VisitsAllWhoWaitForAStream) {
-  KeyWaits waits(10);
-  for (std::uint64_t id = 1; id <= 3; ++id)
-    EXPECT_TRUE(waits.add(id, {{.key = "s"}}, Instant::max()));
+  KeyWaits waits;
+  for (std::uint64_t id = 1; id <= 3; ++id) waits.add(id, {{.key = "s"}}, Instant::max());
   waits.key_changed(0, "s");
   EXPECT_EQ(offered(waits, 1), (Connections{1, 2, 3}));
 }
 
 TEST(KeyWaits, OffersNothingOfAStateThatIsOlderThanTheLastPop) {
-  KeyWaits waits(10);
-  EXPECT_TRUE(waits.add(1, {list("a")}, Instant::max()));
+  KeyWaits waits;
+  waits.add(1, {list("a")}, Instant::max());
   waits.review(1, Index(7));
   waits.key_changed(0, "a");
   EXPECT_EQ(offered(waits, 1, Index(6)), Connections{});
@@ -57,26 +56,18 @@ TEST(KeyWaits, OffersNothingOfAStateThatIsOlderThanTheLastPop) {
 }
 
 TEST(KeyWaits, KeepsTheirDeadlines) {
-  KeyWaits waits(10);
+  KeyWaits waits;
   EXPECT_EQ(waits.next_deadline(), Instant::max());
-  EXPECT_TRUE(waits.add(1, {list("a")}, at(30)));
-  EXPECT_TRUE(waits.add(2, {list("a")}, at(10)));
-  EXPECT_TRUE(waits.add(3, {list("a")}, Instant::max()));
-  EXPECT_TRUE(waits.add(4, {list("a")}, at(5)));
+  waits.add(1, {list("a")}, at(30));
+  waits.add(2, {list("a")}, at(10));
+  waits.add(3, {list("a")}, Instant::max());
+  waits.add(4, {list("a")}, at(5));
   waits.remove(4);
   EXPECT_EQ(waits.next_deadline(), at(10));
   EXPECT_EQ(waits.take_overdue(at(9)), Connections{});
   EXPECT_EQ(waits.take_overdue(at(30)), (Connections{2, 1}));
   EXPECT_EQ(waits.next_deadline(), Instant::max());
   EXPECT_EQ(waits.all(), (Connections{1, 2, 3}));
-}
-
-TEST(KeyWaits, AreBounded) {
-  KeyWaits waits(1);
-  EXPECT_TRUE(waits.add(1, {list("a")}, at(1)));
-  EXPECT_FALSE(waits.add(2, {list("a")}, at(1)));
-  waits.remove(1);
-  EXPECT_TRUE(waits.add(2, {list("a")}, at(1)));
 }
 
 }  // namespace

@@ -190,14 +190,6 @@ TEST_F(SessionStreams, StoppingDuringTheReadLetsItBeAnsweredAndNotWait) {
   EXPECT_EQ(received(), "*-1\r\n");
 }
 
-TEST_F(SessionStreams, SoManyWaitAndNoMore) {
-  view.node_options.client_limits.max_blocked_reads = 0;
-  send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
-  answer_from_state();
-  EXPECT_TRUE(received().starts_with("-LOADING so many clients wait"));
-  EXPECT_FALSE(session().waiting());
-}
-
 TEST_F(SessionStreams, ATransactionDoesNotWait) {
   send({"MULTI"});
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});

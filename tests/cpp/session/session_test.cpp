@@ -379,10 +379,37 @@ TEST_F(SessionTest, AStoppingNodeSendsClientsElsewhere) {
   EXPECT_EQ(ask({"SET", "k", "v"}), "-LOADING node 1 is stopping; connect to another node\r\n");
 }
 
-TEST_F(SessionTest, AValueOverTheLimitIsAnErrorAndNotTheEnd) {
-  view.node_options.limits.max_value_bytes = 10;
-  EXPECT_TRUE(ask({"SET", "k", "12345678901"}).starts_with("-ERR "));
+TEST_F(SessionTest, ARequestAboveTheLimitGetsAnErrorThatNamesTheSetting) {
+  EXPECT_EQ(ask({"CONFIG", "SET", "max-request-bytes", "2000"}), "+OK\r\n");
+  EXPECT_TRUE(ask({"SET", "k", Bytes(2000, 'v')})
+                  .starts_with("-ERR the request exceeded max-request-bytes (2000)"));
+  EXPECT_EQ(ask({"PING"}), "+PONG\r\n");
+}
+
+TEST_F(SessionTest, LoweringTheLimitDuringACommandKeepsTheConnection) {
+  send_bytes("*2\r\n$3\r\nGET\r\n$3000\r\n");
+  view.node_options.limits.max_request_bytes = 2000;
+  send_bytes(Bytes(3000, 'k'));
+  send_bytes("\r\n");
+  EXPECT_TRUE(received().starts_with("-ERR the request exceeded"));
   EXPECT_FALSE(session().closing());
+}
+
+TEST_F(SessionTest, LargeRequestsAndRepliesAreAnnouncedToThePeers) {
+  const Bytes large(kv::kLongWorkBytes, 'v');
+  send({"GET", "k"});
+  EXPECT_EQ(view.long_work_announcements, 0);
+  reply(only_request().id, Reply::bulk(large));
+  EXPECT_EQ(view.long_work_announcements, 1);
+  send({"SET", "k", large});
+  EXPECT_EQ(view.long_work_announcements, 2);
+}
+
+TEST_F(SessionTest, AWriteBehindAFullPipelineBelongsToIt) {
+  view.node_options.client_limits.max_pipeline_depth = 1;
+  send_bytes("GET a\nINCR a\n");
+  fail(only_request().id, Outcome::kNoLeader);
+  EXPECT_TRUE(received().starts_with("-TRYAGAIN ")) << "LOADING would make it repeat the INCR";
 }
 
 }  // namespace

@@ -59,8 +59,7 @@ TEST_F(TransactionTest, IsRefusedForWhatCanNeverBeRun) {
                                                  {"CLIENT", "NOSUCH"},
                                                  {"CLIENT", "GETNAME", "x"},
                                                  {"CLIENT", "KILL", "TYPE", "normal"},
-                                                 {"CLIENT", "SETNAME", "x"},
-                                                 Words(2'000, "INFO")}) {
+                                                 {"CLIENT", "SETNAME", "x"}}) {
     ask({"MULTI"});
     ask({"SET", "a", "1"});
     EXPECT_TRUE(ask(mistake).starts_with("-")) << mistake[0] << " " << mistake[1];
@@ -76,8 +75,10 @@ TEST_F(TransactionTest, APipelinedTransactionKeepsItsOrder) {
   EXPECT_EQ(received(), "*1\r\n+OK\r\n+PONG\r\n");
 }
 
-TEST_F(TransactionTest, AReadInsideGoesThroughTheLogWithTheOthers) {
+TEST_F(TransactionTest, OnlyATransactionWithAWriteIsLogged) {
   send_bytes("MULTI\r\nGET a\r\nEXEC\r\n");
+  EXPECT_EQ(only_request().mode, Mode::kRead);
+  send_bytes("MULTI\r\nGET a\r\nDEL a\r\nEXEC\r\n");
   EXPECT_EQ(only_request().mode, Mode::kWrite);
 }
 
@@ -187,7 +188,7 @@ TEST_F(TransactionTest, AChangedKeyMakesExecNil) {
   received();
   send_bytes("MULTI\r\nSET a 1\r\nEXEC\r\n");
   received();
-  reply(only_request().id, Reply::nil());
+  reply(only_request().id, Reply::nil_array());
   EXPECT_EQ(received(), "*-1\r\n");
 }
 
@@ -254,21 +255,34 @@ TEST_F(TransactionTest, AFollowerThatRedirectsRefusesToQueue) {
   EXPECT_TRUE(ask({"EXEC"}).starts_with("-EXECABORT "));
 }
 
-TEST_F(TransactionTest, TooManyCommandsAreRefused) {
-  view.node_options.limits.max_transaction_commands = 2;
-  ask({"MULTI"});
-  ask({"INCR", "a"});
-  ask({"PING"});
-  EXPECT_TRUE(ask({"INCR", "a"}).starts_with("-ERR a transaction holds at most 2 commands, "));
-  EXPECT_TRUE(ask({"EXEC"}).starts_with("-EXECABORT "));
+TEST_F(TransactionTest, ExceedingTheRequestLimitAbortsTheWholeTransaction) {
+  view.node_options.limits.max_request_bytes = 2000;
+  for (const std::size_t second : {1500U, 2500U}) {  // too large together, and by itself
+    ask({"MULTI"});
+    EXPECT_EQ(ask({"SET", "a", Bytes(1500, 'v')}), "+QUEUED\r\n");
+    EXPECT_TRUE(ask({"SET", "b", Bytes(second, 'v')}).contains("max-request-bytes (2000)"));
+    EXPECT_EQ(ask({"DEL", "c"}), "+QUEUED\r\n");
+    EXPECT_TRUE(ask({"EXEC"}).starts_with("-EXECABORT "));
+    EXPECT_TRUE(requests().empty());
+  }
 }
 
-TEST_F(TransactionTest, ACommandCountsAsOftenAsItHasKeys) {
-  view.node_options.limits.max_transaction_commands = 4;
+TEST_F(TransactionTest, WatchedKeysCountTowardsTheRequestLimit) {
+  view.node_options.limits.max_request_bytes = 2000;
+  send({"WATCH", Bytes(500, 'k')});
+  reply(only_request().id, Reply::array({Reply::integer(1)}));
   ask({"MULTI"});
-  EXPECT_EQ(ask({"DEL", "a", "b", "c"}), "+QUEUED\r\n");
-  EXPECT_TRUE(ask({"MSET", "a", "1", "b", "2"}).starts_with("-ERR a transaction holds at most 4 "));
-  EXPECT_TRUE(ask({"EXEC"}).starts_with("-EXECABORT "));
+  EXPECT_EQ(ask({"SET", "a", Bytes(1700, 'v')}), "+QUEUED\r\n");
+  const Bytes error = ask({"EXEC"});
+  EXPECT_TRUE(error.starts_with("-EXECABORT ") && error.contains("max-request-bytes (2000)"));
+  EXPECT_TRUE(requests().empty());
+}
+
+TEST_F(TransactionTest, TheNumberOfCommandsIsNotLimited) {
+  ask({"MULTI"});
+  for (int i = 0; i < 11'000; ++i) ASSERT_EQ(ask({"INCR", "a"}), "+QUEUED\r\n");
+  send({"EXEC"});
+  EXPECT_EQ(only_request().mode, Mode::kWrite);
 }
 
 TEST_F(TransactionTest, ManyKeysAreWatchedInNoTime) {

@@ -3,6 +3,7 @@
 
 #include <vector>
 
+#include "kv/dry_run.hpp"
 #include "kv/map_table.hpp"
 #include "session/session_fixture.hpp"
 
@@ -22,8 +23,12 @@ class SessionUsers : public SessionTest {
 
   kv::Reply run(BytesView encoded, bool is_write) {
     if (!is_write) return state.read(encoded);
+    Bytes logged(encoded);
+    if (kv::needs_dry_run(encoded)) {
+      logged = state.dry_run().evaluate({.request = encoded}, view.options().limits).request;
+    }
     Bytes payload;
-    kv::StateMachine::encode_entry(0, encoded, payload);
+    kv::StateMachine::encode_entry(0, logged, payload);
     return state.apply({.index = state.applied().next(), .term = Term(1)}, payload);
   }
   // As an administrator does on another node.

@@ -307,7 +307,7 @@ TEST_F(SessionUsers, WhoeverIsLockedOutCanUnlockANode) {
   EXPECT_EQ(told({"ACL", "SETUSER", "default", "reset", "on", "+@all", "~*"}), "+OK\r\n");
 }
 
-TEST_F(SessionUsers, PatternsThatAreHardToMatchKeepNobodyWaiting) {
+TEST_F(SessionUsers, PatternsThatAreHardToMatchStopAtTheTimeLimit) {
   std::vector<Bytes> rules = {"+@all"};
   for (int i = 0; i < 100; ++i) rules.push_back("~*ab" + std::to_string(i));
   rules.emplace_back("~a*");
@@ -315,7 +315,9 @@ TEST_F(SessionUsers, PatternsThatAreHardToMatchKeepNobodyWaiting) {
   const Bytes key(500, 'a');
   Words words(10'000, key);
   words[0] = "MGET";
-  EXPECT_TRUE(ask(words).starts_with("-ERR to match so many keys"));
+  view.step = std::chrono::seconds(1);
+  EXPECT_TRUE(ask(words).contains("max-execution-time-ms"));
+  view.time += std::exchange(view.step, Duration::zero());
   EXPECT_TRUE(may({"GET", key}));
 }
 

@@ -211,7 +211,6 @@ TEST_F(SessionWatches, RefusesWhatItCannotDo) {
   hello();
   EXPECT_TRUE(ask({"KV.WATCH", "k", "FROM"}).starts_with("-ERR syntax error"));
   EXPECT_TRUE(ask({"KV.WATCH", "k", "FROM", "0"}).starts_with("-ERR FROM is a revision"));
-  EXPECT_TRUE(ask({"KV.WATCH", Bytes(512, 'k')}).starts_with("-ERR a prefix of 512 bytes"));
   EXPECT_EQ(ask({"KV.WATCH", "k"}), ":1\r\n");
   EXPECT_TRUE(ask({"KV.WATCH", "k"}).starts_with("-ERR this connection watches that prefix"));
   for (int i = 1; i < 64; ++i) EXPECT_EQ(ask({"KV.WATCH", std::to_string(i)}), ":1\r\n");

@@ -41,7 +41,7 @@ TEST(SettingTable, ValuesReadAsTheirFlagsTakeThem) {
   EXPECT_EQ(text["primary"], "no");
   EXPECT_EQ(text["idle-timeout-ms"], "90000");
   EXPECT_EQ(text["election-timeout-ms"], "150-300");
-  EXPECT_EQ(text["max-value-bytes"], "16777216");
+  EXPECT_EQ(text["max-request-bytes"], "67108864");
 }
 
 TEST(SettingTable, APasswordIsNeverShown) {

@@ -15,10 +15,10 @@ using Command = std::vector<std::string>;
 
 struct Fed {
   std::vector<Command> commands;
-  std::vector<std::string> too_large;  // why
-  std::string error;                   // empty: none
-  std::size_t left = 0;                // bytes of an unfinished command in the buffer
-  std::size_t wanted = 0;              // the parser's last hint
+  std::size_t too_large = 0;
+  std::string error;       // empty: none
+  std::size_t left = 0;    // bytes of an unfinished command in the buffer
+  std::size_t wanted = 0;  // the parser's last hint
   friend bool operator==(const Fed&, const Fed&) = default;
 };
 
@@ -36,7 +36,7 @@ inline Fed feed(BytesView input, std::size_t piece, const RespLimits& limits = {
         case RespParser::Outcome::kEmpty:
           break;
         case RespParser::Outcome::kTooLarge:
-          fed.too_large.push_back(parser.error());
+          ++fed.too_large;
           break;
         case RespParser::Outcome::kNeedMore:
           fed.wanted = parser.bytes_wanted();

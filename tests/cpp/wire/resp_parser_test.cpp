@@ -84,7 +84,8 @@ TEST(RespParser, ConsumesOneEmptyCommandAtATime) {
 }
 
 TEST(RespParser, RefusesACountBeyondTheLimit) {
-  expect_error("*1048577\r\n", "invalid multibulk length");
+  expect_error("*2147483648\r\n", "invalid multibulk length");
+  EXPECT_EQ(RespParser().parse("*2147483647\r\n"), RespParser::Outcome::kNeedMore);
 }
 
 TEST(RespParser, RefusesACountOf32Bits) {
@@ -166,8 +167,7 @@ TEST(RespParser, DropsWhatIsTooLargeAndGoesOnBehindIt) {
     for (const std::size_t piece : piece_sizes(input)) {
       const Fed fed = feed(input, piece, limits);
       EXPECT_EQ(fed.commands, (std::vector<Command>{{"a"}, {"b"}})) << piece;
-      ASSERT_EQ(fed.too_large.size(), 1U) << piece;
-      EXPECT_TRUE(fed.too_large[0].starts_with("ERR the command is too large: ")) << piece;
+      ASSERT_EQ(fed.too_large, 1U) << piece;
       EXPECT_LE(fed.wanted, limits.max_query_buffer);
     }
   }

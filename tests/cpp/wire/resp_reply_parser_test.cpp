@@ -108,7 +108,8 @@ TEST(RespReplyParser, RefusesALineWithoutCarriageReturn) {
 }
 
 TEST(RespReplyParser, RefusesALineWithoutEnd) {
-  expect_reply_error("+" + std::string(70'000, 'x'), "a line is too long");
+  expect_reply_error("+" + std::string(70'000, 'x'), "a line is too long",
+                     {.max_line_bytes = 64U << 10U});
 }
 
 TEST(RespReplyParser, RefusesInvalidNumbers) {
@@ -135,9 +136,15 @@ TEST(RespReplyParser, RefusesCountsThatNoReplyCouldHold) {
   expect_reply_error("*?\r\n", "an invalid count of elements");
 }
 
+TEST(RespReplyParser, ReadsAThousandLevels) {
+  std::string input;
+  for (int i = 0; i < 1000; ++i) input += "*1\r\n";
+  EXPECT_EQ(RespReplyParser().parse(input + ":1\r\n"), RespReplyParser::Outcome::kReply);
+}
+
 TEST(RespReplyParser, BoundsTheNesting) {
   std::string input;
-  for (int i = 0; i < 33; ++i) input += "*1\r\n";
+  for (std::size_t i = 0; i <= ReplyLimits{}.max_depth; ++i) input += "*1\r\n";
   expect_reply_error(input, "nested too deeply");
 }
 
