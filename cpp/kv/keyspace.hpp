@@ -104,8 +104,6 @@ class Keyspace {
   // `revision`: of the entry that says so.
   void flush_all(std::uint64_t revision);
   void flush(Database database, std::uint64_t revision);
-  // So few, and so short, that they are erased one by one, and watchers are told of each.
-  [[nodiscard]] bool flushes_one_by_one() const;
   void swap_databases(Database one, Database other, std::uint64_t revision);
 
   [[nodiscard]] const ScanMarks& marks() const { return marks_; }
@@ -229,6 +227,8 @@ class Keyspace {
   void note_erased(const Slot& slot);
 
   // keyspace_databases.cpp
+  // Whether all data, or one database, is within kFewRecords and kFewBytes.
+  [[nodiscard]] bool flushes_one_by_one() const;
   [[nodiscard]] bool is_small(Database database) const;
   void flush_one_by_one(Database database);
   void flush_at_once(std::uint64_t revision);

@@ -44,7 +44,7 @@ class Keys:
         """The keys that match a pattern, all of one moment.
 
         Raises:
-            CommandError: there are too many to look at; use `scan_iter`.
+            CommandError: the request exceeds the memory or time limit. Use `scan_iter`.
         """
         return reading(list, "KEYS", match)
 

@@ -27,33 +27,33 @@ class StreamCommands : public ::testing::Test {
 
 TEST_F(StreamCommands, FieldsComeInPairs) {
   const char* const arity = "-ERR wrong number of arguments for 'xadd' command";
-  EXPECT_EQ(run({"XADD", "room", "*", "a", "b", "c"}), arity);
-  EXPECT_EQ(run({"XADD", "room", "MAXLEN", "3", "*"}), arity);
-  EXPECT_EQ(run({"XADD", "room", "1-*", "", ""}), "\"1-0\"");
-  EXPECT_EQ(run({"XRANGE", "room", "1", "1"}), "[[\"1-0\" [\"\" \"\"]]]");
+  EXPECT_EQ(run({"XADD", "chat", "*", "a", "b", "c"}), arity);
+  EXPECT_EQ(run({"XADD", "chat", "MAXLEN", "3", "*"}), arity);
+  EXPECT_EQ(run({"XADD", "chat", "1-*", "", ""}), "\"1-0\"");
+  EXPECT_EQ(run({"XRANGE", "chat", "1", "1"}), "[[\"1-0\" [\"\" \"\"]]]");
 }
 
 TEST_F(StreamCommands, NoMkStreamLeavesAMissingStreamMissing) {
-  EXPECT_EQ(run({"XADD", "room", "NOMKSTREAM", "*", "a", "b"}), "nil");
-  EXPECT_EQ(run({"EXISTS", "room"}), "0");
-  add("room", 1);
-  EXPECT_EQ(run({"XADD", "room", "NOMKSTREAM", "2-*", "a", "b"}), "\"2-0\"");
+  EXPECT_EQ(run({"XADD", "chat", "NOMKSTREAM", "*", "a", "b"}), "nil");
+  EXPECT_EQ(run({"EXISTS", "chat"}), "0");
+  add("chat", 1);
+  EXPECT_EQ(run({"XADD", "chat", "NOMKSTREAM", "2-*", "a", "b"}), "\"2-0\"");
 }
 
 TEST_F(StreamCommands, MaxlenTrimsTheOldest) {
-  add("room", 10);
-  EXPECT_EQ(run({"XADD", "room", "MAXLEN", "3", "11-*", "n", "x"}), "\"11-0\"");
-  EXPECT_EQ(run({"XLEN", "room"}), "3");
-  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "COUNT", "1"}), "[[\"9-0\" [\"n\" \"8\"]]]");
-  EXPECT_EQ(run({"XADD", "room", "MAXLEN", "=", "0", "12-*", "n", "x"}), "\"12-0\"");
-  EXPECT_EQ(run({"XLEN", "room"}), "0");
-  EXPECT_EQ(run({"EXISTS", "room"}), "1");
-  EXPECT_EQ(run({"XADD", "room", "13-*", "n", "x"}), "\"13-0\"");
-  EXPECT_TRUE(run({"XADD", "room", "MAXLEN", "-1", "*", "n", "x"}).starts_with("-ERR The MAXLEN"));
+  add("chat", 10);
+  EXPECT_EQ(run({"XADD", "chat", "MAXLEN", "3", "11-*", "n", "x"}), "\"11-0\"");
+  EXPECT_EQ(run({"XLEN", "chat"}), "3");
+  EXPECT_EQ(run({"XRANGE", "chat", "-", "+", "COUNT", "1"}), "[[\"9-0\" [\"n\" \"8\"]]]");
+  EXPECT_EQ(run({"XADD", "chat", "MAXLEN", "=", "0", "12-*", "n", "x"}), "\"12-0\"");
+  EXPECT_EQ(run({"XLEN", "chat"}), "0");
+  EXPECT_EQ(run({"EXISTS", "chat"}), "1");
+  EXPECT_EQ(run({"XADD", "chat", "13-*", "n", "x"}), "\"13-0\"");
+  EXPECT_TRUE(run({"XADD", "chat", "MAXLEN", "-1", "*", "n", "x"}).starts_with("-ERR The MAXLEN"));
 }
 
 TEST_F(StreamCommands, RangesAreInclusiveUnlessTheySayOtherwise) {
-  add("room", 5);
+  add("chat", 5);
   const auto ids = [&](const Words& words) {
     const std::string shown_reply = run(words);
     std::string found;
@@ -63,30 +63,30 @@ TEST_F(StreamCommands, RangesAreInclusiveUnlessTheySayOtherwise) {
     }
     return found;
   };
-  EXPECT_EQ(ids({"XRANGE", "room", "2", "4"}), "234");
-  EXPECT_EQ(ids({"XRANGE", "room", "(2", "(4"}), "34");
-  EXPECT_EQ(ids({"XRANGE", "room", "(2-0", "(4-0"}), "3");
-  EXPECT_EQ(ids({"XRANGE", "room", "2-0", "4-5"}), "234");
-  EXPECT_EQ(ids({"XRANGE", "room", "2-1", "(4-1"}), "34");
-  EXPECT_EQ(ids({"XRANGE", "room", "(2-3", "+"}), "345");
-  EXPECT_EQ(ids({"XRANGE", "room", "-", "-"}), "");
-  EXPECT_EQ(ids({"XRANGE", "room", "+", "-"}), "");
-  EXPECT_EQ(ids({"XRANGE", "room", "4", "2"}), "");
-  EXPECT_EQ(ids({"XRANGE", "room", "0", "9223372036854775807"}), "12345");
-  EXPECT_EQ(ids({"XRANGE", "room", "-", "+", "COUNT", "2"}), "12");
-  EXPECT_EQ(ids({"XREVRANGE", "room", "+", "-"}), "54321");
-  EXPECT_EQ(ids({"XREVRANGE", "room", "(5-0", "2", "COUNT", "2"}), "43");
-  EXPECT_EQ(ids({"XREVRANGE", "room", "(4", "-"}), "4321");
+  EXPECT_EQ(ids({"XRANGE", "chat", "2", "4"}), "234");
+  EXPECT_EQ(ids({"XRANGE", "chat", "(2", "(4"}), "34");
+  EXPECT_EQ(ids({"XRANGE", "chat", "(2-0", "(4-0"}), "3");
+  EXPECT_EQ(ids({"XRANGE", "chat", "2-0", "4-5"}), "234");
+  EXPECT_EQ(ids({"XRANGE", "chat", "2-1", "(4-1"}), "34");
+  EXPECT_EQ(ids({"XRANGE", "chat", "(2-3", "+"}), "345");
+  EXPECT_EQ(ids({"XRANGE", "chat", "-", "-"}), "");
+  EXPECT_EQ(ids({"XRANGE", "chat", "+", "-"}), "");
+  EXPECT_EQ(ids({"XRANGE", "chat", "4", "2"}), "");
+  EXPECT_EQ(ids({"XRANGE", "chat", "0", "9223372036854775807"}), "12345");
+  EXPECT_EQ(ids({"XRANGE", "chat", "-", "+", "COUNT", "2"}), "12");
+  EXPECT_EQ(ids({"XREVRANGE", "chat", "+", "-"}), "54321");
+  EXPECT_EQ(ids({"XREVRANGE", "chat", "(5-0", "2", "COUNT", "2"}), "43");
+  EXPECT_EQ(ids({"XREVRANGE", "chat", "(4", "-"}), "4321");
   EXPECT_EQ(run({"XRANGE", "nowhere", "-", "+"}), "[]");
-  EXPECT_TRUE(run({"XRANGE", "room", "a", "+"}).starts_with("-ERR Invalid stream ID"));
-  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "COUNT", "0"}), "nil");
-  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "COUNT", "-1"}), "nil");
-  EXPECT_EQ(ids({"XRANGE", "room", "-", "+", "COUNT", "20000"}), "12345");
-  EXPECT_EQ(ids({"XREVRANGE", "room", "1-18446744073709551615", "-"}), "1");
-  EXPECT_EQ(ids({"XREVRANGE", "room", "18446744073709551615-0", "4"}), "54");
-  EXPECT_EQ(run({"XRANGE", "room", "18446744073709551615", "+"}), "[]");
-  EXPECT_EQ(run({"XRANGE", "room", "-", "+", "LIMIT", "2"}), "-ERR syntax error");
-  EXPECT_EQ(run({"XRANGE", "room", "(18446744073709551615-18446744073709551615", "+"}),
+  EXPECT_TRUE(run({"XRANGE", "chat", "a", "+"}).starts_with("-ERR Invalid stream ID"));
+  EXPECT_EQ(run({"XRANGE", "chat", "-", "+", "COUNT", "0"}), "nil");
+  EXPECT_EQ(run({"XRANGE", "chat", "-", "+", "COUNT", "-1"}), "nil");
+  EXPECT_EQ(ids({"XRANGE", "chat", "-", "+", "COUNT", "20000"}), "12345");
+  EXPECT_EQ(ids({"XREVRANGE", "chat", "1-18446744073709551615", "-"}), "1");
+  EXPECT_EQ(ids({"XREVRANGE", "chat", "18446744073709551615-0", "4"}), "54");
+  EXPECT_EQ(run({"XRANGE", "chat", "18446744073709551615", "+"}), "[]");
+  EXPECT_EQ(run({"XRANGE", "chat", "-", "+", "LIMIT", "2"}), "-ERR syntax error");
+  EXPECT_EQ(run({"XRANGE", "chat", "(18446744073709551615-18446744073709551615", "+"}),
             "-ERR invalid start ID for the interval");
 }
 
@@ -103,9 +103,9 @@ TEST_F(StreamCommands, ReadGoesOnAfterAnId) {
 }
 
 TEST_F(StreamCommands, ReadAfterATrimBeginsWithTheOldestThatIsLeft) {
-  add("room", 9);
-  run({"XTRIM", "room", "MAXLEN", "1"});
-  EXPECT_EQ(run({"XREAD", "STREAMS", "room", "2"}), "{\"room\":[[\"9-0\" [\"n\" \"8\"]]]}");
+  add("chat", 9);
+  run({"XTRIM", "chat", "MAXLEN", "1"});
+  EXPECT_EQ(run({"XREAD", "STREAMS", "chat", "2"}), "{\"chat\":[[\"9-0\" [\"n\" \"8\"]]]}");
 }
 
 TEST_F(StreamCommands, MalformedReadsAreRefused) {
@@ -139,68 +139,68 @@ TEST_F(StreamCommands, ABlockingReadAnswersWithItsPositions) {
 
 TEST_F(StreamCommands, StreamsAndStringsDoNotMix) {
   run({"SET", "string", "1"});
-  add("room", 2);
+  add("chat", 2);
   for (const Words& words : std::vector<Words>{{"XADD", "string", "*", "a", "b"},
                                                {"XLEN", "string"},
                                                {"XRANGE", "string", "-", "+"},
                                                {"XREAD", "STREAMS", "string", "0"},
                                                {"XTRIM", "string", "MAXLEN", "0"},
                                                {"XINFO", "STREAM", "string"},
-                                               {"GET", "room"},
-                                               {"APPEND", "room", "x"},
-                                               {"INCR", "room"},
-                                               {"GETDEL", "room"},
-                                               {"STRLEN", "room"},
-                                               {"KV.CAS", "room", "0", "x"},
-                                               {"KV.GET", "room"},
-                                               {"SET", "room", "x", "GET"}}) {
+                                               {"GET", "chat"},
+                                               {"APPEND", "chat", "x"},
+                                               {"INCR", "chat"},
+                                               {"GETDEL", "chat"},
+                                               {"STRLEN", "chat"},
+                                               {"KV.CAS", "chat", "0", "x"},
+                                               {"KV.GET", "chat"},
+                                               {"SET", "chat", "x", "GET"}}) {
     EXPECT_EQ(run(words), kWrongType) << words[0];
   }
-  EXPECT_EQ(run({"TYPE", "room"}), "+stream");
-  EXPECT_EQ(run({"XLEN", "room"}), "2");
+  EXPECT_EQ(run({"TYPE", "chat"}), "+stream");
+  EXPECT_EQ(run({"XLEN", "chat"}), "2");
 }
 
 TEST_F(StreamCommands, KeysCountStreamsNotMessages) {
-  add("room", 7);
+  add("chat", 7);
   run({"SET", "string", "1"});
   EXPECT_EQ(run({"DBSIZE"}), "2");
-  EXPECT_EQ(run({"KEYS", "*"}), "[\"room\" \"string\"]");
-  EXPECT_EQ(run({"SCAN", "0", "TYPE", "stream"}), "[\"0\" [\"room\"]]");
+  EXPECT_EQ(run({"KEYS", "*"}), "[\"chat\" \"string\"]");
+  EXPECT_EQ(run({"SCAN", "0", "TYPE", "stream"}), "[\"0\" [\"chat\"]]");
 }
 
 TEST_F(StreamCommands, AnExpiryStaysWithTheStream) {
-  add("room", 2);
-  EXPECT_EQ(run({"PEXPIRE", "room", "1000"}), "1");
-  add("room", 1);
-  EXPECT_EQ(run({"PTTL", "room"}), "1000");
-  EXPECT_EQ(run({"PERSIST", "room"}), "1");
-  EXPECT_EQ(run({"XLEN", "room"}), "3");
-  run({"PEXPIRE", "room", "10"});
+  add("chat", 2);
+  EXPECT_EQ(run({"PEXPIRE", "chat", "1000"}), "1");
+  add("chat", 1);
+  EXPECT_EQ(run({"PTTL", "chat"}), "1000");
+  EXPECT_EQ(run({"PERSIST", "chat"}), "1");
+  EXPECT_EQ(run({"XLEN", "chat"}), "3");
+  run({"PEXPIRE", "chat", "10"});
   machine.pass(10);
-  EXPECT_EQ(run({"XLEN", "room"}), "0");
+  EXPECT_EQ(run({"XLEN", "chat"}), "0");
   EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
 }
 
 TEST_F(StreamCommands, ExactlyOnceAndInTransactions) {
-  EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "room", "1-*", "text", "hi"}), "\"1-0\"");
-  EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "room", "1-*", "text", "hi"}), "\"1-0\"");
-  EXPECT_EQ(run({"XLEN", "room"}), "1");
-  EXPECT_EQ(machine.run_transaction({{"XADD", "room", "2", "a", "b"},
-                                     {"XLEN", "room"},
-                                     {"XREAD", "BLOCK", "0", "STREAMS", "room", "$"},
-                                     {"XADD", "room", "1", "a", "b"},
-                                     {"XADD", "room", "3", "a", "b"}}),
+  EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "chat", "1-*", "text", "hi"}), "\"1-0\"");
+  EXPECT_EQ(run({"KV.ONCE", "ann", "1", "XADD", "chat", "1-*", "text", "hi"}), "\"1-0\"");
+  EXPECT_EQ(run({"XLEN", "chat"}), "1");
+  EXPECT_EQ(machine.run_transaction({{"XADD", "chat", "2", "a", "b"},
+                                     {"XLEN", "chat"},
+                                     {"XREAD", "BLOCK", "0", "STREAMS", "chat", "$"},
+                                     {"XADD", "chat", "1", "a", "b"},
+                                     {"XADD", "chat", "3", "a", "b"}}),
             "[\"2-0\" 2 nil -ERR The ID specified in XADD is equal or smaller than "
             "the target stream top item \"3-0\"]");
-  EXPECT_EQ(run({"KV.ONCE", "ann", "2", "XREAD", "BLOCK", "0", "STREAMS", "room", "$"}), "nil");
+  EXPECT_EQ(run({"KV.ONCE", "ann", "2", "XREAD", "BLOCK", "0", "STREAMS", "chat", "$"}), "nil");
 }
 
 TEST_F(StreamCommands, EachMessageMovesTheRevision) {
-  add("room", 1);
+  add("chat", 1);
   const std::uint64_t seen = machine.index();
-  EXPECT_EQ(machine.run_transaction({{"XLEN", "room"}}, {{"room", seen}}), "[1]");
-  add("room", 1);
-  EXPECT_EQ(machine.run_transaction({{"XLEN", "room"}}, {{"room", seen}}), "nil");
+  EXPECT_EQ(machine.run_transaction({{"XLEN", "chat"}}, {{"chat", seen}}), "[1]");
+  add("chat", 1);
+  EXPECT_EQ(machine.run_transaction({{"XLEN", "chat"}}, {{"chat", seen}}), "nil");
 }
 
 }  // namespace

@@ -78,7 +78,7 @@ TEST_F(CheckpointWorkerTest, ASnapshotIsSentToItsEnd) {
 
 // The receiver would believe the digest that comes with it.
 TEST_F(CheckpointWorkerTest, AStateThatIsNotThatOfItsDigestIsSentToNobody) {
-  opened.store->table().put(kv::Space::kData, "key1", "changed in memory");
+  opened.store->table().put(kv::Space::kData, kv::TableKey({}, "key1").view(), "changed in memory");
   checkpoint();
   const auto refused = send();
   ASSERT_TRUE(refused.has_value());
@@ -88,7 +88,7 @@ TEST_F(CheckpointWorkerTest, AStateThatIsNotThatOfItsDigestIsSentToNobody) {
 
 // Its sender may have looked at the end alone, which it had not got before the connection broke.
 TEST_F(CheckpointWorkerTest, AStateThatIsNotThatOfItsDigestIsNotInstalled) {
-  opened.store->table().put(kv::Space::kData, "key1", "changed in memory");
+  opened.store->table().put(kv::Space::kData, kv::TableKey({}, "key1").view(), "changed in memory");
   checkpoint();
   const auto reader = std::move(*opened.store->open_snapshot());
   auto part = std::move(*reader->read(0, 1U << 20U));

@@ -94,7 +94,7 @@ TEST_F(BusyHash, ANodeThatDiffersIsFoundOutWhileTheLoadGoesOn) {
   cluster.call(leader, {"SET", "n", "1"});
   cluster.run_ms(100);
   write_for(200ms);
-  cluster.table(follower).erase(kv::Space::kData, "n");
+  cluster.table(follower).erase(kv::Space::kData, kv::TableKey({}, "n").view());
   cluster.call(leader, {"INCR", "n"});
   write_for(HashPace::kRound + 100ms);
   EXPECT_TRUE(cluster.diverged(follower));

@@ -30,12 +30,13 @@ class NodeRepair : public testing::NodeClusterTest {
     auto opened = storage::Store::open(options);
     ASSERT_TRUE(opened.has_value()) << opened.error().message();
     storage::Store& store = *opened->store;
-    const auto record = store.table().get(kv::Space::kData, key);
+    const kv::TableKey position({}, key);
+    const auto record = store.table().get(kv::Space::kData, position.view());
     ASSERT_TRUE(record.has_value()) << "the key must be in the checkpoint";
     const Bytes before(*record);
     Bytes changed = before;
     changed.back() = static_cast<char>(changed.back() ^ 1);
-    store.table().put(kv::Space::kData, key, changed);
+    store.table().put(kv::Space::kData, position.view(), changed);
     storage::CheckpointMeta meta;
     meta.applied = {opened->restored.log_base.term, opened->restored.applied};
     for (const raft::Entry& entry : opened->restored.entries) {
@@ -46,8 +47,8 @@ class NodeRepair : public testing::NodeClusterTest {
     if (digest == Digest::kOfTheDamage) {
       auto state = kv::decode_meta(meta.state_machine);
       ASSERT_TRUE(state.has_value());
-      state->hash.remove(kv::Space::kData, key, before);
-      state->hash.add(kv::Space::kData, key, changed);
+      state->hash.remove(kv::Space::kData, position.view(), before);
+      state->hash.add(kv::Space::kData, position.view(), changed);
       meta.state_machine.clear();
       kv::encode(state->meta, state->counts, state->hash, meta.state_machine);
     }

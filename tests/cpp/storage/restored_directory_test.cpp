@@ -86,7 +86,7 @@ TEST_F(BackupTest, ProvesTheDigestOfTheState) {
 
 // Its own digest is right: it was made of other records than those that the nodes agreed on.
 TEST_F(BackupTest, RecordsThatDoNotGiveTheDigestAreFound) {
-  table->put(kv::Space::kData, "key1", "changed on the way");
+  table->put(kv::Space::kData, kv::TableKey({}, "key1").view(), "changed on the way");
   const auto refused = verify(stream());
   ASSERT_FALSE(refused.has_value());
   EXPECT_EQ(refused.error().code, ErrorCode::kCorruption);
