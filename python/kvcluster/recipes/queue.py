@@ -123,24 +123,21 @@ class Queue:
         """The first item without a claim."""
         stream = self._items.encode()
         after = int(self._client.get(self._finished) or 0)
-        # Not XRANGE: only what XREAD answers ends where it becomes too large for one reply.
-        while entries := self._client.xread({self._items: after}, count=_LOOKED_AT).get(stream):
+        # Items can be large, so they are read one at a time.
+        while entries := self._client.xread({self._items: after}, count=1).get(stream):
             if entries[0].sequence != after + 1:
                 passed = int(self._client.get(self._finished) or 0)
                 if passed <= after:
                     raise Corruption(f"{self._items}: item {after + 1} is gone and not finished")
                 after = passed  # others were quicker
                 continue
-            after = entries[-1].sequence
-            first, last = entries[0].sequence, entries[-1].sequence
-            found = self._client.range(self._claim(first), self._claim(last + 1))
+            after += 1
+            found = self._client.range(self._claim(after), self._claim(after + _LOOKED_AT))
             claimed = {record.key.decode() for record in found}
-            for entry in entries:
-                if self._claim(entry.sequence) in claimed:
-                    continue
-                item = self._try(entry)
-                if item is not None:
-                    return item
+            if self._claim(after) not in claimed and (item := self._try(entries[0])):
+                return item
+            while self._claim(after + 1) in claimed:
+                after += 1
         return None
 
     def _try(self, entry: StreamEntry) -> Item | None:

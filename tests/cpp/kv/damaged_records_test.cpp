@@ -58,10 +58,11 @@ class DamagedTable : public MapTable {
 };
 
 // "#7" stands for a member so long that three fill a page: 300 make a tree of three levels.
+// "#1" and "#150" need overflow pages.
 Words with_members(const std::string& line) {
   Words words = words_in(line);
   for (std::string& word : words) {
-    if (word.starts_with('#')) word.append(300, 'm');
+    if (word.starts_with('#')) word.append(word == "#1" || word == "#150" ? 1100 : 300, 'm');
   }
   return words;
 }
