@@ -184,8 +184,8 @@ Status parse_random_items(Call& call, Request& request) {
   if (call.args.size() > 3 && (!has_option || !is_option(call.args[3], kOption))) {
     return syntax_error();
   }
-  constexpr std::int64_t kMost = INT64_MAX / 2;
-  if (*count < -kMost || (*count > kMost && has_option))
+  constexpr std::int64_t kMaxCount = INT64_MAX / 2;
+  if (*count < -kMaxCount || (*count > kMaxCount && has_option))
     return invalid_argument("ERR value is out of range");
   request.numbers[1] = *count;
   request.flags = flag::kCounted;

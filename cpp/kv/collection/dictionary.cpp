@@ -15,8 +15,8 @@ namespace {
 
 constexpr std::size_t kHashBytes = NameHashes::kHashBytes;
 
-BytesView long_key(const Sequence& names, BytesView name, Bytes& room) {
-  return names.keyspace().name_hashes().key_of(name, room);
+BytesView long_key(const Sequence& names, BytesView name, Bytes& buffer) {
+  return names.keyspace().name_hashes().key_of(name, buffer);
 }
 
 void assign_hashed(ChangingSequence& names, std::span<const Item> items) {
@@ -37,8 +37,8 @@ void make_long(ChangingSequence& names) {
 }  // namespace
 
 Sequence::Place locate_name(const Sequence& names, BytesView name) {
-  Bytes room;
-  return names.root() == 0 ? names.find_equal(name) : names.locate(long_key(names, name, room));
+  Bytes buffer;
+  return names.root() == 0 ? names.find_equal(name) : names.locate(long_key(names, name, buffer));
 }
 
 Sequence::Place find_name(const Sequence& names, BytesView name) {
@@ -56,8 +56,8 @@ bool set_name(ChangingSequence& names, BytesView name, BytesView value) {
       names.root() == 0 && names.is_short_with({name, value}, names.find_equal(name));
   // An empty one gets its first page only with the item.
   if (names.root() == 0 && !is_short) make_long(names);
-  Bytes room;
-  const BytesView key = is_short ? name : long_key(names, name, room);
+  Bytes buffer;
+  const BytesView key = is_short ? name : long_key(names, name, buffer);
   const Sequence::Place place = is_short ? names.find_equal(key) : names.locate(key);
   const bool is_new = !place.found;
   if (is_new) {

@@ -15,7 +15,7 @@ void NameHashes::set_key(BytesView name, Bytes& key) const {
   name.copy(key.data() + kHashBytes, name.size());
 }
 
-BytesView NameHashes::key_of(BytesView name, Bytes& room) {
+BytesView NameHashes::key_of(BytesView name, Bytes& buffer) {
   if (next_expected_ < expected_count_) {
     const BytesView next = expected_[next_expected_];
     if (same_bytes(next.substr(kHashBytes), name) && expected_key_ == state_.name_key()) {
@@ -23,7 +23,7 @@ BytesView NameHashes::key_of(BytesView name, Bytes& room) {
       return next;
     }
   }
-  Bytes& key = name.size() > kLongestRemembered ? room : last_;
+  Bytes& key = name.size() > kLongestRemembered ? buffer : last_;
   set_key(name, key);
   return key;
 }

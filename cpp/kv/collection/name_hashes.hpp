@@ -21,8 +21,8 @@ class NameHashes {
   // `state` outlives this object.
   explicit NameHashes(const StateHash& state) : state_(state) {}
 
-  // hash | name. Valid until the next call. `room`: for that of a long name.
-  [[nodiscard]] BytesView key_of(BytesView name, Bytes& room);
+  // hash | name. Valid until the next call. A long name uses `buffer`.
+  [[nodiscard]] BytesView key_of(BytesView name, Bytes& buffer);
   // The same for a name of up to kLongestRemembered bytes that is going to be asked for: if they
   // come in this order, none is hashed twice.
   [[nodiscard]] BytesView expect(BytesView name);

@@ -15,7 +15,7 @@ namespace {
 // In the place of one in a damaged page. Its key has room for a score, or for the hash of a name.
 constexpr Item kLostItem{.key = BytesView("\0\0\0\0\0\0\0\0", sizeof(double)), .value = {}};
 
-std::size_t room_of(BytesView entry) { return sizeof(std::uint16_t) + entry.size(); }
+std::size_t bytes_in_page(BytesView entry) { return sizeof(std::uint16_t) + entry.size(); }
 
 // It is joined with a neighbour if they fit into one.
 bool is_small(std::size_t page_bytes) { return page_bytes <= Sequence::kPageBytes / 4; }
@@ -224,7 +224,7 @@ ChangingSequence::Children ChangingSequence::split(std::uint64_t number, const P
       most = cut == Cut::kInHalf ? std::min(all / 2, most) : 0;
     std::size_t end = first;
     for (std::size_t bytes = Page::kHeadBytes; end < content.size(); ++end) {
-      bytes += room_of(content.entry(end));
+      bytes += bytes_in_page(content.entry(end));
       if (end > first && bytes > most) break;
     }
     return end;
@@ -345,7 +345,7 @@ ChangingSequence::Children ChangingSequence::add_pages(const Children& children,
     std::vector<Bytes> entries;
     for (std::size_t bytes = Page::kHeadBytes; at < children.size(); ++at) {
       Bytes entry = child_entry(children[at].page, children[at].items, children[at].key);
-      bytes += room_of(entry);
+      bytes += bytes_in_page(entry);
       if (bytes > kPageBytes) break;
       entries.push_back(std::move(entry));
       parent.items += children[at].items;
@@ -387,7 +387,8 @@ void ChangingSequence::insert_entry(const Place& place, BytesView entry) {
   Cut cut = Cut::kInHalf;
   if (place.is_first) cut = Cut::kAfterFirst;
   if (place.is_last) cut = Cut::kBeforeLast;
-  const bool is_full = place.page != 0 && place.leaf.bytes().size() + room_of(entry) > kPageBytes;
+  const bool is_full =
+      place.page != 0 && place.leaf.bytes().size() + bytes_in_page(entry) > kPageBytes;
   if (is_full && cut != Cut::kInHalf) return climb(place, insert_beside(place, entry), 1, cut);
   change_leaf(place, {place.index, place.index, {&entry, 1}}, cut);
 }
@@ -495,8 +496,8 @@ void ChangingSequence::assign_pages(std::span<const Item> items) {
   for (const Item& item : items) {
     keyspace_.note_length(item.key.size() + item.value.size());
     Bytes entry = encode_leaf_entry(store_overflow(keyspace_, item));
-    if (bytes + room_of(entry) > kPageBytes) add_leaf();
-    bytes += room_of(entry);
+    if (bytes + bytes_in_page(entry) > kPageBytes) add_leaf();
+    bytes += bytes_in_page(entry);
     entries.push_back(std::move(entry));
   }
   if (!entries.empty()) add_leaf();

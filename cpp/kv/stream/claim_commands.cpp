@@ -135,10 +135,10 @@ class Claim {
     std::vector<PendingMessage> due;
     StreamId cursor;
     group_.visit_pending({}, options_.range, [&](const PendingMessage& message) {
-      const bool goes_on = looks-- > 0 && std::ssize(due) < options_.count;
-      if (goes_on && is_due(message)) metered_push(writing_.meter(), due, message);
-      if (!goes_on) cursor = message.id;
-      return goes_on;
+      const bool continues = looks-- > 0 && std::ssize(due) < options_.count;
+      if (continues && is_due(message)) metered_push(writing_.meter(), due, message);
+      if (!continues) cursor = message.id;
+      return continues;
     });
     for (const PendingMessage& message : due) take(message);
     stream_.save();

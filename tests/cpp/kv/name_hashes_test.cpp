@@ -22,8 +22,8 @@ TEST(NameHashes, AreTheFirstBytesOfSipHash) {
 TEST(NameHashes, NobodyWhoLacksTheClustersKeyKnowsTheOrder) {
   const StateHash ours(test_key());
   const StateHash theirs(HashKey{});
-  Bytes room;
-  EXPECT_NE(NameHashes(ours).key_of("name", room), NameHashes(theirs).key_of("name", room));
+  Bytes buffer;
+  EXPECT_NE(NameHashes(ours).key_of("name", buffer), NameHashes(theirs).key_of("name", buffer));
 }
 
 TEST(ExpectedNames, HaveTheirKeysInAnyOrder) {
@@ -31,14 +31,14 @@ TEST(ExpectedNames, HaveTheirKeysInAnyOrder) {
   NameHashes plain(state);
   NameHashes expecting(state);
   const Words names = {"a", "b", "", "a", Bytes(NameHashes::kLongestRemembered, 'c')};
-  Bytes room;
+  Bytes buffer;
   Random random(1);
   for (int round = 0; round < 5000; ++round) {
     const Bytes& name = names[random.below(names.size())];
     if (random.chance(1, 8)) expecting.expect_others();
     const BytesView key =
-        random.chance(1, 2) ? expecting.expect(name) : expecting.key_of(name, room);
-    ASSERT_EQ(key, plain.key_of(name, room)) << round;
+        random.chance(1, 2) ? expecting.expect(name) : expecting.key_of(name, buffer);
+    ASSERT_EQ(key, plain.key_of(name, buffer)) << round;
   }
 }
 
@@ -46,12 +46,12 @@ TEST(ExpectedNames, HaveTheirKeysInAnyOrder) {
 TEST(ExpectedNames, AreHashedAnewUnderAnotherKey) {
   StateHash state(HashKey{1});
   NameHashes hashes(state);
-  Bytes room;
+  Bytes buffer;
   const Bytes old(hashes.expect("name"));
   state = StateHash(HashKey{2});
-  EXPECT_NE(hashes.key_of("name", room), old);
+  EXPECT_NE(hashes.key_of("name", buffer), old);
   static_cast<void>(hashes.expect("other"));
-  EXPECT_NE(hashes.key_of("name", room), old);
+  EXPECT_NE(hashes.key_of("name", buffer), old);
 }
 
 }  // namespace
