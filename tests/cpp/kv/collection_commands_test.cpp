@@ -196,7 +196,8 @@ Words random_collection_command(Random& random) {
       {"COPY", key, other, "REPLACE"},
       {"PEXPIRE", key, number},
       {"DEL", random.chance(1, 30) ? key : "nothing"},
-      {"EVAL", "redis.call('SADD', KEYS[1], ARGV[1]) for i = 1, 9e9 do end", "1", key, member},
+      {"EVAL", "redis.call('SADD', KEYS[1], ARGV[1]) redis.call('SRANDMEMBER', KEYS[1], -1e12)",
+       "1", key, member},
       {"EVAL", "return redis.call('HSET', KEYS[1], ARGV[1], 1)", "1", key, member},
   };
   // Mostly of one type, so that they grow.
@@ -241,10 +242,6 @@ TEST(Collections, AreTheSameOnEveryNode) {
     for (int step = 0; step < 4000; ++step) {
       if (step % 40 == 0) asked.clock_ms = silent.clock_ms = asked.clock_ms + random.below(30);
       const Words command = random_collection_command(random);
-      if (command[0] == "EVAL" && command[1].find("9e9") != std::string::npos &&
-          !random.chance(1, 20)) {
-        continue;  // it takes its time
-      }
       ASSERT_EQ(asked.run(command), silent.run(command)) << fmt::format("{} {}", seed, step);
       if (random.chance(1, 10)) (void)asked.state.digests();
     }

@@ -253,7 +253,11 @@ class Restarted {
  private:
   Reply apply(BytesView request) {
     Bytes payload;
-    encode(CommandEntry{.time = now_, .request = request}, payload);
+    if (request.empty()) {
+      StateMachine::encode_clock_entry(now_, payload);
+    } else {
+      payload = prepare_entry(state_, now_, request);
+    }
     return state_.apply({.index = state_.applied().next(), .term = Term(1)}, payload);
   }
 

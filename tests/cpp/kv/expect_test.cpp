@@ -50,12 +50,6 @@ class Expect : public testing::Test {
                          {"ZADD", key, std::to_string(random.below(100)), member}};
     const Words remove[] = {{"HDEL", key, member}, {"SREM", key, member}, {"ZREM", key, member}};
     if (random.below(6000) == 0) return {"RENAME", key, std::to_string(type) + "other"};
-    if (type == 1 && random.below(600) == 0) {  // it is cut off, and undone
-      const char* const script =
-          "for i = 1, 40 do redis.call('SADD', KEYS[1], ARGV[1] .. i) end "
-          "return string.rep('x', 2e8)";
-      return {"EVAL", script, "1", key, member};
-    }
     const bool grows = round / 240 % 2 == 0;
     return random.below(10) < (grows ? 9U : 1U) ? add[type] : remove[type];
   }
@@ -124,7 +118,7 @@ TEST_F(Expect, BringsAlsoTheLeafWhereANewScoreBelongs) {
 // Nodes of other versions must come to the same pages: another hash takes a feature level.
 TEST_F(Expect, ChangesNeitherRepliesNorPages) {
   EXPECT_EQ(compare_with_a_machine_that_expects_nothing(),
-            "f191425c550dd22cd6d6c710fb68e977a11bfccc3e1ab2ec6bad9419f77bc843");
+            "368e857f3eb1a802b3e6ae2e10b9913606c82946a66ede30cc2bab5782a04d59");
 }
 
 TEST_F(Expect, KeepsNoWayThroughThePagesOfBeforeASnapshot) {

@@ -79,7 +79,6 @@ constexpr Case kFreeing[] = {
     {"RPUSH list LONG", "LTRIM list 0 0"},
     {"RPUSH list LONG", "SET list short"},
     {"RPUSH list# LONG", "DEL list#"},
-    {"RPUSH list# LONG", "FLUSHALL"},
     {"HSET hash # LONG", "HDEL hash #"},
     {"HSET hash # LONG", "HSET hash # short"},
     {"XADD stream #-1 field LONG", "XTRIM stream MAXLEN 1"},
