@@ -30,7 +30,7 @@ std::unexpected<Error> unknown_command(Arguments args) {
 Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, const Limits& limits,
                                  const Asker& asker, bool blocking, Bytes& out) {
   Request request;
-  Call call{.name = command.name, .args = args, .limits = limits, .asker = asker};
+  Call call{.name = command.name, .args = args, .asker = asker};
   KV_TRY(parse_request(command, call, request));
   if (!blocking) call.block_ms.reset();
   if (call.block_ms && !is_write(request.operation)) request.flags |= flag::kReadPositions;

@@ -156,12 +156,11 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
   KV_CHECK(request, "a request is validated before it runs");
   const bool runs_lua = find_operation(request->operation)->runs_lua;
   KV_CHECK(!runs_lua || logged != nullptr, "the log holds the effects of a script, not the script");
-  ReplyBudget budget;
   Draws draws{.seed = position_};
   Effects effects;
   const std::uint64_t writes = keyspace_.writes();
-  Reply reply = run_request(Writing{keyspace_, time_, wall_ahead_, users_, scripts_, index_, budget,
-                                    draws, runs_lua ? &effects : nullptr},
+  Reply reply = run_request(Writing{keyspace_, time_, wall_ahead_, users_, scripts_, index_, draws,
+                                    runs_lua ? &effects : nullptr},
                             *request);
   if (logged == nullptr) return reply;
   if (runs_lua || (reply.is_error() && keyspace_.writes() == writes)) {
@@ -187,13 +186,11 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
                      const Limits& limits) {
   const auto operation = peek_operation(encoded);
   const bool is_transaction = operation == Operation::kTransaction;
-  ReplyBudget budget;
   const Reading reading{.keyspace = keyspace_,
                         .index = state.applied(),
                         .now = time_,
                         .shown_now = std::max(time_, now),
                         .wall_ahead = wall_ahead_,
-                        .budget = budget,
                         .users = users_,
                         .scripts = scripts_,
                         .draws = read_draws_,

@@ -1,7 +1,5 @@
 #include "kv/operation.hpp"
 
-#include <fmt/format.h>
-
 #include "base/check.hpp"
 #include "kv/effects.hpp"
 #include "kv/string_value.hpp"
@@ -67,21 +65,6 @@ Reply run_request(Writing&& writing, const Request& request) {
 
 Reply wrong_type() {
   return Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value");
-}
-
-Reply reply_too_large() { return Reply::error("ERR the reply is too large: ask for less"); }
-
-Reply too_many_records() {
-  return Reply::error(fmt::format(
-      "ERR this would keep the other clients waiting: no more than {} keys are looked at "
-      "in one go, and fewer where that takes longer; use SCAN, with a smaller COUNT",
-      ReplyBudget::kRecords));
-}
-
-Reply too_many_items() {
-  return Reply::error(
-      "ERR this would keep the other clients waiting: so many elements are not looked at, or "
-      "changed, in one go; ask for a part of them");
 }
 
 Random random_of(const Reading& reading) {

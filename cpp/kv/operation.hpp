@@ -21,52 +21,6 @@ class Scripts;
 class StateMachine;
 class Users;
 
-// Bounds one reply, and what is done for it. Constants, not settings: a reply inside an entry must
-// be the same on every node.
-class ReplyBudget {
- public:
-  static constexpr std::size_t kReplyBytes = std::size_t{64} << 20U;
-  // Of a read or a transaction inside KV.ONCE: its reply is kept with the session.
-  static constexpr std::size_t kKeptBytes = std::size_t{1} << 20U;
-
-  // Records that a read may look at to find some of them, together with the others of its entry:
-  // some ten milliseconds' work, and nobody else is served meanwhile.
-  static constexpr std::size_t kRecords = 100'000;
-  // What takes as long as a look at one record.
-  static constexpr std::size_t kStepsOfARecord = 64;    // of glob_matches()
-  static constexpr std::size_t kBytesOfARecord = 4096;  // of a value, read once
-
-  explicit ReplyBudget(std::size_t bytes = kReplyBytes) : left_(bytes) {}
-  // Of a part of an entry: what it looks at is taken from the whole, which outlives it.
-  ReplyBudget(std::size_t bytes, ReplyBudget& whole) : left_(bytes), whole_(&whole) {}
-
-  [[nodiscard]] bool take(std::size_t bytes) {
-    if (bytes > left_) return false;
-    left_ -= bytes;
-    return true;
-  }
-  // One more record is looked at, or work is done that takes as long as for so many. False: enough
-  // was done before.
-  [[nodiscard]] bool look(std::size_t records = 1) {
-    if (looked_at() >= kRecords) return false;
-    spend(records);
-    return true;
-  }
-  // As look(), for work that may be too much by itself.
-  [[nodiscard]] bool afford(std::size_t records) { return records <= kRecords && look(records); }
-  void spend(std::size_t records) {
-    (whole_ != nullptr ? whole_->looked_at_ : looked_at_) += records;
-  }
-  [[nodiscard]] std::size_t looked_at() const {
-    return whole_ != nullptr ? whole_->looked_at_ : looked_at_;
-  }
-
- private:
-  std::size_t left_;
-  std::size_t looked_at_ = 0;
-  ReplyBudget* whole_ = nullptr;
-};
-
 // Counts the random draws of one command or script. Reads and writes are counted separately,
 // because followers repeat only the writes of a script and must draw the same numbers as the
 // leader.
@@ -82,7 +36,6 @@ struct Reading {
   WallMillis now;           // cluster time: what is due by it is missing
   WallMillis shown_now;     // for TTL only; not before `now`
   std::int64_t wall_ahead;  // Meta::wall_ahead
-  ReplyBudget& budget;
   const Users& users;
   Scripts& scripts;
   Draws& draws;
@@ -102,7 +55,6 @@ struct Writing {
   Users& users;
   Scripts& scripts;
   Index index;  // of the entry: the revision of what it writes
-  ReplyBudget& budget;
   Draws& draws;
   Effects* effects = nullptr;  // collects the writes of a script
   Database database = 0;
@@ -110,8 +62,7 @@ struct Writing {
   [[nodiscard]] Meter& meter() const { return keyspace.meter(); }
   [[nodiscard]] Slot find(BytesView key) const { return keyspace.find(database, key, now); }
   [[nodiscard]] Reading reading() const {
-    return {keyspace, index,   now,   now,     wall_ahead, budget,
-            users,    scripts, draws, nullptr, database};
+    return {keyspace, index, now, now, wall_ahead, users, scripts, draws, nullptr, database};
   }
   // Puts a string in the place of what the slot holds; a time that is over erases it.
   void put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const;
@@ -193,11 +144,6 @@ inline std::size_t whole_reply(const Request& /*request*/) { return RequestInfo:
   return slot.live && !is_string(slot.record.type);
 }
 [[nodiscard]] Reply wrong_type();
-[[nodiscard]] Reply reply_too_large();
-// Of a read that has looked at as many records as it may.
-[[nodiscard]] Reply too_many_records();
-// Of a command on more items of a collection than it may look at, or change.
-[[nodiscard]] Reply too_many_items();
 // For commands that answer by chance. Inside an entry every node draws the same.
 [[nodiscard]] Random random_of(const Reading& reading);
 [[nodiscard]] Random random_of(const Writing& writing);

@@ -21,7 +21,6 @@ using Arguments = std::span<const BytesView>;
 struct Call {
   BytesView name;  // lower case
   Arguments args;
-  const Limits& limits;
   const Asker& asker;
   std::optional<std::int64_t> block_ms{};  // out: how long the client may be kept waiting
   Bytes made{};                            // what an argument of the request may be a view of

@@ -16,18 +16,12 @@
 namespace kvcluster::kv {
 
 struct Limits {
-  std::size_t max_key_bytes = 511;
-  std::size_t max_value_bytes = 16U << 20U;
-  // An entry is applied as a whole, and so long nobody else is served: some ten milliseconds.
-  // A command counts as often as it has keys, also outside a transaction.
-  std::size_t max_transaction_commands = 10'000;
-  std::size_t max_range_items = 10'000;  // of KV.RANGE, KEYS, SCAN's COUNT
   // A command, a transaction, or the writes and the reply of a script.
   std::size_t max_request_bytes = 64U << 20U;
   // What one read or dry run may allocate: Lua heap, overlay and reply.
   std::size_t max_memory_bytes = 512U << 20U;
   // One read or dry run.
-  Duration max_execution_time = std::chrono::seconds(10);
+  Duration max_execution_time = std::chrono::milliseconds(10000);
 };
 
 // The highest value of Limits::max_request_bytes. Peer frames and the WAL are sized for it.
@@ -36,8 +30,7 @@ inline constexpr std::size_t kMaxRequestLimit = 128U << 20U;
 // The error reply for a command or transaction above Limits::max_request_bytes.
 [[nodiscard]] Bytes request_too_large(const Limits& limits);
 
-// Who asks. What a script asks for goes by this on every node, and by the limits of the one that
-// took it.
+// The connection that sends a request.
 struct Asker {
   BytesView user{};       // empty: he may do everything
   Database database = 0;  // SELECT

@@ -263,8 +263,6 @@ inline constexpr WallMillis kMaxTimeMs = WallMillis{1} << 53U;
   return -kMost <= ms && ms <= kMost;
 }
 inline constexpr std::int64_t kMaxRelativeMs = INT64_MAX - static_cast<std::int64_t>(kMaxTimeMs);
-// No configured limit goes beyond it, so that no peer's request can either.
-inline constexpr std::size_t kHardMaxValueBytes = std::size_t{512} << 20U;
 inline constexpr std::size_t kMaxClientBytes = 128;
 
 struct Request {

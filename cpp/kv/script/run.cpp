@@ -88,7 +88,7 @@ class ScriptRun final : public ScriptHost {
       return not_allowed_in_script();
     }
     if (const auto refusal = refuse(command, words)) return Reply::error(*refusal);
-    Call parsing{.name = command.name, .args = words, .limits = limits_, .asker = asker_};
+    Call parsing{.name = command.name, .args = words, .asker = asker_};
     Request request;
     const Status parsed = parse_request(command, parsing, request);
     if (!parsed) return Reply::error(parsed.error().context);
@@ -142,7 +142,6 @@ class ScriptRun final : public ScriptHost {
   const Reading& reading_;
   const Writing* writing_;
   const UserRights* rights_;
-  Limits limits_;
   Asker asker_{.database = reading_.database, .is_script = true};
 };
 

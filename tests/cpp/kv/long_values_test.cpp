@@ -176,10 +176,6 @@ TEST_F(LongValues, AFlushLeavesLoadedScriptsWhereTheyAre) {
 
 TEST_F(LongValues, AreNotFlushedOneByOne) {
   fill("SET text# LONG", 40);
-  for (const char* flush : {"flushall", "flushdb"}) {
-    EXPECT_TRUE(machine.run({"EVAL", "return redis.call(ARGV[1])", "0", flush})
-                    .starts_with("-ERR a script cannot flush"));
-  }
   machine.database = 1;
   fill("SET text# LONG", 40);
   const std::uint64_t before = machine.state.keyspace().changed_bytes();
@@ -188,19 +184,20 @@ TEST_F(LongValues, AreNotFlushedOneByOne) {
   EXPECT_EQ(machine.run({"DBSIZE"}), "0");
   EXPECT_EQ(machine.run({"FLUSHALL"}), "+OK");
   EXPECT_LT(machine.state.keyspace().changed_bytes() - before, 3 * kMiB);
-  EXPECT_LT(stored_bytes(), 100U);  // the script
+  EXPECT_LT(stored_bytes(), 100U);
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
 TEST_F(LongValues, ComeBackWhenTheScriptThatFreedThemIsCutOff) {
   fill("HSET hash # LONG", 8);
   fill("RPUSH list LONG#", 8);
+  machine.limits.max_execution_time = std::chrono::milliseconds(200);
   EXPECT_TRUE(machine
                   .run({"EVAL",
                         "for i = 1, 8 do redis.call('hset', 'hash', i, 'short') "
                         "redis.call('ltrim', 'list', 1, -1) end while true do end",
                         "0"})
-                  .contains("too long"));
+                  .contains("max-execution-time-ms"));
   EXPECT_EQ(machine.state.next_expiry(), std::nullopt);
   EXPECT_EQ(machine.run({"HSTRLEN", "hash", "8"}), std::to_string(kMiB + 4));
   EXPECT_EQ(machine.run({"LLEN", "list"}), "8");
@@ -212,7 +209,7 @@ TEST_F(LongValues, AScriptWhoseReplyIsTooLargeHasDoneNothing) {
                         "local s, t = ('x'):rep(1000):rep(1000), {} for i = 1, 70 do t[i] = s end "
                         "redis.call('incr', 'runs') return t",
                         "0"};
-  EXPECT_EQ(machine.run(script), shown(reply_too_large()));
+  EXPECT_TRUE(machine.run(script).contains("max-request-bytes"));
   EXPECT_EQ(machine.run({"GET", "runs"}), "nil");
 }
 

@@ -1,5 +1,4 @@
-#include "base/long_work.hpp"
-
+// Long work reports its progress.
 #include <utility>
 
 #include "kv/machine_fixture.hpp"
@@ -7,11 +6,16 @@
 namespace kvcluster::kv {
 namespace {
 
-class LongCommands : public testing::Test {
+class LongCommands : public testing::Test, Progress {
  protected:
+  LongCommands() {
+    machine.state.set_progress(this);
+    machine.limits.max_execution_time = std::chrono::seconds(1);
+  }
+  Instant report_progress() override { return Instant(std::chrono::milliseconds(++reports)); }
+
   Machine machine;
-  int told = 0;
-  LongWork listening{[this] { ++told; }};
+  int reports = 0;
 };
 
 TEST_F(LongCommands, AScriptTellsOfItselfWhateverItSpendsItsStepsOn) {
@@ -19,9 +23,9 @@ TEST_F(LongCommands, AScriptTellsOfItselfWhateverItSpendsItsStepsOn) {
        {"while true do end", "local s = ('x'):rep(1e5) while true do local twice = s .. s end",
         "while true do redis.call('set', 'k', 'v') end",
         "string.find(('a'):rep(1e4), ('a*'):rep(9) .. 'b')"}) {
-    told = 0;
-    EXPECT_TRUE(machine.run({"EVAL", loop, "0"}).contains("too long")) << loop;
-    EXPECT_GE(told, 50) << loop;
+    reports = 0;
+    EXPECT_TRUE(machine.run({"EVAL", loop, "0"}).contains("max-execution-time-ms")) << loop;
+    EXPECT_GE(reports, 50) << loop;
   }
 }
 
@@ -29,17 +33,17 @@ TEST_F(LongCommands, SoDoesACommandOnALargeCollection) {
   Words add = {"SADD", "s"};
   for (int i = 0; i < 2000; ++i) add.push_back(std::to_string(i));
   machine.run(add);
-  told = 0;
+  reports = 0;
   machine.run({"SRANDMEMBER", "s", "-20000"});
-  EXPECT_GE(told, 50);
+  EXPECT_GE(reports, 50);
 }
 
 TEST_F(LongCommands, SoDoesOneOnLargeValuesWithEachOfThem) {
   const std::string large(std::size_t{1} << 20U, 'x');
   machine.run({"MSET", "a", large, "b", large, "c", large});
-  EXPECT_GE(std::exchange(told, 0), 3);
+  EXPECT_GE(std::exchange(reports, 0), 3);
   machine.run({"BITOP", "OR", "d", "a", "b", "c"});
-  EXPECT_GE(told, 4);
+  EXPECT_GE(reports, 4);
 }
 
 TEST_F(LongCommands, SoDoesTheHashOfManyChangedPages) {
@@ -47,14 +51,14 @@ TEST_F(LongCommands, SoDoesTheHashOfManyChangedPages) {
   push[0] = "RPUSH";
   push[1] = "l";
   machine.run(push);
-  told = 0;
+  reports = 0;
   static_cast<void>(machine.state.digests());
-  EXPECT_GE(told, 2);
+  EXPECT_GE(reports, 2);
 }
 
 TEST_F(LongCommands, AShortOneDoesNot) {
-  machine.run({"EVAL", "return redis.call('hset', 'h', 'f', 'v')", "0"});
-  EXPECT_EQ(told, 0);
+  machine.run({"HSET", "h", "f", "v"});
+  EXPECT_EQ(reports, 0);
 }
 
 }  // namespace

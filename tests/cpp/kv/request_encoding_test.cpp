@@ -256,7 +256,7 @@ std::string hex(BytesView bytes) {
 TEST(RequestEncoding, NeverChanges) {
   for (const Sample& sample : samples()) {
     Bytes encoded;
-    const Limits limits = {.max_value_bytes = 1U << 20U};  // APPEND and SETRANGE carry it
+    const Limits limits;
     ASSERT_TRUE(encode_words(words_in(sample.command), encoded, limits)) << sample.command;
     EXPECT_EQ(hex(encoded), sample.hex) << sample.command;
     EXPECT_TRUE(inspect_request(encoded)) << sample.command;

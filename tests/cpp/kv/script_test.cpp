@@ -202,8 +202,8 @@ TEST(Scripts, ARepeatInASessionGetsTheSameReply) {
 
 TEST(Scripts, NoSessionKeepsALargeReply) {
   Machine machine;
-  const Words once = {"KV.ONCE", "client", "1", "EVAL", "return ('x'):rep(2e6)", "0"};
-  EXPECT_EQ(machine.run(once).size(), 2'000'002U);
+  const Words once = {"KV.ONCE", "client", "1", "EVAL", "return ('x'):rep(4e7)", "0"};
+  EXPECT_EQ(machine.run(once).size(), 40'000'002U);
   EXPECT_TRUE(machine.run(once).starts_with("-APPLIED index="));
 }
 
