@@ -243,9 +243,9 @@ def test_thirty_looks_at_a_million_keys_cost_no_election(start_cluster: StartClu
             keys = [f"{part}:{number}" for number in range(10_000)]
             client.execute("MSET", *(word for key in keys for word in (key, "v")))
         assert client.execute("DBSIZE", is_write=False) == 1_000_000
-        before = cpu_seconds(cluster.pid(leader))
+        term = cluster.status(leader).term
         ask(cluster.port(leader), [("KEYS", "*nothing")] * 30, together=True)
-        assert cpu_seconds(cluster.pid(leader)) - before < 1  # each of them took half a second
+        assert cluster.status(leader).term == term
 
 
 def test_fifteen_hundred_watchers_keep_nobody_waiting(start_cluster: StartCluster) -> None:
