@@ -122,12 +122,17 @@ Result<bool> PeerSession::take_frame() {
   if (input.size() < wire::kFrameHeadBytes) return false;
   const auto head = wire::decode_frame_head(input.substr(0, wire::kFrameHeadBytes));
   if (!head) return std::unexpected(head.error());
-  if (input.size() < wire::kFrameHeadBytes + head->length) return false;
+  frame_bytes_ = wire::kFrameHeadBytes + head->length;
+  if (input.size() < frame_bytes_) {
+    input_.reserve(frame_bytes_);
+    return false;
+  }
   if (head->length >= kv::kLongWorkBytes) handler_->on_progress(*this);
+  if (closed_) return false;
   // One copy a frame; all its payloads share it from here on.
   const auto content = std::make_shared<const Bytes>(
       lasting_copy(input.substr(wire::kFrameHeadBytes, head->length)));
-  input_.consume(wire::kFrameHeadBytes + head->length);
+  input_.consume(std::exchange(frame_bytes_, 0));
   auto messages = wire::decode_frame(*head, content);
   if (!messages) return std::unexpected(std::move(messages).error());
   KV_TRY(check_sender(*messages));

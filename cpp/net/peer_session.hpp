@@ -65,8 +65,8 @@ class PeerSession final : public std::enable_shared_from_this<PeerSession> {
   [[nodiscard]] const std::optional<replica::Hello>& hello() const { return hello_; }
   [[nodiscard]] const std::string& remote() const { return remote_; }
   [[nodiscard]] std::uint64_t bytes_received() const { return bytes_received_; }
-  // Received and not yet decoded.
-  [[nodiscard]] std::size_t buffered_bytes() const { return input_.view().size(); }
+  // The full size of the frame that is arriving, or 0 before its header.
+  [[nodiscard]] std::size_t frame_bytes() const { return frame_bytes_; }
 
  private:
   void read();
@@ -84,6 +84,7 @@ class PeerSession final : public std::enable_shared_from_this<PeerSession> {
   PeerSessionOptions options_;
   std::optional<replica::Hello> hello_;
   ReadBuffer input_;
+  std::size_t frame_bytes_ = 0;
   asio::steady_timer deadline_;
   OpMemory read_memory_;
   std::uint64_t bytes_received_ = 0;

@@ -21,6 +21,10 @@ class ReadBuffer {
   // Room for the next read; moves or grows what is there when little is left.
   // A size of 0: the buffer is full at its bound.
   [[nodiscard]] Space prepare();
+  // Grows in one step for a message of known size. Requires: no read is pending.
+  void reserve(std::size_t bytes) {
+    if (bytes > capacity_) reallocate(bytes + kLeastRoom);
+  }
   // `size` bytes were written into the prepared space.
   void commit(std::size_t size);
 

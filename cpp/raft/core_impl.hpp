@@ -37,6 +37,9 @@ namespace kvcluster::raft {
 // Terms beyond are garbage: honest terms grow by one an election.
 inline constexpr Term kMaxTerm{std::uint64_t{1} << 62U};
 
+// Timeouts allow one more second for each 16 MiB that must be sent or written.
+inline Duration transfer_allowance(std::size_t bytes) { return std::chrono::seconds(bytes >> 24U); }
+
 struct KnownPeer {
   NodeId id;
   std::uint32_t priority = 0;
@@ -254,6 +257,10 @@ struct Core::Impl {
   void watch_commit(Index commit_before);
   [[nodiscard]] bool leader_is_stuck() const;
   [[nodiscard]] bool may_campaign() const;
+  // Config::disk_stall_timeout, extended while the log has many pending bytes.
+  [[nodiscard]] Duration stall_timeout() const;
+  // The entries that are not yet both committed and durable on this node.
+  [[nodiscard]] std::size_t pending_bytes() const;
   [[nodiscard]] bool disk_stalled() const;
   void become_follower(Term new_term, NodeId new_leader, const char* why);
   void election_timed_out();

@@ -57,9 +57,13 @@ bool Core::Impl::hears_leader() const {
   return leader != kNoNode && now - last_heard < config.election_timeout_min;
 }
 
+Duration Core::Impl::stall_timeout() const {
+  return config.disk_stall_timeout + transfer_allowance(pending_bytes());
+}
+
 bool Core::Impl::disk_stalled() const {
   const auto since = tracker.unanswered_since();
-  return since && now - *since >= config.disk_stall_timeout;
+  return since && now - *since >= stall_timeout();
 }
 
 void Core::Impl::watch_commit(Index commit_before) {
@@ -74,7 +78,7 @@ void Core::Impl::watch_commit(Index commit_before) {
 // others are out of its reach that this voter can reach. Such a leader counts as not heard. Whether
 // a quorum does without it the pre-vote shows: a voter that it commits for refuses.
 bool Core::Impl::leader_is_stuck() const {
-  return uncommitted_since && now - *uncommitted_since >= config.disk_stall_timeout;
+  return uncommitted_since && now - *uncommitted_since >= stall_timeout();
 }
 
 bool Core::Impl::may_campaign() const {

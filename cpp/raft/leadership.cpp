@@ -74,7 +74,9 @@ void Core::Impl::tick_leader() {
   if (leading.transfer_to != kNoNode && now >= leading.transfer_deadline) stop_transfer();
   for (Progress& peer : leading.progress) {
     if (peer.state == Progress::State::kReplicate && !peer.inflight.empty() &&
-        now - peer.inflight_since >= config.election_timeout_max) {
+        now >= peer.busy_until &&
+        now - peer.inflight_since >=
+            config.election_timeout_max + transfer_allowance(peer.inflight_bytes)) {
       peer.probe(peer.match_index.next());
     }
     const bool stuck = peer.storage_full && peer.match_index < checkpointed;

@@ -10,9 +10,12 @@
 namespace kvcluster::raft {
 bool Core::Impl::may_propose() const {
   if (role() != Role::kLeader || lead().transfer_to != kNoNode) return false;
-  // What is not committed, and what the own disk has not written, is bounded.
+  return pending_bytes() < config.max_uncommitted_bytes;
+}
+
+std::size_t Core::Impl::pending_bytes() const {
   const Index settled = std::max(log.base().index, std::min(commit_index, tracker.durable_index()));
-  return log.bytes_between(settled, log.last_index()) < config.max_uncommitted_bytes;
+  return log.bytes_between(settled, log.last_index());
 }
 
 void Core::Impl::on(Propose event) {

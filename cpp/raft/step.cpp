@@ -140,22 +140,19 @@ void Core::Impl::on(PeerAlive event) {
   } else if (role() == Role::kFollower && event.peer == leader) {
     // That it is committed waits behind, too.
     if (uncommitted_since) uncommitted_since = now;
-    // Keeps an extension by PeerBusy, because the next one waits behind this message.
-    const Instant extended = election_deadline;
     postpone_election();
-    election_deadline = std::max(election_deadline, extended);
   }
 }
 
 void Core::Impl::on(PeerBusy event) {
   if (Progress* peer = find_progress(event.peer)) {
-    peer->busy_until = now + config.disk_stall_timeout;
+    peer->busy_until = now + stall_timeout();
   } else if (role() == Role::kFollower && event.peer == leader) {
     if (uncommitted_since)
       uncommitted_since =
           std::min(now, *uncommitted_since + std::min(event.elapsed, now - last_heard));
     postpone_election();
-    if (!leader_is_stuck()) election_deadline += config.disk_stall_timeout;
+    if (!leader_is_stuck()) election_deadline += stall_timeout();
   }
 }
 

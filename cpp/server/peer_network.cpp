@@ -73,12 +73,12 @@ void PeerNetwork::accept(net::Incoming incoming) {
   sessions_.push_back(net::PeerSession::start(std::move(incoming), *this, options));
 }
 
-void PeerNetwork::announce_if_large(std::size_t bytes) {
-  if (bytes >= kv::kLongWorkBytes && progress_ != nullptr) progress_->announce_busy();
+void PeerNetwork::announce_busy() {
+  if (progress_ != nullptr) progress_->announce_busy();
 }
 
 bool PeerNetwork::send(NodeId to, const replica::PeerMessage& message) {
-  announce_if_large(net::payload_bytes(message));
+  if (net::payload_bytes(message) >= kv::kLongWorkBytes) announce_busy();
   const auto peer = connections_.find(to);
   return peer != connections_.end() && peer->second.link->send(message);
 }
@@ -112,8 +112,11 @@ void PeerNetwork::on_link_up(net::PeerLink& /*link*/, const replica::Hello& thei
 }
 
 void PeerNetwork::on_progress(net::PeerSession& session) {
-  announce_if_large(session.buffered_bytes());
   peers_.alive(monotonic_now(), session.hello()->from);
+  if (session.frame_bytes() < kv::kLongWorkBytes) return;
+  announce_busy();
+  // The sender is busy too, and its own announcements wait behind this frame.
+  on_messages(session, {replica::Busy{}});
 }
 
 void PeerNetwork::on_link_lost(net::PeerLink& link, const std::string& why) {

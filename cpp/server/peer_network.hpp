@@ -91,7 +91,7 @@ class PeerNetwork final : net::PeerLinkHandler, net::PeerSessionHandler {
   void on_progress(net::PeerSession& session) override;
   void on_session_closed(net::PeerSession& session, const std::string& why) override;
 
-  void announce_if_large(std::size_t bytes);
+  void announce_busy();
   void close_session(Peer& peer);
 
   asio::io_context& io_;

@@ -43,7 +43,7 @@ def test_the_largest_request_survives_a_restart_and_a_snapshot(start_cluster: St
         cluster.wait_for(lambda: plain.info()["checkpoints"], what="a checkpoint", timeout=60)
     joined = cluster.add_node(timeout=60)
     cluster.assert_hashes_equal(timeout=60)
-    assert cluster.info(joined)["snapshots_installed"] != "0"
+    assert "snapshot_installed" in cluster.log(joined).read_text()
 
 
 def test_a_reply_of_nearly_the_working_memory_is_delivered(start_cluster: StartCluster) -> None:

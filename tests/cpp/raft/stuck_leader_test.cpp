@@ -44,6 +44,19 @@ TEST(RaftStuckLeader, IsReplacedThoughItSaysThatItIsBusy) {
   EXPECT_GT(cluster.leader(), 1U);
 }
 
+TEST(RaftStuckLeader, GetsMoreTimeToWriteALargeEntry) {
+  Cluster cluster({});
+  cluster.elect(1);
+  cluster.hold_writes(1);
+  cluster.hold_writes(2);
+  cluster.hold_writes(3);
+  cluster.propose(1, std::string(16U << 20U, 'x'));
+  cluster.advance(2800ms);
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+  cluster.advance(400ms);
+  EXPECT_NE(cluster.core(1).role(), Role::kLeader);
+}
+
 TEST(RaftStuckLeader, IsKeptForAsLongAsADiskMayTake) {
   Cluster cluster = cluster_with_a_stuck_leader();
   cluster.advance(1500ms);
