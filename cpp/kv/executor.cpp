@@ -22,6 +22,26 @@ T trusted(Result<T> decoded) {
   return *std::move(decoded);
 }
 
+// A lower bound that needs no copy of the reply.
+std::size_t min_encoded_size(const Reply& reply) {
+  return 1 + std::visit(
+                 []<typename Value>(const Value& value) {
+                   std::size_t bytes = 0;
+                   if constexpr (std::is_same_v<Value, Array>) {
+                     for (const Reply& item : value.items) bytes += min_encoded_size(item);
+                   } else if constexpr (std::is_same_v<Value, Map>) {
+                     for (const auto& [key, item] : value.items)
+                       bytes += min_encoded_size(key) + min_encoded_size(item);
+                   } else if constexpr (std::is_same_v<Value, BulkString>) {
+                     bytes = value.bytes.size();
+                   } else if constexpr (requires { value.text; }) {
+                     bytes = value.text.size();
+                   }
+                   return bytes;
+                 },
+                 reply.value);
+}
+
 // Logs a request that changed nothing as its reply alone.
 Reply log_reply(Reply reply, Bytes* logged) {
   if (logged != nullptr) Effects().encode(reply, {}, *logged);
@@ -146,7 +166,9 @@ Reply Executor::run_transaction(BytesView encoded, Bytes* logged) {
     ++position_;
     command.clear();
     replies.push_back(run(request, logged != nullptr ? &command : nullptr));
-    if (logged != nullptr) Encoder(*logged).bytes(command);
+    if (logged == nullptr) continue;
+    Encoder(*logged).bytes(command);
+    if (command.size() > request.size()) keyspace_.meter().check_logged_size(logged->size());
   }
   return Reply::array(std::move(replies));
 }
@@ -164,6 +186,7 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
                             *request);
   if (logged == nullptr) return reply;
   if (runs_lua || (reply.is_error() && keyspace_.writes() == writes)) {
+    keyspace_.meter().check_logged_size(min_encoded_size(reply));
     effects.encode(reply, request->user, *logged);
   } else {
     logged->append(encoded);

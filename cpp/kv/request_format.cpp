@@ -126,21 +126,26 @@ RequestSummary summarize_request(BytesView encoded) {
 }
 
 bool needs_dry_run(BytesView encoded) {
-  const auto path_of = [](BytesView command) {
+  // A direct command may rewrite a record of 32 KiB, and each of its arguments a page of 1 KiB.
+  // These bounds keep what a direct request changes below about 100 MiB.
+  constexpr std::size_t kMaxDirectCommands = 1024;
+  constexpr std::size_t kMaxDirectArguments = 65'536;
+  std::size_t arguments = 0;
+  const auto path_of = [&arguments](BytesView command) {
     const auto request = decode_request(command);
     // A KV.ONCE inside a transaction may return a saved reply of any size.
-    return request ? find_operation(request->operation)->path(*request) : Path::kEvaluated;
+    if (!request) return Path::kEvaluated;
+    arguments += request->args.size();
+    if (arguments > kMaxDirectArguments) return Path::kEvaluated;
+    return find_operation(request->operation)->path(*request);
   };
-  switch (peek_operation(encoded).value()) {
-    case Operation::kOnce:
-      return needs_dry_run(decode_once(encoded).value().request);
-    case Operation::kTransaction:
-      return std::ranges::any_of(
-          decode_transaction(encoded).value().requests,
-          [&](BytesView command) { return path_of(command) != Path::kDirect; });
-    default:
-      return path_of(encoded) == Path::kEvaluated;
-  }
+  const Operation operation = peek_operation(encoded).value();
+  if (operation == Operation::kOnce) return needs_dry_run(decode_once(encoded).value().request);
+  if (operation != Operation::kTransaction) return path_of(encoded) == Path::kEvaluated;
+  const std::vector<BytesView> commands = decode_transaction(encoded).value().requests;
+  return commands.size() > kMaxDirectCommands || std::ranges::any_of(commands, [&](BytesView each) {
+           return path_of(each) != Path::kDirect;
+         });
 }
 
 bool needs_no_room(BytesView encoded) {

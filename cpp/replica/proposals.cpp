@@ -56,7 +56,6 @@ void Replica::Impl::evaluate_batch() {
   const Index first = core.last_index().next();
   const auto space_error = refusal();
   const Instant begin = state.report_progress().value_or(now);
-  hold_purges_after(begin - now);
   begin_purge_batch();
 
   kv::DryRun dry_run = state.dry_run();

@@ -74,11 +74,11 @@ struct Replica::Impl {
   }
   void finish_overdue();
   [[nodiscard]] Instant next_timeout() const;
-  // A busy cluster is not a failed one: every open request gets a full timeout from now.
+  // A busy cluster is not a failed one: every open request gets a full timeout from now, but at
+  // most max_extension() beyond its original deadline.
   void restart_timeouts() { timeouts_from = now + options.request_timeout; }
-  [[nodiscard]] Instant extended(Instant deadline) const {
-    return std::max(deadline, timeouts_from);
-  }
+  [[nodiscard]] Duration max_extension() const;
+  [[nodiscard]] Instant extended(Instant deadline) const;
   // A purge would return popped elements whose confirmations were delayed by the stall.
   void hold_purges_after(Duration stall);
   // Deletes are refused, too.

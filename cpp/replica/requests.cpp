@@ -188,7 +188,10 @@ void Replica::Impl::not_appended(Incoming request) {
 }
 
 void Replica::Impl::hold_purges_after(Duration stall) {
-  if (stall >= kLongStall) purges_from = now + kLongStall;
+  // A stall that begins during a hold does not renew it, or a series of them would stop expiry.
+  const Instant began = now - stall;
+  const bool began_in_hold = began < purges_from && began + kLongStall >= purges_from;
+  if (stall >= kLongStall && !began_in_hold) purges_from = now + kLongStall;
 }
 
 Instant Replica::Impl::next_timeout() const {
@@ -200,15 +203,23 @@ Instant Replica::Impl::next_timeout() const {
                                      barrier.next_deadline()})));
 }
 
+Duration Replica::Impl::max_extension() const {
+  // A request can wait for the dry run and the application of several others.
+  return std::max<Duration>(std::chrono::minutes(1), 6 * options.limits.max_execution_time);
+}
+
+Instant Replica::Impl::extended(Instant deadline) const {
+  return deadline >= timeouts_from ? deadline : std::min(timeouts_from, deadline + max_extension());
+}
+
 void Replica::Impl::finish_overdue() {
-  if (now >= timeouts_from || core.leader() == kNoNode) {
-    for (const Forwarder::Command& command : forwarder.gave_up(now)) {
-      finish(command.origin, Completion::Outcome::kNoLeader);
-    }
+  const Instant due = now >= timeouts_from ? now : now - max_extension();
+  for (const Forwarder::Command& command :
+       forwarder.gave_up(core.leader() == kNoNode ? now : due)) {
+    finish(command.origin, Completion::Outcome::kNoLeader);
   }
-  if (now < timeouts_from) return;
   // What is committed is answered as soon as it is applied.
-  const Instant patience = committed.empty() ? now : Instant::min();
+  const Instant patience = committed.empty() ? due : Instant::min();
   for (const PendingWrites::Write& write : writes.expired(patience)) {
     if (mutated(Mutant::kFailedButCommits)) {
       finish(write.origin, Completion::Outcome::kNoLeader);
@@ -216,11 +227,11 @@ void Replica::Impl::finish_overdue() {
     }
     finish(write.origin, Completion::Outcome::kUncertain, write.index);
   }
-  for (const PendingReads::Read& read : reads.expired(now)) {
+  for (const PendingReads::Read& read : reads.expired(due)) {
     finish(read.origin, Completion::Outcome::kRefused, {},
            "TRYAGAIN this node did not reach the state that the read needs in time");
   }
-  for (const Forwarder::Command& command : forwarder.expired(now)) {
+  for (const Forwarder::Command& command : forwarder.expired(due)) {
     if (command.is_write) {
       executed.add(command.origin);
       finish(command.origin, Completion::Outcome::kUncertain);
@@ -228,7 +239,7 @@ void Replica::Impl::finish_overdue() {
       finish(command.origin, Completion::Outcome::kNoLeader);
     }
   }
-  while (barrier.next_deadline() <= now) {
+  while (barrier.next_deadline() <= due) {
     finish(barrier.pop().origin, Completion::Outcome::kRefused, {},
            "TRYAGAIN the leader could not commit earlier writes in time; this command was not "
            "applied");

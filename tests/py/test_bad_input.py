@@ -12,12 +12,14 @@ Command = Sequence[str | bytes | int]
 MEMORY = "max-request-memory-bytes"
 TIME = "max-execution-time-ms"
 ALLOCATES = "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e5) .. i end"
+REPLIES = "local s, t = ('x'):rep(1e6), {} for i = 1, 500 do t[i] = s end return t"
 WRITES = "for i = 1, 1e9 do redis.call('SET', 'k', string.rep('x', 1e6)) end"
 
 HOSTILE: dict[str, tuple[list[Command], str]] = {
     "endless loop": ([("EVAL", "while true do end", 0)], TIME),
     "endless allocation": ([("EVAL", ALLOCATES, 0)], MEMORY),
     "endless writes": ([("EVAL", WRITES, 0)], "max-request-bytes"),
+    "huge reply": ([("EVAL", REPLIES, 0)], "max-request-bytes"),
     "copies of a set": ([("COPY", "set", f"copy{i}") for i in range(1000)], MEMORY),
     "reads of a value": ([("GET", "value")] * 10_000, MEMORY),
     "random members": ([("SRANDMEMBER", "set", -(10**12))], MEMORY),

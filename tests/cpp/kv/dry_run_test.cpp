@@ -64,6 +64,8 @@ TEST(DryRun, IsNeededUnlessTheCostFollowsFromTheSize) {
   EXPECT_FALSE(needs_dry_run(transaction_of({{"INCR", "k"}, {"EXPIRE", "k", "1"}})));
   EXPECT_TRUE(needs_dry_run(transaction_of({{"INCR", "k"}, {"GET", "k"}})));
   EXPECT_TRUE(needs_dry_run(transaction_of({{"LPOP", "k"}})));
+  EXPECT_TRUE(needs_dry_run(transaction_of(std::vector<Words>(2000, {"EXPIRE", "k", "1"}))));
+  EXPECT_TRUE(needs_dry_run(request_of(Words(70'000, "SREM"))));
   EXPECT_FALSE(inspect_request(transaction_of({{"GET", "k"}}))->is_write);
 }
 

@@ -100,5 +100,21 @@ TEST_F(BarrierTest, ARequestThatTimesOutWhileWaitingIsNeverApplied) {
   EXPECT_EQ(cluster.call(leader, {"GET", "n"}).reply, bulk("1"));
 }
 
+TEST_F(BarrierTest, ASeriesOfLongRequestsStopsNeitherExpiryNorTimeouts) {
+  cluster.call(leader, {"SET", "k", "v", "PX", "3000"});
+  const auto read =
+      cluster.submit(leader, {"GET", "k"}, 2, RequestBatch::Mode::kLocalRead, Index(1000));
+  for (int i = 0; i < 50; ++i) {
+    for (const NodeId peer : cluster.at(leader).peers_awaiting_heartbeats()) {
+      ASSERT_TRUE(cluster.at(peer.value()).receive(cluster.now(), NodeId(leader), Busy{}));
+    }
+    cluster.stand_still_ms(1500);
+    cluster.at(leader).resumed(cluster.now(), std::chrono::milliseconds(1500));
+    cluster.run_ms(20);
+  }
+  EXPECT_EQ(cluster.state(leader).key_count(), 0U);
+  EXPECT_TRUE(cluster.completions.contains(read));
+}
+
 }  // namespace
 }  // namespace kvcluster::replica
