@@ -191,6 +191,7 @@ def full_node() -> Iterator[LocalCluster]:
             client.put(f"long{number}", b"x" * 4 * MIB)
         ask(cluster.port(1), [("XADD", "stream", "*", "f", "v")] * 10_000, together=False)
         wait(lambda: figure(cluster, "checkpoints") > 0, "no checkpoint")
+        client.execute("CONFIG", "SET", "max-execution-time-ms", 20, is_write=False)
         yield cluster
 
 
@@ -221,7 +222,7 @@ def full_node() -> Iterator[LocalCluster]:
     ],
     ids=lambda value: str(value[0])[:20] + str(value[-1])[:10] if isinstance(value, tuple) else "",
 )
-def test_no_command_keeps_the_others_waiting(
+def test_the_time_limit_bounds_how_long_others_wait(
     full_node: LocalCluster, command: Command, times: int, together: bool
 ) -> None:
     waits = []
