@@ -16,7 +16,7 @@ class MemoryLimit : public ::testing::Test {
     std::ofstream(root / name) << text;
   }
 
-  storage::TemporaryDirectory directory;
+  storage::testing::TemporaryDirectory directory;
   std::filesystem::path root = directory.path();
 };
 
