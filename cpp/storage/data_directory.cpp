@@ -99,7 +99,8 @@ Status check_is_ours(Disk& disk) {
   if (!names) return std::unexpected(names.error());
   for (const std::string& name : *names) {
     const bool ours = name == kLock || name == "wal" || name == "CURRENT" ||
-                      name.starts_with("checkpoint-") || name.ends_with(".new");
+                      name == "MIN_REVISION" || name.starts_with("checkpoint-") ||
+                      name.ends_with(".new");
     if (!ours) {
       return fail(ErrorCode::kInvalidArgument,
                   fmt::format("{} holds other files ({}) and no node's data; choose an empty or "

@@ -187,7 +187,7 @@ TEST(StateMachineDeathTest, AnEntryThatCannotBeDecodedEndsTheProcess) {
   Machine machine;
   Bytes payload;
   StateMachine::encode_entry(kStartMs, "\x7f", payload);
-  EXPECT_DEATH(machine.apply(payload), "checked before it was proposed");
+  EXPECT_DEATH(machine.apply(payload), "validated before it runs");
 }
 
 }  // namespace

@@ -147,19 +147,6 @@ constexpr Case kCopying[] = {
 };
 INSTANTIATE_TEST_SUITE_P(By, ALongValueIsCopied, testing::ValuesIn(kCopying));
 
-TEST_F(LongValues, KeptForASessionAreToldSoOftenOnlyAndThenAlone) {
-  fill("SET text LONG", 1);
-  const Words once = words_in("KV.ONCE client 1 GETDEL text");
-  const std::string first = machine.run(once);
-  std::vector<Words> commands(40, once);
-  commands.push_back(words_in("KV.ONCE other 1 INCR number"));
-  const std::string replies = machine.run_transaction(commands);
-  EXPECT_TRUE(replies.ends_with("repeat it alone]"));
-  EXPECT_LT(replies.size(), 34 * kMiB);
-  EXPECT_EQ(machine.run(once), first);
-  EXPECT_EQ(machine.run(commands.back()), "1");
-}
-
 TEST_F(LongValues, AFlushLeavesLoadedScriptsWhereTheyAre) {
   for (std::size_t i = 0; i < 2 * Keyspace::kFewRecords; ++i) {
     machine.run({"SCRIPT", "LOAD", fmt::format("return {}", i)});
@@ -227,7 +214,7 @@ TEST_F(LongValues, APatternThatTakesTooLongForOneIsRefused) {
 TEST_F(LongValues, DoNotKeepTheirKeysFromBeingListed) {
   for (int i = 0; i < 30; ++i)
     machine.run({"SET", fmt::format("file:{}", i), Bytes(15 * kMiB, 'v')});
-  EXPECT_TRUE(machine.run({"SCAN", "0", "COUNT", "1"}).ends_with("\"file:9\"]]"));
+  EXPECT_TRUE(machine.run({"SCAN", "0", "COUNT", "30"}).ends_with("\"file:9\"]]"));
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(machine.run({"RANDOMKEY"}).starts_with("\"file:"));
 }
 

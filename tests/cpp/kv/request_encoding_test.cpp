@@ -62,10 +62,10 @@ const std::vector<Sample>& samples() {
     {"DECRBY k 5", "26000901016b"},
     {"DEL k l", "210002016b016c"},
     {"DUMP k", "a30001016b"},
-    {"EVAL 1 1 k v", "3600020401310aff03808040904e904e03016b0176"},
-    {"EVALSHA 1 0 v", "3601000301310aff03808040904e904e030176"},
-    {"EVALSHA_RO 1 0", "1b01000201310aff03808040904e904e03"},
-    {"EVAL_RO 1 1 k", "1b00020301310aff03808040904e904e03016b"},
+    {"EVAL 1 1 k v", "36000204013100016b0176"},
+    {"EVALSHA 1 0 v", "360100030131000176"},
+    {"EVALSHA_RO 1 0", "1b010002013100"},
+    {"EVAL_RO 1 1 k", "1b000203013100016b"},
     {"EXISTS k l", "030002016b016c"},
     {"EXPIRE k 10 XX GT", "2961a09c0101016b"},
     {"EXPIREAT k -5 NX", "29128f4e01016b"},
@@ -146,8 +146,8 @@ const std::vector<Sample>& samples() {
     {"SADD s a b", "460003017301610162"},
     {"SCAN 7 MATCH a* TYPE string", "14000e140202612a06737472696e67"},
     {"SCARD s", "800008010173"},
-    {"FCALL f 1 k v", "6000020401660aff03808040904e904e03016b0176"},
-    {"FCALL_RO f 0", "9e00000201660aff03808040904e904e03"},
+    {"FCALL f 1 k v", "60000204016600016b0176"},
+    {"FCALL_RO f 0", "9e000002016600"},
     {"FUNCTION DELETE l", "620001016c"},
     {"FUNCTION DUMP", "a00000"},
     {"FUNCTION FLUSH", "630000"},
@@ -200,10 +200,10 @@ const std::vector<Sample>& samples() {
     {"XGROUP SETID k g 0", "6c0003016b01670130"},
     {"XINFO STREAM k", "130001016b"},
     {"XLEN k", "100001016b"},
-    {"XRANGE k - + COUNT 2", "a6010403016b012d012b"},
-    {"XRANGE k 3 5", "a600a09c0103016b01330135"},
+    {"XRANGE k - + COUNT 2", "a6000403016b012d012b"},
+    {"XRANGE k 3 5", "a600feffffffffffffffff0103016b01330135"},
     {"XREAD COUNT 2 STREAMS k l 0 $", "a7000404016b0130016c0124"},
-    {"XREVRANGE k + -", "a602a09c0103016b012d012b"},
+    {"XREVRANGE k + -", "a602feffffffffffffffff0103016b012d012b"},
     {"XPENDING k g", "ab0002016b0167"},
     {"XREADGROUP GROUP g c COUNT 2 NOACK STREAMS k >", "70020402016b0601670163013e"},
     {"XSETID k 5", "6b0002016b0135"},
@@ -270,7 +270,7 @@ TEST(RequestEncoding, OfStreamsNeverChanges) {
       {"XINFO GROUPS k", "a90001016b"},
       {"XINFO STREAM k FULL", "a8001401016b"},
       {"XREAD COUNT 2 STREAMS k 1-2", "a7000402016b03312d32"},
-      {"XREVRANGE k + - COUNT 2", "a6030403016b012d012b"},
+      {"XREVRANGE k + - COUNT 2", "a6020403016b012d012b"},
       {"XTRIM k MINID 5", "690003016b054d494e49440135"},
   };
   for (const Sample& sample : streams) {
@@ -301,11 +301,11 @@ TEST(RequestEncoding, OfWhatTheNodeAsksItselfNeverChanges) {
   const std::vector<BytesView> xread = {"XREAD", "BLOCK", "5", "STREAMS", "k", "$"};
   Bytes blocking;
   ASSERT_TRUE(encode_blocking_request(xread, {}, blocking));
-  EXPECT_EQ(hex(blocking), "a701a09c0102016b0124");
+  EXPECT_EQ(hex(blocking), "a701feffffffffffffffff0102016b0124");
   const std::vector<std::uint64_t> positions = {5, 0};
   Bytes resumed;
   ASSERT_TRUE(encode_resumed_read(blocking, positions, resumed));
-  EXPECT_EQ(hex(resumed), "a702a09c0102016b03352d30");
+  EXPECT_EQ(hex(resumed), "a702feffffffffffffffff0102016b03352d30");
 }
 
 TEST(RequestEncoding, OfATransactionNeverChanges) {

@@ -240,7 +240,7 @@ TEST_F(PeersTest, AnEmptiedMemberIsTakenInAnewOnceItsOldDiskIsSilent) {
   replica::Hello emptied = hello(2, replica::kNoCluster);
   emptied.incarnation = filled(77);
   connect(emptied);
-  EXPECT_THAT(refusal, HasSubstr("nothing was heard for 2 s"));
+  EXPECT_THAT(refusal, HasSubstr("has been silent for 2 s"));
   const auto bound = [&] {
     return cluster.at(1).core().configuration().find(NodeId(2))->incarnation;
   };

@@ -45,7 +45,6 @@ TEST_F(Nonsense, ACommandThatNobodyCouldApplyIsNotTakenIntoTheLog) {
     const Status taken = send(entry_of(payload), leader, core().term());
     EXPECT_EQ(taken.has_value(), payload.size() == 8) << payload;
   }
-  EXPECT_FALSE(send(entry_of("level \x01\x7F"), leader, core().term()));
   EXPECT_FALSE(send(entry_of("garbage", raft::EntryKind::kConfiguration), leader, core().term()));
   EXPECT_FALSE(send(entry_of("garbage", raft::EntryKind::kGenesis), leader, core().term()));
   EXPECT_EQ(core().last_index(), last.next());

@@ -117,7 +117,7 @@ class ReplicaCluster {
                        Index min_index = {}) {
     std::vector<BytesView> args(words.begin(), words.end());
     RequestBatch& batch = nodes_.at(node).batch;
-    const auto info = kv::encode_request(args, {}, batch.begin());
+    const auto info = kv::encode_request(args, {.max_request_bytes = SIZE_MAX}, batch.begin());
     EXPECT_TRUE(info) << info.error().context;
     const auto chosen =
         mode.value_or(info->is_write ? RequestBatch::Mode::kWrite : RequestBatch::Mode::kRead);

@@ -264,7 +264,7 @@ TEST(Replica, NothingIsAppendedThatNoFrameBetweenPeersCouldCarry) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();
   std::vector<std::string> words = {"MSET"};
-  for (int i = 0; i < 17; ++i) {
+  for (int i = 0; i < 129; ++i) {
     words.push_back("k" + std::to_string(i));
     words.emplace_back(1U << 20U, 'x');
   }
@@ -280,7 +280,7 @@ TEST(Replica, AReplyThatNoFrameCouldCarryIsRefusedByAFollowerAndServedByTheLeade
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();
   std::vector<std::string> words = {"MGET"};
-  for (int i = 0; i < 17; ++i) {
+  for (int i = 0; i < 129; ++i) {
     words.push_back("k" + std::to_string(i));
     cluster.call(leader, {"SET", words.back(), std::string(1U << 20U, 'x')});
   }
