@@ -34,6 +34,8 @@ def joined(literals: str) -> str:
 
 def value_of(expression: str) -> str:
     """What a default in C++ is as a flag."""
+    if capped := re.fullmatch(r"std::min<.*?>\((.*), memory_limit_bytes.*", expression):
+        return value_of(capped[1])
     if times := re.findall(r"(?:milli)?seconds\(([\d']+)\)", expression):
         return "-".join(times)
     if expression.startswith('"'):

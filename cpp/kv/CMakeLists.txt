@@ -14,6 +14,7 @@ kv_layer(kv
     collection/pages.cpp
     collection/score.cpp
     collection/sequence.cpp
+    collection/sequence_build.cpp
     collection/sorted_set.cpp
     collection_commands.cpp
     collection_options.cpp

@@ -96,6 +96,7 @@ Evaluation Executor::evaluate(Index index, const CommandEntry& entry, const Limi
 }
 
 void Executor::begin_entry(Index index, const CommandEntry& entry) {
+  keyspace_.meter().tick_bytes(entry.request.size());  // decoding it reports no progress
   index_ = index;
   position_ = 0;
   time_ = std::max(time_, std::min(entry.time, kMaxTimeMs));

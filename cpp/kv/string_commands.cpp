@@ -198,7 +198,9 @@ Status parse_increment(Call& call, Request& request) {
 Reply increment_float(const Writing& writing, const Request& request) {
   const Slot slot = writing.find(request.args[0]);
   if (is_wrong_type(slot)) return wrong_type();
-  const auto number = parse_long_double(number_text_in(writing, slot));
+  const auto old = number_text_in(writing, slot);
+  writing.meter().tick(old.size() + request.args[1].size());  // each digit is expensive
+  const auto number = parse_long_double(old);
   const auto increment = parse_long_double(request.args[1]);
   if (!number || !increment) return Reply::error("ERR value is not a valid float");
   const LongDouble sum = sum_of(*number, *increment);

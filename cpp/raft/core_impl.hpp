@@ -143,6 +143,9 @@ struct Core::Impl {
   // Since then there are entries beyond the commit index, and it stands still; empty: there are
   // none.
   std::optional<Instant> uncommitted_since;
+  // Long work is usually followed by more, such as applying it and sending its reply. The election
+  // timer starts no earlier than this, even after an ordinary heartbeat.
+  Instant leader_busy_until = Instant::min();
   Instant election_deadline;
   Duration election_timeout{};
   bool campaigns_first = false;  // a primary that had no turn yet, and heard of no leader

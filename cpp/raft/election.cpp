@@ -47,7 +47,7 @@ void Core::Impl::heard_from_leader(NodeId from) {
 void Core::Impl::postpone_election() {
   if (leader_is_stuck()) return;
   last_heard = now;
-  election_deadline = now + election_timeout;
+  election_deadline = std::max(now, leader_busy_until) + election_timeout;
   std::get<Follower>(state).leader_lost = false;
   quick_retries = 0;
 }

@@ -152,7 +152,8 @@ void Core::Impl::on(PeerBusy event) {
       uncommitted_since =
           std::min(now, *uncommitted_since + std::min(event.elapsed, now - last_heard));
     postpone_election();
-    if (!leader_is_stuck()) election_deadline += stall_timeout();
+    leader_busy_until = std::max(leader_busy_until, now + std::min(event.elapsed, stall_timeout()));
+    if (!leader_is_stuck()) election_deadline = now + stall_timeout() + election_timeout;
   }
 }
 

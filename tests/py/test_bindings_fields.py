@@ -59,6 +59,8 @@ def test_every_field_of_a_struct_that_is_handed_out_is_bound(repository: Path) -
         for name, members in bound.items()
         for known in declared.get(name, [])
         if members & set(known)
+        # An unrelated struct of the same name may share a field with the bound one.
+        and not any(members & set(known) < members & set(other) for other in declared[name])
         for field in known
     }
     assert len(handed_out) > 200

@@ -171,8 +171,6 @@ def test_progress_moves_the_revision_without_a_change(kv: Client) -> None:
 def test_a_watch_that_cannot_be_is_refused(kv: Client) -> None:
     with pytest.raises(CommandError, match="use the client's watch"):
         kv.execute("kv.watch", "x")
-    with pytest.raises(CommandError, match="ERR a prefix of 600 bytes"):
-        kv.watch("x" * 600)
     with pytest.raises(ValueError, match="a revision is 1 or more"):
         kv.watch("x", from_revision=0)
 

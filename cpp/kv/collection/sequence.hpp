@@ -155,6 +155,11 @@ class ChangingSequence : public Sequence {
   static std::uint64_t copy(Keyspace& keyspace, std::uint64_t page);
 
  private:
+  static std::size_t bytes_in_page(BytesView entry) { return sizeof(std::uint16_t) + entry.size(); }
+  static std::vector<BytesView> views_of(const std::vector<Bytes>& entries) {
+    return {entries.begin(), entries.end()};
+  }
+
   struct Child {
     std::uint64_t page = 0;
     std::uint64_t items = 0;  // not set where the page stays one

@@ -66,4 +66,5 @@ async def _ask(
     if outcome.lost is not None or isinstance(outcome.replies[1], ErrorReply):
         raise Unavailable(f"{node[0]}:{node[1]} tells no keys")
     _, keys = outcome.replies[1]
+    keys = keys[:_KEYS_MAX]  # COUNT is only a hint
     return [text(key) for key in keys if text(key).encode() == key]  # others cannot be typed

@@ -57,6 +57,16 @@ TEST(RaftStuckLeader, GetsMoreTimeToWriteALargeEntry) {
   EXPECT_NE(cluster.core(1).role(), Role::kLeader);
 }
 
+TEST(RaftBusyLeader, KeepsItsExtensionAfterAnOrdinaryHeartbeat) {
+  Cluster cluster({});
+  cluster.elect(1);
+  static_cast<void>(cluster.step(2, PeerBusy{.peer = node_id(1), .elapsed = 1s}));
+  cluster.advance(200ms);
+  EXPECT_GT(cluster.core(2).next_deadline(), cluster.now() + 800ms);
+  cluster.advance(1s);
+  EXPECT_LT(cluster.core(2).next_deadline(), cluster.now() + 800ms);
+}
+
 TEST(RaftStuckLeader, IsKeptForAsLongAsADiskMayTake) {
   Cluster cluster = cluster_with_a_stuck_leader();
   cluster.advance(1500ms);
