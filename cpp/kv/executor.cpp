@@ -76,14 +76,13 @@ Reply Executor::apply(Index index, const CommandEntry& entry) {
 
 Evaluation Executor::evaluate(Index index, const CommandEntry& entry, const Limits& limits) {
   begin_entry(index, entry);
+  logged_reply_bytes_ = 0;
   Evaluation result;
   try {
     const Meter::Scope scope(keyspace_.meter(), limits);
     result.reply = run(entry.request, &result.request);
     // The original size was checked by the node that received the request.
-    if (result.request.size() > entry.request.size()) {
-      keyspace_.meter().check_logged_size(result.request.size());
-    }
+    if (result.request.size() > entry.request.size()) check_size(result.request);
   } catch (const LimitExceeded& limit) {
     return aborted(entry.request, limit.what());
   }
@@ -93,6 +92,16 @@ Evaluation Executor::evaluate(Index index, const CommandEntry& entry, const Limi
   }
   end_entry();
   return result;
+}
+
+// Writes and replies are limited separately, because a script that moves data often returns it too.
+void Executor::check_size(BytesView logged) const {
+  keyspace_.meter().check_logged_size(logged.size() - logged_reply_bytes_);
+  if (logged.size() <= kMaxRequestLimit) return;
+  throw LimitExceeded(
+      fmt::format("the script's writes and reply together exceeded the highest max-request-bytes "
+                  "({}). Nothing was changed. Split the request.",
+                  kMaxRequestLimit));
 }
 
 void Executor::begin_entry(Index index, const CommandEntry& entry) {
@@ -169,7 +178,7 @@ Reply Executor::run_transaction(BytesView encoded, Bytes* logged) {
     replies.push_back(run(request, logged != nullptr ? &command : nullptr));
     if (logged == nullptr) continue;
     Encoder(*logged).bytes(command);
-    if (command.size() > request.size()) keyspace_.meter().check_logged_size(logged->size());
+    if (command.size() > request.size()) check_size(*logged);
   }
   return Reply::array(std::move(replies));
 }
@@ -187,7 +196,8 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
                             *request);
   if (logged == nullptr) return reply;
   if (runs_lua || (reply.is_error() && keyspace_.writes() == writes)) {
-    keyspace_.meter().check_logged_size(min_encoded_size(reply));
+    logged_reply_bytes_ += min_encoded_size(reply);
+    keyspace_.meter().check_logged_size(logged_reply_bytes_);
     effects.encode(reply, request->user, *logged);
   } else {
     logged->append(encoded);

@@ -41,6 +41,7 @@ class Executor {
   void begin_entry(Index index, const CommandEntry& entry);
   void end_entry();
   void purge();
+  void check_size(BytesView logged) const;
 
   // In a dry run, these append the form of the request that will be logged to `logged`. Otherwise
   // `logged` is nullptr.
@@ -58,9 +59,10 @@ class Executor {
   WallMillis& time_;
   std::int64_t& wall_ahead_;
 
-  Index index_;                 // of the current entry
-  std::uint64_t position_ = 0;  // of the current command in its transaction
-  Draws read_draws_;            // of all reads outside the log
+  Index index_;                         // of the current entry
+  std::uint64_t position_ = 0;          // of the current command in its transaction
+  std::size_t logged_reply_bytes_ = 0;  // of the request that is being evaluated
+  Draws read_draws_;                    // of all reads outside the log
 };
 
 }  // namespace kvcluster::kv

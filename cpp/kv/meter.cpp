@@ -32,7 +32,7 @@ void Meter::check_time() {
 
 void Meter::check_logged_size(std::size_t bytes) const {
   const std::size_t limit = request_.limits->max_request_bytes;
-  if (bytes > limit) throw_limit("the script's writes and reply", "max-request-bytes", limit);
+  if (bytes > limit) throw_limit("the script's writes or reply", "max-request-bytes", limit);
 }
 
 void Meter::throw_out_of_memory() const {

@@ -160,6 +160,13 @@ TEST_F(RequestLimits, TheScriptsOfATransactionShareTheRequestSize) {
   EXPECT_EQ(machine.run_transaction({script}), "[nil]");
 }
 
+TEST_F(RequestLimits, TheReplyOfAScriptIsLimitedApartFromItsWrites) {
+  machine.limits.max_request_bytes = 150'000;
+  const std::string copy = "local v = redis.call('GET', 'large') redis.call('SET', 'copy', v) ";
+  EXPECT_THAT(machine.run({"EVAL", copy + "return {v, v}", "0"}), HasSubstr("max-request-bytes"));
+  EXPECT_THAT(machine.run({"EVAL", copy + "return v", "0"}), StartsWith("\"xxx"));
+}
+
 TEST_F(RequestLimits, TimeAbortsTheWholeTransaction) {
   machine.limits.max_execution_time = std::chrono::milliseconds(20);
   EXPECT_THAT(machine.run_transaction({{"DEL", "large"}, {"EVAL", "while true do end", "0"}}),
