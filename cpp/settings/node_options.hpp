@@ -61,7 +61,7 @@ struct PeerAddress {
 struct ClientLimits {
   std::size_t max_connections = 10'000;
   // Of all clients together. Above the default working memory, so that any one reply fits.
-  std::size_t max_memory = std::min<std::size_t>(1U << 30U, memory_limit_bytes() / 3);
+  std::size_t max_memory = std::min<std::size_t>(1U << 30U, memory_limit_bytes() / 6);
   std::size_t max_inline_bytes = 64U << 10U;
   std::size_t max_output_buffer = 64U << 20U;
   std::size_t max_pipeline_depth = 10'000;  // then reading pauses

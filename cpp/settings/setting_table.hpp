@@ -72,7 +72,7 @@ inline constexpr auto kRows<ClientLimits> = std::to_array<Row<ClientLimits>>({
     {&ClientLimits::max_memory,
      {"max-client-memory-bytes", "BYTES",
       "Memory for the buffered requests and unread replies of all clients. Above it the largest "
-      "clients are disconnected. The default is at most a third of the cgroup memory limit",
+      "clients are disconnected. The default is at most a sixth of the cgroup memory limit",
       Details{.least = 1U << 20U,
               .most = kMaxSize,
               .redis = "maxmemory-clients",
@@ -112,7 +112,7 @@ template <>
 inline constexpr auto kRows<kv::Limits> = std::to_array<Row<kv::Limits>>({
     {&kv::Limits::max_request_bytes,
      {"max-request-bytes", "BYTES",
-      "Maximum size of a command, a transaction, or the writes and reply of a script, up to 128 "
+      "Maximum size of a command, a transaction, a script's writes or its reply, up to 128 "
       "MiB",
       Details{.least = 1U << 10U,
               .most = kv::kMaxRequestLimit,

@@ -123,5 +123,7 @@ def size_checks(part: str, port: int, scale: float) -> Iterator[Check]:
             yield "fill", partial(_compare, partial(_alone, family.fill), port, redis.port)
         for mode, run in modes.items():
             for case in family.cases:
+                if run is _in_script and case in family.too_large_for_lua:
+                    continue
                 run_case = partial(run, family.commands(case))
                 yield f"{case} ({mode})", partial(_compare, run_case, port, redis.port)

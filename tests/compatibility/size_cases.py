@@ -23,11 +23,13 @@ class Family:
         fill: creates the data set.
         cases: run in order, once in each mode. A case is one or more commands separated by `;`,
             which form one transaction or script. `$name` expands to the words in `arguments`.
+        too_large_for_lua: cases that do not run in a script, where they exceed the working memory.
     """
 
     fill: Sequence[Command]
     cases: Sequence[str]
     arguments: dict[str, Command]
+    too_large_for_lua: Sequence[str] = ()
 
     def commands(self, case: str) -> list[Command]:
         return [
@@ -169,6 +171,7 @@ def _streams(scale: float) -> Family:
     part = count // 20
     cases = [
         "XRANGE x - +",
+        f"XRANGE x - + COUNT {count // 2}",
         f"XREVRANGE x + - COUNT {part}; XREAD COUNT {part} STREAMS x 0",
         f"XGROUP CREATE x g 0; XREADGROUP GROUP g a COUNT {part} STREAMS x >",
         f"XAUTOCLAIM x g b 0 0 COUNT {part} JUSTID; XPENDING x g",
@@ -176,7 +179,7 @@ def _streams(scale: float) -> Family:
         f"COPY x copy; XDEL copy $ids; XTRIM copy MAXLEN {part}; XRANGE copy - +; DEL copy",
     ]
     fill = [["XADD", "x", str(i + 1), "f", str(i)] for i in range(count)]
-    return Family(fill, cases, {"ids": range(1, part, 2)})
+    return Family(fill, cases, {"ids": range(1, part, 2)}, too_large_for_lua=["XRANGE x - +"])
 
 
 # Each function takes the fraction of the full size.
