@@ -22,6 +22,12 @@ Result<RequestInfo> inspect_plain(BytesView encoded) {
   return info_of(*request);
 }
 
+// WATCH must see the writes in flight, such as that of a BLMOVE that was just unblocked. So a
+// transaction with watched keys goes through the log even if it only reads.
+RequestInfo transaction_info(std::size_t watched_keys) {
+  return {.is_write = watched_keys > 0, .key = {}};
+}
+
 void add_command(RequestInfo& to, const RequestInfo& one) {
   to.is_write |= one.is_write;
   to.is_scripting |= one.is_scripting;
@@ -59,7 +65,7 @@ Result<RequestInfo> inspect_carried(BytesView encoded, bool may_be_once) {
 Result<RequestInfo> inspect_transaction(BytesView encoded, bool may_carry_once) {
   const auto transaction = decode_transaction(encoded);
   if (!transaction) return std::unexpected(transaction.error());
-  RequestInfo info;
+  RequestInfo info = transaction_info(transaction->watched.size());
   for (const BytesView request : transaction->requests) {
     const auto carried = inspect_carried(request, may_carry_once);
     if (!carried) return carried;
@@ -99,7 +105,7 @@ Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
                                        std::span<const Bytes> encoded_commands,
                                        const Limits& limits, Bytes& out) {
   const std::size_t before = out.size();
-  RequestInfo info;
+  RequestInfo info = transaction_info(watched.size());
   encode_transaction_header(watched, encoded_commands.size(), out);
   for (const Bytes& command : encoded_commands) {
     const auto carried = inspect_carried(command, true);

@@ -246,7 +246,6 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
 
 Reply Executor::read_transaction(const Reading& reading, BytesView encoded) const {
   const TransactionRequest transaction = trusted(decode_transaction(encoded));
-  if (watched_key_changed(transaction)) return Reply::nil_array();
   std::vector<Reply> replies;
   replies.reserve(transaction.requests.size());
   for (const BytesView request : transaction.requests) {

@@ -40,7 +40,8 @@ def _pipeline(port: int, commands: Sequence[Command]) -> list[Any]:
     reader = hiredis.Reader()
     replies: list[Any] = []
     with socket.create_connection(("127.0.0.1", port), _TIMEOUT_SECONDS) as connection:
-        connection.sendall(b"".join(hiredis.pack_command(tuple(words)) for words in commands))
+        pack: Callable[[Any], bytes] = hiredis.pack_command  # its stub allows only one argument
+        connection.sendall(b"".join(pack(tuple(words)) for words in commands))
         while len(replies) < len(commands):
             if not (data := connection.recv(1 << 16)):
                 raise CheckError("Connection closed")

@@ -1,4 +1,4 @@
-"""A request that exceeds a limit gets one error, changes nothing and does not disturb the cluster."""
+"""A request that exceeds a limit gets one error, changes nothing and causes no election."""
 
 from collections.abc import Sequence
 from pathlib import Path

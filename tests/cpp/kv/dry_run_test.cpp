@@ -67,6 +67,9 @@ TEST(DryRun, IsNeededUnlessTheCostFollowsFromTheSize) {
   EXPECT_TRUE(needs_dry_run(transaction_of(std::vector<Words>(2000, {"EXPIRE", "k", "1"}))));
   EXPECT_TRUE(needs_dry_run(request_of(Words(70'000, "SREM"))));
   EXPECT_FALSE(inspect_request(transaction_of({{"GET", "k"}}))->is_write);
+  Bytes watching;
+  EXPECT_TRUE(encode_transaction(std::vector<Watched>{{"k"}}, {}, {}, watching)->is_write);
+  EXPECT_TRUE(inspect_request(watching)->is_write);
 }
 
 TEST(DryRun, LeavesTheStateUnchanged) {
