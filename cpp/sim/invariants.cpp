@@ -25,6 +25,19 @@ Index first_in_log(const raft::Core& core, Index from) {
   return core.entry(from) ? from : std::max(from, core.status().first_index);
 }
 
+// Independent of raft::reached_by_quorum(), so that a bug there cannot hide itself.
+bool is_quorum(const raft::Configuration& configuration, const auto& agrees) {
+  const auto majority_with = [&](raft::MemberRole role) {
+    int margin = 0;
+    for (const raft::Member& member : configuration.members) {
+      if (member.role != raft::MemberRole::kVoter && member.role != role) continue;
+      margin += agrees(member.id) ? 1 : -1;
+    }
+    return margin > 0;
+  };
+  return majority_with(raft::MemberRole::kOutgoing) && majority_with(raft::MemberRole::kIncoming);
+}
+
 std::uint64_t hash_entry(const raft::Entry& entry) {
   return mixed(hash_bytes(entry.payload.view()), static_cast<std::uint64_t>(entry.kind));
 }
@@ -469,7 +482,7 @@ void Invariants::acknowledged(std::uint8_t id, Index index) {
   // The leader may have changed the members in the turn in which it committed the entry.
   const std::size_t newest = committed_by_[index];
   for (std::size_t at = newest; at > 0 && at + 2 > newest; --at) {
-    if (raft::reached_by_quorum(leaders_members_[at - 1], holds)) return;
+    if (is_quorum(leaders_members_[at - 1], holds)) return;
   }
   report(
       Check::kDurableAck, id,
