@@ -131,6 +131,7 @@ def prepare_bullmq(clone: Path | None) -> Path:
         _npm(clone, *_NPM_INSTALL, "--legacy-peer-deps")
         _npm(clone, "run", "generate:raw:scripts")
         _npm(clone, "run", "transform:commands")
+        _npm(clone, "exec", "--", "tsc", "-p", "tsconfig-cjs.json")  # for sandboxed workers
     return clone.resolve()
 
 
