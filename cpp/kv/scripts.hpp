@@ -41,13 +41,13 @@ class Scripts {
       const std::shared_ptr<const UserMap>& users, BytesView name);
 
  private:
-  struct Entry {
+  struct CacheEntry {
     Bytes user;
     Bytes id;
     Interpreter interpreter;
     std::size_t heap_bytes = 0;  // after its last run
   };
-  using Entries = std::list<Entry>;
+  using Entries = std::list<CacheEntry>;
   using Key = std::pair<BytesView, BytesView>;  // views of an entry's user and id
 
   void erase(Entries::iterator entry);
