@@ -2,7 +2,7 @@
 //
 // Nothing enters the log until its cost is known. The cost of a direct write follows from its size.
 // Every other write (see needs_dry_run()) is first evaluated here, under the limits. The copy is an
-// overlay: it is cheap to create, hashes nothing, notifies nobody and never changes the real state.
+// overlay: it is cheap to create, hashes nothing, has no observer and never changes the real state.
 //
 // An aborted request leaves partial changes in the overlay, so it is the last one of its batch.
 //
@@ -26,7 +26,7 @@ class DryRun {
   DryRun(const DryRun&) = delete;
   DryRun& operator=(const DryRun&) = delete;
 
-  // Each call stands for the next log entry. Requires: no request has been aborted.
+  // Each call simulates the next log entry. Requires: no request has been aborted.
   Reply apply(const CommandEntry& direct_write);
   [[nodiscard]] Evaluation evaluate(const CommandEntry& entry, const Limits& limits);
 

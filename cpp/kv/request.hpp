@@ -16,7 +16,7 @@
 namespace kvcluster::kv {
 
 struct Limits {
-  // A command, a transaction, or the writes and the reply of a script.
+  // A command, a transaction, the writes of a script, or its reply.
   std::size_t max_request_bytes = 64U << 20U;
   // What one read or dry run may allocate: Lua heap, overlay and reply.
   std::size_t max_memory_bytes = 512U << 20U;
@@ -32,7 +32,7 @@ inline constexpr std::size_t kMaxRequestLimit = 128U << 20U;
 
 // The connection that sends a request.
 struct Asker {
-  BytesView user{};       // empty: he may do everything
+  BytesView user{};       // empty for an unrestricted user
   Database database = 0;  // SELECT
   bool is_script = false;
   bool returns_pops = false;  // --return-pops
@@ -90,7 +90,7 @@ struct Watched {
 };
 
 // One request out of the queued, already encoded commands of MULTI ... EXEC.
-// It is a write if any of the commands is.
+// It is a write if any of the commands is, or if it watches a key.
 // Errors: kLimitExceeded.
 [[nodiscard]] Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
                                                      std::span<const Bytes> encoded_commands,

@@ -1,7 +1,7 @@
 // How many scripts and transactions of one connection may be under way; beyond, reading pauses.
 //
-// Each of them is bounded, but who asks next waits behind all that are in the log already: 300
-// endless loops in one pipeline would be 15 seconds. So a connection has a window, as in TCP. It
+// Other clients wait behind everything that a connection has in flight, and each script may run
+// for the whole time limit. So a connection has a window, as in TCP. It
 // grows while replies come about as quickly as the quickest did, and is halved by each one that is
 // late. That takes no knowledge of the cost, which a node lacks for a read that the leader answers.
 //
@@ -19,7 +19,6 @@ namespace kvcluster::session {
 class ScriptWindow {
  public:
   static constexpr std::size_t kFirstSize = 4;
-  // So many endless loops end before the requests behind them time out.
   static constexpr std::size_t kLargestSize = 64;
   // A reply is late when it takes so much longer than the quickest one did.
   static constexpr Duration kSlack = std::chrono::milliseconds(50);
