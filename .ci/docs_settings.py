@@ -9,7 +9,10 @@ from typing import Any, NamedTuple
 
 ROOT = Path(__file__).resolve().parents[1]
 SETTINGS = ROOT / "cpp" / "settings" / "setting_table.hpp"
-DEFAULTS = (ROOT / "cpp" / "settings" / "node_options.hpp", ROOT / "cpp" / "kv" / "request.hpp")
+DEFAULTS = (
+    ROOT / "cpp" / "settings" / "node_options.hpp",
+    ROOT / "cpp" / "kv" / "codec" / "request.hpp",
+)
 METRICS = ROOT / "cpp" / "session" / "metric_table.cpp"
 
 TEXT = r'(?:"(?:[^"\\]|\\.)*"\s*)+'  # a literal, in one piece or several

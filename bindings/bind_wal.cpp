@@ -1,11 +1,11 @@
-// The write-ahead log in a directory of this machine (storage/wal.hpp).
+// The write-ahead log in a directory of this machine (storage/wal/wal.hpp).
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "checked_wal.hpp"
 #include "errors.hpp"
-#include "storage/identity.hpp"
+#include "storage/directory/identity.hpp"
 #include "storage/posix_disk.hpp"
-#include "storage/wal.hpp"
+#include "storage/wal/wal.hpp"
 #include "value_class.hpp"
 
 namespace kvcluster::python {

@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "storage/disk.hpp"
-#include "storage/log_terms.hpp"
-#include "storage/wal.hpp"
+#include "storage/wal/log_terms.hpp"
+#include "storage/wal/wal.hpp"
 
 namespace kvcluster::python {
 

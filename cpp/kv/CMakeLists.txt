@@ -1,8 +1,12 @@
 kv_layer(kv
   SOURCES
-    bitmap/bit_commands.cpp
-    bitmap/bitfield_commands.cpp
-    cluster_settings.cpp
+    acl/user.cpp
+    acl/user_rights.cpp
+    acl/users.cpp
+    codec/command_entry.cpp
+    codec/encode_internal.cpp
+    codec/encode_request.cpp
+    codec/request_format.cpp
     collection/collection.cpp
     collection/combine.cpp
     collection/dictionary.cpp
@@ -16,67 +20,68 @@ kv_layer(kv
     collection/sequence.cpp
     collection/sequence_build.cpp
     collection/sorted_set.cpp
-    collection_commands.cpp
-    collection_options.cpp
-    command.cpp
-    command_entry.cpp
-    command_syntax.cpp
-    command_table.cpp
-    databases.cpp
-    dry_run.cpp
-    dump_commands.cpp
-    effects.cpp
-    encode_internal.cpp
-    encode_request.cpp
+    commands/bitmap/bit_commands.cpp
+    commands/bitmap/bitfield_commands.cpp
+    commands/collection/collection_commands.cpp
+    commands/collection/collection_options.cpp
+    commands/collection/hash_commands.cpp
+    commands/collection/list_commands.cpp
+    commands/collection/score_range.cpp
+    commands/collection/set_commands.cpp
+    commands/collection/sorted_set_combine.cpp
+    commands/collection/sorted_set_commands.cpp
+    commands/command.cpp
+    commands/command_syntax.cpp
+    commands/command_table.cpp
+    commands/generic/dump_commands.cpp
+    commands/generic/expiry_commands.cpp
+    commands/generic/expiry_options.cpp
+    commands/generic/keyspace_commands.cpp
+    commands/generic/kv_commands.cpp
+    commands/generic/object_commands.cpp
+    commands/generic/scan_options.cpp
+    commands/generic/sort_commands.cpp
+    commands/generic/sort_options.cpp
+    commands/geo/area.cpp
+    commands/geo/geo_commands.cpp
+    commands/geo/geo_options.cpp
+    commands/geo/geohash.cpp
+    commands/geo/trigonometry.cpp
+    commands/hyperloglog/hyperloglog.cpp
+    commands/hyperloglog/hyperloglog_commands.cpp
+    commands/parse_command.cpp
+    commands/queue/blocking.cpp
+    commands/queue/list_end_commands.cpp
+    commands/queue/notifications.cpp
+    commands/queue/popped.cpp
+    commands/queue/publish_commands.cpp
+    commands/scripting/function_commands.cpp
+    commands/scripting/function_options.cpp
+    commands/scripting/script_commands.cpp
+    commands/scripting/script_options.cpp
+    commands/stream/claim_commands.cpp
+    commands/stream/delivery_commands.cpp
+    commands/stream/group_commands.cpp
+    commands/stream/info_commands.cpp
+    commands/stream/parsing.cpp
+    commands/stream/read_commands.cpp
+    commands/stream/read_options.cpp
+    commands/stream/replies.cpp
+    commands/stream/write_commands.cpp
+    commands/stream/write_options.cpp
+    commands/string/lcs_command.cpp
+    commands/string/string_commands.cpp
     error_line.cpp
-    executor.cpp
-    expiry_commands.cpp
-    expiry_options.cpp
-    function_commands.cpp
-    function_options.cpp
-    geo/area.cpp
-    geo/geo_commands.cpp
-    geo/geo_options.cpp
-    geo/geohash.cpp
-    geo/trigonometry.cpp
     glob.cpp
-    hash_commands.cpp
-    hyperloglog/hyperloglog.cpp
-    hyperloglog/hyperloglog_commands.cpp
     integer.cpp
-    keyspace.cpp
-    keyspace_commands.cpp
-    keyspace_databases.cpp
-    keyspace_expiry.cpp
-    keyspace_garbage.cpp
-    keyspace_sessions.cpp
-    kv_commands.cpp
-    lcs_command.cpp
-    list_commands.cpp
     long_double.cpp
-    map_table.cpp
-    meta.cpp
     meter.cpp
-    object_commands.cpp
-    operation.cpp
-    overlay_table.cpp
-    parse_command.cpp
     rdb/packed.cpp
     rdb/payload.cpp
     rdb/stream_reader.cpp
     rdb/stream_writer.cpp
     rdb/value.cpp
-    queue/blocking.cpp
-    queue/list_end_commands.cpp
-    queue/notifications.cpp
-    queue/popped.cpp
-    queue/publish_commands.cpp
-    record.cpp
     reply.cpp
-    request_format.cpp
-    scan_marks.cpp
-    scan_options.cpp
-    score_range.cpp
     script/base_library.cpp
     script/bit_library.cpp
     script/context.cpp
@@ -97,37 +102,32 @@ kv_layer(kv
     script/table_library.cpp
     script/table_shape.cpp
     script/values.cpp
-    script_commands.cpp
-    script_options.cpp
     scripts.cpp
-    set_commands.cpp
-    sort/sort_commands.cpp
-    sort/sort_options.cpp
-    sorted_set_combine.cpp
-    sorted_set_commands.cpp
-    state_hash.cpp
-    state_machine.cpp
-    stream/claim_commands.cpp
-    stream/delivery_commands.cpp
+    state/cluster_settings.cpp
+    state/databases.cpp
+    state/dry_run.cpp
+    state/effects.cpp
+    state/executor.cpp
+    state/keyspace.cpp
+    state/keyspace_databases.cpp
+    state/keyspace_expiry.cpp
+    state/keyspace_garbage.cpp
+    state/keyspace_sessions.cpp
+    state/meta.cpp
+    state/operation.cpp
+    state/record.cpp
+    state/scan_marks.cpp
+    state/state_hash.cpp
+    state/state_machine.cpp
+    state/string_value.cpp
+    state/unsettled_records.cpp
     stream/group.cpp
-    stream/group_commands.cpp
     stream/id.cpp
-    stream/info_commands.cpp
-    stream/parsing.cpp
-    stream/read_commands.cpp
-    stream/read_options.cpp
-    stream/replies.cpp
     stream/stream.cpp
     stream/stream_record.cpp
-    stream/write_commands.cpp
-    stream/write_options.cpp
-    string_commands.cpp
-    string_value.cpp
-    table_key.cpp
-    unsettled_records.cpp
-    user.cpp
-    user_rights.cpp
-    users.cpp
+    table/map_table.cpp
+    table/overlay_table.cpp
+    table/table_key.cpp
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
   PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua kvcluster::dep_lzf OpenSSL::Crypto)
 

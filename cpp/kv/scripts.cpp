@@ -2,8 +2,8 @@
 
 #include <absl/cleanup/cleanup.h>
 
+#include "kv/acl/user_rights.hpp"
 #include "kv/script/run.hpp"
-#include "kv/user_rights.hpp"
 
 namespace kvcluster::kv {
 

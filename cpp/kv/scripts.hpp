@@ -15,8 +15,8 @@
 #include <utility>
 
 #include "base/bytes.hpp"
+#include "kv/acl/users.hpp"
 #include "kv/script/interpreter.hpp"
-#include "kv/users.hpp"
 
 namespace kvcluster::kv {
 

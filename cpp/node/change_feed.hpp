@@ -1,7 +1,7 @@
 // What a state machine tells of its changes, handed to all who want to know.
 #pragma once
 
-#include "kv/change.hpp"
+#include "kv/state/change.hpp"
 #include "node/message_log.hpp"
 #include "node/news.hpp"
 #include "replica/change_ring.hpp"

@@ -15,7 +15,7 @@
 #include "base/time.hpp"
 #include "raft/effects.hpp"
 #include "raft/event.hpp"
-#include "storage/snapshot_check.hpp"
+#include "storage/snapshot/snapshot_check.hpp"
 #include "storage/store.hpp"
 
 namespace kvcluster::node {
@@ -26,7 +26,7 @@ namespace kvcluster::node {
 struct Dispose {
   storage::OldLayers layers;
 };
-// A spare segment for the log (storage/spare_segments.hpp).
+// A spare segment for the log (storage/wal/spare_segments.hpp).
 struct MakeSpare {};
 // The checkpoint anew, without the free part of its file.
 struct Rewrite {};

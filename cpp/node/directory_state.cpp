@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/command_entry.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "replica/apply_entry.hpp"
 #include "replica/genesis.hpp"
+#include "storage/directory/repair_mark.hpp"
 #include "storage/posix_disk.hpp"
-#include "storage/repair_mark.hpp"
-#include "storage/wal_recovery.hpp"
+#include "storage/wal/wal_recovery.hpp"
 
 namespace kvcluster::node {
 namespace {

@@ -3,7 +3,7 @@
 #include <span>
 #include <utility>
 
-#include "storage/append_waiting.hpp"
+#include "storage/wal/append_waiting.hpp"
 
 namespace kvcluster::node {
 

@@ -1,5 +1,5 @@
 // Makes persist batches durable and says up to which one they are; the replica keeps the messages
-// that vouch for them until then. storage/persist_order.hpp has their order.
+// that vouch for them until then. storage/wal/persist_order.hpp has their order.
 //
 // The node writes itself, after it has sent what needs no sync, when the log's writer has nothing
 // to do, the turn's batches are small, and syncs have been quick of late; otherwise the writer
@@ -23,8 +23,8 @@
 #include "base/result.hpp"
 #include "node/ports.hpp"
 #include "raft/effects.hpp"
-#include "storage/persist_order.hpp"
-#include "storage/wal.hpp"
+#include "storage/wal/persist_order.hpp"
+#include "storage/wal/wal.hpp"
 
 namespace kvcluster::node {
 

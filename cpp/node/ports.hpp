@@ -14,8 +14,8 @@
 #include "node/news.hpp"
 #include "node/peers.hpp"
 #include "replica/replica.hpp"
-#include "storage/persist_order.hpp"
 #include "storage/store.hpp"
+#include "storage/wal/persist_order.hpp"
 
 namespace kvcluster::node {
 

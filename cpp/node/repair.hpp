@@ -11,7 +11,7 @@
 
 #include "base/result.hpp"
 #include "replica/replica.hpp"
-#include "storage/repair_mark.hpp"
+#include "storage/directory/repair_mark.hpp"
 
 namespace kvcluster::node {
 

@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/meta.hpp"
+#include "kv/state/meta.hpp"
 #include "node/node.hpp"
-#include "storage/restored_directory.hpp"
+#include "storage/directory/restored_directory.hpp"
 
 namespace kvcluster::node {
 namespace {

@@ -7,7 +7,7 @@
 #include <iterator>
 
 #include "base/check.hpp"
-#include "kv/command_entry.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "kv/error_line.hpp"
 #include "replica/apply_entry.hpp"
 #include "replica/replica_impl.hpp"

@@ -2,8 +2,8 @@
 // this node leads, also those of other nodes that it cannot append yet.
 //
 // A command is sent again only when it is certain that it was not applied. The leader usually says
-// so. When no answer can come, a write whose entry names this node (kv/command_entry.hpp) is *in
-// doubt*, and the log decides. This node applies the write, and has the reply; or it applies an
+// so. When no answer can come, a write whose entry names this node (kv/codec/command_entry.hpp) is
+// *in doubt*, and the log decides. This node applies the write, and has the reply; or it applies an
 // entry that the write would have stood before:
 //   - one of a later term, since a leader appends a write only in the term that it was sent for;
 //   - one that this node sent later, since a link keeps the order and a new one ends the old one.

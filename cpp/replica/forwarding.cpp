@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/mutant.hpp"
-#include "kv/command_entry.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {

@@ -1,4 +1,5 @@
-// When the records that the state machine has left unsettled are hashed (kv/unsettled_records.hpp).
+// When the records that the state machine has left unsettled are hashed
+// (kv/state/unsettled_records.hpp).
 //
 // The state hashes are compared with every heartbeat while that is cheap. A load that changes many
 // pages would have each of them hashed about once for each write. Then they are compared once a
@@ -15,7 +16,7 @@
 #include <cstdint>
 
 #include "base/time.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/state/state_machine.hpp"
 
 namespace kvcluster::replica {
 

@@ -13,7 +13,7 @@
 #include "base/feature_level.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
-#include "kv/request.hpp"
+#include "kv/codec/request.hpp"
 #include "raft/membership_change.hpp"
 #include "raft/message.hpp"
 #include "replica/genesis.hpp"

@@ -1,5 +1,5 @@
 // How the leader turns requests into log entries and reads. Direct writes are proposed at once.
-// Other writes wait at the barrier and are evaluated in a dry run first (kv/dry_run.hpp).
+// Other writes wait at the barrier and are evaluated in a dry run first (kv/state/dry_run.hpp).
 #include <absl/container/flat_hash_set.h>
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 
 #include "base/check.hpp"
 #include "base/mutant.hpp"
-#include "kv/dry_run.hpp"
+#include "kv/state/dry_run.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {

@@ -8,7 +8,7 @@
 
 #include "base/check.hpp"
 #include "base/random.hpp"
-#include "kv/command_entry.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {

@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "kv/command_entry.hpp"
-#include "kv/keyspace.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/codec/command_entry.hpp"
+#include "kv/state/keyspace.hpp"
+#include "kv/state/state_machine.hpp"
 #include "raft/core.hpp"
 #include "replica/barrier.hpp"
 #include "replica/cluster_clock.hpp"

@@ -8,9 +8,9 @@
 #include <memory>
 
 #include "base/mutant.hpp"
-#include "kv/command_entry.hpp"
-#include "kv/keyspace.hpp"
-#include "kv/queue/popped.hpp"
+#include "kv/codec/command_entry.hpp"
+#include "kv/commands/queue/popped.hpp"
+#include "kv/state/keyspace.hpp"
 #include "replica/replica_impl.hpp"
 
 namespace kvcluster::replica {

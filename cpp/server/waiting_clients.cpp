@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "kv/queue/popped.hpp"
+#include "kv/commands/queue/popped.hpp"
 #include "session/client_errors.hpp"
 
 namespace kvcluster::server {

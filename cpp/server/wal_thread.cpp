@@ -8,7 +8,7 @@
 #include <variant>
 #include <vector>
 
-#include "kv/request.hpp"
+#include "kv/codec/request.hpp"
 #include "server/clock.hpp"
 
 namespace kvcluster::server {

@@ -14,8 +14,8 @@
 
 #include "base/result.hpp"
 #include "node/log_writer.hpp"
-#include "storage/persist_order.hpp"
-#include "storage/wal.hpp"
+#include "storage/wal/persist_order.hpp"
+#include "storage/wal/wal.hpp"
 
 namespace kvcluster::server {
 

@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "base/bytes.hpp"
-#include "kv/state_machine.hpp"
-#include "kv/user_rights.hpp"
+#include "kv/acl/user_rights.hpp"
+#include "kv/state/state_machine.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::session {

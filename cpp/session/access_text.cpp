@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "kv/command_table.hpp"
+#include "kv/commands/command_table.hpp"
 #include "session/command_docs.hpp"
 
 namespace kvcluster::session {

@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "kv/user_rights.hpp"
+#include "kv/acl/user_rights.hpp"
 
 namespace kvcluster::session {
 

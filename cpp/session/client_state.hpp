@@ -7,8 +7,8 @@
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
-#include "kv/databases.hpp"
-#include "kv/users.hpp"
+#include "kv/acl/users.hpp"
+#include "kv/state/databases.hpp"
 #include "session/subscriptions.hpp"
 #include "wire/resp_encoder.hpp"
 

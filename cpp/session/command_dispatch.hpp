@@ -1,5 +1,5 @@
 // The commands that a node answers by itself, without the log: connection, topology, introspection,
-// and those that shape the session. All others are data commands (kv/command_table.hpp).
+// and those that shape the session. All others are data commands (kv/commands/command_table.hpp).
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "kv/command.hpp"
+#include "kv/commands/command.hpp"
 #include "kv/reply.hpp"
 #include "session/client_state.hpp"
 #include "session/session_context.hpp"

@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "kv/command_syntax.hpp"
-#include "kv/command_table.hpp"
+#include "kv/commands/command_syntax.hpp"
+#include "kv/commands/command_table.hpp"
 
 namespace kvcluster::session {
 namespace {

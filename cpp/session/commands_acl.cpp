@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/check.hpp"
-#include "kv/command_table.hpp"
+#include "kv/commands/command_table.hpp"
 #include "session/access_text.hpp"
 #include "session/command_docs.hpp"
 #include "session/local_limits.hpp"

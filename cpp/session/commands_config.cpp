@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "kv/cluster_settings.hpp"
 #include "kv/glob.hpp"
+#include "kv/state/cluster_settings.hpp"
 #include "session/info_text.hpp"
 #include "session/local_limits.hpp"
 #include "settings/setting_change.hpp"

@@ -1,4 +1,4 @@
-// CONFIG: the settings of this node, and those of the cluster (kv/cluster_settings.hpp).
+// CONFIG: the settings of this node, and those of the cluster (kv/state/cluster_settings.hpp).
 #pragma once
 
 #include "session/command_dispatch.hpp"

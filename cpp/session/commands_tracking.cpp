@@ -6,7 +6,7 @@
 #include <array>
 #include <utility>
 
-#include "kv/parse_command.hpp"
+#include "kv/commands/parse_command.hpp"
 
 namespace kvcluster::session {
 namespace {

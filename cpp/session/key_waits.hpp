@@ -14,7 +14,7 @@
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
-#include "kv/queue/blocking.hpp"
+#include "kv/commands/queue/blocking.hpp"
 
 namespace kvcluster::kv {
 class StateMachine;

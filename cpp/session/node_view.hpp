@@ -10,7 +10,7 @@
 #include "base/ids.hpp"
 #include "base/time.hpp"
 #include "kv/meter.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/state/state_machine.hpp"
 #include "node/backups.hpp"
 #include "node/peers.hpp"
 #include "node/phase.hpp"

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "kv/command_table.hpp"
+#include "kv/commands/command_table.hpp"
 #include "session/client_errors.hpp"
 #include "session/commands_pubsub.hpp"
 #include "session/hash_slot.hpp"

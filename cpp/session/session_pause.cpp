@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "kv/command_table.hpp"
+#include "kv/commands/command_table.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {

@@ -8,8 +8,8 @@
 #include <set>
 #include <utility>
 
-#include "kv/command_table.hpp"
-#include "kv/record.hpp"
+#include "kv/commands/command_table.hpp"
+#include "kv/state/record.hpp"
 #include "session/local_limits.hpp"
 #include "session/session.hpp"
 

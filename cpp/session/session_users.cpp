@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "base/digest.hpp"
-#include "kv/command_table.hpp"
+#include "kv/commands/command_table.hpp"
 #include "kv/error_line.hpp"
 #include "session/access_text.hpp"
 #include "session/client_errors.hpp"

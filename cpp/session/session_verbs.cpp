@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "kv/parse_command.hpp"
+#include "kv/commands/parse_command.hpp"
 #include "session/session.hpp"
 
 namespace kvcluster::session {

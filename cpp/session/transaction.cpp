@@ -1,6 +1,6 @@
 #include "session/transaction.hpp"
 
-#include "kv/command.hpp"
+#include "kv/commands/command.hpp"
 
 namespace kvcluster::session {
 

@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "kv/codec/request.hpp"
 #include "kv/reply.hpp"
-#include "kv/request.hpp"
 
 namespace kvcluster::session {
 

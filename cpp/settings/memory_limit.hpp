@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <filesystem>
 
-#include "kv/request.hpp"
+#include "kv/codec/request.hpp"
 
 namespace kvcluster::settings {
 

@@ -13,7 +13,7 @@
 #include "base/ids.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "kv/request.hpp"
+#include "kv/codec/request.hpp"
 #include "net/endpoint.hpp"
 #include "raft/configuration.hpp"
 #include "settings/memory_limit.hpp"

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "kv/command.hpp"
+#include "kv/commands/command.hpp"
 #include "kv/integer.hpp"
 #include "settings/setting_text.hpp"
 

@@ -12,10 +12,10 @@
 
 #include "base/codec.hpp"
 #include "base/crc32c.hpp"
-#include "kv/table.hpp"
-#include "storage/current.hpp"
-#include "storage/environment.hpp"
-#include "storage/record_checksum.hpp"
+#include "kv/table/table.hpp"
+#include "storage/checkpoint/current.hpp"
+#include "storage/checkpoint/environment.hpp"
+#include "storage/checkpoint/record_checksum.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -18,9 +18,9 @@
 #include <string>
 
 #include "base/result.hpp"
+#include "storage/checkpoint/tree.hpp"
 #include "storage/disk.hpp"
 #include "storage/memory_disk.hpp"
-#include "storage/tree.hpp"
 
 namespace kvcluster::storage {
 

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/wal_salvage.hpp"
+#include "storage/wal/wal_salvage.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -23,9 +23,9 @@
 #include "raft/configuration.hpp"
 #include "raft/core.hpp"
 #include "raft/log_entry.hpp"
+#include "storage/directory/repair_mark.hpp"
 #include "storage/disk.hpp"
-#include "storage/repair_mark.hpp"
-#include "storage/wal.hpp"
+#include "storage/wal/wal.hpp"
 
 namespace kvcluster::storage {
 

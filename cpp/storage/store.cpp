@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "kv/meta.hpp"
-#include "storage/restored_directory.hpp"
-#include "storage/set_aside.hpp"
-#include "storage/wal_recovery.hpp"
+#include "kv/state/meta.hpp"
+#include "storage/directory/restored_directory.hpp"
+#include "storage/directory/set_aside.hpp"
+#include "storage/wal/wal_recovery.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -22,13 +22,13 @@
 #include "base/bytes.hpp"
 #include "base/result.hpp"
 #include "raft/core.hpp"
-#include "storage/checkpoint.hpp"
-#include "storage/data_directory.hpp"
-#include "storage/layered_table.hpp"
+#include "storage/checkpoint/checkpoint.hpp"
+#include "storage/directory/data_directory.hpp"
 #include "storage/log_start.hpp"
-#include "storage/snapshot_reader.hpp"
-#include "storage/snapshot_writer.hpp"
-#include "storage/wal.hpp"
+#include "storage/snapshot/snapshot_reader.hpp"
+#include "storage/snapshot/snapshot_writer.hpp"
+#include "storage/table/layered_table.hpp"
+#include "storage/wal/wal.hpp"
 
 namespace kvcluster::storage {
 

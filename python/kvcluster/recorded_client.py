@@ -17,7 +17,7 @@ from kvcluster.replies import Key, Value, Versioned
 
 T = TypeVar("T")
 
-# What cpp/check/collection.hpp models of the four types, and which arguments behind the key are
+# What cpp/testing/check/collection.hpp models of the four types, and which arguments behind the key are
 # numbers.
 _COLLECTION_COMMANDS = {
     **dict.fromkeys((b"HSET", b"HDEL", b"HGET", b"HLEN", b"HGETALL"), slice(0)),

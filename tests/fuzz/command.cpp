@@ -7,11 +7,11 @@
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "fuzz/step_clock.hpp"
-#include "kv/command_table.hpp"
-#include "kv/dry_run.hpp"
-#include "kv/map_table.hpp"
-#include "kv/request_format.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/codec/request_format.hpp"
+#include "kv/commands/command_table.hpp"
+#include "kv/state/dry_run.hpp"
+#include "kv/state/state_machine.hpp"
+#include "kv/table/map_table.hpp"
 
 namespace kvcluster::kv {
 namespace {

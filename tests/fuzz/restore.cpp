@@ -4,10 +4,10 @@
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "fuzz/step_clock.hpp"
-#include "kv/dry_run.hpp"
-#include "kv/map_table.hpp"
 #include "kv/rdb/payload.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/state/dry_run.hpp"
+#include "kv/state/state_machine.hpp"
+#include "kv/table/map_table.hpp"
 
 namespace kvcluster::kv {
 namespace {

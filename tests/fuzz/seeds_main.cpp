@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/random.hpp"
-#include "storage/snapshot_format.hpp"
+#include "storage/snapshot/snapshot_format.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
 #include "wire/random_peer_message.hpp"

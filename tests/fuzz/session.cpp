@@ -7,8 +7,8 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "kv/dry_run.hpp"
-#include "kv/map_table.hpp"
+#include "kv/state/dry_run.hpp"
+#include "kv/table/map_table.hpp"
 #include "session/fake_node_view.hpp"
 #include "wire/resp_reply_parser.hpp"
 

@@ -7,12 +7,12 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "kv/map_table.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/state/state_machine.hpp"
+#include "kv/table/map_table.hpp"
 #include "storage/posix_disk.hpp"
-#include "storage/snapshot_format.hpp"
-#include "storage/snapshot_reader.hpp"
-#include "storage/snapshot_writer.hpp"
+#include "storage/snapshot/snapshot_format.hpp"
+#include "storage/snapshot/snapshot_reader.hpp"
+#include "storage/snapshot/snapshot_writer.hpp"
 
 namespace kvcluster::storage {
 namespace {

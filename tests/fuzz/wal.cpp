@@ -1,15 +1,15 @@
 // Segment files of any content, with headers and checksums put right where the input wants it: a
 // log either opens or is refused with a reason that names the file, and one that opens can be
 // written to and opened again.
-#include "storage/wal.hpp"
+#include "storage/wal/wal.hpp"
 
 #include <fmt/format.h>
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "storage/memory_disk.hpp"
-#include "storage/wal_format.hpp"
-#include "storage/wal_recovery.hpp"
+#include "storage/wal/wal_format.hpp"
+#include "storage/wal/wal_recovery.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -7,9 +7,9 @@
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "storage/memory_disk.hpp"
-#include "storage/wal.hpp"
-#include "storage/wal_recovery.hpp"
-#include "storage/wal_salvage.hpp"
+#include "storage/wal/wal.hpp"
+#include "storage/wal/wal_recovery.hpp"
+#include "storage/wal/wal_salvage.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -9,7 +9,7 @@ import pytest
 ARCHITECTURE = Path("docs/architecture.md")
 
 # A quoted include with a folder; a folder that is no layer is a library's.
-LAYER_INCLUDE = re.compile(r'^\s*#\s*include\s*"(?P<layer>[a-z_]+)/[^"]+"')
+LAYER_INCLUDE = re.compile(r'^\s*#\s*include\s*"(?:testing/)?(?P<layer>[a-z_]+)/[^"]+"')
 
 # What a pure layer never touches: time, chance, threads, files, sockets, the environment. Time
 # comes in with an event, randomness from a seed. Memory and hashes are none of these.
@@ -40,7 +40,7 @@ def parse_table(page: str) -> dict[str, Layer]:
     layers: dict[str, Layer] = {}
     for line in page.splitlines():
         cells = [cell.strip() for cell in line.strip().strip("|").split("|")]
-        if len(cells) != 4 or not (folder := re.fullmatch(r"`([a-z_]+)/`", cells[0])):
+        if len(cells) != 4 or not (folder := re.fullmatch(r"`(?:testing/)?([a-z_]+)/`", cells[0])):
             continue
         if cells[2].startswith("all above"):
             named = set(layers)
@@ -62,7 +62,7 @@ def violations(cpp: Path, layers: dict[str, Layer]) -> list[str]:
     found = []
     for file in sorted([*cpp.rglob("*.hpp"), *cpp.rglob("*.cpp")]):
         name = file.relative_to(cpp)
-        layer = layers.get(name.parts[0])
+        layer = layers.get(name.parts[1 if name.parts[0] == "testing" else 0])
         if layer is None:
             found.append(f"{name}: its folder is not in the table")
             continue

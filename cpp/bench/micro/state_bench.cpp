@@ -10,11 +10,11 @@
 #include "base/crc32c.hpp"
 #include "base/digest.hpp"
 #include "bench/micro/commands.hpp"
-#include "kv/map_table.hpp"
+#include "kv/table/map_table.hpp"
 #include "replica/change_ring.hpp"
-#include "storage/layered_table.hpp"
-#include "storage/memtable.hpp"
 #include "storage/posix_disk.hpp"
+#include "storage/table/layered_table.hpp"
+#include "storage/table/memtable.hpp"
 
 namespace kvcluster::bench {
 namespace {

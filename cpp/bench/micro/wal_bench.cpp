@@ -9,7 +9,7 @@
 #include "bench/micro/commands.hpp"
 #include "storage/memory_disk.hpp"
 #include "storage/posix_disk.hpp"
-#include "storage/wal.hpp"
+#include "storage/wal/wal.hpp"
 
 namespace kvcluster::bench {
 namespace {

@@ -6,9 +6,9 @@
 #include "base/codec.hpp"
 #include "kv/collection/sequence.hpp"
 #include "kv/collection/sorted_set.hpp"
-#include "kv/operation.hpp"
+#include "kv/state/operation.hpp"
+#include "kv/state/string_value.hpp"
 #include "kv/stream/stream_record.hpp"
-#include "kv/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {

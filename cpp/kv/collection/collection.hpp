@@ -7,8 +7,8 @@
 #include <cstdint>
 
 #include "base/bytes.hpp"
-#include "kv/record.hpp"
 #include "kv/reply.hpp"
+#include "kv/state/record.hpp"
 
 namespace kvcluster::kv {
 

@@ -9,7 +9,7 @@
 
 #include "base/bytes.hpp"
 #include "base/siphash.hpp"
-#include "kv/state_hash.hpp"
+#include "kv/state/state_hash.hpp"
 
 namespace kvcluster::kv {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "kv/keyspace.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
 namespace {

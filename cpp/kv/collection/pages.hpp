@@ -31,9 +31,9 @@
 
 #include "base/bytes.hpp"
 #include "kv/collection/page.hpp"
-#include "kv/metered_table.hpp"
-#include "kv/state_hash.hpp"
-#include "kv/unsettled_records.hpp"
+#include "kv/state/state_hash.hpp"
+#include "kv/state/unsettled_records.hpp"
+#include "kv/table/metered_table.hpp"
 
 namespace kvcluster::kv {
 

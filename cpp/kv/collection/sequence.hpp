@@ -24,7 +24,7 @@
 #include "base/bytes.hpp"
 #include "kv/collection/overflow.hpp"
 #include "kv/collection/page.hpp"
-#include "kv/keyspace.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
 

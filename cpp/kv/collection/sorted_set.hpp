@@ -18,7 +18,7 @@
 #include "kv/collection/dictionary.hpp"
 #include "kv/collection/score.hpp"
 #include "kv/collection/sequence.hpp"
-#include "kv/operation.hpp"
+#include "kv/state/operation.hpp"
 
 namespace kvcluster::kv {
 

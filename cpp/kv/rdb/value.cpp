@@ -9,7 +9,7 @@
 
 #include "kv/collection/sorted_set.hpp"
 #include "kv/rdb/packed.hpp"
-#include "kv/string_value.hpp"
+#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv::rdb {
 namespace {

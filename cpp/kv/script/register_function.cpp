@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/command.hpp"
+#include "kv/commands/command.hpp"
 #include "kv/script/context.hpp"
 #include "kv/script/values.hpp"
 

@@ -4,10 +4,10 @@
 #include <optional>
 #include <utility>
 
-#include "kv/command_table.hpp"
+#include "kv/acl/user_rights.hpp"
+#include "kv/acl/users.hpp"
+#include "kv/commands/command_table.hpp"
 #include "kv/scripts.hpp"
-#include "kv/user_rights.hpp"
-#include "kv/users.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -3,10 +3,10 @@
 
 #include <vector>
 
-#include "kv/command.hpp"
-#include "kv/operation.hpp"
-#include "kv/script_options.hpp"
+#include "kv/commands/command.hpp"
+#include "kv/commands/scripting/script_options.hpp"
 #include "kv/scripts.hpp"
+#include "kv/state/operation.hpp"
 
 namespace kvcluster::kv {
 

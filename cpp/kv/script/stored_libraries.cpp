@@ -13,8 +13,8 @@
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
-#include "kv/command.hpp"
-#include "kv/parse_command.hpp"
+#include "kv/commands/command.hpp"
+#include "kv/commands/parse_command.hpp"
 #include "kv/script/sha1.hpp"
 
 namespace kvcluster::kv {

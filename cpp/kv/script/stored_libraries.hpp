@@ -12,8 +12,8 @@
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
-#include "kv/keyspace.hpp"
 #include "kv/script/library.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
 

@@ -6,7 +6,7 @@
 #include <optional>
 
 #include "base/bytes.hpp"
-#include "kv/keyspace.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
 

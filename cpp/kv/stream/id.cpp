@@ -6,7 +6,7 @@
 
 #include "base/check.hpp"
 #include "kv/big_endian.hpp"
-#include "kv/parse_command.hpp"
+#include "kv/commands/parse_command.hpp"
 
 namespace kvcluster::kv {
 namespace {

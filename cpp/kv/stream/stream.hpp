@@ -12,7 +12,7 @@
 
 #include "kv/collection/collection.hpp"
 #include "kv/collection/sequence.hpp"
-#include "kv/operation.hpp"
+#include "kv/state/operation.hpp"
 #include "kv/stream/stream_record.hpp"
 
 namespace kvcluster::kv {

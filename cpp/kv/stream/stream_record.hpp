@@ -9,7 +9,7 @@
 #include <cstdint>
 
 #include "base/bytes.hpp"
-#include "kv/record.hpp"
+#include "kv/state/record.hpp"
 #include "kv/stream/id.hpp"
 
 namespace kvcluster::kv {

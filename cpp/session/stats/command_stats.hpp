@@ -15,7 +15,7 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
-#include "kv/command.hpp"
+#include "kv/commands/command.hpp"
 
 namespace kvcluster::session {
 

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/command.hpp"
+#include "kv/commands/command.hpp"
 
 namespace kvcluster::session {
 namespace {

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "kv/keyspace.hpp"
 #include "kv/machine_fixture.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
 namespace {

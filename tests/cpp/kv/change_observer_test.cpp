@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "base/random.hpp"
-#include "kv/change.hpp"
-#include "kv/command_entry.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "kv/machine_fixture.hpp"
+#include "kv/state/change.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "kv/command_entry.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {

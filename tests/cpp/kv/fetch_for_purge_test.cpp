@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "kv/big_endian.hpp"
-#include "kv/keyspace.hpp"
 #include "kv/machine_fixture.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -1,7 +1,7 @@
 // Requests that come from a peer.
 #include "base/random.hpp"
+#include "kv/codec/request_format.hpp"
 #include "kv/machine_fixture.hpp"
-#include "kv/request_format.hpp"
 
 namespace kvcluster::kv {
 namespace {

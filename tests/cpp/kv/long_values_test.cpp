@@ -1,11 +1,11 @@
 // A few long values take as much time and memory as many short ones, and are bounded as those are.
 #include <fmt/format.h>
 
+#include "kv/codec/command_entry.hpp"
 #include "kv/collection/collection.hpp"
-#include "kv/command_entry.hpp"
-#include "kv/keyspace.hpp"
 #include "kv/machine_fixture.hpp"
-#include "kv/operation.hpp"
+#include "kv/state/keyspace.hpp"
+#include "kv/state/operation.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "kv/dry_run.hpp"
-#include "kv/map_table.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/state/dry_run.hpp"
+#include "kv/state/state_machine.hpp"
+#include "kv/table/map_table.hpp"
 
 namespace kvcluster::kv {
 

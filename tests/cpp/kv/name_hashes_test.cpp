@@ -2,8 +2,8 @@
 
 #include "base/codec.hpp"
 #include "base/random.hpp"
-#include "kv/keyspace.hpp"
 #include "kv/machine_fixture.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
 namespace {

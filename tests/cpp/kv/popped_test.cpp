@@ -1,4 +1,4 @@
-#include "kv/queue/popped.hpp"
+#include "kv/commands/queue/popped.hpp"
 
 #include <gtest/gtest.h>
 

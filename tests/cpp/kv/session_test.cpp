@@ -1,7 +1,7 @@
 // KV.ONCE: exactly-once commands (dissertation, 6.3).
-#include "kv/cluster_settings.hpp"
 #include "kv/machine_fixture.hpp"
-#include "kv/record.hpp"
+#include "kv/state/cluster_settings.hpp"
+#include "kv/state/record.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -1,7 +1,7 @@
 // Streams and their groups: what the comparison with Redis cannot see.
 #include <gmock/gmock.h>
 
-#include "kv/command_table.hpp"
+#include "kv/commands/command_table.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/rdb/payload.hpp"
 

@@ -1,4 +1,4 @@
-#include "kv/string_value.hpp"
+#include "kv/state/string_value.hpp"
 
 #include <fmt/format.h>
 

@@ -1,5 +1,5 @@
 // Busy records are hashed late, and busy pages reach the table late. Nobody can tell.
-#include "kv/unsettled_records.hpp"
+#include "kv/state/unsettled_records.hpp"
 
 #include "base/random.hpp"
 #include "kv/machine_fixture.hpp"

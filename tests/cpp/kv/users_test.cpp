@@ -1,4 +1,4 @@
-#include "kv/users.hpp"
+#include "kv/acl/users.hpp"
 
 #include <string>
 #include <vector>

@@ -9,8 +9,8 @@
 #include <variant>
 #include <vector>
 
-#include "kv/request.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/codec/request.hpp"
+#include "kv/state/state_machine.hpp"
 #include "storage/memory_disk.hpp"
 
 namespace kvcluster::node {

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/command_entry.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "replica/genesis.hpp"
 #include "storage/store.hpp"
 #include "storage/temporary_directory.hpp"

@@ -1,8 +1,8 @@
 // Who writes while much is purged does not wait for all of it, and the purge keeps up.
 #include "replica/purge_pace.hpp"
 
-#include "kv/command_entry.hpp"
-#include "kv/keyspace.hpp"
+#include "kv/codec/command_entry.hpp"
+#include "kv/state/keyspace.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {

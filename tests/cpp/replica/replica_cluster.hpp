@@ -15,8 +15,8 @@
 #include <variant>
 #include <vector>
 
-#include "kv/map_table.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/state/state_machine.hpp"
+#include "kv/table/map_table.hpp"
 #include "replica/replica.hpp"
 
 namespace kvcluster::replica {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kv/databases.hpp"
+#include "kv/state/databases.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {

@@ -11,8 +11,8 @@
 #include <thread>
 
 #include "base/check.hpp"
-#include "kv/map_table.hpp"
-#include "kv/request.hpp"
+#include "kv/codec/request.hpp"
+#include "kv/table/map_table.hpp"
 #include "replica/apply_entry.hpp"
 #include "storage/temporary_directory.hpp"
 

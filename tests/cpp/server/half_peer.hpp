@@ -15,7 +15,7 @@
 #include "net/peer_tls.hpp"
 #include "replica/peer_message.hpp"
 #include "server/node_cluster.hpp"
-#include "storage/identity.hpp"
+#include "storage/directory/identity.hpp"
 #include "storage/posix_disk.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"

@@ -8,7 +8,7 @@
 
 #include "server/node_cluster.hpp"
 #include "storage/store.hpp"
-#include "storage/wal_format.hpp"
+#include "storage/wal/wal_format.hpp"
 
 namespace kvcluster::server {
 namespace {

@@ -1,5 +1,5 @@
 // The commands that a node answers by itself.
-#include "kv/map_table.hpp"
+#include "kv/table/map_table.hpp"
 #include "replica/log_frames.hpp"
 #include "session/session_fixture.hpp"
 

@@ -1,8 +1,8 @@
 // XREAD BLOCK: what a client that found nothing waits for, and what ends its wait.
 #include <initializer_list>
 
-#include "kv/map_table.hpp"
-#include "kv/state_machine.hpp"
+#include "kv/state/state_machine.hpp"
+#include "kv/table/map_table.hpp"
 #include "session/session_fixture.hpp"
 
 namespace kvcluster::session {

@@ -1,5 +1,5 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH.
-#include "kv/request_format.hpp"
+#include "kv/codec/request_format.hpp"
 #include "session/session_fixture.hpp"
 
 namespace kvcluster::session {

@@ -3,8 +3,8 @@
 
 #include <vector>
 
-#include "kv/dry_run.hpp"
-#include "kv/map_table.hpp"
+#include "kv/state/dry_run.hpp"
+#include "kv/table/map_table.hpp"
 #include "session/session_fixture.hpp"
 
 namespace kvcluster::session {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <array>
 
-#include "kv/command_table.hpp"
+#include "kv/commands/command_table.hpp"
 #include "session/command_docs.hpp"
 #include "session/session_users_fixture.hpp"
 

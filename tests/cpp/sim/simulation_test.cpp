@@ -1,4 +1,4 @@
-#include "sim/simulation.hpp"
+#include "testing/sim/simulation.hpp"
 
 #include <gtest/gtest.h>
 
@@ -8,8 +8,8 @@
 #include <set>
 #include <vector>
 
-#include "sim/profile.hpp"
-#include "sim/replay_line.hpp"
+#include "testing/sim/profile.hpp"
+#include "testing/sim/replay_line.hpp"
 
 namespace kvcluster::sim {
 namespace {

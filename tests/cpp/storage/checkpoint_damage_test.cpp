@@ -7,11 +7,11 @@
 #include <tuple>
 
 #include "base/random.hpp"
+#include "storage/checkpoint/page_check.hpp"
+#include "storage/checkpoint/page_format.hpp"
+#include "storage/checkpoint/record_checksum.hpp"
 #include "storage/checkpoint_fixture.hpp"
 #include "storage/memory_disk.hpp"
-#include "storage/page_check.hpp"
-#include "storage/page_format.hpp"
-#include "storage/record_checksum.hpp"
 #include "storage/stopping_disk.hpp"
 
 namespace kvcluster::storage::testing {

@@ -9,11 +9,11 @@
 #include <memory>
 #include <string>
 
-#include "kv/meta.hpp"
-#include "storage/checkpoint.hpp"
-#include "storage/layered_table.hpp"
+#include "kv/state/meta.hpp"
+#include "storage/checkpoint/checkpoint.hpp"
 #include "storage/memory_disk.hpp"
 #include "storage/posix_disk.hpp"
+#include "storage/table/layered_table.hpp"
 #include "storage/temporary_directory.hpp"
 
 namespace kvcluster::storage::testing {

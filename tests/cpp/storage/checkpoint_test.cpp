@@ -1,4 +1,4 @@
-#include "storage/checkpoint.hpp"
+#include "storage/checkpoint/checkpoint.hpp"
 
 #include <gmock/gmock.h>
 #include <signal.h>

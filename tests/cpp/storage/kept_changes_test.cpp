@@ -1,5 +1,5 @@
 // The changes kept beside a checkpoint: whole, or as if there were none.
-#include "storage/kept_changes.hpp"
+#include "storage/checkpoint/kept_changes.hpp"
 
 #include <gtest/gtest.h>
 

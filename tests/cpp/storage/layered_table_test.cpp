@@ -1,4 +1,4 @@
-#include "storage/layered_table.hpp"
+#include "storage/table/layered_table.hpp"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>

@@ -1,4 +1,4 @@
-#include "storage/memtable.hpp"
+#include "storage/table/memtable.hpp"
 
 #include <gtest/gtest.h>
 

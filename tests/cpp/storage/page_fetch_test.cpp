@@ -1,4 +1,4 @@
-#include "storage/page_fetch.hpp"
+#include "storage/checkpoint/page_fetch.hpp"
 
 #include <fcntl.h>
 #include <fmt/format.h>

@@ -1,6 +1,6 @@
 // The order in which persist batches become durable: who writes them, and when one may be vouched
 // for.
-#include "storage/persist_order.hpp"
+#include "storage/wal/persist_order.hpp"
 
 #include <gtest/gtest.h>
 

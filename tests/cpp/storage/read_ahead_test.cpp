@@ -1,5 +1,5 @@
 // Who walks through a checkpoint is read ahead for, and nobody else.
-#include "storage/read_ahead.hpp"
+#include "storage/checkpoint/read_ahead.hpp"
 
 #include <gtest/gtest.h>
 

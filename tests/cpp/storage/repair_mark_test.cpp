@@ -1,5 +1,5 @@
 // The REPAIR file: written whole, noticed when damaged, gone when removed.
-#include "storage/repair_mark.hpp"
+#include "storage/directory/repair_mark.hpp"
 
 #include <gtest/gtest.h>
 

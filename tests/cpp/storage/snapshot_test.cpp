@@ -2,9 +2,9 @@
 
 #include "base/random.hpp"
 #include "storage/checkpoint_fixture.hpp"
-#include "storage/snapshot_format.hpp"
-#include "storage/snapshot_reader.hpp"
-#include "storage/snapshot_writer.hpp"
+#include "storage/snapshot/snapshot_format.hpp"
+#include "storage/snapshot/snapshot_reader.hpp"
+#include "storage/snapshot/snapshot_writer.hpp"
 #include "storage/stopping_disk.hpp"
 
 namespace kvcluster::storage::testing {

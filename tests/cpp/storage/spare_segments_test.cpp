@@ -1,5 +1,5 @@
 // Spare segments, and a log that is written while one is made.
-#include "storage/spare_segments.hpp"
+#include "storage/wal/spare_segments.hpp"
 
 #include <atomic>
 #include <thread>

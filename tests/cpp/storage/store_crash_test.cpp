@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/random.hpp"
-#include "kv/map_table.hpp"
+#include "kv/table/map_table.hpp"
 #include "storage/checkpoint_fixture.hpp"
 #include "storage/store.hpp"
 #include "storage/wal_fixture.hpp"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "storage/memory_disk.hpp"
-#include "storage/wal.hpp"
+#include "storage/wal/wal.hpp"
 
 namespace kvcluster::storage::testing {
 

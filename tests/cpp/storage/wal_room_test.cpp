@@ -1,10 +1,10 @@
 // Failing disks end the log; full ones only refuse.
 #include <gmock/gmock.h>
 
-#include "storage/append_waiting.hpp"
+#include "storage/wal/append_waiting.hpp"
+#include "storage/wal/wal_format.hpp"
+#include "storage/wal/wal_recovery.hpp"
 #include "storage/wal_fixture.hpp"
-#include "storage/wal_format.hpp"
-#include "storage/wal_recovery.hpp"
 
 namespace kvcluster::storage::testing {
 namespace {
