@@ -1,4 +1,4 @@
-// A node in this process (server/node.hpp) and what it says of itself.
+// A node in this process (server/server.hpp) and what it says of itself.
 #include <pybind11/native_enum.h>
 
 #include "bindings.hpp"

@@ -11,7 +11,7 @@
 #include "kvstore/cli_options.hpp"
 #include "kvstore/ready_report.hpp"
 #include "kvstore/signals.hpp"
-#include "server/node.hpp"
+#include "server/server.hpp"
 
 namespace {
 
@@ -42,7 +42,7 @@ void take_all_descriptors() {
   static_cast<void>(::setrlimit(RLIMIT_NOFILE, &limit));  // without it fewer clients are let in
 }
 
-Status report_ready(const server::Node& node, const kvstore::CliOptions& options) {
+Status report_ready(const server::Server& node, const kvstore::CliOptions& options) {
   if (!options.ports_file.empty()) {
     KV_TRY(kvstore::write_whole_file(options.ports_file, kvstore::ready_json(node)));
   }
@@ -64,7 +64,7 @@ int main(int argc, char** argv) {
   const auto options = kvstore::parse_command_line(arguments);
   if (!options) return end_with(options.error().code, options.error().text);
 
-  std::atomic<server::Node*> running = nullptr;
+  std::atomic<server::Server*> running = nullptr;
   kvstore::Signals signals;
   signals.watch(
       [&running] {
@@ -75,9 +75,9 @@ int main(int argc, char** argv) {
       [&running] {
         if (running != nullptr) running.load()->reload();
       });
-  const auto started = server::Node::start(options->node);
+  const auto started = server::Server::start(options->node);
   if (!started) return end_with(started.error());
-  server::Node& node = **started;
+  server::Server& node = **started;
   running = &node;
   if (const Status reported = report_ready(node, *options); !reported) {
     signals.end();

@@ -33,7 +33,7 @@ namespace kvcluster::server {
 
 class Driver final : public session::NodeView, node::Machine, node::Observer {
  public:
-  // See Node::start.
+  // See Server::start.
   [[nodiscard]] static Result<std::unique_ptr<Driver>> open(settings::NodeOptions options);
   ~Driver() override;
   Driver(const Driver&) = delete;

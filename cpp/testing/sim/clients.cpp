@@ -52,7 +52,7 @@ Clients::Clients(const Profile& profile, std::uint64_t seed, Scheduler& schedule
   }
 }
 
-void Clients::attach(std::vector<Node*> nodes) {
+void Clients::attach(std::vector<Host*> nodes) {
   pipelines_.attach(nodes);
   nodes_ = std::move(nodes);
 }
@@ -110,7 +110,7 @@ void Clients::on_event(const Event& event) {
     return lost(event.value, true);
   }
   // It reaches the node.
-  Node& node = *nodes_[request.node];
+  Host& node = *nodes_[request.node];
   if (!node.running()) {
     move(clients_[request.client], request.node);
     return lost(event.value, request.delivered);
@@ -265,7 +265,7 @@ void Clients::replied(std::uint64_t number, const replica::Completion& completio
       return finish(number, check::Outcome::kUnknown);
     case Outcome::kNotLeader: {
       coverage_.hit(Path::kNotLeader);
-      const Node& node = *nodes_[request.node];
+      const Host& node = *nodes_[request.node];
       const NodeId leader = node.serves() ? node.replica().core().leader() : kNoNode;
       move(client, request.node);
       if (leader != kNoNode && client.random.chance(4, 5)) {

@@ -19,8 +19,8 @@
 #include "testing/check/history.hpp"
 #include "testing/sim/asking.hpp"
 #include "testing/sim/evaluated_calls.hpp"
+#include "testing/sim/host.hpp"
 #include "testing/sim/messages.hpp"
-#include "testing/sim/node.hpp"
 #include "testing/sim/pipelines.hpp"
 #include "testing/sim/streams.hpp"
 
@@ -30,7 +30,7 @@ class Clients final : public CompletionSink {
  public:
   Clients(const Profile& profile, std::uint64_t seed, Scheduler& scheduler, Trace& trace,
           Coverage& coverage, Invariants& invariants);
-  void attach(std::vector<Node*> nodes);
+  void attach(std::vector<Host*> nodes);
 
   void begin();
   // See Pipelines.
@@ -158,7 +158,7 @@ class Clients final : public CompletionSink {
   Trace& trace_;
   Coverage& coverage_;
   Invariants& invariants_;
-  std::vector<Node*> nodes_;  // by id
+  std::vector<Host*> nodes_;  // by id
   std::vector<Client> clients_;
   std::vector<Request> requests_;
   std::vector<std::uint64_t> open_;  // numbers of requests

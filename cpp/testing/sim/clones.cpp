@@ -9,7 +9,7 @@
 
 namespace kvcluster::sim {
 
-Clones::Clones(const World& world, const std::vector<std::unique_ptr<Node>>& members)
+Clones::Clones(const World& world, const std::vector<std::unique_ptr<Host>>& members)
     : members_invariants_(world.invariants),
       members_(members),
       invariants_(Network::kMaxNodes - 1),
@@ -24,8 +24,8 @@ bool Clones::start(std::uint8_t member, std::uint64_t fault) {
     return false;
   }
   const auto number = static_cast<std::uint8_t>(machine);
-  clones_.push_back({fault, member, std::make_unique<Node>(number, NodeId(member), world_)});
-  Node& clone = *clones_.back().node;
+  clones_.push_back({fault, member, std::make_unique<Host>(number, NodeId(member), world_)});
+  Host& clone = *clones_.back().node;
   world_.network.attach(number, clone, member);
   clone.copy_disk_of(*members_[member]);
   invariants_.set_time(world_.scheduler.now() - kOrigin);

@@ -14,21 +14,21 @@
 #include <vector>
 
 #include "testing/sim/coverage.hpp"
+#include "testing/sim/host.hpp"
 #include "testing/sim/invariants.hpp"
-#include "testing/sim/node.hpp"
 
 namespace kvcluster::sim {
 
 class Clones final : public CompletionSink {
  public:
   // `members`, by id, and what the world refers to outlive this object.
-  Clones(const World& world, const std::vector<std::unique_ptr<Node>>& members);
+  Clones(const World& world, const std::vector<std::unique_ptr<Host>>& members);
 
   // False: the member is not whole, or no machine is free.
   [[nodiscard]] bool start(std::uint8_t member, std::uint64_t fault);
   void end(std::uint64_t fault);
   // Of the machine with this number, which is none of a member's.
-  [[nodiscard]] Node& node(std::uint8_t machine) { return *clones_[machine - first_].node; }
+  [[nodiscard]] Host& node(std::uint8_t machine) { return *clones_[machine - first_].node; }
   // What a clone does by itself.
   void on_event(const Event& event);
   // How often each of these members has lost its session with each other one to a clone.
@@ -47,7 +47,7 @@ class Clones final : public CompletionSink {
   struct Clone {
     std::uint64_t fault = 0;
     std::uint8_t member = 0;
-    std::unique_ptr<Node> node;
+    std::unique_ptr<Host> node;
     bool asked = false;  // a client waits for its answer
   };
 
@@ -57,7 +57,7 @@ class Clones final : public CompletionSink {
   void report(std::uint8_t machine, std::string text);
 
   Invariants& members_invariants_;
-  const std::vector<std::unique_ptr<Node>>& members_;
+  const std::vector<std::unique_ptr<Host>>& members_;
   Coverage coverage_;
   Invariants invariants_;
   World world_;

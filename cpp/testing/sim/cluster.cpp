@@ -25,9 +25,9 @@ Cluster::Cluster(const SimulationOptions& options)
       unseating_(stream(options.seed, Stream::kFaults, 2)),
       resuming_(stream(options.seed, Stream::kFaults, 3)) {
   nodes_.push_back(nullptr);
-  std::vector<Node*> all = {nullptr};
+  std::vector<Host*> all = {nullptr};
   for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
-    nodes_.push_back(std::make_unique<Node>(id, NodeId(id), world_));
+    nodes_.push_back(std::make_unique<Host>(id, NodeId(id), world_));
     all.push_back(nodes_.back().get());
     network_.attach(id, *nodes_.back(), id);
   }

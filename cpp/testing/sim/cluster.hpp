@@ -9,8 +9,8 @@
 
 #include "testing/sim/clients.hpp"
 #include "testing/sim/clones.hpp"
+#include "testing/sim/host.hpp"
 #include "testing/sim/network.hpp"
-#include "testing/sim/node.hpp"
 #include "testing/sim/simulation.hpp"
 
 namespace kvcluster::sim {
@@ -31,7 +31,7 @@ class Cluster {
   void dispatch(const Event& event);
   void safety_phase();
   [[nodiscard]] bool fault_happens(std::uint64_t number) const;
-  [[nodiscard]] Node& node(std::uint8_t id) {
+  [[nodiscard]] Host& node(std::uint8_t id) {
     return id <= profile_.nodes ? *nodes_[id] : clones_.node(id);
   }
 
@@ -91,7 +91,7 @@ class Cluster {
   Network network_;
   Clients clients_;
   World world_;
-  std::vector<std::unique_ptr<Node>> nodes_;  // by id; members only
+  std::vector<std::unique_ptr<Host>> nodes_;  // by id; members only
   Clones clones_;
   std::array<std::vector<Event>, 8> backlog_;  // of paused nodes
   std::array<std::uint64_t, 8> full_disks_{};  // faults at the same time

@@ -13,7 +13,7 @@
 namespace kvcluster::sim {
 namespace {
 
-bool is_quorum_alone(const Node& node, NodeId id) {
+bool is_quorum_alone(const Host& node, NodeId id) {
   return raft::reached_by_quorum(node.replica().core().configuration(),
                                  [id](NodeId member) { return member == id; });
 }
@@ -101,7 +101,7 @@ bool Cluster::upgrade(const Fault& fault) {
   const auto serves_first = [](const auto& member) {
     return member->serves() && member->replica().core().configuration().level == kFirstLevel;
   };
-  Node& victim = node(fault.node);
+  Host& victim = node(fault.node);
   if (fault.amount == 0) {
     if (scheduler_.now() - went_back_ < kAllNoticed) return false;
     for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
@@ -118,7 +118,7 @@ bool Cluster::upgrade(const Fault& fault) {
     coverage_.hit(Path::kProgramBack);
   }
   resume(fault.node);
-  victim.end(Node::End::kKilled);
+  victim.end(Host::End::kKilled);
   victim.set_newest_level(goes_back ? kFirstLevel : kTestLevel);
   start_later(fault.node, fault.lasts);
   return true;
@@ -134,7 +134,7 @@ void Cluster::start_later(std::uint8_t id, Duration delay) {
 void Cluster::begin_fault(std::uint64_t number) {
   if (healing_) return;
   const Fault& fault = faults_[number];
-  Node& victim = node(fault.node);
+  Host& victim = node(fault.node);
   const bool pair = fault.node != fault.peer;
   bool ends = false;
   switch (fault.kind) {
@@ -227,7 +227,7 @@ void Cluster::begin_fault(std::uint64_t number) {
       if (!may_impair(fault.node)) return;
       resume(fault.node);
       if (!victim.damage_log(fault.kind, fault.amount)) return;
-      victim.end(Node::End::kKilled);
+      victim.end(Host::End::kKilled);
       start_later(fault.node, fault.lasts);
       break;
     case FaultKind::kLyingDisk:
@@ -286,7 +286,7 @@ void Cluster::end_fault(std::uint64_t number) {
   if (!active_[number] || healing_) return;
   active_[number] = false;
   const Fault& fault = faults_[number];
-  Node& victim = node(fault.node);
+  Host& victim = node(fault.node);
   switch (fault.kind) {
     case FaultKind::kIsolate:
     case FaultKind::kCutPair:
@@ -368,17 +368,17 @@ void Cluster::block(const Fault& fault, bool begin) {
 }
 
 void Cluster::end_process(const Fault& fault) {
-  Node& victim = node(fault.node);
+  Host& victim = node(fault.node);
   resume(fault.node);
   switch (fault.kind) {
     case FaultKind::kKill:
-      victim.end(Node::End::kKilled);
+      victim.end(Host::End::kKilled);
       break;
     case FaultKind::kPowerCut:
-      victim.end(Node::End::kPowerCut);
+      victim.end(Host::End::kPowerCut);
       break;
     case FaultKind::kPowerCutInWrite:
-      victim.end(Node::End::kPowerCut, fault.amount);
+      victim.end(Host::End::kPowerCut, fault.amount);
       break;
     default:
       // The node ends by itself when it comes to this operation.
@@ -458,10 +458,10 @@ void Cluster::watch_elections() {
 }
 
 void Cluster::unseat(const Event& event) {
-  Node& leader = node(event.node);
+  Host& leader = node(event.node);
   if (healing_ || !leader.running() || leader.life() != event.life) return;
   resume(event.node);
-  leader.end(Node::End::kPowerCut);
+  leader.end(Host::End::kPowerCut);
   start_later(event.node, std::chrono::milliseconds(unseating_.below(1500)));
 }
 

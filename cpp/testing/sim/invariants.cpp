@@ -176,12 +176,12 @@ bool Invariants::others_hold(std::uint8_t id) const {
 
 // What it had when it acknowledged counts: a leader may hear of it later. A node that is lost again
 // while it is being repaired had no more than before.
-void Invariants::note_lost(Node& node) {
+void Invariants::note_lost(NodeRecord& node) {
   if (node.synced.last() >= node.lost.last()) node.lost = std::move(node.synced);
 }
 
 void Invariants::started(std::uint8_t id, const raft::Restored& restored, bool regaining) {
-  Node& node = nodes_[id];
+  NodeRecord& node = nodes_[id];
   const bool gave_up = restored.repair_floor && !regaining;
   TermLog found;
   found.reset(restored.log_base);
@@ -211,7 +211,7 @@ void Invariants::started(std::uint8_t id, const raft::Restored& restored, bool r
   }
   node.held = std::max({node.held, node.synced.last().index, node.made.base().index});
   if (gave_up) note_lost(node);
-  for (Node& other : nodes_) other.known_runs[id] = 0;  // they are yet to hear of it
+  for (NodeRecord& other : nodes_) other.known_runs[id] = 0;  // they are yet to hear of it
   node.made = found;
   node.synced = std::move(found);
   node.synced_state = restored.hard_state;
@@ -222,7 +222,7 @@ void Invariants::started(std::uint8_t id, const raft::Restored& restored, bool r
   newest_term_ = std::max(newest_term_, restored.hard_state.current_term);
 }
 
-void Invariants::all_cuts_synced(Node& node) {
+void Invariants::all_cuts_synced(NodeRecord& node) {
   node.untouched = Index(UINT64_MAX);
   node.reset_unsynced = false;
 }
@@ -234,7 +234,7 @@ void Invariants::take(TermLog& log, const raft::PersistBatch& batch) {
 }
 
 void Invariants::batch_made(std::uint8_t id, const raft::PersistBatch& batch) {
-  Node& node = nodes_[id];
+  NodeRecord& node = nodes_[id];
   if (batch.log_reset || batch.truncate_from) node.last_cut = batch.sequence;
   if (batch.log_reset) node.reset_unsynced = true;
   if (batch.truncate_from) node.untouched = std::min(node.untouched, *batch.truncate_from);
@@ -268,14 +268,14 @@ void Invariants::entry_made(std::uint8_t id, const raft::Entry& entry, Term prev
 }
 
 void Invariants::batch_synced(std::uint8_t id, const raft::PersistBatch& batch) {
-  Node& node = nodes_[id];
+  NodeRecord& node = nodes_[id];
   take(node.synced, batch);
   if (batch.sequence >= node.last_cut) all_cuts_synced(node);
   if (batch.hard_state) node.synced_state = *batch.hard_state;
 }
 
 void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::StateMachine& state) {
-  Node& node = nodes_[id];
+  NodeRecord& node = nodes_[id];
   const Index commit = core.commit_index();
   const Index applied = state.applied();
   newest_term_ = std::max(newest_term_, core.term());
@@ -362,7 +362,7 @@ void Invariants::check_configuration(std::uint8_t id, const raft::Core& core) {
 // What a follower holds no longer a leader may count until it has heard of it.
 void Invariants::check_counted(std::uint8_t id, const raft::Core& core) {
   for (const raft::PeerStatus& peer : core.status().peers) {
-    const Node& theirs = nodes_[peer.id.value()];
+    const NodeRecord& theirs = nodes_[peer.id.value()];
     const raft::Member* const member = core.configuration().find(peer.id);
     // Who has heard of a newer leader may have replaced entries since.
     const bool comparable = member != nullptr && member->incarnation == theirs.directory &&
@@ -394,13 +394,13 @@ void Invariants::check_time(std::uint8_t id, WallMillis cluster_time) {
 
 // A wrong digest may have spread with a snapshot before it was compared: then a right one is alone.
 void Invariants::gives_up_state(std::uint8_t id) {
-  if (std::ranges::any_of(nodes_, &Node::digest_wrong)) return;
+  if (std::ranges::any_of(nodes_, &NodeRecord::digest_wrong)) return;
   report(Check::kFalseAlarm, id,
          fmt::format("node {} gives up its state, and all states are right", id));
 }
 
 void Invariants::uncertain(std::uint8_t id, Duration asked, Duration patience) {
-  const Node& node = nodes_[id];
+  const NodeRecord& node = nodes_[id];
   if (at_ - asked >= patience - patience / 20) return;  // clocks differ by a few per cent
   if (node.skipped_at >= asked) return;
   report(
@@ -476,7 +476,7 @@ void Invariants::acknowledged(std::uint8_t id, Index index) {
   const Applied& known = applied_[index];
   if (known.by == 0) return;  // applied in this turn; the turn's end will come here again
   const auto holds = [&](NodeId member) {
-    const Node& node = nodes_[member.value()];
+    const NodeRecord& node = nodes_[member.value()];
     return node.synced.covers({known.term, index}) || node.lost.covers({known.term, index});
   };
   // The leader may have changed the members in the turn in which it committed the entry.

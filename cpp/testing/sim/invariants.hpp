@@ -173,7 +173,7 @@ class Invariants {
     Digest history;
     Digest state;
   };
-  struct Node {
+  struct NodeRecord {
     TermLog made;
     TermLog synced;
     TermLog lost;  // was synced, until damage took it
@@ -200,12 +200,12 @@ class Invariants {
   void check_time(std::uint8_t id, WallMillis cluster_time);
   void applied_one(std::uint8_t node, const raft::Entry& entry);
   static void take(TermLog& log, const raft::PersistBatch& batch);
-  static void note_lost(Node& node);
-  static void all_cuts_synced(Node& node);
+  static void note_lost(NodeRecord& node);
+  static void all_cuts_synced(NodeRecord& node);
 
   Duration at_{};
   std::optional<Violation> violation_;
-  std::vector<Node> nodes_;                       // by id
+  std::vector<NodeRecord> nodes_;                 // by id
   std::vector<std::uint8_t> leaders_;             // by term; 0: none seen
   std::vector<std::vector<std::uint8_t>> votes_;  // by node, then term; 0: none sent
   std::unordered_map<Index, std::vector<KnownEntry>> entries_;

@@ -29,7 +29,7 @@ std::uint64_t sum_of(const std::vector<std::uint64_t>& counts) {
 }
 
 // What a node keeps of its log though nobody needs it any more; empty: nothing.
-std::string needless_log(Node& node, const Profile& profile) {
+std::string needless_log(Host& node, const Profile& profile) {
   const raft::Core& core = node.replica().core();
   const Index first = core.status().first_index;
   std::uint64_t retained = 0;
@@ -102,7 +102,7 @@ void Cluster::heal_quorum() {
     }
   }
   for (const std::uint8_t id : quorum_) {
-    Node& healed = node(id);
+    Host& healed = node(id);
     resume(id);
     healed.workers().set_extra_sync({});
     healed.workers().mend_snapshots();
@@ -129,7 +129,7 @@ void Cluster::fail_outsiders() {
         break;
       default:
         resume(id);
-        node(id).end(Node::End::kPowerCut);
+        node(id).end(Host::End::kPowerCut);
         break;
     }
   }
@@ -148,11 +148,11 @@ bool Cluster::healed_quorum_is_equal() {
   const auto one = std::ranges::find_if(
       quorum_, [this](std::uint8_t id) { return is_member(id) && !node(id).given_up(); });
   if (one == quorum_.end()) return false;
-  const Node& first = node(*one);
+  const Host& first = node(*one);
   if (!first.serves()) return false;
   for (const std::uint8_t id : quorum_) {
     if (!is_member(id) || node(id).given_up()) continue;
-    const Node& other = node(id);
+    const Host& other = node(id);
     if (!other.serves() || other.replica().core().last_index() != other.state().applied() ||
         other.state().applied() != first.state().applied()) {
       return false;
@@ -177,7 +177,7 @@ Duration Cluster::time_to_send_one_by_one() {
 std::string Cluster::where_the_quorum_is() {
   std::string text;
   for (const std::uint8_t id : quorum_) {
-    const Node& member = node(id);
+    const Host& member = node(id);
     if (!member.serves()) {
       text += fmt::format(" node {} does not serve,", id);
       continue;
@@ -234,7 +234,7 @@ void Cluster::liveness_phase() {
     for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
       if (std::ranges::find(quorum_, id) != quorum_.end()) continue;
       resume(id);
-      node(id).end(Node::End::kKilled);
+      node(id).end(Host::End::kKilled);
     }
     converged = run_until(scheduler_.now() + converge, equal);
   }
@@ -263,7 +263,7 @@ void Cluster::liveness_phase() {
   // That a leader's disk hangs shows only when it has something to write; that its state is wrong,
   // only when it is compared with the others'; that its checkpoint is damaged, only when it is
   // read.
-  Node& newest_leader = node(invariants_.newest_leader());
+  Host& newest_leader = node(invariants_.newest_leader());
   const bool doomed =
       newest_leader.workers().hung() || newest_leader.digest_wrong() || newest_leader.damaged();
   const std::vector<std::uint64_t> taken_over = clones_.taken_over(quorum_);
@@ -322,7 +322,7 @@ void Cluster::check_costs() {
   const Duration patience = 2 * (profile_.replica.request_timeout + profile_.replica.leader_wait) +
                             std::chrono::seconds(1);
   const auto rests = [this](const Wanted& one) {
-    Node& member = node(one.id);
+    Host& member = node(one.id);
     return !member.serves() || member.repairing() ||
            (member.checkpointed() >= one.applied && member.replica().pending_requests() == 0 &&
             member.workers().idle());
@@ -350,7 +350,7 @@ void Cluster::check_costs() {
   run_until(scheduler_.now() + std::chrono::seconds(1), [] { return false; });
   if (invariants_.violation()) return;
   for (const Wanted& one : wanted) {
-    Node& member = node(one.id);
+    Host& member = node(one.id);
     if (!member.serves() || member.repairing()) continue;
     if (!rested && !rests(one)) {
       invariants_.report(

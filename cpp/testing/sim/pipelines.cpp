@@ -190,7 +190,7 @@ Pipelines::Command Pipelines::make_command(std::uint64_t which) {
 
 void Pipelines::deliver(std::uint64_t which, std::size_t until) {
   Connection& connection = connections_[which];
-  Node& node = *nodes_[connection.node];
+  Host& node = *nodes_[connection.node];
   if (!node.running()) return lost(connection);
   if (connection.delivered == 0) connection.life = node.life();
   if (connection.life != node.life()) return;  // it will learn that the connection is lost
@@ -331,7 +331,7 @@ void Pipelines::lost(Connection& connection) {
 // A command waits for a leader, for its place in the log or another node's answer, and for a leader
 // once more at most.
 void Pipelines::check_patience(const Connection& connection) {
-  const Node& node = *nodes_[connection.node];
+  const Host& node = *nodes_[connection.node];
   const Duration now = scheduler_.now() - kOrigin;
   Duration& excused = excused_[connection.node];
   if (node.paused() || !node.running()) excused = now;

@@ -17,8 +17,8 @@
 #include "testing/check/history.hpp"
 #include "testing/sim/asking.hpp"
 #include "testing/sim/coverage.hpp"
+#include "testing/sim/host.hpp"
 #include "testing/sim/invariants.hpp"
-#include "testing/sim/node.hpp"
 #include "testing/sim/profile.hpp"
 #include "testing/sim/scheduler.hpp"
 #include "testing/sim/trace.hpp"
@@ -29,7 +29,7 @@ class Pipelines {
  public:
   Pipelines(const Profile& profile, std::uint64_t seed, Scheduler& scheduler, Trace& trace,
             Coverage& coverage, Invariants& invariants, ClientCounters& counters);
-  void attach(std::vector<Node*> nodes) { nodes_ = std::move(nodes); }
+  void attach(std::vector<Host*> nodes) { nodes_ = std::move(nodes); }
 
   void begin();
   // Each is in the middle of a row at that time, or close to it.
@@ -108,7 +108,7 @@ class Pipelines {
   Coverage& coverage_;
   Invariants& invariants_;
   ClientCounters& counters_;
-  std::vector<Node*> nodes_;  // by id
+  std::vector<Host*> nodes_;  // by id
   std::vector<Connection> connections_;
   std::vector<std::uint8_t> preferred_;
   std::vector<Duration> excused_;  // by node: it could not answer then

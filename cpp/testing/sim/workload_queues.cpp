@@ -55,7 +55,7 @@ bool Clients::take_pop_reply(Request& request, const kv::Reply& reply, Index ind
   if (const auto* const popped = std::get_if<kv::Array>(&reply.value)) {
     return take_answer(pop, popped->items.at(1));
   }
-  const Node& node = *nodes_[request.node];
+  const Host& node = *nodes_[request.node];
   BlockedPop blocked{.key = pop.key,
                      .node = request.node,
                      .term = node.term(),
@@ -76,7 +76,7 @@ bool Clients::stays_blocked(Client& client) {
   if (!client.blocked) return false;
   if (scheduler_.now() < client.blocked->deadline) return true;
   const BlockedPop pop = *std::exchange(client.blocked, std::nullopt);
-  const Node& node = *nodes_[pop.node];
+  const Host& node = *nodes_[pop.node];
   if (node.whole() && node.has_reported_all_changes() && has_element(pop)) {
     invariants_.report(
         Check::kWakeUps, pop.node,

@@ -7,7 +7,7 @@
 #include <utility>
 #include <variant>
 
-#include "testing/sim/node.hpp"
+#include "testing/sim/host.hpp"
 #include "testing/sim/raft_trace.hpp"
 
 namespace kvcluster::sim {
@@ -27,13 +27,13 @@ constexpr Told kTold[] = {
 
 }  // namespace
 
-WallMillis Node::wall() const {
+WallMillis Host::wall() const {
   const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(now() - kOrigin);
   const auto zero = static_cast<std::int64_t>(kWallZero);
   return static_cast<WallMillis>(std::max<std::int64_t>(zero + ms.count() + wall_wrong_by_ms_, 0));
 }
 
-void Node::complete(replica::Completion&& completion) {
+void Host::complete(replica::Completion&& completion) {
   --unanswered_;
   if (completion.outcome == replica::Completion::Outcome::kReplied && completion.index > Index{}) {
     world_.invariants.acknowledged(id_, completion.index);
@@ -43,7 +43,7 @@ void Node::complete(replica::Completion&& completion) {
 
 // --- network ---
 
-bool Node::send(NodeId to, replica::PeerMessage&& message) {
+bool Host::send(NodeId to, replica::PeerMessage&& message) {
   const auto peer = static_cast<std::uint8_t>(to.value());
   const bool forward = std::holds_alternative<replica::Forward>(message);
   const bool full = forward && random_.below(1000) < world_.profile.full_queue_permille;
@@ -57,11 +57,11 @@ bool Node::send(NodeId to, replica::PeerMessage&& message) {
   return true;
 }
 
-void Node::send_at_once(NodeId to, const replica::PeerMessage& message) {
+void Host::send_at_once(NodeId to, const replica::PeerMessage& message) {
   if (send(to, replica::PeerMessage(message))) static_cast<void>(flush());
 }
 
-bool Node::flush() {
+bool Host::flush() {
   for (std::uint8_t peer = 1; peer <= world_.profile.nodes; ++peer) {
     if (outbox_[peer].empty()) continue;
     world_.network.send(id_, peer, std::exchange(outbox_[peer], {}));
@@ -69,7 +69,7 @@ bool Node::flush() {
   return false;
 }
 
-void Node::joined(const replica::Replica& /*replica*/, const std::vector<NodeId>& refused) {
+void Host::joined(const replica::Replica& /*replica*/, const std::vector<NodeId>& refused) {
   if (!listens_) return;
   for (const NodeId peer : refused) {
     world_.network.break_connections(id_, static_cast<std::uint8_t>(peer.value()));
@@ -77,50 +77,50 @@ void Node::joined(const replica::Replica& /*replica*/, const std::vector<NodeId>
   world_.network.renew(id_);
 }
 
-void Node::send_genesis(NodeId to, const replica::GenesisOffer& offer) {
+void Host::send_genesis(NodeId to, const replica::GenesisOffer& offer) {
   outbox_[to.value()].emplace_back(offer);
 }
 
-void Node::send_join_request(NodeId leader, const replica::JoinRequest& request) {
+void Host::send_join_request(NodeId leader, const replica::JoinRequest& request) {
   outbox_[leader.value()].emplace_back(request);
 }
 
-void Node::on_member_found(NodeId peer, const std::string& /*address*/) {
+void Host::on_member_found(NodeId peer, const std::string& /*address*/) {
   if (peers_->knows(peer) || peer == self_) return;
   peers_->add(peer);
   if (listens_) world_.network.renew(id_, static_cast<std::uint8_t>(peer.value()));
 }
 
-void Node::on_member_gone(NodeId peer) {
+void Host::on_member_gone(NodeId peer) {
   world_.network.break_connections(id_, static_cast<std::uint8_t>(peer.value()));
 }
 
-void Node::add_members() {
+void Host::add_members() {
   for (const raft::Member& member : replica().core().configuration().members) {
     on_member_found(member.id, {});
   }
 }
 
-void Node::review(Instant /*now*/) {
+void Host::review(Instant /*now*/) {
   if (serves()) add_members();
 }
 
-void Node::on_refused(NodeId peer, std::string_view by_whom, const std::string& sentence) {
+void Host::on_refused(NodeId peer, std::string_view by_whom, const std::string& sentence) {
   if (serves()) world_.coverage.hit(Path::kPeerRefused);
   if (!world_.trace.with_timeline()) return;
   note("node", fmt::format("refused: node {} by {}: {}", peer.value(), by_whom, sentence));
 }
 
-void Node::on_hello_changed() {
+void Host::on_hello_changed() {
   if (listens_) world_.network.renew(id_);
 }
 
-void Node::on_stale_link(NodeId peer) {
+void Host::on_stale_link(NodeId peer) {
   world_.coverage.hit(Path::kStaleLink);
   world_.network.renew(id_, static_cast<std::uint8_t>(peer.value()));
 }
 
-void Node::on_message(const replica::PeerMessage& message) {
+void Host::on_message(const replica::PeerMessage& message) {
   if (std::holds_alternative<replica::RootReport>(message)) {
     world_.coverage.hit(Path::kRootsCompared);
   }
@@ -128,15 +128,15 @@ void Node::on_message(const replica::PeerMessage& message) {
 
 // --- who looks on ---
 
-void Node::note(std::string_view kind, std::string text) {
+void Host::note(std::string_view kind, std::string text) {
   world_.trace.note(world_.scheduler.now() - kOrigin, id_, kind, std::move(text));
 }
 
-bool Node::wants(node::LogLevel level) const {
+bool Host::wants(node::LogLevel level) const {
   return level != node::LogLevel::kDebug && world_.trace.with_timeline();
 }
 
-void Node::write(node::LogLevel level, std::string_view sentence,
+void Host::write(node::LogLevel level, std::string_view sentence,
                  std::initializer_list<node::LogField> fields) {
   const std::string_view event = std::get<std::string_view>(fields.begin()->value);
   for (const Told& told : kTold) {
@@ -175,7 +175,7 @@ void Node::write(node::LogLevel level, std::string_view sentence,
   if (wants(level)) note("node", std::string(sentence));
 }
 
-void Node::on_begin(const raft::Restored& restored) {
+void Host::on_begin(const raft::Restored& restored) {
   formed_ = true;
   reported_ = {};
   predictions_.clear();
@@ -190,7 +190,7 @@ void Node::on_begin(const raft::Restored& restored) {
   regaining_ = restored.repair_floor.has_value();
 }
 
-void Node::on_turn(const replica::Replica& replica) {
+void Host::on_turn(const replica::Replica& replica) {
   const raft::Core& core = replica.core();
   if (core.configuration().level > kFirstLevel) world_.coverage.hit(Path::kLevelRaised);
   world_.invariants.observe(id_, core, replica.state());
@@ -199,7 +199,7 @@ void Node::on_turn(const replica::Replica& replica) {
                    core.last_index().value() ^ std::uint64_t{id_} << 60U);
 }
 
-void Node::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) {
+void Host::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) {
   for (const raft::Trace& step : trace) {
     count_path(step, world_.coverage);
     if (step.kind == raft::Trace::Kind::kBecameLeader) {
@@ -215,17 +215,17 @@ void Node::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& cor
 }
 
 // A turn cannot be interrupted, so the whole simulated world stalls while a request runs.
-void Node::on_progress() {
+void Host::on_progress() {
   world_.scheduler.advance_to(world_.scheduler.now() + world_.profile.progress_time);
   world_.invariants.set_time(world_.scheduler.now() - kOrigin);
 }
 
-void Node::on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run, const kv::Reply& reply) {
+void Host::on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run, const kv::Reply& reply) {
   predictions_.try_emplace(entry, dry_run, reply);
 }
 
 // Only the node that evaluated an entry compares. The state hash covers the other nodes.
-void Node::on_applied(raft::EntryId entry, const kv::Reply& reply) {
+void Host::on_applied(raft::EntryId entry, const kv::Reply& reply) {
   const auto predicted = predictions_.extract(entry);
   while (!predictions_.empty() && predictions_.begin()->first < entry) {
     if (predictions_.begin()->first.index >= entry.index)

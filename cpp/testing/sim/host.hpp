@@ -1,7 +1,7 @@
 // One simulated node: node::Node, as the server runs it, with this world's clock, network, clients
 // and disk around it.
 //
-// node.cpp has its life and its turns, node_world.cpp what it asks of the world, node_damage.cpp
+// host.cpp has its life and its turns, host_ports.cpp what it asks of the world, host_damage.cpp
 // what the world does to its disk and its memory. Thread-safety: none; one simulation.
 #pragma once
 
@@ -57,7 +57,7 @@ struct World {
   CompletionSink& clients;
 };
 
-class Node final : public PeerHandler,
+class Host final : public PeerHandler,
                    node::Machine,
                    node::Clients,
                    node::Network,
@@ -66,8 +66,8 @@ class Node final : public PeerHandler,
                    replica::EntryObserver {
  public:
   // `id` is its machine, and its place in the network. A clone of a member speaks as `self`.
-  Node(std::uint8_t id, NodeId self, World& world);
-  ~Node();
+  Host(std::uint8_t id, NodeId self, World& world);
+  ~Host();
 
   // Before the first start: what a formed cluster has on its disk, or nothing.
   void format(const std::optional<replica::Genesis>& genesis);
@@ -99,7 +99,7 @@ class Node final : public PeerHandler,
   void turn();
 
   // A newcomer asks it to be taken in, in the place of a member (kNoNode: of none).
-  void asked_by(const Node& newcomer, NodeId replaces);
+  void asked_by(const Host& newcomer, NodeId replaces);
   void change_members(const raft::MemberChange& change);
   // Of the program that it runs from its next start on.
   void set_newest_level(FeatureLevel level) { program_.newest = level; }
@@ -109,14 +109,14 @@ class Node final : public PeerHandler,
     return serves() && node_->store()->identity().level == kFirstLevel;
   }
 
-  // --- what the world does to it (node_damage.cpp)
+  // --- what the world does to it (host_damage.cpp)
   void wipe();
   void damage_checkpoint(std::uint64_t where);
   // A disk that lies: lose_recent() takes it back to where keep_copy() found it. False: it would
   // forget a vote, or has nothing to lose.
   void keep_copy();
   // What a snapshot of that disk holds now: its data, as after a loss of power.
-  void copy_disk_of(Node& original);
+  void copy_disk_of(Host& original);
   [[nodiscard]] bool lose_recent();
   // False: there was nothing durable to damage.
   bool damage_log(FaultKind how, std::uint64_t where);
@@ -181,7 +181,7 @@ class Node final : public PeerHandler,
                                  std::vector<replica::PeerMessage> messages) override;
 
  private:
-  // node.cpp
+  // host.cpp
   [[nodiscard]] Instant to_local(Instant global) const;
   [[nodiscard]] Instant to_global(Instant local) const;
   [[nodiscard]] storage::StoreOptions store_options();
@@ -199,7 +199,7 @@ class Node final : public PeerHandler,
   void schedule_wake();
   void note(std::string_view kind, std::string text);
 
-  // node_world.cpp: node::Machine
+  // host_ports.cpp: node::Machine
   [[nodiscard]] Instant now() const override { return to_local(world_.scheduler.now()); }
   [[nodiscard]] WallMillis wall() const override;
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override {
@@ -248,7 +248,7 @@ class Node final : public PeerHandler,
                     const kv::Reply& reply) override;
   void on_applied(raft::EntryId entry, const kv::Reply& reply) override;
 
-  // node_damage.cpp
+  // host_damage.cpp
   void set_digest_wrong(bool wrong);
   void misdirect(const std::string& name, std::uint64_t size, std::uint64_t from, std::uint64_t to);
 

@@ -7,11 +7,11 @@
 #include "base/check.hpp"
 #include "kv/state/meta.hpp"
 #include "storage/flat_tree.hpp"
-#include "testing/sim/node.hpp"
+#include "testing/sim/host.hpp"
 
 namespace kvcluster::sim {
 
-void Node::wipe() {
+void Host::wipe() {
   // Who had not claimed its place yet may still do so with another disk.
   wiped_ = wiped_ || formed_;
   // Told of no others, it would found a cluster of its own.
@@ -28,14 +28,14 @@ void Node::wipe() {
   format(std::nullopt);
 }
 
-void Node::keep_copy() {
+void Host::keep_copy() {
   if (!whole()) return;
   copy_ = disk_.clone();
   const raft::CoreStatus core = replica().core().status();
   vote_then_ = {core.term, core.voted_for};
 }
 
-void Node::copy_disk_of(Node& original) {
+void Host::copy_disk_of(Host& original) {
   const auto snapshot = original.disk().clone();
   snapshot->crash(random_.next());
   disk_.crash_back_to(*snapshot);
@@ -45,7 +45,7 @@ void Node::copy_disk_of(Node& original) {
     note("node", fmt::format("is a clone of node {}", self_.value()));
 }
 
-bool Node::lose_recent() {
+bool Host::lose_recent() {
   const auto copy = std::exchange(copy_, nullptr);
   if (!copy || !serves() || repairing_) return false;
   const raft::CoreStatus core = replica().core().status();
@@ -58,12 +58,12 @@ bool Node::lose_recent() {
   return true;
 }
 
-void Node::damage_checkpoint(std::uint64_t where) {
+void Host::damage_checkpoint(std::uint64_t where) {
   if (storage::damage_checkpoint(disk_, where)) note_damage();
 }
 
 // The sector that was to be written at `from` stands at `to`.
-void Node::misdirect(const std::string& name, std::uint64_t size, std::uint64_t from,
+void Host::misdirect(const std::string& name, std::uint64_t size, std::uint64_t from,
                      std::uint64_t to) {
   constexpr std::uint64_t kSector = 512;
   from -= from % kSector;
@@ -74,7 +74,7 @@ void Node::misdirect(const std::string& name, std::uint64_t size, std::uint64_t 
   disk_.overwrite(name, to, sector);
 }
 
-bool Node::corrupt_digest() {
+bool Host::corrupt_digest() {
   if (!serves() || repairing_) return false;
   Bytes meta;
   state().encode_meta(meta);
@@ -89,13 +89,13 @@ bool Node::corrupt_digest() {
   return true;
 }
 
-void Node::set_digest_wrong(bool wrong) {
+void Host::set_digest_wrong(bool wrong) {
   digest_wrong_ = wrong;
   world_.invariants.set_digest_wrong(id_, wrong);
 }
 
 // Damage below what a mark in the log says to be durable; beyond, it would be a torn write.
-bool Node::damage_log(FaultKind how, std::uint64_t where) {
+bool Host::damage_log(FaultKind how, std::uint64_t where) {
   if (!running_ || !workers_.idle() || workers_.hung()) return false;
   storage::Wal& wal = node_->store()->wal();
   if (!wal.write_mark() || !wal.all_marked()) return false;

@@ -1,4 +1,4 @@
-#include "server/node.hpp"
+#include "server/server.hpp"
 
 #include <condition_variable>
 #include <functional>
@@ -12,7 +12,7 @@
 
 namespace kvcluster::server {
 
-struct Node::Impl {
+struct Server::Impl {
   explicit Impl(std::unique_ptr<Driver> made)
       : driver(std::move(made)),
         options(driver->options()),
@@ -75,70 +75,70 @@ struct Node::Impl {
   std::thread thread;  // guarded by join_mutex
 };
 
-Result<std::unique_ptr<Node>> Node::start(settings::NodeOptions options) {
+Result<std::unique_ptr<Server>> Server::start(settings::NodeOptions options) {
   auto driver = Driver::open(std::move(options));
   if (!driver) return std::unexpected(std::move(driver).error());
   auto impl = std::make_unique<Impl>(std::move(*driver));
   impl->thread = std::thread([raw = impl.get()] { raw->run(); });
-  return std::unique_ptr<Node>(new Node(std::move(impl)));
+  return std::unique_ptr<Server>(new Server(std::move(impl)));
 }
 
-Node::Node(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Server::Server(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
-Node::~Node() { stop_now(); }
+Server::~Server() { stop_now(); }
 
-void Node::request_stop() {
+void Server::request_stop() {
   impl_->post([](Driver& driver) { driver.begin_stop(); });
 }
 
-void Node::stop() {
+void Server::stop() {
   request_stop();
   impl_->join();
 }
 
-void Node::stop_now() {
+void Server::stop_now() {
   impl_->post([](Driver& driver) { driver.stop_now(); });
   impl_->join();
 }
 
-void Node::wait() {
+void Server::wait() {
   std::unique_lock lock(impl_->mutex);
   impl_->changed.wait(lock, [this] { return impl_->finished; });
 }
 
-bool Node::wait_for(std::chrono::milliseconds timeout) {
+bool Server::wait_for(std::chrono::milliseconds timeout) {
   std::unique_lock lock(impl_->mutex);
   return impl_->changed.wait_for(lock, timeout, [this] { return impl_->finished; });
 }
 
-bool Node::running() const {
+bool Server::running() const {
   const std::scoped_lock lock(impl_->mutex);
   return !impl_->ended;
 }
 
-std::optional<Error> Node::failed() const {
+std::optional<Error> Server::failed() const {
   const std::scoped_lock lock(impl_->mutex);
   return impl_->failure;
 }
 
-std::uint16_t Node::client_port() const { return impl_->client_port; }
-std::uint16_t Node::peer_port() const { return impl_->peer_port; }
-std::uint16_t Node::http_port() const { return impl_->http_port; }
-const settings::NodeOptions& Node::options() const { return impl_->options; }
+std::uint16_t Server::client_port() const { return impl_->client_port; }
+std::uint16_t Server::peer_port() const { return impl_->peer_port; }
+std::uint16_t Server::http_port() const { return impl_->http_port; }
+const settings::NodeOptions& Server::options() const { return impl_->options; }
 
-Result<session::NodeStatus> Node::status() const {
+Result<session::NodeStatus> Server::status() const {
   return impl_->ask<session::NodeStatus>([](const Driver& driver) { return driver.status(); });
 }
 
-Result<std::string> Node::why() const {
+Result<std::string> Server::why() const {
   return impl_->ask<std::string>([](const Driver& driver) { return driver.why(); });
 }
 
-void Node::reload() {
+void Server::reload() {
   impl_->post([](Driver& driver) { driver.reload(); });
 }
 
-void Node::transfer_leadership(NodeId to) {
+void Server::transfer_leadership(NodeId to) {
   impl_->post([to](Driver& driver) { driver.transfer_leadership(to); });
 }
 

@@ -1,4 +1,4 @@
-#include "testing/sim/node.hpp"
+#include "testing/sim/host.hpp"
 
 #include <fmt/format.h>
 
@@ -20,7 +20,7 @@ constexpr std::uint64_t kBackupKeys = 30;
 
 }  // namespace
 
-Node::Node(std::uint8_t id, NodeId self, World& world)
+Host::Host(std::uint8_t id, NodeId self, World& world)
     : id_(id),
       self_(self),
       world_(world),
@@ -30,17 +30,17 @@ Node::Node(std::uint8_t id, NodeId self, World& world)
   for (auto& byte : incarnation_) byte = static_cast<std::uint8_t>(random_.between(1, 255));
 }
 
-Node::~Node() = default;
+Host::~Host() = default;
 
 // --- time ---
 
-Instant Node::to_local(Instant global) const {
+Instant Host::to_local(Instant global) const {
   const std::int64_t ppm = world_.profile.drift_ppm[id_];
   return global + Duration((global - kOrigin).count() * ppm / kMillion);
 }
 
 // The first global instant at which the local clock shows `local` or more.
-Instant Node::to_global(Instant local) const {
+Instant Host::to_global(Instant local) const {
   const std::int64_t ppm = world_.profile.drift_ppm[id_];
   if (ppm == 0) return local;
   Instant global = kOrigin + Duration((local - kOrigin).count() * kMillion / (kMillion + ppm));
@@ -48,7 +48,7 @@ Instant Node::to_global(Instant local) const {
   return global;
 }
 
-void Node::schedule(EventKind kind, std::optional<Duration> delay) {
+void Host::schedule(EventKind kind, std::optional<Duration> delay) {
   if (!delay) return;
   Event event;
   event.kind = kind;
@@ -58,7 +58,7 @@ void Node::schedule(EventKind kind, std::optional<Duration> delay) {
   world_.scheduler.after(*delay, event);
 }
 
-void Node::schedule_wake() {
+void Host::schedule_wake() {
   // A node that is busy comes back soon, but never at the same instant: time must go on.
   const Instant at = std::max(to_global(node_->next_turn()),
                               world_.scheduler.now() + std::chrono::microseconds(5));
@@ -69,7 +69,7 @@ void Node::schedule_wake() {
 
 // --- the process ---
 
-storage::StoreOptions Node::store_options() {
+storage::StoreOptions Host::store_options() {
   storage::StoreOptions options;
   options.disk = &disk_;
   options.node = self_;
@@ -85,7 +85,7 @@ storage::StoreOptions Node::store_options() {
   return options;
 }
 
-void Node::format(const std::optional<replica::Genesis>& genesis) {
+void Host::format(const std::optional<replica::Genesis>& genesis) {
   const auto opened = storage::Store::open(store_options());
   KV_CHECK(opened, "an empty disk takes a store");
   world_.invariants.has_directory(id_, incarnation_);
@@ -102,7 +102,7 @@ void Node::format(const std::optional<replica::Genesis>& genesis) {
 }
 
 // As storage::RestoredDirectory leaves it.
-void Node::format_with_backup() {
+void Host::format_with_backup() {
   const auto opened = storage::Store::open(store_options());
   KV_CHECK(opened, "an empty disk takes a store");
   world_.invariants.has_directory(id_, incarnation_);
@@ -129,14 +129,14 @@ void Node::format_with_backup() {
            "an empty disk takes a backup");
 }
 
-bool Node::has_records_of_backup() const {
+bool Host::has_records_of_backup() const {
   for (std::uint64_t number = 1; number <= kBackupKeys; ++number) {
     if (state().value_bytes(0, fmt::format("backup.{}", number)) == 0) return false;
   }
   return true;
 }
 
-void Node::make_peers() {
+void Host::make_peers() {
   node::Peers::Options options;
   options.self = self_;
   options.priority = world_.profile.priorities[self_.value()];
@@ -152,7 +152,7 @@ void Node::make_peers() {
   peers_.emplace(std::move(options), handler);
 }
 
-void Node::make_node() {
+void Host::make_node() {
   const Profile& profile = world_.profile;
   node::Node::Options options;
   options.replica = profile.replica;
@@ -180,7 +180,7 @@ void Node::make_node() {
                 node::Ports{*this, workers_, *this, *this, *peers_, *this, *this});
 }
 
-void Node::start() {
+void Host::start() {
   if (running_ || given_up_) return;
   ++life_;
   running_ = true;
@@ -215,7 +215,7 @@ void Node::start() {
 
 // A disk that refuses is tried again: something restarts what ends. Damage that nobody can repair
 // is a person's.
-void Node::failed(const Error& error) {
+void Host::failed(const Error& error) {
   world_.coverage.hit(Path::kNodeFailed);
   const bool for_good =
       error.code == ErrorCode::kCorruption || error.code == ErrorCode::kVersionMismatch;
@@ -233,14 +233,14 @@ void Node::failed(const Error& error) {
   if (!given_up_) start_soon();
 }
 
-void Node::start_soon() {
+void Host::start_soon() {
   Event start;
   start.kind = EventKind::kStart;
   start.node = id_;
   world_.scheduler.after(std::chrono::milliseconds(random_.between(20, 1500)), start);
 }
 
-void Node::end(End how, std::uint64_t in_write) {
+void Host::end(End how, std::uint64_t in_write) {
   const bool power_cut = how == End::kPowerCut;
   if (power_cut) machine_up_ = false;
   if (std::exchange(running_, false)) {
@@ -267,7 +267,7 @@ void Node::end(End how, std::uint64_t in_write) {
 
 // --- what happens to it ---
 
-void Node::turn() {
+void Host::turn() {
   if (!running_ || paused_) return;
   node_->turn();
   if (node_->phase() == node::Phase::kEnded) {
@@ -288,7 +288,7 @@ void Node::turn() {
   schedule_wake();
 }
 
-void Node::on_event(const Event& event) {
+void Host::on_event(const Event& event) {
   if (event.kind != EventKind::kWake && event.value != workers_.begun()) return;
   if (!running_ || event.life != life_) return;
   switch (event.kind) {
@@ -319,11 +319,11 @@ void Node::on_event(const Event& event) {
   turn();
 }
 
-void Node::disk_changed() {
+void Host::disk_changed() {
   if (running_ && !workers_.hung() && !workers_.idle()) schedule(EventKind::kDiskDone, Duration(1));
 }
 
-void Node::request(BytesView encoded, std::uint64_t id, std::uint64_t connection,
+void Host::request(BytesView encoded, std::uint64_t id, std::uint64_t connection,
                    replica::RequestBatch::Mode mode, Index min_index) {
   if (!serves() || !node::serves(node_->phase())) {
     world_.clients.completed(id_,
@@ -337,12 +337,12 @@ void Node::request(BytesView encoded, std::uint64_t id, std::uint64_t connection
   ++unanswered_;
 }
 
-void Node::stop() {
+void Host::stop() {
   node_->stop();
   turn();
 }
 
-void Node::asked_by(const Node& newcomer, NodeId replaces) {
+void Host::asked_by(const Host& newcomer, NodeId replaces) {
   if (!running_ || paused_) return;
   replica::Hello asks;
   asks.from = newcomer.self_;
@@ -356,14 +356,14 @@ void Node::asked_by(const Node& newcomer, NodeId replaces) {
   turn();
 }
 
-void Node::change_members(const raft::MemberChange& change) {
+void Host::change_members(const raft::MemberChange& change) {
   if (!serves() || paused_) return;
   static_cast<void>(node_->change_members(change, false));  // refused: nothing changes
   turn();
 }
 
 // Its process has ended because the cluster goes on without it. The machine is given another task.
-void Node::leave() {
+void Host::leave() {
   const raft::Member* const member = world_.invariants.members().find(self_);
   if (member != nullptr && member->incarnation == incarnation_) {
     world_.invariants.report(Check::kFalseAlarm, id_,
@@ -375,7 +375,7 @@ void Node::leave() {
   joins_ = true;
 }
 
-void Node::transfer_leadership(NodeId to) {
+void Host::transfer_leadership(NodeId to) {
   if (!serves()) return;
   node_->transfer_leadership(to);
   turn();
@@ -383,20 +383,20 @@ void Node::transfer_leadership(NodeId to) {
 
 // --- its connections; node::Peers decides what follows from them ---
 
-replica::Hello Node::hello_for(std::uint8_t peer) { return peers_->hello_for(NodeId(peer)); }
+replica::Hello Host::hello_for(std::uint8_t peer) { return peers_->hello_for(NodeId(peer)); }
 
-void Node::on_link_up(std::uint8_t /*peer*/, const replica::Hello& theirs) {
+void Host::on_link_up(std::uint8_t /*peer*/, const replica::Hello& theirs) {
   peers_->link_up(now(), theirs);
   turn();
 }
 
-void Node::on_link_lost(std::uint8_t peer) {
+void Host::on_link_lost(std::uint8_t peer) {
   if (!running_) return;
   peers_->link_lost(now(), NodeId(peer), "lost");
   turn();
 }
 
-Status Node::on_hello(std::uint8_t peer, const replica::Hello& theirs) {
+Status Host::on_hello(std::uint8_t peer, const replica::Hello& theirs) {
   const Error ended{ErrorCode::kClosed, "the connection ended meanwhile"};
   if (!running_) return std::unexpected(ended);  // while the peer's old session did
   KV_TRY(peers_->session_up(now(), theirs));
@@ -406,17 +406,17 @@ Status Node::on_hello(std::uint8_t peer, const replica::Hello& theirs) {
   return {};
 }
 
-void Node::on_link_refused(std::uint8_t peer, const Error& why) {
+void Host::on_link_refused(std::uint8_t peer, const Error& why) {
   if (running_) peers_->link_refused(now(), NodeId(peer), why);
 }
 
-void Node::on_session_lost(std::uint8_t peer) {
+void Host::on_session_lost(std::uint8_t peer) {
   if (!running_) return;
   peers_->session_lost(now(), NodeId(peer), "lost");
   turn();
 }
 
-bool Node::on_messages(std::uint8_t peer, std::vector<replica::PeerMessage> messages) {
+bool Host::on_messages(std::uint8_t peer, std::vector<replica::PeerMessage> messages) {
   const Status taken = peers_->received(now(), NodeId(peer), std::move(messages));
   // What a lost data directory had sent may come after another one was bound in its place.
   const bool of_the_past = !taken && (taken.error().code == ErrorCode::kWrongIdentity ||

@@ -16,18 +16,18 @@
 namespace kvcluster::server {
 
 // Thread-safety: all functions from any thread, but the destructor must be the last call.
-class Node {
+class Server {
  public:
   // Opens the data directory, recovers what it holds, binds the listeners and starts the threads.
   // The node then looks for its cluster by itself; it need not have one yet.
   // Errors: kInvalidArgument (options), kBusy (data directory or port in use), kWrongIdentity,
   // kVersionMismatch, kCorruption, kDiskFull, kIo.
-  [[nodiscard]] static Result<std::unique_ptr<Node>> start(settings::NodeOptions options);
+  [[nodiscard]] static Result<std::unique_ptr<Server>> start(settings::NodeOptions options);
 
   // Stops at once what still runs.
-  ~Node();
-  Node(const Node&) = delete;
-  Node& operator=(const Node&) = delete;
+  ~Server();
+  Server(const Server&) = delete;
+  Server& operator=(const Server&) = delete;
 
   // Ends gracefully: hands the leadership over first (for about a second at most), then answers
   // what can be answered, and joins the threads. Again, or on a node that has ended: nothing.
@@ -61,7 +61,7 @@ class Node {
 
  private:
   struct Impl;
-  explicit Node(std::unique_ptr<Impl> impl);
+  explicit Server(std::unique_ptr<Impl> impl);
   std::unique_ptr<Impl> impl_;
 };
 
