@@ -13,7 +13,7 @@ DEFAULTS = (
     ROOT / "cpp" / "settings" / "node_options.hpp",
     ROOT / "cpp" / "kv" / "codec" / "request.hpp",
 )
-METRICS = ROOT / "cpp" / "session" / "metric_table.cpp"
+METRICS = ROOT / "cpp" / "frontend" / "stats" / "metric_table.cpp"
 
 TEXT = r'(?:"(?:[^"\\]|\\.)*"\s*)+'  # a literal, in one piece or several
 SETTING = re.compile(

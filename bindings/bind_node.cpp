@@ -3,16 +3,16 @@
 
 #include "bindings.hpp"
 #include "casters.hpp"
+#include "frontend/node_view.hpp"
 #include "owned_node.hpp"
-#include "session/node_view.hpp"
 #include "value_class.hpp"
 
 namespace kvcluster::python {
 
+using frontend::MemberStatus;
+using frontend::NodeStatus;
+using frontend::StorageStatus;
 using node::Phase;
-using session::MemberStatus;
-using session::NodeStatus;
-using session::StorageStatus;
 using settings::NodeOptions;
 
 namespace {

@@ -33,7 +33,7 @@ std::optional<std::string> OwnedNode::failed() const {
   return failure ? std::optional(failure->message()) : std::nullopt;
 }
 
-session::NodeStatus OwnedNode::status() const { return value_or_throw(node().status()); }
+frontend::NodeStatus OwnedNode::status() const { return value_or_throw(node().status()); }
 
 std::string OwnedNode::why() const { return value_or_throw(node().why()); }
 

@@ -1,6 +1,6 @@
 // One client's socket: bytes in through one growing, bounded buffer; bytes out once a turn.
 //
-// It knows no protocol: RESP and HTTP sessions both sit on it. One read is always pending and lives
+// It knows no protocol: RESP and HTTP both sit on it. One read is always pending and lives
 // in the object's own memory, so that neither a read nor a request allocates.
 //
 // Thread-safety: none; the thread of the io_context.

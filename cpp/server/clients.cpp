@@ -10,14 +10,14 @@
 #include <utility>
 #include <vector>
 
+#include "frontend/command_pipeline.hpp"
+#include "frontend/context.hpp"
+#include "frontend/node_view.hpp"
 #include "net/client_connection.hpp"
-#include "server/client_log.hpp"
 #include "server/client_places.hpp"
 #include "server/connected_client.hpp"
+#include "server/logging/client_log.hpp"
 #include "server/waiting_clients.hpp"
-#include "session/node_view.hpp"
-#include "session/session.hpp"
-#include "session/session_context.hpp"
 
 namespace kvcluster::server {
 namespace {
@@ -41,7 +41,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   using Client = ConnectedClient;
   using Flow = net::ClientConnection::Flow;
 
-  Impl(asio::io_context& the_io, net::Turn& the_turn, session::NodeView& the_view,
+  Impl(asio::io_context& the_io, net::Turn& the_turn, frontend::NodeView& the_view,
        node::EventLog& the_log)
       : io(the_io),
         turn(the_turn),
@@ -62,9 +62,10 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     if (found == ids.end()) return 0;  // accept() has not finished yet
     Client& client = *clients.find(found->second)->second;
     client.last_used = ++uses;
-    std::ignore = connection.output();  // what the session appends leaves at the end of this turn
+    std::ignore = connection.output();  // what the pipeline appends leaves at the end of this turn
     const std::uint64_t watches = context.key_watches.added();
-    const std::size_t used = connection.flow() == Flow::kBuffering ? 0 : client.session.feed(bytes);
+    const std::size_t used =
+        connection.flow() == Flow::kBuffering ? 0 : client.pipeline.feed(bytes);
     if (context.key_watches.added() != watches) waiting.tell_watchers_soon();
     after_progress(client);
     close_killed();
@@ -88,8 +89,8 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     const auto found = ids.find(&connection);
     if (found == ids.end()) return false;
     Client& client = *clients.find(found->second)->second;
-    client.session.hang_up();
-    if (client.session.idle() && connection.output_bytes() == 0) return false;
+    client.pipeline.hang_up();
+    if (client.pipeline.idle() && connection.output_bytes() == 0) return false;
     after_progress(client);
     return true;
   }
@@ -99,7 +100,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     const auto found = ids.find(&connection);
     if (found == ids.end()) return false;
     const Client& client = *clients.find(found->second)->second;
-    return !client.session.idle() || !client.session.client().subscribed.empty() ||
+    return !client.pipeline.idle() || !client.pipeline.client().subscribed.empty() ||
            !context.key_watches.of(found->second).empty() ||
            context.monitors.contains(found->second);
   }
@@ -123,21 +124,21 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   // Backpressure, and the end of a conversation that is over.
   void after_progress(Client& client) override {
     net::ClientConnection& connection = *client.connection;
-    client.session_memory.set(client.session.memory_bytes());
+    client.pipeline_memory.set(client.pipeline.memory_bytes());
     connection.count_memory();
     if (*context.client_memory > context.options.client_limits.max_memory) {
       const auto kept = client.connection;  // this client may be the largest
       close_largest();
       if (!kept->is_open()) return;
     }
-    if (client.authenticated != client.session.client().authenticated) {
-      client.authenticated = client.session.client().authenticated;
+    if (client.authenticated != client.pipeline.client().authenticated) {
+      client.authenticated = client.pipeline.client().authenticated;
       connection.set_max_input(most_input(context.options, client.authenticated));
     }
-    if (client.session.held_back()) hold_back(client);
-    if (client.session.closing() && client.session.idle()) return connection.close_after_flush();
+    if (client.pipeline.held_back()) hold_back(client);
+    if (client.pipeline.closing() && client.pipeline.idle()) return connection.close_after_flush();
     waiting.arm();
-    const bool waits = client.session.waiting();
+    const bool waits = client.pipeline.waiting();
     const bool wait_ended = std::exchange(client.waited, waits) && !waits;
     const Flow flow = flow_of(client);
     if (flow == connection.flow() && !wait_ended) return;
@@ -153,9 +154,9 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
 
   static Flow flow_of(const Client& client) {
     // A blocking command can wait forever, so its socket is read to detect a disconnect.
-    if (client.session.waiting()) return Flow::kReading;
-    if (client.session.blocked() || client.session.closing()) return Flow::kPaused;
-    if (client.connection->output_bytes() <= client.session.output_limit()) return Flow::kReading;
+    if (client.pipeline.waiting()) return Flow::kReading;
+    if (client.pipeline.blocked() || client.pipeline.closing()) return Flow::kPaused;
+    if (client.connection->output_bytes() <= client.pipeline.output_limit()) return Flow::kReading;
     return client.authenticated ? Flow::kBuffering : Flow::kPaused;
   }
 
@@ -167,7 +168,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
 
   void close(Client& client) override {
     const auto connection = client.connection;
-    remove(client.session.client().id);
+    remove(client.pipeline.client().id);
     connection->close();
   }
 
@@ -185,7 +186,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     while (*context.client_memory > limit) {
       const bool strangers_first = memory_of_strangers() > limit / kShareOfStrangers;
       const auto largest = std::ranges::max_element(clients, {}, [&](const auto& client) {
-        const bool may_go = !client.second->session.client().no_evict;
+        const bool may_go = !client.second->pipeline.client().no_evict;
         const bool is_stranger = !client.second->authenticated;
         return std::tuple(strangers_first && is_stranger, may_go, client.second->memory_bytes());
       });
@@ -237,13 +238,13 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   void hold_back(Client& client) {
     if (std::exchange(client.held_back, true)) return;
     const auto timer = std::make_shared<asio::steady_timer>(io);
-    timer->expires_after(client.session.client().held_until - view.now());
-    timer->async_wait([this, timer, id = client.session.client().id,
+    timer->expires_after(client.pipeline.client().held_until - view.now());
+    timer->async_wait([this, timer, id = client.pipeline.client().id,
                        here = std::weak_ptr(alive)](const asio::error_code& error) {
       if (error || here.expired()) return;
       if (Client* const held = find(id)) {
         held->held_back = false;
-        held->session.go_on();
+        held->pipeline.go_on();
         after_progress(*held);
       }
     });
@@ -257,7 +258,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   }
 
   Client* find(std::uint64_t id) override {
-    if (last != nullptr && last->session.client().id == id) return last;
+    if (last != nullptr && last->pipeline.client().id == id) return last;
     const auto found = clients.find(id);
     last = found == clients.end() ? nullptr : found->second.get();
     return last;
@@ -279,8 +280,8 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     const Duration limit = context.options.client_limits.handshake_timeout;
     std::erase_if(unauthenticated, [&](std::uint64_t id) {
       const auto found = clients.find(id);
-      if (found == clients.end() || found->second->session.client().authenticated) return true;
-      if (view.now() - found->second->session.client().since < limit) return false;
+      if (found == clients.end() || found->second->pipeline.client().authenticated) return true;
+      if (view.now() - found->second->pipeline.client().since < limit) return false;
       drop(*found->second);
       return true;
     });
@@ -289,8 +290,8 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   asio::io_context& io;
   net::Turn& turn;
   std::unique_ptr<net::Listener> listener;
-  session::NodeView& view;
-  session::SessionContext context;
+  frontend::NodeView& view;
+  frontend::Context context;
   net::ClientOptions options;
   ClientLog log;
   ClientPlaces places;
@@ -309,7 +310,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   Client* last = nullptr;  // completions of one client come in runs
 };
 
-Clients::Clients(asio::io_context& io, net::Turn& turn, session::NodeView& view,
+Clients::Clients(asio::io_context& io, net::Turn& turn, frontend::NodeView& view,
                  node::EventLog& log)
     : impl_(std::make_unique<Impl>(io, turn, view, log)) {}
 Clients::~Clients() = default;
@@ -338,7 +339,7 @@ void Clients::come_by(std::unique_ptr<net::Listener> listener) {
 void Clients::stop_listening() { impl_->listener.reset(); }
 
 void Clients::options_changed() {
-  const session::SessionContext& context = impl_->context;
+  const frontend::Context& context = impl_->context;
   impl_->options = connection_options(context.options, context.client_memory);
   for (auto& [id, client] : impl_->clients) {
     client->connection->set_idle_deadline(impl_->options.idle_deadline);
@@ -352,17 +353,17 @@ void Clients::begin_replies() {
   impl_->waiting.tell_master_switch();
 }
 
-void Clients::note_latency(session::LatencyEvent event, Duration took) {
-  session::note_latency(impl_->context, event, took);
+void Clients::note_latency(frontend::LatencyEvent event, Duration took) {
+  frontend::note_latency(impl_->context, event, took);
 }
 
 replica::RequestBatch& Clients::batch() { return impl_->context.batch; }
 
 void Clients::complete(replica::Completion&& completion) {
-  Impl::Client* const client = impl_->find(session::Session::connection_of(completion.id));
+  Impl::Client* const client = impl_->find(frontend::CommandPipeline::connection_of(completion.id));
   if (client == nullptr) return impl_->waiting.complete_confirmation(completion);
   std::ignore = client->connection->output();  // it is to be flushed
-  client->session.complete(std::move(completion));
+  client->pipeline.complete(std::move(completion));
   impl_->after_progress(*client);
   impl_->waiting.serve_soon();
 }
@@ -390,11 +391,11 @@ bool Clients::stop_reading() {
     Impl::Client* const client = impl_->find(staying.back());
     staying.pop_back();
     if (client == nullptr) continue;
-    if (is_patient && client->session.is_throttled()) {
-      later.push_back(client->session.client().id);
+    if (is_patient && client->pipeline.is_throttled()) {
+      later.push_back(client->pipeline.client().id);
       continue;
     }
-    client->session.stop();
+    client->pipeline.stop();
     impl_->after_progress(*client);
   }
   staying.insert(staying.begin(), later.begin(), later.end());
@@ -403,7 +404,7 @@ bool Clients::stop_reading() {
 
 std::size_t Clients::pending_replies() const {
   std::size_t pending = impl_->waiting.unconfirmed_pops();
-  for (const auto& [id, client] : impl_->clients) pending += client->session.pending_replies();
+  for (const auto& [id, client] : impl_->clients) pending += client->pipeline.pending_replies();
   return pending;
 }
 
@@ -412,6 +413,6 @@ void Clients::close_all() {
   impl_->context.access.doubt();  // the state may be another one soon
 }
 
-const session::SessionContext& Clients::context() const { return impl_->context; }
+const frontend::Context& Clients::context() const { return impl_->context; }
 
 }  // namespace kvcluster::server

@@ -1,4 +1,4 @@
-// Client connections: each has a socket and a session, which turns bytes into requests and
+// Client connections: each has a socket and a pipeline, which turns bytes into requests and
 // completions back into bytes.
 //
 // In each turn of the loop the handlers that are ready run first, and sessions parse what clients
@@ -18,19 +18,19 @@
 #include <string>
 
 #include "base/bytes.hpp"
+#include "frontend/context.hpp"
 #include "net/listener.hpp"
 #include "net/turn.hpp"
 #include "node/event_log.hpp"
 #include "node/ports.hpp"
 #include "replica/replica.hpp"
-#include "session/session_context.hpp"
 
 namespace kvcluster::server {
 
 class Clients final : public node::Clients {
  public:
   // All that is given must outlive this object; the view's options() must be there already.
-  Clients(asio::io_context& io, net::Turn& turn, session::NodeView& view, node::EventLog& log);
+  Clients(asio::io_context& io, net::Turn& turn, frontend::NodeView& view, node::EventLog& log);
   ~Clients();
   Clients(const Clients&) = delete;
   Clients& operator=(const Clients&) = delete;
@@ -49,7 +49,7 @@ class Clients final : public node::Clients {
   // Before the completions of a turn: notes the time, and tells of another leader.
   void begin_replies();
   // For LATENCY.
-  void note_latency(session::LatencyEvent event, Duration took);
+  void note_latency(frontend::LatencyEvent event, Duration took);
 
   // node::Clients. A completion for a connection that is gone is dropped.
   [[nodiscard]] replica::RequestBatch& batch() override;
@@ -61,7 +61,7 @@ class Clients final : public node::Clients {
   [[nodiscard]] std::size_t pending_replies() const override;
   void close_all() override;
 
-  [[nodiscard]] const session::SessionContext& context() const;
+  [[nodiscard]] const frontend::Context& context() const;
 
  private:
   struct Impl;

@@ -12,8 +12,8 @@
 
 #include "base/check.hpp"
 #include "server/clock.hpp"
-#include "server/crash_reporter.hpp"
 #include "server/http_pages.hpp"
+#include "server/logging/crash_reporter.hpp"
 
 namespace kvcluster::server {
 
@@ -201,7 +201,7 @@ void Driver::run() {
     wait_and_drain();
     const Instant begin = monotonic_now();
     node_.turn();
-    clients_.note_latency(session::LatencyEvent::kTurn, monotonic_now() - begin);
+    clients_.note_latency(frontend::LatencyEvent::kTurn, monotonic_now() - begin);
     note_sync();
     if (begin >= next_http_poll_) {
       next_http_poll_ = begin + kHttpPollInterval;
@@ -251,7 +251,8 @@ void Driver::note_sync() {
   if (node_.log() == nullptr) return;
   const node::LogCounters before = std::exchange(noted_syncs_, node_.log()->counters());
   if (noted_syncs_.syncs <= before.syncs) return;  // fewer: the log was begun anew
-  clients_.note_latency(session::LatencyEvent::kWalSync, noted_syncs_.sync_time - before.sync_time);
+  clients_.note_latency(frontend::LatencyEvent::kWalSync,
+                        noted_syncs_.sync_time - before.sync_time);
 }
 
 Instant Driver::now() const { return monotonic_now(); }

@@ -15,23 +15,23 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "frontend/node_view.hpp"
 #include "net/listener.hpp"
 #include "net/peer_tls.hpp"
 #include "net/turn.hpp"
 #include "node/node.hpp"
 #include "server/certificates.hpp"
 #include "server/clients.hpp"
-#include "server/election_log.hpp"
 #include "server/http_server.hpp"
+#include "server/logging/election_log.hpp"
+#include "server/logging/node_log.hpp"
 #include "server/membership.hpp"
-#include "server/node_log.hpp"
 #include "server/workers.hpp"
-#include "session/node_view.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::server {
 
-class Driver final : public session::NodeView, node::Machine, node::Observer {
+class Driver final : public frontend::NodeView, node::Machine, node::Observer {
  public:
   // See Server::start.
   [[nodiscard]] static Result<std::unique_ptr<Driver>> open(settings::NodeOptions options);
@@ -63,7 +63,7 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   // NodeView (driver_status.cpp)
   [[nodiscard]] const settings::NodeOptions& options() const override { return options_; }
   [[nodiscard]] node::Phase phase() const override { return node_.phase(); }
-  [[nodiscard]] session::NodeStatus status() const override;
+  [[nodiscard]] frontend::NodeStatus status() const override;
   [[nodiscard]] std::string why() const override;
   [[nodiscard]] bool leads() const override { return node_.leads(); }
   [[nodiscard]] NodeId leader() const override;
@@ -104,8 +104,8 @@ class Driver final : public session::NodeView, node::Machine, node::Observer {
   void on_busy() override { poll_http(/*probes_only=*/true); }
 
   // driver_status.cpp
-  [[nodiscard]] std::vector<session::MemberStatus> member_statuses() const;
-  [[nodiscard]] session::StorageStatus storage_status() const;
+  [[nodiscard]] std::vector<frontend::MemberStatus> member_statuses() const;
+  [[nodiscard]] frontend::StorageStatus storage_status() const;
 
   void wait_and_drain();
   // Runs ready handlers, and returns the time that they took.

@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/absence_log.hpp"
 #include "server/clock.hpp"
 #include "server/driver.hpp"
+#include "server/logging/absence_log.hpp"
 
 namespace kvcluster::server {
 
@@ -51,10 +51,10 @@ std::string Driver::why() const {
   return well ? "all is well: " + sentence : sentence;
 }
 
-std::vector<session::MemberStatus> Driver::member_statuses() const {
-  std::vector<session::MemberStatus> members;
+std::vector<frontend::MemberStatus> Driver::member_statuses() const {
+  std::vector<frontend::MemberStatus> members;
   const auto describe = [this](NodeId id, raft::MemberRole role, std::string peer_address) {
-    session::MemberStatus member{id, role, std::move(peer_address), {}, 0, false};
+    frontend::MemberStatus member{id, role, std::move(peer_address), {}, 0, false};
     if (id == options_.id) {
       member.client_address = client_address_;
       member.priority = options_.priority;
@@ -79,12 +79,12 @@ std::vector<session::MemberStatus> Driver::member_statuses() const {
     members.push_back(
         describe(peer.id, raft::MemberRole::kVoter, net::Endpoint{peer.host, peer.port}.text()));
   }
-  std::ranges::sort(members, {}, &session::MemberStatus::id);
+  std::ranges::sort(members, {}, &frontend::MemberStatus::id);
   return members;
 }
 
-session::StorageStatus Driver::storage_status() const {
-  session::StorageStatus storage;
+frontend::StorageStatus Driver::storage_status() const {
+  frontend::StorageStatus storage;
   const node::LogCounters& log = node_.log()->counters();
   storage.logged_bytes = log.logged_bytes;
   storage.memtable_bytes = node_.store()->table().memory_bytes();
@@ -103,8 +103,8 @@ session::StorageStatus Driver::storage_status() const {
   return storage;
 }
 
-session::NodeStatus Driver::status() const {
-  session::NodeStatus status;
+frontend::NodeStatus Driver::status() const {
+  frontend::NodeStatus status;
   status.id = options_.id;
   status.cluster_id = membership_.peers().cluster_id();
   status.phase = node_.phase();

@@ -4,17 +4,17 @@
 
 #include <nlohmann/json.hpp>
 
+#include "frontend/reply/client_errors.hpp"
+#include "frontend/stats/status_json.hpp"
 #include "server/metrics.hpp"
-#include "session/client_errors.hpp"
-#include "session/status_json.hpp"
 
 namespace kvcluster::server {
 
-HttpResponse http_page(BytesView path, const session::SessionContext& context) {
-  const session::NodeView& view = context.view;
+HttpResponse http_page(BytesView path, const frontend::Context& context) {
+  const frontend::NodeView& view = context.view;
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") {
-    if (const auto error = session::not_serving_error(view))
+    if (const auto error = frontend::not_serving_error(view))
       return {.status = 503, .body = *error + "\n"};
     if (view.leader() == kNoNode) {
       return {.status = 503, .body = fmt::format("no leader: {}\n", view.why())};
@@ -26,7 +26,7 @@ HttpResponse http_page(BytesView path, const session::SessionContext& context) {
             .body = metrics_text(context)};
   }
   if (path == "/status") {
-    const auto status = session::status_json(context);
+    const auto status = frontend::status_json(context);
     // Bytes that are no UTF-8 (in an address) become replacement characters.
     return {.content_type = "application/json",
             .body = status.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) +

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "base/bytes.hpp"
+#include "frontend/context.hpp"
 #include "server/http_server.hpp"
-#include "session/session_context.hpp"
 
 namespace kvcluster::server {
 
@@ -11,6 +11,6 @@ namespace kvcluster::server {
 // /healthz  200 while the node runs
 // /readyz   200 when it serves and knows a leader, 503 and the reason otherwise
 // /status   JSON
-[[nodiscard]] HttpResponse http_page(BytesView path, const session::SessionContext& context);
+[[nodiscard]] HttpResponse http_page(BytesView path, const frontend::Context& context);
 
 }  // namespace kvcluster::server

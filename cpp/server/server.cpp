@@ -126,8 +126,8 @@ std::uint16_t Server::peer_port() const { return impl_->peer_port; }
 std::uint16_t Server::http_port() const { return impl_->http_port; }
 const settings::NodeOptions& Server::options() const { return impl_->options; }
 
-Result<session::NodeStatus> Server::status() const {
-  return impl_->ask<session::NodeStatus>([](const Driver& driver) { return driver.status(); });
+Result<frontend::NodeStatus> Server::status() const {
+  return impl_->ask<frontend::NodeStatus>([](const Driver& driver) { return driver.status(); });
 }
 
 Result<std::string> Server::why() const {

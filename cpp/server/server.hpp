@@ -10,7 +10,7 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "session/node_view.hpp"
+#include "frontend/node_view.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::server {
@@ -52,7 +52,7 @@ class Server {
   [[nodiscard]] const settings::NodeOptions& options() const;
 
   // A consistent picture, taken by the reactor between two turns. Errors: kClosed.
-  [[nodiscard]] Result<session::NodeStatus> status() const;
+  [[nodiscard]] Result<frontend::NodeStatus> status() const;
   [[nodiscard]] Result<std::string> why() const;
   // Hands the leadership over; kNoNode: to the best follower. Nothing when it does not lead.
   void transfer_leadership(NodeId to);

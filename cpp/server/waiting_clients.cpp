@@ -6,14 +6,14 @@
 #include <tuple>
 #include <utility>
 
+#include "frontend/reply/client_errors.hpp"
 #include "kv/commands/queue/popped.hpp"
-#include "session/client_errors.hpp"
 
 namespace kvcluster::server {
 namespace {
 
-using session::ChannelKind;
-using session::Session;
+using frontend::ChannelKind;
+using frontend::CommandPipeline;
 
 // A watcher is told nothing more while so much waits for it in its connection.
 constexpr std::size_t kWatchOutput = std::size_t{256} << 10U;
@@ -58,19 +58,19 @@ struct Delivery {
 }  // namespace
 
 void WaitingClients::for_each(const Connections& connections,
-                              const std::function<void(Session&)>& act) {
+                              const std::function<void(CommandPipeline&)>& act) {
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
     std::ignore = client->connection->output();
-    act(client->session);
+    act(client->pipeline);
     host_.after_progress(*client);
   }
 }
 
 void WaitingClients::changes_applied() {
-  for_each(session::whose_users_changed(context_),
-           [](Session& session) { session.users_changed(); });
+  for_each(frontend::whose_users_changed(context_),
+           [](CommandPipeline& pipeline) { pipeline.users_changed(); });
   if (!context_.key_watches.empty() && !tell_armed_) tell_watchers(false);
   serve();
 }
@@ -91,10 +91,11 @@ void WaitingClients::serve() {
   const kv::StateMachine* const state = context_.view.state();
   context_.key_waits.serve(
       state == nullptr ? Index{} : state->applied(),
-      [state](const kv::AwaitedKey& key) { return session::supply_of(state, key); },
+      [state](const kv::AwaitedKey& key) { return frontend::supply_of(state, key); },
       [this](std::uint64_t connection, bool may_take) {
         bool claims = false;
-        for_each({connection}, [&](Session& session) { claims = session.retry_blocked(may_take); });
+        for_each({connection},
+                 [&](CommandPipeline& pipeline) { claims = pipeline.retry_blocked(may_take); });
         return claims;
       });
 }
@@ -110,7 +111,7 @@ void WaitingClients::serve_soon() {
 
 void WaitingClients::unblock() {
   for (const auto& [connection, answer] : std::exchange(context_.unblocked, {})) {
-    for_each({connection}, [&](Session& session) { session.unblock(answer); });
+    for_each({connection}, [&](CommandPipeline& pipeline) { pipeline.unblock(answer); });
   }
 }
 
@@ -134,29 +135,30 @@ void WaitingClients::arm() {
 }
 
 void WaitingClients::look_after_waits() {
-  const session::NodeView& view = context_.view;
-  session::KeyWaits& waits = context_.key_waits;
+  const frontend::NodeView& view = context_.view;
+  frontend::KeyWaits& waits = context_.key_waits;
   const Instant now = view.now();
   if (!context_.key_watches.empty()) {
     const bool progress = now >= progress_due_;
     if (progress) progress_due_ = now + kProgress;
     tell_watchers(progress);
   }
-  for_each(waits.take_overdue(now), [](Session& session) { session.unblock(kv::Reply::nil()); });
+  for_each(waits.take_overdue(now),
+           [](CommandPipeline& pipeline) { pipeline.unblock(kv::Reply::nil()); });
   if (!serves(view.phase()))
-    for_each(waits.all(), [](Session& session) { session.retry_blocked(false); });
+    for_each(waits.all(), [](CommandPipeline& pipeline) { pipeline.retry_blocked(false); });
   if (view.leader() != kNoNode || leader_seen_ == Instant{}) {
     leader_seen_ = now;
   } else if (now - leader_seen_ > context_.options.patience_for_leader()) {
-    const kv::Reply error = kv::Reply::error(session::not_leader_error(view, 0));
-    for_each(waits.all(), [&error](Session& session) {
-      if (session.waits_for_cluster()) session.unblock(error);
+    const kv::Reply error = kv::Reply::error(frontend::not_leader_error(view, 0));
+    for_each(waits.all(), [&error](CommandPipeline& pipeline) {
+      if (pipeline.waits_for_cluster()) pipeline.unblock(error);
     });
   }
 }
 
 void WaitingClients::collect_sent_pops(ConnectedClient& client, Instant old) {
-  if (client.connection->output_bytes() == 0) client.session.take_sent_pops(old, sent_pops_);
+  if (client.connection->output_bytes() == 0) client.pipeline.take_sent_pops(old, sent_pops_);
 }
 
 void WaitingClients::confirm_pops() {
@@ -184,7 +186,7 @@ void WaitingClients::complete_confirmation(const replica::Completion& completion
 
 void WaitingClients::deliver(const node::News::Message& message) {
   const kv::Publication& publication = message.publication;
-  if (!publication.is_sharded && publication.channel == session::kSwitchChannel) return;
+  if (!publication.is_sharded && publication.channel == frontend::kSwitchChannel) return;
   std::vector<Delivery> deliveries;  // first: subscribers may be closed while they are served
   const Connections skipped = context_.subscriptions.match(
       context_.view, publication.channel, publication.is_sharded,
@@ -202,8 +204,9 @@ void WaitingClients::deliver(const node::News::Message& message) {
   for (Delivery& each : deliveries) {
     Delivery delivery = std::move(each);  // one copy of the message at a time
     delivery.add(publication.message);
-    push_to(delivery.connections, delivery.words.size(),
-            [&](Session& session) { session.push_message(delivery.count, delivery.words); });
+    push_to(delivery.connections, delivery.words.size(), [&](CommandPipeline& pipeline) {
+      pipeline.push_message(delivery.count, delivery.words);
+    });
   }
 }
 
@@ -211,15 +214,16 @@ void WaitingClients::deliver(const node::News::Message& message) {
 void WaitingClients::tell_master_switch() {
   for (const Bytes& text : context_.master_switch.review(context_.view)) {
     const auto& channels = context_.subscriptions.of(ChannelKind::kChannel);
-    const auto found = channels.find(session::kSwitchChannel);
+    const auto found = channels.find(frontend::kSwitchChannel);
     if (found == channels.end()) return;
     Delivery delivery(ChannelKind::kChannel, found->first,
                       {.channel = found->first, .message = {}});
     delivery.add(text);
     for (const auto& [connection, after] : found->second)
       delivery.connections.push_back(connection);
-    push_to(delivery.connections, delivery.words.size(),
-            [&](Session& session) { session.push_message(delivery.count, delivery.words); });
+    push_to(delivery.connections, delivery.words.size(), [&](CommandPipeline& pipeline) {
+      pipeline.push_message(delivery.count, delivery.words);
+    });
     review_receivers();
   }
 }
@@ -228,12 +232,12 @@ void WaitingClients::tell_monitors() {
   if (context_.monitored.empty()) return;
   const Bytes lines = std::exchange(context_.monitored, {});
   push_to(Connections(context_.monitors.begin(), context_.monitors.end()), lines.size(),
-          [&lines](Session& session) { session.push_monitored(lines); });
+          [&lines](CommandPipeline& pipeline) { pipeline.push_monitored(lines); });
   review_receivers();
 }
 
 void WaitingClients::push_to(const Connections& connections, std::size_t bytes,
-                             const std::function<void(Session&)>& act) {
+                             const std::function<void(CommandPipeline&)>& act) {
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
@@ -241,7 +245,7 @@ void WaitingClients::push_to(const Connections& connections, std::size_t bytes,
       std::ignore = client->connection->output();  // it is to be flushed
       receivers_.push_back(id);
     }
-    act(client->session);
+    act(client->pipeline);
     delivered_bytes_ += bytes;
     if (delivered_bytes_ > kUncountedBytes) review_receivers();
   }
@@ -253,8 +257,8 @@ void WaitingClients::review_receivers() {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
     client->got_messages = false;
-    const Session& session = client->session;
-    if (client->connection->output_bytes() + session.held_bytes() <= session.output_limit()) {
+    const CommandPipeline& pipeline = client->pipeline;
+    if (client->connection->output_bytes() + pipeline.held_bytes() <= pipeline.output_limit()) {
       host_.after_progress(*client);
       continue;
     }
@@ -265,7 +269,7 @@ void WaitingClients::review_receivers() {
 
 void WaitingClients::close_subscribers_before(Index index) {
   Connections connections;
-  for (const ChannelKind kind : session::kChannelKinds) {
+  for (const ChannelKind kind : frontend::kChannelKinds) {
     for (const auto& [name, subscribers] : context_.subscriptions.of(kind)) {
       for (const auto& [connection, after] : subscribers) {
         if (after < index) connections.push_back(connection);
@@ -280,7 +284,7 @@ void WaitingClients::close_subscribers_before(Index index) {
 }
 
 void WaitingClients::close_subscriber(ConnectedClient& client, std::string_view why) {
-  const session::ClientState& state = client.session.client();
+  const frontend::ClientState& state = client.pipeline.client();
   log_.subscriber_closed(context_.view.now(), state.address, state.name, why);
   host_.close(client);
 }
@@ -302,11 +306,11 @@ void WaitingClients::tell_watchers(bool progress) {
     if (waiting >= kWatchOutput) continue;
     std::ignore = client->connection->output();
     if (revisions > 0) tell_first_ = id + 1;  // who finds none left comes first the next time
-    all = client->session.tell_changes(*ring, kWatchOutput - waiting, revisions, progress) && all;
+    all = client->pipeline.tell_changes(*ring, kWatchOutput - waiting, revisions, progress) && all;
     host_.after_progress(*client);
   }
   for (const auto& [connection, keys] : std::exchange(context_.invalidated, {})) {
-    for_each({connection}, [&](Session& session) { session.invalidate(keys); });
+    for_each({connection}, [&](CommandPipeline& pipeline) { pipeline.invalidate(keys); });
   }
   if (!all || revisions == 0) tell_watchers_soon();
 }

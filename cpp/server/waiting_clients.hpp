@@ -14,16 +14,15 @@
 #include <vector>
 
 #include "node/news.hpp"
-#include "server/client_log.hpp"
 #include "server/connected_client.hpp"
+#include "server/logging/client_log.hpp"
 
 namespace kvcluster::server {
 
 class WaitingClients {
  public:
   // All that is given must outlive this object.
-  WaitingClients(asio::io_context& io, ClientHost& host, session::SessionContext& context,
-                 ClientLog& log)
+  WaitingClients(asio::io_context& io, ClientHost& host, frontend::Context& context, ClientLog& log)
       : host_(host), context_(context), log_(log), wait_timer_(io), tell_timer_(io) {}
 
   // As in node::Clients.
@@ -44,7 +43,7 @@ class WaitingClients {
   void tell_watchers_soon();
 
   // --return-pops: notes the pops whose replies the system has taken, to confirm them.
-  // See Session::take_sent_pops().
+  // See CommandPipeline::take_sent_pops().
   void collect_sent_pops(ConnectedClient& client, Instant old = Instant::max());
   // Nothing unless it is the completion of a confirmation.
   void complete_confirmation(const replica::Completion& completion);
@@ -57,7 +56,8 @@ class WaitingClients {
   using Connections = std::vector<std::uint64_t>;
 
   // `act` on the sessions of these connections; their replies leave with this turn.
-  void for_each(const Connections& connections, const std::function<void(session::Session&)>& act);
+  void for_each(const Connections& connections,
+                const std::function<void(frontend::CommandPipeline&)>& act);
   void serve();
   void confirm_pops();
   void look_after_waits();
@@ -65,14 +65,14 @@ class WaitingClients {
   void deliver(const node::News::Message& message);
   // As for_each(), where `act` pushes so many bytes: who does not read them is closed.
   void push_to(const Connections& connections, std::size_t bytes,
-               const std::function<void(session::Session&)>& act);
+               const std::function<void(frontend::CommandPipeline&)>& act);
   // Counts what the subscribers were sent, and closes those that do not read.
   void review_receivers();
   void close_subscribers_before(Index index);
   void close_subscriber(ConnectedClient& client, std::string_view why);
 
   ClientHost& host_;
-  session::SessionContext& context_;
+  frontend::Context& context_;
   ClientLog& log_;
   asio::steady_timer wait_timer_;
   asio::steady_timer tell_timer_;

@@ -8,7 +8,7 @@ kv_fuzz(wal_damage DEPENDS storage)
 kv_fuzz(snapshot DEPENDS storage)
 kv_fuzz(command DEPENDS kv)
 kv_fuzz(restore DEPENDS kv)
-kv_fuzz(session DEPENDS session)
+kv_fuzz(frontend DEPENDS frontend)
 kv_fuzz(http DEPENDS server)
 
 # Writes inputs made by the real encoders: fuzz_seeds <directory>.

@@ -1,7 +1,7 @@
 // Simulated connections that do not wait: each is given a row of commands, at once or in pieces,
 // through any node, and reads the replies in the order of the commands, as a session gives them
-// (session/reply_queue.hpp). Nothing is ever repeated, and no patience ends: every command must be
-// answered while its node works.
+// (frontend/reply/reply_queue.hpp). Nothing is ever repeated, and no patience ends: every command
+// must be answered while its node works.
 //
 // Thread-safety: none; one simulation.
 #pragma once

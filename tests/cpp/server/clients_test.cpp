@@ -154,7 +154,7 @@ TEST_F(FrontTest, AllClientsTogetherHoldNoMoreThanTheirLimit) {
   view.node_options.client_limits.max_memory = 64U << 20U;
   answer = kv::Reply::bulk(Bytes(kReply, 'x'));
   open();
-  const session::SessionContext& context = front->context();
+  const frontend::Context& context = front->context();
   constexpr std::size_t kEach = 20;
   Bytes commands;
   for (std::size_t i = 0; i < kEach; ++i) commands += "GET k\r\n";

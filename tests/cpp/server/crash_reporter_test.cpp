@@ -1,5 +1,5 @@
 // The last log line of a process that crashes while it applies an entry.
-#include "server/crash_reporter.hpp"
+#include "server/logging/crash_reporter.hpp"
 
 #include <gmock/gmock.h>
 #include <sys/resource.h>

@@ -110,7 +110,7 @@ class HalfPeer {
 
   int socket_;
   std::shared_ptr<const net::PeerTls> context_;
-  std::unique_ptr<net::TlsSession> tls_;
+  std::unique_ptr<net::TlsChannel> tls_;
 };
 
 // Listens where the other nodes look for a member.

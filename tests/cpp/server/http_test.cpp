@@ -12,8 +12,8 @@
 #include <string>
 #include <thread>
 
+#include "frontend/pipeline_fixture.hpp"
 #include "server/http_pages.hpp"
-#include "session/session_fixture.hpp"
 
 namespace kvcluster::server {
 namespace {
@@ -68,8 +68,8 @@ class HttpPages : public ::testing::Test {
  protected:
   HttpResponse page(BytesView path) const { return http_page(path, context); }
 
-  session::FakeNodeView view;
-  session::SessionContext context{view, view.node_options};
+  frontend::FakeNodeView view;
+  frontend::Context context{view, view.node_options};
 };
 
 TEST_F(HttpPages, HealthIsOkWhileTheNodeRuns) {

@@ -141,7 +141,7 @@ class NodeClusterTest : public ::testing::Test {
     return 0;
   }
 
-  [[nodiscard]] session::NodeStatus status(std::uint64_t id) {
+  [[nodiscard]] frontend::NodeStatus status(std::uint64_t id) {
     return nodes.at(id)->status().value();
   }
 

@@ -102,10 +102,10 @@ TEST_F(NodeCluster, ThreeNodesElectAndReplicate) {
   ASSERT_NE(leader(), 0U);
   write(leader(), "key", 50);
   EXPECT_TRUE(eventually([&] { return converged(50); }));
-  const session::NodeStatus one = status(1);
+  const frontend::NodeStatus one = status(1);
   EXPECT_EQ(one.phase, node::Phase::kServing);
   ASSERT_EQ(one.members.size(), 3U);
-  for (const session::MemberStatus& member : one.members) {
+  for (const frontend::MemberStatus& member : one.members) {
     EXPECT_TRUE(member.connected);
     EXPECT_EQ(member.client_address, "127.0.0.1:" + std::to_string(port(member.id.value())));
   }
@@ -398,7 +398,7 @@ TEST_F(NodeCluster, NodeThatListensEverywhereTellsWhereItIsReached) {
   };
   start_all();
   ASSERT_NE(leader(), 0U);
-  for (const session::MemberStatus& member : status(1).members) {
+  for (const frontend::MemberStatus& member : status(1).members) {
     EXPECT_EQ(member.client_address, "localhost:" + std::to_string(port(member.id.value())));
   }
   settings::NodeOptions silent = options(4, 1);

@@ -168,7 +168,7 @@ class NodeCheckpointDamage : public NodeDamage {
       const Index before = status(id).core.commit_index;
       write(id, prefix, 100, Bytes(60, 'v'));
       ASSERT_TRUE(eventually([&] {
-        const session::StorageStatus storage = status(id).storage;
+        const frontend::StorageStatus storage = status(id).storage;
         return storage.checkpoint_index > before && storage.memtable_bytes < kMemtableBytes;
       }));
     }
