@@ -88,10 +88,6 @@ Status Checkpoints::begin_if_due() {
   if (!due_.due(load, parts_.replica.core().configuration())) return {};
   const bool tight = may_reach_log_share();
   if (tight && parts_.log.compacting()) return {};  // what the log lacks is not known yet
-  if (!parts_.state.nearly_settled()) {
-    parts_.replica.settle_soon();
-    return {};
-  }
   auto meta = checkpoint_meta(parts_.state);
   if (!meta) return std::unexpected(std::move(meta).error());
   parts_.ports.log.debug(fmt::format("checkpoint at index {} begins", meta->applied.index.value()),

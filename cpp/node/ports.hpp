@@ -25,8 +25,6 @@ class Machine {
   [[nodiscard]] virtual WallMillis wall() const = 0;
   // On the disk that holds the data directory.
   [[nodiscard]] virtual Result<std::uint64_t> free_disk_bytes() const = 0;
-  // Lets threads run that wait for a processor; returns at once when there are none.
-  virtual void give_way() const {}
 
  protected:
   ~Machine() = default;

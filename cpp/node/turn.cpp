@@ -30,8 +30,6 @@ void Node::turn() {
   }
   if (phase_ == Phase::kEnded) return;
   if (engine_ && !damaged()) {
-    // Where processors are few: a commit waits for the log's writer, not for a follower's state.
-    if (engine_->replica.is_at_leisure(now())) ports_.machine.give_way();
     if (engine_->replica.apply(now())) busy_ = true;
   }
   end_long_work();

@@ -19,10 +19,8 @@ namespace {
 constexpr std::size_t kMostBehind = 8;
 // kv::StateMachine::work() between two looks at what has arrived: some milliseconds.
 constexpr std::uint64_t kMostWork = std::uint64_t{4} << 20U;
-// A follower at leisure applies one part in so many of Options::applied_at_a_time, for so long.
-// For less than a quarter of such a part it is not worth a system call.
-constexpr std::size_t kPartsAtLeisure = 8;
-constexpr std::chrono::milliseconds kLongestLeisure{25};
+// State hashes are compared at least this often, however much must be hashed first.
+constexpr std::chrono::seconds kMaxRootInterval{1};
 // An entry is worth it from here on.
 constexpr std::chrono::milliseconds kWallTolerance{100};
 
@@ -51,7 +49,6 @@ std::optional<raft::Proposed> Replica::Impl::step(raft::Event event) {
   }
   if (committed.empty()) {
     committed = std::move(effects.committed);
-    committed_since = now;
   } else {
     std::ranges::move(effects.committed, std::back_inserter(committed));
   }
@@ -79,44 +76,26 @@ void Replica::Impl::ask_elsewhere(std::vector<PendingReads::Read> unproven) {
   }
 }
 
-bool Replica::Impl::is_at_leisure(Instant at) const {
-  return committed.size() - committed_done > options.applied_at_a_time / kPartsAtLeisure / 4 &&
-         core.role() == raft::Role::kFollower && reads.size() == 0 && forwarder.size() == 0 &&
-         at - committed_since < kLongestLeisure;
-}
-
 bool Replica::Impl::is_far_behind() const {
   return core.commit_index() > state.applied().plus(kMostBehind * options.applied_at_a_time);
 }
 
 bool Replica::Impl::apply_committed() {
-  const auto can_apply = [this] {
-    return !committed.empty() && !state.full() && now >= applies_from;
-  };
-  if (!can_apply() || reads.backlog()) return settle_some();
-  const std::size_t slice = std::max<std::size_t>(
-      options.applied_at_a_time / (is_at_leisure(now) ? kPartsAtLeisure : 1), 1);
+  const auto can_apply = [this] { return !committed.empty() && !state.full(); };
+  if (!can_apply() || reads.backlog()) return false;
   do {
     const std::size_t left = committed.size() - committed_done;
     // The digests of a moment are compared when nothing is left that another node may have applied.
-    const std::size_t count = root_check_due() ? left : std::min(left, slice);
+    const std::size_t count = root_check_due() ? left : std::min(left, options.applied_at_a_time);
     committed_done += apply(std::span(committed).subspan(committed_done, count));
     if (2 * committed_done >= committed.size()) {  // not for every few: what is left moves up
       committed.erase(committed.begin(),
                       committed.begin() + static_cast<std::ptrdiff_t>(committed_done));
       committed_done = 0;
     }
-    settle_some();
     compare_roots();
     tell_applied();  // which may bring the next entries
   } while (can_apply() && !replies_must_leave() && is_far_behind());
-  return true;
-}
-
-bool Replica::Impl::settle_some() {
-  if (roots.waits_to_settle(state)) hash_pace.hurry();
-  if (!hash_pace.go_on(now, state)) return false;
-  if (auto answer = roots.applied(state)) send(answer->to, std::move(answer->message));
   return true;
 }
 
@@ -138,14 +117,15 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
     for (const raft::Entry& entry : next) {
       const bool much = state.work() - work >= kMostWork;
       if (much || replies_must_leave() || state.full()) return all - entries.size();
-      const bool purges =
+      const bool is_purge =
           entry.kind == raft::EntryKind::kCommand && kv::purges(entry.payload.view());
-      if (purges && purge_waits_for_disk() && !is_far_behind()) {
-        applies_from = purge_pace.next_fetch();
-        return all - entries.size();
-      }
+      const Instant begin = is_purge ? state.report_progress().value_or(now) : now;
       apply(entry);
-      if (purges) purge_pace.purge_applied();
+      if (is_purge) {
+        const auto due = state.expiry_deadline(state.cluster_time());
+        purges.on_applied(state.report_progress().value_or(now) - begin,
+                          due && *due <= state.cluster_time());
+      }
       entries = entries.subspan(1);
     }
   }
@@ -172,7 +152,6 @@ void Replica::Impl::apply(const raft::Entry& entry) {
   });
   reads.applied(entry.index);
   if (auto answer = roots.applied(state)) send(answer->to, std::move(answer->message));
-  if (clock_entry && *clock_entry <= entry.index) clock_entry.reset();
 }
 
 void Replica::Impl::replaced(const Origin& write) {
@@ -210,15 +189,13 @@ void Replica::Impl::role_may_have_changed() {
       return !request.origin.local();
     });
     ask_elsewhere(reads.lead_lost());
-    clock_entry.reset();
     roots.close();
   }
   if (leads && (!was_leader || core.term() != leader_term)) {
     leader_first_index = core.last_index();
-    purge_pace = {};
+    purges.on_elected();
     next_root_check = now;
     next_clock_report = now;
-    wall_ahead.reset();
     clock.keep_voters(core.configuration());
     clock.lead(now, clock_report(), core.configuration().quorum(), !time_has_begun());
   }
@@ -242,20 +219,14 @@ void Replica::Impl::tell_all(const PeerMessage& message) {
   }
 }
 
-// The leader asks all for their digests at the index where it stands; hash_pace.hpp says how often.
+// The leader asks all for their digests at the index where it stands.
 // Nobody has passed it: the others hear of what is committed later than this node applies it.
 void Replica::Impl::compare_roots() {
   if (!root_check_due() || !committed.empty()) return;
-  if (!state.nearly_settled()) {
-    // Not sooner, even if somebody has this node settle: the others would not be ready.
-    next_root_check = hash_pace.round_ends();
-    return;
-  }
   next_root_check = now + options.raft.heartbeat_interval;
-  if (const auto report = roots.open(state.digests())) {
-    hash_pace.begin_round(now);
-    tell_all(*report);
-  }
+  if (!state.nearly_settled() && now < last_root_check + kMaxRootInterval) return;
+  last_root_check = now;
+  if (const auto report = roots.open(state.digests())) tell_all(*report);
 }
 
 // The answers tell where the wall clocks are. They drift against the cluster's time, and are set.
@@ -268,7 +239,10 @@ void Replica::Impl::compare_clocks() {
   clock.keep_voters(core.configuration());
   const std::int64_t ahead =
       clock.agreed_wall_ahead(now, report, state.wall_ahead(), core.configuration().quorum());
-  if (std::abs(ahead - state.wall_ahead()) >= kWallTolerance.count()) wall_ahead = ahead;
+  if (std::abs(ahead - state.wall_ahead()) < kWallTolerance.count() || !may_propose_clock()) return;
+  Bytes payload;
+  kv::StateMachine::encode_wall_ahead_entry(cluster_now(), ahead, payload);
+  step(raft::Propose{{{raft::EntryKind::kCommand, Slice::of(std::move(payload))}}});
 }
 
 }  // namespace kvcluster::replica

@@ -22,7 +22,6 @@ constexpr Duration kMaxBatchTime = std::chrono::milliseconds(10);
 }  // namespace
 
 void Replica::Impl::serve_as_leader(std::vector<Incoming> requests) {
-  if (!requests.empty()) purge_pace.client_asks(now);
   if (!room_is_spent()) flushed_in = Term{};
   if (const auto error = refusal()) {
     std::erase_if(requests, [&](const Incoming& each) { return refuse_for_space(each, *error); });
@@ -56,7 +55,6 @@ void Replica::Impl::evaluate_batch() {
   const Index first = core.last_index().next();
   const auto space_error = refusal();
   const Instant begin = state.report_progress().value_or(now);
-  begin_purge_batch();
 
   kv::DryRun dry_run = state.dry_run();
   std::vector<Incoming> batch;
@@ -99,18 +97,12 @@ void Replica::Impl::evaluate_batch() {
   await_results(std::move(batch), proposed);
 }
 
-void Replica::Impl::begin_purge_batch() {
-  const WallMillis time = cluster_now();
-  purge_pace.look(time, state.expiry_deadline(time), state.keyspace().changed_bytes());
-  purge_pace.begin_batch(!room_is_spent(), state.keyspace().is_freeing());
-}
-
 kv::CommandEntry Replica::Impl::entry_for(const Incoming& write, WallMillis time) {
   return {.time = time,
           .sender = write.origin.node,
           .forward_id = write.origin.id,
           .request = write.request.view(),
-          .purges = now >= purges_from && purge_pace.next_purges()};
+          .purges = false};
 }
 
 // Local writes are stamped in place. The others are copied into one shared buffer.
@@ -126,7 +118,6 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
   copies->reserve(copied_bytes);  // its bytes must not move: slices point into them
   std::vector<raft::Propose::Item> items;
   items.reserve(requests.size());
-  begin_purge_batch();
   for (Incoming& request : requests) {
     if (!request.is_write) continue;
     const kv::CommandEntry entry = entry_for(request, time);

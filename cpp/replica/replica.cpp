@@ -96,7 +96,6 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
         self.out.messages.push_back(std::move(verdict));
       }
     } else if (from == self.core.leader()) {
-      self.hash_pace.begin_round(self.now);
       if (auto answer = self.roots.asked(from, *report, self.state)) {
         self.out.messages.push_back(std::move(*answer));
       }
@@ -115,7 +114,7 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     const Duration elapsed = std::chrono::milliseconds(busy->elapsed_ms);
     self.step(raft::PeerBusy{from, elapsed});
     self.restart_timeouts();
-    self.hold_purges_after(elapsed);
+    self.purges.on_stall(now, elapsed);
   }
   // A GenesisOffer is for the empty; this replica was born already.
   return {};
@@ -180,7 +179,7 @@ void Replica::resumed(Instant now, Duration stall) {
   impl_->now = now;
   impl_->step(raft::Resumed{stall});
   if (impl_->core.leader() != kNoNode) impl_->restart_timeouts();
-  impl_->hold_purges_after(stall);
+  impl_->purges.on_stall(now, stall);
 }
 
 void Replica::set_limits(const kv::Limits& limits) { impl_->options.limits = limits; }
@@ -305,7 +304,6 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   out.next_deadline = std::min({self.core.next_deadline(), self.next_timeout(),
                                 self.former_leader_deadline, self.next_clock_deadline()});
   if (self.barrier_is_open()) out.next_deadline = now;
-  if (self.applies_from > now) out.next_deadline = std::min(out.next_deadline, self.applies_from);
   if (more_answers || (!self.turn.empty() && !self.log_is_full())) out.next_deadline = now;
   if (self.forwarder.anyone_waits() && now < self.leader_declines_until) {
     out.next_deadline = std::min(out.next_deadline, self.leader_declines_until);
@@ -318,11 +316,7 @@ bool Replica::apply(Instant now) {
   return impl_->apply_committed();
 }
 
-bool Replica::is_at_leisure(Instant now) const { return impl_->is_at_leisure(now); }
-
 Instant Replica::last_read() const { return impl_->last_read; }
-
-void Replica::settle_soon() { impl_->hash_pace.hurry(); }
 
 const Replica::DiskRoom& Replica::disk_room() const { return impl_->disk; }
 const raft::Core& Replica::core() const { return impl_->core; }

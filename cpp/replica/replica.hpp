@@ -197,14 +197,9 @@ class Replica {
   // at work on what the turn gave. Who is far behind catches up first, however long that takes.
   // False: there was nothing. True: another turn is due, with answers.
   [[nodiscard]] bool apply(Instant now);
-  // A follower has much to apply, and no request waits for that. For 25 ms at most, all else comes
-  // first: apply() takes smaller parts, and the owner lets other threads run before each.
-  [[nodiscard]] bool is_at_leisure(Instant now) const;
   // When a client last asked for a read, here, through a peer, or at a leader that needs this
   // node to confirm it.
   [[nodiscard]] Instant last_read() const;
-  // Has the next calls of apply() hash what is unsettled, until the state is nearly_settled().
-  void settle_soon();
 
   // Of the newest entry that is applied.
   [[nodiscard]] FeatureLevel feature_level() const;

@@ -19,12 +19,11 @@
 #include "replica/barrier.hpp"
 #include "replica/cluster_clock.hpp"
 #include "replica/forwarder.hpp"
-#include "replica/hash_pace.hpp"
 #include "replica/last_commands.hpp"
 #include "replica/origin.hpp"
 #include "replica/pending_reads.hpp"
 #include "replica/pending_writes.hpp"
-#include "replica/purge_pace.hpp"
+#include "replica/purge_schedule.hpp"
 #include "replica/replica.hpp"
 #include "replica/root_check.hpp"
 
@@ -55,11 +54,6 @@ struct Replica::Impl {
   [[nodiscard]] std::optional<std::string> refusal() const;
   [[nodiscard]] bool may_propose_clock() const;
   [[nodiscard]] Instant next_clock_deadline();
-  [[nodiscard]] bool purge_waits_for_disk() {
-    const kv::Keyspace& keyspace = state.keyspace();
-    return keyspace.is_freeing() &&
-           purge_pace.waits_for_disk(now, [&] { return keyspace.fetch_for_purge(); });
-  }
   // This node leads, and takes no write until the disks have written more.
   [[nodiscard]] bool log_is_full() const {
     return core.role() == raft::Role::kLeader && !core.may_propose();
@@ -79,8 +73,6 @@ struct Replica::Impl {
   void restart_timeouts() { timeouts_from = now + options.request_timeout; }
   [[nodiscard]] Duration max_extension() const;
   [[nodiscard]] Instant extended(Instant deadline) const;
-  // A purge would return popped elements whose confirmations were delayed by the stall.
-  void hold_purges_after(Duration stall);
   // Deletes are refused, too.
   [[nodiscard]] bool room_is_spent() const;
 
@@ -88,7 +80,6 @@ struct Replica::Impl {
   void serve_as_leader(std::vector<Incoming> requests);
   [[nodiscard]] bool barrier_is_open() const;
   void evaluate_batch();
-  void begin_purge_batch();
   [[nodiscard]] kv::CommandEntry entry_for(const Incoming& write, WallMillis time);
   [[nodiscard]] std::vector<raft::Propose::Item> stamp(std::vector<Incoming>& requests);
   [[nodiscard]] raft::Proposed propose(std::vector<raft::Propose::Item> items);
@@ -118,10 +109,7 @@ struct Replica::Impl {
   // effects.cpp
   // Feeds consensus and does what it says. Set for a Propose: its outcome.
   std::optional<raft::Proposed> step(raft::Event event);
-  [[nodiscard]] bool is_at_leisure(Instant at) const;
   bool apply_committed();
-  // True: it has hashed a slice of what is unsettled.
-  bool settle_some();
   std::size_t apply(std::span<const raft::Entry> entries);
   [[nodiscard]] bool is_far_behind() const;
   void apply(const raft::Entry& entry);
@@ -148,8 +136,7 @@ struct Replica::Impl {
   PendingReads reads;
   Forwarder forwarder;
   RootCheck roots;
-  HashPace hash_pace;
-  PurgePace purge_pace;
+  PurgeSchedule purges;
   ClusterClock clock;
 
   Instant now;
@@ -158,16 +145,13 @@ struct Replica::Impl {
   Output out;                   // of this turn so far
   std::size_t reply_bytes = 0;  // in it, for clients of this node
 
-  std::vector<raft::Entry> committed;     // to be applied
-  std::size_t committed_done = 0;         // so many of them are
-  Instant committed_since;                // when there were none
-  Instant applies_from = Instant::min();  // the next of them waits for the disk
+  std::vector<raft::Entry> committed;  // to be applied
+  std::size_t committed_done = 0;      // so many of them are
 
   std::vector<Incoming> turn;  // requests of this turn, in order of arrival
   std::uint64_t asked = 0;     // how often
   Barrier barrier;
   Instant timeouts_from = Instant::min();
-  Instant purges_from = Instant::min();
   DiskRoom disk;
   Term flushed_in;     // a FLUSHALL was taken though the room was spent
   Index applied_told;  // the core knows of it
@@ -185,15 +169,14 @@ struct Replica::Impl {
   Instant former_leader_deadline = Instant::max();
   Instant next_fence{};
   bool was_leader = false;
-  Term leader_term;                        // of the leadership that `writes` belongs to
-  Index leader_first_index;                // its first entry, the no-op
-  std::optional<Index> clock_entry;        // proposed and not yet applied
-  std::optional<std::int64_t> wall_ahead;  // what is to become of the state's
+  Term leader_term;          // of the leadership that `writes` belongs to
+  Index leader_first_index;  // its first entry, the no-op
   Instant next_clock_report;
   // The newest in the log at the start. It may be committed, and nobody knows that yet: but for how
   // long all nodes were down is read off the very clocks that it tells of.
   std::optional<std::int64_t> logged_wall_ahead;
   Instant next_root_check;
+  Instant last_root_check;
 };
 
 }  // namespace kvcluster::replica

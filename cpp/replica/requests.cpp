@@ -9,7 +9,6 @@
 
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
-#include "kv/commands/queue/popped.hpp"
 #include "kv/state/keyspace.hpp"
 #include "replica/replica_impl.hpp"
 
@@ -17,8 +16,6 @@ namespace kvcluster::replica {
 namespace {
 
 constexpr WallMillis kClockRetryMs = 10;
-// A significant part of the time in which a pop must be confirmed.
-constexpr Duration kLongStall = std::chrono::milliseconds(kv::kReturnAfterMs / 5);
 constexpr std::size_t kStampBytes = kv::StateMachine::kEntryTimeBytes;
 static_assert(kStampBytes == sizeof(WallMillis));
 
@@ -187,13 +184,6 @@ void Replica::Impl::not_appended(Incoming request) {
   }
 }
 
-void Replica::Impl::hold_purges_after(Duration stall) {
-  // A stall that begins during a hold does not renew it, or a series of them would stop expiry.
-  const Instant began = now - stall;
-  const bool began_in_hold = began < purges_from && began + kLongStall >= purges_from;
-  if (stall >= kLongStall && !began_in_hold) purges_from = now + kLongStall;
-}
-
 Instant Replica::Impl::next_timeout() const {
   // A committed write is answered when it is applied, however late.
   const Instant write = committed.empty() ? writes.next_deadline() : Instant::max();
@@ -246,9 +236,7 @@ void Replica::Impl::finish_overdue() {
   }
 }
 
-bool Replica::Impl::may_propose_clock() const {
-  return core.ready() && !clock_entry && !room_is_spent();
-}
+bool Replica::Impl::may_propose_clock() const { return core.ready() && !room_is_spent(); }
 
 WallMillis Replica::Impl::cluster_now() {
   clock.catch_up(now, state.cluster_time());
@@ -260,7 +248,7 @@ Instant Replica::Impl::next_clock_deadline() {
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
   if (!due) return Instant::max();
-  const Instant ready = std::max({purge_pace.rest_ends(), purge_pace.next_fetch(), purges_from});
+  const Instant ready = purges.next();
   if (ready > now) return ready;
   // What is due already was not accepted in this turn: not tried again at once.
   const WallMillis wait_ms = *due > time ? *due - time : kClockRetryMs;
@@ -270,26 +258,15 @@ Instant Replica::Impl::next_clock_deadline() {
 
 // Nothing expires by a local clock: the leader moves the time inside the log when something is due.
 void Replica::Impl::propose_clock_if_due() {
-  if (!may_propose_clock() || now < purges_from) return;
+  const std::size_t count = purges.allowed(now);
+  if (count == 0 || !may_propose_clock()) return;
   const WallMillis time = cluster_now();
   const auto due = state.expiry_deadline(time);
-  purge_pace.look(time, due, state.keyspace().changed_bytes());
-  purge_pace.clock_is_idle(now);
-  const bool rests = purge_pace.rest_ends() > now;
+  if (!due || *due > time) return;
   Bytes payload;
-  if (wall_ahead) {
-    kv::StateMachine::encode_wall_ahead_entry(time, *wall_ahead, payload);
-  } else if (due && *due <= time && !purge_waits_for_disk() && !rests) {
-    kv::StateMachine::encode_clock_entry(time, payload);
-  } else {
-    return;
-  }
-  const raft::Proposed proposed =
-      propose({{raft::EntryKind::kCommand, Slice::of(std::move(payload))}});
-  if (!proposed.accepted) return;
-  clock_entry = proposed.first;
-  purge_pace.clock_proposed(now);
-  wall_ahead.reset();
+  kv::StateMachine::encode_clock_entry(time, payload);
+  const raft::Propose::Item purge{raft::EntryKind::kCommand, Slice::of(std::move(payload))};
+  if (propose(std::vector(count, purge)).accepted) purges.on_proposed(now, count);
 }
 
 void Replica::Impl::reply(const Origin& origin, kv::Reply result, Index index) {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "replica/hash_pace.hpp"
-
 namespace kvcluster::replica {
 
 std::optional<RootReport> RootCheck::open(const kv::Digests& own) {
@@ -50,13 +48,7 @@ std::optional<Outgoing> RootCheck::asked(NodeId leader, const RootReport& report
   return applied(state);
 }
 
-bool RootCheck::waits_to_settle(const kv::StateMachine& state) const {
-  return question_ && state.applied() == question_->root.index &&
-         state.unsettled() > HashPace::most_at_once(state);
-}
-
 std::optional<Outgoing> RootCheck::answer(const kv::StateMachine& state) {
-  if (waits_to_settle(state)) return std::nullopt;
   const Question question = *question_;
   question_.reset();
   if (state.applied() != question.root.index) return std::nullopt;  // passed it: not comparable

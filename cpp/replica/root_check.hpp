@@ -34,17 +34,14 @@ class RootCheck {
   void close() { comparison_.reset(); }
 
   // Follower: the leader asks. Answered at once when the state stands at that index, later when it
-  // gets there, never when it has passed it. The answer waits while much is unsettled.
+  // gets there, never when it has passed it.
   [[nodiscard]] std::optional<Outgoing> asked(NodeId leader, const RootReport& report,
                                               const kv::StateMachine& state);
-  // Follower: the state stands at `state.applied()` now. Call for every applied index, and when
-  // some of it was settled.
+  // Follower: the state stands at `state.applied()` now. Call for every applied index.
   [[nodiscard]] std::optional<Outgoing> applied(const kv::StateMachine& state) {
     if (!question_ || state.applied() < question_->root.index) return std::nullopt;
     return answer(state);
   }
-  // Follower: the answer waits for nothing but the state to settle.
-  [[nodiscard]] bool waits_to_settle(const kv::StateMachine& state) const;
   // A verdict from the leader.
   void judged(const RootVerdict& verdict);
 

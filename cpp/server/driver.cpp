@@ -7,7 +7,6 @@
 #include <cerrno>
 #include <chrono>
 #include <cstring>
-#include <thread>
 #include <utility>
 
 #include "base/check.hpp"
@@ -257,7 +256,6 @@ void Driver::note_sync() {
 
 Instant Driver::now() const { return monotonic_now(); }
 WallMillis Driver::wall() const { return wall_now(); }
-void Driver::give_way() const { std::this_thread::yield(); }
 
 Result<std::uint64_t> Driver::free_disk_bytes() const {
   struct statvfs figures{};

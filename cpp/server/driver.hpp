@@ -98,7 +98,6 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
 
   // node::Machine, node::Observer
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override;
-  void give_way() const override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
   void on_turn(const replica::Replica& replica) override;
   void on_busy() override { poll_http(/*probes_only=*/true); }

@@ -131,7 +131,7 @@ void draw_evaluation(Random random, Profile& profile) {
 }
 
 // So little that comparisons and checkpoints wait for the hash, as they do under a real load.
-void draw_hash_pace(Random random, Profile& profile) {
+void draw_deferred_hashing(Random random, Profile& profile) {
   if (random.chance(1, 3)) profile.little_unsettled = pick<std::size_t>(random, {1, 1, 3});
 }
 
@@ -203,7 +203,7 @@ Profile draw_profile(std::uint64_t seed) {
   draw_beginning(stream(seed, Stream::kProfile, 13), profile);
   draw_types(stream(seed, Stream::kProfile, 14), profile);
   draw_evaluation(stream(seed, Stream::kProfile, 17), profile);
-  draw_hash_pace(stream(seed, Stream::kProfile, 16), profile);
+  draw_deferred_hashing(stream(seed, Stream::kProfile, 16), profile);
   // From a state that is always a little old to one that is always new.
   profile.replica.applied_at_a_time = pick<std::size_t>(random, {1, 3, 20, 512});
   profile.replica.raft.commit_notice_entries = pick<std::uint64_t>(random, {1, 3, 64});

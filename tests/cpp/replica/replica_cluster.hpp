@@ -30,14 +30,9 @@ struct FillingTable final : kv::MapTable {
     MapTable::put_noted(space, key, value, note);
   }
   [[nodiscard]] bool full() const override { return is_full; }
-  [[nodiscard]] bool fetch(kv::Space /*space*/, std::span<const BytesView> /*keys*/,
-                           std::size_t /*records*/) const override {
-    return !disk_hangs;
-  }
 
   Bytes filled_by;
   bool is_full = false;
-  bool disk_hangs = false;
 };
 
 class ReplicaCluster {
