@@ -12,7 +12,6 @@ kv_layer(kv
     collection/dictionary.cpp
     collection/encoding.cpp
     collection/leaf_entry.cpp
-    collection/name_hashes.cpp
     collection/overflow.cpp
     collection/page.cpp
     collection/pages.cpp

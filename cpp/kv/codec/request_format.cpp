@@ -67,7 +67,7 @@ RequestInfo info_of(const Request& request) {
           .is_scripting = operation.runs_lua};
 }
 
-[[gnu::flatten]] void encode(const Request& request, Bytes& out) {
+void encode(const Request& request, Bytes& out) {
   if (!request.user.empty()) {
     out.push_back(kUserMark);
     Encoder(out).bytes(request.user);
@@ -169,29 +169,20 @@ bool flushes_all(BytesView encoded) {
   return once && flushes_all(once->request);
 }
 
-[[gnu::flatten]] PeekedNames peek_names(BytesView encoded) {
+BytesView peek_key(BytesView encoded) {
   take_user(encoded);
   Decoder in(encoded);
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));
-  if (!in.ok() || operation == nullptr) return {};
-  if (operation->args.keys == KeyPositions::kNone && operation->args.peeked == 0) return {};
-  const std::uint8_t flags = in.u8();
+  if (!in.ok() || operation == nullptr || operation->args.keys == KeyPositions::kNone) return {};
+  in.u8();  // flags
   for (std::size_t i = 0; i < operation->numbers; ++i) in.varint();
-  in.varint();  // how many arguments
-  for (std::size_t i = 0; i < operation->args.peeked; ++i) in.bytes();
-  PeekedNames names{.key = in.bytes()};
-  for (std::size_t i = 0; i < operation->item; ++i) {
-    if (operation->number == Operation::kScoreAdd && (flags & flag::kByIncrement) == 0) {
-      names.score = names.item;
-    }
-    names.item = in.bytes();
-  }
-  return names;
+  in.varint();  // argument count
+  return in.bytes();
 }
 
 namespace {
 
-[[gnu::flatten]] bool decode_into(BytesView encoded, Request& request) {
+bool decode_into(BytesView encoded, Request& request) {
   request.user = take_user(encoded);
   request.database = take_database(encoded);
   Decoder in(encoded);

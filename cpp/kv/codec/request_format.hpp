@@ -337,14 +337,8 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
 // Of what KV.ONCE carries: its reply is kept, or is the kept one of another command.
 [[nodiscard]] RequestInfo in_session(RequestInfo info);
 
-// The first key of a plain request, as far as it can be had without checking the rest; empty when
-// it has none or carries other requests. Of a script: the first word that it is given.
-struct PeekedNames {
-  BytesView key{};
-  BytesView item{};   // the first field or member that it names in that key; empty: none
-  BytesView score{};  // that it gives to this member; empty: none
-};
-[[nodiscard]] PeekedNames peek_names(BytesView encoded);
+// Returns the first key of a single command without validating the request; empty if it has none.
+[[nodiscard]] BytesView peek_key(BytesView encoded);
 // Errors: kCorruption.
 [[nodiscard]] Result<Operation> peek_operation(BytesView encoded);
 // The operation of a request, or of the one inside KV.ONCE, and its Request::user.

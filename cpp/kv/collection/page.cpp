@@ -28,8 +28,6 @@ char* put_number(char* to, std::size_t value) {
   return to + sizeof(number);
 }
 
-constexpr unsigned kHeadShift = 64 - 8 * sizeof(Page::Head);
-
 // The first 8 bytes of a key, with zeros behind a shorter one: a smaller number is a smaller key.
 // Bytes up to `end` can be read, also behind the key.
 inline std::uint64_t head_of(BytesView key, const char* end) {
@@ -52,36 +50,7 @@ std::uint64_t Page::items(std::size_t first, std::size_t end) const {
   return sum;
 }
 
-Page::Head Page::short_head_of(BytesView key) {
-  if (key.size() >= sizeof(Head)) return std::byteswap(load<Head>(key.data()));
-  return static_cast<Head>(head_of(key, key.data() + key.size()) >> kHeadShift);
-}
-
-[[gnu::flatten]] std::vector<Page::Head> Page::heads() const {
-  std::vector<Head> heads(size_);
-  for (std::size_t at = 0; at < size_; ++at) {
-    const BytesView here = key(at);
-    heads[at] = static_cast<Head>(head_of(here, bytes_.data() + bytes_.size()) >> kHeadShift);
-  }
-  return heads;
-}
-
-std::optional<std::size_t> Page::search(Head wanted) const {
-  const std::size_t found =
-      first_not(1, size_ - 1, [&](std::size_t at) { return heads_[at] <= wanted; }) - 1;
-  return heads_[found] == wanted ? std::nullopt : std::optional(found);
-}
-
-[[gnu::flatten]] std::size_t Page::search(BytesView wanted) const {
-  if (heads_ == nullptr) return search_keys(wanted);
-  prefetch_heads();
-  const auto found = search(short_head_of(wanted));
-  if (!found) return search_keys(wanted);
-  prefetch_child(*found);
-  return *found;
-}
-
-[[gnu::flatten, gnu::noinline]] std::size_t Page::search_keys(BytesView wanted) const {
+std::size_t Page::search(BytesView wanted) const {
   const std::uint64_t wanted_head = head_of(wanted, wanted.data() + wanted.size());
   const auto is_before = [&](std::size_t at) {
     const BytesView here = key(at);

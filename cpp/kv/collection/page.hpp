@@ -11,13 +11,11 @@
 
 #include <cstdint>
 #include <cstring>
-#include <optional>
 #include <span>
 #include <vector>
 
 #include "base/bytes.hpp"
 #include "base/check.hpp"
-#include "base/prefetch.hpp"
 #include "kv/collection/leaf_entry.hpp"
 
 namespace kvcluster::kv {
@@ -43,12 +41,7 @@ class Page {
   // LMDB page of 4 KiB.
   static constexpr std::size_t kFullBytes = 992;
 
-  // What a key begins with, as a number: a smaller one is of a smaller key.
-  using Head = std::uint32_t;
-  [[nodiscard]] static Head short_head_of(BytesView key);
-
-  // `heads`: nullptr, or those of heads(), which make search() quicker.
-  explicit Page(BytesView bytes = {}, const Head* heads = nullptr) : bytes_(bytes), heads_(heads) {
+  explicit Page(BytesView bytes = {}) : bytes_(bytes) {
     if (bytes.empty()) return;
     KV_CHECK(bytes.size() >= kHeadBytes, "a stored page is damaged");
     level_ = load<std::uint8_t>(bytes.data());
@@ -103,21 +96,6 @@ class Page {
   // In a leaf, the first item whose key is not smaller. Above, the child that the key belongs to.
   // Requires: `wanted` is shorter than kKeyPrefixBytes.
   [[nodiscard]] std::size_t search(BytesView wanted) const;
-  // Of the keys of a page above the leaves.
-  [[nodiscard]] std::vector<Head> heads() const;
-  // search(); nullopt: a key has the same head. Requires: it was given its heads.
-  [[nodiscard]] std::optional<std::size_t> search(Head wanted) const;
-  // Asks the processor for what that will read, and for what child() will.
-  void prefetch_heads() const {
-    prefetch_lines(heads_, 0, size_ * sizeof(Head));
-    prefetch_line(heads_ + size_ - 1);
-  }
-  void prefetch_child(std::size_t at) const {
-    prefetch_line(bytes_.data() + kHeadBytes + at * sizeof(std::uint16_t));
-    // In 32 bits, which many processors divide three times as fast.
-    const auto before = static_cast<std::uint32_t>(at * entries_.size());
-    prefetch_line(entries_.data() + before / static_cast<std::uint32_t>(size_));
-  }
 
   // `fresh` in the place of the entries from `first` up to `end`.
   struct Splice {
@@ -148,7 +126,7 @@ class Page {
     std::memcpy(&number, from, sizeof(number));
     return number;
   }
-  [[nodiscard, gnu::always_inline]] std::size_t begin_of(std::size_t at) const {
+  [[nodiscard]] std::size_t begin_of(std::size_t at) const {
     if (at == 0) return 0;
     const char* const ends = bytes_.data() + kHeadBytes;
     return load<std::uint16_t>(ends + sizeof(std::uint16_t) * (at - 1));
@@ -158,11 +136,9 @@ class Page {
     KV_CHECK(begin + kChildBytes <= entries_.size(), "a stored page is damaged");
     return entries_.data() + begin;
   }
-  [[nodiscard]] std::size_t search_keys(BytesView wanted) const;
 
   BytesView bytes_;
   BytesView entries_;
-  const Head* heads_;
   std::size_t size_ = 0;
   unsigned level_ = 0;
 };

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <new>
 #include <ranges>
 #include <utility>
 
@@ -45,6 +44,13 @@ std::size_t child_by_rank(const Page& page, std::uint64_t& rank, std::uint64_t& 
 
 }  // namespace
 
+void Sequence::Place::step(const Page& branch, std::size_t child) {
+  is_first &= child == 0;
+  is_last &= child + 1 == branch.size();
+  path.push_back({page, child, branch.bytes().size()});
+  page = branch.child(child);
+}
+
 Sequence::Sequence(const Keyspace& keyspace, BytesView stored)
     : keyspace_(keyspace), own_(Page::kEmptyLeaf) {
   if (stored.empty()) return;
@@ -68,7 +74,7 @@ Sequence::Place Sequence::find_equal(BytesView key) const {
 template <typename Choose>
 void Sequence::descend(Place& place, const Choose& choose) const {
   for (;; place.step(place.leaf, place.index)) {
-    new (&place.leaf) Page(page(place.page));  // in place, as in Way::step()
+    place.leaf = page(place.page);
     place.index = choose(place.leaf);
     if (place.leaf.is_leaf()) break;
   }
@@ -99,8 +105,7 @@ Sequence::Place Sequence::find(BytesView key) const {
 }
 
 Sequence::Place Sequence::locate(BytesView key) const {
-  const Way* const known = keyspace_.pages().way_to({root_, Page::short_head_of(key)});
-  Place place{known != nullptr ? Way(*known) : Way{.page = root_}};
+  Place place{.page = root_};
   if (key.size() < kKeyPrefixBytes) [[likely]] {
     descend(place, [key](const Page& content) { return content.search(key); });
     place.found = place.found && place.item.key == key;
@@ -120,7 +125,7 @@ Sequence::Place Sequence::at(std::uint64_t rank) const {
 
 Sequence::Place Sequence::locate_rank(std::uint64_t rank) const {
   std::uint64_t items = items_;
-  Place place{{.page = root_}};
+  Place place{.page = root_};
   descend(place, [&](const Page& content) {
     return content.is_leaf() ? std::min<std::size_t>(rank, content.size())
                              : child_by_rank(content, rank, items);
@@ -437,7 +442,7 @@ void ChangingSequence::erase(std::uint64_t first, std::uint64_t count) {
 
 // Of one leaf; or a page with all that is below it.
 std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t count) {
-  Place place{{.page = root_}};
+  Place place{.page = root_};
   Page content = page(root_);
   for (std::uint64_t items = items_; !content.is_leaf(); content = page(place.page)) {
     const std::size_t index = child_by_rank(content, first, items);

@@ -245,17 +245,13 @@ void Keyspace::unhash(Space space, BytesView key, const Table::Noted& old) {
   hash_.remove(space, key, old);
 }
 
-void Keyspace::settle(std::size_t left) {
-  pages_.write_back();
-  unsettled_.settle(left);
-}
+void Keyspace::settle(std::size_t left) { unsettled_.settle(left); }
 
 StateHash Keyspace::settled_hash() const {
   StateHash hash = hash_;
   unsettled_.visit([&](Space space, BytesView key, BytesView stored) {
-    const bool is_page = space == Space::kPage;
     hash.remove(UnsettledRecords::kNoTerm);
-    hash.add(space, key, is_page ? pages_.newest(Pages::number_in(key), stored) : stored);
+    hash.add(space, key, stored);
   });
   return hash;
 }

@@ -18,7 +18,6 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
-#include "kv/collection/name_hashes.hpp"
 #include "kv/collection/pages.hpp"
 #include "kv/commands/queue/notifications.hpp"
 #include "kv/state/change.hpp"
@@ -67,7 +66,6 @@ class Keyspace {
 
   Keyspace(Table& table, StateHash& hash, Meter& meter) : table_(table, meter), hash_(hash) {}
   // Forks `base` for a dry run. `overlay` lies over the table of `base`.
-  // Requires: base.pages().write_back() was called.
   Keyspace(const Keyspace& base, Table& overlay, StateHash& hash);
   Keyspace(const Keyspace&) = delete;
   Keyspace& operator=(const Keyspace&) = delete;
@@ -121,7 +119,7 @@ class Keyspace {
   // What is too large for a record of its own: see Sequence.
   [[nodiscard]] const Pages& pages() const { return pages_; }
   [[nodiscard]] Pages& pages() { return pages_; }
-  [[nodiscard]] NameHashes& name_hashes() const { return name_hashes_; }
+  [[nodiscard]] const SipKey& name_key() const { return hash_.name_key(); }
   // The page, and all below it, go little by little, with this entry and later ones.
   void abandon(std::uint64_t page);
   // Of an item of a collection: see longest_value().
@@ -132,7 +130,7 @@ class Keyspace {
   // What the state hash will be after settle().
   [[nodiscard]] StateHash settled_hash() const;
   // See UnsettledRecords::weight().
-  [[nodiscard]] std::size_t unsettled() const { return unsettled_.weight() + pages_.unwritten(); }
+  [[nodiscard]] std::size_t unsettled() const { return unsettled_.weight(); }
 
   // To the subscribers of this node.
   void publish(const Publication& publication);
@@ -271,7 +269,6 @@ class Keyspace {
   StateHash& hash_;
   UnsettledRecords unsettled_{table_, hash_};
   Pages pages_{table_, hash_, unsettled_};
-  mutable NameHashes name_hashes_{hash_};
   ChangeObserver* observer_ = nullptr;
   ScanMarks marks_{table_};
   Notifications notifications_;

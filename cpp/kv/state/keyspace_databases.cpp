@@ -81,7 +81,6 @@ void Keyspace::flush_at_once(std::uint64_t revision) {
   table_.clear();
   hash_.remove_records();
   unsettled_.forget();
-  pages_.restored();
   databases_ = {};
   session_count_ = longest_value_ = 0;
   expiry_start_ = {};
@@ -123,7 +122,6 @@ void Keyspace::restore(const KeyCounts& keys, std::uint64_t sessions, std::uint6
   garbage_start_.clear();
   reconfigure();
   unsettled_.forget();
-  pages_.restored();
 }
 
 }  // namespace kvcluster::kv

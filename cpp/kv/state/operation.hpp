@@ -73,7 +73,6 @@ struct RequestArgs {
   std::uint32_t least = 1;
   std::uint32_t most = 1;
   KeyPositions keys = KeyPositions::kFirst;
-  std::uint8_t peeked = 0;  // without keys: the argument that may name one; 0: none
 };
 inline constexpr std::uint32_t kAnyCount = UINT32_MAX;
 inline constexpr RequestArgs kNoArgs = {0, 0, KeyPositions::kNone};
@@ -84,7 +83,7 @@ inline constexpr RequestArgs kKeyAndAnyValues = {1, kAnyCount, KeyPositions::kFi
 inline constexpr RequestArgs kTwoKeys = {2, 2, KeyPositions::kEvery};
 inline constexpr RequestArgs kManyKeys = {1, kAnyCount, KeyPositions::kEvery};
 // A script or a function, its user, and then what it is given: first its keys, if it has any.
-inline constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone, 2};
+inline constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone};
 inline constexpr RequestArgs kPairs = {2, kAnyCount, KeyPositions::kEverySecond};
 
 // How a write reaches the log.
@@ -111,7 +110,6 @@ struct OperationSpec {
   // only through run_request().
   bool runs_lua = false;
   RequestArgs args = kOneKey;
-  std::uint8_t item = 0;     // the argument that names a field or a member of the key; 0: none
   std::uint8_t numbers = 0;  // how many
   std::uint8_t flags = 0;    // those allowed
   // What the members above cannot say; nullptr: nothing more.

@@ -19,7 +19,7 @@ void encode(const Record& record, Bytes& out) {
   });
 }
 
-[[gnu::flatten]] Record decode_record(BytesView stored) {
+Record decode_record(BytesView stored) {
   Decoder decoder(stored);
   Record record;
   record.type = static_cast<RecordType>(decoder.u8());

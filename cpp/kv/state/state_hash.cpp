@@ -19,7 +19,7 @@ StateHash::StateHash(const StateHash& base, bool counts_only)
 
 StateHash StateHash::counting_copy() const { return {*this, /*counts_only=*/true}; }
 
-[[gnu::flatten]] void StateHash::set_element(Space space, BytesView key, BytesView stored) {
+void StateHash::set_element(Space space, BytesView key, BytesView stored) {
   element_.clear();
   append_at_most(element_, 1 + kMostVarintBytes + key.size() + stored.size(), [&](auto encoder) {
     encoder.u8(static_cast<std::uint8_t>(space));

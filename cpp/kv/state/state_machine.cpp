@@ -14,13 +14,10 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
-#include "base/prefetch.hpp"
-#include "base/same_bytes.hpp"
 #include "kv/acl/users.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/collection/collection.hpp"
-#include "kv/collection/dictionary.hpp"
 #include "kv/scripts.hpp"
 #include "kv/state/dry_run.hpp"
 #include "kv/state/executor.hpp"
@@ -48,27 +45,14 @@ constexpr WallMillis kNoTimeIsLater = std::numeric_limits<WallMillis>::max();
 
 void prefetch(const Table& table, const Keyspace& keyspace, std::span<const BytesView> all,
               const auto& request_in) {
-  absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
-  ExpectedLeaves leaves(keyspace);
-  for (const BytesView each : all) prefetch_line(each.data());
-  PeekedNames first;  // of those with the last key, until a second one comes
-  for (const BytesView each : all) {
-    const PeekedNames names = peek_names(request_in(each));
-    if (names.key.empty() || is_long_key(names.key)) continue;
-    if (keys.empty() || !same_bytes(names.key, keys.back())) {
-      keys.push_back(names.key);
-      first = names;
-      continue;
-    }
-    // Only of a busy key: the record of another would be a wait.
-    if (!first.item.empty()) leaves.add(first.key, std::exchange(first.item, {}), first.score);
-    if (!names.item.empty()) leaves.add(names.key, names.item, names.score);
-  }
   absl::InlinedVector<TableKey, StateMachine::kExpectedEntries> positions;
-  positions.reserve(keys.size());
-  for (BytesView& key : keys) key = positions.emplace_back(keyspace.partition_of(0), key).view();
+  for (const BytesView each : all) {
+    const BytesView key = peek_key(request_in(each));
+    if (!key.empty() && !is_long_key(key)) positions.emplace_back(keyspace.partition_of(0), key);
+  }
+  absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
+  for (const TableKey& position : positions) keys.push_back(position.view());
   table.prefetch(Space::kData, keys);
-  leaves.prefetch();
 }
 
 }  // namespace
@@ -81,7 +65,7 @@ struct StateMachine::Impl {
     KV_CHECK(at.term >= meta.term, "terms never go down along a log");
   }
 
-  [[gnu::flatten]] void finish(LogPosition at, EntryType type, BytesView payload) {
+  void finish(LogPosition at, EntryType type, BytesView payload) {
     // To copy a short payload takes less than another call of libb2.
     const BytesView copied = payload.size() <= kShortPayloadBytes ? payload : BytesView();
     entry_head.clear();
@@ -206,7 +190,6 @@ Reply StateMachine::read(BytesView encoded_request, WallMillis now, const Limits
 }
 
 DryRun StateMachine::dry_run() const {
-  impl_->keyspace.pages().write_back();
   return {impl_->table, impl_->hash, impl_->keyspace, impl_->users, impl_->scripts, impl_->meta};
 }
 

@@ -4,8 +4,8 @@
 
 namespace kvcluster::kv {
 
-// With memcpy, or once inlined, GCC copies the key with `rep movs`, which is slow for a few bytes.
-[[gnu::noinline]] TableKey::TableKey(Partition partition, BytesView key) {
+// With memcpy, GCC copies the key with `rep movs`, which is slow for a few bytes.
+TableKey::TableKey(Partition partition, BytesView key) {
   FixedRoom buffer(bytes_.data(), kMaxBytes);
   BasicEncoder(buffer).varint(std::to_underlying(partition));
   size_ = kMaxBytes - buffer.left();

@@ -94,7 +94,8 @@ bool LayeredTable::is_below(kv::Space space, BytesView key) const {
 }
 
 void LayeredTable::prefetch(kv::Space space, std::span<const BytesView> keys) const {
-  active_->prefetch(space, keys, active_->hides_below() ? nullptr : frozen_.get());
+  active_->prefetch(space, keys);
+  if (frozen_ != nullptr) frozen_->prefetch(space, keys);
 }
 
 // Also what a memtable has: erase() looks whether the checkpoint has it, too.

@@ -1,10 +1,10 @@
 #include "storage/table/memtable.hpp"
 
+#include <absl/container/inlined_vector.h>
 #include <absl/hash/hash.h>
 #include <absl/strings/string_view.h>
 
 #include <algorithm>
-#include <ranges>
 #include <utility>
 
 #include "base/check.hpp"
@@ -17,14 +17,8 @@ namespace {
 constexpr std::size_t kEntryBytes = 80;
 // A record begins with its revision, which takes a byte more now and then.
 constexpr std::size_t kRevisionGrowth = 2;
-// Of a cell's block, from its start: header, note, key and a usual value.
-constexpr std::size_t kUsualBlockBytes = 4 * kCacheLine;
-// With a page of a collection. In a longer value the processor reads ahead by itself.
-constexpr std::size_t kMostPrefetchedBytes = 18 * kCacheLine;
-// Of so many long cells all is asked for before the first is looked up.
-constexpr std::size_t kTailsAhead = 2;
-// Of the expected cells, in the search for one: some are not looked for after all.
-constexpr std::size_t kMostPassedOver = 2;
+// Covers a cell's header, note, key and a typical value.
+constexpr std::size_t kPrefetchedBytes = 256;
 
 // What points to a cell of the chain that begins with `first`.
 Cell*& link_to(const Cell& cell, Cell*& first) {
@@ -34,7 +28,7 @@ Cell*& link_to(const Cell& cell, Cell*& first) {
 }
 
 // By absl's own view where that is another type than the standard's: only for it the hash is quick.
-[[gnu::flatten]] std::uint64_t hash_of(BytesView key) {
+std::uint64_t hash_of(BytesView key) {
   return absl::Hash<absl::string_view>{}(absl::string_view(key.data(), key.size()));
 }
 
@@ -42,35 +36,18 @@ Cell*& link_to(const Cell& cell, Cell*& first) {
 
 Memtable::Memtable() : Memtable(hash_of) {}
 
-Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key, bool may_be_page) {
-  if (may_be_page) prefetch_slot(cells.known(hash), hash);  // its two lines at once
+Cell* Memtable::find(const Cells& cells, std::uint64_t hash, BytesView key) {
   const auto found = cells.known(hash).find(hash);
   if (found == cells.known(hash).end()) return nullptr;
   Cell* cell = found->second;
-  // Its lines come together with the first, and not one with each probe of a search.
-  if (may_be_page) prefetch_lines(cell, kCacheLine, kMostPrefetchedBytes);
-  while (cell != nullptr && !same_bytes(cell->key(), key)) cell = cell->next;
+  while (cell != nullptr && cell->key() != key) cell = cell->next;
   return cell;
 }
 
-Cell* Memtable::Cells::take_expected(BytesView key) const {
-  for (std::size_t at = expected.size(); at > 0 && expected.size() - at <= kMostPassedOver; --at) {
-    Cell* const cell = expected[at - 1];
-    if (!same_bytes(cell->key(), key)) continue;
-    expected.resize(at - 1);
-    return cell;
-  }
-  return nullptr;
-}
-
-[[gnu::flatten]] Cell* Memtable::look_up(kv::Space space, BytesView key) const {
+Cell* Memtable::look_up(kv::Space space, BytesView key) const {
   const Cells& cells = space_of(space);
   if (cells.was_last(key)) return cells.last;
-  std::swap(cells.last, cells.last_but_one);
-  if (cells.was_last(key)) return cells.last;
-  prefetch_next_tail();
-  if (Cell* const expected = cells.take_expected(key)) return cells.last = expected;
-  return cells.last = find(cells, hash_(key), key, space == kv::Space::kPage);
+  return cells.last = find(cells, hash_(key), key);
 }
 
 const Cell* Memtable::find(kv::Space space, BytesView key) const { return look_up(space, key); }
@@ -140,7 +117,7 @@ void Memtable::link(Cells& cells, std::uint64_t hash, Cell::Owner cell) {
 
 void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner cell) {
   memory_bytes_ = memory_bytes_ + cell->block_bytes() - old.block_bytes();
-  cells.forget(old);
+  cells.last = nullptr;
   cell->next = old.next;
   link_to(old, cells.known(hash)[hash]) = cell.get();
   cells.ordered.replace(std::move(cell));
@@ -148,7 +125,7 @@ void Memtable::relink(Cells& cells, std::uint64_t hash, Cell& old, Cell::Owner c
 
 void Memtable::unlink(Cells& cells, std::uint64_t hash, Cell& cell) {
   --entries_;
-  cells.forget(cell);
+  cells.last = nullptr;
   memory_bytes_ -= kEntryBytes + cell.block_bytes();
   const auto chain = cells.known(hash).find(hash);
   link_to(cell, chain->second) = cell.next;
@@ -164,8 +141,7 @@ void Memtable::clear(const Rest& rest) {
   for (Cells& cells : spaces_) {
     for (auto& part : cells.parts) part.clear();
     cells.ordered.clear(rest);
-    cells.last = cells.last_but_one = nullptr;
-    cells.expected.clear();
+    cells.last = nullptr;
   }
   entries_ = 0;
   memory_bytes_ = 0;
@@ -193,44 +169,17 @@ void Memtable::merge(const Memtable& newer) {
   }
 }
 
-[[gnu::flatten]] void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys,
-                                         const Memtable* below) const {
+void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys) const {
   const Cells& cells = space_of(space);
-  Hashes hashes;
+  absl::InlinedVector<std::uint64_t, kv::Table::kPrefetchedKeys> hashes;
   for (const BytesView key : keys) {
     hashes.push_back(hash_(key));
     prefetch_slot(cells.known(hashes.back()), hashes.back());
   }
-  FoundCells found;
-  prefetch_cells(cells, hashes, found);
-  cells.expected.assign(found.rbegin(), found.rend());
-  if (below != nullptr) {
-    const Cells& others = below->space_of(space);
-    for (const std::uint64_t hash : hashes) prefetch_slot(others.known(hash), hash);
-    prefetch_cells(others, hashes, found);
+  for (const std::uint64_t hash : hashes) {
+    const auto found = cells.known(hash).find(hash);
+    if (found != cells.known(hash).end()) prefetch_bytes(found->second, kPrefetchedBytes);
   }
-  tails_.clear();
-  for (const Cell* const cell : std::views::reverse(found)) {
-    const std::size_t bytes = sizeof(Cell) + cell->key().size() + cell->value().size();
-    if (bytes > kUsualBlockBytes) tails_.emplace_back(cell, std::min(bytes, kMostPrefetchedBytes));
-  }
-  for (std::size_t i = 0; i < kTailsAhead; ++i) prefetch_next_tail();
-}
-
-void Memtable::prefetch_next_tail() const {
-  if (tails_.empty()) return;
-  prefetch_lines(tails_.back().first, kUsualBlockBytes, tails_.back().second);
-  tails_.pop_back();
-}
-
-void Memtable::prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found) {
-  const auto bring = [&](std::uint64_t hash) {
-    const auto known = cells.known(hash).find(hash);
-    if (known == cells.known(hash).end()) return false;
-    prefetch_lines(found.emplace_back(known->second), 0, kUsualBlockBytes);
-    return true;
-  };
-  hashes.erase(std::remove_if(hashes.begin(), hashes.end(), bring), hashes.end());
 }
 
 }  // namespace kvcluster::storage

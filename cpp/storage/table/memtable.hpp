@@ -5,7 +5,6 @@
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
-#include <absl/container/inlined_vector.h>
 
 #include <array>
 #include <cstdint>
@@ -15,7 +14,6 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "base/same_bytes.hpp"
 #include "kv/table/table.hpp"
 #include "storage/table/cell.hpp"
 #include "storage/table/cell_order.hpp"
@@ -52,9 +50,8 @@ class Memtable {
   // What a newer one says counts.
   void merge(const Memtable& newer);
 
-  // Asks the processor to bring what is known of these keys near, all at the same time: here, or
-  // else in the layer below (nullptr: there is none).
-  void prefetch(kv::Space space, std::span<const BytesView> keys, const Memtable* below) const;
+  // Loads the cells of these keys into the CPU cache, overlapping the cache misses.
+  void prefetch(kv::Space space, std::span<const BytesView> keys) const;
 
   [[nodiscard]] const CellOrder& ordered(kv::Space space) const { return space_of(space).ordered; }
   // True when the layers below hold nothing any more.
@@ -64,8 +61,6 @@ class Memtable {
   [[nodiscard]] std::size_t memory_bytes() const { return memory_bytes_; }
 
  private:
-  using Hashes = absl::InlinedVector<std::uint64_t, kv::Table::kPrefetchedKeys>;
-  using FoundCells = absl::InlinedVector<Cell*, kv::Table::kPrefetchedKeys>;
   struct AsItIs {
     std::size_t operator()(std::uint64_t hash) const { return hash; }
   };
@@ -75,23 +70,13 @@ class Memtable {
   struct Cells {
     static constexpr unsigned kPartBits = 7;
     CellOrder ordered;
-    mutable Cell* last = nullptr;          // found last: a write looks for a key two or three times
-    mutable Cell* last_but_one = nullptr;  // a queue is used at both its ends
-    // What prefetch() has found, the next one last: in this order they are likely to be looked for.
-    mutable std::vector<Cell*> expected;
+    mutable Cell* last = nullptr;  // found last: a write looks for a key two or three times
     // By the hash's highest bits. One table would take milliseconds to grow; so would a few, which
     // all grow within a few turns, into memory that the system has yet to give.
     std::array<absl::flat_hash_map<std::uint64_t, Cell*, AsItIs>, 1U << kPartBits> parts;
 
     [[nodiscard]] bool was_last(BytesView key) const {
-      return last != nullptr && same_bytes(last->key(), key);
-    }
-    // nullptr: it is none of the next ones.
-    [[nodiscard]] Cell* take_expected(BytesView key) const;
-    // It is about to be freed.
-    void forget(const Cell& cell) const {
-      last = last_but_one = nullptr;
-      std::erase(expected, &cell);
+      return last != nullptr && last->key() == key;
     }
     [[nodiscard]] auto& known(std::uint64_t hash) { return parts[hash >> (64 - kPartBits)]; }
     [[nodiscard]] auto& known(std::uint64_t hash) const { return parts[hash >> (64 - kPartBits)]; }
@@ -99,13 +84,9 @@ class Memtable {
   [[nodiscard]] const Cells& space_of(kv::Space space) const {
     return spaces_[static_cast<std::size_t>(space)];
   }
-  // Tries the two that were found last, and those that are expected, before the hash.
+  // Tries the most recently found cell before the hash table.
   [[nodiscard]] Cell* look_up(kv::Space space, BytesView key) const;
-  [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key,
-                                  bool may_be_page = false);
-  // Of what is known under these hashes, which is added to `found`; leaves the others.
-  static void prefetch_cells(const Cells& cells, Hashes& hashes, FoundCells& found);
-  void prefetch_next_tail() const;
+  [[nodiscard]] static Cell* find(const Cells& cells, std::uint64_t hash, BytesView key);
   // The key's cell, made or moved when there is none that has room.
   Cell& cell_for(kv::Space space, BytesView key, std::size_t value_bytes);
   void link(Cells& cells, std::uint64_t hash, Cell::Owner cell);
@@ -114,10 +95,6 @@ class Memtable {
 
   Hash hash_;
   std::array<Cells, kv::kSpaceCount> spaces_;
-  // Long cells of which prefetch() has brought only the beginning, the next one last, and their
-  // bytes. A processor cannot wait for so many lines at once: each lookup asks for one more cell.
-  // They may be gone by then, so they are never read.
-  mutable std::vector<std::pair<const void*, std::size_t>> tails_;
   bool hides_below_ = false;
   std::size_t entries_ = 0;
   std::size_t memory_bytes_ = 0;

@@ -44,7 +44,7 @@ TEST_F(FrontendUsers, AskTheClusterNothingBeforeItsUsersAreKnown) {
   reply(second.id, kv::Reply::integer(1));
   resume();
   const Request get = only_request();
-  EXPECT_EQ(kv::peek_names(get.encoded).key, "k");
+  EXPECT_EQ(kv::peek_key(get.encoded), "k");
   reply(get.id, kv::Reply::nil());
   EXPECT_EQ(received(), "$-1\r\n");
 }

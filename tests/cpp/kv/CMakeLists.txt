@@ -9,12 +9,12 @@ kv_test(kv
     command_table_test.cpp
     damaged_records_test.cpp
     databases_test.cpp
+    dictionary_test.cpp
     digests_test.cpp
     dry_run_test.cpp
     dump_commands_test.cpp
     encode_request_test.cpp
     error_line_test.cpp
-    expect_test.cpp
     expiry_commands_test.cpp
     fetch_for_purge_test.cpp
     function_test.cpp
@@ -30,7 +30,6 @@ kv_test(kv
     long_keys_test.cpp
     long_values_test.cpp
     map_table_test.cpp
-    name_hashes_test.cpp
     object_commands_test.cpp
     overflow_test.cpp
     page_test.cpp

@@ -165,39 +165,6 @@ TEST_F(SequenceTest, OrdersKeysThatDifferOnlyInLengthOrInTheirLastByte) {
   }
 }
 
-TEST_F(SequenceTest, ARestoredTableLeavesNoCopyOfABranch) {
-  ChangingSequence sequence(keyspace, {});
-  for (std::uint64_t i = 0; i < 1000; ++i) sequence.insert(sequence.at(i), {{}, std::to_string(i)});
-  const Sequence before(keyspace, sequence.size(), sequence.root());
-  keyspace.settle();
-  const MapTable saved = table;
-  sequence.erase(0, 1);
-  EXPECT_EQ(sequence.at(400).item.value, "401");
-  table = saved;
-  keyspace.restore({}, 0, 0, {});
-  EXPECT_EQ(before.at(400).item.value, "400");
-}
-
-TEST_F(SequenceTest, CountsAreRightWithMoreBranchesThanThereAreCopiesOf) {
-  const std::string text(300, 'x');  // three in a leaf
-  std::vector<std::uint64_t> roots;
-  for (int i = 0; i < 5000; ++i) {
-    ChangingSequence sequence(keyspace, {});
-    sequence.assign_pages(std::vector<Item>(4, {{}, text}));
-    roots.push_back(sequence.root());
-  }
-  for (const std::uint64_t items : {4U, 5U}) {
-    for (const std::uint64_t root : roots) {
-      ChangingSequence sequence(keyspace, items, root);
-      sequence.insert(sequence.at(0), {{}, "first"});
-      const BytesView stored = table.get(Space::kPage, Pages::key_of(root)).value();
-      ASSERT_EQ(Page(stored).items(0, 2), items + 1);
-      ASSERT_EQ(keyspace.pages().get(root).bytes(), stored);
-    }
-    expect_exact_hash();
-  }
-}
-
 TEST_F(SequenceTest, ALongItemIsWrittenAloneAndOnce) {
   ChangingSequence sequence(keyspace, {});
   const std::string large(1U << 20U, 'x');

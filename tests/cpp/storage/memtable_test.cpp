@@ -199,10 +199,8 @@ TEST(Memtable, MayBeAskedToBringAnyKeysNear) {
   Memtable table;
   table.put(Space::kData, "a", "one");
   const std::vector<BytesView> keys(100, "a");
-  const Memtable below;
-  table.prefetch(Space::kData, keys, nullptr);
-  table.prefetch(Space::kData, keys, &below);
-  table.prefetch(Space::kPage, std::array<BytesView, 2>{"a", "unknown"}, &table);
+  table.prefetch(Space::kData, keys);
+  table.prefetch(Space::kPage, std::array<BytesView, 2>{"a", "unknown"});
   EXPECT_EQ(value_of(table, "a"), "one");
 }
 
@@ -214,7 +212,7 @@ TEST(Memtable, WhatWasBroughtNearIsFoundAsItIsThen) {
   for (int round = 0; round < 2000; ++round) {
     std::vector<Bytes> keys(8);
     for (Bytes& key : keys) key = std::to_string(random.below(12));
-    table.prefetch(Space::kData, std::vector<BytesView>(keys.begin(), keys.end()), nullptr);
+    table.prefetch(Space::kData, std::vector<BytesView>(keys.begin(), keys.end()));
     for (const Bytes& key : keys) {
       const Bytes& other = keys[random.below(keys.size())];
       if (random.chance(1, 100)) {

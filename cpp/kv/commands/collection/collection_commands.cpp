@@ -236,7 +236,6 @@ constexpr OperationSpec kCollectionOperations[] = {
      .write = item_remove,
      .path = direct,
      .args = kKeyAndValues,
-     .item = 1,
      .numbers = 1,
      .fits = has_named_type},
 };
