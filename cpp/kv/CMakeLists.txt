@@ -1,8 +1,8 @@
 kv_layer(kv
   SOURCES
     acl/user.cpp
-    acl/user_rights.cpp
     acl/users.cpp
+    arguments.cpp
     codec/command_entry.cpp
     codec/encode_internal.cpp
     codec/encode_request.cpp
@@ -19,6 +19,8 @@ kv_layer(kv
     collection/sequence.cpp
     collection/sequence_build.cpp
     collection/sorted_set.cpp
+    commands/acl/user_commands.cpp
+    commands/acl/user_rights.cpp
     commands/bitmap/bit_commands.cpp
     commands/bitmap/bitfield_commands.cpp
     commands/collection/collection_commands.cpp
@@ -32,6 +34,8 @@ kv_layer(kv
     commands/command.cpp
     commands/command_syntax.cpp
     commands/command_table.cpp
+    commands/describe_entry.cpp
+    commands/generic/config_command.cpp
     commands/generic/dump_commands.cpp
     commands/generic/expiry_commands.cpp
     commands/generic/expiry_options.cpp
@@ -51,13 +55,16 @@ kv_layer(kv
     commands/parse_command.cpp
     commands/queue/blocking.cpp
     commands/queue/list_end_commands.cpp
-    commands/queue/notifications.cpp
     commands/queue/popped.cpp
     commands/queue/publish_commands.cpp
+    commands/scripting/effects_command.cpp
     commands/scripting/function_commands.cpp
     commands/scripting/function_options.cpp
     commands/scripting/script_commands.cpp
     commands/scripting/script_options.cpp
+    commands/scripting/sha1.cpp
+    commands/scripting/stored_libraries.cpp
+    commands/scripting/stored_scripts.cpp
     commands/stream/claim_commands.cpp
     commands/stream/delivery_commands.cpp
     commands/stream/group_commands.cpp
@@ -81,27 +88,6 @@ kv_layer(kv
     rdb/stream_writer.cpp
     rdb/value.cpp
     reply.cpp
-    script/base_library.cpp
-    script/bit_library.cpp
-    script/context.cpp
-    script/environment.cpp
-    script/interpreter.cpp
-    script/json_decoder.cpp
-    script/json_library.cpp
-    script/pack_library.cpp
-    script/pattern.cpp
-    script/redis_library.cpp
-    script/register_function.cpp
-    script/run.cpp
-    script/sandbox.cpp
-    script/sha1.cpp
-    script/stored_libraries.cpp
-    script/stored_scripts.cpp
-    script/string_library.cpp
-    script/table_library.cpp
-    script/table_shape.cpp
-    script/values.cpp
-    scripts.cpp
     state/cluster_settings.cpp
     state/databases.cpp
     state/dry_run.cpp
@@ -113,6 +99,7 @@ kv_layer(kv
     state/keyspace_garbage.cpp
     state/keyspace_sessions.cpp
     state/meta.cpp
+    state/notifications.cpp
     state/operation.cpp
     state/record.cpp
     state/scan_marks.cpp
@@ -128,7 +115,7 @@ kv_layer(kv
     table/overlay_table.cpp
     table/table_key.cpp
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
-  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lua kvcluster::dep_lzf OpenSSL::Crypto)
+  PRIVATE_DEPENDS absl::strings fmt::fmt kvcluster::dep_lzf OpenSSL::Crypto)
 
 # A fused multiply-add rounds differently, and only some processors have it: replicas would diverge.
 target_compile_options(kvcluster_kv PRIVATE -ffp-contract=off)

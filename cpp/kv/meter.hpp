@@ -15,7 +15,7 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
-#include "kv/codec/request.hpp"
+#include "kv/limits.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::kv {

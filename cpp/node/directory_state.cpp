@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "kv/codec/command_entry.hpp"
+#include "kv/commands/describe_entry.hpp"
 #include "replica/apply_entry.hpp"
 #include "replica/genesis.hpp"
 #include "storage/directory/repair_mark.hpp"

@@ -3,6 +3,7 @@
 #include <atomic>
 
 #include "base/check.hpp"
+#include "kv/commands/describe_entry.hpp"
 #include "replica/genesis.hpp"
 
 namespace kvcluster::replica {

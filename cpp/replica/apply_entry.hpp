@@ -2,6 +2,7 @@
 #pragma once
 
 #include "kv/codec/command_entry.hpp"
+#include "kv/commands/describe_entry.hpp"
 #include "kv/state/state_machine.hpp"
 #include "raft/log_entry.hpp"
 

@@ -56,7 +56,7 @@ void Replica::Impl::evaluate_batch() {
   const auto space_error = refusal();
   const Instant begin = state.report_progress().value_or(now);
 
-  kv::DryRun dry_run = state.dry_run();
+  kv::DryRun dry_run = state.dry_run(&scripts);
   std::vector<Incoming> batch;
   std::vector<raft::Propose::Item> items;
   std::size_t bytes = 0;

@@ -31,7 +31,7 @@ Replica::Impl::Impl(const Options& given, raft::Restored restored, kv::StateMach
       reads(
           [this](BytesView request) {
             const std::uint64_t before = state.work();
-            kv::Reply reply = state.read(request, clock.time(now), options.limits);
+            kv::Reply reply = state.read(request, clock.time(now), options.limits, &scripts);
             return PendingReads::Evaluated{std::move(reply), state.work() - before};
           },
           given.max_reply_bytes,

@@ -26,6 +26,7 @@
 #include "replica/purge_schedule.hpp"
 #include "replica/replica.hpp"
 #include "replica/root_check.hpp"
+#include "script/engine.hpp"
 
 namespace kvcluster::replica {
 
@@ -132,6 +133,7 @@ struct Replica::Impl {
   Options options;
   raft::Core core;
   kv::StateMachine& state;
+  script::Engine scripts;
   PendingWrites writes;
   PendingReads reads;
   Forwarder forwarder;

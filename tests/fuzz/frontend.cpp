@@ -9,6 +9,7 @@
 #include "fuzz/fuzz_input.hpp"
 #include "kv/state/dry_run.hpp"
 #include "kv/table/map_table.hpp"
+#include "script/engine.hpp"
 #include "wire/resp_reply_parser.hpp"
 
 namespace kvcluster::frontend {
@@ -70,8 +71,8 @@ class Conversation {
   }
 
   kv::Reply run(BytesView request, bool is_write) {
-    if (!is_write) return state_.read(request, view_.wall());
-    const Bytes payload = kv::prepare_entry(state_, view_.wall(), request);
+    if (!is_write) return state_.read(request, view_.wall(), {}, &scripts_);
+    const Bytes payload = kv::prepare_entry(state_, view_.wall(), request, {}, &scripts_);
     return state_.apply({.index = state_.applied().next(), .term = Term(1)}, payload);
   }
 
@@ -91,6 +92,7 @@ class Conversation {
   std::optional<CommandPipeline> pipeline_;
   kv::MapTable table_;
   kv::StateMachine state_{table_};
+  script::Engine scripts_;
 };
 
 }  // namespace

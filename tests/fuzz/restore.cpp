@@ -8,6 +8,7 @@
 #include "kv/state/dry_run.hpp"
 #include "kv/state/state_machine.hpp"
 #include "kv/table/map_table.hpp"
+#include "script/engine.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -20,7 +21,9 @@ Reply send(StateMachine& state, const std::vector<BytesView>& words, const Limit
   if (!info) return Reply::error(info.error().context);
   KV_CHECK(inspect_request(request), "peers accept what a node has encoded");
   if (!info->is_write) return state.read(request);
-  const Evaluation evaluation = state.dry_run().evaluate({.time = 1, .request = request}, limits);
+  script::Engine scripts;
+  const Evaluation evaluation =
+      state.dry_run(&scripts).evaluate({.time = 1, .request = request}, limits);
   if (evaluation.reply.is_error()) {
     KV_CHECK(evaluation.request != request, "a rejected payload stays out of the log");
   }

@@ -200,8 +200,6 @@ BENCHMARK_CAPTURE(apply_command_on_a_node, sadd_one_set, Words{"SADD", "s", "#"}
 BENCHMARK_CAPTURE(apply_command_on_a_node, zincrby_one_set, Words{"ZINCRBY", "z", "1", "#"});
 BENCHMARK_CAPTURE(apply_command_on_a_node, lpush_one_list, Words{"LPUSH", "l", "#"});
 BENCHMARK_CAPTURE(apply_command_on_a_node, rpoplpush, Words{"RPOPLPUSH", "l", "l"});
-BENCHMARK_CAPTURE(apply_command_on_a_node, eval_incr,
-                  Words{"EVAL", "return redis.call('incr', KEYS[1])", "1", "#"});
 
 }  // namespace
 }  // namespace kvcluster::bench

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "base/bytes.hpp"
-#include "kv/acl/user_rights.hpp"
+#include "kv/commands/acl/user_rights.hpp"
 #include "kv/state/state_machine.hpp"
 #include "settings/node_options.hpp"
 

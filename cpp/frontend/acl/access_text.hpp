@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "kv/acl/user_rights.hpp"
+#include "kv/commands/acl/user_rights.hpp"
 
 namespace kvcluster::frontend {
 

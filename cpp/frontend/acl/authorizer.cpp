@@ -13,6 +13,7 @@
 #include "frontend/command_pipeline.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/reply/client_errors.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/error_line.hpp"
 

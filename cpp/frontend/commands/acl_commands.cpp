@@ -13,6 +13,7 @@
 #include "frontend/acl/access_text.hpp"
 #include "frontend/commands/command_docs.hpp"
 #include "frontend/local_limits.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/command_table.hpp"
 #include "wire/decimal.hpp"
 

@@ -11,6 +11,7 @@
 
 #include "frontend/local_limits.hpp"
 #include "frontend/stats/info_text.hpp"
+#include "kv/commands/generic/config_command.hpp"
 #include "kv/glob.hpp"
 #include "kv/state/cluster_settings.hpp"
 #include "settings/setting_change.hpp"

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/commands/parse_command.hpp"
+#include "kv/arguments.hpp"
 
 namespace kvcluster::kv {
 namespace {

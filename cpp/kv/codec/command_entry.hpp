@@ -45,11 +45,4 @@ void encode(const CommandEntry& entry, Bytes& out);
 // Whether a state machine can apply it.
 [[nodiscard]] bool is_command_entry(BytesView payload);
 
-struct EntryDescription {
-  BytesView command;
-  BytesView user;
-};
-// For crash reports. Allocates nothing. Requires: is_command_entry().
-[[nodiscard]] EntryDescription describe_entry(BytesView payload);
-
 }  // namespace kvcluster::kv

@@ -2,7 +2,6 @@
 // forwarding, the log and the state machine.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -11,21 +10,10 @@
 #include "base/bytes.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "kv/state/databases.hpp"
+#include "kv/database.hpp"
+#include "kv/limits.hpp"
 
 namespace kvcluster::kv {
-
-struct Limits {
-  // A command, a transaction, the writes of a script, or its reply.
-  std::size_t max_request_bytes = 64U << 20U;
-  // What one read or dry run may allocate: Lua heap, overlay and reply.
-  std::size_t max_memory_bytes = 512U << 20U;
-  // One read or dry run.
-  Duration max_execution_time = std::chrono::milliseconds(10000);
-};
-
-// The highest value of Limits::max_request_bytes. Peer frames and the WAL are sized for it.
-inline constexpr std::size_t kMaxRequestLimit = 128U << 20U;
 
 // The error reply for a command or transaction above Limits::max_request_bytes.
 [[nodiscard]] Bytes request_too_large(const Limits& limits);

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.hpp"
-#include "kv/state/operation.hpp"
+#include "kv/codec/operation_spec.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -247,6 +247,11 @@ inline constexpr std::uint8_t kBehind = 0x01;      // kListInsert: the pivot
 // kScoreAdd, with kIfMissing, kIfPresent, kIfGreater and kIfLess
 inline constexpr std::uint8_t kCountChanged = 0x01;  // CH
 inline constexpr std::uint8_t kByIncrement = 0x02;   // INCR
+// Sorted set ranges
+inline constexpr std::uint8_t kByRank = 0x10;
+inline constexpr std::uint8_t kByMember = 0x20;
+inline constexpr std::uint8_t kToLast = 0x40;  // by member: there is no end
+inline constexpr std::uint8_t kRangeFlags = kByRank | kByMember | kToLast | kReverse | kWithValues;
 // Of pops from lists and sorted sets: queue/popped.hpp.
 inline constexpr std::uint8_t kMayReturn = 0x40;
 // kPublish

@@ -9,10 +9,6 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr char lower(char byte) {
-  return byte >= 'A' && byte <= 'Z' ? static_cast<char>(byte - 'A' + 'a') : byte;
-}
-
 std::uint32_t hash_of(BytesView name) {
   std::uint32_t hash = 2166136261U;  // FNV-1a
   constexpr unsigned kCaseBit = 'a' - 'A';
@@ -99,16 +95,16 @@ std::vector<BytesView> categories(const Command& command, BytesView subcommand) 
 
 std::vector<Bytes> subcommands(const Command& command) {
   std::vector<Bytes> found;
-  if (command.counts.arity != -2 || command.syntax.empty() ||
-      lower(command.syntax[0]) == command.syntax[0]) {
+  if (command.counts.arity != -2 || command.syntax.empty() || command.syntax[0] < 'A' ||
+      command.syntax[0] > 'Z') {
     return found;
   }
   found.emplace_back();
-  for (const char byte : command.syntax.substr(0, command.syntax.find(' '))) {
+  for (const char byte : lower_case(command.syntax.substr(0, command.syntax.find(' ')))) {
     if (byte == '|') {
       found.emplace_back();
     } else {
-      found.back() += lower(byte);
+      found.back() += byte;
     }
   }
   return found;
@@ -159,16 +155,6 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
   return keys;
 }
 
-bool equals_ignoring_case(BytesView text, BytesView lower_case) {
-  return std::ranges::equal(text, lower_case, {}, lower);
-}
-
-Bytes lower_case(BytesView text) {
-  Bytes lowered(text);
-  for (char& byte : lowered) byte = lower(byte);
-  return lowered;
-}
-
 void CommandIndex::add(const Command& command) {
   KV_CHECK(command.name.size() < 64 && find(command.name) == nullptr,
            "a command has a short name of its own");
@@ -182,7 +168,7 @@ const Command* CommandIndex::find(BytesView name) const {
   if (name.size() >= 64 || ((lengths_ >> name.size()) & 1U) == 0) return nullptr;
   for (std::size_t at = hash_of(name) % buckets_.size(); buckets_[at] != nullptr;
        at = (at + 1) % buckets_.size()) {
-    if (std::ranges::equal(name, buckets_[at]->name, {}, lower)) return buckets_[at];
+    if (equals_ignoring_case(name, buckets_[at]->name)) return buckets_[at];
   }
   return nullptr;
 }

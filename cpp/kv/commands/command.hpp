@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "kv/arguments.hpp"
 
 namespace kvcluster::kv {
 
@@ -101,10 +102,6 @@ struct Command {
 // it takes.
 [[nodiscard]] std::vector<BytesView> keys_of(const Command& command,
                                              std::span<const BytesView> args);
-
-// True when both are the same but for the case of ASCII letters. Requires: `lower` is lower case.
-[[nodiscard]] bool equals_ignoring_case(BytesView text, BytesView lower);
-[[nodiscard]] Bytes lower_case(BytesView text);
 
 // Finds a command by its name, in any case, for every request.
 class CommandIndex {

@@ -34,8 +34,4 @@ struct ClusterSetting {
 // Requires: it is a count.
 [[nodiscard]] std::uint64_t setting_count(const Keyspace& keyspace, BytesView name);
 
-// The write that sets all of them, or none. `pairs`: name, value, name, value...
-// Errors: kInvalidArgument, with the text of the reply.
-[[nodiscard]] Result<Bytes> encode_settings(std::span<const BytesView> pairs);
-
 }  // namespace kvcluster::kv

@@ -10,15 +10,10 @@
 #include <optional>
 
 #include "base/bytes.hpp"
+#include "kv/database.hpp"
 #include "kv/table/table_key.hpp"
 
 namespace kvcluster::kv {
-
-using Database = std::uint8_t;
-inline constexpr Database kDatabases = 16;
-[[nodiscard]] constexpr bool is_database(std::int64_t number) {
-  return number >= 0 && number < kDatabases;
-}
 
 using KeyCounts = std::array<std::uint64_t, kDatabases>;
 [[nodiscard]] inline std::uint64_t total(const KeyCounts& counts) {

@@ -1,5 +1,7 @@
 #include "kv/state/dry_run.hpp"
 
+#include <memory>
+
 #include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "kv/state/state_machine.hpp"
@@ -7,7 +9,7 @@
 namespace kvcluster::kv {
 
 DryRun::DryRun(Table& table, const StateHash& hash, Keyspace& keyspace, const Users& users,
-               Scripts& scripts, const Meta& meta)
+               ScriptEngine* scripts, const Meta& meta)
     : overlay_(table, keyspace.meter()),
       hash_(hash.counting_copy()),
       keyspace_(keyspace, overlay_, hash_),
@@ -15,8 +17,11 @@ DryRun::DryRun(Table& table, const StateHash& hash, Keyspace& keyspace, const Us
       index_(meta.index),
       time_(meta.time),
       wall_ahead_(meta.wall_ahead),
-      executor_(mutated(Mutant::kDryRunLeaks) ? keyspace : keyspace_, users_, scripts, time_,
-                wall_ahead_) {
+      executor_(keyspace_, users_, time_, wall_ahead_, scripts) {
+  if (mutated(Mutant::kDryRunLeaks)) {
+    std::destroy_at(&executor_);
+    std::construct_at(&executor_, keyspace, users_, time_, wall_ahead_, scripts);
+  }
   users_.restore(users.all());
 }
 
@@ -26,21 +31,21 @@ Index DryRun::next_index() {
 }
 
 Reply DryRun::apply(const CommandEntry& direct_write) {
-  return executor_.apply(next_index(), direct_write);
+  return executor_.run_entry(next_index(), direct_write);
 }
 
 Evaluation DryRun::evaluate(const CommandEntry& entry, const Limits& limits) {
-  Evaluation result = executor_.evaluate(next_index(), entry, limits);
+  Evaluation result = executor_.evaluate_entry(next_index(), entry, limits);
   aborted_ = result.aborted;
   return result;
 }
 
 Bytes prepare_entry(const StateMachine& state, WallMillis time, BytesView request,
-                    const Limits& limits) {
+                    const Limits& limits, ScriptEngine* scripts) {
   CommandEntry entry{.time = time, .request = request};
   Bytes evaluated;
   if (needs_dry_run(request)) {
-    evaluated = state.dry_run().evaluate(entry, limits).request;
+    evaluated = state.dry_run(scripts).evaluate(entry, limits).request;
     entry.request = evaluated;
   }
   Bytes payload;

@@ -22,7 +22,7 @@ class DryRun {
  public:
   // Created by StateMachine::dry_run().
   DryRun(Table& table, const StateHash& hash, Keyspace& keyspace, const Users& users,
-         Scripts& scripts, const Meta& meta);
+         ScriptEngine* scripts, const Meta& meta);
   DryRun(const DryRun&) = delete;
   DryRun& operator=(const DryRun&) = delete;
 
@@ -52,6 +52,6 @@ class DryRun {
 // Returns the payload that a leader would log for a batch of one write. For users of a state
 // machine without a replica. The entry must be the next one that `state` applies.
 [[nodiscard]] Bytes prepare_entry(const StateMachine& state, WallMillis time, BytesView request,
-                                  const Limits& limits = {});
+                                  const Limits& limits = {}, ScriptEngine* scripts = nullptr);
 
 }  // namespace kvcluster::kv

@@ -1,41 +1,6 @@
 #include "kv/state/effects.hpp"
 
-#include <algorithm>
-#include <span>
-
-#include "kv/commands/command_table.hpp"
-
 namespace kvcluster::kv {
-namespace {
-
-Reply apply_effects(const Writing& writing, const Request& request) {
-  for (const BytesView write : std::span(request.args).subspan(1)) {
-    static_cast<void>(run_request(Writing(writing), decode_request(write).value()));
-  }
-  return decode_reply(request.args[0]).value();
-}
-
-bool is_effect(BytesView encoded) {
-  if (peek_operation(encoded) == Operation::kEffects) return false;
-  const auto request = decode_request(encoded);
-  return request && is_write(request->operation) && !find_operation(request->operation)->runs_lua;
-}
-
-bool effects_fit(const Request& request) {
-  return decode_reply(request.args[0]).has_value() &&
-         std::ranges::all_of(std::span(request.args).subspan(1), is_effect);
-}
-
-constexpr OperationSpec kEffectsOperations[] = {
-    {.number = Operation::kEffects,
-     .write = apply_effects,
-     .args = {1, kAnyCount, KeyPositions::kNone},
-     .fits = effects_fit},
-};
-
-}  // namespace
-
-constinit const CommandFamily kEffectsCommands = {{}, kEffectsOperations};
 
 void Effects::add(const Request& write, Meter& meter) {
   // Checked first: a script can pass one long string as thousands of arguments.

@@ -67,20 +67,20 @@ Evaluation aborted(BytesView request, BytesView cause) {
 
 }  // namespace
 
-Reply Executor::apply(Index index, const CommandEntry& entry) {
+Reply Executor::run_entry(Index index, const CommandEntry& entry) {
   begin_entry(index, entry);
-  Reply reply = entry.request.empty() ? Reply::ok() : run(entry.request, nullptr);
+  Reply reply = entry.request.empty() ? Reply::ok() : dispatch(entry.request, nullptr);
   end_entry();
   return reply;
 }
 
-Evaluation Executor::evaluate(Index index, const CommandEntry& entry, const Limits& limits) {
+Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, const Limits& limits) {
   begin_entry(index, entry);
   logged_reply_bytes_ = 0;
   Evaluation result;
   try {
     const Meter::Scope scope(keyspace_.meter(), limits);
-    result.reply = run(entry.request, &result.request);
+    result.reply = dispatch(entry.request, &result.request);
     // The original size was checked by the node that received the request.
     if (result.request.size() > entry.request.size()) check_size(result.request);
   } catch (const LimitExceeded& limit) {
@@ -128,7 +128,7 @@ void Executor::purge() {
   if (!timer_request.empty()) run_command(timer_request, nullptr);
 }
 
-Reply Executor::run(BytesView encoded, Bytes* logged) {
+Reply Executor::dispatch(BytesView encoded, Bytes* logged) {
   switch (trusted(peek_operation(encoded))) {
     case Operation::kOnce:
       return run_once(encoded, logged);
@@ -144,8 +144,9 @@ Reply Executor::run(BytesView encoded, Bytes* logged) {
 Reply Executor::run_once(BytesView encoded, Bytes* logged) {
   const OnceRequest once = trusted(decode_once(encoded));
   if (logged != nullptr) encode_once_header(once.client, once.sequence, *logged);
-  const auto last = keyspace_.session(once.client);
-  if (last && once.sequence <= last->sequence && !mutated(Mutant::kSessionForgotten)) {
+  auto last = keyspace_.session(once.client);
+  if (mutated(Mutant::kSessionForgotten)) last.reset();
+  if (last && once.sequence <= last->sequence) {
     log_reply(Reply::nil(), logged);  // never runs: every node finds the same session
     if (once.sequence < last->sequence) {
       return Reply::error(
@@ -154,7 +155,7 @@ Reply Executor::run_once(BytesView encoded, Bytes* logged) {
     }
     return keyspace_.saved_reply(once.client, *last);
   }
-  Reply reply = run(once.request, logged);
+  Reply reply = dispatch(once.request, logged);
   keyspace_.write_session({.client = once.client,
                            .user = summarize_request(once.request).user,
                            .sequence = once.sequence,
@@ -175,7 +176,7 @@ Reply Executor::run_transaction(BytesView encoded, Bytes* logged) {
   for (const BytesView request : transaction.requests) {
     ++position_;
     command.clear();
-    replies.push_back(run(request, logged != nullptr ? &command : nullptr));
+    replies.push_back(dispatch(request, logged != nullptr ? &command : nullptr));
     if (logged == nullptr) continue;
     Encoder(*logged).bytes(command);
     if (command.size() > request.size()) check_size(*logged);
@@ -187,7 +188,8 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
   const auto request = decode_request(encoded);
   KV_CHECK(request, "a request is validated before it runs");
   const bool runs_lua = find_operation(request->operation)->runs_lua;
-  KV_CHECK(!runs_lua || logged != nullptr, "the log holds the effects of a script, not the script");
+  KV_CHECK(!runs_lua || (logged != nullptr && scripts_ != nullptr),
+           "a script runs in a dry run with an engine, and the log holds only its effects");
   Draws draws{.seed = position_};
   Effects effects;
   const std::uint64_t writes = keyspace_.writes();
@@ -217,7 +219,7 @@ bool Executor::watched_key_changed(const TransactionRequest& transaction) const 
 }
 
 Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis now,
-                     const Limits& limits) {
+                     const Limits& limits, ScriptEngine* scripts) {
   const auto operation = peek_operation(encoded);
   const bool is_transaction = operation == Operation::kTransaction;
   const Reading reading{.keyspace = keyspace_,
@@ -226,7 +228,7 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
                         .shown_now = std::max(time_, now),
                         .wall_ahead = wall_ahead_,
                         .users = users_,
-                        .scripts = scripts_,
+                        .scripts = scripts,
                         .draws = read_draws_,
                         .state = is_transaction ? nullptr : &state};
   // KV.HASH updates the state hash, which must not be interrupted.

@@ -21,21 +21,23 @@ struct Evaluation {
 class Executor {
  public:
   // `time` and `wall_ahead`: see Meta. All arguments must outlive the executor.
-  Executor(Keyspace& keyspace, Users& users, Scripts& scripts, WallMillis& time,
-           std::int64_t& wall_ahead)
+  Executor(Keyspace& keyspace, Users& users, WallMillis& time, std::int64_t& wall_ahead,
+           ScriptEngine* scripts = nullptr)
       : keyspace_(keyspace),
         users_(users),
         scripts_(scripts),
         time_(time),
         wall_ahead_(wall_ahead) {}
 
-  // Runs an entry without limits. Requires: it runs no Lua.
-  Reply apply(Index index, const CommandEntry& entry);
-  // Runs an entry under `limits`. After an abort the keyspace is inconsistent.
+  // Advances the time, runs the request without limits, and frees garbage.
+  // Requires: it runs no Lua.
+  Reply run_entry(Index index, const CommandEntry& entry);
+  // Does the same under `limits`. After an abort the keyspace is inconsistent.
   // Requires: the keyspace is a fork.
-  Evaluation evaluate(Index index, const CommandEntry& entry, const Limits& limits);
+  Evaluation evaluate_entry(Index index, const CommandEntry& entry, const Limits& limits);
   // Runs a read or a read-only transaction under `limits`. See StateMachine::read().
-  Reply read(const StateMachine& state, BytesView encoded, WallMillis now, const Limits& limits);
+  Reply read(const StateMachine& state, BytesView encoded, WallMillis now, const Limits& limits,
+             ScriptEngine* scripts);
 
  private:
   void begin_entry(Index index, const CommandEntry& entry);
@@ -45,7 +47,7 @@ class Executor {
 
   // In a dry run, these append the form of the request that will be logged to `logged`. Otherwise
   // `logged` is nullptr.
-  Reply run(BytesView encoded, Bytes* logged);
+  Reply dispatch(BytesView encoded, Bytes* logged);
   Reply run_once(BytesView encoded, Bytes* logged);
   Reply run_transaction(BytesView encoded, Bytes* logged);
   Reply run_command(BytesView encoded, Bytes* logged);
@@ -55,7 +57,7 @@ class Executor {
 
   Keyspace& keyspace_;
   Users& users_;
-  Scripts& scripts_;
+  ScriptEngine* scripts_;  // only in a dry run
   WallMillis& time_;
   std::int64_t& wall_ahead_;
 

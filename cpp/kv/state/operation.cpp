@@ -35,10 +35,12 @@ void Writing::put(const Slot& slot, BytesView value, WallMillis expire_at_ms) co
 Reply run_request(Reading reading, const Request& request) {
   reading.database = request.database;
   KV_CHECK(!is_write(request.operation), "a write goes through the log");
+  const OperationSpec& operation = *find_operation(request.operation);
+  KV_CHECK(!operation.runs_lua || reading.scripts != nullptr, "a script needs an engine");
   Meter& meter = reading.meter();
   meter.tick(1 + request.args.size());
   const std::size_t charged = meter.charged();
-  Reply reply = find_operation(request.operation)->read(reading, request);
+  Reply reply = operation.read(reading, request);
   meter.end_command(charged, reply);
   return reply;
 }

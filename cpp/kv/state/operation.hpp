@@ -1,15 +1,12 @@
-// What an operation of the log is: one row each, beside the function that runs it. A row tells the
-// form of its requests, which every decoder checks before the state machine trusts them.
+// The context in which a command handler runs, and the call of a handler.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
-#include <optional>
-#include <span>
 
 #include "base/ids.hpp"
 #include "base/random.hpp"
 #include "base/time.hpp"
+#include "kv/codec/operation_spec.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/reply.hpp"
 #include "kv/state/keyspace.hpp"
@@ -17,7 +14,7 @@
 namespace kvcluster::kv {
 
 class Effects;
-class Scripts;
+class ScriptEngine;
 class StateMachine;
 class Users;
 
@@ -37,7 +34,7 @@ struct Reading {
   WallMillis shown_now;     // for TTL only; not before `now`
   std::int64_t wall_ahead;  // Meta::wall_ahead
   const Users& users;
-  Scripts& scripts;
+  ScriptEngine* scripts;  // set for every operation that runs Lua
   Draws& draws;
   // nullptr in the middle of an entry, when there is no state that another node could compare.
   const StateMachine* state;
@@ -53,8 +50,8 @@ struct Writing {
   WallMillis now;  // cluster time
   std::int64_t& wall_ahead;
   Users& users;
-  Scripts& scripts;
-  Index index;  // of the entry: the revision of what it writes
+  ScriptEngine* scripts;  // set for every operation that runs Lua
+  Index index;            // of the entry: the revision of what it writes
   Draws& draws;
   Effects* effects = nullptr;  // collects the writes of a script
   Database database = 0;
@@ -68,73 +65,9 @@ struct Writing {
   void put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const;
 };
 
-// How many arguments a request has, and which of them are keys.
-struct RequestArgs {
-  std::uint32_t least = 1;
-  std::uint32_t most = 1;
-  KeyPositions keys = KeyPositions::kFirst;
-};
-inline constexpr std::uint32_t kAnyCount = UINT32_MAX;
-inline constexpr RequestArgs kNoArgs = {0, 0, KeyPositions::kNone};
-inline constexpr RequestArgs kOneKey = {};
-inline constexpr RequestArgs kKeyAndValue = {2, 2, KeyPositions::kFirst};
-inline constexpr RequestArgs kKeyAndValues = {2, kAnyCount, KeyPositions::kFirst};
-inline constexpr RequestArgs kKeyAndAnyValues = {1, kAnyCount, KeyPositions::kFirst};
-inline constexpr RequestArgs kTwoKeys = {2, 2, KeyPositions::kEvery};
-inline constexpr RequestArgs kManyKeys = {1, kAnyCount, KeyPositions::kEvery};
-// A script or a function, its user, and then what it is given: first its keys, if it has any.
-inline constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone};
-inline constexpr RequestArgs kPairs = {2, kAnyCount, KeyPositions::kEverySecond};
-
-// How a write reaches the log.
-enum class Path : std::uint8_t {
-  kEvaluated,    // after a dry run
-  kDirectAlone,  // directly, except in a transaction, which could multiply its cost
-  kDirect,       // directly: its cost is proportional to its size
-};
-inline Path evaluated(const Request& /*request*/) { return Path::kEvaluated; }
-inline Path direct_alone(const Request& /*request*/) { return Path::kDirectAlone; }
-inline Path direct(const Request& /*request*/) { return Path::kDirect; }
-// Requires: the first number of the request is the count.
-inline Path path_of_pop(const Request& request) {
-  return request.numbers[0] <= 1 ? Path::kDirectAlone : Path::kEvaluated;
-}
-
-struct OperationSpec {
-  Operation number;
-  // What runs it: one of the two.
-  Reply (*read)(const Reading&, const Request&) = nullptr;
-  Reply (*write)(const Writing&, const Request&) = nullptr;
-  Path (*path)(const Request&) = evaluated;
-  // It is logged as its effects, even if it is a read inside a transaction. It may change the state
-  // only through run_request().
-  bool runs_lua = false;
-  RequestArgs args = kOneKey;
-  std::uint8_t numbers = 0;  // how many
-  std::uint8_t flags = 0;    // those allowed
-  // What the members above cannot say; nullptr: nothing more.
-  bool (*fits)(const Request&) = nullptr;
-  // RequestInfo::values; nullptr: none.
-  std::size_t (*values)(const Request&) = nullptr;
-  // Of a write that may block: the type that it takes elements from; or else whether it would
-  // answer anything but nil.
-  std::optional<RecordType> pops{};
-  bool (*is_ready)(const Reading&, const Request&) = nullptr;
-};
-
-inline std::size_t one_value(const Request& /*request*/) { return 1; }
-inline std::size_t one_each(const Request& request) { return request.args.size(); }
-inline std::size_t whole_reply(const Request& /*request*/) { return RequestInfo::kWholeReply; }
-
-// nullptr: there is none of this number that a plain request may have.
-[[nodiscard]] const OperationSpec* find_operation(Operation operation);
-
 // Runs a decoded request in its database. Requires of the first: the request only reads.
 [[nodiscard]] Reply run_request(Reading reading, const Request& request);
 [[nodiscard]] Reply run_request(Writing&& writing, const Request& request);
-
-// A command of this operation may take memory: Command::kDenyOom.
-[[nodiscard]] bool needs_room(Operation operation);
 
 // --- what the functions share ---
 

@@ -18,7 +18,6 @@
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/collection/collection.hpp"
-#include "kv/scripts.hpp"
 #include "kv/state/dry_run.hpp"
 #include "kv/state/executor.hpp"
 #include "kv/state/keyspace.hpp"
@@ -93,8 +92,7 @@ struct StateMachine::Impl {
   Meter meter;
   Keyspace keyspace{table, hash, meter};
   Users users{hash, meta.users};
-  Scripts scripts;
-  Executor executor{keyspace, users, scripts, meta.time, meta.wall_ahead};
+  Executor executor{keyspace, users, meta.time, meta.wall_ahead};
   ChangeObserver* observer = nullptr;
   std::optional<Digests> last_digests;
   Bytes entry_head;  // kept for its memory
@@ -143,7 +141,7 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   impl_->begin(at);
   const auto entry = decode_command_entry(payload);
   KV_CHECK(entry, "a command entry begins with its time");
-  Reply reply = impl_->executor.apply(at.index, *entry);
+  Reply reply = impl_->executor.run_entry(at.index, *entry);
   if (unsettled() > most_unsettled()) settle(most_unsettled() - little_unsettled_);
   impl_->finish(at, EntryType::kCommand, payload);
   return reply;
@@ -185,12 +183,13 @@ std::optional<std::int64_t> StateMachine::wall_ahead_in(BytesView payload) {
   return request ? std::optional(request->numbers[0]) : std::nullopt;
 }
 
-Reply StateMachine::read(BytesView encoded_request, WallMillis now, const Limits& limits) const {
-  return impl_->executor.read(*this, encoded_request, now, limits);
+Reply StateMachine::read(BytesView encoded_request, WallMillis now, const Limits& limits,
+                         ScriptEngine* scripts) const {
+  return impl_->executor.read(*this, encoded_request, now, limits, scripts);
 }
 
-DryRun StateMachine::dry_run() const {
-  return {impl_->table, impl_->hash, impl_->keyspace, impl_->users, impl_->scripts, impl_->meta};
+DryRun StateMachine::dry_run(ScriptEngine* scripts) const {
+  return {impl_->table, impl_->hash, impl_->keyspace, impl_->users, scripts, impl_->meta};
 }
 
 void StateMachine::set_progress(Progress* progress) { impl_->meter.set_progress(progress); }

@@ -24,6 +24,7 @@
 namespace kvcluster::kv {
 
 class DryRun;
+class ScriptEngine;
 
 struct Digests {
   Index index;
@@ -86,11 +87,12 @@ class StateMachine {
   [[nodiscard]] static std::optional<std::int64_t> wall_ahead_in(BytesView payload);
 
   // Answers a read at the current state. `now` only refines what TTL shows.
-  // Requires: `encoded_request` is not a write.
-  [[nodiscard]] Reply read(BytesView encoded_request, WallMillis now = 0,
-                           const Limits& limits = {}) const;
+  // Requires: `encoded_request` is not a write, and `scripts` is set if it runs Lua.
+  [[nodiscard]] Reply read(BytesView encoded_request, WallMillis now = 0, const Limits& limits = {},
+                           ScriptEngine* scripts = nullptr) const;
   // Starts a dry run of the entries after applied(). It must end before the next non-const call.
-  [[nodiscard]] DryRun dry_run() const;
+  // Requires: `scripts` is set if any request runs Lua.
+  [[nodiscard]] DryRun dry_run(ScriptEngine* scripts = nullptr) const;
 
   [[nodiscard]] Index applied() const;
   [[nodiscard]] Term applied_term() const;

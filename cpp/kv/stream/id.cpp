@@ -5,8 +5,8 @@
 #include <charconv>
 
 #include "base/check.hpp"
+#include "kv/arguments.hpp"
 #include "kv/big_endian.hpp"
-#include "kv/commands/parse_command.hpp"
 
 namespace kvcluster::kv {
 namespace {

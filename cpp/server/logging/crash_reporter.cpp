@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "kv/commands/describe_entry.hpp"
 #include "replica/apply_entry.hpp"
 
 namespace kvcluster::server {

@@ -14,6 +14,6 @@ if(NOT KVCLUSTER_SANITIZE)
   kv_mutant_program(kv_sim_mutants
     SOURCES kv_sim_mutants_main.cpp
     LAYERS raft replica wire storage node sim
-    MOSTLY_AS_BUILT base kv check
+    MOSTLY_AS_BUILT base kv script check
     DEPENDS CLI11::CLI11 fmt::fmt Threads::Threads kvcluster::dep_tcmalloc)
 endif()

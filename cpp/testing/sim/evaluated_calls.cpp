@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "kv/script/sha1.hpp"
+#include "kv/commands/scripting/sha1.hpp"
 #include "testing/sim/asking.hpp"
 
 namespace kvcluster::sim {

@@ -8,6 +8,7 @@
 #include "kv/acl/users.hpp"
 #include "kv/codec/request.hpp"
 #include "kv/collection/sequence.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "testing/sim/asking.hpp"
 #include "testing/sim/clients.hpp"
 #include "testing/sim/typed_calls.hpp"

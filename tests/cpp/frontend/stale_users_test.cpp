@@ -1,5 +1,6 @@
 // Logging in on a node whose users may be older than the cluster's.
 #include "frontend/users_fixture.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 
 namespace kvcluster::frontend {
 namespace {

@@ -4,8 +4,10 @@
 #include <vector>
 
 #include "frontend/pipeline_fixture.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "kv/state/dry_run.hpp"
 #include "kv/table/map_table.hpp"
+#include "script/engine.hpp"
 
 namespace kvcluster::frontend {
 
@@ -22,10 +24,11 @@ class FrontendUsers : public FrontendTest {
   }
 
   kv::Reply run(BytesView encoded, bool is_write) {
-    if (!is_write) return state.read(encoded);
+    if (!is_write) return state.read(encoded, 0, {}, &scripts);
     Bytes logged(encoded);
     if (kv::needs_dry_run(encoded)) {
-      logged = state.dry_run().evaluate({.request = encoded}, view.options().limits).request;
+      logged =
+          state.dry_run(&scripts).evaluate({.request = encoded}, view.options().limits).request;
     }
     Bytes payload;
     kv::StateMachine::encode_entry(0, logged, payload);
@@ -77,6 +80,7 @@ class FrontendUsers : public FrontendTest {
 
   kv::MapTable table;
   kv::StateMachine state{table};
+  script::Engine scripts;
   replica::ChangeRing ring{1U << 20U};
 };
 

@@ -17,7 +17,6 @@ kv_test(kv
     error_line_test.cpp
     expiry_commands_test.cpp
     fetch_for_purge_test.cpp
-    function_test.cpp
     geo_test.cpp
     glob_test.cpp
     hyperloglog_test.cpp
@@ -39,9 +38,6 @@ kv_test(kv
     request_encoding_test.cpp
     scan_test.cpp
     sequence_test.cpp
-    script_language_test.cpp
-    script_sandbox_test.cpp
-    script_test.cpp
     session_test.cpp
     sort_commands_test.cpp
     stream_commands_test.cpp
@@ -51,4 +47,4 @@ kv_test(kv
     transaction_test.cpp
     unsettled_records_test.cpp
     users_test.cpp
-  DEPENDS kv fmt::fmt)
+  DEPENDS kv script fmt::fmt)

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/random.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {

@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "kv/codec/request.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "kv/state/state_machine.hpp"
 #include "storage/checkpoint_fixture.hpp"
 #include "storage/snapshot/snapshot_check.hpp"

@@ -15,14 +15,6 @@
 
 namespace kvcluster::kv {
 
-namespace flag {
-// With kReverse and kWithValues.
-inline constexpr std::uint8_t kByRank = 0x10;
-inline constexpr std::uint8_t kByMember = 0x20;
-inline constexpr std::uint8_t kToLast = 0x40;  // by member: there is no end
-inline constexpr std::uint8_t kRangeFlags = kByRank | kByMember | kToLast | kReverse | kWithValues;
-}  // namespace flag
-
 // ZRANGE, ZRANGESTORE: min and max, then options.
 [[nodiscard]] Status parse_score_range(Call& call, Request& request);
 // The others, whose names say what they mean: ZREVRANGEBYSCORE, ZCOUNT, ZREMRANGEBYLEX...

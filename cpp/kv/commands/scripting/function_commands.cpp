@@ -7,11 +7,10 @@
 
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/scripting/function_options.hpp"
+#include "kv/commands/scripting/script_engine.hpp"
+#include "kv/commands/scripting/stored_libraries.hpp"
 #include "kv/glob.hpp"
 #include "kv/rdb/payload.hpp"
-#include "kv/script/run.hpp"
-#include "kv/script/stored_libraries.hpp"
-#include "kv/scripts.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -32,14 +31,18 @@ Reply call_function(const Reading& reading, const Writing* writing, const Reques
     return Reply::error("ERR Can not execute a script with write flag using *_ro command.");
   }
   if (!has_user(reading, call)) return user_was_deleted();
-  const auto load = [&](Interpreter& interpreter) -> Status {
-    const auto library = find_library(reading.keyspace, function->library);
+  std::optional<Library> library;
+  const auto source = [&]() -> Result<BytesView> {
+    library = find_library(reading.keyspace, function->library);
     if (!library) return invalid_argument("ERR Library not found");  // the table is damaged
-    KV_TRY(interpreter.load_library(library->text, reading.meter()));
-    return {};
+    return library->text;
   };
-  return run_program(reading, function->writes ? writing : nullptr, call,
-                     {.id = function->library_id, .name = function->name, .load = load});
+  const Program program{.kind = Program::Kind::kFunction,
+                        .id = function->library_id,
+                        .name = function->name,
+                        .source = source};
+  auto reply = reading.scripts->run(program, call, reading, function->writes ? writing : nullptr);
+  return reply ? *std::move(reply) : Reply::error(reply.error().context);
 }
 
 Reply call_writing(const Writing& writing, const Request& request) {
@@ -62,10 +65,10 @@ Status compile_library(const Writing& writing, BytesView source, bool must_be_ne
   if (out.contains(*name) || (must_be_new && find_library(writing.keyspace, *name))) {
     return invalid_argument(fmt::format("ERR Library '{}' already exists", *name));
   }
-  auto functions = Interpreter().load_library(source, writing.meter());
+  auto functions = writing.scripts->check_library(source, writing.meter());
   if (!functions) return std::unexpected(functions.error());
   if (functions->empty()) return invalid_argument("ERR No functions registered");
-  writing.scripts.evict(library_id(source));  // reloading resets a library's variables
+  writing.scripts->evict(library_id(source));  // reloading resets a library's variables
   writing.meter().charge(source.size());
   out.emplace(*name, encode_library({Bytes(*name), Bytes(source), *std::move(functions)}));
   return {};

@@ -6,7 +6,7 @@
 #include <optional>
 
 #include "kv/commands/command.hpp"
-#include "kv/script/stored_libraries.hpp"
+#include "kv/commands/scripting/stored_libraries.hpp"
 
 namespace kvcluster::kv {
 namespace {

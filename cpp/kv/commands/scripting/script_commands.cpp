@@ -5,11 +5,10 @@
 #include <vector>
 
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/scripting/script_engine.hpp"
 #include "kv/commands/scripting/script_options.hpp"
-#include "kv/script/run.hpp"
-#include "kv/script/sha1.hpp"
-#include "kv/script/stored_scripts.hpp"
-#include "kv/scripts.hpp"
+#include "kv/commands/scripting/sha1.hpp"
+#include "kv/commands/scripting/stored_scripts.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -24,28 +23,6 @@ void replicate_script(const Writing& writing, BytesView source, std::uint8_t fla
   static_cast<void>(run_request(Writing(writing), store));  // cannot fail
 }
 
-Reply run_stored_script(const Reading& reading, const Writing* writing, const ScriptRequest& call,
-                        BytesView sha1) {
-  const auto load = [&](Interpreter& interpreter) {
-    return interpreter.load_script(script_source(reading.keyspace, sha1), reading.meter());
-  };
-  return run_program(reading, writing, call, {.id = sha1, .name = sha1, .load = load});
-}
-
-Reply run_new_script(const Reading& reading, const Writing* writing, const ScriptRequest& call,
-                     BytesView sha1) {
-  const auto head = script_head(call.script);
-  if (!head) return Reply::error(head.error().context);
-  Status compiled;
-  const auto load = [&](Interpreter& interpreter) {
-    return compiled = interpreter.load_script(call.script, reading.meter());
-  };
-  Reply reply = run_program(reading, head->writes ? writing : nullptr, call,
-                            {.id = sha1, .name = sha1, .load = load});
-  if (compiled && writing != nullptr) replicate_script(*writing, call.script, 0);
-  return reply;
-}
-
 // `writing`: nullptr for a read.
 Reply run_script(const Reading& reading, const Writing* writing, const Request& request) {
   const ScriptRequest call(request);
@@ -53,10 +30,19 @@ Reply run_script(const Reading& reading, const Writing* writing, const Request& 
   const bool by_name = request.has(flag::kByName);
   reading.meter().tick_bytes(call.script.size());
   const Bytes sha1 = by_name ? lower_case(call.script) : sha1_hex(call.script);
-  if (const auto stored = find_script(reading.keyspace, sha1)) {
-    return run_stored_script(reading, stored->writes ? writing : nullptr, call, sha1);
-  }
-  return by_name ? no_such_script() : run_new_script(reading, writing, call, sha1);
+  const auto stored = find_script(reading.keyspace, sha1);
+  if (!stored && by_name) return no_such_script();
+  const auto head = stored ? ScriptHead{.writes = stored->writes} : script_head(call.script);
+  if (!head) return Reply::error(head.error().context);
+
+  const auto source = [&]() -> Result<BytesView> {
+    return stored ? script_source(reading.keyspace, sha1) : call.script;
+  };
+  const Program program{.kind = Program::Kind::kScript, .id = sha1, .name = sha1, .source = source};
+  auto reply = reading.scripts->run(program, call, reading, head->writes ? writing : nullptr);
+  if (!reply) return Reply::error(reply.error().context);
+  if (!stored && writing != nullptr) replicate_script(*writing, call.script, 0);
+  return *std::move(reply);
 }
 
 Reply run_writing(const Writing& writing, const Request& request) {
@@ -76,7 +62,7 @@ Reply load_script(const Writing& writing, const Request& request) {
   const Bytes sha1 = sha1_hex(text);
   const auto stored = find_script(writing.keyspace, sha1);
   if (!stored) {
-    const Status compiled = Interpreter().load_script(text, writing.meter());
+    const Status compiled = writing.scripts->check_script(text, writing.meter());
     if (!compiled) return Reply::error(compiled.error().context);
   }
   if (!stored || !stored->is_pinned) replicate_script(writing, text, flag::kPinned);

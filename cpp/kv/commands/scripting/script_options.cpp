@@ -6,7 +6,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/script/library.hpp"
+#include "kv/acl/users.hpp"
+#include "kv/commands/scripting/library.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -75,5 +76,11 @@ ScriptRequest::ScriptRequest(const Request& request)
   keys = given.first(count);
   arguments = given.subspan(count);
 }
+
+bool has_user(const Reading& reading, const ScriptRequest& request) {
+  return request.user.empty() || reading.users.all()->contains(request.user);
+}
+
+Reply user_was_deleted() { return Reply::error("NOPERM this user was deleted"); }
 
 }  // namespace kvcluster::kv

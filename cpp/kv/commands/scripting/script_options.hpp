@@ -9,6 +9,7 @@
 #include "base/result.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/parse_command.hpp"
+#include "kv/state/operation.hpp"
 
 namespace kvcluster::kv {
 
@@ -26,6 +27,10 @@ struct ScriptRequest {
   std::span<const BytesView> keys;
   std::span<const BytesView> arguments;
 };
+
+// The user may have been deleted since the request was made.
+[[nodiscard]] bool has_user(const Reading& reading, const ScriptRequest& request);
+[[nodiscard]] Reply user_was_deleted();
 
 // The first line of a script may say what it needs: "#!lua flags=no-writes".
 struct ScriptHead {
