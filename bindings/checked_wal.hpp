@@ -49,8 +49,6 @@ class CheckedWal {
   [[nodiscard]] raft::EntryId last() const;
   [[nodiscard]] raft::HardState hard_state() const;
   [[nodiscard]] std::size_t segment_count() const;
-  [[nodiscard]] std::uint64_t room_bytes() const;
-  [[nodiscard]] bool disk_full() const;
 
  private:
   [[nodiscard]] std::unique_lock<std::mutex> take_turn() const;

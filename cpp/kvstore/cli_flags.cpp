@@ -35,6 +35,7 @@ Exit codes:
   2  wrong usage: one line says what to change
   3  the data directory cannot be used, or the disk failed while the node ran
   4  the address or the data directory is in use by another process
+  5  no space is left on the disk: free some, then start the node again
   A second SIGTERM or SIGINT ends at once; what was acknowledged is durable then too.)";
 
 // Errors: kInvalidArgument, one line.

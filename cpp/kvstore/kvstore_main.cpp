@@ -31,6 +31,7 @@ int end_with(const Error& error) {
   ExitCode code = ExitCode::kStorage;
   if (error.code == ErrorCode::kInvalidArgument) code = ExitCode::kUsage;
   if (error.code == ErrorCode::kBusy) code = ExitCode::kCannotListen;
+  if (error.code == ErrorCode::kDiskFull) code = ExitCode::kDiskFull;
   return end_with(code, "kvstore: " + error.message());
 }
 

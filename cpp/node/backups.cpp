@@ -120,10 +120,6 @@ Status Backups::answer(Instant now, BackupPartRead part) {
   return found->second.ended ? end(part.backup) : Status();
 }
 
-void Backups::refuse_waiting(const std::string& why) {
-  for (const Waiting& waiting : std::exchange(waiting_, {})) refuse(waiting.reply, why);
-}
-
 Status Backups::review(const Stand& stand, bool disk_full) {
   std::erase_if(waiting_, [&](const Waiting& waiting) {
     if (stand.applied >= waiting.at_least || stand.now - waiting.since < kCatchUpTime) return false;

@@ -57,8 +57,6 @@ class Backups {
   // Once a turn. True: somebody waits for a checkpoint.
   [[nodiscard]] Result<bool> go_on(const Stand& stand);
   [[nodiscard]] Status answer(Instant now, BackupPartRead part);
-  // No checkpoint can be made now.
-  void refuse_waiting(const std::string& why);
   // Now and then: ends what nobody asks for.
   [[nodiscard]] Status review(const Stand& stand, bool disk_full);
   [[nodiscard]] bool any_under_way() const { return !under_way_.empty(); }

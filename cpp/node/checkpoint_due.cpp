@@ -50,13 +50,9 @@ void CheckpointDue::begun(const Load& load) {
   writing_bytes_ = load.memory_bytes;
 }
 
-void CheckpointDue::given_up() {
+void CheckpointDue::ended(Index index) {
   under_way_ = false;
   writing_bytes_ = 0;
-}
-
-void CheckpointDue::ended(Index index) {
-  given_up();
   newest_ = index;
 }
 

@@ -40,8 +40,6 @@ class CheckpointDue {
   void want() { wanted_ = true; }
 
   void begun(const Load& load);
-  // It found no room.
-  void given_up();
   // It is durable.
   void ended(Index index);
   // A snapshot from the leader took the place of all that was there or under way.

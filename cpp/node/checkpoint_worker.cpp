@@ -41,10 +41,6 @@ CheckpointWorker::Done CheckpointWorker::run(const raft::SnapshotRead& read) {
   return SnapshotNotRead{read.to, std::move(chunk).error()};
 }
 
-CheckpointWorker::Done CheckpointWorker::run(const HoldRoom& room) {
-  return RoomHeld{store_.hold_room(receiving_ ? 0 : room.bytes)};
-}
-
 Result<raft::SnapshotChunk> CheckpointWorker::read_chunk(const raft::SnapshotRead& read) {
   Sending& sending = readers_[read.to];
   auto& reader = sending.reader;

@@ -30,11 +30,6 @@ struct Dispose {
 struct MakeSpare {};
 // The checkpoint anew, without the free part of its file.
 struct Rewrite {};
-// Keeps so much of a disk with little room from the log, until the next checkpoint, copy or
-// received snapshot begins, which needs it.
-struct HoldRoom {
-  std::uint64_t bytes = 0;
-};
 // Releases the views held for snapshots that are being sent; their transfers start anew. No report.
 struct EndReads {
   NodeId peer;  // kNoNode: all
@@ -51,7 +46,7 @@ struct EndBackup {
   std::uint64_t backup = 0;  // 0: all, because the map must grow
 };
 using CheckpointerJob =
-    std::variant<storage::CheckpointJob, Dispose, MakeSpare, Rewrite, HoldRoom, raft::SnapshotRead,
+    std::variant<storage::CheckpointJob, Dispose, MakeSpare, Rewrite, raft::SnapshotRead,
                  raft::SnapshotStore, EndReads, BackupRead, EndBackup>;
 
 // --- reports
@@ -69,9 +64,6 @@ struct SpareMade {
 };
 struct Rewritten {
   Result<std::shared_ptr<storage::Environment>> environment;  // where the checkpoint stands now
-};
-struct RoomHeld {
-  Result<std::uint64_t> bytes;  // maybe less than was wanted
 };
 struct SnapshotChunkRead {
   raft::SnapshotChunk chunk;
@@ -95,7 +87,7 @@ struct BackupPartRead {
   std::optional<Error> error{};
 };
 using CheckpointerReport =
-    std::variant<CheckpointWritten, Disposed, SpareMade, Rewritten, RoomHeld, SnapshotChunkRead,
+    std::variant<CheckpointWritten, Disposed, SpareMade, Rewritten, SnapshotChunkRead,
                  SnapshotNotRead, SnapshotChunkStored, BackupPartRead>;
 
 class CheckpointWorker {
@@ -119,7 +111,6 @@ class CheckpointWorker {
   [[nodiscard]] Done run(Dispose old);
   [[nodiscard]] Done run(MakeSpare spare);
   [[nodiscard]] Done run(Rewrite rewrite);
-  [[nodiscard]] Done run(const HoldRoom& room);
   [[nodiscard]] Done run(const raft::SnapshotRead& read);
   [[nodiscard]] Done run(const raft::SnapshotStore& chunk);
   [[nodiscard]] Done run(const EndReads& end);

@@ -16,9 +16,9 @@
 #include "node/backups.hpp"
 #include "node/checkpoint_due.hpp"
 #include "node/checkpoint_worker.hpp"
-#include "node/disk_space.hpp"
 #include "node/log_writer.hpp"
 #include "node/ports.hpp"
+#include "node/quota.hpp"
 #include "replica/change_ring.hpp"
 #include "replica/replica.hpp"
 #include "storage/store.hpp"
@@ -37,10 +37,9 @@ class Checkpoints {
  public:
   struct Options {
     CheckpointDue::Options due;
-    std::uint64_t segment_bytes = 0;        // of the log
-    std::uint64_t min_free_disk_bytes = 0;  // below, writes are refused
-    Duration idle{};                        // so long without a write, the log gets a spare segment
-    // A smaller file is written anew only when the disk has little room.
+    std::uint64_t segment_bytes = 0;  // of the log
+    Duration idle{};                  // so long without a write, the log gets a spare segment
+    // A smaller file is compacted only for the quota.
     std::uint64_t rewrite_above_bytes = 32U << 20U;
   };
   struct Parts {
@@ -50,7 +49,7 @@ class Checkpoints {
     kv::StateMachine& state;
     replica::Replica& replica;
     replica::ChangeRing& changes;
-    const DiskSpace& disk;
+    const Quota& quota;
   };
 
   // All parts outlive this object. `log_bytes`: of the entries after the newest checkpoint, found
@@ -62,29 +61,17 @@ class Checkpoints {
   void want();
   [[nodiscard]] Status reported(Instant now, CheckpointerReport report);
 
-  // From time to time: checkpoints that make room, and spare segments where there is much.
+  // Periodic work: reclaims disk space and prepares spare segments.
   [[nodiscard]] Status tend(Instant now);
-  // One that was begun has found none, and is tried again.
-  [[nodiscard]] bool lacks_room() const { return failures_ > 0; }
-  // Then it is tried with pauses, and deletes go on in memory: they may empty the store. Until then
-  // they wait, for each makes the checkpoint larger.
-  [[nodiscard]] bool waits_for_deletes() const;
 
   // A file is being written, or given back.
-  [[nodiscard]] bool uses_disk() const { return under_way_ || rewriting_ || disposed_bytes_ > 0; }
-
-  // Of the disk, for the next one.
-  [[nodiscard]] std::uint64_t held_bytes() const { return held_bytes_; }
-  // Of old files: the disk has them back before the next checkpoint begins.
-  [[nodiscard]] std::uint64_t disposed_bytes() const { return disposed_bytes_; }
+  [[nodiscard]] bool uses_disk() const { return under_way_ || compacting(); }
+  // A second checkpoint file exists: the new copy, or the old file until it is deleted.
+  [[nodiscard]] bool compacting() const { return rewriting_ || disposed_bytes_ > 0; }
 
   // What they give comes back as events of the replica.
   [[nodiscard]] Status read_snapshots(Instant now, const std::vector<raft::SnapshotRead>& reads);
   [[nodiscard]] Status store_snapshot(Instant now, raft::SnapshotStore chunk);
-  // The last entry of one that found no room since this was last asked.
-  [[nodiscard]] std::optional<raft::EntryId> take_snapshot_without_room() {
-    return std::exchange(snapshot_without_room_, std::nullopt);
-  }
   // The peer needs no snapshot any more, or is gone; kNoNode: nobody does. Its view is released:
   // what it pins cannot be used again by later checkpoints.
   [[nodiscard]] Status end_transfer(NodeId peer);
@@ -99,7 +86,6 @@ class Checkpoints {
   [[nodiscard]] Status answer(Instant now, Disposed disposed);
   [[nodiscard]] Status answer(Instant now, SpareMade made);
   [[nodiscard]] Status answer(Instant now, Rewritten rewritten);
-  [[nodiscard]] Status answer(Instant now, RoomHeld held);
   [[nodiscard]] Status answer(Instant now, SnapshotChunkRead read);
   [[nodiscard]] Status answer(Instant now, SnapshotNotRead failed);
   [[nodiscard]] Status answer(Instant now, SnapshotChunkStored stored);
@@ -107,14 +93,9 @@ class Checkpoints {
   // A log that had load and has been idle for a while gets a spare segment.
   [[nodiscard]] Status make_spare_if_idle(Instant now);
   [[nodiscard]] Status dispose(Result<storage::OldLayers> layers);
-  // Much of the checkpoint's file is free: it is written anew.
-  [[nodiscard]] Status rewrite_if_sparse(Instant now);
-  // A disk that fills up keeps room for the next checkpoint, which gives back log.
-  [[nodiscard]] Status hold_room(Instant now);
-  // The next checkpoint may make its file grow into the log's share of the disk.
-  [[nodiscard]] bool may_reach_log_share() const;
-  // What it may not take then.
-  [[nodiscard]] std::uint64_t spared_bytes() const;
+  // Compaction copies the live records to a new file, which releases free and half-empty pages.
+  [[nodiscard]] bool compaction_due(Instant now) const;
+  [[nodiscard]] Status begin_compaction(Instant now);
   [[nodiscard]] CheckpointDue::Load load() const;
   [[nodiscard]] Backups::Stand stand() const;
 
@@ -123,25 +104,19 @@ class Checkpoints {
   CheckpointCounters counters_;
   CheckpointDue due_;
   Backups backups_;
-  bool under_way_ = false;     // the checkpointer is at it
-  std::set<NodeId> reading_;   // peers for whom a view may be held
-  unsigned failures_ = 0;      // in a row, for want of room
-  bool rewrites_all_ = false;  // the last of them would have
-  Instant retry_at_;
-  Instant make_room_at_;    // by the next checkpoint
-  bool rewriting_ = false;  // until then no checkpoint begins
-  Instant next_rewrite_{};
-  std::uint64_t no_room_for_ = UINT64_MAX;  // so many bytes in use: their copy found none
-  bool holding_ = false;                    // the checkpointer is at it
-  std::uint64_t held_bytes_ = 0;
+  bool under_way_ = false;    // the checkpointer is at it
+  std::set<NodeId> reading_;  // peers for whom a view may be held
+  Instant next_reclaim_{};    // the next checkpoint while the quota is exceeded
+  bool rewriting_ = false;    // until then no checkpoint begins
+  Instant compaction_began_{};
+  Instant next_compaction_{};
+  std::uint64_t changed_bytes_;  // written by checkpoints since the last compaction
   std::uint64_t disposed_bytes_ = 0;
-  std::optional<raft::EntryId> snapshot_without_room_;
-  std::optional<Instant> received_at_;  // a part of a snapshot
-  bool making_spare_ = false;           // or it failed
-  std::uint64_t syncs_seen_ = 0;        // of the log
-  std::uint64_t idle_bytes_;            // of the log, when it was last idle
-  bool had_load_ = false;               // since the start
-  Instant busy_at_;                     // it was written to then, or a snapshot was under way
+  bool making_spare_ = false;     // or it failed
+  std::uint64_t syncs_seen_ = 0;  // of the log
+  std::uint64_t idle_bytes_;      // of the log, when it was last idle
+  bool had_load_ = false;         // since the start
+  Instant busy_at_;               // it was written to then, or a snapshot was under way
 };
 
 }  // namespace kvcluster::node

@@ -32,18 +32,14 @@ namespace kvcluster::node {
 struct LogWritten {
   std::uint64_t sequence = 0;  // durable up to this batch; 0: none new
   std::uint64_t jobs = 0;      // finished ones, compactions included
-  bool compacted = false;
-  std::uint64_t syncs = 0;  // 0 or 1
+  std::uint64_t syncs = 0;     // 0 or 1
   Duration sync_time{};
   std::uint64_t file_bytes = 0;  // of the log
-  bool disk_full = false;        // as storage::Appended has it
-  bool reserve_spent = false;    // no room is left even for deletes
   std::optional<Error> error;    // the log has ended
 };
 
-// One round of the writer: appends all of `waiting`, and syncs once (group commit). What finds no
-// room stays there, for the next round. `now`: a clock, for the time that the sync takes. The
-// batches that are durable now stand in `synced`.
+// One round of the writer: performs and removes all jobs in `waiting`, then syncs once (group
+// commit). `now` times the sync. The batches that became durable are moved to `synced`.
 [[nodiscard]] LogWritten write_round(storage::Wal& wal, std::deque<storage::WriterJob>& waiting,
                                      Instant (*now)(), std::vector<raft::PersistBatch>& synced);
 
@@ -95,17 +91,11 @@ class LogWriter {
   // Gives up what a durable checkpoint covers, behind all that is queued.
   [[nodiscard]] Status compact(Index through);
 
-  // What is to be done now and then while the log is idle, else nothing: looks for room if the disk
-  // was full, and notes in the log up to where it is durable.
+  // Periodic work while the log is idle: deletes obsolete segments and marks the durable offset.
   [[nodiscard]] Status rest();
 
   // The writer has nothing to do: the Wal may be looked at.
   [[nodiscard]] bool idle() const { return order_.idle(); }
-  // The writer is about to give log back: file_bytes() will fall.
-  [[nodiscard]] bool compacting() const { return compacting_; }
-  [[nodiscard]] bool disk_full() const { return disk_full_; }
-  // Something waits for room, or would soon.
-  [[nodiscard]] bool reserve_spent() const { return reserve_spent_; }
   [[nodiscard]] const LogCounters& counters() const { return counters_; }
   // On the disk, as it was last seen.
   [[nodiscard]] std::uint64_t file_bytes() const {
@@ -126,9 +116,6 @@ class LogWriter {
   Instant wary_until_ = Instant::min();
   bool expects_stalls_ = false;
   bool mark_due_ = true;  // what was found at the start may have none
-  bool compacting_ = false;
-  bool disk_full_ = false;
-  bool reserve_spent_ = false;
   std::uint64_t file_bytes_;
   LogCounters counters_;
 };

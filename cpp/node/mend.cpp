@@ -1,9 +1,6 @@
 // A node whose log or state is damaged, or whose state differs from the majority's, gives both up
 // and takes them anew from its peers: the log from its beginning, or a snapshot. It keeps its term
 // and vote, and what it has acknowledged binds it until it holds that again.
-//
-// A node without room on its disk refuses writes, and goes on with reads and with deletes, which
-// make room. If it cannot catch up for want of room, it gives up its log and its state.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -15,134 +12,13 @@
 
 namespace kvcluster::node {
 
-// --- a full disk ---
-
-bool Node::much_is_logged() const {
-  constexpr std::uint64_t kReserveShare = 8;
-  constexpr std::uint64_t kSegmentShare = 64;
-  const std::uint64_t much = std::max(options_.checkpoints.min_free_disk_bytes / kReserveShare,
-                                      options_.checkpoints.segment_bytes / kSegmentShare);
-  const std::uint64_t logged = log_->counters().logged_bytes - judged_at_bytes_;
-  return logged >= much || (logged > 0 && engine_ && engine_->checkpoints.lacks_room());
-}
-
-bool Node::log_ran_short() const {
-  return (log_->disk_full() && !refusing_writes_) ||
-         (log_->reserve_spent() && !disk_space_.spent());
-}
-
-void Node::judge_disk_space() {
-  judged_at_bytes_ = log_->counters().logged_bytes;
-  bool no_segment = false;  // may follow: the log before a checkpoint could not be given back
-  if (const auto free = ports_.machine.free_disk_bytes()) {
-    const storage::LayeredTable& table = store_->table();
-    const storage::WalOptions& wal = options_.store.wal;
-    const std::uint64_t reserves = wal.reserve_bytes + wal.entry_reserve_bytes;
-    no_segment = !store_->wal().holds_successor() && *free < 2 * reserves &&
-                 log_->file_bytes() > 4 * reserves;
-    const storage::TreeSpace file = table.space();
-    const std::uint64_t disposed = engine_ ? engine_->checkpoints.disposed_bytes() : 0;
-    disk_space_.measured({.free_bytes = *free,
-                          .held_bytes = engine_ ? engine_->checkpoints.held_bytes() : 0,
-                          .file_bytes = file.file_bytes,
-                          .unused_bytes = file.unused_bytes() + disposed,
-                          .checkpoint_bytes = table.unwritten_checkpoint_bytes(),
-                          .segment_bytes = store_->wal().fresh_segment_bytes(),
-                          .smallest_segment_bytes = store_->wal().smallest_segment_bytes()});
-    if (engine_) set_checkpoint_room(*free);
-  }
-  disk_space_.append_refused(log_->disk_full(), log_->reserve_spent() || no_segment);
-  disk_space_.checkpoint_refused(engine_ && engine_->checkpoints.lacks_room());
-  if (!engine_) return;
-  disk_space_.applying(now(), store_->table().full(), engine_->state->applied(),
-                       engine_->replica.core().commit_index());
-  if (disk_space_.full() != refusing_writes_) {
-    refusing_writes_ = disk_space_.full();
-    tell_disk_space();
-  }
-  const bool last_reserve = disk_space_.on_last_reserve();
-  const replica::Replica::DiskRoom& told = engine_->replica.disk_room();
-  if (told.refusal.has_value() == disk_space_.full() && told.spent == disk_space_.spent() &&
-      told.scarce == disk_space_.scarce() && told.last_reserve == last_reserve) {
-    return;
-  }
-  store_->wal().stay_small(disk_space_.scarce());
-  engine_->replica.set_disk_room(
-      {.refusal = disk_space_.full() ? std::optional("OOM " + explain_disk_space()) : std::nullopt,
-       .spent = disk_space_.spent(),
-       .scarce = disk_space_.scarce(),
-       .last_reserve = last_reserve});
-}
-
-void Node::set_checkpoint_room(std::uint64_t free_bytes) {
-  constexpr std::uint64_t kLogShare = 4;
-  const Checkpoints& checkpoints = engine_->checkpoints;
-  const std::uint64_t all = free_bytes + checkpoints.held_bytes();
-  const std::uint64_t for_log =
-      std::max(free_bytes / kLogShare, disk_space_.log_share_bytes(log_->file_bytes()));
-  const std::uint64_t room = all - std::min(all, for_log);
-  store_->table().set_room(checkpoints.waits_for_deletes() ? UINT64_MAX : room);
-}
-
-std::string Node::explain_disk_space() const {
-  const std::uint64_t free = disk_space_.free_bytes();
-  const std::uint64_t needed = disk_space_.needed_bytes();
-  const std::string lack =
-      free < needed ? fmt::format("{} are needed", needed) : "too few for what waits to be written";
-  return fmt::format("disk full on node {}: {} bytes are free, {}; reads{} go on",
-                     options_.store.node.value(), free, lack,
-                     disk_space_.spent() ? "" : " and deletes");
-}
-
-void Node::tell_disk_space() {
-  const std::uint64_t free = disk_space_.free_bytes();
-  if (refusing_writes_) {
-    ports_.log.error(explain_disk_space(), {{"event", "disk_full"}, {"free_bytes", free}});
-  } else {
-    ports_.log.info("there is room on the disk again: writes are taken",
-                    {{"event", "disk_room"}, {"free_bytes", free}});
-  }
-}
-
-// A majority has committed more than this node ever acknowledged, so they hold all that counts of
-// its log and state; and these leave no room for the rest, be it a snapshot or entries.
-bool Node::is_outdated_and_in_the_way() {
-  // Entries may wait for a person who makes room: that spares a snapshot.
-  constexpr auto kPatience = std::chrono::seconds(10);
-  const raft::CoreStatus core = engine_->replica.core().status();
-  const auto& mark = repair_.mark();
-  if (const auto last = engine_->checkpoints.take_snapshot_without_room()) {
-    return *last > core.last_log && (!mark || *last > mark->floor);
-  }
-  const Index acknowledged = std::max(core.durable_index, mark ? mark->floor.index : Index{});
-  const bool stuck = log_->reserve_spent() && core.commit_index > acknowledged &&
-                     (mark || engine_->checkpoints.lacks_room());
-  if (!stuck || !stuck_since_) stuck_since_ = stuck ? std::optional(now()) : std::nullopt;
-  return stuck && now() - *stuck_since_ >= kPatience;
-}
-
-Status Node::drop_what_is_outdated() {
-  if (!is_outdated_and_in_the_way() || repair_.due() || is_stopping(phase_)) return {};
-  stuck_since_.reset();
-  // A repair that has taken nothing yet need not begin anew.
-  if (repair_.mark()) KV_TRY(store_->drop_set_aside());
-  if (engine_->replica.core().status().durable_index == Index{}) return {};
-  const Status noted =
-      store_->drop_outdated(ports_.machine.free_disk_bytes().value_or(0), log_->file_bytes());
-  if (!noted) return noted.error().code == ErrorCode::kDiskFull ? Status{} : noted;
-  ports_.log.warn("log and state are deleted: others hold them, and the disk has no room for more",
-                  {{"event", "outdated"}});
-  busy_ = true;
-  return reopen();
-}
-
 // --- what is wrong, and when it is given up ---
 
 void Node::on_diverged() {
   if (const auto& mark = repair_.mark()) {
     // The next review begins anew. Should the node end before, no start may keep this state.
     const Status noted = store_->begin_repair(*mark);
-    if (!noted && noted.error().code != ErrorCode::kDiskFull) return fail(noted.error());
+    if (!noted) return fail(noted.error());
   }
   if (phase_ == Phase::kRepairing) return;
   const kv::Digests digests = engine_->state->digests();

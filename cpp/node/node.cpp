@@ -15,7 +15,7 @@ Node::Node(Options options, const Ports& ports)
     : options_(std::move(options)),
       ports_(ports),
       changes_(options_.watch_buffer_bytes),
-      disk_space_(options_.checkpoints.min_free_disk_bytes),
+      quota_(options_.quota),
       repair_(options_.store.node) {
   options_.store.members_of = [](BytesView genesis) {
     const auto decoded = replica::decode_genesis(genesis);
@@ -40,14 +40,12 @@ void Node::log_written(const LogWritten& written) {
   if (written.error) return fail(*written.error);
   const std::uint64_t durable = log_->written(written);
   if (durable != 0 && engine_) engine_->replica.persisted(now(), durable);
-  if (log_->disk_full() != refusing_writes_ || log_ran_short()) judge_disk_space();
 }
 
 void Node::worked(CheckpointerReport report) {
   if (phase_ == Phase::kEnded || !engine_) return;
   const Status done = engine_->checkpoints.reported(now(), std::move(report));
-  if (done && store_->table().full()) judge_disk_space();  // entries wait for the room it made
-  if (done) return;
+  if (done) return update_quota();
   if (done.error().code != ErrorCode::kCorruption) return fail(done.error());
   ports_.log.critical("damaged: " + done.error().context, {{"event", "damaged"}});
   want_repair(done.error().context);

@@ -3,7 +3,7 @@
 //
 //   start.cpp    from what the data directory holds, or from nothing with its first members
 //   turn.cpp     one turn: what came is proposed, persisted, sent, answered, and applied
-//   mend.cpp     damage, a state that differs from the majority's, a full disk
+//   mend.cpp     damage, a state that differs from the majority's
 //   stop.cpp     the lead is handed over, clients are let go, the rest is answered
 //
 // Use: open(), then for ever: tell it what has happened, and call turn(). Deterministic: the same
@@ -23,10 +23,10 @@
 #include "kv/state/state_machine.hpp"
 #include "node/change_feed.hpp"
 #include "node/checkpoints.hpp"
-#include "node/disk_space.hpp"
 #include "node/log_writer.hpp"
 #include "node/phase.hpp"
 #include "node/ports.hpp"
+#include "node/quota.hpp"
 #include "node/repair.hpp"
 #include "replica/change_ring.hpp"
 #include "replica/replica.hpp"
@@ -40,6 +40,7 @@ class Node final : public kv::Progress {
     replica::Options replica;
     storage::StoreOptions store;
     Checkpoints::Options checkpoints;
+    Quota::Options quota;
     std::size_t watch_buffer_bytes = 0;  // for the newest changes; 0: none are kept
     std::size_t little_unsettled = kv::StateMachine::kLittleUnsettled;
     LogWriter::Options log;
@@ -102,7 +103,7 @@ class Node final : public kv::Progress {
   [[nodiscard]] storage::Store* store() const { return store_.get(); }
   [[nodiscard]] const LogWriter* log() const { return log_ ? &*log_ : nullptr; }
   [[nodiscard]] CheckpointCounters checkpoints() const;
-  [[nodiscard]] const DiskSpace& disk_space() const { return disk_space_; }
+  [[nodiscard]] const Quota& quota() const { return quota_; }
   [[nodiscard]] const std::optional<storage::RepairMark>& repair() const { return repair_.mark(); }
   // Why there is no leader, why a write waits, what is being repaired.
   [[nodiscard]] replica::Condition why() const;
@@ -144,20 +145,11 @@ class Node final : public kv::Progress {
   [[nodiscard]] Result<bool> perform(replica::Output& out);
   [[nodiscard]] bool send(std::vector<replica::Outgoing>& messages);
   void tell_changes();
+  // Measures the disk and passes the result to the log and the replica.
+  void update_quota();
   [[nodiscard]] Status housekeeping(Instant now);
 
   // mend.cpp
-  void judge_disk_space();
-  // Of room, since that was judged.
-  [[nodiscard]] bool log_ran_short() const;
-  // Since the disk was looked at: a part of the reserve.
-  [[nodiscard]] bool much_is_logged() const;
-  void tell_disk_space();
-  void set_checkpoint_room(std::uint64_t free_bytes);
-  [[nodiscard]] std::string explain_disk_space() const;
-  [[nodiscard]] bool is_outdated_and_in_the_way();
-  // May open the storage anew.
-  [[nodiscard]] Status drop_what_is_outdated();
   void on_diverged();
   void on_damaged();
   [[nodiscard]] bool damaged() const { return store_->table().damaged(); }
@@ -189,15 +181,12 @@ class Node final : public kv::Progress {
   std::optional<LogWriter> log_;
   replica::ChangeRing changes_;
   Index changes_told_;  // to those who watch
-  DiskSpace disk_space_;
+  Quota quota_;
   Repair repair_;
   bool told_hopeless_ = false;
   std::unique_ptr<Engine> engine_;
 
   bool busy_ = false;  // the last turn left something to do at once
-  bool refusing_writes_ = false;
-  std::uint64_t judged_at_bytes_ = 0;   // of the log
-  std::optional<Instant> stuck_since_;  // a committed entry finds no room
   Instant next_deadline_{};
   Instant next_housekeeping_{};
   // The first progress report of this turn, and the last Busy message.

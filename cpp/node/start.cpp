@@ -129,7 +129,7 @@ Node::Engine::Engine(Node& node, std::unique_ptr<kv::StateMachine> machine, raft
       replica(node.options_.replica, std::move(restored), *state, node.options_.seed, node.now()),
       checkpoints(
           node.options_.checkpoints,
-          {node.ports_, *node.store_, *node.log_, *state, replica, node.changes_, node.disk_space_},
+          {node.ports_, *node.store_, *node.log_, *state, replica, node.changes_, node.quota_},
           log_bytes) {
   feed.restored(state->applied());
   state->observe(&feed);
@@ -259,7 +259,7 @@ Status Node::begin(raft::Restored restored, BytesView state_machine_meta) {
                         ports_.peers.joined(now(), store_->identity().cluster, std::move(genesis),
                                             engine_->replica, mark.has_value()));
   phase_ = mark ? Phase::kRepairing : Phase::kServing;
-  refusing_writes_ = false;  // the new replica has not been told yet
+  update_quota();
   // The log may hold all since the checkpoint before.
   engine_->replica.checkpointed(now(), engine_->state->applied());
   next_deadline_ = now();

@@ -92,20 +92,19 @@ Result<bool> Node::pass() {
       return true;
     }
     // Under load the writer would never rest: it gets nothing more, and its report wakes this loop.
-    // One that waits for room may do so for long, and a state that only differs can still vote.
-    if (!log_->disk_full() || damaged()) {
-      // Nothing is answered from here on, and a disk that hangs may keep the writer for long.
-      if (ports_.clients.pending_replies() > 0) ports_.clients.close_all();
-      static_cast<void>(ports_.network.flush());
-      next_deadline_ = next_housekeeping_;
-      return false;
-    }
+    // Nothing is answered from here on, and a disk that hangs may keep the writer for long.
+    if (ports_.clients.pending_replies() > 0) ports_.clients.close_all();
+    static_cast<void>(ports_.network.flush());
+    next_deadline_ = next_housekeeping_;
+    return false;
   }
   return exchange();
 }
 
 Result<bool> Node::exchange() {
   replica::Replica& replica = engine_->replica;
+  if (quota_.is_stale(log_->counters().logged_bytes, store_->table().memory_bytes()))
+    update_quota();
   // One time for both: submit() evaluates local reads, and however long they take, no timer may
   // run out before the peers were listened to.
   const Instant begin = now();
@@ -124,7 +123,6 @@ Result<bool> Node::exchange() {
   const auto durable = log_->finish();
   if (!durable) return std::unexpected(durable.error());
   if (*durable != 0) replica.persisted(now(), *durable);
-  if (log_ran_short() || much_is_logged()) judge_disk_space();
   // An answer may have made a client's connection ask something more.
   const bool asked = !ports_.clients.batch().empty();
   return *told || more_to_send || !lost.empty() || *durable != 0 || asked;
@@ -198,6 +196,29 @@ void Node::tell_changes() {
   feed.keys_are_awaited = ports_.clients.awaits_keys();
 }
 
+void Node::update_quota() {
+  const storage::LayeredTable& table = store_->table();
+  const storage::TreeSpace file = table.space();
+  const bool was_exceeded = quota_.exceeded();
+  quota_.update({.free_bytes = ports_.machine.free_disk_bytes().value_or(quota_.free_bytes()),
+                 .file_bytes = file.file_bytes,
+                 .live_bytes = file.used_bytes,
+                 .memtable_bytes = table.memory_bytes(),
+                 .checkpoint_bytes = table.unwritten_checkpoint_bytes(),
+                 .logged_bytes = log_->counters().logged_bytes,
+                 .compacting = engine_ && engine_->checkpoints.compacting()});
+  replica::Replica::QuotaStatus status{
+      .disk = {.full = quota_.disk_full(), .scarce = quota_.disk_low()}};
+  if (quota_.exceeded()) {
+    status.refusal = quota_.error(options_.store.node);
+    if (!was_exceeded) ports_.log.error(*status.refusal, {{"event", "quota_exceeded"}});
+  } else if (was_exceeded) {
+    ports_.log.info("the node is within its storage quota again", {{"event", "quota_cleared"}});
+  }
+  store_->wal().set_disk_low(quota_.disk_low());
+  if (engine_) engine_->replica.set_quota(std::move(status));
+}
+
 Status Node::housekeeping(Instant now) {
   next_housekeeping_ = now + kHousekeeping;
   ports_.peers.review(now);
@@ -211,11 +232,10 @@ Status Node::housekeeping(Instant now) {
   }
   KV_TRY(store_->check_place());
   KV_TRY(log_->rest());
-  judge_disk_space();
+  update_quota();
   KV_TRY(review_repair());
   if (!engine_) return {};
-  KV_TRY(engine_->checkpoints.tend(now));
-  return drop_what_is_outdated();
+  return engine_->checkpoints.tend(now);
 }
 
 }  // namespace kvcluster::node

@@ -73,7 +73,6 @@ bool Core::lacks(Term known_in, const EntryId& committed) const {
 bool Core::ready() const { return impl_->ready(); }
 bool Core::may_propose() const { return impl_->may_propose(); }
 bool Core::majority_may_have_room() const { return impl_->majority_may_have_room(); }
-NodeId Core::voter_on_last_reserve() const { return impl_->voter_on_last_reserve(); }
 Instant Core::next_deadline() const { return impl_->next_deadline(); }
 const Configuration& Core::configuration() const { return impl_->configuration(); }
 Index Core::configured_at() const { return impl_->configurations.back().since; }

@@ -149,8 +149,6 @@ class Core {
   [[nodiscard]] bool may_propose() const;
   // False: this leader knows of so many full disks that no write could be committed.
   [[nodiscard]] bool majority_may_have_room() const;
-  // One that has told this leader so (StorageFull), and needs no snapshot; else kNoNode.
-  [[nodiscard]] NodeId voter_on_last_reserve() const;
   // When Tick is due at the latest.
   [[nodiscard]] Instant next_deadline() const;
   [[nodiscard]] const Configuration& configuration() const;

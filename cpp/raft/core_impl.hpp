@@ -130,9 +130,9 @@ struct Core::Impl {
   // Ascending; never empty; the last one is in force, the others wait for a truncation.
   std::vector<EffectiveConfiguration> configurations;
 
-  bool storage_full = false;  // the own disk lacks room for more writes
-  bool last_reserve = false;
+  bool storage_full = false;    // the own disk lacks room for more writes
   bool storage_scarce = false;  // or soon will
+  Instant storage_full_since{};
 
   std::variant<Follower, Candidate, Leader> state;
   NodeId leader;
@@ -209,7 +209,6 @@ struct Core::Impl {
   // none.
   [[nodiscard]] Index needed_after_snapshots() const;
   [[nodiscard]] Index needed_by_followers() const;
-  [[nodiscard]] bool is_worth_its_log(const Progress& peer) const;
   // Nothing is kept for this follower any more.
   void release_log(Progress& peer);
   // Takes a newer term over; answers an older one. False: the message is done with.
@@ -301,7 +300,6 @@ struct Core::Impl {
   [[nodiscard]] NodeId best_transfer_target() const;
   void prefer_another();
   [[nodiscard]] bool majority_may_have_room() const;
-  [[nodiscard]] NodeId voter_on_last_reserve() const;
   // Whom this leader would rather see lead.
   [[nodiscard]] bool is_preferred(const Progress& peer) const;
   // Not again so soon: who was preferred last may not have been able to hold the lead.

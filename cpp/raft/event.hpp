@@ -120,8 +120,6 @@ struct TransferLeadership {
 struct StorageFull {
   bool full = false;
   bool scarce = false;  // or soon will: no log is kept for followers that are away
-  // Full, and little more is left than it takes to store one short entry that frees all.
-  bool last_reserve = false;
 };
 
 using Event = std::variant<Tick, Receive, Propose, Persisted, ReadRequest, PeerConnected, PeerAlive,

@@ -52,7 +52,6 @@ struct AppendReply {
   // Zero: it promises nothing.
   Duration promise{};
   bool storage_full = false;  // the sender's disk has no room for more writes
-  bool last_reserve = false;  // then: see StorageFull
   friend bool operator==(const AppendReply&, const AppendReply&) = default;
 };
 

@@ -55,8 +55,7 @@ void Core::Impl::receive(NodeId from, AppendEntries& request) {
                           .hint = {},
                           .read_round = request.read_round,
                           .promise = promise(),
-                          .storage_full = storage_full,
-                          .last_reserve = last_reserve};
+                          .storage_full = storage_full};
   if (mutated(Mutant::kAckBeforeSync)) {
     send_now(from, reply);
     return;
@@ -71,8 +70,7 @@ void Core::Impl::refuse_append(NodeId from, const AppendEntries& request) {
                            .hint = hint,
                            .read_round = request.read_round,
                            .promise = promise(),
-                           .storage_full = storage_full,
-                           .last_reserve = last_reserve});
+                           .storage_full = storage_full});
 }
 
 }  // namespace kvcluster::raft

@@ -124,7 +124,6 @@ void Core::Impl::receive(NodeId from, const SnapshotReply& reply) {
   if (reply.next_offset != 0 && reply.next_offset < transfer.offset && !transfer.repeated) return;
   // Onwards; or where the follower says that it stands, which may be the beginning.
   transfer.offset = reply.next_offset;
-  peer->stored_snapshot(transfer.offset);
   // From the beginning any snapshot will do; the one that was begun may be gone.
   if (transfer.offset == 0) transfer.last.reset();
   request_chunk(*peer);

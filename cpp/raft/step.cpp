@@ -11,8 +11,6 @@ namespace {
 
 // Times Config::retained_log_bytes: what is kept after a snapshot at most.
 constexpr std::size_t kKeptAfterSnapshot = 8;
-// So long a leader with a full disk keeps log for a follower that has no room for it.
-constexpr auto kPatienceWhenFull = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -223,17 +221,12 @@ void Core::Impl::compact() {
   out.log_compacted = keep_after;
 }
 
-// A follower that is stuck on a full disk would keep the leader's disk full, too.
-bool Core::Impl::is_worth_its_log(const Progress& peer) const {
-  return !storage_full || !peer.stuck_since || now - *peer.stuck_since < kPatienceWhenFull;
-}
-
 // By those that answer, and are sent entries.
 Index Core::Impl::needed_by_followers() const {
   Index first = log.last_index();
   for (const Progress& peer : followers()) {
     if (!recently_active(peer) || peer.state == Progress::State::kSnapshot) continue;
-    if (is_worth_its_log(peer)) first = std::min(first, peer.match_index);
+    first = std::min(first, peer.match_index);
   }
   return first;
 }
@@ -241,7 +234,7 @@ Index Core::Impl::needed_by_followers() const {
 Index Core::Impl::needed_after_snapshots() const {
   Index first = log.last_index();
   for (const Progress& peer : followers()) {
-    if (!peer.snapshot_sent || !is_worth_its_log(peer)) continue;
+    if (!peer.snapshot_sent || (storage_scarce && !recently_active(peer))) continue;
     const Index goes_on = std::max(*peer.snapshot_sent, peer.match_index);
     // What it needs may be gone already; then it needs another snapshot.
     if (goes_on >= log.base().index) first = std::min(first, goes_on);

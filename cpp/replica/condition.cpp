@@ -81,7 +81,7 @@ Condition Replica::why(Instant now) const {
   if (status.leader != kNoNode) {
     return {false, fmt::format("this node follows node {}, the leader of term {}{}{}",
                                status.leader.value(), status.term.value(),
-                               self.disk.refusal ? "; " : "", self.disk.refusal.value_or(""))};
+                               self.quota.refusal ? "; " : "", self.quota.refusal.value_or(""))};
   }
   const auto wait =
       std::chrono::duration_cast<std::chrono::milliseconds>(self.core.next_deadline() - now);

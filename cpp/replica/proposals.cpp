@@ -22,7 +22,6 @@ constexpr Duration kMaxBatchTime = std::chrono::milliseconds(10);
 }  // namespace
 
 void Replica::Impl::serve_as_leader(std::vector<Incoming> requests) {
-  if (!room_is_spent()) flushed_in = Term{};
   if (const auto error = refusal()) {
     std::erase_if(requests, [&](const Incoming& each) { return refuse_for_space(each, *error); });
   }

@@ -227,11 +227,9 @@ void Replica::transfer_leadership(Instant now, NodeId to) {
   impl_->step(raft::TransferLeadership{to});
 }
 
-void Replica::set_disk_room(DiskRoom room) {
-  impl_->disk = std::move(room);
-  const DiskRoom& disk = impl_->disk;
-  impl_->step(raft::StorageFull{
-      .full = disk.refusal.has_value(), .scarce = disk.scarce, .last_reserve = disk.last_reserve});
+void Replica::set_quota(QuotaStatus quota) {
+  impl_->quota = std::move(quota);
+  impl_->step(impl_->quota.disk);
 }
 
 void Replica::claim(Instant now, const Hello& hello) {
@@ -318,7 +316,6 @@ bool Replica::apply(Instant now) {
 
 Instant Replica::last_read() const { return impl_->last_read; }
 
-const Replica::DiskRoom& Replica::disk_room() const { return impl_->disk; }
 const raft::Core& Replica::core() const { return impl_->core; }
 const kv::StateMachine& Replica::state() const { return impl_->state; }
 RootStatus Replica::roots() const { return impl_->roots.status(); }

@@ -167,21 +167,13 @@ class Replica {
   // After an installed snapshot the caller has restored the state machine already.
   void snapshot_stored(Instant now, const raft::SnapshotStored& stored);
   void transfer_leadership(Instant now, NodeId to);
-  // What the own disk has room for.
-  struct DiskRoom {
-    // While set, writes complete with kRefused and this error text ("OOM disk full ..."), and the
-    // lead goes to a node that has room, if a majority has.
+  // The state of this node's storage quota (node/quota.hpp).
+  struct QuotaStatus {
+    // While set, a leader refuses writes that grow the data with this error.
     std::optional<std::string> refusal{};
-    // Those too that need no room (kv::needs_no_room), which are taken otherwise; all but one
-    // FLUSHALL.
-    bool spent = false;
-    bool scarce = false;  // no log is kept for followers that are away
-    // Spent, but a FLUSHALL would still help. A leader that is told so takes its own room for spent
-    // while a majority is full: its deletes would take the last of this node's.
-    bool last_reserve = false;
+    raft::StorageFull disk{};
   };
-  void set_disk_room(DiskRoom room);
-  [[nodiscard]] const DiskRoom& disk_room() const;
+  void set_quota(QuotaStatus quota);
   // Binds a member to the data directory that it has now (leader only; else no-op).
   void claim(Instant now, const Hello& hello);
   // Begins a change of the members, and gives the configuration that it begins with; the rest

@@ -51,7 +51,7 @@ struct Replica::Impl {
   // Leader: the cluster's time.
   [[nodiscard]] WallMillis cluster_now();
   void propose_clock_if_due();
-  // Why only writes that need no room are taken, or none; nullopt: all are.
+  // The error for writes that grow the data, or nullopt if they are accepted.
   [[nodiscard]] std::optional<std::string> refusal() const;
   [[nodiscard]] bool may_propose_clock() const;
   [[nodiscard]] Instant next_clock_deadline();
@@ -74,8 +74,6 @@ struct Replica::Impl {
   void restart_timeouts() { timeouts_from = now + options.request_timeout; }
   [[nodiscard]] Duration max_extension() const;
   [[nodiscard]] Instant extended(Instant deadline) const;
-  // Deletes are refused, too.
-  [[nodiscard]] bool room_is_spent() const;
 
   // proposals.cpp
   void serve_as_leader(std::vector<Incoming> requests);
@@ -154,8 +152,7 @@ struct Replica::Impl {
   std::uint64_t asked = 0;     // how often
   Barrier barrier;
   Instant timeouts_from = Instant::min();
-  DiskRoom disk;
-  Term flushed_in;     // a FLUSHALL was taken though the room was spent
+  QuotaStatus quota;
   Index applied_told;  // the core knows of it
   std::uint64_t read_rounds = 0;
   std::uint64_t leader_read_round = 0;  // the last one that this node was sent

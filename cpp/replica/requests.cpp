@@ -137,30 +137,15 @@ void Replica::Impl::route_requests() {
   send_to_leader(std::move(waited), leader);
 }
 
-// What could not be committed would wait in the log, and its outcome be unknown.
 std::optional<std::string> Replica::Impl::refusal() const {
-  if (!disk.spent && room_is_spent()) {
-    return fmt::format("OOM disk full, and node {} has no room left for deletes; reads go on",
-                       core.voter_on_last_reserve().value());
-  }
-  if (disk.refusal || core.majority_may_have_room()) return disk.refusal;
-  return "OOM disk full on a majority of the nodes; reads and deletes go on";
-}
-
-bool Replica::Impl::room_is_spent() const {
-  return disk.spent || (core.voter_on_last_reserve() != kNoNode && !core.majority_may_have_room());
+  if (quota.refusal || core.majority_may_have_room()) return quota.refusal;
+  return "OOM disk full on too many nodes to form a quorum (KV.WHY on a follower shows its free "
+         "space). Delete keys or add disk space.";
 }
 
 bool Replica::Impl::refuse_for_space(const Incoming& request, const std::string& error) {
-  if (!request.is_write) return false;
-  const BytesView write = request.request.view();
-  if (!room_is_spent() && (request.is_fence() || kv::needs_no_room(write))) return false;
-  // One FLUSHALL is the last resort when no checkpoint fits. More would use up the space that
-  // elections need.
-  if (flushed_in != core.term() && kv::flushes_all(write)) {
-    if (core.may_propose()) flushed_in = core.term();
+  if (!request.is_write || request.is_fence() || kv::needs_no_room(request.request.view()))
     return false;
-  }
   finish(request.origin, Completion::Outcome::kRefused, {}, error);
   return true;
 }
@@ -236,7 +221,7 @@ void Replica::Impl::finish_overdue() {
   }
 }
 
-bool Replica::Impl::may_propose_clock() const { return core.ready() && !room_is_spent(); }
+bool Replica::Impl::may_propose_clock() const { return core.ready(); }
 
 WallMillis Replica::Impl::cluster_now() {
   clock.catch_up(now, state.cluster_time());

@@ -17,13 +17,12 @@ constexpr std::size_t kMaxQueuedJobs = 1024;
 constexpr Duration kShortestRest = std::chrono::microseconds(250);
 constexpr Duration kLongestRest = std::chrono::milliseconds(50);
 
-// A peer or a client waits for it, or a disk that is nearly full. When the node needs a checkpoint,
+// A peer or a client waits for it. When the node needs a checkpoint,
 // it calls hurry().
 bool is_awaited(const node::CheckpointerJob& job) {
   return std::holds_alternative<raft::SnapshotRead>(job) ||
          std::holds_alternative<raft::SnapshotStore>(job) ||
-         std::holds_alternative<node::BackupRead>(job) ||
-         std::holds_alternative<node::HoldRoom>(job);
+         std::holds_alternative<node::BackupRead>(job);
 }
 
 }  // namespace

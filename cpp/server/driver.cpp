@@ -58,9 +58,10 @@ node::Node::Options node_options(const settings::NodeOptions& options, std::uint
                               .memory_bytes = options.memtable_bytes,
                               .log_bytes = options.wal_checkpoint_bytes},
                       .segment_bytes = options.wal_segment_bytes,
-                      .min_free_disk_bytes = options.min_free_disk_bytes,
                       .idle = kIdle};
   made.watch_buffer_bytes = options.watch_buffer_bytes;
+  made.quota = {.max_data_bytes = options.max_data_bytes,
+                .min_free_bytes = options.min_free_disk_bytes};
   made.seed = seed;
   return made;
 }

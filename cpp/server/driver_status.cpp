@@ -92,8 +92,8 @@ frontend::StorageStatus Driver::storage_status() const {
   storage.sync_time = log.sync_time;
   storage.inline_batches = log.inline_batches;
   storage.queued_batches = log.queued_batches;
-  storage.free_disk_bytes = node_.disk_space().free_bytes();
-  storage.disk_full = node_.disk_space().full();
+  storage.free_disk_bytes = node_.quota().free_bytes();
+  storage.disk_full = node_.quota().disk_full();
   storage.wal_bytes = node_.log()->file_bytes();
   const node::CheckpointCounters checkpoints = node_.checkpoints();
   storage.checkpoint_index = checkpoints.checkpoint_index;

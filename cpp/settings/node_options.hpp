@@ -124,6 +124,7 @@ struct NodeOptions {
   std::size_t wal_checkpoint_bytes = 256U << 20U;
   std::size_t retained_log_bytes = 32U << 20U;
   std::size_t snapshot_chunk_bytes = 1U << 20U;
+  std::uint64_t max_data_bytes = 0;
   std::uint64_t min_free_disk_bytes = 64U << 20U;
 
   // --- logs ---

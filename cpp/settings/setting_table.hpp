@@ -276,9 +276,12 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
     {&NodeOptions::snapshot_chunk_bytes,
      {"snapshot-chunk-bytes", "BYTES", "Pieces in which a snapshot is sent, up to 8 MiB",
       Details{.least = 4U << 10U, .most = 8U << 20U}}},
+    {&NodeOptions::max_data_bytes,
+     {"max-data-bytes", "BYTES",
+      "Data size above which writes that grow the data get OOM; 0: only the disk limits it"}},
     {&NodeOptions::min_free_disk_bytes,
      {"min-free-disk-bytes", "BYTES",
-      "Below so much room writes are refused; reads and deletes go on"}},
+      "Disk space to keep free for the log, beyond what checkpoints and compaction need"}},
 
     {&NodeOptions::log_level,
      {"log-level", "trace|debug|info|warn|error|critical|off", "The least that is logged",

@@ -30,7 +30,6 @@ kv_layer(storage
     table/empty_ranges.cpp
     table/layered_table.cpp
     table/memtable.cpp
-    wal/append_waiting.cpp
     wal/persist_order.cpp
     wal/spare_segments.cpp
     wal/wal.cpp

@@ -76,12 +76,9 @@ class Disk {
   Disk() = default;
 };
 
-// Where replace_file() writes what is to become `name`.
-[[nodiscard]] std::string replacement_of(const std::string& name);
-
 // Puts a small file in place in one step: write-new, sync, rename, directory sync. After a crash
 // the file holds the old bytes or the new ones. Requires: `name` is in the root.
-// Errors: kDiskFull: the old bytes stand; kIo: it is not known which.
+// Errors: kIo, kDiskFull. The file may then hold either version.
 [[nodiscard]] Status replace_file(Disk& disk, const std::string& name, BytesView bytes);
 
 // All bytes of a file. Errors: kNotFound; kLimitExceeded when it is larger than `max_bytes`.

@@ -38,8 +38,6 @@ struct StateFound {
   // Not empty: the state cannot be trusted, and this sentence says why, with file and offset. What
   // stands above was then not read, or is a bound at best.
   std::string damage;
-  // Set: log and state are outdated (repair_mark.hpp), and this deletes the state.
-  std::function<Status()> drop;
   // From the command line: who the members are when nothing else says so.
   raft::Configuration told;
   // Whom a genesis names. Without it nobody is found to be alone.

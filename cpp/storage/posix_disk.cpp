@@ -19,8 +19,9 @@ Error system_error(const std::string& what, int number) {
   switch (number) {
     case ENOSPC:
     case EDQUOT:
-      return {ErrorCode::kDiskFull,
-              fmt::format("{}: {}; make room on its file system", what, reason)};
+      return {
+          ErrorCode::kDiskFull,
+          fmt::format("{}: {}. Free space on this file system, then start again", what, reason)};
     case ENOENT:
       return {ErrorCode::kNotFound, fmt::format("{}: {}", what, reason)};
     default:

@@ -58,7 +58,6 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   store->directory_ = std::move(*directory);
 
   store->levels_ = options.levels;
-  store->segment_bytes_ = options.wal.segment_bytes;
   if (const auto& identity = store->directory_->identity()) {
     KV_TRY(options.levels.check(identity->level, store->directory_->path()));
   }
@@ -71,19 +70,14 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   if (!state) return std::unexpected(std::move(state).error());
   state->told = options.told_members;
   state->members_of = options.members_of;
-  const auto outdated = store->directory_->disk().exists(kOutdatedFile);
-  if (!outdated) return std::unexpected(outdated.error());
-  if (*outdated) state->drop = [&] { return store->delete_checkpoint(options); };
   const Identity& identity = store->identity();
   auto log = start_log(store->directory_->disk(), options.wal,
                        {identity.node, identity.incarnation}, *state);
   if (!log) return std::unexpected(std::move(log).error());
-  if (log->gave_up && !*outdated) KV_TRY(store->give_up_checkpoint(options));
-  if (*outdated || !log->mark) KV_TRY(store->drop_set_aside());
+  if (log->gave_up) KV_TRY(store->give_up_checkpoint(options));
+  if (!log->mark) KV_TRY(discard_set_aside(store->directory_->disk()));
   if (log->gave_up && log->mark) KV_TRY(begin_regaining(store->directory_->disk()));
   if (const auto& meta = store->checkpoints_->meta()) KV_TRY(store->keep_members(*meta));
-  const Status reserved = reserve_repair_mark(store->directory_->disk());
-  if (!reserved && reserved.error().code != ErrorCode::kDiskFull) KV_TRY(reserved);
 
   auto table = LayeredTable::open(store->checkpoints_->environment());
   if (!table) return std::unexpected(std::move(table).error());
@@ -126,18 +120,7 @@ Status Store::give_up_checkpoint(const StoreOptions& options) {
   return {};
 }
 
-Status Store::delete_checkpoint(const StoreOptions& options) {
-  checkpoints_.reset();
-  KV_TRY(drop_set_aside());
-  KV_TRY(CheckpointStore::create_in_place(directory_->disk(), options.environment));
-  auto empty = CheckpointStore::open(directory_->disk(), options.environment);
-  if (!empty) return std::unexpected(std::move(empty).error());
-  checkpoints_ = std::move(*empty);
-  return {};
-}
-
-// What was kept before stands where there is no room; it may be older. A restored state still tells
-// of the cluster that the backup was made of.
+// A restored state is skipped: it still names the members of the cluster that was backed up.
 Status Store::keep_members(const CheckpointMeta& meta) {
   if (identity().cluster == ClusterId{}) return {};
   auto state = describe(meta);
@@ -147,31 +130,13 @@ Status Store::keep_members(const CheckpointMeta& meta) {
   members.genesis = std::move(state->genesis);
   Disk& disk = directory_->disk();
   if (const auto kept = read_repair_mark(disk, kMembersFile); kept && *kept == members) return {};
-  const Status written = write_repair_mark(disk, members, kMembersFile);
-  return written || written.error().code != ErrorCode::kDiskFull ? written : Status{};
+  return write_repair_mark(disk, members, kMembersFile);
 }
 
 Status Store::end_repair(const CheckpointMeta& meta) {
   KV_TRY(keep_members(meta));
   KV_TRY(remove_repair_mark(directory_->disk()));
-  return drop_set_aside();
-}
-
-Status Store::drop_set_aside() { return discard_set_aside(directory_->disk()); }
-
-Status Store::drop_outdated(std::uint64_t free_bytes, std::uint64_t log_bytes) {
-  // The newest segment goes only when a new one holds term and vote. As much again is for the rest.
-  const std::uint64_t older_segments = log_bytes - std::min(log_bytes, segment_bytes_);
-  const std::uint64_t room = free_bytes + table_->space().file_bytes + older_segments;
-  if (!wal_->holds_successor() && room < 2 * wal_->smallest_segment_bytes()) {
-    return fail(ErrorCode::kDiskFull, "a new log would not fit");
-  }
-  Disk& disk = directory_->disk();
-  KV_TRY(reserve_repair_mark(disk));
-  const auto made = disk.open(kOutdatedFile, OpenMode::kCreateNew);
-  if (!made) return std::unexpected(made.error());
-  const Status synced = disk.sync_directory("");
-  return synced ? synced : fail(ErrorCode::kIo, synced.error().context);  // the file stands
+  return discard_set_aside(directory_->disk());
 }
 
 Status Store::begin_repair(const RepairMark& mark) {
@@ -219,21 +184,9 @@ Result<bool> Store::end_checkpoint(const Status& written) {
     KV_TRY(table_->checkpoint_done());
     return true;
   }
-  switch (written.error().code) {
-    case ErrorCode::kLimitExceeded:
-      KV_TRY(table_->grow_base());
-      return false;
-    case ErrorCode::kDiskFull:
-      KV_TRY(table_->renew_base());  // the old view would also keep what the next attempt can use
-      return false;
-    default:
-      return std::unexpected(written.error());
-  }
-}
-
-void Store::give_up_checkpoint(CheckpointJob job) {
-  job.frozen.reset();
-  table_->thaw();
+  if (written.error().code != ErrorCode::kLimitExceeded) return std::unexpected(written.error());
+  KV_TRY(table_->grow_base());
+  return false;
 }
 
 Result<std::shared_ptr<Environment>> Store::rewrite_checkpoint(const Rest& rest) {

@@ -6,11 +6,11 @@
 // Which thread calls what (each object has one user at a time):
 //   WAL writer (or the reactor)  wal()
 //   reactor                      table(), begin_checkpoint(), end_checkpoint(), adopt()
-//   checkpointer                 write_checkpoint(), rewrite_checkpoint(), hold_room(),
+//   checkpointer                 write_checkpoint(), rewrite_checkpoint(),
 //                                open_snapshot(), begin_install(),
 //                                wal().spares().make()
 //   the starting thread          open(), set_cluster()
-//   reactor                      begin_repair(), drop_outdated(), drop_set_aside(), end_repair()
+//   reactor                      begin_repair(), end_repair()
 #pragma once
 
 #include <cstdint>
@@ -72,12 +72,6 @@ class Store {
   // The state is wrong: notes durably what binds this node. The store is then closed and opened
   // again, which gives log and state up.
   [[nodiscard]] Status begin_repair(const RepairMark& mark);
-  // The same for a log and a state that others hold, too, and whose room is needed: they are
-  // deleted instead of set aside. `log_bytes`: of the log's files. Errors: kDiskFull: a new log
-  // would not fit even then, or the disk takes nothing at all; all stays as it is. kIo.
-  [[nodiscard]] Status drop_outdated(std::uint64_t free_bytes, std::uint64_t log_bytes);
-  // During a repair: what it has set aside is held by others, too.
-  [[nodiscard]] Status drop_set_aside();
   // Log and state are whole again, durably. `meta`: of the state as it is now.
   [[nodiscard]] Status end_repair(const CheckpointMeta& meta);
 
@@ -89,21 +83,13 @@ class Store {
   [[nodiscard]] CheckpointJob begin_checkpoint(CheckpointMeta meta);
   [[nodiscard]] Status write_checkpoint(const CheckpointJob& job, const Rest& rest);
   // `written`: what write_checkpoint gave. True: done, the log may be compacted up to the job's
-  // index. False: write the same job again (the map was grown, or the disk was full).
+  // index. False: write the same job again (the map was grown).
   // Errors: kBusy: snapshots are being read, end them and call again; any other: end the node.
   [[nodiscard]] Result<bool> end_checkpoint(const Status& written);
 
-  // In place of writing a job again that found no room: what was deleted since may make the next
-  // one smaller.
-  void give_up_checkpoint(CheckpointJob job);
-  // Keeps so much of the disk, or less where there is less, for the next checkpoint or copy of it;
-  // gives how much. Errors: kIo.
-  [[nodiscard]] Result<std::uint64_t> hold_room(std::uint64_t bytes) {
-    return checkpoints_->hold_room(bytes);
-  }
   // The checkpoint anew, without what its file holds besides; it takes the old one's place,
-  // durably. The table is then to be moved there. Errors: kDiskFull, kNotFound: the old one stands;
-  // kCorruption: it is damaged; kIo: end the node.
+  // durably. The table is then to be moved there. Errors: kNotFound: the old one stands;
+  // kCorruption: it is damaged; kIo, kDiskFull: end the node.
   [[nodiscard]] Result<std::shared_ptr<Environment>> rewrite_checkpoint(const Rest& rest);
 
   // The newest durable checkpoint, for a peer. Errors: kNotFound before the first one.
@@ -121,10 +107,7 @@ class Store {
   [[nodiscard]] Status keep_members(const CheckpointMeta& meta);
   // A new, empty checkpoint in place of the one that is there.
   [[nodiscard]] Status give_up_checkpoint(const StoreOptions& options);
-  // The same without a copy, and without room of its own.
-  [[nodiscard]] Status delete_checkpoint(const StoreOptions& options);
 
-  std::uint64_t segment_bytes_ = 0;  // of the log
   // In this order: what is used by another is destroyed after it.
   FeatureLevels levels_;
   std::unique_ptr<DataDirectory> directory_;

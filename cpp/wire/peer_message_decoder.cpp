@@ -145,10 +145,9 @@ Result<raft::Body> MessageReader::append_reply() {
   const std::uint64_t promise = decoder_.varint();
   if (promise > kMaxPromise) return malformed("a promise without end");
   body.promise = Duration(static_cast<Duration::rep>(promise));
-  const std::uint8_t fullness = decoder_.u8();
-  if (fullness > 2) return malformed("a disk that is more than full");
-  body.storage_full = fullness > 0;
-  body.last_reserve = fullness == 2;
+  const std::uint8_t storage_full = decoder_.u8();
+  if (storage_full > 1) return malformed("an invalid storage_full flag");
+  body.storage_full = storage_full == 1;
   return body;
 }
 

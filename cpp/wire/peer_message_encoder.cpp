@@ -45,7 +45,7 @@ class BodyWriter {
     put(encoder_, body.hint);
     encoder_.varint(body.read_round);
     encoder_.varint(static_cast<std::uint64_t>(body.promise.count()));
-    encoder_.u8(body.last_reserve ? 2 : body.storage_full ? 1 : 0);
+    encoder_.u8(body.storage_full ? 1 : 0);
   }
   void operator()(const raft::InstallSnapshot& body) {
     head(MessageType::kInstallSnapshot);

@@ -15,7 +15,7 @@ namespace kvcluster::storage {
 namespace {
 
 const WalIdentity kIdentity{NodeId(1), {1, 2, 3}};
-constexpr WalOptions kOptions = {.segment_bytes = 8192, .grow_bytes = 1024, .reserve_bytes = 512};
+constexpr WalOptions kOptions = {.segment_bytes = 8192, .grow_bytes = 1024};
 constexpr std::uint64_t kSane = std::uint64_t{1} << 62U;  // no index of a log comes near
 
 MarkContent mark(fuzz::FuzzInput& input, std::uint64_t durable) {

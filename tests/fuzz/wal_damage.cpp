@@ -15,7 +15,7 @@ namespace kvcluster::storage {
 namespace {
 
 const WalIdentity kIdentity{NodeId(1), {1, 2, 3}};
-constexpr WalOptions kOptions = {.segment_bytes = 4096, .grow_bytes = 512, .reserve_bytes = 256};
+constexpr WalOptions kOptions = {.segment_bytes = 4096, .grow_bytes = 512};
 
 class Story {
  public:

@@ -104,7 +104,5 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
 // All that it carries is of commands that may not take memory (Command::kDenyOom), such as DEL: it
 // is taken while the disk is full, and may make room.
 [[nodiscard]] bool needs_no_room(BytesView encoded);
-// It is FLUSHALL, alone or in KV.ONCE.
-[[nodiscard]] bool flushes_all(BytesView encoded);
 
 }  // namespace kvcluster::kv

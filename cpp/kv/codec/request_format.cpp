@@ -162,13 +162,6 @@ bool needs_no_room(BytesView encoded) {
   return !needs_room(*operation);
 }
 
-bool flushes_all(BytesView encoded) {
-  const auto operation = peek_operation(encoded);
-  if (operation != Operation::kOnce) return operation == Operation::kFlushAll;
-  const auto once = decode_once(encoded);
-  return once && flushes_all(once->request);
-}
-
 BytesView peek_key(BytesView encoded) {
   take_user(encoded);
   Decoder in(encoded);

@@ -239,8 +239,6 @@ std::uint64_t StateMachine::session_count() const { return impl_->keyspace.sessi
 
 const std::shared_ptr<const UserMap>& StateMachine::users() const { return impl_->users.all(); }
 
-bool StateMachine::full() const { return impl_->table.full(); }
-
 std::uint64_t StateMachine::work() const {
   return impl_->keyspace.hashed_bytes() + impl_->meter.work();
 }

@@ -113,8 +113,6 @@ class StateMachine {
   // Of all commands since the start, in bytes that are written: a nanosecond or two each. A command
   // may write much more than it brings (SETBIT), and look at many records.
   [[nodiscard]] std::uint64_t work() const;
-  // Nothing more is to be applied until a checkpoint has written what was changed: Table::full().
-  [[nodiscard]] bool full() const;
   // No value is longer, and no item of a collection. And how long that of a key may be; 0: there is
   // none.
   [[nodiscard]] std::uint64_t longest_value() const;

@@ -76,9 +76,6 @@ class Table {
   // here on, so that the state machine need not wonder at what is missing.
   [[nodiscard]] virtual bool damaged() const { return false; }
 
-  // What was changed must be written to the disk before more is: else it would find no room there.
-  [[nodiscard]] virtual bool full() const { return false; }
-
   // Removes everything, in all spaces.
   virtual void clear() = 0;
 

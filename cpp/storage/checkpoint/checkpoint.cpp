@@ -70,10 +70,6 @@ Status CheckpointStore::create(Disk& disk, const EnvironmentOptions& options) {
         ErrorCode::kCorruption,
         fmt::format("{} holds a checkpoint, but no identity file; restore it", disk.path()));
   }
-  return create_in_place(disk, options);
-}
-
-Status CheckpointStore::create_in_place(Disk& disk, const EnvironmentOptions& options) {
   CheckpointStore store(disk, options);
   KV_TRY(store.remove_leftovers(0));
   const auto first = store.make_successor();
@@ -98,7 +94,6 @@ Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk,
   // page of the one that the old name stands for.
   KV_TRY(disk.sync_directory(""));
   KV_TRY(store->remove_leftovers(current->environment));
-  KV_TRY(store->release_room());
   const std::string name = name_of(current->environment);
   const std::string pages = fmt::format("{}/{}", name, kPagesFile);
   const auto present = disk.exists(pages);
@@ -150,38 +145,10 @@ Status CheckpointStore::write(const CheckpointJob& job, const Rest& rest) {
   const std::string directory = name_of(job.environment);
   KV_TRY(job.changes ? write_kept_changes(disk_, directory, *job.changes, rest)
                      : remove_kept_changes(disk_, directory));
-  Status written = write_records(job, rest);
-  if (!written && written.error().code == ErrorCode::kDiskFull) {
-    KV_TRY(remove_kept_changes(disk_, directory));  // the records need the room
-    // What a commit gave up is written to again only after the one that follows it.
-    const Status again = commit_again(rest);
-    if (!again && again.error().code == ErrorCode::kIo) return again;
-    KV_TRY(release_room());  // only now: that commit may not take what was spared, either
-  }
-  return written;
-}
-
-Status CheckpointStore::commit_again(const Rest& rest) {
-  if (environment_->commits() != settled_) return {};  // there is one whose name found no room
-  Bytes meta;  // of this very commit: a checkpoint that was named late may have changed it
-  {
-    const auto view = ReadTransaction::begin(environment_);
-    if (!view) return std::unexpected(view.error());
-    const auto raw = view->meta();
-    if (!raw) return {};
-    meta = Bytes(*raw);
-  }
-  auto transaction = WriteTransaction::begin(*environment_);
-  if (!transaction) return std::unexpected(std::move(transaction).error());
-  KV_TRY(transaction->put_meta(meta));
-  KV_TRY(transaction->commit());
-  return settle(rest);
+  return write_records(job, rest);
 }
 
 Status CheckpointStore::write_records(const CheckpointJob& job, const Rest& rest) {
-  // Of an attempt that found no room for CURRENT: one commit is kept beside the newest.
-  KV_TRY(settle(rest));
-  KV_TRY(reserve_current(disk_, job.spared_bytes));
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
   Steps steps(rest);
@@ -211,27 +178,10 @@ Status CheckpointStore::write_records(const CheckpointJob& job, const Rest& rest
 
 Status CheckpointStore::settle(const Rest& rest) {
   if (environment_->commits() == settled_) return {};
-  const Status synced = environment_->sync(rest);
-  // No refusal that leaves things as they were: pages may be lost, whatever the reason.
-  if (!synced) return fail(ErrorCode::kIo, synced.error().context);
+  KV_TRY(environment_->sync(rest));
   KV_TRY(name_current(*environment_));
   settled_ = environment_->commits();
-  // For the next one: by then the log may have taken all.
-  const Status reserved = reserve_current(disk_);
-  return reserved || reserved.error().code == ErrorCode::kDiskFull ? Status() : reserved;
-}
-
-Result<std::uint64_t> CheckpointStore::hold_room(std::uint64_t bytes) {
-  const Status reserved = reserve_current(disk_, bytes);
-  if (!reserved && reserved.error().code != ErrorCode::kDiskFull) {
-    return std::unexpected(reserved.error());
-  }
-  return reserved_beyond_current(disk_);
-}
-
-Status CheckpointStore::release_room() {
-  const auto left = hold_room(0);
-  return left ? Status() : std::unexpected(left.error());
+  return {};
 }
 
 std::optional<kv::KeptChanges> CheckpointStore::changes() const {

@@ -46,7 +46,6 @@ struct CheckpointJob {
   std::uint64_t environment = 0;  // the number of the one that the table stood on
   std::optional<kv::KeptChanges> changes = std::nullopt;  // up to meta.applied
   std::shared_ptr<const Memtable> outdated = nullptr;     // of the last checkpoint, to be freed
-  std::uint64_t spared_bytes = 0;                         // of the disk, which the log may need
 };
 
 // Thread-safety: one thread at a time (the checkpointer's). The environment it hands out is shared
@@ -56,9 +55,6 @@ class CheckpointStore {
   // Makes an empty environment and CURRENT, durably. What a start that was cut short left behind
   // is removed. Errors: kCorruption when there is a checkpoint; kIo, kDiskFull.
   [[nodiscard]] static Status create(Disk& disk, const EnvironmentOptions& options);
-
-  // Deletes all environments first, so that it needs no room of its own. Errors: kIo, kDiskFull.
-  [[nodiscard]] static Status create_in_place(Disk& disk, const EnvironmentOptions& options);
 
   // Opens what CURRENT names and removes what it does not. `disk` is the data directory, and must
   // outlive the store.
@@ -76,8 +72,7 @@ class CheckpointStore {
   // A job from before a snapshot install is superseded: nothing is written.
   // `rest`: after every few records, and see Environment::sync().
   // Errors: kLimitExceeded: the map is full and must be grown by the table's owner
-  // (LayeredTable::grow_base), then write the same job again. kDiskFull: the old checkpoint
-  // stands, try again later. kIo: end the node.
+  // (LayeredTable::grow_base), then write the same job again. kIo, kDiskFull: end the node.
   [[nodiscard]] Status write(const CheckpointJob& job, const Rest& rest = {});
 
   [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }
@@ -86,17 +81,12 @@ class CheckpointStore {
   // What was kept of the changes before it, and maybe of some after it.
   [[nodiscard]] std::optional<kv::KeptChanges> changes() const;
 
-  // Keeps room on the disk until the next write() or release_room(): in the file that is to replace
-  // CURRENT. Gives how much that is. Errors: kIo.
-  [[nodiscard]] Result<std::uint64_t> hold_room(std::uint64_t bytes);
-  [[nodiscard]] Status release_room();
-
   // For SnapshotWriter. A new, empty environment beside the current one; what an earlier attempt
   // left behind is removed.
   [[nodiscard]] Result<std::shared_ptr<Environment>> make_successor();
   // Makes a successor, which is complete and durable, the current one, durably. The old one's
   // files go; who still reads it may go on.
-  // Errors: kDiskFull: the old one stands; kIo: it is not known which of them counts, end the node.
+  // Errors: kIo, kDiskFull: it is not known which of them counts, end the node.
   [[nodiscard]] Status switch_to(std::shared_ptr<Environment> successor);
   // Puts what changes() gives beside the successor's records.
   [[nodiscard]] Status copy_changes_to(const Environment& successor, const Rest& rest);
@@ -107,8 +97,6 @@ class CheckpointStore {
   CheckpointStore(Disk& disk, const EnvironmentOptions& options);
   [[nodiscard]] Result<std::shared_ptr<Environment>> make_environment(std::uint64_t number);
   [[nodiscard]] Status write_records(const CheckpointJob& job, const Rest& rest);
-  // Commits once more what stands there.
-  [[nodiscard]] Status commit_again(const Rest& rest);
   // Makes the newest commit durable, and the one that counts.
   [[nodiscard]] Status settle(const Rest& rest);
   [[nodiscard]] Status name_current(const Environment& environment);

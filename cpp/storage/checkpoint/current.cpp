@@ -39,29 +39,6 @@ Result<Current> read_current(Disk& disk) {
   return current;
 }
 
-Status reserve_current(Disk& disk, std::uint64_t more) {
-  auto file = disk.open(replacement_of(kCurrentFile), OpenMode::kCreateNew);
-  if (!file) return std::unexpected(std::move(file).error());
-  KV_TRY((*file)->fill_zero(0, kMaxCurrentBytes));
-  std::uint64_t taken = kMaxCurrentBytes;
-  for (std::uint64_t step = more; taken < more && step >= kMaxCurrentBytes;) {
-    const std::uint64_t end = std::min(more, taken + step);
-    const Status filled = (*file)->fill_zero(taken, end);
-    if (!filled && filled.error().code != ErrorCode::kDiskFull) return filled;
-    if (filled) taken = end;
-    step /= 2;
-  }
-  return {};
-}
-
-Result<std::uint64_t> reserved_beyond_current(Disk& disk) {
-  const auto file = disk.open(replacement_of(kCurrentFile), OpenMode::kExisting);
-  if (!file && file.error().code == ErrorCode::kNotFound) return 0;
-  if (!file) return std::unexpected(file.error());
-  const auto size = (*file)->size();
-  return size && *size <= kMaxCurrentBytes ? 0 : size;
-}
-
 Status write_current(Disk& disk, const Current& current) {
   return replace_file(disk, kCurrentFile, line_of(current));
 }

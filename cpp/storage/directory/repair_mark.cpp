@@ -77,19 +77,8 @@ Result<std::optional<RepairMark>> read_repair_mark(Disk& disk, const char* file)
   return std::optional<RepairMark>(std::move(*mark));
 }
 
-Status reserve_repair_mark(Disk& disk) {
-  constexpr std::size_t kBlockBytes = 4096;
-  auto file = disk.open(replacement_of(kRepairMarkFile), OpenMode::kCreateNew);
-  if (!file) return std::unexpected(std::move(file).error());
-  return (*file)->write_at(0, Bytes(kBlockBytes, '\0'));
-}
-
 Status begin_regaining(Disk& disk) {
-  const auto outdated = disk.exists(kOutdatedFile);
-  if (!outdated) return std::unexpected(outdated.error());
-  if (*outdated) {
-    KV_TRY(disk.rename(kOutdatedFile, kRegainingFile));
-  } else if (const auto made = disk.open(kRegainingFile, OpenMode::kCreateNew); !made) {
+  if (const auto made = disk.open(kRegainingFile, OpenMode::kCreateNew); !made) {
     return std::unexpected(made.error());
   }
   return disk.sync_directory("");

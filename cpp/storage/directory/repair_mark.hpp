@@ -8,10 +8,6 @@
 //
 // The file MEMBERS has the same form, without floor and cause: whom this node can ask when log and
 // checkpoint do not tell any more. Newer members find it by themselves.
-//
-// The empty file OUTDATED says: a majority holds all that this node has, which leaves its disk no
-// room to catch up. A start begins a repair then, deletes what it would set aside, and renames
-// the file to REGAINING.
 #pragma once
 
 #include <cstddef>
@@ -45,7 +41,6 @@ struct RepairMark {
 
 inline constexpr const char* kRepairMarkFile = "REPAIR";
 inline constexpr const char* kMembersFile = "MEMBERS";
-inline constexpr const char* kOutdatedFile = "OUTDATED";
 inline constexpr const char* kRegainingFile = "REGAINING";
 inline constexpr std::size_t kMaxCauseBytes = 1024;
 
@@ -55,10 +50,6 @@ inline constexpr std::size_t kMaxCauseBytes = 1024;
 // nullopt: there is none. Errors: kCorruption, kVersionMismatch, kIo.
 [[nodiscard]] Result<std::optional<RepairMark>> read_repair_mark(
     Disk& disk, const char* file = kRepairMarkFile);
-// Keeps room for the file REPAIR: when it is needed, the log may have taken the last byte. Takes
-// it anew as that write will, so that it also tells whether the disk allows that. Errors:
-// kDiskFull, kIo.
-[[nodiscard]] Status reserve_repair_mark(Disk& disk);
 // Log and state were given up, durably. Durable on return.
 [[nodiscard]] Status begin_regaining(Disk& disk);
 // Before they are given up (again). Durable on return.

@@ -18,7 +18,6 @@ constexpr std::size_t kSyncedBytes = 16U << 20U;
 
 Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::begin(CheckpointStore& store,
                                                               const ClusterId& cluster, Rest rest) {
-  KV_TRY(store.release_room());
   auto environment = store.make_successor();
   if (!environment) return std::unexpected(std::move(environment).error());
   return std::unique_ptr<SnapshotWriter>(

@@ -44,7 +44,7 @@ class SnapshotWriter {
 
   // After the last chunk: checks that the stream is whole and stands at `last`, as its sender said,
   // makes it durable and the current one. A kill at any step leaves the old checkpoint or the new
-  // one. Errors: kCorruption, kDiskFull: the old one stands; kIo: end the node.
+  // one. Errors: kCorruption: the old one stands; kIo, kDiskFull: end the node.
   [[nodiscard]] Result<InstalledSnapshot> finish(const raft::EntryId& last);
   // The same wherever it stands.
   [[nodiscard]] Result<InstalledSnapshot> finish_anywhere();

@@ -178,14 +178,6 @@ std::shared_ptr<const Memtable> LayeredTable::freeze() {
   return frozen_;
 }
 
-void LayeredTable::thaw() {
-  KV_CHECK(frozen_ != nullptr && !written_ && frozen_.use_count() == 1,
-           "what is being written does not change");
-  const auto thawed = std::const_pointer_cast<Memtable>(std::exchange(frozen_, nullptr));
-  thawed->merge(*active_);
-  active_ = thawed;
-}
-
 Status LayeredTable::checkpoint_done() {
   if (!frozen_ || written_) return {};
   KV_TRY(base_.renew());
@@ -223,12 +215,6 @@ std::size_t LayeredTable::memory_bytes() const {
 
 std::uint64_t LayeredTable::next_checkpoint_bytes() const { return bytes_of(*active_, space()); }
 
-bool LayeredTable::next_checkpoint_rewrites_all() const {
-  const TreeSpace file = space();
-  // Half as many again as there are pages: some fall on the same one.
-  return (active_->entries() + 1) * file.change_bytes >= file.used_bytes + file.used_bytes / 2;
-}
-
 std::uint64_t LayeredTable::unwritten_checkpoint_bytes() const {
   TreeSpace file = space();
   if (frozen_ == nullptr || written_) return bytes_of(*active_, file);
@@ -240,21 +226,6 @@ std::uint64_t LayeredTable::unwritten_checkpoint_bytes() const {
 std::uint64_t LayeredTable::bytes_of(const Memtable& changes, const TreeSpace& file) {
   const std::uint64_t touched = (changes.entries() + 1) * file.change_bytes;  // and the meta record
   return changes.memory_bytes() + std::min(touched, file.used_bytes);
-}
-
-void LayeredTable::set_room(std::uint64_t bytes) {
-  file_ = space();
-  room_bytes_ = bytes;
-}
-
-// What a checkpoint replaces is written to again only after the next one, and one that finds no
-// room is tried again together with the next. So two must fit, with as much to spare: for what
-// holds the records together, and for the entry that goes beyond the limit.
-bool LayeredTable::full() const {
-  if (room_bytes_ == UINT64_MAX || active_->entries() == 0) return false;
-  const std::uint64_t room = (room_bytes_ + file_.unused_bytes()) / 2;
-  const std::uint64_t replaced = frozen_ ? std::min(room, bytes_of(*frozen_, file_)) : 0;
-  return bytes_of(*active_, file_) >= std::min(room / 2, room - replaced);
 }
 
 std::uint64_t LayeredTable::environment_number() const { return base_.environment()->number(); }

@@ -50,7 +50,6 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] bool fetch(kv::Space space, std::span<const BytesView> keys,
                            std::size_t records) const override;
   [[nodiscard]] bool damaged() const override { return !damage().empty(); }
-  [[nodiscard]] bool full() const override;
   void clear() override;
 
   // Gives up what the last checkpoint wrote; to free it takes its time, which is the caller's.
@@ -58,9 +57,6 @@ class LayeredTable final : public kv::Table {
   // The changes since the last checkpoint, to be written by the next one. Requires: none is being
   // written.
   [[nodiscard]] std::shared_ptr<const Memtable> freeze();
-  // That checkpoint is given up: its changes and those since are for the next one. Requires: nobody
-  // else holds the frozen part.
-  void thaw();
   // The frozen part is in the checkpoint now. Without one nothing happens. Errors: kIo.
   [[nodiscard]] Status checkpoint_done();
   // Lets go of the view, doubles the map, takes the view again. Requires: the checkpointer rests.
@@ -68,9 +64,6 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] Status grow_base();
   // The checkpoint stands in another environment now, with the same records. Errors: kIo.
   [[nodiscard]] Result<OldLayers> move_base(std::shared_ptr<Environment> base);
-  // After an attempt that found no room. Its commit may stand, with the frozen records and without
-  // a name: the next checkpoint builds on it, so erase() has to see them. Errors: kIo.
-  [[nodiscard]] Status renew_base() { return base_.renew(); }
   // All is replaced by an installed snapshot. Errors: kIo; then nothing was changed.
   [[nodiscard]] Result<OldLayers> replace_base(std::shared_ptr<Environment> base);
 
@@ -85,14 +78,9 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] bool is_below(kv::Space space, BytesView key) const;
   // Of the checkpoint.
   [[nodiscard]] TreeSpace space() const { return base_.space(); }
-  // How much of the disk checkpoints may take. It bounds the changes that are gathered for the next
-  // one, from a first change on.
-  void set_room(std::uint64_t bytes);
   // What the next checkpoint writes at most: each new record may be in a page of its own, which is
   // written anew.
   [[nodiscard]] std::uint64_t next_checkpoint_bytes() const;
-  // Nearly every page of the file, however many more records change.
-  [[nodiscard]] bool next_checkpoint_rewrites_all() const;
   // The same, and before that what the one under way has yet to write.
   [[nodiscard]] std::uint64_t unwritten_checkpoint_bytes() const;
   [[nodiscard]] std::uint64_t environment_number() const;
@@ -112,8 +100,6 @@ class LayeredTable final : public kv::Table {
   std::shared_ptr<Memtable> active_;
   std::shared_ptr<const Memtable> frozen_;
   bool written_ = false;  // the frozen part is in the checkpoint
-  std::uint64_t room_bytes_ = UINT64_MAX;
-  TreeSpace file_;  // as it was when that was said
   ReadTransaction base_;
   mutable std::array<EmptyRanges, kv::kSpaceCount> empty_;  // since the last freeze()
 };

@@ -153,22 +153,6 @@ void Memtable::shrink_away(std::shared_ptr<const Memtable> memtable, const Rest&
     std::const_pointer_cast<Memtable>(std::move(memtable))->clear(rest);
 }
 
-void Memtable::merge(const Memtable& newer) {
-  if (newer.hides_below()) clear();
-  for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
-    const auto space = static_cast<kv::Space>(i);
-    for (const Cell& cell : newer.ordered(space)) {
-      if (cell.erased()) {
-        erase(space, cell.key());
-      } else if (cell.note() != nullptr) {
-        put(space, cell.key(), cell.value(), *cell.note());
-      } else {
-        put(space, cell.key(), cell.value());
-      }
-    }
-  }
-}
-
 void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys) const {
   const Cells& cells = space_of(space);
   absl::InlinedVector<std::uint64_t, kv::Table::kPrefetchedKeys> hashes;

@@ -47,9 +47,6 @@ class Memtable {
   // From here on, and until it changes, several threads may walk it at the same time.
   void freeze();
 
-  // What a newer one says counts.
-  void merge(const Memtable& newer);
-
   // Loads the cells of these keys into the CPU cache, overlapping the cache misses.
   void prefetch(kv::Space space, std::span<const BytesView> keys) const;
 

@@ -31,25 +31,11 @@ void append(PersistOrder::Batches& to, PersistOrder::Batches from) {
 
 }  // namespace
 
-Index compactable_ahead(const std::deque<WriterJob>& waiting, Index last) {
-  Index through;
-  for (const WriterJob& job : waiting) {
-    const auto* batch = std::get_if<raft::PersistBatch>(&job);
-    if (batch == nullptr) {
-      through = std::max(through, std::min(std::get<Index>(job), last));
-      continue;
-    }
-    if (batch->log_reset) break;
-    if (batch->truncate_from) last = std::min(last, batch->truncate_from->prev());
-  }
-  return through;
-}
-
 void PersistOrder::wait_for(const raft::PersistBatch& batch) {
   KV_CHECK(batch.sequence > newest_, "persist batches come in their order");
   newest_ = batch.sequence;
   const bool writes = has_writes(batch);
-  // Neighbours that write nothing become durable together: a full disk may hold them up for hours.
+  // Neighbours that write nothing become durable together: a hung disk may delay them for hours.
   if (!writes && !waiting_.empty() && !waiting_.back().has_writes) {
     waiting_.back().sequence = batch.sequence;
   } else {
@@ -81,12 +67,10 @@ PersistOrder::Batches PersistOrder::start(Batches batches, bool quick) {
   return {};
 }
 
-PersistOrder::Batches PersistOrder::own_synced(std::size_t appended) {
-  KV_CHECK(appended <= own_.size(), "the reactor writes what is its own");
-  const auto refused = own_.begin() + static_cast<Batches::difference_type>(appended);
-  if (appended > 0) durable_ = std::max(durable_, std::prev(refused)->sequence);
-  own_.erase(own_.begin(), refused);
-  return hand_over({});
+void PersistOrder::own_synced() {
+  KV_CHECK(!own_.empty(), "the reactor writes what is its own");
+  durable_ = std::max(durable_, own_.back().sequence);
+  own_.clear();
 }
 
 PersistOrder::Batches PersistOrder::begin_compaction() {

@@ -27,11 +27,6 @@ namespace kvcluster::storage {
 // What the writer is given: a batch, or a compaction up to an index.
 using WriterJob = std::variant<raft::PersistBatch, Index>;
 
-// The first of `waiting` found no room on the disk, and a compaction that waits behind it may make
-// some. Up to here it may come before its turn: not beyond `last`, where the log ends as it stands,
-// nor as far as anything that a batch before it is to cut. 0: there is none.
-[[nodiscard]] Index compactable_ahead(const std::deque<WriterJob>& waiting, Index last);
-
 class PersistOrder {
  public:
   using Batches = std::vector<raft::PersistBatch>;
@@ -52,11 +47,10 @@ class PersistOrder {
   // Requires: sequences ascend, over all calls.
   [[nodiscard]] Batches start(Batches batches, bool quick);
 
-  // What the reactor is to write, in this order: append until one finds no room, then sync.
+  // What the reactor is to write and sync, in this order.
   [[nodiscard]] const Batches& own() const { return own_; }
-  // It appended the first `appended` of own(), and synced them if there are any. Gives back the
-  // others, which found no room: the writer is to be given them, and tries again.
-  [[nodiscard]] Batches own_synced(std::size_t appended);
+  // All of own() is durable. Requires: own() is not empty.
+  void own_synced();
 
   // The writer is to be given a compaction, behind all that came before it: gives back what goes
   // there first.

@@ -28,10 +28,8 @@ Wal::Wal(Disk& disk, const WalOptions& options, const WalIdentity& identity)
       options_(options),
       identity_(identity),
       spares_(disk, options.segment_bytes, options.spare_segments) {
-  KV_CHECK(options.segment_bytes >= kSegmentStartBytes + kOverheadBytes + options.reserve_bytes,
-           "a segment must have room for its header and the reserve");
-  options_.entry_reserve_bytes =
-      std::min(options.entry_reserve_bytes, (options.segment_bytes - options.reserve_bytes) / 8);
+  KV_CHECK(options.segment_bytes >= kSegmentStartBytes + kOverheadBytes,
+           "a segment must hold its header");
 }
 
 Wal::~Wal() = default;
@@ -112,19 +110,9 @@ void Wal::adopt(ScannedLog& log) {
   hard_state_ = log.hard_state;
 }
 
-// "Disk full" tells a caller that nothing was taken and the batch may be given again. Here
-// something may have been: a file system that finds room only when it writes back (copy-on-write,
-// quotas) says it late, of a write, a sync or a rename.
 Status Wal::poison(Error error) {
-  if (error.code == ErrorCode::kDiskFull) error.code = ErrorCode::kIo;
   if (!poisoned_) poisoned_ = error;
   return std::unexpected(std::move(error));
-}
-
-// While the disk is short of room the log turns early: the newest segment is never given back.
-std::uint64_t Wal::capacity() const {
-  const std::uint64_t most = small_ ? small_segment_bytes() : options_.segment_bytes;
-  return std::max(std::min(most, options_.segment_bytes), allocated_);
 }
 
 Status Wal::append(const raft::PersistBatch& batch) {
@@ -143,7 +131,7 @@ Status Wal::append(const raft::PersistBatch& batch) {
                 fmt::format("a batch of {} bytes is more than the log's limit of {}", size,
                             options_.max_batch_bytes));
   }
-  KV_TRY(make_room(size, !batch.entries.empty()));
+  KV_TRY(allocate(size));
   begin_write();
   pending_.reserve(pending_.size() + static_cast<std::size_t>(size) + kMarkBytes);
   encode_batch(batch);
@@ -236,28 +224,17 @@ Status Wal::reset(raft::EntryId base, const raft::HardState& hard_state) {
 Status Wal::compact(Index through) {
   if (poisoned_) return std::unexpected(*poisoned_);
   const std::uint64_t oldest = segments_.front().sequence;
-  const bool further = through > compacted_;
   compacted_ = std::max(compacted_, through);
-  KV_TRY(retire_through(compacted_));
-  if (small_) KV_TRY(shrink(compacted_, further));
-  KV_TRY(hold_successor());
+  while (segments_.size() > 1 && segments_.front().max_index <= compacted_) KV_TRY(retire_oldest());
+  if (disk_low_) KV_TRY(release_space());
   const Index to = segments_.front().prev.index;
   const bool retired = segments_.front().sequence != oldest;
   if (retired && to > terms_.base().index) terms_.advance_base(to);
   return {};
 }
 
-std::uint64_t Wal::room_bytes() const {
-  const std::uint64_t taken = end() + kOverheadBytes + reserves();
-  std::uint64_t room = !sealed_ && allocated_ > taken ? allocated_ - taken : 0;
-  const std::uint64_t empty = kSegmentStartBytes + kOverheadBytes + reserves();
-  room += spares_.count() * (options_.segment_bytes - empty);
-  return room;
-}
-
 std::uint64_t Wal::file_bytes() const {
   std::uint64_t bytes = spares_.count() * options_.segment_bytes;
-  if (holds_successor_) bytes += smallest_segment_bytes();
   for (const Segment& segment : segments_) bytes += segment.bytes;
   return bytes;
 }

@@ -8,7 +8,7 @@
 // cut. docs/format.md has every byte.
 //
 // A failed write or sync ends the log: it is never retried, and every later call gives the first
-// error. Only a full disk that is noticed before anything was written leaves it usable.
+// error. That includes kDiskFull.
 //
 // Thread-safety: none; one thread at a time (the WAL writer's, or the reactor's at small depth).
 #pragma once
@@ -36,12 +36,6 @@ struct WalOptions {
   std::uint64_t segment_bytes = 64U << 20U;
   // A segment that was not ready beforehand grows by so many zeroes at a time.
   std::uint64_t grow_bytes = 1U << 20U;
-  // Room that only batches without entries may use, so that a full disk does not take the vote.
-  std::uint64_t reserve_bytes = 64U << 10U;
-  // Room before it that entries use only when the disk has none: for the writes that were under way
-  // when it filled up, and for the first entry of a new leader's term. At most an eighth of a
-  // segment.
-  std::uint64_t entry_reserve_bytes = 1U << 20U;
   // Segments kept ready for when the newest one is full; more are removed.
   std::size_t spare_segments = 2;
   // Appended bytes above which the buffer is written out before the sync.
@@ -97,8 +91,7 @@ class Wal {
   // The rest is durable after the next sync().
   // A batch with nothing to write is fine. Batches must fit the log: entries follow each other,
   // and a truncation starts inside the log.
-  // Errors: kDiskFull when there is no room: nothing was taken and the same batch may be given
-  // again later; kLimitExceeded likewise; any other ends the log.
+  // Errors: kLimitExceeded: the batch is too large and was ignored. Any other ends the log.
   [[nodiscard]] Status append(const raft::PersistBatch& batch);
 
   // Makes all appended batches durable: one write, one sync. Errors: any ends the log.
@@ -109,34 +102,16 @@ class Wal {
   [[nodiscard]] Status write_mark();
 
   // The log starts anew after `base`, because a snapshot replaced it; durable on return. All
-  // entries go. Errors: kDiskFull (nothing changed); any other ends the log.
+  // entries go. Errors: any ends the log.
   [[nodiscard]] Status reset(raft::EntryId base, const raft::HardState& hard_state);
 
   // Gives up the oldest segments that hold no entry after `through`, or after what an earlier call
   // has named: the newest segment stays each time, until there is another. Requires: `through` is
   // covered by a durable checkpoint. Errors: any ends the log.
   [[nodiscard]] Status compact(Index through);
-  // From any thread. While the disk is short of room compact() keeps no spare segments, and gives
-  // up the newest one, too, where a smaller one can take its place. The room for that one is held,
-  // so that a disk without any can still be given some back.
-  void stay_small(bool small) { small_ = small; }
-  // From any thread: that is so. A long log holds it while the disk has room, too.
-  [[nodiscard]] bool holds_successor() const { return holds_successor_; }
-  // What a new segment takes on the disk at first, and at least. From any thread.
-  [[nodiscard]] std::uint64_t fresh_segment_bytes() const;
-  [[nodiscard]] std::uint64_t smallest_segment_bytes() const;
-
-  // Payload and record bytes that certainly can still be appended without new room on the disk,
-  // the reserves not counted.
-  [[nodiscard]] std::uint64_t room_bytes() const;
-  // The last batch was refused for a full disk, or taken into the reserve for entries: no more
-  // writes should be begun.
-  [[nodiscard]] bool disk_full() const { return disk_full_; }
-  // More than half of the reserve for entries is taken: the rest is for first entries of leaders.
-  [[nodiscard]] bool reserve_spent() const;
-  // Looks for room again if disk_full(), so that the reserves are whole when it says no. Call it
-  // when idle. Errors: any ends the log.
-  [[nodiscard]] Status restore_reserve();
+  // While set, compact() deletes the spare segments and closes a large active segment early, so
+  // that it can be deleted too. Thread-safe.
+  void set_disk_low(bool low) { disk_low_ = low; }
 
   [[nodiscard]] WalPosition durable_position() const;
   // A mark in the log names all that is durable: damage to it is told from a torn write. Else the
@@ -164,37 +139,25 @@ class Wal {
   [[nodiscard]] Status make_durable(Disk& disk);
 
   [[nodiscard]] Status poison(Error error);
-  [[nodiscard]] Status make_room(std::uint64_t bytes, bool has_entries);
-  [[nodiscard]] Status find_room(std::uint64_t bytes, std::uint64_t reserve);
+  [[nodiscard]] Status allocate(std::uint64_t bytes);
   [[nodiscard]] Status grow_to(std::uint64_t end);
   [[nodiscard]] Status turn(std::uint64_t bytes, const SegmentHeader& header);
   [[nodiscard]] bool fits_segment(std::uint64_t bytes) const;
   [[nodiscard]] Result<SpareSegments::Spare> prepare_segment(std::uint64_t bytes);
   [[nodiscard]] Status retire_oldest();
-  [[nodiscard]] Status retire_through(Index through);
-  // `checkpointed`: `through` is new.
-  [[nodiscard]] Status shrink(Index through, bool checkpointed);
-  // The most that a segment grows to while the log stays small.
-  [[nodiscard]] std::uint64_t small_segment_bytes() const { return 4 * smallest_segment_bytes(); }
-  [[nodiscard]] Status hold_successor();
+  [[nodiscard]] Status release_space();
   [[nodiscard]] Status flush();
   void begin_write();
   void encode_batch(const raft::PersistBatch& batch);
   [[nodiscard]] SegmentHeader next_header(raft::EntryId prev,
                                           const raft::HardState& hard_state) const;
   [[nodiscard]] std::uint64_t end() const { return written_ + pending_.size(); }
-  [[nodiscard]] std::uint64_t capacity() const;
-  [[nodiscard]] std::uint64_t reserves() const {
-    return options_.reserve_bytes + options_.entry_reserve_bytes;
-  }
 
   Disk& disk_;
   WalOptions options_;
   WalIdentity identity_;
   std::optional<Error> poisoned_;
-  bool disk_full_ = false;
-  std::atomic<bool> small_ = false;
-  std::atomic<bool> holds_successor_ = false;
+  std::atomic<bool> disk_low_ = false;
 
   std::vector<Segment> segments_;  // oldest first; the last one is written to
   SpareSegments spares_;

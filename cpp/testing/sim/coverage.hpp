@@ -39,7 +39,7 @@ namespace kvcluster::sim {
   X(UnsyncedSurvived, "a start found more than had been synced")               \
   X(CrashInWrite, "the power failed in the middle of a write")                 \
   X(GroupCommit, "one sync made several batches durable")                      \
-  X(DiskFull, "a batch found no room")                                         \
+  X(DiskFull, "a node stopped with ENOSPC")                                    \
   X(WriteRefused, "a write was refused for a full disk")                       \
   X(DiskRoom, "a full disk had room again")                                    \
   X(NodeFailed, "a node ended by a disk error")                                \

@@ -166,9 +166,9 @@ void Host::make_node() {
                                  .memory_bytes = std::numeric_limits<std::uint64_t>::max() / 1000,
                                  .log_bytes = profile.checkpoint_bytes},
                          .segment_bytes = profile.wal.segment_bytes,
-                         .min_free_disk_bytes = profile.min_free_disk_bytes,
                          .idle = profile.log_idle,
                          .rewrite_above_bytes = profile.rewrite_above_bytes};
+  options.quota.min_free_bytes = profile.min_free_disk_bytes;
   options.log = {.inline_sync = profile.inline_sync ? Duration::max() / 8 : Duration(-1),
                  .without_reads = Duration::zero(),  // its clients read all the time
                  .inline_entries = profile.reactor_entries,
@@ -217,6 +217,7 @@ void Host::start() {
 // is a person's.
 void Host::failed(const Error& error) {
   world_.coverage.hit(Path::kNodeFailed);
+  if (error.code == ErrorCode::kDiskFull) world_.coverage.hit(Path::kDiskFull);
   const bool for_good =
       error.code == ErrorCode::kCorruption || error.code == ErrorCode::kVersionMismatch;
   // Who was damaged again and again while it ran ends: a person must look at the machine.

@@ -42,8 +42,6 @@ void draw_storage(Random& random, Profile& profile) {
   storage::WalOptions& wal = profile.wal;
   wal.segment_bytes = pick<std::uint64_t>(random, {4096, 8192, 32'768, 131'072});
   wal.grow_bytes = pick<std::uint64_t>(random, {512, 4096, 32'768});
-  wal.reserve_bytes = 512;
-  wal.entry_reserve_bytes = 1024;  // at most an eighth of a segment
   wal.spare_segments = static_cast<std::size_t>(random.below(3));
   profile.checkpoint_bytes = pick<std::uint64_t>(random, {2000, 10'000, 60'000, 1U << 30U});
   profile.chunk_bytes = pick<std::size_t>(random, {100, 700, 5000, 1U << 20U});

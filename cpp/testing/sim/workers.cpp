@@ -10,11 +10,6 @@
 #include "kv/state/state_machine.hpp"
 
 namespace kvcluster::sim {
-namespace {
-
-constexpr Duration kDiskFullRetry = std::chrono::milliseconds(100);
-
-}  // namespace
 
 Workers::Workers(std::uint8_t node, const Profile& profile, std::uint64_t seed,
                  storage::MemoryDisk& disk, Coverage& coverage, Invariants& invariants)
@@ -87,14 +82,10 @@ void Workers::note_segments() {
 std::optional<Duration> Workers::begin_round() {
   if (writing_ || idle()) return std::nullopt;
   writing_ = true;
-  const bool again = !work_.empty();  // it found no room
-  work_.insert(work_.end(), std::make_move_iterator(queue_.begin()),
-               std::make_move_iterator(queue_.end()));
-  queue_.clear();
+  work_.swap(queue_);
   const auto spread = static_cast<std::uint64_t>((profile_.sync_max - profile_.sync_min).count());
-  round_ = again ? kDiskFullRetry
-                 : profile_.sync_min + extra_sync_ +
-                       Duration(static_cast<Duration::rep>(random_.below(spread + 1)));
+  round_ = profile_.sync_min + extra_sync_ +
+           Duration(static_cast<Duration::rep>(random_.below(spread + 1)));
   return round_;
 }
 
@@ -104,7 +95,6 @@ node::LogWritten Workers::end_round() {
   node::LogWritten written =
       node::write_round(store_->wal(), work_, [] { return Instant(); }, synced);
   written.sync_time = round_;
-  if (written.disk_full) coverage_.hit(Path::kDiskFull);
   if (written.jobs > synced.size()) coverage_.hit(Path::kLogCompacted);
   if (!synced.empty()) log_synced(synced);
   return written;

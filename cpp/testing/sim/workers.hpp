@@ -71,7 +71,7 @@ class Workers final : public node::Workers {
   std::uint64_t begun_ = 0;
 
   std::deque<storage::WriterJob> queue_;
-  std::deque<storage::WriterJob> work_;  // of the round under way, and what found no room
+  std::deque<storage::WriterJob> work_;  // of the current round
   bool writing_ = false;
   Duration round_{};  // how long it takes
   bool hung_ = false;

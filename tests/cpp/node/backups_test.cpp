@@ -167,8 +167,6 @@ TEST_F(BackupsTest, OnlyAFewAreUnderWayAtOnce) {
   turn();
   EXPECT_THAT(refusal(9), HasSubstr("8 backups of this node are under way"));
   EXPECT_EQ(clients.replies.size(), 1U);
-  backups.refuse_waiting("no room");
-  EXPECT_THAT(refusal(8), HasSubstr("no room"));
 }
 
 }  // namespace

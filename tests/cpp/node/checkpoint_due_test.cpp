@@ -58,9 +58,6 @@ TEST(CheckpointDue, WhatTheLastOneWroteDoesNotMakeTheNextOneDue) {
   due.ended(Index(9));
   EXPECT_FALSE(due.due_again({Index(20), 1001, 1}));
   EXPECT_TRUE(due.due_again({Index(20), 1001, 100}));
-  due.begun({Index(20), 1001, 100});
-  due.given_up();
-  EXPECT_TRUE(due.due_again({Index(20), 1001, 100}));
 }
 
 TEST(CheckpointDue, WhoIsAskedForOneMakesItAtOnce) {

@@ -192,47 +192,14 @@ TEST_F(LogWriterTest, NothingIsToldTwice) {
   EXPECT_EQ(writer->finish().value(), 0U);
 }
 
-TEST_F(LogWriterTest, BatchThatFindsNoRoomWaitsAndIsTriedAgain) {
+TEST_F(LogWriterTest, AFullDiskIsReportedAsAnError) {
   start();
   disk.set_capacity(0);
   raft::PersistBatch big;
   big.sequence = 1;
   big.entries.push_back(entry(1, 1, Bytes(12'000, 'x')));
   ASSERT_TRUE(writer->start(list(std::move(big))));
-  EXPECT_EQ(writer->finish().value(), 0U);
-  EXPECT_TRUE(writer->disk_full());
-  EXPECT_EQ(writer->written(rounds->next()), 0U);
-  EXPECT_TRUE(writer->disk_full());
-  EXPECT_FALSE(writer->idle());
-}
-
-// The checkpoint that filled the disk also covers the log that may go.
-TEST_F(LogWriterTest, CompactionMakesTheRoomThatABatchBeforeItLacks) {
-  start();
-  const Bytes large(100'000, 'x');
-  std::uint64_t last = 0;
-  while (wal->segment_count() < 3) write(storage::testing::batch({entry(1, ++last, large)}));
-  const auto files = disk.list("wal");
-  ASSERT_TRUE(files);
-  std::uint64_t used = 0;
-  for (const std::string& name : *files) used += disk.contents("wal/" + name).size();
-  disk.set_capacity(used);
-  std::uint64_t sequence = 0;
-  while (!writer->disk_full()) {
-    raft::PersistBatch next;
-    next.sequence = ++sequence;
-    next.entries.push_back(entry(1, ++last, large));
-    ASSERT_TRUE(writer->start(list(std::move(next))));
-    ASSERT_EQ(writer->finish().value(), 0U) << "too large for the node";
-    static_cast<void>(writer->written(rounds->next()));
-  }
-  ASSERT_TRUE(writer->compact(Index(last - 1)));
-  for (int i = 0; i < 10 && !writer->idle(); ++i) {
-    static_cast<void>(writer->written(rounds->next()));
-  }
-  EXPECT_TRUE(writer->idle());
-  EXPECT_FALSE(writer->disk_full());
-  EXPECT_EQ(wal->last().index, Index(last));
+  EXPECT_EQ(writer->finish().error().code, ErrorCode::kDiskFull);
 }
 
 // A node at rest may write nothing more for days: all that time its last entries, or its vote,

@@ -23,18 +23,6 @@ namespace kvcluster::replica {
 
 inline kv::Reply bulk(std::string_view text) { return kv::Reply::bulk(text); }
 
-// A table that is full once a certain value was put.
-struct FillingTable final : kv::MapTable {
-  void put_noted(kv::Space space, BytesView key, BytesView value, const Note& note) override {
-    is_full |= !filled_by.empty() && value.ends_with(filled_by);
-    MapTable::put_noted(space, key, value, note);
-  }
-  [[nodiscard]] bool full() const override { return is_full; }
-
-  Bytes filled_by;
-  bool is_full = false;
-};
-
 class ReplicaCluster {
  public:
   // `unbound`: a member whose data directory the cluster has not agreed on yet.
@@ -62,7 +50,7 @@ class ReplicaCluster {
     }
   }
 
-  FillingTable& table(std::uint64_t id) { return *nodes_.at(id).table; }
+  kv::MapTable& table(std::uint64_t id) { return *nodes_.at(id).table; }
   Replica& at(std::uint64_t id) { return *nodes_.at(id).replica; }
   kv::StateMachine& state(std::uint64_t id) { return *nodes_.at(id).state; }
 
@@ -145,7 +133,7 @@ class ReplicaCluster {
   }
   void start(std::uint64_t id) {
     Node& node = nodes_.at(id);
-    node.table = std::make_unique<FillingTable>();
+    node.table = std::make_unique<kv::MapTable>();
     node.state = std::make_unique<kv::StateMachine>(*node.table);
     Options options;
     options.raft.self = NodeId(id);
@@ -245,7 +233,7 @@ class ReplicaCluster {
 
  private:
   struct Node {
-    std::unique_ptr<FillingTable> table;
+    std::unique_ptr<kv::MapTable> table;
     std::unique_ptr<kv::StateMachine> state;
     std::unique_ptr<Replica> replica;
     RequestBatch batch;

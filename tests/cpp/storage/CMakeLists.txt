@@ -9,7 +9,7 @@ kv_test(storage_wal
     spare_segments_test.cpp
     wal_crash_test.cpp
     wal_damage_test.cpp
-    wal_room_test.cpp
+    wal_space_test.cpp
     wal_salvage_test.cpp
     wal_test.cpp
   DEPENDS storage fmt::fmt)

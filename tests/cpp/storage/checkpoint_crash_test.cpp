@@ -10,9 +10,8 @@
 namespace kvcluster::storage::testing {
 namespace {
 
-// Operations before the commit: two remove the changes that were kept, two take the room for the
-// new CURRENT.
-constexpr std::uint64_t kReserving = 4;
+// Operations before the commit: two remove the changes that were kept.
+constexpr std::uint64_t kBeforeCommit = 2;
 
 class CheckpointCrash : public CheckpointTest {
  protected:
@@ -68,7 +67,7 @@ TEST_F(CheckpointCrash, ACommitOfWhichAnyPagesAreLostLeavesTheCheckpointBefore) 
     StoppingDisk stopping(*disk);
     auto victim = CheckpointStore::open(stopping, options);
     ASSERT_TRUE(victim.has_value());
-    stopping.stop_at(stopping.operations() + kReserving);
+    stopping.stop_at(stopping.operations() + kBeforeCommit);
     EXPECT_FALSE((*victim)->write(job_at(kBefore + 1, 1)).has_value());
   }
   const Bytes after = pages();
@@ -147,64 +146,6 @@ TEST_F(CheckpointCrash, AKillAtAnyStepLeavesTheCheckpointBeforeOrTheNewOne) {
     ASSERT_LT(at, 100U);
   }
   EXPECT_TRUE(saw_old);
-}
-
-// LMDB would write over the commit that counts if a second one followed that does not.
-TEST_F(CheckpointCrash, WithoutRoomForItsNameACheckpointIsWrittenLaterAndTheOneBeforeStays) {
-  ASSERT_NO_FATAL_FAILURE(write(1));
-  close();
-  StoppingDisk full(*disk, ErrorCode::kDiskFull);
-  auto victim = CheckpointStore::open(full, options);
-  ASSERT_TRUE(victim.has_value());
-  full.stop_at(full.operations() + kReserving);
-  const CheckpointJob job = job_at(2, 1);
-  for (int attempt = 0; attempt < 5; ++attempt) {
-    const Status written = (*victim)->write(job);
-    ASSERT_FALSE(written.has_value());
-    EXPECT_EQ(written.error().code, ErrorCode::kDiskFull) << written.error().message();
-    // As a start after a kill would find it.
-    const std::string copy = directory.file("copy");
-    std::filesystem::create_directory(copy);
-    for (const char* name : {"CURRENT", "checkpoint-1"}) {
-      std::filesystem::copy(directory.file(name), copy + "/" + name,
-                            std::filesystem::copy_options::recursive);
-    }
-    const auto copied = open_posix_disk(copy);
-    const auto opened = CheckpointStore::open(**copied, options);
-    ASSERT_TRUE(opened.has_value()) << opened.error().message();
-    EXPECT_EQ((*opened)->meta(), meta_at(1));
-    std::filesystem::remove_all(copy);
-  }
-  full.stop_at(UINT64_MAX);
-  ASSERT_TRUE((*victim)->write(job).has_value());
-  victim->reset();
-  ASSERT_NO_FATAL_FAILURE(expect_opens_at(2));
-}
-
-// As on XFS, or under a quota.
-TEST_F(CheckpointCrash, ADiskTooFullToMakeAFilePostponesACheckpointAndEndsNothing) {
-  ASSERT_NO_FATAL_FAILURE(write(1));
-  close();
-  ASSERT_TRUE(disk->remove("CURRENT.new").has_value());  // it was full after the last one already
-  StoppingDisk full(*disk, ErrorCode::kDiskFull);
-  full.refuse_new_files(true);
-  auto victim = CheckpointStore::open(full, options);
-  ASSERT_TRUE(victim.has_value()) << victim.error().message();
-  EXPECT_EQ((*victim)->hold_room(4096), 0U);
-  const CheckpointJob job = job_at(2, 1);
-  const Status written = (*victim)->write(job);
-  ASSERT_FALSE(written.has_value());
-  EXPECT_EQ(written.error().code, ErrorCode::kDiskFull) << written.error().message();
-  full.refuse_new_files(false);
-  ASSERT_TRUE((*victim)->write(job).has_value());
-  victim->reset();
-  ASSERT_NO_FATAL_FAILURE(expect_opens_at(2));
-}
-
-// A node gives room back for as long as it holds any.
-TEST_F(CheckpointCrash, RoomThatWasGivenBackIsNotCountedAsHeld) {
-  EXPECT_EQ(store->hold_room(4096), 4096U);
-  EXPECT_EQ(store->hold_room(0), 0U);
 }
 
 }  // namespace

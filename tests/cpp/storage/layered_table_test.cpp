@@ -42,24 +42,6 @@ TEST_P(LayeredTableTest, ACheckpointUnderWayNeedsItsRoomUntilItIsWritten) {
   EXPECT_GE(table->unwritten_checkpoint_bytes(), needed);
 }
 
-TEST_P(LayeredTableTest, GathersNoMoreChangesThanTheDiskHasRoomFor) {
-  EXPECT_FALSE(table->full());
-  for (int i = 0; i < 200; ++i) put(fmt::format("key{}", i), Bytes(1000, 'v'));
-  checkpoint(meta_at(1));
-  EXPECT_FALSE(table->full()) << "nobody said how much room there is";
-  const std::uint64_t one = table->space().used_bytes;
-  const std::uint64_t unused = table->space().unused_bytes();
-  table->set_room(8 * one);
-  EXPECT_FALSE(table->full());
-  // A checkpoint of these writes most of the file anew.
-  for (int i = 0; i < 200; ++i) table->erase(kv::Space::kData, fmt::format("key{}", i));
-  EXPECT_FALSE(table->full());
-  table->set_room(one > unused ? one - unused : 0);
-  EXPECT_TRUE(table->full());
-  checkpoint(meta_at(2));
-  EXPECT_FALSE(table->full()) << "the first change is always taken";
-}
-
 TEST_P(LayeredTableTest, TheUpperLayerCounts) {
   put("key", "base");
   checkpoint(meta_at(1));
@@ -131,24 +113,6 @@ TEST_P(LayeredTableTest, ClearHidesAllBelowAndIsCheckpointed) {
   checkpoint(meta_at(3));
   open();
   EXPECT_THAT(contents_of(*table), ElementsAre(Pair("c", "3")));
-}
-
-TEST_P(LayeredTableTest, ACheckpointThatIsGivenUpLeavesItsChangesToTheNext) {
-  put("base", "1");
-  checkpoint(meta_at(1));
-  put("frozen", "2");
-  put("gone", "2");
-  put("changed", "2");
-  static_cast<void>(table->freeze());
-  erase("gone");
-  erase("base");
-  put("changed", "3");
-  table->thaw();
-  const auto expected = ElementsAre(Pair("changed", "3"), Pair("frozen", "2"));
-  EXPECT_THAT(contents_of(*table), expected);
-  checkpoint(meta_at(3));
-  open();
-  EXPECT_THAT(contents_of(*table), expected);
 }
 
 TEST_P(LayeredTableTest, ANoteIsThatOfTheUppermostValue) {

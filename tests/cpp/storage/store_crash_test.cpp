@@ -51,11 +51,6 @@ Bytes snapshot_at(std::uint64_t index) {
   return Bytes(reader->read(0, 1U << 20U)->data.view());
 }
 
-// Of what ends the log, whatever the reason.
-Status or_end(const Status& done) {
-  return done ? Status{} : fail(ErrorCode::kIo, done.error().context);
-}
-
 class Life {
  public:
   explicit Life(std::uint64_t seed) : random_(seed) {
@@ -65,8 +60,6 @@ class Life {
     options_.environment.map_bytes = 4096;  // grows on the way
     options_.wal.segment_bytes = 8192;
     options_.wal.grow_bytes = 1024;
-    options_.wal.reserve_bytes = 512;
-    options_.wal.entry_reserve_bytes = 0;
   }
 
   // A start, some work and an end. The power may fail at any operation.
@@ -79,9 +72,7 @@ class Life {
     if (start()) {
       ASSERT_NO_FATAL_FAILURE(check());
       for (std::uint64_t steps = random_.below(40); steps > 0; --steps) {
-        const Status done = step();
-        // Of a full disk the node knows that all stands as it was; anything else ends it.
-        if (!done && done.error().code != ErrorCode::kDiskFull) break;
+        if (!step()) break;
       }
     }
     job_.reset();
@@ -142,7 +133,7 @@ class Life {
       case 0:
         return install();
       case 1:
-        return or_end(opened_.store->wal().compact(Index(checkpoint_)));
+        return opened_.store->wal().compact(Index(checkpoint_));
       case 2:
       case 3:
       case 4:
@@ -159,7 +150,7 @@ class Life {
     }
     const std::uint64_t last = entries.back().index.value();
     KV_TRY(opened_.store->wal().append(batch(std::move(entries))));
-    KV_TRY(or_end(opened_.store->wal().sync()));
+    KV_TRY(opened_.store->wal().sync());
     logged_ = last;
     while (applied_ < logged_) apply(++applied_, table());
     return {};
@@ -203,7 +194,7 @@ class Life {
     raft::PersistBatch anew;
     anew.log_reset = installed->meta.applied;
     // The only full disk here is one that is full once.
-    if (!opened_.store->wal().append(anew)) KV_TRY(or_end(opened_.store->wal().append(anew)));
+    if (!opened_.store->wal().append(anew)) KV_TRY(opened_.store->wal().append(anew));
     applied_ = logged_ = index;
     return {};
   }

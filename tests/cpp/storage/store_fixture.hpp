@@ -21,7 +21,6 @@ class StoreTest : public ::testing::TestWithParam<Kind> {
     options.environment.map_bytes = 16U << 20U;
     options.wal.segment_bytes = 8192;
     options.wal.grow_bytes = 1024;
-    options.wal.reserve_bytes = 512;
     if (GetParam() == Kind::kMemory) options.disk = &memory;
   }
   void open() {

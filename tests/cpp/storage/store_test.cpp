@@ -167,29 +167,23 @@ using StoreOnAFullDiskTest = StoreTest;
 INSTANTIATE_TEST_SUITE_P(, StoreOnAFullDiskTest, ::testing::Values(Kind::kMemory), name_of_kind);
 
 // Wherever the attempt ends: also between its commit and its name.
-TEST_P(StoreOnAFullDiskTest, WhatIsErasedAfterACheckpointFoundNoRoomStaysErased) {
-  int given_up = 0;
+TEST_P(StoreOnAFullDiskTest, AStartThatRunsOutOfSpaceIsNotMistakenForDamage) {
+  open();
+  write_entries(1, 1, 2);
+  opened.store->table().put(kv::Space::kData, "key", "v");
+  checkpoint(meta_at(1));
   for (std::uint64_t operations = 0; operations < 30; ++operations) {
     SCOPED_TRACE(operations);
     opened = {};
-    memory.wipe();
-    open();
-    write_entries(1, 1, 2);
-    Store& store = *opened.store;
-    store.table().put(kv::Space::kData, "key", "v");
-    CheckpointJob job = store.begin_checkpoint(meta_at(1));
     memory.fail_at(memory.operations() + operations, ErrorCode::kDiskFull);
-    const auto done = store.end_checkpoint(store.write_checkpoint(job, {}));
+    if (const auto failed = Store::open(options); !failed) {
+      EXPECT_EQ(failed.error().code, ErrorCode::kDiskFull);
+    }
     memory.forget_failures();
-    if (!done || *done) continue;  // the node ends, or there was room
-    store.give_up_checkpoint(std::move(job));
-    ++given_up;
-    store.table().erase(kv::Space::kData, "key");
-    checkpoint(meta_at(2));
     open();
-    EXPECT_EQ(opened.store->table().get(kv::Space::kData, "key"), std::nullopt);
+    EXPECT_FALSE(opened.mark.has_value());
+    EXPECT_EQ(opened.store->table().get(kv::Space::kData, "key"), "v");
   }
-  EXPECT_GT(given_up, 1);
 }
 
 TEST_P(StoreTest, ARewrittenCheckpointHoldsTheSameInASmallerFile) {

@@ -31,7 +31,6 @@ class RandomPeerMessage {
         raft::AppendReply reply{
             flag(), Index(number()), entry_id(), number(), Duration(random_.below(1U << 30U)),
             flag()};
-        reply.last_reserve = reply.storage_full && flag();
         return raft_message(reply);
       }
       case 4:
