@@ -3,7 +3,8 @@
 // at a time, to see that the simulator finds it. Everywhere else `mutated` is the constant false
 // and the bug is not in the program.
 //
-// Every name says what is done wrong.
+// Each name describes its bug. A mutant is one statement, `if (mutated(X)) ...`, with nothing else
+// in the condition and no `else`, so the surrounding code is correct without it.
 #pragma once
 
 #include <cstdint>

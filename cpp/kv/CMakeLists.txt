@@ -115,7 +115,7 @@ kv_layer(kv
     table/overlay_table.cpp
     table/table_key.cpp
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
-  PRIVATE_DEPENDS absl::strings fmt::fmt kvcluster::dep_lzf OpenSSL::Crypto)
+  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lzf OpenSSL::Crypto)
 
 # A fused multiply-add rounds differently, and only some processors have it: replicas would diverge.
 target_compile_options(kvcluster_kv PRIVATE -ffp-contract=off)

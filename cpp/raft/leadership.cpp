@@ -38,8 +38,9 @@ void Core::Impl::match_progress_to_configuration() {
     if (member.id == config.self) continue;
     // A new data directory in the member's place has acknowledged nothing.
     Progress* const known = find_progress(member.id);
-    if (known != nullptr &&
-        (known->incarnation == member.incarnation || mutated(Mutant::kMatchInherited))) {
+    bool keeps_progress = known != nullptr && known->incarnation == member.incarnation;
+    if (mutated(Mutant::kMatchInherited)) keeps_progress = known != nullptr;
+    if (keeps_progress) {
       next.push_back(std::move(*known));
       continue;
     }
@@ -58,7 +59,9 @@ bool Core::Impl::ready() const {
 }
 
 void Core::Impl::tick_leader() {
-  if (disk_stalled() && !mutated(Mutant::kDiskHangKeepsLead)) {
+  bool stalled = disk_stalled();
+  if (mutated(Mutant::kDiskHangKeepsLead)) stalled = false;
+  if (stalled) {
     become_follower(term, kNoNode, "the own disk does not answer");
     return;
   }

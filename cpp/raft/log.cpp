@@ -20,7 +20,8 @@ Log::Log(EntryId base, const std::vector<Entry>& entries) : base_(base) {
 
 EntryId Log::last() const {
   if (slots_.size() > dropped_) return {runs_.back().first.term, last_index()};
-  return mutated(Mutant::kTermZeroAfterCompaction) ? EntryId{Term(0), base_.index} : base_;
+  if (mutated(Mutant::kTermZeroAfterCompaction)) return {Term(0), base_.index};
+  return base_;
 }
 
 std::deque<Log::Slot>::const_iterator Log::after(Index index) const {

@@ -38,17 +38,19 @@ void Core::Impl::receive(NodeId from, AppendEntries& request) {
     }
     append(std::move(entry));
   }
-  if (mutated(Mutant::kCutOvertaken) && count > 0 && vouched < log.last_index()) {
-    truncate(vouched.next());
+  if (mutated(Mutant::kCutOvertaken)) {
+    if (count > 0 && vouched < log.last_index()) truncate(vouched.next());
   }
 
   // Beyond the last entry that this message vouches for the log may still be another's.
-  const Index known = mutated(Mutant::kCommitBeyondMessage) ? log.last_index() : vouched;
+  Index known = vouched;
+  if (mutated(Mutant::kCommitBeyondMessage)) known = log.last_index();
   commit_index = std::max(commit_index, std::min(request.commit_index, known));
 
   // With entries the answer waits until they are durable. A heartbeat is answered at once, for what
   // is durable already: it must show a living leader even while the disk works.
-  const Index upto = mutated(Mutant::kAckOwnTail) ? log.last_index() : vouched;
+  Index upto = vouched;
+  if (mutated(Mutant::kAckOwnTail)) upto = log.last_index();
   const Index durable = count == 0 ? std::min(upto, tracker.durable_index()) : upto;
   const AppendReply reply{.success = true,
                           .index = durable,

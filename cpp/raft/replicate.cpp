@@ -123,14 +123,14 @@ void Core::Impl::send_empty_append(Progress& peer) {
 void Core::Impl::advance_commit() {
   if (role() != Role::kLeader) return;
   // The leader's own disk works while the followers do: it counts at what is durable (10.2.1).
-  const Index own =
-      mutated(Mutant::kLeaderCountsUndurable) ? log.last_index() : tracker.durable_index();
+  Index own = tracker.durable_index();
+  if (mutated(Mutant::kLeaderCountsUndurable)) own = log.last_index();
   const Index matched = reached_by_quorum([this, own](NodeId voter) {
     return voter == config.self ? own : find_progress(voter)->match_index;
   });
   // Only entries of the own term are committed by counting; older ones along with them (3.6.2).
-  const bool countable = log.term_at(matched) == term || mutated(Mutant::kCommitOldTerm);
-  if (matched > commit_index && countable) commit_index = matched;
+  if (matched > commit_index && log.term_at(matched) == term) commit_index = matched;
+  if (mutated(Mutant::kCommitOldTerm)) commit_index = std::max(commit_index, matched);
 }
 
 }  // namespace kvcluster::raft

@@ -44,12 +44,12 @@ void Core::Impl::on(SnapshotChunk event) {
     transfer.last = event.last;
     peer->snapshot_sent = event.last.index;
   }
-  transfer.chunk = InstallSnapshot{
-      .last = event.last,
-      .configuration = mutated(Mutant::kSnapshotOldMembers) ? configuration() : event.configuration,
-      .offset = event.offset,
-      .data = std::move(event.data),
-      .done = event.done};
+  transfer.chunk = InstallSnapshot{.last = event.last,
+                                   .configuration = event.configuration,
+                                   .offset = event.offset,
+                                   .data = std::move(event.data),
+                                   .done = event.done};
+  if (mutated(Mutant::kSnapshotOldMembers)) transfer.chunk->configuration = configuration();
   send_chunk(*peer);
 }
 

@@ -117,9 +117,9 @@ void Core::Impl::on(PeerConnected event) {
   if (Progress* peer = find_progress(event.peer)) {
     // A disk that lied when the power failed, or an older copy of the data directory. A later
     // leader may have replaced entries, too; this one is about to hear of it.
-    const bool fell_short = started && !event.log_lost && event.term <= term &&
-                            event.log_end < peer->match_index &&
-                            !mutated(Mutant::kShortLogBelieved);
+    bool fell_short =
+        started && !event.log_lost && event.term <= term && event.log_end < peer->match_index;
+    if (mutated(Mutant::kShortLogBelieved)) fell_short = false;
     if (fell_short) trace(Trace::Kind::kEntriesLost, event.peer, peer->match_index.value());
     if (fell_short || event.log_lost) peer->forget(log.last_index().next());
     // What was in flight on the old connection may be lost. Where nothing is known yet, the first
@@ -253,7 +253,7 @@ void Core::Impl::collect_committed() {
   const Index through = std::min(committed_target(), page_end);
   log.copy(emitted.next(), through, out.committed);
   emitted = through;
-  if (mutated(Mutant::kPagedApplySkips) && through < committed_target()) emitted = through.next();
+  if (mutated(Mutant::kPagedApplySkips)) emitted = std::min(through.next(), committed_target());
 }
 
 // A batch may be torn: its hard state then stands in the log without the truncation and the entries
