@@ -62,7 +62,14 @@ void register_storage(py::module_& module) {
       required("inline_batches", &StorageStatus::inline_batches, "Written by the reactor."),
       required("queued_batches", &StorageStatus::queued_batches, "Written by the log's thread."),
       required("free_disk_bytes", &StorageStatus::free_disk_bytes, "On its file system."),
-      required("disk_full", &StorageStatus::disk_full, "Writes are refused."));
+      required("required_disk_bytes", &StorageStatus::required_disk_bytes,
+               "Free disk space below which the quota is exceeded."),
+      required("data_bytes", &StorageStatus::data_bytes,
+               "Size of the data: live checkpoint pages plus the memtable."),
+      required("max_data_bytes", &StorageStatus::max_data_bytes,
+               "The value of --max-data-bytes; 0 means unlimited."),
+      required("quota_exceeded", &StorageStatus::quota_exceeded,
+               "The disk is full or the data exceeds --max-data-bytes."));
 }
 
 void register_node_status(py::module_& module) {

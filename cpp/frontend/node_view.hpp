@@ -44,7 +44,10 @@ struct StorageStatus {
   std::uint64_t inline_batches = 0;  // persisted by the reactor itself
   std::uint64_t queued_batches = 0;  // persisted by the WAL thread
   std::uint64_t free_disk_bytes = 0;
-  bool disk_full = false;  // writes are refused
+  std::uint64_t required_disk_bytes = 0;
+  std::uint64_t data_bytes = 0;
+  std::uint64_t max_data_bytes = 0;
+  bool quota_exceeded = false;
 };
 
 struct NodeStatus {

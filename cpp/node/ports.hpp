@@ -25,6 +25,8 @@ class Machine {
   [[nodiscard]] virtual WallMillis wall() const = 0;
   // On the disk that holds the data directory.
   [[nodiscard]] virtual Result<std::uint64_t> free_disk_bytes() const = 0;
+  // The members that share that disk, including this one.
+  [[nodiscard]] virtual std::size_t nodes_on_disk() const { return 1; }
 
  protected:
   ~Machine() = default;

@@ -27,7 +27,8 @@ std::uint64_t space_to_shrink(std::uint64_t live_bytes) {
 
 void Quota::update(const Usage& usage) {
   usage_ = usage;
-  const std::uint64_t available = usage.free_bytes + excess(usage.file_bytes, usage.live_bytes);
+  const std::uint64_t available =
+      usage.free_bytes + usage.nodes * excess(usage.file_bytes, usage.live_bytes);
   // The copy that a compaction makes is budgeted below, and must not count twice.
   available_bytes_ = usage.compacting ? std::max(available, available_bytes_) : available;
   const std::uint64_t reusable = available_bytes_ - usage.free_bytes;
@@ -36,7 +37,7 @@ void Quota::update(const Usage& usage) {
   const std::uint64_t growth = usage.checkpoint_bytes;
   const std::uint64_t for_data = growth + space_to_shrink(usage.live_bytes + growth);
   const std::uint64_t hysteresis = disk_full_ ? options_.min_free_bytes / kSlackDivisor : 0;
-  required_bytes_ = options_.min_free_bytes + hysteresis + excess(for_data, reusable);
+  required_bytes_ = options_.min_free_bytes + hysteresis + excess(usage.nodes * for_data, reusable);
   disk_full_ = usage.free_bytes < required_bytes_;
 }
 
@@ -65,11 +66,12 @@ std::string Quota::error(NodeId self) const {
 }
 
 std::uint64_t Quota::max_pending_bytes() const {
-  return headroom_bytes() / kCopies + options_.min_free_bytes / kSlackDivisor;
+  return headroom_bytes() / kCopies + options_.min_free_bytes / kSlackDivisor / usage_.nodes;
 }
 
 bool Quota::needs_checkpoint(std::uint64_t log_bytes) const {
-  if (disk_low() && log_bytes + usage_.checkpoint_bytes > options_.min_free_bytes / kCopies) {
+  if (disk_low() &&
+      usage_.nodes * (log_bytes + usage_.checkpoint_bytes) > options_.min_free_bytes / kCopies) {
     return true;
   }
   // Overwritten keys count twice until they are checkpointed.
@@ -80,13 +82,16 @@ bool Quota::needs_compaction() const {
   const std::uint64_t live = usage_.live_bytes;
   const std::uint64_t min_gain = std::max(live, options_.min_free_bytes) / kSlackDivisor;
   return excess(usage_.file_bytes, live) > min_gain &&
-         free_bytes() < options_.min_free_bytes + usage_.checkpoint_bytes + space_to_shrink(live);
+         free_bytes() < options_.min_free_bytes +
+                            usage_.nodes * (usage_.checkpoint_bytes + space_to_shrink(live));
 }
 
 bool Quota::compaction_fits() const {
-  return free_bytes() >= usage_.live_bytes + options_.min_free_bytes / kSlackDivisor;
+  return free_bytes() >= usage_.nodes * usage_.live_bytes + options_.min_free_bytes / kSlackDivisor;
 }
 
-std::uint64_t Quota::headroom_bytes() const { return excess(free_bytes(), required_bytes_); }
+std::uint64_t Quota::headroom_bytes() const {
+  return excess(free_bytes(), required_bytes_) / usage_.nodes;
+}
 
 }  // namespace kvcluster::node

@@ -23,6 +23,7 @@ class Quota {
   };
   struct Usage {
     std::uint64_t free_bytes = 0;        // on the file system
+    std::uint64_t nodes = 1;             // members that share it and grow at the same rate
     std::uint64_t file_bytes = 0;        // size of the checkpoint file
     std::uint64_t live_bytes = 0;        // pages in use in that file
     std::uint64_t memtable_bytes = 0;    // changes that are not in the file yet
@@ -65,6 +66,7 @@ class Quota {
   [[nodiscard]] std::uint64_t free_bytes() const { return usage_.free_bytes; }
   // The disk counts as full below this much free space.
   [[nodiscard]] std::uint64_t required_bytes() const { return required_bytes_; }
+  // This node's share of the free space above required_bytes().
   [[nodiscard]] std::uint64_t headroom_bytes() const;
 
  private:

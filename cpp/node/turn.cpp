@@ -201,6 +201,7 @@ void Node::update_quota() {
   const storage::TreeSpace file = table.space();
   const bool was_exceeded = quota_.exceeded();
   quota_.update({.free_bytes = ports_.machine.free_disk_bytes().value_or(quota_.free_bytes()),
+                 .nodes = ports_.machine.nodes_on_disk(),
                  .file_bytes = file.file_bytes,
                  .live_bytes = file.used_bytes,
                  .memtable_bytes = table.memory_bytes(),
@@ -208,7 +209,8 @@ void Node::update_quota() {
                  .logged_bytes = log_->counters().logged_bytes,
                  .compacting = engine_ && engine_->checkpoints.compacting()});
   replica::Replica::QuotaStatus status{
-      .disk = {.full = quota_.disk_full(), .scarce = quota_.disk_low()}};
+      .disk = {.full = quota_.disk_full(), .scarce = quota_.disk_low()},
+      .max_pending_bytes = quota_.max_pending_bytes()};
   if (quota_.exceeded()) {
     status.refusal = quota_.error(options_.store.node);
     if (!was_exceeded) ports_.log.error(*status.refusal, {{"event", "quota_exceeded"}});

@@ -73,6 +73,9 @@ bool Core::lacks(Term known_in, const EntryId& committed) const {
 bool Core::ready() const { return impl_->ready(); }
 bool Core::may_propose() const { return impl_->may_propose(); }
 bool Core::majority_may_have_room() const { return impl_->majority_may_have_room(); }
+std::size_t Core::unapplied_bytes() const {
+  return impl_->log.bytes_between(impl_->applied, impl_->log.last_index());
+}
 Instant Core::next_deadline() const { return impl_->next_deadline(); }
 const Configuration& Core::configuration() const { return impl_->configuration(); }
 Index Core::configured_at() const { return impl_->configurations.back().since; }

@@ -149,6 +149,8 @@ class Core {
   [[nodiscard]] bool may_propose() const;
   // False: this leader knows of so many full disks that no write could be committed.
   [[nodiscard]] bool majority_may_have_room() const;
+  // The size of the entries that are logged but not yet applied.
+  [[nodiscard]] std::size_t unapplied_bytes() const;
   // When Tick is due at the latest.
   [[nodiscard]] Instant next_deadline() const;
   [[nodiscard]] const Configuration& configuration() const;

@@ -22,9 +22,14 @@ constexpr Duration kMaxBatchTime = std::chrono::milliseconds(10);
 }  // namespace
 
 void Replica::Impl::serve_as_leader(std::vector<Incoming> requests) {
-  if (const auto error = refusal()) {
-    std::erase_if(requests, [&](const Incoming& each) { return refuse_for_space(each, *error); });
-  }
+  const auto space_error = refusal();
+  std::size_t pending_bytes = core.unapplied_bytes();
+  std::erase_if(requests, [&](const Incoming& each) {
+    if (!each.is_write) return false;
+    if (refuse_for_space(each.origin, each.request.view(), space_error, pending_bytes)) return true;
+    pending_bytes += each.request.size();
+    return false;
+  });
   for (Incoming& each : requests) {
     each.needs_dry_run =
         each.is_write && !each.is_fence() && kv::needs_dry_run(each.request.view());
@@ -62,13 +67,14 @@ void Replica::Impl::evaluate_batch() {
   Instant at = begin;
   for (bool closed = false; !closed && !barrier.empty();) {
     Incoming request = barrier.pop();
-    if (request.needs_dry_run && space_error && refuse_for_space(request, *space_error)) continue;
     if (request.is_write) {
       kv::CommandEntry entry = entry_for(request, clock.time(at));
       kv::Evaluation evaluation;
       if (request.needs_dry_run) {
         evaluation = dry_run.evaluate(entry, options.limits);
         entry.request = evaluation.request;
+        // The dry run now holds changes that will not be logged, so the batch ends here.
+        if (refuse_for_space(request.origin, entry.request, space_error, bytes)) break;
         if (options.observer != nullptr) {
           const Index index(first.value() + items.size());
           options.observer->on_evaluated({core.term(), index}, dry_run, evaluation.reply);

@@ -172,6 +172,8 @@ class Replica {
     // While set, a leader refuses writes that grow the data with this error.
     std::optional<std::string> refusal{};
     raft::StorageFull disk{};
+    // Limits the unapplied writes, which the quota cannot measure yet.
+    std::uint64_t max_pending_bytes = UINT64_MAX;
   };
   void set_quota(QuotaStatus quota);
   // Binds a member to the data directory that it has now (leader only; else no-op).

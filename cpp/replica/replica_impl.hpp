@@ -44,8 +44,10 @@ struct Replica::Impl {
   void read_locally(Origin origin, Slice request, Index min_index);
   void route_requests();
   void keep_for_next_turn(std::vector<Incoming>& requests);
-  // Refuses a write that the full disk cannot take. Returns whether it did.
-  bool refuse_for_space(const Incoming& request, const std::string& error);
+  // Refuses a write that the quota does not allow, and returns whether it did. `error` is
+  // refusal(). `pending_bytes` is the size of the unapplied writes before this one.
+  bool refuse_for_space(const Origin& origin, BytesView write,
+                        const std::optional<std::string>& error, std::size_t pending_bytes);
   void not_appended(Incoming request);
   [[nodiscard]] bool time_has_begun() const;
   // Leader: the cluster's time.

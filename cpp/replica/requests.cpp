@@ -143,10 +143,16 @@ std::optional<std::string> Replica::Impl::refusal() const {
          "space). Delete keys or add disk space.";
 }
 
-bool Replica::Impl::refuse_for_space(const Incoming& request, const std::string& error) {
-  if (!request.is_write || request.is_fence() || kv::needs_no_room(request.request.view()))
-    return false;
-  finish(request.origin, Completion::Outcome::kRefused, {}, error);
+bool Replica::Impl::refuse_for_space(const Origin& origin, BytesView write,
+                                     const std::optional<std::string>& error,
+                                     std::size_t pending_bytes) {
+  const std::size_t bytes = pending_bytes + write.size();
+  if ((!error && bytes <= quota.max_pending_bytes) || !kv::grows_data(write)) return false;
+  finish(origin, Completion::Outcome::kRefused, {},
+         error ? *error
+               : fmt::format("OOM disk almost full on node {}: the pending writes have {} bytes, "
+                             "and {} fit. Write less at once, delete keys or add disk space.",
+                             options.raft.self.value(), bytes, quota.max_pending_bytes));
   return true;
 }
 

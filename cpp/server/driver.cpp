@@ -268,6 +268,10 @@ Result<std::uint64_t> Driver::free_disk_bytes() const {
   return static_cast<std::uint64_t>(figures.f_bavail) * figures.f_frsize;
 }
 
+void Driver::on_begin(const raft::Restored& /*restored*/) {
+  nodes_on_disk_ = storage::count_colocated_nodes(options_.data_dir, node_.store()->identity());
+}
+
 void Driver::on_turn(const replica::Replica& /*replica*/) {
   note_sync();
   clients_.begin_replies();

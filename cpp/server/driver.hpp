@@ -98,6 +98,8 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
 
   // node::Machine, node::Observer
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override;
+  [[nodiscard]] std::size_t nodes_on_disk() const override { return nodes_on_disk_; }
+  void on_begin(const raft::Restored& restored) override;
   void on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) override;
   void on_turn(const replica::Replica& replica) override;
   void on_busy() override { poll_http(/*probes_only=*/true); }
@@ -114,6 +116,7 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   void note_sync();
 
   settings::NodeOptions options_;
+  std::size_t nodes_on_disk_ = 1;
   std::shared_ptr<NodeLog> log_;
   ElectionLog election_log_;
   Instant started_;

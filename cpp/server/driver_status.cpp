@@ -93,7 +93,10 @@ frontend::StorageStatus Driver::storage_status() const {
   storage.inline_batches = log.inline_batches;
   storage.queued_batches = log.queued_batches;
   storage.free_disk_bytes = node_.quota().free_bytes();
-  storage.disk_full = node_.quota().disk_full();
+  storage.required_disk_bytes = node_.quota().required_bytes();
+  storage.data_bytes = node_.quota().data_bytes();
+  storage.max_data_bytes = options_.max_data_bytes;
+  storage.quota_exceeded = node_.quota().exceeded();
   storage.wal_bytes = node_.log()->file_bytes();
   const node::CheckpointCounters checkpoints = node_.checkpoints();
   storage.checkpoint_index = checkpoints.checkpoint_index;

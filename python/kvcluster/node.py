@@ -56,7 +56,8 @@ class StorageSizes:
         retained_log_bytes: of entries in memory for followers that lag; up to 8 times as much for
             one that was sent a snapshot, until it has caught up.
         watch_buffer_bytes: of the newest changes in memory, for KV.WATCH; 0: none.
-        min_free_disk_bytes: with less free, writes are refused; reads and deletes go on.
+        max_data_bytes: data size above which writes that grow the data are refused; 0: unlimited.
+        min_free_disk_bytes: space kept for the log, beyond what checkpoints and compaction need.
     """
 
     wal_segment_bytes: int = _DEFAULTS.wal_segment_bytes
@@ -65,6 +66,7 @@ class StorageSizes:
     snapshot_chunk_bytes: int = _DEFAULTS.snapshot_chunk_bytes
     retained_log_bytes: int = _DEFAULTS.retained_log_bytes
     watch_buffer_bytes: int = _DEFAULTS.watch_buffer_bytes
+    max_data_bytes: int = _DEFAULTS.max_data_bytes
     min_free_disk_bytes: int = _DEFAULTS.min_free_disk_bytes
 
 

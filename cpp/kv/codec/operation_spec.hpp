@@ -79,6 +79,6 @@ inline std::size_t whole_reply(const Request& /*request*/) { return RequestInfo:
 [[nodiscard]] const OperationSpec* find_operation(Operation operation);
 
 // A command of this operation may take memory: Command::kDenyOom.
-[[nodiscard]] bool needs_room(Operation operation);
+[[nodiscard]] bool is_deny_oom(Operation operation);
 
 }  // namespace kvcluster::kv

@@ -101,8 +101,8 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
 // Requires: inspect_request() accepts it.
 [[nodiscard]] bool needs_dry_run(BytesView encoded);
 
-// All that it carries is of commands that may not take memory (Command::kDenyOom), such as DEL: it
-// is taken while the disk is full, and may make room.
-[[nodiscard]] bool needs_no_room(BytesView encoded);
+// Whether the request contains a command that may grow the data (Command::kDenyOom). For a script
+// this is only known from its effects, so check it again after its dry run.
+[[nodiscard]] bool grows_data(BytesView encoded);
 
 }  // namespace kvcluster::kv

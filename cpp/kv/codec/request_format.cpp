@@ -148,18 +148,18 @@ bool needs_dry_run(BytesView encoded) {
          });
 }
 
-bool needs_no_room(BytesView encoded) {
+bool grows_data(BytesView encoded) {
   const auto operation = peek_operation(encoded);
   if (!operation) return false;
-  if (*operation == Operation::kOnce) {
-    const auto once = decode_once(encoded);
-    return once && needs_no_room(once->request);
-  }
+  if (*operation == Operation::kOnce) return grows_data(decode_once(encoded).value().request);
   if (*operation == Operation::kTransaction) {
-    const auto transaction = decode_transaction(encoded);
-    return transaction && std::ranges::all_of(transaction->requests, needs_no_room);
+    return std::ranges::any_of(decode_transaction(encoded).value().requests, grows_data);
   }
-  return !needs_room(*operation);
+  if (*operation == Operation::kEffects) {
+    const Request effects = decode_request(encoded).value();
+    return std::any_of(effects.args.begin() + 1, effects.args.end(), grows_data);
+  }
+  return is_deny_oom(*operation);
 }
 
 BytesView peek_key(BytesView encoded) {

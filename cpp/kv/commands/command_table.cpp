@@ -26,14 +26,14 @@ struct Tables {
   std::vector<const DataCommand*> by_name;
   CommandIndex index;
   std::array<const OperationSpec*, 256> operations{};
-  std::array<bool, 256> need_room{};  // by operation
+  std::array<bool, 256> deny_oom{};  // by operation
 
   Tables() {
     for (const CommandFamily* family : kFamilies) {
       for (const DataCommand& command : family->commands) {
         by_name.push_back(&command);
         index.add(command);
-        need_room[static_cast<std::size_t>(command.operation)] |= command.has(Command::kDenyOom);
+        deny_oom[static_cast<std::size_t>(command.operation)] |= command.has(Command::kDenyOom);
       }
       for (const OperationSpec& operation : family->operations) {
         const OperationSpec*& place = operations.at(static_cast<std::size_t>(operation.number));
@@ -46,7 +46,7 @@ struct Tables {
     }
     // No row names these: a parser chooses them.
     for (const Operation chosen : {Operation::kMessageAdd, Operation::kConsumerCreate}) {
-      need_room[static_cast<std::size_t>(chosen)] = true;
+      deny_oom[static_cast<std::size_t>(chosen)] = true;
     }
     std::ranges::sort(by_name, {}, [](const DataCommand* command) { return command->name; });
   }
@@ -67,9 +67,9 @@ const OperationSpec* find_operation(Operation operation) {
   return kTables.operations[static_cast<std::size_t>(operation)];
 }
 
-bool needs_room(Operation operation) {
+bool is_deny_oom(Operation operation) {
   if (operation == Operation::kCopyToDatabase) operation = Operation::kCopy;  // the row names that
-  return kTables.need_room[static_cast<std::size_t>(operation)];
+  return kTables.deny_oom[static_cast<std::size_t>(operation)];
 }
 
 }  // namespace kvcluster::kv

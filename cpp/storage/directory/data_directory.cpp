@@ -7,6 +7,9 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <filesystem>
+#include <set>
+#include <system_error>
 #include <utility>
 
 #include "base/check.hpp"
@@ -111,6 +114,19 @@ Status check_is_ours(Disk& disk) {
   return {};
 }
 
+dev_t device_of(const std::string& path) {
+  struct stat status{};
+  return ::stat(path.c_str(), &status) == 0 ? status.st_dev : 0;
+}
+
+Result<Identity> identity_in(const std::string& path) {
+  const auto disk = open_posix_disk(path);
+  if (!disk) return std::unexpected(disk.error());
+  const auto raw = read_file(**disk, kIdentity, kMaxIdentityBytes);
+  KV_TRY(raw);
+  return decode_identity(*raw);
+}
+
 }  // namespace
 
 DataDirectory::~DataDirectory() {
@@ -187,6 +203,21 @@ Status DataDirectory::write_identity(const Identity& identity) {
   KV_TRY(replace_file(disk_, kIdentity, raw));
   identity_ = identity;
   return {};
+}
+
+std::size_t count_colocated_nodes(const std::string& path, const Identity& own) {
+  std::set<NodeId> nodes = {own.node};
+  const dev_t device = device_of(path);
+  std::error_code error;
+  for (std::filesystem::directory_iterator sibling(path + "/..", error), end; sibling != end;
+       sibling.increment(error)) {
+    if (device_of(sibling->path() / kIdentity) != device) continue;
+    const auto other = identity_in(sibling->path());
+    // While a cluster forms, the other members may not have stored its id yet.
+    if (other && (other->cluster == own.cluster || other->cluster == ClusterId{}))
+      nodes.insert(other->node);
+  }
+  return nodes.size();
 }
 
 }  // namespace kvcluster::storage

@@ -57,4 +57,8 @@ class DataDirectory {
   std::optional<Identity> identity_;
 };
 
+// Counts the nodes of `own.cluster` whose data directories have the same parent and file system as
+// `path`, including the node at `path`. Directories that cannot be read are ignored.
+[[nodiscard]] std::size_t count_colocated_nodes(const std::string& path, const Identity& own);
+
 }  // namespace kvcluster::storage

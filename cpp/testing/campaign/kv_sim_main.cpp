@@ -130,7 +130,7 @@ int main(int argc, char** argv) {
   app.add_option("--max-failures", flags.campaign.max_failures, "stop after so many violations")
       ->capture_default_str();
   app.add_flag("--fill-disks", flags.campaign.fill_disks,
-               "in the end fill all disks; what clients delete must make room");
+               "end each run by filling all disks, deleting, and writing again");
   app.add_flag("--check-determinism", flags.campaign.check_determinism,
                "run each seed twice and compare");
   auto* replay = app.add_option("--replay", flags.replay, "repeat the run of this line");

@@ -51,9 +51,9 @@ class Cluster {
   [[nodiscard]] bool outsider_was_elected() const;
   void check_costs();
   void repair_phase(Duration timeout);
-  // room.cpp
-  void room_phase(Duration timeout);
-  [[nodiscard]] bool is_taken(const std::vector<Bytes>& words, Duration patience);
+  // fill_disks.cpp
+  void fill_disks_phase(Duration timeout);
+  [[nodiscard]] bool is_accepted(const std::vector<Bytes>& words, Duration limit);
   void judge_history(SimulationResult& result);
 
   // inject.cpp

@@ -41,7 +41,7 @@ namespace kvcluster::sim {
   X(GroupCommit, "one sync made several batches durable")                      \
   X(DiskFull, "a node stopped with ENOSPC")                                    \
   X(WriteRefused, "a write was refused for a full disk")                       \
-  X(DiskRoom, "a full disk had room again")                                    \
+  X(DiskQuota, "a node was within its quota again")                            \
   X(NodeFailed, "a node ended by a disk error")                                \
   X(Stopped, "a node stopped as it was told to")                               \
   X(DamageRefused, "a log was too damaged to know its votes")                  \

@@ -162,6 +162,7 @@ class Host final : public PeerHandler,
   [[nodiscard]] Index checkpointed() const { return node_->checkpoints().checkpoint_index; }
   // It ended, and a person must see to it.
   [[nodiscard]] bool given_up() const { return given_up_; }
+  [[nodiscard]] const node::Quota& quota() const { return node_->quota(); }
   [[nodiscard]] bool paused() const { return paused_; }
   [[nodiscard]] std::int64_t wall_wrong_by() const { return wall_wrong_by_ms_; }
 

@@ -19,7 +19,7 @@ struct Told {
   Path path;
 };
 constexpr Told kTold[] = {
-    {"checkpoint", Path::kCheckpointMade}, {"quota_cleared", Path::kDiskRoom},
+    {"checkpoint", Path::kCheckpointMade}, {"quota_cleared", Path::kDiskQuota},
     {"diverged", Path::kDiverged},         {"formed", Path::kGenesisTaken},
     {"repair", Path::kRepairBegun},        {"repaired", Path::kRepairEnded},
     {"rewritten", Path::kFileRewritten},   {"checkpoint_overtaken", Path::kSnapshotOverCheckpoint},

@@ -108,8 +108,8 @@ std::string_view to_string(Check check) {
       return "repair";
     case Check::kOneProcess:
       return "one process a member";
-    case Check::kRoom:
-      return "room";
+    case Check::kQuota:
+      return "quota";
     case Check::kCode:
       return "check in the code";
   }

@@ -57,7 +57,7 @@ enum class Check : std::uint8_t {
   kFalseAlarm,          // no node finds its state wrong when it is right
   kRepair,              // with all nodes healed, what was damaged becomes whole within a bound
   kOneProcess,          // of a member and its clones one takes part
-  kRoom,                // full disks take deletes, get room by them, and take writes again
+  kQuota,               // full disks accept deletes, and then writes again
   kCode,                // a check inside the code failed
 };
 [[nodiscard]] std::string_view to_string(Check check);

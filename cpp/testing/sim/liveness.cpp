@@ -298,7 +298,7 @@ void Cluster::liveness_phase() {
   }
   if (!invariants_.violation()) check_costs();
   if (!invariants_.violation()) repair_phase(timeout);
-  if (options_.fill_disks && !invariants_.violation()) room_phase(timeout);
+  if (options_.fill_disks && !invariants_.violation()) fill_disks_phase(timeout);
 }
 
 // Nothing is asked any more: what waits has its answer within its time, a checkpoint that is wanted

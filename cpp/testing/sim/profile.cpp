@@ -55,8 +55,8 @@ void draw_storage(Random& random, Profile& profile) {
   profile.reboots_after_failure = random.chance(1, 2);
 }
 
-void draw_room(Random random, Profile& profile) {
-  profile.min_free_disk_bytes = pick<std::uint64_t>(random, {0, 3000, 20'000});
+void draw_quota(Random random, Profile& profile) {
+  profile.min_free_disk_bytes = pick<std::uint64_t>(random, {0, 3000, 20'000, 140'000});
   profile.rewrite_above_bytes = pick<std::uint64_t>(random, {1000, 20'000, 1U << 20U});
 }
 
@@ -173,7 +173,7 @@ Profile draw_profile(std::uint64_t seed) {
   profile.nodes = pick<std::uint8_t>(random, {3, 3, 3, 3, 3, 3, 5, 5, 1});
   draw_consensus(random, profile);
   draw_storage(random, profile);
-  draw_room(stream(seed, Stream::kProfile, 1), profile);
+  draw_quota(stream(seed, Stream::kProfile, 1), profile);
   draw_network(random, profile);
   if (random.chance(1, 3)) {
     for (std::uint32_t& priority : profile.priorities) {

@@ -23,7 +23,7 @@
 namespace kvcluster::sim {
 
 struct SimulationOptions {
-  // In the end all disks fill up, and what clients delete must make room (room.cpp).
+  // In the end all disks fill up, and what clients delete must free space (fill_disks.cpp).
   bool fill_disks = false;
   std::uint64_t seed = 1;
   Duration time = std::chrono::seconds(60);  // of the safety phase

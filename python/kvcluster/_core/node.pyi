@@ -137,7 +137,10 @@ class StorageStatus:
     inline_batches: Final[int]
     queued_batches: Final[int]
     free_disk_bytes: Final[int]
-    disk_full: Final[bool]
+    required_disk_bytes: Final[int]
+    data_bytes: Final[int]
+    max_data_bytes: Final[int]
+    quota_exceeded: Final[bool]
 
 class NodeStatus:
     id: Final[int]

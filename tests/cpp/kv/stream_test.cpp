@@ -178,9 +178,9 @@ TEST_F(Streams, AGroupCalledStreamsHidesNoKey) {
 }
 
 TEST_F(Streams, AFullDiskRefusesMessagesButNotTheirRemoval) {
-  EXPECT_TRUE(needs_room(Operation::kMessageAdd));
-  EXPECT_FALSE(needs_room(Operation::kMessageTrim));
-  EXPECT_FALSE(needs_room(Operation::kGroupDestroy));
+  EXPECT_TRUE(is_deny_oom(Operation::kMessageAdd));
+  EXPECT_FALSE(is_deny_oom(Operation::kMessageTrim));
+  EXPECT_FALSE(is_deny_oom(Operation::kGroupDestroy));
 }
 
 }  // namespace

@@ -36,6 +36,12 @@ TEST_F(QuotaTest, WritesResumeWithHysteresis) {
   EXPECT_FALSE(exceeded_with_free(1790));
 }
 
+TEST_F(QuotaTest, MembersOnOneFileSystemLeaveSpaceForEachOther) {
+  usage.nodes = 3;
+  EXPECT_FALSE(exceeded_with_free(5180));
+  EXPECT_TRUE(exceeded_with_free(5179));
+}
+
 TEST_F(QuotaTest, LargeDataCanUseAlmostHalfOfTheDisk) {
   usage.file_bytes = usage.live_bytes = 46'000 * kMegabyte;
   EXPECT_FALSE(exceeded_with_free(54'000));

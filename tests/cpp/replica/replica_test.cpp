@@ -192,6 +192,30 @@ TEST(Replica, DeletesAndExpiryContinueOverQuota) {
   EXPECT_EQ(cluster.call(leader, {"DBSIZE"}).reply, kv::Reply::integer(0)) << "keys expire";
 }
 
+TEST(Replica, OverQuotaAScriptMayDeleteButIsRefusedEntirelyIfItGrowsTheData) {
+  ReplicaCluster cluster(1);
+  const auto leader = cluster.wait_for_leader();
+  cluster.call(leader, {"SET", "a", "v"});
+  cluster.at(leader).set_quota({.refusal = "OOM"});
+  const auto grows =
+      cluster.submit(leader, {"EVAL", "redis.call('del', 'a') redis.call('set', 'b', 1)", "0"});
+  EXPECT_EQ(cluster.call(leader, {"EVAL", "return redis.call('getdel', 'a')", "0"}).reply,
+            bulk("v"));
+  EXPECT_EQ(cluster.completions.at(grows).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.call(leader, {"DBSIZE"}).reply, kv::Reply::integer(0));
+}
+
+TEST(Replica, ABurstOfWritesCannotOutrunTheQuota) {
+  ReplicaCluster cluster(1);
+  const auto leader = cluster.wait_for_leader();
+  const std::string value(6000, 'v');
+  cluster.at(leader).set_quota({.max_pending_bytes = 10'000});
+  const auto first = cluster.submit(leader, {"SET", "a", value});
+  EXPECT_EQ(cluster.call(leader, {"SET", "b", value}).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.finish(leader, first).reply, kv::Reply::ok());
+  EXPECT_EQ(cluster.call(leader, {"SET", "b", value}).reply, kv::Reply::ok());
+}
+
 TEST(Replica, WritesAreTakenWhileAMajorityHasRoom) {
   ReplicaCluster cluster;
   const auto first = cluster.wait_for_leader();

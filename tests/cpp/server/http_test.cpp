@@ -127,7 +127,7 @@ TEST_F(HttpPages, StatusIsJson) {
   EXPECT_EQ(json["role"], "leader");
   EXPECT_EQ(json["members"].size(), 3U);
   EXPECT_EQ(json["storage"]["sync_time_us"], 3000);
-  EXPECT_EQ(json["storage"]["disk_full"], false);
+  EXPECT_EQ(json["storage"]["quota_exceeded"], false);
   EXPECT_EQ(json["pending_requests"], 4);
   EXPECT_FALSE(json.contains("incarnation")) << "whoever tells it to a peer may pass for this node";
 }

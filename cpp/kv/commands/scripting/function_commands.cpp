@@ -268,9 +268,8 @@ constexpr DataCommand with_write_subcommands(BytesView names, DataCommand comman
 }
 
 constexpr DataCommand kFunctionRows[] = {
-    {"fcall", "function numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kDenyOom,
-     "scripting", "Calls a function of a library as one command.", Operation::kRunFunction,
-     parse_script},
+    {"fcall", "function numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
+     "Calls a function of a library as one command.", Operation::kRunFunction, parse_script},
     {"fcall_ro", "function numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
      "scripting", "Calls a function that only reads.", Operation::kReadFunction, parse_script},
     with_write_subcommands(

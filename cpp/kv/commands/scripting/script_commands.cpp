@@ -154,17 +154,17 @@ constexpr OperationSpec kScriptOperations[] = {
 };
 
 constexpr DataCommand kScriptRows[] = {
-    {"eval", "script numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kDenyOom, "scripting",
+    {"eval", "script numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
      "Runs a Lua script as one command.", Operation::kRunScript, parse_script},
     {"eval_ro", "script numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
      "scripting", "Runs a Lua script that only reads.", Operation::kReadScript, parse_script},
-    {"evalsha", "sha1 numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kDenyOom,
-     "scripting", "Runs a script that the cluster knows, by its SHA-1.", Operation::kRunScript,
-     parse_script, flag::kByName},
+    {"evalsha", "sha1 numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
+     "Runs a script that the cluster knows, by its SHA-1.", Operation::kRunScript, parse_script,
+     flag::kByName},
     {"evalsha_ro", "sha1 numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
      "scripting", "Runs a known script that only reads.", Operation::kReadScript, parse_script,
      flag::kByName},
-    {"script", "EXISTS|FLUSH|KILL|LOAD [value [value ...]]", kDenyOom, "scripting",
+    {"script", "EXISTS|FLUSH|KILL|LOAD [value [value ...]]", 0, "scripting",
      "The scripts that the cluster knows.", Operation::kLoadScript, parse_script_command},
 };
 
