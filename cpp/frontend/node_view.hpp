@@ -12,7 +12,7 @@
 #include "kv/meter.hpp"
 #include "kv/state/state_machine.hpp"
 #include "node/backups.hpp"
-#include "node/peers.hpp"
+#include "node/peers/upgrade.hpp"
 #include "node/phase.hpp"
 #include "raft/core.hpp"
 #include "replica/change_ring.hpp"

@@ -144,7 +144,7 @@ Status Node::review_repair() {
   if (!meta) return std::unexpected(meta.error());
   KV_TRY(store_->end_repair(*meta));
   repair_.ended();
-  ports_.peers.log_repaired();
+  ports_.peers.local().log_repaired();
   if (!repair_.due() && phase_ == Phase::kRepairing) phase_ = Phase::kServing;
   ports_.log.info("repaired: the state is the majority's again",
                   {{"event", "repaired"}, {"index", engine_->replica.core().status().applied}});
@@ -156,8 +156,8 @@ bool Node::repair_is_hopeless() const {
   return std::ranges::all_of(
       engine_->replica.core().configuration().members, [this](const raft::Member& member) {
         if (member.id == options_.store.node) return true;
-        const replica::Hello* hello = ports_.peers.hello(member.id);
-        return hello != nullptr && ports_.peers.connected(member.id) && hello->log_lost;
+        const auto& hello = ports_.peers.table()[member.id].hello;
+        return hello && ports_.peers.table()[member.id].connected && hello->log_lost;
       });
 }
 

@@ -7,7 +7,8 @@
 #include <utility>
 #include <variant>
 
-#include "base/mutant.hpp"
+#include "node/peers/admission.hpp"
+#include "node/peers/upgrade.hpp"
 
 namespace kvcluster::node {
 
@@ -69,14 +70,7 @@ void Node::transfer_leadership(NodeId to) {
 Result<raft::Configuration> Node::change_members(const raft::MemberChange& change, bool dry_run) {
   if (!engine_) return kvcluster::fail(ErrorCode::kUnavailable, "this node has no cluster yet");
   if (const auto* const raise = std::get_if<raft::RaiseLevel>(&change)) {
-    const Upgrade upgrade = ports_.peers.upgrade();
-    const bool known = upgrade.missing.empty() && raise->level <= upgrade.next;
-    if (!known && !mutated(Mutant::kUpgradeTooEarly)) {
-      return kvcluster::fail(ErrorCode::kInvalidArgument,
-                             upgrade.missing.empty()
-                                 ? fmt::format("no member knows feature level {}", raise->level)
-                                 : fmt::format("{}", fmt::join(upgrade.missing, "; ")));
-    }
+    KV_TRY(check_upgrade(ports_.peers, raise->level));
   }
   busy_ = true;
   return engine_->replica.change_members(now(), change, dry_run);
@@ -101,9 +95,11 @@ CheckpointCounters Node::checkpoints() const {
 
 replica::Condition Node::why() const {
   if (failure_) return {false, "the node has failed: " + failure_->message()};
-  replica::Condition condition =
-      engine_ ? engine_->replica.why(now()) : replica::Condition{false, ports_.peers.why()};
-  if (std::string lost = ports_.peers.explain_lost_quorum(); !lost.empty()) {
+  replica::Condition condition = engine_
+                                     ? engine_->replica.why(now())
+                                     : replica::Condition{false, ports_.peers.formation().why()};
+  if (std::string lost = explain_lost_quorum(ports_.peers.local(), ports_.peers.table());
+      !lost.empty()) {
     condition = {false, std::move(lost)};
   }
   if (repair_.mark()) condition = {false, explain_repair() + "; " + condition.sentence};

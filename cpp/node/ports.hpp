@@ -12,7 +12,7 @@
 #include "node/checkpoint_worker.hpp"
 #include "node/event_log.hpp"
 #include "node/news.hpp"
-#include "node/peers.hpp"
+#include "node/peers/peers.hpp"
 #include "replica/replica.hpp"
 #include "storage/store.hpp"
 #include "storage/wal/persist_order.hpp"
@@ -91,8 +91,8 @@ class Network : public PeersHandler {
   virtual void send_at_once(NodeId to, const replica::PeerMessage& message) = 0;
   // What was sent to peers and clients leaves now. True when there is more to send at once.
   [[nodiscard]] virtual bool flush() = 0;
-  // The node has another Hello now: every link is dialed anew, and the sessions of these peers are
-  // closed. `replica` is there until left().
+  // The node has another Hello now: every link is dialed anew, and the inbound links of these peers
+  // are closed. `replica` is there until left().
   virtual void joined(const replica::Replica& replica, const std::vector<NodeId>& refused) = 0;
   virtual void left() = 0;
   // Now and then.

@@ -52,7 +52,7 @@ Status Node::open() {
   if (!opened) return std::unexpected(std::move(opened).error());
   raft::Restored& restored = opened->restored;
   const storage::Identity& identity = store_->identity();
-  ports_.peers.identify(identity.incarnation, identity.cluster);
+  ports_.peers.local().identify(identity.incarnation, identity.cluster);
   if (restored.applied == Index{} && restored.entries.empty() && !repair_.mark()) {
     if (identity.cluster == replica::kNoCluster) return {};
     return kvcluster::fail(
@@ -72,8 +72,8 @@ Status Node::open() {
   const std::vector<raft::Member>& members = mark && !mark->configuration.members.empty()
                                                  ? mark->configuration.members
                                                  : engine_->replica.core().configuration().members;
-  const raft::Configuration* const first = ports_.peers.first_members();
-  if (first != nullptr && !ports_.peers.joins() &&
+  const raft::Configuration* const first = ports_.peers.local().first_members();
+  if (first != nullptr && !ports_.peers.local().options().joins &&
       std::ranges::equal(first->members, members, {}, &raft::Member::id, &raft::Member::id)) {
     KV_TRY(check_told_members(options_.store, members));
   }
@@ -178,8 +178,9 @@ Status Node::hold_backup(BytesView state_machine_meta) {
   const Index wall_us = std::min(Index(ports_.machine.wall() * 1000), storage::kMaxFirstRevision);
   backup_ = Bytes(state_machine_meta);
   const raft::EntryId last{state->meta.term, state->meta.index};
-  ports_.peers.hold_backup({genesis->cluster_id, last, std::max(wall_us, *min_revision)},
-                           state->hash.key(), store_->identity().level);
+  ports_.peers.local().set_backup_end(last.index);
+  ports_.peers.formation().use_backup({genesis->cluster_id, last, std::max(wall_us, *min_revision)},
+                                      state->hash.key(), store_->identity().level);
   ports_.log.info(fmt::format("the data directory holds a backup at index {}: a new cluster begins "
                               "with it as soon as its first members are there, who begin empty",
                               last.index.value()),

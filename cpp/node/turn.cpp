@@ -63,14 +63,14 @@ void Node::announce_busy() {
   const replica::Busy busy{
       static_cast<std::uint32_t>((now() - *work_began_) / std::chrono::milliseconds(1))};
   for (const NodeId peer : engine_->replica.peers_awaiting_heartbeats()) {
-    if (ports_.peers.introduced(peer)) ports_.network.send_at_once(peer, busy);
+    if (ports_.peers.table()[peer].introduced) ports_.network.send_at_once(peer, busy);
   }
 }
 
 Result<bool> Node::pass() {
   if (!engine_) {
-    const replica::Genesis* const genesis = ports_.peers.genesis();
-    const replica::GenesisOffer* const place = ports_.peers.place();
+    const replica::Genesis* const genesis = ports_.peers.formation().genesis();
+    const replica::GenesisOffer* const place = ports_.peers.formation().binding_offer();
     if (genesis != nullptr && phase_ == Phase::kBootstrapping) {
       KV_TRY(place != nullptr       ? take_place(*place)
              : genesis->predecessor ? form_with_backup(replica::Genesis(*genesis))
@@ -172,7 +172,7 @@ bool Node::send(std::vector<replica::Outgoing>& messages) {
     const std::uint64_t forward_id = forward != nullptr ? forward->id : 0;
     // A small command must not overtake a large one for which the link had no room.
     const bool held_up = forward != nullptr && told;
-    if (!held_up && ports_.peers.introduced(outgoing.to) &&
+    if (!held_up && ports_.peers.table()[outgoing.to].introduced &&
         ports_.network.send(outgoing.to, std::move(outgoing.message))) {
       continue;
     }
@@ -225,7 +225,7 @@ Status Node::housekeeping(Instant now) {
   next_housekeeping_ = now + kHousekeeping;
   ports_.peers.review(now);
   ports_.network.review(now);
-  if (!is_stopping(phase_) && ports_.peers.removed(now)) {
+  if (!is_stopping(phase_) && ports_.peers.removal().confirmed(now)) {
     ports_.log.critical(
         "this node was removed from its cluster, and ends; its data directory is not needed any "
         "more",

@@ -116,7 +116,7 @@ struct GenesisOffer {
 
 // A node that wants to join has asked the sender; only the leader can take it in.
 struct JoinRequest {
-  raft::AddMember newcomer;
+  raft::AddMember member;
   friend bool operator==(const JoinRequest&, const JoinRequest&) = default;
 };
 

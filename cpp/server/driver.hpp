@@ -83,9 +83,11 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
                                                            bool dry_run) override {
     return node_.change_members(change, dry_run);
   }
-  [[nodiscard]] node::Upgrade upgrade() const override { return membership_.peers().upgrade(); }
+  [[nodiscard]] node::Upgrade upgrade() const override {
+    return node::plan_upgrade(membership_.peers());
+  }
   [[nodiscard]] bool joins() const override {
-    return membership_.peers().joins() && node_.replica() == nullptr;
+    return membership_.peers().local().options().joins && node_.replica() == nullptr;
   }
   [[nodiscard]] Status join(const std::string& addresses, NodeId replaces) override;
   void connection_closed(std::uint64_t connection) override { node_.connection_closed(connection); }

@@ -15,10 +15,10 @@ NodeId Driver::leader() const {
 }
 
 std::string Driver::leader_client_address() const {
-  const NodeId id = leader() == kNoNode ? membership_.peers().removed_by() : leader();
+  const NodeId id = leader() == kNoNode ? membership_.peers().removal().sender() : leader();
   if (id == options_.id) return client_address_;
-  const replica::Hello* hello = id == kNoNode ? nullptr : membership_.peers().hello(id);
-  return hello != nullptr ? hello->client_address : std::string();
+  const auto& hello = membership_.peers().table()[id].hello;
+  return hello ? hello->client_address : std::string();
 }
 
 Status Driver::join(const std::string& addresses, NodeId replaces) {
@@ -37,9 +37,10 @@ Status Driver::join(const std::string& addresses, NodeId replaces) {
 std::string Driver::why() const {
   auto [well, sentence] = node_.why();
   if (failure()) return sentence;
-  for (const std::string& stranger : membership_.peers().strangers(monotonic_now())) {
+  for (const std::string& refusal :
+       membership_.peers().unknown().recent_refusals(monotonic_now())) {
     well = false;
-    sentence += "; " + stranger;
+    sentence += "; " + refusal;
   }
   for (const PeerNetwork::PeerView& peer : membership_.views()) {
     if (peer.connected && peer.trouble.empty()) continue;
@@ -61,8 +62,8 @@ std::vector<frontend::MemberStatus> Driver::member_statuses() const {
       member.connected = true;
       return member;
     }
-    member.connected = membership_.peers().connected(id);
-    if (const replica::Hello* hello = membership_.peers().hello(id)) {
+    member.connected = membership_.peers().table()[id].connected;
+    if (const auto& hello = membership_.peers().table()[id].hello) {
       member.client_address = hello->client_address;
       member.priority = hello->priority;
     }
@@ -109,7 +110,7 @@ frontend::StorageStatus Driver::storage_status() const {
 frontend::NodeStatus Driver::status() const {
   frontend::NodeStatus status;
   status.id = options_.id;
-  status.cluster_id = membership_.peers().cluster_id();
+  status.cluster_id = membership_.peers().local().cluster_id();
   status.phase = node_.phase();
   status.uptime = monotonic_now() - started_;
   status.members = member_statuses();

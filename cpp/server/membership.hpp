@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "net/turn.hpp"
-#include "node/peers.hpp"
+#include "node/peers/peers.hpp"
 #include "node/ports.hpp"
 #include "replica/replica.hpp"
 #include "server/logging/absence_log.hpp"

@@ -105,7 +105,9 @@ void PeerNetwork::close_inbound(Peer& peer) {
   std::erase(inbound_links_, inbound);
 }
 
-replica::Hello PeerNetwork::hello_for(net::PeerLink& link) { return peers_.hello_for(link.peer()); }
+replica::Hello PeerNetwork::hello_for(net::PeerLink& link) {
+  return peers_.local().hello_for(link.peer());
+}
 
 void PeerNetwork::on_link_up(net::PeerLink& /*link*/, const replica::Hello& theirs) {
   peers_.link_up(monotonic_now(), theirs);
@@ -120,23 +122,24 @@ void PeerNetwork::on_progress(net::InboundLink& inbound) {
 }
 
 void PeerNetwork::on_link_lost(net::PeerLink& link, const std::string& why) {
-  if (link.peer() == kNoNode) return peers_.join_answered(link.address().text(), why);
+  if (link.peer() == kNoNode) return peers_.formation().join_answered(link.address().text(), why);
   peers_.link_lost(monotonic_now(), link.peer(), why);
 }
 
 void PeerNetwork::on_link_refused(net::PeerLink& link, const Error& why) {
-  if (link.peer() == kNoNode) return peers_.join_answered(link.address().text(), why.context);
+  if (link.peer() == kNoNode)
+    return peers_.formation().join_answered(link.address().text(), why.context);
   peers_.link_refused(monotonic_now(), link.peer(), why);
 }
 
 Result<replica::Hello> PeerNetwork::on_hello(net::InboundLink& inbound,
                                              const replica::Hello& theirs) {
-  KV_TRY(peers_.session_up(monotonic_now(), theirs));
+  KV_TRY(peers_.inbound_up(monotonic_now(), theirs));
   Peer& peer = connections_[theirs.from];
   close_inbound(peer);
   peer.inbound = inbound.shared_from_this();
   peer.link->dial_now();
-  return peers_.hello_for(theirs.from);
+  return peers_.local().hello_for(theirs.from);
 }
 
 void PeerNetwork::on_messages(net::InboundLink& inbound,
@@ -145,7 +148,7 @@ void PeerNetwork::on_messages(net::InboundLink& inbound,
   const Status taken = peers_.received(monotonic_now(), from, std::move(messages));
   if (taken) return;
   close_inbound(connections_[from]);
-  peers_.session_lost(monotonic_now(), from, taken.error().context);
+  peers_.inbound_lost(monotonic_now(), from, taken.error().context);
 }
 
 void PeerNetwork::on_session_closed(net::InboundLink& inbound, const std::string& why) {
@@ -154,7 +157,7 @@ void PeerNetwork::on_session_closed(net::InboundLink& inbound, const std::string
   for (auto& [id, peer] : connections_) {
     if (peer.inbound != self) continue;
     peer.inbound.reset();
-    peers_.session_lost(monotonic_now(), id, why);
+    peers_.inbound_lost(monotonic_now(), id, why);
   }
 }
 
@@ -162,8 +165,8 @@ std::vector<PeerNetwork::PeerView> PeerNetwork::peers() const {
   std::vector<PeerView> views;
   views.reserve(connections_.size());
   for (const auto& [id, peer] : connections_) {
-    const std::string& refusal = peers_.refusal(id);
-    views.push_back({id, peer.link->address(), peers_.connected(id),
+    const std::string& refusal = peers_.table()[id].refusal();
+    views.push_back({id, peer.link->address(), peers_.table()[id].connected,
                      refusal.empty() ? peer.link->trouble() : refusal, !refusal.empty(),
                      peer.link->counters()});
   }

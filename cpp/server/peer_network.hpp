@@ -18,7 +18,7 @@
 #include "net/listener.hpp"
 #include "net/peer_link.hpp"
 #include "net/turn.hpp"
-#include "node/peers.hpp"
+#include "node/peers/peers.hpp"
 #include "replica/peer_message.hpp"
 
 namespace kvcluster::server {

@@ -216,13 +216,13 @@ Result<replica::PeerMessage> MessageReader::clock_report() {
 }
 
 Result<replica::PeerMessage> MessageReader::join_request() {
-  raft::AddMember newcomer;
-  newcomer.id = NodeId(decoder_.u64());
-  read_fixed(decoder_, newcomer.incarnation);
-  newcomer.address = decoder_.bytes();
-  newcomer.replaces = NodeId(decoder_.u64());
-  if (newcomer.address.size() > raft::kMaxAddressBytes) return malformed("an address is too long");
-  return replica::JoinRequest{std::move(newcomer)};
+  raft::AddMember member;
+  member.id = NodeId(decoder_.u64());
+  read_fixed(decoder_, member.incarnation);
+  member.address = decoder_.bytes();
+  member.replaces = NodeId(decoder_.u64());
+  if (member.address.size() > raft::kMaxAddressBytes) return malformed("an address is too long");
+  return replica::JoinRequest{std::move(member)};
 }
 
 Result<replica::PeerMessage> MessageReader::genesis_offer() {

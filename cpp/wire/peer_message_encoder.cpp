@@ -143,10 +143,10 @@ class MessageWriter {
   }
   void operator()(const replica::JoinRequest& message) {
     type(MessageType::kJoinRequest);
-    encoder_.u64(message.newcomer.id.value());
-    encoder_.raw(view_of(message.newcomer.incarnation));
-    encoder_.bytes(message.newcomer.address);
-    encoder_.u64(message.newcomer.replaces.value());
+    encoder_.u64(message.member.id.value());
+    encoder_.raw(view_of(message.member.incarnation));
+    encoder_.bytes(message.member.address);
+    encoder_.u64(message.member.replaces.value());
   }
   void operator()(const replica::Busy& message) {
     type(MessageType::kBusy);

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "frontend/reply/client_errors.hpp"
-#include "node/peers.hpp"
+#include "node/peers/upgrade.hpp"
 #include "raft/membership_change.hpp"
 
 namespace kvcluster::frontend {

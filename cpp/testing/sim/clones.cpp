@@ -104,7 +104,7 @@ void Clones::check(const Clone& clone) {
     members_invariants_.report(wrong->check, machine, "of a clone: " + wrong->text);
   }
   for (std::uint8_t id = 1; id < first_; ++id) {
-    if (!world_.network.has_session(machine, id)) continue;
+    if (!world_.network.has_inbound(machine, id)) continue;
     if (!members_[id]->is_connected(NodeId(clone.member))) continue;
     report(machine,
            fmt::format("node {} takes a clone of node {} for the member itself", id, clone.member));

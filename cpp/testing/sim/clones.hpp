@@ -31,11 +31,11 @@ class Clones final : public CompletionSink {
   [[nodiscard]] Host& node(std::uint8_t machine) { return *clones_[machine - first_].node; }
   // What a clone does by itself.
   void on_event(const Event& event);
-  // How often each of these members has lost its session with each other one to a clone.
+  // How often each of these members has lost its inbound link with each other one to a clone.
   [[nodiscard]] std::vector<std::uint64_t> taken_over(
       const std::vector<std::uint8_t>& members) const;
-  // While all was at rest since taken_over() said this. A clone may cost each session once. Gives
-  // how many sessions it cost.
+  // While all was at rest since taken_over() said this. A clone may cost each inbound link once.
+  // Gives how many inbound links it cost.
   std::uint64_t check_rest(const std::vector<std::uint8_t>& members,
                            const std::vector<std::uint64_t>& before);
 

@@ -79,7 +79,7 @@ void Cluster::dispatch(const Event& event) {
   switch (event.kind) {
     case EventKind::kHello:
     case EventKind::kFrame:
-    case EventKind::kSessionLost:
+    case EventKind::kInboundLost:
       reached = event.peer;
       [[fallthrough]];
     case EventKind::kDial:

@@ -137,7 +137,7 @@ bool Host::has_records_of_backup() const {
 }
 
 void Host::make_peers() {
-  node::Peers::Options options;
+  node::PeerOptions options;
   options.self = self_;
   options.priority = world_.profile.priorities[self_.value()];
   options.run = random_.next();
@@ -274,7 +274,7 @@ void Host::turn() {
   if (node_->phase() == node::Phase::kEnded) {
     if (const auto failure = node_->failure()) return failed(*failure);
     world_.coverage.hit(Path::kStopped);
-    if (peers_->removed(now())) {
+    if (peers_->removal().confirmed(now())) {
       leave();
     } else {
       end(End::kKilled);
@@ -351,7 +351,7 @@ void Host::asked_by(const Host& newcomer, NodeId replaces) {
   asks.peer_address = fmt::format("node{}", newcomer.id_);
   asks.replaces = replaces;
   asks.levels = newcomer.program_;
-  if (peers_->session_up(now(), asks)) {
+  if (peers_->inbound_up(now(), asks)) {
     world_.invariants.report(Check::kCode, id_, "a node that only asked to join was let in");
   }
   turn();
@@ -384,7 +384,9 @@ void Host::transfer_leadership(NodeId to) {
 
 // --- its connections; node::Peers decides what follows from them ---
 
-replica::Hello Host::hello_for(std::uint8_t peer) { return peers_->hello_for(NodeId(peer)); }
+replica::Hello Host::hello_for(std::uint8_t peer) {
+  return peers_->local().hello_for(NodeId(peer));
+}
 
 void Host::on_link_up(std::uint8_t /*peer*/, const replica::Hello& theirs) {
   peers_->link_up(now(), theirs);
@@ -399,11 +401,11 @@ void Host::on_link_lost(std::uint8_t peer) {
 
 Status Host::on_hello(std::uint8_t peer, const replica::Hello& theirs) {
   const Error ended{ErrorCode::kClosed, "the connection ended meanwhile"};
-  if (!running_) return std::unexpected(ended);  // while the peer's old session did
-  KV_TRY(peers_->session_up(now(), theirs));
+  if (!running_) return std::unexpected(ended);  // while the peer's old inbound link did
+  KV_TRY(peers_->inbound_up(now(), theirs));
   turn();
   // Unless the turn opened its store anew.
-  if (!running_ || !peers_->has_session(NodeId(peer))) return std::unexpected(ended);
+  if (!running_ || !peers_->table()[NodeId(peer)].inbound_run) return std::unexpected(ended);
   return {};
 }
 
@@ -411,9 +413,9 @@ void Host::on_link_refused(std::uint8_t peer, const Error& why) {
   if (running_) peers_->link_refused(now(), NodeId(peer), why);
 }
 
-void Host::on_session_lost(std::uint8_t peer) {
+void Host::on_inbound_lost(std::uint8_t peer) {
   if (!running_) return;
-  peers_->session_lost(now(), NodeId(peer), "lost");
+  peers_->inbound_lost(now(), NodeId(peer), "lost");
   turn();
 }
 

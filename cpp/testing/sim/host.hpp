@@ -19,7 +19,7 @@
 
 #include "kv/state/state_machine.hpp"
 #include "node/node.hpp"
-#include "node/peers.hpp"
+#include "node/peers/peers.hpp"
 #include "replica/replica.hpp"
 #include "storage/memory_disk.hpp"
 #include "testing/sim/coverage.hpp"
@@ -146,7 +146,9 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool sound() const { return !impaired() && !stored_digest_wrong_; }
   [[nodiscard]] bool whole() const { return serves() && sound(); }
   // It takes who speaks to it as this peer for the member.
-  [[nodiscard]] bool is_connected(NodeId peer) const { return running_ && peers_->connected(peer); }
+  [[nodiscard]] bool is_connected(NodeId peer) const {
+    return running_ && peers_->table()[peer].connected;
+  }
   [[nodiscard]] bool has_reported_all_changes() const { return reported_ == state().applied(); }
   [[nodiscard]] bool digest_wrong() const { return digest_wrong_; }
   [[nodiscard]] bool damaged() const { return damaged_; }
@@ -170,14 +172,14 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool process_up() const override { return running_; }
   [[nodiscard]] bool machine_up() const override { return machine_up_; }
   [[nodiscard]] bool knows(std::uint8_t peer) const override {
-    return running_ && peers_->knows(NodeId(peer));
+    return running_ && peers_->table().contains(NodeId(peer));
   }
   [[nodiscard]] replica::Hello hello_for(std::uint8_t peer) override;
   void on_link_up(std::uint8_t peer, const replica::Hello& theirs) override;
   void on_link_lost(std::uint8_t peer) override;
   [[nodiscard]] Status on_hello(std::uint8_t peer, const replica::Hello& theirs) override;
   void on_link_refused(std::uint8_t peer, const Error& why) override;
-  void on_session_lost(std::uint8_t peer) override;
+  void on_inbound_lost(std::uint8_t peer) override;
   [[nodiscard]] bool on_messages(std::uint8_t peer,
                                  std::vector<replica::PeerMessage> messages) override;
 
@@ -227,7 +229,7 @@ class Host final : public PeerHandler,
   void on_member_found(NodeId peer, const std::string& address) override;
   void on_member_gone(NodeId peer) override;
   void on_introduced(NodeId peer) override {
-    world_.invariants.introduced(id_, peer, peers_->hello(peer)->run);
+    world_.invariants.introduced(id_, peer, peers_->table()[peer].hello->run);
   }
   void on_lost(NodeId /*peer*/, const std::string& /*why*/) override {}
   void on_refused(NodeId peer, std::string_view by_whom, const std::string& sentence) override;

@@ -86,7 +86,7 @@ void Host::send_join_request(NodeId leader, const replica::JoinRequest& request)
 }
 
 void Host::on_member_found(NodeId peer, const std::string& /*address*/) {
-  if (peers_->knows(peer) || peer == self_) return;
+  if (peers_->table().contains(peer) || peer == self_) return;
   peers_->add(peer);
   if (listens_) world_.network.renew(id_, static_cast<std::uint8_t>(peer.value()));
 }

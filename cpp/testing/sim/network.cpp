@@ -73,9 +73,9 @@ void Network::ended(std::uint8_t id, bool told) {
     dialed.waits = false;
     ++dialed.dialing;
     Connection& accepted = connection(peer, id);
-    accepted.session = 0;
+    accepted.inbound = 0;
     if (!told) continue;
-    if (dialed.session != 0) tell_peer(id, peer);
+    if (dialed.inbound != 0) tell_peer(id, peer);
     if (accepted.up) tell_dialer(peer, id);
   }
 }
@@ -90,7 +90,7 @@ void Network::renew(std::uint8_t id, std::uint8_t peer) {
   Connection& dialed = connection(id, peer);
   dialed.up = false;
   ++dialed.dialing;
-  if (dialed.session != 0) tell_peer(id, peer);
+  if (dialed.inbound != 0) tell_peer(id, peer);
   dialed.backoff = kBackoffMin;
   dial_later(id, peer, Duration(0));
 }
@@ -101,8 +101,8 @@ void Network::tell_dialer(std::uint8_t from, std::uint8_t to) {
 }
 
 void Network::tell_peer(std::uint8_t from, std::uint8_t to) {
-  scheduler_.after(latency(from, to), connection_event(EventKind::kSessionLost, from, to,
-                                                       connection(from, to).session));
+  scheduler_.after(latency(from, to), connection_event(EventKind::kInboundLost, from, to,
+                                                       connection(from, to).inbound));
 }
 
 // Consensus bears that a message is lost, late or sent twice. Commands and their replies rest on
@@ -164,7 +164,7 @@ void Network::frame_arrived(const Event& event) {
   PeerHandler& peer = *nodes_[event.peer];
   Connection& line = connection(event.node, event.peer);
   if (line.silenced == event.life) return;
-  if (!peer.process_up() || line.session != event.life) {
+  if (!peer.process_up() || line.inbound != event.life) {
     // A connection that this end does not know is reset, so that the other end learns it.
     if (peer.machine_up() && line.up && line.dialing == event.life) {
       tell_dialer(event.node, event.peer);
@@ -181,17 +181,17 @@ void Network::frame_arrived(const Event& event) {
                         : fail(ErrorCode::kCorruption, "the length is wrong");
     if (!messages) {
       coverage_.hit(Path::kFrameCorrupt);
-      line.session = 0;
+      line.inbound = 0;
       tell_dialer(event.node, event.peer);
-      peer.on_session_lost(members_[event.node]);
+      peer.on_inbound_lost(members_[event.node]);
       return;
     }
     frame.messages = std::move(*messages);
   }
   if (peer.on_messages(members_[event.node], std::move(frame.messages))) return;
-  line.session = 0;
+  line.inbound = 0;
   tell_dialer(event.node, event.peer);
-  peer.on_session_lost(members_[event.node]);
+  peer.on_inbound_lost(members_[event.node]);
 }
 
 void Network::block(std::uint8_t from, std::uint8_t to, Blocked how) {
@@ -227,7 +227,7 @@ void Network::break_connections(std::uint8_t a, std::uint8_t b) {
   for (const auto& [from, to] : {std::pair(a, b), std::pair(b, a)}) {
     Connection& line = connection(from, to);
     if (line.up) tell_dialer(from, to);
-    if (line.session != 0) tell_peer(from, to);
+    if (line.inbound != 0) tell_peer(from, to);
   }
 }
 

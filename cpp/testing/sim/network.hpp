@@ -36,7 +36,7 @@ class PeerHandler {
   [[nodiscard]] virtual Status on_hello(std::uint8_t peer, const replica::Hello& theirs) = 0;
   // This node was refused by a peer.
   virtual void on_link_refused(std::uint8_t peer, const Error& why) = 0;
-  virtual void on_session_lost(std::uint8_t peer) = 0;
+  virtual void on_inbound_lost(std::uint8_t peer) = 0;
   // False: the connection ends with them.
   [[nodiscard]] virtual bool on_messages(std::uint8_t peer,
                                          std::vector<replica::PeerMessage> messages) = 0;
@@ -76,8 +76,8 @@ class Network {
     return connection(from, to).up;
   }
   // `to` has let `from` in, and hears it.
-  [[nodiscard]] bool has_session(std::uint8_t from, std::uint8_t to) const {
-    return connection(from, to).session != 0;
+  [[nodiscard]] bool has_inbound(std::uint8_t from, std::uint8_t to) const {
+    return connection(from, to).inbound != 0;
   }
   void send(std::uint8_t from, std::uint8_t to, std::vector<replica::PeerMessage> messages);
   // Closes what stands and dials anew with another Hello.
@@ -114,7 +114,7 @@ class Network {
   struct Connection {            // of one direction: from the dialer to the peer
     bool up = false;             // the dialer's view
     std::uint32_t dialing = 0;   // names the newest dial; also the connection once it is up
-    std::uint32_t session = 0;   // the peer's view: the dial that it let in; 0: none
+    std::uint32_t inbound = 0;   // the peer's view: the dial that it let in; 0: none
     std::uint32_t silenced = 0;  // the dial of which nothing arrives; 0: none
     replica::Hello hello;
     replica::Hello answer;
@@ -152,7 +152,7 @@ class Network {
   void keep_alive(const Event& event);
   void hello(std::uint8_t from, std::uint8_t to);
   void hello_reply(std::uint8_t from, std::uint8_t to);
-  void end_sessions_of_others(std::uint8_t from, std::uint8_t to);
+  void end_inbound_of_others(std::uint8_t from, std::uint8_t to);
   void frame_arrived(const Event& event);
   // Either end learns it after a while, if it can.
   void tell_dialer(std::uint8_t from, std::uint8_t to);

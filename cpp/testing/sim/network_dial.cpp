@@ -43,11 +43,11 @@ void Network::on_event(const Event& event) {
       dial_failed(event.node, event.peer, false);
       nodes_[event.node]->on_link_lost(event.peer);
       return;
-    case EventKind::kSessionLost:
-      if (line.session != event.life || line.session == 0) return;
+    case EventKind::kInboundLost:
+      if (line.inbound != event.life || line.inbound == 0) return;
       if (blocked(event.node, event.peer)) return scheduler_.after(kToldAgain, event);
-      line.session = 0;
-      nodes_[event.peer]->on_session_lost(members_[event.node]);
+      line.inbound = 0;
+      nodes_[event.peer]->on_inbound_lost(members_[event.node]);
       return;
     case EventKind::kKeepAlive:
       return keep_alive(event);
@@ -61,7 +61,7 @@ void Network::on_event(const Event& event) {
 void Network::keep_alive(const Event& event) {
   const Connection& line = connection(event.node, event.peer);
   const bool dialed = line.up && line.dialing == event.life;
-  const bool accepted = line.session == event.life;
+  const bool accepted = line.inbound == event.life;
   if (!dialed && !accepted) return;
   const bool reachable = !blocked(event.node, event.peer) && !blocked(event.peer, event.node) &&
                          nodes_[event.node]->machine_up() && nodes_[event.peer]->machine_up();
@@ -125,11 +125,11 @@ void Network::hello(std::uint8_t from, std::uint8_t to) {
   event.node = from;
   event.peer = to;
   event.life = line.dialing;
-  if (line.session != 0) {
+  if (line.inbound != 0) {
     // The peer dials anew: its old connection is dead, though this side has not noticed yet.
     coverage_.hit(Path::kHalfOpen);
-    line.session = 0;
-    nodes_[to]->on_session_lost(members_[from]);
+    line.inbound = 0;
+    nodes_[to]->on_inbound_lost(members_[from]);
   }
   const std::uint8_t member = members_[from];
   const Status let_in = nodes_[to]->on_hello(member, line.hello);
@@ -139,8 +139,8 @@ void Network::hello(std::uint8_t from, std::uint8_t to) {
     line.refusal = let_in.error();
     if (member != from) coverage_.hit(Path::kCloneRefused);
   } else {
-    line.session = line.dialing;
-    end_sessions_of_others(from, to);
+    line.inbound = line.dialing;
+    end_inbound_of_others(from, to);
     line.answer = nodes_[to]->hello_for(member);
     event.kind = EventKind::kHelloReply;
     // The other direction is dialed at once: this peer has just been seen alive.
@@ -150,10 +150,10 @@ void Network::hello(std::uint8_t from, std::uint8_t to) {
 }
 
 // A node hears one process of each member: who was let in last.
-void Network::end_sessions_of_others(std::uint8_t from, std::uint8_t to) {
+void Network::end_inbound_of_others(std::uint8_t from, std::uint8_t to) {
   for (std::uint8_t other = 1; other < kMaxNodes; ++other) {
     if (other == from || members_[other] != members_[from]) continue;
-    if (std::exchange(connection(other, to).session, 0) == 0) continue;
+    if (std::exchange(connection(other, to).inbound, 0) == 0) continue;
     ++connection(other, to).taken_over;
     tell_dialer(other, to);
   }
@@ -162,8 +162,8 @@ void Network::end_sessions_of_others(std::uint8_t from, std::uint8_t to) {
 void Network::hello_reply(std::uint8_t from, std::uint8_t to) {
   Connection& line = connection(from, to);
   if (!nodes_[from]->process_up()) return;
-  if (line.session != line.dialing || blocked(to, from)) {
-    if (line.session == line.dialing) tell_peer(from, to);
+  if (line.inbound != line.dialing || blocked(to, from)) {
+    if (line.inbound == line.dialing) tell_peer(from, to);
     return dial_failed(from, to, false);
   }
   line.up = true;

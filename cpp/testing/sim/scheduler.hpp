@@ -28,7 +28,7 @@ enum class EventKind : std::uint8_t {
   kRefused,      // likewise
   kFrame,        // value: slot of the frame; reaches the peer
   kLinkLost,     // the dialer learns that its connection is gone
-  kSessionLost,  // the peer learns it
+  kInboundLost,  // the peer learns it
   kKeepAlive,    // the systems of both ask whether the other one still knows it
   // Of a client; value: the attempt.
   kClientWake,
