@@ -410,7 +410,7 @@ def test_syncs_are_measured_and_leave_nothing(tmp_path: Path) -> None:
 def test_the_last_table_has_a_verdict_in_each_row() -> None:
     rows = figures(goals(Results([]), Singles(outages={}))).rows
     assert all(row[3] in ("reached", "NOT reached", "-") for row in rows)
-    assert len(rows) == 30
+    assert len(rows) == 25
 
 
 def test_a_process_is_measured_while_it_runs(tmp_path: Path) -> None:
