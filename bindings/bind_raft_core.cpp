@@ -50,6 +50,8 @@ void register_config(py::module_& module) {
                "Beyond it a leader refuses reads; a count."),
       optional("max_committed_per_step", &Config::max_committed_per_step,
                "Entries handed out to apply in one step; more follow with the next, due at once."),
+      optional("max_unapplied_bytes", &Config::max_unapplied_bytes,
+               "Size of committed, unapplied entries at which replication is throttled."),
       optional("retained_log_bytes", &Config::retained_log_bytes,
                "Of entries below a checkpoint, kept for followers that lag or were away."),
       optional("lease_reads", &Config::lease_reads,

@@ -84,6 +84,12 @@ bool CommandPipeline::blocked() const {
 
 bool CommandPipeline::is_pipeline_full() const {
   const settings::ClientLimits& limits = context_.options.client_limits;
+  // Writers that outpace the log are throttled before they would be disconnected for their memory.
+  constexpr std::size_t kMinWindowBytes = 16U << 10U;
+  if (request_bytes_ > kMinWindowBytes &&
+      *context_.client_memory > context_.options.budget().client_bytes / 4) {
+    return true;
+  }
   return replies_.size() >= limits.max_pipeline_depth ||
          replies_.held_bytes() > limits.max_output_buffer / 2 ||
          under_way_bytes_ > limits.max_output_buffer / 2;

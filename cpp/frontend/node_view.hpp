@@ -32,9 +32,12 @@ struct MemberStatus {
 };
 
 struct StorageStatus {
-  std::uint64_t wal_bytes = 0;       // on disk
-  std::uint64_t logged_bytes = 0;    // appended since the start
-  std::uint64_t memtable_bytes = 0;  // not yet in a checkpoint
+  std::uint64_t wal_bytes = 0;         // on disk
+  std::uint64_t logged_bytes = 0;      // appended since the start
+  std::uint64_t memtable_bytes = 0;    // not yet in a checkpoint
+  std::uint64_t log_memory_bytes = 0;  // log entries in memory
+  std::uint64_t dirty_page_bytes = 0;  // estimate for the next checkpoint
+  std::uint64_t write_stalls = 0;      // checkpoints that writes waited for
   Index checkpoint_index;
   std::uint64_t checkpoints = 0;  // made since the start
   std::uint64_t snapshots_sent = 0;

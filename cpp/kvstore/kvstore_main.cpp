@@ -8,6 +8,10 @@
 #include <string>
 #include <vector>
 
+#ifdef KVCLUSTER_TCMALLOC
+#include <gperftools/malloc_extension.h>
+#endif
+
 #include "kvstore/cli_options.hpp"
 #include "kvstore/ready_report.hpp"
 #include "kvstore/signals.hpp"
@@ -61,6 +65,10 @@ int main(int argc, char** argv) {
   // Whatever is made here is for the owner only.
   ::umask(0077);
   take_all_descriptors();
+#ifdef KVCLUSTER_TCMALLOC
+  // By default tcmalloc keeps freed pages, so the process would stay at its peak size.
+  MallocExtension::instance()->SetNumericProperty("tcmalloc.aggressive_memory_decommit", 1);
+#endif
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto options = kvstore::parse_command_line(arguments);
   if (!options) return end_with(options.error().code, options.error().text);

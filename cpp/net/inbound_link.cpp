@@ -7,7 +7,6 @@
 #include <asio/post.hpp>
 #include <utility>
 
-#include "base/lasting_bytes.hpp"
 #include "kv/meter.hpp"
 #include "net/tcp.hpp"
 #include "wire/peer_frame.hpp"
@@ -59,14 +58,13 @@ void InboundLink::read() {
   const ReadBuffer::Space space = input_.prepare();
   stream_.async_read_some(
       asio::buffer(space.data, space.size),
-      InMemory(read_memory_,
-               [self = shared_from_this()](const std::error_code& error, std::size_t size) {
-                 if (self->closed_) return;
-                 if (error) return self->fail(closed_by(error));
-                 self->input_.commit(size);
-                 self->bytes_received_ += size;
-                 self->deliver();
-               }));
+      [self = shared_from_this()](const std::error_code& error, std::size_t size) {
+        if (self->closed_) return;
+        if (error) return self->fail(closed_by(error));
+        self->input_.commit(size);
+        self->bytes_received_ += size;
+        self->deliver();
+      });
 }
 
 void InboundLink::deliver() {
@@ -130,8 +128,8 @@ Result<bool> InboundLink::take_frame() {
   if (head->length >= kv::kLongWorkBytes) handler_->on_progress(*this);
   if (closed_) return false;
   // One copy a frame; all its payloads share it from here on.
-  const auto content = std::make_shared<const Bytes>(
-      lasting_copy(input.substr(wire::kFrameHeadBytes, head->length)));
+  const auto content =
+      std::make_shared<const Bytes>(input.substr(wire::kFrameHeadBytes, head->length));
   input_.consume(std::exchange(frame_bytes_, 0));
   auto messages = wire::decode_frame(*head, content);
   if (!messages) return std::unexpected(std::move(messages).error());

@@ -17,7 +17,6 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "net/listener.hpp"
-#include "net/op_memory.hpp"
 #include "net/read_buffer.hpp"
 #include "replica/peer_message.hpp"
 
@@ -87,7 +86,6 @@ class InboundLink final : public std::enable_shared_from_this<InboundLink> {
   ReadBuffer input_;
   std::size_t frame_bytes_ = 0;
   asio::steady_timer deadline_;
-  OpMemory read_memory_;
   std::uint64_t bytes_received_ = 0;
   bool closed_ = false;
 };

@@ -11,55 +11,55 @@ CheckpointDue::CheckpointDue(const Options& options, Index restored, std::uint64
       newest_(restored),
       // What was logged before this start counts too: the unsigned difference is the same.
       logged_at_begin_(logged_bytes - replayed_bytes) {
-  if (restored == Index{}) late_than_ = kNoNode;
+  if (restored == Index{}) delay_after_ = kNoNode;
 }
 
-// All nodes log and apply the same entries, so what is due here is due everywhere. The first
-// checkpoint comes late by the node's place among the members, and with it all that follow: usually
-// one node at a time works on one, and a quorum is undisturbed. Who takes a snapshot from the
-// leader would go on in the leader's time.
-std::uint64_t CheckpointDue::late_percent(const raft::Configuration& configuration) const {
+// All members apply the same entries, so they would all checkpoint at once. Each delays its first
+// checkpoint, and the first after a snapshot, by its position. A quorum then stays undisturbed.
+std::uint64_t CheckpointDue::delay_percent(const raft::Configuration& configuration) const {
   const auto& members = configuration.members;
-  if (!late_than_ || members.empty()) return 0;
+  if (!delay_after_ || members.empty()) return 0;
   const auto place = [&members](NodeId id) {
     return std::ranges::find(members, id, &raft::Member::id) - members.begin();
   };
   const auto size = std::ssize(members);
-  const auto later = (place(options_.self) - place(*late_than_) + size) % size;
+  const auto later = (place(options_.self) - place(*delay_after_) + size) % size;
   return static_cast<std::uint64_t>(later * 100 / size);
 }
 
-bool CheckpointDue::due(const Load& load, const raft::Configuration& configuration) const {
-  if (under_way_ || load.applied <= newest_) return false;
-  if (wanted_) return true;
-  const std::uint64_t percent = 100 + late_percent(configuration);
-  return load.memory_bytes * 100 >= options_.memory_bytes * percent ||
-         logged_since(load) * 100 >= options_.log_bytes * percent;
+bool CheckpointDue::reaches(const Load& load, const Thresholds& thresholds,
+                            std::uint64_t percent) const {
+  return logged_since(load) * 100 / percent >= thresholds.log_bytes ||
+         load.memtable_bytes * 100 / percent >= thresholds.memtable_bytes ||
+         load.dirty_page_bytes * 100 / percent >= thresholds.dirty_page_bytes;
 }
 
-bool CheckpointDue::due_again(const Load& load) const {
-  return load.memory_bytes >= writing_bytes_ + options_.memory_bytes ||
-         logged_since(load) >= options_.log_bytes;
+bool CheckpointDue::due(const Load& load, const raft::Configuration& configuration) const {
+  if (in_progress_ || load.applied <= newest_) return false;
+  return wanted_ || at_limit(load) ||
+         reaches(load, options_.trigger, 100 + delay_percent(configuration));
+}
+
+bool CheckpointDue::at_limit(const Load& load) const {
+  return load.applied > in_progress_.value_or(newest_) && reaches(load, options_.limit, 100);
 }
 
 void CheckpointDue::begun(const Load& load) {
-  under_way_ = true;
+  in_progress_ = load.applied;
   wanted_ = false;
-  late_than_.reset();
+  delay_after_.reset();
   logged_at_begin_ = load.logged_bytes;
-  writing_bytes_ = load.memory_bytes;
 }
 
 void CheckpointDue::ended(Index index) {
-  under_way_ = false;
-  writing_bytes_ = 0;
+  in_progress_.reset();
   newest_ = index;
 }
 
 void CheckpointDue::installed(Index index, NodeId leader, std::uint64_t logged_bytes) {
   ended(index);
   logged_at_begin_ = logged_bytes;
-  late_than_ = leader;
+  delay_after_ = leader;
 }
 
 }  // namespace kvcluster::node

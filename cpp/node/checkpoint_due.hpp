@@ -1,6 +1,4 @@
-// When a checkpoint is due: after so much new data or so much log, on one member after the other.
-//
-// Pure: run by the server and by the simulator.
+// Decides when a checkpoint starts, and when apply must wait for one.
 #pragma once
 
 #include <cstdint>
@@ -13,53 +11,60 @@ namespace kvcluster::node {
 
 class CheckpointDue {
  public:
+  // Bounds on what accumulates after a checkpoint has started. Reaching any one of them counts.
+  struct Thresholds {
+    std::uint64_t log_bytes = UINT64_MAX;
+    std::uint64_t memtable_bytes = UINT64_MAX;
+    std::uint64_t dirty_page_bytes = UINT64_MAX;
+  };
   struct Options {
     NodeId self;
-    std::uint64_t memory_bytes = 0;  // of new data, above which one is due
-    std::uint64_t log_bytes = 0;     // or of log since the last one
+    Thresholds trigger{};  // the next checkpoint is due
+    Thresholds limit{};    // apply waits until it starts
   };
-  // What has gathered until now.
   struct Load {
     Index applied;
-    std::uint64_t logged_bytes = 0;  // since the start
-    std::uint64_t memory_bytes = 0;
+    std::uint64_t logged_bytes = 0;    // since the process started
+    std::uint64_t memtable_bytes = 0;  // the active memtable
+    std::uint64_t dirty_page_bytes = 0;
   };
 
-  // `restored`: the newest checkpoint. `replayed_bytes`: of the log after it, found at the start.
+  // `restored` is the newest checkpoint. `replayed_bytes` is the size of the log after it.
   CheckpointDue(const Options& options, Index restored, std::uint64_t logged_bytes,
                 std::uint64_t replayed_bytes);
 
   [[nodiscard]] bool due(const Load& load, const raft::Configuration& configuration) const;
-  // The next one would be due, beside what the one under way writes.
-  [[nodiscard]] bool due_again(const Load& load) const;
-  // Since the last one was begun.
+  // Implies that a checkpoint is due or in progress. One entry is always admitted, whatever its
+  // size.
+  [[nodiscard]] bool at_limit(const Load& load) const;
+  // Since the last checkpoint started.
   [[nodiscard]] std::uint64_t logged_since(const Load& load) const {
     return load.logged_bytes - logged_at_begin_;
   }
-  // One is wanted whatever the thresholds say.
+  // Requests a checkpoint regardless of the thresholds.
   void want() { wanted_ = true; }
 
   void begun(const Load& load);
-  // It is durable.
   void ended(Index index);
-  // A snapshot from the leader took the place of all that was there or under way.
+  // A snapshot has replaced the newest checkpoint and any that was in progress.
   void installed(Index index, NodeId leader, std::uint64_t logged_bytes);
 
-  // The newest durable one.
+  // The newest durable checkpoint.
   [[nodiscard]] Index newest() const { return newest_; }
 
  private:
-  // Of the usual distance between two checkpoints.
-  [[nodiscard]] std::uint64_t late_percent(const raft::Configuration& configuration) const;
+  [[nodiscard]] bool reaches(const Load& load, const Thresholds& thresholds,
+                             std::uint64_t percent) const;
+  // The delay of the next checkpoint, relative to the usual interval.
+  [[nodiscard]] std::uint64_t delay_percent(const raft::Configuration& configuration) const;
 
   Options options_;
   Index newest_;
-  bool under_way_ = false;
+  std::optional<Index> in_progress_;
   bool wanted_ = false;
-  std::uint64_t logged_at_begin_;    // when the last one was begun
-  std::uint64_t writing_bytes_ = 0;  // of new data that the one under way writes
-  // The next one comes later than this member's; kNoNode: than the first member's.
-  std::optional<NodeId> late_than_;
+  std::uint64_t logged_at_begin_;
+  // The member from which the delay is counted. kNoNode: the first member. Empty: no delay.
+  std::optional<NodeId> delay_after_;
 };
 
 }  // namespace kvcluster::node

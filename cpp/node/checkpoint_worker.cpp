@@ -9,8 +9,6 @@ std::optional<CheckpointerReport> CheckpointWorker::perform(CheckpointerJob job)
 }
 
 CheckpointWorker::Done CheckpointWorker::run(storage::CheckpointJob job) {
-  // Many thousand records: not to be freed between two turns.
-  storage::Memtable::shrink_away(std::move(job.outdated), pace_.rest);
   // The log has overtaken what was being received: it will not be installed any more.
   if (receiving_ && receiving_->last.index <= job.meta.applied.index) receiving_.reset();
   Status status = store_.write_checkpoint(job, pace_.rest);

@@ -52,7 +52,7 @@ Checkpoints::Checkpoints(const Options& options, const Parts& parts, std::uint64
 
 CheckpointDue::Load Checkpoints::load() const {
   return {parts_.state.applied(), parts_.log.counters().logged_bytes,
-          parts_.store.table().memory_bytes()};
+          parts_.store.table().active_bytes(), parts_.store.table().dirty_page_bytes()};
 }
 
 Backups::Stand Checkpoints::stand() const {
@@ -68,7 +68,7 @@ Status Checkpoints::begin_if_due() {
   const CheckpointDue::Load load = this->load();
   const Quota& quota = parts_.quota;
   const bool early = quota.needs_checkpoint(due_.logged_since(load));
-  if (uses_disk() && (early || quota.exceeded() || due_.due_again(load)))
+  if (uses_disk() && (early || quota.exceeded() || due_.at_limit(load)))
     parts_.ports.workers.hurry();
   const auto wanted = backups_.go_on(stand());
   if (!wanted) return std::unexpected(wanted.error());
@@ -86,6 +86,7 @@ Status Checkpoints::begin_if_due() {
                           {"bytes", parts_.store.table().memory_bytes()}});
   under_way_ = true;
   changed_bytes_ += parts_.store.table().next_checkpoint_bytes();
+  if (due_.at_limit(load)) ++counters_.write_stalls;
   due_.begun(load);
   storage::CheckpointJob job = parts_.store.begin_checkpoint(std::move(*meta));
   if (!quota.disk_low()) job.changes = parts_.changes.keep();
@@ -122,7 +123,7 @@ Status Checkpoints::answer(Instant now, CheckpointWritten written) {
       fmt::format("checkpoint at index {} in {} ms", index.value(), millis(written.took)),
       {{"event", "checkpoint"}, {"index", index}, {"took_ms", millis(written.took)}});
   parts_.replica.checkpointed(now, index);
-  return {};
+  return dispose(storage::OldLayers{.frozen = std::move(written.job.frozen)});
 }
 
 Status Checkpoints::dispose(Result<storage::OldLayers> layers) {
@@ -138,6 +139,14 @@ Status Checkpoints::answer(Instant /*now*/, Disposed disposed) {
 
 Status Checkpoints::tend(Instant now) {
   KV_TRY(make_spare_if_idle(now));
+  // The entries are applied already, so a checkpoint can replace them.
+  if (const auto error = parts_.store.wal().reader().take_error()) {
+    parts_.ports.log.warn(
+        "cannot read old log entries; lagging followers will receive a snapshot: " +
+            error->message(),
+        {{"event", "log_unreadable"}});
+    want();
+  }
   // A backup pins old pages. It is aborted only once they keep the node from reclaiming space.
   const Quota& quota = parts_.quota;
   KV_TRY(backups_.review(stand(), quota.disk_full() && !quota.compaction_fits() && !compacting()));

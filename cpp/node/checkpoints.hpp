@@ -28,7 +28,8 @@ namespace kvcluster::node {
 struct CheckpointCounters {
   Index checkpoint_index;
   std::uint64_t checkpoints = 0;
-  Duration checkpoint_time{};  // all of them
+  Duration checkpoint_time{};      // all of them
+  std::uint64_t write_stalls = 0;  // checkpoints that apply had to wait for
   std::uint64_t snapshots_sent = 0;
   std::uint64_t snapshots_installed = 0;
 };
@@ -57,6 +58,8 @@ class Checkpoints {
   Checkpoints(const Options& options, const Parts& parts, std::uint64_t log_bytes);
 
   [[nodiscard]] Status begin_if_due();
+  // True while the memory budget is used up, until the next checkpoint starts.
+  [[nodiscard]] bool apply_must_wait() const { return due_.at_limit(load()); }
   // One is wanted whatever the thresholds say. That which is under way may do: ask again after it.
   void want();
   [[nodiscard]] Status reported(Instant now, CheckpointerReport report);

@@ -45,6 +45,14 @@ std::uint64_t bytes_after(Index checkpoint, const std::vector<raft::Entry>& entr
   return bytes;
 }
 
+// `checkpoints` need not be constructed yet.
+replica::Options with_storage(replica::Options options, storage::Store& store,
+                              Checkpoints* checkpoints) {
+  options.log_cache.reader = &store.wal().reader();
+  options.apply_must_wait = [checkpoints] { return checkpoints->apply_must_wait(); };
+  return options;
+}
+
 }  // namespace
 
 Status Node::open() {
@@ -126,7 +134,8 @@ Node::Engine::Engine(Node& node, std::unique_ptr<kv::StateMachine> machine, raft
                      std::uint64_t log_bytes)
     : feed(node.changes_, node.ports_.log),
       state(std::move(machine)),
-      replica(node.options_.replica, std::move(restored), *state, node.options_.seed, node.now()),
+      replica(with_storage(node.options_.replica, *node.store_, &checkpoints), std::move(restored),
+              *state, node.options_.seed, node.now()),
       checkpoints(
           node.options_.checkpoints,
           {node.ports_, *node.store_, *node.log_, *state, replica, node.changes_, node.quota_},

@@ -107,7 +107,8 @@ struct EffectiveConfiguration {
 };
 
 struct Core::Impl {
-  Impl(const Config& config_in, Restored restored, std::uint64_t seed, Instant start);
+  Impl(const Config& config_in, Restored restored, std::uint64_t seed, Instant start,
+       const LogCacheOptions& cache);
 
   // --- state -----------------------------------------------------------------------------------
 
@@ -263,6 +264,7 @@ struct Core::Impl {
   [[nodiscard]] Duration stall_timeout() const;
   // The entries that are not yet both committed and durable on this node.
   [[nodiscard]] std::size_t pending_bytes() const;
+  [[nodiscard]] bool apply_is_backlogged() const;
   [[nodiscard]] bool disk_stalled() const;
   void become_follower(Term new_term, NodeId new_leader, const char* why);
   void election_timed_out();
@@ -326,7 +328,7 @@ struct Core::Impl {
   void propose(EntryKind kind, Slice payload);
   void replicate();
   bool replicate_to(Progress& peer);
-  void send_append(Progress& peer, std::size_t max_bytes);
+  bool send_append(Progress& peer, std::size_t max_bytes);
   void send_empty_append(Progress& peer);
   // How many of the entries that were sent to it are committed and it was not told.
   [[nodiscard]] std::uint64_t commit_untold(const Progress& peer) const;

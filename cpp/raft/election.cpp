@@ -69,7 +69,7 @@ bool Core::Impl::disk_stalled() const {
 void Core::Impl::watch_commit(Index commit_before) {
   if (commit_index >= log.last_index()) {
     uncommitted_since.reset();
-  } else if (!uncommitted_since || commit_index != commit_before) {
+  } else if (!uncommitted_since || commit_index != commit_before || apply_is_backlogged()) {
     uncommitted_since = now;
   }
 }

@@ -63,6 +63,7 @@ struct Progress {
   // The newest snapshot that it was sent ends here; empty once it has caught up. The log after it
   // is kept for so long.
   std::optional<Index> snapshot_sent;
+  std::uint64_t snapshot_bytes = 0;  // the most that it has received of any snapshot
 
   void sent(Index last, std::size_t bytes, Instant now) {
     if (inflight.empty()) inflight_since = now;

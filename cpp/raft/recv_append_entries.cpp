@@ -51,7 +51,10 @@ void Core::Impl::receive(NodeId from, AppendEntries& request) {
   // is durable already: it must show a living leader even while the disk works.
   Index upto = vouched;
   if (mutated(Mutant::kAckOwnTail)) upto = log.last_index();
-  const Index durable = count == 0 ? std::min(upto, tracker.durable_index()) : upto;
+  Index durable = count == 0 ? std::min(upto, tracker.durable_index()) : upto;
+  // Backpressure: the leader stops sending when its window of unacknowledged entries is full. A
+  // later heartbeat acknowledges the rest.
+  if (apply_is_backlogged()) durable = std::min(durable, applied);
   const AppendReply reply{.success = true,
                           .index = durable,
                           .hint = {},

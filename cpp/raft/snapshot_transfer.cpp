@@ -1,5 +1,6 @@
 // A snapshot to a follower that needs what was compacted (dissertation, 5.1, figure 5.3): chunk by
 // chunk, each asked of the owner, sent, and answered before the next.
+#include <algorithm>
 #include <chrono>
 
 #include "base/check.hpp"
@@ -44,6 +45,7 @@ void Core::Impl::on(SnapshotChunk event) {
     transfer.last = event.last;
     peer->snapshot_sent = event.last.index;
   }
+  peer->snapshot_bytes = std::max(peer->snapshot_bytes, event.offset);
   transfer.chunk = InstallSnapshot{.last = event.last,
                                    .configuration = event.configuration,
                                    .offset = event.offset,

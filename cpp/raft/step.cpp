@@ -28,7 +28,6 @@ Effects Core::Impl::step(Instant at, Event event) {
   resolve_reads();
   collect_persist();
   watch_commit(then.commit_index);
-  log.release_some();
   out.role_changed = role() != then.role || term != then.term || leader != then.leader;
   check_invariants(then);
   return finish();
@@ -192,6 +191,7 @@ void Core::Impl::on(Applied event) {
   if (event.index <= applied) return;
   KV_CHECK(event.index <= emitted, "only what was committed is applied");
   applied = event.index;
+  log.evict(applied);
   // Configurations below can no longer be rolled back to.
   while (configurations.size() > 1 && configurations[1].since <= applied) {
     configurations.erase(configurations.begin());
@@ -214,7 +214,14 @@ void Core::Impl::compact() {
   Index usual = log.last_before(retained, checkpointed);
   // A snapshot would take more of a disk than what a follower lacks at the moment.
   if (storage_scarce) usual = std::max(usual, std::min(checkpointed, needed_by_followers()));
-  const Index most = log.last_before(kKeptAfterSnapshot * retained, checkpointed);
+  // A follower that receives faster than clients write needs less log than the size of its
+  // snapshot.
+  std::uint64_t snapshot_bytes = 0;
+  for (const Progress& peer : followers()) {
+    if (peer.snapshot_sent) snapshot_bytes = std::max(snapshot_bytes, peer.snapshot_bytes);
+  }
+  const Index most =
+      log.last_before(kKeptAfterSnapshot * retained + 2 * snapshot_bytes, checkpointed);
   const Index keep_after = std::min(usual, std::max(needed_after_snapshots(), most));
   if (keep_after <= log.base().index) return;
   log.compact(keep_after);

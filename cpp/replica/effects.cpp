@@ -81,7 +81,7 @@ bool Replica::Impl::is_far_behind() const {
 }
 
 bool Replica::Impl::apply_committed() {
-  const auto can_apply = [this] { return !committed.empty(); };
+  const auto can_apply = [this] { return !committed.empty() && !options.apply_must_wait(); };
   if (!can_apply() || reads.backlog()) return false;
   do {
     const std::size_t left = committed.size() - committed_done;
@@ -116,7 +116,7 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
     state.expect(commands);
     for (const raft::Entry& entry : next) {
       const bool much = state.work() - work >= kMostWork;
-      if (much || replies_must_leave()) return all - entries.size();
+      if (much || replies_must_leave() || options.apply_must_wait()) return all - entries.size();
       const bool is_purge =
           entry.kind == raft::EntryKind::kCommand && kv::purges(entry.payload.view());
       const Instant begin = is_purge ? state.report_progress().value_or(now) : now;

@@ -26,7 +26,7 @@ std::uint64_t first_forward_id(std::uint64_t seed, Instant start) {
 Replica::Impl::Impl(const Options& given, raft::Restored restored, kv::StateMachine& machine,
                     std::uint64_t seed, Instant start)
     : options(given),
-      core(given.raft, std::move(restored), seed, start),
+      core(given.raft, std::move(restored), seed, start, given.log_cache),
       state(machine),
       reads(
           [this](BytesView request) {
@@ -288,6 +288,7 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   if (self.barrier.empty()) self.propose_clock_if_due();
   self.compare_roots();
   self.tell_applied();
+  self.report_write_stall();
   self.finish_overdue();
   self.last_writes.forget_old(now, self.core.commit_index());
   self.executed.forget_old(now);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -34,7 +35,12 @@ class EntryObserver {
 
 struct Options {
   raft::Config raft;
+  raft::LogCacheOptions log_cache;
   kv::Limits limits;
+  std::size_t script_cache_bytes = 64U << 20U;
+  // Checked before each entry is applied. True while memory is exhausted, until a checkpoint
+  // starts.
+  std::function<bool()> apply_must_wait = [] { return false; };
   // Commands that reach a follower go on to the leader (--follower-mode proxy); otherwise they
   // complete with kNotLeader.
   bool forward_to_leader = true;

@@ -69,6 +69,7 @@ struct Replica::Impl {
     if (for_next_term && state.cluster_time() == 0) return ClusterClock::guess(wall, ahead);
     return clock.report(now, wall, ahead);
   }
+  void report_write_stall();
   void finish_overdue();
   [[nodiscard]] Instant next_timeout() const;
   // A busy cluster is not a failed one: every open request gets a full timeout from now, but at
@@ -133,7 +134,8 @@ struct Replica::Impl {
   Options options;
   raft::Core core;
   kv::StateMachine& state;
-  script::Engine scripts;
+  script::Engine scripts{options.script_cache_bytes};
+  std::optional<Instant> next_stall_report;  // set while apply waits for a checkpoint
   PendingWrites writes;
   PendingReads reads;
   Forwarder forwarder;

@@ -193,6 +193,17 @@ Instant Replica::Impl::extended(Instant deadline) const {
   return deadline >= timeouts_from ? deadline : std::min(timeouts_from, deadline + max_extension());
 }
 
+// Waiting for a checkpoint is backpressure, so it extends timeouts as a long request does.
+void Replica::Impl::report_write_stall() {
+  if (core.leader() == kNoNode || !options.apply_must_wait()) return next_stall_report.reset();
+  if (next_stall_report) {
+    if (now < *next_stall_report) return;
+    restart_timeouts();
+    tell_all(Busy{});
+  }
+  next_stall_report = now + options.leader_wait / 2;
+}
+
 void Replica::Impl::finish_overdue() {
   const Instant due = now >= timeouts_from ? now : now - max_extension();
   for (const Forwarder::Command& command :

@@ -20,6 +20,9 @@ namespace kvcluster::script {
 
 class Engine final : public kv::ScriptEngine {
  public:
+  Engine() = default;
+  explicit Engine(std::size_t cache_bytes) : interpreters_(cache_bytes) {}
+
   Result<Reply> run(const kv::Program& program, const kv::ScriptRequest& request,
                     const kv::Reading& reading, const kv::Writing* writing) override;
   Status check_script(BytesView source, Meter& meter) override;
@@ -30,7 +33,7 @@ class Engine final : public kv::ScriptEngine {
   // The result is valid until the next call. Requires: `users` contains `name`.
   const kv::UserRights& rights_of(const std::shared_ptr<const kv::UserMap>& users, BytesView name);
 
-  InterpreterCache interpreters_;
+  InterpreterCache interpreters_{64U << 20U};
   std::shared_ptr<const kv::UserMap> users_;
   std::map<Bytes, kv::UserRights, std::less<>> rights_;  // compiled from users_
 };

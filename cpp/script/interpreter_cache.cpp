@@ -18,12 +18,13 @@ Result<Reply> InterpreterCache::with_interpreter(BytesView user, BytesView id, L
   }
   Reply reply = use(entry->interpreter);
   const std::size_t bytes = entry->interpreter.heap_bytes();
-  if (bytes > kMaxHeapBytes) return reply;
+  if (bytes > max_heap_bytes_) return reply;
 
   std::move(discard).Cancel();
   heap_bytes_ = heap_bytes_ + bytes - std::exchange(entry->heap_bytes, bytes);
   entries_.splice(entries_.end(), entries_, entry);
-  while (entries_.size() > kMaxInterpreters || heap_bytes_ > kMaxHeapBytes) erase(entries_.begin());
+  while (entries_.size() > kMaxInterpreters || heap_bytes_ > max_heap_bytes_)
+    erase(entries_.begin());
   return reply;
 }
 

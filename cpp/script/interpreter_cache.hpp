@@ -20,7 +20,8 @@ class InterpreterCache {
  public:
   // The least recently used interpreters are evicted beyond either bound.
   static constexpr std::size_t kMaxInterpreters = 1000;
-  static constexpr std::size_t kMaxHeapBytes = std::size_t{64} << 20U;
+
+  explicit InterpreterCache(std::size_t max_heap_bytes) : max_heap_bytes_(max_heap_bytes) {}
 
   using Loader = absl::FunctionRef<Status(Interpreter&)>;
   // Calls `use` with the user's interpreter for the source code that `id` identifies. A new
@@ -45,6 +46,7 @@ class InterpreterCache {
 
   Entries entries_;  // least recently used first
   absl::flat_hash_map<Key, Entries::iterator> index_;
+  std::size_t max_heap_bytes_;
   std::size_t heap_bytes_ = 0;
 };
 

@@ -22,7 +22,7 @@ kv_layer(server
     peer_network.cpp
     peer_replies.cpp
     server.cpp
-    spare_memory.cpp
+   
     waiting_clients.cpp
     wal_thread.cpp
     workers.cpp

@@ -76,23 +76,18 @@ void Checkpointer::run() {
 }
 
 std::optional<node::CheckpointerJob> Checkpointer::next_job() {
-  for (;;) {
-    const Instant next_review = spare_memory_.review(monotonic_now());
-    std::unique_lock lock(mutex_);
-    const auto is_called = [this] { return stopping_ || !queue_.empty(); };
-    if (!ready_.wait_for(lock, next_review - monotonic_now(), is_called)) continue;
-    if (stopping_) return std::nullopt;
-    node::CheckpointerJob job = std::move(queue_.front());
-    queue_.pop_front();
-    return job;
-  }
+  std::unique_lock lock(mutex_);
+  ready_.wait(lock, [this] { return stopping_ || !queue_.empty(); });
+  if (stopping_) return std::nullopt;
+  node::CheckpointerJob job = std::move(queue_.front());
+  queue_.pop_front();
+  return job;
 }
 
 // For as long as this thread has worked, unless somebody waits for what is queued behind.
 void Checkpointer::rest() {
   const Duration busy = std::min(monotonic_now() - rested_, kLongestRest);
   if (busy < kShortestRest) return;
-  spare_memory_.review(monotonic_now());
   if (!hurried_) {
     std::unique_lock lock(mutex_);
     ready_.wait_for(lock, busy,

@@ -17,7 +17,6 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "node/checkpoint_worker.hpp"
-#include "server/spare_memory.hpp"
 #include "storage/store.hpp"
 
 namespace kvcluster::server {
@@ -59,7 +58,6 @@ class Checkpointer {
 
   // The thread's own.
   Instant rested_;  // the end of the last rest
-  SpareMemory spare_memory_;
   node::CheckpointWorker worker_;
 
   std::thread thread_;  // last: it uses all of the above

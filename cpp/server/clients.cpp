@@ -126,7 +126,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     net::ClientConnection& connection = *client.connection;
     client.pipeline_memory.set(client.pipeline.memory_bytes());
     connection.count_memory();
-    if (*context.client_memory > context.options.client_limits.max_memory) {
+    if (is_over_memory_limit()) {
       const auto kept = client.connection;  // this client may be the largest
       close_largest();
       if (!kept->is_open()) return;
@@ -180,10 +180,28 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
     return bytes;
   }
 
-  // Until all clients together are within their bound.
+  // One authenticated client may also use the working memory of a request, so that a single request
+  // or reply can exceed the share of all clients.
+  [[nodiscard]] bool is_over_memory_limit() {
+    const std::size_t limit = context.options.budget().client_bytes;
+    if (*context.client_memory <= limit) return false;
+    const std::size_t excess = *context.client_memory - limit;
+    if (excess > context.options.limits.max_memory_bytes) return true;
+    const auto holds_excess = [excess](const auto& client) {
+      return client.second->authenticated && client.second->memory_bytes() >= excess;
+    };
+    auto holder = clients.find(oversized_client);
+    if (holder == clients.end() || !holds_excess(*holder)) {
+      holder = std::ranges::find_if(clients, holds_excess);
+    }
+    if (holder == clients.end()) return true;
+    oversized_client = holder->first;
+    return false;
+  }
+
   void close_largest() {
-    const std::size_t limit = context.options.client_limits.max_memory;
-    while (*context.client_memory > limit) {
+    const std::size_t limit = context.options.budget().client_bytes;
+    while (is_over_memory_limit()) {
       const bool strangers_first = memory_of_strangers() > limit / kShareOfStrangers;
       const auto largest = std::ranges::max_element(clients, {}, [&](const auto& client) {
         const bool may_go = !client.second->pipeline.client().no_evict;
@@ -296,6 +314,7 @@ struct Clients::Impl final : net::ClientHandler, ClientHost {
   ClientLog log;
   ClientPlaces places;
   std::uint64_t uses = 0;
+  std::uint64_t oversized_client = 0;  // caches the search in is_over_memory_limit()
   asio::steady_timer handshake_timer;
   WaitingClients waiting;
   std::shared_ptr<bool> alive = std::make_shared<bool>(true);  // for what outlives this in `io`

@@ -89,6 +89,10 @@ frontend::StorageStatus Driver::storage_status() const {
   const node::LogCounters& log = node_.log()->counters();
   storage.logged_bytes = log.logged_bytes;
   storage.memtable_bytes = node_.store()->table().memory_bytes();
+  storage.dirty_page_bytes = node_.store()->table().dirty_page_bytes();
+  if (node_.replica() != nullptr) {
+    storage.log_memory_bytes = node_.replica()->core().log_memory_bytes();
+  }
   storage.syncs = log.syncs;
   storage.sync_time = log.sync_time;
   storage.inline_batches = log.inline_batches;
@@ -101,6 +105,7 @@ frontend::StorageStatus Driver::storage_status() const {
   storage.wal_bytes = node_.log()->file_bytes();
   const node::CheckpointCounters checkpoints = node_.checkpoints();
   storage.checkpoint_index = checkpoints.checkpoint_index;
+  storage.write_stalls = checkpoints.write_stalls;
   storage.checkpoints = checkpoints.checkpoints;
   storage.snapshots_sent = checkpoints.snapshots_sent;
   storage.snapshots_installed = checkpoints.snapshots_installed;

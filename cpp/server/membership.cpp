@@ -36,6 +36,7 @@ Membership::Membership(asio::io_context& io, net::Turn& turn, const settings::No
       log_(log),
       absence_log_(log),
       heartbeat_log_(log, options.heartbeat_interval),
+      replies_(options.budget().client_bytes / 2),
       peers_(peers_options(options, random), *this),
       network_(io, turn, {options.id, random.seed, std::move(tls), options.plain_peers}, peers_) {}
 

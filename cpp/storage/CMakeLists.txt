@@ -34,6 +34,7 @@ kv_layer(storage
     wal/spare_segments.cpp
     wal/wal.cpp
     wal/wal_format.cpp
+    wal/wal_reader.cpp
     wal/wal_recovery.cpp
     wal/wal_salvage.cpp
     wal/wal_segments.cpp

@@ -25,9 +25,10 @@ struct LogFound {
   [[nodiscard]] raft::EntryId last() const { return whole ? whole->wal->last() : salvage.floor; }
 };
 
-Result<LogFound> look(Disk& disk, const WalOptions& options, const WalIdentity& identity) {
+Result<LogFound> look(Disk& disk, const WalOptions& options, const WalIdentity& identity,
+                      Index checkpointed) {
   LogFound found;
-  auto opened = Wal::open(disk, options, identity);
+  auto opened = Wal::open(disk, options, identity, checkpointed);
   if (opened) {
     found.whole = std::make_unique<WalRecovered>(std::move(*opened));
     return found;
@@ -158,7 +159,7 @@ Result<LogStart> start_log(Disk& disk, const WalOptions& options, const WalIdent
                            const StateFound& state) {
   auto before = read_repair_mark(disk);
   if (!before) return std::unexpected(std::move(before).error());
-  auto log = look(disk, options, identity);
+  auto log = look(disk, options, identity, state.applied.index);
   if (!log) return std::unexpected(std::move(log).error());
 
   const auto regaining = disk.exists(kRegainingFile);

@@ -168,11 +168,9 @@ Status Store::set_level(FeatureLevel level) {
 }
 
 CheckpointJob Store::begin_checkpoint(CheckpointMeta meta) {
-  std::shared_ptr<const Memtable> outdated = table_->take_written();
   return {.frozen = table_->freeze(),
           .meta = std::move(meta),
-          .environment = table_->environment_number(),
-          .outdated = std::move(outdated)};
+          .environment = table_->environment_number()};
 }
 
 Status Store::write_checkpoint(const CheckpointJob& job, const Rest& rest) {

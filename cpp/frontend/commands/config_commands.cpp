@@ -36,12 +36,14 @@ std::string redis_text(const settings::Setting& setting, const Value& value) {
 
 // All that a flag sets, by its own name and by Redis's, and what tools for Redis ask besides.
 NamesAndValues known_settings(const NodeView& view) {
-  NamesAndValues known = {{"appendfsync", "always"},
-                          {"appendonly", "yes"},
-                          {"databases", std::to_string(kv::kDatabases)},
-                          {"maxmemory", "0"},
-                          {"maxmemory-policy", "noeviction"},
-                          {"save", ""}};
+  NamesAndValues known = {
+      {"appendfsync", "always"},
+      {"appendonly", "yes"},
+      {"databases", std::to_string(kv::kDatabases)},
+      {"maxmemory", "0"},
+      {"maxmemory-clients", std::to_string(view.options().budget().client_bytes)},
+      {"maxmemory-policy", "noeviction"},
+      {"save", ""}};
   const auto add = [&known](const settings::Setting& setting, const auto& value) {
     if (setting.unit != settings::kNoFlag)
       known.emplace_back(setting.name, text_of(setting, value));

@@ -94,9 +94,6 @@ Status start_tracking(const LocalCall& call) {
   if (!broadcasts && !tracking.prefixes.empty())
     return invalid_argument("ERR PREFIX option requires BCAST mode to be enabled");
   if (broadcasts && tracking.prefixes.empty()) tracking.prefixes.emplace();
-  if (call.context.options.watch_buffer_bytes == 0) {
-    return invalid_argument("ERR this node keeps no changes: it runs with --watch-buffer-bytes 0");
-  }
   const replica::ChangeRing* const ring = call.context.view.changes();
   if (ring == nullptr) return invalid_argument("TRYAGAIN the state of this node is being repaired");
   call.context.key_watches.track(call.client.id, ring->last().next(), std::move(tracking));

@@ -101,9 +101,6 @@ void CommandPipeline::run_key_watch(Args args) {
   const BytesView prefix = args[1];
   if (const auto error = refusal(false, 0)) return reply_error(*error);
   const replica::ChangeRing* const ring = context_.view.changes();
-  if (context_.options.watch_buffer_bytes == 0) {
-    return reply_error("ERR this node keeps no changes: it runs with --watch-buffer-bytes 0");
-  }
   if (ring == nullptr) return reply_error("TRYAGAIN the state of this node is being repaired");
   KeyWatches& watches = context_.key_watches;
   if (watches.has(client_.id, prefix)) {

@@ -72,7 +72,7 @@ void ClientLog::closed_for_memory(Instant now, std::string_view client, std::siz
   const auto left_out = memory_.may_write(now, {});
   if (!left_out) return;
   log_.warn(fmt::format("the client {} was closed: it held {} bytes, all clients together {}, and "
-                        "the limit is {} (--max-client-memory-bytes){}",
+                        "the limit is {} (their share of --memory-bytes){}",
                         client, bytes, all_bytes, limit, more(*left_out, "were closed")),
             {{"event", "client_memory"}, {"address", client}, {"bytes", bytes}});
 }

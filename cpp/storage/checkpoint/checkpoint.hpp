@@ -45,7 +45,6 @@ struct CheckpointJob {
   CheckpointMeta meta;
   std::uint64_t environment = 0;  // the number of the one that the table stood on
   std::optional<kv::KeptChanges> changes = std::nullopt;  // up to meta.applied
-  std::shared_ptr<const Memtable> outdated = nullptr;     // of the last checkpoint, to be freed
 };
 
 // Thread-safety: one thread at a time (the checkpointer's). The environment it hands out is shared

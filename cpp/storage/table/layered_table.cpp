@@ -36,7 +36,7 @@ Result<std::unique_ptr<LayeredTable>> LayeredTable::open(std::shared_ptr<Environ
 }
 
 LayeredTable::LayeredTable(ReadTransaction base)
-    : active_(std::make_shared<Memtable>()), base_(std::move(base)) {}
+    : active_(std::make_shared<Memtable>()), base_(std::move(base)), base_space_(base_.space()) {}
 
 const Cell* LayeredTable::find_cell(kv::Space space, BytesView key) const {
   const Cell* const cell = active_->find(space, key);
@@ -164,13 +164,8 @@ std::optional<Bytes> LayeredTable::walk(kv::Space space, BytesView from, const V
   }
 }
 
-std::shared_ptr<const Memtable> LayeredTable::take_written() {
-  return written_ ? std::exchange(frozen_, nullptr) : nullptr;
-}
-
 std::shared_ptr<const Memtable> LayeredTable::freeze() {
-  KV_CHECK(frozen_ == nullptr || written_, "one checkpoint at a time");
-  written_ = false;
+  KV_CHECK(frozen_ == nullptr, "one checkpoint at a time");
   empty_ = {};
   active_->freeze();
   frozen_ = std::move(active_);
@@ -179,9 +174,10 @@ std::shared_ptr<const Memtable> LayeredTable::freeze() {
 }
 
 Status LayeredTable::checkpoint_done() {
-  if (!frozen_ || written_) return {};
+  if (!frozen_) return {};
   KV_TRY(base_.renew());
-  written_ = true;
+  base_space_ = base_.space();
+  frozen_.reset();
   return {};
 }
 
@@ -196,6 +192,7 @@ Result<OldLayers> LayeredTable::move_base(std::shared_ptr<Environment> base) {
   auto view = ReadTransaction::begin(std::move(base));
   if (!view) return std::unexpected(std::move(view).error());
   const ReadTransaction old = std::exchange(base_, std::move(*view));
+  base_space_ = base_.space();
   return OldLayers{.base = old.environment(), .file_bytes = old.space().file_bytes};
 }
 
@@ -205,19 +202,27 @@ Result<OldLayers> LayeredTable::replace_base(std::shared_ptr<Environment> base) 
   old->active = std::exchange(active_, std::make_shared<Memtable>());
   old->frozen = std::exchange(frozen_, nullptr);
   empty_ = {};
-  written_ = false;
   return old;
 }
 
 std::size_t LayeredTable::memory_bytes() const {
-  return active_->memory_bytes() + (frozen_ && !written_ ? frozen_->memory_bytes() : 0);
+  return active_->memory_bytes() + (frozen_ ? frozen_->memory_bytes() : 0);
+}
+
+// Assumes random keys: each record dirties its own leaf and branch page until all are dirty, and
+// new pages are half full. The frozen memtable will be part of the tree by then.
+std::uint64_t LayeredTable::dirty_page_bytes() const {
+  constexpr std::uint64_t kLeavesPerBranch = 64;
+  const std::uint64_t tree = base_space_.used_bytes + (frozen_ ? 2 * frozen_->memory_bytes() : 0);
+  const std::uint64_t touched = active_->entries() * base_space_.change_bytes;
+  return std::min(touched, tree) + std::min(touched, tree / kLeavesPerBranch) + 2 * active_bytes();
 }
 
 std::uint64_t LayeredTable::next_checkpoint_bytes() const { return bytes_of(*active_, space()); }
 
 std::uint64_t LayeredTable::unwritten_checkpoint_bytes() const {
   TreeSpace file = space();
-  if (frozen_ == nullptr || written_) return bytes_of(*active_, file);
+  if (frozen_ == nullptr) return bytes_of(*active_, file);
   const std::uint64_t under_way = bytes_of(*frozen_, file);
   file.used_bytes += frozen_->memory_bytes();
   return under_way + bytes_of(*active_, file);

@@ -1,8 +1,5 @@
 // The state machine's table: a memtable over a frozen memtable over the newest checkpoint.
 //
-// The frozen one stays when it is in the checkpoint, until the next one is frozen: what was written
-// lately is written again soon, and its old value and note are then at hand.
-//
 // Thread-safety: one owner (the reactor). The frozen part may be read by the checkpointer at the
 // same time. Views that get() gives live until the next non-const call.
 #pragma once
@@ -52,8 +49,6 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] bool damaged() const override { return !damage().empty(); }
   void clear() override;
 
-  // Gives up what the last checkpoint wrote; to free it takes its time, which is the caller's.
-  [[nodiscard]] std::shared_ptr<const Memtable> take_written();
   // The changes since the last checkpoint, to be written by the next one. Requires: none is being
   // written.
   [[nodiscard]] std::shared_ptr<const Memtable> freeze();
@@ -72,6 +67,9 @@ class LayeredTable final : public kv::Table {
 
   // Of what is not in the checkpoint yet.
   [[nodiscard]] std::size_t memory_bytes() const;
+  [[nodiscard]] std::size_t active_bytes() const { return active_->memory_bytes(); }
+  // Estimates the memory that LMDB needs to write the active memtable in one transaction.
+  [[nodiscard]] std::uint64_t dirty_page_bytes() const;
   // Nothing that the checkpoint holds counts any more.
   [[nodiscard]] bool hides_base() const;
   // A layer below the active one has a value.
@@ -99,8 +97,8 @@ class LayeredTable final : public kv::Table {
 
   std::shared_ptr<Memtable> active_;
   std::shared_ptr<const Memtable> frozen_;
-  bool written_ = false;  // the frozen part is in the checkpoint
   ReadTransaction base_;
+  TreeSpace base_space_;  // cached, because dirty_page_bytes() is called for each entry
   mutable std::array<EmptyRanges, kv::kSpaceCount> empty_;  // since the last freeze()
 };
 

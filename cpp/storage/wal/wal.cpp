@@ -52,10 +52,14 @@ Status Wal::renew(Disk& disk, const WalOptions& options, const WalIdentity& iden
   return wal.turn(0, header);
 }
 
-Result<WalRecovered> Wal::open(Disk& disk, const WalOptions& options, const WalIdentity& identity) {
-  auto log = scan_log(disk, identity);
-  if (!log) return std::unexpected(std::move(log).error());
+Result<WalRecovered> Wal::open(Disk& disk, const WalOptions& options, const WalIdentity& identity,
+                               Index checkpointed) {
   std::unique_ptr<Wal> wal(new Wal(disk, options, identity));
+  auto log = scan_log(disk, identity,
+                      {.reader = &wal->reader_,
+                       .checkpointed = checkpointed,
+                       .retained_bytes = options.retained_bytes});
+  if (!log) return std::unexpected(std::move(log).error());
   wal->adopt(*log);
   // Marks of a write that was lost in part. Once something else is written before them they would
   // tell of a log that never was.
@@ -70,6 +74,7 @@ Result<WalRecovered> Wal::open(Disk& disk, const WalOptions& options, const WalI
   for (const std::string& name : log->spares) {
     KV_TRY(wal->spares_.adopt(name));
   }
+  if (log->base != wal->base()) KV_TRY(wal->compact(log->base.index));
   WalRecovered recovered;
   recovered.hard_state = log->hard_state;
   recovered.log_base = log->base;
@@ -161,7 +166,10 @@ void Wal::encode_batch(const raft::PersistBatch& batch) {
   }
   for (const raft::Entry& entry : batch.entries) {
     terms_.append(entry.id());
+    const std::uint64_t begin = end();
+    const std::uint32_t chain = chain_;
     encode_entry(entry, pending_, chain_);
+    reader_.add({entry.index, entry.index, segments_.back().sequence, begin, end(), chain});
   }
   if (!batch.entries.empty()) {
     Index& max_index = segments_.back().max_index;

@@ -29,6 +29,7 @@
 #include "storage/disk.hpp"
 #include "storage/wal/log_terms.hpp"
 #include "storage/wal/spare_segments.hpp"
+#include "storage/wal/wal_reader.hpp"
 
 namespace kvcluster::storage {
 
@@ -42,6 +43,8 @@ struct WalOptions {
   std::size_t write_buffer_bytes = 4U << 20U;
   // A larger batch is refused.
   std::uint64_t max_batch_bytes = 256U << 20U;
+  // Size of the checkpointed entries that open() still loads, for lagging followers.
+  std::uint64_t retained_bytes = 32U << 20U;
 };
 
 // Whose log it is; stands in every segment.
@@ -72,10 +75,12 @@ class Wal {
                                      const WalIdentity& identity);
 
   // Reads all segments, cuts a torn tail and makes the rest durable. `disk` must outlive the Wal.
+  // Entries through `checkpointed` are compacted, except for WalOptions::retained_bytes.
   // Errors: kCorruption naming file and offset (see wal_salvage.hpp); kVersionMismatch;
   // kWrongIdentity; kIo.
   [[nodiscard]] static Result<WalRecovered> open(Disk& disk, const WalOptions& options,
-                                                 const WalIdentity& identity);
+                                                 const WalIdentity& identity,
+                                                 Index checkpointed = {});
 
   // Makes a segment after `newest`, durably, that starts the log anew before the first entry:
   // whatever the others hold is void, and goes with the next open().
@@ -124,6 +129,7 @@ class Wal {
   [[nodiscard]] std::size_t segment_count() const { return segments_.size(); }
   // Of all its files, the spare ones too.
   [[nodiscard]] std::uint64_t file_bytes() const;
+  [[nodiscard]] WalReader& reader() { return reader_; }
   [[nodiscard]] SpareSegments& spares() { return spares_; }
 
  private:
@@ -172,6 +178,7 @@ class Wal {
   std::uint32_t chain_ = 0;      // checksum of the last record
   Bytes pending_;                // appended, not yet written
 
+  WalReader reader_{disk_};
   LogTerms terms_;
   Index compacted_;  // up to here no entry is needed
   raft::HardState hard_state_;

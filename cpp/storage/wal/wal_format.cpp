@@ -212,13 +212,13 @@ void encode_mark(std::uint64_t sequence, const MarkContent& content, std::uint64
 }
 
 std::optional<WalRecord> parse_record(BytesView segment, std::size_t offset, std::uint64_t sequence,
-                                      std::uint32_t chain) {
+                                      std::uint32_t chain, std::uint64_t base) {
   auto record = parse_checked(segment, offset, sequence, chain);
   if (!record) return std::nullopt;
   switch (record->type) {
     case RecordType::kMark: {
       const auto mark = decode_mark(record->payload);
-      if (!mark || mark->position != offset || mark->previous != chain) return std::nullopt;
+      if (!mark || mark->position != base + offset || mark->previous != chain) return std::nullopt;
       take_mark(*mark, *record);
       break;
     }

@@ -89,8 +89,10 @@ void encode_mark(std::uint64_t sequence, const MarkContent& content, std::uint64
                  Bytes& out, std::uint32_t& chain);
 
 // The record at `offset`; nullopt when there is no valid one that continues `chain`.
+// `segment` holds the file from offset `base` on.
 [[nodiscard]] std::optional<WalRecord> parse_record(BytesView segment, std::size_t offset,
-                                                    std::uint64_t sequence, std::uint32_t chain);
+                                                    std::uint64_t sequence, std::uint32_t chain,
+                                                    std::uint64_t base = 0);
 
 // Offsets of all intact marks of this segment at or after `from`, ascending, whatever stands
 // between them.

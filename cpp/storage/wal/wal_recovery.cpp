@@ -32,15 +32,10 @@ std::unexpected<Error> corrupt(std::uint64_t sequence, std::uint64_t offset,
                           segment_name(sequence), offset, what));
 }
 
-// A record as found, before the buffer is shared.
-struct FoundRecord {
-  WalRecord record;
-  std::size_t offset = 0;
-};
-
 class Scanner {
  public:
-  Scanner(Disk& disk, const WalIdentity& identity) : disk_(disk), identity_(identity) {}
+  Scanner(Disk& disk, const WalIdentity& identity, const ScanOptions& options)
+      : disk_(disk), identity_(identity), options_(options) {}
 
   Status run() {
     KV_TRY(list());
@@ -49,6 +44,7 @@ class Scanner {
     for (std::size_t i = 0; i < headers_.size(); ++i) {
       const bool newest = headers.has_value() && i + 1 == headers_.size();
       KV_TRY(read_segment(headers_[i], i == 0, newest));
+      drop_checkpointed();
     }
     return headers;
   }
@@ -131,7 +127,7 @@ class Scanner {
     if (!file) return std::unexpected(std::move(file).error());
     auto bytes = read_segment_file(**file);
     if (!bytes) return std::unexpected(std::move(bytes).error());
-    Bytes raw = std::move(*bytes);
+    const auto raw = std::make_shared<const Bytes>(std::move(*bytes));
 
     if (oldest) {
       log_.base = header.prev;
@@ -140,14 +136,11 @@ class Scanner {
       return corrupt(header.sequence, 0, "the segment does not continue the one before");
     }
     log_.hard_state = header.hard_state;
-    log_.segments.push_back({header.sequence, Index{}, raw.size(), header.prev});
+    log_.segments.push_back({header.sequence, Index{}, raw->size(), header.prev});
 
-    find_records(raw, header.sequence);
-    const Status whole = judge_end(raw, header, newest);
     if (newest) log_.file = std::move(*file);
-    // What stands before the damage is taken in any case.
-    KV_TRY(take_records(std::move(raw), header.sequence));
-    return whole;
+    KV_TRY(take_records(raw, header.sequence));
+    return judge_end(*raw, header, newest);
   }
 
   Status judge_end(BytesView raw, const SegmentHeader& header, bool newest) {
@@ -175,50 +168,51 @@ class Scanner {
     return {};
   }
 
-  // Fills found_ up to the first invalid record, or the seal.
-  void find_records(BytesView raw, std::uint64_t sequence) {
-    found_.clear();
+  // Reads up to the first invalid record, or the seal. The entries share `raw`.
+  Status take_records(const std::shared_ptr<const Bytes>& raw, std::uint64_t sequence) {
     log_.end = kSegmentHeaderBytes;
     log_.marked = kSegmentHeaderBytes;
     log_.chain = chain_start(sequence);
     log_.sealed = false;
     while (!log_.sealed) {
       const auto offset = static_cast<std::size_t>(log_.end);
-      const auto record = parse_record(raw, offset, sequence, log_.chain);
-      if (!record) return;
+      const auto record = parse_record(*raw, offset, sequence, log_.chain);
+      if (!record) break;
+      const bool fits = record->type == RecordType::kEntry       ? take_entry(*record, raw)
+                        : record->type == RecordType::kTruncate  ? take_truncation(*record)
+                        : record->type == RecordType::kHardState ? take_hard_state(*record)
+                                                                 : true;
+      if (!fits) return corrupt(sequence, offset, "the record does not follow from the log");
       if (record->type == RecordType::kMark) log_.marked = record->durable;
       log_.sealed = record->type == RecordType::kSeal;
       log_.chain = record->checksum;
       log_.end += record->size;
-      found_.push_back({*record, offset});
-    }
-  }
-
-  // Entries share the segment's buffer; of one that is mostly empty only the used part is kept.
-  Status take_records(Bytes raw, std::uint64_t sequence) {
-    const auto used = static_cast<std::size_t>(log_.end);
-    if (used < raw.size() - raw.size() / 4) raw = Bytes(raw, 0, used);
-    const auto owner = std::make_shared<const Bytes>(std::move(raw));
-    for (const FoundRecord& found : found_) {
-      const WalRecord& record = found.record;
-      const bool fits = record.type == RecordType::kEntry       ? take_entry(found, owner)
-                        : record.type == RecordType::kTruncate  ? take_truncation(record)
-                        : record.type == RecordType::kHardState ? take_hard_state(record)
-                                                                : true;
-      if (!fits) return corrupt(sequence, found.offset, "the record does not follow from the log");
     }
     return {};
   }
 
-  bool take_entry(const FoundRecord& found, const std::shared_ptr<const Bytes>& owner) {
-    const WalRecord& record = found.record;
+  // Runs after each segment, because a leader may have kept gigabytes of log for a follower.
+  void drop_checkpointed() {
+    std::vector<raft::Entry>& entries = log_.entries;
+    auto kept = std::ranges::upper_bound(entries, options_.checkpointed, {}, &raft::Entry::index);
+    for (std::uint64_t bytes = 0; kept != entries.begin() && bytes < options_.retained_bytes;) {
+      --kept;
+      bytes += kRecordHeaderBytes + kept->payload.size();
+    }
+    if (kept == entries.begin()) return;
+    log_.base = std::prev(kept)->id();
+    entries.erase(entries.begin(), kept);
+  }
+
+  bool take_entry(const WalRecord& record, const std::shared_ptr<const Bytes>& owner) {
     const raft::EntryId last = log_.terms.last();
     if (record.index != last.index.next() || record.term < last.term) return false;
     log_.terms.append({record.term, record.index});
-    const std::size_t length = record.size - kRecordHeaderBytes;
-    const BytesView payload = BytesView(*owner).substr(found.offset + kRecordHeaderBytes, length);
-    log_.entries.push_back(
-        {record.term, record.index, record.kind, length == 0 ? Slice{} : Slice(owner, payload)});
+    log_.entries.push_back({record.term, record.index, record.kind, Slice(owner, record.payload)});
+    if (options_.reader != nullptr) {
+      options_.reader->add({record.index, record.index, log_.segments.back().sequence, log_.end,
+                            log_.end + record.size, log_.chain});
+    }
     Index& max_index = log_.segments.back().max_index;
     max_index = std::max(max_index, record.index);
     return true;
@@ -249,9 +243,9 @@ class Scanner {
 
   Disk& disk_;
   const WalIdentity& identity_;
+  ScanOptions options_;
   std::vector<std::uint64_t> sequences_;
   std::vector<SegmentHeader> headers_;
-  std::vector<FoundRecord> found_;
   ScannedLog log_;
 };
 
@@ -323,11 +317,10 @@ Status remove_log(Disk& disk) {
   return disk.sync_directory(kWalDirectory);
 }
 
-Result<ScannedLog> scan_log(Disk& disk, const WalIdentity& identity,
-                            std::vector<raft::Entry>* intact) {
-  Scanner scanner(disk, identity);
+Result<ScannedLog> scan_log(Disk& disk, const WalIdentity& identity, const ScanOptions& options) {
+  Scanner scanner(disk, identity, options);
   if (auto read = scanner.run(); !read) {
-    if (intact != nullptr) *intact = std::move(scanner.log().entries);
+    if (options.intact != nullptr) *options.intact = std::move(scanner.log().entries);
     return std::unexpected(std::move(read).error());
   }
   return std::move(scanner.log());

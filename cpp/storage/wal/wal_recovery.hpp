@@ -51,10 +51,17 @@ struct ScannedLog {
 // Removes a log's files. Requires: is_pristine_log().
 [[nodiscard]] Status remove_log(Disk& disk);
 
-// Changes nothing on the disk. Errors: as Wal::open; `intact` is then given the entries that stand
-// before the damage, as far as they follow each other.
+struct ScanOptions {
+  WalReader* reader = nullptr;  // receives the position of each entry
+  // Only the last `retained_bytes` of the entries through `checkpointed` are returned.
+  Index checkpointed{};
+  std::uint64_t retained_bytes = 0;
+  std::vector<raft::Entry>* intact = nullptr;  // on error, receives the entries before the damage
+};
+
+// Changes nothing on the disk. Errors: as Wal::open.
 [[nodiscard]] Result<ScannedLog> scan_log(Disk& disk, const WalIdentity& identity,
-                                          std::vector<raft::Entry>* intact = nullptr);
+                                          const ScanOptions& options = {});
 
 // The sequence numbers of all segments, ascending.
 [[nodiscard]] Result<std::vector<std::uint64_t>> list_segments(Disk& disk);

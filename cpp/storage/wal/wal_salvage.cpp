@@ -49,7 +49,7 @@ std::size_t follow(BytesView segment, std::uint64_t sequence, std::size_t offset
 
 Result<WalSalvage> salvage_log(Disk& disk, const WalIdentity& identity) {
   WalSalvage found;
-  const auto scanned = scan_log(disk, identity, &found.intact);
+  const auto scanned = scan_log(disk, identity, {.intact = &found.intact});
   if (scanned) return fail(ErrorCode::kInvalidArgument, "the log is not damaged");
   if (scanned.error().code != ErrorCode::kCorruption) return std::unexpected(scanned.error());
   found.damage = scanned.error().context;

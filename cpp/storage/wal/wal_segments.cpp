@@ -129,6 +129,7 @@ Status Wal::retire_oldest() {
     return disk_.sync_directory(kWalDirectory);
   };
   if (auto status = run(); !status) return poison(std::move(status).error());
+  reader_.drop_through(oldest.sequence);
   segments_.erase(segments_.begin());
   if (keep) spares_.add_used(spare_name(oldest.sequence));
   return {};

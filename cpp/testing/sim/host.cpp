@@ -163,8 +163,8 @@ void Host::make_node() {
   if (profile.impatient[self_.value()]) options.replica.leader_wait /= 512;
   options.store = store_options();
   options.checkpoints = {.due = {.self = self_,
-                                 .memory_bytes = std::numeric_limits<std::uint64_t>::max() / 1000,
-                                 .log_bytes = profile.checkpoint_bytes},
+                                 .trigger = {.log_bytes = profile.checkpoint_bytes},
+                                 .limit = {.log_bytes = profile.checkpoint_limit_bytes}},
                          .segment_bytes = profile.wal.segment_bytes,
                          .idle = profile.log_idle,
                          .rewrite_above_bytes = profile.rewrite_above_bytes};

@@ -34,10 +34,10 @@ std::string needless_log(Host& node, const Profile& profile) {
   const Index first = core.status().first_index;
   std::uint64_t retained = 0;
   for (Index at = node.checkpointed(); at > first; at = at.prev()) {
-    retained += core.entry(at)->payload.size();
+    if (const auto entry = core.entry(at)) retained += entry->payload.size();
   }
   if (retained > kMostRetained * profile.replica.raft.retained_log_bytes) {
-    return fmt::format("{} bytes of entries in memory from before its checkpoint", retained);
+    return fmt::format("{} bytes of entries from before its checkpoint", retained);
   }
   const std::size_t segments = node.wal().segment_count();
   const bool cut = node.wal().compact(first.prev()).has_value();

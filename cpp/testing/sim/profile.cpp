@@ -145,6 +145,15 @@ void draw_patience(Random random, Profile& profile) {
   for (bool& impatient : profile.impatient) impatient = random.chance(1, 2);
 }
 
+// A small memory budget: entries are read back from the WAL, and apply waits for checkpoints.
+void draw_memory(Random random, Profile& profile) {
+  if (!random.chance(1, 3)) return;
+  profile.replica.log_cache.max_bytes = pick<std::size_t>(random, {0, 4000});
+  profile.replica.raft.max_unapplied_bytes = pick<std::size_t>(random, {2000, 50'000});
+  profile.wal.retained_bytes = profile.replica.raft.retained_log_bytes;
+  profile.checkpoint_limit_bytes = 2 * profile.checkpoint_bytes;
+}
+
 // Of queues and batches that are so large that only a small one is ever full here.
 void draw_bounds(Random& random, Profile& profile) {
   profile.value_bytes = pick<std::size_t>(random, {0, 0, 0, 200, 2000, 10'000});
@@ -221,6 +230,7 @@ Profile draw_profile(std::uint64_t seed) {
   }
   profile.replace_lost_disk_after = milliseconds(random.between(300, 5000));
   profile.replica.max_reply_bytes = pick<std::size_t>(random, {1, 100, 64U << 20U, 64U << 20U});
+  draw_memory(stream(seed, Stream::kProfile, 40), profile);
   return profile;
 }
 

@@ -45,8 +45,9 @@ struct Profile {
   std::size_t chunk_bytes = 1024;
   Duration checkpoint_time{};
   Duration log_idle =
-      std::chrono::milliseconds(5);       // without a write; then it gets a spare segment
-  std::size_t watch_buffer_bytes = 4096;  // of changes
+      std::chrono::milliseconds(5);  // without a write; then it gets a spare segment
+  std::uint64_t checkpoint_limit_bytes = UINT64_MAX;  // log growth at which apply waits
+  std::size_t watch_buffer_bytes = 4096;              // of changes
   std::size_t little_unsettled = kv::StateMachine::kLittleUnsettled;
   std::uint64_t min_free_disk_bytes = 0;
   std::uint64_t rewrite_above_bytes = 0;    // of a checkpoint's file

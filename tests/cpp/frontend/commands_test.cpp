@@ -335,7 +335,7 @@ TEST_F(FrontendTest, ConfigGetTellsSettingsByTheirOwnNamesAndByRedis) {
   EXPECT_EQ(ask({"CONFIG", "GET", "port"}), "*2\r\n$4\r\nport\r\n$4\r\n9001\r\n")
       << "as it is bound";
   const Bytes all = ask({"CONFIG", "GET", "*"});
-  EXPECT_TRUE(contains(all, "watch-buffer-bytes"));
+  EXPECT_TRUE(contains(all, "memory-bytes"));
   EXPECT_FALSE(contains(all, "sesame"));
 }
 

@@ -219,11 +219,5 @@ TEST_F(FrontendWatches, RefusesWhatItCannotDo) {
   EXPECT_TRUE(ask({"KV.WATCH", "y"}).starts_with("-LOADING"));
 }
 
-TEST_F(FrontendWatches, ANodeThatKeepsNothingSaysSo) {
-  view.node_options.watch_buffer_bytes = 0;
-  hello();
-  EXPECT_TRUE(ask({"KV.WATCH", "k"}).starts_with("-ERR this node keeps no changes"));
-}
-
 }  // namespace
 }  // namespace kvcluster::frontend

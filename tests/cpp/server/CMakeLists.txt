@@ -5,8 +5,6 @@ kv_test(server
           waiting_clients_test.cpp
   DEPENDS server fmt::fmt nlohmann_json::nlohmann_json)
 
-# By itself: it stands in for the allocator, which the nodes of the other tests would meet, too.
-kv_test(spare_memory SOURCES spare_memory_test.cpp DEPENDS server)
 
 # Separate, because death tests must fork from a process without threads.
 kv_test(crash_reporter SOURCES crash_reporter_test.cpp DEPENDS server nlohmann_json::nlohmann_json)

@@ -10,6 +10,7 @@ kv_test(storage_wal
     wal_crash_test.cpp
     wal_damage_test.cpp
     wal_space_test.cpp
+    wal_reader_test.cpp
     wal_salvage_test.cpp
     wal_test.cpp
   DEPENDS storage fmt::fmt)

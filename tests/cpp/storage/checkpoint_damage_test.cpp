@@ -272,7 +272,6 @@ TEST_F(CheckpointDamage, ADamagedRecordIsAbsentAndNotedWhenItIsRead) {
   put("b", "the value in question");
   put("c", "three");
   checkpoint(meta_at(1));
-  std::ignore = table->take_written();  // it would answer from memory
   Bytes whole = pages();
   const std::size_t at = whole.rfind("the value in question");
   ASSERT_NE(at, Bytes::npos);

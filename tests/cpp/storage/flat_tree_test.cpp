@@ -42,7 +42,6 @@ TEST_F(FlatTreeTest, EveryFlippedBitOfARecordIsNoticedAtTheNextStart) {
 // As LMDB, whose pages are mostly in memory: a view that is held is not touched.
 TEST_F(FlatTreeTest, ADamagedRecordIsNotedWhenItIsReadAndNotWrittenOn) {
   fill();
-  static_cast<void>(table->take_written());  // it would answer from memory
   const std::size_t at = memory->contents(kPages).rfind("key7");
   memory->flip_bit(kPages, at, 0);
   EXPECT_EQ(get("key7"), Bytes(30, 'v'));

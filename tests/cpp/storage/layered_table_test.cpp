@@ -158,23 +158,13 @@ TEST_P(LayeredTableTest, OnlyAValueOfTheUppermostLayerWithItsNoteIsEdited) {
   EXPECT_GT(table->memory_bytes(), memory + 900);
 }
 
-TEST_P(LayeredTableTest, WhatTheLastCheckpointWroteStaysAtHand) {
-  const kv::Table::Note note = {7, 7, 7, 7, 7, 7, 7, 7};
-  table->put_noted(kv::Space::kData, "a", "1", note);
-  put("gone", "1");
+TEST_P(LayeredTableTest, ACheckpointReleasesTheMemtable) {
+  table->put_noted(kv::Space::kData, "a", "1", {7});
+  EXPECT_GT(table->dirty_page_bytes(), 0U);
   checkpoint(meta_at(1));
-  EXPECT_NE(table->get_noted(kv::Space::kData, "a")->note, nullptr);
-  EXPECT_EQ(table->memory_bytes(), 0U);
-
-  erase("gone");
-  table->put_noted(kv::Space::kData, "b", "2", note);
-  const std::shared_ptr<const Memtable> outdated = table->take_written();
-  ASSERT_NE(outdated, nullptr);
-  EXPECT_EQ(outdated->entries(), 2U);
-  checkpoint(meta_at(2));
   EXPECT_EQ(table->get_noted(kv::Space::kData, "a")->note, nullptr);
-  EXPECT_NE(table->get_noted(kv::Space::kData, "b")->note, nullptr);
-  EXPECT_THAT(contents_of(*table), ElementsAre(Pair("a", "1"), Pair("b", "2")));
+  EXPECT_EQ(table->memory_bytes(), 0U);
+  EXPECT_EQ(table->dirty_page_bytes(), 0U);
 }
 
 TEST_P(LayeredTableTest, SpacesAreApart) {
