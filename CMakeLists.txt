@@ -39,7 +39,7 @@ enable_testing()
 
 # A layer sees only what stands before it; docs/architecture.md says which of them.
 foreach(layer IN ITEMS base raft kv script replica wire net settings storage node frontend server kvstore client
-                      testing/check testing/sim testing/campaign testing/faults bench)
+                      testing/disk testing/check testing/sim testing/campaign testing/faults bench)
   add_subdirectory(cpp/${layer})
 endforeach()
 

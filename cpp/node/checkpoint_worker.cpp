@@ -11,25 +11,22 @@ std::optional<CheckpointerReport> CheckpointWorker::perform(CheckpointerJob job)
 CheckpointWorker::Done CheckpointWorker::run(storage::CheckpointJob job) {
   // The log has overtaken what was being received: it will not be installed any more.
   if (receiving_ && receiving_->last.index <= job.meta.applied.index) receiving_.reset();
-  Status status = store_.write_checkpoint(job, pace_.rest);
+  Status status = store_.write_checkpoint(job);
   if (status) job.changes.reset();  // here, not between two turns of the node
   return CheckpointWritten{std::move(job), std::move(status)};
 }
 
 CheckpointWorker::Done CheckpointWorker::run(Dispose old) {
-  storage::Memtable::shrink_away(std::move(old.layers.active), pace_.rest);
-  storage::Memtable::shrink_away(std::move(old.layers.frozen), pace_.rest);
-  storage::Environment::shrink_away(std::move(old.layers.base), pace_.rest);
-  return Disposed{old.layers.file_bytes};
+  return Disposed{std::exchange(old.layers, {}).file_bytes};
 }
 
 CheckpointWorker::Done CheckpointWorker::run(MakeSpare /*spare*/) {
-  return SpareMade{store_.wal().spares().make(pace_.go_on)};
+  return SpareMade{store_.wal().spares().make(spare_wanted_)};
 }
 
 CheckpointWorker::Done CheckpointWorker::run(Rewrite /*rewrite*/) {
   if (receiving_) return Rewritten{fail(ErrorCode::kBusy, "a snapshot is being received")};
-  return Rewritten{store_.rewrite_checkpoint(pace_.rest)};
+  return Rewritten{store_.rewrite_checkpoint()};
 }
 
 CheckpointWorker::Done CheckpointWorker::run(const raft::SnapshotRead& read) {

@@ -43,7 +43,7 @@ struct BackupRead {
 };
 // Releases the backup's view. No report.
 struct EndBackup {
-  std::uint64_t backup = 0;  // 0: all, because the map must grow
+  std::uint64_t backup = 0;  // 0: all
 };
 using CheckpointerJob =
     std::variant<storage::CheckpointJob, Dispose, MakeSpare, Rewrite, raft::SnapshotRead,
@@ -92,15 +92,10 @@ using CheckpointerReport =
 
 class CheckpointWorker {
  public:
-  // How a long job leaves the disk and its processor to others; both may be empty.
-  struct Pace {
-    storage::Rest rest;             // between the parts of a checkpoint
-    std::function<bool()> go_on{};  // a spare segment is still wanted, and nothing else waits
-  };
-
-  // `store` outlives this object.
-  CheckpointWorker(storage::Store& store, std::size_t chunk_bytes, Pace pace)
-      : store_(store), chunk_bytes_(chunk_bytes), pace_(std::move(pace)) {}
+  // `store` outlives this object. Work on a spare segment stops when `spare_wanted` returns false.
+  CheckpointWorker(storage::Store& store, std::size_t chunk_bytes,
+                   std::function<bool()> spare_wanted = {})
+      : store_(store), chunk_bytes_(chunk_bytes), spare_wanted_(std::move(spare_wanted)) {}
 
   [[nodiscard]] std::optional<CheckpointerReport> perform(CheckpointerJob job);
 
@@ -131,7 +126,7 @@ class CheckpointWorker {
 
   storage::Store& store_;
   std::size_t chunk_bytes_;
-  Pace pace_;
+  std::function<bool()> spare_wanted_;
   std::map<NodeId, Sending> readers_;
   std::map<std::uint64_t, std::unique_ptr<storage::SnapshotReader>> backups_;
   // And what is received: its sender may have looked at the end alone.

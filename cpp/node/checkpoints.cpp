@@ -60,7 +60,6 @@ Backups::Stand Checkpoints::stand() const {
 }
 
 void Checkpoints::want() {
-  if (uses_disk()) parts_.ports.workers.hurry();
   if (!under_way_) due_.want();
 }
 
@@ -68,8 +67,6 @@ Status Checkpoints::begin_if_due() {
   const CheckpointDue::Load load = this->load();
   const Quota& quota = parts_.quota;
   const bool early = quota.needs_checkpoint(due_.logged_since(load));
-  if (uses_disk() && (early || quota.exceeded() || due_.at_limit(load)))
-    parts_.ports.workers.hurry();
   const auto wanted = backups_.go_on(stand());
   if (!wanted) return std::unexpected(wanted.error());
   if (*wanted) want();
@@ -103,16 +100,7 @@ Status Checkpoints::answer(Instant now, CheckpointWritten written) {
                            {{"event", "checkpoint_overtaken"}});
     return dispose(storage::OldLayers{.frozen = std::move(written.job.frozen)});
   }
-  const auto ended = parts_.store.end_checkpoint(written.status);
-  if (!ended && ended.error().code == ErrorCode::kBusy) {
-    // Views for snapshots keep the map from growing. Their transfers start anew; the job finds the
-    // map full once more and comes back here.
-    KV_TRY(parts_.ports.workers.work(EndReads{kNoNode}));
-    KV_TRY(parts_.ports.workers.work(EndBackup{}));
-    return parts_.ports.workers.work(std::move(written.job));
-  }
-  if (!ended) return std::unexpected(ended.error());  // no other begins: the state is given up
-  if (!*ended) return parts_.ports.workers.work(std::move(written.job));
+  KV_TRY(parts_.store.end_checkpoint(written.status));
   under_way_ = false;
   const Index index = written.job.meta.applied.index;
   due_.ended(index);

@@ -45,8 +45,6 @@ class Workers {
   [[nodiscard]] virtual Status write_log(storage::WriterJob job) = 0;
   // Ends in Node::worked().
   [[nodiscard]] virtual Status work(CheckpointerJob job) = 0;
-  // The checkpoint under way is needed soon: it rests no more.
-  virtual void hurry() = 0;
 
   // The log is given these: whoever makes a spare segment leaves off.
   virtual void log_needed(const std::vector<raft::PersistBatch>& batches) = 0;

@@ -217,7 +217,7 @@ Status Node::form_with_backup(const replica::Genesis& genesis) {
   }
   meta.configuration = genesis.configuration;
   meta.installed = true;
-  KV_TRY(store_->write_checkpoint(store_->begin_checkpoint(std::move(meta)), {}));
+  KV_TRY(store_->write_checkpoint(store_->begin_checkpoint(std::move(meta))));
   backup_.clear();
   ports_.log.info(fmt::format("a new cluster is formed, with the backup up to index {}; revisions "
                               "continue at {}; members: {}",

@@ -6,18 +6,14 @@ kv_layer(storage
     checkpoint/kept_changes.cpp
     checkpoint/lmdb_tree.cpp
     checkpoint/page_check.cpp
-    checkpoint/page_fetch.cpp
     checkpoint/record_checksum.cpp
-    checkpoint/tree.cpp
     directory/data_directory.cpp
     directory/identity.cpp
     directory/repair_mark.cpp
     directory/restored_directory.cpp
     directory/set_aside.cpp
     disk.cpp
-    flat_tree.cpp
     log_start.cpp
-    memory_disk.cpp
     posix_disk.cpp
     snapshot/snapshot_check.cpp
     snapshot/snapshot_format.cpp

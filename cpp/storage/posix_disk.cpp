@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <system_error>
 
+#include "storage/checkpoint/lmdb_tree.hpp"
 #include "storage/file_mode.hpp"
 
 namespace kvcluster::storage {
@@ -131,6 +132,10 @@ class PosixDisk final : public Disk {
     Descriptor descriptor(::openat(root_.get(), name.c_str(), flags, kFileMode));
     if (descriptor.get() < 0) return failed("cannot open", name);
     return std::make_unique<PosixFile>(std::move(descriptor), full(name));
+  }
+
+  Result<std::unique_ptr<Tree>> open_tree(const std::string& directory, OpenMode mode) override {
+    return open_lmdb_tree(*this, directory, mode);
   }
 
   Status rename(const std::string& from, const std::string& to) override {

@@ -44,7 +44,7 @@ Status Store::create(DataDirectory& directory, const StoreOptions& options) {
   if (!pristine) return std::unexpected(pristine.error());
   if (!*pristine) return without_identity(directory.path(), "its log has records");
   KV_TRY(remove_log(disk));
-  KV_TRY(CheckpointStore::create(disk, options.environment));
+  KV_TRY(CheckpointStore::create(disk));
   const WalIdentity owner{options.node, options.fresh_incarnation};
   KV_TRY(Wal::create(disk, options.wal, owner));
   return directory.write_identity({options.node, options.fresh_incarnation, {}});
@@ -66,7 +66,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   opened.fresh = !store->directory_->identity().has_value();
   if (opened.fresh) KV_TRY(create(*store->directory_, options));
 
-  auto state = store->open_checkpoint(options);
+  auto state = store->open_checkpoint();
   if (!state) return std::unexpected(std::move(state).error());
   state->told = options.told_members;
   state->members_of = options.members_of;
@@ -74,7 +74,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   auto log = start_log(store->directory_->disk(), options.wal,
                        {identity.node, identity.incarnation}, *state);
   if (!log) return std::unexpected(std::move(log).error());
-  if (log->gave_up) KV_TRY(store->give_up_checkpoint(options));
+  if (log->gave_up) KV_TRY(store->give_up_checkpoint());
   if (!log->mark) KV_TRY(discard_set_aside(store->directory_->disk()));
   if (log->gave_up && log->mark) KV_TRY(begin_regaining(store->directory_->disk()));
   if (const auto& meta = store->checkpoints_->meta()) KV_TRY(store->keep_members(*meta));
@@ -96,9 +96,9 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
 }
 
 // Damage is no error here: what is to be done about it depends on the log too.
-Result<StateFound> Store::open_checkpoint(const StoreOptions& options) {
+Result<StateFound> Store::open_checkpoint() {
   StateFound state;
-  auto opened = CheckpointStore::open(directory_->disk(), options.environment);
+  auto opened = CheckpointStore::open(directory_->disk());
   if (!opened) {
     if (opened.error().code != ErrorCode::kCorruption) return std::unexpected(opened.error());
     state.damage = opened.error().context;
@@ -112,9 +112,9 @@ Result<StateFound> Store::open_checkpoint(const StoreOptions& options) {
   return state;
 }
 
-Status Store::give_up_checkpoint(const StoreOptions& options) {
+Status Store::give_up_checkpoint() {
   checkpoints_.reset();  // an environment is opened once in a process
-  auto anew = CheckpointStore::begin_anew(directory_->disk(), options.environment);
+  auto anew = CheckpointStore::begin_anew(directory_->disk());
   if (!anew) return std::unexpected(std::move(anew).error());
   checkpoints_ = std::move(*anew);
   return {};
@@ -173,32 +173,25 @@ CheckpointJob Store::begin_checkpoint(CheckpointMeta meta) {
           .environment = table_->environment_number()};
 }
 
-Status Store::write_checkpoint(const CheckpointJob& job, const Rest& rest) {
-  return checkpoints_->write(job, rest);
+Status Store::write_checkpoint(const CheckpointJob& job) { return checkpoints_->write(job); }
+
+Status Store::end_checkpoint(const Status& written) {
+  KV_TRY(written);
+  return table_->checkpoint_done();
 }
 
-Result<bool> Store::end_checkpoint(const Status& written) {
-  if (written) {
-    KV_TRY(table_->checkpoint_done());
-    return true;
-  }
-  if (written.error().code != ErrorCode::kLimitExceeded) return std::unexpected(written.error());
-  KV_TRY(table_->grow_base());
-  return false;
-}
-
-Result<std::shared_ptr<Environment>> Store::rewrite_checkpoint(const Rest& rest) {
+Result<std::shared_ptr<Environment>> Store::rewrite_checkpoint() {
+  constexpr std::size_t kChunkBytes = 64U << 10U;
   auto reader = open_snapshot();
   if (!reader) return std::unexpected(std::move(reader).error());
-  auto writer = SnapshotWriter::begin(*checkpoints_, identity().cluster, rest);
+  auto writer = SnapshotWriter::begin(*checkpoints_, identity().cluster);
   if (!writer) return std::unexpected(std::move(writer).error());
   for (bool done = false; !done;) {
     const std::uint64_t offset = (*writer)->next_offset();
-    const auto piece = (*reader)->read(offset, Steps::kPartBytes);
+    const auto piece = (*reader)->read(offset, kChunkBytes);
     if (!piece) return std::unexpected(piece.error());
     KV_TRY((*writer)->write(offset, piece->data.view()));
     done = piece->done;
-    if (rest) rest();
   }
   auto written = (*writer)->finish_copy();
   if (!written) return std::unexpected(std::move(written).error());

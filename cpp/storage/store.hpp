@@ -44,7 +44,6 @@ struct StoreOptions {
   // See StateFound.
   std::function<raft::Configuration(BytesView genesis)> members_of;
   WalOptions wal;
-  EnvironmentOptions environment;
   FeatureLevels levels = kKnownLevels;  // that this program knows
 };
 
@@ -81,16 +80,15 @@ class Store {
   // A checkpoint, step by step: begin on the reactor, write on the checkpointer, end on the
   // reactor. Requires: none is under way; `meta` describes the table as it is now.
   [[nodiscard]] CheckpointJob begin_checkpoint(CheckpointMeta meta);
-  [[nodiscard]] Status write_checkpoint(const CheckpointJob& job, const Rest& rest);
-  // `written`: what write_checkpoint gave. True: done, the log may be compacted up to the job's
-  // index. False: write the same job again (the map was grown).
-  // Errors: kBusy: snapshots are being read, end them and call again; any other: end the node.
-  [[nodiscard]] Result<bool> end_checkpoint(const Status& written);
+  [[nodiscard]] Status write_checkpoint(const CheckpointJob& job);
+  // `written` is the result of write_checkpoint(). On success, the log may be compacted up to the
+  // job's index.
+  [[nodiscard]] Status end_checkpoint(const Status& written);
 
   // The checkpoint anew, without what its file holds besides; it takes the old one's place,
   // durably. The table is then to be moved there. Errors: kNotFound: the old one stands;
   // kCorruption: it is damaged; kIo, kDiskFull: end the node.
-  [[nodiscard]] Result<std::shared_ptr<Environment>> rewrite_checkpoint(const Rest& rest);
+  [[nodiscard]] Result<std::shared_ptr<Environment>> rewrite_checkpoint();
 
   // The newest durable checkpoint, for a peer. Errors: kNotFound before the first one.
   [[nodiscard]] Result<std::unique_ptr<SnapshotReader>> open_snapshot();
@@ -102,11 +100,11 @@ class Store {
   Store() = default;
   [[nodiscard]] static Status create(DataDirectory& directory, const StoreOptions& options);
 
-  [[nodiscard]] Result<StateFound> open_checkpoint(const StoreOptions& options);
+  [[nodiscard]] Result<StateFound> open_checkpoint();
   // For the day when log and checkpoint are damaged; see repair_mark.hpp.
   [[nodiscard]] Status keep_members(const CheckpointMeta& meta);
   // A new, empty checkpoint in place of the one that is there.
-  [[nodiscard]] Status give_up_checkpoint(const StoreOptions& options);
+  [[nodiscard]] Status give_up_checkpoint();
 
   // In this order: what is used by another is destroyed after it.
   FeatureLevels levels_;

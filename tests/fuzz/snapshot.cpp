@@ -17,8 +17,6 @@
 namespace kvcluster::storage {
 namespace {
 
-constexpr EnvironmentOptions kOptions = {.map_bytes = 1U << 20U};
-
 // One directory for all inputs, gone at the end.
 class Receiver {
  public:
@@ -26,8 +24,8 @@ class Receiver {
     path_ = (std::filesystem::temp_directory_path() / "kv-fuzz-XXXXXX").string();
     KV_CHECK(::mkdtemp(path_.data()) != nullptr, "a temporary directory is made");
     disk_ = std::move(*open_posix_disk(path_));
-    KV_CHECK(CheckpointStore::create(*disk_, kOptions), "a store is made");
-    store_ = std::move(*CheckpointStore::open(*disk_, kOptions));
+    KV_CHECK(CheckpointStore::create(*disk_), "a store is made");
+    store_ = std::move(*CheckpointStore::open(*disk_));
   }
   ~Receiver() {
     store_.reset();

@@ -7,9 +7,9 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "storage/memory_disk.hpp"
 #include "storage/wal/wal_format.hpp"
 #include "storage/wal/wal_recovery.hpp"
+#include "testing/disk/memory_disk.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -6,10 +6,10 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "storage/memory_disk.hpp"
 #include "storage/wal/wal.hpp"
 #include "storage/wal/wal_recovery.hpp"
 #include "storage/wal/wal_salvage.hpp"
+#include "testing/disk/memory_disk.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -146,7 +146,7 @@ void apply_on_a_node(benchmark::State& state, const std::vector<Bytes>& payloads
   {
     const auto disk = storage::open_posix_disk(directory);
     KV_CHECK(disk, "a new directory opens");
-    auto base = storage::Environment::make(**disk, 1, {.map_bytes = std::size_t{1} << 20U});
+    auto base = storage::Environment::open(**disk, 1, storage::OpenMode::kCreateNew);
     KV_CHECK(base, "a new directory opens");
     auto table = storage::LayeredTable::open(*std::move(base));
     KV_CHECK(table, "a new checkpoint can be read");

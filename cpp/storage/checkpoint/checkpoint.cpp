@@ -56,30 +56,37 @@ Result<CheckpointMeta> decode_checkpoint_meta(BytesView in) {
   return meta;
 }
 
-CheckpointStore::CheckpointStore(Disk& disk, const EnvironmentOptions& options)
-    : disk_(disk), options_(options) {}
+Result<std::optional<CheckpointMeta>> read_checkpoint_meta(const ReadTransaction& view) {
+  const auto raw = view.meta();
+  if (!view.damage().empty()) return fail(ErrorCode::kCorruption, view.damage());
+  if (!raw) return std::nullopt;
+  auto meta = decode_checkpoint_meta(*raw);
+  if (!meta) return std::unexpected(std::move(meta).error());
+  return std::optional(std::move(*meta));
+}
 
-Status CheckpointStore::create(Disk& disk, const EnvironmentOptions& options) {
+CheckpointStore::CheckpointStore(Disk& disk) : disk_(disk) {}
+
+Status CheckpointStore::create(Disk& disk) {
   const auto named = disk.exists(kCurrentFile);
   if (!named) return std::unexpected(named.error());
   if (*named) {
-    const auto existing = open(disk, options);
+    const auto existing = open(disk);
     if (!existing) return std::unexpected(existing.error());
     if (!(*existing)->meta()) return {};
     return fail(
         ErrorCode::kCorruption,
         fmt::format("{} holds a checkpoint, but no identity file; restore it", disk.path()));
   }
-  CheckpointStore store(disk, options);
+  CheckpointStore store(disk);
   KV_TRY(store.remove_leftovers(0));
   const auto first = store.make_successor();
   if (!first) return std::unexpected(first.error());
-  return store.name_current(**first);
+  return write_current(disk, {.environment = (*first)->number()});
 }
 
-Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk,
-                                                               const EnvironmentOptions& options) {
-  std::unique_ptr<CheckpointStore> store(new CheckpointStore(disk, options));
+Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk) {
+  std::unique_ptr<CheckpointStore> store(new CheckpointStore(disk));
   const auto named = disk.exists(kCurrentFile);
   if (!named) return std::unexpected(named.error());
   if (!*named) {
@@ -90,8 +97,7 @@ Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk,
   }
   const auto current = read_current(disk);
   if (!current) return std::unexpected(current.error());
-  // A kill may have left the new name in the cache alone, and the next commit writes over the meta
-  // page of the one that the old name stands for.
+  // After a kill, CURRENT may not be durable yet. It must be before the old environment is removed.
   KV_TRY(disk.sync_directory(""));
   KV_TRY(store->remove_leftovers(current->environment));
   const std::string name = name_of(current->environment);
@@ -103,30 +109,32 @@ Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk,
                                                     "see 'A dead node' in the operations guide",
                                                     kCurrentFile, name));
   }
-  auto environment = Environment::open(disk, current->environment, current->commit, options);
+  auto environment = Environment::open(disk, current->environment, OpenMode::kExisting);
   if (!environment) return std::unexpected(std::move(environment).error());
   store->environment_ = std::move(*environment);
-  store->settled_ = current->commit;
   auto view = ReadTransaction::begin(store->environment_);
   if (!view) return std::unexpected(std::move(view).error());
-  if (const auto meta = view->meta()) {
-    auto decoded = decode_checkpoint_meta(*meta);
-    if (!decoded) return std::unexpected(std::move(decoded).error());
-    store->meta_ = std::move(*decoded);
+  auto meta = read_checkpoint_meta(*view);
+  if (!meta) return std::unexpected(std::move(meta).error());
+  store->meta_ = std::move(*meta);
+  const std::uint64_t index = store->meta_ ? store->meta_->applied.index.value() : 0;
+  if (index < current->min_index) {
+    return fail(ErrorCode::kCorruption,
+                fmt::format("{} has lost a commit: it is at index {}, but {} records index {}",
+                            pages, index, kCurrentFile, current->min_index));
   }
   return store;
 }
 
-Result<std::unique_ptr<CheckpointStore>> CheckpointStore::begin_anew(
-    Disk& disk, const EnvironmentOptions& options) {
-  std::unique_ptr<CheckpointStore> store(new CheckpointStore(disk, options));
+Result<std::unique_ptr<CheckpointStore>> CheckpointStore::begin_anew(Disk& disk) {
+  std::unique_ptr<CheckpointStore> store(new CheckpointStore(disk));
   const auto present = store->numbers();
   if (!present) return std::unexpected(present.error());
   const std::uint64_t number = present->empty() ? 1 : std::ranges::max(*present) + 1;
   auto environment = store->make_environment(number);
   if (!environment) return std::unexpected(std::move(environment).error());
   store->environment_ = std::move(*environment);
-  KV_TRY(store->settle({}));
+  KV_TRY(write_current(disk, {.environment = number}));
   for (const std::uint64_t old : *present) {
     const auto kept = set_aside_checkpoint(disk, name_of(old));
     if (!kept) return std::unexpected(kept.error());
@@ -135,35 +143,26 @@ Result<std::unique_ptr<CheckpointStore>> CheckpointStore::begin_anew(
   return store;
 }
 
-Status CheckpointStore::write(const CheckpointJob& job, const Rest& rest) {
+Status CheckpointStore::write(const CheckpointJob& job) {
   const bool superseded = job.environment != environment_->number();  // by a snapshot
   if (superseded && !mutated(Mutant::kCheckpointOverSnapshot)) return {};
-  // Only a state that was given up and built anew from nothing may stand at an older entry.
-  KV_CHECK(!meta_ || job.frozen->hides_below() || job.meta.applied.index >= meta_->applied.index,
-           "checkpoints never go back");
+  KV_CHECK(!meta_ || job.meta.applied.index >= meta_->applied.index, "checkpoints never go back");
   // First, so that they reach up to the checkpoint that a crash leaves, whichever that is.
   const std::string directory = name_of(job.environment);
-  KV_TRY(job.changes ? write_kept_changes(disk_, directory, *job.changes, rest)
+  KV_TRY(job.changes ? write_kept_changes(disk_, directory, *job.changes)
                      : remove_kept_changes(disk_, directory));
-  return write_records(job, rest);
-}
-
-Status CheckpointStore::write_records(const CheckpointJob& job, const Rest& rest) {
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
-  Steps steps(rest);
+  if (job.frozen->hides_below()) KV_TRY(transaction->clear());
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);
-    if (job.frozen->hides_below()) KV_TRY(transaction->clear(space));
     for (const Cell& cell : job.frozen->ordered(space)) {
       KV_TRY(cell.erased() ? transaction->erase(space, cell.key())
                            : transaction->put(space, cell.key(), cell.value()));
-      steps.took(cell.value().size());
     }
   }
   if (mutated(Mutant::kAppliedOutsideCheckpoint)) {
     KV_TRY(transaction->commit());
-    KV_TRY(settle(rest));
     transaction = WriteTransaction::begin(*environment_);
     if (!transaction) return std::unexpected(std::move(transaction).error());
   }
@@ -171,26 +170,17 @@ Status CheckpointStore::write_records(const CheckpointJob& job, const Rest& rest
   encode(job.meta, meta);
   KV_TRY(transaction->put_meta(meta));
   KV_TRY(transaction->commit());
-  KV_TRY(settle(rest));
   meta_ = job.meta;
-  return {};
-}
-
-Status CheckpointStore::settle(const Rest& rest) {
-  if (environment_->commits() == settled_) return {};
-  KV_TRY(environment_->sync(rest));
-  KV_TRY(name_current(*environment_));
-  settled_ = environment_->commits();
-  return {};
+  return write_current(disk_, {environment_->number(), job.meta.applied.index.value()});
 }
 
 std::optional<kv::KeptChanges> CheckpointStore::changes() const {
   return read_kept_changes(disk_, name_of(environment_->number()));
 }
 
-Status CheckpointStore::copy_changes_to(const Environment& successor, const Rest& rest) {
+Status CheckpointStore::copy_changes_to(const Environment& successor) {
   const auto kept = changes();
-  return kept ? write_kept_changes(disk_, name_of(successor.number()), *kept, rest) : Status();
+  return kept ? write_kept_changes(disk_, name_of(successor.number()), *kept) : Status();
 }
 
 Result<std::shared_ptr<Environment>> CheckpointStore::make_successor() {
@@ -199,7 +189,7 @@ Result<std::shared_ptr<Environment>> CheckpointStore::make_successor() {
 
 Result<std::shared_ptr<Environment>> CheckpointStore::make_environment(std::uint64_t number) {
   KV_TRY(remove_environment(number));
-  auto environment = Environment::make(disk_, number, options_);
+  auto environment = Environment::open(disk_, number, OpenMode::kCreateNew);
   if (!environment) return environment;
   // Its pages are durable, but not yet the directories that name them.
   KV_TRY(disk_.sync_directory(name_of(number)));
@@ -207,21 +197,12 @@ Result<std::shared_ptr<Environment>> CheckpointStore::make_environment(std::uint
   return environment;
 }
 
-Status CheckpointStore::switch_to(std::shared_ptr<Environment> successor) {
-  std::optional<CheckpointMeta> meta;
-  {
-    auto view = ReadTransaction::begin(successor);
-    if (!view) return std::unexpected(std::move(view).error());
-    const auto raw = view->meta();
-    KV_CHECK(raw.has_value(), "only a complete environment takes the place of another");
-    auto decoded = decode_checkpoint_meta(*raw);
-    if (!decoded) return std::unexpected(std::move(decoded).error());
-    meta = std::move(*decoded);
-  }
-  KV_TRY(name_current(*successor));
+Status CheckpointStore::switch_to(std::shared_ptr<Environment> successor, CheckpointMeta meta) {
+  Current current{successor->number(), meta.applied.index.value()};
+  if (mutated(Mutant::kSnapshotNotDurable)) current = {.environment = environment_->number()};
+  KV_TRY(write_current(disk_, current));
   const std::uint64_t old = environment_->number();
   environment_ = std::move(successor);
-  settled_ = environment_->commits();
   meta_ = std::move(meta);
   // Who still reads the old files keeps them open; their names are not needed any more. What
   // cannot be removed now is removed at the next start.
@@ -233,10 +214,6 @@ void CheckpointStore::discard_successor(std::uint64_t number) {
   KV_CHECK(number != environment_->number(), "the current checkpoint stays");
   // What cannot be removed now is removed by the next attempt, or at the next start.
   static_cast<void>(remove_environment(number));
-}
-
-Status CheckpointStore::name_current(const Environment& environment) {
-  return write_current(disk_, {environment.number(), environment.commits()});
 }
 
 Status CheckpointStore::remove_environment(std::uint64_t number) {

@@ -1,10 +1,8 @@
-// The durable state: one environment, changed by one transaction a checkpoint.
+// The durable state. A checkpoint is one durable transaction that writes the changed records
+// together with their log position, so a crash leaves either the old checkpoint or the new one.
 //
-// The file CURRENT names the environment and the commit that count, once both are durable. Its
-// trees are copy-on-write and keeps the last commit whole while the next one is written, so after a
-// crash there is exactly one checkpoint: the records, and the log position they stand at, together.
-// A snapshot from a peer is received into a new environment beside the old one. What CURRENT does
-// not name is removed at the next start, be it an environment or a commit.
+// Installing a snapshot or compacting the file builds a new environment beside the active one, and
+// then switches the file CURRENT to it. Startup removes all other environments.
 #pragma once
 
 #include <cstdint>
@@ -38,6 +36,9 @@ struct CheckpointMeta {
 void encode(const CheckpointMeta& meta, Bytes& out);
 // Errors: kCorruption, kVersionMismatch.
 [[nodiscard]] Result<CheckpointMeta> decode_checkpoint_meta(BytesView in);
+// Returns nullopt before the first checkpoint. Errors: kCorruption, kVersionMismatch.
+[[nodiscard]] Result<std::optional<CheckpointMeta>> read_checkpoint_meta(
+    const ReadTransaction& view);
 
 // All that a checkpoint writes. Made by the table's owner, written by the checkpointer.
 struct CheckpointJob {
@@ -53,26 +54,22 @@ class CheckpointStore {
  public:
   // Makes an empty environment and CURRENT, durably. What a start that was cut short left behind
   // is removed. Errors: kCorruption when there is a checkpoint; kIo, kDiskFull.
-  [[nodiscard]] static Status create(Disk& disk, const EnvironmentOptions& options);
+  [[nodiscard]] static Status create(Disk& disk);
 
   // Opens what CURRENT names and removes what it does not. `disk` is the data directory, and must
   // outlive the store.
   // Errors: kCorruption, kVersionMismatch, kIo, kDiskFull, kBusy.
-  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> open(
-      Disk& disk, const EnvironmentOptions& options);
+  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> open(Disk& disk);
 
   // An empty environment in place of whatever is there, durably: what is there cannot be used,
   // and stands aside (set_aside.hpp).
   // Errors: kIo, kDiskFull.
-  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> begin_anew(
-      Disk& disk, const EnvironmentOptions& options);
+  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> begin_anew(Disk& disk);
 
   // Puts the job's changes and meta into the environment, in one transaction; durable on return.
   // A job from before a snapshot install is superseded: nothing is written.
-  // `rest`: after every few records, and see Environment::sync().
-  // Errors: kLimitExceeded: the map is full and must be grown by the table's owner
-  // (LayeredTable::grow_base), then write the same job again. kIo, kDiskFull: end the node.
-  [[nodiscard]] Status write(const CheckpointJob& job, const Rest& rest = {});
+  // Errors: kDiskFull, kIo, kCorruption. Either checkpoint may then be on disk.
+  [[nodiscard]] Status write(const CheckpointJob& job);
 
   [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }
   // Empty before the first checkpoint.
@@ -85,29 +82,23 @@ class CheckpointStore {
   [[nodiscard]] Result<std::shared_ptr<Environment>> make_successor();
   // Makes a successor, which is complete and durable, the current one, durably. The old one's
   // files go; who still reads it may go on.
-  // Errors: kIo, kDiskFull: it is not known which of them counts, end the node.
-  [[nodiscard]] Status switch_to(std::shared_ptr<Environment> successor);
+  // Errors: kDiskFull, kIo. Either environment may then be the active one.
+  [[nodiscard]] Status switch_to(std::shared_ptr<Environment> successor, CheckpointMeta meta);
   // Puts what changes() gives beside the successor's records.
-  [[nodiscard]] Status copy_changes_to(const Environment& successor, const Rest& rest);
+  [[nodiscard]] Status copy_changes_to(const Environment& successor);
   // Removes a successor that was not completed.
   void discard_successor(std::uint64_t number);
 
  private:
-  CheckpointStore(Disk& disk, const EnvironmentOptions& options);
+  explicit CheckpointStore(Disk& disk);
   [[nodiscard]] Result<std::shared_ptr<Environment>> make_environment(std::uint64_t number);
-  [[nodiscard]] Status write_records(const CheckpointJob& job, const Rest& rest);
-  // Makes the newest commit durable, and the one that counts.
-  [[nodiscard]] Status settle(const Rest& rest);
-  [[nodiscard]] Status name_current(const Environment& environment);
   [[nodiscard]] Status remove_environment(std::uint64_t number);
   // Directories of checkpoints that are there, named or not.
   [[nodiscard]] Result<std::vector<std::uint64_t>> numbers() const;
   [[nodiscard]] Status remove_leftovers(std::uint64_t keep);
 
   Disk& disk_;
-  EnvironmentOptions options_;
   std::shared_ptr<Environment> environment_;
-  std::uint64_t settled_ = 0;  // the commit that CURRENT names
   std::optional<CheckpointMeta> meta_;
 };
 

@@ -14,11 +14,11 @@ namespace {
 
 constexpr std::size_t kMaxCurrentBytes = 64;
 
-// "checkpoint-<n> <commit> <crc32c of what is before it, 8 hex digits>\n": readable, and damage is
+// "checkpoint-<n> <index> <crc32c of what is before it, 8 hex digits>\n": readable, and damage is
 // noticed.
 std::string line_of(const Current& current) {
   const std::string names =
-      fmt::format("{} {}", Environment::name_of(current.environment), current.commit);
+      fmt::format("{} {}", Environment::name_of(current.environment), current.min_index);
   return fmt::format("{} {:08x}\n", names, crc32c(names));
 }
 
@@ -32,7 +32,7 @@ Result<Current> read_current(Disk& disk) {
   const auto number = Environment::number_of(text.substr(0, space));
   Current current{number.value_or(0), 0};
   std::from_chars(text.data() + std::min(space + 1, text.size()), text.data() + text.size(),
-                  current.commit);
+                  current.min_index);
   if (!number || text != line_of(current)) {
     return fail(ErrorCode::kCorruption, fmt::format("{} does not name a checkpoint", kCurrentFile));
   }

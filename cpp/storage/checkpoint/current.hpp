@@ -1,5 +1,4 @@
-// The file CURRENT names the checkpoint that counts: its environment, and the last of its commits
-// that is durable. docs/format.md.
+// The file CURRENT names the active environment. See docs/format.md.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +12,9 @@ inline constexpr const char* kCurrentFile = "CURRENT";
 
 struct Current {
   std::uint64_t environment = 0;
-  std::uint64_t commit = 0;
+  // A lower bound for the applied index of the checkpoint. It reveals that LMDB has fallen back to
+  // an older commit because a meta page was damaged or its write was lost.
+  std::uint64_t min_index = 0;
 };
 
 // Errors: kNotFound, kCorruption, kIo.

@@ -18,8 +18,7 @@ constexpr const char* kFresh = ".new";
 
 std::string name_in(const std::string& directory) { return directory + "/" + kChangesFile; }
 
-Status write_rows(Disk& disk, const std::string& name, const kv::KeptChanges& kept,
-                  const Rest& rest) {
+Status write_rows(Disk& disk, const std::string& name, const kv::KeptChanges& kept) {
   auto file = disk.open(name, OpenMode::kCreateNew);
   if (!file) return std::unexpected(std::move(file).error());
   Bytes head;
@@ -35,10 +34,8 @@ Status write_rows(Disk& disk, const std::string& name, const kv::KeptChanges& ke
     return (*file)->write_at(std::exchange(offset, offset + bytes.size()), bytes);
   };
   KV_TRY(write(head));
-  Steps steps(rest);
   for (const Slice& rows : kept.rows) {
     KV_TRY(write(rows.view()));
-    steps.took(rows.size());
   }
   Bytes tail;
   Encoder(tail).u32(sum);
@@ -47,10 +44,9 @@ Status write_rows(Disk& disk, const std::string& name, const kv::KeptChanges& ke
 
 }  // namespace
 
-Status write_kept_changes(Disk& disk, const std::string& directory, const kv::KeptChanges& kept,
-                          const Rest& rest) {
+Status write_kept_changes(Disk& disk, const std::string& directory, const kv::KeptChanges& kept) {
   const std::string fresh = name_in(directory) + kFresh;
-  if (write_rows(disk, fresh, kept, rest) && disk.rename(fresh, name_in(directory))) return {};
+  if (write_rows(disk, fresh, kept) && disk.rename(fresh, name_in(directory))) return {};
   return remove_kept_changes(disk, directory);
 }
 

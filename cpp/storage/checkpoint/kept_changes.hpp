@@ -11,7 +11,6 @@
 
 #include "base/result.hpp"
 #include "kv/state/change.hpp"
-#include "storage/checkpoint/rest.hpp"
 #include "storage/disk.hpp"
 
 namespace kvcluster::storage {
@@ -20,7 +19,7 @@ inline constexpr const char* kChangesFile = "changes";
 
 // In place of what was kept there before. Errors: kIo: neither could be written nor removed.
 [[nodiscard]] Status write_kept_changes(Disk& disk, const std::string& directory,
-                                        const kv::KeptChanges& kept, const Rest& rest = {});
+                                        const kv::KeptChanges& kept);
 [[nodiscard]] Status remove_kept_changes(Disk& disk, const std::string& directory);
 
 // nullopt: there are none that are whole.

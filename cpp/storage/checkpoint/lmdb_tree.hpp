@@ -1,5 +1,5 @@
-// LMDB's trees: RAII over lmdb.h, with its rules kept: one open per process, never over fork, no
-// view out of its transaction, the map resized only while no transaction is open.
+// Tree implemented with LMDB's public API. A process must open a directory at most once at a time,
+// and must not use it across fork().
 #pragma once
 
 #include <cstdint>
@@ -14,14 +14,15 @@
 
 namespace kvcluster::storage {
 
-// See make_tree() and open_tree(). Requires: the disk has a path.
-[[nodiscard]] Result<std::unique_ptr<Tree>> make_lmdb_tree(Disk& disk, const std::string& directory,
-                                                           std::uint64_t map_bytes);
-[[nodiscard]] Result<std::unique_ptr<Tree>> open_lmdb_tree(Disk& disk, const std::string& directory,
-                                                           std::uint64_t commit,
-                                                           std::uint64_t map_bytes);
+// This record in kMetaSpace holds the 64-bit sum of all other records' checksums. It exposes a lost
+// write, which leaves a stale page whose own checksums are valid.
+inline constexpr BytesView kChecksumSumKey = "sum";
 
-// Of the LMDB database with this name: a kv::Space, or kMetaSpace; nullopt: it is not ours.
+// See Disk::open_tree(). Requires: the disk has a path.
+[[nodiscard]] Result<std::unique_ptr<Tree>> open_lmdb_tree(Disk& disk, const std::string& directory,
+                                                           OpenMode mode);
+
+// Returns the kv::Space or kMetaSpace stored in the LMDB database `name`, or nullopt if unknown.
 [[nodiscard]] std::optional<std::uint8_t> space_of_database(BytesView name);
 
 }  // namespace kvcluster::storage

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/codec.hpp"
 #include "kv/table/table.hpp"
 #include "storage/checkpoint/lmdb_tree.hpp"
 #include "storage/checkpoint/page_format.hpp"
@@ -27,18 +28,26 @@ enum class Kind : std::uint8_t { kFree, kMain, kRecords };
 
 class Walk {
  public:
-  Walk(File& file, std::string name, std::uint64_t commit)
-      : file_(file), name_(std::move(name)), commit_(commit) {}
+  Walk(File& file, std::string name) : file_(file), name_(std::move(name)) {}
 
   Result<PageCheck> run() {
     const auto size = file_.size();
     if (!size) return std::unexpected(size.error());
     file_bytes_ = *size;
+    const auto first = read(0);
+    if (!first) return std::unexpected(first.error());
+    const lmdb::Meta header = lmdb::load_meta(*first);
+    if (header.magic != lmdb::kMagic || header.version != lmdb::kVersion) {
+      return PageCheck{.skipped = true};
+    }
     auto meta = find_commit();
     if (!meta) return std::unexpected(std::move(meta).error());
     seen_.assign(static_cast<std::size_t>(meta->last_page) + 1, false);
     KV_TRY(walk(meta->main, Kind::kMain, 0));
     KV_TRY(walk(meta->free, Kind::kFree, 0));
+    if (checksum_sum_ != expected_sum_) {
+      return damaged(meta->page, "the record checksums of this commit do not match their sum");
+    }
     return check_;
   }
 
@@ -48,11 +57,10 @@ class Walk {
     std::uint8_t space;
     lmdb::Database expected;
     lmdb::Database found;
-    std::optional<Bytes> last_key;
   };
   struct Bounds {
-    std::optional<Bytes> from;   // keys are not below
-    std::optional<Bytes> until;  // keys are below
+    std::optional<BytesView> from;   // keys are not below
+    std::optional<BytesView> until;  // keys are below
   };
 
   [[nodiscard]] std::unexpected<Error> damaged(std::uint64_t page, std::string_view what) const {
@@ -78,7 +86,6 @@ class Walk {
   // The two last commits have a meta page each: that of an even one is the first.
   Result<lmdb::Meta> find_commit() {
     std::array<lmdb::Meta, 2> metas;
-    page_bytes_ = kMinPageBytes;
     for (std::uint64_t i = 0; i < metas.size(); ++i) {
       auto raw = read(i);
       if (!raw) return std::unexpected(std::move(raw).error());
@@ -92,11 +99,10 @@ class Walk {
       if (!whole) return damaged(i, "the meta page is damaged");
       page_bytes_ = size;
     }
-    const std::size_t place = commit_ % metas.size();
+    const std::size_t place = metas[1].transaction > metas[0].transaction ? 1 : 0;
     const lmdb::Meta& meta = metas[place];
-    if (meta.transaction != commit_) return damaged(place, "the commit that counts is not there");
-    if (metas[1 - place].transaction >= commit_) {
-      check_.later_commit_at = (1 - place) * page_bytes_ + lmdb::Meta::kTransactionAt;
+    if (meta.transaction % 2 != place || meta.transaction != metas[1 - place].transaction + 1) {
+      return damaged(place, "the meta pages do not hold consecutive commits");
     }
     const bool possible = meta.free.flags == lmdb::kIntegerKeys && meta.main.flags == 0 &&
                           meta.last_page + 1 >= lmdb::kFirstDataPage &&
@@ -121,7 +127,7 @@ class Walk {
 
   Status walk(const lmdb::Database& database, Kind kind, std::uint64_t owner,
               std::uint8_t space = 0) {
-    Tree tree{kind, space, database, {}, {}};
+    Tree tree{kind, space, database, {}};
     if (database.root == lmdb::kNoPage) {
       if (database.depth != 0 || database.entries != 0) return damaged(owner, "a tree is lost");
       return {};
@@ -205,10 +211,9 @@ class Walk {
     for (std::size_t i = 0; i < offsets.size(); ++i) {
       // The first node's key is not looked at: its child begins where the page does.
       Bounds inner;
-      inner.from = i == 0 ? bounds.from : std::optional(Bytes(lmdb::key_at(raw, offsets[i])));
-      inner.until = i + 1 == offsets.size()
-                        ? bounds.until
-                        : std::optional(Bytes(lmdb::key_at(raw, offsets[i + 1])));
+      inner.from = i == 0 ? bounds.from : std::optional(lmdb::key_at(raw, offsets[i]));
+      inner.until =
+          i + 1 == offsets.size() ? bounds.until : std::optional(lmdb::key_at(raw, offsets[i + 1]));
       if (inner.from && inner.until && !less(tree, *inner.from, *inner.until)) {
         return damaged(page, "its keys do not ascend");
       }
@@ -219,14 +224,14 @@ class Walk {
 
   Status visit_leaf(Tree& tree, std::uint64_t page, const Bytes& raw,
                     const std::vector<std::size_t>& offsets, const Bounds& bounds) {
+    BytesView previous;
     for (const std::size_t at : offsets) {
       const lmdb::Node node = lmdb::load_node(raw, at);
       const BytesView key = lmdb::key_at(raw, at);
-      const bool ascends = (!bounds.from || !less(tree, key, *bounds.from)) &&
-                           (!bounds.until || less(tree, key, *bounds.until)) &&
-                           (!tree.last_key || less(tree, *tree.last_key, key));
+      const bool ascends = previous.empty() ? !bounds.from || !less(tree, key, *bounds.from)
+                                            : less(tree, previous, key);
       if (key.empty() || !ascends) return damaged(page, "its keys do not ascend");
-      tree.last_key = Bytes(key);
+      previous = key;
       ++tree.found.entries;
       const std::size_t value_at = at + lmdb::kNodeHeaderBytes + key.size();
       if ((node.flags & lmdb::kBigData) == 0) {
@@ -253,6 +258,9 @@ class Walk {
       KV_TRY(take_record(tree, page, static_cast<std::uint16_t>(node.flags & ~lmdb::kBigData), key,
                          BytesView(*large).substr(lmdb::kPageHeaderBytes, node.value_bytes)));
     }
+    if (bounds.until && !less(tree, previous, *bounds.until)) {
+      return damaged(page, "its keys do not ascend");
+    }
     return {};
   }
 
@@ -271,6 +279,11 @@ class Walk {
     if (!checked_value(tree.space, key, value)) {
       return damaged(page, "a record does not have the checksum that was written with it");
     }
+    if (tree.space == kMetaSpace && key == kChecksumSumKey) {
+      expected_sum_ = Decoder(value).u64();
+      return {};
+    }
+    checksum_sum_ += stored_checksum(value);
     ++check_.records;
     return {};
   }
@@ -305,19 +318,20 @@ class Walk {
 
   File& file_;
   std::string name_;
-  std::uint64_t commit_;
   std::uint64_t file_bytes_ = 0;
-  std::uint64_t page_bytes_ = 0;
+  std::uint64_t page_bytes_ = kMinPageBytes;
+  std::uint64_t checksum_sum_ = 0;
+  std::uint64_t expected_sum_ = 0;
   std::vector<bool> seen_;  // pages that have an owner
   PageCheck check_;
 };
 
 }  // namespace
 
-Result<PageCheck> check_pages(Disk& disk, const std::string& name, std::uint64_t commit) {
+Result<PageCheck> check_pages(Disk& disk, const std::string& name) {
   const auto file = disk.open(name, OpenMode::kExisting);
   if (!file) return std::unexpected(file.error());
-  return Walk(**file, name, commit).run();
+  return Walk(**file, name).run();
 }
 
 }  // namespace kvcluster::storage

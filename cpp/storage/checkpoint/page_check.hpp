@@ -1,17 +1,14 @@
-// Walks the pages of an LMDB 0.9 file before LMDB maps it: LMDB follows every pointer that it reads
-// and has no checksums, so that one flipped bit can end the process or give a wrong answer.
+// Verifies an LMDB file before LMDB maps it. LMDB has no checksums and follows every pointer that
+// it reads, so one flipped bit could crash the process or return a wrong value.
 //
-// Every page that a commit reaches is read once, with every offset held against its
-// bounds: its number, its kind, its nodes, the order of its keys against its parent's, the counts
-// of each tree, and the checksum of every record. No page may belong to two owners, the list of
-// free pages included: LMDB would write over what is in use.
+// The check reads each page of the newest commit once. It verifies page headers, node bounds, key
+// order, tree statistics, record checksums and their sum. No page may have two owners, including
+// the free list, because LMDB would then overwrite live data.
 //
-// Format: lmdb's mdb.c, "Internal" (MDB_page, MDB_node, MDB_db, MDB_meta), for 64 bits.
-// Thread-safety: none. Pure over Disk.
+// This is the only code that knows LMDB's file layout (page_format.hpp). It never writes.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 
 #include "base/result.hpp"
@@ -20,15 +17,14 @@
 namespace kvcluster::storage {
 
 struct PageCheck {
-  std::uint64_t pages = 0;    // read
-  std::uint64_t records = 0;  // of the state, and the meta record
-  // Where in the file the number of a later commit stands, 8 bytes.
-  std::optional<std::uint64_t> later_commit_at;
+  // The header is not that of a known data version. If it is damaged, LMDB will reject the file.
+  bool skipped = false;
+  std::uint64_t pages = 0;
+  std::uint64_t records = 0;  // including the meta record
 };
 
-// `name`: of the file in `disk`; `commit`: the number of the one to be walked. O(the file's size).
-// Errors: kCorruption, naming file and offset; kIo.
-[[nodiscard]] Result<PageCheck> check_pages(Disk& disk, const std::string& name,
-                                            std::uint64_t commit);
+// Takes time linear in the size of the file `name`, and one bit of memory per page.
+// Errors: kCorruption, with file and offset; kIo.
+[[nodiscard]] Result<PageCheck> check_pages(Disk& disk, const std::string& name);
 
 }  // namespace kvcluster::storage

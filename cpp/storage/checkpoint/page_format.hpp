@@ -1,4 +1,4 @@
-// The layout of LMDB 0.9's pages on 64 bits, as far as page_check and page_fetch follow it.
+// The layout of LMDB 0.9's pages on 64 bits, as far as page_check needs it.
 // Source: liblmdb's mdb.c (MDB_page, MDB_node, MDB_db, MDB_meta).
 #pragma once
 
@@ -10,7 +10,6 @@
 
 namespace kvcluster::storage::lmdb {
 
-inline constexpr std::size_t kUsualPageBytes = 4096;  // LMDB takes the system's
 inline constexpr std::size_t kPageHeaderBytes = 16;
 inline constexpr std::size_t kNodeHeaderBytes = 8;
 inline constexpr std::size_t kMaxKeyBytes = 511;

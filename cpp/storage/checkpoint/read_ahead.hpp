@@ -1,48 +1,42 @@
-// Which part of a mapped checkpoint the system should read before it is asked for.
+// Read-ahead policy for a cursor over a memory-mapped file.
 //
-// LMDB reads what it is asked for alone (MDB_NORDAHEAD): where the data is larger than the memory,
-// a key that is looked up would cost half a megabyte. Who walks on is read ahead for.
-//
-// Thread-safety: none; one for each cursor or view.
+// The kernel's read-ahead is disabled for the map, because random lookups would evict useful pages
+// when the data exceeds memory. Key order is not always file order either. A cursor therefore reads
+// ahead only while it moves through the file sequentially, and by no more than it has consumed.
 #pragma once
 
+#include <algorithm>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <utility>
 
 #include "base/bytes.hpp"
-#include "storage/checkpoint/page_format.hpp"
 
 namespace kvcluster::storage {
 
-// Both calls give what is to be read now; empty: nothing.
 class ReadAhead {
  public:
-  static constexpr std::uint64_t kStepsOfALook = 32;
-  static constexpr std::size_t kAheadBytes = 512U << 10U;
-  static constexpr std::size_t kPageBytes = lmdb::kUsualPageBytes;
+  static constexpr std::size_t kMinBytes = 32U << 10U;
+  static constexpr std::size_t kMaxBytes = 512U << 10U;
 
-  // Of a cursor that has gone to the next record.
-  [[nodiscard]] BytesView stepped_to(const char* record) {
-    if (++steps_ <= kStepsOfALook) return {};
-    if (record >= ahead_.data() && record < ahead_.data() + ahead_.size()) return {};
-    return ahead_ = {record - std::bit_cast<std::uintptr_t>(record) % kPageBytes, kAheadBytes};
-  }
-  // Look-ups that go on through the file are a walk, too: a purge reads pages so.
-  [[nodiscard]] BytesView looked_up(const char* record) {
-    const std::uintptr_t page = std::bit_cast<std::uintptr_t>(record) / kPageBytes;
-    if (furthest_page_ - page < kNearPages) return {};  // not beyond it
-    if (page - std::exchange(furthest_page_, page) >= kNearPages) steps_ = 0;
-    return stepped_to(record);
+  // Notes that the cursor moved to `record`. Returns how many bytes to prefetch after it, or 0.
+  [[nodiscard]] std::size_t advance(BytesView record) {
+    const auto begin = std::bit_cast<std::uintptr_t>(record.data());
+    // Records within a page are in any order, and branch pages lie between the leaves.
+    const bool sequential = std::max(begin, position_) - std::min(begin, position_) <= kMinBytes;
+    if (!sequential) run_bytes_ = prefetch_at_ = 0;
+    position_ = begin + record.size();
+    run_bytes_ += record.size();
+    if (!sequential || run_bytes_ < kMinBytes || position_ < prefetch_at_) return 0;
+    const std::size_t window = std::min(run_bytes_, kMaxBytes);
+    prefetch_at_ = position_ + window / 2;
+    return window;
   }
 
  private:
-  static constexpr std::uintptr_t kNearPages = kAheadBytes / kPageBytes;
-
-  std::uint64_t steps_ = 0;
-  std::uintptr_t furthest_page_ = 0;
-  BytesView ahead_;
+  std::uintptr_t position_ = 0;  // end of the previous record
+  std::uintptr_t prefetch_at_ = 0;
+  std::size_t run_bytes_ = 0;  // consumed since the last jump
 };
 
 }  // namespace kvcluster::storage

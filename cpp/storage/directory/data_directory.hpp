@@ -2,7 +2,7 @@
 //
 //   LOCK          flock'ed by the running process; holds its pid
 //   identity      whose it is; written last when the directory is made
-//   CURRENT       names the checkpoint that counts, and its commit
+//   CURRENT       names the active checkpoint directory
 //   MEMBERS       whom to ask when log and checkpoint are damaged
 //   checkpoint-N/ an environment
 //   wal/          segments of the write-ahead log

@@ -87,8 +87,8 @@ Result<std::unique_ptr<RestoredDirectory>> RestoredDirectory::begin(
       new RestoredDirectory(std::move(*directory), {node, incarnation, {}}, made));
   KV_TRY(replace_file(disk, kUnfinished, {}));
   KV_TRY(replace_file(disk, kMinRevisionFile, encode_min_revision(min_revision)));
-  KV_TRY(CheckpointStore::create(disk, {}));
-  auto checkpoints = CheckpointStore::open(disk, {});
+  KV_TRY(CheckpointStore::create(disk));
+  auto checkpoints = CheckpointStore::open(disk);
   if (!checkpoints) return std::unexpected(std::move(checkpoints).error());
   restored->checkpoints_ = std::move(*checkpoints);
   auto writer = SnapshotWriter::begin(*restored->checkpoints_, {});

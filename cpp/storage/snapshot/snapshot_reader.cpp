@@ -19,12 +19,10 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(
     const std::shared_ptr<Environment>& environment, const ClusterId& cluster) {
   auto view = ReadTransaction::begin(environment);
   if (!view) return std::unexpected(std::move(view).error());
-  const auto raw = view->meta();
-  if (!view->damage().empty()) return fail(ErrorCode::kCorruption, view->damage());
-  if (!raw) return fail(ErrorCode::kNotFound, "there is no checkpoint yet");
-  auto meta = decode_checkpoint_meta(*raw);
+  auto meta = read_checkpoint_meta(*view);
   if (!meta) return std::unexpected(std::move(meta).error());
-  std::unique_ptr<SnapshotReader> reader(new SnapshotReader(std::move(*view), std::move(*meta)));
+  if (!*meta) return fail(ErrorCode::kNotFound, "there is no checkpoint yet");
+  std::unique_ptr<SnapshotReader> reader(new SnapshotReader(std::move(*view), std::move(**meta)));
   Bytes header;
   encode_snapshot_header(cluster, reader->meta_, header);
   reader->emit(header);

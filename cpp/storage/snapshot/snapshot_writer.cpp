@@ -4,32 +4,27 @@
 
 #include <utility>
 
-#include "base/mutant.hpp"
-
 namespace kvcluster::storage {
 namespace {
 
-// Records go into the environment in transactions of about this size, whose commit cannot rest.
-// None of them counts before CURRENT names the environment.
-constexpr std::size_t kBatchBytes = 512U << 10U;
-constexpr std::size_t kSyncedBytes = 16U << 20U;
+// The size of one transaction. It bounds the memory for the batch and for LMDB's dirty pages.
+constexpr std::size_t kBatchBytes = 8U << 20U;
 
 }  // namespace
 
 Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::begin(CheckpointStore& store,
-                                                              const ClusterId& cluster, Rest rest) {
+                                                              const ClusterId& cluster) {
   auto environment = store.make_successor();
   if (!environment) return std::unexpected(std::move(environment).error());
   return std::unique_ptr<SnapshotWriter>(
-      new SnapshotWriter(store, cluster, std::move(*environment), std::move(rest)));
+      new SnapshotWriter(store, cluster, std::move(*environment)));
 }
 
 SnapshotWriter::SnapshotWriter(CheckpointStore& store, const ClusterId& cluster,
-                               std::shared_ptr<Environment> environment, Rest rest)
+                               std::shared_ptr<Environment> environment)
     : store_(store),
       parser_(cluster, [this](const SnapshotRecord& record) { return add(record); }),
-      environment_(std::move(environment)),
-      rest_(std::move(rest)) {}
+      environment_(std::move(environment)) {}
 
 SnapshotWriter::~SnapshotWriter() {
   if (!environment_) return;
@@ -52,40 +47,21 @@ Status SnapshotWriter::add(const SnapshotRecord& record) {
   batch_records_.push_back({record.space, batch_.size(), record.key.size(), record.value.size()});
   batch_.append(record.key);
   batch_.append(record.value);
-  if (batch_.size() < kBatchBytes) return {};
-  unsynced_bytes_ += batch_.size();
-  KV_TRY(store_batch(nullptr));
-  return unsynced_bytes_ < kSyncedBytes ? Status{} : sync();
-}
-
-Status SnapshotWriter::sync() {
-  unsynced_bytes_ = 0;
-  return mutated(Mutant::kSnapshotNotDurable) ? Status{} : environment_->sync(rest_);
+  const std::size_t bytes = batch_.size() + batch_records_.size() * sizeof(Pending);
+  return bytes < kBatchBytes ? Status{} : store_batch(nullptr);
 }
 
 Status SnapshotWriter::store_batch(const CheckpointMeta* meta) {
-  for (;;) {
-    const Status stored = store_batch_once(meta);
-    if (stored || stored.error().code != ErrorCode::kLimitExceeded) {
-      batch_.clear();
-      batch_records_.clear();
-      return stored;
-    }
-    KV_TRY(environment_->grow());
-  }
-}
-
-Status SnapshotWriter::store_batch_once(const CheckpointMeta* meta) {
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
-  Steps steps(rest_);
   for (const Pending& record : batch_records_) {
     const BytesView key = BytesView(batch_).substr(record.offset, record.key_size);
     const BytesView value =
         BytesView(batch_).substr(record.offset + record.key_size, record.value_size);
     KV_TRY(transaction->append(record.space, key, value));
-    steps.took(value.size());
   }
+  batch_.clear();
+  batch_records_.clear();
   if (meta != nullptr) {
     Bytes encoded;
     encode(*meta, encoded);
@@ -111,17 +87,16 @@ Result<InstalledSnapshot> SnapshotWriter::finish_anywhere() {
 
 Result<InstalledSnapshot> SnapshotWriter::finish_copy() {
   KV_TRY(parser_.finish());
-  KV_TRY(store_.copy_changes_to(*environment_, rest_));
+  KV_TRY(store_.copy_changes_to(*environment_));
   return install(parser_.header()->meta);
 }
 
 Result<InstalledSnapshot> SnapshotWriter::install(CheckpointMeta meta) {
   if (!environment_) return malformed_snapshot("it was finished before");
   KV_TRY(store_batch(&meta));
-  KV_TRY(sync());
   const std::shared_ptr<Environment> environment = std::exchange(environment_, nullptr);
   // When the switch fails it may not be known which of the two counts: the files stay, both.
-  KV_TRY(store_.switch_to(environment));
+  KV_TRY(store_.switch_to(environment, meta));
   return InstalledSnapshot{std::move(meta), environment};
 }
 

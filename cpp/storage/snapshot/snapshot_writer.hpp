@@ -27,10 +27,9 @@ struct InstalledSnapshot {
 class SnapshotWriter {
  public:
   // `cluster` all zero: any is accepted. `store` must outlive the writer; one writer at a time.
-  // `rest`: as for CheckpointStore::write(). Errors: kDiskFull, kIo.
+  // Errors: kDiskFull, kIo.
   [[nodiscard]] static Result<std::unique_ptr<SnapshotWriter>> begin(CheckpointStore& store,
-                                                                     const ClusterId& cluster,
-                                                                     Rest rest = {});
+                                                                     const ClusterId& cluster);
   // What was not finished is removed.
   ~SnapshotWriter();
 
@@ -60,19 +59,15 @@ class SnapshotWriter {
   };
 
   SnapshotWriter(CheckpointStore& store, const ClusterId& cluster,
-                 std::shared_ptr<Environment> environment, Rest rest);
+                 std::shared_ptr<Environment> environment);
   [[nodiscard]] Result<InstalledSnapshot> install(CheckpointMeta meta);
   [[nodiscard]] Status add(const SnapshotRecord& record);
   [[nodiscard]] Status store_batch(const CheckpointMeta* meta);
-  [[nodiscard]] Status store_batch_once(const CheckpointMeta* meta);
-  [[nodiscard]] Status sync();
 
   CheckpointStore& store_;
   SnapshotParser parser_;
   std::shared_ptr<Environment> environment_;
-  Rest rest_;
   std::uint64_t received_ = 0;
-  std::size_t unsynced_bytes_ = 0;
   Bytes batch_;  // keys and values that are not yet in the environment
   std::vector<Pending> batch_records_;
 };

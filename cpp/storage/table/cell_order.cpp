@@ -45,12 +45,7 @@ CellOrder::Places& CellOrder::sorted() const {
   return places_;
 }
 
-void CellOrder::clear(const Rest& rest) {
-  Steps steps(rest);
-  for (const Place& place : places_) {
-    place.cell.reset();
-    steps.took(0);
-  }
+void CellOrder::clear() {
   places_.clear();
   waiting_.clear();
 }

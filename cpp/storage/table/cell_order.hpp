@@ -15,7 +15,6 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "storage/checkpoint/rest.hpp"
 #include "storage/table/cell.hpp"
 
 namespace kvcluster::storage {
@@ -76,7 +75,7 @@ class CellOrder {
   void replace(Cell::Owner cell);
   // Requires: it is here.
   void erase(const Cell& cell);
-  void clear(const Rest& rest = {});
+  void clear();
   void sort_in() const;
 
   [[nodiscard]] std::size_t size() const { return places_.size() + waiting_.size(); }

@@ -99,11 +99,6 @@ void LayeredTable::prefetch(kv::Space space, std::span<const BytesView> keys) co
 }
 
 // Also what a memtable has: erase() looks whether the checkpoint has it, too.
-bool LayeredTable::fetch(kv::Space space, std::span<const BytesView> keys,
-                         std::size_t records) const {
-  return hides_base() || base_.fetch(space, keys, records);
-}
-
 void LayeredTable::clear() { active_->clear(); }
 
 struct LayeredTable::ErasedRun {
@@ -179,13 +174,6 @@ Status LayeredTable::checkpoint_done() {
   base_space_ = base_.space();
   frozen_.reset();
   return {};
-}
-
-Status LayeredTable::grow_base() {
-  base_.release();
-  const Status grown = base_.environment()->grow();
-  KV_TRY(base_.renew());
-  return grown;
 }
 
 Result<OldLayers> LayeredTable::move_base(std::shared_ptr<Environment> base) {

@@ -44,8 +44,6 @@ class LayeredTable final : public kv::Table {
   void erase(kv::Space space, BytesView key) override;
   void scan(kv::Space space, BytesView from, const Visitor& visitor) const override;
   void prefetch(kv::Space space, std::span<const BytesView> keys) const override;
-  [[nodiscard]] bool fetch(kv::Space space, std::span<const BytesView> keys,
-                           std::size_t records) const override;
   [[nodiscard]] bool damaged() const override { return !damage().empty(); }
   void clear() override;
 
@@ -54,9 +52,6 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] std::shared_ptr<const Memtable> freeze();
   // The frozen part is in the checkpoint now. Without one nothing happens. Errors: kIo.
   [[nodiscard]] Status checkpoint_done();
-  // Lets go of the view, doubles the map, takes the view again. Requires: the checkpointer rests.
-  // Errors: kBusy while a snapshot is read; kIo.
-  [[nodiscard]] Status grow_base();
   // The checkpoint stands in another environment now, with the same records. Errors: kIo.
   [[nodiscard]] Result<OldLayers> move_base(std::shared_ptr<Environment> base);
   // All is replaced by an installed snapshot. Errors: kIo; then nothing was changed.

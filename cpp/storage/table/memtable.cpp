@@ -137,20 +137,15 @@ void Memtable::freeze() {
   for (const Cells& cells : spaces_) cells.ordered.sort_in();
 }
 
-void Memtable::clear(const Rest& rest) {
+void Memtable::clear() {
   for (Cells& cells : spaces_) {
     for (auto& part : cells.parts) part.clear();
-    cells.ordered.clear(rest);
+    cells.ordered.clear();
     cells.last = nullptr;
   }
   entries_ = 0;
   memory_bytes_ = 0;
   hides_below_ = true;
-}
-
-void Memtable::shrink_away(std::shared_ptr<const Memtable> memtable, const Rest& rest) {
-  if (memtable.use_count() == 1)
-    std::const_pointer_cast<Memtable>(std::move(memtable))->clear(rest);
 }
 
 void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys) const {

@@ -39,10 +39,7 @@ class Memtable {
   // Leaves no cell that hides the layers below.
   void forget(kv::Space space, BytesView key);
   // Everything goes, here and in the layers below.
-  void clear(const Rest& rest = {});
-  // Lets go of one, or of none. If nobody else holds it, it is freed in parts with a `rest` after
-  // each.
-  static void shrink_away(std::shared_ptr<const Memtable> memtable, const Rest& rest);
+  void clear();
 
   // From here on, and until it changes, several threads may walk it at the same time.
   void freeze();

@@ -14,8 +14,6 @@ namespace kvcluster::sim {
 namespace {
 
 constexpr std::int64_t kMillion = 1'000'000;
-// So small that it has to grow.
-constexpr std::uint64_t kMapBytes = 16U << 10U;
 constexpr std::uint64_t kBackupKeys = 30;
 
 }  // namespace
@@ -80,7 +78,6 @@ storage::StoreOptions Host::store_options() {
       options.told_members.members.push_back({NodeId(id), raft::MemberRole::kVoter, {}, {}});
   }
   options.wal = world_.profile.wal;
-  options.environment.map_bytes = kMapBytes;
   options.levels = program_;
   return options;
 }
@@ -125,7 +122,7 @@ void Host::format_with_backup() {
   }
   meta.installed = true;
   storage::Store& store = *opened->store;
-  KV_CHECK(store.write_checkpoint(store.begin_checkpoint(std::move(meta)), {}),
+  KV_CHECK(store.write_checkpoint(store.begin_checkpoint(std::move(meta))),
            "an empty disk takes a backup");
 }
 

@@ -21,7 +21,7 @@
 #include "node/node.hpp"
 #include "node/peers/peers.hpp"
 #include "replica/replica.hpp"
-#include "storage/memory_disk.hpp"
+#include "testing/disk/memory_disk.hpp"
 #include "testing/sim/coverage.hpp"
 #include "testing/sim/invariants.hpp"
 #include "testing/sim/network.hpp"

@@ -6,7 +6,7 @@
 
 #include "base/check.hpp"
 #include "kv/state/meta.hpp"
-#include "storage/flat_tree.hpp"
+#include "testing/disk/flat_tree.hpp"
 #include "testing/sim/host.hpp"
 
 namespace kvcluster::sim {

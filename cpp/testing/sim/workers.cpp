@@ -23,7 +23,7 @@ Workers::Workers(std::uint8_t node, const Profile& profile, std::uint64_t seed,
 void Workers::begin(storage::Store& store) {
   ++begun_;
   store_ = &store;
-  checkpointer_.emplace(store, profile_.chunk_bytes, node::CheckpointWorker::Pace{});
+  checkpointer_.emplace(store, profile_.chunk_bytes);
   segment_ = store.wal().durable_position().sequence;
   note_segments();
 }

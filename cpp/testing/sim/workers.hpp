@@ -14,8 +14,8 @@
 #include "base/result.hpp"
 #include "node/log_writer.hpp"
 #include "node/ports.hpp"
-#include "storage/memory_disk.hpp"
 #include "storage/store.hpp"
+#include "testing/disk/memory_disk.hpp"
 #include "testing/sim/coverage.hpp"
 #include "testing/sim/invariants.hpp"
 #include "testing/sim/profile.hpp"
@@ -32,7 +32,6 @@ class Workers final : public node::Workers {
   void end() override;
   [[nodiscard]] Status write_log(storage::WriterJob job) override;
   [[nodiscard]] Status work(node::CheckpointerJob job) override;
-  void hurry() override {}
   void log_needed(const std::vector<raft::PersistBatch>& batches) override;
   [[nodiscard]] bool log_answers() const override { return !hung_ && extra_sync_ == Duration{}; }
   void log_synced(std::span<const raft::PersistBatch> batches) override;

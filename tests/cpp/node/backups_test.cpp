@@ -24,7 +24,6 @@ class Asked final : public Workers {
     jobs.push_back(std::move(job));
     return {};
   }
-  void hurry() override {}
   void log_needed(const std::vector<raft::PersistBatch>& /*batches*/) override {}
 
   std::deque<CheckpointerJob> jobs;

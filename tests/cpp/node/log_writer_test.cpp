@@ -31,7 +31,6 @@ class Rounds final : public Workers, public Machine {
     return {};
   }
   Status work(CheckpointerJob /*job*/) override { return {}; }
-  void hurry() override {}
   void log_needed(const std::vector<raft::PersistBatch>& /*batches*/) override {}
   Instant now() const override { return clock; }
   WallMillis wall() const override { return 0; }

@@ -3,7 +3,7 @@ kv_test(server
           election_log_test.cpp http_test.cpp node_cluster_test.cpp node_damage_test.cpp
           node_forgery_test.cpp node_log_test.cpp node_peers_test.cpp node_repair_test.cpp node_streams_test.cpp
           waiting_clients_test.cpp
-  DEPENDS server fmt::fmt nlohmann_json::nlohmann_json)
+  DEPENDS server disk fmt::fmt nlohmann_json::nlohmann_json)
 
 
 # Separate, because death tests must fork from a process without threads.

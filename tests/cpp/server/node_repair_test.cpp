@@ -53,9 +53,9 @@ class NodeRepair : public testing::NodeClusterTest {
       kv::encode(state->meta, state->counts, state->hash, meta.state_machine);
     }
     const auto job = store.begin_checkpoint(std::move(meta));
-    const Status written = store.write_checkpoint(job, {});
+    const Status written = store.write_checkpoint(job);
     ASSERT_TRUE(written.has_value()) << written.error().message();
-    ASSERT_TRUE(store.end_checkpoint(written).value());
+    ASSERT_TRUE(store.end_checkpoint(written).has_value());
   }
 };
 

@@ -13,7 +13,7 @@ kv_test(storage_wal
     wal_reader_test.cpp
     wal_salvage_test.cpp
     wal_test.cpp
-  DEPENDS storage fmt::fmt)
+  DEPENDS storage disk fmt::fmt)
 
 kv_test(storage
   SOURCES
@@ -24,11 +24,10 @@ kv_test(storage
     flat_tree_test.cpp
     layered_table_test.cpp
     memtable_test.cpp
-    page_fetch_test.cpp
     read_ahead_test.cpp
     restored_directory_test.cpp
     snapshot_test.cpp
     store_crash_test.cpp
     store_repair_test.cpp
     store_test.cpp
-  DEPENDS storage fmt::fmt)
+  DEPENDS storage disk fmt::fmt)

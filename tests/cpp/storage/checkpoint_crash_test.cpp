@@ -10,9 +10,6 @@
 namespace kvcluster::storage::testing {
 namespace {
 
-// Operations before the commit: two remove the changes that were kept.
-constexpr std::uint64_t kBeforeCommit = 2;
-
 class CheckpointCrash : public CheckpointTest {
  protected:
   // What a checkpoint at `index` writes: some keys of all, with a value that names it.
@@ -56,20 +53,17 @@ class CheckpointCrash : public CheckpointTest {
   static constexpr std::uint64_t kKeys = 400;
 };
 
-// Between its commit and the new CURRENT.
+// LMDB writes the meta page only after the data pages are durable.
 TEST_F(CheckpointCrash, ACommitOfWhichAnyPagesAreLostLeavesTheCheckpointBefore) {
   constexpr std::uint64_t kBefore = 12;  // so that pages are free, and are used again
   for (std::uint64_t index = 1; index <= kBefore; ++index) ASSERT_NO_FATAL_FAILURE(write(index));
   close();
   const Bytes before = pages();
   const Bytes current = *read_file(*disk, "CURRENT", 100);
-  {
-    StoppingDisk stopping(*disk);
-    auto victim = CheckpointStore::open(stopping, options);
-    ASSERT_TRUE(victim.has_value());
-    stopping.stop_at(stopping.operations() + kBeforeCommit);
-    EXPECT_FALSE((*victim)->write(job_at(kBefore + 1, 1)).has_value());
-  }
+  open();
+  ASSERT_NO_FATAL_FAILURE(write(kBefore + 1));
+  close();
+  ASSERT_TRUE(replace_file(*disk, "CURRENT", current).has_value());
   const Bytes after = pages();
   ASSERT_GE(after.size(), before.size());
   Random random(5);
@@ -78,15 +72,10 @@ TEST_F(CheckpointCrash, ACommitOfWhichAnyPagesAreLostLeavesTheCheckpointBefore) 
     // Each page as it was or as it is; one that is new may be missing, or hold nothing.
     Bytes mixed = before;
     if (round % 2 == 0) mixed.resize(after.size(), '\0');
-    std::size_t arrived = 0;
-    for (std::size_t at = 0; at < mixed.size(); at += kPageBytes) {
-      if (after.compare(at, kPageBytes, mixed, at, kPageBytes) == 0) continue;
-      const bool meta_page = at < 2 * kPageBytes;
-      if (!meta_page && random.chance(static_cast<std::uint64_t>(round), 100)) continue;
+    for (std::size_t at = 2 * kPageBytes; at < mixed.size(); at += kPageBytes) {
+      if (random.chance(static_cast<std::uint64_t>(round), 100)) continue;
       mixed.replace(at, kPageBytes, after, at, kPageBytes);
-      ++arrived;
     }
-    EXPECT_GT(arrived, 0U);
     close();
     set_pages(mixed);
     ASSERT_NO_FATAL_FAILURE(expect_opens_at(kBefore));
@@ -97,6 +86,8 @@ TEST_F(CheckpointCrash, ACommitOfWhichAnyPagesAreLostLeavesTheCheckpointBefore) 
     set_pages(before);
     ASSERT_TRUE(replace_file(*disk, "CURRENT", current).has_value());
   }
+  set_pages(after);  // a complete commit is valid although CURRENT is older
+  expect_opens_at(kBefore + 1);
 }
 
 // A kill may have left it in the cache alone.
@@ -105,19 +96,7 @@ TEST_F(CheckpointCrash, AStartMakesTheNameOfTheCheckpointDurable) {
   close();
   StoppingDisk stopping(*disk);
   stopping.stop_at(0);
-  EXPECT_FALSE(CheckpointStore::open(stopping, options).has_value());
-}
-
-TEST_F(CheckpointCrash, ASyncWithRestsHasOneAfterEachPart) {
-  for (int i = 0; i < 3000; ++i) put("key" + std::to_string(i), Bytes(500, 'v'));
-  int rests = 0;
-  const CheckpointJob job{table->freeze(), meta_at(1), table->environment_number()};
-  ASSERT_TRUE(store->write(job, [&] { ++rests; }).has_value());
-  constexpr std::uint64_t kPart = 256U << 10U;
-  constexpr std::uint64_t kAmongRecords =
-      3000 / (Steps::kPartBytes / (Steps::kStepBytes + 500) + 1);
-  EXPECT_EQ(rests, kAmongRecords + (pages().size() + kPart - 1) / kPart);
-  EXPECT_GT(rests, kAmongRecords + 5);
+  EXPECT_FALSE(CheckpointStore::open(stopping).has_value());
 }
 
 TEST_F(CheckpointCrash, AKillAtAnyStepLeavesTheCheckpointBeforeOrTheNewOne) {
@@ -130,7 +109,7 @@ TEST_F(CheckpointCrash, AKillAtAnyStepLeavesTheCheckpointBeforeOrTheNewOne) {
     bool finished = false;
     {
       StoppingDisk stopping(*disk);
-      auto victim = CheckpointStore::open(stopping, options);
+      auto victim = CheckpointStore::open(stopping);
       ASSERT_TRUE(victim.has_value());
       stopping.stop_at(stopping.operations() + at);
       finished = (*victim)->write(job_at(index + 1, 1)).has_value();

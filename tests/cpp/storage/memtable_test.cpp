@@ -58,18 +58,6 @@ TEST(Memtable, GivesBackTheMemoryOfALargeValue) {
   EXPECT_LE(table.memory_bytes(), small);
 }
 
-TEST(Memtable, IsFreedInPartsUnlessSomebodyStillHoldsIt) {
-  auto table = std::make_shared<Memtable>();
-  for (int i = 0; i < 1280; ++i) table->put(Space::kData, std::to_string(i), "v");
-  table->freeze();
-  int rests = 0;
-  Memtable::shrink_away(table, [&] { ++rests; });
-  EXPECT_EQ(rests, 0);
-  EXPECT_EQ(value_of(*table, "7"), "v");
-  Memtable::shrink_away(std::move(table), [&] { ++rests; });
-  EXPECT_EQ(rests, 10);
-}
-
 TEST(Memtable, RemembersAnErasedKeyOnlyWhileSomethingIsBelow) {
   Memtable table;
   table.put(Space::kData, "key", "value");

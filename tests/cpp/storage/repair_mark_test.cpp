@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "storage/memory_disk.hpp"
+#include "testing/disk/memory_disk.hpp"
 
 namespace kvcluster::storage {
 namespace {

@@ -298,7 +298,7 @@ TEST_P(SnapshotTest, AnInstallOnAFullDiskLeavesTheOldOrTheNewState) {
     StoppingDisk stopping(*disk, ErrorCode::kDiskFull);
     table.reset();
     store.reset();
-    auto victim = CheckpointStore::open(stopping, options);
+    auto victim = CheckpointStore::open(stopping);
     ASSERT_TRUE(victim.has_value());
     stopping.stop_at(stopping.operations() + at);
     const auto installed = install(**victim, stream);
@@ -327,11 +327,9 @@ TEST_P(SnapshotTest, AnAbandonedInstallLeavesNothingBehind) {
   EXPECT_EQ(get("old"), "state");
 }
 
-TEST_P(SnapshotTest, AMapThatIsTooSmallIsGrownWhileInstalling) {
-  options.map_bytes = 256U << 10U;
-  open();
+TEST_P(SnapshotTest, ASnapshotLargerThanOneTransactionIsInstalled) {
   source.SetUp();
-  for (int i = 0; i < 2000; ++i) source.put("key" + std::to_string(i), Bytes(500, 'v'));
+  for (int i = 0; i < 2000; ++i) source.put("key" + std::to_string(i), Bytes(5000, 'v'));
   source.checkpoint(meta_at(100));
   auto reader = SnapshotReader::open(source.store->environment(), kCluster);
   const auto chunk = (*reader)->read(0, 100U << 20U);
@@ -351,7 +349,7 @@ TEST_P(SnapshotTest, AKillAtAnyStepOfAnInstallLeavesTheOldStateOrTheNew) {
     bool finished = false;
     {
       StoppingDisk stopping(*disk);
-      auto victim = CheckpointStore::open(stopping, options);
+      auto victim = CheckpointStore::open(stopping);
       ASSERT_TRUE(victim.has_value());
       stopping.stop_at(stopping.operations() + at);
       finished = install(**victim, stream).has_value() && !stopping.stopped();
@@ -366,7 +364,10 @@ TEST_P(SnapshotTest, AKillAtAnyStepOfAnInstallLeavesTheOldStateOrTheNew) {
       EXPECT_EQ(store->meta(), taken_over());
       EXPECT_EQ(contents_of(*table), contents_of(*source.table));
       // Back to the old state for the next round.
-      table->clear();
+      close();
+      ASSERT_TRUE(disk->remove("CURRENT").has_value());
+      ASSERT_TRUE(CheckpointStore::create(*disk).has_value());
+      open();
       put("old", "state");
       checkpoint(meta_at(5));
       open();

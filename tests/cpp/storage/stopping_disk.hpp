@@ -6,7 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "storage/checkpoint/lmdb_tree.hpp"
 #include "storage/disk.hpp"
+#include "testing/disk/flat_tree.hpp"
 
 namespace kvcluster::storage::testing {
 
@@ -25,6 +27,9 @@ class StoppingDisk final : public Disk {
     auto file = below_.open(name, mode);
     if (!file) return file;
     return std::make_unique<Stoppable>(*this, std::move(*file));
+  }
+  Result<std::unique_ptr<Tree>> open_tree(const std::string& directory, OpenMode mode) override {
+    return (path().empty() ? open_flat_tree : open_lmdb_tree)(*this, directory, mode);
   }
   Status rename(const std::string& from, const std::string& to) override {
     KV_TRY(go_on());

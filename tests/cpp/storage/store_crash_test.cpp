@@ -39,8 +39,8 @@ std::vector<Contents> state_at(std::uint64_t index) {
 // What a peer sends that stands at `index`.
 Bytes snapshot_at(std::uint64_t index) {
   MemoryDisk disk;
-  EXPECT_TRUE(CheckpointStore::create(disk, {}).has_value());
-  const auto store = std::move(*CheckpointStore::open(disk, {}));
+  EXPECT_TRUE(CheckpointStore::create(disk).has_value());
+  const auto store = std::move(*CheckpointStore::open(disk));
   auto changes = std::make_shared<Memtable>();
   const std::vector<Contents> state = state_at(index);
   for (std::size_t i = 0; i < state.size(); ++i) {
@@ -57,7 +57,6 @@ class Life {
     options_.disk = &disk;
     options_.node = NodeId(1);
     options_.fresh_incarnation = {1, 2, 3};
-    options_.environment.map_bytes = 4096;  // grows on the way
     options_.wal.segment_bytes = 8192;
     options_.wal.grow_bytes = 1024;
   }
@@ -166,9 +165,8 @@ class Life {
   Status end_checkpoint() {
     const std::uint64_t index = job_->meta.applied.index.value();
     if (job_installs_ == installs_) begun_ = std::max(begun_, index);
-    const auto done = opened_.store->end_checkpoint(opened_.store->write_checkpoint(*job_, {}));
+    const auto done = opened_.store->end_checkpoint(opened_.store->write_checkpoint(*job_));
     if (!done) return std::unexpected(done.error());
-    if (!*done) return {};  // again, later
     if (job_installs_ != installs_) seen.insert("a snapshot overtakes a checkpoint");
     checkpoint_ = std::max(checkpoint_, index);
     job_.reset();

@@ -21,7 +21,7 @@ TEST_P(StoreRepairTest, AHoleBetweenCheckpointAndLogIsRepairedFromThePeers) {
   // The checkpoint of an older copy.
   remove("checkpoint-1");
   remove("CURRENT");
-  ASSERT_TRUE(CheckpointStore::create(disk(), options.environment).has_value());
+  ASSERT_TRUE(CheckpointStore::create(disk()).has_value());
   open();
   EXPECT_THAT(opened.damage, HasSubstr("the checkpoint ends at entry 0"));
   ASSERT_TRUE(opened.mark.has_value());

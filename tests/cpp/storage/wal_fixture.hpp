@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "storage/memory_disk.hpp"
 #include "storage/wal/wal.hpp"
+#include "testing/disk/memory_disk.hpp"
 
 namespace kvcluster::storage::testing {
 

@@ -1,11 +1,10 @@
-#include "storage/flat_tree.hpp"
+#include "testing/disk/flat_tree.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <map>
-#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -89,10 +88,10 @@ Bytes encode_head(const Extent& extent) {
   return head;
 }
 
-// nullopt: damaged, or another commit's.
-Result<std::optional<Extent>> read_head(File& file, std::uint64_t commit) {
+// nullopt: torn or damaged.
+Result<std::optional<Extent>> read_head(File& file, std::uint64_t slot) {
   Bytes head(encode_head({}).size(), '\0');
-  const auto got = file.read_at(head_of(commit), head);
+  const auto got = file.read_at(head_of(slot), head);
   if (!got) return std::unexpected(got.error());
   Decoder decoder(head);
   Extent extent;
@@ -101,8 +100,16 @@ Result<std::optional<Extent>> read_head(File& file, std::uint64_t commit) {
     const Piece piece{.begin = decoder.u64(), .bytes = decoder.u64()};
     if (piece.bytes > 0) extent.pieces.push_back(piece);
   }
-  if (extent.commit != commit || head != encode_head(extent)) return std::optional<Extent>();
+  if (head != encode_head(extent)) return std::optional<Extent>();
   return std::optional(extent);
+}
+
+Result<std::optional<Extent>> read_newest_head(File& file) {
+  auto even = read_head(file, 0);
+  if (!even) return even;
+  auto odd = read_head(file, 1);
+  if (!odd || !*even) return odd;
+  return *odd && (*odd)->commit > (*even)->commit ? odd : even;
 }
 
 // The meta record's tree is the first, so that it can be read when a later record is damaged.
@@ -171,18 +178,18 @@ class FlatCursor final : public TreeCursor {
 
 class FlatTree final : public Tree {
  public:
-  FlatTree(std::unique_ptr<File> file, std::string name, std::uint64_t map_bytes)
-      : file_(std::move(file)), name_(std::move(name)), map_bytes_(map_bytes) {}
+  FlatTree(std::unique_ptr<File> file, std::string name)
+      : file_(std::move(file)), name_(std::move(name)) {}
 
-  // Takes the commit that stands there; the other head may be anything.
-  Status go_to(std::uint64_t commit) {
-    const auto head = read_head(*file_, commit);
+  Status recover() {
+    const auto head = read_newest_head(*file_);
     if (!head) return std::unexpected(head.error());
-    if (!*head) return damaged(head_of(commit), "the commit that counts is not there");
+    if (!*head) return damaged(0, "both heads are damaged");
     newest_ = **head;
     const auto records = read();
     if (!records) return std::unexpected(records.error());
-    return check_whole(**records);
+    KV_TRY(check_whole(**records));
+    return write_head();  // the previous process may not have synced it
   }
 
   // From the disk each time: what was damaged there meanwhile is seen, and stays.
@@ -205,9 +212,6 @@ class FlatTree final : public Tree {
   Status write(BytesView records) {
     // Beside the newest commit, which is the one to go back to.
     const Extent next = newest_.next(records.size());
-    if (next.end() > map_bytes_) {
-      return fail(ErrorCode::kLimitExceeded, fmt::format("{}: the map is full", name_));
-    }
     // The room first: a part of the records would keep it from all others.
     const auto size = file_->size();
     if (!size) return std::unexpected(size.error());
@@ -216,25 +220,15 @@ class FlatTree final : public Tree {
       KV_TRY(file_->write_at(piece.begin, records.substr(0, piece.bytes)));
       records.remove_prefix(piece.bytes);
     }
-    KV_TRY(file_->write_at(head_of(next.commit), encode_head(next)));
+    KV_TRY(file_->sync_data());
     newest_ = next;
-    return {};
+    return write_head();
   }
 
   Result<std::unique_ptr<TreeView>> view() override;
   Result<std::unique_ptr<TreeChange>> change() override;
 
-  [[nodiscard]] std::uint64_t commits() const override { return newest_.commit; }
-  Status sync(const Rest& rest) override {
-    if (rest) rest();
-    return file_->sync_data();
-  }
-  void shrink_away(const Rest& /*rest*/) override {}
-  [[nodiscard]] std::uint64_t map_bytes() const override { return map_bytes_; }
-  Status set_map_bytes(std::uint64_t bytes) override {
-    map_bytes_ = bytes;
-    return {};
-  }
+  [[nodiscard]] bool verified() const override { return true; }
 
   [[nodiscard]] TreeSpace space() const {
     return {.file_bytes = file_->size().value_or(newest_.end()),
@@ -249,13 +243,16 @@ class FlatTree final : public Tree {
   }
 
  private:
+  [[nodiscard]] Status write_head() {
+    KV_TRY(file_->write_at(head_of(newest_.commit), encode_head(newest_)));
+    return file_->sync_data();
+  }
   [[nodiscard]] std::unexpected<Error> damaged(std::uint64_t offset, std::string_view what) const {
     return fail(ErrorCode::kCorruption, fmt::format("{}, offset {}: {}", name_, offset, what));
   }
 
   std::unique_ptr<File> file_;
   std::string name_;
-  std::uint64_t map_bytes_;
   Extent newest_;
 };
 
@@ -274,27 +271,11 @@ class FlatView final : public TreeView {
   std::unique_ptr<TreeCursor> walk(std::uint8_t space) const override {
     return std::make_unique<FlatCursor>(*records_, tree_of(space));
   }
-  // All is in memory. But the simulator is to see what a wait does: a first question is denied.
-  bool fetch(std::uint8_t space, std::span<const BytesView> keys,
-             std::size_t /*records*/) const override {
-    return !fetched_.emplace(space, keys.front()).second;
-  }
   TreeSpace space() const override { return tree_.space(); }
-  void release() override {
-    records_.reset();
-    fetched_.clear();
-  }
-  Status renew() override {
-    auto records = tree_.read();
-    if (!records) return std::unexpected(std::move(records).error());
-    records_ = std::move(*records);
-    return {};
-  }
 
  private:
   FlatTree& tree_;
   std::shared_ptr<const Records> records_;
-  mutable std::set<std::pair<std::uint8_t, Bytes>> fetched_;
 };
 
 class FlatChange final : public TreeChange {
@@ -307,18 +288,18 @@ class FlatChange final : public TreeChange {
     }
   }
 
-  Result<char*> place(std::uint8_t space, BytesView key, std::size_t bytes,
-                      bool /*last*/) override {
+  Status put(std::uint8_t space, BytesView key, BytesView value, bool /*append*/) override {
     Bytes& stored = trees_[tree_of(space)][Bytes(key)];
-    stored.resize(bytes);
-    return stored.data();
+    stored = value;
+    Encoder(stored).u32(record_checksum(space, key, value));
+    return {};
   }
   Status erase(std::uint8_t space, BytesView key) override {
     trees_[tree_of(space)].erase(Bytes(key));
     return {};
   }
-  Status clear(std::uint8_t space) override {
-    trees_[tree_of(space)].clear();
+  Status clear() override {
+    trees_ = {};
     return {};
   }
   Status commit() override {
@@ -356,25 +337,13 @@ Result<std::unique_ptr<TreeChange>> FlatTree::change() {
 
 }  // namespace
 
-Result<std::unique_ptr<Tree>> make_flat_tree(Disk& disk, const std::string& directory,
-                                             std::uint64_t map_bytes) {
-  const std::string name = fmt::format("{}/{}", directory, kPagesFile);
-  auto file = disk.open(name, OpenMode::kCreateNew);
-  if (!file) return std::unexpected(std::move(file).error());
-  KV_TRY((*file)->fill_zero(0, kFirstRecord));
-  auto tree = std::make_unique<FlatTree>(std::move(*file), name, map_bytes);
-  KV_TRY(tree->write({}));
-  KV_TRY(tree->sync({}));
-  return tree;
-}
-
 Result<std::unique_ptr<Tree>> open_flat_tree(Disk& disk, const std::string& directory,
-                                             std::uint64_t commit, std::uint64_t map_bytes) {
+                                             OpenMode mode) {
   const std::string name = fmt::format("{}/{}", directory, kPagesFile);
-  auto file = disk.open(name, OpenMode::kExisting);
+  auto file = disk.open(name, mode);
   if (!file) return std::unexpected(std::move(file).error());
-  auto tree = std::make_unique<FlatTree>(std::move(*file), name, map_bytes);
-  KV_TRY(tree->go_to(commit));
+  auto tree = std::make_unique<FlatTree>(std::move(*file), name);
+  KV_TRY(mode == OpenMode::kCreateNew ? tree->write({}) : tree->recover());
   return tree;
 }
 
@@ -385,7 +354,7 @@ bool damage_checkpoint(MemoryDisk& disk, std::uint64_t where) {
       fmt::format("{}/{}", Environment::name_of(current->environment), kPagesFile);
   const auto file = disk.open(name, OpenMode::kExisting);
   if (!file) return false;
-  const auto head = read_head(**file, current->commit);
+  const auto head = read_newest_head(**file);
   if (!head || !*head || (*head)->pieces.empty()) return false;
   const std::uint64_t at = (*head)->offset_of(where / 8 % (*head)->bytes());
   disk.flip_bit(name, at, static_cast<unsigned>(where % 8));

@@ -27,6 +27,7 @@ class MemoryDisk final : public Disk {
 
   [[nodiscard]] std::string path() const override { return {}; }
   Result<std::unique_ptr<File>> open(const std::string& name, OpenMode mode) override;
+  Result<std::unique_ptr<Tree>> open_tree(const std::string& directory, OpenMode mode) override;
   Status rename(const std::string& from, const std::string& to) override;
   Status remove(const std::string& name) override;
   Result<std::vector<std::string>> list(const std::string& directory) override;

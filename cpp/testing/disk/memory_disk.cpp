@@ -1,4 +1,4 @@
-#include "storage/memory_disk.hpp"
+#include "testing/disk/memory_disk.hpp"
 
 #include <fmt/format.h>
 
@@ -7,6 +7,7 @@
 
 #include "base/check.hpp"
 #include "base/random.hpp"
+#include "testing/disk/flat_tree.hpp"
 
 namespace kvcluster::storage {
 namespace {
@@ -224,6 +225,10 @@ Result<std::unique_ptr<File>> MemoryDisk::open(const std::string& name, OpenMode
   if (found != live_.end()) controls_->used -= found->second->live.size();
   change({directory, name, std::make_shared<Inode>(), {}});
   return std::make_unique<OpenFile>(controls_, live_.at(name), name);
+}
+
+Result<std::unique_ptr<Tree>> MemoryDisk::open_tree(const std::string& directory, OpenMode mode) {
+  return open_flat_tree(*this, directory, mode);
 }
 
 Status MemoryDisk::rename(const std::string& from, const std::string& to) {
