@@ -41,10 +41,10 @@ Status LogWriter::queue(std::vector<raft::PersistBatch> batches) {
   return {};
 }
 
-Status LogWriter::start(std::vector<raft::PersistBatch> batches) {
+Status LogWriter::start(std::vector<raft::PersistBatch> batches, bool disk_busy) {
   if (!batches.empty()) workers_.log_needed(batches);
-  const bool quick = !expects_stalls_ && usual_sync_ <= inline_sync_ &&
-                     machine_.now() >= wary_until_ && workers_.log_answers();
+  const bool quick = !disk_busy && average_sync_ <= inline_sync_ &&
+                     machine_.now() >= backoff_until_ && workers_.log_answers();
   auto queued = order_.start(std::move(batches), quick);
   counters_.logged_bytes = order_.logged_bytes();
   return queue(std::move(queued));
@@ -73,8 +73,8 @@ std::uint64_t LogWriter::written(const LogWritten& written) {
 void LogWriter::synced(Duration took) {
   ++counters_.syncs;
   counters_.sync_time += took;
-  usual_sync_ = (7 * usual_sync_ + took) / 8;
-  if (took / kStallFactor > inline_sync_) wary_until_ = machine_.now() + kWaryAfterAStall;
+  average_sync_ = (7 * average_sync_ + took) / 8;
+  if (took / kStallFactor > inline_sync_) backoff_until_ = machine_.now() + kStallBackoff;
   mark_due_ = true;
 }
 
@@ -83,7 +83,7 @@ Status LogWriter::compact(Index through) {
   return workers_.write_log(through);
 }
 
-Status LogWriter::rest() {
+Status LogWriter::maintain() {
   if (!idle() || !order_.own().empty() || !workers_.log_answers()) return {};
   KV_TRY(wal_.compact(Index{}));  // votes alone may have filled whole segments since
   file_bytes_ = wal_.file_bytes();

@@ -64,7 +64,8 @@ void Node::go_on_stopping() {
   const Instant end = waiting ? stop_deadline_ : stop_earliest_;
   if (now >= end) {
     // So that damage to the log's end is told from a torn write.
-    if (const Status marked = log_ ? log_->rest() : Status(); !marked) return fail(marked.error());
+    if (const Status marked = log_ ? log_->maintain() : Status(); !marked)
+      return fail(marked.error());
     phase_ = Phase::kEnded;
   } else {
     next_deadline_ = std::min(next_deadline_, end);

@@ -131,9 +131,7 @@ Result<bool> Node::exchange() {
 Result<bool> Node::perform(replica::Output& out) {
   Checkpoints& checkpoints = engine_->checkpoints;
   KV_TRY(store_->set_level(engine_->replica.core().configuration().level));
-  log_->expect_stalls(checkpoints.uses_disk() || engine_->replica.state().keyspace().is_freeing());
-  log_->client_read(engine_->replica.last_read());
-  KV_TRY(log_->start(std::move(out.persist)));
+  KV_TRY(log_->start(std::move(out.persist), checkpoints.uses_disk()));
   const bool told = send(out.messages);
   for (replica::Completion& completion : out.completions) {
     ports_.clients.complete(std::move(completion));
@@ -233,7 +231,7 @@ Status Node::housekeeping(Instant now) {
     stop();
   }
   KV_TRY(store_->check_place());
-  KV_TRY(log_->rest());
+  KV_TRY(log_->maintain());
   update_quota();
   KV_TRY(review_repair());
   if (!engine_) return {};

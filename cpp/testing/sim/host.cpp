@@ -167,7 +167,6 @@ void Host::make_node() {
                          .rewrite_above_bytes = profile.rewrite_above_bytes};
   options.quota.min_free_bytes = profile.min_free_disk_bytes;
   options.log = {.inline_sync = profile.inline_sync ? Duration::max() / 8 : Duration(-1),
-                 .without_reads = Duration::zero(),  // its clients read all the time
                  .inline_entries = profile.reactor_entries,
                  .inline_bytes = profile.reactor_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;

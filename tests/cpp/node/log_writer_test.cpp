@@ -119,31 +119,16 @@ TEST_F(LogWriterTest, AfterAStallTheWriterKeepsTheLogForAWhile) {
     ASSERT_EQ(writer->finish().value(), 0U) << "however quick the syncs are again";
     ASSERT_EQ(finish_rounds(), sequence);
   }
-  rounds->clock += LogWriter::kWaryAfterAStall;
+  rounds->clock += LogWriter::kStallBackoff;
   ASSERT_TRUE(writer->start(list(entries(101, 300, 1))));
   EXPECT_EQ(writer->finish().value(), 101U);
 }
 
 TEST_F(LogWriterTest, WhileAStallIsLikelyTheWriterHasTheLog) {
   start();
-  writer->expect_stalls(true);
-  ASSERT_TRUE(writer->start(list(entries(1, 1, 1))));
+  ASSERT_TRUE(writer->start(list(entries(1, 1, 1)), /*disk_busy=*/true));
   EXPECT_EQ(writer->finish().value(), 0U);
   EXPECT_EQ(finish_rounds(), 1U);
-  writer->expect_stalls(false);
-  ASSERT_TRUE(writer->start(list(entries(2, 2, 1))));
-  EXPECT_EQ(writer->finish().value(), 2U);
-}
-
-TEST_F(LogWriterTest, WhileClientsReadTheWriterHasTheLog) {
-  start();
-  const Instant read = rounds->clock;
-  writer->client_read(read);
-  ASSERT_TRUE(writer->start(list(entries(1, 1, 1))));
-  EXPECT_EQ(writer->finish().value(), 0U);
-  EXPECT_EQ(finish_rounds(), 1U);
-  rounds->clock += LogWriter::Options{}.without_reads;
-  writer->client_read(read);
   ASSERT_TRUE(writer->start(list(entries(2, 2, 1))));
   EXPECT_EQ(writer->finish().value(), 2U);
 }
@@ -212,7 +197,7 @@ TEST_F(LogWriterTest, WhatAKilledProcessWroteLastIsMarkedAfterTheStart) {
   open();
   ASSERT_FALSE(wal->all_marked());
   start_writing();
-  ASSERT_TRUE(writer->rest());
+  ASSERT_TRUE(writer->maintain());
   EXPECT_TRUE(wal->all_marked());
 }
 
