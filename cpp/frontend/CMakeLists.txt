@@ -3,9 +3,10 @@ kv_layer(frontend
     acl/access_control.cpp
     acl/access_log.cpp
     acl/access_text.cpp
-    acl/authorizer.cpp
-    blocking/blocked_command.cpp
+    acl/authorization.cpp
+    blocking/blocker.cpp
     blocking/key_waits.cpp
+    catch_up.cpp
     client_line.cpp
     client_pause.cpp
     command_pipeline.cpp
@@ -15,6 +16,7 @@ kv_layer(frontend
     commands/command_docs.cpp
     commands/config_commands.cpp
     commands/connection_commands.cpp
+    commands/data_commands.cpp
     commands/introspection_commands.cpp
     commands/kv_commands.cpp
     commands/local_commands.cpp
@@ -39,7 +41,6 @@ kv_layer(frontend
     stats/info_text.cpp
     stats/latency_events.cpp
     stats/metric_table.cpp
-    stats/monitor.cpp
     stats/shown_command.cpp
     stats/slow_log.cpp
     stats/status_json.cpp

@@ -1,5 +1,5 @@
-// A connection's line in CLIENT LIST, CLIENT INFO and ACL LOG, with the names that Redis has for
-// its fields. Those about Redis's own buffers and descriptors are left out.
+#include "frontend/client_line.hpp"
+
 #include <fmt/format.h>
 
 #include <chrono>
@@ -9,46 +9,49 @@
 
 namespace kvcluster::frontend {
 
-std::string CommandPipeline::client_line() const {
-  const HeldKeys* const held = context_.key_watches.held(client_.id);
+std::string client_line(Context& context, std::uint64_t connection) {
+  const CommandPipeline& pipeline = *context.pipelines.at(connection);
+  const ClientState& client = pipeline.client();
+  const HeldKeys* const held = context.key_watches.held(client.id);
   const std::pair<char, bool> all_flags[] = {
-      {'O', context_.monitors.contains(client_.id)},
-      {'P', !client_.subscribed.empty()},
-      {'x', transaction_.active()},
-      {'b', waiting() || (context_.pause && held_back())},
+      {'O', context.monitors.contains(client.id)},
+      {'P', !client.subscribed.empty()},
+      {'x', client.transaction.active()},
+      {'b', context.key_waits.contains(connection) || (context.pause && client.is_held())},
       {'t', held != nullptr},
       {'R', held != nullptr && held->is_broken},
       {'B', held != nullptr && held->tracking.mode == Tracking::Mode::kBroadcast},
-      {'c', client_.closing},
-      {'r', client_.readonly},
-      {'e', client_.no_evict},
-      {'T', client_.no_touch},
+      {'c', client.closing},
+      {'r', client.readonly},
+      {'e', client.no_evict},
+      {'T', client.no_touch},
   };
   std::string flags;
   for (const auto& [letter, is_set] : all_flags) {
     if (is_set) flags += letter;
   }
-  const Instant now = context_.view.now();
+  const Instant now = context.view.now();
   const std::chrono::seconds second(1);
-  const auto subscribed = [this](ChannelKind kind) { return client_.subscribed.of(kind).size(); };
-  const std::size_t output = replies_.output_bytes();
+  const auto subscribed = [&](ChannelKind kind) { return client.subscribed.of(kind).size(); };
+  const std::size_t output = pipeline.queue().output_bytes();
 
   std::string line = fmt::format(
-      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={}", client_.id, client_.address,
-      context_.view.client_address(), client_.name, (now - client_.since) / second,
-      (now - client_.last_used) / second, flags.empty() ? "N" : flags, client_.database);
-  line += fmt::format(
-      " sub={} psub={} ssub={} multi={} multi-mem={}", subscribed(ChannelKind::kChannel),
-      subscribed(ChannelKind::kPattern), subscribed(ChannelKind::kShard),
-      transaction_.active() ? std::ssize(transaction_) : -1, transaction_.memory_bytes());
-  line += fmt::format(" oll={} omem={} tot-mem={}", replies_.size(), output + held_bytes(),
-                      output + memory_bytes());
+      "id={} addr={} laddr={} name={} age={} idle={} flags={} db={}", client.id, client.address,
+      context.view.client_address(), client.name, (now - client.since) / second,
+      (now - client.last_used) / second, flags.empty() ? "N" : flags, client.database);
+  line += fmt::format(" sub={} psub={} ssub={} multi={} multi-mem={}",
+                      subscribed(ChannelKind::kChannel), subscribed(ChannelKind::kPattern),
+                      subscribed(ChannelKind::kShard),
+                      client.transaction.active() ? std::ssize(client.transaction) : -1,
+                      client.transaction.memory_bytes());
+  line += fmt::format(" oll={} omem={} tot-mem={}", pipeline.queue().size(),
+                      output + pipeline.queue().held_bytes(), output + pipeline.memory_bytes());
   line += fmt::format(
       " cmd={} user={} redir={} resp={} lib-name={} lib-ver={} readonly={} min-index={}",
-      client_.last_command, client_.user,
+      client.last_command, client.user,
       held == nullptr ? -1 : static_cast<std::int64_t>(held->tracking.redirect),
-      static_cast<int>(client_.version), client_.library_name, client_.library_version,
-      client_.readonly ? 1 : 0, client_.min_index.value());
+      static_cast<int>(client.version), client.library_name, client.library_version,
+      client.readonly ? 1 : 0, client.min_index.value());
   return line;
 }
 

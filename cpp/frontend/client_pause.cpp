@@ -1,43 +1,47 @@
-// CLIENT PAUSE: a command that must wait stays in the input, and is parsed again now and then.
+#include "frontend/client_pause.hpp"
+
 #include <algorithm>
 #include <chrono>
 
-#include "frontend/command_pipeline.hpp"
+#include "frontend/routing.hpp"
 #include "kv/commands/command_table.hpp"
 
 namespace kvcluster::frontend {
+namespace {
 
-bool CommandPipeline::waits_for_pause(Args args) {
-  constexpr auto kLookAgain = std::chrono::milliseconds(20);  // for CLIENT UNPAUSE
-  const ClientPause pause = *context_.pause;
-  const Instant now = context_.view.now();
-  if (now >= pause.until) {
-    context_.pause.reset();
-    return false;
-  }
-  if (!pause.all && !counts_as_write(args)) return false;
-  client_.held_until = std::min(pause.until, now + kLookAgain);
-  return true;
-}
-
-// What would be refused anyway is refused at once.
-bool CommandPipeline::counts_as_write(Args args) const {
-  const bool in_session = args.size() == 4 && equals_ignoring_case(args[0], "kv.once");
-  if (equals_ignoring_case(args[in_session ? 3 : 0], "exec")) {
-    return std::ranges::any_of(transaction_.encoded_commands(), [](BytesView queued) {
+// An invalid command is not a write, so it is rejected without delay.
+bool counts_as_write(const CommandCall& call) {
+  if (equals_ignoring_case(call.args[0], "exec") || is_exec_in_session(call.args)) {
+    return std::ranges::any_of(call.client.transaction.encoded_commands(), [](BytesView queued) {
       const auto info = kv::inspect_request(queued);
       return !info || info->is_write;
     });
   }
-  const kv::Command* const command = kv::find_data_command(args[0]);
-  if (command == nullptr || !command->takes(args.size())) return false;
-  // Redis's documentation names it among those that wait.
+  const kv::Command* const command = kv::find_data_command(call.args[0]);
+  if (command == nullptr || !command->takes(call.args.size())) return false;
+  // Redis also pauses PFCOUNT.
   if (command->has(kv::Command::kWrite) || command->name == "pfcount") return true;
-  // The scripts that are known are no data.
+  // The script cache does not count as data.
   if (command->has(kv::Command::kReadonly) || command->name == "script") return false;
   Bytes encoded;
-  const auto info = kv::encode_request(args, context_.options.limits, encoded, asker());
+  const auto info = kv::encode_request(call.args, call.context.options.limits, encoded,
+                                       caller_of(call.context, call.client));
   return info && info->is_write;
+}
+
+}  // namespace
+
+bool waits_for_pause(const CommandCall& call) {
+  constexpr auto kPollInterval = std::chrono::milliseconds(20);  // for CLIENT UNPAUSE
+  const ClientPause pause = *call.context.pause;
+  const Instant now = call.context.view.now();
+  if (now >= pause.until) {
+    call.context.pause.reset();
+    return false;
+  }
+  if (!pause.all && !counts_as_write(call)) return false;
+  call.client.held_until = std::min(pause.until, now + kPollInterval);
+  return true;
 }
 
 }  // namespace kvcluster::frontend

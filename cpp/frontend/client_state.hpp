@@ -1,4 +1,4 @@
-// What a node knows of one connected client.
+// The settings and protocol state of one client connection.
 #pragma once
 
 #include <cstdint>
@@ -8,25 +8,13 @@
 #include "base/ids.hpp"
 #include "base/time.hpp"
 #include "frontend/pubsub/subscriptions.hpp"
+#include "frontend/transaction.hpp"
 #include "kv/acl/users.hpp"
+#include "kv/commands/acl/user_rights.hpp"
 #include "kv/state/databases.hpp"
 #include "wire/resp_encoder.hpp"
 
-namespace kvcluster::kv {
-class UserRights;
-}
-
 namespace kvcluster::frontend {
-
-class CommandPipeline;  // NOLINT(bugprone-forward-declaration-namespace): that of kv is a client's
-                        // memory
-
-// Whether a handler needs to know the newest state of the cluster.
-enum class CatchUp : std::uint8_t {
-  kNone,
-  kWanted,  // it is to be run again when they are here
-  kHere,    // as far as could be had
-};
 
 // CLIENT REPLY. Messages and other pushes are sent in any mode.
 enum class ReplyMode : std::uint8_t { kOn, kOff, kSkipNext, kSkipThis };
@@ -35,9 +23,10 @@ enum class ReplyMode : std::uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 inline constexpr std::size_t kMaxLoggedNameBytes = 1024;
 
 struct ClientState {
+  [[nodiscard]] bool is_held() const { return held_until != Instant{}; }
+
   std::uint64_t id = 0;
-  const CommandPipeline* pipeline = nullptr;  // which has this state
-  std::string address;                        // host:port of the client's end
+  std::string address;  // host:port of the client's end
   Instant since;
   Instant last_used;
   BytesView last_command = "NULL";  // "get", "client|list"
@@ -46,10 +35,9 @@ struct ClientState {
   kv::Database database = 0;                              // SELECT
   bool authenticated = false;
   Bytes user = Bytes(kv::kDefaultUser);
-  std::shared_ptr<const kv::UserRights> rights;      // nullptr: `default`, who may do everything
-  std::shared_ptr<const kv::UserMap> assumed_users;  // he logged in by these, which may be old
-  CatchUp catch_up = CatchUp::kNone;
-  std::string name;  // CLIENT SETNAME
+  std::shared_ptr<const kv::UserRights> rights;      // nullptr: the unrestricted default user
+  std::shared_ptr<const kv::UserMap> assumed_users;  // possibly stale users at login
+  std::string name;                                  // CLIENT SETNAME
   std::string library_name;
   std::string library_version;
 
@@ -64,9 +52,9 @@ struct ClientState {
   bool no_evict = false;  // CLIENT NO-EVICT: closed after all others when memory runs short
   bool no_touch = false;  // CLIENT NO-TOUCH: reads leave no trace anyway
 
-  bool in_transaction = false;  // between MULTI and EXEC
-  Instant held_until;           // nothing is read before
-  bool closing = false;         // no further command is read; closed once all replies are sent
+  Transaction transaction;
+  Instant held_until;    // input is paused until this time
+  bool closing = false;  // no further command is read; closed once all replies are sent
 };
 
 }  // namespace kvcluster::frontend

@@ -1,4 +1,4 @@
-// What the sessions of one node share.
+// The state that all client connections of a node share.
 #pragma once
 
 #include <cstddef>
@@ -26,6 +26,8 @@
 
 namespace kvcluster::frontend {
 
+class CommandPipeline;
+
 // CLIENT PAUSE: this node reads no writes of its clients, or no commands at all.
 struct ClientPause {
   Instant until{};
@@ -37,7 +39,7 @@ struct Context {
   const settings::NodeOptions& options;  // the view's
   replica::RequestBatch batch{};
   ClientCounters counters{};
-  // Of all clients: what they asked, and what waits for them.
+  // The memory used by the requests and replies of all clients.
   MemoryShare::Total client_memory = std::make_shared<std::size_t>(0);
   AccessControl access{options};
   AccessLog access_log{};
@@ -45,16 +47,16 @@ struct Context {
   KeyWaits key_waits{};
   Subscriptions subscriptions{};
   MasterSwitch master_switch{};
-  std::set<std::uint64_t> with_unconfirmed_pops{};  // connections
-  std::map<std::uint64_t, ClientState*> clients{};  // by id; each pipeline keeps its own
-  std::vector<std::uint64_t> killed{};              // to be closed at once
-  // Likewise for the owner of the sessions, by connection: see CommandPipeline::unblock() and
-  // invalidate().
+  std::set<std::uint64_t> with_unconfirmed_pops{};              // connections
+  std::map<std::uint64_t, ClientState*> clients{};              // by connection id
+  std::map<std::uint64_t, const CommandPipeline*> pipelines{};  // for client_line()
+  std::vector<std::uint64_t> killed{};                          // to be closed at once
+  // Replies of CLIENT UNBLOCK and redirected invalidations, which the server delivers.
   std::vector<std::pair<std::uint64_t, kv::Reply>> unblocked{};
   std::vector<std::pair<std::uint64_t, kv::Reply>> invalidated{};
   std::optional<ClientPause> pause{};
 
-  // The owner of the sessions sets it before the completions of a turn.
+  // Set by the server before the completions of a turn.
   Instant replies_at{};
   Instant slow_replies_at{};  // the last such time at which a quick command was logged as slow
   CommandStats command_stats{};
@@ -62,13 +64,10 @@ struct Context {
   LatencyEvents latency_events{};
   std::map<BytesView, std::uint64_t> stats_at_reset{};  // by the name in INFO
   std::set<std::uint64_t> monitors{};                   // connections
-  Bytes monitored{};  // for the owner of the sessions: see CommandPipeline::push_monitored()
+  Bytes monitored{};                                    // MONITOR lines, which the server delivers
 };
 
-// Keeps it for LATENCY, if it took long enough.
+// Records a LATENCY event if it reaches the threshold.
 void note_latency(Context& context, LatencyEvent event, Duration took);
-
-// All connections when users were changed, for CommandPipeline::users_changed(); else none.
-[[nodiscard]] std::vector<std::uint64_t> whose_users_changed(Context& context);
 
 }  // namespace kvcluster::frontend

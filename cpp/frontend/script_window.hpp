@@ -1,11 +1,8 @@
-// How many scripts and transactions of one connection may be under way; beyond, reading pauses.
+// Limits the number of scripts and transactions that one connection has in flight.
 //
-// Other clients wait behind everything that a connection has in flight, and each script may run
-// for the whole time limit. So a connection has a window, as in TCP. It
-// grows while replies come about as quickly as the quickest did, and is halved by each one that is
-// late. That takes no knowledge of the cost, which a node lacks for a read that the leader answers.
-//
-// Thread-safety: none; one owner.
+// Other clients wait behind these requests, and each script may run for the whole time limit. As in
+// TCP, the window grows while latency stays near its minimum, and each late reply halves it. It
+// uses latency because a follower does not know the cost of a read that the leader answers.
 #pragma once
 
 #include <algorithm>
@@ -20,30 +17,29 @@ class ScriptWindow {
  public:
   static constexpr std::size_t kFirstSize = 4;
   static constexpr std::size_t kLargestSize = 64;
-  // A reply is late when it takes so much longer than the quickest one did.
+  // A reply is late if its latency exceeds the minimum by more than this.
   static constexpr Duration kSlack = std::chrono::milliseconds(50);
 
-  [[nodiscard]] bool is_full() const { return under_way_ >= size_; }
+  [[nodiscard]] bool is_full() const { return in_flight_ >= size_; }
 
-  void asked() { most_under_way_ = std::max(most_under_way_, ++under_way_); }
+  void asked() { max_in_flight_ = std::max(max_in_flight_, ++in_flight_); }
 
-  // `took`: since it was asked.
   void answered(bool is_write, Duration took) {
-    // What waited for no other one tells how long it takes now, though the nodes be further apart.
+    // A request that ran alone resets the minimum, since network latency can increase.
     Duration& quickest = is_write ? quickest_write_ : quickest_read_;
-    const bool was_alone = --under_way_ == 0 && size_ == 1;
+    const bool was_alone = --in_flight_ == 0 && size_ == 1;
     quickest = was_alone ? took : std::min(quickest, took);
-    // A window that is not used does not grow: it has proved nothing.
+    // The window grows only as far as it is used.
     size_ = took - quickest > kSlack ? std::max<std::size_t>(size_ / 2, 1)
-                                     : std::min({size_ + 1, 2 * most_under_way_, kLargestSize});
+                                     : std::min({size_ + 1, 2 * max_in_flight_, kLargestSize});
   }
-  // It did not run, or nobody knows: its time tells nothing.
-  void failed() { --under_way_; }
+  // The latency of a failed request is ignored.
+  void failed() { --in_flight_; }
 
  private:
   std::size_t size_ = kFirstSize;
-  std::size_t under_way_ = 0;
-  std::size_t most_under_way_ = kFirstSize / 2;
+  std::size_t in_flight_ = 0;
+  std::size_t max_in_flight_ = kFirstSize / 2;
   Duration quickest_read_ = Duration::max();
   Duration quickest_write_ = Duration::max();
 };

@@ -4,9 +4,8 @@
 
 namespace kvcluster::frontend {
 
-void Transaction::clear() { *this = {}; }
-
 void Transaction::refuse() {
+  if (!active_) return;
   failed_ = true;
   bytes_ = 0;
   encoded_.clear();

@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <utility>
@@ -17,6 +18,7 @@
 
 #include "base/bytes.hpp"
 #include "kv/codec/request.hpp"
+#include "kv/commands/acl/user_rights.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::frontend {
@@ -28,11 +30,14 @@ class Transaction {
  public:
   [[nodiscard]] bool active() const { return active_; }
   [[nodiscard]] bool failed() const { return failed_; }
-  void begin() { active_ = true; }
-  // Makes EXEC fail, and discards the commands that are queued before and after.
+  void begin(std::shared_ptr<const kv::UserRights> rights) {
+    active_ = true;
+    rights_ = std::move(rights);
+  }
+  // The rights that the user had at MULTI.
+  [[nodiscard]] const kv::UserRights* rights() const { return rights_.get(); }
+  // Makes EXEC fail and discards the queued commands. Has no effect outside MULTI.
   void refuse();
-  // EXEC, DISCARD, RESET: nothing is left, nor watched.
-  void clear();
 
   void queue(Bytes encoded);
   void queue_local(kv::Reply reply);
@@ -48,7 +53,10 @@ class Transaction {
   void unwatch();
   [[nodiscard]] std::span<const kv::Watched> watched() const { return watched_; }
 
-  // Commands that are queued.
+  // Keys that CLIENT TRACKING starts to track at EXEC.
+  [[nodiscard]] std::vector<Bytes>& keys_to_track() { return keys_to_track_; }
+
+  // The number of queued commands.
   [[nodiscard]] std::size_t size() const { return encoded_.size() + local_replies_.size(); }
   [[nodiscard]] std::span<const Bytes> encoded_commands() const { return encoded_; }
   [[nodiscard]] LocalReplies take_local_replies() { return std::move(local_replies_); }
@@ -60,6 +68,8 @@ class Transaction {
   bool active_ = false;
   bool failed_ = false;
   std::optional<kv::Database> selected_;
+  std::shared_ptr<const kv::UserRights> rights_;
+  std::vector<Bytes> keys_to_track_;
   std::size_t bytes_ = 0;
   std::vector<Bytes> encoded_;
   LocalReplies local_replies_;

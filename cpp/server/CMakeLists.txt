@@ -23,6 +23,7 @@ kv_layer(server
     peer_replies.cpp
     server.cpp
    
+    subscribers.cpp
     waiting_clients.cpp
     wal_thread.cpp
     workers.cpp

@@ -1,12 +1,10 @@
-// Client connections: each has a socket and a pipeline, which turns bytes into requests and
-// completions back into bytes.
+// Owns the client connections. Each has a socket and a frontend::CommandPipeline.
 //
-// In each turn of the loop the handlers that are ready run first, and sessions parse what clients
-// sent into batch(); the node takes that, gives every completion to complete(), and flushes: one
-// write a client. What is parsed later because of a completion arrives by the io_context, in the
-// next turn. When a connection ends, NodeView::connection_closed() is called.
+// In each turn of the event loop, the pipelines parse their input into batch(). The node takes the
+// batch, passes each completion to complete(), and flushes once per client. Input that a completion
+// unblocks is parsed in the next turn.
 //
-// Places and memory are shared by all clients: when they run out, whoever has most gives way.
+// Connection slots and memory are shared. When they run out, the largest consumer is evicted.
 //
 // Thread-safety: none; it lives on the reactor's thread.
 #pragma once

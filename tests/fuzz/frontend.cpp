@@ -29,24 +29,24 @@ class Conversation {
   void send(BytesView piece, std::uint8_t fate) {
     input_ += piece;
     // Each round completes what the last one asked for; a blocked pipeline goes on after that.
-    for (std::size_t used = 1; used > 0 && !pipeline_->closing();) {
+    for (std::size_t used = 1; used > 0 && !pipeline_->client().closing;) {
       used = pipeline_->feed(input_);
       KV_CHECK(used <= input_.size(), "what is used up was there");
       input_.erase(0, used);
       if (answer(fate) > 0) used = 1;
-      if (pipeline_->held_back()) {  // for a wrong password
+      if (pipeline_->client().is_held()) {  // for a wrong password
         view_.time = pipeline_->client().held_until;
-        pipeline_->go_on();
+        pipeline_->release_hold();
         used = 1;
       }
-      if (pipeline_->waiting()) {  // the time of an XREAD BLOCK is over
-        pipeline_->unblock(kv::Reply::nil());
+      if (pipeline_->blocker().active()) {  // the time of an XREAD BLOCK is over
+        pipeline_->blocker().unblock(kv::Reply::nil());
         used = 1;
       }
     }
     std::size_t revisions = 1000;
-    (void)pipeline_->tell_changes(ring_, std::size_t{1} << 16U, revisions, true);
-    KV_CHECK(pipeline_->idle() && !pipeline_->blocked(), "all that was asked is answered");
+    (void)pipeline_->watcher().push_changes(ring_, std::size_t{1} << 16U, revisions, true);
+    KV_CHECK(pipeline_->queue().empty() && !pipeline_->blocked(), "all that was asked is answered");
     check_output();
   }
 

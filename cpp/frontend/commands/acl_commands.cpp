@@ -36,8 +36,8 @@ bool is_category(BytesView name) {
 }
 
 // False: the newest users are wanted first.
-bool has_newest_users(const LocalCall& call) {
-  if (!has_caught_up(call.client)) return false;
+bool has_newest_users(const CommandCall& call) {
+  if (call.catch_up.start_if_stale()) return false;
   call.context.access.refresh(call.context.view.state());
   return true;
 }
@@ -51,7 +51,7 @@ Reply names_reply(const std::vector<Bytes>& names) {
 
 // --- who there is ---
 
-Answer acl_list(const LocalCall& call) {
+Answer acl_list(const CommandCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   const AccessControl& access = call.context.access;
   std::vector<Bytes> lines;
@@ -61,7 +61,7 @@ Answer acl_list(const LocalCall& call) {
   return names_reply(lines);
 }
 
-Answer acl_users(const LocalCall& call) {
+Answer acl_users(const CommandCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   std::vector<Bytes> names;
   for (const auto& [name, user] : *call.context.access.users()) names.push_back(name);
@@ -74,7 +74,7 @@ std::vector<std::pair<Reply, Reply>> selector_fields(const kv::Selector& selecto
           {Reply::bulk("channels"), Reply::bulk(kv::describe_channels(selector))}};
 }
 
-Answer acl_get_user(const LocalCall& call) {
+Answer acl_get_user(const CommandCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   const kv::User* const user = call.context.access.find(call.args[2]);
   if (user == nullptr) return Reply::nil();
@@ -92,7 +92,7 @@ Answer acl_get_user(const LocalCall& call) {
   return Reply::map(std::move(fields));
 }
 
-Answer acl_who_am_i(const LocalCall& call) { return Reply::bulk(call.client.user); }
+Answer acl_who_am_i(const CommandCall& call) { return Reply::bulk(call.client.user); }
 
 // --- changes ---
 
@@ -142,7 +142,7 @@ Bytes without_clear_password(const Bytes& rule) {
   return rule;
 }
 
-Answer acl_set_user(const LocalCall& call) {
+Answer acl_set_user(const CommandCall& call) {
   const BytesView name = call.args[2];
   if (!kv::is_user_name(name)) {
     return Reply::error("ERR Usernames can't contain spaces or null characters");
@@ -171,7 +171,7 @@ Answer acl_set_user(const LocalCall& call) {
   return request;
 }
 
-Answer acl_delete_users(const LocalCall& call) {
+Answer acl_delete_users(const CommandCall& call) {
   const Args names = call.args.subspan(2);
   if (std::ranges::find(names, kv::kDefaultUser) != names.end()) {
     return Reply::error("ERR The 'default' user cannot be removed");
@@ -186,7 +186,7 @@ Answer acl_delete_users(const LocalCall& call) {
 
 // --- what they may do ---
 
-Answer acl_categories(const LocalCall& call) {
+Answer acl_categories(const CommandCall& call) {
   if (call.args.size() == 2) {
     return names_reply({kAllCategories.begin(), kAllCategories.end()});
   }
@@ -210,7 +210,7 @@ Answer acl_categories(const LocalCall& call) {
   return names_reply(members);
 }
 
-Answer acl_dry_run(const LocalCall& call) {
+Answer acl_dry_run(const CommandCall& call) {
   if (!has_newest_users(call)) return Reply::nil();
   AccessControl& access = call.context.access;
   if (access.find(call.args[2]) == nullptr) {
@@ -230,7 +230,7 @@ Answer acl_dry_run(const LocalCall& call) {
   });
 }
 
-Answer acl_make_password(const LocalCall& call) {
+Answer acl_make_password(const CommandCall& call) {
   constexpr std::int64_t kMostBits = 4096;
   std::int64_t bits = 256;
   if (call.args.size() > 3) return wrong_arity("acl|genpass");
@@ -254,7 +254,7 @@ Answer acl_make_password(const LocalCall& call) {
   return Reply::bulk(password);
 }
 
-Answer acl_log(const LocalCall& call) {
+Answer acl_log(const CommandCall& call) {
   AccessLog& log = call.context.access_log;
   if (call.args.size() > 3) return wrong_arity("acl|log");
   std::int64_t count = 10;
@@ -271,14 +271,14 @@ Answer acl_log(const LocalCall& call) {
 }
 
 // As Redis without an ACL file. The users are in every checkpoint, whoever asks.
-Answer acl_file(const LocalCall& /*call*/) {
+Answer acl_file(const CommandCall& /*call*/) {
   return Reply::error(
       "ERR This Redis instance is not configured to use an ACL file. You may want to specify users "
       "via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
       "configuration file set) in order to store users in the Redis configuration.");
 }
 
-Answer acl_help(const LocalCall& /*call*/) {
+Answer acl_help(const CommandCall& /*call*/) {
   constexpr const char* kLines[] = {
       "ACL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
       "CAT [<category>]",
@@ -311,11 +311,11 @@ Answer acl_help(const LocalCall& /*call*/) {
 
 }  // namespace
 
-Answer answer_acl(const LocalCall& call) {
+Answer answer_acl(const CommandCall& call) {
   struct Subcommand {
     BytesView name;
     int arity;  // as kv::ArgumentCounts has it
-    Answer (*run)(const LocalCall&);
+    Answer (*run)(const CommandCall&);
   };
   static constexpr Subcommand kSubcommands[] = {
       {"cat", -2, acl_categories},   {"deluser", -3, acl_delete_users},

@@ -1,18 +1,9 @@
-// KV.BACKUP: a client takes a backup of this node's state while it runs, part by part.
-//
-//   KV.BACKUP BEGIN [index]         a map: the backup's number, where it stands in the log, and
-//   about
-//                                   how long it is. It has entry `index` and all that this node
-//                                   has.
-//   KV.BACKUP READ backup offset    the bytes from there on, up to a part; none: it was the end
-//   KV.BACKUP END backup            it is not needed any more
-//   KV.BACKUP LOG index             committed entries from there on, for an archive: the index that
-//                                   comes next, and bytes (replica/log_frames.hpp)
+#include "frontend/commands/backup_commands.hpp"
+
 #include <fmt/format.h>
 
 #include <optional>
 
-#include "frontend/command_pipeline.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "kv/error_line.hpp"
 #include "replica/log_frames.hpp"
@@ -23,8 +14,8 @@ namespace {
 
 using What = node::BackupRequest::What;
 
-// Of the log at a time; a longer entry comes alone.
-constexpr std::size_t kLogPart = std::size_t{1} << 20U;
+// The last entry of a chunk may exceed this size.
+constexpr std::size_t kLogChunkBytes = std::size_t{1} << 20U;
 
 std::optional<std::uint64_t> number_in(BytesView word) {
   const auto number = wire::parse_decimal(word);
@@ -52,51 +43,53 @@ std::optional<node::BackupRequest> backup_request(std::span<const BytesView> arg
   return request;
 }
 
-}  // namespace
-
-// With the history digest, where they reach up to what this node has applied.
-void CommandPipeline::tell_log(Index from) {
-  const NodeView& view = context_.view;
+// Appends the history digest if the entries reach the applied index.
+void send_log(const CommandCall& call, Index from) {
+  const NodeView& view = call.context.view;
   const kv::StateMachine& state = *view.state();
   Bytes frames;
   Index next = from;
-  while (next <= state.applied() && frames.size() < kLogPart) {
+  while (next <= state.applied() && frames.size() < kLogChunkBytes) {
     const auto entry = view.committed_entry(next);
     if (!entry) break;
     replica::encode_frame(*entry, frames);
     next = next.next();
   }
   if (next == from && from <= state.applied()) {
-    return reply_error(kv::error_line("COMPACTED",
-                                      {{"oldest", view.status().core.first_index.value()}},
-                                      fmt::format("entry {} is not in this node's log any more: "
-                                                  "take a backup, and go on from there",
-                                                  from.value())));
+    return call.replies.send_error(
+        kv::error_line("COMPACTED", {{"oldest", view.status().core.first_index.value()}},
+                       fmt::format("entry {} is not in this node's log any more: "
+                                   "take a backup, and go on from there",
+                                   from.value())));
   }
   if (next != from && next == state.applied().next()) {
     replica::encode_proof(state.applied(), state.history(), frames);
   }
-  reply(kv::Reply::array(
+  call.replies.send(kv::Reply::array(
       {kv::Reply::integer(static_cast<std::int64_t>(next.value())), kv::Reply::bulk(frames)}));
 }
 
-void CommandPipeline::run_backup(Args args) {
-  if (args.size() == 3 && equals_ignoring_case(args[1], "log")) {
-    const auto from = number_in(args[2]);
-    if (!from || *from == 0) return reply_error("ERR LOG takes an index, from 1 upwards");
-    if (const auto error = not_serving_error(context_.view)) return reply_error(*error);
-    return tell_log(Index(*from));
+}  // namespace
+
+void run_backup(const CommandCall& call) {
+  if (call.args.size() == 3 && equals_ignoring_case(call.args[1], "log")) {
+    const auto from = number_in(call.args[2]);
+    if (!from || *from == 0)
+      return call.replies.send_error("ERR LOG takes an index, from 1 upwards");
+    if (const auto error = not_serving_error(call.context.view))
+      return call.replies.send_error(*error);
+    return send_log(call, Index(*from));
   }
-  auto request = backup_request(args);
+  auto request = backup_request(call.args);
   if (!request) {
-    return reply_error(
+    return call.replies.send_error(
         "ERR syntax error; use KV.BACKUP BEGIN [index], READ backup offset, END backup, or "
         "LOG index");
   }
-  if (const auto error = not_serving_error(context_.view)) return reply_error(*error);
-  const std::uint64_t number = replies_.add_waiting({.version = client_.version});
-  request->reply = (client_.id << kNumberBits) | (number & kNumberMask);
-  context_.view.back_up(*request);
+  if (const auto error = not_serving_error(call.context.view))
+    return call.replies.send_error(*error);
+  request->reply = call.replies.reserve({.version = call.client.version});
+  call.context.view.back_up(*request);
 }
 
 }  // namespace kvcluster::frontend

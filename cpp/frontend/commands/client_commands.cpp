@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "frontend/command_pipeline.hpp"
+#include "frontend/client_line.hpp"
 #include "frontend/commands/connection_commands.hpp"
 #include "frontend/commands/tracking_commands.hpp"
 #include "wire/decimal.hpp"
@@ -20,8 +20,8 @@ using kv::Reply;
 
 Reply syntax_error() { return Reply::error("ERR syntax error"); }
 
-Reply client_info(const LocalCall& call) {
-  return Reply::bulk(call.client.pipeline->client_line() + "\n");
+Reply client_info(const CommandCall& call) {
+  return Reply::bulk(client_line(call.context, call.client.id) + "\n");
 }
 
 // --- which clients: LIST, KILL ---
@@ -44,7 +44,7 @@ Reply unknown_type(BytesView type) {
   return Reply::error(fmt::format("ERR Unknown client type '{}'", type.substr(0, 128)));
 }
 
-Reply client_list(const LocalCall& call) {
+Reply client_list(const CommandCall& call) {
   const Args options = call.args.subspan(2);
   Filter wanted = [](const ClientState&) { return true; };
   if (options.size() == 2 && equals_ignoring_case(options[0], "type")) {
@@ -64,19 +64,19 @@ Reply client_list(const LocalCall& call) {
   }
   std::string lines;
   for (const auto& [id, client] : call.context.clients) {
-    if (wanted(*client)) lines += client->pipeline->client_line() + "\n";
+    if (wanted(*client)) lines += client_line(call.context, id) + "\n";
   }
   return Reply::bulk(lines);
 }
 
 // One that kills itself still gets its reply.
-void kill(const LocalCall& call, ClientState& client) {
+void kill(const CommandCall& call, ClientState& client) {
   client.closing = true;
   if (client.id != call.client.id) call.context.killed.push_back(client.id);
 }
 
 // CLIENT KILL address, without options.
-Reply kill_address(const LocalCall& call) {
+Reply kill_address(const CommandCall& call) {
   for (const auto& [id, client] : call.context.clients) {
     if (client->address != call.args[2]) continue;
     kill(call, *client);
@@ -86,7 +86,8 @@ Reply kill_address(const LocalCall& call) {
 }
 
 // The error reply, or nil when `filter` is set.
-Reply parse_kill_filter(const LocalCall& call, BytesView option, BytesView value, Filter& filter) {
+Reply parse_kill_filter(const CommandCall& call, BytesView option, BytesView value,
+                        Filter& filter) {
   if (equals_ignoring_case(option, "id")) {
     const auto id = wire::parse_decimal(value);
     if (!id || *id < 1) return Reply::error("ERR client-id should be greater than 0");
@@ -119,7 +120,7 @@ Reply parse_kill_filter(const LocalCall& call, BytesView option, BytesView value
   return Reply::nil();
 }
 
-Reply client_kill(const LocalCall& call) {
+Reply client_kill(const CommandCall& call) {
   if (call.args.size() == 3) return kill_address(call);
   const Args options = call.args.subspan(2);
   if (options.size() % 2 != 0) return syntax_error();
@@ -148,7 +149,7 @@ Reply client_kill(const LocalCall& call) {
 
 // --- other clients: UNBLOCK, PAUSE ---
 
-Reply client_unblock(const LocalCall& call) {
+Reply client_unblock(const CommandCall& call) {
   if (call.args.size() > 4) return wrong_arity("client|unblock");
   const BytesView how = call.args.size() == 4 ? call.args[3] : "timeout";
   const bool fails = equals_ignoring_case(how, "error");
@@ -163,7 +164,7 @@ Reply client_unblock(const LocalCall& call) {
 }
 
 // A pause that is under way gets no shorter, and holds back no less.
-Reply client_pause(const LocalCall& call) {
+Reply client_pause(const CommandCall& call) {
   constexpr std::int64_t kLongestMs = std::int64_t{365} * 24 * 3'600'000;
   if (call.args.size() > 4) return wrong_arity("client|pause");
   const BytesView what = call.args.size() == 4 ? call.args[3] : "all";
@@ -180,7 +181,7 @@ Reply client_pause(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply client_unpause(const LocalCall& call) {
+Reply client_unpause(const CommandCall& call) {
   call.context.pause.reset();
   return Reply::ok();
 }
@@ -188,14 +189,14 @@ Reply client_unpause(const LocalCall& call) {
 // --- settings of this connection ---
 
 template <bool ClientState::* field>
-Reply client_switch(const LocalCall& call) {
+Reply client_switch(const CommandCall& call) {
   const bool on = equals_ignoring_case(call.args[2], "on");
   if (!on && !equals_ignoring_case(call.args[2], "off")) return syntax_error();
   call.client.*field = on;
   return Reply::ok();
 }
 
-Reply client_reply(const LocalCall& call) {
+Reply client_reply(const CommandCall& call) {
   ReplyMode& mode = call.client.replies;
   if (equals_ignoring_case(call.args[2], "on")) {
     mode = ReplyMode::kOn;
@@ -209,7 +210,7 @@ Reply client_reply(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply client_set_info(const LocalCall& call) {
+Reply client_set_info(const CommandCall& call) {
   const BytesView value = call.args[3];
   if (!valid_name(value)) return invalid_name(call.args[2]);
   if (equals_ignoring_case(call.args[2], "lib-name")) {
@@ -222,7 +223,7 @@ Reply client_set_info(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply client_set_name(const LocalCall& call) {
+Reply client_set_name(const CommandCall& call) {
   if (!valid_name(call.args[2])) return invalid_name("Client names");
   call.client.name = call.args[2];
   return Reply::ok();
@@ -230,22 +231,22 @@ Reply client_set_name(const LocalCall& call) {
 
 }  // namespace
 
-Reply run_client(const LocalCall& call) {
+Reply run_client(const CommandCall& call) {
   struct Subcommand {
     BytesView name;
     int arity;  // with the command and the subcommand; negative: at least so many
-    Reply (*run)(const LocalCall&);
+    Reply (*run)(const CommandCall&);
     bool changes = false;
   };
   static constexpr Subcommand kSubcommands[] = {
       {"caching", 3, client_caching, true},
       {"getname", 2,
-       [](const LocalCall& c) {
+       [](const CommandCall& c) {
          return c.client.name.empty() ? Reply::nil() : Reply::bulk(c.client.name);
        }},
       {"getredir", 2, client_get_redirection},
       {"id", 2,
-       [](const LocalCall& c) { return Reply::integer(static_cast<std::int64_t>(c.client.id)); }},
+       [](const CommandCall& c) { return Reply::integer(static_cast<std::int64_t>(c.client.id)); }},
       {"info", 2, client_info},
       {"kill", -3, client_kill, true},
       {"list", -2, client_list},
@@ -265,7 +266,7 @@ Reply run_client(const LocalCall& call) {
     if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
     const bool fits = subcommand.arity < 0 ? count >= -subcommand.arity : count == subcommand.arity;
     if (!fits) return wrong_arity(fmt::format("client|{}", subcommand.name));
-    if (subcommand.changes && call.client.in_transaction) {
+    if (subcommand.changes && call.client.transaction.active()) {
       return forbidden_in_transaction(fmt::format("client|{}", subcommand.name));
     }
     return subcommand.run(call);

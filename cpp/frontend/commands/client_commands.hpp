@@ -5,6 +5,6 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_client(const LocalCall& call);
+[[nodiscard]] kv::Reply run_client(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

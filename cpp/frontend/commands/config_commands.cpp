@@ -67,13 +67,13 @@ NamesAndValues known_settings(const NodeView& view) {
   return known;
 }
 
-Reply config_get(const LocalCall& call, kv::Meter& meter) {
+Reply config_get(const CommandCall& call, kv::Meter& meter) {
   std::vector<std::pair<Reply, Reply>> found;
   for (const auto& [name, value] : known_settings(call.context.view)) {
     for (const BytesView pattern : call.args.subspan(2)) {
       if (!equals_ignoring_case(pattern, name) && !kv::glob_matches(pattern, name, meter)) continue;
       const bool is_replicated = kv::find_cluster_setting(name) != nullptr;
-      if (is_replicated && !call.client.in_transaction && !has_caught_up(call.client))
+      if (is_replicated && !call.client.transaction.active() && call.catch_up.start_if_stale())
         return Reply::nil();
       found.emplace_back(Reply::bulk(name), Reply::bulk(value));
       break;
@@ -88,8 +88,8 @@ Reply set_failed(BytesView name, BytesView why) {
 }
 
 // All of them, or none.
-Reply set_on_this_node(const LocalCall& call, Args pairs) {
-  if (call.client.in_transaction) return forbidden_in_transaction("config|set");
+Reply set_on_this_node(const CommandCall& call, Args pairs) {
+  if (call.client.transaction.active()) return forbidden_in_transaction("config|set");
   settings::NodeOptions options = call.context.options;
   std::set<const settings::Setting*> seen;
   for (std::size_t at = 0; at < pairs.size(); at += 2) {
@@ -106,7 +106,7 @@ Reply set_on_this_node(const LocalCall& call, Args pairs) {
   return Reply::ok();
 }
 
-Answer config_set(const LocalCall& call) {
+Answer config_set(const CommandCall& call) {
   const Args pairs = call.args.subspan(2);
   if (pairs.empty() || pairs.size() % 2 != 0) return wrong_arity("config|set");
   bool is_for_this_node = false;
@@ -125,16 +125,16 @@ Answer config_set(const LocalCall& call) {
   return LogRequest{*std::move(encoded)};
 }
 
-Reply config_reset_stats(const LocalCall& call) {
+Reply config_reset_stats(const CommandCall& call) {
   if (call.args.size() != 2) return wrong_arity("config|resetstat");
-  if (call.client.in_transaction) return forbidden_in_transaction("config|resetstat");
+  if (call.client.transaction.active()) return forbidden_in_transaction("config|resetstat");
   reset_info_stats(call.context);
   return Reply::ok();
 }
 
 }  // namespace
 
-Answer run_config(const LocalCall& call) {
+Answer run_config(const CommandCall& call) {
   if (equals_ignoring_case(call.args[1], "get")) {
     if (call.args.size() < 3) return wrong_arity("config|get");
     return limited_reply(call.context.view,

@@ -5,6 +5,6 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] Answer run_config(const LocalCall& call);
+[[nodiscard]] Answer run_config(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

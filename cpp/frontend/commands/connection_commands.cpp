@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
-#include "frontend/command_pipeline.hpp"
+#include "frontend/acl/authorization.hpp"
+#include "frontend/client_line.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
@@ -19,14 +21,11 @@ constexpr const char* kWrongPass = "WRONGPASS invalid username-password pair or 
 constexpr auto kWrongPasswordPause = std::chrono::seconds(1);
 
 // False: counted as a failure, or it is to be tried again with newer users.
-bool authenticate(const LocalCall& call, BytesView user, BytesView password) {
+bool authenticate(const CommandCall& call, BytesView user, BytesView password) {
   AccessControl& access = call.context.access;
   access.refresh(call.context.view.state());
   const bool known = access.accepts(user, password);
-  if ((!known || !access.confirmed()) && call.client.catch_up != CatchUp::kHere) {
-    call.client.catch_up = CatchUp::kWanted;
-    return false;
-  }
+  if ((!known || !access.confirmed()) && call.catch_up.start_if_stale()) return false;
   if (known) {
     call.client.authenticated = true;
     call.client.user = user;
@@ -43,12 +42,12 @@ bool authenticate(const LocalCall& call, BytesView user, BytesView password) {
        .in_transaction = false,
        .object = Bytes(call.args[0].substr(0, kLongestName)),
        .user = Bytes(user.substr(0, kLongestName)),
-       .client = call.client.pipeline->client_line().substr(0, kMaxLoggedNameBytes)},
+       .client = client_line(call.context, call.client.id).substr(0, kMaxLoggedNameBytes)},
       call.client.address);
   return false;
 }
 
-Reply hello_map(const LocalCall& call) {
+Reply hello_map(const CommandCall& call) {
   const bool leads = call.context.view.leads();
   const bool redirects = call.context.options.follower_mode == settings::FollowerMode::kRedirect;
   return Reply::map({
@@ -73,7 +72,7 @@ Reply invalid_name(BytesView what) {
       fmt::format("ERR {} cannot contain spaces, newlines or special characters.", what));
 }
 
-Reply run_auth(const LocalCall& call) {
+Reply run_auth(const CommandCall& call) {
   if (call.args.size() > 3) return Reply::error("ERR syntax error");
   const bool named = call.args.size() == 3;
   if (!named && call.context.access.find(kv::kDefaultUser)->any_password) {
@@ -86,7 +85,7 @@ Reply run_auth(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply run_hello(const LocalCall& call) {
+Reply run_hello(const CommandCall& call) {
   const Args args = call.args;
   wire::RespVersion version = call.client.version;
   if (args.size() >= 2) {
@@ -122,33 +121,47 @@ Reply run_hello(const LocalCall& call) {
   return hello_map(call);
 }
 
-Reply run_ping(const LocalCall& call) {
+Reply run_ping(const CommandCall& call) {
   if (call.args.size() > 2) return wrong_arity("ping");
   return call.args.size() == 2 ? Reply::bulk(call.args[1]) : Reply::simple("PONG");
 }
 
-Reply run_echo(const LocalCall& call) { return Reply::bulk(call.args[1]); }
+Reply run_echo(const CommandCall& call) { return Reply::bulk(call.args[1]); }
 
-Reply run_quit(const LocalCall& call) {
+Reply run_quit(const CommandCall& call) {
   call.client.closing = true;
   return Reply::ok();
 }
 
-Reply run_readonly(const LocalCall& call) {
+Reply run_readonly(const CommandCall& call) {
   call.client.readonly = true;
   return Reply::ok();
 }
 
-Reply run_readwrite(const LocalCall& call) {
+Reply run_readwrite(const CommandCall& call) {
   call.client.readonly = false;
   return Reply::ok();
 }
 
-Reply run_min_index(const LocalCall& call) {
+Reply run_min_index(const CommandCall& call) {
   const auto index = wire::parse_decimal(call.args[1]);
   if (!index || *index < 0) return Reply::error("ERR value is not an integer or out of range");
   call.client.min_index = Index(static_cast<std::uint64_t>(*index));
   return Reply::ok();
+}
+
+Reply run_reset(const CommandCall& call) {
+  ClientState& client = call.client;
+  call.context.key_watches.remove(client.id);
+  call.context.subscriptions.remove_all(client);
+  call.context.monitors.erase(client.id);
+  const ClientState old = std::exchange(client, ClientState());
+  client.id = old.id;
+  client.address = old.address;
+  client.since = old.since;
+  client.last_used = old.last_used;
+  log_in_as_default(call.context.access, client);
+  return Reply::simple("RESET");
 }
 
 }  // namespace kvcluster::frontend

@@ -9,13 +9,14 @@ namespace kvcluster::frontend {
 [[nodiscard]] bool valid_name(BytesView name);
 [[nodiscard]] kv::Reply invalid_name(BytesView what);
 
-[[nodiscard]] kv::Reply run_auth(const LocalCall& call);
-[[nodiscard]] kv::Reply run_echo(const LocalCall& call);
-[[nodiscard]] kv::Reply run_hello(const LocalCall& call);
-[[nodiscard]] kv::Reply run_min_index(const LocalCall& call);
-[[nodiscard]] kv::Reply run_ping(const LocalCall& call);
-[[nodiscard]] kv::Reply run_quit(const LocalCall& call);
-[[nodiscard]] kv::Reply run_readonly(const LocalCall& call);
-[[nodiscard]] kv::Reply run_readwrite(const LocalCall& call);
+[[nodiscard]] kv::Reply run_auth(const CommandCall& call);
+[[nodiscard]] kv::Reply run_echo(const CommandCall& call);
+[[nodiscard]] kv::Reply run_hello(const CommandCall& call);
+[[nodiscard]] kv::Reply run_min_index(const CommandCall& call);
+[[nodiscard]] kv::Reply run_ping(const CommandCall& call);
+[[nodiscard]] kv::Reply run_reset(const CommandCall& call);
+[[nodiscard]] kv::Reply run_quit(const CommandCall& call);
+[[nodiscard]] kv::Reply run_readonly(const CommandCall& call);
+[[nodiscard]] kv::Reply run_readwrite(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

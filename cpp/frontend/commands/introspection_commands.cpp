@@ -47,7 +47,7 @@ Reply command_list(Args filter, kv::Meter& meter) {
 
 }  // namespace
 
-Reply run_command(const LocalCall& call) {
+Reply run_command(const CommandCall& call) {
   const Args rest = call.args.subspan(std::min<std::size_t>(2, call.args.size()));
   if (call.args.size() == 1) return all_command_infos();
   const BytesView subcommand = call.args[1];
@@ -77,11 +77,11 @@ Reply run_command(const LocalCall& call) {
                             std::array<BytesView, 5>{"count", "docs", "getkeys", "info", "list"});
 }
 
-Reply run_info(const LocalCall& call) {
+Reply run_info(const CommandCall& call) {
   return Reply::bulk(info_text(call.context, call.args.subspan(1)));
 }
 
-Reply run_time(const LocalCall& call) {
+Reply run_time(const CommandCall& call) {
   // The clock is read once a turn, in milliseconds.
   const WallMillis now = call.context.view.wall();
   return Reply::array({Reply::bulk(fmt::format("{}", now / 1000)),

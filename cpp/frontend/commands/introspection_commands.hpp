@@ -5,8 +5,8 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_command(const LocalCall& call);
-[[nodiscard]] kv::Reply run_info(const LocalCall& call);
-[[nodiscard]] kv::Reply run_time(const LocalCall& call);
+[[nodiscard]] kv::Reply run_command(const CommandCall& call);
+[[nodiscard]] kv::Reply run_info(const CommandCall& call);
+[[nodiscard]] kv::Reply run_time(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

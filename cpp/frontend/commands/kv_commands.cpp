@@ -34,11 +34,11 @@ Reply reply_of(const nlohmann::ordered_json& json) {
 
 }  // namespace
 
-Reply run_status(const LocalCall& call) { return reply_of(status_json(call.context)); }
+Reply run_status(const CommandCall& call) { return reply_of(status_json(call.context)); }
 
-Reply run_why(const LocalCall& call) { return Reply::bulk(call.context.view.why()); }
+Reply run_why(const CommandCall& call) { return Reply::bulk(call.context.view.why()); }
 
-Reply run_transfer(const LocalCall& call) {
+Reply run_transfer(const CommandCall& call) {
   NodeView& view = call.context.view;
   if (call.args.size() > 2) return wrong_arity("kv.transfer");
   NodeId to = kNoNode;

@@ -5,8 +5,8 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_status(const LocalCall& call);
-[[nodiscard]] kv::Reply run_transfer(const LocalCall& call);
-[[nodiscard]] kv::Reply run_why(const LocalCall& call);
+[[nodiscard]] kv::Reply run_status(const CommandCall& call);
+[[nodiscard]] kv::Reply run_transfer(const CommandCall& call);
+[[nodiscard]] kv::Reply run_why(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

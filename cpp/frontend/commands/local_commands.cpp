@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
-#include "frontend/command_pipeline.hpp"
 #include "frontend/commands/acl_commands.hpp"
+#include "frontend/commands/backup_commands.hpp"
 #include "frontend/commands/client_commands.hpp"
 #include "frontend/commands/config_commands.hpp"
 #include "frontend/commands/connection_commands.hpp"
@@ -16,7 +16,10 @@
 #include "frontend/commands/pubsub_commands.hpp"
 #include "frontend/commands/stats_commands.hpp"
 #include "frontend/commands/topology_commands.hpp"
+#include "frontend/commands/transaction_commands.hpp"
 #include "frontend/commands/upgrade_commands.hpp"
+#include "frontend/pubsub/subscriber.hpp"
+#include "frontend/watch/watcher.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -50,17 +53,17 @@ std::span<const LocalCommand> local_commands() {
       {"config", "GET|RESETSTAT|SET [value [value ...]]", kAdmin, "server",
        "Shows and changes the settings of this node and of the cluster.", run_config, kQueue},
       {"discard", "", kFast, "transactions", "Forgets the queued commands and the watched keys.",
-       &CommandPipeline::run_discard, kRun},
+       run_discard, kRun},
       {"echo", "message", kFast, "connection", "Answers with its argument.", run_echo, kQueue},
       {"exec", "", 0, "transactions", "Applies the queued commands as one entry of the log.",
-       &CommandPipeline::run_exec, kRun},
+       run_exec, kRun},
       {"hello", "[2|3] [AUTH username password] [SETNAME name]", kFast | kNoAuth, "connection",
        "Chooses the protocol version; may authenticate and name the connection.", run_hello},
       {"info", "[section [section ...]]", kDangerous, "server",
        "What this node is, does and has, as text.", run_info, kQueue},
       {"kv.backup", "BEGIN|END|LOG|READ [index|backup [offset]]", kAdmin, "kvcluster",
        "Gives a consistent copy of the whole state, part by part, and the log that follows.",
-       &CommandPipeline::run_backup},
+       run_backup},
       {"kv.member", "JOIN|LIST|MOVE|REMOVE [value [value ...]]", kAdmin, "kvcluster",
        "Tells who belongs to the cluster, and changes it.", run_member},
       {"kv.minindex", "index", kFast | kConnection, "kvcluster",
@@ -71,30 +74,28 @@ std::span<const LocalCommand> local_commands() {
        "Hands the leadership to a member, or to the best one.", run_transfer},
       {"kv.unwatch", "[prefix]", kFast, "kvcluster",
        "Ends the watch of a prefix, or all of this connection; how many that were.",
-       &CommandPipeline::run_key_unwatch},
+       run_key_unwatch},
       {"kv.upgrade", "FINISH|STATUS [DRYRUN]", kAdmin, "kvcluster",
        "Goes on to the next feature level, when every member runs a program that knows it.",
        run_upgrade},
       {"kv.watch", "prefix [FROM revision]", kReadonly, "kvcluster",
        "Pushes every change of the keys with a prefix, in order, from a revision on.",
-       &CommandPipeline::run_key_watch},
+       run_key_watch},
       {"kv.why", "", 0, "kvcluster",
        "Why there is no leader, or why a write waits, in plain words.", run_why, kQueue},
       {"latency", "DOCTOR|HELP|HISTOGRAM|HISTORY|LATEST|RESET [name [name ...]]", kAdmin, "server",
        "What has held this node up, and how long its commands take.", run_latency, kQueue},
       {"monitor", "", kAdmin, "server", "Shows the commands that this node's clients send.",
-       &CommandPipeline::run_monitor},
-      {"multi", "", kFast, "transactions", "Queues the commands up to EXEC.",
-       &CommandPipeline::run_multi, kRun},
+       run_monitor},
+      {"multi", "", kFast, "transactions", "Queues the commands up to EXEC.", run_multi, kRun},
       {"ping", "[message]", kFast, "connection", "Answers PONG, or its argument.", run_ping,
        kQueue},
       {"psubscribe", "pattern [pattern ...]", 0, "pubsub",
-       "Receives the messages of all channels that match patterns.",
-       &CommandPipeline::run_subscribe},
+       "Receives the messages of all channels that match patterns.", run_subscribe},
       {"pubsub", "CHANNELS|NUMPAT|NUMSUB|SHARDCHANNELS|SHARDNUMSUB [channel [channel ...]]", 0,
        "pubsub", "The channels and subscribers of this node.", run_pubsub, kQueue},
       {"punsubscribe", "[pattern [pattern ...]]", 0, "pubsub",
-       "Ends subscriptions to patterns, or all of them.", &CommandPipeline::run_unsubscribe},
+       "Ends subscriptions to patterns, or all of them.", run_unsubscribe},
       {"quit", "", kFast | kNoAuth | kAnyArity, "connection", "Closes the connection.", run_quit,
        kRun},
       {"readonly", "", kFast | kConnection, "cluster",
@@ -102,33 +103,30 @@ std::span<const LocalCommand> local_commands() {
       {"readwrite", "", kFast | kConnection, "cluster",
        "Makes this connection's reads linearizable again.", run_readwrite},
       {"reset", "", kFast | kNoAuth, "connection", "Makes the connection as it was when it began.",
-       &CommandPipeline::run_reset, kRun},
+       run_reset, kRun},
       {"role", "", kFast | kAdmin, "server",
        "Whether this node leads, and who follows or is followed.", run_role, kQueue},
       {"select", "index", kFast, "connection", "Chooses the database of this connection, 0 to 15.",
-       &CommandPipeline::run_select, kRun},
+       run_select, kRun},
       {"sentinel", "GET-MASTER-ADDR-BY-NAME|MASTER|MASTERS|REPLICAS|SENTINELS|SLAVES [name]", 0,
        "sentinel", "The leader and its followers, for sentinel clients.", run_sentinel, kQueue},
       {"slowlog", "GET|HELP|LEN|RESET [count]", kAdmin, "server",
        "The newest commands that took long on this node.", run_slow_log, kQueue},
       {"ssubscribe", "channel [channel ...]", 0, "pubsub",
-       "Receives the messages of shard channels.", &CommandPipeline::run_subscribe},
+       "Receives the messages of shard channels.", run_subscribe},
       {"subscribe", "channel [channel ...]", 0, "pubsub",
-       "Receives the messages of channels, in the same order on every node.",
-       &CommandPipeline::run_subscribe},
+       "Receives the messages of channels, in the same order on every node.", run_subscribe},
       {"sunsubscribe", "[channel [channel ...]]", 0, "pubsub",
-       "Ends subscriptions to shard channels, or all of them.", &CommandPipeline::run_unsubscribe},
+       "Ends subscriptions to shard channels, or all of them.", run_unsubscribe},
       {"time", "", kFast, "server", "The wall clock of this node: seconds and microseconds.",
        run_time, kQueue},
       {"unsubscribe", "[channel [channel ...]]", 0, "pubsub",
-       "Ends subscriptions to channels, or all of them.", &CommandPipeline::run_unsubscribe},
-      {"unwatch", "", kFast, "transactions", "Forgets the watched keys.",
-       &CommandPipeline::run_unwatch, kRun},
+       "Ends subscriptions to channels, or all of them.", run_unsubscribe},
+      {"unwatch", "", kFast, "transactions", "Forgets the watched keys.", run_unwatch, kRun},
       {"wait", "replicas milliseconds", 0, "generic",
        "How many other members certainly have all writes that were answered.", run_wait, kQueue},
       {"watch", "key [key ...]", kFast | kNoValue, "transactions",
-       "Makes the next EXEC do nothing when one of the keys has changed by then.",
-       &CommandPipeline::run_watch, kRun},
+       "Makes the next EXEC do nothing when one of the keys has changed by then.", run_watch, kRun},
   };
   return kCommands;
 }

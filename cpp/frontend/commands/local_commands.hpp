@@ -1,5 +1,5 @@
-// The commands that a node answers by itself, without the log: connection, topology, introspection,
-// and those that shape the pipeline. All others are data commands (kv/commands/command_table.hpp).
+// The commands that the frontend handles itself: connection state, transactions, topology and
+// introspection. All others are data commands (kv/commands/command_table.hpp).
 #pragma once
 
 #include <cstdint>
@@ -8,23 +8,24 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "frontend/client_state.hpp"
+#include "frontend/catch_up.hpp"
 #include "frontend/context.hpp"
 #include "kv/commands/command.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::frontend {
 
-using Args = std::span<const BytesView>;
 using kv::equals_ignoring_case;
 
-// One call of a local command; `args` begins with its name and has the right count.
-struct LocalCall {
+// A command and the parts of its connection that a handler may use. `args` starts with the name.
+struct CommandCall {
   Args args;
   ClientState& client;
   Context& context;
+  Replies& replies;
+  CatchUp& catch_up;  // if a handler starts it, the handler's result is discarded
 };
-using LocalHandler = kv::Reply (*)(const LocalCall& call);
+using LocalHandler = kv::Reply (*)(const CommandCall& call);
 
 // Of commands that may change the cluster's state: the reply; or a request for the log, whose reply
 // it will be.
@@ -32,17 +33,10 @@ struct LogRequest {
   Bytes encoded;
 };
 using Answer = std::variant<kv::Reply, LogRequest>;
-using ClusterHandler = Answer (*)(const LocalCall& call);
+using ClusterHandler = Answer (*)(const CommandCall& call);
 
-// False: the handler is called again when this node's state is as new as the cluster's, and what it
-// answers now has no meaning.
-[[nodiscard]] inline bool has_caught_up(ClientState& client) {
-  if (client.catch_up != CatchUp::kHere) client.catch_up = CatchUp::kWanted;
-  return client.catch_up == CatchUp::kHere;
-}
-
-// Of commands that shape the pipeline: they answer by themselves.
-using FrontendHandler = void (CommandPipeline::*)(Args args);
+// A handler that sends or submits its replies itself.
+using DirectHandler = void (*)(const CommandCall& call);
 
 // What becomes of a command between MULTI and EXEC.
 enum class InTransaction : std::uint8_t {
@@ -52,7 +46,7 @@ enum class InTransaction : std::uint8_t {
 };
 
 struct LocalCommand : kv::Command {
-  using Handler = std::variant<LocalHandler, ClusterHandler, FrontendHandler>;
+  using Handler = std::variant<LocalHandler, ClusterHandler, DirectHandler>;
   constexpr LocalCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
                          BytesView group_in, BytesView summary_in, Handler handler_in,
                          InTransaction in_transaction_in = InTransaction::kForbid,
@@ -63,8 +57,8 @@ struct LocalCommand : kv::Command {
     admin_subcommands = admin_subcommands_in;
   }
 
-  // Requires: no FrontendHandler.
-  [[nodiscard]] Answer answer(const LocalCall& call) const {
+  // Requires: no DirectHandler.
+  [[nodiscard]] Answer answer(const CommandCall& call) const {
     if (const auto* const local = std::get_if<LocalHandler>(&handler)) return (*local)(call);
     return std::get<ClusterHandler>(handler)(call);
   }

@@ -25,7 +25,7 @@ std::optional<NodeId> member_id(BytesView text) {
 
 Reply wrong_id() { return Reply::error("ERR the id of a member is a number from 1 upwards"); }
 
-Reply list_members(const LocalCall& call) {
+Reply list_members(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   if (status.phase == node::Phase::kBootstrapping) {
     return Reply::error("CLUSTERDOWN this node has no cluster yet: " + call.context.view.why());
@@ -56,7 +56,7 @@ std::string outcome(const raft::Configuration& next) {
   return fmt::format("the members will be {}", fmt::join(voters, ", "));
 }
 
-Reply change(const LocalCall& call, const raft::MemberChange& wanted, std::size_t args) {
+Reply change(const CommandCall& call, const raft::MemberChange& wanted, std::size_t args) {
   const bool dry_run =
       call.args.size() == args + 1 && equals_ignoring_case(call.args[args], "dryrun");
   if (call.args.size() != args && !dry_run) return Reply::error("ERR syntax error");
@@ -66,12 +66,12 @@ Reply change(const LocalCall& call, const raft::MemberChange& wanted, std::size_
   return Reply::bulk(outcome(*next));
 }
 
-Reply remove_member(const LocalCall& call) {
+Reply remove_member(const CommandCall& call) {
   const auto id = member_id(call.args[2]);
   return id ? change(call, raft::RemoveMember{*id}, 3) : wrong_id();
 }
 
-Reply move_member(const LocalCall& call) {
+Reply move_member(const CommandCall& call) {
   const auto id = member_id(call.args[2]);
   if (!id) return wrong_id();
   if (call.args.size() < 4) return wrong_arity("kv.member|move");
@@ -82,7 +82,7 @@ Reply move_member(const LocalCall& call) {
   return change(call, raft::MoveMember{*id, address->text()}, 4);
 }
 
-Reply join_cluster(const LocalCall& call) {
+Reply join_cluster(const CommandCall& call) {
   NodeId replaces;
   if (call.args.size() != 3) {
     const bool replacing = call.args.size() == 5 && equals_ignoring_case(call.args[3], "replacing");
@@ -98,7 +98,7 @@ Reply join_cluster(const LocalCall& call) {
 struct MemberVerb {
   BytesView name;
   std::size_t least_args;
-  Reply (*run)(const LocalCall&);
+  Reply (*run)(const CommandCall&);
 };
 
 }  // namespace
@@ -117,7 +117,7 @@ const char* role_name(raft::MemberRole role) {
   return "outgoing";
 }
 
-Reply run_member(const LocalCall& call) {
+Reply run_member(const CommandCall& call) {
   static constexpr MemberVerb kMemberVerbs[] = {
       {"join", 3, join_cluster},
       {"list", 2, list_members},

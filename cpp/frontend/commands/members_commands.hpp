@@ -5,7 +5,7 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_member(const LocalCall& call);
+[[nodiscard]] kv::Reply run_member(const CommandCall& call);
 // "voter", "learner", "incoming" or "outgoing".
 [[nodiscard]] const char* role_name(raft::MemberRole role);
 

@@ -33,7 +33,7 @@ Reply subscriber_counts(const Subscriptions::ByName& channels, Args names, kv::M
 
 }  // namespace
 
-Reply run_pubsub(const LocalCall& call) {
+Reply run_pubsub(const CommandCall& call) {
   const Subscriptions& all = call.context.subscriptions;
   const Args rest = call.args.subspan(2);
   const auto is = [&](BytesView name) { return equals_ignoring_case(call.args[1], name); };

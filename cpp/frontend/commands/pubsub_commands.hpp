@@ -5,7 +5,7 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_pubsub(const LocalCall& call);
+[[nodiscard]] kv::Reply run_pubsub(const CommandCall& call);
 
 // `publish`: the three words of a PUBLISH or an SPUBLISH.
 [[nodiscard]] std::uint32_t receivers_of(const Context& context, Args publish);

@@ -23,7 +23,7 @@ struct StatsSubcommand {
   std::size_t most;
   BytesView usage;
   BytesView help;
-  Reply (*run)(const LocalCall&);  // nullptr: HELP
+  Reply (*run)(const CommandCall&);  // nullptr: HELP
 };
 
 Reply help_of(std::span<const StatsSubcommand> subcommands) {
@@ -36,13 +36,13 @@ Reply help_of(std::span<const StatsSubcommand> subcommands) {
 }
 
 Reply run_one_of(std::span<const StatsSubcommand> subcommands, BytesView command,
-                 const LocalCall& call) {
+                 const CommandCall& call) {
   const std::size_t given = call.args.size() - 2;
   for (const StatsSubcommand& subcommand : subcommands) {
     if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
     const Bytes name = fmt::format("{}|{}", kv::lower_case(command), subcommand.name);
     if (given < subcommand.least || given > subcommand.most) return wrong_arity(name);
-    if (subcommand.name == "reset" && call.client.in_transaction)
+    if (subcommand.name == "reset" && call.client.transaction.active())
       return forbidden_in_transaction(name);
     return subcommand.run == nullptr ? help_of(subcommands) : subcommand.run(call);
   }
@@ -51,25 +51,25 @@ Reply run_one_of(std::span<const StatsSubcommand> subcommands, BytesView command
 
 // --- SLOWLOG ---
 
-Reply slow_log_get(const LocalCall& call) {
+Reply slow_log_get(const CommandCall& call) {
   const auto count = wire::parse_decimal(call.args.size() > 2 ? call.args[2] : "10");
   if (!count || *count < -1) return Reply::error("ERR count should be greater than or equal to -1");
   const SlowLog& log = call.context.slow_log;
   return log.newest(*count == -1 ? log.size() : static_cast<std::size_t>(*count));
 }
 
-Reply slow_log_length(const LocalCall& call) {
+Reply slow_log_length(const CommandCall& call) {
   return Reply::integer(std::ssize(call.context.slow_log));
 }
 
-Reply slow_log_reset(const LocalCall& call) {
+Reply slow_log_reset(const CommandCall& call) {
   call.context.slow_log.clear();
   return Reply::ok();
 }
 
 // --- LATENCY ---
 
-Reply latency_doctor(const LocalCall& call) {
+Reply latency_doctor(const CommandCall& call) {
   const Bytes report = call.context.latency_events.report();
   if (!report.empty()) return Reply::bulk(report);
   const auto ms = call.context.options.latency_threshold / std::chrono::milliseconds(1);
@@ -91,7 +91,7 @@ Reply histogram_of(const CallCounts& counts) {
                      {Reply::bulk("histogram_usec"), Reply::map(std::move(buckets))}});
 }
 
-Reply histograms_of(const LocalCall& call, kv::Meter& meter) {
+Reply histograms_of(const CommandCall& call, kv::Meter& meter) {
   const Args wanted = call.args.subspan(2);
   std::vector<std::pair<Reply, Reply>> told;
   for (const auto& [name, figures] : call.context.command_stats.all()) {
@@ -107,18 +107,18 @@ Reply histograms_of(const LocalCall& call, kv::Meter& meter) {
   return Reply::map(std::move(told));
 }
 
-Reply latency_histogram(const LocalCall& call) {
+Reply latency_histogram(const CommandCall& call) {
   return limited_reply(call.context.view,
                        [&](kv::Meter& meter) { return histograms_of(call, meter); });
 }
 
-Reply latency_history(const LocalCall& call) {
+Reply latency_history(const CommandCall& call) {
   return call.context.latency_events.history(call.args[2]);
 }
 
-Reply latency_latest(const LocalCall& call) { return call.context.latency_events.latest(); }
+Reply latency_latest(const CommandCall& call) { return call.context.latency_events.latest(); }
 
-Reply latency_reset(const LocalCall& call) {
+Reply latency_reset(const CommandCall& call) {
   LatencyEvents& events = call.context.latency_events;
   std::int64_t count = call.args.size() == 2 ? events.reset_all() : 0;
   for (const BytesView name : call.args.subspan(2)) count += events.reset(name);
@@ -127,7 +127,7 @@ Reply latency_reset(const LocalCall& call) {
 
 }  // namespace
 
-Reply run_slow_log(const LocalCall& call) {
+Reply run_slow_log(const CommandCall& call) {
   static constexpr StatsSubcommand kSubcommands[] = {
       {"get", 0, 1, "GET [count]",
        "The newest 10 entries, or so many; -1: all. Each has an id, the time, the microseconds "
@@ -140,7 +140,7 @@ Reply run_slow_log(const LocalCall& call) {
   return run_one_of(kSubcommands, "SLOWLOG", call);
 }
 
-Reply run_latency(const LocalCall& call) {
+Reply run_latency(const CommandCall& call) {
   static constexpr StatsSubcommand kSubcommands[] = {
       {"doctor", 0, 0, "DOCTOR", "What was slow, and what may help.", latency_doctor},
       {"help", 0, 0, "HELP", "This text.", nullptr},

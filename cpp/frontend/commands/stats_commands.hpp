@@ -5,7 +5,7 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_latency(const LocalCall& call);
-[[nodiscard]] kv::Reply run_slow_log(const LocalCall& call);
+[[nodiscard]] kv::Reply run_latency(const CommandCall& call);
+[[nodiscard]] kv::Reply run_slow_log(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

@@ -24,7 +24,7 @@ std::int64_t number(std::uint64_t value) { return static_cast<std::int64_t>(valu
 
 // A node that knows no leader and is cut off from a majority names nobody: a client that took it
 // for the master would ask it alone from then on. With an error it asks another node.
-std::optional<Reply> cut_off(const LocalCall& call, const NodeStatus& status) {
+std::optional<Reply> cut_off(const CommandCall& call, const NodeStatus& status) {
   const auto connected = std::ranges::count(status.members, true, &MemberStatus::connected);
   if (status.core.leader != kNoNode || 2 * connected > std::ssize(status.members)) {
     return std::nullopt;
@@ -33,7 +33,7 @@ std::optional<Reply> cut_off(const LocalCall& call, const NodeStatus& status) {
 }
 
 // One range; a member that cannot be reached is left out, as Redis leaves out failed replicas.
-Reply cluster_slots(const LocalCall& call) {
+Reply cluster_slots(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   if (auto error = cut_off(call, status)) return *std::move(error);
   std::vector<Reply> range = {Reply::integer(0), Reply::integer(kHashSlots - 1)};
@@ -46,7 +46,7 @@ Reply cluster_slots(const LocalCall& call) {
   return Reply::array({Reply::array(std::move(range))});
 }
 
-Reply cluster_shards(const LocalCall& call) {
+Reply cluster_shards(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   if (auto error = cut_off(call, status)) return *std::move(error);
   std::vector<Reply> nodes;
@@ -71,7 +71,7 @@ Reply cluster_shards(const LocalCall& call) {
 }
 
 // One line a member: id, address, flags, its master, ping, pong, epoch, link, slots.
-Reply cluster_nodes(const LocalCall& call) {
+Reply cluster_nodes(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   if (auto error = cut_off(call, status)) return *std::move(error);
   const auto members = visible_members(status);
@@ -88,7 +88,7 @@ Reply cluster_nodes(const LocalCall& call) {
   return Reply::bulk(text);
 }
 
-Reply cluster_info(const LocalCall& call) {
+Reply cluster_info(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const bool ok = serves(status.phase) && status.core.leader != kNoNode;
   return Reply::bulk(
@@ -130,27 +130,27 @@ std::optional<VisibleMember> known_leader(const NodeStatus& status) {
   return members.front();
 }
 
-Reply sentinel_masters(const LocalCall& call) {
+Reply sentinel_masters(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const auto leader = known_leader(status);
   if (!leader) return Reply::array({});
   return Reply::array({sentinel_master(status, *leader, kMasterName)});
 }
 
-Reply sentinel_one_master(const LocalCall& call) {
+Reply sentinel_one_master(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const auto leader = known_leader(status);
   if (!leader) return Reply::error("ERR No such master with that name");
   return sentinel_master(status, *leader, call.args[2]);
 }
 
-Reply sentinel_address(const LocalCall& call) {
+Reply sentinel_address(const CommandCall& call) {
   const auto leader = known_leader(call.context.view.status());
   if (!leader) return Reply::nil();
   return Reply::array({Reply::bulk(leader->host), Reply::bulk(std::to_string(leader->port))});
 }
 
-Reply sentinel_replicas(const LocalCall& call) {
+Reply sentinel_replicas(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const auto leader = known_leader(status);
   std::vector<Reply> replicas;
@@ -169,7 +169,7 @@ Reply sentinel_replicas(const LocalCall& call) {
 }
 
 // Every member answers as a sentinel; this one is not among its others.
-Reply sentinel_sentinels(const LocalCall& call) {
+Reply sentinel_sentinels(const CommandCall& call) {
   std::vector<Reply> others;
   for (const VisibleMember& member : visible_members(call.context.view.status())) {
     if (member.self) continue;
@@ -184,10 +184,10 @@ Reply sentinel_sentinels(const LocalCall& call) {
 struct Subcommand {
   BytesView name;
   std::size_t args;  // with the command and the subcommand
-  Reply (*run)(const LocalCall&);
+  Reply (*run)(const CommandCall&);
 };
 
-Reply run_subcommand(const LocalCall& call, std::span<const Subcommand> subcommands,
+Reply run_subcommand(const CommandCall& call, std::span<const Subcommand> subcommands,
                      BytesView upper, BytesView lower) {
   for (const Subcommand& subcommand : subcommands) {
     if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
@@ -201,11 +201,12 @@ Reply run_subcommand(const LocalCall& call, std::span<const Subcommand> subcomma
 
 }  // namespace
 
-Reply run_cluster(const LocalCall& call) {
+Reply run_cluster(const CommandCall& call) {
   static constexpr Subcommand kSubcommands[] = {
       {"info", 2, cluster_info},
-      {"keyslot", 3, [](const LocalCall& c) { return Reply::integer(hash_slot(c.args[2])); }},
-      {"myid", 2, [](const LocalCall& c) { return Reply::bulk(node_name(c.context.options.id)); }},
+      {"keyslot", 3, [](const CommandCall& c) { return Reply::integer(hash_slot(c.args[2])); }},
+      {"myid", 2,
+       [](const CommandCall& c) { return Reply::bulk(node_name(c.context.options.id)); }},
       {"nodes", 2, cluster_nodes},
       {"shards", 2, cluster_shards},
       {"slots", 2, cluster_slots},
@@ -213,7 +214,7 @@ Reply run_cluster(const LocalCall& call) {
   return run_subcommand(call, kSubcommands, "CLUSTER", "cluster");
 }
 
-Reply run_sentinel(const LocalCall& call) {
+Reply run_sentinel(const CommandCall& call) {
   static constexpr Subcommand kSubcommands[] = {
       {"get-master-addr-by-name", 3, sentinel_address},
       {"master", 3, sentinel_one_master},
@@ -227,7 +228,7 @@ Reply run_sentinel(const LocalCall& call) {
 }
 
 // A write is answered when a majority has it, so there is nothing to wait for.
-Reply run_wait(const LocalCall& call) {
+Reply run_wait(const CommandCall& call) {
   const auto replicas = wire::parse_decimal(call.args[1]);
   if (!replicas) return Reply::error("ERR value is not an integer or out of range");
   const auto timeout_ms = wire::parse_decimal(call.args[2]);
@@ -238,7 +239,7 @@ Reply run_wait(const LocalCall& call) {
       std::ranges::count(status.members, raft::MemberRole::kVoter, &MemberStatus::role) / 2);
 }
 
-Reply run_role(const LocalCall& call) {
+Reply run_role(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const auto members = visible_members(status);
   if (call.context.view.leads()) {

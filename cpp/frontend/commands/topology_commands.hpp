@@ -6,9 +6,9 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_cluster(const LocalCall& call);
-[[nodiscard]] kv::Reply run_wait(const LocalCall& call);
-[[nodiscard]] kv::Reply run_sentinel(const LocalCall& call);
-[[nodiscard]] kv::Reply run_role(const LocalCall& call);
+[[nodiscard]] kv::Reply run_cluster(const CommandCall& call);
+[[nodiscard]] kv::Reply run_wait(const CommandCall& call);
+[[nodiscard]] kv::Reply run_sentinel(const CommandCall& call);
+[[nodiscard]] kv::Reply run_role(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

@@ -37,7 +37,7 @@ Status add_prefix(BytesView prefix, const HeldKeys* held, Tracking& tracking) {
 }
 
 // Only to the same user: anybody else would get words that he did not ask for.
-Status set_redirection(const LocalCall& call, BytesView text, Tracking& tracking) {
+Status set_redirection(const CommandCall& call, BytesView text, Tracking& tracking) {
   const auto id = kv::parse_number(text);
   if (!id) return std::unexpected(id.error());
   tracking.redirect = static_cast<std::uint64_t>(*id);
@@ -60,7 +60,7 @@ Status set_switch(BytesView option, Tracking& tracking) {
   return invalid_argument("ERR OPTIN, OPTOUT and BCAST are not compatible");
 }
 
-Status parse_tracking(const LocalCall& call, const HeldKeys* held, Tracking& tracking) {
+Status parse_tracking(const CommandCall& call, const HeldKeys* held, Tracking& tracking) {
   for (std::size_t at = 3; at < call.args.size(); ++at) {
     const BytesView option = call.args[at];
     const bool has_value = at + 1 < call.args.size();
@@ -77,7 +77,7 @@ Status parse_tracking(const LocalCall& call, const HeldKeys* held, Tracking& tra
   return {};
 }
 
-Status start_tracking(const LocalCall& call) {
+Status start_tracking(const CommandCall& call) {
   const HeldKeys* const held = call.context.key_watches.held(call.client.id);
   Tracking tracking;
   if (held != nullptr) {
@@ -102,7 +102,7 @@ Status start_tracking(const LocalCall& call) {
 
 }  // namespace
 
-Reply client_tracking(const LocalCall& call) {
+Reply client_tracking(const CommandCall& call) {
   const bool on = equals_ignoring_case(call.args[2], "on");
   if (!on && !equals_ignoring_case(call.args[2], "off")) return Reply::error("ERR syntax error");
   if (!on) {
@@ -114,7 +114,7 @@ Reply client_tracking(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply client_caching(const LocalCall& call) {
+Reply client_caching(const CommandCall& call) {
   HeldKeys* const held = call.context.key_watches.held(call.client.id);
   if (held == nullptr) {
     return Reply::error(
@@ -132,12 +132,12 @@ Reply client_caching(const LocalCall& call) {
   return Reply::ok();
 }
 
-Reply client_get_redirection(const LocalCall& call) {
+Reply client_get_redirection(const CommandCall& call) {
   const HeldKeys* const held = call.context.key_watches.held(call.client.id);
   return Reply::integer(held == nullptr ? -1 : static_cast<std::int64_t>(held->tracking.redirect));
 }
 
-Reply client_tracking_info(const LocalCall& call) {
+Reply client_tracking_info(const CommandCall& call) {
   const HeldKeys* const held = call.context.key_watches.held(call.client.id);
   std::vector<Reply> flags = {Reply::bulk(held == nullptr ? "off" : "on")};
   std::vector<Reply> prefixes;

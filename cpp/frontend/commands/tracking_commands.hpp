@@ -1,14 +1,13 @@
-// The subcommands of CLIENT that set up client-side caching. session_tracking.cpp does the
-// tracking.
+// The subcommands of CLIENT that set up client-side caching (see watch/tracking.hpp).
 #pragma once
 
 #include "frontend/commands/local_commands.hpp"
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply client_tracking(const LocalCall& call);
-[[nodiscard]] kv::Reply client_caching(const LocalCall& call);
-[[nodiscard]] kv::Reply client_get_redirection(const LocalCall& call);
-[[nodiscard]] kv::Reply client_tracking_info(const LocalCall& call);
+[[nodiscard]] kv::Reply client_tracking(const CommandCall& call);
+[[nodiscard]] kv::Reply client_caching(const CommandCall& call);
+[[nodiscard]] kv::Reply client_get_redirection(const CommandCall& call);
+[[nodiscard]] kv::Reply client_tracking_info(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

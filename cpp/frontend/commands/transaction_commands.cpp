@@ -1,158 +1,178 @@
-// The commands that shape a pipeline: transactions, WATCH, RESET.
+#include "frontend/commands/transaction_commands.hpp"
 
 #include <utility>
 
-#include "frontend/command_pipeline.hpp"
+#include "frontend/routing.hpp"
+#include "frontend/watch/tracking.hpp"
+#include "kv/commands/command_table.hpp"
 #include "kv/commands/parse_command.hpp"
 
 namespace kvcluster::frontend {
 namespace {
 
-using Mode = replica::RequestBatch::Mode;
+void confirm_queued(const CommandCall& call) {
+  const kv::Limits& limits = call.context.options.limits;
+  if (call.client.transaction.request_bytes() > limits.max_request_bytes) {
+    return reject(call, kv::Reply::error(kv::request_too_large(limits)));
+  }
+  call.replies.send(kv::Reply::simple("QUEUED"));
+}
+
+void queue_reply(const CommandCall& call, kv::Reply answer) {
+  call.client.transaction.queue_local(std::move(answer));
+  confirm_queued(call);
+}
+
+// Requires: the transaction is the open request of the batch.
+void submit_transaction(const CommandCall& call, Transaction& ended, const kv::RequestInfo& info) {
+  if (HeldKeys* const held = call.context.key_watches.held(call.client.id)) {
+    const std::size_t limit = call.context.options.client_limits.max_tracked_keys;
+    for (const Bytes& key : ended.keys_to_track())
+      held->hold(key, call.replies.queue().next_number(), limit);
+  }
+  LocalReplies local_replies = ended.take_local_replies();
+  std::size_t local_bytes = 0;
+  for (const auto& [position, answer] : local_replies) local_bytes += memory_of(answer);
+  // A queued SELECT takes effect only if the transaction is applied.
+  const std::optional<kv::Database> selected = ended.selected();
+  const std::uint64_t id = call.replies.submit(info.is_write ? Mode::kWrite : Mode::kRead,
+                                               {.hash_slot = redirect_slot(call.context, info.key),
+                                                .in_window = true,
+                                                .pauses_input = selected.has_value(),
+                                                .values = info.values,
+                                                .request_bytes = local_bytes});
+  if (local_replies.empty() && !selected) return;
+  call.replies.transform(id, [&client = call.client, selected,
+                              local = std::move(local_replies)](kv::Reply reply) mutable {
+    if (selected && std::holds_alternative<kv::Array>(reply.value)) client.database = *selected;
+    return merge_replies(std::move(reply), std::move(local));
+  });
+}
 
 }  // namespace
 
-void CommandPipeline::run_multi(Args /*args*/) {
-  if (transaction_.active()) return reply_error("ERR MULTI calls can not be nested");
-  transaction_.begin();
-  queued_under_ = client_.rights;
-  held_in_transaction_.clear();
-  client_.in_transaction = true;
-  reply_ok();
+void run_multi(const CommandCall& call) {
+  if (call.client.transaction.active())
+    return call.replies.send_error("ERR MULTI calls can not be nested");
+  call.client.transaction.begin(call.client.rights);
+  call.replies.send(kv::Reply::ok());
 }
 
-void CommandPipeline::run_discard(Args /*args*/) {
-  if (!transaction_.active()) return reply_error("ERR DISCARD without MULTI");
-  transaction_.clear();
-  client_.in_transaction = false;
-  reply_ok();
+void run_discard(const CommandCall& call) {
+  if (!call.client.transaction.active())
+    return call.replies.send_error("ERR DISCARD without MULTI");
+  call.client.transaction = {};
+  call.replies.send(kv::Reply::ok());
 }
 
-void CommandPipeline::run_exec(Args args) {
-  if (!transaction_.active()) return reply_error("ERR EXEC without MULTI");
-  Transaction ended = std::exchange(transaction_, {});
-  client_.in_transaction = false;
+void run_exec(const CommandCall& call) {
+  if (!call.client.transaction.active()) return call.replies.send_error("ERR EXEC without MULTI");
+  Transaction ended = std::exchange(call.client.transaction, {});
   if (ended.failed()) {
-    return reply_error("EXECABORT Transaction discarded because of previous errors.");
+    return call.replies.send_error("EXECABORT Transaction discarded because of previous errors.");
   }
-  if (client_.rights != nullptr && client_.rights != queued_under_) {
-    return reply_error(
+  if (call.client.rights != nullptr && call.client.rights.get() != ended.rights()) {
+    return call.replies.send_error(
         "EXECABORT Transaction discarded because of: NOPERM the rights of this user were changed "
         "since MULTI; send it again");
   }
   if (ended.encoded_commands().empty() && ended.watched().empty()) {
-    client_.database = ended.selected().value_or(client_.database);
-    return reply(merge_replies(kv::Reply::array({}), ended.take_local_replies()));
+    call.client.database = ended.selected().value_or(call.client.database);
+    return call.replies.send(merge_replies(kv::Reply::array({}), ended.take_local_replies()));
   }
-  if (const auto error = refusal(true, 0)) return reply_error(*error);
-  Bytes& buffer = context_.batch.begin();
-  const kv::Limits& limits = context_.options.limits;
+  if (const auto error = leader_error(call.context)) return call.replies.send_error(*error);
+  Bytes& buffer = call.context.batch.begin();
+  const kv::Limits& limits = call.context.options.limits;
   const auto info =
-      args.size() == 1
+      call.args.size() == 1
           ? kv::encode_transaction(ended.watched(), ended.encoded_commands(), limits, buffer)
-          : kv::encode_transaction_once(args[1], args[2], ended.watched(), ended.encoded_commands(),
-                                        limits, buffer);
+          : kv::encode_transaction_once(call.args[1], call.args[2], ended.watched(),
+                                        ended.encoded_commands(), limits, buffer);
   if (!info) {
-    context_.batch.abandon();
+    call.context.batch.abandon();
     const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
-    return reply_error((is_limit ? "EXECABORT Transaction discarded because of: " : "") +
-                       info.error().context);
+    return call.replies.send_error(
+        (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context);
   }
-  if (client_.tracks) note_held_keys_of_transaction();
-  LocalReplies local = ended.take_local_replies();
-  std::size_t held = 0;
-  for (const auto& [place, answer] : local) held += memory_of(answer);
-  const std::uint64_t id =
-      commit(info->is_write ? Mode::kWrite : Mode::kRead, {.kind = ReplyKind::kExec,
-                                                           .hash_slot = slot_of(info->key),
-                                                           .in_window = true,
-                                                           .values = info->values,
-                                                           .request_bytes = held});
-  if (ended.selected()) selecting_ = {id, *ended.selected()};
-  if (!local.empty()) exec_local_replies_.emplace(id, std::move(local));
+  submit_transaction(call, ended, *info);
 }
 
-void CommandPipeline::run_select(Args args) {
-  const auto database = kv::parse_database(args[1]);
+void run_select(const CommandCall& call) {
+  const auto database = kv::parse_database(call.args[1]);
   const kv::Reply answer = database ? kv::Reply::ok() : kv::Reply::error(database.error().context);
-  if (transaction_.active()) {
-    if (database) transaction_.select(*database);
-    return queue_reply(answer);
+  if (call.client.transaction.active()) {
+    if (database) call.client.transaction.select(*database);
+    return queue_reply(call, answer);
   }
-  if (database) client_.database = *database;
-  reply(answer);
+  if (database) call.client.database = *database;
+  call.replies.send(answer);
 }
 
-void CommandPipeline::run_watch(Args args) {
-  if (transaction_.active()) return reply_error("ERR WATCH inside MULTI is not allowed");
-  const Args keys = args.subspan(1);
-  const std::uint16_t slot = slot_of(keys.front());
-  if (const auto error = refusal(true, slot)) return reply_error(*error);
-  kv::encode_revisions(keys, context_.batch.begin(), client_.database);
-  commit(Mode::kRead, {.kind = ReplyKind::kWatch, .hash_slot = slot});
-  watch_keys_.assign(keys.begin(), keys.end());
-  watching_ = true;
-}
-
-void CommandPipeline::run_unwatch(Args /*args*/) {
-  // Between MULTI and EXEC Redis queues it, without effect: so it counts as one that is run.
-  if (transaction_.active()) return queue_reply(kv::Reply::ok());
-  transaction_.unwatch();
-  reply_ok();
-}
-
-void CommandPipeline::run_reset(Args /*args*/) {
-  transaction_.clear();
-  context_.key_watches.remove(client_.id);
-  context_.subscriptions.remove_all(client_);
-  context_.monitors.erase(client_.id);
-  ClientState fresh;
-  fresh.id = client_.id;
-  fresh.pipeline = this;
-  fresh.address = client_.address;
-  fresh.since = client_.since;
-  fresh.last_used = client_.last_used;
-  client_ = std::move(fresh);
-  become_default();
-  reply(kv::Reply::simple("RESET"));
-}
-
-kv::Reply CommandPipeline::finish(const ReplyQueue::Waiting& waiting, std::uint64_t id,
-                                  kv::Reply reply) {
-  switch (waiting.kind) {
-    case ReplyKind::kPlain:
-    case ReplyKind::kBlocking:
-    case ReplyKind::kCatchUp:
-      break;
-    case ReplyKind::kPublish:
-      if (!reply.is_error()) return kv::Reply::integer(waiting.receivers);
-      break;
-    case ReplyKind::kKeyNames:
-      return own_keys(key_names_for_.extract(id).mapped().get(), std::move(reply));
-    case ReplyKind::kExec: {
-      auto local = exec_local_replies_.extract(id);
-      if (selecting_ && selecting_->id == id) {
-        if (std::holds_alternative<kv::Array>(reply.value)) client_.database = selecting_->database;
-        selecting_.reset();
-      }
-      return local.empty() ? std::move(reply)
-                           : merge_replies(std::move(reply), std::move(local.mapped()));
+void run_watch(const CommandCall& call) {
+  if (call.client.transaction.active())
+    return call.replies.send_error("ERR WATCH inside MULTI is not allowed");
+  const Args keys = call.args.subspan(1);
+  const std::uint16_t slot = redirect_slot(call.context, keys.front());
+  if (const auto error = leader_error(call.context, slot)) return call.replies.send_error(*error);
+  kv::encode_revisions(keys, call.context.batch.begin(), call.client.database);
+  const std::uint64_t id =
+      call.replies.submit(Mode::kRead, {.hash_slot = slot, .pauses_input = true});
+  std::vector<Bytes> copies(keys.begin(), keys.end());
+  call.replies.transform(id, [&client = call.client, names = std::move(copies)](kv::Reply reply) {
+    const auto* revisions = std::get_if<kv::Array>(&reply.value);
+    if (revisions == nullptr) return reply;  // an error: nothing is watched
+    for (std::size_t i = 0; i < names.size() && i < revisions->items.size(); ++i) {
+      const auto* revision = std::get_if<std::int64_t>(&revisions->items[i].value);
+      if (revision == nullptr) continue;
+      client.transaction.watch({names[i], static_cast<std::uint64_t>(*revision), client.database});
     }
-    case ReplyKind::kWatch: {
-      watching_ = false;
-      const auto keys = std::exchange(watch_keys_, {});
-      const auto* revisions = std::get_if<kv::Array>(&reply.value);
-      if (revisions == nullptr) break;  // an error: nothing is watched
-      for (std::size_t i = 0; i < keys.size() && i < revisions->items.size(); ++i) {
-        const auto* revision = std::get_if<std::int64_t>(&revisions->items[i].value);
-        if (revision != nullptr) {
-          transaction_.watch({keys[i], static_cast<std::uint64_t>(*revision), client_.database});
-        }
-      }
-      return kv::Reply::ok();
-    }
+    return kv::Reply::ok();
+  });
+}
+
+void run_unwatch(const CommandCall& call) {
+  // As in Redis, UNWATCH inside MULTI is queued and has no effect.
+  if (call.client.transaction.active()) return queue_reply(call, kv::Reply::ok());
+  call.client.transaction.unwatch();
+  call.replies.send(kv::Reply::ok());
+}
+
+void queue_data_command(const CommandCall& call) {
+  Bytes encoded;
+  const auto info = kv::encode_request(call.args, call.context.options.limits, encoded,
+                                       caller_of(call.context, call.client));
+  if (!info) {
+    const kv::Reply error = kv::Reply::error(info.error().context);
+    // EXEC reports an invalid argument in its reply and still applies the other commands.
+    if (info.error().code == ErrorCode::kInvalidArgument) return queue_reply(call, error);
+    return reject(call, error);
   }
-  return reply;
+  if (info->of_node) {
+    return reject(call, forbidden_in_transaction(kv::find_data_command(call.args[0])->name));
+  }
+  if (const auto error = leader_error(call.context, redirect_slot(call.context, info->key))) {
+    return reject(call, kv::Reply::error(*error));
+  }
+  call.client.transaction.queue(std::move(encoded));
+  if (call.client.tracks) track_reads(call, *info);
+  confirm_queued(call);
+}
+
+void queue_local_command(const CommandCall& call, const LocalCommand& command) {
+  if (command.in_transaction == InTransaction::kForbid) {
+    return reject(call, forbidden_in_transaction(command.name));
+  }
+  Answer answer = command.answer(call);
+  auto* const reply = std::get_if<kv::Reply>(&answer);
+  if (reply == nullptr)
+    return reject(call, forbidden_in_transaction(full_name(command, call.args[1])));
+  if (reply->is_error()) return reject(call, *reply);
+  queue_reply(call, std::move(*reply));
+}
+
+void reject(const CommandCall& call, const kv::Reply& error) {
+  call.client.transaction.refuse();
+  call.replies.send(error);
 }
 
 }  // namespace kvcluster::frontend

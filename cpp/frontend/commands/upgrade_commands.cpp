@@ -14,7 +14,7 @@ namespace {
 
 using kv::Reply;
 
-Reply tell_upgrade(const LocalCall& call) {
+Reply tell_upgrade(const CommandCall& call) {
   const node::Upgrade upgrade = call.context.view.upgrade();
   std::vector<Reply> missing;
   missing.reserve(upgrade.missing.size());
@@ -24,7 +24,7 @@ Reply tell_upgrade(const LocalCall& call) {
                      {Reply::bulk("missing"), Reply::array(std::move(missing))}});
 }
 
-Reply finish_upgrade(const LocalCall& call) {
+Reply finish_upgrade(const CommandCall& call) {
   const bool dry_run = call.args.size() == 3 && equals_ignoring_case(call.args[2], "dryrun");
   if (call.args.size() > 2 && !dry_run) return Reply::error("ERR syntax error");
   if (!call.context.view.leads()) return Reply::error(follower_error(call.context.view));
@@ -39,7 +39,7 @@ Reply finish_upgrade(const LocalCall& call) {
 
 }  // namespace
 
-Reply run_upgrade(const LocalCall& call) {
+Reply run_upgrade(const CommandCall& call) {
   if (equals_ignoring_case(call.args[1], "status")) return tell_upgrade(call);
   if (equals_ignoring_case(call.args[1], "finish")) return finish_upgrade(call);
   static constexpr BytesView kKnown[] = {"finish", "status"};

@@ -5,6 +5,6 @@
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] kv::Reply run_upgrade(const LocalCall& call);
+[[nodiscard]] kv::Reply run_upgrade(const CommandCall& call);
 
 }  // namespace kvcluster::frontend

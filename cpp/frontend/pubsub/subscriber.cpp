@@ -1,12 +1,9 @@
-// SUBSCRIBE and its kind, on any node. A subscription is confirmed when this node has applied all
-// that the cluster had at its arrival, so that no older message reaches it.
+#include "frontend/pubsub/subscriber.hpp"
+
 #include <fmt/format.h>
 
-#include <utility>
-
-#include "frontend/command_pipeline.hpp"
-#include "frontend/commands/command_docs.hpp"
 #include "frontend/local_limits.hpp"
+#include "frontend/reply/client_errors.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -21,92 +18,94 @@ void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& ou
   wire::encode_array_head(count, out);
 }
 
-}  // namespace
-
-void CommandPipeline::run_subscribe(Args args) {
-  const BytesView command = find_local_command(args[0])->name;
-  const ChannelKind kind = kind_of_command(command);
-  const bool has_waited = std::exchange(client_.catch_up, CatchUp::kNone) == CatchUp::kHere;
-  if (const auto error = refusal(false, 0)) return reply_error(*error);
-  // A node that may not ask the cluster goes by what it has.
-  if (!has_waited && !refusal(true, 0)) return catch_up();
-  if (has_waited && behind_.is_error()) return reply(behind_);
-  const kv::StateMachine* const state = context_.view.state();
-  for (const BytesView name : args.subspan(1)) {
-    context_.subscriptions.add(client_, kind, name, state == nullptr ? Index{} : state->applied());
-    confirm_subscription(command, kind, name);
-  }
-}
-
-void CommandPipeline::run_unsubscribe(Args args) {
-  const BytesView command = find_local_command(args[0])->name;
-  const ChannelKind kind = kind_of_command(command);
-  std::vector<Bytes> names(args.begin() + 1, args.end());
-  if (names.empty())
-    names.assign(client_.subscribed.of(kind).begin(), client_.subscribed.of(kind).end());
-  if (names.empty()) confirm_subscription(command, kind, std::nullopt);
-  for (const Bytes& name : names) {
-    context_.subscriptions.remove(client_, kind, name);
-    confirm_subscription(command, kind, name);
-  }
-}
-
-void CommandPipeline::confirm_subscription(BytesView command, ChannelKind kind,
-                                           std::optional<BytesView> name) {
-  const auto count_of = [this](ChannelKind each) {
-    return std::ssize(client_.subscribed.of(each));
+void confirm_subscription(const CommandCall& call, BytesView command, ChannelKind kind,
+                          std::optional<BytesView> name) {
+  const auto count_of = [&](ChannelKind each) {
+    return std::ssize(call.client.subscribed.of(each));
   };
-  Bytes& out = replies_.add_ready();
-  encode_message_head(3, client_.version, out);
+  Bytes& out = call.replies.queue().add_ready();
+  encode_message_head(3, call.client.version, out);
   wire::encode_bulk(command, out);
-  wire::encode_reply(name ? kv::Reply::bulk(*name) : kv::Reply::nil(), client_.version, out);
+  wire::encode_reply(name ? kv::Reply::bulk(*name) : kv::Reply::nil(), call.client.version, out);
   wire::encode_integer(kind == ChannelKind::kShard
                            ? count_of(kind)
                            : count_of(ChannelKind::kChannel) + count_of(ChannelKind::kPattern),
                        out);
-  messages_from_ = replies_.next_number();
+  call.replies.queue().fence_messages();
 }
 
-Bytes& CommandPipeline::message_output() {
-  if (replies_.first_waiting() >= messages_from_) return replies_.between_replies();
-  Bytes& out = replies_.add_ready();
-  messages_from_ = replies_.next_number();
-  return out;
+}  // namespace
+
+void run_subscribe(const CommandCall& call) {
+  const BytesView command = find_local_command(call.args[0])->name;
+  const ChannelKind kind = kind_of_command(command);
+  if (const auto error = not_serving_error(call.context.view))
+    return call.replies.send_error(*error);
+  if (call.catch_up.start()) return;
+  if (call.catch_up.failed()) return call.replies.send(call.catch_up.error());
+  const kv::StateMachine* const state = call.context.view.state();
+  for (const BytesView name : call.args.subspan(1)) {
+    call.context.subscriptions.add(call.client, kind, name,
+                                   state == nullptr ? Index{} : state->applied());
+    confirm_subscription(call, command, kind, name);
+  }
 }
 
-void CommandPipeline::push_message(std::size_t count, BytesView words) {
-  if (client_.closing) return;
-  Bytes& out = message_output();
-  encode_message_head(count, client_.version, out);
+void run_unsubscribe(const CommandCall& call) {
+  const BytesView command = find_local_command(call.args[0])->name;
+  const ChannelKind kind = kind_of_command(command);
+  std::vector<Bytes> names(call.args.begin() + 1, call.args.end());
+  if (names.empty())
+    names.assign(call.client.subscribed.of(kind).begin(), call.client.subscribed.of(kind).end());
+  if (names.empty()) confirm_subscription(call, command, kind, std::nullopt);
+  for (const Bytes& name : names) {
+    call.context.subscriptions.remove(call.client, kind, name);
+    confirm_subscription(call, command, kind, name);
+  }
+}
+
+void run_monitor(const CommandCall& call) {
+  call.context.monitors.insert(call.client.id);
+  call.replies.send(kv::Reply::ok());
+  call.replies.queue().fence_messages();
+}
+
+void push_message(const ClientState& client, ReplyQueue& queue, std::size_t count,
+                  BytesView words) {
+  if (client.closing) return;
+  Bytes& out = queue.add_message();
+  encode_message_head(count, client.version, out);
   out.append(words);
 }
 
-bool CommandPipeline::answer_as_subscriber(const LocalCommand* local, Args args) {
-  const kv::Command* const command = local != nullptr ? local : find_command(args[0]);
-  if (client_.version == wire::RespVersion::kResp3 || command == nullptr) return false;
-  const BytesView name = command->name;
+bool answer_as_subscriber(const CommandCall& call, const kv::Command& command) {
+  if (call.client.version == wire::RespVersion::kResp3) return false;
+  const BytesView name = command.name;
   if (name.ends_with("subscribe") || name == "quit" || name == "reset") return false;
-  const BytesView word = args.size() > 1 ? args[1] : BytesView();
+  const BytesView word = call.args.size() > 1 ? call.args[1] : BytesView();
   if (name != "ping") {
-    reply_error(
+    call.replies.send_error(
         fmt::format("ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT "
                     "/ RESET are allowed in this context",
-                    full_name(*command, word)));
+                    full_name(command, word)));
     return true;
   }
-  reply(args.size() > 2 ? wrong_arity(name)
+  call.replies.send(call.args.size() > 2
+                        ? wrong_arity(name)
                         : kv::Reply::array({kv::Reply::bulk("pong"), kv::Reply::bulk(word)}));
   return true;
 }
 
-// As in Redis, by closing the connection.
-void CommandPipeline::end_forbidden_subscriptions() {
-  kv::Meter meter = unlimited_meter(context_.view);
+bool may_keep_listening(const Context& context, const ClientState& client) {
+  kv::Meter meter = unlimited_meter(context.view);
   for (const ChannelKind kind : kChannelKinds) {
-    for (const Bytes& name : client_.subscribed.of(kind)) {
-      if (!client_.rights->may_hear(name, kind == ChannelKind::kPattern, meter)) return stop();
+    for (const Bytes& name : client.subscribed.of(kind)) {
+      if (!client.rights->may_hear(name, kind == ChannelKind::kPattern, meter)) return false;
     }
   }
+  constexpr BytesView kWords[] = {"monitor"};
+  return !context.monitors.contains(client.id) ||
+         !client.rights->judge(*find_local_command(kWords[0]), kWords, meter);
 }
 
 }  // namespace kvcluster::frontend

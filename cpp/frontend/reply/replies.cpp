@@ -1,29 +1,38 @@
-// From a request to its reply: its place in the queue, the memory that it may take, its completion.
-#include <algorithm>
+#include "frontend/reply/replies.hpp"
+
 #include <utility>
 
-#include "frontend/command_pipeline.hpp"
 #include "frontend/reply/client_errors.hpp"
 
 namespace kvcluster::frontend {
 namespace {
 
-using Mode = replica::RequestBatch::Mode;
-
-// A large value is expected again for about so many smaller ones.
-constexpr std::size_t kForgetting = 16;
-// Whatever the last ones were, the next ones may be larger: each is taken for this part of a usual
-// one at least, so that all that are on their way stay below what closes a connection
-// (server/clients.cpp).
-constexpr std::size_t kLeastShare = 3;
+// Each reply lowers the value size estimate by 1/16, down to a third of the default. The minimum
+// keeps unexpectedly large replies below the limit that closes a connection (server/clients.cpp).
+constexpr std::size_t kEstimateDecay = 16;
+constexpr std::size_t kMinValueBytes = Replies::kDefaultValueBytes / 3;
 
 }  // namespace
 
-std::uint64_t CommandPipeline::commit(Mode mode, ReplyQueue::Waiting waiting) {
+void Replies::send(const kv::Reply& reply) {
+  if (reply.is_error()) ++context_.counters.errors;
+  if (!is_silent()) wire::encode_reply(reply, client_.version, queue_.add_ready());
+}
+
+void Replies::send_error(BytesView text) {
+  ++context_.counters.errors;
+  if (!is_silent()) wire::encode_error(text, queue_.add_ready());
+}
+
+std::uint64_t Replies::reserve(const ReplyQueue::Waiting& waiting) {
+  return (client_.id << kNumberBits) | (queue_.add_waiting(waiting) & kNumberMask);
+}
+
+std::uint64_t Replies::submit(Mode mode, ReplyQueue::Waiting waiting) {
   switch (mode) {
     case Mode::kWrite:
       waiting.is_write = true;
-      ++writes_in_row_;
+      ++writes_in_burst_;
       ++context_.counters.writes;
       break;
     case Mode::kRead:
@@ -33,104 +42,77 @@ std::uint64_t CommandPipeline::commit(Mode mode, ReplyQueue::Waiting waiting) {
       ++context_.counters.local_reads;
       break;
   }
-  // All that came in one turn is answered at once, before the client takes any of it.
+  // All requests of a turn may complete before the client reads any reply.
   const std::size_t expected = waiting.values == kv::RequestInfo::kWholeReply
                                    ? context_.options.client_limits.max_output_buffer
-                                   : waiting.values * large_value_bytes_;
+                                   : waiting.values * value_bytes_;
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
   waiting.request_bytes += context_.batch.open_bytes();
   waiting.bytes = waiting.request_bytes + expected;
   request_bytes_ += waiting.request_bytes;
-  // What is written now may be read next.
-  large_value_bytes_ = std::max(large_value_bytes_, context_.batch.open_bytes());
-  under_way_bytes_ += waiting.bytes;
-  if (waiting.in_window) script_window_.asked();
-  const std::uint64_t number = replies_.add_waiting(waiting);
-  const std::uint64_t id = (client_.id << kNumberBits) | (number & kNumberMask);
+  // A later command may read the value that this one writes.
+  expect_value(context_.batch.open_bytes());
+  reserved_bytes_ += waiting.bytes;
+  if (waiting.in_window) window_.asked();
+  if (waiting.pauses_input) is_paused_ = true;
+  const std::uint64_t id = reserve(waiting);
   context_.batch.commit(id, client_.id, mode,
                         mode == Mode::kLocalRead ? client_.min_index : Index{});
   return id;
 }
 
-void CommandPipeline::complete(replica::Completion&& completion) {
-  if (connection_of(completion.id) != client_.id) return;
-  const ReplyQueue::Waiting* const found = replies_.find(completion.id, kNumberMask);
-  if (found == nullptr) return;
-  const ReplyQueue::Waiting waiting = *found;
+void Replies::transform(std::uint64_t id, Transform function) {
+  queue_.waiting_at(queue_.full_number(id, kNumberMask))->kind = ReplyKind::kTransformed;
+  transforms_.emplace(id, std::move(function));
+}
+
+kv::Reply Replies::resolve(replica::Completion&& completion, const ReplyQueue::Waiting& waiting) {
   const std::uint64_t id = completion.id;
   const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
-  if (completion.outcome == replica::Completion::Outcome::kUncertain) {
-    ++context_.counters.uncertain;
-    if (!client_.knows_outcomes) {
-      replies_.cut_off(id, kNumberMask);
-      hang_up();
-    }
-  }
   if (waiting.in_window && replied) {
-    script_window_.answered(waiting.is_write, context_.replies_at - waiting.since);
+    window_.answered(waiting.is_write, context_.replies_at - waiting.since);
   } else if (waiting.in_window) {
-    script_window_.failed();
+    window_.failed();
   }
-  if (replied && waiting.returns_pop) note_pop(completion);
-  if (replied && client_.tracks) note_own_write(completion.index);
-  const Index index = replied ? completion.index : Index{};
-  if (replied && waiting.kind == ReplyKind::kPlain) {
-    // Its memory is free as soon as it is written out: there may be many large ones.
-    const kv::Reply taken = std::move(completion.reply);
-    return answer(id, waiting, taken);
+  kv::Reply reply =
+      replied
+          ? std::move(completion.reply)
+          : adapt_error(completion_reply(context_.view, std::move(completion), waiting.hash_slot),
+                        waiting);
+  if (waiting.kind == ReplyKind::kTransformed) {
+    reply = transforms_.extract(id).mapped()(std::move(reply));
+  } else if (waiting.kind == ReplyKind::kPublish && !reply.is_error()) {
+    reply = kv::Reply::integer(waiting.receivers);
   }
-  kv::Reply reply = completion_reply(context_.view, std::move(completion), waiting.hash_slot);
-  if (!replied) reply = told_of(std::move(reply), waiting);
-  if (waiting.kind == ReplyKind::kBlocking) return complete_blocked(reply, index);
-  if (waiting.kind == ReplyKind::kCatchUp) return caught_up(id, waiting, std::move(reply));
-  if (waiting.kind != ReplyKind::kPlain) reply = finish(waiting, id, std::move(reply));
-  answer(id, waiting, reply);
+  return reply;
 }
 
-// Clients answer LOADING by sending their whole pipeline again, with the writes that were applied.
-// Those of Redis Cluster know the other errors.
-kv::Reply CommandPipeline::told_of(kv::Reply refusal, const ReplyQueue::Waiting& waiting) const {
-  const bool beside_writes = is_throttled_ || writes_in_row_ > (waiting.is_write ? 1 : 0);
+// On LOADING, clients resend their whole pipeline, including writes that were already applied.
+// Cluster clients understand the original errors.
+kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::Waiting& waiting) const {
+  const bool has_other_writes = is_throttled_ || writes_in_burst_ > (waiting.is_write ? 1 : 0);
   const bool redirects = context_.options.follower_mode == settings::FollowerMode::kRedirect;
-  if (client_.knows_outcomes || beside_writes || redirects) return refusal;
-  return as_loading(std::move(refusal));
+  if (client_.knows_outcomes || has_other_writes || redirects) return error;
+  return as_loading(std::move(error));
 }
 
-void CommandPipeline::answer(std::uint64_t id, const ReplyQueue::Waiting& waiting,
-                             const kv::Reply& reply) {
-  count_error(reply);
-  if (waiting.figures != nullptr) note_answer(id, waiting, reply.is_error());
+void Replies::deliver(std::uint64_t id, const ReplyQueue::Waiting& waiting,
+                      const kv::Reply& reply) {
+  if (reply.is_error()) ++context_.counters.errors;
+  if (waiting.pauses_input) is_paused_ = false;
+  if (waiting.figures != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
   if (memory_of(reply) >= kv::kLongWorkBytes) context_.view.progress().announce_busy();
-  Bytes& out = replies_.fill(id, kNumberMask);
+  Bytes& out = queue_.fill(id, kNumberMask);
   const std::size_t before = out.size();
   if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);
   request_bytes_ -= waiting.request_bytes;
-  under_way_bytes_ -= waiting.bytes;
+  reserved_bytes_ -= waiting.bytes;
   if (waiting.values > 0 && waiting.values != kv::RequestInfo::kWholeReply) {
-    large_value_bytes_ = std::max({(out.size() - before) / waiting.values,
-                                   large_value_bytes_ - large_value_bytes_ / kForgetting,
-                                   kUsualValue / kLeastShare});
+    value_bytes_ = std::max({(out.size() - before) / waiting.values,
+                             value_bytes_ - value_bytes_ / kEstimateDecay, kMinValueBytes});
   }
-  replies_.filled();
-}
-
-void CommandPipeline::reply(const kv::Reply& reply) {
-  count_error(reply);
-  if (!is_silent()) wire::encode_reply(reply, client_.version, replies_.add_ready());
-}
-
-void CommandPipeline::reply_ok() {
-  if (!is_silent()) wire::encode_ok(replies_.add_ready());
-}
-
-void CommandPipeline::reply_error(BytesView text) {
-  ++context_.counters.errors;
-  if (!is_silent()) wire::encode_error(text, replies_.add_ready());
-}
-
-void CommandPipeline::count_error(const kv::Reply& reply) {
-  if (reply.is_error()) ++context_.counters.errors;
+  queue_.filled();
 }
 
 }  // namespace kvcluster::frontend

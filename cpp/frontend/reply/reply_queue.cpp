@@ -41,6 +41,13 @@ Bytes& ReplyQueue::add_ready() {
   return added.reply;
 }
 
+Bytes& ReplyQueue::add_message() {
+  if (first_waiting() >= message_fence_) return between_replies();
+  Bytes& out = add_ready();
+  fence_messages();
+  return out;
+}
+
 std::uint64_t ReplyQueue::add_waiting(const Waiting& waiting) {
   const std::uint64_t number = tail_;
   add().waiting = waiting;

@@ -19,14 +19,19 @@ struct CommandFigures;
 
 // How the completion of a request becomes a reply.
 enum class ReplyKind : std::uint8_t {
-  kPlain,     // as it is
-  kExec,      // with the replies of local commands put back into their places
-  kWatch,     // revisions to keep; the client is told OK
-  kBlocking,  // it may begin a wait
-  kPublish,   // with the receivers on this node
-  kKeyNames,  // of KEYS and SCAN: those that the user may see
-  kCatchUp,   // not told: the newest users are here, and the command comes again
+  kPlain,        // sent unchanged
+  kTransformed,  // see Replies::transform()
+  kPublish,      // replaced by the number of receivers on this node
+  kBlocking,     // handled by Blocker
+  kCatchUp,      // handled by CatchUp
 };
+
+// A request id consists of the connection id and the low 24 bits of the reply number.
+inline constexpr unsigned kNumberBits = 24;
+inline constexpr std::uint64_t kNumberMask = (std::uint64_t{1} << kNumberBits) - 1;
+[[nodiscard]] constexpr std::uint64_t connection_of(std::uint64_t request_id) {
+  return request_id >> kNumberBits;
+}
 
 class ReplyQueue {
  public:
@@ -36,9 +41,10 @@ class ReplyQueue {
     wire::RespVersion version = wire::RespVersion::kResp2;
     std::uint16_t hash_slot = 0;
     bool is_write = false;
-    bool returns_pop = false;  // as kv::RequestInfo has it
-    bool in_window = false;    // ScriptWindow counts it
-    bool is_silent = false;    // CLIENT REPLY
+    bool returns_pop = false;   // as kv::RequestInfo has it
+    bool in_window = false;     // ScriptWindow counts it
+    bool is_silent = false;     // CLIENT REPLY
+    bool pauses_input = false;  // the next command depends on this reply
     std::uint32_t receivers = 0;
     std::size_t values = 0;  // as kv::RequestInfo has it
     std::size_t request_bytes = 0;
@@ -75,6 +81,9 @@ class ReplyQueue {
     settle();
     return out_;
   }
+  // Like between_replies(), but behind the replies that were queued at the last fence_messages().
+  [[nodiscard]] Bytes& add_message();
+  void fence_messages() { message_fence_ = tail_; }
   // Keeps a place; returns its number. Numbers count up by one from 0.
   std::uint64_t add_waiting(const Waiting& waiting);
 
@@ -118,6 +127,7 @@ class ReplyQueue {
   std::uint64_t head_ = 0;
   std::uint64_t tail_ = 0;
   std::uint64_t cut_at_ = UINT64_MAX;
+  std::uint64_t message_fence_ = 0;
   std::size_t held_bytes_ = 0;
   Place* open_ = nullptr;  // whose buffer was handed out last, not yet counted
 };

@@ -62,7 +62,7 @@ void server_section(const Context& context, const NodeStatus& status, std::strin
 }
 
 void clients_section(const Context& context, const NodeStatus&, std::string& out) {
-  const auto is_held = [](const auto& client) { return client.second->held_until != Instant{}; };
+  const auto is_held = [](const auto& client) { return client.second->is_held(); };
   const auto paused = context.pause ? std::ranges::count_if(context.clients, is_held) : 0;
   out += fmt::format("maxclients:{}\r\nblocked_clients:{}\r\n",
                      context.options.client_limits.max_connections,

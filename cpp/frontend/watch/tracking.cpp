@@ -1,15 +1,11 @@
-// CLIENT TRACKING: a client holds values in its own memory, and is told when their keys change.
-//
-//   >2 invalidate [key...]   their values are old: one key, or with BCAST those of one prefix
-//   >2 invalidate nil        all values may be
-//
-// This node tells what it has applied, whoever answered the client's reads.
+#include "frontend/watch/tracking.hpp"
+
 #include <algorithm>
 #include <set>
 #include <utility>
 
-#include "frontend/command_pipeline.hpp"
 #include "frontend/local_limits.hpp"
+#include "frontend/pubsub/subscriber.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/state/record.hpp"
 
@@ -22,19 +18,18 @@ void append_tracking_push(BytesView kind, const kv::Reply& what, Bytes& out) {
   wire::encode_reply(what, wire::RespVersion::kResp3, out);
 }
 
-// Whether the keys of the next read are to be noted.
-bool notes_read(const HeldKeys& held) {
+bool tracks_next_read(const HeldKeys& held) {
   const Tracking::Mode mode = held.tracking.mode;
   return mode != Tracking::Mode::kBroadcast && held.caching == (mode == Tracking::Mode::kOptIn);
 }
 
 // A prefix may cover keys whose names the user must not learn.
-bool may_be_told(const kv::UserRights* rights, BytesView key, kv::Meter& meter) {
+bool is_visible(const kv::UserRights* rights, BytesView key, kv::Meter& meter) {
   return rights == nullptr || rights->may_see(key, meter);
 }
 
-// An entry also ends keys whose time is over, and returns pops that nobody has confirmed.
-bool is_surely_of_request(const kv::Change& change) {
+// An entry may also expire keys and return unconfirmed pops.
+bool is_caused_by_request(const kv::Change& change) {
   if (change.kind != kv::ChangeKind::kCollection) return change.kind != kv::ChangeKind::kExpire;
   return change.value != kv::type_name(kv::RecordType::kList) &&
          change.value != kv::type_name(kv::RecordType::kSortedSet);
@@ -45,7 +40,7 @@ struct ChangedKey {
   bool is_of_request;
 };
 
-// The arrays of keys that tell of one entry's changes, each key once.
+// Groups the keys that one entry changed into invalidation messages, without duplicates.
 std::vector<kv::Reply> invalidations_of(const Tracking& tracking,
                                         const std::vector<ChangedKey>& changed) {
   std::vector<kv::Reply> arrays;
@@ -63,117 +58,96 @@ std::vector<kv::Reply> invalidations_of(const Tracking& tracking,
   return arrays;
 }
 
-}  // namespace
-
-void CommandPipeline::note_held_keys(Args args, const kv::RequestInfo& info) {
-  HeldKeys* const held = context_.key_watches.held(client_.id);
-  if (held == nullptr || !notes_read(*held)) return;
-  const kv::Command& command = *kv::find_data_command(args[0]);
-  // What a script reads is not known here: it is taken to read all keys that it names.
-  if (info.is_write && command.group != "scripting") return;
-  for (const BytesView key : keys_of(command, args)) {
-    if (transaction_.active()) {
-      held_in_transaction_.emplace_back(key);
-    } else {
-      held->hold(key, replies_.next_number(), context_.options.client_limits.max_tracked_keys);
-    }
-  }
-}
-
-void CommandPipeline::note_held_keys_of_transaction() {
-  const std::vector<Bytes> keys = std::exchange(held_in_transaction_, {});
-  HeldKeys* const held = context_.key_watches.held(client_.id);
-  if (held == nullptr) return;
-  for (const Bytes& key : keys) {
-    held->hold(key, replies_.next_number(), context_.options.client_limits.max_tracked_keys);
-  }
-}
-
-// It is known before its changes are told, since these wait for the reply.
-void CommandPipeline::note_own_write(Index revision) {
-  HeldKeys* const held = context_.key_watches.held(client_.id);
-  if (held != nullptr && revision != Index{}) held->wrote(revision);
-}
-
-// CLIENT CACHING counts for the next command, or transaction.
-void CommandPipeline::end_caching(BytesView command) {
-  HeldKeys* const held = context_.key_watches.held(client_.id);
-  if (held != nullptr && !transaction_.active() && !equals_ignoring_case(command, "client"))
-    held->caching = false;
-}
-
-void CommandPipeline::send_invalidation(HeldKeys& held, kv::Reply keys, Bytes& out) {
+void send_invalidation(const PushRound& round, HeldKeys& held, kv::Reply keys) {
   const std::uint64_t other = held.tracking.redirect;
-  if (other == 0) return append_tracking_push("invalidate", keys, out);
-  const auto receiver = context_.clients.find(other);
-  held.is_broken = receiver == context_.clients.end() || receiver->second->closing;
+  if (other == 0) return append_tracking_push("invalidate", keys, round.out);
+  const auto receiver = round.context.clients.find(other);
+  held.is_broken = receiver == round.context.clients.end() || receiver->second->closing;
   if (!held.is_broken) {
-    context_.invalidated.emplace_back(other, std::move(keys));
-  } else if (client_.version == wire::RespVersion::kResp3) {
+    round.context.invalidated.emplace_back(other, std::move(keys));
+  } else if (round.client.version == wire::RespVersion::kResp3) {
     append_tracking_push("tracking-redir-broken",
-                         kv::Reply::integer(static_cast<std::int64_t>(other)), out);
+                         kv::Reply::integer(static_cast<std::int64_t>(other)), round.out);
   }
 }
 
-// RESP2 has no pushes: there it is a message, to a subscriber.
-void CommandPipeline::invalidate(const kv::Reply& keys) {
-  if (client_.version == wire::RespVersion::kResp3)
-    return append_tracking_push("invalidate", keys, replies_.between_replies());
-  if (client_.subscribed.empty()) return;
-  Bytes words;
-  wire::encode_bulk("message", words);
-  wire::encode_bulk("__redis__:invalidate", words);
-  wire::encode_reply(keys, client_.version, words);
-  push_message(3, words);
-}
-
-bool CommandPipeline::evict_held_keys(HeldKeys& held, Bytes& out) {
-  constexpr std::size_t kAtATime = 1024;
-  const std::size_t limit = context_.options.client_limits.max_tracked_keys;
+// Returns false if more keys remain to be evicted.
+bool evict_excess_keys(const PushRound& round, HeldKeys& held) {
+  constexpr std::size_t kBatchSize = 1024;
+  const std::size_t limit = round.context.options.client_limits.max_tracked_keys;
   if (held.replies.size() <= limit) return true;
   const std::vector<Bytes> keys =
-      held.evict(std::min(held.replies.size() - limit, kAtATime), replies_.first_waiting());
+      held.evict(std::min(held.replies.size() - limit, kBatchSize), round.queue.first_waiting());
   for (const Bytes& key : keys)
-    send_invalidation(held, kv::Reply::array({kv::Reply::bulk(key)}), out);
+    send_invalidation(round, held, kv::Reply::array({kv::Reply::bulk(key)}));
   return keys.empty() || held.replies.size() <= limit;
 }
 
-bool CommandPipeline::tell_held(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
-                                std::size_t& revisions, Bytes& out) {
-  kv::Meter meter = unlimited_meter(context_.view);
+}  // namespace
+
+void track_reads(const CommandCall& call, const kv::RequestInfo& info) {
+  HeldKeys* const held = call.context.key_watches.held(call.client.id);
+  if (held == nullptr || !tracks_next_read(*held)) return;
+  const kv::Command& command = *kv::find_data_command(call.args[0]);
+  // A script is assumed to read all keys that it declares.
+  if (info.is_write && command.group != "scripting") return;
+  for (const BytesView key : keys_of(command, call.args)) {
+    if (call.client.transaction.active()) {
+      call.client.transaction.keys_to_track().emplace_back(key);
+    } else {
+      held->hold(key, call.replies.queue().next_number(),
+                 call.context.options.client_limits.max_tracked_keys);
+    }
+  }
+}
+
+// RESP2 has no pushes, so a subscriber receives the invalidation as a message.
+void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,
+                                  const kv::Reply& keys) {
+  if (client.version == wire::RespVersion::kResp3)
+    return append_tracking_push("invalidate", keys, queue.between_replies());
+  if (client.subscribed.empty()) return;
+  Bytes words;
+  wire::encode_bulk("message", words);
+  wire::encode_bulk("__redis__:invalidate", words);
+  wire::encode_reply(keys, client.version, words);
+  push_message(client, queue, 3, words);
+}
+
+bool push_invalidations(const PushRound& round, KeyWatch& watch, const Blocker& blocker) {
+  kv::Meter meter = unlimited_meter(round.context.view);
   HeldKeys& held = *watch.held;
-  // RESP2 has no pushes: they wait for HELLO 3.
-  if (client_.version == wire::RespVersion::kResp2 && held.tracking.redirect == 0) return true;
+  // RESP2 has no pushes, so invalidations wait for HELLO 3.
+  if (round.client.version == wire::RespVersion::kResp2 && held.tracking.redirect == 0) return true;
   held.own_revisions.erase(held.own_revisions.begin(),
                            held.own_revisions.lower_bound(watch.cursor.next));
   std::vector<ChangedKey> changed;
-  while (watch.cursor.next <= ring.last()) {
+  while (watch.cursor.next <= round.ring.last()) {
     if (held.replies.empty() && held.tracking.prefixes.empty() && !held.all) {
-      watch.cursor = {.next = ring.last().next()};
+      watch.cursor = {.next = round.ring.last().next()};
       return true;
     }
-    if (out.size() >= most || revisions == 0) return false;
-    if (watch.cursor.next < ring.oldest()) held.all = true;
+    if (round.is_exhausted()) return false;
+    if (watch.cursor.next < round.ring.oldest()) held.all = true;
     if (held.told_by < watch.cursor.next) {
-      held.told_by = ring.last();
-      held.asked = replies_.next_number();
+      held.told_by = round.ring.last();
+      held.asked = round.queue.next_number();
     }
-    // That of XREAD BLOCK may take for ever, and tells no value that a client would hold.
-    const bool only_waits =
-        waiting() && replies_.size() == 1 && blocked_->step != BlockedCommand::Step::kWriting;
-    if (replies_.first_waiting() < held.asked && !only_waits) return false;
+    // Do not wait for a blocked command. It may never return, and its reply is not cached.
+    const bool only_waits = blocker.active() && round.queue.size() == 1 && !blocker.is_writing();
+    if (round.queue.first_waiting() < held.asked && !only_waits) return false;
     if (std::exchange(held.all, false)) {
-      send_invalidation(held, kv::Reply::nil(), out);
+      send_invalidation(round, held, kv::Reply::nil());
       held.forget_all();
       watch.cursor = {.next = held.told_by.next()};
       continue;
     }
     const replica::ChangeRing::Cursor before = watch.cursor;
     changed.clear();
-    const auto revision = ring.read(watch.cursor, [&](const kv::Change& change) {
-      revisions -= std::min<std::size_t>(revisions, 1);
-      if (held.may_hold(change.key) && may_be_told(client_.rights.get(), change.key, meter))
-        changed.push_back({Bytes(change.key), is_surely_of_request(change)});
+    const auto revision = round.ring.read(watch.cursor, [&](const kv::Change& change) {
+      round.budget -= std::min<std::size_t>(round.budget, 1);
+      if (held.may_hold(change.key) && is_visible(round.client.rights.get(), change.key, meter))
+        changed.push_back({Bytes(change.key), is_caused_by_request(change)});
     });
     if (revision && *revision > held.told_by) {  // applied since
       watch.cursor = before;
@@ -186,10 +160,10 @@ bool CommandPipeline::tell_held(KeyWatch& watch, const replica::ChangeRing& ring
     }
     if (changed.empty()) continue;
     for (kv::Reply& keys : invalidations_of(held.tracking, changed))
-      send_invalidation(held, std::move(keys), out);
+      send_invalidation(round, held, std::move(keys));
     for (const ChangedKey& each : changed) held.forget(each.key);
   }
-  return evict_held_keys(held, out);
+  return evict_excess_keys(round, held);
 }
 
 }  // namespace kvcluster::frontend

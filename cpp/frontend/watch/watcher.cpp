@@ -1,26 +1,21 @@
-// KV.WATCH: every change of the keys with a prefix, as RESP3 pushes, from this node's own state.
-//
-//   >4 kv.watch prefix revision [[kind key value]...]   all changes of one entry of the log; kind
-//        is put, delete, expire, stream or change, value is nil where there is none. Without any
-//        change: a mark of progress. Whoever got it knows everything up to this revision.
-//   >4 kv.unwatch prefix oldest text                    the watch has ended: what would have come
-//        next is no longer kept; `oldest` is. Or the user may not watch these keys any more.
+#include "frontend/watch/watcher.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <utility>
 
-#include "frontend/command_pipeline.hpp"
+#include "frontend/acl/access_text.hpp"
+#include "frontend/local_limits.hpp"
+#include "frontend/reply/client_errors.hpp"
 #include "kv/error_line.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
 
-// After so many revisions the others have their turn.
-constexpr std::size_t kRevisionsAtOnce = 4096;
-// A watch that is visited costs so many before it is told anything.
-constexpr std::size_t kToFindAPlace = 16;
+constexpr std::size_t kMaxRevisionsPerRound = 4096;
+// The budget charged for positioning a cursor in the ring.
+constexpr std::size_t kSeekCost = 16;
 
 BytesView name_of(kv::ChangeKind kind) {
   switch (kind) {
@@ -51,12 +46,10 @@ void append_change(const kv::Change& change, Bytes& out) {
   }
 }
 
-// What a revision of many changes, or of a long one, takes of the time for others.
-void take_time(const kv::Change& change, BytesView prefix, std::size_t& revisions) {
-  constexpr std::size_t kBytesOfARevision = 256;
-  const bool told = change.key.starts_with(prefix);
-  const std::size_t taken = 1 + (told ? change.value.size() / kBytesOfARevision : 0);
-  revisions -= std::min(revisions, taken);
+void charge(const kv::Change& change, BytesView prefix, std::size_t& budget) {
+  constexpr std::size_t kBytesPerUnit = 256;
+  const std::size_t sent = change.key.starts_with(prefix) ? change.value.size() : 0;
+  budget -= std::min(budget, 1 + sent / kBytesPerUnit);
 }
 
 void append_push(BytesView prefix, Index revision, std::size_t count, BytesView changes,
@@ -69,15 +62,13 @@ void append_push(BytesView prefix, Index revision, std::size_t count, BytesView 
   out.append(changes);
 }
 
-std::string no_longer_kept(Index from, Index oldest) {
+std::string compacted_error(Index from, Index oldest) {
   return kv::error_line(
       "COMPACTED", {{"oldest", oldest.value()}},
       fmt::format("this node no longer keeps the changes from revision {} on: read the keys, then "
                   "watch from there",
                   from.value()));
 }
-
-}  // namespace
 
 void append_unwatch(BytesView prefix, Index next, BytesView text, Bytes& out) {
   wire::encode_push_head(4, out);
@@ -87,78 +78,86 @@ void append_unwatch(BytesView prefix, Index next, BytesView text, Bytes& out) {
   wire::encode_bulk(text, out);
 }
 
-void CommandPipeline::run_key_watch(Args args) {
-  if (client_.version != wire::RespVersion::kResp3) {
-    return reply_error("ERR KV.WATCH sends pushes, which RESP2 has not: send HELLO 3 first");
+}  // namespace
+
+void run_key_watch(const CommandCall& call) {
+  if (call.client.version != wire::RespVersion::kResp3) {
+    return call.replies.send_error(
+        "ERR KV.WATCH sends pushes, which RESP2 has not: send HELLO 3 first");
   }
   std::optional<std::int64_t> asked;
-  if (args.size() == 4 && equals_ignoring_case(args[2], "from")) {
-    asked = wire::parse_decimal(args[3]);
-    if (!asked || *asked < 1) return reply_error("ERR FROM is a revision, from 1 upwards");
-  } else if (args.size() != 2) {
-    return reply_error("ERR syntax error; use KV.WATCH prefix [FROM revision]");
+  if (call.args.size() == 4 && equals_ignoring_case(call.args[2], "from")) {
+    asked = wire::parse_decimal(call.args[3]);
+    if (!asked || *asked < 1)
+      return call.replies.send_error("ERR FROM is a revision, from 1 upwards");
+  } else if (call.args.size() != 2) {
+    return call.replies.send_error("ERR syntax error; use KV.WATCH prefix [FROM revision]");
   }
-  const BytesView prefix = args[1];
-  if (const auto error = refusal(false, 0)) return reply_error(*error);
-  const replica::ChangeRing* const ring = context_.view.changes();
-  if (ring == nullptr) return reply_error("TRYAGAIN the state of this node is being repaired");
-  KeyWatches& watches = context_.key_watches;
-  if (watches.has(client_.id, prefix)) {
-    return reply_error("ERR this connection watches that prefix already: KV.UNWATCH it first");
+  const BytesView prefix = call.args[1];
+  if (const auto error = not_serving_error(call.context.view))
+    return call.replies.send_error(*error);
+  const replica::ChangeRing* const ring = call.context.view.changes();
+  if (ring == nullptr)
+    return call.replies.send_error("TRYAGAIN the state of this node is being repaired");
+  KeyWatches& watches = call.context.key_watches;
+  if (watches.has(call.client.id, prefix)) {
+    return call.replies.send_error(
+        "ERR this connection watches that prefix already: KV.UNWATCH it first");
   }
-  if (watches.of(client_.id).size() >= KeyWatches::kMaxOfConnection) {
-    return reply_error(fmt::format("ERR a connection watches at most {} prefixes of keys",
-                                   KeyWatches::kMaxOfConnection));
+  if (watches.of(call.client.id).size() >= KeyWatches::kMaxOfConnection) {
+    return call.replies.send_error(fmt::format(
+        "ERR a connection watches at most {} prefixes of keys", KeyWatches::kMaxOfConnection));
   }
   const Index from = asked ? Index(static_cast<std::uint64_t>(*asked)) : ring->last().next();
-  if (from < ring->oldest()) return reply_error(no_longer_kept(from, ring->oldest()));
+  if (from < ring->oldest()) return call.replies.send_error(compacted_error(from, ring->oldest()));
   if (from > ring->last().next()) {
     // Either this node lags or the revision does not exist. A linearizable read decides.
-    const bool has_waited = client_.catch_up == CatchUp::kHere;
-    if (!has_waited && !refusal(true, 0)) return catch_up();
-    if (!has_waited || behind_.is_error()) {
-      return reply_error(fmt::format("TRYAGAIN this node has not reached revision {}: it is at {}",
-                                     from.value(), ring->last().value()));
+    if (call.catch_up.start()) return;
+    if (!call.catch_up.succeeded()) {
+      return call.replies.send_error(
+          fmt::format("TRYAGAIN this node has not reached revision {}: it is at {}", from.value(),
+                      ring->last().value()));
     }
-    return reply_error(
+    return call.replies.send_error(
         fmt::format("ERR revision {} is in the future: the cluster is at {}. Read the keys, then "
                     "watch from there",
                     from.value(), ring->last().value()));
   }
-  watches.add(client_.id, prefix, from, client_.database);
-  reply(kv::Reply::integer(static_cast<std::int64_t>(from.value())));
+  watches.add(call.client.id, prefix, from, call.client.database);
+  call.replies.send(kv::Reply::integer(static_cast<std::int64_t>(from.value())));
 }
 
-void CommandPipeline::run_key_unwatch(Args args) {
-  if (args.size() > 2) return reply_error("ERR syntax error; use KV.UNWATCH [prefix]");
-  KeyWatches& watches = context_.key_watches;
-  const std::size_t ended =
-      args.size() == 2 ? watches.remove(client_.id, args[1]) : watches.remove_prefixes(client_.id);
-  reply(kv::Reply::integer(static_cast<std::int64_t>(ended)));
+void run_key_unwatch(const CommandCall& call) {
+  if (call.args.size() > 2)
+    return call.replies.send_error("ERR syntax error; use KV.UNWATCH [prefix]");
+  KeyWatches& watches = call.context.key_watches;
+  const std::size_t ended = call.args.size() == 2 ? watches.remove(call.client.id, call.args[1])
+                                                  : watches.remove_prefixes(call.client.id);
+  call.replies.send(kv::Reply::integer(static_cast<std::int64_t>(ended)));
 }
 
-bool CommandPipeline::tell_changes(const replica::ChangeRing& ring, std::size_t room,
-                                   std::size_t& revisions, bool progress) {
+bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_bytes,
+                           std::size_t& budget, bool progress) {
   std::vector<KeyWatch>& watches = context_.key_watches.of(client_.id);
   if (client_.closing) watches.clear();
-  Bytes& out = replies_.between_replies();
-  const std::size_t most = out.size() + room;
+  Bytes& out = queue_.between_replies();
+  const PushRound round{context_, client_, queue_, ring, out, out.size() + max_bytes, budget};
   bool all = true;
-  // Who is furthest behind comes first: a busy prefix would leave the others no room, ever.
+  // Serve the oldest cursor first, so that a busy prefix cannot starve the others.
   std::ranges::sort(watches, {}, [](const KeyWatch& watch) { return watch.cursor.next; });
   std::erase_if(watches, [&](KeyWatch& watch) {
     if (watch.held != nullptr) {
-      all = tell_held(watch, ring, most, revisions, out) && all;
+      all = push_invalidations(round, watch, blocker_) && all;
       return false;
     }
     if (watch.cursor.next < ring.oldest()) {
-      const std::string text = no_longer_kept(watch.cursor.next, ring.oldest());
+      const std::string text = compacted_error(watch.cursor.next, ring.oldest());
       append_unwatch(watch.prefix, ring.oldest(), text, out);
       return true;
     }
-    all = tell(watch, ring, most, revisions, out) && all;
+    all = push_prefix(round, watch) && all;
     const Index known(watch.cursor.next.value() - 1);
-    if (progress && watch.told < known && out.size() < most) {
+    if (progress && watch.told < known && out.size() < round.max_output) {
       append_push(watch.prefix, known, 0, {}, out);
       watch.told = known;
     }
@@ -168,27 +167,44 @@ bool CommandPipeline::tell_changes(const replica::ChangeRing& ring, std::size_t 
   return all;
 }
 
-// Up to the newest change, or until `out` is as large as it may be. False: there may be more.
-bool CommandPipeline::tell(KeyWatch& watch, const replica::ChangeRing& ring, std::size_t most,
-                           std::size_t& revisions, Bytes& out) {
-  if (watch.cursor.next > ring.last()) return true;
-  for (std::size_t i = 0; i < kRevisionsAtOnce; ++i) {
-    if (out.size() >= most || revisions == 0) return false;
+bool Watcher::push_prefix(const PushRound& round, KeyWatch& watch) {
+  if (watch.cursor.next > round.ring.last()) return true;
+  for (std::size_t i = 0; i < kMaxRevisionsPerRound; ++i) {
+    if (round.is_exhausted()) return false;
     std::size_t count = 0;
-    watch_changes_.clear();
-    const auto revision = ring.read(watch.cursor, [&](const kv::Change& change) {
-      take_time(change, watch.prefix, revisions);
+    scratch_.clear();
+    const auto revision = round.ring.read(watch.cursor, [&](const kv::Change& change) {
+      charge(change, watch.prefix, round.budget);
       if (change.database != watch.database || !change.key.starts_with(watch.prefix)) return;
-      append_change(change, watch_changes_);
+      append_change(change, scratch_);
       ++count;
     });
-    if (i == 0) revisions -= std::min(revisions, kToFindAPlace);
+    if (i == 0) round.budget -= std::min(round.budget, kSeekCost);
     if (!revision) return true;
     if (count == 0) continue;
-    append_push(watch.prefix, *revision, count, watch_changes_, out);
+    append_push(watch.prefix, *revision, count, scratch_, round.out);
     watch.told = *revision;
   }
   return false;
+}
+
+void Watcher::enforce_rights() {
+  std::vector<KeyWatch>& watches = context_.key_watches.of(client_.id);
+  std::erase_if(watches, [&](KeyWatch& watch) {
+    if (watch.held != nullptr) {
+      watch.held->all = true;
+      watch.held->told_by = Index{};
+      return false;
+    }
+    const BytesView words[] = {"kv.watch", watch.prefix};
+    kv::Meter meter = unlimited_meter(context_.view);
+    const auto refusal = client_.rights->judge(*find_local_command(words[0]), words, meter);
+    if (!refusal) return false;
+    append_unwatch(watch.prefix, watch.cursor.next, refusal_text(*refusal),
+                   queue_.between_replies());
+    return true;
+  });
+  if (watches.empty()) context_.key_watches.remove(client_.id);
 }
 
 }  // namespace kvcluster::frontend

@@ -1,6 +1,6 @@
 // Blocking pops and published messages.
 //
-// A client blocks the way a session does (frontend/blocking/blocked_command.cpp): it waits on its
+// A client blocks the way a real one does (frontend/blocking/blocker.hpp): it waits on its
 // node until that node reports a change of the key, and then proposes the pop again. Each attempt
 // is an LPOP in the history, so the checker finds elements that are lost, duplicated or reordered.
 #include <fmt/format.h>

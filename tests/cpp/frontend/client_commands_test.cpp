@@ -1,6 +1,7 @@
 // What CLIENT tells of a connection, and what CLIENT PAUSE holds back.
 #include <gmock/gmock.h>
 
+#include "frontend/client_line.hpp"
 #include "frontend/pipeline_fixture.hpp"
 
 namespace kvcluster::frontend {
@@ -11,7 +12,7 @@ using ::testing::HasSubstr;
 TEST_F(FrontendTest, ClientInfoTellsOfATransactionAndOfRepliesThatAreDue) {
   EXPECT_THAT(ask({"CLIENT", "INFO"}), HasSubstr(" cmd=client|info user=default redir=-1 "));
   send_bytes("GET a\r\nMULTI\r\nSET a 1\r\nPING\r\n");
-  const Bytes line = pipeline().client_line();
+  const Bytes line = client_line(context(), 1);
   EXPECT_THAT(line, HasSubstr(" flags=x "));
   EXPECT_THAT(line, HasSubstr(" multi=2 "));
   EXPECT_THAT(line, HasSubstr(" oll=4 omem=23 "));
@@ -21,8 +22,8 @@ TEST_F(FrontendTest, ClientInfoTellsOfTrackingAndOfAWait) {
   const replica::ChangeRing ring(1U << 12U);
   view.ring = &ring;
   send_bytes("CLIENT TRACKING ON BCAST REDIRECT 1\r\nXREAD BLOCK 0 STREAMS room 0\r\n");
-  EXPECT_THAT(pipeline().client_line(), HasSubstr(" flags=btB "));
-  EXPECT_THAT(pipeline().client_line(), HasSubstr(" redir=1 "));
+  EXPECT_THAT(client_line(context(), 1), HasSubstr(" flags=btB "));
+  EXPECT_THAT(client_line(context(), 1), HasSubstr(" redir=1 "));
 }
 
 class PauseOfWrites : public FrontendTest {

@@ -13,7 +13,7 @@ TEST_F(FrontendTest, AWriteBecomesOneRequestAndItsReply) {
   EXPECT_EQ(received(), "");
   reply(request.id, Reply::ok());
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_TRUE(pipeline().idle());
+  EXPECT_TRUE(pipeline().queue().empty());
 }
 
 TEST_F(FrontendTest, ARequestIsEncodedAsTheStateMachineKnowsIt) {
@@ -45,13 +45,13 @@ TEST_F(FrontendTest, ACommandMayArriveByteByByte) {
 
 TEST_F(FrontendTest, WhatAWebPageSendsIsNotTakenForCommands) {
   send_bytes("POST / HTTP/1.1\r\nHost: 127.0.0.1:9001\r\n\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
   EXPECT_TRUE(requests().empty());
 }
 
 TEST_F(FrontendTest, NorWhatFollowsTheHeadOfAnotherRequest) {
   send_bytes("PUT / HTTP/1.1\r\nhost: 127.0.0.1:9001\r\n\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
   EXPECT_TRUE(requests().empty());
 }
 
@@ -60,7 +60,7 @@ TEST_F(FrontendTest, ACompletionOfAnotherConnectionIsIgnored) {
   const Request request = only_request();
   reply(request.id + (std::uint64_t{1} << 24U), Reply::ok());
   EXPECT_EQ(received(), "");
-  EXPECT_FALSE(pipeline().idle());
+  EXPECT_FALSE(pipeline().queue().empty());
 }
 
 TEST_F(FrontendTest, ASecondCompletionOfOneRequestIsIgnored) {
@@ -96,24 +96,24 @@ TEST_F(FrontendTest, NumbersOfRepliesWrapAround) {
 TEST_F(FrontendTest, GarbageIsAnsweredAndEndsTheConnection) {
   send_bytes("*1\r\n!3\r\nGET\r\n");
   EXPECT_TRUE(received().starts_with("-ERR Protocol error"));
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
   EXPECT_EQ(counters().protocol_errors, 1U);
 }
 
 TEST_F(FrontendTest, CommandsBeforeGarbageAreStillAnswered) {
   send_bytes("*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*-\r\n");
   const Request request = only_request();
-  EXPECT_TRUE(pipeline().closing());
-  EXPECT_FALSE(pipeline().idle());
+  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_FALSE(pipeline().queue().empty());
   reply(request.id, Reply::bulk("v"));
   EXPECT_TRUE(received().starts_with("$1\r\nv\r\n-ERR Protocol error"));
-  EXPECT_TRUE(pipeline().idle());
+  EXPECT_TRUE(pipeline().queue().empty());
 }
 
 TEST_F(FrontendTest, NothingIsReadAfterQuit) {
   send_bytes("QUIT\r\nPING\r\n");
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
 }
 
 TEST_F(FrontendTest, AnUnknownCommandIsNamed) {
@@ -138,10 +138,10 @@ TEST_F(FrontendTest, AnUncertainWriteClosesAPlainClientAfterTheRepliesBeforeIt) 
   ASSERT_EQ(asked.size(), 3U);
   reply(asked[2].id, Reply::integer(3));
   fail(asked[1].id, Outcome::kUncertain);
-  EXPECT_FALSE(pipeline().idle());
+  EXPECT_FALSE(pipeline().queue().empty());
   reply(asked[0].id, Reply::integer(1));
   EXPECT_EQ(received(), ":1\r\n");
-  EXPECT_TRUE(pipeline().closing() && pipeline().idle());
+  EXPECT_TRUE(pipeline().client().closing && pipeline().queue().empty());
 }
 
 TEST_F(FrontendTest, APlainClientIsToldLoadingUnlessItWouldRepeatAnotherWrite) {
@@ -392,7 +392,7 @@ TEST_F(FrontendTest, LoweringTheLimitDuringACommandKeepsTheConnection) {
   send_bytes(Bytes(3000, 'k'));
   send_bytes("\r\n");
   EXPECT_TRUE(received().starts_with("-ERR the request exceeded"));
-  EXPECT_FALSE(pipeline().closing());
+  EXPECT_FALSE(pipeline().client().closing);
 }
 
 TEST_F(FrontendTest, LargeRequestsAndRepliesAreAnnouncedToThePeers) {

@@ -31,7 +31,7 @@ TEST_F(PasswordTest, NothingIsAnsweredBeforeAuth) {
 // Else a page that knows or guesses the password could send AUTH behind the head.
 TEST_F(PasswordTest, AWebPageIsCutOffBeforeItCanTellOne) {
   send_bytes("PUT / HTTP/1.1\r\nHost: x\r\n\r\nAUTH secret\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
   EXPECT_TRUE(requests().empty());
 }
 
@@ -51,7 +51,7 @@ TEST_F(PasswordTest, AWrongPasswordIsCounted) {
 
 TEST_F(PasswordTest, AfterAWrongPasswordNothingIsReadForASecond) {
   send_bytes("AUTH guess\r\nAUTH secret\r\n");
-  EXPECT_TRUE(pipeline().held_back());
+  EXPECT_TRUE(pipeline().client().is_held());
   EXPECT_TRUE(received().starts_with("-WRONGPASS "));
   view.time += std::chrono::milliseconds(999);
   resume();
@@ -68,10 +68,10 @@ TEST_F(FrontendTest, WhatAsksForNothingTakesOnlyItsTurn) {
     for (int i = 0; i < 20; ++i) lines += line;
     view.step = std::chrono::milliseconds(1);
     send_bytes(lines + "PING\r\n");
-    EXPECT_TRUE(pipeline().held_back());
+    EXPECT_TRUE(pipeline().client().is_held());
     EXPECT_FALSE(received().ends_with("+PONG\r\n"));
     view.step = {};
-    while (pipeline().held_back()) {
+    while (pipeline().client().is_held()) {
       view.time = pipeline().client().held_until;
       resume();
     }
@@ -88,7 +88,7 @@ TEST_F(PasswordTest, HelloMayAuthenticate) {
 TEST_F(PasswordTest, AStrangerMaySendLittle) {
   const Bytes large(view.node_options.client_limits.max_unauthenticated_bytes + 1, 'x');
   EXPECT_EQ(ask({"AUTH", large}), "-ERR Protocol error: unauthenticated bulk length\r\n");
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
 }
 
 TEST_F(PasswordTest, AStrangerMaySendFewWords) {
@@ -165,7 +165,7 @@ TEST_F(FrontendTest, AClientThatKillsItselfGetsItsReply) {
   EXPECT_EQ(ask({"CLIENT", "LIST", "ID", "2"}), "$0\r\n\r\n");
   EXPECT_EQ(ask({"CLIENT", "KILL", "ID", "1"}), ":0\r\n") << "it is left out unless told";
   EXPECT_EQ(ask({"CLIENT", "KILL", "ID", "1", "SKIPME", "no"}), ":1\r\n");
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
 }
 
 TEST_F(FrontendTest, WaitTellsHowManyOthersHaveEveryWrite) {

@@ -44,7 +44,8 @@ class FrontendTest : public ::testing::Test {
 
   // Feeds bytes; what is not used up yet is fed again before the next ones.
   void send_bytes(BytesView bytes) {
-    if (pipeline().held_back() && view.time >= pipeline().client().held_until) pipeline().go_on();
+    if (pipeline().client().is_held() && view.time >= pipeline().client().held_until)
+      pipeline().release_hold();
     input_ += bytes;
     input_.erase(0, pipeline().feed(input_));
   }

@@ -107,7 +107,7 @@ TEST_F(FrontendUsers, WhoCameInByAnOldStateIsLookedAtAgain) {
   reply(asked.id, kv::Reply::integer(2));
   resume();
   EXPECT_TRUE(received().starts_with("-NOAUTH "));
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
   EXPECT_TRUE(requests().empty());
 }
 
@@ -127,7 +127,7 @@ TEST_F(FrontendUsers, WhoCameInByAnOldStateSeesNoneOfTheNewer) {
   ask({"GET", "k"});
   EXPECT_EQ(only_request().mode, Mode::kRead) << "how far the cluster is";
   set_user("default", {"#" + Bytes(64, 'a')});
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
 }
 
 }  // namespace

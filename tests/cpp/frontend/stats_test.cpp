@@ -94,7 +94,7 @@ TEST_F(FrontendStats, TheWaitOfABlockingCommandDoesNotCount) {
   const auto nothing_new = kv::Reply::array({kv::Reply::integer(1), kv::Reply::integer(0)});
   run({"XREAD", "BLOCK", "0", "STREAMS", "room", "0"}, milliseconds(2), nothing_new);
   context().replies_at = view.time += milliseconds(5000);
-  pipeline().unblock(kv::Reply::nil());
+  pipeline().blocker().unblock(kv::Reply::nil());
   (void)received();
   EXPECT_THAT(ask({"INFO", "commandstats"}), HasSubstr("cmdstat_xread:calls=1,usec=2000,"));
 }

@@ -43,11 +43,11 @@ TEST_F(FrontendStreams, AReadThatDoesNotWaitAnswersTheNilOfAnArray) {
 TEST_F(FrontendStreams, WhatIsThereIsAnsweredAtOnce) {
   apply({"XADD", "room", "0-*", "f", "v"});
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "0"});
-  EXPECT_TRUE(pipeline().waiting());
+  EXPECT_TRUE(pipeline().blocker().active());
   answer_from_state();
   EXPECT_EQ(received(),
             "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
-  EXPECT_FALSE(pipeline().waiting());
+  EXPECT_FALSE(pipeline().blocker().active());
 }
 
 TEST_F(FrontendStreams, ANewMessageEndsTheWait) {
@@ -57,13 +57,13 @@ TEST_F(FrontendStreams, ANewMessageEndsTheWait) {
   answer_from_state();
   EXPECT_EQ(received(), "");
   EXPECT_TRUE(pipeline().blocked());
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   EXPECT_EQ(received(), "") << "nothing has come yet";
   apply({"XADD", "room", "0-*", "f", "v"});
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   EXPECT_EQ(received(),
             "%1\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
-  EXPECT_TRUE(pipeline().idle());
+  EXPECT_TRUE(pipeline().queue().empty());
 }
 
 TEST_F(FrontendStreams, WhatCameBetweenReadAndWaitIsNotMissed) {
@@ -93,10 +93,10 @@ TEST_F(FrontendStreams, ANodeThatIsBehindTheReadAnswersNothingOlder) {
   EXPECT_EQ(received(), "");
   apply(log[2]);
   apply(log[3]);
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   EXPECT_EQ(received(), "");
   apply({"XADD", "room", "0-*", "f", "new"});
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   EXPECT_EQ(received(),
             "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-2\r\n*2\r\n$1\r\nf\r\n$3\r\nnew\r\n");
 }
@@ -107,7 +107,7 @@ TEST_F(FrontendStreams, LaterCommandsOfThePipelineWait) {
   send({"PING"});
   EXPECT_EQ(received(), "");
   apply({"XADD", "room", "0-*", "f", "v"});
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   resume();
   EXPECT_TRUE(received().ends_with("+PONG\r\n"));
 }
@@ -119,7 +119,7 @@ TEST_F(FrontendStreams, EarlierCommandsOfThePipelineAreAnsweredFirst) {
   ASSERT_EQ(both.size(), 2U);
   reply(both[1].id, state.read(both[1].encoded, view.wall()));
   apply({"XADD", "room", "0-*", "f", "v"});
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   EXPECT_EQ(received(), "");
   reply(both[0].id, kv::Reply::nil());
   EXPECT_TRUE(received().starts_with("$-1\r\n*1\r\n"));
@@ -129,7 +129,7 @@ TEST_F(FrontendStreams, TheEndOfItsTimeIsANilOfAnArray) {
   send({"XREAD", "BLOCK", "50", "STREAMS", "room", "$"});
   answer_from_state();
   EXPECT_EQ(received(), "");
-  pipeline().unblock(kv::Reply::nil());
+  pipeline().blocker().unblock(kv::Reply::nil());
   EXPECT_EQ(received(), "*-1\r\n");
   EXPECT_FALSE(pipeline().blocked());
 }
@@ -148,30 +148,30 @@ TEST_F(FrontendStreams, AnErrorEndsIt) {
   fail(request.id, Outcome::kNoLeader);
   EXPECT_TRUE(received().starts_with("-LOADING no leader"));
   view.lead(1);
-  EXPECT_FALSE(pipeline().waiting());
+  EXPECT_FALSE(pipeline().blocker().active());
 }
 
 TEST_F(FrontendStreams, ItGoesOnWhileTheKeyHasAnotherType) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   answer_from_state();
   apply({"SET", "room", "x"});
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   EXPECT_EQ(received(), "");
-  EXPECT_TRUE(pipeline().waiting());
+  EXPECT_TRUE(pipeline().blocker().active());
 }
 
 TEST_F(FrontendStreams, AMalformedAnswerOfAPeerEndsIt) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   reply(only_request().id, kv::Reply::array({}));
   EXPECT_EQ(received(), "-ERR a reply was malformed\r\n");
-  EXPECT_FALSE(pipeline().waiting());
+  EXPECT_FALSE(pipeline().blocker().active());
 }
 
 TEST_F(FrontendStreams, ANodeThatServesNoMoreSaysSo) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   answer_from_state();
   view.current.phase = node::Phase::kRepairing;
-  pipeline().retry_blocked();
+  pipeline().blocker().retry();
   EXPECT_TRUE(received().starts_with("-LOADING"));
 }
 
@@ -180,7 +180,7 @@ TEST_F(FrontendStreams, StoppingEndsTheWait) {
   answer_from_state();
   pipeline().stop();
   EXPECT_EQ(received(), "*-1\r\n");
-  EXPECT_TRUE(pipeline().idle());
+  EXPECT_TRUE(pipeline().queue().empty());
 }
 
 TEST_F(FrontendStreams, StoppingDuringTheReadLetsItBeAnsweredAndNotWait) {
@@ -194,14 +194,14 @@ TEST_F(FrontendStreams, ATransactionDoesNotWait) {
   send({"MULTI"});
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   EXPECT_EQ(received(), "+OK\r\n+QUEUED\r\n");
-  EXPECT_FALSE(pipeline().waiting());
+  EXPECT_FALSE(pipeline().blocker().active());
 }
 
 TEST_F(FrontendStreams, AReadOnlyConnectionAsksThisNodeOnly) {
   send({"READONLY"});
   (void)received();
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
-  EXPECT_FALSE(pipeline().waits_for_cluster());
+  EXPECT_FALSE(pipeline().blocker().needs_quorum());
   EXPECT_EQ(only_request().mode, Mode::kLocalRead);
 }
 

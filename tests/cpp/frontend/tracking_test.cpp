@@ -31,7 +31,7 @@ class FrontendTracking : public FrontendTest {
   // What the client is told of changes, after the replies that were made before.
   Bytes told() {
     std::size_t revisions = 1000;
-    (void)pipeline().tell_changes(ring, 1U << 20U, revisions, false);
+    (void)pipeline().watcher().push_changes(ring, 1U << 20U, revisions, false);
     return received();
   }
   void read(BytesView key) {

@@ -49,7 +49,8 @@ class FrontendUsers : public FrontendTest {
   }
   // What the server does when entries were applied.
   void news() {
-    if (!whose_users_changed(context()).empty()) pipeline().users_changed();
+    context().access.refresh(view.state());
+    if (context().access.take_changed()) pipeline().users_changed();
   }
   // The reply, once the log or the state has answered.
   Bytes told(const Words& words) {

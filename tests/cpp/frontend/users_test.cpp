@@ -60,9 +60,9 @@ TEST_F(FrontendUsers, AMonitorThatLosesItsRightIsClosed) {
   become({"+monitor"});
   EXPECT_EQ(told({"MONITOR"}), "+OK\r\n");
   set_user("bob", {"+ping"});
-  EXPECT_FALSE(pipeline().closing());
+  EXPECT_FALSE(pipeline().client().closing);
   set_user("bob", {"-monitor"});
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
 }
 
 TEST_F(FrontendUsers, WithoutTheRightForItNoCommandRuns) {
@@ -222,18 +222,18 @@ TEST_F(FrontendUsers, AWatchEndsWithTheRightForIt) {
       }(),
       true);
   std::size_t revisions = 100;
-  (void)pipeline().tell_changes(ring, 1U << 16U, revisions, true);
+  (void)pipeline().watcher().push_changes(ring, 1U << 16U, revisions, true);
   EXPECT_EQ(received(), "");
 }
 
 TEST_F(FrontendUsers, ABlockedReadEndsWithTheRightForIt) {
   become({"+@all", "~s"});
   EXPECT_EQ(told({"XREAD", "BLOCK", "0", "STREAMS", "s", "$"}), "");
-  EXPECT_TRUE(pipeline().waiting());
+  EXPECT_TRUE(pipeline().blocker().active());
   set_user("bob", {"~t"});
-  EXPECT_TRUE(pipeline().waiting()) << "it was not his right that changed";
+  EXPECT_TRUE(pipeline().blocker().active()) << "it was not his right that changed";
   set_user("bob", {"resetkeys"});
-  EXPECT_FALSE(pipeline().waiting());
+  EXPECT_FALSE(pipeline().blocker().active());
   EXPECT_EQ(received(), kNoKey);
 }
 
@@ -243,7 +243,7 @@ TEST_F(FrontendUsers, ABlockedReadOnItsWayEndsToo) {
   const Request read = only_request();
   set_user("bob", {"resetkeys"});
   reply(read.id, state.read(read.encoded));
-  EXPECT_FALSE(pipeline().waiting());
+  EXPECT_FALSE(pipeline().blocker().active());
   EXPECT_EQ(received(), kNoKey);
 }
 
@@ -276,7 +276,7 @@ TEST_F(FrontendUsers, SessionsAreNobodyElses) {
 TEST_F(FrontendUsers, ADeletedUserIsLetGo) {
   become({"+@all", "~*"});
   delete_user("bob");
-  EXPECT_TRUE(pipeline().closing());
+  EXPECT_TRUE(pipeline().client().closing);
 }
 
 TEST_F(FrontendUsers, TheLogGetsNoClearPassword) {

@@ -19,7 +19,7 @@ class FrontendWatches : public FrontendTest {
     ring.applied(ring.last().next());
   }
   Bytes told(bool progress = false, std::size_t room = kRoom, std::size_t revisions = 1000) {
-    all = pipeline().tell_changes(ring, room, revisions, progress);
+    all = pipeline().watcher().push_changes(ring, room, revisions, progress);
     return received();
   }
 

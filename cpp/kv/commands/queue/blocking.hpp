@@ -1,7 +1,7 @@
 // Commands that may keep their client waiting: BLPOP and its kind, XREAD and XREADGROUP with BLOCK.
 //
 // The state machine never waits. To it they are commands that answer nil when there is nothing; the
-// client's node asks again when a key has changed (frontend/blocking/blocked_command.cpp).
+// client's node asks again when a key has changed (frontend/blocking/blocker.hpp).
 #pragma once
 
 #include <vector>
