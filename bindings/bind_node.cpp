@@ -61,6 +61,8 @@ void register_storage(py::module_& module) {
       required("checkpoints", &StorageStatus::checkpoints, "Made."),
       required("snapshots_sent", &StorageStatus::snapshots_sent, "To followers."),
       required("snapshots_installed", &StorageStatus::snapshots_installed, "From leaders."),
+      required("scrubs", &StorageStatus::scrubs, "Completed scrub passes."),
+      required("scrubbed_bytes", &StorageStatus::scrubbed_bytes, "Bytes verified by the scrub."),
       required("syncs", &StorageStatus::syncs, "Of the log."),
       required("sync_time_us", &StorageStatus::sync_time, "All of them together, microseconds."),
       required("inline_batches", &StorageStatus::inline_batches, "Written by the reactor."),

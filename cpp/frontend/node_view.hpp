@@ -42,6 +42,8 @@ struct StorageStatus {
   std::uint64_t checkpoints = 0;  // made since the start
   std::uint64_t snapshots_sent = 0;
   std::uint64_t snapshots_installed = 0;
+  std::uint64_t scrubs = 0;  // completed passes
+  std::uint64_t scrubbed_bytes = 0;
   std::uint64_t syncs = 0;           // of the WAL
   Duration sync_time{};              // all of them
   std::uint64_t inline_batches = 0;  // persisted by the reactor itself

@@ -11,7 +11,9 @@ std::optional<CheckpointerReport> CheckpointWorker::perform(CheckpointerJob job)
 CheckpointWorker::Done CheckpointWorker::run(storage::CheckpointJob job) {
   // The log has overtaken what was being received: it will not be installed any more.
   if (receiving_ && receiving_->last.index <= job.meta.applied.index) receiving_.reset();
-  Status status = store_.write_checkpoint(job);
+  Status status = scrub_ ? scrub_->before_checkpoint(job) : Status();
+  if (status) status = store_.write_checkpoint(job);
+  if (!status) scrub_.reset();
   if (status) job.changes.reset();  // here, not between two turns of the node
   return CheckpointWritten{std::move(job), std::move(status)};
 }
@@ -27,6 +29,13 @@ CheckpointWorker::Done CheckpointWorker::run(MakeSpare /*spare*/) {
 CheckpointWorker::Done CheckpointWorker::run(Rewrite /*rewrite*/) {
   if (receiving_) return Rewritten{fail(ErrorCode::kBusy, "a snapshot is being received")};
   return Rewritten{store_.rewrite_checkpoint()};
+}
+
+CheckpointWorker::Done CheckpointWorker::run(ScrubStep step) {
+  if (!scrub_) scrub_.emplace(store_.checkpoints());
+  auto progress = scrub_->step(step.bytes);
+  if (!progress || progress->done) scrub_.reset();
+  return Scrubbed{std::move(progress)};
 }
 
 CheckpointWorker::Done CheckpointWorker::run(const raft::SnapshotRead& read) {
@@ -101,6 +110,7 @@ Result<SnapshotChunkStored> CheckpointWorker::store_chunk(const raft::SnapshotSt
 
   const auto summary = receiving_->check->finish();
   if (!summary) return std::unexpected(summary.error());
+  scrub_.reset();
   auto installed = writer.finish(chunk.last);
   receiving_.reset();
   if (!installed) return std::unexpected(std::move(installed).error());

@@ -15,6 +15,7 @@
 #include "base/time.hpp"
 #include "raft/effects.hpp"
 #include "raft/event.hpp"
+#include "storage/checkpoint/scrub.hpp"
 #include "storage/snapshot/snapshot_check.hpp"
 #include "storage/store.hpp"
 
@@ -30,6 +31,10 @@ struct Dispose {
 struct MakeSpare {};
 // The checkpoint anew, without the free part of its file.
 struct Rewrite {};
+// Continues the scrub, or begins a new pass.
+struct ScrubStep {
+  std::uint64_t bytes = 0;
+};
 // Releases the views held for snapshots that are being sent; their transfers start anew. No report.
 struct EndReads {
   NodeId peer;  // kNoNode: all
@@ -46,7 +51,7 @@ struct EndBackup {
   std::uint64_t backup = 0;  // 0: all
 };
 using CheckpointerJob =
-    std::variant<storage::CheckpointJob, Dispose, MakeSpare, Rewrite, raft::SnapshotRead,
+    std::variant<storage::CheckpointJob, Dispose, MakeSpare, Rewrite, ScrubStep, raft::SnapshotRead,
                  raft::SnapshotStore, EndReads, BackupRead, EndBackup>;
 
 // --- reports
@@ -64,6 +69,9 @@ struct SpareMade {
 };
 struct Rewritten {
   Result<std::shared_ptr<storage::Environment>> environment;  // where the checkpoint stands now
+};
+struct Scrubbed {
+  Result<storage::Scrub::Progress> progress;
 };
 struct SnapshotChunkRead {
   raft::SnapshotChunk chunk;
@@ -87,7 +95,7 @@ struct BackupPartRead {
   std::optional<Error> error{};
 };
 using CheckpointerReport =
-    std::variant<CheckpointWritten, Disposed, SpareMade, Rewritten, SnapshotChunkRead,
+    std::variant<CheckpointWritten, Disposed, SpareMade, Rewritten, Scrubbed, SnapshotChunkRead,
                  SnapshotNotRead, SnapshotChunkStored, BackupPartRead>;
 
 class CheckpointWorker {
@@ -106,6 +114,7 @@ class CheckpointWorker {
   [[nodiscard]] Done run(Dispose old);
   [[nodiscard]] Done run(MakeSpare spare);
   [[nodiscard]] Done run(Rewrite rewrite);
+  [[nodiscard]] Done run(ScrubStep step);
   [[nodiscard]] Done run(const raft::SnapshotRead& read);
   [[nodiscard]] Done run(const raft::SnapshotStore& chunk);
   [[nodiscard]] Done run(const EndReads& end);
@@ -127,6 +136,7 @@ class CheckpointWorker {
   storage::Store& store_;
   std::size_t chunk_bytes_;
   std::function<bool()> spare_wanted_;
+  std::optional<storage::Scrub> scrub_;  // the pass in progress
   std::map<NodeId, Sending> readers_;
   std::map<std::uint64_t, std::unique_ptr<storage::SnapshotReader>> backups_;
   // And what is received: its sender may have looked at the end alone.

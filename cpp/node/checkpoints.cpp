@@ -127,6 +127,7 @@ Status Checkpoints::answer(Instant /*now*/, Disposed disposed) {
 
 Status Checkpoints::tend(Instant now) {
   KV_TRY(make_spare_if_idle(now));
+  KV_TRY(scrub_if_due(now));
   // The entries are applied already, so a checkpoint can replace them.
   if (const auto error = parts_.store.wal().reader().take_error()) {
     parts_.ports.log.warn(
@@ -147,6 +148,23 @@ Status Checkpoints::tend(Instant now) {
     next_reclaim_ = now + kReclaimInterval;
   }
   return compaction_due(now) ? begin_compaction(now) : Status();
+}
+
+Status Checkpoints::scrub_if_due(Instant now) {
+  if (options_.scrub_interval == Duration::zero() || now < next_scrub_step_) return {};
+  next_scrub_step_ = Instant::max();
+  return parts_.ports.workers.work(ScrubStep{options_.scrub_step_bytes});
+}
+
+Status Checkpoints::answer(Instant now, Scrubbed scrubbed) {
+  if (!scrubbed.progress) return std::unexpected(std::move(scrubbed.progress).error());
+  counters_.scrubbed_bytes += scrubbed.progress->bytes;
+  next_scrub_step_ = now;
+  if (!scrubbed.progress->done) return {};
+  next_scrub_step_ += options_.scrub_interval;
+  ++counters_.scrubs;
+  parts_.ports.log.debug("scrub completed: no damage found", {{"event", "scrubbed"}});
+  return {};
 }
 
 bool Checkpoints::compaction_due(Instant now) const {

@@ -32,6 +32,8 @@ struct CheckpointCounters {
   std::uint64_t write_stalls = 0;  // checkpoints that apply had to wait for
   std::uint64_t snapshots_sent = 0;
   std::uint64_t snapshots_installed = 0;
+  std::uint64_t scrubs = 0;  // completed passes
+  std::uint64_t scrubbed_bytes = 0;
 };
 
 class Checkpoints {
@@ -42,6 +44,8 @@ class Checkpoints {
     Duration idle{};                  // so long without a write, the log gets a spare segment
     // A smaller file is compacted only for the quota.
     std::uint64_t rewrite_above_bytes = 32U << 20U;
+    Duration scrub_interval{};                   // between passes; zero disables the scrub
+    std::uint64_t scrub_step_bytes = 2U << 20U;  // per call of tend()
   };
   struct Parts {
     const Ports& ports;
@@ -89,12 +93,14 @@ class Checkpoints {
   [[nodiscard]] Status answer(Instant now, Disposed disposed);
   [[nodiscard]] Status answer(Instant now, SpareMade made);
   [[nodiscard]] Status answer(Instant now, Rewritten rewritten);
+  [[nodiscard]] Status answer(Instant now, Scrubbed scrubbed);
   [[nodiscard]] Status answer(Instant now, SnapshotChunkRead read);
   [[nodiscard]] Status answer(Instant now, SnapshotNotRead failed);
   [[nodiscard]] Status answer(Instant now, SnapshotChunkStored stored);
   [[nodiscard]] Status answer(Instant now, BackupPartRead part);
   // A log that had load and has been idle for a while gets a spare segment.
   [[nodiscard]] Status make_spare_if_idle(Instant now);
+  [[nodiscard]] Status scrub_if_due(Instant now);
   [[nodiscard]] Status dispose(Result<storage::OldLayers> layers);
   // Compaction copies the live records to a new file, which releases free and half-empty pages.
   [[nodiscard]] bool compaction_due(Instant now) const;
@@ -120,6 +126,8 @@ class Checkpoints {
   std::uint64_t idle_bytes_;      // of the log, when it was last idle
   bool had_load_ = false;         // since the start
   Instant busy_at_;               // it was written to then, or a snapshot was under way
+  // Instant::max() while a step is in flight, and after it found damage.
+  Instant next_scrub_step_ = Instant::min();
 };
 
 }  // namespace kvcluster::node

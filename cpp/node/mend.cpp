@@ -98,8 +98,15 @@ Status Node::reopen() {
   return begin(std::move(opened->restored), opened->state_machine_meta);
 }
 
-// At a start: the records are walked once, so that no page that is whole but old is served.
+// Recomputing the digest is slow, so it is normally left to the scrub. It is done at startup only
+// for a file that could not be verified, and for a restored backup, which no peer can repair.
 std::string Node::judge_state(const kv::StateMachine& state) const {
+  if (!store_->checkpoints().environment()->tree().verified()) {
+    ports_.log.warn("skipped the page check of the checkpoint: unknown LMDB data version",
+                    {{"event", "page_check_skipped"}});
+  } else if (store_->identity().cluster != replica::kNoCluster) {
+    return {};
+  }
   const Instant begin = now();
   const bool same = state.recompute_state_digest() == state.digests().state;
   const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(now() - begin);

@@ -86,7 +86,8 @@ node::Node::Options node_options(const settings::NodeOptions& options, std::uint
 
   made.checkpoints = {.due = checkpoint_thresholds(options),
                       .segment_bytes = made.store.wal.segment_bytes,
-                      .idle = kIdle};
+                      .idle = kIdle,
+                      .scrub_interval = options.scrub_interval};
   made.quota = {.max_data_bytes = options.max_data_bytes,
                 .min_free_bytes = options.min_free_disk_bytes};
   made.seed = seed;

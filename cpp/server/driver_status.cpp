@@ -109,6 +109,8 @@ frontend::StorageStatus Driver::storage_status() const {
   storage.checkpoints = checkpoints.checkpoints;
   storage.snapshots_sent = checkpoints.snapshots_sent;
   storage.snapshots_installed = checkpoints.snapshots_installed;
+  storage.scrubs = checkpoints.scrubs;
+  storage.scrubbed_bytes = checkpoints.scrubbed_bytes;
   return storage;
 }
 

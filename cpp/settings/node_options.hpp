@@ -122,6 +122,7 @@ struct NodeOptions {
   std::size_t wal_checkpoint_bytes = 0;  // 0: derived from the budget
   std::size_t retained_log_bytes = 32U << 20U;
   std::size_t snapshot_chunk_bytes = 1U << 20U;
+  Duration scrub_interval = std::chrono::hours(24);  // zero: never
   std::uint64_t max_data_bytes = 0;
   std::uint64_t min_free_disk_bytes = 64U << 20U;
 

@@ -7,6 +7,7 @@ kv_layer(storage
     checkpoint/lmdb_tree.cpp
     checkpoint/page_check.cpp
     checkpoint/record_checksum.cpp
+    checkpoint/scrub.cpp
     directory/data_directory.cpp
     directory/identity.cpp
     directory/repair_mark.cpp

@@ -76,6 +76,8 @@ class Store {
 
   [[nodiscard]] Wal& wal() { return *wal_; }
   [[nodiscard]] LayeredTable& table() { return *table_; }
+  // For the checkpointer, or for the starting thread before the checkpointer has a job.
+  [[nodiscard]] const CheckpointStore& checkpoints() const { return *checkpoints_; }
 
   // A checkpoint, step by step: begin on the reactor, write on the checkpointer, end on the
   // reactor. Requires: none is under way; `meta` describes the table as it is now.

@@ -35,6 +35,7 @@ namespace kvcluster::sim {
   X(SegmentTurned, "the log turned to another segment")                        \
   X(SegmentRecycled, "a segment was used again")                               \
   X(SpareMade, "an idle log got a spare segment")                              \
+  X(ScrubFoundDamage, "the scrub found damage")                                \
   X(TornTail, "a start cut a torn tail")                                       \
   X(UnsyncedSurvived, "a start found more than had been synced")               \
   X(CrashInWrite, "the power failed in the middle of a write")                 \

@@ -164,7 +164,9 @@ void Host::make_node() {
                                  .limit = {.log_bytes = profile.checkpoint_limit_bytes}},
                          .segment_bytes = profile.wal.segment_bytes,
                          .idle = profile.log_idle,
-                         .rewrite_above_bytes = profile.rewrite_above_bytes};
+                         .rewrite_above_bytes = profile.rewrite_above_bytes,
+                         .scrub_interval = profile.scrub_interval,
+                         .scrub_step_bytes = profile.scrub_step_bytes};
   options.quota.min_free_bytes = profile.min_free_disk_bytes;
   options.log = {.inline_sync = profile.inline_sync ? Duration::max() / 8 : Duration(-1),
                  .inline_entries = profile.reactor_entries,
@@ -187,13 +189,16 @@ void Host::start() {
   repairs_ = 0;
   make_peers();
   make_node();
-  set_digest_wrong(false);  // a checkpoint's is found now
-  // So is a repair that is not over, unless the start fails before.
+  // A checkpoint may have committed just before the crash, without being reported.
+  stored_digest_wrong_ |= digest_wrong_;
+  set_digest_wrong(false);
+  // An unfinished repair is reported again, unless the start fails first.
   const bool was_repairing = std::exchange(repairing_, false);
   if (const Status opened = node_->open(); !opened) {
     repairing_ = repairing_ || was_repairing;
     return failed(opened.error());
   }
+  if (stored_digest_wrong_ && serves()) check_stored_digest();
   // It had regained its place, and ended before it could say so.
   if (node_->phase() == node::Phase::kServing) wiped_ = false;
   peers_->open(now(), fmt::format("node{}", id_), {});
@@ -304,10 +309,7 @@ void Host::on_event(const Event& event) {
         if (installed) world_.invariants.snapshot_installed(id_);
         node_->worked(std::move(*report));
         // The digest came with it from somebody whose own may be wrong.
-        if (installed && serves()) {
-          stored_digest_wrong_ = state().recompute_state_digest() != state().digests().state;
-          set_digest_wrong(stored_digest_wrong_);
-        }
+        if (installed && serves()) check_stored_digest();
       }
       break;
     default:

@@ -253,6 +253,8 @@ class Host final : public PeerHandler,
 
   // host_damage.cpp
   void set_digest_wrong(bool wrong);
+  // Notes whether the checkpoint that was just loaded has a wrong digest.
+  void check_stored_digest();
   void misdirect(const std::string& name, std::uint64_t size, std::uint64_t from, std::uint64_t to);
 
   std::uint8_t id_;

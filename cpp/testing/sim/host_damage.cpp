@@ -89,6 +89,11 @@ bool Host::corrupt_digest() {
   return true;
 }
 
+void Host::check_stored_digest() {
+  stored_digest_wrong_ = state().recompute_state_digest() != state().digests().state;
+  set_digest_wrong(stored_digest_wrong_);
+}
+
 void Host::set_digest_wrong(bool wrong) {
   digest_wrong_ = wrong;
   world_.invariants.set_digest_wrong(id_, wrong);

@@ -55,9 +55,11 @@ void draw_storage(Random& random, Profile& profile) {
   profile.reboots_after_failure = random.chance(1, 2);
 }
 
-void draw_quota(Random random, Profile& profile) {
+void draw_maintenance(Random random, Profile& profile) {
   profile.min_free_disk_bytes = pick<std::uint64_t>(random, {0, 3000, 20'000, 140'000});
   profile.rewrite_above_bytes = pick<std::uint64_t>(random, {1000, 20'000, 1U << 20U});
+  profile.scrub_interval = milliseconds(pick<std::uint64_t>(random, {1, 3000, 3'600'000}));
+  profile.scrub_step_bytes = pick<std::uint64_t>(random, {300, 3000, 1U << 20U});
 }
 
 void draw_network(Random& random, Profile& profile) {
@@ -182,7 +184,7 @@ Profile draw_profile(std::uint64_t seed) {
   profile.nodes = pick<std::uint8_t>(random, {3, 3, 3, 3, 3, 3, 5, 5, 1});
   draw_consensus(random, profile);
   draw_storage(random, profile);
-  draw_quota(stream(seed, Stream::kProfile, 1), profile);
+  draw_maintenance(stream(seed, Stream::kProfile, 1), profile);
   draw_network(random, profile);
   if (random.chance(1, 3)) {
     for (std::uint32_t& priority : profile.priorities) {

@@ -44,6 +44,8 @@ struct Profile {
   std::uint64_t checkpoint_bytes = 64 << 10;  // of the log since the last one
   std::size_t chunk_bytes = 1024;
   Duration checkpoint_time{};
+  Duration scrub_interval{};
+  std::uint64_t scrub_step_bytes = 1000;
   Duration log_idle =
       std::chrono::milliseconds(5);  // without a write; then it gets a spare segment
   std::uint64_t checkpoint_limit_bytes = UINT64_MAX;  // log growth at which apply waits

@@ -146,6 +146,8 @@ std::optional<node::CheckpointerReport> Workers::end_job() {
   }
   const auto* const spare = std::get_if<node::SpareMade>(&*report);
   if (spare != nullptr && spare->status) coverage_.hit(Path::kSpareMade);
+  const auto* const scrubbed = std::get_if<node::Scrubbed>(&*report);
+  if (scrubbed != nullptr && !scrubbed->progress) coverage_.hit(Path::kScrubFoundDamage);
   return report;
 }
 

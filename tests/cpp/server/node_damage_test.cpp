@@ -259,6 +259,24 @@ TEST_F(NodeCheckpointDamage, APageOfACollectionThatIsDamagedIsRepairedWhenAWrite
   EXPECT_EQ(local.text({"HGET", "hash", "precious"}), kPrecious);
 }
 
+TEST_F(NodeCheckpointDamage, ADamagedRecordThatNobodyReadsIsFoundByTheScrubAndRepaired) {
+  configure = [base = configure](settings::NodeOptions& options) {
+    base(options);
+    options.scrub_interval = std::chrono::seconds(1);
+  };
+  start_all();
+  const std::uint64_t victim = leader();
+  ASSERT_EQ(testing::RespClient(port(victim)).text({"SET", "precious", kPrecious}), "OK");
+  ASSERT_NO_FATAL_FAILURE(push_out(victim));
+  const std::uint64_t passes = status(victim).storage.scrubs;
+  ASSERT_TRUE(eventually([&] { return status(victim).storage.scrubs > passes; }));
+  damage_precious(victim);
+  ASSERT_NO_FATAL_FAILURE(expect_repaired(victim, "/checkpoint-", 201));
+  testing::RespClient local(port(victim));
+  ASSERT_EQ(local.text({"READONLY"}), "OK");
+  EXPECT_EQ(local.text({"GET", "precious"}), kPrecious);
+}
+
 // Nobody reads it: its time comes.
 TEST_F(NodeCheckpointDamage, ARecordThatIsDamagedWhenItExpiresIsRepaired) {
   start_all();

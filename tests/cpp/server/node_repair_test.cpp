@@ -59,7 +59,7 @@ class NodeRepair : public testing::NodeClusterTest {
   }
 };
 
-TEST_F(NodeRepair, AStateThatDoesNotGiveItsDigestIsNoticedAtTheStart) {
+TEST_F(NodeRepair, AStateThatDoesNotMatchItsDigestIsFoundByTheScrubAfterStartup) {
   start_all();
   write(leader(), "key", 100);
   const std::uint64_t victim = follower();
@@ -67,7 +67,8 @@ TEST_F(NodeRepair, AStateThatDoesNotGiveItsDigestIsNoticedAtTheStart) {
   stop(victim);
   change_value(victim, "key7", Digest::kAsItWas);
   start(victim);
-  EXPECT_NE(log_of(victim).find("do not give its digest"), std::string::npos);
+  EXPECT_TRUE(eventually([&] { return log_of(victim).contains("do not match the state digest"); }));
+  EXPECT_TRUE(eventually([&] { return log_of(victim).contains("repaired: "); }));
   EXPECT_TRUE(eventually([&] { return status(victim).phase == node::Phase::kServing; }));
   EXPECT_TRUE(eventually([&] { return converged(100); }));
 }

@@ -26,6 +26,7 @@ kv_test(storage
     memtable_test.cpp
     read_ahead_test.cpp
     restored_directory_test.cpp
+    scrub_test.cpp
     snapshot_test.cpp
     store_crash_test.cpp
     store_repair_test.cpp
