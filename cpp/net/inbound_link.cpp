@@ -176,7 +176,7 @@ void InboundLink::fail(const std::string& why) {
   if (closed_) return;
   const auto self = shared_from_this();
   close();
-  handler_->on_session_closed(*this, why);
+  handler_->on_inbound_closed(*this, why);
 }
 
 }  // namespace kvcluster::net

@@ -34,7 +34,7 @@ class InboundLinkHandler {
   // A part of a frame has come.
   virtual void on_progress(InboundLink& inbound) = 0;
   // The connection has ended (once; not after the owner's own close()). The owner lets go of it.
-  virtual void on_session_closed(InboundLink& inbound, const std::string& why) = 0;
+  virtual void on_inbound_closed(InboundLink& inbound, const std::string& why) = 0;
 
  protected:
   ~InboundLinkHandler() = default;

@@ -41,10 +41,10 @@ struct SocketBio {
   }
 
   static int read(BIO* bio, char* to, int size) {
-    auto& session = *static_cast<TlsChannel*>(BIO_get_data(bio));
+    auto& channel = *static_cast<TlsChannel*>(BIO_get_data(bio));
     BIO_clear_retry_flags(bio);
-    if (session.ahead_used_ == session.ahead_.size()) {
-      const std::error_code error = session.fill(session.socket_);
+    if (channel.ahead_used_ == channel.ahead_.size()) {
+      const std::error_code error = channel.fill(channel.socket_);
       if (error == asio::error::eof) return 0;
       if (error) {
         if (error == asio::error::would_block) BIO_set_retry_read(bio);
@@ -53,21 +53,21 @@ struct SocketBio {
       }
     }
     const std::size_t given =
-        std::min(session.ahead_.size() - session.ahead_used_, static_cast<std::size_t>(size));
-    std::copy_n(session.ahead_.data() + session.ahead_used_, given, to);
-    session.ahead_used_ += given;
+        std::min(channel.ahead_.size() - channel.ahead_used_, static_cast<std::size_t>(size));
+    std::copy_n(channel.ahead_.data() + channel.ahead_used_, given, to);
+    channel.ahead_used_ += given;
     return static_cast<int>(given);
   }
 
   static int write(BIO* bio, const char* from, int size) {
-    auto& session = *static_cast<TlsChannel*>(BIO_get_data(bio));
+    auto& channel = *static_cast<TlsChannel*>(BIO_get_data(bio));
     const BytesView bytes(from, static_cast<std::size_t>(size));
     BIO_clear_retry_flags(bio);
-    if (session.socket_ == TlsChannel::kNoSocket) {
-      session.answer_ += bytes;
+    if (channel.socket_ == TlsChannel::kNoSocket) {
+      channel.answer_ += bytes;
       return size;
     }
-    const ssize_t sent = send(session.socket_, bytes);
+    const ssize_t sent = send(channel.socket_, bytes);
     if (sent < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) BIO_set_retry_write(bio);
     return static_cast<int>(sent);
   }

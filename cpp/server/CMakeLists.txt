@@ -22,7 +22,6 @@ kv_layer(server
     peer_network.cpp
     peer_replies.cpp
     server.cpp
-   
     subscribers.cpp
     waiting_clients.cpp
     wal_thread.cpp

@@ -151,7 +151,7 @@ void PeerNetwork::on_messages(net::InboundLink& inbound,
   peers_.inbound_lost(monotonic_now(), from, taken.error().context);
 }
 
-void PeerNetwork::on_session_closed(net::InboundLink& inbound, const std::string& why) {
+void PeerNetwork::on_inbound_closed(net::InboundLink& inbound, const std::string& why) {
   const auto self = inbound.shared_from_this();
   std::erase(inbound_links_, self);
   for (auto& [id, peer] : connections_) {

@@ -89,7 +89,7 @@ class PeerNetwork final : net::PeerLinkHandler, net::InboundLinkHandler {
   Result<replica::Hello> on_hello(net::InboundLink& inbound, const replica::Hello& theirs) override;
   void on_messages(net::InboundLink& inbound, std::vector<replica::PeerMessage> messages) override;
   void on_progress(net::InboundLink& inbound) override;
-  void on_session_closed(net::InboundLink& inbound, const std::string& why) override;
+  void on_inbound_closed(net::InboundLink& inbound, const std::string& why) override;
 
   void announce_busy();
   void close_inbound(Peer& peer);

@@ -1,5 +1,4 @@
-#include "frontend/commands/acl_commands.hpp"
-
+// ACL: manages the cluster's users and shows this node's access log.
 #include <fmt/format.h>
 #include <openssl/rand.h>
 
@@ -12,6 +11,7 @@
 #include "base/check.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/commands/command_docs.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/command_table.hpp"

@@ -1,9 +1,15 @@
-#include "frontend/commands/backup_commands.hpp"
-
+// KV.BACKUP: streams an online backup of this node's state.
+//
+//   BEGIN [index]        returns the id, log position and approximate size of a backup that
+//                        includes entry `index` and everything that this node has applied
+//   READ backup offset   returns the next chunk, which is empty at the end
+//   END backup           releases the backup
+//   LOG index            returns the next index and committed entries (replica/log_frames.hpp)
 #include <fmt/format.h>
 
 #include <optional>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "kv/error_line.hpp"
 #include "replica/log_frames.hpp"

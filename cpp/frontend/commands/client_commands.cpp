@@ -1,5 +1,4 @@
-#include "frontend/commands/client_commands.hpp"
-
+// CLIENT: inspects and controls the connections of this node.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -9,8 +8,7 @@
 #include <vector>
 
 #include "frontend/client_line.hpp"
-#include "frontend/commands/connection_commands.hpp"
-#include "frontend/commands/tracking_commands.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {

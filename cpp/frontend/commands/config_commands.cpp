@@ -1,5 +1,4 @@
-#include "frontend/commands/config_commands.hpp"
-
+// CONFIG: the settings of this node, and those of the cluster (kv/state/cluster_settings.hpp).
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -9,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/stats/info_text.hpp"
 #include "kv/commands/generic/config_command.hpp"

@@ -1,5 +1,4 @@
-#include "frontend/commands/connection_commands.hpp"
-
+// HELLO, AUTH, PING and the other commands that affect only their own connection.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -8,6 +7,7 @@
 
 #include "frontend/acl/authorization.hpp"
 #include "frontend/client_line.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {

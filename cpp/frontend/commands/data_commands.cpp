@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "frontend/acl/authorization.hpp"
-#include "frontend/commands/pubsub_commands.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "frontend/routing.hpp"
 #include "frontend/watch/tracking.hpp"
 #include "kv/commands/command_table.hpp"

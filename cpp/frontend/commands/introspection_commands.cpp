@@ -1,5 +1,4 @@
-#include "frontend/commands/introspection_commands.hpp"
-
+// COMMAND, INFO and TIME.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "frontend/commands/command_docs.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/stats/info_text.hpp"
 #include "kv/glob.hpp"

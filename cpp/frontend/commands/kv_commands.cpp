@@ -1,10 +1,10 @@
-#include "frontend/commands/kv_commands.hpp"
-
+// KV.STATUS, KV.WHY and KV.TRANSFER.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "frontend/stats/status_json.hpp"
 #include "wire/decimal.hpp"

@@ -5,19 +5,8 @@
 
 #include <algorithm>
 
-#include "frontend/commands/acl_commands.hpp"
-#include "frontend/commands/backup_commands.hpp"
-#include "frontend/commands/client_commands.hpp"
-#include "frontend/commands/config_commands.hpp"
-#include "frontend/commands/connection_commands.hpp"
-#include "frontend/commands/introspection_commands.hpp"
-#include "frontend/commands/kv_commands.hpp"
-#include "frontend/commands/members_commands.hpp"
-#include "frontend/commands/pubsub_commands.hpp"
-#include "frontend/commands/stats_commands.hpp"
-#include "frontend/commands/topology_commands.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "frontend/commands/transaction_commands.hpp"
-#include "frontend/commands/upgrade_commands.hpp"
 #include "frontend/pubsub/subscriber.hpp"
 #include "frontend/watch/watcher.hpp"
 

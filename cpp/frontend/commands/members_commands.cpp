@@ -1,5 +1,4 @@
-#include "frontend/commands/members_commands.hpp"
-
+// KV.MEMBER: lists and changes the cluster membership.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -8,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "raft/membership_change.hpp"
 #include "wire/decimal.hpp"

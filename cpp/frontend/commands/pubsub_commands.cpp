@@ -1,7 +1,7 @@
-#include "frontend/commands/pubsub_commands.hpp"
-
+// PUBSUB, and the receiver count of PUBLISH. Both cover only this node.
 #include <array>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
 #include "kv/glob.hpp"
 

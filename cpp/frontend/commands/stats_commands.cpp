@@ -1,5 +1,4 @@
-#include "frontend/commands/stats_commands.hpp"
-
+// SLOWLOG and LATENCY.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -7,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
 #include "wire/decimal.hpp"
 

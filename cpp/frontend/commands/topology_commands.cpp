@@ -1,5 +1,5 @@
-#include "frontend/commands/topology_commands.hpp"
-
+// Discovery for Cluster and Sentinel clients. The leader serves all 16,384 hash slots, and the
+// other members appear as its replicas.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/commands/members_view.hpp"
 #include "frontend/hash_slot.hpp"
 #include "frontend/reply/client_errors.hpp"

@@ -1,11 +1,11 @@
-#include "frontend/commands/tracking_commands.hpp"
-
+// The subcommands of CLIENT that set up client-side caching (see watch/tracking.hpp).
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <utility>
 
+#include "frontend/commands/handlers.hpp"
 #include "kv/commands/parse_command.hpp"
 
 namespace kvcluster::frontend {

@@ -1,10 +1,10 @@
-#include "frontend/commands/upgrade_commands.hpp"
-
+// KV.UPGRADE: raises the feature level once every member supports it.
 #include <fmt/format.h>
 
 #include <utility>
 #include <vector>
 
+#include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "node/peers/upgrade.hpp"
 #include "raft/membership_change.hpp"

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "frontend/commands/connection_commands.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "net/endpoint.hpp"
 
 namespace kvcluster::frontend {

@@ -3,7 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
-#include "frontend/commands/members_commands.hpp"
+#include "frontend/commands/handlers.hpp"
 #include "frontend/stats/metric_table.hpp"
 #include "settings/setting_text.hpp"
 

@@ -5,11 +5,11 @@
 namespace kvcluster::frontend {
 
 void HeldKeys::hold(BytesView key, std::uint64_t reply, std::size_t limit) {
-  if (replies.size() >= limit + kMostToEvict) {
+  if (replies.size() >= limit + kMaxToEvict) {
     replies.clear();
     key_bytes = 0;
     all = true;
-    told_by = Index{};  // told behind all replies that are under way now
+    barrier_revision = Index{};  // sent after all pending replies
   }
   const auto [at, is_new] = replies.insert_or_assign(Bytes(key), reply);
   if (is_new) key_bytes += key.size();
@@ -31,8 +31,8 @@ std::vector<Bytes> HeldKeys::evict(std::size_t count, std::uint64_t first_waitin
 
 void HeldKeys::wrote(Index revision) {
   // Beyond, a client that is far behind hears of its own writes, which does no harm.
-  constexpr std::size_t kMostRevisions = 10'000;
-  if (tracking.no_loop && own_revisions.size() < kMostRevisions) own_revisions.insert(revision);
+  constexpr std::size_t kMaxRevisions = 10'000;
+  if (tracking.no_loop && own_revisions.size() < kMaxRevisions) own_revisions.insert(revision);
 }
 
 const Bytes* Tracking::prefix_of(BytesView key) const {
@@ -48,16 +48,16 @@ bool HeldKeys::may_hold(BytesView key) const {
 
 void HeldKeys::forget(BytesView key) {
   const auto found = replies.find(key);
-  if (found == replies.end() || found->second >= asked) return;
+  if (found == replies.end() || found->second >= barrier_reply) return;
   key_bytes -= key.size();
   replies.erase(found);
 }
 
 void HeldKeys::forget_all() {
   std::erase_if(replies, [this](const auto& key) {
-    const bool told = key.second < asked;
-    if (told) key_bytes -= key.first.size();
-    return told;
+    const bool sent = key.second < barrier_reply;
+    if (sent) key_bytes -= key.first.size();
+    return sent;
   });
 }
 
@@ -66,7 +66,7 @@ void KeyWatches::add(std::uint64_t connection, BytesView prefix, Index from,
   ++added_;
   by_connection_[connection].push_back({.prefix = Bytes(prefix),
                                         .cursor = {.next = from},
-                                        .told = Index(from.value() - 1),
+                                        .reported = Index(from.value() - 1),
                                         .database = database});
 }
 
@@ -76,14 +76,6 @@ bool KeyWatches::has(std::uint64_t connection, BytesView prefix) const {
          std::ranges::any_of(found->second, [prefix](const KeyWatch& watch) {
            return watch.held == nullptr && watch.prefix == prefix;
          });
-}
-
-std::size_t KeyWatches::remove(std::uint64_t connection) {
-  const auto found = by_connection_.find(connection);
-  if (found == by_connection_.end()) return 0;
-  const std::size_t count = found->second.size();
-  by_connection_.erase(found);
-  return count;
 }
 
 template <typename Chosen>
@@ -159,7 +151,7 @@ std::size_t KeyWatches::memory_bytes(std::uint64_t connection) const {
     const std::size_t places = watch.held->replies.size() + watch.held->own_revisions.size() +
                                watch.held->tracking.prefixes.size();
     bytes +=
-        places * HeldKeys::kPlaceBytes + watch.held->key_bytes + watch.held->tracking.prefix_bytes;
+        places * HeldKeys::kEntryBytes + watch.held->key_bytes + watch.held->tracking.prefix_bytes;
   }
   return bytes;
 }

@@ -1,7 +1,4 @@
-// Who watches which keys: the clients that sent KV.WATCH or CLIENT TRACKING, and how far each has
-// been told.
-//
-// Thread-safety: none; the reactor thread only.
+// The KV.WATCH and CLIENT TRACKING state of all connections, and their cursors in the change ring.
 #pragma once
 
 #include <cstddef>
@@ -29,8 +26,8 @@ struct Tracking {
   Mode mode = Mode::kReads;
   std::set<Bytes, std::less<>> prefixes{};  // Invariant: none starts with another
   std::size_t prefix_bytes = 0;
-  std::uint64_t redirect = 0;  // the connection that is told; 0: this one
-  bool no_loop = false;        // it is not told of its own writes
+  std::uint64_t redirect = 0;  // the receiving connection, or 0 for this one
+  bool no_loop = false;        // skips the client's own writes
 
   // Returns the prefix that `key` starts with, or nullptr.
   [[nodiscard]] const Bytes* prefix_of(BytesView key) const;
@@ -38,18 +35,17 @@ struct Tracking {
 
 // CLIENT TRACKING: the keys whose values a client may hold in its own memory.
 struct HeldKeys {
-  // So many more than the limit may wait for evict(); then the client must forget all.
-  static constexpr std::size_t kMostToEvict = 100'000;
-  static constexpr std::size_t kPlaceBytes = 128;  // of one in the map, beside a long key
+  // If the limit is exceeded by this many keys, all keys are invalidated at once.
+  static constexpr std::size_t kMaxToEvict = 100'000;
+  static constexpr std::size_t kEntryBytes = 128;  // overhead per map entry
 
-  // It may be told by the reply of this number.
+  // Tracks a key whose value may be in reply number `reply`.
   void hold(BytesView key, std::uint64_t reply, std::size_t limit);
-  // Takes out up to so many keys, of which the client is to be told; none that a reply from
-  // `first_waiting` on may tell.
+  // Removes and returns up to `count` keys to invalidate. Skips keys with a pending reply.
   [[nodiscard]] std::vector<Bytes> evict(std::size_t count, std::uint64_t first_waiting);
   // The entry at this index is a write of this client.
   void wrote(Index revision);
-  // The client was told to forget them; but what it asked since stays.
+  // Stops tracking invalidated keys, unless the client has read them again.
   void forget(BytesView key);
   void forget_all();
 
@@ -58,23 +54,22 @@ struct HeldKeys {
   Tracking tracking;
   bool caching = false;    // CLIENT CACHING came
   bool is_broken = false;  // the connection that it redirects to has gone
-  // By key, the number of the newest reply that may tell its value.
+  // By key, the number of the latest reply that may contain its value.
   std::map<Bytes, std::uint64_t, std::less<>> replies{};
   std::size_t key_bytes = 0;
   Bytes last_evicted{};             // keys take turns
   std::set<Index> own_revisions{};  // NOLOOP
-  bool all = false;  // too many keys, or changes that are no longer kept: it must forget all
-  // Up to this revision the client may be told of changes once all replies before this number have
-  // left: whatever it asked later was answered with them. Earlier it would hold an old value that
-  // it is told after.
-  Index told_by{};
-  std::uint64_t asked = 0;
+  bool all = false;  // invalidate everything: too many keys, or changes were compacted
+  // Changes up to `barrier_revision` are sent only after all replies before `barrier_reply`.
+  // Otherwise an old value could arrive after its invalidation.
+  Index barrier_revision{};
+  std::uint64_t barrier_reply = 0;
 };
 
 struct KeyWatch {
   Bytes prefix;
   replica::ChangeRing::Cursor cursor;
-  Index told;                        // the client knows that it knows everything up to here
+  Index reported;                    // the last revision reported to the client
   std::unique_ptr<HeldKeys> held{};  // then `prefix` has no meaning
   kv::Database database = 0;
 };
@@ -86,13 +81,13 @@ class KeyWatches {
   // Requires: `from` is 1 or more.
   void add(std::uint64_t connection, BytesView prefix, Index from, kv::Database database = 0);
   [[nodiscard]] bool has(std::uint64_t connection, BytesView prefix) const;
-  // Begins, or goes on in another mode.
+  // Starts tracking, or changes its options.
   void track(std::uint64_t connection, Index from, Tracking tracking);
   void stop_tracking(std::uint64_t connection);
   // nullptr: this connection does not track keys.
   [[nodiscard]] HeldKeys* held(std::uint64_t connection);
-  // Of all kinds; or of KV.WATCH, one or all. How many there were.
-  std::size_t remove(std::uint64_t connection);
+  void remove(std::uint64_t connection) { by_connection_.erase(connection); }
+  // These leave tracking on, and return the number of watches removed.
   std::size_t remove(std::uint64_t connection, BytesView prefix);
   std::size_t remove_prefixes(std::uint64_t connection);
 

@@ -129,17 +129,17 @@ bool push_invalidations(const PushRound& round, KeyWatch& watch, const Blocker& 
     }
     if (round.is_exhausted()) return false;
     if (watch.cursor.next < round.ring.oldest()) held.all = true;
-    if (held.told_by < watch.cursor.next) {
-      held.told_by = round.ring.last();
-      held.asked = round.queue.next_number();
+    if (held.barrier_revision < watch.cursor.next) {
+      held.barrier_revision = round.ring.last();
+      held.barrier_reply = round.queue.next_number();
     }
     // Do not wait for a blocked command. It may never return, and its reply is not cached.
     const bool only_waits = blocker.active() && round.queue.size() == 1 && !blocker.is_writing();
-    if (round.queue.first_waiting() < held.asked && !only_waits) return false;
+    if (round.queue.first_waiting() < held.barrier_reply && !only_waits) return false;
     if (std::exchange(held.all, false)) {
       send_invalidation(round, held, kv::Reply::nil());
       held.forget_all();
-      watch.cursor = {.next = held.told_by.next()};
+      watch.cursor = {.next = held.barrier_revision.next()};
       continue;
     }
     const replica::ChangeRing::Cursor before = watch.cursor;
@@ -149,9 +149,9 @@ bool push_invalidations(const PushRound& round, KeyWatch& watch, const Blocker& 
       if (held.may_hold(change.key) && is_visible(round.client.rights.get(), change.key, meter))
         changed.push_back({Bytes(change.key), is_caused_by_request(change)});
     });
-    if (revision && *revision > held.told_by) {  // applied since
+    if (revision && *revision > held.barrier_revision) {  // applied since
       watch.cursor = before;
-      held.told_by = Index{};
+      held.barrier_revision = Index{};
       continue;
     }
     // Such keys stay tracked: the client may hold what it wrote.

@@ -157,9 +157,9 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
     }
     all = push_prefix(round, watch) && all;
     const Index known(watch.cursor.next.value() - 1);
-    if (progress && watch.told < known && out.size() < round.max_output) {
+    if (progress && watch.reported < known && out.size() < round.max_output) {
       append_push(watch.prefix, known, 0, {}, out);
-      watch.told = known;
+      watch.reported = known;
     }
     return false;
   });
@@ -183,7 +183,7 @@ bool Watcher::push_prefix(const PushRound& round, KeyWatch& watch) {
     if (!revision) return true;
     if (count == 0) continue;
     append_push(watch.prefix, *revision, count, scratch_, round.out);
-    watch.told = *revision;
+    watch.reported = *revision;
   }
   return false;
 }
@@ -193,7 +193,7 @@ void Watcher::enforce_rights() {
   std::erase_if(watches, [&](KeyWatch& watch) {
     if (watch.held != nullptr) {
       watch.held->all = true;
-      watch.held->told_by = Index{};
+      watch.held->barrier_revision = Index{};
       return false;
     }
     const BytesView words[] = {"kv.watch", watch.prefix};
