@@ -6,6 +6,7 @@
 #include <initializer_list>
 #include <optional>
 #include <span>
+#include <utility>
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
@@ -18,6 +19,14 @@ using Arguments = std::span<const BytesView>;
 // Ignores the case of ASCII letters. Requires: `lower` is lower case.
 [[nodiscard]] bool equals_ignoring_case(BytesView text, BytesView lower);
 [[nodiscard]] Bytes lower_case(BytesView text);
+
+// Stores a value, or passes its error on.
+template <typename Value, typename Target>
+[[nodiscard]] Status parse_into(Target& target, Result<Value> parsed) {
+  if (!parsed) return std::unexpected(std::move(parsed).error());
+  target = *std::move(parsed);
+  return {};
+}
 
 [[nodiscard]] Result<std::int64_t> parse_number(BytesView text);
 [[nodiscard]] Result<Database> parse_database(BytesView text);

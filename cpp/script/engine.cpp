@@ -106,8 +106,8 @@ class CommandRunner final : public ScriptHost {
     }
     // Clear the numbers that the log does not store, so that followers run the same request.
     std::ranges::fill(std::span(request.numbers).subspan(operation.numbers), 0);
-    return operation.write != nullptr ? run_request(kv::Writing(*writing_), request)
-                                      : run_request(reading_, request);
+    return operation.write != nullptr ? call_handler(kv::Writing(*writing_), request)
+                                      : call_handler(reading_, request);
   }
 
   // For the rest of the script.

@@ -36,14 +36,6 @@ bool is_blank(char byte) { return byte == '\0' || byte == ' ' || (byte >= '\t' &
 
 bool has_blank(BytesView text) { return std::ranges::any_of(text, is_blank); }
 
-Bytes in_small_letters(BytesView text) {
-  Bytes small(text);
-  for (char& byte : small) {
-    if (byte >= 'A' && byte <= 'Z') byte = static_cast<char>(byte - 'A' + 'a');
-  }
-  return small;
-}
-
 // --- commands ---
 
 // Takes the place of those that it outdoes: about the same command or category, or a part of it.
@@ -136,7 +128,7 @@ Refusal apply_to_selector(BytesView rule, Selector& selector) {
     case '+':
     case '-':
       if (rule.size() == 1 || has_blank(rule)) return kWrongSyntax;
-      add_command_rule(in_small_letters(rule), selector.commands);
+      add_command_rule(lower_case(rule), selector.commands);
       return {};
     default:
       return kWrongSyntax;

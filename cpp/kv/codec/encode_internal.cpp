@@ -129,9 +129,7 @@ Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence
     }
   }
   const std::size_t before = out.size();
-  if (Status session = encode_session(client, sequence, out); !session) {
-    return std::unexpected(std::move(session).error());
-  }
+  KV_TRY(encode_session(client, sequence, out));
   const auto info = encode_transaction(watched, encoded_commands, limits, out);
   if (info) return in_session(*info);
   out.resize(before);

@@ -65,9 +65,7 @@ Result<RequestInfo> encode_once(Arguments args, const Limits& limits, const Aske
   }
   if (!command->takes(carried.size())) return wrong_arity(command->name);
   const std::size_t before = out.size();
-  if (Status session = encode_session(args[1], args[2], out); !session) {
-    return std::unexpected(std::move(session).error());
-  }
+  KV_TRY(encode_session(args[1], args[2], out));
   const auto info = encode_plain(*command, carried, limits, asker, false, out);
   if (info) return in_session(*info);
   out.resize(before);

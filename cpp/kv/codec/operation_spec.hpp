@@ -31,7 +31,7 @@ inline constexpr RequestArgs kKeyAndValues = {2, kAnyCount, KeyPositions::kFirst
 inline constexpr RequestArgs kKeyAndAnyValues = {1, kAnyCount, KeyPositions::kFirst};
 inline constexpr RequestArgs kTwoKeys = {2, 2, KeyPositions::kEvery};
 inline constexpr RequestArgs kManyKeys = {1, kAnyCount, KeyPositions::kEvery};
-// A script or a function, its user, and then what it is given: first its keys, if it has any.
+// A script or a function, its user, its keys and its other arguments.
 inline constexpr RequestArgs kScriptArgs = {2, kAnyCount, KeyPositions::kNone};
 inline constexpr RequestArgs kPairs = {2, kAnyCount, KeyPositions::kEverySecond};
 
@@ -51,25 +51,28 @@ inline Path path_of_pop(const Request& request) {
 
 struct OperationSpec {
   Operation number;
-  // What runs it: one of the two.
+  // The handler. Exactly one of the two is set.
   Reply (*read)(const Reading&, const Request&) = nullptr;
   Reply (*write)(const Writing&, const Request&) = nullptr;
   Path (*path)(const Request&) = evaluated;
   // It is logged as its effects, even if it is a read inside a transaction. It may change the state
-  // only through run_request().
+  // only through call_handler().
   bool runs_lua = false;
   RequestArgs args = kOneKey;
   std::uint8_t numbers = 0;  // how many
   std::uint8_t flags = 0;    // those allowed
-  // What the members above cannot say; nullptr: nothing more.
+  // Optional further validation.
   bool (*fits)(const Request&) = nullptr;
-  // RequestInfo::values; nullptr: none.
+  // Computes RequestInfo::values. The default is 0.
   std::size_t (*values)(const Request&) = nullptr;
-  // Of a write that may block: the type that it takes elements from; or else whether it would
-  // answer anything but nil.
+  // A blocking write sets one of these: the type that it pops from, or a check of whether it
+  // would return anything but nil.
   std::optional<RecordType> pops{};
   bool (*is_ready)(const Reading&, const Request&) = nullptr;
 };
+
+inline bool non_negative_number(const Request& request) { return request.numbers[0] >= 0; }
+inline bool positive_number(const Request& request) { return request.numbers[0] > 0; }
 
 inline std::size_t one_value(const Request& /*request*/) { return 1; }
 inline std::size_t one_each(const Request& request) { return request.args.size(); }

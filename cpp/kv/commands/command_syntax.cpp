@@ -4,62 +4,36 @@
 #include <iterator>
 #include <utility>
 
+#include "kv/arguments.hpp"
+
 namespace kvcluster::kv {
 namespace {
 
-struct NamedType {
-  BytesView name;
-  BytesView type;
-};
-// All others are strings.
-constexpr NamedType kTypes[] = {
-    {"count", "integer"},
-    {"cursor", "integer"},
-    {"decrement", "integer"},
-    {"first", "integer"},
-    {"height", "double"},
-    {"increment", "integer"},
-    {"index", "integer"},
-    {"integer", "integer"},
-    {"key", "key"},
-    {"last", "integer"},
-    {"latitude", "double"},
-    {"length", "integer"},
-    {"limit", "integer"},
-    {"longitude", "double"},
-    {"milliseconds", "integer"},
-    {"newkey", "key"},
-    {"node", "integer"},
-    {"number", "double"},
-    {"numkeys", "integer"},
-    {"offset", "integer"},
-    {"pattern", "pattern"},
-    {"radius", "double"},
-    {"rank", "integer"},
-    {"replicas", "integer"},
-    {"revision", "integer"},
-    {"score", "double"},
-    {"seconds", "integer"},
-    {"sequence", "integer"},
-    {"unix-time-milliseconds", "unix-time"},
-    {"unix-time-seconds", "unix-time"},
-    {"weight", "double"},
-    {"width", "double"},
-};
+BytesView argument_type(BytesView name) {
+  const auto is_one_of = [name](std::initializer_list<BytesView> names) {
+    return std::ranges::find(names, name) != names.end();
+  };
+  if (is_one_of({"count", "cursor", "decrement", "first", "increment", "index", "integer", "last",
+                 "length", "limit", "milliseconds", "node", "numkeys", "offset", "rank", "replicas",
+                 "revision", "seconds", "sequence"})) {
+    return "integer";
+  }
+  if (is_one_of(
+          {"height", "latitude", "longitude", "number", "radius", "score", "weight", "width"})) {
+    return "double";
+  }
+  if (is_one_of({"key", "newkey"})) return "key";
+  if (is_one_of({"unix-time-milliseconds", "unix-time-seconds"})) return "unix-time";
+  return name == "pattern" ? "pattern" : "string";
+}
 
 bool is_lower(char byte) { return byte >= 'a' && byte <= 'z'; }
 
 Argument word(BytesView text) {
   if (std::ranges::any_of(text, is_lower)) {
-    const auto* const known = std::ranges::find(kTypes, text, &NamedType::name);
-    return {.name = std::string(text),
-            .type = known == std::end(kTypes) ? BytesView("string") : known->type};
+    return {.name = std::string(text), .type = argument_type(text)};
   }
-  std::string name(text);
-  for (char& byte : name) {
-    if (byte >= 'A' && byte <= 'Z') byte = static_cast<char>(byte - 'A' + 'a');
-  }
-  return {.name = std::move(name), .type = "pure-token", .token = std::string(text)};
+  return {.name = lower_case(text), .type = "pure-token", .token = std::string(text)};
 }
 
 Argument compound(BytesView type, BytesView between, std::vector<Argument> arguments) {

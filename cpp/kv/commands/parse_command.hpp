@@ -1,6 +1,5 @@
-// From the arguments of a client to a request: what the parsers that the rows of commands name have
-// in common. All errors carry the whole text of the reply; what is refused here is certainly not in
-// the log.
+// Building blocks for the parsers that turn a command into a request. Every error holds the
+// complete text of the reply. A command that is rejected here never reaches the log.
 #pragma once
 
 #include <cstdint>
@@ -33,9 +32,30 @@ struct NamedKeys {
 // Errors: kInvalidArgument or kLimitExceeded.
 using Parser = Status (*)(Call& call, Request& request);
 
-// All arguments, as they are.
+// Takes all arguments unchanged.
 [[nodiscard]] Status parse_as_given(Call& call, Request& request);
-
-// Into request.numbers, from the first on.
+// Also sets the first number to an enumerator, for commands that share an operation.
+template <auto kValue>
+[[nodiscard]] Status parse_with_number(Call& call, Request& request) {
+  request.numbers[0] = static_cast<std::int64_t>(kValue);
+  return parse_as_given(call, request);
+}
+[[nodiscard]] Status parse_key_and_numbers(Call& call, Request& request);
+[[nodiscard]] Status parse_key_number_value(Call& call, Request& request);
+// Fills request.numbers from the start.
 [[nodiscard]] Status parse_numbers(Arguments texts, Request& request);
+
+struct Subcommand {
+  BytesView name;  // lower case
+  int arity;       // as in ArgumentCounts
+  Operation operation;
+  std::uint8_t flags = 0;
+  Parser parse = nullptr;
+};
+// Sets the subcommand's operation, flags and arguments, then calls its parser if it has one.
+[[nodiscard]] Status parse_subcommand(Call& call, BytesView upper_name,
+                                      std::span<const Subcommand> known, Request& request);
+[[nodiscard]] std::unexpected<Error> subcommand_syntax_error(BytesView command,
+                                                             BytesView subcommand);
+
 }  // namespace kvcluster::kv

@@ -22,26 +22,6 @@ T trusted(Result<T> decoded) {
   return *std::move(decoded);
 }
 
-// A lower bound that needs no copy of the reply.
-std::size_t min_encoded_size(const Reply& reply) {
-  return 1 + std::visit(
-                 []<typename Value>(const Value& value) {
-                   std::size_t bytes = 0;
-                   if constexpr (std::is_same_v<Value, Array>) {
-                     for (const Reply& item : value.items) bytes += min_encoded_size(item);
-                   } else if constexpr (std::is_same_v<Value, Map>) {
-                     for (const auto& [key, item] : value.items)
-                       bytes += min_encoded_size(key) + min_encoded_size(item);
-                   } else if constexpr (std::is_same_v<Value, BulkString>) {
-                     bytes = value.bytes.size();
-                   } else if constexpr (requires { value.text; }) {
-                     bytes = value.text.size();
-                   }
-                   return bytes;
-                 },
-                 reply.value);
-}
-
 // Logs a request that changed nothing as its reply alone.
 Reply log_reply(Reply reply, Bytes* logged) {
   if (logged != nullptr) Effects().encode(reply, {}, *logged);
@@ -193,12 +173,12 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
   Draws draws{.seed = position_};
   Effects effects;
   const std::uint64_t writes = keyspace_.writes();
-  Reply reply = run_request(Writing{keyspace_, time_, wall_ahead_, users_, scripts_, index_, draws,
-                                    runs_lua ? &effects : nullptr},
-                            *request);
+  Reply reply = call_handler(Writing{keyspace_, time_, wall_ahead_, users_, scripts_, index_, draws,
+                                     runs_lua ? &effects : nullptr},
+                             *request);
   if (logged == nullptr) return reply;
   if (runs_lua || (reply.is_error() && keyspace_.writes() == writes)) {
-    logged_reply_bytes_ += min_encoded_size(reply);
+    logged_reply_bytes_ += size_of(reply, 1);  // a lower bound that needs no copy
     keyspace_.meter().check_logged_size(logged_reply_bytes_);
     effects.encode(reply, request->user, *logged);
   } else {
@@ -240,7 +220,7 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
     if (is_transaction) return read_transaction(reading, encoded);
     const auto request = decode_request(encoded);
     if (!request) return Reply::error("ERR " + request.error().context);
-    return run_request(reading, *request);
+    return call_handler(reading, *request);
   } catch (const LimitExceeded& limit) {
     return abort_error(encoded, limit.what());
   }
@@ -251,7 +231,7 @@ Reply Executor::read_transaction(const Reading& reading, BytesView encoded) cons
   std::vector<Reply> replies;
   replies.reserve(transaction.requests.size());
   for (const BytesView request : transaction.requests) {
-    replies.push_back(run_request(reading, trusted(decode_request(request))));
+    replies.push_back(call_handler(reading, trusted(decode_request(request))));
   }
   return Reply::array(std::move(replies));
 }

@@ -32,7 +32,7 @@ void Writing::put(const Slot& slot, BytesView value, WallMillis expire_at_ms) co
   }
 }
 
-Reply run_request(Reading reading, const Request& request) {
+Reply call_handler(Reading reading, const Request& request) {
   reading.database = request.database;
   KV_CHECK(!is_write(request.operation), "a write goes through the log");
   const OperationSpec& operation = *find_operation(request.operation);
@@ -45,9 +45,9 @@ Reply run_request(Reading reading, const Request& request) {
   return reply;
 }
 
-Reply run_request(Writing&& writing, const Request& request) {
+Reply call_handler(Writing&& writing, const Request& request) {
   const OperationSpec& operation = *find_operation(request.operation);
-  if (operation.write == nullptr) return run_request(writing.reading(), request);
+  if (operation.write == nullptr) return call_handler(writing.reading(), request);
   writing.database = request.database;
   // The writes that a recorded write makes in turn are repeated with it.
   Effects* const effects = operation.runs_lua ? nullptr : std::exchange(writing.effects, nullptr);

@@ -65,9 +65,10 @@ struct Writing {
   void put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const;
 };
 
-// Runs a decoded request in its database. Requires of the first: the request only reads.
-[[nodiscard]] Reply run_request(Reading reading, const Request& request);
-[[nodiscard]] Reply run_request(Writing&& writing, const Request& request);
+// Calls the handler of a decoded request in its database, and meters it. A write also sends its
+// keyspace notifications and is added to `effects`. Requires of the first: the request only reads.
+[[nodiscard]] Reply call_handler(Reading reading, const Request& request);
+[[nodiscard]] Reply call_handler(Writing&& writing, const Request& request);
 
 // --- what the functions share ---
 

@@ -30,12 +30,6 @@ bool has_named_type(const Request& request) {
   return has_collection_type(request) && type_in(request) != RecordType::kList;
 }
 
-template <RecordType type>
-Status parse_of_type(Call& call, Request& request) {
-  request.numbers[0] = static_cast<std::int64_t>(type);
-  return parse_as_given(call, request);
-}
-
 Reply item_count(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, type_in(request))) return wrong_type();
@@ -243,35 +237,35 @@ constexpr OperationSpec kCollectionOperations[] = {
 constexpr DataCommand kCollectionRows[] = {
     {"hdel", "key field [field ...]", kWrite | kFast, "hash",
      "Removes fields of a hash; how many there were.", Operation::kItemsRemove,
-     parse_of_type<RecordType::kHash>},
+     parse_with_number<RecordType::kHash>},
     {"hlen", "key", kReadonly | kFast | kNoValue, "hash", "How many fields a hash has.",
-     Operation::kItemCount, parse_of_type<RecordType::kHash>},
+     Operation::kItemCount, parse_with_number<RecordType::kHash>},
     {"hrandfield", "key [count [WITHVALUES]]", kReadonly, "hash", "Some fields of a hash.",
      Operation::kRandomItems, parse_random_items<RecordType::kHash>},
     {"hscan", "key cursor [MATCH pattern] [COUNT count]", kReadonly, "hash",
      "Iterates over the fields of a hash.", Operation::kItemScan,
      parse_item_scan<RecordType::kHash>},
     {"llen", "key", kReadonly | kFast | kNoValue, "list", "How many elements a list has.",
-     Operation::kItemCount, parse_of_type<RecordType::kList>},
+     Operation::kItemCount, parse_with_number<RecordType::kList>},
     {"scard", "key", kReadonly | kFast | kNoValue, "set", "How many members a set has.",
-     Operation::kItemCount, parse_of_type<RecordType::kSet>},
+     Operation::kItemCount, parse_with_number<RecordType::kSet>},
     {"srandmember", "key [count]", kReadonly, "set", "Some members of a set.",
      Operation::kRandomItems, parse_random_items<RecordType::kSet>},
     {"srem", "key member [member ...]", kWrite | kFast, "set",
      "Removes members of a set; how many there were.", Operation::kItemsRemove,
-     parse_of_type<RecordType::kSet>},
+     parse_with_number<RecordType::kSet>},
     {"sscan", "key cursor [MATCH pattern] [COUNT count]", kReadonly, "set",
      "Iterates over the members of a set.", Operation::kItemScan,
      parse_item_scan<RecordType::kSet>},
     {"zcard", "key", kReadonly | kFast | kNoValue, "sorted-set",
      "How many members a sorted set has.", Operation::kItemCount,
-     parse_of_type<RecordType::kSortedSet>},
+     parse_with_number<RecordType::kSortedSet>},
     {"zrandmember", "key [count [WITHSCORES]]", kReadonly, "sorted-set",
      "Some members of a sorted set.", Operation::kRandomItems,
      parse_random_items<RecordType::kSortedSet>},
     {"zrem", "key member [member ...]", kWrite | kFast, "sorted-set",
      "Removes members of a sorted set; how many there were.", Operation::kItemsRemove,
-     parse_of_type<RecordType::kSortedSet>},
+     parse_with_number<RecordType::kSortedSet>},
     {"zscan", "key cursor [MATCH pattern] [COUNT count]", kReadonly, "sorted-set",
      "Iterates over the members of a sorted set.", Operation::kItemScan,
      parse_item_scan<RecordType::kSortedSet>},

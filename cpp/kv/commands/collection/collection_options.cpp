@@ -13,8 +13,17 @@ bool has_set_operation(const Request& request) {
          request.numbers[0] <= static_cast<std::int64_t>(SetOperation::kDifference);
 }
 
-Status parse_pop_count(BytesView text, Request& request) {
-  const auto count = parse_number(text);
+bool members_fit(const Request& request) {
+  return !request.has(flag::kAlone) || request.args.size() == 2;
+}
+
+Status parse_pop(Call& call, Request& request) {
+  request.args = {call.args[1]};
+  request.numbers[0] = 1;
+  if (call.args.size() == 2) return {};
+  if (call.args.size() > 3) return syntax_error();
+  request.flags |= flag::kCounted;
+  const auto count = parse_number(call.args[2]);
   if (!count || *count < 0) {
     return invalid_argument("ERR value is out of range, must be positive");
   }
@@ -83,8 +92,6 @@ Status parse_intersection_count(Call& call, Request& request) {
   }
   return {};
 }
-
-bool limit_fits(const Request& request) { return request.numbers[0] >= 0; }
 
 Status parse_pop_any(Call& call, BytesView first, BytesView last, Request& request) {
   const auto rest = parse_counted_keys(call.args.subspan(1), "ERR numkeys should be greater than 0",

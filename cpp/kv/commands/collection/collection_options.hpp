@@ -11,8 +11,11 @@ namespace kvcluster::kv {
 // The first number is a SetOperation.
 [[nodiscard]] bool has_set_operation(const Request& request);
 
-// How many items to take out, into the first number.
-[[nodiscard]] Status parse_pop_count(BytesView text, Request& request);
+// With flag::kAlone, a key and exactly one member.
+[[nodiscard]] bool members_fit(const Request& request);
+
+// key [count]. The count becomes the first number.
+[[nodiscard]] Status parse_pop(Call& call, Request& request);
 [[nodiscard]] bool pop_fits(const Request& request);
 // RequestInfo::values of those: a client waits for many before it is given the next ones.
 [[nodiscard]] std::size_t popped_values(const Request& request);
@@ -38,7 +41,6 @@ template <Parser parse>
 
 // SINTERCARD, ZINTERCARD: the limit is the first number, 0 where there is none.
 [[nodiscard]] Status parse_intersection_count(Call& call, Request& request);
-[[nodiscard]] bool limit_fits(const Request& request);
 
 // LMPOP, ZMPOP: kAtEnd for the word `last`, else it is `first`.
 [[nodiscard]] Status parse_pop_any(Call& call, BytesView first, BytesView last, Request& request);

@@ -47,11 +47,6 @@ Reply list_index(const Reading& reading, const Request& request) {
   return reading.meter().bulk(list.at(*rank).item.value);
 }
 
-Status parse_list_index(Call& call, Request& request) {
-  request.args = {call.args[1]};
-  return parse_numbers(call.args.subspan(2), request);
-}
-
 Reply list_range(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kList)) return wrong_type();
@@ -138,11 +133,6 @@ Reply list_set(const Writing& writing, const Request& request) {
   return Reply::ok();
 }
 
-Status parse_list_set(Call& call, Request& request) {
-  request.args = {call.args[1], call.args[3]};
-  return parse_numbers(call.args.subspan(2, 1), request);
-}
-
 Reply list_insert(const Writing& writing, const Request& request) {
   const BytesView key = request.args[0];
   const Slot slot = slot_to_change(writing, key);
@@ -200,11 +190,6 @@ Reply list_remove(const Writing& writing, const Request& request) {
   return Reply::integer(static_cast<std::int64_t>(removed));
 }
 
-Status parse_list_remove(Call& call, Request& request) {
-  request.args = {call.args[1], call.args[3]};
-  return parse_numbers(call.args.subspan(2, 1), request);
-}
-
 Reply list_trim(const Writing& writing, const Request& request) {
   const BytesView key = request.args[0];
   const Slot slot = slot_to_change(writing, key);
@@ -249,20 +234,20 @@ constexpr OperationSpec kListOperations[] = {
 
 constexpr DataCommand kListRows[] = {
     {"lindex", "key index", kReadonly, "list", "The element at a place in a list.",
-     Operation::kListIndex, parse_list_index},
+     Operation::kListIndex, parse_key_and_numbers},
     {"linsert", "key BEFORE|AFTER pivot element", kWrite | kDenyOom, "list",
      "Adds an element before or after another one.", Operation::kListInsert, parse_list_insert},
     {"lpos", "key element [RANK rank] [COUNT count] [MAXLEN length]", kReadonly, "list",
      "Where in a list an element is.", Operation::kListFind, parse_list_find},
     {"lrange", "key first last", kReadonly, "list", "The elements of a part of a list.",
-     Operation::kListRange, parse_list_index},
+     Operation::kListRange, parse_key_and_numbers},
     {"lrem", "key count element", kWrite, "list",
      "Removes elements that are equal to one; how many there were.", Operation::kListRemove,
-     parse_list_remove},
+     parse_key_number_value},
     {"lset", "key index element", kWrite | kDenyOom, "list", "Replaces the element at a place.",
-     Operation::kListSet, parse_list_set},
+     Operation::kListSet, parse_key_number_value},
     {"ltrim", "key first last", kWrite, "list", "Removes all elements but a part.",
-     Operation::kListTrim, parse_list_index},
+     Operation::kListTrim, parse_key_and_numbers},
 };
 
 }  // namespace

@@ -46,12 +46,8 @@ Status set_bounds(Call& call, BytesView min, BytesView max, Request& request) {
       if (*end) to = std::move(**end);
     }
   } else {
-    auto first = score_bound(min, false);
-    if (!first) return std::unexpected(first.error());
-    auto end = score_bound(max, true);
-    if (!end) return std::unexpected(end.error());
-    from = std::move(*first);
-    to = std::move(*end);
+    KV_TRY(parse_into(from, score_bound(min, false)));
+    KV_TRY(parse_into(to, score_bound(max, true)));
   }
   call.made = from + to;
   request.args.push_back(BytesView(call.made).substr(0, from.size()));

@@ -27,10 +27,6 @@ Reply set_has(const Reading& reading, const Request& request) {
   return request.has(flag::kAlone) ? std::move(found.front()) : Reply::array(std::move(found));
 }
 
-bool set_has_fits(const Request& request) {
-  return !request.has(flag::kAlone) || request.args.size() == 2;
-}
-
 Combination set_combination(Arguments keys, const Request& request) {
   return {.keys = keys,
           .operation = static_cast<SetOperation>(request.numbers[0]),
@@ -43,12 +39,6 @@ Reply set_combined(const Reading& reading, const Request& request) {
   std::vector<Reply> found = metered_reserve(reading.meter(), members->size());
   for (const Scored& each : *members) found.push_back(reading.meter().bulk(each.member));
   return Reply::set(std::move(found));
-}
-
-template <SetOperation operation>
-Status parse_set_combined(Call& call, Request& request) {
-  request.numbers[0] = static_cast<std::int64_t>(operation);
-  return parse_as_given(call, request);
 }
 
 Reply set_count_intersection(const Reading& reading, const Request& request) {
@@ -95,15 +85,6 @@ Reply set_pop(const Writing& writing, const Request& request) {
   return is_counted ? Reply::set(std::move(popped)) : std::move(popped.front());
 }
 
-Status parse_set_pop(Call& call, Request& request) {
-  request.args = {call.args[1]};
-  request.numbers[0] = 1;
-  if (call.args.size() == 2) return {};
-  if (call.args.size() > 3) return syntax_error();
-  request.flags = flag::kCounted;
-  return parse_pop_count(call.args[2], request);
-}
-
 Reply set_move(const Writing& writing, const Request& request) {
   const BytesView from = request.args[0];
   const BytesView to = request.args[1];
@@ -138,7 +119,7 @@ constexpr OperationSpec kSetOperations[] = {
      .read = set_has,
      .args = kKeyAndValues,
      .flags = flag::kAlone,
-     .fits = set_has_fits},
+     .fits = members_fit},
     {.number = Operation::kSetCombine,
      .read = set_combined,
      .args = kManyKeys,
@@ -149,7 +130,7 @@ constexpr OperationSpec kSetOperations[] = {
      .read = set_count_intersection,
      .args = kManyKeys,
      .numbers = 1,
-     .fits = limit_fits},
+     .fits = non_negative_number},
     {.number = Operation::kSetAdd, .write = set_add, .path = direct, .args = kKeyAndValues},
     {.number = Operation::kSetPop,
      .write = set_pop,
@@ -174,32 +155,32 @@ constexpr DataCommand kSetRows[] = {
      "Adds members to a set; how many are new.", Operation::kSetAdd},
     {"sdiff", "key [key ...]", kReadonly, "set",
      "The members of the first set that no other one has.", Operation::kSetCombine,
-     parse_set_combined<kDifference>},
+     parse_with_number<kDifference>},
     {"sdiffstore", "destination key [key ...]", kWrite | kDenyOom, "set",
      "Stores what SDIFF answers; how many members that are.", Operation::kSetStore,
-     parse_set_combined<kDifference>},
+     parse_with_number<kDifference>},
     {"sinter", "key [key ...]", kReadonly, "set", "The members that all of the sets have.",
-     Operation::kSetCombine, parse_set_combined<kIntersection>},
+     Operation::kSetCombine, parse_with_number<kIntersection>},
     {"sintercard", "numkeys key [key ...] [LIMIT limit]", kReadonly | kMovableKeys, "set",
      "How many members all of the sets have.", Operation::kSetCount, parse_intersection_count},
     {"sinterstore", "destination key [key ...]", kWrite | kDenyOom, "set",
      "Stores what SINTER answers; how many members that are.", Operation::kSetStore,
-     parse_set_combined<kIntersection>},
+     parse_with_number<kIntersection>},
     {"sismember", "key member", kReadonly | kFast | kNoValue, "set", "Whether a set has a member.",
      Operation::kSetHas, parse_as_given, flag::kAlone},
     {"smembers", "key", kReadonly, "set", "All members of a set.", Operation::kSetCombine,
-     parse_set_combined<kUnion>},
+     parse_with_number<kUnion>},
     {"smismember", "key member [member ...]", kReadonly | kFast | kNoValue, "set",
      "Which of some members a set has.", Operation::kSetHas},
     {"smove", "key newkey member", kWrite | kFast | kReadsToo, "set",
      "Moves a member from one set to another.", Operation::kSetMove},
     {"spop", "key [count]", kWrite | kFast | kReadsToo, "set",
-     "Removes some members of a set, and returns them.", Operation::kSetPop, parse_set_pop},
+     "Removes some members of a set, and returns them.", Operation::kSetPop, parse_pop},
     {"sunion", "key [key ...]", kReadonly, "set", "The members that any of the sets has.",
-     Operation::kSetCombine, parse_set_combined<kUnion>},
+     Operation::kSetCombine, parse_with_number<kUnion>},
     {"sunionstore", "destination key [key ...]", kWrite | kDenyOom, "set",
      "Stores what SUNION answers; how many members that are.", Operation::kSetStore,
-     parse_set_combined<kUnion>},
+     parse_with_number<kUnion>},
 };
 
 }  // namespace

@@ -30,10 +30,6 @@ Reply scores_of_members(const Reading& reading, const Request& request) {
   return request.has(flag::kAlone) ? std::move(found.front()) : Reply::array(std::move(found));
 }
 
-bool scores_fit(const Request& request) {
-  return !request.has(flag::kAlone) || request.args.size() == 2;
-}
-
 Reply score_rank(const Reading& reading, const Request& request) {
   const Slot slot = reading.find(request.args[0]);
   if (is_other_type(slot, RecordType::kSortedSet)) return wrong_type();
@@ -196,15 +192,6 @@ Reply score_pop(const Writing& writing, const Request& request) {
                                      : Reply::array(std::move(popped));
 }
 
-Status parse_score_pop(Call& call, Request& request) {
-  request.args = {call.args[1]};
-  request.numbers[0] = 1;
-  if (call.args.size() == 2) return {};
-  if (call.args.size() > 3) return syntax_error();
-  request.flags |= flag::kCounted;
-  return parse_pop_count(call.args[2], request);
-}
-
 Reply score_pop_any(const Writing& writing, const Request& request) {
   for (const BytesView key : request.args) {
     const Slot slot = slot_to_change(writing, key);
@@ -267,7 +254,7 @@ constexpr OperationSpec kSortedSetOperations[] = {
      .read = scores_of_members,
      .args = kKeyAndValues,
      .flags = flag::kAlone,
-     .fits = scores_fit},
+     .fits = members_fit},
     {.number = Operation::kScoreRank,
      .read = score_rank,
      .args = kKeyAndValue,
@@ -359,10 +346,10 @@ constexpr DataCommand kSortedSetRows[] = {
      "The scores of members.", Operation::kScores},
     {"zpopmax", "key [count]", kWrite | kFast | kReadsToo, "sorted-set",
      "Removes the members with the highest scores, and returns them.", Operation::kScorePop,
-     parse_score_pop, flag::kAtEnd},
+     parse_pop, flag::kAtEnd},
     {"zpopmin", "key [count]", kWrite | kFast | kReadsToo, "sorted-set",
      "Removes the members with the lowest scores, and returns them.", Operation::kScorePop,
-     parse_score_pop},
+     parse_pop},
     {"zrange", "key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", kReadonly,
      "sorted-set", "The members in a range of ranks, scores or names.", Operation::kScoreRange,
      parse_score_range},

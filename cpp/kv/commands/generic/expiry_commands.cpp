@@ -141,7 +141,7 @@ Status parse_getex(Call& call, Request& request) {
       return syntax_error();
     }
   }
-  return expiry.apply(call.name, request);
+  return expiry.store(call.name, request);
 }
 
 constexpr OperationSpec kExpiryOperations[] = {

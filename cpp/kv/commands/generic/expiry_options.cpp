@@ -58,7 +58,7 @@ bool ExpiryChoice::take(Arguments options, std::size_t at, bool excluded) {
   return true;
 }
 
-Status ExpiryChoice::apply(BytesView command, Request& request) const {
+Status ExpiryChoice::store(BytesView command, Request& request) const {
   if (!chosen()) return {};
   const auto* const option = std::ranges::find(kOptions, unit_, &ExpiryOption::name);
   return parse_positive_expiry(command, number_, option->unit, request);

@@ -30,7 +30,7 @@ class ExpiryChoice {
   // True when options[at] and the number after it are a unit that fits.
   [[nodiscard]] bool take(Arguments options, std::size_t at, bool excluded);
   [[nodiscard]] bool chosen() const { return !unit_.empty(); }
-  [[nodiscard]] Status apply(BytesView command, Request& request) const;
+  [[nodiscard]] Status store(BytesView command, Request& request) const;
 
  private:
   BytesView unit_;

@@ -1,6 +1,7 @@
 
 #include <algorithm>
 
+#include "kv/collection/metered.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/scan_cursor.hpp"
 #include "kv/commands/generic/scan_options.hpp"
@@ -84,9 +85,7 @@ Reply scan(const Reading& reading, const Request& request) {
     }
     return true;
   });
-  std::vector<Reply> page = {Reply::bulk(std::to_string(next))};
-  page.push_back(Reply::array(std::move(found)));  // an initializer list would copy the keys
-  return Reply::array(std::move(page));
+  return array_of(Reply::bulk(std::to_string(next)), Reply::array(std::move(found)));
 }
 
 Status parse_scan(Call& call, Request& request) {

@@ -39,8 +39,6 @@ Reply compare_and_set(const Writing& writing, const Request& request) {
   return number(writing.index.value());
 }
 
-bool compare_and_set_fits(const Request& request) { return request.numbers[0] >= 0; }
-
 Status parse_revision(const Call& call, Request& request) {
   KV_TRY(parse_numbers(call.args.subspan(2, 1), request));
   if (request.numbers[0] < 0) return invalid_argument("ERR a revision must not be negative");
@@ -130,15 +128,13 @@ Reply range(const Reading& reading, const Request& request) {
   return Reply::array(std::move(found));
 }
 
-bool range_fits(const Request& request) { return request.numbers[0] > 0; }
-
 Status parse_range(Call& call, Request& request) {
   request.args = {call.args[1], call.args[2]};
   request.numbers[0] = INT64_MAX;
   if (call.args.size() == 3) return {};
   if (call.args.size() != 5 || !is_option(call.args[3], "LIMIT")) return syntax_error();
   KV_TRY(parse_numbers(call.args.subspan(4, 1), request));
-  return range_fits(request) ? Status() : invalid_argument("ERR LIMIT must be positive");
+  return positive_number(request) ? Status() : invalid_argument("ERR LIMIT must be positive");
 }
 
 // --- KV.HASH ---
@@ -174,12 +170,12 @@ constexpr OperationSpec kKvOperations[] = {
      .path = direct,
      .args = kKeyAndValue,
      .numbers = 1,
-     .fits = compare_and_set_fits},
+     .fits = non_negative_number},
     {.number = Operation::kCompareAndDelete,
      .write = compare_and_delete,
      .path = direct,
      .numbers = 1,
-     .fits = compare_and_set_fits},
+     .fits = non_negative_number},
     {.number = Operation::kRevisions,
      .read = revisions,
      .args = {0, kAnyCount, KeyPositions::kNone}},
@@ -187,7 +183,7 @@ constexpr OperationSpec kKvOperations[] = {
      .read = range,
      .args = {2, 2, KeyPositions::kNone},
      .numbers = 1,
-     .fits = range_fits,
+     .fits = positive_number,
      .values = whole_reply},
     {.number = Operation::kHash, .read = hash, .args = kNoArgs},
     {.number = Operation::kFullHash, .read = full_hash, .args = kNoArgs},

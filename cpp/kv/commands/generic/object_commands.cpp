@@ -93,9 +93,7 @@ Status parse_copy(Call& call, Request& request) {
     if (is_option(call.args[at], "REPLACE")) {
       request.flags = 0;
     } else if (is_option(call.args[at], "DB") && at + 1 < call.args.size()) {
-      const auto database = parse_database(call.args[++at]);
-      if (!database) return std::unexpected(database.error());
-      request.numbers[0] = *database;
+      KV_TRY(parse_into(request.numbers[0], parse_database(call.args[++at])));
     } else {
       return syntax_error();
     }
@@ -133,23 +131,14 @@ std::unexpected<Error> unknown_subcommand(BytesView command, BytesView subcomman
 }
 
 Status parse_object(Call& call, Request& request) {
-  struct Subcommand {
-    BytesView name;
-    BytesView lower;
-    std::uint8_t flags;
-  };
-  static constexpr std::array<Subcommand, 3> kSubcommands = {{
-      {"ENCODING", "object|encoding", 0},
-      {"FREQ", "object|freq", flag::kFrequency},
-      {"REFCOUNT", "object|refcount", flag::kReferences},
-  }};
-  const auto* const found = std::ranges::find_if(
-      kSubcommands, [&](const Subcommand& known) { return is_option(call.args[1], known.name); });
-  if (found == kSubcommands.end()) {
+  if (is_option(call.args[1], "FREQ")) {
+    request.flags = flag::kFrequency;
+  } else if (is_option(call.args[1], "REFCOUNT")) {
+    request.flags = flag::kReferences;
+  } else if (!is_option(call.args[1], "ENCODING")) {
     return unknown_subcommand("OBJECT", call.args[1], "encoding, freq, refcount");
   }
-  if (call.args.size() != 3) return wrong_arity(found->lower);
-  request.flags = found->flags;
+  if (call.args.size() != 3) return wrong_arity(fmt::format("object|{}", lower_case(call.args[1])));
   request.args = {call.args[2]};
   return {};
 }
@@ -165,8 +154,6 @@ Reply memory_usage(const Reading& reading, const Request& request) {
                               bytes_in_pages(reading.keyspace, slot.record, samples);
   return Reply::integer(static_cast<std::int64_t>(bytes));
 }
-
-bool memory_usage_fits(const Request& request) { return request.numbers[0] > 0; }
 
 // A client waits for a long look before it is given the next one.
 std::size_t values_of_memory_usage(const Request& request) {
@@ -197,7 +184,7 @@ constexpr OperationSpec kObjectOperations[] = {
     {.number = Operation::kMemoryUsage,
      .read = memory_usage,
      .numbers = 1,
-     .fits = memory_usage_fits,
+     .fits = positive_number,
      .values = values_of_memory_usage},
     {.number = Operation::kRename,
      .write = rename,

@@ -18,16 +18,6 @@ SortPattern parse_sort_pattern(BytesView text) {
   return pattern;
 }
 
-Status parse_sort_limit(Arguments words, SortOptions& options) {
-  const auto offset = parse_number(words[0]);
-  if (!offset) return std::unexpected(offset.error());
-  const auto count = parse_number(words[1]);
-  if (!count) return std::unexpected(count.error());
-  options.offset = *offset;
-  options.count = *count;
-  return {};
-}
-
 }  // namespace
 
 Result<SortOptions> parse_sort_options(Arguments words) {
@@ -40,7 +30,8 @@ Result<SortOptions> parse_sort_options(Arguments words) {
     } else if (take_option(words, "ALPHA")) {
       options.alphabetic = true;
     } else if (const auto limit = take_option(words, "LIMIT", 2)) {
-      KV_TRY(parse_sort_limit(*limit, options));
+      KV_TRY(parse_into(options.offset, parse_number((*limit)[0])));
+      KV_TRY(parse_into(options.count, parse_number((*limit)[1])));
     } else if (const auto destination = take_option(words, "STORE", 1)) {
       options.destination = destination->front();
     } else if (const auto by = take_option(words, "BY", 1)) {

@@ -73,12 +73,7 @@ Reply list_pop(const Writing& writing, const Request& request) {
 }
 
 Status parse_list_pop(Call& call, Request& request) {
-  request.args = {call.args[1]};
-  request.numbers[0] = 1;
-  if (call.args.size() == 2) return {};
-  if (call.args.size() > 3) return wrong_arity(call.name);
-  request.flags |= flag::kCounted;
-  return parse_pop_count(call.args[2], request);
+  return call.args.size() > 3 ? wrong_arity(call.name) : parse_pop(call, request);
 }
 
 Reply list_pop_any(const Writing& writing, const Request& request) {

@@ -9,7 +9,7 @@ namespace {
 
 Reply replay_effects(const Writing& writing, const Request& request) {
   for (const BytesView write : std::span(request.args).subspan(1)) {
-    static_cast<void>(run_request(Writing(writing), decode_request(write).value()));
+    static_cast<void>(call_handler(Writing(writing), decode_request(write).value()));
   }
   return decode_reply(request.args[0]).value();
 }

@@ -104,7 +104,7 @@ Reply load_libraries(const Writing& writing, const Request& request) {
   if (!compiled) return Reply::error(compiled.error().context);
   Request store{.operation = Operation::kStoreLibraries, .numbers = request.numbers};
   for (const auto& [name, encoded] : libraries) store.args.push_back(encoded);
-  Reply reply = run_request(Writing(writing), store);
+  Reply reply = call_handler(Writing(writing), store);
   if (!is_source || reply.is_error()) return reply;
   return Reply::bulk(libraries.begin()->first);
 }

@@ -11,17 +11,6 @@
 namespace kvcluster::kv {
 namespace {
 
-std::unexpected<Error> too_many_function_arguments(const Call& call) {
-  return invalid_argument(fmt::format(
-      "ERR unknown subcommand or wrong number of arguments for '{}'. Try FUNCTION HELP.",
-      call.args[1]));
-}
-
-Status parse_function_words(Call& call, Request& request) {
-  request.args.assign(call.args.begin() + 2, call.args.end());
-  return {};
-}
-
 Status parse_function_load(Call& call, Request& request) {
   for (const BytesView option : call.args.subspan(2, call.args.size() - 3)) {
     if (!is_option(option, "REPLACE")) {
@@ -35,22 +24,22 @@ Status parse_function_load(Call& call, Request& request) {
 }
 
 Status parse_function_restore(Call& call, Request& request) {
-  constexpr BytesView kPolicies[] = {"append", "replace", "flush"};  // as in LoadPolicy
-  if (call.args.size() > 4) return too_many_function_arguments(call);
+  if (call.args.size() > 4) return subcommand_syntax_error("FUNCTION", call.args[1]);
   if (call.args.size() == 4) {
-    const auto* const policy = std::ranges::find(kPolicies, lower_case(call.args[3]));
-    if (policy == std::end(kPolicies)) {
+    const auto policy = parse_choice<LoadPolicy>(call.args[3], {"APPEND", "REPLACE", "FLUSH"});
+    if (!policy) {
       return invalid_argument(
           "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
     }
-    request.numbers[0] = policy - std::begin(kPolicies);
+    request.numbers[0] = static_cast<std::int64_t>(*policy);
   }
   request.args = {call.args[2]};
   return {};
 }
 
-Status parse_function_flush(Call& call, Request& /*request*/) {
-  if (call.args.size() > 3) return too_many_function_arguments(call);
+Status parse_function_flush(Call& call, Request& request) {
+  request.args.clear();
+  if (call.args.size() > 3) return subcommand_syntax_error("FUNCTION", call.args[1]);
   const BytesView mode = call.args.back();
   if (call.args.size() == 2 || is_option(mode, "SYNC") || is_option(mode, "ASYNC")) return {};
   return invalid_argument("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
@@ -78,21 +67,15 @@ Status parse_function_kill(Call& /*call*/, Request& /*request*/) {
   return invalid_argument("NOTBUSY No scripts in execution right now.");
 }
 
-struct FunctionSubcommand {
-  BytesView name;
-  int arity;  // as in ArgumentCounts
-  Operation operation;
-  Parser parse = parse_function_words;
-};
-constexpr FunctionSubcommand kFunctionSubcommands[] = {
+constexpr Subcommand kFunctionSubcommands[] = {
     {"delete", 3, Operation::kDeleteLibrary},
     {"dump", 2, Operation::kDumpLibraries},
-    {"flush", -2, Operation::kFlushLibraries, parse_function_flush},
+    {"flush", -2, Operation::kFlushLibraries, 0, parse_function_flush},
     {"help", 2, Operation::kFunctionHelp},
-    {"kill", 2, Operation::kFunctionStats, parse_function_kill},
-    {"list", -2, Operation::kListLibraries, parse_function_list},
-    {"load", -3, Operation::kLoadLibraries, parse_function_load},
-    {"restore", -3, Operation::kLoadLibraries, parse_function_restore},
+    {"kill", 2, Operation::kFunctionStats, 0, parse_function_kill},
+    {"list", -2, Operation::kListLibraries, 0, parse_function_list},
+    {"load", -3, Operation::kLoadLibraries, 0, parse_function_load},
+    {"restore", -3, Operation::kLoadLibraries, 0, parse_function_restore},
     {"stats", 2, Operation::kFunctionStats},
 };
 
@@ -113,18 +96,7 @@ BytesView without_quotes(BytesView word) {
 }  // namespace
 
 Status parse_function_command(Call& call, Request& request) {
-  const BytesView word = call.args[1].substr(0, 128);
-  const auto* const found =
-      std::ranges::find(kFunctionSubcommands, lower_case(word), &FunctionSubcommand::name);
-  if (found == std::end(kFunctionSubcommands)) {
-    return no_such_command(fmt::format("ERR unknown subcommand '{}'. Try FUNCTION HELP.", word));
-  }
-  const auto given = std::ssize(call.args);
-  if (found->arity < 0 ? given < -found->arity : given != found->arity) {
-    return wrong_arity(fmt::format("function|{}", found->name));
-  }
-  request.operation = found->operation;
-  return found->parse(call, request);
+  return parse_subcommand(call, "FUNCTION", kFunctionSubcommands, request);
 }
 
 Result<BytesView> library_name(BytesView text) {

@@ -17,10 +17,10 @@ using enum Command::Flag;
 
 Reply no_such_script() { return Reply::error("NOSCRIPT No matching script. Please use EVAL."); }
 
-// Goes through run_request(), so that it becomes an effect of the current request.
+// Goes through call_handler(), so that it becomes an effect of the current request.
 void replicate_script(const Writing& writing, BytesView source, std::uint8_t flags) {
   const Request store{.operation = Operation::kStoreScript, .flags = flags, .args = {source}};
-  static_cast<void>(run_request(Writing(writing), store));  // cannot fail
+  static_cast<void>(call_handler(Writing(writing), store));  // cannot fail
 }
 
 // `writing`: nullptr for a read.

@@ -114,7 +114,7 @@ Reply xgroup_help(const Reading& /*reading*/, const Request& /*request*/) {
 
 bool xgroup_fits(const Request& request) { return group_start_of(request).has_value(); }
 
-constexpr StreamSubcommand kXgroupSubcommands[] = {
+constexpr Subcommand kXgroupSubcommands[] = {
     {"create", -5, Operation::kGroupSet, flag::kIfMissing},
     {"createconsumer", 5, Operation::kConsumerCreate},
     {"delconsumer", 5, Operation::kConsumerDelete},
@@ -124,7 +124,7 @@ constexpr StreamSubcommand kXgroupSubcommands[] = {
 };
 
 Status parse_xgroup(Call& call, Request& request) {
-  KV_TRY(parse_stream_subcommand(call, "XGROUP", kXgroupSubcommands, request));
+  KV_TRY(parse_subcommand(call, "XGROUP", kXgroupSubcommands, request));
   if (request.operation != Operation::kGroupSet) return {};
   GroupStart checked;
   return parse_into(checked, group_start_of(request));

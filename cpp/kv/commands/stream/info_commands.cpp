@@ -159,7 +159,7 @@ Reply xinfo_help(const Reading& /*reading*/, const Request& /*request*/) {
   });
 }
 
-constexpr StreamSubcommand kXinfoSubcommands[] = {
+constexpr Subcommand kXinfoSubcommands[] = {
     {"consumers", 4, Operation::kConsumerInfo},
     {"groups", 3, Operation::kGroupInfo},
     {"help", 2, Operation::kStreamInfoHelp},
@@ -168,7 +168,7 @@ constexpr StreamSubcommand kXinfoSubcommands[] = {
 
 Status parse_xinfo(Call& call, Request& request) {
   constexpr std::int64_t kDefaultRows = 10;
-  KV_TRY(parse_stream_subcommand(call, "XINFO", kXinfoSubcommands, request));
+  KV_TRY(parse_subcommand(call, "XINFO", kXinfoSubcommands, request));
   if (request.operation == Operation::kConsumerInfo) return {};
   if (call.args.size() <= 3) return {};
   const Arguments options = call.args.subspan(3);

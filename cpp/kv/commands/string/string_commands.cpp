@@ -68,11 +68,6 @@ Reply get_range(const Reading& reading, const Request& request) {
   return {BulkString{value.read(static_cast<std::size_t>(start), count)}};
 }
 
-Status parse_get_range(Call& call, Request& request) {
-  request.args = {call.args[1]};
-  return parse_numbers(call.args.subspan(2, 2), request);
-}
-
 // --- SET and its kind ---
 
 WallMillis expiry_of_set(const Writing& writing, const Request& request, const Slot& slot) {
@@ -127,7 +122,7 @@ Status parse_set(Call& call, Request& request) {
       return syntax_error();
     }
   }
-  return expiry.apply(call.name, request);
+  return expiry.store(call.name, request);
 }
 
 // SETEX and PSETEX: the expiry stands before the value.
@@ -185,9 +180,8 @@ Reply increment(const Writing& writing, const Request& request) {
 
 template <bool negate>
 Status parse_increment(Call& call, Request& request) {
-  request.args = {call.args[1]};
   request.numbers[0] = 1;
-  KV_TRY(parse_numbers(call.args.subspan(2), request));
+  KV_TRY(parse_key_and_numbers(call, request));
   if (!negate) return {};
   if (request.numbers[0] == INT64_MIN) return invalid_argument("ERR decrement would overflow");
   request.numbers[0] = -request.numbers[0];
@@ -233,11 +227,8 @@ Reply set_range(const Writing& writing, const Request& request) {
   return write_at_offset(editor, static_cast<std::size_t>(request.numbers[0]), request.args[1]);
 }
 
-bool set_range_fits(const Request& request) { return request.numbers[0] >= 0; }
-
 Status parse_set_range(Call& call, Request& request) {
-  request.args = {call.args[1], call.args[3]};
-  KV_TRY(parse_numbers(call.args.subspan(2, 1), request));
+  KV_TRY(parse_key_number_value(call, request));
   if (request.numbers[0] < 0) return invalid_argument("ERR offset is out of range");
   return {};
 }
@@ -273,7 +264,7 @@ constexpr OperationSpec kStringOperations[] = {
      .path = direct_alone,
      .args = kKeyAndValue,
      .numbers = 1,
-     .fits = set_range_fits},
+     .fits = non_negative_number},
 };
 
 constexpr DataCommand kStringRows[] = {
@@ -287,7 +278,7 @@ constexpr DataCommand kStringRows[] = {
     {"getdel", "key", kWrite | kFast | kReadsToo, "string", "The value of a key, which is deleted.",
      Operation::kGetDelete},
     {"getrange", "key first last", kReadonly, "string", "A part of the value of a key.",
-     Operation::kGetRange, parse_get_range},
+     Operation::kGetRange, parse_key_and_numbers},
     {"getset", "key value", kWrite | kDenyOom | kFast | kReadsToo, "string",
      "Sets a key; the value it had.", Operation::kSet, parse_as_given, flag::kReturnOld},
     {"incr", "key", kWrite | kDenyOom | kFast | kReadsToo, "string",
@@ -316,7 +307,7 @@ constexpr DataCommand kStringRows[] = {
     {"strlen", "key", kReadonly | kFast | kNoValue, "string", "The length of the value of a key.",
      Operation::kStrlen},
     {"substr", "key first last", kReadonly, "string", "The old name of GETRANGE.",
-     Operation::kGetRange, parse_get_range},
+     Operation::kGetRange, parse_key_and_numbers},
 };
 
 }  // namespace
