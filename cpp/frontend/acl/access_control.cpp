@@ -7,23 +7,18 @@
 #include <array>
 
 #include "base/check.hpp"
+#include "base/digest.hpp"
 #include "frontend/commands/command_docs.hpp"
 
 namespace kvcluster::frontend {
 
 Bytes password_hash(BytesView password) {
   constexpr std::size_t kHashBytes = 32;
-  constexpr char kDigits[] = "0123456789abcdef";
   std::array<unsigned char, kHashBytes> hash{};
   const int done =
       ::EVP_Digest(password.data(), password.size(), hash.data(), nullptr, ::EVP_sha256(), nullptr);
   KV_CHECK(done == 1, "OpenSSL has SHA-256");
-  Bytes text;
-  for (const unsigned char byte : hash) {
-    text += kDigits[byte / 16];
-    text += kDigits[byte % 16];
-  }
-  return text;
+  return to_hex(hash);
 }
 
 void AccessControl::refresh(const kv::StateMachine* state) {

@@ -1,9 +1,10 @@
 #include "kv/commands/scripting/sha1.hpp"
 
-#include <absl/strings/escaping.h>
 #include <openssl/evp.h>
 
 #include <array>
+
+#include "base/digest.hpp"
 
 namespace kvcluster::kv {
 
@@ -12,7 +13,7 @@ Bytes sha1_hex(BytesView text) {
   static const EVP_MD* const kSha1 = ::EVP_MD_fetch(nullptr, "SHA1", nullptr);
   std::array<unsigned char, 20> hash{};
   ::EVP_Digest(text.data(), text.size(), hash.data(), nullptr, kSha1, nullptr);
-  return absl::BytesToHexString({reinterpret_cast<const char*>(hash.data()), hash.size()});
+  return to_hex(hash);
 }
 
 }  // namespace kvcluster::kv
