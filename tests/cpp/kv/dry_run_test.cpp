@@ -98,7 +98,7 @@ TEST(DryRun, TheLoggedWritesOfAScriptDrawTheSameRandomMembers) {
 }
 
 TEST(DryRun, FollowersRejectAnEntryThatWouldRunLua) {
-  const Machine machine;
+  Machine machine;
   const Bytes request = transaction_of({{"SET", "k", "v"}, {"EVAL_RO", "return 1", "0"}});
   Bytes unevaluated;
   StateMachine::encode_entry(kStartMs, request, unevaluated);
@@ -108,7 +108,7 @@ TEST(DryRun, FollowersRejectAnEntryThatWouldRunLua) {
 }
 
 TEST(DryRun, AFailedCommandIsLoggedAsItsError) {
-  const Machine machine;
+  Machine machine;
   const Bytes request = request_of({"RESTORE", "k", "0", Bytes(100'000, 'x')});
   EXPECT_LT(prepare_entry(machine.state, kStartMs, request, {}, &machine.scripts).size(), 200U);
 }
