@@ -85,7 +85,7 @@ void register_core_status(py::module_& module) {
       required("recently_active", &PeerStatus::recently_active,
                "It answered within an election timeout."),
       required("installing_snapshot", &PeerStatus::installing_snapshot, "It is sent a snapshot."),
-      required("storage_full", &PeerStatus::storage_full, "Its disk has no room for more writes."),
+      required("storage_full", &PeerStatus::storage_full, "Its disk is full."),
       required("inflight_bytes", &PeerStatus::inflight_bytes, "Sent and not yet acknowledged."));
   record_class(
       module, "CoreStatus", "What others may see of a core.",

@@ -26,9 +26,9 @@ CheckpointWorker::Done CheckpointWorker::run(MakeSpare /*spare*/) {
   return SpareMade{store_.wal().spares().make(spare_wanted_)};
 }
 
-CheckpointWorker::Done CheckpointWorker::run(Rewrite /*rewrite*/) {
-  if (receiving_) return Rewritten{fail(ErrorCode::kBusy, "a snapshot is being received")};
-  return Rewritten{store_.rewrite_checkpoint()};
+CheckpointWorker::Done CheckpointWorker::run(CompactFile /*job*/) {
+  if (receiving_) return FileCompacted{fail(ErrorCode::kBusy, "a snapshot is being received")};
+  return FileCompacted{store_.compact_checkpoint()};
 }
 
 CheckpointWorker::Done CheckpointWorker::run(ScrubStep step) {

@@ -29,8 +29,8 @@ struct Dispose {
 };
 // A spare segment for the log (storage/wal/spare_segments.hpp).
 struct MakeSpare {};
-// The checkpoint anew, without the free part of its file.
-struct Rewrite {};
+// Copies the live records to a new checkpoint file.
+struct CompactFile {};
 // Continues the scrub, or begins a new pass.
 struct ScrubStep {
   std::uint64_t bytes = 0;
@@ -51,8 +51,8 @@ struct EndBackup {
   std::uint64_t backup = 0;  // 0: all
 };
 using CheckpointerJob =
-    std::variant<storage::CheckpointJob, Dispose, MakeSpare, Rewrite, ScrubStep, raft::SnapshotRead,
-                 raft::SnapshotStore, EndReads, BackupRead, EndBackup>;
+    std::variant<storage::CheckpointJob, Dispose, MakeSpare, CompactFile, ScrubStep,
+                 raft::SnapshotRead, raft::SnapshotStore, EndReads, BackupRead, EndBackup>;
 
 // --- reports
 
@@ -67,7 +67,7 @@ struct Disposed {
 struct SpareMade {
   Status status;
 };
-struct Rewritten {
+struct FileCompacted {
   Result<std::shared_ptr<storage::Environment>> environment;  // where the checkpoint stands now
 };
 struct Scrubbed {
@@ -95,7 +95,7 @@ struct BackupPartRead {
   std::optional<Error> error{};
 };
 using CheckpointerReport =
-    std::variant<CheckpointWritten, Disposed, SpareMade, Rewritten, Scrubbed, SnapshotChunkRead,
+    std::variant<CheckpointWritten, Disposed, SpareMade, FileCompacted, Scrubbed, SnapshotChunkRead,
                  SnapshotNotRead, SnapshotChunkStored, BackupPartRead>;
 
 class CheckpointWorker {
@@ -113,7 +113,7 @@ class CheckpointWorker {
   [[nodiscard]] Done run(storage::CheckpointJob job);
   [[nodiscard]] Done run(Dispose old);
   [[nodiscard]] Done run(MakeSpare spare);
-  [[nodiscard]] Done run(Rewrite rewrite);
+  [[nodiscard]] Done run(CompactFile job);
   [[nodiscard]] Done run(ScrubStep step);
   [[nodiscard]] Done run(const raft::SnapshotRead& read);
   [[nodiscard]] Done run(const raft::SnapshotStore& chunk);

@@ -19,7 +19,7 @@ constexpr auto kReclaimInterval = std::chrono::seconds(1);
 constexpr std::uint64_t kSpareShare = 16;
 // One part in so many of a segment, logged without a pause, is load.
 constexpr std::uint64_t kLoadShare = 16;
-// A checkpoint that writes less is not worth it while there is room.
+// An idle node checkpoints only if at least this much would be written.
 constexpr std::uint64_t kWorthwhileBytes = 64U << 10U;
 // So long without a write, what was written and deleted before is tidied up.
 constexpr auto kRest = std::chrono::seconds(5);
@@ -70,7 +70,7 @@ Status Checkpoints::begin_if_due() {
   const auto wanted = backups_.go_on(stand());
   if (!wanted) return std::unexpected(wanted.error());
   if (*wanted) want();
-  if (rewriting_) return {};
+  if (copying_) return {};
   if (early && !under_way_) due_.want();
   if (!due_.due(load, parts_.replica.core().configuration())) return {};
   const Instant now = parts_.ports.machine.now();
@@ -180,35 +180,35 @@ bool Checkpoints::compaction_due(Instant now) const {
   // Under load, the pages that the last two checkpoints replaced are about to be reused.
   const std::uint64_t in_rotation =
       now - busy_at_ < kRest ? std::min(2 * file.used_bytes, Quota::kMaxReplacedBytes) : 0;
-  return file.file_bytes >= options_.rewrite_above_bytes &&
+  return file.file_bytes >= options_.min_compaction_bytes &&
          file.unused_bytes() > file.used_bytes + in_rotation;
 }
 
 Status Checkpoints::begin_compaction(Instant now) {
-  rewriting_ = true;
+  copying_ = true;
   compaction_began_ = now;
   changed_bytes_ = 0;
-  return parts_.ports.workers.work(Rewrite{});
+  return parts_.ports.workers.work(CompactFile{});
 }
 
-Status Checkpoints::answer(Instant now, Rewritten rewritten) {
-  rewriting_ = false;
+Status Checkpoints::answer(Instant now, FileCompacted compacted) {
+  copying_ = false;
   next_compaction_ = now + kReclaimInterval + kCompactionPauseFactor * (now - compaction_began_);
-  if (!rewritten.environment) {
-    const Error& error = rewritten.environment.error();
+  if (!compacted.environment) {
+    const Error& error = compacted.environment.error();
     if (is_disk_failure(error) || error.code == ErrorCode::kCorruption) {
       return std::unexpected(error);
     }
-    parts_.ports.log.debug("the checkpoint's file stays as it is: " + error.message(),
-                           {{"event", "not_rewritten"}});
+    parts_.ports.log.debug("compaction skipped: " + error.message(),
+                           {{"event", "compaction_skipped"}});
     return {};
   }
   const std::uint64_t before = parts_.store.table().space().file_bytes;
-  KV_TRY(dispose(parts_.store.table().move_base(*rewritten.environment)));
+  KV_TRY(dispose(parts_.store.table().move_base(*compacted.environment)));
   const std::uint64_t after = parts_.store.table().space().file_bytes;
   parts_.ports.log.info(
-      fmt::format("the checkpoint was written anew: {} bytes instead of {}", after, before),
-      {{"event", "rewritten"}, {"bytes", after}, {"before", before}});
+      fmt::format("compacted the checkpoint file: {} bytes instead of {}", after, before),
+      {{"event", "compacted"}, {"bytes", after}, {"before", before}});
   return {};
 }
 

@@ -43,7 +43,7 @@ class Checkpoints {
     std::uint64_t segment_bytes = 0;  // of the log
     Duration idle{};                  // so long without a write, the log gets a spare segment
     // A smaller file is compacted only for the quota.
-    std::uint64_t rewrite_above_bytes = 32U << 20U;
+    std::uint64_t min_compaction_bytes = 32U << 20U;
     Duration scrub_interval{};                   // between passes; zero disables the scrub
     std::uint64_t scrub_step_bytes = 2U << 20U;  // per call of tend()
   };
@@ -74,7 +74,7 @@ class Checkpoints {
   // A file is being written, or given back.
   [[nodiscard]] bool uses_disk() const { return under_way_ || compacting(); }
   // A second checkpoint file exists: the new copy, or the old file until it is deleted.
-  [[nodiscard]] bool compacting() const { return rewriting_ || disposed_bytes_ > 0; }
+  [[nodiscard]] bool compacting() const { return copying_ || disposed_bytes_ > 0; }
 
   // What they give comes back as events of the replica.
   [[nodiscard]] Status read_snapshots(Instant now, const std::vector<raft::SnapshotRead>& reads);
@@ -92,7 +92,7 @@ class Checkpoints {
   [[nodiscard]] Status answer(Instant now, CheckpointWritten written);
   [[nodiscard]] Status answer(Instant now, Disposed disposed);
   [[nodiscard]] Status answer(Instant now, SpareMade made);
-  [[nodiscard]] Status answer(Instant now, Rewritten rewritten);
+  [[nodiscard]] Status answer(Instant now, FileCompacted compacted);
   [[nodiscard]] Status answer(Instant now, Scrubbed scrubbed);
   [[nodiscard]] Status answer(Instant now, SnapshotChunkRead read);
   [[nodiscard]] Status answer(Instant now, SnapshotNotRead failed);
@@ -116,7 +116,7 @@ class Checkpoints {
   bool under_way_ = false;    // the checkpointer is at it
   std::set<NodeId> reading_;  // peers for whom a view may be held
   Instant next_reclaim_{};    // the next checkpoint while the quota is exceeded
-  bool rewriting_ = false;    // until then no checkpoint begins
+  bool copying_ = false;      // a compaction is running, so no checkpoint may begin
   Instant compaction_began_{};
   Instant next_compaction_{};
   std::uint64_t changed_bytes_;  // written by checkpoints since the last compaction

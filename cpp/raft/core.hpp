@@ -97,7 +97,7 @@ struct PeerStatus {
   Index next_index;
   bool recently_active = false;  // answered within an election timeout
   bool installing_snapshot = false;
-  bool storage_full = false;  // its disk has no room for more writes
+  bool storage_full = false;  // its disk is full
   std::size_t inflight_bytes = 0;
 };
 

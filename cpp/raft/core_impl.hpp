@@ -131,8 +131,8 @@ struct Core::Impl {
   // Ascending; never empty; the last one is in force, the others wait for a truncation.
   std::vector<EffectiveConfiguration> configurations;
 
-  bool storage_full = false;    // the own disk lacks room for more writes
-  bool storage_scarce = false;  // or soon will
+  bool storage_full = false;  // see StorageFull
+  bool storage_scarce = false;
   Instant storage_full_since{};
 
   std::variant<Follower, Candidate, Leader> state;

@@ -151,8 +151,8 @@ bool Core::Impl::preference_rests() const {
   return preferred_at && now - *preferred_at < preference_pause;
 }
 
-// With this leader, or without it among those it does not hear: it must not refuse for ever what
-// they could do. Without a quorum that answers it steps down anyway.
+// A quorum with space may include this leader. It may also exist without it, among followers that
+// this leader cannot reach. A leader without an active quorum steps down anyway.
 bool Core::Impl::majority_may_have_room() const {
   if (role() != Role::kLeader) return true;
   const auto have_room = [&](bool with_self) {
@@ -165,8 +165,8 @@ bool Core::Impl::majority_may_have_room() const {
   return have_room(true) || have_room(false) || !has_active_quorum();
 }
 
-// Whoever has room may hear others that this leader does not. Where a majority is known to be full
-// nobody could lead any better. A leader that is to leave the cluster hands over in any case.
+// A handover is useless if a majority is known to be full. A leader that is being removed from the
+// cluster always hands over.
 bool Core::Impl::is_preferred(const Progress& peer) const {
   if (!stays_voter(peer.id)) return false;
   if (!stays_voter(config.self)) return true;

@@ -74,7 +74,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   auto log = start_log(store->directory_->disk(), options.wal,
                        {identity.node, identity.incarnation}, *state);
   if (!log) return std::unexpected(std::move(log).error());
-  if (log->gave_up) KV_TRY(store->give_up_checkpoint());
+  if (log->gave_up) KV_TRY(store->discard_checkpoint());
   if (!log->mark) KV_TRY(discard_set_aside(store->directory_->disk()));
   if (log->gave_up && log->mark) KV_TRY(begin_regaining(store->directory_->disk()));
   if (const auto& meta = store->checkpoints_->meta()) KV_TRY(store->keep_members(*meta));
@@ -112,7 +112,7 @@ Result<StateFound> Store::open_checkpoint() {
   return state;
 }
 
-Status Store::give_up_checkpoint() {
+Status Store::discard_checkpoint() {
   checkpoints_.reset();  // an environment is opened once in a process
   auto anew = CheckpointStore::begin_anew(directory_->disk());
   if (!anew) return std::unexpected(std::move(anew).error());
@@ -180,7 +180,7 @@ Status Store::end_checkpoint(const Status& written) {
   return table_->checkpoint_done();
 }
 
-Result<std::shared_ptr<Environment>> Store::rewrite_checkpoint() {
+Result<std::shared_ptr<Environment>> Store::compact_checkpoint() {
   constexpr std::size_t kChunkBytes = 64U << 10U;
   auto reader = open_snapshot();
   if (!reader) return std::unexpected(std::move(reader).error());

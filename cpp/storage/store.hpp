@@ -1,12 +1,12 @@
-// All that a node keeps on disk, behind one door: data directory, log, checkpoint, table.
+// A node's persistent state: data directory, log, checkpoint and table.
 //
-// At start the log and the checkpoint are read, checked and reconciled (log_start.hpp). What is
-// damaged is put aside: the node then begins with an empty state and takes it from its peers.
+// Opening verifies and reconciles the log and the checkpoint (log_start.hpp). Damaged files are set
+// aside. The node then starts empty and is repaired from its peers.
 //
 // Which thread calls what (each object has one user at a time):
 //   WAL writer (or the reactor)  wal()
 //   reactor                      table(), begin_checkpoint(), end_checkpoint(), adopt()
-//   checkpointer                 write_checkpoint(), rewrite_checkpoint(),
+//   checkpointer                 write_checkpoint(), compact_checkpoint(),
 //                                open_snapshot(), begin_install(),
 //                                wal().spares().make()
 //   the starting thread          open(), set_cluster()
@@ -68,10 +68,10 @@ class Store {
   // program does not know it.
   [[nodiscard]] Status set_level(FeatureLevel level);
 
-  // The state is wrong: notes durably what binds this node. The store is then closed and opened
-  // again, which gives log and state up.
+  // Durably records what this node has acknowledged. The next open() discards the log and the
+  // state.
   [[nodiscard]] Status begin_repair(const RepairMark& mark);
-  // Log and state are whole again, durably. `meta`: of the state as it is now.
+  // Durably ends the repair. `meta` describes the current state.
   [[nodiscard]] Status end_repair(const CheckpointMeta& meta);
 
   [[nodiscard]] Wal& wal() { return *wal_; }
@@ -87,10 +87,10 @@ class Store {
   // job's index.
   [[nodiscard]] Status end_checkpoint(const Status& written);
 
-  // The checkpoint anew, without what its file holds besides; it takes the old one's place,
-  // durably. The table is then to be moved there. Errors: kNotFound: the old one stands;
-  // kCorruption: it is damaged; kIo, kDiskFull: end the node.
-  [[nodiscard]] Result<std::shared_ptr<Environment>> rewrite_checkpoint();
+  // Durably replaces the checkpoint by a copy without free pages. Pass the result to
+  // LayeredTable::move_base().
+  // Errors: kNotFound: there is no checkpoint yet. kCorruption. kIo and kDiskFull are fatal.
+  [[nodiscard]] Result<std::shared_ptr<Environment>> compact_checkpoint();
 
   // The newest durable checkpoint, for a peer. Errors: kNotFound before the first one.
   [[nodiscard]] Result<std::unique_ptr<SnapshotReader>> open_snapshot();
@@ -103,10 +103,10 @@ class Store {
   [[nodiscard]] static Status create(DataDirectory& directory, const StoreOptions& options);
 
   [[nodiscard]] Result<StateFound> open_checkpoint();
-  // For the day when log and checkpoint are damaged; see repair_mark.hpp.
+  // Saves the membership in case both log and checkpoint get damaged. See repair_mark.hpp.
   [[nodiscard]] Status keep_members(const CheckpointMeta& meta);
   // A new, empty checkpoint in place of the one that is there.
-  [[nodiscard]] Status give_up_checkpoint();
+  [[nodiscard]] Status discard_checkpoint();
 
   // In this order: what is used by another is destroyed after it.
   FeatureLevels levels_;

@@ -38,8 +38,7 @@ Status sync_path(const std::string& path) {
   return synced == 0 ? Status{} : failed("cannot sync the directory " + path);
 }
 
-// Makes `path` and the directories above it that are missing, each durably.
-// One level, durably; its parent exists.
+// Durably creates one directory. Requires: its parent exists.
 Status make_level(const std::string& path, std::size_t slash) {
   if (::mkdir(path.c_str(), kDirectoryMode) != 0) {
     if (errno == EEXIST) return {};
@@ -80,8 +79,7 @@ Result<int> lock_directory(const std::string& path) {
                             "choose another --data-dir",
                             path, digits.substr(0, digits.find('\n'))));
   }
-  // The pid is for people; the lock itself is what counts. A full disk has no room for it, and must
-  // not keep a node from serving what it has.
+  // The pid is only informational, so a full disk does not prevent the start.
   const std::string pid = fmt::format("{}\n", ::getpid());
   if (::ftruncate(lock, 0) != 0 ||
       (::pwrite(lock, pid.data(), pid.size(), 0) < 0 && errno != ENOSPC && errno != EDQUOT)) {

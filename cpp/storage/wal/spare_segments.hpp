@@ -41,7 +41,7 @@ class SpareSegments {
 
   // Gives one up to be written to; nullopt: there is none.
   [[nodiscard]] std::optional<Spare> take();
-  // The disk needs the room.
+  // Deletes all spare segments to free disk space.
   [[nodiscard]] Status remove_all();
   [[nodiscard]] std::size_t count() const;
   [[nodiscard]] bool complete() const { return count() >= most_; }

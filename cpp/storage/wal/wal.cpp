@@ -39,7 +39,7 @@ Status Wal::create(Disk& disk, const WalOptions& options, const WalIdentity& ide
   KV_TRY(disk.sync_directory(""));
   Wal wal(disk, options, identity);
   wal.sealed_ = true;  // there is no segment before the first
-  return wal.turn(0, wal.next_header({}, {}));
+  return wal.rotate(0, wal.next_header({}, {}));
 }
 
 Status Wal::renew(Disk& disk, const WalOptions& options, const WalIdentity& identity,
@@ -49,7 +49,7 @@ Status Wal::renew(Disk& disk, const WalOptions& options, const WalIdentity& iden
   SegmentHeader header = wal.next_header({}, hard_state);
   header.sequence = newest + 1;
   header.starts_anew = true;
-  return wal.turn(0, header);
+  return wal.rotate(0, header);
 }
 
 Result<WalRecovered> Wal::open(Disk& disk, const WalOptions& options, const WalIdentity& identity,
@@ -61,8 +61,7 @@ Result<WalRecovered> Wal::open(Disk& disk, const WalOptions& options, const WalI
                        .retained_bytes = options.retained_bytes});
   if (!log) return std::unexpected(std::move(log).error());
   wal->adopt(*log);
-  // Marks of a write that was lost in part. Once something else is written before them they would
-  // tell of a log that never was.
+  // Erase the marks of a torn write. After new records they would look valid.
   for (const std::uint64_t mark : log->stale_marks) {
     KV_TRY(wal->file_->write_at(mark, Bytes(kMarkBytes, '\0')));
   }
@@ -84,9 +83,8 @@ Result<WalRecovered> Wal::open(Disk& disk, const WalOptions& options, const WalI
   return recovered;
 }
 
-// What was read counts from now on, but may stand in the page cache alone: a killed process left it
-// there, or one whose sync failed. After a failed sync the pages count as clean and no other would
-// write them: so all that no mark names as durable is written again.
+// The recovered tail may exist only in the page cache, after a kill or a failed sync. A failed sync
+// leaves its pages marked clean, so everything after the last mark is written again.
 Status Wal::make_durable(Disk& disk) {
   Bytes tail(static_cast<std::size_t>(written_ - marked_), '\0');
   const auto count = file_->read_at(marked_, tail);
@@ -201,8 +199,7 @@ Status Wal::sync() {
   if (!synced) return poison(std::move(synced).error());
   durable_ = written_;
   unsynced_ = false;
-  // A vote that is lost to damage could be given twice, so it does not wait for the next batch to
-  // become known as durable.
+  // Mark a vote at once. If its damage passed for a torn write, the node could vote twice.
   if (std::exchange(vote_pending_, false)) return write_mark();
   return {};
 }
@@ -222,7 +219,7 @@ Status Wal::reset(raft::EntryId base, const raft::HardState& hard_state) {
   KV_CHECK(hard_state.current_term >= hard_state_.current_term, "terms never go back");
   SegmentHeader header = next_header(base, hard_state);
   header.starts_anew = true;
-  KV_TRY(turn(0, header));
+  KV_TRY(rotate(0, header));
   hard_state_ = hard_state;
   terms_.reset(base);
   while (segments_.size() > 1) KV_TRY(retire_oldest());

@@ -1,14 +1,13 @@
-// The write-ahead log: what consensus must not forget, in the order in which it was decided.
+// The write-ahead log (WAL): Raft's entries, term and vote.
 //
-// Segment files are filled with zeroes ahead of the writer, so that a sync writes data only, and
-// are recycled under a new sequence number, whose checksums reject what is left in them. Every
-// record's checksum covers the one before it, so that after a cut nothing stale can follow by
-// accident. Each write begins with a mark that names the offset known to be durable: after a crash
-// an unsynced tail may be torn and is cut, but damage below such an offset is corruption, never
-// cut. docs/format.md has every byte.
+// Segments are zero-filled ahead of the writer, so a sync changes no metadata. A recycled segment
+// gets a new sequence number, which invalidates its old checksums. Checksums are chained, so no
+// stale record can follow a truncated tail. Each write begins with a mark that records the durable
+// offset. Recovery truncates a torn tail after that offset, and reports damage before it as
+// corruption. See docs/format.md.
 //
-// A failed write or sync ends the log: it is never retried, and every later call gives the first
-// error. That includes kDiskFull.
+// A failed write or sync is fatal, including kDiskFull. It is never retried, and all later calls
+// return the same error.
 //
 // Thread-safety: none; one thread at a time (the WAL writer's, or the reactor's at small depth).
 #pragma once
@@ -35,7 +34,7 @@ namespace kvcluster::storage {
 
 struct WalOptions {
   std::uint64_t segment_bytes = 64U << 20U;
-  // A segment that was not ready beforehand grows by so many zeroes at a time.
+  // The step by which the active segment grows.
   std::uint64_t grow_bytes = 1U << 20U;
   // Segments kept ready for when the newest one is full; more are removed.
   std::size_t spare_segments = 2;
@@ -47,7 +46,7 @@ struct WalOptions {
   std::uint64_t retained_bytes = 32U << 20U;
 };
 
-// Whose log it is; stands in every segment.
+// The log's owner, stored in every segment header.
 struct WalIdentity {
   NodeId node;
   raft::Incarnation incarnation{};
@@ -82,8 +81,8 @@ class Wal {
                                                  const WalIdentity& identity,
                                                  Index checkpointed = {});
 
-  // Makes a segment after `newest`, durably, that starts the log anew before the first entry:
-  // whatever the others hold is void, and goes with the next open().
+  // Durably creates a segment after `newest` that starts an empty log. The next open() deletes all
+  // older segments.
   [[nodiscard]] static Status renew(Disk& disk, const WalOptions& options,
                                     const WalIdentity& identity, std::uint64_t newest,
                                     const raft::HardState& hard_state);
@@ -92,42 +91,38 @@ class Wal {
   Wal(const Wal&) = delete;
   Wal& operator=(const Wal&) = delete;
 
-  // Takes a batch over: log reset (see reset(); durable at once), hard state, truncation, entries.
-  // The rest is durable after the next sync().
-  // A batch with nothing to write is fine. Batches must fit the log: entries follow each other,
-  // and a truncation starts inside the log.
-  // Errors: kLimitExceeded: the batch is too large and was ignored. Any other ends the log.
+  // Appends a batch: log reset, hard state, truncation, then entries. A reset is durable on return,
+  // and the rest after the next sync(). The batch may be empty.
+  // Requires: entries are consecutive, and a truncation starts inside the log.
+  // Errors: kLimitExceeded: the batch is too large and was ignored. All others are fatal.
   [[nodiscard]] Status append(const raft::PersistBatch& batch);
 
-  // Makes all appended batches durable: one write, one sync. Errors: any ends the log.
+  // Makes all appended batches durable with one write and one sync.
   [[nodiscard]] Status sync();
 
-  // Notes in the log, without a sync, up to where it is durable. Call it when idle: damage that
-  // hits the newest batch is then told from a torn write.
+  // Records the durable offset, without a sync. Call it when idle, so that recovery can distinguish
+  // damage to the last batch from a torn write.
   [[nodiscard]] Status write_mark();
 
-  // The log starts anew after `base`, because a snapshot replaced it; durable on return. All
-  // entries go. Errors: any ends the log.
+  // Discards all entries and continues after `base`, the end of a snapshot. Durable on return.
   [[nodiscard]] Status reset(raft::EntryId base, const raft::HardState& hard_state);
 
-  // Gives up the oldest segments that hold no entry after `through`, or after what an earlier call
-  // has named: the newest segment stays each time, until there is another. Requires: `through` is
-  // covered by a durable checkpoint. Errors: any ends the log.
+  // Retires the closed segments that hold no entry after the highest `through` so far.
+  // Requires: a durable checkpoint covers `through`.
   [[nodiscard]] Status compact(Index through);
   // While set, compact() deletes the spare segments and closes a large active segment early, so
   // that it can be deleted too. Thread-safe.
   void set_disk_low(bool low) { disk_low_ = low; }
 
   [[nodiscard]] WalPosition durable_position() const;
-  // A mark in the log names all that is durable: damage to it is told from a torn write. Else the
-  // newest batch, or the end of a sealed segment without a successor, is not named yet.
+  // Whether a mark covers everything that is durable. See write_mark().
   [[nodiscard]] bool all_marked() const { return marked_ == durable_; }
   [[nodiscard]] WalPosition appended_position() const;
   [[nodiscard]] raft::EntryId base() const { return terms_.base(); }
   [[nodiscard]] raft::EntryId last() const { return terms_.last(); }
   [[nodiscard]] const raft::HardState& hard_state() const { return hard_state_; }
   [[nodiscard]] std::size_t segment_count() const { return segments_.size(); }
-  // Of all its files, the spare ones too.
+  // The size of all segments, including spare ones.
   [[nodiscard]] std::uint64_t file_bytes() const;
   [[nodiscard]] WalReader& reader() { return reader_; }
   [[nodiscard]] SpareSegments& spares() { return spares_; }
@@ -147,7 +142,7 @@ class Wal {
   [[nodiscard]] Status poison(Error error);
   [[nodiscard]] Status allocate(std::uint64_t bytes);
   [[nodiscard]] Status grow_to(std::uint64_t end);
-  [[nodiscard]] Status turn(std::uint64_t bytes, const SegmentHeader& header);
+  [[nodiscard]] Status rotate(std::uint64_t bytes, const SegmentHeader& header);
   [[nodiscard]] bool fits_segment(std::uint64_t bytes) const;
   [[nodiscard]] Result<SpareSegments::Spare> prepare_segment(std::uint64_t bytes);
   [[nodiscard]] Status retire_oldest();

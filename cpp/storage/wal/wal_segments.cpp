@@ -25,7 +25,7 @@ Status Wal::allocate(std::uint64_t bytes) {
     const bool has_spare = spares_.count() > 0 && fits_segment(bytes);
     if (needed <= options_.segment_bytes && !has_spare) return grow_to(needed);
   }
-  return turn(bytes, next_header(terms_.last(), hard_state_));
+  return rotate(bytes, next_header(terms_.last(), hard_state_));
 }
 
 Status Wal::grow_to(std::uint64_t end) {
@@ -66,10 +66,9 @@ Result<SpareSegments::Spare> Wal::prepare_segment(std::uint64_t bytes) {
   return SpareSegments::Spare{kUnfinishedName, false};
 }
 
-// The old segment is whole and sealed before the new one has a name; the new one's header is
-// durable before it has a name. So a segment that is followed by another is complete, and none
-// without a valid header was ever made by us.
-Status Wal::turn(std::uint64_t bytes, const SegmentHeader& header) {
+// The old segment's seal and the new header are durable before the rename. So a segment with a
+// successor is always complete, and an invalid header always means damage.
+Status Wal::rotate(std::uint64_t bytes, const SegmentHeader& header) {
   auto prepared = prepare_segment(bytes);
   if (!prepared) return poison(std::move(prepared).error());
   std::uint32_t chain = chain_start(header.sequence);
@@ -114,7 +113,7 @@ Status Wal::release_space() {
   if (auto removed = spares_.remove_all(); !removed) return poison(std::move(removed).error());
   const bool is_large = allocated_ > 2 * (kEmptySegmentBytes + options_.grow_bytes);
   if (segments_.size() > 1 || !is_large) return {};
-  KV_TRY(turn(0, next_header(terms_.last(), hard_state_)));
+  KV_TRY(rotate(0, next_header(terms_.last(), hard_state_)));
   return segments_.front().max_index <= compacted_ ? retire_oldest() : Status();
 }
 

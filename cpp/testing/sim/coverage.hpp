@@ -28,7 +28,7 @@ namespace kvcluster::sim {
   X(SnapshotOverCheckpoint, "a snapshot overtook a checkpoint under way")      \
   X(CheckpointMade, "a checkpoint became durable")                             \
   X(CheckpointLost, "a crash lost a checkpoint under way")                     \
-  X(FileRewritten, "a checkpoint was written anew, without free pages")        \
+  X(FileCompacted, "a checkpoint was written anew, without free pages")        \
   X(LogReset, "the log started anew after a snapshot")                         \
   X(LogResetAtStart, "a start found a snapshot but not the log's reset")       \
   X(LogCompacted, "the log was compacted")                                     \

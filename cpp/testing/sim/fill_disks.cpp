@@ -54,7 +54,8 @@ void Cluster::fill_disks_phase(Duration timeout) {
     const std::uint64_t used = UINT64_MAX - node(id).disk().free_bytes();
     size = std::max(size, used + (node(id).serves() ? node(id).quota().required_bytes() : 0));
   }
-  size += random.between(kMinHeadroom, kMaxHeadroom);
+  // The extra space covers the hysteresis and the part of the log that is never released.
+  size += profile_.min_free_disk_bytes / 8 + 2 * step + random.between(kMinHeadroom, kMaxHeadroom);
   for (const std::uint8_t id : quorum_) node(id).disk().set_capacity(size);
   const std::uint64_t earlier_stops = coverage_.count(Path::kDiskFull);
   const auto report = [&](std::string text) {

@@ -164,7 +164,7 @@ void Host::make_node() {
                                  .limit = {.log_bytes = profile.checkpoint_limit_bytes}},
                          .segment_bytes = profile.wal.segment_bytes,
                          .idle = profile.log_idle,
-                         .rewrite_above_bytes = profile.rewrite_above_bytes,
+                         .min_compaction_bytes = profile.min_compaction_bytes,
                          .scrub_interval = profile.scrub_interval,
                          .scrub_step_bytes = profile.scrub_step_bytes};
   options.quota.min_free_bytes = profile.min_free_disk_bytes;

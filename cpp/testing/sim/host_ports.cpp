@@ -22,7 +22,7 @@ constexpr Told kTold[] = {
     {"checkpoint", Path::kCheckpointMade}, {"quota_cleared", Path::kDiskQuota},
     {"diverged", Path::kDiverged},         {"formed", Path::kGenesisTaken},
     {"repair", Path::kRepairBegun},        {"repaired", Path::kRepairEnded},
-    {"rewritten", Path::kFileRewritten},   {"checkpoint_overtaken", Path::kSnapshotOverCheckpoint},
+    {"compacted", Path::kFileCompacted},   {"checkpoint_overtaken", Path::kSnapshotOverCheckpoint},
 };
 
 }  // namespace

@@ -57,7 +57,7 @@ void draw_storage(Random& random, Profile& profile) {
 
 void draw_maintenance(Random random, Profile& profile) {
   profile.min_free_disk_bytes = pick<std::uint64_t>(random, {0, 3000, 20'000, 140'000});
-  profile.rewrite_above_bytes = pick<std::uint64_t>(random, {1000, 20'000, 1U << 20U});
+  profile.min_compaction_bytes = pick<std::uint64_t>(random, {1000, 20'000, 1U << 20U});
   profile.scrub_interval = milliseconds(pick<std::uint64_t>(random, {1, 3000, 3'600'000}));
   profile.scrub_step_bytes = pick<std::uint64_t>(random, {300, 3000, 1U << 20U});
 }

@@ -52,7 +52,7 @@ struct Profile {
   std::size_t watch_buffer_bytes = 4096;              // of changes
   std::size_t little_unsettled = kv::StateMachine::kLittleUnsettled;
   std::uint64_t min_free_disk_bytes = 0;
-  std::uint64_t rewrite_above_bytes = 0;    // of a checkpoint's file
+  std::uint64_t min_compaction_bytes = 0;   // of a checkpoint's file
   std::uint32_t bad_snapshot_permille = 0;  // a byte changes on the way
   std::uint32_t unread_chunk_permille = 0;  // it cannot be read now
 

@@ -201,7 +201,7 @@ TEST_P(StoreTest, ARewrittenCheckpointHoldsTheSameInASmallerFile) {
   EXPECT_LT(before.used_bytes, 100'000U);
 
   table.put(kv::Space::kData, "new", "value");
-  const auto environment = opened.store->rewrite_checkpoint();
+  const auto environment = opened.store->compact_checkpoint();
   ASSERT_TRUE(environment.has_value()) << environment.error().message();
   auto old = table.move_base(*environment);
   ASSERT_TRUE(old.has_value());
