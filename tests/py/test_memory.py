@@ -2,7 +2,6 @@
 
 import random
 import re
-import time
 from pathlib import Path
 
 import redis
@@ -72,10 +71,8 @@ def test_a_lagging_follower_is_served_from_the_wal(start_cluster: StartCluster) 
         for number in range(500):
             client.set(str(number), b"x" * 100_000)
     cluster.restart(follower)
-    deadline = time.monotonic() + 60
-    while cluster.status(follower).applied_index < cluster.status(leader).applied_index:
-        assert time.monotonic() < deadline
-        assert anonymous_bytes(cluster, follower) < limit
+    cluster.wait_for_convergence(timeout=60)
+    assert anonymous_bytes(cluster, follower) < limit
     assert anonymous_bytes(cluster, leader) < limit
     assert cluster.full_hash(follower) == cluster.full_hash(leader)
     assert "snapshot" not in cluster.log(follower).read_text()
