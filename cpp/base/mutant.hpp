@@ -65,7 +65,7 @@ namespace kvcluster {
   X(WallClockLeads, "a new leader begins with the time of its wall clock")                     \
   /* storage and snapshots */                                                                  \
   X(AppliedOutsideCheckpoint, "the applied index is stored apart from the data")               \
-  X(CheckpointUnsettled, "a checkpoint is taken while busy records wait to be hashed")         \
+  X(CheckpointUnhashed, "a checkpoint is taken while busy records wait to be hashed")          \
   X(NoSync, "an append is reported durable without a sync")                                    \
   X(TornTailRefused, "a torn tail keeps the node from starting")                               \
   X(DamageCut, "damage in the middle of the log is cut like a torn tail")                      \

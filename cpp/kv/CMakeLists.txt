@@ -93,20 +93,21 @@ kv_layer(kv
     state/dry_run.cpp
     state/effects.cpp
     state/executor.cpp
+    state/expiry_index.cpp
+    state/garbage.cpp
+    state/hashed_table.cpp
     state/keyspace.cpp
-    state/keyspace_databases.cpp
-    state/keyspace_expiry.cpp
-    state/keyspace_garbage.cpp
-    state/keyspace_sessions.cpp
+    state/keyspace_flush.cpp
     state/meta.cpp
     state/notifications.cpp
     state/operation.cpp
     state/record.cpp
     state/scan_marks.cpp
+    state/session_table.cpp
     state/state_hash.cpp
     state/state_machine.cpp
     state/string_value.cpp
-    state/unsettled_records.cpp
+    state/timers.cpp
     stream/group.cpp
     stream/id.cpp
     stream/stream.cpp

@@ -42,7 +42,7 @@ class Node final : public kv::Progress {
     Checkpoints::Options checkpoints;
     Quota::Options quota;
     std::size_t watch_buffer_bytes = 0;  // for the newest changes; 0: none are kept
-    std::size_t little_unsettled = kv::StateMachine::kLittleUnsettled;
+    std::size_t max_deferred_bytes = kv::StateMachine::kDefaultMaxDeferredBytes;
     LogWriter::Options log;
     std::uint64_t seed = 0;  // for election timeouts
   };

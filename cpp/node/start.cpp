@@ -233,7 +233,7 @@ Status Node::form_with_backup(const replica::Genesis& genesis) {
 // Requires: `restored` is not empty, or a repair is under way.
 Status Node::begin(raft::Restored restored, BytesView state_machine_meta) {
   std::optional<replica::Genesis> genesis;  // none: lost with a damaged log
-  auto state = std::make_unique<kv::StateMachine>(store_->table(), options_.little_unsettled);
+  auto state = std::make_unique<kv::StateMachine>(store_->table(), options_.max_deferred_bytes);
   if (!state_machine_meta.empty()) {
     KV_TRY(state->restore(state_machine_meta));
     if (std::string wrong = judge_state(*state); !wrong.empty()) {

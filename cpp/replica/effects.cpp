@@ -118,7 +118,7 @@ std::size_t Replica::Impl::apply(std::span<const raft::Entry> entries) {
       const bool much = state.work() - work >= kMostWork;
       if (much || replies_must_leave() || options.apply_must_wait()) return all - entries.size();
       const bool is_purge =
-          entry.kind == raft::EntryKind::kCommand && kv::purges(entry.payload.view());
+          entry.kind == raft::EntryKind::kCommand && kv::is_purge_entry(entry.payload.view());
       const Instant begin = is_purge ? state.report_progress().value_or(now) : now;
       apply(entry);
       if (is_purge) {
@@ -224,7 +224,7 @@ void Replica::Impl::tell_all(const PeerMessage& message) {
 void Replica::Impl::compare_roots() {
   if (!root_check_due() || !committed.empty()) return;
   next_root_check = now + options.raft.heartbeat_interval;
-  if (!state.nearly_settled() && now < last_root_check + kMaxRootInterval) return;
+  if (!state.has_cheap_digests() && now < last_root_check + kMaxRootInterval) return;
   last_root_check = now;
   if (const auto report = roots.open(state.digests())) tell_all(*report);
 }

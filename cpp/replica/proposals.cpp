@@ -106,8 +106,7 @@ kv::CommandEntry Replica::Impl::entry_for(const Incoming& write, WallMillis time
   return {.time = time,
           .sender = write.origin.node,
           .forward_id = write.origin.id,
-          .request = write.request.view(),
-          .purges = false};
+          .request = write.request.view()};
 }
 
 // Local writes are stamped in place. The others are copied into one shared buffer.
@@ -127,7 +126,7 @@ std::vector<raft::Propose::Item> Replica::Impl::stamp(std::vector<Incoming>& req
     if (!request.is_write) continue;
     const kv::CommandEntry entry = entry_for(request, time);
     if (request.stamp_room != nullptr) {
-      const std::uint64_t stamp = entry.stamp();
+      const std::uint64_t stamp = entry.time;
       std::memcpy(request.stamp_room, &stamp, sizeof(stamp));
       items.push_back({raft::EntryKind::kCommand, std::move(request.payload)});
       continue;

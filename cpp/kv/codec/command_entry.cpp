@@ -12,7 +12,7 @@ constexpr char kSenderMark = '\xF0';  // no request begins with it
 
 void encode(const CommandEntry& entry, Bytes& out) {
   Encoder encoder(out);
-  encoder.u64(entry.stamp());
+  encoder.u64(entry.time);
   if (entry.sender != kNoNode) {
     out.push_back(kSenderMark);
     encoder.varint(entry.sender.value());
@@ -23,10 +23,8 @@ void encode(const CommandEntry& entry, Bytes& out) {
 
 std::optional<CommandEntry> decode_command_entry(BytesView payload) {
   Decoder in(payload);
-  const std::uint64_t stamp = in.u64();
-  CommandEntry entry{.time = stamp & CommandEntry::kLatestTime,
-                     .purges = (stamp & CommandEntry::kPurgesNothing) == 0};
-  if (in.ok() && payload.substr(sizeof(stamp)).starts_with(kSenderMark)) {
+  CommandEntry entry{.time = in.u64()};
+  if (in.ok() && payload.substr(sizeof(entry.time)).starts_with(kSenderMark)) {
     in.u8();
     entry.sender = NodeId(in.varint());
     entry.forward_id = in.u64();

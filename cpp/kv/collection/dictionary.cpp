@@ -34,7 +34,7 @@ void make_long(ChangingSequence& names) {
 
 Bytes hashed_name(const Keyspace& keyspace, BytesView name) {
   Bytes key;
-  Encoder(key).u64(siphash13(keyspace.name_key(), name));
+  Encoder(key).u64(siphash13(keyspace.records().name_key(), name));
   key.resize(kHashBytes);
   key.append(name);
   return key;

@@ -14,6 +14,9 @@ namespace {
 // In the place of one in a damaged page. Its key has room for a score, or for the hash of a name.
 constexpr Item kLostItem{.key = BytesView("\0\0\0\0\0\0\0\0", sizeof(double)), .value = {}};
 
+// A longer value is freed lazily, because overwriting it would hash its old bytes.
+constexpr std::size_t kMaxOverwrittenBytes = 16U << 10U;
+
 // It is joined with a neighbour if they fit into one.
 bool is_small(std::size_t page_bytes) { return page_bytes <= Sequence::kPageBytes / 4; }
 
@@ -396,7 +399,7 @@ bool ChangingSequence::overwrite_value(const Place& place, const Item& item) {
   if (!place.found) return false;  // damaged
   LeafEntry entry = place.leaf.leaf_entry(place.index);
   if (entry.long_key || entry.item.key != item.key) return false;
-  if (!entry.long_value || entry.long_value.bytes > Pages::kLongBytes) return false;
+  if (!entry.long_value || entry.long_value.bytes > kMaxOverwrittenBytes) return false;
   if (entry.long_value.bytes != item.value.size()) {
     keyspace_.note_length(item.key.size() + item.value.size());
     entry.long_value.bytes = static_cast<std::uint32_t>(item.value.size());
@@ -420,7 +423,7 @@ void ChangingSequence::replace_entries(const Place& place, const Page::Splice& s
   std::vector<std::uint64_t> unused;
   append_owned_pages(place.leaf, splice.first, splice.end, unused);
   change_leaf(place, splice, Cut::kInHalf);
-  for (const std::uint64_t number : unused) keyspace_.abandon(number);
+  for (const std::uint64_t number : unused) keyspace_.garbage().push_tree(number);
 }
 
 void ChangingSequence::erase_in_leaf(const Place& place, std::size_t count) {
@@ -429,7 +432,7 @@ void ChangingSequence::erase_in_leaf(const Place& place, std::size_t count) {
 
 void ChangingSequence::erase(std::uint64_t first, std::uint64_t count) {
   if (count == items_) {
-    if (root_ != 0) keyspace_.abandon(root_);
+    if (root_ != 0) keyspace_.garbage().push_tree(root_);
     items_ = 0;
     return set_root({}, true);
   }
@@ -448,7 +451,7 @@ std::uint64_t ChangingSequence::erase_some(std::uint64_t first, std::uint64_t co
     const std::size_t index = child_by_rank(content, first, items);
     place.step(content, index);
     if (first == 0 && items <= count) {
-      keyspace_.abandon(place.page);
+      keyspace_.garbage().push_tree(place.page);
       climb(place, {}, -static_cast<std::int64_t>(items), Cut::kInHalf);
       return items;
     }

@@ -50,7 +50,7 @@ Evaluation aborted(BytesView request, BytesView cause) {
 Reply Executor::run_entry(Index index, const CommandEntry& entry) {
   begin_entry(index, entry);
   Reply reply = entry.request.empty() ? Reply::ok() : dispatch(entry.request, nullptr);
-  end_entry();
+  end_entry(entry);
   return reply;
 }
 
@@ -70,7 +70,7 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
   if (result.request != entry.request && !inspect_request(result.request)) {
     return aborted(entry.request, "the script's writes or reply cannot be replicated.");
   }
-  end_entry();
+  end_entry(entry);
   return result;
 }
 
@@ -89,23 +89,25 @@ void Executor::begin_entry(Index index, const CommandEntry& entry) {
   index_ = index;
   position_ = 0;
   time_ = std::max(time_, std::min(entry.time, kMaxTimeMs));
-  keyspace_.begin_entry();
-  if (entry.purges) purge();
+  if (entry.is_purge()) fire_timers();
+  write_cost_before_ = keyspace_.records().write_cost();
 }
 
-void Executor::end_entry() {
-  if (const std::uint64_t owed = keyspace_.owed_bytes(); owed > 0) {
-    keyspace_.allow_to_free(owed);
-    // One purge frees a bounded number of pages, and a long string has thousands.
-    constexpr std::uint64_t kBytesPerPurge = Keyspace::kMaxPurge * Page::kFullBytes;
-    for (std::uint64_t bytes = 0; bytes < owed; bytes += kBytesPerPurge) purge();
+// An entry frees twice what it wrote, so that no workload can outpace freeing.
+void Executor::end_entry(const CommandEntry& entry) {
+  const std::uint64_t written = keyspace_.records().write_cost() - write_cost_before_;
+  keyspace_.reclaim(time_, (entry.is_purge() ? kPurgeBudget : kEntryBudget) + 2 * written);
+}
+
+// Only purge entries fire timers. After a stall the leader delays those entries, so that the
+// confirmations of delivered pops are applied first.
+void Executor::fire_timers() {
+  for (std::uint64_t cost = 0; cost < kPurgeBudget;) {
+    const auto request = keyspace_.timers().take_due(time_);
+    if (!request) return;
+    run_command(*request, nullptr);
+    cost += record_cost(request->size());
   }
-}
-
-void Executor::purge() {
-  const Bytes timer_request = keyspace_.purge_due(time_);
-  keyspace_.notify(nullptr);
-  if (!timer_request.empty()) run_command(timer_request, nullptr);
 }
 
 Reply Executor::dispatch(BytesView encoded, Bytes* logged) {
@@ -124,7 +126,7 @@ Reply Executor::dispatch(BytesView encoded, Bytes* logged) {
 Reply Executor::run_once(BytesView encoded, Bytes* logged) {
   const OnceRequest once = trusted(decode_once(encoded));
   if (logged != nullptr) encode_once_header(once.client, once.sequence, *logged);
-  auto last = keyspace_.session(once.client);
+  auto last = keyspace_.sessions().find(once.client);
   if (mutated(Mutant::kSessionForgotten)) last.reset();
   if (last && once.sequence <= last->sequence) {
     log_reply(Reply::nil(), logged);  // never runs: every node finds the same session
@@ -133,15 +135,15 @@ Reply Executor::run_once(BytesView encoded, Bytes* logged) {
           fmt::format("ERR KV.ONCE sequence {} is older than the last one, {}, of this client",
                       once.sequence, last->sequence));
     }
-    return keyspace_.saved_reply(once.client, *last);
+    return keyspace_.sessions().saved_reply(once.client, *last);
   }
   Reply reply = dispatch(once.request, logged);
-  keyspace_.write_session({.client = once.client,
-                           .user = summarize_request(once.request).user,
-                           .sequence = once.sequence,
-                           .revision = index_.value(),
-                           .now = time_,
-                           .reply = reply});
+  keyspace_.sessions().write({.client = once.client,
+                              .user = summarize_request(once.request).user,
+                              .sequence = once.sequence,
+                              .revision = index_.value(),
+                              .now = time_,
+                              .reply = reply});
   return reply;
 }
 

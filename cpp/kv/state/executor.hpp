@@ -20,6 +20,11 @@ struct Evaluation {
 
 class Executor {
  public:
+  // The record_cost() that an ordinary entry and a purge entry free, besides twice what they wrote.
+  // All nodes must use the same values.
+  static constexpr std::uint64_t kEntryBudget = 1U << 10U;
+  static constexpr std::uint64_t kPurgeBudget = 1U << 20U;
+
   // `time` and `wall_ahead`: see Meta. All arguments must outlive the executor.
   Executor(Keyspace& keyspace, Users& users, WallMillis& time, std::int64_t& wall_ahead,
            ScriptEngine* scripts = nullptr)
@@ -41,8 +46,8 @@ class Executor {
 
  private:
   void begin_entry(Index index, const CommandEntry& entry);
-  void end_entry();
-  void purge();
+  void end_entry(const CommandEntry& entry);
+  void fire_timers();
   void check_size(BytesView logged) const;
 
   // In a dry run, these append the form of the request that will be logged to `logged`. Otherwise
@@ -61,7 +66,8 @@ class Executor {
   WallMillis& time_;
   std::int64_t& wall_ahead_;
 
-  Index index_;                         // of the current entry
+  Index index_;  // of the current entry
+  std::uint64_t write_cost_before_ = 0;
   std::uint64_t position_ = 0;          // of the current command in its transaction
   std::size_t logged_reply_bytes_ = 0;  // of the request that is being evaluated
   Draws read_draws_;                    // of all reads outside the log

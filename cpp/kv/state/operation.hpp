@@ -42,7 +42,7 @@ struct Reading {
 
   [[nodiscard]] Meter& meter() const { return keyspace.meter(); }
   [[nodiscard]] Slot find(BytesView key) const { return keyspace.look_up(database, key, now); }
-  [[nodiscard]] Partition partition() const { return keyspace.partition_of(database); }
+  [[nodiscard]] Partition partition() const { return keyspace.databases().partitions[database]; }
 };
 
 struct Writing {

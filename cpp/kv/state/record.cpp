@@ -30,23 +30,4 @@ Record decode_record(BytesView stored) {
   return record;
 }
 
-void encode(const Session& session, Bytes& out) {
-  Encoder encoder(out);
-  encoder.varint(session.sequence);
-  encoder.varint(session.revision);
-  encoder.varint(session.expire_at_ms);
-  encoder.raw(session.reply);
-}
-
-Session decode_session(BytesView stored) {
-  Decoder decoder(stored);
-  Session session;
-  session.sequence = decoder.varint();
-  session.revision = decoder.varint();
-  session.expire_at_ms = decoder.varint();
-  session.reply = decoder.raw(decoder.remaining());
-  KV_CHECK(decoder.ok(), "a stored session is damaged");
-  return session;
-}
-
 }  // namespace kvcluster::kv

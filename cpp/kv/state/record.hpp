@@ -1,4 +1,4 @@
-// What the table holds under a key: the stored bytes of kData and kSession.
+// The stored form of a key's value.
 #pragma once
 
 #include <cstdint>
@@ -42,21 +42,5 @@ struct Record {
 void encode(const Record& record, Bytes& out);
 // Requires: bytes that encode() made; anything else in the table is damage and ends the process.
 [[nodiscard]] Record decode_record(BytesView stored);
-
-// kSession, the key being the client's id:
-// varint sequence | varint revision | varint expire_at_ms | encoded reply to the end.
-struct Session {
-  std::uint64_t sequence = 0;   // of the last command applied
-  std::uint64_t revision = 0;   // the log index of that command
-  WallMillis expire_at_ms = 0;  // in cluster time
-  BytesView reply;              // borrowed; empty if it is long (keyspace_sessions.cpp)
-};
-
-void encode(const Session& session, Bytes& out);
-// Requires: bytes that encode() made.
-[[nodiscard]] Session decode_session(BytesView stored);
-
-// The default of the cluster setting session-timeout: one day, far beyond any client's deadline.
-inline constexpr WallMillis kSessionIdleMs = 86'400'000;
 
 }  // namespace kvcluster::kv

@@ -47,7 +47,8 @@ void prefetch(const Table& table, const Keyspace& keyspace, std::span<const Byte
   absl::InlinedVector<TableKey, StateMachine::kExpectedEntries> positions;
   for (const BytesView each : all) {
     const BytesView key = peek_key(request_in(each));
-    if (!key.empty() && !is_long_key(key)) positions.emplace_back(keyspace.partition_of(0), key);
+    if (!key.empty() && !is_long_key(key))
+      positions.emplace_back(keyspace.databases().partitions[0], key);
   }
   absl::InlinedVector<BytesView, StateMachine::kExpectedEntries> keys;
   for (const TableKey& position : positions) keys.push_back(position.view());
@@ -98,8 +99,8 @@ struct StateMachine::Impl {
   Bytes entry_head;  // kept for its memory
 };
 
-StateMachine::StateMachine(Table& table, std::size_t little_unsettled)
-    : impl_(std::make_unique<Impl>(table)), little_unsettled_(little_unsettled) {}
+StateMachine::StateMachine(Table& table, std::size_t max_deferred_bytes)
+    : impl_(std::make_unique<Impl>(table)), max_deferred_bytes_(max_deferred_bytes) {}
 
 StateMachine::~StateMachine() = default;
 
@@ -142,7 +143,8 @@ Reply StateMachine::apply(LogPosition at, BytesView payload) {
   const auto entry = decode_command_entry(payload);
   KV_CHECK(entry, "a command entry begins with its time");
   Reply reply = impl_->executor.run_entry(at.index, *entry);
-  if (unsettled() > most_unsettled()) settle(most_unsettled() - little_unsettled_);
+  HashedTable& records = impl_->keyspace.records();
+  if (records.deferred_bytes() > max_deferred_bytes_) records.hash_deferred();
   impl_->finish(at, EntryType::kCommand, payload);
   return reply;
 }
@@ -235,20 +237,18 @@ bool StateMachine::are_short_collections(Database database, std::span<const Byte
 
 Keyspace::Counters StateMachine::counters() const { return impl_->keyspace.counters(); }
 
-std::uint64_t StateMachine::session_count() const { return impl_->keyspace.session_count(); }
+std::uint64_t StateMachine::session_count() const { return impl_->keyspace.sessions().size(); }
 
 const std::shared_ptr<const UserMap>& StateMachine::users() const { return impl_->users.all(); }
 
-std::uint64_t StateMachine::work() const {
-  return impl_->keyspace.hashed_bytes() + impl_->meter.work();
+std::uint64_t StateMachine::work() const { return impl_->meter.work(); }
+
+bool StateMachine::has_cheap_digests() const {
+  return impl_->keyspace.records().deferred_bytes() <= max_deferred_bytes_ / 8;
 }
 
-std::size_t StateMachine::unsettled() const { return impl_->keyspace.unsettled(); }
-
-void StateMachine::settle(std::size_t left) { impl_->keyspace.settle(left); }
-
 Digests StateMachine::digests() const {
-  impl_->keyspace.settle();
+  impl_->keyspace.records().hash_deferred();
   impl_->last_digests = peek_digests();
   return *impl_->last_digests;
 }
@@ -256,12 +256,12 @@ Digests StateMachine::digests() const {
 Digests StateMachine::peek_digests() const {
   return {.index = impl_->meta.index,
           .history = history(),
-          .state = impl_->keyspace.settled_hash().root(impl_->meta.index.value()),
+          .state = impl_->keyspace.records().peek_hash().root(impl_->meta.index.value()),
           .keys = key_count()};
 }
 
 Digests StateMachine::recent_digests() const {
-  if (nearly_settled() || !impl_->last_digests) return digests();
+  if (has_cheap_digests() || !impl_->last_digests) return digests();
   Digests last = *impl_->last_digests;
   last.keys = key_count();
   return last;
@@ -270,21 +270,21 @@ Digests StateMachine::recent_digests() const {
 Digest StateMachine::history() const { return impl_->meta.history.digest(); }
 
 Digest StateMachine::full_digest() const {
-  impl_->keyspace.settle();
+  impl_->keyspace.records().hash_deferred();
   return canonical_digest(impl_->table, parts_of(impl_->meta), impl_->meter);
 }
 
 Digest StateMachine::recompute_state_digest() const {
-  impl_->keyspace.settle();
+  impl_->keyspace.records().hash_deferred();
   return recompute_state_hash(impl_->table, parts_of(impl_->meta), impl_->hash.key())
       .root(impl_->meta.index.value());
 }
 
 void StateMachine::encode_meta(Bytes& out) const {
-  if (!mutated(Mutant::kCheckpointUnsettled)) impl_->keyspace.settle();
+  if (!mutated(Mutant::kCheckpointUnhashed)) impl_->keyspace.records().hash_deferred();
   encode(impl_->meta,
          {.keys = impl_->keyspace.databases().keys,
-          .sessions = impl_->keyspace.session_count(),
+          .sessions = impl_->keyspace.sessions().size(),
           .longest_value = impl_->keyspace.longest_value(),
           .erased = impl_->keyspace.erased()},
          impl_->hash, out);

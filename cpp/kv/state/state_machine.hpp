@@ -37,8 +37,10 @@ struct Digests {
 class StateMachine {
  public:
   // An empty state, or what encode_meta() saved together with this very table.
-  // `table` must outlive the state machine. `little_unsettled`: see there.
-  explicit StateMachine(Table& table, std::size_t little_unsettled = kLittleUnsettled);
+  // `table` must outlive the state machine.
+  // `max_deferred_bytes` bounds deferred hashing (hashed_table.hpp), and affects only timing.
+  static constexpr std::size_t kDefaultMaxDeferredBytes = 8U << 20U;
+  explicit StateMachine(Table& table, std::size_t max_deferred_bytes = kDefaultMaxDeferredBytes);
   ~StateMachine();
   StateMachine(const StateMachine&) = delete;
   StateMachine& operator=(const StateMachine&) = delete;
@@ -79,9 +81,9 @@ class StateMachine {
   // request, unchanged. So a leader can keep room for the time and stamp it in place.
   static constexpr std::size_t kEntryTimeBytes = 8;
   static void encode_entry(WallMillis time, BytesView encoded_request, Bytes& out);
-  // An entry that only moves the cluster time, so that what is due expires.
+  // A purge entry (command_entry.hpp).
   static void encode_clock_entry(WallMillis time, Bytes& out);
-  // One that also says where the wall clocks stand now.
+  // An entry that sets the offset of the wall clocks.
   static void encode_wall_ahead_entry(WallMillis time, std::int64_t wall_ahead, Bytes& out);
   // What such an entry says of them; nullopt: another one.
   [[nodiscard]] static std::optional<std::int64_t> wall_ahead_in(BytesView payload);
@@ -123,22 +125,10 @@ class StateMachine {
   // Of this object, not of the state.
   [[nodiscard]] Keyspace::Counters counters() const;
 
-  // Busy records and pages are hashed late. How much waits for that, about in KiB (up to 2 KiB
-  // count as one): a microsecond or two each, which digests() and encode_meta() take. Never more
-  // than most_unsettled().
-  [[nodiscard]] std::size_t unsettled() const;
-  // So little that digests() holds nobody up; all other bounds of it are multiples. Changes nothing
-  // but the time: the simulator, whose states are small, chooses less. At least 1.
-  [[nodiscard]] std::size_t little_unsettled() const { return little_unsettled_; }
-  static constexpr std::size_t kLittleUnsettled = 1024;
-  [[nodiscard]] std::size_t most_unsettled() const { return 32 * little_unsettled_; }
-  [[nodiscard]] bool nearly_settled() const { return unsettled() <= little_unsettled_; }
-  // Hashes some, until no more than `left` waits. Changes nothing but the time.
-  void settle(std::size_t left);
-
+  // Whether digests() has at most an eighth of the limit to hash: about a millisecond of work.
+  [[nodiscard]] bool has_cheap_digests() const;
   [[nodiscard]] Digests digests() const;
-  // The same, but what is unsettled stays so, and is hashed anew with each call: for a checker
-  // that must not change what it looks at.
+  // Like digests(), but deferred records stay deferred. For checkers, which must not affect a run.
   [[nodiscard]] Digests peek_digests() const;
   // As digests() if that is cheap; else what digests() gave last, with its index. `keys` is of now.
   [[nodiscard]] Digests recent_digests() const;
@@ -150,8 +140,7 @@ class StateMachine {
   [[nodiscard]] Digest recompute_state_digest() const;
 
   // All that is not in the table, for a checkpoint: index, term, time, digests, counts, hash key,
-  // cluster payload, configuration bytes. To be called before the table is saved, which has the
-  // newest pages only from here on.
+  // cluster payload, configuration bytes. Call it before the table is saved.
   void encode_meta(Bytes& out) const;
   // Continues from a checkpoint or a snapshot. Errors: kCorruption, kVersionMismatch.
   [[nodiscard]] Status restore(BytesView meta);
@@ -162,7 +151,7 @@ class StateMachine {
  private:
   struct Impl;
   std::unique_ptr<Impl> impl_;
-  std::size_t little_unsettled_;
+  std::size_t max_deferred_bytes_;
 };
 
 }  // namespace kvcluster::kv

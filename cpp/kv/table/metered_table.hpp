@@ -38,13 +38,6 @@ class MeteredTable {
       return visitor(key, value);
     });
   }
-  void prefetch(Space space, std::span<const BytesView> keys) const {
-    table_.prefetch(space, keys);
-  }
-  [[nodiscard]] bool fetch(Space space, std::span<const BytesView> keys,
-                           std::size_t records) const {
-    return table_.fetch(space, keys, records);
-  }
   [[nodiscard]] bool damaged() const { return table_.damaged(); }
   void put(Space space, BytesView key, BytesView value) {
     count_write(value.size());

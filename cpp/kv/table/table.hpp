@@ -65,13 +65,6 @@ class Table {
   // How many to name at a time: the first is still near when the last was brought.
   static constexpr std::size_t kPrefetchedKeys = 32;
 
-  // Whether so many `records` from each of these keys on can be read without a wait for the disk.
-  // If not, some of them are on their way: ask again later. Changes nothing but the time.
-  [[nodiscard]] virtual bool fetch(Space /*space*/, std::span<const BytesView> /*keys*/,
-                                   std::size_t /*records*/) const {
-    return true;
-  }
-
   // A damaged record was given as absent. The owner of the table throws away what is computed from
   // here on, so that the state machine need not wonder at what is missing.
   [[nodiscard]] virtual bool damaged() const { return false; }

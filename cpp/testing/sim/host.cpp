@@ -172,7 +172,7 @@ void Host::make_node() {
                  .inline_entries = profile.reactor_entries,
                  .inline_bytes = profile.reactor_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;
-  options.little_unsettled = profile.little_unsettled;
+  options.max_deferred_bytes = profile.max_deferred_bytes;
   options.seed = random_.next();
   node_.emplace(std::move(options),
                 node::Ports{*this, workers_, *this, *this, *peers_, *this, *this});

@@ -130,9 +130,10 @@ void draw_evaluation(Random random, Profile& profile) {
   limits.max_request_bytes = 64U << 10U;
 }
 
-// So little that comparisons and checkpoints wait for the hash, as they do under a real load.
+// A low limit lets the small states of the simulator reach it.
 void draw_deferred_hashing(Random random, Profile& profile) {
-  if (random.chance(1, 3)) profile.little_unsettled = pick<std::size_t>(random, {1, 1, 3});
+  if (random.chance(1, 3))
+    profile.max_deferred_bytes = pick<std::size_t>(random, {8, 8, 24}) << 10U;
 }
 
 void draw_beginning(Random random, Profile& profile) {
@@ -254,8 +255,8 @@ std::string describe(const Profile& profile) {
   if (profile.upgrade_interval > Duration{}) {
     kinds += fmt::format(" upgrade each {} ms", profile.upgrade_interval.count() / 1000);
   }
-  if (profile.little_unsettled != kv::StateMachine::kLittleUnsettled) {
-    kinds += fmt::format(" hashed late above {} KiB", profile.little_unsettled);
+  if (profile.max_deferred_bytes != kv::StateMachine::kDefaultMaxDeferredBytes) {
+    kinds += fmt::format(" deferred hashing up to {} bytes", profile.max_deferred_bytes);
   }
   if (profile.clone_interval > Duration{}) {
     kinds += fmt::format(" clone each {} ms", profile.clone_interval.count() / 1000);

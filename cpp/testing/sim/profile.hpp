@@ -50,7 +50,7 @@ struct Profile {
       std::chrono::milliseconds(5);  // without a write; then it gets a spare segment
   std::uint64_t checkpoint_limit_bytes = UINT64_MAX;  // log growth at which apply waits
   std::size_t watch_buffer_bytes = 4096;              // of changes
-  std::size_t little_unsettled = kv::StateMachine::kLittleUnsettled;
+  std::size_t max_deferred_bytes = kv::StateMachine::kDefaultMaxDeferredBytes;
   std::uint64_t min_free_disk_bytes = 0;
   std::uint64_t min_compaction_bytes = 0;   // of a checkpoint's file
   std::uint32_t bad_snapshot_permille = 0;  // a byte changes on the way

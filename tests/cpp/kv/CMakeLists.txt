@@ -1,6 +1,5 @@
 kv_test(kv
   SOURCES
-    abandoned_pages_test.cpp
     bit_commands_test.cpp
     bitfield_commands_test.cpp
     change_observer_test.cpp
@@ -9,6 +8,7 @@ kv_test(kv
     command_table_test.cpp
     damaged_records_test.cpp
     databases_test.cpp
+    deferred_hashing_test.cpp
     dictionary_test.cpp
     digests_test.cpp
     dry_run_test.cpp
@@ -16,18 +16,18 @@ kv_test(kv
     encode_request_test.cpp
     error_line_test.cpp
     expiry_commands_test.cpp
-    fetch_for_purge_test.cpp
     geo_test.cpp
     glob_test.cpp
     hyperloglog_test.cpp
     inspect_request_test.cpp
     keyspace_commands_test.cpp
     large_collections_test.cpp
+    lazy_freeing_test.cpp
     lcs_command_test.cpp
     long_double_test.cpp
-    long_work_test.cpp
     long_keys_test.cpp
     long_values_test.cpp
+    long_work_test.cpp
     map_table_test.cpp
     object_commands_test.cpp
     overflow_test.cpp
@@ -45,6 +45,5 @@ kv_test(kv
     string_commands_test.cpp
     string_value_test.cpp
     transaction_test.cpp
-    unsettled_records_test.cpp
     users_test.cpp
   DEPENDS kv script fmt::fmt)

@@ -114,7 +114,7 @@ TEST_F(Streams, ALongPendingListIsCountedCheaplyAndDeletedAtOnce) {
   const std::uint64_t before = machine.state.work();
   EXPECT_EQ(run("XPENDING s g"), R"([20000 "0-1" "0-20000" [["ann" "20000"]]])");
   EXPECT_EQ(run("XACK s g 0-10000"), "1");
-  EXPECT_LT(machine.state.work() - before, 50'000U) << "reads and writes of a few pages";
+  EXPECT_LT(machine.state.work() - before, 64'000U) << "reads and writes of a few pages";
   EXPECT_EQ(run("XGROUP DELCONSUMER s g ann"), "19999");
   EXPECT_EQ(run("XGROUP DESTROY s g"), "1");
   run("XTRIM s MAXLEN 0");

@@ -43,7 +43,7 @@ class Replay : public ::testing::Test {
 
 TEST_F(Replay, EndsAtAMomentWhetherOrNotTheEntriesPurge) {
   for (const WallMillis time : {1000U, 2000U, 3000U}) {
-    add(raft::EntryKind::kCommand, kv::CommandEntry{.time = time, .purges = false});
+    add(raft::EntryKind::kCommand, kv::CommandEntry{.time = time});
   }
   EXPECT_FALSE(state->replay(frames, {.wall = 2500}).value());
   EXPECT_EQ(state->applied(), Index(3));

@@ -13,7 +13,7 @@ Reply change_user(const Writing& writing, const Request& request) {
 }
 
 Reply remove_users(const Writing& writing, const Request& request) {
-  writing.keyspace.erase_replies_of(request.args);
+  writing.keyspace.sessions().erase_replies_of(request.args);
   return writing.users.remove(request.args);
 }
 

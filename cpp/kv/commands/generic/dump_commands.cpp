@@ -80,7 +80,7 @@ void put_collection(const Writing& writing, BytesView key, Record record) {
   record.revision = writing.index.value();
   if (!record.due(writing.now)) return writing.keyspace.write(writing.find(key), record, true);
   writing.keyspace.erase(writing.find(key));
-  for (const std::uint64_t page : pages_of(record)) writing.keyspace.abandon(page);
+  for (const std::uint64_t page : pages_of(record)) writing.keyspace.garbage().push_tree(page);
 }
 
 // Returns false, and writes nothing, if the body is malformed.

@@ -15,7 +15,7 @@ constexpr std::size_t kIndexBytes = sizeof(std::uint64_t);
 
 Reply confirm_pops(const Writing& writing, const Request& request) {
   for (BytesView left = request.args[0]; !left.empty(); left.remove_prefix(kIndexBytes)) {
-    writing.keyspace.cancel_timer(big_endian(left.substr(0, kIndexBytes)));
+    writing.keyspace.timers().cancel(big_endian(left.substr(0, kIndexBytes)));
   }
   return Reply::ok();
 }
@@ -58,7 +58,7 @@ void keep_popped(const Writing& writing, const Request& pop, BytesView key,
   }
   Bytes encoded;
   encode(push, encoded);
-  writing.keyspace.set_timer(writing.index.value(), writing.now + kReturnAfterMs, encoded);
+  writing.keyspace.timers().set(writing.index.value(), writing.now + kReturnAfterMs, encoded);
 }
 
 void encode_confirmation(std::span<const Index> pops, Bytes& out) {

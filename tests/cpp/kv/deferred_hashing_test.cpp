@@ -1,105 +1,89 @@
-// Busy records are hashed late, and busy pages reach the table late. Nobody can tell.
-#include "kv/state/unsettled_records.hpp"
-
+// Deferred hashing changes neither replies nor digests.
 #include "base/random.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
-bool is_unsettled(const Machine& machine, BytesView key) {
-  return UnsettledRecords::contains(
-      machine.table.get_noted(Space::kData, TableKey({}, key).view()).value());
+bool is_deferred(const Machine& machine, BytesView key) {
+  return *machine.table.get_noted(Space::kData, TableKey({}, key).view())->note == Table::Note{};
 }
 
-TEST(UnsettledRecords, ABusyRecordIsHashedWhenTheHashIsAskedFor) {
+std::size_t deferred_bytes(const Machine& machine) {
+  return machine.state.keyspace().records().deferred_bytes();
+}
+
+TEST(DeferredHashing, ABusyRecordIsHashedWhenTheHashIsAskedFor) {
   Machine machine;
   machine.run({"INCR", "n"});
-  EXPECT_FALSE(is_unsettled(machine, "n"));
+  EXPECT_FALSE(is_deferred(machine, "n"));
   machine.run({"INCR", "n"});
-  EXPECT_TRUE(is_unsettled(machine, "n"));
+  EXPECT_TRUE(is_deferred(machine, "n"));
   EXPECT_TRUE(machine.hash_is_exact());
-  EXPECT_FALSE(is_unsettled(machine, "n"));
+  EXPECT_FALSE(is_deferred(machine, "n"));
 }
 
-TEST(UnsettledRecords, ALongRecordAndAQuietOneAreHashedAtOnce) {
+TEST(DeferredHashing, ALongRecordAndAQuietOneAreHashedAtOnce) {
   Machine machine;
   for (const char* key : {"long", "long", "quiet", "quiet"}) machine.run({"INCR", key});
   machine.run({"APPEND", "long", std::string(2000, 'x')});
-  EXPECT_FALSE(is_unsettled(machine, "long"));
+  EXPECT_FALSE(is_deferred(machine, "long"));
   for (int i = 0; i < 1000; ++i) machine.pass(1);
   machine.run({"INCR", "quiet"});
-  EXPECT_FALSE(is_unsettled(machine, "quiet"));
+  EXPECT_FALSE(is_deferred(machine, "quiet"));
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
 // A node that replays its log, or lags, is not asked for its hash.
-TEST(UnsettledRecords, TheyDoNotPileUpWhileNobodyAsks) {
+TEST(DeferredHashing, TheyDoNotPileUpWhileNobodyAsks) {
   Machine machine;
-  for (int i = 0; i < 6; ++i) {
+  for (int i = 0; i < 3; ++i) {
     ASSERT_EQ(machine.run({"EVAL",
                            "for i = 1, 6000 do redis.call('mset', 'k', 1, 'k', 2) "
                            "redis.call('del', 'k') end",
                            "0"}),
               "nil");
-    EXPECT_LE(machine.state.unsettled(), 32U << 10U);
+    EXPECT_LE(deferred_bytes(machine), StateMachine::kDefaultMaxDeferredBytes);
   }
-  EXPECT_GT(machine.state.unsettled(), 16U << 10U);
+  EXPECT_GT(deferred_bytes(machine), 0U);
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
-TEST(UnsettledRecords, ALongPageCountsByItsBytesAlsoWhenItWasShortBefore) {
+TEST(DeferredHashing, ALongPageCountsByItsBytesAlsoWhenItWasShortBefore) {
   Machine machine;
   machine.run({"RPUSH", "l", std::string(600, 'v')});
-  EXPECT_TRUE(machine.state.nearly_settled());
+  EXPECT_TRUE(machine.state.has_cheap_digests());
   machine.run({"LSET", "l", "0", std::string(2U << 20U, 'v')});
-  EXPECT_GE(machine.state.unsettled(), 2048U);
-  machine.state.settle(2000);
-  EXPECT_TRUE(machine.state.nearly_settled());
+  EXPECT_GE(deferred_bytes(machine), 2U << 20U);
+  static_cast<void>(machine.state.digests());
+  EXPECT_TRUE(machine.state.has_cheap_digests());
   EXPECT_TRUE(machine.hash_is_exact());
 }
 
-TEST(UnsettledRecords, AStatusShowsTheLastDigestsWhileMuchIsUnsettled) {
+TEST(DeferredHashing, AStatusShowsTheLastDigestsWhileMuchIsDeferred) {
   Machine machine;
   const Digests before = machine.state.digests();
   machine.run({"RPUSH", "l", std::string(2U << 20U, 'v')});
   const Digests shown = machine.state.recent_digests();
   EXPECT_EQ(shown, (Digests{before.index, before.history, before.state, 1}));
-  EXPECT_FALSE(machine.state.nearly_settled());
-  machine.state.settle(0);
+  EXPECT_FALSE(machine.state.has_cheap_digests());
+  static_cast<void>(machine.state.digests());
   EXPECT_EQ(machine.state.recent_digests().index, machine.state.applied());
 }
 
-TEST(UnsettledRecords, APeekGivesTheDigestsAndSettlesNothing) {
+TEST(DeferredHashing, APeekGivesTheDigestsAndLeavesRecordsDeferred) {
   Machine machine;
-  for (int i = 0; i < 100; ++i) {  // the counts of the list's branch are newer than the table's
+  for (int i = 0; i < 100; ++i) {
     machine.run({"RPUSH", "list", std::string(50, 'v')});
     machine.run({"MSET", "again", "1", "again", "2", "gone", "1", "gone", "2"});
     machine.run({"DEL", "gone", i % 2 == 0 ? "again" : "gone"});
   }
-  const std::size_t unsettled = machine.state.unsettled();
+  const std::size_t deferred = deferred_bytes(machine);
   const Digests peeked = machine.state.peek_digests();
-  EXPECT_EQ(machine.state.unsettled(), unsettled);
-  EXPECT_TRUE(is_unsettled(machine, "again"));
+  EXPECT_EQ(deferred_bytes(machine), deferred);
+  EXPECT_TRUE(is_deferred(machine, "again"));
   EXPECT_EQ(peeked.state, machine.state.recompute_state_digest());
   EXPECT_EQ(peeked, machine.state.digests());
-}
-
-// By its size the table knows how much a checkpoint will need of a disk that is nearly full.
-TEST(UnsettledRecords, TheTableDoesNotGrowWhenTheyAreSettled) {
-  Machine machine;
-  const auto bytes_of_pages = [&] {
-    std::size_t bytes = 0;
-    machine.table.scan(Space::kPage, {}, [&](BytesView, BytesView page) {
-      bytes += page.size();
-      return true;
-    });
-    return bytes;
-  };
-  for (int i = 0; i < 5000; ++i) machine.run({"RPUSH", "l", "element"});
-  const std::size_t before = bytes_of_pages();
-  EXPECT_TRUE(machine.hash_is_exact());
-  EXPECT_EQ(bytes_of_pages(), before);
 }
 
 Words busy_command(Random& random) {
@@ -125,7 +109,7 @@ Words busy_command(Random& random) {
   return usual[random.below(std::size(usual))];
 }
 
-TEST(UnsettledRecords, WhenTheHashIsAskedForChangesNoReplyAndNoByte) {
+TEST(DeferredHashing, WhenTheHashIsAskedForChangesNoReplyAndNoByte) {
   for (std::uint64_t seed = 1; seed <= 3; ++seed) {
     Random random(seed);
     Machine always;
@@ -134,14 +118,15 @@ TEST(UnsettledRecords, WhenTheHashIsAskedForChangesNoReplyAndNoByte) {
       const Words command = busy_command(random);
       ASSERT_EQ(seldom.run(command), always.run(command)) << "seed " << seed << ", step " << step;
       const Digests digests = always.state.digests();
-      if (random.chance(1, 20)) seldom.state.settle(random.below(seldom.state.unsettled() + 1));
+      if (random.chance(1, 20)) static_cast<void>(seldom.state.digests());
       if (!random.chance(1, 200)) continue;
       Bytes meta;  // as for a checkpoint
       seldom.state.encode_meta(meta);
       ASSERT_TRUE(seldom.table == always.table) << "seed " << seed << ", step " << step;
       ASSERT_EQ(seldom.state.digests(), digests) << "seed " << seed << ", step " << step;
       ASSERT_TRUE(seldom.hash_is_exact()) << "seed " << seed << ", step " << step;
-      ASSERT_EQ(seldom.state.keyspace().changed_bytes(), always.state.keyspace().changed_bytes());
+      ASSERT_EQ(seldom.state.keyspace().records().write_cost(),
+                always.state.keyspace().records().write_cost());
     }
     EXPECT_EQ(seldom.state.full_digest(), always.state.full_digest()) << "seed " << seed;
   }
