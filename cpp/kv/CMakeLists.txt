@@ -88,6 +88,7 @@ kv_layer(kv
     rdb/stream_writer.cpp
     rdb/value.cpp
     reply.cpp
+    state/change_events.cpp
     state/cluster_settings.cpp
     state/databases.cpp
     state/dry_run.cpp
@@ -99,6 +100,7 @@ kv_layer(kv
     state/keyspace.cpp
     state/keyspace_flush.cpp
     state/meta.cpp
+    state/named_records.cpp
     state/notifications.cpp
     state/operation.cpp
     state/record.cpp

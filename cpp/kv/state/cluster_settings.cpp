@@ -55,7 +55,7 @@ const ClusterSetting* find_cluster_setting(BytesView name) {
 
 BytesView setting_text(const Keyspace& keyspace, BytesView name) {
   const ClusterSetting& setting = *find_cluster_setting(name);
-  return keyspace.own_record(Space::kSetting, setting.name).value_or(setting.initial);
+  return keyspace.named().get(Space::kSetting, setting.name).value_or(setting.initial);
 }
 
 std::uint64_t setting_count(const Keyspace& keyspace, BytesView name) {

@@ -22,9 +22,6 @@ constexpr std::size_t kMaxHotBytes = 1024;
 // Garbage is always overdue.
 constexpr WallMillis kGarbageDeadline = 1;
 
-// Spaces other than kData have a single partition.
-constexpr Partition kOwnPartition{};
-
 std::size_t erased_bucket(const Slot& slot) {
   return (crc32c(slot.key) ^ std::to_underlying(slot.partition)) %
          std::tuple_size_v<ErasedRevisions>;
@@ -75,23 +72,11 @@ std::uint64_t Keyspace::last_revision(const Slot& slot) const {
 
 void Keyspace::report(ChangeKind kind, const Slot& slot, BytesView value) {
   const auto database = databases_.owner_of(slot.partition);
-  if (observer_ == nullptr || !database) return;
-  const Change change{kind, slot.key, value, *database};
-  observer_->changed(change);
-  if (notifications_.enabled()) notifications_.changed(change, slot.live);
-}
-
-void Keyspace::publish(const Publication& publication) {
-  if (observer_ != nullptr) observer_->published(publication);
-}
-
-void Keyspace::notify(const Request* cause) {
-  if (!notifications_.enabled() || observer_ == nullptr) return;
-  for (const Publication& each : notifications_.take(cause)) observer_->published(each);
+  if (database) events_.key_changed({kind, slot.key, value, *database}, slot.live);
 }
 
 void Keyspace::reconfigure() {
-  notifications_.configure(setting_text(*this, kNotifySetting));
+  events_.configure(setting_text(*this, kNotifySetting));
   sessions_.set_timeout(1000 * setting_count(*this, kSessionTimeoutSetting));
 }
 
@@ -108,7 +93,7 @@ void Keyspace::write(const Slot& slot, const Record& record, bool is_new_collect
     note_length(decode_chunked_string(record.value).size);
   } else if (!is_stream(record.type)) {
     report(ChangeKind::kCollection, slot, type_name(record.type));
-  } else if (observer_ != nullptr) {
+  } else if (events_.has_observer()) {
     report(ChangeKind::kStream, slot, decode_stream(record).last_id.text());
   }
   // Read before the first change of the table invalidates the slot's views.
@@ -177,35 +162,6 @@ void Keyspace::scan(Partition partition, BytesView from, Visitor visitor) const 
               });
 }
 
-std::optional<BytesView> Keyspace::own_record(Space space, BytesView name) const {
-  const auto stored = table_.get(space, TableKey(kOwnPartition, name).view());
-  if (!stored) return std::nullopt;
-  return value_in_stored(name, *stored);
-}
-
-void Keyspace::write_own_record(Space space, BytesView name, BytesView value) {
-  const TableKey key(kOwnPartition, name);
-  begin_stored_value(name, buffer_);
-  records_.put(space, key.view(), buffer_.append(value));
-}
-
-void Keyspace::erase_own_record(Space space, BytesView name) {
-  const TableKey key(kOwnPartition, name);
-  records_.erase(space, key.view());
-}
-
-void Keyspace::scan_own_records(Space space, OwnVisitor visitor) const {
-  table_.scan(space, {}, [&](BytesView key, BytesView stored) {
-    const StoredPair pair = decode_pair(key, stored);
-    visitor(pair.key, pair.value);
-    return true;
-  });
-}
-
-void Keyspace::announce_message(BytesView key, StreamId id, BytesView fields) {
-  if (observer_ != nullptr) observer_->message_added(key, id, fields);
-}
-
 void Keyspace::reclaim(WallMillis now, std::uint64_t budget) {
   for (std::uint64_t cost = 0; cost < budget;) {
     if (const auto due = expiry_.first_due(now)) {
@@ -219,7 +175,7 @@ void Keyspace::reclaim(WallMillis now, std::uint64_t budget) {
       break;
     }
   }
-  notify(nullptr);
+  events_.notify(nullptr);
 }
 
 std::size_t Keyspace::free_root(std::uint64_t number) {

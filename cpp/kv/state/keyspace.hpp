@@ -16,12 +16,12 @@
 #include "base/bytes.hpp"
 #include "base/time.hpp"
 #include "kv/collection/pages.hpp"
-#include "kv/state/change.hpp"
+#include "kv/state/change_events.hpp"
 #include "kv/state/databases.hpp"
 #include "kv/state/expiry_index.hpp"
 #include "kv/state/garbage.hpp"
 #include "kv/state/hashed_table.hpp"
-#include "kv/state/notifications.hpp"
+#include "kv/state/named_records.hpp"
 #include "kv/state/record.hpp"
 #include "kv/state/scan_marks.hpp"
 #include "kv/state/session_table.hpp"
@@ -103,22 +103,6 @@ class Keyspace {
   [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now) const;
   [[nodiscard]] bool is_freeing() const { return !garbage_.empty(); }
 
-  // --- change events ---
-
-  void observe(ChangeObserver* observer) { observer_ = observer; }
-  void announce_message(BytesView key, StreamId id, BytesView fields);
-  void publish(const Publication& publication);
-  // Publishes the keyspace notifications for the changes that `cause` made; nullptr for expiry.
-  void notify(const Request* cause);
-
-  // Records that do not belong to a key, such as scripts and settings. Names have any length.
-  // Requires: a hashed space that is accessed only through these methods.
-  [[nodiscard]] std::optional<BytesView> own_record(Space space, BytesView name) const;
-  void write_own_record(Space space, BytesView name, BytesView value);
-  void erase_own_record(Space space, BytesView name);
-  using OwnVisitor = absl::FunctionRef<void(BytesView name, BytesView value)>;
-  void scan_own_records(Space space, OwnVisitor visitor) const;
-
   // --- parts ---
 
   [[nodiscard]] const Databases& databases() const { return databases_; }
@@ -127,6 +111,9 @@ class Keyspace {
   [[nodiscard]] HashedTable& records() { return records_; }
   [[nodiscard]] const Pages& pages() const { return pages_; }
   [[nodiscard]] Pages& pages() { return pages_; }
+  [[nodiscard]] const NamedRecords& named() const { return named_; }
+  [[nodiscard]] NamedRecords& named() { return named_; }
+  [[nodiscard]] ChangeEvents& events() { return events_; }
   [[nodiscard]] Garbage& garbage() { return garbage_; }
   [[nodiscard]] SessionTable& sessions() { return sessions_; }
   [[nodiscard]] Timers& timers() { return timers_; }
@@ -170,8 +157,8 @@ class Keyspace {
   Pages pages_{records_};
   SessionTable sessions_{records_, expiry_};
   Timers timers_{records_};
-  ChangeObserver* observer_ = nullptr;
-  Notifications notifications_;
+  NamedRecords named_{records_};
+  ChangeEvents events_;
   Databases databases_;
   std::uint64_t longest_value_ = 0;
   ErasedRevisions erased_{};

@@ -82,7 +82,7 @@ void Keyspace::flush_at_once(std::uint64_t revision) {
       return true;
     });
   }
-  if (observer_ != nullptr) observer_->flushed();
+  events_.database_replaced();
   records_.clear();
   reload_parts();
   longest_value_ = 0;
@@ -104,8 +104,8 @@ void Keyspace::swap_databases(Database one, Database other, std::uint64_t revisi
 
 void Keyspace::mark_replaced(Database database, std::uint64_t revision) {
   databases_.replaced_at[database] = revision;
-  write_own_record(Space::kDatabase, kDatabasesRecord, databases_.encode());
-  if (observer_ != nullptr) observer_->flushed();
+  named_.put(Space::kDatabase, kDatabasesRecord, databases_.encode());
+  events_.database_replaced();
 }
 
 void Keyspace::restore(const KeyCounts& keys, std::uint64_t sessions, std::uint64_t longest_value,
@@ -124,7 +124,7 @@ void Keyspace::reload_parts() {
   garbage_.reload();
   timers_.reload();
   databases_ = {};
-  if (const auto stored = own_record(Space::kDatabase, kDatabasesRecord))
+  if (const auto stored = named_.get(Space::kDatabase, kDatabasesRecord))
     databases_.decode(*stored);
 }
 

@@ -57,7 +57,7 @@ Reply call_handler(Writing&& writing, const Request& request) {
   const auto changes = [&] { return writing.keyspace.writes() + writing.draws.writes; };
   const std::uint64_t changes_before = changes();
   Reply reply = operation.write(writing, request);
-  writing.keyspace.notify(&request);
+  writing.keyspace.events().notify(&request);
   meter.end_command(charged, reply);
   if (effects != nullptr && (!reply.is_error() || changes() != changes_before)) {
     effects->add(request, meter);

@@ -106,7 +106,7 @@ StateMachine::~StateMachine() = default;
 
 void StateMachine::observe(ChangeObserver* observer) {
   impl_->observer = observer;
-  impl_->keyspace.observe(observer);
+  impl_->keyspace.events().set_observer(observer);
 }
 
 void StateMachine::apply_genesis(LogPosition at, const HashKey& key, BytesView payload) {

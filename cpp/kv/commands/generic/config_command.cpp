@@ -38,8 +38,8 @@ bool configure_fits(const Request& request) { return check_settings(request.args
 Reply configure(const Writing& writing, const Request& request) {
   for (std::size_t at = 0; at < request.args.size(); at += 2) {
     const ClusterSetting& setting = *find_cluster_setting(request.args[at]);
-    writing.keyspace.write_own_record(Space::kSetting, setting.name,
-                                      *setting.normalize(request.args[at + 1]));
+    writing.keyspace.named().put(Space::kSetting, setting.name,
+                                 *setting.normalize(request.args[at + 1]));
   }
   writing.keyspace.reconfigure();
   return Reply::ok();

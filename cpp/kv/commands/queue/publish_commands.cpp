@@ -10,9 +10,9 @@ using enum Command::Flag;
 
 // Nodes have different subscribers: the client's session puts its own count in the place of the 0.
 Reply publish_message(const Writing& writing, const Request& request) {
-  writing.keyspace.publish({.channel = Bytes(request.args[0]),
-                            .message = Bytes(request.args[1]),
-                            .is_sharded = request.has(flag::kSharded)});
+  writing.keyspace.events().publish({.channel = Bytes(request.args[0]),
+                                     .message = Bytes(request.args[1]),
+                                     .is_sharded = request.has(flag::kSharded)});
   return Reply::integer(0);
 }
 

@@ -45,7 +45,7 @@ Status check_conflicts(const Keyspace& keyspace, const Libraries& added, LoadPol
 }
 
 void write_library(Keyspace& keyspace, const Library& library) {
-  keyspace.write_own_record(Space::kLibrary, library.name, encode_library(library));
+  keyspace.named().put(Space::kLibrary, library.name, encode_library(library));
   const Bytes id = library_id(library.text);
   for (const LibraryFunction& function : library.functions) {
     Bytes record;
@@ -54,7 +54,7 @@ void write_library(Keyspace& keyspace, const Library& library) {
     out.bytes(library.name);
     out.bytes(id);
     out.boolean(function.writes());
-    keyspace.write_own_record(Space::kFunction, lower_case(function.name), record);
+    keyspace.named().put(Space::kFunction, lower_case(function.name), record);
   }
 }
 
@@ -90,7 +90,7 @@ std::optional<Library> decode_library(BytesView encoded) {
 }
 
 std::optional<StoredFunction> find_function(const Keyspace& keyspace, BytesView name) {
-  const auto record = keyspace.own_record(Space::kFunction, lower_case(name));
+  const auto record = keyspace.named().get(Space::kFunction, lower_case(name));
   if (!record) return std::nullopt;
   Decoder in(*record);
   return StoredFunction{.name = Bytes(in.bytes()),
@@ -100,13 +100,13 @@ std::optional<StoredFunction> find_function(const Keyspace& keyspace, BytesView 
 }
 
 std::optional<Library> find_library(const Keyspace& keyspace, BytesView name) {
-  const auto record = keyspace.own_record(Space::kLibrary, name);
+  const auto record = keyspace.named().get(Space::kLibrary, name);
   if (!record) return std::nullopt;
   return library_in(*record, keyspace.meter());
 }
 
 void visit_libraries(const Keyspace& keyspace, absl::FunctionRef<void(const Library&)> visitor) {
-  keyspace.scan_own_records(Space::kLibrary, [&](BytesView, BytesView record) {
+  keyspace.named().scan(Space::kLibrary, [&](BytesView, BytesView record) {
     visitor(library_in(record, keyspace.meter()));
   });
 }
@@ -123,9 +123,9 @@ Status store_libraries(Keyspace& keyspace, const Libraries& added, LoadPolicy po
 bool erase_library(Keyspace& keyspace, BytesView name) {
   const auto library = find_library(keyspace, name);
   if (!library) return false;
-  keyspace.erase_own_record(Space::kLibrary, name);
+  keyspace.named().erase(Space::kLibrary, name);
   for (const LibraryFunction& function : library->functions) {
-    keyspace.erase_own_record(Space::kFunction, lower_case(function.name));
+    keyspace.named().erase(Space::kFunction, lower_case(function.name));
   }
   return true;
 }

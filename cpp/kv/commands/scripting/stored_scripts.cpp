@@ -21,16 +21,15 @@ Bytes script_source_record(BytesView sha1) { return Bytes("source/").append(sha1
 void add_to_ring(Keyspace& keyspace, BytesView sha1) {
   constexpr BytesView kNext = "next";
   const auto slot = static_cast<std::size_t>(
-      parse_integer(keyspace.own_record(Space::kScript, kNext).value_or("0")).value_or(0));
+      parse_integer(keyspace.named().get(Space::kScript, kNext).value_or("0")).value_or(0));
   const Bytes record = "ring/" + std::to_string(slot);
-  const Bytes oldest(keyspace.own_record(Space::kScript, record).value_or(""));
+  const Bytes oldest(keyspace.named().get(Space::kScript, record).value_or(""));
   if (const auto script = find_script(keyspace, oldest); script && !script->is_pinned) {
-    keyspace.erase_own_record(Space::kScript, script_flags_record(oldest));
-    keyspace.erase_own_record(Space::kScript, script_source_record(oldest));
+    keyspace.named().erase(Space::kScript, script_flags_record(oldest));
+    keyspace.named().erase(Space::kScript, script_source_record(oldest));
   }
-  keyspace.write_own_record(Space::kScript, record, sha1);
-  keyspace.write_own_record(Space::kScript, kNext,
-                            std::to_string((slot + 1) % kMaxUnpinnedScripts));
+  keyspace.named().put(Space::kScript, record, sha1);
+  keyspace.named().put(Space::kScript, kNext, std::to_string((slot + 1) % kMaxUnpinnedScripts));
 }
 
 }  // namespace
@@ -38,7 +37,7 @@ void add_to_ring(Keyspace& keyspace, BytesView sha1) {
 std::optional<StoredScript> find_script(const Keyspace& keyspace, BytesView sha1) {
   constexpr std::size_t kSha1Digits = 40;
   if (sha1.size() != kSha1Digits) return std::nullopt;
-  const auto record = keyspace.own_record(Space::kScript, script_flags_record(sha1));
+  const auto record = keyspace.named().get(Space::kScript, script_flags_record(sha1));
   if (!record) return std::nullopt;
   Decoder in(*record);
   return StoredScript{.is_pinned = in.boolean(), .writes = in.boolean()};
@@ -46,7 +45,7 @@ std::optional<StoredScript> find_script(const Keyspace& keyspace, BytesView sha1
 
 BytesView script_source(const Keyspace& keyspace, BytesView sha1) {
   // Only a damaged table lacks the record. The substitute does not compile, so it is not cached.
-  return keyspace.own_record(Space::kScript, script_source_record(sha1)).value_or("<damaged>");
+  return keyspace.named().get(Space::kScript, script_source_record(sha1)).value_or("<damaged>");
 }
 
 void store_script(Keyspace& keyspace, BytesView source, StoredScript script) {
@@ -56,15 +55,15 @@ void store_script(Keyspace& keyspace, BytesView source, StoredScript script) {
   Encoder out(flags);
   out.boolean(script.is_pinned);
   out.boolean(script.writes);
-  keyspace.write_own_record(Space::kScript, script_flags_record(sha1), flags);
-  keyspace.write_own_record(Space::kScript, script_source_record(sha1), source);
+  keyspace.named().put(Space::kScript, script_flags_record(sha1), flags);
+  keyspace.named().put(Space::kScript, script_source_record(sha1), source);
 }
 
 void erase_scripts(Keyspace& keyspace) {
   std::vector<Bytes> names;
-  keyspace.scan_own_records(Space::kScript,
-                            [&](BytesView name, BytesView) { names.emplace_back(name); });
-  for (const Bytes& name : names) keyspace.erase_own_record(Space::kScript, name);
+  keyspace.named().scan(Space::kScript,
+                        [&](BytesView name, BytesView) { names.emplace_back(name); });
+  for (const Bytes& name : names) keyspace.named().erase(Space::kScript, name);
 }
 
 }  // namespace kvcluster::kv

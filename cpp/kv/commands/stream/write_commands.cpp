@@ -86,7 +86,7 @@ Reply xadd(const Writing& writing, const Request& request) {
   stream.append(*id, fields);
   stream.erase_oldest(excess_of(stream, options.trim));
   stream.save();
-  writing.keyspace.announce_message(key, *id, fields);
+  writing.keyspace.events().message_added(key, *id, fields);
   return id_reply(*id);
 }
 
