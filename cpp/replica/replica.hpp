@@ -1,5 +1,7 @@
-// One replica: consensus, the state machine, and all that waits for an index. It takes what
-// happened during a turn of the driver's loop and says, once a turn, what is to be done.
+// One replica: the Raft core, the state machine and the requests in progress. The driver reports
+// the events of a turn of its loop, and end_turn() returns what to persist, send and answer.
+//
+// A write passes Router, Proposer, the Raft core, Applier, Responder and Outbox, in this order.
 //
 // Pure: no clock, no I/O, no thread; the simulator runs this same code.
 // Thread-safety: none; one owner. Time: `now` never goes back.
@@ -213,6 +215,8 @@ class Replica {
   [[nodiscard]] Condition why(Instant now) const;
 
  private:
+  [[nodiscard]] std::optional<std::string> quota_error() const;
+
   struct Impl;
   std::unique_ptr<Impl> impl_;
 };

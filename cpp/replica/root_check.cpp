@@ -1,6 +1,7 @@
 #include "replica/root_check.hpp"
 
 #include <algorithm>
+#include <chrono>
 
 namespace kvcluster::replica {
 
@@ -8,6 +9,16 @@ std::optional<RootReport> RootCheck::open(const kv::Digests& own) {
   if (comparison_ && comparison_->own.index == own.index) return std::nullopt;
   comparison_ = Comparison{{own.index, own.history, own.state}, {}};
   return comparison_->own;
+}
+
+std::optional<RootReport> RootCheck::open_if_due(Instant now, Duration interval,
+                                                 const kv::StateMachine& state) {
+  constexpr std::chrono::seconds kMaxInterval{1};
+  if (!is_due(now)) return std::nullopt;
+  next_attempt_ = now + interval;
+  if (!state.has_cheap_digests() && now < last_opened_ + kMaxInterval) return std::nullopt;
+  last_opened_ = now;
+  return open(state.digests());
 }
 
 std::vector<Outgoing> RootCheck::answered(NodeId from, const RootReport& report,

@@ -27,6 +27,10 @@ class RootCheck {
   // Leader: opens a comparison at the index where the state stands now, unless one for this index
   // was made already; the report goes to all followers.
   [[nodiscard]] std::optional<RootReport> open(const kv::Digests& own);
+  // Leader: opens a comparison every `interval`, or once a second if the digests are expensive.
+  [[nodiscard]] std::optional<RootReport> open_if_due(Instant now, Duration interval,
+                                                      const kv::StateMachine& state);
+  [[nodiscard]] bool is_due(Instant now) const { return now >= next_attempt_; }
   // Leader: a follower's answer. What a quorum of the voters has is the truth, for learners, too.
   [[nodiscard]] std::vector<Outgoing> answered(NodeId from, const RootReport& report,
                                                const raft::Configuration& members);
@@ -60,6 +64,8 @@ class RootCheck {
   [[nodiscard]] std::optional<Outgoing> answer(const kv::StateMachine& state);
 
   NodeId self_;
+  Instant next_attempt_;
+  Instant last_opened_;
   std::optional<Comparison> comparison_;
   std::optional<Question> question_;
   std::optional<Root> last_answer_;  // what this node said last, to hold a verdict against
