@@ -145,13 +145,6 @@ struct Replica::Impl {
     if (std::holds_alternative<raft::RequestVote>(message.body)) {
       outbox.send(from, timekeeper.report(/*for_next_term=*/true));
     }
-    // Without leases, a new read round means that the leader's clients wait for this node.
-    const auto* const entries = std::get_if<raft::AppendEntries>(&message.body);
-    if (entries != nullptr && !options.raft.lease_reads &&
-        entries->read_round != leader_read_round) {
-      leader_read_round = entries->read_round;
-      last_read = now;
-    }
     step(raft::Receive{std::move(message)});
     return {};
   }
@@ -169,7 +162,6 @@ struct Replica::Impl {
     if (!request.is_fence() && (!info || info->is_write != request.is_write)) {
       return outbox.refuse(origin, "ERR a forwarded command is malformed");
     }
-    if (!request.is_write) last_read = now;
     router.add(std::move(request));
   }
 
@@ -210,8 +202,6 @@ struct Replica::Impl {
   bool was_leader = false;               // at the last role change
   Term last_term;
   std::uint64_t request_count = 0;
-  std::uint64_t leader_read_round = 0;
-  Instant last_read = Instant::min();
 };
 
 Replica::Replica(const Options& options, raft::Restored restored, kv::StateMachine& state,
@@ -233,7 +223,6 @@ void Replica::submit(Instant now, RequestBatch& batch) {
   for (const RequestBatch::Item& item : batch.items()) {
     const Origin origin = self.next_origin(kNoNode, item.id, item.connection);
     Slice encoded(owner, all.substr(item.offset, item.size));
-    if (item.mode != RequestBatch::Mode::kWrite) self.last_read = now;
     if (self.roots.status().diverged) {
       self.outbox.refuse(
           origin, "LOADING this node's state differs from the majority's; it is being repaired");
@@ -433,7 +422,6 @@ FeatureLevel Replica::feature_level() const {
   return genesis ? genesis->configuration.level : kFirstLevel;
 }
 
-Instant Replica::last_read() const { return impl_->last_read; }
 const raft::Core& Replica::core() const { return impl_->core; }
 const kv::StateMachine& Replica::state() const { return impl_->state; }
 RootStatus Replica::roots() const { return impl_->roots.status(); }

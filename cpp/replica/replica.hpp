@@ -195,13 +195,9 @@ class Replica {
 
   // Ends the turn. `wall`: the wall clock.
   [[nodiscard]] Output end_turn(Instant now, WallMillis wall);
-  // Applies a part of what is committed, which costs the most: so it comes when disks and peers are
-  // at work on what the turn gave. Who is far behind catches up first, however long that takes.
-  // False: there was nothing. True: another turn is due, with answers.
+  // Applies a slice of the committed entries, or more if this node lags far behind. Call it after
+  // the turn's I/O has started, so that both overlap. Returns true if another turn is due.
   [[nodiscard]] bool apply(Instant now);
-  // When a client last asked for a read, here, through a peer, or at a leader that needs this
-  // node to confirm it.
-  [[nodiscard]] Instant last_read() const;
 
   // Of the newest entry that is applied.
   [[nodiscard]] FeatureLevel feature_level() const;

@@ -61,22 +61,6 @@ TEST(Replica, WithoutForwardingAFollowerSaysThatItDoesNotLead) {
   EXPECT_EQ(cluster.call(follower, {"GET", "k"}).outcome, Outcome::kNotLeader);
 }
 
-TEST(Replica, AFollowerKnowsWhenTheLeadersClientsRead) {
-  ReplicaCluster cluster;
-  const auto leader = cluster.wait_for_leader();
-  const Replica& follower = cluster.at(cluster.other_than(leader));
-  cluster.call(leader, {"SET", "k", "v"});
-  EXPECT_EQ(follower.last_read(), Instant::min());
-
-  const Instant asked = cluster.now();
-  cluster.call(leader, {"GET", "k"});
-  EXPECT_EQ(follower.last_read(), asked);
-
-  cluster.call(leader, {"SET", "k", "w"});
-  cluster.run_ms(200);
-  EXPECT_EQ(follower.last_read(), asked) << "entries and heartbeats name the same round";
-}
-
 TEST(Replica, ALocalReadIsAnsweredByAFollowerItself) {
   ReplicaCluster cluster(3, false);
   const auto leader = cluster.wait_for_leader();
