@@ -43,7 +43,7 @@ namespace kvcluster {
   X(LeaderCountsUndurable, "a leader counts itself for what its disk has not written")         \
   X(DurableIndexKept, "the durable index does not go back with a truncation")                  \
   X(CutOvertaken, "an overtaken AppendEntries truncates what a later one appended")            \
-  X(PagedApplySkips, "a page of committed entries that is cut short skips the next entry")     \
+  X(BatchedApplySkips, "a batch of committed entries that is cut short skips the next entry")  \
   X(SuccessAfterStepDown, "success is claimed for whatever entry stands at the index")         \
   X(FailedButCommits, "\"not applied\" is answered for a write that may commit later")         \
   X(BlindRetry, "a forward that may have been applied is sent again")                          \

@@ -256,11 +256,11 @@ Index Core::Impl::committed_target() const {
 }
 
 void Core::Impl::collect_committed() {
-  const Index page_end = emitted.plus(config.max_committed_per_step);
-  const Index through = std::min(committed_target(), page_end);
+  const Index batch_end = emitted.plus(config.max_committed_per_step);
+  const Index through = std::min(committed_target(), batch_end);
   log.copy(emitted.next(), through, out.committed);
   emitted = through;
-  if (mutated(Mutant::kPagedApplySkips)) emitted = std::min(through.next(), committed_target());
+  if (mutated(Mutant::kBatchedApplySkips)) emitted = std::min(through.next(), committed_target());
 }
 
 // A batch may be torn: its hard state then stands in the log without the truncation and the entries

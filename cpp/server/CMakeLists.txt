@@ -8,7 +8,7 @@ kv_layer(server
     connected_client.cpp
     driver.cpp
     driver_status.cpp
-    http_pages.cpp
+    http_endpoints.cpp
     http_server.cpp
     logging/absence_log.cpp
     logging/client_log.cpp

@@ -12,7 +12,7 @@
 
 #include "base/check.hpp"
 #include "server/clock.hpp"
-#include "server/http_pages.hpp"
+#include "server/http_endpoints.hpp"
 #include "server/logging/crash_reporter.hpp"
 
 namespace kvcluster::server {
@@ -183,7 +183,8 @@ Status Driver::listen() {
   if (options_.http_port) {
     auto http = HttpServer::open(
         http_io_, http_turn_, {options_.host, *options_.http_port},
-        [this](BytesView path) { return http_page(path, clients_.context()); }, listen.client_tls);
+        [this](BytesView path) { return serve_endpoint(path, clients_.context()); },
+        listen.client_tls);
     if (!http) return std::unexpected(std::move(http).error());
     http_ = std::move(*http);
     http_port_ = http_->port();
@@ -264,7 +265,7 @@ Duration Driver::drain() {
 }
 
 void Driver::poll_http(bool probes_only) {
-  // A page such as /status may itself report progress.
+  // An endpoint such as /status may itself report progress.
   if (!http_ || std::exchange(polls_http_, true)) return;
   http_->set_probes_only(probes_only);
   http_io_.restart();

@@ -110,10 +110,10 @@ kv::Reply filter_keys(NodeView& view, const kv::UserRights& rights, kv::Reply re
   auto* const found = std::get_if<kv::Array>(&reply.value);
   if (found == nullptr) return reply;
   // SCAN: a cursor, then the keys.
-  auto* const page =
+  auto* const batch =
       found->items.size() == 2 ? std::get_if<kv::Array>(&found->items[1].value) : nullptr;
   return limited_reply(view, [&](kv::Meter& meter) {
-    std::erase_if(page == nullptr ? found->items : page->items, [&](const kv::Reply& key) {
+    std::erase_if(batch == nullptr ? found->items : batch->items, [&](const kv::Reply& key) {
       const auto* const name = std::get_if<kv::BulkString>(&key.value);
       return name != nullptr && !rights.may_see(name->bytes, meter);
     });

@@ -96,7 +96,7 @@ std::uint64_t scan_names(const Sequence& names, std::uint64_t cursor, std::uint6
   }
   names.visit(Direction::kForward, skipped, [&](const Item& item) {
     const std::uint64_t hash = is_short ? 0 : big_endian(item.key.substr(0, kHashBytes));
-    // A page ends between two hashes: the cursor is the next one.
+    // A batch ends between two hashes: the cursor is the next one.
     if (!is_short && seen >= count && hash != last) {
       next = hash;
       return false;

@@ -51,7 +51,7 @@ namespace kvcluster::sim {
   X(RepairBegun, "a node gave up its state")                                   \
   X(RepairWentOn, "a restart kept what a repair had regained")                 \
   X(RepairEnded, "a node's state is the majority's again")                     \
-  X(PagedApply, "committed entries were applied in pages")                     \
+  X(BatchedApply, "committed entries were applied in batches")                 \
   X(Forwarded, "a follower passed a command on")                               \
   X(ForwardNotSent, "a forwarded command was not sent and waited")             \
   X(NotLeader, "a client was sent to the leader")                              \

@@ -283,7 +283,7 @@ void Host::turn() {
     return start_soon();
   }
   if (serves() && replica().core().commit_index() > state().applied()) {
-    world_.coverage.hit(Path::kPagedApply);
+    world_.coverage.hit(Path::kBatchedApply);
   }
   schedule(EventKind::kDiskDone, workers_.begin_round());
   schedule(EventKind::kCheckpointDone, workers_.begin_job());

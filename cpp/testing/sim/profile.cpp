@@ -264,7 +264,7 @@ std::string describe(const Profile& profile) {
   return fmt::format(
       "{} nodes, election timeout {}-{} ms, heartbeat {} ms, latency {}-{} us, loss {}/1000, "
       "duplicates {}/1000, reordered {}/1000, {}sync {}-{} us, segments of {}, checkpoint each {} "
-      "bytes, chunks of {}, retained {}, append {}, page {}, {} clients each {} ms, {} % on "
+      "bytes, chunks of {}, retained {}, append {}, apply batch {}, {} clients each {} ms, {} % on "
       "streams, {} % on collections, {} % on queues, {} % evaluated, {} pipelines of {}; a fault "
       "each {} ms: {}",
       profile.nodes, raft.election_timeout_min.count() / 1000,

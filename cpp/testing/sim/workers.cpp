@@ -120,9 +120,10 @@ std::optional<Duration> Workers::begin_job() {
 }
 
 // However small the chunks are, a snapshot fails as often.
-bool Workers::begins_a_page(const raft::SnapshotRead& read) const {
-  constexpr std::uint64_t kPage = 16U << 10U;
-  return read.offset == 0 || read.offset / kPage != (read.offset - profile_.chunk_bytes) / kPage;
+bool Workers::begins_a_block(const raft::SnapshotRead& read) const {
+  constexpr std::uint64_t kBlockBytes = 16U << 10U;
+  return read.offset == 0 ||
+         read.offset / kBlockBytes != (read.offset - profile_.chunk_bytes) / kBlockBytes;
 }
 
 std::optional<node::CheckpointerReport> Workers::end_job() {
@@ -130,7 +131,7 @@ std::optional<node::CheckpointerReport> Workers::end_job() {
   node::CheckpointerJob job = std::move(jobs_.front());
   jobs_.pop_front();
   const auto* const read = std::get_if<raft::SnapshotRead>(&job);
-  if (read != nullptr && snapshots_fail_ && begins_a_page(*read) &&
+  if (read != nullptr && snapshots_fail_ && begins_a_block(*read) &&
       random_.below(1000) < profile_.unread_chunk_permille) {
     coverage_.hit(Path::kSnapshotUnavailable);
     return node::SnapshotNotRead{read->to, {ErrorCode::kNotFound, "it cannot be read now"}};

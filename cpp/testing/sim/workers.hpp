@@ -57,7 +57,7 @@ class Workers final : public node::Workers {
 
  private:
   void note_segments();
-  [[nodiscard]] bool begins_a_page(const raft::SnapshotRead& read) const;
+  [[nodiscard]] bool begins_a_block(const raft::SnapshotRead& read) const;
   void damage_on_the_way(node::CheckpointerReport& report);
 
   std::uint8_t node_;

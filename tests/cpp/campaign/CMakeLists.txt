@@ -13,6 +13,6 @@ add_dependencies(mutants_test kvstore kv_client election_test kv_sim kv_sim_muta
 add_test(NAME kv_sim_finds_classic_bugs
          COMMAND kv_sim_mutants --first 1 --seeds 40 --seconds 60 --jobs 2
                  AckBeforeSync BarrierSkipped CheckpointUnhashed CommitBeyondMessage CutOvertaken
-                 DryRunLeaks DurableIndexKept NoSync PagedApplySkips ReadBeforeNoop SessionForgotten
+                 DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
                  VoteForStaleLog WipedMemberAdmitted)
 set_tests_properties(kv_sim_finds_classic_bugs PROPERTIES TIMEOUT 120)

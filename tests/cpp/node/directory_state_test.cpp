@@ -41,7 +41,7 @@ class Replay : public ::testing::Test {
   Index last;
 };
 
-TEST_F(Replay, EndsAtAMomentWhetherOrNotTheEntriesPurge) {
+TEST_F(Replay, EndsAtAGivenTime) {
   for (const WallMillis time : {1000U, 2000U, 3000U}) {
     add(raft::EntryKind::kCommand, kv::CommandEntry{.time = time});
   }

@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "frontend/pipeline_fixture.hpp"
-#include "server/http_pages.hpp"
+#include "server/http_endpoints.hpp"
 
 namespace kvcluster::server {
 namespace {
@@ -66,7 +66,7 @@ TEST(Http, MalformedRequestsAreRefused) {
 
 class HttpPages : public ::testing::Test {
  protected:
-  HttpResponse page(BytesView path) const { return http_page(path, context); }
+  HttpResponse page(BytesView path) const { return serve_endpoint(path, context); }
 
   frontend::FakeNodeView view;
   frontend::Context context{view, view.node_options};

@@ -55,11 +55,11 @@ Reply keys(const Reading& reading, const Request& request) {
   return Reply::array(std::move(found));
 }
 
-// A page ends at the first mark after COUNT keys that is older than the scan. There are finitely
+// A batch ends at the first mark after COUNT keys that is older than the scan. There are finitely
 // many of those, so the scan ends even if new keys keep appearing ahead of it, as they do when
 // names contain a counter or a timestamp. A cursor whose mark is unknown restarts the scan.
 Reply scan(const Reading& reading, const Request& request) {
-  // After this many bytes of keys beyond COUNT, a new mark also ends the page.
+  // After this many bytes of keys beyond COUNT, a new mark also ends the batch.
   constexpr std::size_t kMaxExtraBytes = 4U << 20U;
   const BytesView pattern = request.args[0];
   const BytesView wanted_type = request.args[1];
@@ -98,7 +98,7 @@ Status parse_scan(Call& call, Request& request) {
 
 bool scan_fits(const Request& request) { return request.numbers[1] > 0; }
 
-// A client waits for a page of more keys before it is given the next one.
+// A client waits for a batch of more keys before it is given the next one.
 std::size_t values_of_scan(const Request& request) {
   constexpr std::int64_t kLargePage = 100;
   return request.numbers[1] > kLargePage ? RequestInfo::kWholeReply : 0;

@@ -1,5 +1,5 @@
 // The cursor of SCAN: 21 bits for the period in which the scan started, then 32 bits for the mark
-// (scan_marks.hpp) at which the next page starts. Some clients hold a cursor in a double, so it
+// (scan_marks.hpp) at which the next batch starts. Some clients hold a cursor in a double, so it
 // has only 53 bits.
 #pragma once
 
@@ -12,7 +12,7 @@ class ScanCursor {
   // `revision` is the current one. The cursor 0 starts a scan.
   ScanCursor(std::uint64_t cursor, std::uint64_t revision)
       : mark_(static_cast<std::uint32_t>(cursor)), start_period_(revision / kPeriodRevisions) {
-    // The start of a scan that outlasts kPeriods moves forward. That affects only page sizes.
+    // The start of a scan that outlasts kPeriods moves forward. That affects only batch sizes.
     if (cursor != 0) start_period_ -= (start_period_ - (cursor >> kMarkBits)) % kPeriods;
   }
 

@@ -1,4 +1,5 @@
-// A long log is handed out to apply in pages, so that a restart does not hold up the owner's loop.
+// A long log is handed out to apply in batches, so that a restart does not hold up the owner's
+// loop.
 #include <gtest/gtest.h>
 
 #include <vector>
@@ -10,10 +11,10 @@ namespace {
 
 constexpr Instant kStart{std::chrono::seconds(1)};
 
-Core restarted_alone(std::uint64_t entries, std::size_t page) {
+Core restarted_alone(std::uint64_t entries, std::size_t batch) {
   Config config;
   config.self = NodeId(1);
-  config.max_committed_per_step = page;
+  config.max_committed_per_step = batch;
   Restored restored;
   restored.configuration.members = {{NodeId(1), MemberRole::kVoter, {}, "one"}};
   restored.hard_state = {Term(1), NodeId(1), Index(entries)};
@@ -23,7 +24,7 @@ Core restarted_alone(std::uint64_t entries, std::size_t page) {
   return Core(config, std::move(restored), 1, kStart);
 }
 
-TEST(PagedApply, EveryEntryComesOnceAndInOrder) {
+TEST(BatchedApply, EveryEntryComesOnceAndInOrder) {
   Core core = restarted_alone(10, 4);
   std::vector<std::uint64_t> seen;
   for (int step = 0; step < 3; ++step) {
@@ -34,7 +35,7 @@ TEST(PagedApply, EveryEntryComesOnceAndInOrder) {
   EXPECT_EQ(seen, (std::vector<std::uint64_t>{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}));
 }
 
-TEST(PagedApply, IsDueAtOnceWhileThereIsMoreAndNotAfter) {
+TEST(BatchedApply, IsDueAtOnceWhileThereIsMoreAndNotAfter) {
   Core core = restarted_alone(10, 4);
   EXPECT_EQ(core.step(kStart, Tick{}).next_deadline, kStart);
   EXPECT_EQ(core.step(kStart, Tick{}).next_deadline, kStart);

@@ -11,6 +11,6 @@ namespace kvcluster::server {
 // /healthz  200 while the node runs
 // /readyz   200 when it serves and knows a leader, 503 and the reason otherwise
 // /status   JSON
-[[nodiscard]] HttpResponse http_page(BytesView path, const frontend::Context& context);
+[[nodiscard]] HttpResponse serve_endpoint(BytesView path, const frontend::Context& context);
 
 }  // namespace kvcluster::server

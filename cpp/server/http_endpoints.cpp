@@ -1,4 +1,4 @@
-#include "server/http_pages.hpp"
+#include "server/http_endpoints.hpp"
 
 #include <fmt/format.h>
 
@@ -10,7 +10,7 @@
 
 namespace kvcluster::server {
 
-HttpResponse http_page(BytesView path, const frontend::Context& context) {
+HttpResponse serve_endpoint(BytesView path, const frontend::Context& context) {
   const frontend::NodeView& view = context.view;
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") {
