@@ -9,8 +9,8 @@
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/meter.hpp"
-#include "kv/state/state_machine.hpp"
 #include "node/backups.hpp"
 #include "node/peers/upgrade.hpp"
 #include "node/phase.hpp"

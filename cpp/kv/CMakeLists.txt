@@ -4,21 +4,17 @@ kv_layer(kv
     acl/users.cpp
     arguments.cpp
     codec/command_entry.cpp
-    codec/encode_internal.cpp
-    codec/encode_request.cpp
+    codec/request.cpp
     codec/request_format.cpp
     collection/collection.cpp
     collection/combine.cpp
     collection/dictionary.cpp
     collection/encoding.cpp
-    collection/leaf_entry.cpp
-    collection/overflow.cpp
-    collection/page.cpp
-    collection/pages.cpp
     collection/score.cpp
     collection/sequence.cpp
     collection/sequence_build.cpp
     collection/sorted_set.cpp
+    collection/string_value.cpp
     commands/acl/user_commands.cpp
     commands/acl/user_rights.cpp
     commands/bitmap/bit_commands.cpp
@@ -35,6 +31,7 @@ kv_layer(kv
     commands/command_syntax.cpp
     commands/command_table.cpp
     commands/describe_entry.cpp
+    commands/encode_request.cpp
     commands/generic/config_command.cpp
     commands/generic/dump_commands.cpp
     commands/generic/expiry_commands.cpp
@@ -81,39 +78,43 @@ kv_layer(kv
     glob.cpp
     integer.cpp
     long_double.cpp
+    machine/dry_run.cpp
+    machine/executor.cpp
+    machine/meta.cpp
+    machine/state_machine.cpp
     meter.cpp
     rdb/packed.cpp
     rdb/payload.cpp
     rdb/stream_reader.cpp
     rdb/stream_writer.cpp
     rdb/value.cpp
+    record/leaf_entry.cpp
+    record/page.cpp
+    record/record.cpp
+    record/root_pages.cpp
+    record/stream_id.cpp
+    record/stream_record.cpp
     reply.cpp
     state/change_events.cpp
     state/cluster_settings.cpp
     state/databases.cpp
-    state/dry_run.cpp
     state/effects.cpp
-    state/executor.cpp
     state/expiry_index.cpp
     state/garbage.cpp
     state/hashed_table.cpp
     state/keyspace.cpp
     state/keyspace_flush.cpp
-    state/meta.cpp
     state/named_records.cpp
     state/notifications.cpp
     state/operation.cpp
-    state/record.cpp
+    state/overflow.cpp
+    state/pages.cpp
     state/scan_marks.cpp
     state/session_table.cpp
     state/state_hash.cpp
-    state/state_machine.cpp
-    state/string_value.cpp
     state/timers.cpp
     stream/group.cpp
-    stream/id.cpp
     stream/stream.cpp
-    stream/stream_record.cpp
     table/map_table.cpp
     table/overlay_table.cpp
     table/table_key.cpp

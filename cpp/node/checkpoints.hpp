@@ -12,7 +12,7 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "node/backups.hpp"
 #include "node/checkpoint_due.hpp"
 #include "node/checkpoint_worker.hpp"

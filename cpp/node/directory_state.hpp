@@ -15,7 +15,7 @@
 #include "base/result.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/commands/describe_entry.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "replica/log_frames.hpp"
 #include "storage/checkpoint/checkpoint.hpp"
 #include "storage/directory/data_directory.hpp"

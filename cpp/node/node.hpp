@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "base/result.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "node/change_feed.hpp"
 #include "node/checkpoints.hpp"
 #include "node/log_writer.hpp"

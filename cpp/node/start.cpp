@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 #include "node/node.hpp"
 #include "storage/directory/restored_directory.hpp"
 

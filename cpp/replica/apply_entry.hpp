@@ -3,7 +3,7 @@
 
 #include "kv/codec/command_entry.hpp"
 #include "kv/commands/describe_entry.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "raft/log_entry.hpp"
 
 namespace kvcluster::replica {

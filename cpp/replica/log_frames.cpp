@@ -5,7 +5,7 @@
 #include "base/codec.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "replica/genesis.hpp"
 #include "replica/peer_message.hpp"
 

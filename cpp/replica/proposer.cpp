@@ -8,7 +8,7 @@
 
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
-#include "kv/state/dry_run.hpp"
+#include "kv/machine/dry_run.hpp"
 
 namespace kvcluster::replica {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 #include "storage/directory/restored_directory.hpp"
 #include "storage/directory/set_aside.hpp"
 #include "storage/wal/wal_recovery.hpp"

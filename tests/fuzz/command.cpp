@@ -9,8 +9,9 @@
 #include "fuzz/step_clock.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/state/dry_run.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/dry_run.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "script/engine.hpp"
 

@@ -7,7 +7,7 @@
 #include "frontend/command_pipeline.hpp"
 #include "frontend/fake_node_view.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "kv/state/dry_run.hpp"
+#include "kv/machine/dry_run.hpp"
 #include "kv/table/map_table.hpp"
 #include "script/engine.hpp"
 #include "wire/resp_reply_parser.hpp"

@@ -4,9 +4,10 @@
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "fuzz/step_clock.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/dry_run.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/rdb/payload.hpp"
-#include "kv/state/dry_run.hpp"
-#include "kv/state/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "script/engine.hpp"
 

@@ -7,7 +7,7 @@
 
 #include "base/check.hpp"
 #include "fuzz/fuzz_input.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "storage/posix_disk.hpp"
 #include "storage/snapshot/snapshot_format.hpp"

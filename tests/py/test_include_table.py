@@ -75,6 +75,25 @@ def violations(cpp: Path, layers: dict[str, Layer]) -> list[str]:
     return found
 
 
+def kv_violations(kv: Path, page: str) -> list[str]:
+    """Returns the includes between folders of `kv/` that the page's second table forbids."""
+    allowed: dict[str, set[str]] = {"": set()}
+    for folder, cell in re.findall(r"^\| `kv/(\w+)/` \|[^|]*\| ([^|]*) \|$", page, re.MULTILINE):
+        # Only earlier rows count, so the table cannot allow a cycle.
+        named = {above for above in allowed if cell == "all above" or above in cell.split(", ")}
+        allowed[folder] = named | {folder}
+    found = []
+    for file in sorted(kv.rglob("*.[ch]pp")):
+        name = file.relative_to(kv)
+        folder = name.parts[0] if len(name.parts) > 1 else ""
+        if folder not in allowed:
+            found.append(f"{name}: its folder is not in the table")
+            continue
+        used = set(re.findall(r'#include "kv/(\w+)/', file.read_text()))
+        found += [f"{name}: may not include {other}/" for other in sorted(used - allowed[folder])]
+    return found
+
+
 TABLE = """
 | folder | job | may include | pure? |
 |---|---|---|---|
@@ -95,6 +114,25 @@ def tree(tmp_path: Path) -> Path:
 def test_code_keeps_the_include_table(repository: Path) -> None:
     layers = parse_table((repository / ARCHITECTURE).read_text())
     assert violations(repository / "cpp", layers) == []
+
+
+def test_folders_of_kv_depend_in_one_direction(repository: Path) -> None:
+    assert kv_violations(repository / "cpp/kv", (repository / ARCHITECTURE).read_text()) == []
+
+
+def test_a_cycle_inside_kv_is_found_even_if_the_table_lists_it(tmp_path: Path) -> None:
+    page = "| `kv/state/` | keys | commands |\n| `kv/commands/` | handlers | state |"
+    for folder, other in ("state", "commands"), ("commands", "state"):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "a.hpp").write_text(f'#include "kv/{other}/a.hpp"\n')
+    assert kv_violations(tmp_path, page) == ["state/a.hpp: may not include commands/"]
+
+
+def test_only_the_script_layer_includes_or_links_lua(repository: Path) -> None:
+    cpp = repository / "cpp"
+    files = [*cpp.rglob("*.[ch]pp"), *cpp.rglob("CMakeLists.txt")]
+    users = [file for file in files if re.search(r"#include <lua|dep_lua", file.read_text())]
+    assert {file.parent for file in users} == {cpp / "script"}
 
 
 def test_table_of_the_page_names_every_layer_and_its_purity(repository: Path) -> None:

@@ -10,6 +10,7 @@
 #include "base/crc32c.hpp"
 #include "base/digest.hpp"
 #include "bench/micro/commands.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "kv/table/map_table.hpp"
 #include "replica/change_ring.hpp"
 #include "storage/posix_disk.hpp"

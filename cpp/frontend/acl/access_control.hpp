@@ -11,7 +11,7 @@
 
 #include "base/bytes.hpp"
 #include "kv/commands/acl/user_rights.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::frontend {

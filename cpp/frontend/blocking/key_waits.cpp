@@ -4,7 +4,7 @@
 
 #include "base/check.hpp"
 #include "kv/collection/collection.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 
 namespace kvcluster::frontend {
 

@@ -7,6 +7,7 @@
 #include "frontend/routing.hpp"
 #include "frontend/watch/tracking.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/encode_request.hpp"
 
 namespace kvcluster::frontend {
 namespace {

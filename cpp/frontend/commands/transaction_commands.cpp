@@ -5,6 +5,7 @@
 #include "frontend/routing.hpp"
 #include "frontend/watch/tracking.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "kv/commands/parse_command.hpp"
 
 namespace kvcluster::frontend {

@@ -7,7 +7,7 @@
 #include "frontend/local_limits.hpp"
 #include "frontend/pubsub/subscriber.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/state/record.hpp"
+#include "kv/record/record.hpp"
 
 namespace kvcluster::frontend {
 namespace {

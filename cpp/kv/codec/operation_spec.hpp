@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "kv/codec/request_format.hpp"
+#include "kv/record/record.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::kv {
@@ -15,7 +16,6 @@ namespace kvcluster::kv {
 // The codec only passes these through. state/ defines them.
 struct Reading;
 struct Writing;
-enum class RecordType : std::uint8_t;
 
 // How many arguments a request has, and which of them are keys.
 struct RequestArgs {

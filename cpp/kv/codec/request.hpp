@@ -43,25 +43,7 @@ struct RequestInfo {
   bool is_scripting = false;  // it may run or compile Lua
 };
 
-// True when `name` (any case) is a data command that encode_request knows.
-[[nodiscard]] bool is_data_command(BytesView name);
-
-// Checks arity, options, numbers and limits of one command and appends its encoded form to `out`.
-// KV.ONCE nests the command that it carries. Nothing is appended on an error.
-// Errors: kNotFound: no such command or subcommand, or not with so many arguments;
-// kInvalidArgument; kLimitExceeded. The context is the complete RESP error text ("ERR wrong number
-// of arguments for 'get' command"), without the leading '-'.
-[[nodiscard]] Result<RequestInfo> encode_request(std::span<const BytesView> args,
-                                                 const Limits& limits, Bytes& out,
-                                                 const Asker& asker = {});
-
-// The same for a client that may be kept waiting. An XREAD with BLOCK answers, where there is
-// nothing new, an Array of integers: the index of the state that was read, and the position in each
-// of its streams. Elsewhere BLOCK has no effect, and the answer is nil.
-[[nodiscard]] Result<RequestInfo> encode_blocking_request(std::span<const BytesView> args,
-                                                          const Limits& limits, Bytes& out,
-                                                          const Asker& asker = {});
-// How such an XREAD goes on, on any state at that index or later: `encoded` is what
+// Continues a blocked XREAD on any state at that index or later: `encoded` is what
 // encode_blocking_request made, `positions` are those of its answer. A read whose reply is nil
 // while there is nothing newer. False: they are not the positions of this read.
 [[nodiscard]] bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions,

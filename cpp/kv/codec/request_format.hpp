@@ -338,7 +338,7 @@ void encode(const Request& request, Bytes& out);
 void encode_transaction_header(std::span<const Watched> watched, std::size_t count, Bytes& out);
 void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
 // The same as a client gives it. Errors: as encode_request.
-[[nodiscard]] Status encode_session(BytesView client, BytesView sequence, Bytes& out);
+[[nodiscard]] Status parse_once_header(BytesView client, BytesView sequence, Bytes& out);
 // Of what KV.ONCE carries: its reply is kept, or is the kept one of another command.
 [[nodiscard]] RequestInfo in_session(RequestInfo info);
 

@@ -24,9 +24,9 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "kv/collection/overflow.hpp"
-#include "kv/collection/page.hpp"
+#include "kv/record/page.hpp"
 #include "kv/state/keyspace.hpp"
+#include "kv/state/overflow.hpp"
 
 namespace kvcluster::kv {
 

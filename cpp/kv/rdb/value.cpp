@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "kv/collection/sorted_set.hpp"
+#include "kv/collection/string_value.hpp"
 #include "kv/rdb/packed.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv::rdb {
 namespace {

@@ -6,8 +6,8 @@
 
 #include "base/bytes.hpp"
 #include "kv/rdb/payload.hpp"
+#include "kv/record/record.hpp"
 #include "kv/state/operation.hpp"
-#include "kv/state/record.hpp"
 
 namespace kvcluster::kv::rdb {
 

@@ -7,8 +7,8 @@
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
+#include "kv/record/stream_id.hpp"
 #include "kv/state/databases.hpp"
-#include "kv/stream/id.hpp"
 
 namespace kvcluster::kv {
 

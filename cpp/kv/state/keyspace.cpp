@@ -6,11 +6,10 @@
 
 #include "base/check.hpp"
 #include "base/crc32c.hpp"
-#include "kv/collection/collection.hpp"
-#include "kv/collection/overflow.hpp"
+#include "kv/record/root_pages.hpp"
+#include "kv/record/stream_record.hpp"
 #include "kv/state/cluster_settings.hpp"
-#include "kv/state/string_value.hpp"
-#include "kv/stream/stream_record.hpp"
+#include "kv/state/overflow.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "kv/arguments.hpp"
 #include "kv/codec/request_format.hpp"
-#include "kv/state/record.hpp"
+#include "kv/record/record.hpp"
 
 namespace kvcluster::kv {
 namespace {

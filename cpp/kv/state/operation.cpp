@@ -2,7 +2,6 @@
 
 #include "base/check.hpp"
 #include "kv/state/effects.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -14,23 +13,6 @@ Random seeded(std::initializer_list<std::uint64_t> parts) {
 }
 
 }  // namespace
-
-void Writing::put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const {
-  Record record{.type = RecordType::kString,
-                .revision = index.value(),
-                .expire_at_ms = expire_at_ms,
-                .value = value};
-  if (record.due(now)) {
-    keyspace.erase(slot);
-  } else if (value.size() <= kMaxInlineStringBytes) [[likely]] {
-    keyspace.write(slot, record);
-  } else {
-    const Bytes chunks = split_into_chunks(keyspace, value);  // invalidates the slot's views
-    record.type = RecordType::kChunkedString;
-    record.value = chunks;
-    keyspace.write(find(slot.key), record, true);
-  }
-}
 
 Reply call_handler(Reading reading, const Request& request) {
   reading.database = request.database;

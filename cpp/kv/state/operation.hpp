@@ -61,8 +61,6 @@ struct Writing {
   [[nodiscard]] Reading reading() const {
     return {keyspace, index, now, now, wall_ahead, users, scripts, draws, nullptr, database};
   }
-  // Puts a string in the place of what the slot holds; a time that is over erases it.
-  void put(const Slot& slot, BytesView value, WallMillis expire_at_ms) const;
 };
 
 // Calls the handler of a decoded request in its database, and meters it. A write also sends its

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 
 namespace kvcluster::storage {
 

@@ -12,7 +12,7 @@
 #include "base/digest.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 #include "storage/snapshot/snapshot_parser.hpp"
 
 namespace kvcluster::storage {

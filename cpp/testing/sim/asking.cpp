@@ -8,6 +8,7 @@
 
 #include "base/check.hpp"
 #include "kv/codec/request.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "testing/check/words.hpp"
 
 namespace kvcluster::sim {

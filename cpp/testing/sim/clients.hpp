@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "base/random.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "testing/check/history.hpp"
 #include "testing/sim/asking.hpp"
 #include "testing/sim/evaluated_calls.hpp"

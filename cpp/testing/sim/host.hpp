@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "node/node.hpp"
 #include "node/peers/peers.hpp"
 #include "replica/replica.hpp"

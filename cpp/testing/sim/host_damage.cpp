@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/check.hpp"
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 #include "testing/disk/flat_tree.hpp"
 #include "testing/sim/host.hpp"
 

@@ -19,7 +19,7 @@
 #include "base/digest.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "raft/core.hpp"
 #include "raft/effects.hpp"
 

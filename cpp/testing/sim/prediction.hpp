@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "kv/state/dry_run.hpp"
+#include "kv/machine/dry_run.hpp"
 
 namespace kvcluster::sim {
 

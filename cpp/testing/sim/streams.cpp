@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/stream/id.hpp"
+#include "kv/record/stream_id.hpp"
 
 namespace kvcluster::sim {
 namespace {

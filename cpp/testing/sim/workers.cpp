@@ -7,7 +7,7 @@
 #include <utility>
 #include <variant>
 
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 
 namespace kvcluster::sim {
 

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "testing/check/words.hpp"
 #include "testing/sim/clients.hpp"
 

@@ -1,5 +1,6 @@
 // How a pipeline parses, orders, redirects and refuses.
 #include "frontend/pipeline_fixture.hpp"
+#include "kv/commands/encode_request.hpp"
 
 namespace kvcluster::frontend {
 namespace {

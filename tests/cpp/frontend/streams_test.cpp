@@ -2,7 +2,8 @@
 #include <initializer_list>
 
 #include "frontend/pipeline_fixture.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 
 namespace kvcluster::frontend {

@@ -1,6 +1,7 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH.
 #include "frontend/pipeline_fixture.hpp"
 #include "kv/codec/request_format.hpp"
+#include "kv/commands/encode_request.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -39,7 +40,7 @@ TEST_F(TransactionTest, MayEndInASession) {
   received();
   const Request request = only_request();
   Bytes expected;
-  ASSERT_TRUE(kv::encode_session("me", "7", expected));
+  ASSERT_TRUE(kv::parse_once_header("me", "7", expected));
   EXPECT_EQ(request.encoded, expected + transaction({}, {{"SET", "a", "1"}}));
   reply(request.id, Reply::array({Reply::ok()}));
   EXPECT_EQ(received(), "*2\r\n+OK\r\n+PONG\r\n");

@@ -5,7 +5,7 @@
 
 #include "frontend/pipeline_fixture.hpp"
 #include "kv/commands/acl/user_commands.hpp"
-#include "kv/state/dry_run.hpp"
+#include "kv/machine/dry_run.hpp"
 #include "kv/table/map_table.hpp"
 #include "script/engine.hpp"
 

@@ -8,6 +8,7 @@
 #include "frontend/commands/command_docs.hpp"
 #include "frontend/users_fixture.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/encode_request.hpp"
 
 namespace kvcluster::frontend {
 namespace {

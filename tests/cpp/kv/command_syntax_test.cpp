@@ -8,6 +8,7 @@
 
 #include "kv/codec/request.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "kv/rdb/payload.hpp"
 
 namespace kvcluster::kv {

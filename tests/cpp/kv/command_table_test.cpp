@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "kv/codec/request.hpp"
+#include "kv/commands/encode_request.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -8,8 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "kv/state/dry_run.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/dry_run.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "script/engine.hpp"
 

@@ -1,5 +1,5 @@
 // Long keys and values are stored once, outside their leaf, and every other page stays small.
-#include "kv/collection/overflow.hpp"
+#include "kv/state/overflow.hpp"
 
 #include <map>
 #include <set>

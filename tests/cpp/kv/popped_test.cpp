@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "kv/commands/encode_request.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {

@@ -6,6 +6,7 @@
 #include <cctype>
 
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {

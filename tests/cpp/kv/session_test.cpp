@@ -2,8 +2,8 @@
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/machine_fixture.hpp"
+#include "kv/record/record.hpp"
 #include "kv/state/cluster_settings.hpp"
-#include "kv/state/record.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/rdb/payload.hpp"
 

@@ -1,4 +1,4 @@
-#include "kv/state/string_value.hpp"
+#include "kv/collection/string_value.hpp"
 
 #include <fmt/format.h>
 

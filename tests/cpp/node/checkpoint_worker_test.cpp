@@ -10,7 +10,8 @@
 #include <vector>
 
 #include "kv/codec/request.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "testing/disk/memory_disk.hpp"
 
 namespace kvcluster::node {

@@ -4,7 +4,8 @@
 #include <gtest/gtest.h>
 
 #include "kv/codec/request.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "replica/apply_entry.hpp"
 #include "replica/genesis.hpp"

@@ -15,7 +15,8 @@
 #include <variant>
 #include <vector>
 
-#include "kv/state/state_machine.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "replica/replica.hpp"
 

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "kv/commands/encode_request.hpp"
 #include "kv/state/databases.hpp"
 #include "replica/replica_cluster.hpp"
 

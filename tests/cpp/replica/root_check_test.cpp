@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 
 namespace kvcluster::replica {

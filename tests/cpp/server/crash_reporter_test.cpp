@@ -12,6 +12,7 @@
 
 #include "base/check.hpp"
 #include "kv/codec/request.hpp"
+#include "kv/commands/encode_request.hpp"
 #include "kv/table/map_table.hpp"
 #include "replica/apply_entry.hpp"
 #include "storage/temporary_directory.hpp"

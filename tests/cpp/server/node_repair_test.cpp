@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 #include "server/node_cluster.hpp"
 #include "storage/store.hpp"
 

@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 #include "storage/checkpoint/checkpoint.hpp"
 #include "storage/posix_disk.hpp"
 #include "storage/table/layered_table.hpp"

@@ -7,7 +7,8 @@
 
 #include "kv/codec/request.hpp"
 #include "kv/commands/acl/user_commands.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/commands/encode_request.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "storage/checkpoint_fixture.hpp"
 #include "storage/snapshot/snapshot_check.hpp"
 #include "storage/snapshot/snapshot_reader.hpp"

@@ -3,8 +3,8 @@
 
 #include <cstdint>
 
+#include "kv/collection/string_value.hpp"
 #include "kv/commands/parse_command.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 

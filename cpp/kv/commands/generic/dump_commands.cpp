@@ -9,11 +9,11 @@
 
 #include "kv/collection/collection.hpp"
 #include "kv/collection/sorted_set.hpp"
+#include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/expiry_options.hpp"
 #include "kv/rdb/stream.hpp"
 #include "kv/rdb/value.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -75,7 +75,7 @@ Bytes build_collection(Keyspace& keyspace, RecordType type, std::span<const Item
   return value;
 }
 
-// Like Writing::put(), for a collection whose pages were just written.
+// Like put_string(), for a collection whose pages were just written.
 void put_collection(const Writing& writing, BytesView key, Record record) {
   record.revision = writing.index.value();
   if (!record.due(writing.now)) return writing.keyspace.write(writing.find(key), record, true);
@@ -98,7 +98,7 @@ bool restore_from_body(const Writing& writing, BytesView key, BytesView body,
   const rdb::Value value = rdb::read_value(in);
   if (!in.finished()) return false;
   if (value.type == RecordType::kString) {
-    writing.put(writing.find(key), value.content, expire_at_ms);
+    put_string(writing, writing.find(key), value.content, expire_at_ms);
     return true;
   }
   const auto items = restored_items(value, writing.meter());

@@ -2,9 +2,9 @@
 // index of the entry that wrote it.
 #include <set>
 
+#include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/state/state_machine.hpp"
-#include "kv/state/string_value.hpp"
+#include "kv/machine/state_machine.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -35,7 +35,7 @@ Reply compare_and_set(const Writing& writing, const Request& request) {
   if (is_wrong_type(slot)) return wrong_type();
   const std::uint64_t revision = slot.live ? slot.record.revision : 0;
   if (revision != static_cast<std::uint64_t>(request.numbers[0])) return Reply::nil();
-  writing.put(slot, request.args[1], 0);
+  put_string(writing, slot, request.args[1], 0);
   return number(writing.index.value());
 }
 

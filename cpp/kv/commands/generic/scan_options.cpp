@@ -7,7 +7,7 @@
 
 #include "kv/commands/command.hpp"
 #include "kv/glob.hpp"
-#include "kv/state/record.hpp"
+#include "kv/record/record.hpp"
 
 namespace kvcluster::kv {
 namespace {

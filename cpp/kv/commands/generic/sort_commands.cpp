@@ -12,9 +12,9 @@
 #include "kv/collection/item_buffer.hpp"
 #include "kv/collection/metered.hpp"
 #include "kv/collection/sorted_set.hpp"
+#include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/sort_options.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {

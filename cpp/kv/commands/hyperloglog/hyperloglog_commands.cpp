@@ -3,9 +3,9 @@
 #include <expected>
 
 #include "kv/acl/user.hpp"
+#include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/hyperloglog/hyperloglog.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -24,7 +24,7 @@ std::expected<HyperLogLog, Reply> sketch_in(const Keyspace& keyspace, const Slot
 }
 
 void put_sketch(const Writing& writing, const Slot& slot, const HyperLogLog& sketch) {
-  writing.put(slot, sketch.encode(), slot.live ? slot.record.expire_at_ms : 0);
+  put_string(writing, slot, sketch.encode(), slot.live ? slot.record.expire_at_ms : 0);
 }
 
 std::expected<HyperLogLog, Reply> union_of_sketches(const Reading& reading, Arguments keys) {

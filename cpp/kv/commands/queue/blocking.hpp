@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "kv/record/record.hpp"
 #include "kv/state/databases.hpp"
-#include "kv/state/record.hpp"
 
 namespace kvcluster::kv {
 

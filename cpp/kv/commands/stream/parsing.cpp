@@ -1,6 +1,6 @@
 #include "kv/commands/stream/parsing.hpp"
 
-#include "kv/stream/id.hpp"
+#include "kv/record/stream_id.hpp"
 
 namespace kvcluster::kv {
 

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "kv/commands/parse_command.hpp"
-#include "kv/stream/id.hpp"
+#include "kv/record/stream_id.hpp"
 
 namespace kvcluster::kv {
 

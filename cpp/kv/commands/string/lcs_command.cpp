@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -3,11 +3,11 @@
 #include <array>
 #include <charconv>
 
+#include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/expiry_options.hpp"
 #include "kv/integer.hpp"
 #include "kv/long_double.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -26,7 +26,7 @@ BytesView number_text_in(const Writing& writing, const Slot& slot) {
 
 // Keeps the expiry.
 void change_value(const Writing& writing, const Slot& slot, BytesView value) {
-  writing.put(slot, value, slot.live ? slot.record.expire_at_ms : 0);
+  put_string(writing, slot, value, slot.live ? slot.record.expire_at_ms : 0);
 }
 
 // --- reads ---
@@ -86,7 +86,7 @@ Reply set(const Writing& writing, const Request& request) {
   }
   const bool refused =
       (request.has(flag::kIfMissing) && slot.live) || (request.has(flag::kIfPresent) && !slot.live);
-  if (!refused) writing.put(slot, request.args[1], expiry_of_set(writing, request, slot));
+  if (!refused) put_string(writing, slot, request.args[1], expiry_of_set(writing, request, slot));
   if (request.has(flag::kReturnOld)) return old;
   if (request.has(flag::kIntegerReply)) return Reply::integer(refused ? 0 : 1);
   return refused ? Reply::nil() : Reply::ok();
@@ -134,7 +134,7 @@ Status parse_setex(Call& call, Request& request) {
 
 void set_all(const Writing& writing, const Request& request) {
   for (std::size_t i = 0; i < request.args.size(); i += 2) {
-    writing.put(writing.find(request.args[i]), request.args[i + 1], 0);
+    put_string(writing, writing.find(request.args[i]), request.args[i + 1], 0);
   }
 }
 

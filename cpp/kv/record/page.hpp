@@ -16,7 +16,7 @@
 
 #include "base/bytes.hpp"
 #include "base/check.hpp"
-#include "kv/collection/leaf_entry.hpp"
+#include "kv/record/leaf_entry.hpp"
 
 namespace kvcluster::kv {
 

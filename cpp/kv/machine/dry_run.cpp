@@ -1,10 +1,10 @@
-#include "kv/state/dry_run.hpp"
+#include "kv/machine/dry_run.hpp"
 
 #include <memory>
 
 #include "base/check.hpp"
 #include "base/mutant.hpp"
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 
 namespace kvcluster::kv {
 

@@ -12,7 +12,7 @@
 #include <cstdint>
 
 #include "base/bytes.hpp"
-#include "kv/collection/page.hpp"
+#include "kv/record/page.hpp"
 #include "kv/state/hashed_table.hpp"
 
 namespace kvcluster::kv {

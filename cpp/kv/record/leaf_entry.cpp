@@ -1,4 +1,4 @@
-#include "kv/collection/leaf_entry.hpp"
+#include "kv/record/leaf_entry.hpp"
 
 #include "base/check.hpp"
 #include "base/codec.hpp"

@@ -12,8 +12,8 @@
 #include <cstdint>
 
 #include "kv/acl/users.hpp"
-#include "kv/state/executor.hpp"
-#include "kv/state/meta.hpp"
+#include "kv/machine/executor.hpp"
+#include "kv/machine/meta.hpp"
 #include "kv/table/overlay_table.hpp"
 
 namespace kvcluster::kv {

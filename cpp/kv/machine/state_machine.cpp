@@ -2,7 +2,7 @@
 // one after the other, each as
 //   u64 term | u64 index | u8 kind | u32 size of the payload | payload
 // little-endian, with the kinds of EntryType.
-#include "kv/state/state_machine.hpp"
+#include "kv/machine/state_machine.hpp"
 
 #include <absl/container/inlined_vector.h>
 
@@ -18,13 +18,13 @@
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/collection/collection.hpp"
-#include "kv/state/dry_run.hpp"
-#include "kv/state/executor.hpp"
+#include "kv/collection/string_value.hpp"
+#include "kv/machine/dry_run.hpp"
+#include "kv/machine/executor.hpp"
+#include "kv/machine/meta.hpp"
 #include "kv/state/keyspace.hpp"
-#include "kv/state/meta.hpp"
 #include "kv/state/operation.hpp"
 #include "kv/state/state_hash.hpp"
-#include "kv/state/string_value.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -281,7 +281,9 @@ Digest StateMachine::recompute_state_digest() const {
 }
 
 void StateMachine::encode_meta(Bytes& out) const {
-  if (!mutated(Mutant::kCheckpointUnhashed)) impl_->keyspace.records().hash_deferred();
+  bool hashes_first = true;
+  if (mutated(Mutant::kCheckpointUnhashed)) hashes_first = false;
+  if (hashes_first) impl_->keyspace.records().hash_deferred();
   encode(impl_->meta,
          {.keys = impl_->keyspace.databases().keys,
           .sessions = impl_->keyspace.sessions().size(),

@@ -1,4 +1,4 @@
-#include "kv/stream/stream_record.hpp"
+#include "kv/record/stream_record.hpp"
 
 #include "base/check.hpp"
 #include "base/codec.hpp"

@@ -1,6 +1,7 @@
 // The stored form of a key's value.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 
 #include "base/bytes.hpp"
@@ -42,5 +43,13 @@ struct Record {
 void encode(const Record& record, Bytes& out);
 // Requires: bytes that encode() made; anything else in the table is damage and ends the process.
 [[nodiscard]] Record decode_record(BytesView stored);
+
+// The value of a kChunkedString record.
+struct ChunkedString {
+  std::size_t size = 0;
+  BytesView chunks{};  // an encoded Sequence; borrowed
+};
+[[nodiscard]] Bytes encode(const ChunkedString& string);
+[[nodiscard]] ChunkedString decode_chunked_string(BytesView value);
 
 }  // namespace kvcluster::kv

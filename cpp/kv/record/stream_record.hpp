@@ -9,8 +9,8 @@
 #include <cstdint>
 
 #include "base/bytes.hpp"
-#include "kv/state/record.hpp"
-#include "kv/stream/id.hpp"
+#include "kv/record/record.hpp"
+#include "kv/record/stream_id.hpp"
 
 namespace kvcluster::kv {
 

@@ -1,4 +1,5 @@
-// Arguments of a client -> the encoded form of a request.
+#include "kv/commands/encode_request.hpp"
+
 #include <fmt/format.h>
 
 #include <iterator>
@@ -65,32 +66,12 @@ Result<RequestInfo> encode_once(Arguments args, const Limits& limits, const Aske
   }
   if (!command->takes(carried.size())) return wrong_arity(command->name);
   const std::size_t before = out.size();
-  KV_TRY(encode_session(args[1], args[2], out));
+  KV_TRY(parse_once_header(args[1], args[2], out));
   const auto info = encode_plain(*command, carried, limits, asker, false, out);
   if (info) return in_session(*info);
   out.resize(before);
   return info;
 }
-
-}  // namespace
-
-Status parse_request(const DataCommand& command, Call& call, Request& request) {
-  request.operation = command.operation;
-  request.flags = command.request_flags;
-  request.database = call.asker.database;
-  return command.parse(call, request);
-}
-
-Bytes request_too_large(const Limits& limits) {
-  return fmt::format(
-      "ERR the request exceeded max-request-bytes ({}). Nothing was changed. Split the request or "
-      "raise the limit.",
-      limits.max_request_bytes);
-}
-
-bool is_data_command(BytesView name) { return find_data_command(name) != nullptr; }
-
-namespace {
 
 Result<RequestInfo> encode_any(Arguments args, const Limits& limits, const Asker& asker,
                                bool blocking, Bytes& out) {
@@ -113,5 +94,14 @@ Result<RequestInfo> encode_blocking_request(std::span<const BytesView> args, con
                                             Bytes& out, const Asker& asker) {
   return encode_any(args, limits, asker, true, out);
 }
+
+Status parse_request(const DataCommand& command, Call& call, Request& request) {
+  request.operation = command.operation;
+  request.flags = command.request_flags;
+  request.database = call.asker.database;
+  return command.parse(call, request);
+}
+
+bool is_data_command(BytesView name) { return find_data_command(name) != nullptr; }
 
 }  // namespace kvcluster::kv

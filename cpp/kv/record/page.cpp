@@ -1,4 +1,4 @@
-#include "kv/collection/page.hpp"
+#include "kv/record/page.hpp"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "kv/collection/pages.hpp"
+#include "kv/state/pages.hpp"
 
 #include "base/check.hpp"
 #include "base/codec.hpp"

@@ -1,4 +1,4 @@
-#include "kv/state/executor.hpp"
+#include "kv/machine/executor.hpp"
 
 #include <fmt/format.h>
 
@@ -10,8 +10,8 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
+#include "kv/machine/state_machine.hpp"
 #include "kv/state/effects.hpp"
-#include "kv/state/state_machine.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -1,4 +1,5 @@
-// Requests that no single command of a client makes: transactions and what the server asks itself.
+#include "kv/codec/request.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -7,11 +8,9 @@
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
-#include "kv/codec/request.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/integer.hpp"
-#include "kv/stream/id.hpp"
-#include "kv/table/table.hpp"
+#include "kv/record/stream_id.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -87,7 +86,7 @@ RequestInfo in_session(RequestInfo info) {
   return info;
 }
 
-Status encode_session(BytesView client, BytesView sequence, Bytes& out) {
+Status parse_once_header(BytesView client, BytesView sequence, Bytes& out) {
   if (client.empty() || client.size() > kMaxClientBytes) {
     return fail(ErrorCode::kInvalidArgument,
                 fmt::format("ERR the client of KV.ONCE must have 1 to {} bytes", kMaxClientBytes));
@@ -129,7 +128,7 @@ Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence
     }
   }
   const std::size_t before = out.size();
-  KV_TRY(encode_session(client, sequence, out));
+  KV_TRY(parse_once_header(client, sequence, out));
   const auto info = encode_transaction(watched, encoded_commands, limits, out);
   if (info) return in_session(*info);
   out.resize(before);
@@ -154,6 +153,13 @@ bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> posit
   }
   encode(*request, out);
   return true;
+}
+
+Bytes request_too_large(const Limits& limits) {
+  return fmt::format(
+      "ERR the request exceeded max-request-bytes ({}). Nothing was changed. Split the request or "
+      "raise the limit.",
+      limits.max_request_bytes);
 }
 
 }  // namespace kvcluster::kv

@@ -1,4 +1,4 @@
-#include "kv/state/record.hpp"
+#include "kv/record/record.hpp"
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
@@ -28,6 +28,21 @@ Record decode_record(BytesView stored) {
   record.value = decoder.raw(decoder.remaining());
   KV_CHECK(decoder.ok() && record.type <= kLastRecordType, "a stored record is damaged");
   return record;
+}
+
+Bytes encode(const ChunkedString& string) {
+  Bytes value;
+  Encoder out(value);
+  out.varint(string.size);
+  out.raw(string.chunks);
+  return value;
+}
+
+ChunkedString decode_chunked_string(BytesView value) {
+  Decoder in(value);
+  const ChunkedString string{.size = in.varint(), .chunks = in.raw(in.remaining())};
+  KV_CHECK(in.ok(), "a stored string is damaged");
+  return string;
 }
 
 }  // namespace kvcluster::kv

@@ -1,4 +1,4 @@
-#include "kv/state/string_value.hpp"
+#include "kv/collection/string_value.hpp"
 
 #include <algorithm>
 #include <array>
@@ -64,21 +64,6 @@ void write_in_chunk(ChangingSequence& chunks, std::size_t offset, BytesView byte
 }
 
 }  // namespace
-
-Bytes encode(const ChunkedString& string) {
-  Bytes value;
-  Encoder out(value);
-  out.varint(string.size);
-  out.raw(string.chunks);
-  return value;
-}
-
-ChunkedString decode_chunked_string(BytesView value) {
-  Decoder in(value);
-  const ChunkedString string{.size = in.varint(), .chunks = in.raw(in.remaining())};
-  KV_CHECK(in.ok(), "a stored string is damaged");
-  return string;
-}
 
 Bytes split_into_chunks(Keyspace& keyspace, BytesView bytes) {
   std::vector<std::pair<Bytes, BytesView>> items;
@@ -181,6 +166,25 @@ Record StringEditor::record() const {
           .revision = writing_.index.value(),
           .expire_at_ms = expire_at_ms_,
           .value = stored_};
+}
+
+void put_string(const Writing& writing, const Slot& slot, BytesView value,
+                WallMillis expire_at_ms) {
+  Record record{.type = RecordType::kString,
+                .revision = writing.index.value(),
+                .expire_at_ms = expire_at_ms,
+                .value = value};
+  if (record.due(writing.now)) {
+    writing.keyspace.erase(slot);
+  } else if (value.size() <= kMaxInlineStringBytes) [[likely]] {
+    writing.keyspace.write(slot, record);
+  } else {
+    const Bytes chunks =
+        split_into_chunks(writing.keyspace, value);  // invalidates the slot's views
+    record.type = RecordType::kChunkedString;
+    record.value = chunks;
+    writing.keyspace.write(writing.find(slot.key), record, true);
+  }
 }
 
 }  // namespace kvcluster::kv

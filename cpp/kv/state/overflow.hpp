@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "kv/collection/page.hpp"
+#include "kv/record/page.hpp"
 
 namespace kvcluster::kv {
 

@@ -1,4 +1,4 @@
-#include "kv/stream/id.hpp"
+#include "kv/record/stream_id.hpp"
 
 #include <fmt/format.h>
 

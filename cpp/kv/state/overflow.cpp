@@ -1,4 +1,4 @@
-#include "kv/collection/overflow.hpp"
+#include "kv/state/overflow.hpp"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "kv/state/meta.hpp"
+#include "kv/machine/meta.hpp"
 
 #include <fmt/format.h>
 

@@ -19,8 +19,8 @@
 #include <optional>
 
 #include "base/bytes.hpp"
+#include "kv/record/record.hpp"
 #include "kv/state/operation.hpp"
-#include "kv/state/record.hpp"
 
 namespace kvcluster::kv {
 
@@ -32,17 +32,12 @@ inline constexpr std::size_t kMaxInlineStringBytes = std::size_t{32} << 10U;
 // A chunk and its headers fit into one 4 KiB page of LMDB.
 inline constexpr std::size_t kStringChunkBytes = 4000;
 
-// The value of a kChunkedString record.
-struct ChunkedString {
-  std::size_t size = 0;
-  BytesView chunks{};  // an encoded Sequence; borrowed
-};
-[[nodiscard]] Bytes encode(const ChunkedString& string);
-[[nodiscard]] ChunkedString decode_chunked_string(BytesView value);
-
 // Writes `bytes` as new chunks and returns the value for their record.
 // Requires: `bytes` is not a view into the keyspace.
 [[nodiscard]] Bytes split_into_chunks(Keyspace& keyspace, BytesView bytes);
+
+// Replaces whatever the slot holds. An expiry in the past erases the key.
+void put_string(const Writing& writing, const Slot& slot, BytesView value, WallMillis expire_at_ms);
 
 // A view of a string. Valid until the next change of the keyspace.
 class StringValue {
