@@ -173,7 +173,8 @@ bool Checkpoints::compaction_due(Instant now) const {
   if (uses_disk() || changed_bytes_ == 0 || table.hides_base() || !quota.compaction_fits())
     return false;
   if (quota.needs_compaction()) return true;
-  if (now < next_compaction_) return false;
+  // A compaction would stall a backup, which also keeps the old file from being freed.
+  if (now < next_compaction_ || backups_.any_under_way()) return false;
   const storage::TreeSpace file = table.space();
   // Scattered deletes leave pages half empty, which the page counts do not show.
   if (quota.exceeded()) return changed_bytes_ >= file.used_bytes / kChangedShare;

@@ -114,9 +114,9 @@ Result<StateFound> Store::open_checkpoint() {
 
 Status Store::discard_checkpoint() {
   checkpoints_.reset();  // an environment is opened once in a process
-  auto anew = CheckpointStore::begin_anew(directory_->disk());
-  if (!anew) return std::unexpected(std::move(anew).error());
-  checkpoints_ = std::move(*anew);
+  auto recreated = CheckpointStore::recreate(directory_->disk());
+  if (!recreated) return std::unexpected(std::move(recreated).error());
+  checkpoints_ = std::move(*recreated);
   return {};
 }
 

@@ -126,7 +126,7 @@ Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk) {
   return store;
 }
 
-Result<std::unique_ptr<CheckpointStore>> CheckpointStore::begin_anew(Disk& disk) {
+Result<std::unique_ptr<CheckpointStore>> CheckpointStore::recreate(Disk& disk) {
   std::unique_ptr<CheckpointStore> store(new CheckpointStore(disk));
   const auto present = store->numbers();
   if (!present) return std::unexpected(present.error());
@@ -147,7 +147,7 @@ Status CheckpointStore::write(const CheckpointJob& job) {
   const bool superseded = job.environment != environment_->number();  // by a snapshot
   if (superseded && !mutated(Mutant::kCheckpointOverSnapshot)) return {};
   KV_CHECK(!meta_ || job.meta.applied.index >= meta_->applied.index, "checkpoints never go back");
-  // First, so that they reach up to the checkpoint that a crash leaves, whichever that is.
+  // The watch history goes first, so that it covers whichever checkpoint survives a crash.
   const std::string directory = name_of(job.environment);
   KV_TRY(job.changes ? write_kept_changes(disk_, directory, *job.changes)
                      : remove_kept_changes(disk_, directory));
@@ -204,15 +204,14 @@ Status CheckpointStore::switch_to(std::shared_ptr<Environment> successor, Checkp
   const std::uint64_t old = environment_->number();
   environment_ = std::move(successor);
   meta_ = std::move(meta);
-  // Who still reads the old files keeps them open; their names are not needed any more. What
-  // cannot be removed now is removed at the next start.
+  // Readers keep the old files open. If the removal fails, the next startup retries it.
   static_cast<void>(remove_environment(old));
   return {};
 }
 
 void CheckpointStore::discard_successor(std::uint64_t number) {
   KV_CHECK(number != environment_->number(), "the current checkpoint stays");
-  // What cannot be removed now is removed by the next attempt, or at the next start.
+  // If the removal fails, the next attempt or startup retries it.
   static_cast<void>(remove_environment(number));
 }
 

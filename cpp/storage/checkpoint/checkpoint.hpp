@@ -22,12 +22,12 @@
 
 namespace kvcluster::storage {
 
-// Where the records of a checkpoint stand in the log; written in the same transaction.
+// The log position of a checkpoint, written in the same transaction as its records.
 struct CheckpointMeta {
   raft::EntryId applied;
   raft::Configuration configuration;  // at `applied`
   Bytes state_machine;                // kv::StateMachine::encode_meta
-  // It came as a snapshot, so that the log need not hold what it stands at.
+  // The checkpoint was installed from a snapshot, so the log need not contain `applied`.
   bool installed = false;
 
   friend bool operator==(const CheckpointMeta&, const CheckpointMeta&) = default;
@@ -40,11 +40,11 @@ void encode(const CheckpointMeta& meta, Bytes& out);
 [[nodiscard]] Result<std::optional<CheckpointMeta>> read_checkpoint_meta(
     const ReadTransaction& view);
 
-// All that a checkpoint writes. Made by the table's owner, written by the checkpointer.
+// The input of a checkpoint. The table's owner creates it, and the checkpointer writes it.
 struct CheckpointJob {
   std::shared_ptr<const Memtable> frozen;
   CheckpointMeta meta;
-  std::uint64_t environment = 0;  // the number of the one that the table stood on
+  std::uint64_t environment = 0;  // the number of the table's base environment
   std::optional<kv::KeptChanges> changes = std::nullopt;  // up to meta.applied
 };
 
@@ -52,19 +52,17 @@ struct CheckpointJob {
 // with the table's owner, who reads it through a transaction of its own.
 class CheckpointStore {
  public:
-  // Makes an empty environment and CURRENT, durably. What a start that was cut short left behind
-  // is removed. Errors: kCorruption when there is a checkpoint; kIo, kDiskFull.
+  // Durably creates an empty environment and CURRENT, and removes the remains of earlier attempts.
+  // Errors: kCorruption if a checkpoint exists; kIo, kDiskFull.
   [[nodiscard]] static Status create(Disk& disk);
 
-  // Opens what CURRENT names and removes what it does not. `disk` is the data directory, and must
-  // outlive the store.
-  // Errors: kCorruption, kVersionMismatch, kIo, kDiskFull, kBusy.
+  // Opens the active environment and removes all others. `disk` must outlive the store.
+  // Errors: kCorruption, kVersionMismatch, kIo, kDiskFull.
   [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> open(Disk& disk);
 
-  // An empty environment in place of whatever is there, durably: what is there cannot be used,
-  // and stands aside (set_aside.hpp).
-  // Errors: kIo, kDiskFull.
-  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> begin_anew(Disk& disk);
+  // Durably replaces a damaged environment with an empty one. The old files are kept
+  // (set_aside.hpp). Errors: kIo, kDiskFull.
+  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> recreate(Disk& disk);
 
   // Puts the job's changes and meta into the environment, in one transaction; durable on return.
   // A job from before a snapshot install is superseded: nothing is written.
@@ -74,17 +72,15 @@ class CheckpointStore {
   [[nodiscard]] const std::shared_ptr<Environment>& environment() const { return environment_; }
   // Empty before the first checkpoint.
   [[nodiscard]] const std::optional<CheckpointMeta>& meta() const { return meta_; }
-  // What was kept of the changes before it, and maybe of some after it.
+  // The watch history saved with the checkpoint. It may extend beyond the checkpoint.
   [[nodiscard]] std::optional<kv::KeptChanges> changes() const;
 
-  // For SnapshotWriter. A new, empty environment beside the current one; what an earlier attempt
-  // left behind is removed.
+  // Creates an empty environment beside the active one, replacing an unfinished successor.
   [[nodiscard]] Result<std::shared_ptr<Environment>> make_successor();
-  // Makes a successor, which is complete and durable, the current one, durably. The old one's
-  // files go; who still reads it may go on.
+  // Durably activates a complete successor and unlinks the old files. Open views remain valid.
   // Errors: kDiskFull, kIo. Either environment may then be the active one.
   [[nodiscard]] Status switch_to(std::shared_ptr<Environment> successor, CheckpointMeta meta);
-  // Puts what changes() gives beside the successor's records.
+  // Copies the watch history into the successor's directory.
   [[nodiscard]] Status copy_changes_to(const Environment& successor);
   // Removes a successor that was not completed.
   void discard_successor(std::uint64_t number);
@@ -93,7 +89,7 @@ class CheckpointStore {
   explicit CheckpointStore(Disk& disk);
   [[nodiscard]] Result<std::shared_ptr<Environment>> make_environment(std::uint64_t number);
   [[nodiscard]] Status remove_environment(std::uint64_t number);
-  // Directories of checkpoints that are there, named or not.
+  // Lists the numbers of all environments on disk.
   [[nodiscard]] Result<std::vector<std::uint64_t>> numbers() const;
   [[nodiscard]] Status remove_leftovers(std::uint64_t keep);
 

@@ -52,7 +52,7 @@ class ReadTransaction {
   ReadTransaction(std::shared_ptr<Environment> environment, std::unique_ptr<TreeView> view);
   void note_damage(std::string_view what) const;
   [[nodiscard]] std::optional<BytesView> find(std::uint8_t space, BytesView key) const;
-  // The value, without its checksum. nullopt: it is damaged, which is noted.
+  // Verifies and strips the checksum. On a mismatch, records the damage and returns nullopt.
   [[nodiscard]] std::optional<BytesView> checked(std::uint8_t space, BytesView key,
                                                  BytesView stored) const;
 
@@ -63,8 +63,8 @@ class ReadTransaction {
   mutable absl::flat_hash_set<const char*> checked_;
 };
 
-// Walks one space in ascending order; lives inside its ReadTransaction, and not over renew(). Ends
-// where a record is damaged.
+// Iterates over one space in ascending order, and stops at a damaged record. It must not outlive
+// its transaction or a call to renew().
 class ReadCursor {
  public:
   ReadCursor(const ReadTransaction& transaction, kv::Space space);

@@ -95,7 +95,7 @@ Result<InstalledSnapshot> SnapshotWriter::install(CheckpointMeta meta) {
   if (!environment_) return malformed_snapshot("it was finished before");
   KV_TRY(store_batch(&meta));
   const std::shared_ptr<Environment> environment = std::exchange(environment_, nullptr);
-  // When the switch fails it may not be known which of the two counts: the files stay, both.
+  // Both environments are kept if the switch fails, because either may be the active one.
   KV_TRY(store_.switch_to(environment, meta));
   return InstalledSnapshot{std::move(meta), environment};
 }

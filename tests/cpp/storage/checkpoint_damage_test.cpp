@@ -273,7 +273,7 @@ TEST_F(CheckpointDamage, ARandomFileEndsNothing) {
   }
 }
 
-TEST_F(CheckpointDamage, AKillAtAnyStepOfABeginAnewLeavesTheDamageOrAnEmptyCheckpoint) {
+TEST_F(CheckpointDamage, AKillAtAnyStepOfRecreatingLeavesTheDamageOrAnEmptyCheckpoint) {
   fill(1);
   Bytes damaged = pages();
   damaged[16] = '\x7f';  // the magic of a meta page
@@ -284,14 +284,14 @@ TEST_F(CheckpointDamage, AKillAtAnyStepOfABeginAnewLeavesTheDamageOrAnEmptyCheck
     {
       StoppingDisk stopping(*disk);
       stopping.stop_at(at);
-      const auto anew = CheckpointStore::begin_anew(stopping);
-      finished = anew.has_value();
+      const auto recreated = CheckpointStore::recreate(stopping);
+      finished = recreated.has_value();
     }
     if (auto opened = CheckpointStore::open(*disk); opened) {
       EXPECT_FALSE((*opened)->meta().has_value());
     } else {
       EXPECT_EQ(opened.error().code, ErrorCode::kCorruption);
-      opened = CheckpointStore::begin_anew(*disk);
+      opened = CheckpointStore::recreate(*disk);
       ASSERT_TRUE(opened.has_value()) << opened.error().message();
       EXPECT_FALSE((*opened)->meta().has_value());
     }
