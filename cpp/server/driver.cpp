@@ -46,7 +46,7 @@ node::CheckpointDue::Options checkpoint_thresholds(const settings::NodeOptions& 
   return {options.id, trigger, limit};
 }
 
-void set_buffer_sizes(const settings::NodeOptions& options, node::Node::Options& node) {
+void set_buffer_sizes(const settings::NodeOptions& options, node::Options& node) {
   const settings::MemoryBudget budget = options.budget();
   node.replica.raft.max_uncommitted_bytes = budget.log_backlog_bytes;
   node.replica.raft.max_unapplied_bytes = budget.log_backlog_bytes;
@@ -59,9 +59,9 @@ void set_buffer_sizes(const settings::NodeOptions& options, node::Node::Options&
   node.watch_buffer_bytes = budget.watch_bytes;
 }
 
-node::Node::Options node_options(const settings::NodeOptions& options, std::uint64_t seed,
-                                 const raft::Incarnation& fresh_incarnation) {
-  node::Node::Options made;
+node::Options node_options(const settings::NodeOptions& options, std::uint64_t seed,
+                           const raft::Incarnation& fresh_incarnation) {
+  node::Options made;
   set_buffer_sizes(options, made);
   raft::Config& raft = made.replica.raft;
   raft.self = options.id;
@@ -119,7 +119,7 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
           [this](node::CheckpointerReport report) { node_.worked(std::move(report)); }),
       node_(node_options(options_, random.seed, fresh_incarnation),
             {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {
-  membership_.network().set_progress(node_);
+  membership_.network().set_progress(node_.progress());
 }
 
 Driver::~Driver() = default;

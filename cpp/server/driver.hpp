@@ -49,7 +49,7 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   // Hands over, answers, ends. Again: nothing.
   void begin_stop() { node_.stop(); }
   // Ends with this turn.
-  void stop_now() { node_.end(); }
+  void stop_now() { node_.stop_now(); }
   [[nodiscard]] const std::optional<Error>& failure() const { return node_.failure(); }
 
   // Begins a new log file, and reads the certificate again.
@@ -65,20 +65,24 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   [[nodiscard]] node::Phase phase() const override { return node_.phase(); }
   [[nodiscard]] frontend::NodeStatus status() const override;
   [[nodiscard]] std::string why() const override;
-  [[nodiscard]] bool leads() const override { return node_.leads(); }
+  [[nodiscard]] bool leads() const override {
+    return node::serves(phase()) && node_.replica()->leads();
+  }
   [[nodiscard]] NodeId leader() const override;
   [[nodiscard]] std::string leader_client_address() const override;
   [[nodiscard]] const std::string& client_address() const override { return client_address_; }
-  [[nodiscard]] const kv::StateMachine* state() const override { return node_.state(); }
+  [[nodiscard]] const kv::StateMachine* state() const override {
+    return node_.replica() != nullptr ? &node_.replica()->state() : nullptr;
+  }
   [[nodiscard]] const replica::ChangeRing* changes() const override { return node_.changes(); }
   // These two are the node's clocks, too.
   [[nodiscard]] Instant now() const override;
   [[nodiscard]] WallMillis wall() const override;
-  [[nodiscard]] kv::Progress& progress() override { return node_; }
+  [[nodiscard]] kv::Progress& progress() override { return node_.progress(); }
   void change_options(const settings::NodeOptions& options) override;
   void transfer_leadership(NodeId to) override { node_.transfer_leadership(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override;
-  void back_up(const node::BackupRequest& request) override { node_.back_up(request); }
+  void back_up(const node::BackupRequest& request) override { node_.checkpoints()->ask(request); }
   [[nodiscard]] Result<raft::Configuration> change_members(const raft::MemberChange& change,
                                                            bool dry_run) override {
     return node_.change_members(change, dry_run);

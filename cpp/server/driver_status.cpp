@@ -103,7 +103,8 @@ frontend::StorageStatus Driver::storage_status() const {
   storage.max_data_bytes = options_.max_data_bytes;
   storage.quota_exceeded = node_.quota().exceeded();
   storage.wal_bytes = node_.log()->file_bytes();
-  const node::CheckpointCounters checkpoints = node_.checkpoints();
+  if (node_.checkpoints() == nullptr) return storage;
+  const node::CheckpointCounters& checkpoints = node_.checkpoints()->counters();
   storage.checkpoint_index = checkpoints.checkpoint_index;
   storage.write_stalls = checkpoints.write_stalls;
   storage.checkpoints = checkpoints.checkpoints;

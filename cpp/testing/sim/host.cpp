@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "node/startup.hpp"
 #include "testing/sim/asking.hpp"
 
 namespace kvcluster::sim {
@@ -151,7 +152,7 @@ void Host::make_peers() {
 
 void Host::make_node() {
   const Profile& profile = world_.profile;
-  node::Node::Options options;
+  node::Options options;
   options.replica = profile.replica;
   options.replica.observer = this;
   options.replica.raft.self = self_;

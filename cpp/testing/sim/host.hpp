@@ -93,7 +93,7 @@ class Host final : public PeerHandler,
                replica::RequestBatch::Mode mode, Index min_index);
   void transfer_leadership(NodeId to);
   void want_checkpoint() {
-    if (serves()) node_->want_checkpoint();
+    if (serves()) node_->checkpoints()->want();
   }
   void stop();
   void turn();
@@ -155,13 +155,15 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool wiped() const { return wiped_; }
   [[nodiscard]] bool repairing() const { return repairing_; }
   [[nodiscard]] const replica::Replica& replica() const { return *node_->replica(); }
-  [[nodiscard]] const kv::StateMachine& state() const { return *node_->state(); }
+  [[nodiscard]] const kv::StateMachine& state() const { return replica().state(); }
   [[nodiscard]] storage::MemoryDisk& disk() { return disk_; }
   [[nodiscard]] Workers& workers() { return workers_; }
   // Up to which it has a durable checkpoint.
   [[nodiscard]] storage::Wal& wal() { return node_->store()->wal(); }
   [[nodiscard]] storage::TreeSpace checkpoint_space() { return node_->store()->table().space(); }
-  [[nodiscard]] Index checkpointed() const { return node_->checkpoints().checkpoint_index; }
+  [[nodiscard]] Index checkpointed() const {
+    return serves() ? node_->checkpoints()->counters().checkpoint_index : Index{};
+  }
   // It ended, and a person must see to it.
   [[nodiscard]] bool given_up() const { return given_up_; }
   [[nodiscard]] const node::Quota& quota() const { return node_->quota(); }

@@ -7,6 +7,7 @@
 #include <deque>
 
 #include "node/ports.hpp"
+#include "node/silent_log.hpp"
 
 namespace kvcluster::node {
 namespace {
@@ -46,13 +47,6 @@ class Answered final : public Clients {
 
  private:
   replica::RequestBatch batch_;
-};
-
-class Silent final : public EventLog {
- public:
-  bool wants(LogLevel /*level*/) const override { return false; }
-  void write(LogLevel /*level*/, std::string_view /*sentence*/,
-             std::initializer_list<LogField> /*fields*/) override {}
 };
 
 class BackupsTest : public ::testing::Test {
@@ -96,7 +90,7 @@ class BackupsTest : public ::testing::Test {
 
   Asked workers;
   Answered clients;
-  Silent log;
+  SilentLog log;
   Backups backups{workers, clients, log};
 };
 
