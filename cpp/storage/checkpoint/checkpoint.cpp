@@ -144,8 +144,9 @@ Result<std::unique_ptr<CheckpointStore>> CheckpointStore::recreate(Disk& disk) {
 }
 
 Status CheckpointStore::write(const CheckpointJob& job) {
-  const bool superseded = job.environment != environment_->number();  // by a snapshot
-  if (superseded && !mutated(Mutant::kCheckpointOverSnapshot)) return {};
+  bool superseded = job.environment != environment_->number();  // by a snapshot
+  if (mutated(Mutant::kCheckpointOverSnapshot)) superseded = false;
+  if (superseded) return {};
   KV_CHECK(!meta_ || job.meta.applied.index >= meta_->applied.index, "checkpoints never go back");
   // The watch history goes first, so that it covers whichever checkpoint survives a crash.
   const std::string directory = name_of(job.environment);

@@ -75,8 +75,9 @@ void SnapshotReader::fill(std::size_t wanted) {
       cursor_ = std::make_unique<ReadCursor>(view_, space);
       cursor_->seek({});
     }
-    const bool left_out = space == kv::Space::kSession && mutated(Mutant::kSessionsNotInSnapshot);
-    if (left_out || !cursor_->valid()) {
+    bool space_done = !cursor_->valid();
+    if (mutated(Mutant::kSessionsNotInSnapshot)) space_done |= space == kv::Space::kSession;
+    if (space_done) {
       cursor_.reset();
       ++space_;
       continue;

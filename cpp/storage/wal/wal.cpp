@@ -21,6 +21,12 @@ std::uint64_t encoded_size(const raft::PersistBatch& batch) {
   return size;
 }
 
+Status sync_segment(File& file) {
+  if (mutated(Mutant::kNoSync)) return {};
+  if (mutated(Mutant::kSyncRetried)) return file.sync_data() ? Status() : file.sync_data();
+  return file.sync_data();
+}
+
 }  // namespace
 
 Wal::Wal(Disk& disk, const WalOptions& options, const WalIdentity& identity)
@@ -194,9 +200,7 @@ Status Wal::sync() {
   if (poisoned_) return std::unexpected(*poisoned_);
   if (pending_.empty() && !unsynced_) return {};
   KV_TRY(flush());
-  auto synced = mutated(Mutant::kNoSync) ? Status() : file_->sync_data();
-  if (!synced && mutated(Mutant::kSyncRetried)) synced = file_->sync_data();
-  if (!synced) return poison(std::move(synced).error());
+  if (auto synced = sync_segment(*file_); !synced) return poison(std::move(synced).error());
   durable_ = written_;
   unsynced_ = false;
   // Mark a vote at once. If its damage passed for a torn write, the node could vote twice.

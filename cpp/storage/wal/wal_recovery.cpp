@@ -153,8 +153,9 @@ class Scanner {
       return corrupt(header.sequence, end, "the mark that begins every segment is not valid");
     }
     for (const std::size_t mark : find_marks(raw, end, header.sequence)) {
-      const bool was_durable = mark_at(raw, mark, header.sequence).durable > end;
-      if (was_durable && !mutated(Mutant::kDamageCut)) {
+      bool was_durable = mark_at(raw, mark, header.sequence).durable > end;
+      if (mutated(Mutant::kDamageCut)) was_durable = false;
+      if (was_durable) {
         return corrupt(header.sequence, end,
                        "no valid record, although a later mark says that it was durable");
       }
@@ -162,8 +163,8 @@ class Scanner {
     }
     const std::size_t last = raw.find_last_not_of('\0');
     if (!header.recycled && last != Bytes::npos && last >= end) log_.torn_bytes = last + 1 - end;
-    if (log_.torn_bytes > 0 && mutated(Mutant::kTornTailRefused)) {
-      return corrupt(header.sequence, end, "no valid record");
+    if (mutated(Mutant::kTornTailRefused)) {
+      if (log_.torn_bytes > 0) return corrupt(header.sequence, end, "no valid record");
     }
     return {};
   }

@@ -92,10 +92,10 @@ Status Wal::rotate(std::uint64_t bytes, const SegmentHeader& header) {
     KV_TRY((*file)->write_at(0, start));
     KV_TRY((*file)->sync_data());
     KV_TRY(disk_.rename(prepared->name, segment_name(header.sequence)));
-    if (!mutated(Mutant::kNoDirectorySync)) KV_TRY(disk_.sync_directory(kWalDirectory));
     file_ = std::move(*file);
     allocated_ = *size;
-    return {};
+    if (mutated(Mutant::kNoDirectorySync)) return {};
+    return disk_.sync_directory(kWalDirectory);
   };
   if (auto status = run(); !status) return poison(std::move(status).error());
   segments_.push_back({header.sequence, Index{}, allocated_, header.prev});
