@@ -11,7 +11,7 @@
 #include "base/time.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/meter.hpp"
-#include "node/backups.hpp"
+#include "node/checkpoint/backups.hpp"
 #include "node/peers/upgrade.hpp"
 #include "node/phase.hpp"
 #include "raft/core.hpp"

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "kv/state/change.hpp"
+#include "node/applied_events.hpp"
 #include "node/message_log.hpp"
-#include "node/news.hpp"
 #include "node/ports.hpp"
 #include "replica/change_ring.hpp"
 
@@ -20,7 +20,7 @@ class ChangeFeed final : public kv::ChangeObserver {
   void deliver(Clients& clients) {
     // This comes first, because it also ends the reads of users whose permissions were revoked.
     if (std::exchange(delivered_, ring_.last()) != ring_.last()) clients.changes_applied();
-    if (!events_.empty()) clients.tell(std::exchange(events_, {}));
+    if (!events_.empty()) clients.notify(std::exchange(events_, {}));
     collects_keys_ = clients.awaits_keys();
   }
 
@@ -53,7 +53,7 @@ class ChangeFeed final : public kv::ChangeObserver {
   replica::ChangeRing& ring_;
   Index delivered_;
   bool collects_keys_ = false;
-  News events_;
+  AppliedEvents events_;
   MessageLog messages_;
 };
 

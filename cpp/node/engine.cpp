@@ -66,21 +66,13 @@ Result<bool> Engine::dispatch(replica::Output& out) {
   }
   feed_.deliver(ports_.clients);
 
-  KV_TRY(checkpoints_.read_snapshots(now(), out.snapshot_reads));
-  if (out.snapshot_store)
-    KV_TRY(checkpoints_.store_snapshot(now(), std::move(*out.snapshot_store)));
+  KV_TRY(checkpoints_.transfers().start(now(), out));
   if (out.log_compacted) KV_TRY(log_.compact(*out.log_compacted));
   KV_TRY(checkpoints_.begin_if_due());
 
   if (!out.trace.empty()) ports_.observer.on_trace(out.trace, core);
-  for (const raft::Trace& step : out.trace) {
-    if (step.kind != raft::Trace::Kind::kFollowerCaughtUp) continue;
-    KV_TRY(checkpoints_.end_transfer(step.peer));
-  }
-  if (out.role_changed) {
-    if (core.role() != raft::Role::kLeader) KV_TRY(checkpoints_.end_transfer(kNoNode));
-    ports_.peers.review(now());
-  }
+  KV_TRY(checkpoints_.transfers().release_finished(out));
+  if (out.role_changed) ports_.peers.review(now());
   return returned;
 }
 
@@ -105,7 +97,7 @@ Result<bool> Engine::flush_and_sync() {
   const bool more_to_send = ports_.network.flush();
   // The flush may have found broken links.
   const std::set<NodeId> lost = ports_.peers.take_lost();
-  for (const NodeId peer : lost) KV_TRY(checkpoints_.end_transfer(peer));
+  for (const NodeId peer : lost) KV_TRY(checkpoints_.transfers().release(peer));
   const auto durable = log_.finish();
   if (!durable) return std::unexpected(durable.error());
   if (*durable != 0) replica_.persisted(now(), *durable);

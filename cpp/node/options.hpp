@@ -5,7 +5,7 @@
 #include <cstdint>
 
 #include "kv/machine/state_machine.hpp"
-#include "node/checkpoints.hpp"
+#include "node/checkpoint/checkpoints.hpp"
 #include "node/log_writer.hpp"
 #include "node/quota.hpp"
 #include "replica/replica.hpp"

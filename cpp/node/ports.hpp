@@ -9,9 +9,9 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "node/checkpoint_worker.hpp"
+#include "node/applied_events.hpp"
+#include "node/checkpoint/checkpoint_worker.hpp"
 #include "node/event_log.hpp"
-#include "node/news.hpp"
 #include "node/peers/peers.hpp"
 #include "replica/replica.hpp"
 #include "storage/store.hpp"
@@ -65,9 +65,9 @@ class Clients {
 
   // Entries were applied: whoever watches keys is told.
   virtual void changes_applied() = 0;
-  // Somebody is blocked on a key: only then does the news name keys.
+  // Somebody is blocked on a key: only then do the events name keys.
   [[nodiscard]] virtual bool awaits_keys() const = 0;
-  virtual void tell(const News& news) = 0;
+  virtual void notify(const AppliedEvents& events) = 0;
 
   // No new client is taken, and no command is read any more from another share of those that are
   // there; replies that are still due go out as they complete. False: it was the last share.

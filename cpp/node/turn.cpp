@@ -122,7 +122,7 @@ Status Node::housekeeping(Instant now) {
   update_quota();
   if (!engine_) return {};
   KV_TRY(review_repair());
-  return engine_->checkpoints().tend(now);
+  return engine_->checkpoints().maintain(now);
 }
 
 void Node::advance_shutdown() {

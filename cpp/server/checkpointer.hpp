@@ -15,7 +15,7 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "node/checkpoint_worker.hpp"
+#include "node/checkpoint/checkpoint_worker.hpp"
 #include "storage/store.hpp"
 
 namespace kvcluster::server {

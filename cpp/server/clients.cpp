@@ -389,9 +389,9 @@ void Clients::changes_applied() { impl_->waiting.changes_applied(); }
 
 bool Clients::awaits_keys() const { return !impl_->context.key_waits.empty(); }
 
-void Clients::tell(const node::News& news) {
-  impl_->subscribers.publish(news);
-  impl_->waiting.keys_changed(news);
+void Clients::notify(const node::AppliedEvents& events) {
+  impl_->subscribers.publish(events);
+  impl_->waiting.keys_changed(events);
 }
 
 bool Clients::stop_reading() {

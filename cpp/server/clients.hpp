@@ -54,7 +54,7 @@ class Clients final : public node::Clients {
   void complete(replica::Completion&& completion) override;
   void changes_applied() override;
   [[nodiscard]] bool awaits_keys() const override;
-  void tell(const node::News& news) override;
+  void notify(const node::AppliedEvents& events) override;
   [[nodiscard]] bool stop_reading() override;
   [[nodiscard]] std::size_t pending_replies() const override;
   void close_all() override;

@@ -82,7 +82,9 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   void change_options(const settings::NodeOptions& options) override;
   void transfer_leadership(NodeId to) override { node_.transfer_leadership(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override;
-  void back_up(const node::BackupRequest& request) override { node_.checkpoints()->ask(request); }
+  void back_up(const node::BackupRequest& request) override {
+    node_.checkpoints()->backups().ask(request);
+  }
   [[nodiscard]] Result<raft::Configuration> change_members(const raft::MemberChange& change,
                                                            bool dry_run) override {
     return node_.change_members(change, dry_run);

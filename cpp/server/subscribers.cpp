@@ -28,13 +28,13 @@ struct Subscribers::Delivery {
   }
 };
 
-void Subscribers::publish(const node::News& news) {
-  if (news.skipped_to != Index{}) close_subscribed_before(news.skipped_to);
-  for (const node::News::Message& message : news.messages) deliver(message);
+void Subscribers::publish(const node::AppliedEvents& events) {
+  if (events.skipped_to != Index{}) close_subscribed_before(events.skipped_to);
+  for (const node::AppliedEvents::Message& message : events.messages) deliver(message);
   enforce_output_limits();
 }
 
-void Subscribers::deliver(const node::News::Message& message) {
+void Subscribers::deliver(const node::AppliedEvents::Message& message) {
   const kv::Publication& publication = message.publication;
   if (!publication.is_sharded && publication.channel == frontend::kSwitchChannel) return;
   std::vector<Delivery> deliveries;  // collected first, because sending can close subscribers

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "node/news.hpp"
+#include "node/applied_events.hpp"
 #include "server/connected_client.hpp"
 #include "server/logging/client_log.hpp"
 
@@ -19,7 +19,7 @@ class Subscribers {
   Subscribers(ClientHost& host, frontend::Context& context, ClientLog& log)
       : host_(host), context_(context), log_(log) {}
 
-  void publish(const node::News& news);
+  void publish(const node::AppliedEvents& events);
   // Sends Sentinel's +switch-master if the leader has changed.
   void announce_leader();
   void feed_monitors();
@@ -28,7 +28,7 @@ class Subscribers {
   using Connections = std::vector<std::uint64_t>;
   struct Delivery;
 
-  void deliver(const node::News::Message& message);
+  void deliver(const node::AppliedEvents::Message& message);
   void send(Delivery delivery, BytesView payload);
   // Calls `push`, which appends about `bytes` of output, for each connection.
   void push_to(const Connections& connections, std::size_t bytes,

@@ -51,9 +51,9 @@ void WaitingClients::changes_applied() {
   serve();
 }
 
-void WaitingClients::keys_changed(const node::News& news) {
-  if (news.all_keys) context_.key_waits.review_all();
-  for (const auto& [database, key] : news.keys) context_.key_waits.key_changed(database, key);
+void WaitingClients::keys_changed(const node::AppliedEvents& events) {
+  if (events.all_keys) context_.key_waits.review_all();
+  for (const auto& [database, key] : events.keys) context_.key_waits.key_changed(database, key);
   serve();
 }
 

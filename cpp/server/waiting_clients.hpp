@@ -11,7 +11,7 @@
 #include <memory>
 #include <vector>
 
-#include "node/news.hpp"
+#include "node/applied_events.hpp"
 #include "server/connected_client.hpp"
 
 namespace kvcluster::server {
@@ -23,7 +23,7 @@ class WaitingClients {
       : host_(host), context_(context), wait_timer_(io), push_timer_(io) {}
 
   void changes_applied();
-  void keys_changed(const node::News& news);
+  void keys_changed(const node::AppliedEvents& events);
   // Sets the timer if any client waits. Cheap enough to call after every command.
   void arm();
   // Schedules one pass that offers available elements to blocked clients.

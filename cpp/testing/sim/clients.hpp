@@ -54,7 +54,7 @@ class Clients final : public CompletionSink {
   void on_event(const Event& event);
   void completed(std::uint8_t node, replica::Completion completion) override;
   void connections_lost(std::uint8_t node) override;
-  void notify(std::uint8_t node, const node::News& news) override;
+  void notify(std::uint8_t node, const node::AppliedEvents& events) override;
 
   // The last write that a client was told of as applied.
   [[nodiscard]] Instant last_write_answered() const { return last_write_answered_; }

@@ -39,7 +39,7 @@ class CompletionSink {
   virtual void completed(std::uint8_t node, replica::Completion completion) = 0;
   // All client connections of the node are gone.
   virtual void connections_lost(std::uint8_t node) = 0;
-  virtual void notify(std::uint8_t /*node*/, const node::News& /*news*/) {}
+  virtual void notify(std::uint8_t /*node*/, const node::AppliedEvents& /*events*/) {}
 
  protected:
   ~CompletionSink() = default;
@@ -215,7 +215,7 @@ class Host final : public PeerHandler,
   void complete(replica::Completion&& completion) override;
   void changes_applied() override { reported_ = state().applied(); }
   [[nodiscard]] bool awaits_keys() const override { return world_.profile.queue_percent > 0; }
-  void tell(const node::News& news) override { world_.clients.notify(id_, news); }
+  void notify(const node::AppliedEvents& events) override { world_.clients.notify(id_, events); }
   [[nodiscard]] bool stop_reading() override { return false; }
   [[nodiscard]] std::size_t pending_replies() const override { return unanswered_; }
   void close_all() override { world_.clients.connections_lost(id_); }

@@ -6,10 +6,10 @@
 
 namespace kvcluster::sim {
 
-void Messages::deliver(std::uint8_t node, const node::News& news) {
+void Messages::deliver(std::uint8_t node, const node::AppliedEvents& events) {
   Subscriber& subscriber = subscribers_[node];
-  subscriber.skipped_to = std::max(subscriber.skipped_to, news.skipped_to);
-  for (const auto& [index, publication] : news.messages) {
+  subscriber.skipped_to = std::max(subscriber.skipped_to, events.skipped_to);
+  for (const auto& [index, publication] : events.messages) {
     const Bytes& text = publication.message;
     Known& known = messages_[text];
     if (known.failed) report(node, text, "was delivered after its request failed");

@@ -12,7 +12,7 @@
 #include <optional>
 
 #include "base/bytes.hpp"
-#include "node/news.hpp"
+#include "node/applied_events.hpp"
 #include "testing/sim/invariants.hpp"
 
 namespace kvcluster::sim {
@@ -21,7 +21,7 @@ class Messages {
  public:
   explicit Messages(Invariants& invariants) : invariants_(invariants) {}
 
-  void deliver(std::uint8_t node, const node::News& news);
+  void deliver(std::uint8_t node, const node::AppliedEvents& events);
   void disconnect(std::uint8_t node) { subscribers_.erase(node); }
 
   // The outcome of the request that published `text`.

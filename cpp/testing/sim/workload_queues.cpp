@@ -86,15 +86,15 @@ bool Clients::stays_blocked(Client& client) {
   return false;
 }
 
-void Clients::notify(std::uint8_t node, const node::News& news) {
-  messages_.deliver(node, news);
-  if (!news.messages.empty()) coverage_.hit(Path::kMessageDelivered);
+void Clients::notify(std::uint8_t node, const node::AppliedEvents& events) {
+  messages_.deliver(node, events);
+  if (!events.messages.empty()) coverage_.hit(Path::kMessageDelivered);
   if (stopped_) return;
   for (std::uint32_t number = 0; number < clients_.size(); ++number) {
     std::optional<BlockedPop>& pop = clients_[number].blocked;
     if (!pop || pop->node != node) continue;
     const auto is_awaited = [&pop](const auto& changed) { return changed.second == pop->key; };
-    if (!news.all_keys && std::ranges::none_of(news.keys, is_awaited)) continue;
+    if (!events.all_keys && std::ranges::none_of(events.keys, is_awaited)) continue;
     coverage_.hit(pop->term == nodes_[node]->term() ? Path::kPopWoken : Path::kPopWokenInNewTerm);
     Request request = new_write(number);
     make_blocking_pop(request, pop->key);

@@ -1,5 +1,5 @@
 // Backups that clients take of a node: when they begin, and when they end.
-#include "node/backups.hpp"
+#include "node/checkpoint/backups.hpp"
 
 #include <gmock/gmock.h>
 
@@ -38,7 +38,7 @@ class Answered final : public Clients {
   }
   void changes_applied() override {}
   bool awaits_keys() const override { return false; }
-  void tell(const News& /*news*/) override {}
+  void notify(const AppliedEvents& /*events*/) override {}
   bool stop_reading() override { return false; }
   std::size_t pending_replies() const override { return 0; }
   void close_all() override {}

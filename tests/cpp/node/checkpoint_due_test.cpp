@@ -1,4 +1,4 @@
-#include "node/checkpoint_due.hpp"
+#include "node/checkpoint/checkpoint_due.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // What a node sends of its checkpoint, and what it must not send.
-#include "node/checkpoint_worker.hpp"
+#include "node/checkpoint/checkpoint_worker.hpp"
 
 #include <gmock/gmock.h>
 

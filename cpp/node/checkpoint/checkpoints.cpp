@@ -1,10 +1,9 @@
-#include "node/checkpoints.hpp"
+#include "node/checkpoint/checkpoints.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
-#include <iterator>
 #include <utility>
 
 #include "node/directory_state.hpp"
@@ -15,22 +14,18 @@ namespace {
 
 // The minimum time between two attempts to reclaim space.
 constexpr auto kReclaimInterval = std::chrono::seconds(1);
-// A spare segment may take one part in so many of the free disk.
+// A spare segment may take a sixteenth of the free space.
 constexpr std::uint64_t kSpareShare = 16;
-// One part in so many of a segment, logged without a pause, is load.
+// Logging a sixteenth of a segment without a pause counts as load.
 constexpr std::uint64_t kLoadShare = 16;
 // An idle node checkpoints only if at least this much would be written.
 constexpr std::uint64_t kWorthwhileBytes = 64U << 10U;
-// So long without a write, what was written and deleted before is tidied up.
-constexpr auto kRest = std::chrono::seconds(5);
+// An idle node checkpoints and compacts after this long.
+constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 // The pause after a compaction, as a multiple of its duration.
 constexpr int kCompactionPauseFactor = 4;
 // Over quota, the file is compacted again once a sixteenth of it has changed.
 constexpr std::uint64_t kChangedShare = 16;
-
-bool is_disk_failure(const Error& error) {
-  return error.code == ErrorCode::kIo || error.code == ErrorCode::kDiskFull;
-}
 
 std::uint64_t millis(Duration duration) {
   return static_cast<std::uint64_t>(
@@ -44,6 +39,7 @@ Checkpoints::Checkpoints(const Options& options, const Parts& parts, std::uint64
       parts_(parts),
       due_(options.due, parts.state.applied(), parts.log.counters().logged_bytes, log_bytes),
       backups_(parts.ports.workers, parts.ports.clients, parts.ports.log),
+      transfers_(parts.ports, parts.replica),
       changed_bytes_(parts.store.table().space().file_bytes),
       idle_bytes_(parts.log.counters().logged_bytes),
       busy_at_(parts.ports.machine.now()) {
@@ -59,8 +55,12 @@ Backups::Stand Checkpoints::stand() const {
   return {parts_.ports.machine.now(), parts_.state.applied(), due_.newest()};
 }
 
+Duration Checkpoints::idle_time(Instant now) const {
+  return now - std::max(busy_at_, transfers_.last_active());
+}
+
 void Checkpoints::want() {
-  if (!under_way_) due_.want();
+  if (!in_progress_) due_.want();
 }
 
 Status Checkpoints::begin_if_due() {
@@ -71,7 +71,7 @@ Status Checkpoints::begin_if_due() {
   if (!wanted) return std::unexpected(wanted.error());
   if (*wanted) want();
   if (copying_) return {};
-  if (early && !under_way_) due_.want();
+  if (early && !in_progress_) due_.want();
   if (!due_.due(load, parts_.replica.core().configuration())) return {};
   const Instant now = parts_.ports.machine.now();
   if (compaction_due(now)) return begin_compaction(now);
@@ -81,7 +81,7 @@ Status Checkpoints::begin_if_due() {
                          {{"event", "checkpoint_begin"},
                           {"index", meta->applied.index},
                           {"bytes", parts_.store.table().memory_bytes()}});
-  under_way_ = true;
+  in_progress_ = true;
   changed_bytes_ += parts_.store.table().next_checkpoint_bytes();
   if (due_.at_limit(load)) ++counters_.write_stalls;
   due_.begun(load);
@@ -91,21 +91,20 @@ Status Checkpoints::begin_if_due() {
 }
 
 Status Checkpoints::reported(Instant now, CheckpointerReport report) {
-  return std::visit([&](auto& what) { return answer(now, std::move(what)); }, report);
+  return std::visit([&](auto& what) { return on_report(now, std::move(what)); }, report);
 }
 
-Status Checkpoints::answer(Instant now, CheckpointWritten written) {
+Status Checkpoints::on_report(Instant now, CheckpointWritten written) {
   if (written.job.environment != parts_.store.table().environment_number()) {
     parts_.ports.log.debug("an installed snapshot has overtaken the checkpoint",
                            {{"event", "checkpoint_overtaken"}});
     return dispose(storage::OldLayers{.frozen = std::move(written.job.frozen)});
   }
   KV_TRY(parts_.store.end_checkpoint(written.status));
-  under_way_ = false;
+  in_progress_ = false;
   const Index index = written.job.meta.applied.index;
   due_.ended(index);
   counters_.checkpoint_index = index;
-  counters_.checkpoint_time += written.took;
   ++counters_.checkpoints;
   parts_.ports.log.info(
       fmt::format("checkpoint at index {} in {} ms", index.value(), millis(written.took)),
@@ -120,12 +119,12 @@ Status Checkpoints::dispose(Result<storage::OldLayers> layers) {
   return parts_.ports.workers.work(Dispose{std::move(*layers)});
 }
 
-Status Checkpoints::answer(Instant /*now*/, Disposed disposed) {
+Status Checkpoints::on_report(Instant /*now*/, Disposed disposed) {
   disposed_bytes_ -= std::min(disposed_bytes_, disposed.file_bytes);
   return {};
 }
 
-Status Checkpoints::tend(Instant now) {
+Status Checkpoints::maintain(Instant now) {
   KV_TRY(make_spare_if_idle(now));
   KV_TRY(scrub_if_due(now));
   // The entries are applied already, so a checkpoint can replace them.
@@ -140,7 +139,7 @@ Status Checkpoints::tend(Instant now) {
   const Quota& quota = parts_.quota;
   KV_TRY(backups_.review(stand(), quota.disk_full() && !quota.compaction_fits() && !compacting()));
   const storage::LayeredTable& table = parts_.store.table();
-  const bool tidies = now - busy_at_ >= kRest &&
+  const bool tidies = idle_time(now) >= kIdleCheckpointAfter &&
                       (table.hides_base() || table.next_checkpoint_bytes() >= kWorthwhileBytes);
   const bool reclaims = quota.exceeded() && now >= next_reclaim_;
   if (parts_.state.applied() > due_.newest() && (tidies || reclaims)) {
@@ -156,7 +155,7 @@ Status Checkpoints::scrub_if_due(Instant now) {
   return parts_.ports.workers.work(ScrubStep{options_.scrub_step_bytes});
 }
 
-Status Checkpoints::answer(Instant now, Scrubbed scrubbed) {
+Status Checkpoints::on_report(Instant now, Scrubbed scrubbed) {
   if (!scrubbed.progress) return std::unexpected(std::move(scrubbed.progress).error());
   counters_.scrubbed_bytes += scrubbed.progress->bytes;
   next_scrub_step_ = now;
@@ -179,8 +178,9 @@ bool Checkpoints::compaction_due(Instant now) const {
   // Scattered deletes leave pages half empty, which the page counts do not show.
   if (quota.exceeded()) return changed_bytes_ >= file.used_bytes / kChangedShare;
   // Under load, the pages that the last two checkpoints replaced are about to be reused.
-  const std::uint64_t in_rotation =
-      now - busy_at_ < kRest ? std::min(2 * file.used_bytes, Quota::kMaxReplacedBytes) : 0;
+  const std::uint64_t in_rotation = idle_time(now) < kIdleCheckpointAfter
+                                        ? std::min(2 * file.used_bytes, Quota::kMaxReplacedBytes)
+                                        : 0;
   return file.file_bytes >= options_.min_compaction_bytes &&
          file.unused_bytes() > file.used_bytes + in_rotation;
 }
@@ -192,7 +192,7 @@ Status Checkpoints::begin_compaction(Instant now) {
   return parts_.ports.workers.work(CompactFile{});
 }
 
-Status Checkpoints::answer(Instant now, FileCompacted compacted) {
+Status Checkpoints::on_report(Instant now, FileCompacted compacted) {
   copying_ = false;
   next_compaction_ = now + kReclaimInterval + kCompactionPauseFactor * (now - compaction_began_);
   if (!compacted.environment) {
@@ -218,7 +218,7 @@ Status Checkpoints::make_spare_if_idle(Instant now) {
   const LogCounters& persisted = parts_.log.counters();
   const bool behind = parts_.state.applied() < parts_.replica.core().commit_index();
   if (std::exchange(syncs_seen_, persisted.syncs) != persisted.syncs || behind) busy_at_ = now;
-  const bool idle = now - busy_at_ >= options_.idle && parts_.log.idle();
+  const bool idle = idle_time(now) >= options_.idle && parts_.log.idle();
   had_load_ |= persisted.logged_bytes - idle_bytes_ >= options_.segment_bytes / kLoadShare;
   if (idle) idle_bytes_ = persisted.logged_bytes;
   if (!idle || !had_load_ || making_spare_ || parts_.store.wal().spares().complete()) return {};
@@ -229,7 +229,7 @@ Status Checkpoints::make_spare_if_idle(Instant now) {
   return parts_.ports.workers.work(MakeSpare{});
 }
 
-Status Checkpoints::answer(Instant /*now*/, SpareMade made) {
+Status Checkpoints::on_report(Instant /*now*/, SpareMade made) {
   making_spare_ = !made.status;
   if (!made.status) {
     parts_.ports.log.warn("the log does without spare segments: " + made.status.error().message(),
@@ -238,73 +238,35 @@ Status Checkpoints::answer(Instant /*now*/, SpareMade made) {
   return {};
 }
 
-Status Checkpoints::answer(Instant now, SnapshotChunkRead read) {
+Status Checkpoints::on_report(Instant now, SnapshotChunkRead read) {
   if (read.chunk.done) ++counters_.snapshots_sent;
   parts_.replica.snapshot_chunk(now, std::move(read.chunk));
   return {};
 }
 
-Status Checkpoints::answer(Instant now, SnapshotNotRead failed) {
-  const ErrorCode code = failed.error.code;
-  if (code == ErrorCode::kIo || code == ErrorCode::kCorruption) {
-    return std::unexpected(std::move(failed.error));
-  }
-  if (code == ErrorCode::kNotFound) due_.want();
-  parts_.ports.log.debug(
-      fmt::format("snapshot for node {} not ready: {}", failed.to.value(), failed.error.message()),
-      {{"event", "snapshot_unavailable"}, {"peer", failed.to}});
-  parts_.replica.snapshot_unavailable(now, failed.to);
-  return {};
+Status Checkpoints::on_report(Instant now, const SnapshotNotRead& failed) {
+  if (failed.error.code == ErrorCode::kNotFound) due_.want();
+  return transfers_.on_read_failed(now, failed);
 }
 
-Status Checkpoints::answer(Instant now, SnapshotChunkStored stored) {
-  if (stored.error) {
-    if (is_disk_failure(*stored.error)) return std::unexpected(std::move(*stored.error));
-    parts_.ports.log.warn(fmt::format("snapshot at index {} refused: {}",
-                                      stored.stored.last.index.value(), stored.error->message()),
-                          {{"event", "snapshot_refused"}, {"index", stored.stored.last.index}});
-  }
+Status Checkpoints::on_report(Instant now, const SnapshotChunkStored& stored) {
   if (stored.installed) {
     const storage::InstalledSnapshot& snapshot = *stored.installed;
     KV_CHECK(snapshot.meta.applied.index > parts_.state.applied(),
              "a snapshot never takes the state back");
     KV_TRY(dispose(parts_.store.adopt(snapshot)));
     KV_TRY(parts_.state.restore(snapshot.meta.state_machine));
-    under_way_ = false;
+    in_progress_ = false;
     due_.installed(snapshot.meta.applied.index, parts_.replica.core().leader(),
                    parts_.log.counters().logged_bytes);
     counters_.checkpoint_index = snapshot.meta.applied.index;
     ++counters_.snapshots_installed;
   }
-  parts_.replica.snapshot_stored(now, stored.stored);
-  return {};
+  return transfers_.on_stored(now, stored);
 }
 
-Status Checkpoints::answer(Instant now, BackupPartRead part) {
+Status Checkpoints::on_report(Instant now, BackupPartRead part) {
   return backups_.answer(now, std::move(part));
-}
-
-Status Checkpoints::read_snapshots(Instant now, const std::vector<raft::SnapshotRead>& reads) {
-  for (const raft::SnapshotRead& read : reads) {
-    busy_at_ = now;
-    reading_.insert(read.to);
-    KV_TRY(parts_.ports.workers.work(read));
-  }
-  return {};
-}
-
-Status Checkpoints::store_snapshot(Instant now, raft::SnapshotStore chunk) {
-  busy_at_ = now;
-  return parts_.ports.workers.work(std::move(chunk));
-}
-
-Status Checkpoints::end_transfer(NodeId peer) {
-  if (peer != kNoNode) {
-    return reading_.erase(peer) > 0 ? parts_.ports.workers.work(EndReads{peer}) : Status{};
-  }
-  if (reading_.empty()) return {};
-  reading_.clear();
-  return parts_.ports.workers.work(EndReads{kNoNode});
 }
 
 }  // namespace kvcluster::node

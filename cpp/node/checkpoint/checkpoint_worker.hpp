@@ -98,6 +98,11 @@ using CheckpointerReport =
     std::variant<CheckpointWritten, Disposed, SpareMade, FileCompacted, Scrubbed, SnapshotChunkRead,
                  SnapshotNotRead, SnapshotChunkStored, BackupPartRead>;
 
+// Such an error in a report is fatal for the node.
+[[nodiscard]] inline bool is_disk_failure(const Error& error) {
+  return error.code == ErrorCode::kIo || error.code == ErrorCode::kDiskFull;
+}
+
 class CheckpointWorker {
  public:
   // `store` outlives this object. Work on a spare segment stops when `spare_wanted` returns false.

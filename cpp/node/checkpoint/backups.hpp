@@ -17,7 +17,7 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/reply.hpp"
-#include "node/checkpoint_worker.hpp"
+#include "node/checkpoint/checkpoint_worker.hpp"
 
 namespace kvcluster::node {
 

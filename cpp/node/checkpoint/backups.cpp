@@ -1,4 +1,4 @@
-#include "node/backups.hpp"
+#include "node/checkpoint/backups.hpp"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-// What the entries that a node has applied in one turn mean to the clients that wait.
+// The effects of newly applied entries that blocked clients and subscribers wait for.
 #pragma once
 
 #include <utility>
@@ -10,17 +10,17 @@
 
 namespace kvcluster::node {
 
-struct News {
+struct AppliedEvents {
   struct Message {
     Index index;  // of the entry that published it
     kv::Publication publication;
   };
 
-  // The keys that changed, while anybody waits for one.
+  // Changed keys. Collected only while a client is blocked on a key.
   std::vector<std::pair<kv::Database, Bytes>> keys{};
   bool all_keys = false;  // any key may have changed
   std::vector<Message> messages{};
-  // A snapshot took the place of the entries up to here, and their messages are lost; 0: none did.
+  // If not 0, a snapshot replaced the entries up to this index, and their messages are lost.
   Index skipped_to{};
 
   [[nodiscard]] bool empty() const { return keys.empty() && !all_keys && messages.empty(); }

@@ -1,4 +1,4 @@
-#include "node/checkpoint_worker.hpp"
+#include "node/checkpoint/checkpoint_worker.hpp"
 
 #include <utility>
 

@@ -1,21 +1,20 @@
-// Checkpoints of the own state, and snapshots to and from peers: when one is due, and what follows
-// from what the checkpointer reports. Spare segments for the log besides, which it makes too.
+// Schedules the checkpoint worker's jobs (checkpoints, compaction, the scrub and spare log
+// segments) and handles its reports.
 //
-// Errors of all: they end the node, but kCorruption, after which the state is repaired.
+// Errors: kCorruption starts a repair. All others are fatal for the node.
 #pragma once
 
 #include <cstdint>
 #include <optional>
-#include <set>
 #include <utility>
-#include <vector>
 
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/machine/state_machine.hpp"
-#include "node/backups.hpp"
-#include "node/checkpoint_due.hpp"
-#include "node/checkpoint_worker.hpp"
+#include "node/checkpoint/backups.hpp"
+#include "node/checkpoint/checkpoint_due.hpp"
+#include "node/checkpoint/checkpoint_worker.hpp"
+#include "node/checkpoint/snapshot_transfers.hpp"
 #include "node/log_writer.hpp"
 #include "node/ports.hpp"
 #include "node/quota.hpp"
@@ -28,7 +27,6 @@ namespace kvcluster::node {
 struct CheckpointCounters {
   Index checkpoint_index;
   std::uint64_t checkpoints = 0;
-  Duration checkpoint_time{};      // all of them
   std::uint64_t write_stalls = 0;  // checkpoints that apply had to wait for
   std::uint64_t snapshots_sent = 0;
   std::uint64_t snapshots_installed = 0;
@@ -41,11 +39,11 @@ class Checkpoints {
   struct Options {
     CheckpointDue::Options due;
     std::uint64_t segment_bytes = 0;  // of the log
-    Duration idle{};                  // so long without a write, the log gets a spare segment
+    Duration idle{};                  // idle time before a spare segment is prepared
     // A smaller file is compacted only for the quota.
     std::uint64_t min_compaction_bytes = 32U << 20U;
     Duration scrub_interval{};                   // between passes; zero disables the scrub
-    std::uint64_t scrub_step_bytes = 2U << 20U;  // per call of tend()
+    std::uint64_t scrub_step_bytes = 2U << 20U;  // per call of maintain()
   };
   struct Parts {
     const Ports& ports;
@@ -64,40 +62,32 @@ class Checkpoints {
   [[nodiscard]] Status begin_if_due();
   // True while the memory budget is used up, until the next checkpoint starts.
   [[nodiscard]] bool apply_must_wait() const { return due_.at_limit(load()); }
-  // One is wanted whatever the thresholds say. That which is under way may do: ask again after it.
+  // Requests a checkpoint regardless of the thresholds. Ignored while one is in progress.
   void want();
   [[nodiscard]] Status reported(Instant now, CheckpointerReport report);
 
   // Periodic work: reclaims disk space and prepares spare segments.
-  [[nodiscard]] Status tend(Instant now);
+  [[nodiscard]] Status maintain(Instant now);
 
-  // A file is being written, or given back.
-  [[nodiscard]] bool uses_disk() const { return under_way_ || compacting(); }
+  // A file is being written or deleted.
+  [[nodiscard]] bool uses_disk() const { return in_progress_ || compacting(); }
   // A second checkpoint file exists: the new copy, or the old file until it is deleted.
   [[nodiscard]] bool compacting() const { return copying_ || disposed_bytes_ > 0; }
 
-  // What they give comes back as events of the replica.
-  [[nodiscard]] Status read_snapshots(Instant now, const std::vector<raft::SnapshotRead>& reads);
-  [[nodiscard]] Status store_snapshot(Instant now, raft::SnapshotStore chunk);
-  // The peer needs no snapshot any more, or is gone; kNoNode: nobody does. Its view is released:
-  // what it pins cannot be used again by later checkpoints.
-  [[nodiscard]] Status end_transfer(NodeId peer);
-
-  // A client takes a backup.
-  void ask(const BackupRequest& request) { backups_.ask(request); }
-
+  [[nodiscard]] SnapshotTransfers& transfers() { return transfers_; }
+  [[nodiscard]] Backups& backups() { return backups_; }
   [[nodiscard]] const CheckpointCounters& counters() const { return counters_; }
 
  private:
-  [[nodiscard]] Status answer(Instant now, CheckpointWritten written);
-  [[nodiscard]] Status answer(Instant now, Disposed disposed);
-  [[nodiscard]] Status answer(Instant now, SpareMade made);
-  [[nodiscard]] Status answer(Instant now, FileCompacted compacted);
-  [[nodiscard]] Status answer(Instant now, Scrubbed scrubbed);
-  [[nodiscard]] Status answer(Instant now, SnapshotChunkRead read);
-  [[nodiscard]] Status answer(Instant now, SnapshotNotRead failed);
-  [[nodiscard]] Status answer(Instant now, SnapshotChunkStored stored);
-  [[nodiscard]] Status answer(Instant now, BackupPartRead part);
+  [[nodiscard]] Status on_report(Instant now, CheckpointWritten written);
+  [[nodiscard]] Status on_report(Instant now, Disposed disposed);
+  [[nodiscard]] Status on_report(Instant now, SpareMade made);
+  [[nodiscard]] Status on_report(Instant now, FileCompacted compacted);
+  [[nodiscard]] Status on_report(Instant now, Scrubbed scrubbed);
+  [[nodiscard]] Status on_report(Instant now, SnapshotChunkRead read);
+  [[nodiscard]] Status on_report(Instant now, const SnapshotNotRead& failed);
+  [[nodiscard]] Status on_report(Instant now, const SnapshotChunkStored& stored);
+  [[nodiscard]] Status on_report(Instant now, BackupPartRead part);
   // A log that had load and has been idle for a while gets a spare segment.
   [[nodiscard]] Status make_spare_if_idle(Instant now);
   [[nodiscard]] Status scrub_if_due(Instant now);
@@ -105,6 +95,7 @@ class Checkpoints {
   // Compaction copies the live records to a new file, which releases free and half-empty pages.
   [[nodiscard]] bool compaction_due(Instant now) const;
   [[nodiscard]] Status begin_compaction(Instant now);
+  [[nodiscard]] Duration idle_time(Instant now) const;
   [[nodiscard]] CheckpointDue::Load load() const;
   [[nodiscard]] Backups::Stand stand() const;
 
@@ -113,8 +104,8 @@ class Checkpoints {
   CheckpointCounters counters_;
   CheckpointDue due_;
   Backups backups_;
-  bool under_way_ = false;    // the checkpointer is at it
-  std::set<NodeId> reading_;  // peers for whom a view may be held
+  SnapshotTransfers transfers_;
+  bool in_progress_ = false;  // a checkpoint is being written
   Instant next_reclaim_{};    // the next checkpoint while the quota is exceeded
   bool copying_ = false;      // a compaction is running, so no checkpoint may begin
   Instant compaction_began_{};
@@ -125,7 +116,7 @@ class Checkpoints {
   std::uint64_t syncs_seen_ = 0;  // of the log
   std::uint64_t idle_bytes_;      // of the log, when it was last idle
   bool had_load_ = false;         // since the start
-  Instant busy_at_;               // it was written to then, or a snapshot was under way
+  Instant busy_at_;               // when the log was last active
   // Instant::max() while a step is in flight, and after it found damage.
   Instant next_scrub_step_ = Instant::min();
 };
