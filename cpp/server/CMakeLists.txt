@@ -19,6 +19,7 @@ kv_layer(server
     logging/node_log.cpp
     membership.cpp
     metrics.cpp
+    node_config.cpp
     peer_network.cpp
     peer_replies.cpp
     server.cpp

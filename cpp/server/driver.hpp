@@ -1,8 +1,7 @@
-// The loop that runs a node with its sockets and threads (docs/architecture.md, "One node, three
-// threads"): it takes all that is ready, and gives the node its turn. One turn is one WAL write,
-// one frame a peer, one write a client.
+// The server's event loop. Each iteration runs the ready socket handlers and then Node::turn(), so
+// that all their requests share one WAL write, one frame per peer and one write per client.
 //
-// Thread-safety: the reactor thread only, but for post().
+// Thread-safety: the reactor thread only, except for post().
 #pragma once
 
 #include <asio/executor_work_guard.hpp>
@@ -46,11 +45,7 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   // After run(): what was posted too late to be seen.
   void run_leftovers();
 
-  // Hands over, answers, ends. Again: nothing.
-  void begin_stop() { node_.stop(); }
-  // Ends with this turn.
-  void stop_now() { node_.stop_now(); }
-  [[nodiscard]] const std::optional<Error>& failure() const { return node_.failure(); }
+  [[nodiscard]] node::Node& node() { return node_; }
 
   // Begins a new log file, and reads the certificate again.
   void reload();

@@ -36,7 +36,7 @@ Status Driver::join(const std::string& addresses, NodeId replaces) {
 
 std::string Driver::why() const {
   auto [well, sentence] = node_.why();
-  if (failure()) return sentence;
+  if (node_.failure()) return sentence;
   for (const std::string& refusal :
        membership_.peers().unknown().recent_refusals(monotonic_now())) {
     well = false;

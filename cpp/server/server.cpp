@@ -25,7 +25,7 @@ struct Server::Impl {
     {
       const std::scoped_lock lock(mutex);
       ended = true;
-      failure = driver->failure();
+      failure = driver->node().failure();
     }
     // Whoever posted before `ended` was set is answered by this.
     driver->run_leftovers();
@@ -88,7 +88,7 @@ Server::Server(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Server::~Server() { stop_now(); }
 
 void Server::request_stop() {
-  impl_->post([](Driver& driver) { driver.begin_stop(); });
+  impl_->post([](Driver& driver) { driver.node().stop(); });
 }
 
 void Server::stop() {
@@ -97,7 +97,7 @@ void Server::stop() {
 }
 
 void Server::stop_now() {
-  impl_->post([](Driver& driver) { driver.stop_now(); });
+  impl_->post([](Driver& driver) { driver.node().stop_now(); });
   impl_->join();
 }
 
