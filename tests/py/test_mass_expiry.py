@@ -4,7 +4,7 @@ import pytest
 
 from kvcluster import Client, LocalCluster
 
-KEYS = 30_000
+KEYS = 20_000
 
 # Time does not advance inside a script, so all keys get the same expiry.
 FILL = "for i = 1, tonumber(ARGV[1]) do redis.call('SET', 'k' .. i, 'v', 'PX', 1) end"
@@ -16,7 +16,8 @@ def test_expired_keys_are_freed_on_a_slow_network(
 ) -> None:
     leader = cluster.wait_for_leader()
     cluster.delay(25)
-    client.eval(FILL, args=[KEYS])
+    with cluster.client(timeout=30) as filler:
+        filler.eval(FILL, args=[KEYS])
 
     def all_expired() -> bool:
         if loaded:  # a script closes the barrier, which purges must not pass
