@@ -7,7 +7,7 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr Table::Note kZeroNote{};
-constexpr std::size_t kMapNodeBytes = 128;
+constexpr std::size_t kMapEntryBytes = 128;
 
 }  // namespace
 
@@ -28,7 +28,7 @@ void OverlayTable::set(Space space, BytesView key, std::optional<BytesView> valu
   Changes& changes = changes_[std::to_underlying(space)];
   auto change = changes.lower_bound(key);
   if (change == changes.end() || change->first != key) {
-    meter_.retain(kMapNodeBytes + key.size());
+    meter_.retain(kMapEntryBytes + key.size());
     change = changes.emplace_hint(change, key, std::nullopt);
   }
   if (change->second) meter_.release_retained(change->second->size());
