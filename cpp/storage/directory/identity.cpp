@@ -11,7 +11,7 @@ namespace kvcluster::storage {
 namespace {
 
 constexpr BytesView kIdentityMagic = "KVID";
-constexpr std::uint16_t kIdentityVersion = 3;
+constexpr std::uint16_t kIdentityVersion = 4;
 
 template <typename Array>
 BytesView view_of(const Array& bytes) {
