@@ -76,7 +76,6 @@ kv_layer(kv
     commands/string/string_commands.cpp
     error_line.cpp
     glob.cpp
-    integer.cpp
     long_double.cpp
     machine/dry_run.cpp
     machine/executor.cpp

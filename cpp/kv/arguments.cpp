@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/integer.hpp"
+#include "base/integer.hpp"
 
 namespace kvcluster::kv {
 

@@ -99,7 +99,7 @@ Proposal Proposer::evaluate_batch() {
           options.observer->on_evaluated({context_.core.term(), index}, dry_run, evaluation.reply);
         }
       } else if (barrier_.needs_dry_run()) {
-        dry_run.apply(entry);
+        dry_run.run_direct(entry);
       }
       Bytes payload;
       encode(entry, payload);

@@ -9,13 +9,13 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "base/integer.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/commands/command_docs.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/command_table.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -235,7 +235,7 @@ Answer acl_make_password(const CommandCall& call) {
   std::int64_t bits = 256;
   if (call.args.size() > 3) return wrong_arity("acl|genpass");
   if (call.args.size() == 3) {
-    const auto asked = wire::parse_decimal(call.args[2]);
+    const auto asked = parse_integer(call.args[2]);
     if (!asked) return Reply::error("ERR value is not an integer or out of range");
     bits = *asked;
   }
@@ -263,7 +263,7 @@ Answer acl_log(const CommandCall& call) {
       log.clear();
       return Reply::ok();
     }
-    const auto asked = wire::parse_decimal(call.args[2]);
+    const auto asked = parse_integer(call.args[2]);
     if (!asked) return Reply::error("ERR value is not an integer or out of range");
     count = std::max<std::int64_t>(*asked, 0);
   }

@@ -9,11 +9,11 @@
 
 #include <optional>
 
+#include "base/integer.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "kv/error_line.hpp"
 #include "replica/log_frames.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -24,7 +24,7 @@ using What = node::BackupRequest::What;
 constexpr std::size_t kLogChunkBytes = std::size_t{1} << 20U;
 
 std::optional<std::uint64_t> number_in(BytesView word) {
-  const auto number = wire::parse_decimal(word);
+  const auto number = parse_integer(word);
   return number && *number >= 0 ? std::optional(static_cast<std::uint64_t>(*number)) : std::nullopt;
 }
 

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "frontend/client_line.hpp"
 #include "frontend/commands/handlers.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -52,7 +52,7 @@ Reply client_list(const CommandCall& call) {
   } else if (options.size() > 1 && equals_ignoring_case(options[0], "id")) {
     std::set<std::uint64_t> ids;
     for (const BytesView text : options.subspan(1)) {
-      const auto id = wire::parse_decimal(text);
+      const auto id = parse_integer(text);
       if (!id || *id < 1) return Reply::error("ERR Invalid client ID");
       ids.insert(static_cast<std::uint64_t>(*id));
     }
@@ -87,7 +87,7 @@ Reply kill_address(const CommandCall& call) {
 Reply parse_kill_filter(const CommandCall& call, BytesView option, BytesView value,
                         Filter& filter) {
   if (equals_ignoring_case(option, "id")) {
-    const auto id = wire::parse_decimal(value);
+    const auto id = parse_integer(value);
     if (!id || *id < 1) return Reply::error("ERR client-id should be greater than 0");
     filter = [id = static_cast<std::uint64_t>(*id)](const ClientState& client) {
       return client.id == id;
@@ -153,7 +153,7 @@ Reply client_unblock(const CommandCall& call) {
   const bool fails = equals_ignoring_case(how, "error");
   if (!fails && !equals_ignoring_case(how, "timeout"))
     return Reply::error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-  const auto id = wire::parse_decimal(call.args[2]);
+  const auto id = parse_integer(call.args[2]);
   if (!id) return Reply::error("ERR value is not an integer or out of range");
   if (!call.context.key_waits.contains(static_cast<std::uint64_t>(*id))) return Reply::integer(0);
   call.context.unblocked.emplace_back(
@@ -169,7 +169,7 @@ Reply client_pause(const CommandCall& call) {
   const bool all = equals_ignoring_case(what, "all");
   if (!all && !equals_ignoring_case(what, "write"))
     return Reply::error("ERR CLIENT PAUSE mode must be WRITE or ALL");
-  const auto ms = wire::parse_decimal(call.args[2]);
+  const auto ms = parse_integer(call.args[2]);
   if (!ms) return Reply::error("ERR timeout is not an integer or out of range");
   if (*ms < 0) return Reply::error("ERR timeout is negative");
   const Instant until =

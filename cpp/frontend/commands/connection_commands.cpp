@@ -5,10 +5,10 @@
 #include <string>
 #include <utility>
 
+#include "base/integer.hpp"
 #include "frontend/acl/authorization.hpp"
 #include "frontend/client_line.hpp"
 #include "frontend/commands/handlers.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -89,7 +89,7 @@ Reply run_hello(const CommandCall& call) {
   const Args args = call.args;
   wire::RespVersion version = call.client.version;
   if (args.size() >= 2) {
-    const auto asked = wire::parse_decimal(args[1]);
+    const auto asked = parse_integer(args[1]);
     if (!asked) return Reply::error("ERR Protocol version is not an integer or out of range");
     if (*asked != 2 && *asked != 3) return Reply::error("NOPROTO unsupported protocol version");
     version = *asked == 2 ? wire::RespVersion::kResp2 : wire::RespVersion::kResp3;
@@ -144,7 +144,7 @@ Reply run_readwrite(const CommandCall& call) {
 }
 
 Reply run_min_index(const CommandCall& call) {
-  const auto index = wire::parse_decimal(call.args[1]);
+  const auto index = parse_integer(call.args[1]);
   if (!index || *index < 0) return Reply::error("ERR value is not an integer or out of range");
   call.client.min_index = Index(static_cast<std::uint64_t>(*index));
   return Reply::ok();

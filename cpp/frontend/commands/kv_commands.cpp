@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/integer.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "frontend/stats/status_json.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -44,7 +44,7 @@ Reply run_transfer(const CommandCall& call) {
   NodeId to = kNoNode;
   const NodeStatus status = view.status();
   if (call.args.size() == 2) {
-    const auto id = wire::parse_decimal(call.args[1]);
+    const auto id = parse_integer(call.args[1]);
     if (!id || *id < 1) return Reply::error("ERR the id of a member is a number from 1 upwards");
     to = NodeId(static_cast<std::uint64_t>(*id));
     const auto member = std::ranges::find(status.members, to, &MemberStatus::id);

@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "raft/membership_change.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -18,7 +18,7 @@ namespace {
 using kv::Reply;
 
 std::optional<NodeId> member_id(BytesView text) {
-  const auto number = wire::parse_decimal(text);
+  const auto number = parse_integer(text);
   if (!number || *number < 1) return std::nullopt;
   return NodeId(static_cast<std::uint64_t>(*number));
 }

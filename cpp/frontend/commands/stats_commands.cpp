@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -52,7 +52,7 @@ Reply run_one_of(std::span<const StatsSubcommand> subcommands, BytesView command
 // --- SLOWLOG ---
 
 Reply slow_log_get(const CommandCall& call) {
-  const auto count = wire::parse_decimal(call.args.size() > 2 ? call.args[2] : "10");
+  const auto count = parse_integer(call.args.size() > 2 ? call.args[2] : "10");
   if (!count || *count < -1) return Reply::error("ERR count should be greater than or equal to -1");
   const SlowLog& log = call.context.slow_log;
   return log.newest(*count == -1 ? log.size() : static_cast<std::size_t>(*count));

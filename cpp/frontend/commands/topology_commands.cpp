@@ -8,11 +8,11 @@
 #include <string>
 #include <utility>
 
+#include "base/integer.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/commands/members_view.hpp"
 #include "frontend/hash_slot.hpp"
 #include "frontend/reply/client_errors.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -230,9 +230,9 @@ Reply run_sentinel(const CommandCall& call) {
 
 // A write is answered when a majority has it, so there is nothing to wait for.
 Reply run_wait(const CommandCall& call) {
-  const auto replicas = wire::parse_decimal(call.args[1]);
+  const auto replicas = parse_integer(call.args[1]);
   if (!replicas) return Reply::error("ERR value is not an integer or out of range");
-  const auto timeout_ms = wire::parse_decimal(call.args[2]);
+  const auto timeout_ms = parse_integer(call.args[2]);
   if (!timeout_ms) return Reply::error("ERR timeout is not an integer or out of range");
   if (*timeout_ms < 0) return Reply::error("ERR timeout is negative");
   const NodeStatus status = call.context.view.status();

@@ -4,11 +4,11 @@
 
 #include <algorithm>
 
+#include "base/integer.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "kv/error_line.hpp"
-#include "wire/decimal.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -87,7 +87,7 @@ void run_key_watch(const CommandCall& call) {
   }
   std::optional<std::int64_t> asked;
   if (call.args.size() == 4 && equals_ignoring_case(call.args[2], "from")) {
-    asked = wire::parse_decimal(call.args[3]);
+    asked = parse_integer(call.args[3]);
     if (!asked || *asked < 1)
       return call.replies.send_error("ERR FROM is a revision, from 1 upwards");
   } else if (call.args.size() != 2) {

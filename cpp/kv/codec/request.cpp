@@ -8,8 +8,8 @@
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
+#include "base/integer.hpp"
 #include "kv/codec/request_format.hpp"
-#include "kv/integer.hpp"
 #include "kv/record/stream_id.hpp"
 
 namespace kvcluster::kv {

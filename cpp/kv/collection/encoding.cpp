@@ -1,8 +1,8 @@
 #include "kv/collection/encoding.hpp"
 
+#include "base/integer.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
-#include "kv/integer.hpp"
 #include "kv/state/cluster_settings.hpp"
 
 namespace kvcluster::kv {

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/check.hpp"
+#include "base/integer.hpp"
 #include "kv/commands/stream/read_options.hpp"
-#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

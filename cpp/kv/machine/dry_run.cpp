@@ -30,7 +30,7 @@ Index DryRun::next_index() {
   return index_ = index_.next();
 }
 
-Reply DryRun::apply(const CommandEntry& direct_write) {
+Reply DryRun::run_direct(const CommandEntry& direct_write) {
   return executor_.run_entry(next_index(), direct_write);
 }
 

@@ -27,7 +27,7 @@ class DryRun {
   DryRun& operator=(const DryRun&) = delete;
 
   // Each call simulates the next log entry. Requires: no request has been aborted.
-  Reply apply(const CommandEntry& direct_write);
+  Reply run_direct(const CommandEntry& direct_write);
   [[nodiscard]] Evaluation evaluate(const CommandEntry& entry, const Limits& limits);
 
   [[nodiscard]] bool aborted() const { return aborted_; }

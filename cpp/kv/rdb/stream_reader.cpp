@@ -3,7 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/integer.hpp"
+#include "base/integer.hpp"
 #include "kv/rdb/packed.hpp"
 #include "kv/rdb/stream.hpp"
 #include "kv/stream/group.hpp"

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "base/integer.hpp"
 #include "kv/arguments.hpp"
-#include "kv/integer.hpp"
 #include "kv/state/keyspace.hpp"
 #include "kv/state/notifications.hpp"
 

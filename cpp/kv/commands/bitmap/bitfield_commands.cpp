@@ -5,10 +5,10 @@
 #include <optional>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "kv/acl/user.hpp"
 #include "kv/commands/bitmap/bits.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "base/integer.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
 #include "kv/collection/metered.hpp"
@@ -12,7 +13,6 @@
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/scan_options.hpp"
 #include "kv/glob.hpp"
-#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

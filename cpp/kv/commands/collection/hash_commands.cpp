@@ -1,9 +1,9 @@
 // Hashes: fields with a value each.
+#include "base/integer.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
 #include "kv/collection/metered.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/integer.hpp"
 #include "kv/long_double.hpp"
 
 namespace kvcluster::kv {

@@ -4,10 +4,10 @@
 
 #include <algorithm>
 
+#include "base/integer.hpp"
 #include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/expiry_options.hpp"
-#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

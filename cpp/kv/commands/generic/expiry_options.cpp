@@ -7,7 +7,7 @@
 #include <iterator>
 
 #include "base/check.hpp"
-#include "kv/integer.hpp"
+#include "base/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -4,11 +4,11 @@
 #include <algorithm>
 #include <array>
 
+#include "base/integer.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/encoding.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/error_line.hpp"
-#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -8,8 +8,8 @@
 #include <string>
 
 #include "base/codec.hpp"
+#include "base/integer.hpp"
 #include "kv/commands/scripting/sha1.hpp"
-#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -5,10 +5,10 @@
 #include <utility>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/stream/parsing.hpp"
 #include "kv/commands/stream/replies.hpp"
-#include "kv/integer.hpp"
 #include "kv/stream/group.hpp"
 
 namespace kvcluster::kv {

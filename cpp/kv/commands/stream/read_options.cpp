@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "base/codec.hpp"
+#include "base/integer.hpp"
 #include "kv/commands/stream/parsing.hpp"
-#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -3,10 +3,10 @@
 #include <array>
 #include <charconv>
 
+#include "base/integer.hpp"
 #include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/expiry_options.hpp"
-#include "kv/integer.hpp"
 #include "kv/long_double.hpp"
 
 namespace kvcluster::kv {
