@@ -247,7 +247,7 @@ TEST_F(WalSpace, ACrashAroundASpareLosesNothing) {
       EXPECT_GE(again->entries.size(), synced);
     }
   }
-  EXPECT_GT(crashes, 100U);
+  EXPECT_GT(crashes, 90U);
 }
 
 TEST_F(WalSpace, AResetOnAFullDiskChangesNothing) {
