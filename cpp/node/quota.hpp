@@ -32,8 +32,8 @@ class Quota {
     bool compacting = false;             // a second copy of the file exists temporarily
   };
 
-  // Budget for the old versions of changed pages. LMDB reuses them after two transactions, each of
-  // which holds up to 512 MiB of dirty pages.
+  // Budget for the old versions of changed pages. LMDB reuses them after two transactions, so a
+  // checkpoint on a nearly full disk may replace at most half of this.
   static constexpr std::uint64_t kMaxReplacedBytes = 1U << 30U;
 
   explicit Quota(const Options& options) : options_(options) {}

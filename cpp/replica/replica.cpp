@@ -253,7 +253,7 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   self.report_applied();
 
   self.applier.report_write_stall();
-  const bool is_applying = !self.applier.empty();
+  const bool is_applying = !self.applier.empty() && !self.options.apply_must_wait();
   self.router.expire();
   self.responder.expire(is_applying);
   self.proposer.expire();

@@ -8,6 +8,7 @@ import redis
 
 from conftest import StartCluster
 from kvcluster import LocalCluster
+from kvcluster.disk_faults import Operation
 
 MIB = 1 << 20
 BUDGET = 32 * MIB
@@ -76,3 +77,17 @@ def test_a_lagging_follower_is_served_from_the_wal(start_cluster: StartCluster) 
     assert anonymous_bytes(cluster, leader) < limit
     assert cluster.full_hash(follower) == cluster.full_hash(leader)
     assert "snapshot" not in cluster.log(follower).read_text()
+
+
+def test_a_leader_hands_over_when_its_checkpoint_hangs(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options=OPTIONS, election_timeout_ms=(1000, 2000))
+    leader = cluster.wait_for_leader()
+    cluster.disk(leader).hang(Operation.RENAME)  # The last step of a checkpoint.
+    with cluster.client(timeout=60) as client:
+        for batch in range(80):
+            keys = (f"{batch}:{n}" for n in range(1000))
+            client.execute("MSET", *(word for key in keys for word in (key, "")))
+    assert "writes have waited" in cluster.log(leader).read_text()
+    assert cluster.wait_for_leader() != leader
+    cluster.heal_disk(leader)
+    cluster.assert_hashes_equal()

@@ -41,7 +41,8 @@ bool CheckpointDue::due(const Load& load, const raft::Configuration& configurati
 }
 
 bool CheckpointDue::at_limit(const Load& load) const {
-  return load.applied > in_progress_.value_or(newest_) && reaches(load, options_.limit, 100);
+  return load.applied > in_progress_.value_or(newest_) &&
+         (load.at_disk_limit || reaches(load, options_.limit, 100));
 }
 
 void CheckpointDue::begun(const Load& load) {

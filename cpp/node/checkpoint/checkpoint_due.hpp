@@ -27,6 +27,7 @@ class CheckpointDue {
     std::uint64_t logged_bytes = 0;    // since the process started
     std::uint64_t memtable_bytes = 0;  // the active memtable
     std::uint64_t dirty_page_bytes = 0;
+    bool at_disk_limit = false;  // a larger checkpoint might not fit on the disk
   };
 
   // `restored` is the newest checkpoint. `replayed_bytes` is the size of the log after it.

@@ -26,6 +26,8 @@ constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 constexpr int kCompactionPauseFactor = 4;
 // Over quota, the file is compacted again once a sixteenth of it has changed.
 constexpr std::uint64_t kChangedShare = 16;
+// A leader hands over after apply has waited this long for one job.
+constexpr auto kMaxApplyStall = std::chrono::seconds(10);
 
 std::uint64_t millis(Duration duration) {
   return static_cast<std::uint64_t>(
@@ -47,8 +49,10 @@ Checkpoints::Checkpoints(const Options& options, const Parts& parts, std::uint64
 }
 
 CheckpointDue::Load Checkpoints::load() const {
+  const std::uint64_t dirty_bytes = parts_.store.table().dirty_page_bytes();
   return {parts_.state.applied(), parts_.log.counters().logged_bytes,
-          parts_.store.table().active_bytes(), parts_.store.table().dirty_page_bytes()};
+          parts_.store.table().active_bytes(), dirty_bytes,
+          dirty_bytes >= Quota::kMaxReplacedBytes / 2 && parts_.quota.disk_low()};
 }
 
 Backups::Stand Checkpoints::stand() const {
@@ -74,6 +78,7 @@ Status Checkpoints::begin_if_due() {
   if (early && !in_progress_) due_.want();
   if (!due_.due(load, parts_.replica.core().configuration())) return {};
   const Instant now = parts_.ports.machine.now();
+  if (is_streaming() && now < yield_to_streams_until_) return {};
   if (compaction_due(now)) return begin_compaction(now);
   auto meta = checkpoint_meta(parts_.state);
   if (!meta) return std::unexpected(std::move(meta).error());
@@ -91,6 +96,7 @@ Status Checkpoints::begin_if_due() {
 }
 
 Status Checkpoints::reported(Instant now, CheckpointerReport report) {
+  stalled_since_.reset();
   return std::visit([&](auto& what) { return on_report(now, std::move(what)); }, report);
 }
 
@@ -106,6 +112,8 @@ Status Checkpoints::on_report(Instant now, CheckpointWritten written) {
   due_.ended(index);
   counters_.checkpoint_index = index;
   ++counters_.checkpoints;
+  yield_to_streams_until_ = now + written.took;
+  checkpointed_over_quota_ = parts_.quota.exceeded();
   parts_.ports.log.info(
       fmt::format("checkpoint at index {} in {} ms", index.value(), millis(written.took)),
       {{"event", "checkpoint"}, {"index", index}, {"took_ms", millis(written.took)}});
@@ -127,6 +135,8 @@ Status Checkpoints::on_report(Instant /*now*/, Disposed disposed) {
 Status Checkpoints::maintain(Instant now) {
   KV_TRY(make_spare_if_idle(now));
   KV_TRY(scrub_if_due(now));
+  hand_over_if_stalled(now);
+  checkpointed_over_quota_ &= parts_.quota.exceeded();
   // The entries are applied already, so a checkpoint can replace them.
   if (const auto error = parts_.store.wal().reader().take_error()) {
     parts_.ports.log.warn(
@@ -147,6 +157,21 @@ Status Checkpoints::maintain(Instant now) {
     next_reclaim_ = now + kReclaimInterval;
   }
   return compaction_due(now) ? begin_compaction(now) : Status();
+}
+
+void Checkpoints::hand_over_if_stalled(Instant now) {
+  if (!apply_must_wait() || !uses_disk() || parts_.replica.core().role() != raft::Role::kLeader) {
+    return stalled_since_.reset();
+  }
+  if (!stalled_since_) stalled_since_ = now;
+  if (now - *stalled_since_ < kMaxApplyStall) return;
+  stalled_since_.reset();
+  parts_.ports.log.warn(
+      fmt::format("writes have waited {} s for a checkpoint or compaction; trying to transfer "
+                  "leadership. Check the disk, or raise --memory-bytes",
+                  kMaxApplyStall.count()),
+      {{"event", "apply_stalled"}});
+  parts_.replica.transfer_leadership(now, kNoNode);
 }
 
 Status Checkpoints::scrub_if_due(Instant now) {
@@ -172,15 +197,17 @@ bool Checkpoints::compaction_due(Instant now) const {
   if (uses_disk() || changed_bytes_ == 0 || table.hides_base() || !quota.compaction_fits())
     return false;
   if (quota.needs_compaction()) return true;
-  // A compaction would stall a backup, which also keeps the old file from being freed.
-  if (now < next_compaction_ || backups_.any_under_way()) return false;
+  // A compaction would stall a stream, which also keeps the old file from being freed.
+  if (now < next_compaction_ || is_streaming()) return false;
   const storage::TreeSpace file = table.space();
-  // Scattered deletes leave pages half empty, which the page counts do not show.
-  if (quota.exceeded()) return changed_bytes_ >= file.used_bytes / kChangedShare;
+  if (quota.exceeded()) {
+    // A checkpoint is cheaper and often suffices, so it goes first.
+    if (!checkpointed_over_quota_ && parts_.state.applied() > due_.newest()) return false;
+    // Scattered deletes leave pages half empty, which the page counts do not show.
+    return changed_bytes_ >= file.used_bytes / kChangedShare;
+  }
   // Under load, the pages that the last two checkpoints replaced are about to be reused.
-  const std::uint64_t in_rotation = idle_time(now) < kIdleCheckpointAfter
-                                        ? std::min(2 * file.used_bytes, Quota::kMaxReplacedBytes)
-                                        : 0;
+  const std::uint64_t in_rotation = idle_time(now) < kIdleCheckpointAfter ? 2 * file.used_bytes : 0;
   return file.file_bytes >= options_.min_compaction_bytes &&
          file.unused_bytes() > file.used_bytes + in_rotation;
 }

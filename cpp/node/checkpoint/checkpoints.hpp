@@ -95,6 +95,13 @@ class Checkpoints {
   // Compaction copies the live records to a new file, which releases free and half-empty pages.
   [[nodiscard]] bool compaction_due(Instant now) const;
   [[nodiscard]] Status begin_compaction(Instant now);
+  // Transfers leadership if a slow or hung worker blocks apply. Raft cannot detect that, because a
+  // backlogged leader appends nothing.
+  void hand_over_if_stalled(Instant now);
+  // A snapshot or a backup is being read.
+  [[nodiscard]] bool is_streaming() const {
+    return transfers_.is_sending() || backups_.any_under_way();
+  }
   [[nodiscard]] Duration idle_time(Instant now) const;
   [[nodiscard]] CheckpointDue::Load load() const;
   [[nodiscard]] Backups::Stand stand() const;
@@ -108,6 +115,10 @@ class Checkpoints {
   bool in_progress_ = false;  // a checkpoint is being written
   Instant next_reclaim_{};    // the next checkpoint while the quota is exceeded
   bool copying_ = false;      // a compaction is running, so no checkpoint may begin
+  // Streams get as much of the worker's time as checkpoints, so they finish under any write load.
+  Instant yield_to_streams_until_ = Instant::min();
+  std::optional<Instant> stalled_since_;  // apply has been waiting for the worker's current job
+  bool checkpointed_over_quota_ = false;  // and the quota is still exceeded
   Instant compaction_began_{};
   Instant next_compaction_{};
   std::uint64_t changed_bytes_;  // written by checkpoints since the last compaction

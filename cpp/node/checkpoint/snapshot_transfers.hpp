@@ -30,6 +30,7 @@ class SnapshotTransfers {
   [[nodiscard]] Status on_read_failed(Instant now, const SnapshotNotRead& failed);
   [[nodiscard]] Status on_stored(Instant now, const SnapshotChunkStored& stored);
 
+  [[nodiscard]] bool is_sending() const { return !recipients_.empty(); }
   [[nodiscard]] Instant last_active() const { return last_active_; }
 
  private:

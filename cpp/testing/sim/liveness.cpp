@@ -36,7 +36,9 @@ std::string needless_log(Host& node, const Profile& profile) {
   for (Index at = node.checkpointed(); at > first; at = at.prev()) {
     if (const auto entry = core.entry(at)) retained += entry->payload.size();
   }
-  if (retained > kMostRetained * profile.replica.raft.retained_log_bytes) {
+  // A leader may also keep twice the size of a snapshot for its recipient.
+  if (retained > kMostRetained * profile.replica.raft.retained_log_bytes +
+                     2 * node.workers().max_snapshot_offset()) {
     return fmt::format("{} bytes of entries from before its checkpoint", retained);
   }
   const std::size_t segments = node.wal().segment_count();

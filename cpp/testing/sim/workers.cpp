@@ -139,6 +139,9 @@ std::optional<node::CheckpointerReport> Workers::end_job() {
   auto report = checkpointer_->perform(std::move(job));
   if (!report) return report;
   damage_on_the_way(*report);
+  if (const auto* const sent = std::get_if<node::SnapshotChunkRead>(&*report)) {
+    max_snapshot_offset_ = std::max(max_snapshot_offset_, sent->chunk.offset);
+  }
   if (std::holds_alternative<node::SnapshotNotRead>(*report)) {
     coverage_.hit(Path::kSnapshotUnavailable);
   }

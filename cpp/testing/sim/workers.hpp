@@ -54,6 +54,8 @@ class Workers final : public node::Workers {
   // From now on every chunk of a snapshot is read, and leaves as it was read.
   void mend_snapshots() { snapshots_fail_ = false; }
   [[nodiscard]] std::uint64_t syncs() const { return syncs_; }
+  // The furthest offset at which a snapshot was read.
+  [[nodiscard]] std::uint64_t max_snapshot_offset() const { return max_snapshot_offset_; }
 
  private:
   void note_segments();
@@ -82,6 +84,7 @@ class Workers final : public node::Workers {
   bool snapshots_fail_ = true;  // now and then
 
   std::uint64_t syncs_ = 0;
+  std::uint64_t max_snapshot_offset_ = 0;
   std::uint64_t segment_ = 0;  // the newest segment's number, as last seen
   std::size_t spares_ = 0;
 };

@@ -67,6 +67,14 @@ TEST(CheckpointDue, OneAtATimeAndTheNextCountsFromItsBegin) {
   EXPECT_TRUE(due.due({Index(20), 2000, 0}, three()));
 }
 
+TEST(CheckpointDue, TheDiskLimitStartsACheckpointAndBlocksApply) {
+  CheckpointDue due = of_node(1);
+  EXPECT_TRUE(due.due({.applied = Index(9), .at_disk_limit = true}, three()));
+  due.begun({.applied = Index(9)});
+  EXPECT_FALSE(due.at_limit({.applied = Index(10)}));
+  EXPECT_TRUE(due.at_limit({.applied = Index(10), .at_disk_limit = true}));
+}
+
 TEST(CheckpointDue, WhoIsAskedForOneMakesItAtOnce) {
   CheckpointDue due = of_node(1);
   due.want();
