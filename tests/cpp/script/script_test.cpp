@@ -176,7 +176,7 @@ TEST(Scripts, NumbersArePassedToCommandsWithAllDigits) {
 }
 
 TEST(Scripts, TheCacheEvictsTheLeastRecentlyUsedInterpreter) {
-  script::InterpreterCache cache;
+  script::InterpreterCache cache(64U << 20U);
   const auto is_cached = [&cache](std::size_t id) {
     bool cached = true;
     const auto load = [&cached](script::Interpreter&) {
