@@ -46,4 +46,4 @@ kv_test(kv
     string_value_test.cpp
     transaction_test.cpp
     users_test.cpp
-  DEPENDS kv script fmt::fmt)
+  DEPENDS script kv fmt::fmt)

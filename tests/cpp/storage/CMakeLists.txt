@@ -13,7 +13,7 @@ kv_test(storage_wal
     wal_reader_test.cpp
     wal_salvage_test.cpp
     wal_test.cpp
-  DEPENDS storage disk fmt::fmt)
+  DEPENDS disk storage fmt::fmt)
 
 kv_test(storage
   SOURCES
@@ -31,4 +31,4 @@ kv_test(storage
     store_crash_test.cpp
     store_repair_test.cpp
     store_test.cpp
-  DEPENDS storage disk fmt::fmt)
+  DEPENDS disk storage fmt::fmt)
