@@ -335,7 +335,7 @@ TEST_F(NodeDamage, WhenAllLogsAreDamagedEveryNodeRefusesAndSaysWhichFileAndOffse
       return client.text({"KV.WHY"}).find("cannot be repaired") != std::string::npos;
     })) << client.text({"KV.WHY"});
     EXPECT_THAT(client.text({"KV.WHY"}),
-                AllOf(HasSubstr("wal/segment-0000000001, offset "), HasSubstr("restore")));
+                AllOf(HasSubstr("wal/segment-0000000001, offset "), HasSubstr("Restore")));
     EXPECT_THAT(client.text({"GET", "key1"}), HasSubstr("LOADING"));
     EXPECT_EQ(status(id).core.leader, kNoNode);
     EXPECT_TRUE(

@@ -27,7 +27,7 @@ TEST(Simulation, OfManySeedsFindsNothing) {
   Coverage coverage;
   std::uint64_t answered = 0;
   int undecided = 0;
-  for (std::uint64_t seed = 1; seed <= 120; ++seed) {
+  for (std::uint64_t seed = 1; seed <= 300; ++seed) {
     const SimulationResult result = simulate(run_of(seed));
     ASSERT_FALSE(result.violation.has_value())
         << "repeat it: kv_sim --replay \"" << replay_line(run_of(seed)) << "\" --verbose\n"
