@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/arguments.hpp"
+#include "kv/parse_command.hpp"
 
 namespace kvcluster::kv {
 namespace {

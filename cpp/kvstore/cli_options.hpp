@@ -15,7 +15,6 @@ enum class ExitCode : int {
   kUsage = 2,
   kStorage = 3,
   kCannotListen = 4,
-  kDiskFull = 5,
 };
 
 struct CliOptions {

@@ -69,7 +69,7 @@ bool Core::Impl::disk_stalled() const {
 void Core::Impl::watch_commit(Index commit_before) {
   if (commit_index >= log.last_index()) {
     uncommitted_since.reset();
-  } else if (!uncommitted_since || commit_index != commit_before || apply_is_backlogged()) {
+  } else if (!uncommitted_since || commit_index != commit_before) {
     uncommitted_since = now;
   }
 }
@@ -118,8 +118,7 @@ void Core::Impl::election_timed_out() {
     state = Follower{.since = now};
     return;
   }
-  if (mutated(Mutant::kNoPreVote)) return become_candidate(false);
-  if (config.pre_vote) {
+  if (config.pre_vote && !mutated(Mutant::kNoPreVote)) {
     become_pre_candidate();
   } else {
     become_candidate(false);
@@ -140,9 +139,7 @@ void Core::Impl::become_pre_candidate() {
 }
 
 void Core::Impl::become_candidate(bool transfer) {
-  NodeId own_vote = config.self;
-  if (mutated(Mutant::kSelfVoteUnrecorded)) own_vote = kNoNode;
-  set_hard_state(term.next(), own_vote);
+  set_hard_state(term.next(), mutated(Mutant::kSelfVoteUnrecorded) ? kNoNode : config.self);
   // The own vote counts when it is durable, not before; the requests leave then too (3.8).
   state = Candidate{.votes = {}, .self_vote_sequence = hard_state_sequence};
   leader = kNoNode;

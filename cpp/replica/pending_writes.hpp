@@ -44,8 +44,7 @@ class PendingWrites {
     if (sealed_.empty()) return;
     const auto [first, last] = sealed_.equal_range(index);
     for (auto it = first; it != last; ++it) {
-      if (mutated(Mutant::kSuccessAfterStepDown)) it->second.term = term;
-      done(it->second, it->second.term == term);
+      done(it->second, it->second.term == term || mutated(Mutant::kSuccessAfterStepDown));
     }
     sealed_.erase(first, last);
   }

@@ -1,5 +1,6 @@
 #include <utility>
 
+#include "base/lasting_bytes.hpp"
 #include "replica/replica.hpp"
 
 namespace kvcluster::replica {
@@ -24,7 +25,7 @@ void RequestBatch::abandon() { buffer_.resize(open_at_ - kv::StateMachine::kEntr
 Bytes RequestBatch::take_buffer() {
   // A copy is exactly as long as it must be, and the next turn writes where this one has.
   if (buffer_.capacity() <= kMostKept) {
-    Bytes copy = buffer_;
+    Bytes copy = lasting_copy(buffer_);
     buffer_.clear();
     return copy;
   }

@@ -102,13 +102,13 @@ Result<std::vector<replica::PeerMessage>> decode_frame(
   if (static_cast<std::uint8_t>(content->front()) != kMessages) {
     return fail(ErrorCode::kCorruption, "a frame of an unknown kind");
   }
-  Decoder in(BytesView(*content).substr(kBodyAt - kFrameHeadBytes));
+  MessageReader reader(content, BytesView(*content).substr(kBodyAt - kFrameHeadBytes));
   std::vector<replica::PeerMessage> messages;
-  while (!in.finished()) {
+  while (!reader.at_end()) {
     if (messages.size() == kMaxFrameMessages) {
       return fail(ErrorCode::kCorruption, "a frame of too many messages");
     }
-    auto message = decode_message(in, content);
+    auto message = reader.next();
     if (!message) return std::unexpected(std::move(message).error());
     messages.push_back(std::move(*message));
   }

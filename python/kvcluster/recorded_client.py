@@ -17,7 +17,8 @@ from kvcluster.replies import Key, Value, Versioned
 
 T = TypeVar("T")
 
-# The commands that cpp/testing/check/collection.hpp models, and their numeric arguments.
+# What cpp/check/collection.hpp models of the four types, and which arguments behind the key are
+# numbers.
 _COLLECTION_COMMANDS = {
     **dict.fromkeys((b"HSET", b"HDEL", b"HGET", b"HLEN", b"HGETALL"), slice(0)),
     **dict.fromkeys((b"LPUSH", b"RPUSH", b"LLEN"), slice(0)),

@@ -10,9 +10,8 @@
 
 #include "base/check.hpp"
 #include "base/random.hpp"
-#include "kv/codec/request.hpp"
-#include "kv/commands/encode_request.hpp"
-#include "kv/machine/state_machine.hpp"
+#include "kv/request.hpp"
+#include "kv/state_machine.hpp"
 
 namespace kvcluster::bench {
 

@@ -10,8 +10,7 @@
 #include <vector>
 
 #include "bench/micro/commands.hpp"
-#include "kv/commands/encode_request.hpp"
-#include "kv/table/map_table.hpp"
+#include "kv/map_table.hpp"
 #include "replica/replica.hpp"
 #include "wire/peer_frame.hpp"
 

@@ -1,9 +1,9 @@
 #include "kv/collection/encoding.hpp"
 
-#include "base/integer.hpp"
+#include "kv/cluster_settings.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/dictionary.hpp"
-#include "kv/state/cluster_settings.hpp"
+#include "kv/integer.hpp"
 
 namespace kvcluster::kv {
 namespace {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/bytes.hpp"
-#include "kv/state/keyspace.hpp"
+#include "kv/keyspace.hpp"
 
 namespace kvcluster::kv {
 

@@ -1,4 +1,4 @@
-#include "testing/campaign/campaign.hpp"
+#include "campaign/campaign.hpp"
 
 #include <gtest/gtest.h>
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "testing/check/history.hpp"
+#include "check/history.hpp"
 
 namespace kvcluster::check {
 

@@ -1,4 +1,4 @@
-#include "testing/check/interning.hpp"
+#include "check/interning.hpp"
 
 #include <gtest/gtest.h>
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/random.hpp"
-#include "testing/check/history.hpp"
+#include "check/history.hpp"
 
 namespace kvcluster::check {
 

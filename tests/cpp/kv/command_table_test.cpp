@@ -1,12 +1,11 @@
-#include "kv/commands/command_table.hpp"
+#include "kv/command_table.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "kv/codec/request.hpp"
-#include "kv/commands/encode_request.hpp"
+#include "kv/request.hpp"
 
 namespace kvcluster::kv {
 namespace {

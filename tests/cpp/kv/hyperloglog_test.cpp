@@ -1,4 +1,4 @@
-#include "kv/commands/hyperloglog/hyperloglog.hpp"
+#include "kv/hyperloglog/hyperloglog.hpp"
 
 #include <gmock/gmock.h>
 

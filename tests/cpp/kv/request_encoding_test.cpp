@@ -5,8 +5,7 @@
 #include <algorithm>
 #include <cctype>
 
-#include "kv/commands/command_table.hpp"
-#include "kv/commands/encode_request.hpp"
+#include "kv/command_table.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {

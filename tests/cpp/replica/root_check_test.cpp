@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "kv/machine/state_machine.hpp"
-#include "kv/table/map_table.hpp"
+#include "kv/map_table.hpp"
+#include "kv/state_machine.hpp"
 
 namespace kvcluster::replica {
 namespace {

@@ -1,4 +1,4 @@
-#include "testing/sim/messages.hpp"
+#include "sim/messages.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,9 +1,9 @@
-#include "testing/sim/prediction.hpp"
+#include "sim/prediction.hpp"
 
 #include <gtest/gtest.h>
 
 #include "kv/machine_fixture.hpp"
-#include "testing/sim/asking.hpp"
+#include "sim/asking.hpp"
 
 namespace kvcluster::sim {
 namespace {

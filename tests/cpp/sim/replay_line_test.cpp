@@ -1,4 +1,4 @@
-#include "testing/sim/replay_line.hpp"
+#include "sim/replay_line.hpp"
 
 #include <gtest/gtest.h>
 

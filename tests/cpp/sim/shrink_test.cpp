@@ -1,4 +1,4 @@
-#include "testing/sim/shrink.hpp"
+#include "sim/shrink.hpp"
 
 #include <gtest/gtest.h>
 

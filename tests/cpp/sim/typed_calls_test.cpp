@@ -1,13 +1,13 @@
-#include "testing/sim/typed_calls.hpp"
+#include "sim/typed_calls.hpp"
 
 #include <gtest/gtest.h>
 
 #include <map>
 #include <string>
 
+#include "check/linearizability.hpp"
 #include "kv/machine_fixture.hpp"
-#include "testing/check/linearizability.hpp"
-#include "testing/sim/asking.hpp"
+#include "sim/asking.hpp"
 
 namespace kvcluster::sim {
 namespace {

@@ -9,12 +9,12 @@
 #include <memory>
 #include <string>
 
-#include "kv/machine/meta.hpp"
-#include "storage/checkpoint/checkpoint.hpp"
+#include "kv/meta.hpp"
+#include "storage/checkpoint.hpp"
+#include "storage/layered_table.hpp"
+#include "storage/memory_disk.hpp"
 #include "storage/posix_disk.hpp"
-#include "storage/table/layered_table.hpp"
 #include "storage/temporary_directory.hpp"
-#include "testing/disk/memory_disk.hpp"
 
 namespace kvcluster::storage::testing {
 
@@ -45,9 +45,11 @@ inline constexpr std::size_t kPageBytes = 4096;
 
 class CheckpointTest : public ::testing::Test {
  protected:
+  CheckpointTest() { options.map_bytes = 64U << 20U; }
+
   void SetUp() override {
     disk = make_disk();
-    const auto created = CheckpointStore::create(*disk);
+    const auto created = CheckpointStore::create(*disk, options);
     ASSERT_TRUE(created.has_value()) << created.error().message();
     open();
   }
@@ -57,7 +59,7 @@ class CheckpointTest : public ::testing::Test {
   }
   void open() {
     close();
-    auto opened = CheckpointStore::open(*disk);
+    auto opened = CheckpointStore::open(*disk, options);
     ASSERT_TRUE(opened.has_value()) << opened.error().message();
     store = std::move(*opened);
     table = std::move(*LayeredTable::open(store->environment()));
@@ -90,6 +92,7 @@ class CheckpointTest : public ::testing::Test {
   }
 
   TemporaryDirectory directory;
+  EnvironmentOptions options;
   std::unique_ptr<Disk> disk;
   std::unique_ptr<CheckpointStore> store;
   std::unique_ptr<LayeredTable> table;

@@ -31,6 +31,7 @@ class RandomPeerMessage {
         raft::AppendReply reply{
             flag(), Index(number()), entry_id(), number(), Duration(random_.below(1U << 30U)),
             flag()};
+        reply.last_reserve = reply.storage_full && flag();
         return raft_message(reply);
       }
       case 4:
@@ -53,9 +54,9 @@ class RandomPeerMessage {
       case 11:
         return replica::ClockReport{flag(), number() >> 12U, number() >> 12U, flag()};
       case 12: {
-        raft::AddMember member{NodeId(number()), {}, text(random_.below(40)), NodeId(number())};
-        fill(member.incarnation);
-        return replica::JoinRequest{std::move(member)};
+        raft::AddMember newcomer{NodeId(number()), {}, text(random_.below(40)), NodeId(number())};
+        fill(newcomer.incarnation);
+        return replica::JoinRequest{std::move(newcomer)};
       }
       case 13:
         return replica::Busy{};

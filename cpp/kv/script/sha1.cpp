@@ -1,0 +1,18 @@
+#include "kv/script/sha1.hpp"
+
+#include <absl/strings/escaping.h>
+#include <openssl/evp.h>
+
+#include <array>
+
+namespace kvcluster::kv {
+
+Bytes sha1_hex(BytesView text) {
+  // Fetched once: that takes longer than hashing a script.
+  static const EVP_MD* const kSha1 = ::EVP_MD_fetch(nullptr, "SHA1", nullptr);
+  std::array<unsigned char, 20> hash{};
+  ::EVP_Digest(text.data(), text.size(), hash.data(), nullptr, kSha1, nullptr);
+  return absl::BytesToHexString({reinterpret_cast<const char*>(hash.data()), hash.size()});
+}
+
+}  // namespace kvcluster::kv

@@ -1,0 +1,20 @@
+// The text of INFO, in Redis's form: sections of name:value lines.
+#pragma once
+
+#include <span>
+#include <string>
+
+#include "base/bytes.hpp"
+#include "session/session_context.hpp"
+
+namespace kvcluster::session {
+
+// The sections that are named, in any case. "all" and "everything" name all; "default", or no name,
+// all but commandstats.
+[[nodiscard]] std::string info_text(const SessionContext& context,
+                                    std::span<const BytesView> sections);
+
+// CONFIG RESETSTAT: stats and commandstats count from 0 again. /metrics and KV.STATUS go on.
+void reset_info_stats(SessionContext& context);
+
+}  // namespace kvcluster::session
