@@ -28,6 +28,13 @@ set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g -D_GLIBCXX_ASSERTIONS")
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g -DNDEBUG")
 
+# Hardening. Sanitizers do not intercept the fortified functions, and Ubuntu predefines the macro.
+if(NOT KVCLUSTER_SANITIZE)
+  add_compile_options(-fstack-protector-strong -fstack-clash-protection
+                      "$<$<CONFIG:Release>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=2>")
+endif()
+add_link_options(LINKER:-z,relro,-z,now)
+
 # Make the file names in failed checks relative to the repository. Mapping the build directory lets
 # different build directories share ccache entries.
 add_compile_options("-ffile-prefix-map=${CMAKE_BINARY_DIR}=."
