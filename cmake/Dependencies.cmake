@@ -69,14 +69,6 @@ kv_find_library(b2 blake2.h b2 libb2-dev)
 kv_find_library(lua lua5.1/lua.hpp lua5.1-c++ liblua5.1-0-dev)
 kv_find_library(tcmalloc gperftools/tcmalloc.h tcmalloc_minimal libgoogle-perftools-dev)
 
-# Debian has no archive of liblzf, but ships its sources for static linking.
-kv_find_library(lzf liblzf/lzf.h "" liblzf-dev)
-find_file(KVCLUSTER_lzf_SOURCE lzf_d.c PATHS "${KVCLUSTER_lzf_INCLUDE}/../src/liblzf")
-mark_as_advanced(KVCLUSTER_lzf_SOURCE)
-if(NOT KVCLUSTER_lzf_SOURCE)
-  kv_missing(lzf_d.c liblzf-dev)
-endif()
-
 kv_find_library(asio asio.hpp "" libasio-dev)
 
 if(KVCLUSTER_BUILD_TESTS)
@@ -93,12 +85,6 @@ if(KVCLUSTER_BUILD_PYTHON)
 endif()
 
 kv_fail_if_missing()
-
-set_source_files_properties("${KVCLUSTER_lzf_SOURCE}" PROPERTIES LANGUAGE CXX)
-add_library(kvcluster_lzf STATIC "${KVCLUSTER_lzf_SOURCE}")
-set_target_properties(kvcluster_lzf PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
-target_compile_options(kvcluster_lzf PRIVATE -w -include "${KVCLUSTER_lzf_INCLUDE}/liblzf/lzf.h")
-target_link_libraries(kvcluster::dep_lzf INTERFACE kvcluster_lzf)
 
 target_link_libraries(kvcluster::dep_asio INTERFACE Threads::Threads)
 target_compile_definitions(kvcluster::dep_asio INTERFACE ASIO_STANDALONE ASIO_NO_DEPRECATED)

@@ -52,6 +52,8 @@ kv_layer(kv
     commands/geo/trigonometry.cpp
     commands/hyperloglog/hyperloglog.cpp
     commands/hyperloglog/hyperloglog_commands.cpp
+    commands/import/import_batch.cpp
+    commands/import/import_commands.cpp
     commands/parse_command.cpp
     commands/queue/blocking.cpp
     commands/queue/list_end_commands.cpp
@@ -86,11 +88,17 @@ kv_layer(kv
     machine/meta.cpp
     machine/state_machine.cpp
     meter.cpp
+    rdb/crc64.cpp
+    rdb/file_reader.cpp
+    rdb/foreign.cpp
     rdb/packed.cpp
     rdb/payload.cpp
+    rdb/reader.cpp
+    rdb/restore.cpp
     rdb/stream_reader.cpp
     rdb/stream_writer.cpp
-    rdb/value.cpp
+    rdb/value_reader.cpp
+    rdb/writer.cpp
     record/hash_record.cpp
     record/leaf_entry.cpp
     record/page.cpp
@@ -106,6 +114,7 @@ kv_layer(kv
     state/expiry_index.cpp
     state/garbage.cpp
     state/hashed_table.cpp
+    state/import_state.cpp
     state/keyspace.cpp
     state/keyspace_flush.cpp
     state/named_records.cpp
@@ -124,7 +133,7 @@ kv_layer(kv
     table/table_key.cpp
   DEPENDS base absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
     absl::int128
-  PRIVATE_DEPENDS fmt::fmt kvcluster::dep_lzf OpenSSL::Crypto)
+  PRIVATE_DEPENDS fmt::fmt OpenSSL::Crypto)
 
 # A fused multiply-add rounds differently, and only some processors have it: replicas would diverge.
 target_compile_options(kvcluster_kv PRIVATE -ffp-contract=off)

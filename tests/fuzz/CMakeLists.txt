@@ -8,6 +8,7 @@ kv_fuzz(wal_damage DEPENDS storage disk)
 kv_fuzz(snapshot DEPENDS storage)
 kv_fuzz(command DEPENDS script)
 kv_fuzz(restore DEPENDS script)
+kv_fuzz(rdb_file DEPENDS kv)
 kv_fuzz(frontend DEPENDS frontend)
 kv_fuzz(http DEPENDS server)
 

@@ -109,7 +109,7 @@ void add_snapshot_seeds(SeedWriter& seeds) {
 // Random seeds for the targets that interpret their input as a sequence of choices.
 void add_random_seeds(SeedWriter& seeds) {
   Random random(1);
-  for (const char* const target : {"wal", "wal_damage", "command", "restore"}) {
+  for (const char* const target : {"wal", "wal_damage", "command", "restore", "rdb_file"}) {
     for (std::size_t size = 16; size <= 1024; size *= 2) {
       seeds.put(target, "", random_bytes(random, size));
     }

@@ -13,7 +13,7 @@
 
 #include "base/codec.hpp"
 #include "kv/big_endian.hpp"
-#include "kv/rdb/payload.hpp"
+#include "kv/rdb/reader.hpp"
 
 namespace kvcluster::kv::rdb {
 namespace {
@@ -23,7 +23,7 @@ constexpr std::uint16_t kUnknownCount = 0xFFFF;
 // Returns the length of the backlen field for a listpack entry of `size` bytes.
 std::size_t backlen_bytes(std::size_t size) {
   std::size_t bytes = 1;
-  // Each threshold adds one byte. As in Redis, the last three are not powers of two.
+  // Each threshold adds one byte. As in Redis 7, the last three are not powers of two.
   for (const std::size_t threshold : {128U, 16'383U, 2'097'151U, 268'435'455U}) {
     if (size >= threshold) ++bytes;
   }
@@ -31,7 +31,7 @@ std::size_t backlen_bytes(std::size_t size) {
 }
 
 Bytes integer_text(Decoder& in, std::size_t bytes) {
-  return std::to_string(read_signed(in, bytes));
+  return std::to_string(decode_signed(in.raw(bytes)));
 }
 
 Bytes listpack_element(Decoder& in) {
@@ -53,7 +53,11 @@ Bytes listpack_element(Decoder& in) {
 Bytes listpack_entry(Decoder& in) {
   const std::size_t before = in.remaining();
   Bytes element = listpack_element(in);
-  in.raw(backlen_bytes(before - in.remaining()));
+  // The backlen has seven bits per byte. For three sizes, older servers add a leading zero byte
+  // that Redis 8.8 and Valkey 9.1 omit. See backlen_bytes().
+  const std::size_t size = before - in.remaining();
+  if (in.u8() == 0) in.u8();
+  for (std::size_t rest = size >> 7U; rest > 0; rest >>= 7U) in.u8();
   return element;
 }
 

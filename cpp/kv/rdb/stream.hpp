@@ -9,31 +9,26 @@
 //   entry:  flags | ID minus base ID | [field | value], or the common fields' values | size
 //
 // Redis 5 and 6 write type 15, which omits the fields marked with *. Redis 7.2 writes type 21,
-// which adds the time of the last successful read or claim to each consumer.
+// which adds the time of the last successful read or claim to each consumer. Type 26 of Redis
+// 8.6 appends the state of XADD IDMP:
+//   retention | capacity | [producer | [idempotency key | ID]] | added | duplicates
+// Type 27 of Redis 8.8 also appends [key] to each group, for the entries released by XNACK.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 
-#include "kv/rdb/payload.hpp"
-#include "kv/state/operation.hpp"
+#include "kv/rdb/reader.hpp"
+#include "kv/rdb/visitor.hpp"
 
 namespace kvcluster::kv::rdb {
 
 inline constexpr std::uint8_t kOldStreamType = 15;
 inline constexpr std::uint8_t kStreamType = 19;
 inline constexpr std::uint8_t kActiveTimeStreamType = 21;
+inline constexpr std::uint8_t kIdempotentStreamType = 26;
+inline constexpr std::uint8_t kNackStreamType = 27;
 
-[[nodiscard]] inline bool holds_stream(BytesView body) {
-  return body.starts_with(char{kStreamType}) || body.starts_with(char{kOldStreamType}) ||
-         body.starts_with(char{kActiveTimeStreamType});
-}
-
-// Requires: `slot` holds a stream.
-[[nodiscard]] Bytes write_stream(const ReadContext& context, const Slot& slot);
-
-// Writes the pages of a new stream, and returns the value for its record.
-// Returns nullopt, and writes nothing, if the body is malformed.
-[[nodiscard]] std::optional<Bytes> restore_stream(const WriteContext& context, BytesView body);
+// Reads what follows the type number. Errors are set on `in`.
+void read_stream(Reader& in, std::uint8_t type, ValueVisitor& visitor);
 
 }  // namespace kvcluster::kv::rdb

@@ -20,6 +20,7 @@ kv_test(kv
     geo_test.cpp
     glob_test.cpp
     hyperloglog_test.cpp
+    import_commands_test.cpp
     inspect_request_test.cpp
     keyspace_commands_test.cpp
     large_collections_test.cpp
@@ -35,6 +36,7 @@ kv_test(kv
     page_test.cpp
     unconfirmed_pops_test.cpp
     random_history_test.cpp
+    rdb_reader_test.cpp
     reply_test.cpp
     request_encoding_test.cpp
     scan_test.cpp

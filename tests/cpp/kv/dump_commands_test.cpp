@@ -1,7 +1,7 @@
 // Tests for DUMP and RESTORE. tests/py/test_redis_differences.py exchanges payloads with a real
 // Redis server.
 #include "kv/machine_fixture.hpp"
-#include "kv/rdb/value.hpp"
+#include "kv/rdb/payload.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -83,7 +83,6 @@ TEST(Restore, RejectsMalformedBody) {
   machine.run({"SET", "k", "old"});
   const Bytes bodies[] = {
       ""s,
-      "\x63\1a"s,                                 // unknown type
       "\0\1ab"s,                                  // trailing bytes
       "\1\0"s,                                    // empty list
       "\1\x81\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF"s,  // count without elements

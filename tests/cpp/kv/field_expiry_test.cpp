@@ -57,7 +57,7 @@ class FieldTtls : public testing::Test, protected ChangeObserver {
   }
   std::string restore(Bytes body) {
     Meter meter;
-    rdb::append_footer(body, meter, rdb::kMaxVersion);
+    rdb::append_footer(body, meter, rdb::kFieldExpiryVersion);
     return machine.run({"RESTORE", "h", "0", body, "REPLACE"});
   }
   Words events_of(const std::string& line) {

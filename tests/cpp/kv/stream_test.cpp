@@ -107,9 +107,8 @@ TEST_F(Streams, IdleTimeUsesClusterTime) {
   machine.advance_time(1);
   EXPECT_EQ(run("XCLAIM s g bob 100 0-1 JUSTID IDLE 7"), R"(["0-1"])");
   EXPECT_EQ(run("XPENDING s g - + 9"), R"([["0-1" "bob" 7 1]])");
-  EXPECT_EQ(run("XINFO CONSUMERS s g"),
-            R"([{"name":"ann" "pending":0 "idle":100 "inactive":100} )"
-            R"({"name":"bob" "pending":1 "idle":0 "inactive":0}])");
+  EXPECT_EQ(run("XINFO CONSUMERS s g"), R"([{"name":"ann" "pending":0 "idle":100 "inactive":100} )"
+                                        R"({"name":"bob" "pending":1 "idle":0 "inactive":0}])");
 }
 
 TEST_F(Streams, LargePendingList) {
@@ -159,7 +158,8 @@ TEST_F(Streams, RestoreCorruptPayload) {
   deliver(2);
   const std::string quoted = run("DUMP s");
   Meter meter;
-  const Bytes body(*rdb::verify_payload(BytesView(quoted).substr(1, quoted.size() - 2), meter));
+  const Bytes body(
+      rdb::verify_payload(BytesView(quoted).substr(1, quoted.size() - 2), meter)->body);
   for (std::size_t offset = 1; offset < body.size(); ++offset) {
     for (const char byte : {'\0', '\2', '\x7F', '\x81', '\xFF'}) {
       Bytes payload = body;

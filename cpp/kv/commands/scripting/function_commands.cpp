@@ -11,6 +11,7 @@
 #include "kv/commands/scripting/stored_libraries.hpp"
 #include "kv/glob.hpp"
 #include "kv/rdb/payload.hpp"
+#include "kv/rdb/reader.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -18,7 +19,7 @@ namespace {
 using enum Command::Flag;
 
 // Precedes the source of each library in a FUNCTION DUMP payload.
-constexpr std::uint8_t kLibraryOpcode = 245;
+constexpr std::uint8_t kLibraryOpcode = std::to_underlying(rdb::Opcode::kFunction);
 
 // --- FCALL ---
 
@@ -77,9 +78,9 @@ Status compile_library(const WriteContext& context, BytesView source, bool must_
 }
 
 Status compile_payload(const WriteContext& context, BytesView payload, EncodedLibraries& out) {
-  const auto body = rdb::verify_payload(payload, context.meter());
-  KV_TRY(body);
-  for (rdb::Reader in(*body, context.meter()); in.remaining() > 0;) {
+  const auto verified = rdb::verify_payload(payload, context.meter());
+  KV_TRY(verified);
+  for (rdb::Reader in(verified->body, context.meter()); in.remaining() > 0;) {
     if (in.u8() != kLibraryOpcode) return invalid_argument("ERR given type is not a function");
     const BytesView source = in.string();
     if (!in.ok()) return invalid_argument("ERR failed loading the given functions payload");
