@@ -95,7 +95,8 @@ class CommandRunner final : public ScriptHost {
 
   Reply run_data_command(const kv::DataCommand& command, std::span<const BytesView> args) {
     if (!command.accepts_arity(args.size())) return wrong_arity_in_script();
-    if (command.is_wrapper() || command.has(Command::kNodeLocal) || command.group == "scripting") {
+    if (command.is_wrapper() || command.has(Command::kNodeLocal | Command::kAdmin) ||
+        command.group == "scripting") {
       return not_allowed_in_script();
     }
     if (const auto denial = permission_error(command, args)) return Reply::error(*denial);

@@ -97,6 +97,13 @@ constexpr SubcommandHelp kSubcommandHelp[] = {
     {"KV.UPGRADE", "FINISH [DRYRUN]", "Raise the feature level."},
     {"KV.UPGRADE", "STATUS", "Return the feature level and the requirements of the next one."},
 
+    {"KV.IMPORT", "APPLY <expected> <position> <commands>",
+     "Apply a batch of RESP commands and move the import to <position>."},
+    {"KV.IMPORT", "BEGIN <expected> <position> (EMPTY|MERGE|REPLACE|RELOAD)",
+     "Start an import and stop freeing expired keys."},
+    {"KV.IMPORT", "FINISH [<expected>]", "End the import and resume freeing expired keys."},
+    {"KV.IMPORT", "STATUS", "Return the position and state of the import."},
+
     {"LATENCY", "DOCTOR", "Return a latency report with advice."},
     {"LATENCY", "HISTOGRAM [<command> ...]",
      "Return cumulative latency histograms, with buckets of 1, 2, 4, ... microseconds."},

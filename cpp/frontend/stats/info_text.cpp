@@ -161,6 +161,18 @@ void cluster_section(const Context& context, const NodeStatus&, std::string& out
                      context.options.follower_mode == settings::FollowerMode::kRedirect ? 1 : 0);
 }
 
+// The state's own time does not advance while the log is idle.
+WallMillis current_cluster_time(const Context& context, const kv::StateMachine& state) {
+  return context.view.wall() - static_cast<WallMillis>(state.wall_offset());
+}
+
+BytesView import_state_name(const Context& context) {
+  const kv::StateMachine* const state = context.view.state();
+  const kv::ImportRecord* const record =
+      state != nullptr ? state->keyspace().import_state().record() : nullptr;
+  return record != nullptr ? record->state_name(current_cluster_time(context, *state)) : "none";
+}
+
 void kvcluster_section(const Context& context, const NodeStatus& status, std::string& out) {
   out += fmt::format(
       "node_id:{}\r\ncluster_id:{}\r\nphase:{}\r\nraft_role:{}\r\nhistory_hash:{}\r\nstate_hash:{}"
@@ -170,14 +182,14 @@ void kvcluster_section(const Context& context, const NodeStatus& status, std::st
       role_name(status.core.role), status.hashes.history.hex(), status.hashes.state.hex(),
       status.hashes.index.value(), context.options.lease_reads ? 1 : 0,
       lease_left(context.view, status).count(), context.view.why());
+  out += fmt::format("import_state:{}\r\n", import_state_name(context));
 }
 
 void keyspace_section(const Context& context, const NodeStatus&, std::string& out) {
   const kv::StateMachine* const state = context.view.state();
   if (state == nullptr) return;
   const kv::Databases& databases = state->keyspace().databases();
-  // The state's own time does not advance while the log is idle.
-  const WallMillis now = context.view.wall() - static_cast<WallMillis>(state->wall_offset());
+  const WallMillis now = current_cluster_time(context, *state);
   for (kv::Database database = 0; database < kv::kDatabases; ++database) {
     if (databases.keys[database] == 0) continue;
     const kv::ExpiringKeys& expiring = databases.expiring[database];

@@ -140,13 +140,18 @@ bool needs_dry_run(BytesView encoded) {
     if (arguments > kMaxDirectArguments) return WritePath::kEvaluated;
     return find_operation(request->operation)->write_path(*request);
   };
+  const auto are_direct = [&](std::span<const BytesView> commands) {
+    return commands.size() <= kMaxDirectCommands &&
+           std::ranges::all_of(
+               commands, [&](BytesView nested) { return path_of(nested) == WritePath::kDirect; });
+  };
   const Operation operation = peek_operation(encoded).value();
   if (operation == Operation::kOnce) return needs_dry_run(decode_once(encoded).value().request);
-  if (operation != Operation::kTransaction) return path_of(encoded) == WritePath::kEvaluated;
-  const std::vector<BytesView> commands = decode_transaction(encoded).value().requests;
-  return commands.size() > kMaxDirectCommands ||
-         std::ranges::any_of(
-             commands, [&](BytesView nested) { return path_of(nested) != WritePath::kDirect; });
+  if (operation == Operation::kTransaction)
+    return !are_direct(decode_transaction(encoded).value().requests);
+  if (operation == Operation::kImportApply)
+    return !are_direct(import_writes(decode_request(encoded).value()));
+  return path_of(encoded) == WritePath::kEvaluated;
 }
 
 bool grows_data(BytesView encoded) {

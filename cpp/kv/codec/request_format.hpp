@@ -20,6 +20,7 @@
 
 #include <array>
 #include <cstdint>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -151,13 +152,17 @@ enum class Operation : std::uint8_t {
   kPublish = 116,      // args: channel, message; flag kSharded
   kConfirmPops = 117,  // args: log indices, each a big-endian u64
 
+  kImportBegin = 118,  // number: ImportMode; args: expected position, new position
+  kImportApply = 119,  // args: expected position, new position, encoded plain writes...
+
   kHashExpire = 120,     // number: expiry; args: key, fields...
   kHashGetEx = 121,      // same layout as kHashExpire
   kHashSetEx = 122,      // number: expiry; args: key, field, value, field, value...
   kHashPersist = 123,    // args: key, fields...; flag kPersist
   kHashGetDelete = 124,  // args: key, fields...; flag kRelative
 
-  kEffects = 126,  // effects.hpp
+  kImportFinish = 125,  // args: the expected position, if any
+  kEffects = 126,       // effects.hpp
   kLastWrite = 127,
 
   kItemCount = 128,    // number: RecordType
@@ -203,6 +208,7 @@ enum class Operation : std::uint8_t {
   kGroupPending = 171,
   kHashTtl = 176,  // args: key, fields...; the flags of kTtl
   kProbe = 180,    // args: a blocking write (queue/blocking.hpp)
+  kImportStatus = 181,
 };
 
 namespace flag {
@@ -354,6 +360,15 @@ enum class KeyPositions : std::uint8_t {
 
 [[nodiscard]] constexpr bool is_write(Operation operation) {
   return operation >= Operation::kSet && operation <= Operation::kLastWrite;
+}
+
+[[nodiscard]] constexpr bool is_import_write(Operation operation) {
+  return operation == Operation::kImportBegin || operation == Operation::kImportApply ||
+         operation == Operation::kImportFinish;
+}
+// Returns the encoded writes of a kImportApply request.
+[[nodiscard]] inline std::span<const BytesView> import_writes(const Request& batch) {
+  return std::span(batch.args).subspan(2);
 }
 
 void encode(const Request& request, Bytes& out);

@@ -21,6 +21,7 @@ constexpr const CommandFamily* kFamilies[] = {
     &kGeoCommands,
     &kHashCommands,
     &kHyperLogLogCommands,
+    &kImportCommands,
     &kKeyspaceCommands,
     &kKvCommands,
     &kLcsCommands,

@@ -53,6 +53,7 @@ extern const CommandFamily kFunctionCommands;
 extern const CommandFamily kGeoCommands;
 extern const CommandFamily kHashCommands;
 extern const CommandFamily kHyperLogLogCommands;
+extern const CommandFamily kImportCommands;
 extern const CommandFamily kKeyspaceCommands;
 extern const CommandFamily kKvCommands;
 extern const CommandFamily kLcsCommands;

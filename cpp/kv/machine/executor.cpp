@@ -12,6 +12,7 @@
 #include "base/mutant.hpp"
 #include "kv/codec/script_trace.hpp"
 #include "kv/collection/hash.hpp"
+#include "kv/commands/import/import_commands.hpp"
 #include "kv/error_line.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/state/effects.hpp"
@@ -223,9 +224,13 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
   Effects effects;
   const std::uint64_t writes = keyspace_.writes();
   const Keyspace::Counters counters = keyspace_.counters();
-  Reply reply = call_handler(WriteContext{keyspace_, time_, wall_offset_, users_, scripts_, index_,
-                                          draws, runs_lua ? &effects : nullptr},
-                             *request);
+  const auto make_context = [&] {
+    return WriteContext{keyspace_, time_,  wall_offset_, users_,
+                        scripts_,  index_, draws,        runs_lua ? &effects : nullptr};
+  };
+  if (logged != nullptr && request->operation == Operation::kImportApply)
+    return evaluate_import_batch(make_context(), *request, *logged);
+  Reply reply = call_handler(make_context(), *request);
   if (logged == nullptr) return reply;
   if (runs_lua) keyspace_.report_lookups_since(counters);  // a script's reads are not replayed
   if (in_session_ && calls_script(request->operation)) mark_script_error(reply, effects);

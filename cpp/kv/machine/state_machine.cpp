@@ -216,7 +216,7 @@ std::optional<WallMillis> StateMachine::next_expiry() const {
 }
 
 std::optional<WallMillis> StateMachine::expiry_deadline(WallMillis now) const {
-  return impl_->keyspace.expiry_deadline(now);
+  return impl_->keyspace.expiry_deadline(now, cluster_time());
 }
 
 std::uint64_t StateMachine::key_count() const { return impl_->keyspace.key_count(); }

@@ -22,6 +22,10 @@ constexpr std::size_t kMaxHotBytes = 1024;
 // A deadline in the past, so that pending garbage is collected immediately.
 constexpr WallMillis kGarbageDeadline = 1;
 
+// Expired keys stay in the expiry index during an import, so its deadline stays in the past. Purge
+// entries at this interval advance the time of an idle cluster, which hides keys from readers.
+constexpr WallMillis kHeldExpiryIntervalMs = 100;
+
 std::size_t erased_bucket(const Slot& slot) {
   return (crc32c(slot.key) ^ std::to_underlying(slot.partition)) %
          std::tuple_size_v<ErasedRevisions>;
@@ -40,6 +44,7 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
       garbage_(base.garbage_, table_),
       sessions_(base.sessions_, records_, expiry_),
       timers_(base.timers_, records_),
+      import_state_(base.import_state_, named_records_),
       databases_(base.databases_),
       longest_value_(base.longest_value_),
       erased_revisions_(base.erased_revisions_),
@@ -223,8 +228,9 @@ void Keyspace::scan(Partition partition, BytesView from, Visitor visitor) const 
 
 void Keyspace::reclaim(WallMillis now, std::uint64_t budget, std::uint64_t revision,
                        FieldPurger purger) {
+  const bool is_held = now < import_state_.holds_expiry_until();
   for (std::uint64_t cost = 0; cost < budget;) {
-    if (const auto due = expiry_.first_due(now)) {
+    if (const auto due = is_held ? std::nullopt : expiry_.first_due(now)) {
       cost += record_cost(expire(*due, now, budget - cost, revision, purger));
     } else if (const auto top = garbage_.pop()) {
       cost += record_cost(top->kind == Garbage::Kind::kTree
@@ -257,9 +263,12 @@ std::size_t Keyspace::free_first_key(Partition partition, BytesView from) {
   return erase_at(position);
 }
 
-std::optional<WallMillis> Keyspace::expiry_deadline(WallMillis now) const {
+std::optional<WallMillis> Keyspace::expiry_deadline(WallMillis now, WallMillis cluster_time) const {
   if (is_freeing()) return kGarbageDeadline;
-  const WallMillis deadline = std::min(expiry_.deadline(now), timers_.deadline(now));
+  WallMillis expiry = expiry_.deadline(now);
+  if (expiry <= cluster_time && cluster_time < import_state_.holds_expiry_until())
+    expiry = cluster_time + kHeldExpiryIntervalMs;
+  const WallMillis deadline = std::min(expiry, timers_.deadline(now));
   return deadline == kNoDeadline ? std::nullopt : std::optional(deadline);
 }
 

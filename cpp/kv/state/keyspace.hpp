@@ -22,6 +22,7 @@
 #include "kv/state/expiry_index.hpp"
 #include "kv/state/garbage.hpp"
 #include "kv/state/hashed_table.hpp"
+#include "kv/state/import_state.hpp"
 #include "kv/state/named_records.hpp"
 #include "kv/state/pages.hpp"
 #include "kv/state/scan_marks.hpp"
@@ -115,13 +116,15 @@ class Keyspace {
   using FieldPurger = PurgedFields (*)(Keyspace&, BytesView stored, WallMillis now,
                                        std::uint64_t budget);
   // Frees expired keys, fields and sessions, then garbage, until their record_cost() reaches
-  // `budget`. A hash that loses fields gets `revision`.
+  // `budget`. A hash that loses fields gets `revision`. An active import suspends all but garbage
+  // collection.
   void reclaim(WallMillis now, std::uint64_t budget, std::uint64_t revision, FieldPurger purger);
   // Called when expired fields are removed from a live hash.
   void report_expired_fields(const Slot& slot, std::uint64_t count);
   // Returns the earliest expiry time, or nullopt if nothing will expire. A result after `now` is
-  // only a lower bound.
-  [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now) const;
+  // only a lower bound. `cluster_time` matters only during an import.
+  [[nodiscard]] std::optional<WallMillis> expiry_deadline(WallMillis now,
+                                                          WallMillis cluster_time = 0) const;
   [[nodiscard]] bool is_freeing() const { return !garbage_.empty(); }
   [[nodiscard]] std::uint64_t garbage_count() const { return garbage_.size(); }
 
@@ -135,6 +138,8 @@ class Keyspace {
   [[nodiscard]] Pages& pages() { return pages_; }
   [[nodiscard]] const NamedRecords& named() const { return named_records_; }
   [[nodiscard]] NamedRecords& named() { return named_records_; }
+  [[nodiscard]] const ImportState& import_state() const { return import_state_; }
+  [[nodiscard]] ImportState& import_state() { return import_state_; }
   [[nodiscard]] ChangeEvents& events() { return events_; }
   [[nodiscard]] Garbage& garbage() { return garbage_; }
   [[nodiscard]] SessionTable& sessions() { return sessions_; }
@@ -191,6 +196,7 @@ class Keyspace {
   SessionTable sessions_{records_, expiry_};
   Timers timers_{records_};
   NamedRecords named_records_{records_};
+  ImportState import_state_{named_records_};
   ChangeEvents events_;
   Databases databases_;
   std::uint64_t longest_value_ = 0;

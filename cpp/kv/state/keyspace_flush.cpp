@@ -126,6 +126,7 @@ void Keyspace::restore(const KeyCounts& keys, const ExpiryCounts& expiring, std:
   sessions_.restore(sessions);
   longest_value_ = longest_value;
   erased_revisions_ = erased;
+  import_state_.reload();
   reconfigure();
 }
 

@@ -12,6 +12,21 @@ Random seeded_random(std::initializer_list<std::uint64_t> parts) {
   return random;
 }
 
+// Returns true if the operation's own writes change keys or functions. The writes that scripts and
+// imports contain go through call_handler() separately.
+bool writes_user_data(const OperationSpec& spec) {
+  switch (spec.operation) {
+    case Operation::kConfigure:
+    case Operation::kConfirmPops:
+    case Operation::kEffects:
+    case Operation::kFlushScripts:
+    case Operation::kStoreScript:
+      return false;
+    default:
+      return !spec.runs_lua && !is_import_write(spec.operation);
+  }
+}
+
 }  // namespace
 
 Reply call_handler(ReadContext context, const Request& request) {
@@ -41,8 +56,12 @@ Reply call_handler(WriteContext&& context, const Request& request) {
   Reply reply = operation.write(context, request);
   context.keyspace.events().notify(&request);
   meter.end_command(charged, reply);
-  if (effects == nullptr) return reply;
   const bool wrote = context.keyspace.writes() != writes_before;
+  ImportState& import_state = context.keyspace.import_state();
+  if (import_state.record() != nullptr && wrote && !context.is_import() &&
+      writes_user_data(operation))
+    import_state.note_other_write();
+  if (effects == nullptr) return reply;
   if (!reply.is_error() || wrote || context.draws.writes != draws_before) {
     effects->add(request, meter);
   }

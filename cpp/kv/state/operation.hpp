@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "base/ids.hpp"
 #include "base/random.hpp"
@@ -46,7 +47,8 @@ struct ReadContext {
 
 struct WriteContext {
   Keyspace& keyspace;
-  WallMillis now;  // cluster time
+  // Determines whether a key has expired. Equals time(), except in an import batch, where it is 0.
+  WallMillis now;
   std::int64_t& wall_offset;
   Users& users;
   ScriptEngine* scripts;  // set for every operation that runs Lua
@@ -54,11 +56,15 @@ struct WriteContext {
   RandomDraws& draws;
   Effects* effects = nullptr;  // collects the writes of a script
   Database database = 0;
+  std::optional<WallMillis> import_time{};  // the cluster time, set only in an import batch
 
+  [[nodiscard]] bool is_import() const { return import_time.has_value(); }
+  // Returns the cluster time, for timestamps and relative TTLs.
+  [[nodiscard]] WallMillis time() const { return import_time.value_or(now); }
   [[nodiscard]] Meter& meter() const { return keyspace.meter(); }
   [[nodiscard]] Slot find(BytesView key) const { return keyspace.find(database, key, now); }
   [[nodiscard]] ReadContext read_context() const {
-    return {keyspace, index, now, now, wall_offset, users, scripts, draws, nullptr, database};
+    return {keyspace, index, now, time(), wall_offset, users, scripts, draws, nullptr, database};
   }
 };
 

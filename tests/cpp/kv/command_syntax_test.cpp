@@ -135,7 +135,9 @@ std::string format_command(const DataCommand& command, const Words& words) {
 // command, a script takes `numkeys` keys, and an option selects the range type of ZRANGE.
 bool has_dependent_syntax(const DataCommand& command) {
   // Each subcommand has its own arguments.
-  if (command.name == "memory" || command.name == "xgroup" || command.name == "xinfo") return true;
+  if (command.name == "kv.import" || command.name == "memory" || command.name == "xgroup" ||
+      command.name == "xinfo")
+    return true;
   return command.is_wrapper() || command.group == "scripting" || command.name == "zrange" ||
          command.name == "zrangestore";
 }

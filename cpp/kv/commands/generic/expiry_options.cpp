@@ -78,8 +78,9 @@ bool is_valid_expiry(const Request& request, std::uint8_t choices) {
 std::int64_t requested_expiry_ms(const Request& request, const WriteContext& context) {
   const std::int64_t number = request.numbers[0];
   if (!request.has(flag::kRelative)) return saturated_add(number, -context.wall_offset);
-  KV_CHECK(context.now <= kMaxTimeMs && number <= kMaxRelativeMs, "expiry time overflows 63 bits");
-  return number + static_cast<std::int64_t>(context.now);
+  KV_CHECK(context.time() <= kMaxTimeMs && number <= kMaxRelativeMs,
+           "expiry time overflows 63 bits");
+  return number + static_cast<std::int64_t>(context.time());
 }
 
 std::int64_t reported_expiry_ms(const Request& request, const ReadContext& context,

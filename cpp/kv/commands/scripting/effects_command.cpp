@@ -15,7 +15,8 @@ Reply replay_effects(const WriteContext& context, const Request& request) {
 }
 
 bool is_effect(BytesView encoded) {
-  if (peek_operation(encoded) == Operation::kEffects) return false;
+  const auto operation = peek_operation(encoded);
+  if (!operation || *operation == Operation::kEffects || is_import_write(*operation)) return false;
   const auto request = decode_request(encoded);
   return request && is_write(request->operation) && !find_operation(request->operation)->runs_lua;
 }

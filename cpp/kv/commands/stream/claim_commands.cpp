@@ -112,15 +112,12 @@ class Claim {
         group_(stream_, args[1]),
         consumer_(args[2]),
         options_(std::move(options)),
-        now_ms_(static_cast<std::int64_t>(context.now)) {}
+        now_ms_(static_cast<std::int64_t>(context.time())) {}
 
   [[nodiscard]] bool has_group() const { return group_.exists(); }
 
   Reply claim_ids() {
-    if (options_.last_delivered > group_.position().last_delivered) {
-      group_.set_position({.last_delivered = options_.last_delivered,
-                           .entries_read = group_.position().entries_read});
-    }
+    if (options_.last_delivered > group_.position().last_delivered) advance_group();
     for (const StreamId id : options_.ids) {
       const auto entry = group_.pending(id);
       if (entry ? is_claimable(*entry) : options_.force)
@@ -148,6 +145,15 @@ class Claim {
   }
 
  private:
+  void advance_group() {
+    // Redis 7.0 propagates XREADGROUP as one XCLAIM per entry, without the group's read counter.
+    if (context_.is_import() && options_.ids.size() == 1 &&
+        options_.ids[0] == options_.last_delivered)
+      return group_.advance_past(options_.ids);
+    group_.set_position({.last_delivered = options_.last_delivered,
+                         .entries_read = group_.position().entries_read});
+  }
+
   void save() {
     if (owner_ == ConsumerId::kNone) group_.touch_consumer(consumer_, {.seen_at_ms = now_ms_});
     stream_.save();
@@ -169,12 +175,14 @@ class Claim {
   void claim_entry(PendingEntry entry) {
     Meter& meter = context_.meter();
     const auto fields = stream_.fields_of(entry.id);
-    if (!fields) {
+    // An import must be able to recreate the pending entry of a deleted message.
+    const bool recreates = context_.is_import() && entry.consumer == ConsumerId::kNone;
+    if (!fields && !recreates) {
       if (group_.acknowledge(entry.id)) deleted_.push_back(meter.bulk(entry.id.text()));
       return;
     }
-    claimed_.push_back(options_.only_ids ? meter.bulk(entry.id.text())
-                                         : stream_entry_reply(meter, entry.id, *fields));
+    claimed_.push_back(options_.only_ids || !fields ? meter.bulk(entry.id.text())
+                                                    : stream_entry_reply(meter, entry.id, *fields));
     if (owner_ == ConsumerId::kNone) {
       owner_ = group_.touch_consumer(consumer_, {.seen_at_ms = now_ms_, .active_at_ms = now_ms_});
     }

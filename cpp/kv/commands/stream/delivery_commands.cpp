@@ -21,7 +21,7 @@ class GroupDelivery {
       : context_(context),
         request_(request),
         options_(*decode_group_read(request)),
-        now_ms_(static_cast<std::int64_t>(context.now)),
+        now_ms_(static_cast<std::int64_t>(context.time())),
         meter_(context.meter()) {}
 
   Reply run() {

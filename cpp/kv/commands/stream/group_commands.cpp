@@ -91,7 +91,7 @@ Reply destroy_group(const WriteContext& /*context*/, Arguments /*args*/, Mutable
 Reply create_consumer(const WriteContext& context, Arguments args, MutableGroup& group) {
   if (!group.exists()) return no_such_group(args[0], args[1]);
   if (group.find_consumer(args[2]) != ConsumerId::kNone) return Reply::integer(0);
-  group.touch_consumer(args[2], {.seen_at_ms = static_cast<std::int64_t>(context.now)});
+  group.touch_consumer(args[2], {.seen_at_ms = static_cast<std::int64_t>(context.time())});
   return Reply::integer(1);
 }
 

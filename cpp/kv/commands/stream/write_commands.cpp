@@ -61,7 +61,7 @@ Result<StreamId> next_entry_id(const WriteContext& context, const StreamRecord& 
   if (!min_id) return ids_exhausted();
   if (!options.ms) {
     const auto wall_ms =
-        std::max<std::int64_t>(static_cast<std::int64_t>(context.now) + context.wall_offset, 0);
+        std::max<std::int64_t>(static_cast<std::int64_t>(context.time()) + context.wall_offset, 0);
     return std::max(*min_id, StreamId{.ms = static_cast<std::uint64_t>(wall_ms)});
   }
   const std::uint64_t first_free = *options.ms == min_id->ms ? min_id->sequence : 0;
