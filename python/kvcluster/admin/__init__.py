@@ -20,16 +20,32 @@ from kvcluster.admin.membership import (
     remove_member,
     upgrade_status,
 )
+from kvcluster.admin.migration.diff.difference import Difference, DifferenceKind
+from kvcluster.admin.migration.diff.keyspace import diff
 from kvcluster.replies import Member
 
 __all__ = [
     "Archiver",
     "BackupInfo",
+    "Difference",
+    "DifferenceKind",
+    "ExportReport",
+    "FollowStatus",
+    "ImportFailed",
     "Member",
     "Omit",
+    "RdbReport",
+    "RedisImport",
+    "RedisSource",
     "UpgradeStatus",
     "backup_directory",
+    "check_rdb",
+    "check_redis",
+    "diff",
+    "export_rdb",
+    "finish_import",
     "finish_upgrade",
+    "import_rdb",
     "inspect_directory",
     "members",
     "move_member",
@@ -45,6 +61,12 @@ __all__ = [
 if TYPE_CHECKING:
     from kvcluster.admin.archive import Archiver, restore_archive
     from kvcluster.admin.backup import restore_backup, verify_backup
+    from kvcluster.admin.migration.export import ExportReport, export_rdb
+    from kvcluster.admin.migration.follow import FollowStatus, RedisImport, check_redis
+    from kvcluster.admin.migration.rdb_file import check_rdb, import_rdb
+    from kvcluster.admin.migration.snapshot import RdbReport
+    from kvcluster.admin.migration.source import RedisSource
+    from kvcluster.admin.migration.writer import ImportFailed, finish_import
     from kvcluster.admin.online_backup import take_backup
     from kvcluster.admin.recovery import Omit, backup_directory, inspect_directory, recover
     from kvcluster.native.backup import BackupInfo
@@ -54,6 +76,12 @@ else:
         {
             "kvcluster.admin.archive": ["Archiver", "restore_archive"],
             "kvcluster.admin.backup": ["restore_backup", "verify_backup"],
+            "kvcluster.admin.migration.export": ["ExportReport", "export_rdb"],
+            "kvcluster.admin.migration.follow": ["FollowStatus", "RedisImport", "check_redis"],
+            "kvcluster.admin.migration.rdb_file": ["check_rdb", "import_rdb"],
+            "kvcluster.admin.migration.snapshot": ["RdbReport"],
+            "kvcluster.admin.migration.source": ["RedisSource"],
+            "kvcluster.admin.migration.writer": ["ImportFailed", "finish_import"],
             "kvcluster.admin.online_backup": ["take_backup"],
             "kvcluster.admin.recovery": [
                 "Omit",

@@ -4,9 +4,9 @@ import inspect
 import os
 import ssl
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, is_dataclass
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, ClassVar
 
 import typer
 
@@ -29,6 +29,8 @@ def _option(name: str, metavar: str, description: str, **extra: Any) -> Any:
 class Credentials:
     """Options for authentication and TLS."""
 
+    _prefix: ClassVar[str] = "--"
+
     user: Annotated[
         str | None, _option("--user", "NAME", "User name. [default: the user named `default`]")
     ] = None
@@ -45,39 +47,69 @@ class Credentials:
 
     def redis_options(self) -> dict[str, Any]:
         """Returns the equivalent redis-py options. Raises ValueError if a file is unusable."""
-        return {"username": self.user, "password": self._password(), **self._tls_options()}
+        return {"username": self.user, "password": self.password(), **self._tls_options()}
 
-    def _password(self) -> str | None:
+    def password(self) -> str | None:
         if (file := self.password_file) is None:
             return "" if self.user else None
         try:
             return file.read_text().partition("\n")[0]
         except OSError as error:
-            raise ValueError(f"--password-file {file} cannot be read: {error.strerror}") from error
+            raise ValueError(
+                f"{self._prefix}password-file {file} cannot be read: {error.strerror}"
+            ) from error
         except UnicodeDecodeError as error:
-            raise ValueError(f"--password-file {file} is not a text file") from error
+            raise ValueError(f"{self._prefix}password-file {file} is not a text file") from error
 
-    def _tls_options(self) -> dict[str, Any]:
+    def tls_context(self) -> ssl.SSLContext | None:
+        """Returns None if no TLS option is given."""
         if self.cert_key and not self.cert:
-            raise ValueError("--key needs --cert")
+            raise ValueError(f"{self._prefix}key needs {self._prefix}cert")
         if not (self.ca or self.cert):
-            return {}
-        # redis-py would report a bad file as a connection error of every node.
-        option = f"--cacert {self.ca}"
+            return None
+        option = f"{self._prefix}cacert {self.ca}"
         try:
             context = ssl.create_default_context(cafile=self.ca)
             if self.cert:
-                option = f"--cert {self.cert} or its key"
+                option = f"{self._prefix}cert {self.cert} or its key"
                 context.load_cert_chain(self.cert, self.cert_key)
         except ssl.SSLError as error:
             raise ValueError(f"{option} is not a valid PEM file") from error
         except OSError as error:
             raise ValueError(f"{option} cannot be read: {error.strerror}") from error
+        return context
+
+    def _tls_options(self) -> dict[str, Any]:
+        # redis-py would report a bad file as a connection error of every node.
+        if self.tls_context() is None:
+            return {}
         if self.ca:
             # redis-py always adds OpenSSL's default CAs, so replace them for this process.
             os.environ.update(SSL_CERT_FILE=str(self.ca), SSL_CERT_DIR=os.devnull)
         files = {"ssl_ca_certs": self.ca, "ssl_certfile": self.cert, "ssl_keyfile": self.cert_key}
         return {"ssl": True, **{name: str(file) for name, file in files.items() if file}}
+
+
+@dataclass(frozen=True, kw_only=True)
+class SourceCredentials(Credentials):
+    """The same options for the source of a migration."""
+
+    _prefix = "--source-"
+
+    user: Annotated[str | None, _option("--source-user", "NAME", "User name at the source.")] = None
+    password_file: Annotated[
+        Path | None, _option("--source-password-file", "FILE", "File with the source's password.")
+    ] = None
+    ca: Annotated[
+        Path | None, _option("--source-cacert", "FILE", "CA of the source's TLS certificate (PEM).")
+    ] = None
+    cert: Annotated[
+        Path | None,
+        _option("--source-cert", "FILE", "TLS client certificate for the source (PEM)."),
+    ] = None
+    cert_key: Annotated[
+        Path | None, _option("--source-key", "FILE", "Private key of --source-cert (PEM).")
+    ] = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -120,16 +152,20 @@ class ConnectionOptions(Credentials):
 
 
 def connects(command: Callable[..., None]) -> Callable[..., None]:
-    """Expands the `connection` parameter of a command into one option per field of its class."""
-    command_parameters = dict(inspect.signature(command, eval_str=True).parameters)
-    group = command_parameters.pop("connection").annotation
-    fields = inspect.signature(group).parameters
+    """Expands each `Credentials` parameter of a command into one option per field of its class."""
+    declared = inspect.signature(command, eval_str=True).parameters.values()
+    groups = [parameter for parameter in declared if is_dataclass(parameter.annotation)]
+    fields = {group.name: inspect.signature(group.annotation).parameters for group in groups}
 
     def run(**arguments: Any) -> None:
-        connection = group(**{name: arguments.pop(name) for name in fields})
-        command(connection=connection, **arguments)
+        for group in groups:
+            values = {name: arguments.pop(f"{group.name}_{name}") for name in fields[group.name]}
+            arguments[group.name] = group.annotation(**values)
+        command(**arguments)
 
-    parameters = [*command_parameters.values(), *fields.values()]
+    parameters = [parameter for parameter in declared if parameter not in groups]
+    for prefix, options in fields.items():
+        parameters += [option.replace(name=f"{prefix}_{name}") for name, option in options.items()]
     run.__name__, run.__doc__ = command.__name__, command.__doc__
     run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]

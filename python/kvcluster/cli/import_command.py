@@ -1,0 +1,201 @@
+"""`kvcluster import`."""
+
+from __future__ import annotations
+
+import dataclasses
+import signal
+import threading
+import time
+from typing import Annotated, Literal
+
+import typer
+
+from kvcluster import admin
+from kvcluster.cli import Exit, show
+from kvcluster.cli.connection import ConnectionOptions, SourceCredentials, connects
+from kvcluster.cli.help_format import in_range
+from kvcluster.cli.progress import ProgressDisplay
+from kvcluster.client import Client
+from kvcluster.testing.wording import format_count
+
+
+@connects
+def import_(
+    connection: ConnectionOptions,
+    credentials: SourceCredentials,
+    source: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="SOURCE",
+            help="Server as redis://HOST:PORT (rediss:// for TLS), or RDB file as a path, "
+            "- for a pipe, or a URL such as s3://bucket/dump.rdb.",
+        ),
+    ] = None,
+    follow: Annotated[
+        bool,
+        typer.Option("--follow", help="Keep applying the server's writes until Ctrl-C. Resumable."),
+    ] = False,
+    dry_run: Annotated[
+        bool,
+        typer.Option(
+            "--dry-run", help="Check the source without a cluster. Exit with 1 if keys do not fit."
+        ),
+    ] = False,
+    merge: Annotated[
+        bool, typer.Option("--merge", help="Keep existing keys, unless the source has them too.")
+    ] = False,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Delete all keys of the cluster first.")
+    ] = False,
+    skip_unsupported: Annotated[
+        bool,
+        typer.Option("--skip-unsupported", help="Leave out keys that the cluster cannot hold."),
+    ] = False,
+    finish: Annotated[
+        bool, typer.Option("--finish", help="End an unfinished import. It cannot be resumed.")
+    ] = False,
+    timeout: Annotated[
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            help="Time to wait for an unavailable cluster or source.",
+            callback=in_range(0.001),
+        ),
+    ] = 60.0,
+) -> None:
+    """Import the data of Redis or Valkey.
+
+    The whole snapshot is verified before the first write. The cluster must be empty, unless
+    --merge or --replace is given.
+    """
+    if finish:
+        if source or follow or dry_run or merge or replace or skip_unsupported:
+            raise ValueError("--finish takes no SOURCE and no other import option")
+        _finish(connection)
+        return
+    if source is None:
+        raise ValueError("SOURCE is missing. Example: kvcluster import dump.rdb")
+    existing = _existing(merge=merge, replace=replace)
+    server = _server(source, credentials, timeout)
+    if server is None and (follow or credentials != SourceCredentials()):
+        raise ValueError("--follow and the --source options need a URL such as redis://old:6379")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if dry_run:
+        with ProgressDisplay() as progress:
+            if server:
+                report = admin.check_redis(server, progress=progress)
+            else:
+                report = admin.check_rdb(source, progress=progress)
+        _show_check(report, skip_unsupported=skip_unsupported)
+        return
+    started = time.monotonic()
+    with _connect(connection, timeout) as client, ProgressDisplay() as progress:
+        if server:
+            job = admin.RedisImport(
+                client,
+                server,
+                existing=existing,
+                skip_unsupported=skip_unsupported,
+                progress=progress,
+            )
+            if follow:
+                _follow(job, server, progress)
+                return
+            report = job.copy()
+        else:
+            report = admin.import_rdb(
+                client,
+                source,
+                existing=existing,
+                skip_unsupported=skip_unsupported,
+                progress=progress,
+            )
+    show.line(f"Imported {format_count(report.keys, 'key')} in {time.monotonic() - started:.1f} s")
+    _show_details(report)
+
+
+def _server(url: str, credentials: SourceCredentials, timeout: float) -> admin.RedisSource | None:
+    """Returns None if `url` names a file."""
+    if not url.lower().startswith(("redis://", "rediss://", "valkey://", "valkeys://")):
+        return None
+    server = admin.RedisSource.from_url(url)
+    return dataclasses.replace(
+        server,
+        user=credentials.user or server.user,
+        password=credentials.password() or server.password,
+        tls=credentials.tls_context() or server.tls,
+        timeout=timeout,
+    )
+
+
+def _follow(job: admin.RedisImport, server: admin.RedisSource, progress: ProgressDisplay) -> None:
+    stop, streaming = threading.Event(), threading.Event()
+
+    def on_signal(*_: object) -> None:
+        if stop.is_set() or not streaming.is_set():
+            raise KeyboardInterrupt
+        stop.set()
+
+    def on_snapshot(report: admin.RdbReport) -> None:
+        progress.clear()
+        show.line(f"Imported a snapshot of {format_count(report.keys, 'key')}")
+        _show_details(report)
+
+    def on_status(status: admin.FollowStatus) -> None:
+        streaming.set()
+        action = "Stopping (Ctrl-C again to abort)" if stop.is_set() else f"Following {server}"
+        lag = (
+            f"unknown, reconnecting: {status.problem}"
+            if status.problem
+            else f"{status.lag_bytes:,} bytes"
+        )
+        progress.status(f"{action}: offset {status.offset}, lag {lag}")
+
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, on_signal)
+    end = job.follow(stop, on_snapshot=on_snapshot, on_status=on_status)
+    progress.clear()
+    if end.problem:
+        show.line(f"Stopped at offset {end.offset}. The source may have more writes: {end.problem}")
+    else:
+        show.line(f"Stopped at offset {end.offset}. All writes made before the stop are applied")
+    show.line("To complete the switch, run: kvcluster import --finish")
+    show.line("To resume instead, run the import again within an hour")
+
+
+def _existing(*, merge: bool, replace: bool) -> Literal["refuse", "merge", "replace"]:
+    if merge and replace:
+        raise ValueError("--merge and --replace are mutually exclusive")
+    return "merge" if merge else "replace" if replace else "refuse"
+
+
+def _connect(connection: ConnectionOptions, timeout: float) -> Client:
+    with connection.client() as probe:  # A wrong address should not take the whole timeout.
+        probe.ping()
+    return connection.client(timeout)
+
+
+def _finish(connection: ConnectionOptions) -> None:
+    with connection.client() as client:
+        show.line("Import finished" if admin.finish_import(client) else "No import is in progress")
+
+
+def _show_check(report: admin.RdbReport, *, skip_unsupported: bool) -> None:
+    show.line(f"Dry run: {format_count(report.keys, 'key')} can be imported. Nothing was written")
+    _show_details(report)
+    if report.unsupported and not skip_unsupported:
+        show.line("Change these keys in the source, or leave them out with --skip-unsupported")
+        raise typer.Exit(Exit.FAILED)
+
+
+def _show_details(report: admin.RdbReport) -> None:
+    for database, keys in report.databases.items():
+        show.line(f"  database {database}: {format_count(keys, 'key')}")
+    if report.libraries:
+        show.line(f"  function libraries: {report.libraries}")
+    if report.expired_keys:
+        show.line(f"Already expired: {format_count(report.expired_keys, 'key')}")
+    for omission in report.skipped_metadata:
+        show.line(f"Metadata left out: {omission}")
+    for omission in report.unsupported:
+        show.line(f"Unsupported, left out: {omission}")
