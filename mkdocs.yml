@@ -35,6 +35,7 @@ nav:
   - Protocol: protocol.md
   - Compatibility with Redis: compatibility.md
   - Guarantees and limits: guarantees.md
+  - Migrating from Redis: migration.md
   - Operations: operations.md
   - Settings and metrics: settings.md
   - Troubleshooting: troubleshooting.md

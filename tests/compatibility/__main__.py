@@ -14,13 +14,14 @@ from tests.compatibility.comparison import comparison_checks
 from tests.compatibility.comparison_commands import COMPARISONS
 from tests.compatibility.job_libraries import LIBRARIES, library_checks
 from tests.compatibility.load_balancer import APPLICATIONS, run_application
+from tests.compatibility.migration import SOURCES, run_migration
 from tests.compatibility.outcomes import PartResult
 from tests.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
 from tests.compatibility.runner import run_client_suite, run_suite
 from tests.compatibility.servers import redis_server, redis_version, three_node_cluster
 from tests.compatibility.size_cases import FAMILIES
 from tests.compatibility.size_checks import size_checks
-from tests.compatibility.sources import RESP_REPOSITORY, FetchError
+from tests.compatibility.sources import RESP_REPOSITORY, FetchError, fetch_conda_program
 from tests.compatibility.suites import ClientSuite, suites
 
 _ROOT = Path(__file__).resolve().parents[2]
@@ -32,6 +33,7 @@ _OWN_SUITES = {
     "size": ("Commands at scale", list(FAMILIES)),
     "libraries": ("Job libraries at scale", list(LIBRARIES)),
     "haproxy": ("Applications behind HAProxy", list(APPLICATIONS)),
+    "migration": ("Migration from Redis and back", list(SOURCES)),
 }
 
 
@@ -66,7 +68,7 @@ def _parse_arguments() -> argparse.Namespace:
     )
     trial = parser.add_argument_group(f"trial runs of {', '.join(_OWN_SUITES)} (no page update)")
     trial.add_argument("--scale", type=float, default=1.0, help="fraction of the full size")
-    trial.add_argument("--part", help="run one command family, library or application")
+    trial.add_argument("--part", help="run one command family, library, application or source")
     trial.add_argument("--on-redis", action="store_true", help="test Redis instead of a cluster")
     arguments = parser.parse_args()
     arguments.is_trial = arguments.scale != 1 or arguments.part or arguments.on_redis
@@ -74,12 +76,17 @@ def _parse_arguments() -> argparse.Namespace:
         parser.error(f"--scale, --part and --on-redis need --only {'|'.join(_OWN_SUITES)}")
     if arguments.part and arguments.part not in (parts := _OWN_SUITES[arguments.only][1]):
         parser.error(f"--part must be one of {', '.join(parts)}")
+    if arguments.on_redis and arguments.only == "migration":
+        parser.error("--on-redis does not apply to the migration suite")
     return arguments
 
 
 def _run_own_part(name: str, part: str, arguments: argparse.Namespace) -> PartResult:
     if name == "haproxy":
         return run_application(part, _WORK_DIR, _log, on_redis=arguments.on_redis)
+    if name == "migration":
+        program = fetch_conda_program(_WORK_DIR, package) if (package := SOURCES[part]) else None
+        return run_migration(part, program, arguments.scale, _log)
     checks: dict[str, CheckFactory] = {
         "comparison": partial(comparison_checks, COMPARISONS, _WORK_DIR),
         "size": size_checks,

@@ -8,7 +8,7 @@ import shutil
 import socket
 import subprocess
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -56,11 +56,12 @@ def redis_version() -> str:
 
 
 @contextmanager
-def redis_server(program: Path | None = None) -> Iterator[Server]:
-    """Runs Redis with default settings and no persistence. The default is the system's Redis."""
+def redis_server(program: Path | None = None, options: Sequence[str] = ()) -> Iterator[Server]:
+    """Runs Redis without persistence. The default program is the system's Redis."""
     executable = program or redis_program()
     port = ReservedPort()
     argv = ["redis-server", "--port", str(port.number), "--save", "", "--bind", "127.0.0.1"]
+    argv += options
     processes: list[subprocess.Popen[bytes]] = []
     with _scratch() as directory, closing(Guard()) as guard, (directory / "log").open("wb") as log:
 
@@ -84,7 +85,7 @@ def redis_server(program: Path | None = None) -> Iterator[Server]:
 
 
 def wait_until_ready(server: subprocess.Popen[bytes], port: int) -> None:
-    for _ in range(200):
+    for _ in range(1200):  # Loading a large RDB file takes many seconds.
         if send_command(port, "PING").startswith(b"+PONG"):
             return
         try:

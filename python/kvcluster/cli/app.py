@@ -12,6 +12,9 @@ from kvcluster.cli import (
     check,
     cluster,
     demo,
+    diff,
+    export,
+    import_command,
     keys,
     lab,
     member,
@@ -40,6 +43,10 @@ for command in (backup.archive, backup.restore, recover.recover):
 app.add_typer(backup.app, name="backup", rich_help_panel="Administration")
 app.add_typer(member.app, name="member", rich_help_panel="Administration")
 app.add_typer(member.upgrade_app, name="upgrade", rich_help_panel="Administration")
+
+app.command("import", rich_help_panel="Migration", cls=PlainUsage)(import_command.import_)
+for command in (diff.diff, export.export):
+    app.command(rich_help_panel="Migration", cls=PlainUsage)(command)
 
 for command in (lab.lab, chat.chat, demo.gate, demo.report, chaos.chaos, check.check):
     app.command(rich_help_panel="Demos and checks", cls=PlainUsage)(command)

@@ -1,0 +1,133 @@
+"""Runs many comparisons concurrently over one connection to each server."""
+
+import re
+import socket
+import ssl
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from typing import Any, TypeVar
+
+import hiredis
+import redis
+
+from kvcluster.cluster import split_options, split_url
+from kvcluster.errors import Unavailable
+
+T = TypeVar("T")
+Command = tuple[bytes | str | int, ...]
+# Yields a command for the source and one for the target, and receives both replies. None skips a
+# server. An error reply is raised in the generator.
+Steps = Generator[tuple[Command | None, Command | None], tuple[Any, Any], T]
+
+_DEFAULTS = {"host": "localhost", "port": 6379, "socket_connect_timeout": 5, "socket_timeout": 60}
+# The stub of hiredis allows only commands without arguments.
+_pack: Callable[[Any], bytes] = hiredis.pack_command
+
+
+class _TlsConnection(redis.Connection):
+    """Uses a given context. `redis.SSLConnection` always trusts the system's CAs as well."""
+
+    def __init__(self, ssl_context: ssl.SSLContext, **options: Any) -> None:
+        super().__init__(**options)  # type: ignore[no-untyped-call]
+        self._context = ssl_context
+
+    def _connect(self) -> socket.socket:
+        plain = super()._connect()  # type: ignore[no-untyped-call]
+        return self._context.wrap_socket(plain, server_hostname=self.host)
+
+
+class Server:
+    """A RESP2 connection to the first reachable address of a URL.
+
+    Attributes:
+        db: The database in the URL, or 0.
+    """
+
+    def __init__(self, role: str, url: str, overrides: Mapping[str, Any]) -> None:
+        url = re.sub(r"^valkey(?=s?://)", "redis", url)
+        url, nodes = split_url(url if "://" in url else f"redis://{url}")
+        options = {**_DEFAULTS, **redis.connection.parse_url(url), **nodes, **overrides}
+        if "ssl_context" in options:
+            options["connection_class"] = _TlsConnection
+        self.db: int = options.get("db", 0)
+        cluster, options = split_options(**options | {"protocol": 2})
+        addresses = cluster.get("nodes") or [(options["host"], options["port"])]
+        for host, port in addresses:
+            self._name = f"the {role} ({host}:{port})"
+            try:
+                self._pool = redis.ConnectionPool(**options | {"host": host, "port": port})
+                self._connection = self._pool.get_connection()
+                return
+            except TypeError as error:
+                raise ValueError(f"the {role} URL has an unsupported option: {error}") from error
+            except redis.RedisError as error:
+                failure = self._explain(error)
+        raise failure
+
+    def close(self) -> None:
+        self._pool.disconnect()
+
+    def send(self, commands: Iterable[Command | None]) -> None:
+        try:
+            packed = b"".join(map(_pack, filter(None, commands)))
+            self._connection.send_packed_command([packed])
+        except redis.RedisError as error:
+            raise self._explain(error) from error
+
+    def receive(self) -> Any:
+        """Returns the next reply. An error reply is returned as a `ReplyError`."""
+        try:
+            return self._connection.read_response()
+        except redis.exceptions.MovedError as error:
+            raise Unavailable(
+                f"{self._name} redirects to {error.host}:{error.port}. Use that address"
+            ) from error
+        except redis.ResponseError as error:
+            return ReplyError(f"{self._name} refused a command: {error}")
+        except redis.RedisError as error:
+            raise self._explain(error) from error
+
+    def call(self, *command: bytes | str | int, unless: Sequence[str] = ()) -> Any:
+        """Runs one command. Returns None for an error that contains a text of `unless`."""
+        self.send([command])
+        reply = self.receive()
+        if not isinstance(reply, ReplyError):
+            return reply
+        if any(text in str(reply) for text in unless):
+            return None
+        raise reply
+
+    def _explain(self, error: redis.RedisError) -> Exception:
+        if isinstance(error, redis.AuthenticationError):
+            return ValueError(
+                f"cannot log in to {self._name}. Check the user and password: {error}"
+            )
+        return Unavailable(f"cannot read from {self._name}: {error}")
+
+
+class ReplyError(Unavailable):
+    """An error reply, with the name of its server."""
+
+
+def both(*command: bytes | str | int) -> tuple[Command, Command]:
+    return command, command
+
+
+def run_concurrently(
+    source: Server, target: Server, tasks: Iterable[Steps[None]], on_round: Callable[[], None]
+) -> None:
+    """Advances all tasks by one step per round trip. Each reply is consumed as it is read."""
+    waiting = [(task, next(task)) for task in tasks]
+    while waiting:
+        source.send([step[0] for _, step in waiting])
+        target.send([step[1] for _, step in waiting])
+        sent, waiting = waiting, []
+        for task, (to_source, to_target) in sent:
+            left, right = to_source and source.receive(), to_target and target.receive()
+            try:
+                if type(error := left) is ReplyError or type(error := right) is ReplyError:
+                    waiting.append((task, task.throw(error)))
+                else:
+                    waiting.append((task, task.send((left, right))))
+            except StopIteration:
+                continue
+        on_round()

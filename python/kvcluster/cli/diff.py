@@ -1,0 +1,100 @@
+"""`kvcluster diff`."""
+
+from collections import Counter
+from typing import Annotated, Any
+
+import typer
+
+from kvcluster import admin
+from kvcluster.cli import Exit, show
+from kvcluster.cli.connection import Credentials, SourceCredentials, connects
+from kvcluster.cli.help_format import in_range
+from kvcluster.cli.progress import ProgressDisplay
+from kvcluster.testing.wording import format_count
+
+_DAY_SECONDS = 86400
+
+
+@connects
+def diff(
+    target_credentials: Credentials,
+    source_credentials: SourceCredentials,
+    source: Annotated[
+        str,
+        typer.Argument(metavar="SOURCE", help="Server as redis://HOST:PORT (rediss:// for TLS)."),
+    ],
+    target: Annotated[str, typer.Argument(metavar="TARGET", help="URL of the other server.")],
+    ignore: Annotated[
+        list[admin.DifferenceKind] | None,
+        typer.Option(
+            metavar="KIND",
+            help=f"Accept differences of a kind: {', '.join(admin.DifferenceKind)}. Repeatable.",
+        ),
+    ] = None,
+    ttl_tolerance: Annotated[
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            help="Accepted difference between expiry times.",
+            callback=in_range(0, _DAY_SECONDS),
+        ),
+    ] = 1.0,
+    limit: Annotated[
+        int,
+        typer.Option(
+            metavar="N", help="Number of differences to list of each kind.", callback=in_range(0)
+        ),
+    ] = 100,
+) -> None:
+    """Compare two servers by type, value and TTL. Exit with 1 if they differ.
+
+    Each server is kvcluster, Redis or Valkey. All databases, consumer groups and functions are
+    compared. Stop writes first for an exact result. The --source options apply to SOURCE, and the
+    other connection options to TARGET.
+    """
+    found: Counter[str] = Counter()
+    ignored: Counter[str] = Counter()
+    keys = 0
+
+    def on_progress(done: int, total: int) -> None:
+        nonlocal keys
+        keys = done
+        display("Comparing", done, total)
+
+    with ProgressDisplay(unit="keys") as display:
+        for difference in admin.diff(
+            source,
+            target,
+            ttl_tolerance=ttl_tolerance,
+            source_options=_options(source_credentials),
+            target_options=_options(target_credentials),
+            progress=on_progress,
+        ):
+            if difference.kind in (ignore or ()):
+                ignored[difference.kind] += 1
+                continue
+            found[difference.kind] += 1
+            if found[difference.kind] <= limit:
+                print(difference, flush=True)
+    if ignored:
+        show.line(f"Ignored: {_tally(ignored)}")
+    compared = f"Compared {format_count(keys, 'key')}"
+    if not found:
+        show.line(f"{compared}: no differences")
+        return
+    hint = ". Raise --limit to list all" if max(found.values()) > limit else ""
+    show.line(f"{compared}: {format_count(found.total(), 'difference')} ({_tally(found)}){hint}")
+    raise typer.Exit(Exit.FAILED)
+
+
+def _options(credentials: Credentials) -> dict[str, Any]:
+    options = {
+        "username": credentials.user,
+        "password": credentials.password(),
+        "ssl_context": credentials.tls_context(),
+    }
+    return {name: value for name, value in options.items() if value}
+
+
+def _tally(counts: Counter[str]) -> str:
+    return ", ".join(f"{count} {kind}" for kind, count in counts.most_common())
