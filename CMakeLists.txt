@@ -40,7 +40,7 @@ include(MutantProgram)
 enable_testing()
 
 # A layer may depend only on layers listed before it. See docs/architecture.md.
-foreach(layer IN ITEMS base raft kv script replica wire net settings storage node frontend server kvstore client
+foreach(layer IN ITEMS base raft kv script replica wire migrate net settings storage node frontend server kvstore client
                       testing/disk testing/check testing/sim testing/campaign testing/faults bench)
   add_subdirectory(cpp/${layer})
 endforeach()

@@ -3,6 +3,7 @@ pybind11_add_module(_core MODULE NO_EXTRAS
   bind_backup.cpp
   bind_check.cpp
   bind_digest.cpp
+  bind_migrate.cpp
   bind_node.cpp
   bind_node_options.cpp
   bind_raft_core.cpp
@@ -22,7 +23,7 @@ pybind11_add_module(_core MODULE NO_EXTRAS
 target_include_directories(_core PRIVATE "${CMAKE_CURRENT_SOURCE_DIR}")
 target_link_libraries(_core PRIVATE kvcluster::base kvcluster::raft kvcluster::kv kvcluster::script
                                     kvcluster::replica kvcluster::storage kvcluster::server
-                                    kvcluster::check kvcluster::sim)
+                                    kvcluster::migrate kvcluster::check kvcluster::sim)
 target_link_options(_core PRIVATE LINKER:--exclude-libs,ALL)
 kv_warnings(_core)
 

@@ -7,6 +7,7 @@
 #include "bindings.hpp"
 #include "casters.hpp"
 #include "errors.hpp"
+#include "migrate/rdb_export.hpp"
 #include "node/directory_state.hpp"
 #include "server/logging/crash_reporter.hpp"
 #include "storage/directory/restored_directory.hpp"
@@ -15,6 +16,7 @@
 
 namespace kvcluster::python {
 
+using migrate::ExportSummary;
 using node::DirectoryState;
 using storage::RestoredDirectory;
 using storage::SnapshotCheck;
@@ -63,6 +65,16 @@ void write_directory(DirectoryState& self, const py::function& sink) {
   }));
 }
 
+ExportSummary write_directory_rdb(const DirectoryState& self, WallMillis wall_ms,
+                                  bool new_listpacks, const py::function& sink) {
+  const py::gil_scoped_release unlocked;
+  return value_or_throw(
+      migrate::export_rdb(self.state(), {wall_ms, new_listpacks}, [&sink](BytesView chunk) {
+        const py::gil_scoped_acquire locked;
+        sink(py::bytes(chunk.data(), chunk.size()));
+      }));
+}
+
 // Reading `data` without the GIL is safe: it is immutable, and the caller holds a reference.
 template <typename Consumer>
 void feed_without_gil(Consumer& consumer, const py::bytes& data) {
@@ -92,6 +104,19 @@ void register_backup(py::module_& module) {
       required("state", &SnapshotSummary::state, "State digest recorded by the cluster."),
       required("records", &SnapshotSummary::records,
                "Digest of the records only. A restore preserves it."));
+  record_class(
+      module, "ExportSummary", "What an RDB file contains and what it omits.",
+      required("keys", &ExportSummary::keys, "Keys written."),
+      required("libraries", &ExportSummary::libraries, "Function libraries written."),
+      required("valkey_libraries", &ExportSummary::valkey_libraries, "Those that need Valkey."),
+      required("unportable_stream", &ExportSummary::unportable_stream,
+               "A stream whose encoding depends on `new_listpacks`."),
+      required("expired_keys", &ExportSummary::expired_keys, "Keys expired since the snapshot."),
+      required("field_ttls", &ExportSummary::field_ttls, "Fields written without their TTL."),
+      required("hashes", &ExportSummary::hashes, "Hashes with such fields."),
+      required("first_hashes", &ExportSummary::first_hashes, "(database, key) of the first ten."),
+      required("users", &ExportSummary::users, "ACL users omitted."),
+      required("unconfirmed_pops", &ExportSummary::unconfirmed_pops, "Pops not pushed back."));
   py::class_<SnapshotCheck>(module, "Check", "Incremental verifier for a snapshot stream.")
       .def(py::init<>())
       .def("feed", &feed_without_gil<SnapshotCheck>, py::arg("data"),
@@ -153,6 +178,10 @@ void register_backup(py::module_& module) {
           py::arg("index"), "Replaces an unapplied entry with a no-op. Raises ValueError.")
       .def("apply_log", &apply_directory_log, py::call_guard<py::gil_scoped_release>(),
            "Applies the log in memory. If an entry causes a crash, it is reported on stderr.")
+      .def("write_rdb", &write_directory_rdb, py::arg("wall_ms"), py::arg("new_listpacks"),
+           py::arg("sink"),
+           "Encodes the applied state as an RDB file, without the data that has expired by "
+           "`wall_ms`. Calls `sink` with each chunk.")
       .def("write_to", &write_directory, py::arg("sink"),
            "Passes a snapshot of the state to `sink` in chunks. Call at most once.");
   py::class_<CheckedRestore>(module, "Restore",

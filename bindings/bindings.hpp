@@ -10,6 +10,7 @@ void register_errors();
 void register_backup(pybind11::module_& module);
 void register_check(pybind11::module_& module);
 void register_digest(pybind11::module_& module);
+void register_migrate(pybind11::module_& module);
 void register_raft_log(pybind11::module_& module);
 void register_raft_messages(pybind11::module_& module);
 void register_raft_events(pybind11::module_& module);

@@ -31,6 +31,9 @@ PYBIND11_MODULE(_core, module) {
   auto backup = module.def_submodule("backup", "Backup verification and restore.");
   python::register_backup(backup);
 
+  auto migrate = module.def_submodule("migrate", "Conversion of RDB files to commands.");
+  python::register_migrate(migrate);
+
   auto check = module.def_submodule("check", "The linearizability checker.");
   python::register_check(check);
 

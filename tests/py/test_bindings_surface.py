@@ -41,7 +41,7 @@ def stub_classes(body: list[ast.stmt]) -> dict[str, ast.ClassDef]:
 
 def test_native_module_has_submodule_for_each_topic() -> None:
     topics = {module.__name__.rpartition(".")[2] for module in SUBMODULES}
-    assert topics == {"backup", "check", "digest", "node", "raft", "sim", "state", "wal"}
+    assert topics == {"backup", "check", "digest", "migrate", "node", "raft", "sim", "state", "wal"}
 
 
 @pytest.mark.parametrize("module", SUBMODULES, ids=lambda module: str(module.__name__))

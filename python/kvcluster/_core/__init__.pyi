@@ -3,6 +3,7 @@
 from kvcluster._core import backup as backup
 from kvcluster._core import check as check
 from kvcluster._core import digest as digest
+from kvcluster._core import migrate as migrate
 from kvcluster._core import node as node
 from kvcluster._core import raft as raft
 from kvcluster._core import sim as sim

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import signal
-import sys
 import threading
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
-from rich.progress import BarColumn, DownloadColumn, Progress
 from typer.core import TyperGroup
 
 from kvcluster import admin
@@ -20,6 +18,7 @@ from kvcluster.cli import show
 from kvcluster.cli.background import DEFAULT_DIRECTORY
 from kvcluster.cli.connection import ConnectionOptions, connects
 from kvcluster.cli.help_format import PlainUsage, in_range
+from kvcluster.cli.progress import ProgressDisplay
 from kvcluster.cli.recover import MinRevision, Skip, StopBefore, loss_report
 from kvcluster.errors import CommandError, KvError
 from kvcluster.testing.wording import format_count
@@ -77,14 +76,8 @@ def take(
 
 
 def _backup_cluster(connection: ConnectionOptions, file: str) -> admin.BackupInfo:
-    console = Console(stderr=True, quiet=not sys.stderr.isatty())
-    columns = BarColumn(), DownloadColumn(binary_units=True)
-    bar = Progress(*columns, console=console, transient=True, redirect_stdout=False)
-    with connection.client() as client, bar:
-        task = bar.add_task("backup", total=None)
-        return admin.take_backup(
-            client, file, progress=lambda done, total: bar.update(task, completed=done, total=total)
-        )
+    with connection.client() as client, ProgressDisplay() as progress:
+        return admin.take_backup(client, file, progress=partial(progress, "Backing up"))
 
 
 @app.command(cls=PlainUsage)

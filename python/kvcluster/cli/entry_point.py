@@ -22,11 +22,15 @@ def main() -> None:
 
         app()
     except (redis.RedisError, ValueError, OSError, ImportError) as error:
-        print(f"kvcluster: {_message(error)}", file=sys.stderr)
+        _report(_message(error), error)
         sys.exit(_exit_code(error))
-    except KeyboardInterrupt:
-        print("kvcluster: interrupted", file=sys.stderr)
+    except KeyboardInterrupt as interrupt:
+        _report("interrupted", interrupt)
         sys.exit(130)
+
+
+def _report(message: str, error: BaseException) -> None:
+    print(f"kvcluster: {message}", *getattr(error, "__notes__", ()), sep="\n", file=sys.stderr)
 
 
 def _exit_code(error: Exception) -> Exit:

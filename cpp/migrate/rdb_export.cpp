@@ -1,0 +1,148 @@
+#include "migrate/rdb_export.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/integer.hpp"
+#include "kv/collection/hash.hpp"
+#include "kv/commands/scripting/stored_libraries.hpp"
+#include "kv/rdb/crc64.hpp"
+#include "kv/rdb/format.hpp"
+#include "kv/rdb/writer.hpp"
+
+namespace kvcluster::migrate {
+namespace {
+
+kv::rdb::KeyspaceView view_at(const kv::StateMachine& state, WallMillis wall_ms) {
+  const std::int64_t now =
+      std::max(saturated_add(static_cast<std::int64_t>(wall_ms), -state.wall_offset()),
+               static_cast<std::int64_t>(state.cluster_time()));
+  return {state.keyspace(), static_cast<WallMillis>(now), state.wall_offset()};
+}
+
+class Exporter final : private kv::rdb::Output {
+ public:
+  Exporter(const kv::StateMachine& state, const ExportOptions& options, ExportSink sink)
+      : state_(state),
+        view_(view_at(state, options.wall_ms)),
+        new_listpacks_(options.new_listpacks),
+        sink_(sink) {}
+
+  Result<ExportSummary> run() && {
+    raw(fmt::format("REDIS{:04}", kv::rdb::kDefaultVersion));
+    kv::visit_libraries(view_.keyspace, [this](const auto& library) { write_library(library); });
+    for (kv::Database database = 0; database < kv::kDatabases; ++database) write_database(database);
+    count_omitted_state();
+    if (view_.keyspace.records().table().is_corrupt())
+      return fail(ErrorCode::kCorruption, "the local copy of the data is corrupt. Check the disk");
+    opcode(Opcode::kEof);
+    u64(kv::rdb::crc64(crc_, chunk_));
+    flush();
+    return std::move(summary_);
+  }
+
+ private:
+  using Opcode = kv::rdb::Opcode;
+
+  void raw(BytesView bytes) override {
+    constexpr std::size_t kChunkBytes = 1U << 20U;
+    while (!bytes.empty()) {
+      if (chunk_.size() == kChunkBytes) flush();
+      const BytesView piece = bytes.substr(0, kChunkBytes - chunk_.size());
+      chunk_ += piece;
+      bytes.remove_prefix(piece.size());
+    }
+  }
+
+  bool use_new_listpack_encoding() override {
+    if (!summary_.unportable_stream) summary_.unportable_stream = Slice::copy_of(key_);
+    return new_listpacks_;
+  }
+
+  void flush() {
+    crc_ = kv::rdb::crc64(crc_, chunk_);
+    sink_(chunk_);
+    chunk_.clear();
+  }
+
+  void opcode(Opcode code) { u8(std::to_underlying(code)); }
+
+  void write_library(const kv::Library& library) {
+    opcode(Opcode::kFunction);
+    string(library.source);
+    ++summary_.libraries;
+    if (library.source.contains("server.register_function"))
+      summary_.valkey_libraries.push_back(library.name);
+  }
+
+  void write_database(kv::Database database) {
+    const kv::Databases& databases = view_.keyspace.databases();
+    if (databases.keys[database] == 0) return;
+    opcode(Opcode::kSelectDb);
+    length(database);
+    opcode(Opcode::kResizeDb);  // a hint, so the counts may include expired keys
+    length(databases.keys[database]);
+    length(databases.expiring[database].count);
+    view_.keyspace.scan(databases.partitions[database], {}, [&](const kv::ScannedKey& scanned) {
+      if (!scanned.record.is_expired(view_.now)) {
+        write_key(scanned.key, scanned.record);
+        if (scanned.record.has_expiring_fields()) count_field_ttls(database, scanned);
+      } else if (!scanned.record.is_expired(state_.cluster_time())) {
+        ++summary_.expired_keys;
+      }
+      return true;
+    });
+  }
+
+  void write_key(BytesView key, const kv::Record& record) {
+    key_ = key;
+    if (record.expire_at_ms != 0) {
+      opcode(Opcode::kExpireMs);
+      u64(view_.unix_time(record.expire_at_ms));
+    }
+    u8(kv::rdb::written_encoding(record.type));
+    string(key);
+    kv::rdb::write_value(view_, record, *this);
+    ++summary_.keys;
+  }
+
+  void count_field_ttls(kv::Database database, const kv::ScannedKey& hash) {
+    std::uint64_t count = 0;
+    kv::Hash(view_.keyspace, hash.record.value, view_.now).for_each([&](const kv::Item& field) {
+      if (field.expire_at_ms != 0) ++count;
+    });
+    if (count == 0) return;
+    summary_.field_ttls += count;
+    if (++summary_.hashes <= ExportSummary::kMaxListedHashes)
+      summary_.first_hashes.emplace_back(database, Slice::copy_of(hash.key));
+  }
+
+  void count_omitted_state() {
+    for (const auto& [name, user] : *state_.users()) {
+      if (name != kv::kDefaultUser || user != kv::default_user()) ++summary_.users;
+    }
+    view_.keyspace.records().table().scan(kv::Space::kTimer, {}, [this](BytesView, BytesView) {
+      ++summary_.unconfirmed_pops;
+      return true;
+    });
+  }
+
+  const kv::StateMachine& state_;
+  kv::rdb::KeyspaceView view_;
+  bool new_listpacks_;
+  ExportSink sink_;
+  BytesView key_;  // valid during write_key()
+  Bytes chunk_;
+  std::uint64_t crc_ = 0;  // of the bytes before chunk_
+  ExportSummary summary_;
+};
+
+}  // namespace
+
+Result<ExportSummary> export_rdb(const kv::StateMachine& state, const ExportOptions& options,
+                                 ExportSink sink) {
+  return Exporter(state, options, sink).run();
+}
+
+}  // namespace kvcluster::migrate

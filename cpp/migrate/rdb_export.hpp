@@ -1,0 +1,51 @@
+// Writes the state machine as an RDB file of version 10, which Redis 7.0 and later and Valkey load.
+// Memory use depends only on the largest element of a collection.
+#pragma once
+
+#include <absl/functional/function_ref.h>
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "base/result.hpp"
+#include "base/time.hpp"
+#include "kv/machine/state_machine.hpp"
+
+namespace kvcluster::migrate {
+
+struct ExportOptions {
+  // Keys and fields that have expired by this Unix time are omitted. The expired fields of an old
+  // backup would otherwise become permanent.
+  WallMillis wall_ms = 0;
+  bool new_listpacks = false;  // see kv::rdb::ListpackWriter
+};
+
+struct ExportSummary {
+  static constexpr std::size_t kMaxListedHashes = 10;
+
+  std::uint64_t keys = 0;
+  std::uint64_t libraries = 0;
+  std::vector<Bytes> valkey_libraries;  // names of those that use Valkey's `server` object
+  // The key of a stream whose encoding depends on `new_listpacks`.
+  std::optional<Slice> unportable_stream;
+
+  // The remaining members describe what the file omits.
+  std::uint64_t expired_keys = 0;  // expired after the last applied entry
+  std::uint64_t field_ttls = 0;    // the fields themselves are written
+  std::uint64_t hashes = 0;        // that have such fields
+  std::vector<std::pair<kv::Database, Slice>> first_hashes;
+  std::uint64_t users = 0;  // other than an unmodified default user
+  std::uint64_t unconfirmed_pops = 0;
+};
+
+// Receives the next chunk of at most 1 MiB. It may throw.
+using ExportSink = absl::FunctionRef<void(BytesView chunk)>;
+
+// Errors: kCorruption. The output then has no end marker, so no server loads it.
+[[nodiscard]] Result<ExportSummary> export_rdb(const kv::StateMachine& state,
+                                               const ExportOptions& options, ExportSink sink);
+
+}  // namespace kvcluster::migrate

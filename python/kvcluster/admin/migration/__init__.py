@@ -1,0 +1,1 @@
+"""Migration from and to Redis: import, comparison and export."""
