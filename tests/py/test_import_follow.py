@@ -184,9 +184,31 @@ def test_a_reload_never_deletes_the_keys_of_other_clients(old: Old, new: Client)
     follow(new, old)
     new.set("mine", 1)
     old.overflow_backlog()
-    with pytest.raises(ImportFailed, match="other clients"):
-        follow(new, old)
+    with pytest.raises(ImportFailed, match="needs a new snapshot"):
+        follow(new, old, existing="merge")
     assert new.exists("mine", "n") == 2
+
+
+def test_resuming_after_other_writes_needs_consent(old: Old, new: Client) -> None:
+    with following(new, old.source) as task:
+        new.set("n", 10)
+    assert task.result().other_writes
+    old.run("INCR n")
+    with pytest.raises(ImportFailed, match="other clients have written"):
+        follow(new, old)
+    assert new.get("n") == b"10"
+    follow(new, old, existing="merge")
+    assert new.get("n") == b"11"
+
+
+@pytest.mark.parametrize(
+    ("fault", "problem"),
+    [("ACL SETUSER default -info", "+info"), ("REPLICAOF 127.0.0.1 0", "its primary")],
+)
+def test_an_unconfirmed_stop_is_reported(old: Old, new: Client, fault: str, problem: str) -> None:
+    with following(new, old.source) as task:
+        old.run(fault)
+    assert problem in str(task.result().problem)
 
 
 def test_a_source_that_lost_its_data_does_not_empty_the_cluster(old: Old, new: Client) -> None:

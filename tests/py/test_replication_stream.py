@@ -71,6 +71,7 @@ def test_writes_to_high_databases_can_be_skipped() -> None:
         (b"*1\r\n$9999999999\r\n" + b"x" * 100, "max-request-bytes"),
         (resp("MULTI" + "; INCR a" * 10), "max-request-bytes"),
         (resp("SELECT 16; INCR a"), "database 16"),
+        (resp("SELECT 16; MOVE a 0"), "MOVE reads from database 16"),
         (resp("flushall"), "before --merge"),
     ],
 )

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 import signal
 import threading
 import time
+from pathlib import Path
 from typing import Annotated, Literal
 
 import typer
@@ -17,6 +19,8 @@ from kvcluster.cli.help_format import in_range
 from kvcluster.cli.progress import ProgressDisplay
 from kvcluster.client import Client
 from kvcluster.testing.wording import format_count
+
+_MISTYPED_SERVER = re.compile(r":\d+(/\d*)?$|:.*@[^/]*(/\d*)?$|^(redis|valkey)[\w+]*:")
 
 
 @connects
@@ -45,7 +49,7 @@ def import_(
         bool, typer.Option("--merge", help="Keep existing keys, unless the source has them too.")
     ] = False,
     replace: Annotated[
-        bool, typer.Option("--replace", help="Delete all keys of the cluster first.")
+        bool, typer.Option("--replace", help="Delete all keys and function libraries first.")
     ] = False,
     skip_unsupported: Annotated[
         bool,
@@ -117,6 +121,12 @@ def import_(
 def _server(url: str, credentials: SourceCredentials, timeout: float) -> admin.RedisSource | None:
     """Returns None if `url` names a file."""
     if not url.lower().startswith(("redis://", "rediss://", "valkey://", "valkeys://")):
+        if _MISTYPED_SERVER.search(url) and not Path(url).exists():
+            # The message omits the argument, which may contain a password.
+            raise ValueError(
+                "SOURCE is neither a file nor a server URL. "
+                "Use redis://[USER:PASSWORD@]HOST:PORT, or rediss:// for TLS"
+            )
         return None
     server = admin.RedisSource.from_url(url)
     return dataclasses.replace(
@@ -157,8 +167,11 @@ def _follow(job: admin.RedisImport, server: admin.RedisSource, progress: Progres
     progress.clear()
     if end.problem:
         show.line(f"Stopped at offset {end.offset}. The source may have more writes: {end.problem}")
-    else:
-        show.line(f"Stopped at offset {end.offset}. All writes made before the stop are applied")
+        show.line("Run the import again to resume, or accept the data with --finish")
+        raise typer.Exit(Exit.UNKNOWN)
+    show.line(f"Stopped at offset {end.offset}. All writes made before the stop are applied")
+    if end.other_writes:
+        show.line("Warning: other clients wrote to the cluster, so it may differ from the source")
     show.line("To complete the switch, run: kvcluster import --finish")
     show.line("To resume instead, run the import again within an hour")
 
@@ -176,8 +189,21 @@ def _connect(connection: ConnectionOptions, timeout: float) -> Client:
 
 
 def _finish(connection: ConnectionOptions) -> None:
+    from kvcluster.admin.migration.source import Position  # Loads the native module.
+
     with connection.client() as client:
-        show.line("Import finished" if admin.finish_import(client) else "No import is in progress")
+        record = admin.finish_import(client)
+    if record is None:
+        show.line("No import is in progress")
+        return
+    position = Position.decode(record.position)
+    if position is None or record.error:
+        cause = record.error or "the snapshot was only partly loaded"
+        show.line(f"Import ended, but the data is incomplete: {cause}")
+        raise typer.Exit(Exit.FAILED)
+    show.line(f"Import finished at offset {position.offset} of the source")
+    if record.state == "lapsed":
+        show.note("Warning: the importer last ran more than an hour ago")
 
 
 def _show_check(report: admin.RdbReport, *, skip_unsupported: bool) -> None:

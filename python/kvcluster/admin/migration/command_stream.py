@@ -9,6 +9,7 @@ _DATABASES = 16
 # These commands change no data. Scripts are replicated as their effects.
 _IGNORED = frozenset((b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"SCRIPT"))
 _AFFECT_ALL_KEYS = frozenset((b"FLUSHALL", b"FLUSHDB", b"SWAPDB"))
+_MAY_CROSS_DATABASES = frozenset((b"MOVE", b"COPY"))
 _NEED_NO_DATABASE = frozenset((b"FLUSHALL", b"SWAPDB", b"FUNCTION"))
 
 
@@ -88,6 +89,11 @@ class CommandStream:
     def _add_write(self, name: bytes, command: bytes) -> None:
         database = 0 if name in _NEED_NO_DATABASE else self._parsed_database
         if database >= _DATABASES:
+            if name in _MAY_CROSS_DATABASES:
+                raise self._error(
+                    f"{name.decode()} reads from database {database}, which is not imported. "
+                    "Load a new snapshot with --replace"
+                )
             if self._skip_unsupported:
                 return
             raise self._error(

@@ -36,7 +36,10 @@ from kvcluster.client import Client
 
 _MAX_SNAPSHOT_ATTEMPTS = 5
 _SNAPSHOT = b"snapshot "  # The prefix of positions within a snapshot.
-_COMMAND_ERRORS = ("IMPORTREJECTED", "IMPORTFAILED")
+_REMEDIES: dict[str | None, str] = {
+    "IMPORTREJECTED": "Stop using that command, and then start over with --replace.",
+    "IMPORTFAILED": "The next transaction may be partly applied. Start over with --replace.",
+}
 _WAITING = "Waiting for the source"
 
 
@@ -48,11 +51,13 @@ class FollowStatus:
         offset: The replication offset up to which all writes are durable in the cluster.
         lag_bytes: The amount of the stream that was received but is not applied yet.
         problem: The reason why the source may have more writes than were received, or None.
+        other_writes: In the final status, whether other clients have written to the cluster.
     """
 
     offset: int
     lag_bytes: int
     problem: str | None
+    other_writes: bool = False
 
 
 def _ignore(*_: object) -> None:
@@ -139,8 +144,8 @@ class RedisImport:
     def _note_outcome(self, error: BaseException) -> None:
         if position := self._position:
             error.add_note(f"The source's writes are imported up to offset {position.offset}.")
-            if isinstance(error, ImportFailed) and error.status_code in _COMMAND_ERRORS:
-                error.add_note("Stop using that command, and then start over with --replace.")
+            if isinstance(error, ImportFailed) and error.status_code in _REMEDIES:
+                error.add_note(_REMEDIES[error.status_code])
             elif isinstance(error, SourceUnavailable) or not isinstance(error, ImportFailed):
                 error.add_note("To resume, run the import again within an hour.")
         elif not self._writer.position and "Nothing was imported" not in str(error):
@@ -160,6 +165,12 @@ class RedisImport:
                 raise ImportFailed(NOT_EMPTY)
         elif record.position.startswith(_SNAPSHOT) or Position.decode(record.position):
             self._writer.resume(record)
+            if self._position and record.other_writes and self._existing != "merge":
+                raise ImportFailed(
+                    "other clients have written to the cluster, and resuming could overwrite their "
+                    "data. If you have switched, run `kvcluster import --finish`. Otherwise, "
+                    "resume with --merge, or delete all keys and start over with --replace"
+                )
         else:
             raise ImportFailed(OTHER_SOURCE)
 
@@ -227,7 +238,7 @@ class RedisImport:
         stream = CommandStream(
             start,
             self._writer.max_request_bytes,
-            merged=record is not None and record.merged,
+            merged=record is not None and (record.merged or record.other_writes),
             skip_unsupported=self._skip_unsupported,
         )
         batch_bytes = min(CHUNK_BYTES, self._writer.max_request_bytes // 4)
@@ -245,13 +256,13 @@ class RedisImport:
 
         while not stop.is_set():
             apply_batch()
-        source_offset = self._source.current_offset()
-        end_offset = max(source_offset or 0, receiver.received.offset)
+        source_offset, problem = self._source.current_offset()
+        end_offset = max(source_offset, receiver.received.offset)
         while stream.fed_offset < end_offset:
             apply_batch()
-        if source_offset is None:
-            return replace(status(), problem=f"{self._source} did not answer INFO")
-        return status()
+        record = self._writer.record()
+        other_writes = record is not None and record.other_writes
+        return replace(status(), problem=problem or receiver.link_error, other_writes=other_writes)
 
     def _commit(self, commands: bytes, position: Position, receiver: Receiver) -> None:
         self._writer.write(commands, b"%s %s" % (position.encode(), self._token))

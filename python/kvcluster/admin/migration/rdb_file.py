@@ -50,8 +50,8 @@ def import_rdb(
         client: A client of the cluster. Its timeout should allow for a failover.
         source: A file, `-` for standard input, or a URL such as `s3://bucket/key`. Anything but a
             regular file is first copied to the temporary directory.
-        existing: For a cluster that has keys, `replace` deletes them all, and `merge` overwrites
-            only the keys that the file has.
+        existing: For a cluster that has keys, `replace` deletes all keys and function libraries,
+            and `merge` overwrites only those that the file has.
         skip_unsupported: Leave out the keys that the cluster cannot hold, instead of failing.
         progress: Called with the phase, the bytes processed and the total.
 

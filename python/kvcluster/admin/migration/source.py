@@ -5,7 +5,7 @@ import socket
 import ssl
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Self
 from urllib.parse import unquote, urlsplit
@@ -70,13 +70,19 @@ class RedisSource:
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
-    def current_offset(self) -> int | None:
-        """Returns the end of the replication stream, or None if the source does not report it."""
+    def current_offset(self) -> tuple[int, str | None]:
+        """Returns the end of the stream, and the reason why later writes may exist, if any."""
         source = replace(self, timeout=min(self.timeout, _CONNECT_SECONDS))
-        with suppress(ImportFailed), closing(Link(source)) as link:
-            if offset := link.info(b"replication", b"master_repl_offset"):
-                return int(offset)
-        return None
+        try:
+            with closing(Link(source)) as link:
+                fields = link.info(b"replication")
+        except ImportFailed as error:
+            return 0, str(error)
+        if (offset := fields.get(b"master_repl_offset")) is None:
+            return 0, f"{self} did not report its offset. The user needs +info"
+        if fields.get(b"master_link_status") == b"down":
+            return int(offset), f"{self} is a replica that is disconnected from its primary"
+        return int(offset), None
 
 
 @dataclass(frozen=True)
@@ -137,10 +143,9 @@ class Link:
     def close(self) -> None:
         self._socket.close()
 
-    def info(self, section: bytes, name: bytes) -> bytes | None:
-        """Returns a field of INFO, or None if the field or the permission is missing."""
-        match = re.search(rb"^%s:(\S+)" % name, self._call(b"INFO", section), re.MULTILINE)
-        return match[1] if match else None
+    def info(self, section: bytes) -> dict[bytes, bytes]:
+        """Returns the fields of an INFO section, or none if the permission is missing."""
+        return dict(re.findall(rb"^(\w+):(\S+)", self._call(b"INFO", section), re.MULTILINE))
 
     def snapshot(self) -> tuple[int | None, Iterator[bytes]]:
         """Returns the snapshot's size, which is unknown in a diskless transfer, and its chunks."""
@@ -190,7 +195,7 @@ class Link:
             raise ImportFailed(f"{self.source} refused the login: {_text(reply)}")
 
     def _request_stream(self, position: Position | None) -> Position:
-        if self.info(b"cluster", b"cluster_enabled") == b"1":
+        if self.info(b"cluster").get(b"cluster_enabled") == b"1":
             raise ImportFailed(
                 f"{self.source} is a Redis Cluster node and holds only some of the keys. "
                 "Save an RDB file of each primary, and import the files with --merge"

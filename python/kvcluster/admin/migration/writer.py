@@ -13,7 +13,7 @@ from kvcluster import _core
 from kvcluster.attempts import pack
 from kvcluster.client import Client
 from kvcluster.errors import CommandError, KvError, NoPermissionError
-from kvcluster.replies import mapping, text
+from kvcluster.replies import Reply, mapping, text
 
 Existing: TypeAlias = Literal["refuse", "merge", "replace"]
 """What an import does if the cluster already has keys."""
@@ -27,6 +27,7 @@ OTHER_SOURCE = (
     "`kvcluster import --finish`, or use --replace to delete all keys"
 )
 
+_NOT_A_CLUSTER = "the target is not a kvcluster node. Check --nodes or --port"
 _BEGIN_MODES = {"refuse": "EMPTY", "merge": "MERGE", "replace": "REPLACE"}
 _EXPLANATIONS = {
     "IMPORTNOTEMPTY": NOT_EMPTY,
@@ -86,14 +87,16 @@ class BatchWriter:
     def max_request_bytes(self) -> int:
         """The cluster's limit, or the default if the user may not read it."""
         try:
-            (limit,) = mapping(self._client.config_get("max-request-bytes")).values()
+            settings = mapping(self._client.config_get("max-request-bytes"))
         except NoPermissionError:
             return _core.migrate.DEFAULT_MAX_REQUEST_BYTES
-        return int(limit)
+        if not settings:
+            raise ImportFailed(_NOT_A_CLUSTER)
+        return int(settings["max-request-bytes"])
 
     def record(self) -> ImportRecord | None:
         """Returns the record of the unfinished import, if there is one."""
-        reply = self._client.execute_command("KV.IMPORT", "STATUS", NEVER_DECODE=True)
+        reply = self._call("STATUS")
         if reply is None:
             return None
         fields = mapping(reply)
@@ -110,6 +113,8 @@ class BatchWriter:
         record = self.record()
         self.position = record.position if record else b""
         self._begin(position, _BEGIN_MODES[existing])
+        if existing == "replace":
+            self.write(encode(b"FUNCTION", b"FLUSH"), position + b" 0")
 
     def resume(self, record: ImportRecord) -> None:
         """Continues an unfinished import."""
@@ -142,9 +147,9 @@ class BatchWriter:
         self._call("BEGIN", self.position, position, mode)
         self.position = position
 
-    def _call(self, *arguments: str | bytes) -> None:
+    def _call(self, *arguments: str | bytes) -> Reply:
         try:
-            self._client.execute_command("KV.IMPORT", *arguments)
+            return self._client.execute_command("KV.IMPORT", *arguments, NEVER_DECODE=True)
         except CommandError as error:
             raise _explained(error) from None
 
@@ -163,15 +168,25 @@ class BatchWriter:
         return None
 
 
-def finish_import(client: Client) -> bool:
+def finish_import(client: Client) -> ImportRecord | None:
     """Ends the unfinished import, so that the cluster reclaims expired keys again.
 
-    The import cannot be resumed afterward. Returns False if there was none.
+    Stop the importer first. The import cannot be resumed afterward. Returns its final record, or
+    None if there was no import.
     """
-    return bool(client.execute_command("KV.IMPORT", "FINISH"))
+    writer = BatchWriter(client)
+    if record := writer.record():
+        writer.resume(record)
+        try:
+            writer.finish()
+        except ImportFailed as error:
+            raise ImportFailed("an importer is still writing. Stop it first") from error
+    return record
 
 
 def _explained(error: KvError) -> KvError:
+    if str(error).startswith("unknown command"):
+        return ImportFailed(_NOT_A_CLUSTER)
     if not (isinstance(error, CommandError) and error.code.startswith("IMPORT")):
         return error
     cause = str(error).removeprefix(f"{error.code} ")
