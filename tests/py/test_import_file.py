@@ -151,8 +151,9 @@ def test_existing_keys_need_merge_or_replace(source: Source, target: Client) -> 
         admin.import_rdb(target, file)
     admin.import_rdb(target, file, existing="merge")
     assert (target.lrange("both", 0, -1), target.get("ours")) == ([b"new"], b"old")
+    target.function_load(LIBRARY)
     admin.import_rdb(target, file, existing="replace")
-    assert target.keys() == [b"both"]
+    assert (target.keys(), target.function_list()) == ([b"both"], [])
 
 
 def test_keys_that_do_not_fit_are_refused_or_skipped_whole(
@@ -286,6 +287,33 @@ def test_command_imports_from_a_pipe(
     )
     assert (code, target.get("key")) == (0, b"value")
     assert "Imported 1 key in" in output
+
+
+@pytest.mark.parametrize("url", ["old:6379", "redis+tls://:secret@old", "user:secret@old"])
+def test_mistyped_url_is_explained_without_its_password(url: str) -> None:
+    code, output = run_import(url)
+    assert (code, "Use redis://" in output, "secret" in output) == (2, True, False)
+
+
+def test_redis_is_refused_as_the_target(source: Source) -> None:
+    with Client("127.0.0.1", source.port) as client:
+        with pytest.raises(admin.ImportFailed, match="not a kvcluster node"):
+            admin.import_rdb(client, source.save())
+        with pytest.raises(admin.ImportFailed, match="not a kvcluster node"):
+            admin.finish_import(client)
+
+
+@pytest.mark.parametrize(
+    ("position", "exit_code", "message"),
+    [(b"snapshot 1", 1, "data is incomplete"), (b"stream id 42 0", 0, "finished at offset 42")],
+)
+def test_finish_reports_how_far_the_import_got(
+    target: Client, shared_cluster: LocalCluster, position: bytes, exit_code: int, message: str
+) -> None:
+    BatchWriter(target).begin(position, "refuse")
+    code, output = run_import("--finish", "--port", shared_cluster.port(1))
+    assert (code, message in output) == (exit_code, True)
+    assert BatchWriter(target).record() is None
 
 
 def test_progress_without_a_terminal_prints_periodic_lines(
