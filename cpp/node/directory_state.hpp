@@ -55,6 +55,8 @@ class DirectoryState {
   // kVersionMismatch for an unsupported feature level; kIo; kDiskFull.
   [[nodiscard]] Result<bool> replay(BytesView frames, const ReplayLimit& limit);
   [[nodiscard]] Index applied() const { return state_->applied(); }
+  // The state at applied().
+  [[nodiscard]] const kv::StateMachine& state() const { return *state_; }
 
   // Describes a log entry. The string views in the result are valid until the entry is skipped or
   // applied.

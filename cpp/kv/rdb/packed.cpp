@@ -23,10 +23,7 @@ constexpr std::uint16_t kUnknownCount = 0xFFFF;
 // Returns the length of the backlen field for a listpack entry of `size` bytes.
 std::size_t backlen_bytes(std::size_t size) {
   std::size_t bytes = 1;
-  // Each threshold adds one byte. As in Redis 7, the last three are not powers of two.
-  for (const std::size_t threshold : {128U, 16'383U, 2'097'151U, 268'435'455U}) {
-    if (size >= threshold) ++bytes;
-  }
+  while ((size >>= 7U) > 0) ++bytes;
   return bytes;
 }
 
@@ -54,7 +51,7 @@ Bytes listpack_entry(Decoder& in) {
   const std::size_t before = in.remaining();
   Bytes element = listpack_element(in);
   // The backlen has seven bits per byte. For three sizes, older servers add a leading zero byte
-  // that Redis 8.8 and Valkey 9.1 omit. See backlen_bytes().
+  // that Redis 8.8 and Valkey 9.1 omit. See ListpackWriter.
   const std::size_t size = before - in.remaining();
   if (in.u8() == 0) in.u8();
   for (std::size_t rest = size >> 7U; rest > 0; rest >>= 7U) in.u8();
@@ -132,8 +129,10 @@ void ListpackWriter::add_string(BytesView text) {
 // Appends the backlen: big-endian, seven bits per byte, with the top bit set in all but the first.
 void ListpackWriter::end_entry(std::size_t begin) {
   const std::size_t size = entries_.size() - begin;
+  std::size_t bytes = backlen_bytes(size);
+  if (bytes > 1 && backlen_bytes(size + 1) > bytes && !use_new_encoding_()) ++bytes;
   std::size_t top_bit = 0;
-  for (std::size_t left = backlen_bytes(size); left > 0; --left) {
+  for (std::size_t left = bytes; left > 0; --left) {
     Encoder(entries_).u8(static_cast<std::uint8_t>((size >> (7 * (left - 1))) | top_bit));
     top_bit = 0x80;
   }

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <utility>
 
 #include "base/bytes.hpp"
 
@@ -19,6 +20,12 @@ using ElementVisitor = std::function<bool(BytesView element)>;
 // Builds a listpack. Needed for streams, which have no other RDB encoding.
 class ListpackWriter {
  public:
+  // Strings of exactly 16,378, 2,097,146 or 268,435,450 bytes have two incompatible encodings.
+  // Redis 8.8 and Valkey 9.1 introduced the new one (redis/redis#15151) without a new RDB version.
+  // `use_new_encoding` is called for each such string.
+  explicit ListpackWriter(std::function<bool()> use_new_encoding)
+      : use_new_encoding_(std::move(use_new_encoding)) {}
+
   void add_integer(std::uint64_t bits);  // two's complement
   void add_string(BytesView text);
   [[nodiscard]] Bytes finish() const;
@@ -26,6 +33,7 @@ class ListpackWriter {
  private:
   void end_entry(std::size_t begin);
 
+  std::function<bool()> use_new_encoding_;
   Bytes entries_;
   std::size_t count_ = 0;
 };

@@ -1,7 +1,7 @@
 #include <algorithm>
 
 #include "kv/rdb/packed.hpp"
-#include "kv/rdb/stream.hpp"
+#include "kv/rdb/writer.hpp"
 #include "kv/stream/group.hpp"
 
 namespace kvcluster::kv::rdb {
@@ -20,50 +20,56 @@ void pack_entry(StreamId base, StreamId id, BytesView fields, ListpackWriter& bl
 
 class StreamWriter {
  public:
-  StreamWriter(const ReadContext& context, const Slot& slot)
-      : context_(context), stream_(context.keyspace, slot) {}
+  StreamWriter(const KeyspaceView& view, const Record& record, Output& out)
+      : stream_(view.keyspace, {.key = {}, .stored = {}, .record = record, .live = true}),
+        wall_offset_(view.wall_offset),
+        out_(out) {}
 
-  Bytes write() && {
-    constexpr std::uint64_t kEntriesPerBlock = 100;
-    const std::uint64_t size = stream_.size();
-    Encoder(body_).u8(kStreamType);
-    append_length((size + kEntriesPerBlock - 1) / kEntriesPerBlock, body_);
-    for (std::uint64_t first = 0; first < size; first += kEntriesPerBlock) {
-      write_block({.first = first, .count = std::min(kEntriesPerBlock, size - first)});
-    }
-    append_length(size, body_);
+  void write() {
+    std::uint64_t blocks = 0;
+    for (RankRange ranks; next_block(ranks);) ++blocks;
+    out_.length(blocks);
+    for (RankRange ranks; next_block(ranks);) write_block(ranks);
+    out_.length(stream_.size());
     write_id(stream_.record().last_id);
     write_id(stream_.first_id());
     write_id(stream_.record().max_deleted_id);
-    append_length(stream_.record().added, body_);
-    append_length(Group::count(stream_), body_);
+    out_.length(stream_.record().added);
+    out_.length(Group::count(stream_));
     Group::visit_all(stream_, [this](const Group& group) {
       write_group(group);
-      return charge_body();
+      return true;
     });
-    return std::move(body_);
   }
 
  private:
-  // Charges for the growth of the body since the last call, which is at most one block or name.
-  // Always returns true, for use in visitors.
-  bool charge_body() {
-    context_.meter().charge(body_.size() - charged_);
-    charged_ = body_.size();
-    return true;
+  // Advances `ranks` to the entries of the next listpack. Returns false at the end of the stream.
+  // A listpack is built in memory, so it ends early if its entries are large.
+  bool next_block(RankRange& ranks) const {
+    constexpr std::uint64_t kMaxBlockEntries = 100;
+    constexpr std::size_t kTargetBlockBytes = 64U << 10U;
+    ranks = {.first = ranks.first + ranks.count};
+    const std::uint64_t count = std::min(kMaxBlockEntries, stream_.size() - ranks.first);
+    std::size_t bytes = 0;
+    stream_.visit({ranks.first, count}, [&](StreamId /*id*/, BytesView fields) {
+      ++ranks.count;
+      bytes += fields.size();
+      return bytes < kTargetBlockBytes;
+    });
+    return ranks.count > 0;
   }
 
   void write_id(StreamId id) {
-    append_length(id.ms, body_);
-    append_length(id.sequence, body_);
+    out_.length(id.ms);
+    out_.length(id.sequence);
   }
 
   void write_time(std::int64_t cluster_ms) {
-    Encoder(body_).u64(static_cast<std::uint64_t>(cluster_ms + context_.wall_offset));
+    out_.u64(static_cast<std::uint64_t>(cluster_ms + wall_offset_));
   }
 
   void write_block(RankRange ranks) {
-    ListpackWriter block;
+    ListpackWriter block([this] { return out_.use_new_listpack_encoding(); });
     block.add_integer(ranks.count);
     block.add_integer(0);  // deleted
     block.add_integer(0);  // common fields
@@ -73,51 +79,49 @@ class StreamWriter {
     stream_.visit(ranks, [&](StreamId id, BytesView fields) {
       if (base == StreamId()) base = id;
       // Charge for two temporary copies: the block and the result of finish().
-      context_.meter().charge(2 * fields.size());
+      stream_.meter().charge(2 * fields.size());
       node_bytes += 2 * fields.size();
       pack_entry(base, id, fields, block);
       return true;
     });
-    append_string(base.key(), body_);
-    append_string(block.finish(), body_);
-    context_.meter().release(node_bytes);
-    charge_body();
+    out_.string(base.key());
+    out_.string(block.finish());
+    stream_.meter().release(node_bytes);
   }
 
   void write_group(const Group& group) {
-    append_string(group.name(), body_);
+    out_.string(group.name());
     write_id(group.position().last_delivered);
-    append_length(group.position().entries_read.value_or(UINT64_MAX), body_);
-    append_length(group.pending_count(), body_);
+    out_.length(group.position().entries_read.value_or(UINT64_MAX));
+    out_.length(group.pending_count());
     group.visit_pending({}, {}, [this](const PendingEntry& entry) {
-      body_ += entry.id.key();
+      out_.raw(entry.id.key());
       write_time(entry.delivered_at_ms);
-      append_length(entry.deliveries, body_);
-      return charge_body();
+      out_.length(entry.deliveries);
+      return true;
     });
-    append_length(group.consumer_count(), body_);
+    out_.length(group.consumer_count());
     group.visit_consumers([&](BytesView consumer, const ConsumerTimes& times) {
-      append_string(consumer, body_);
+      out_.string(consumer);
       write_time(times.seen_at_ms);
-      append_length(group.pending_count(consumer), body_);
+      out_.length(group.pending_count(consumer));
       group.visit_pending(consumer, {}, [this](const PendingEntry& entry) {
-        body_ += entry.id.key();
-        return charge_body();
+        out_.raw(entry.id.key());
+        return true;
       });
-      return charge_body();
+      return true;
     });
   }
 
-  const ReadContext& context_;
   Stream stream_;
-  Bytes body_;
-  std::size_t charged_ = 0;
+  std::int64_t wall_offset_;
+  Output& out_;
 };
 
 }  // namespace
 
-Bytes write_stream(const ReadContext& context, const Slot& slot) {
-  return StreamWriter(context, slot).write();
+void write_stream(const KeyspaceView& view, const Record& record, Output& out) {
+  StreamWriter(view, record, out).write();
 }
 
 }  // namespace kvcluster::kv::rdb

@@ -16,6 +16,18 @@ class Summary:
     state: Final[bytes]
     records: Final[bytes]
 
+class ExportSummary:
+    keys: Final[int]
+    libraries: Final[int]
+    valkey_libraries: Final[tuple[str, ...]]
+    unportable_stream: Final[bytes | None]
+    expired_keys: Final[int]
+    field_ttls: Final[int]
+    hashes: Final[int]
+    first_hashes: Final[tuple[tuple[int, bytes], ...]]
+    users: Final[int]
+    unconfirmed_pops: Final[int]
+
 class Check:
     def __init__(self) -> None: ...
     def feed(self, data: bytes) -> None: ...
@@ -51,4 +63,7 @@ class Directory:
     def describe(self, index: int) -> tuple[str, bytes]: ...
     def skip(self, index: int) -> None: ...
     def apply_log(self) -> None: ...
+    def write_rdb(
+        self, wall_ms: int, new_listpacks: bool, sink: Callable[[bytes], object]
+    ) -> ExportSummary: ...
     def write_to(self, sink: Callable[[bytes], object]) -> None: ...

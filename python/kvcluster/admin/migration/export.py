@@ -1,0 +1,156 @@
+"""Export to an RDB file.
+
+A backup stores the pages of a collection apart from its key, so it cannot be converted in one pass.
+The export restores it into a temporary directory and reads the keys from there.
+"""
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from kvcluster import _core
+from kvcluster.admin.archive import is_archive, restore_archive
+from kvcluster.admin.migration.diff.difference import quote
+from kvcluster.admin.migration.snapshot import Progress
+from kvcluster.admin.online_backup import take_backup
+from kvcluster.admin.storage import Location, is_remote, is_stream, reading, writing
+from kvcluster.client import Client
+from kvcluster.native.backup import BackupInfo, restore
+from kvcluster.testing.wording import format_count
+
+
+@dataclass(frozen=True, slots=True)
+class ExportReport:
+    """The result of an export.
+
+    Attributes:
+        snapshot: The state that was exported.
+        keys: Number of keys in the file.
+        libraries: Number of function libraries in the file.
+        field_ttls: Number of hash fields that were written without their TTL.
+        warnings: One message for each kind of data that the target will not receive.
+    """
+
+    snapshot: BackupInfo
+    keys: int
+    libraries: int
+    field_ttls: int
+    warnings: tuple[str, ...]
+
+
+def export_rdb(
+    source: Client | Location,
+    target: Location,
+    *,
+    new_listpacks: bool = False,
+    progress: Progress = lambda *_: None,
+) -> ExportReport:
+    """Writes a consistent snapshot as an RDB file that Redis 7.0 and later and Valkey load.
+
+    A temporary copy of the data is kept beside a local `target`, and otherwise in `TMPDIR`.
+
+    Args:
+        source: A client of a running cluster, or the location of a backup or an archive. The
+            export of a cluster includes every write acknowledged before the call.
+        target: A file, `-` for standard output, or a URL such as `s3://bucket/key`. An existing
+            file is replaced only when the export is complete.
+        new_listpacks: Encode streams for Redis 8.8 and Valkey 9.1 instead of older servers. This
+            affects only strings of three exact lengths, and a warning reports them.
+        progress: Called with the phase, the bytes processed in it, and the total if it is known.
+
+    Raises:
+        Unavailable: No node could provide a snapshot.
+        CommandError: The user may not take backups.
+        Corruption: The backup is corrupt or truncated.
+        StorageError: A file cannot be read or written.
+        ValueError: `target` is the backup itself.
+
+    >>> export_rdb(client, "dump.rdb").keys  # doctest: +SKIP
+    1200
+    """
+    path = _local_path(target)
+    if path and not isinstance(source, Client) and path == _local_path(source):
+        raise ValueError(f"the export would overwrite the backup {source}. Choose another file")
+    with (
+        writing(target) as file,
+        TemporaryDirectory(prefix=".export-", dir=path.parent if path else None) as scratch,
+    ):
+        if isinstance(source, Client):
+            backup = Path(scratch, "backup")
+            take_backup(source, backup, progress=partial(progress, "Downloading"))
+            source = backup
+        data_dir = f"{scratch}/state"
+        snapshot = _unpack(source, data_dir, progress)
+        written = 0
+
+        def write(chunk: bytes) -> None:
+            nonlocal written
+            file.write(chunk)
+            written += len(chunk)
+            progress("Writing", written, None)
+
+        now_ms = int(time.time() * 1000)
+        summary = _core.backup.Directory(data_dir).write_rdb(now_ms, new_listpacks, write)
+    warnings = tuple(_warnings(summary, new_listpacks=new_listpacks))
+    return ExportReport(snapshot, summary.keys, summary.libraries, summary.field_ttls, warnings)
+
+
+def _local_path(location: Location) -> Path | None:
+    return None if is_stream(location) or is_remote(location) else Path(location).resolve()
+
+
+def _unpack(source: Location, data_dir: str, progress: Progress) -> BackupInfo:
+    if is_archive(source):
+        progress("Replaying the archive", 0, None)
+        return restore_archive(source, data_dir)
+    with reading(source) as read:
+        path = _local_path(source)
+        total = path.stat().st_size if path and path.is_file() else None
+        done = 0
+
+        def read_with_progress(size: int) -> bytes:
+            nonlocal done
+            data = read(size)
+            done += len(data)
+            progress("Unpacking", done, total)
+            return data
+
+        return restore(read_with_progress, data_dir)
+
+
+def _warnings(summary: _core.backup.ExportSummary, *, new_listpacks: bool) -> Iterator[str]:
+    if summary.unportable_stream is not None and not new_listpacks:
+        yield (
+            f"stream {quote(summary.unportable_stream)} has a string whose encoding changed in "
+            "Redis 8.8 and Valkey 9.1. Those servers reject this file or crash when they read the "
+            "stream. For them, export again with --new-listpacks"
+        )
+    if summary.field_ttls:
+        hashes = [f"database {number}: {quote(key)}" for number, key in summary.first_hashes]
+        if unlisted := summary.hashes - len(hashes):
+            hashes.append(f"and {unlisted} more")
+        problem = (
+            f"omitted {format_count(summary.field_ttls, 'field TTL')}, which the format of "
+            "Redis 7.0 cannot hold. The fields are in the file, but will not expire. Affected keys:"
+        )
+        yield "\n  ".join([problem, *hashes])
+    if summary.expired_keys:
+        yield f"omitted {format_count(summary.expired_keys, 'key')} that expired since the snapshot"
+    if summary.users:
+        yield (
+            f"omitted {format_count(summary.users, 'ACL user')}, which an RDB file cannot hold. "
+            "Copy the output of ACL LIST into the configuration of the target"
+        )
+    if summary.unconfirmed_pops:
+        yield (
+            f"omitted the elements of {format_count(summary.unconfirmed_pops, 'unconfirmed pop')} "
+            "(--return-pops). Stop the consumers, wait 5 seconds and export again"
+        )
+    for name in summary.valkey_libraries:
+        yield (
+            f"library {name} calls server.register_function, so only Valkey will load the file. "
+            "For Redis, replace `server` with `redis` in the library and export again"
+        )

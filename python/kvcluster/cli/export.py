@@ -1,0 +1,56 @@
+"""`kvcluster export`."""
+
+import signal
+import sys
+from contextlib import ExitStack
+from typing import Annotated
+
+import typer
+
+from kvcluster import admin
+from kvcluster.cli import show
+from kvcluster.cli.backup import File
+from kvcluster.cli.connection import ConnectionOptions, connects
+from kvcluster.cli.progress import ProgressDisplay
+from kvcluster.testing.wording import format_count
+
+
+@connects
+def export(
+    connection: ConnectionOptions,
+    file: File,
+    backup: Annotated[
+        str | None,
+        typer.Option(metavar="FILE", help="Backup or archive to export instead of a cluster."),
+    ] = None,
+    new_listpacks: Annotated[
+        bool,
+        typer.Option(
+            "--new-listpacks",
+            help="Encode streams for Redis 8.8 and Valkey 9.1 only. A warning appears if the "
+            "data needs this option.",
+        ),
+    ] = False,
+) -> None:
+    """Write an RDB file that Redis 7.0 and later and Valkey load.
+
+    The file is a consistent snapshot of all databases and functions, and the cluster keeps serving
+    clients. Data that the file cannot hold, such as the TTLs of hash fields, is reported. The
+    directory of FILE needs space for a temporary copy of the data.
+    """
+    connection.check_exclusive({"--backup": backup})
+    if file == "-" and sys.stdout.isatty():
+        raise ValueError("an RDB file is binary. Redirect standard output, or give a file name")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the temporary files.
+    with ExitStack() as stack, ProgressDisplay() as progress:
+        source = stack.enter_context(connection.client()) if backup is None else backup
+        report = admin.export_rdb(source, file, new_listpacks=new_listpacks, progress=progress)
+    contents = format_count(report.keys, "key")
+    if count := report.libraries:
+        contents += f" and {count} function {'library' if count == 1 else 'libraries'}"
+    show.note(
+        f"{'standard output' if file == '-' else file}: {contents} as of entry "
+        f"{report.snapshot.index}, {report.snapshot.time:%F %T} UTC"
+    )
+    for warning in report.warnings:
+        show.note(f"warning: {warning}")
