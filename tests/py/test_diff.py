@@ -109,12 +109,23 @@ def test_a_field_ttl_does_not_hide_a_value(urls: Urls) -> None:
     assert sorted(kinds(*urls)) == ["field-ttl", "value"]
 
 
-def test_data_that_expires_within_the_tolerance_is_not_reported(urls: Urls) -> None:
+def test_missing_data_is_accepted_only_if_it_is_about_to_expire(
+    urls: Urls, monkeypatch: pytest.MonkeyPatch
+) -> None:
     one, two = f"{urls[1]}/1", f"{urls[1]}/2"
     run("SET a v EX 200; SET b v EX 1000; HSET h f v g v; HEXPIRE h 200 FIELDS 1 g", one)
     run("SET b v EX 1200; HSET h f v", two)
     assert sorted(kinds(one, two)) == ["missing", "ttl", "value"]
+    assert sorted(kinds(one, two, ttl_tolerance=300)) == ["missing", "value"]
+    monkeypatch.setattr("kvcluster.admin.migration.diff.key._MAX_EXPIRING_MS", 300_000)
     assert kinds(one, two, ttl_tolerance=300) == []
+
+
+@pytest.mark.parametrize("rest", [":secret/x@h:1", "u:secret,a?x@h", "secret:1#x@h", "u:secret"])
+def test_a_malformed_url_is_not_echoed(rest: str) -> None:
+    with pytest.raises(ValueError, match="the source URL must be") as error:
+        kinds(f"redis://{rest}", "redis://unused")
+    assert "secret" not in str(error.value)
 
 
 def test_a_key_that_is_replaced_during_the_run_is_compared_again(urls: Urls) -> None:

@@ -16,6 +16,7 @@ _ELEMENT_OVERHEAD_BYTES = 48  # A bytes object and a reference to it.
 _FIRST_PAGE_ELEMENTS = 16
 _MAX_PAGE_ELEMENTS = _PAGE_BYTES // _ELEMENT_OVERHEAD_BYTES
 _MAX_PAGE_GROWTH = 8
+_MAX_EXPIRING_MS = 1000  # Covers clock skew. A large TTL tolerance must not hide missing data.
 _NO_TTL, _ABSENT = -1, -2
 _MAX_STREAM_ID = b"%d-%d" % (2**64 - 1, 2**64 - 1)
 _STREAM_PROPERTIES = (b"length", b"last-generated-id", b"max-deleted-entry-id", b"entries-added")
@@ -45,7 +46,7 @@ class TtlRules:
         return f"expires {gap_ms / 1000} s {'later' if right > left else 'earlier'} in the target"
 
     def are_expiring(self, *ttls_ms: int) -> bool:
-        return _NO_TTL not in ttls_ms and max(ttls_ms) <= self.tolerance_ms
+        return _NO_TTL not in ttls_ms and max(ttls_ms) <= min(self.tolerance_ms, _MAX_EXPIRING_MS)
 
 
 class KeyComparison:

@@ -32,7 +32,7 @@ def diff(
         target: The other server's URL. All databases are compared, unless a URL names a database
             other than 0. Then only the databases of the two URLs are compared.
         ttl_tolerance: Seconds by which expiry times may differ. A key or field that is gone from
-            both servers within this time is not reported.
+            both servers within this time, and within one second, is not reported.
         source_options: Options that override the URL: those of a redis-py connection, such as
             `password`, or an `ssl_context`.
         target_options: The same for the target.

@@ -10,6 +10,7 @@ import hiredis
 import redis
 
 from kvcluster.cluster import split_options, split_url
+from kvcluster.directory import Address
 from kvcluster.errors import Unavailable
 
 T = TypeVar("T")
@@ -35,6 +36,23 @@ class _TlsConnection(redis.Connection):
         return self._context.wrap_socket(plain, server_hostname=self.host)
 
 
+def _parse_url(role: str, url: str) -> tuple[list[Address], dict[str, Any]]:
+    # The message quotes nothing, because any part of a malformed URL may be the password.
+    invalid = ValueError(
+        f"the {role} URL must be redis://[[USER]:PASSWORD@]HOST[:PORT], or rediss://... for TLS. "
+        "Percent-encode special characters in the password"
+    )
+    url = re.sub(r"^valkey(?=s?://)", "redis", url) if "://" in url else f"redis://{url}"
+    if re.search(r"://.*[/?#].*@", url):
+        raise invalid
+    try:
+        url, nodes = split_url(url)
+        cluster, options = split_options(**_DEFAULTS | redis.connection.parse_url(url) | nodes)
+    except ValueError:
+        raise invalid from None
+    return cluster.get("nodes") or [(options["host"], options["port"])], options
+
+
 class Server:
     """A RESP2 connection to the first reachable address of a URL.
 
@@ -43,14 +61,11 @@ class Server:
     """
 
     def __init__(self, role: str, url: str, overrides: Mapping[str, Any]) -> None:
-        url = re.sub(r"^valkey(?=s?://)", "redis", url)
-        url, nodes = split_url(url if "://" in url else f"redis://{url}")
-        options = {**_DEFAULTS, **redis.connection.parse_url(url), **nodes, **overrides}
+        addresses, options = _parse_url(role, url)
+        options.update(overrides, protocol=2)
         if "ssl_context" in options:
             options["connection_class"] = _TlsConnection
         self.db: int = options.get("db", 0)
-        cluster, options = split_options(**options | {"protocol": 2})
-        addresses = cluster.get("nodes") or [(options["host"], options["port"])]
         for host, port in addresses:
             self._name = f"the {role} ({host}:{port})"
             try:
