@@ -68,8 +68,9 @@ class Server:
         self.db: int = options.get("db", 0)
         for host, port in addresses:
             self._name = f"the {role} ({host}:{port})"
+            options.update(host=host, port=port)
             try:
-                self._pool = redis.ConnectionPool(**options | {"host": host, "port": port})
+                self._pool = redis.ConnectionPool(**options)
                 self._connection = self._pool.get_connection()
                 return
             except TypeError as error:
