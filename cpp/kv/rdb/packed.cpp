@@ -109,6 +109,13 @@ bool unpack_intset(BytesView packed, const ElementVisitor& visitor) {
   return in.ok();
 }
 
+ListpackCursor::ListpackCursor(BytesView packed) : in_(packed) {
+  in_.u32();  // size
+  in_.u16();  // count
+}
+
+Bytes ListpackCursor::next() { return listpack_entry(in_); }
+
 void ListpackWriter::add_integer(std::uint64_t bits) {
   const std::size_t begin = entries_.size();
   Encoder out(entries_);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/bytes.hpp"
+#include "base/codec.hpp"
 
 namespace kvcluster::kv::rdb {
 
@@ -16,6 +17,18 @@ using ElementVisitor = std::function<bool(BytesView element)>;
 [[nodiscard]] bool unpack_listpack(BytesView packed, const ElementVisitor& visitor);
 [[nodiscard]] bool unpack_ziplist(BytesView packed, const ElementVisitor& visitor);  // before 7.0
 [[nodiscard]] bool unpack_intset(BytesView packed, const ElementVisitor& visitor);
+
+// Reads a listpack one element at a time. Requires: unpack_listpack() accepts `packed`.
+class ListpackCursor {
+ public:
+  explicit ListpackCursor(BytesView packed = {});
+  [[nodiscard]] bool at_end() const { return in_.remaining() <= 1; }
+  // Requires: !at_end().
+  [[nodiscard]] Bytes next();
+
+ private:
+  Decoder in_;
+};
 
 // Builds a listpack. Needed for streams, which have no other RDB encoding.
 class ListpackWriter {

@@ -1,12 +1,14 @@
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <deque>
 #include <utility>
 #include <vector>
 
 #include "base/integer.hpp"
-#include "kv/codec/request_format.hpp"
 #include "kv/rdb/packed.hpp"
 #include "kv/rdb/stream.hpp"
+#include "kv/state/operation.hpp"
 
 namespace kvcluster::kv::rdb {
 namespace {
@@ -37,37 +39,46 @@ class StreamReader {
     return static_cast<std::int64_t>(std::min(timestamp, kMaxTimeMs));
   }
 
-  std::span<const Bytes> take_elements(std::uint64_t count) {
-    if (!in_.require(count <= elements_.size(), kBadBlock)) return {};
-    return std::exchange(elements_, elements_.subspan(count)).first(count);
+  Bytes take_element() {
+    in_.meter().tick();
+    return in_.require(!block_.at_end(), kBadBlock) ? block_.next() : Bytes();
+  }
+
+  std::vector<Bytes> take_elements(std::uint64_t count) {
+    // A compressed block could otherwise demand over 1,000 times its size in memory.
+    constexpr std::uint64_t kMaxEntryWords = 1U << 21U;
+    if (count > kMaxEntryWords) {
+      in_.set_error(
+          ErrorCode::kLimitExceeded,
+          fmt::format("stream entry exceeds the limit of {} fields and values", kMaxEntryWords));
+    }
+    std::vector<Bytes> elements;
+    while (elements.size() < count && in_.ok()) elements.push_back(take_element());
+    return elements;
   }
 
   std::uint64_t take_integer() {
-    const auto taken = take_elements(1);
-    const auto number = taken.empty() ? std::nullopt : parse_integer(taken[0]);
+    const auto number = parse_integer(take_element());
     in_.require(number.has_value(), kBadBlock);
     return static_cast<std::uint64_t>(number.value_or(0));
   }
 
   void read_block() {
     const StreamId base = decode_id(in_.string());
-    std::vector<Bytes> unpacked;
-    std::size_t block_bytes = 0;
-    const auto add_element = [&](BytesView element) {
-      const std::size_t bytes = 2 * sizeof(Bytes) + element.size();  // allow for vector growth
-      in_.meter().charge(bytes);
-      in_.meter().tick_bytes(bytes);
-      block_bytes += bytes;
-      unpacked.emplace_back(element);
+    const BytesView packed = in_.string();
+    std::size_t block_bytes = 0;  // in the worst case, one entry has all the elements
+    const auto measure = [&](BytesView element) {
+      in_.meter().tick_bytes(element.size());
+      block_bytes += 2 * sizeof(Bytes) + element.size();  // allow for vector growth
       return true;
     };
-    in_.require(unpack_listpack(in_.string(), add_element), kBadBlock);
-    elements_ = unpacked;
+    if (!in_.require(unpack_listpack(packed, measure), kBadBlock)) return;
+    in_.meter().charge(block_bytes);
+    block_ = ListpackCursor(packed);
     take_elements(2);  // skip the live and deleted counts
     const auto common_fields = take_elements(take_integer());
     in_.require(take_integer() == 0, kBadBlock);
-    while (!elements_.empty() && in_.ok()) read_entry(base, common_fields);
-    elements_ = {};
+    while (!block_.at_end() && in_.ok()) read_entry(base, common_fields);
     in_.meter().release(block_bytes);
   }
 
@@ -185,7 +196,7 @@ class StreamReader {
   Reader& in_;
   std::uint8_t type_;
   ValueVisitor& visitor_;
-  std::span<const Bytes> elements_;  // unread elements of the current listpack
+  ListpackCursor block_;
   std::vector<BytesView> words_;
   std::uint64_t entries_ = 0;
   StreamId first_id_;

@@ -178,6 +178,13 @@ TEST(RdbFile, ErrorsNameProblemOffsetAndKey) {
   }
 }
 
+TEST(RdbFile, RejectsAbsurdStreamFieldCount) {
+  Bytes records = "\x13\1k\1";
+  append_string(StreamId().key(), records);
+  append_string("\x10\0\0\0\3\0\1\1\0\1\xF2\0\0\x7F\4\xFF"s, records);
+  EXPECT_TRUE(transcribe(file_of(records)).error.contains("stream entry exceeds the limit"));
+}
+
 TEST(RdbFile, ReportsSourceError) {
   Transcript visitor;
   const auto source = []() -> Result<BytesView> { return fail(ErrorCode::kIo, "read failed"); };
