@@ -29,8 +29,27 @@ def test_idle_cluster_hides_expired_keys_but_keeps_them_for_the_importer(
     cluster.assert_hashes_equal(full=True)
 
 
-@pytest.mark.parametrize("rules", ["~* -@admin", "~* -@write", "~app:*", "%W~*"])
-def test_import_requires_admin_rights_and_all_keys(
+def test_documented_permissions_suffice(shared_cluster: LocalCluster) -> None:
+    rules = ["on", ">secret", "+kv.import", "+@write", "~*"]
+    with shared_cluster.node_client(1) as node:
+        node.execute_command("ACL", "SETUSER", "importer", *rules)
+    with redis.Redis(port=shared_cluster.port(1), username="importer", password="secret") as user:
+        assert user.execute_command("KV.IMPORT", "FINISH") == 0
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        "~* -@admin",
+        "~* -@write",
+        "~app:*",
+        "%W~*",
+        "~* -@all +@write",
+        "~* -flushall",
+        "~* -function|load",
+    ],
+)
+def test_import_requires_admin_rights_all_writes_and_all_keys(
     shared_cluster: LocalCluster, rules: str
 ) -> None:
     with shared_cluster.node_client(1) as node:

@@ -52,6 +52,13 @@ bool has_complete_pairs(KeyPositions keys, const Request& request) {
   return keys != KeyPositions::kEveryOther || request.args.size() % 2 == 0;
 }
 
+bool is_import_with_lua(const Request& request) {
+  return request.operation == Operation::kImportApply &&
+         std::ranges::any_of(import_writes(request), [](BytesView write) {
+           return find_operation(peek_operation(write).value())->runs_lua;
+         });
+}
+
 std::unexpected<Error> malformed() {
   return fail(ErrorCode::kCorruption, "malformed or unsupported request encoding");
 }
@@ -65,7 +72,7 @@ RequestInfo info_of(const Request& request) {
           .key = has_key ? request.args.front() : BytesView(),
           .max_reply_values =
               operation.max_reply_values == nullptr ? 0 : operation.max_reply_values(request),
-          .is_scripting = operation.runs_lua};
+          .is_scripting = operation.runs_lua || is_import_with_lua(request)};
 }
 
 void encode(const Request& request, Bytes& out) {

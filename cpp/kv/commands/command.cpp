@@ -83,6 +83,8 @@ std::vector<BytesView> categories(const Command& command, BytesView subcommand) 
   for (const auto& [name, flags, group] : kCategories) {
     // As in Redis, @read does not grant permission to run read-only scripts.
     if (name == "@read" && command.group == "scripting") continue;
+    // @write does not grant permission to run KV.IMPORT.
+    if (name == "@write" && command.has(Command::kAdmin)) continue;
     if (command.has(flags) || command.group == group) result.push_back(name);
   }
   result.emplace_back(command.has(Command::kFast) ? "@fast" : "@slow");

@@ -12,7 +12,6 @@
 #include "base/mutant.hpp"
 #include "kv/codec/script_trace.hpp"
 #include "kv/collection/hash.hpp"
-#include "kv/commands/import/import_commands.hpp"
 #include "kv/error_line.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/state/effects.hpp"

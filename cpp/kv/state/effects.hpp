@@ -16,6 +16,8 @@
 
 namespace kvcluster::kv {
 
+struct WriteContext;
+
 class Effects {
  public:
   // Throws LimitExceeded if the writes exceed the request size limit or the memory limit.
@@ -32,5 +34,11 @@ class Effects {
   std::vector<std::size_t> ends_;  // end offset of each request in writes_
   bool visible_ = false;
 };
+
+// Runs KV.IMPORT APPLY in a dry run, and appends the request to log to `logged`. That request holds
+// only the writes that ran, with effects in place of those that ran Lua (FUNCTION LOAD).
+// Defined in commands/import/import_commands.cpp.
+[[nodiscard]] Reply evaluate_import_batch(const WriteContext& context, const Request& batch,
+                                          Bytes& logged);
 
 }  // namespace kvcluster::kv

@@ -77,8 +77,10 @@ TEST_F(Import, WritesMustMoveThePosition) {
 TEST_F(Import, InvalidCommandRejectsTheWholeBatch) {
   EXPECT_EQ(apply({"SET k v", "JSON.SET a\xff . 1"}),
             "-IMPORTREJECTED JSON.SET 'a\\xff' in database 0: unknown command");
-  for (const char* line : {"SELECT 16", "SET k", "SET k v BAD", "KV.IMPORT FINISH",
-                           "KV.ONCE c 1 DEL k", "XTRIM s LIMIT 1", "XTRIM s MAXLEN ="}) {
+  for (const char* line :
+       {"SELECT 16", "EVAL return 0", "PUBLISH c m", "XTRIM", "XTRIM s MAXLEN 1 LIMIT 1 LIMIT 1",
+        "SET k", "SET k v BAD", "KV.IMPORT FINISH", "KV.ONCE c 1 DEL k", "XTRIM s LIMIT 1",
+        "XTRIM s MAXLEN ="}) {
     EXPECT_THAT(apply({"SET k v", line}), StartsWith("-IMPORTREJECTED")) << line;
   }
   EXPECT_EQ(run("DBSIZE"), "0");
@@ -243,6 +245,15 @@ TEST_F(Import, SmallBatchOfDirectWritesNeedsNoDryRun) {
     EXPECT_EQ(needs_dry_run(request), count > 1024);
     EXPECT_TRUE(grows_data(request));
   }
+}
+
+TEST_F(Import, BatchWithLuaIsNotAValidLogEntry) {
+  Bytes request;
+  ASSERT_TRUE(
+      encode_words({"KV.IMPORT", "APPLY", "0", "1", batch({"FUNCTION LOAD code"})}, request));
+  Bytes payload;
+  StateMachine::encode_entry(kStartMs, request, payload);
+  EXPECT_FALSE(is_valid_command_entry(payload));
 }
 
 TEST_F(Import, EncodedBatchesDoNotNest) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/sort_options.hpp"
 #include "kv/commands/parse_command.hpp"
 #include "kv/glob.hpp"
@@ -31,6 +32,24 @@ bool rules_allow(const std::vector<Bytes>& rules, const Command& command, BytesV
     }
   }
   return false;
+}
+
+// An import batch may contain any write, so KV.IMPORT requires all of @write. Returns the name of a
+// write that `permissions` (a UserPermissions::PermissionMap) denies.
+std::optional<Bytes> forbidden_imported_write(const auto& permissions, const Command& command) {
+  if (command.name != "kv.import") return std::nullopt;
+  for (const Command* write : data_commands()) {
+    const auto found = permissions.find(write);
+    if (found == permissions.end()) continue;
+    const auto is_denied_write = [write](BytesView first_arg, bool allowed) {
+      return !allowed && std::ranges::count(categories(*write, first_arg), "@write") > 0;
+    };
+    if (is_denied_write({}, found->second.allowed_by_default)) return Bytes(write->name);
+    for (const auto& [first_arg, allowed] : found->second.overrides) {
+      if (is_denied_write(first_arg, allowed)) return full_name(*write, first_arg);
+    }
+  }
+  return std::nullopt;
 }
 
 // --- keys ---
@@ -225,6 +244,8 @@ std::optional<AccessDenial> UserPermissions::check(const Command& command, Argum
     } else if (const BytesView option = forbidden_sort_option(selectors_[i], command, args);
                !option.empty()) {
       denial = {.reason = AccessDenial::Reason::kSortPattern, .object = Bytes(option)};
+    } else if (const auto write = forbidden_imported_write(permissions_[i], command)) {
+      denial = {.reason = AccessDenial::Reason::kCommand, .object = *write};
     } else {
       return std::nullopt;
     }

@@ -36,19 +36,29 @@ bool take_resp_command(BytesView& input, std::vector<BytesView>& words) {
   return count > 0;
 }
 
-// A batch is atomic, so the transactions inside it need no delimiters.
+// A batch is one log entry, so the transactions inside it need no delimiters.
 bool is_replication_framing(BytesView name) {
   return is_option(name, "MULTI") || is_option(name, "EXEC") || is_option(name, "PING") ||
          is_option(name, "REPLCONF");
 }
 
+// Everything that a batch can do must be in @write, which the permission check relies on. Redis
+// propagates scripts as their effects.
+bool is_importable(const Command& command) {
+  if (command.group == "scripting") return command.name == "function";
+  return command.group != "kvcluster" && command.group != "pubsub";
+}
+
 // Redis propagates an approximate trim as an exact one, but keeps the LIMIT option. That option is
 // invalid in an exact trim, and replicas ignore it.
 void drop_trim_limit(std::vector<BytesView>& words) {
+  if (words.size() < 2) return;
   for (auto option = words.begin() + 2; words.end() - option >= 2;) {
     if (is_option(*option, "LIMIT")) {
-      option = words.erase(option, option + 2);
-    } else if (is_option(*option, "NOMKSTREAM")) {
+      words.erase(option, option + 2);
+      return;
+    }
+    if (is_option(*option, "NOMKSTREAM")) {
       ++option;
     } else if (is_option(*option, "MAXLEN") || is_option(*option, "MINID")) {
       option += option[1] == "=" && words.end() - option > 2 ? 3 : 2;
@@ -66,10 +76,10 @@ Status encode_imported_command(std::vector<BytesView>& words, Caller& caller, By
       return parse_into(caller.database, parse_database(words[1]));
     return is_replication_framing(words[0]) ? Status() : no_such_command("unknown command");
   }
-  if (command->group == "kvcluster") return no_such_command("not a Redis command");
-  if (!command->accepts_arity(words.size())) return wrong_arity(command->name);
+  if (!is_importable(*command)) return no_such_command("the command cannot be imported");
   if (command->operation == Operation::kStreamAdd || command->operation == Operation::kStreamTrim)
     drop_trim_limit(words);
+  if (!command->accepts_arity(words.size())) return wrong_arity(command->name);
   Call call{.name = command->name, .args = words, .caller = caller};
   Request request;
   KV_TRY(parse_request(*command, call, request));

@@ -1,5 +1,5 @@
-#include "kv/commands/import/import_commands.hpp"
-
+// KV.IMPORT applies batches of writes from another server exactly once and in order. Each batch
+// moves the position in the import record (state/import_state.hpp) with a compare-and-set.
 #include <absl/functional/function_ref.h>
 #include <fmt/format.h>
 
