@@ -9,9 +9,10 @@
 namespace kvcluster::python {
 namespace {
 
-py::list omission_rows(const migrate::Omissions& omissions) {
+template <auto kField>
+py::list omission_rows(const migrate::ImportReport& report) {
   py::list rows;
-  for (const auto& [reason, omission] : omissions) {
+  for (const auto& [reason, omission] : report.*kField) {
     py::list examples;
     for (const Bytes& key : omission.examples) examples.append(py::bytes(key));
     rows.append(py::make_tuple(decode_escaped(reason), omission.count, py::tuple(examples)));
@@ -19,9 +20,10 @@ py::list omission_rows(const migrate::Omissions& omissions) {
   return rows;
 }
 
-py::dict aux_fields_of(const migrate::ImportReport& report) {
+template <auto kField>
+py::dict binary_dict(const migrate::ImportReport& report) {
   py::dict fields;
-  for (const auto& [name, value] : report.aux_fields) fields[py::bytes(name)] = py::bytes(value);
+  for (const auto& [name, value] : report.*kField) fields[py::bytes(name)] = py::bytes(value);
   return fields;
 }
 
@@ -53,17 +55,18 @@ void register_migrate(py::module_& module) {
   using migrate::ImportReport;
   module.attr("DEFAULT_MAX_REQUEST_BYTES") = migrate::ImportOptions().max_request_bytes;
   py::class_<ImportReport>(module, "Report", "The contents of an RDB file.")
+      .def_readonly("keys", &ImportReport::keys, "Number of converted keys.")
       .def_readonly("expired_keys", &ImportReport::expired_keys, "Number of expired keys.")
       .def_readonly("libraries", &ImportReport::libraries, "Number of function libraries.")
       .def_readonly("keys_by_database", &ImportReport::keys_by_database,
                     "Number of converted keys in each database.")
-      .def_property_readonly("aux_fields", &aux_fields_of, "Properties of the file.")
+      .def_property_readonly("aux_fields", &binary_dict<&ImportReport::aux_fields>,
+                             "Properties of the file.")
       .def_property_readonly(
-          "unsupported", [](const ImportReport& self) { return omission_rows(self.unsupported); },
+          "unsupported", &omission_rows<&ImportReport::unsupported>,
           "(reason, count, example keys) for the keys that a cluster cannot hold.")
       .def_property_readonly(
-          "skipped_metadata",
-          [](const ImportReport& self) { return omission_rows(self.skipped_metadata); },
+          "skipped_metadata", &omission_rows<&ImportReport::skipped_metadata>,
           "(reason, count, example keys) for skipped data that is not the content of a key.");
   module.def("convert_rdb", &convert_rdb_file, py::arg("read"), py::arg("size"), py::arg("sink"),
              py::kw_only(), py::arg("max_request_bytes"), py::arg("overwrite"), py::arg("now_ms"),
