@@ -34,6 +34,9 @@ if(NOT KVCLUSTER_SANITIZE)
                       "$<$<CONFIG:Release>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=2>")
 endif()
 add_link_options(LINKER:-z,relro,-z,now)
+# CMake pads the build tree's RUNPATH with an empty entry, which the loader treats as the current
+# directory. Link with the final value instead. Only the Python module has one.
+set(CMAKE_BUILD_WITH_INSTALL_RPATH ON)
 
 # Make the file names in failed checks relative to the repository. Mapping the build directory lets
 # different build directories share ccache entries.
