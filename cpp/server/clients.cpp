@@ -372,6 +372,7 @@ void Clients::set_listener(std::unique_ptr<net::Listener> listener) {
 void Clients::stop_listening() { impl_->listener.reset(); }
 
 void Clients::options_changed() {
+  impl_->context.access.options_changed();
   const frontend::Context& context = impl_->context;
   impl_->options = connection_options(context.options, context.client_memory);
   for (auto& [id, client] : impl_->clients) {
@@ -414,7 +415,8 @@ replica::RequestBatch& Clients::batch() { return impl_->context.batch; }
 
 void Clients::complete(replica::Completion&& completion) {
   Impl::Client* const client = impl_->find(frontend::connection_of(completion.id));
-  if (client == nullptr) return impl_->waiting.complete_confirmation(completion);
+  impl_->waiting.on_completion(completion);
+  if (client == nullptr) return;
   std::ignore = client->connection->output();  // schedules a flush
   client->pipeline.complete(std::move(completion));
   impl_->after_progress(*client);
@@ -452,7 +454,10 @@ bool Clients::stop_reading() {
       deferred.push_back(client->pipeline.client().id);
       continue;
     }
-    client->pipeline.stop();
+    // The client's next request will fail, so only the pops that it has acknowledged are confirmed.
+    impl_->waiting.collect_delivered_pops(*client, Instant::min());
+    client->pipeline.pops().abandon();
+    client->pipeline.hang_up();
     impl_->after_progress(*client);
   }
   undrained.insert(undrained.begin(), deferred.begin(), deferred.end());

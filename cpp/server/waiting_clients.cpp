@@ -43,6 +43,7 @@ void WaitingClients::for_each(const Connections& connections,
 }
 
 void WaitingClients::on_entries_applied() {
+  observe_leader();
   context_.access.refresh(context_.view.state());
   if (context_.access.take_changed()) {
     Connections all;
@@ -138,21 +139,47 @@ void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cut
     client.pipeline.pops().take_delivered(cutoff, delivered_pops_);
 }
 
+// Requests that were in flight during a leader change fail only once the new leader is known.
+// Confirmations wait for that outcome.
+void WaitingClients::observe_leader() {
+  const NodeId leader = context_.view.leader();
+  if (leader == kNoNode || leader != observed_leader_.value_or(leader)) {
+    confirm_not_before_ = context_.view.now() + kPopGrace;
+  }
+  observed_leader_ = leader;
+}
+
 void WaitingClients::confirm_pops() {
+  observe_leader();
   const Connections connections(context_.with_unconfirmed_pops.begin(),
                                 context_.with_unconfirmed_pops.end());
   const Instant cutoff = context_.view.now() - kPopGrace;
   for (const std::uint64_t id : connections) collect_delivered_pops(*host_.find(id), cutoff);
   if (delivered_pops_.empty()) return;
+  if (context_.view.now() < confirm_not_before_ && !is_stopping(context_.view.phase())) return;
   kv::encode_confirmation(delivered_pops_, context_.batch.begin());
   context_.batch.commit(++next_confirmation_, 0, replica::RequestBatch::Mode::kWrite, Index{});
   confirming_[next_confirmation_] = std::exchange(delivered_pops_, {});
 }
 
-// Confirmations are idempotent, so they are retried if the outcome is unknown.
-void WaitingClients::complete_confirmation(const replica::Completion& completion) {
+void WaitingClients::abandon_pops() {
+  for (const std::uint64_t id : std::exchange(context_.with_unconfirmed_pops, {})) {
+    host_.find(id)->pipeline.pops().abandon();
+  }
+  delivered_pops_.clear();
+  confirming_.clear();
+}
+
+void WaitingClients::on_completion(const replica::Completion& completion) {
+  using enum replica::Completion::Outcome;
+  if (frontend::connection_of(completion.id) != 0) {
+    // A refusal is not an outage. Workers must be able to drain a queue that is over its quota.
+    if (completion.outcome != kReplied && completion.outcome != kRefused) abandon_pops();
+    return;
+  }
+  // Confirmations are idempotent, so they are retried if the outcome is unknown.
   const auto pops = confirming_.extract(completion.id);
-  if (pops.empty() || completion.outcome == replica::Completion::Outcome::kReplied) return;
+  if (pops.empty() || completion.outcome == kReplied) return;
   const bool forwards = context_.options.follower_mode == settings::FollowerMode::kProxy;
   if (!accepts_commands(context_.view.phase()) || !(forwards || context_.view.is_leader())) return;
   delivered_pops_.insert(delivered_pops_.end(), pops.mapped().begin(), pops.mapped().end());

@@ -6,6 +6,8 @@
 // - Confirms pops. With --return-pops, the cluster requeues a popped element unless this node
 //   confirms, in a log entry, that the pop was delivered. A pop counts as delivered once its reply
 //   is written to the socket and the client sends more input or a grace period ends.
+//   A worker may drop its job if its next request fails, and that request can use any connection.
+//   A request that fails in an outage therefore cancels all pending confirmations of this node.
 //
 // Thread-safety: none; the reactor thread only.
 #pragma once
@@ -16,6 +18,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "node/applied_events.hpp"
@@ -47,8 +50,8 @@ class WaitingClients {
   // Adds the client's delivered pops to the next confirmation. The grace period has ended for pops
   // applied before `cutoff`. Does nothing while the client has unsent output.
   void collect_delivered_pops(ConnectedClient& client, Instant cutoff = Instant::max());
-  // Handles the result of a request that confirmed delivered pops. Ignores other completions.
-  void complete_confirmation(const replica::Completion& completion);
+  // Retries a failed confirmation, or cancels all confirmations if a client's request failed.
+  void on_completion(const replica::Completion& completion);
   // Nonzero while a confirmation is due or in flight.
   [[nodiscard]] std::size_t unconfirmed_pops() const {
     return context_.with_unconfirmed_pops.size() + delivered_pops_.size() + confirming_.size();
@@ -62,6 +65,8 @@ class WaitingClients {
                 const std::function<void(frontend::CommandPipeline&)>& action);
   void serve_blocked();
   void confirm_pops();
+  void abandon_pops();
+  void observe_leader();
   // Notifies watchers, and ends blocked commands that timed out or can no longer be served.
   void check_waits();
   // If `notify_progress` is set, KV.WATCH clients also receive the revision they have reached.
@@ -77,6 +82,8 @@ class WaitingClients {
   std::uint64_t push_first_ = 0;  // the connection that is served first
   Instant next_progress_notification_{};
   Instant leader_last_seen_{};
+  std::optional<NodeId> observed_leader_;
+  Instant confirm_not_before_{};
   std::vector<Index> delivered_pops_;                       // log indexes for the next confirmation
   std::map<std::uint64_t, std::vector<Index>> confirming_;  // in flight, by request ID
   // Next request ID for a confirmation. Confirmations use connection ID 0.

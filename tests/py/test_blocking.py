@@ -113,3 +113,21 @@ def test_undelivered_pop_is_requeued_after_node_failure(start_cluster: StartClus
         connection.disconnect()
         assert list(worker.blpop(["jobs"], 20)) == [b"jobs", b"lost"]
         assert worker.llen("jobs") == 0
+
+
+def test_pop_is_requeued_if_partition_fails_next_write(start_cluster: StartCluster) -> None:
+    """Celery records a popped job through another connection, and drops the job if that fails."""
+    cluster = start_cluster(options={"return-pops": True})
+    leader = cluster.wait_for_leader()
+    run(cluster, "RPUSH", "jobs", "job")
+    with (
+        redis.Redis(port=cluster.port(leader), socket_timeout=30) as worker,
+        socket.create_connection(("127.0.0.1", cluster.port(leader)), timeout=30) as recorder,
+    ):
+        assert worker.lpop("jobs") == b"job"
+        cluster.partition([leader])
+        cluster.wait_for(lambda: not cluster.status(leader).is_leader, what="step-down", timeout=10)
+        recorder.sendall(b"SET running job\r\n")
+        assert b"no leader" in recorder.recv(1000)
+        cluster.heal()
+        assert list(worker.blpop(["jobs"], 20)) == [b"jobs", b"job"]

@@ -26,6 +26,11 @@ class UnconfirmedPops {
   void on_input() { acknowledged_ = queue_.first_unsent(); }
   // Later pops are never confirmed, since the client may not receive them.
   void on_hang_up() { has_hung_up_ = true; }
+  // Forgets the current pops, so that the cluster requeues their elements.
+  void abandon() {
+    pops_.clear();
+    context_.with_unconfirmed_pops.erase(connection_);
+  }
 
   // Removes the delivered pops and appends their log indexes to `entries`. A pop is delivered if
   // its reply was sent, and either the client acknowledged the reply or the pop was applied before

@@ -107,6 +107,11 @@ class PopConfirmationTest : public ClientsTest {
     EXPECT_EQ(request_count, 1U);
     return client;
   }
+  void write_on_other_connection(Outcome outcome) {
+    tcp::socket other = connect();
+    send(other, "SET running job\r\n");
+    complete_next(outcome, kv::Reply::error("ERR failed"));
+  }
 
   Bytes confirmation;
 };
@@ -133,6 +138,51 @@ TEST_F(PopConfirmationTest, ConfirmsAfterOneSecondAndRetriesOnLeaderLoss) {
     EXPECT_EQ(last_request, confirmation);
   }
   EXPECT_EQ(server->pending_replies(), 0U);
+}
+
+TEST_F(PopConfirmationTest, FailedRequestCancelsConfirmation) {
+  const auto client = pop();
+  write_on_other_connection(Outcome::kNoLeader);
+  EXPECT_EQ(server->pending_replies(), 0U);
+}
+
+TEST_F(PopConfirmationTest, FailedRequestCancelsRetry) {
+  pop().close();
+  ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
+  auto in_flight = std::exchange(pending, {});
+  write_on_other_connection(Outcome::kNoLeader);
+  pending = std::move(in_flight);
+  complete_next(Outcome::kNoLeader, kv::Reply::ok());
+  EXPECT_EQ(server->pending_replies(), 0U);
+}
+
+TEST_F(PopConfirmationTest, RefusedRequestKeepsConfirmation) {
+  auto client = pop();
+  write_on_other_connection(Outcome::kRefused);
+  client.close();
+  complete_next(Outcome::kReplied, kv::Reply::ok());
+  EXPECT_EQ(last_request, confirmation);
+}
+
+TEST_F(PopConfirmationTest, WaitsOneSecondAfterLeaderChange) {
+  const auto client = pop();
+  server->on_entries_applied();
+  view.set_leader(3);
+  const Instant changed_at = view.time;
+  ASSERT_TRUE(run_until([&] {
+    view.time += std::chrono::milliseconds(20);
+    return !pending.empty();
+  }));
+  EXPECT_GE(view.time - changed_at, std::chrono::seconds(1));
+  EXPECT_EQ(last_request, confirmation);
+}
+
+TEST_F(PopConfirmationTest, ShutdownDoesNotConfirmPopOfSilentClient) {
+  auto client = pop();
+  std::ignore = server->stop_reading();
+  EXPECT_EQ(receive_all(client), "");
+  EXPECT_EQ(server->pending_replies(), 0U);
+  EXPECT_EQ(request_count, 1U);
 }
 
 class ClientWatchTest : public ClientsTest {
