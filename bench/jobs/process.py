@@ -30,9 +30,25 @@ class Process:
         self._argv = list(map(str, argv))
         self._child: subprocess.Popen[bytes] | None = None
 
+    @property
+    def pid(self) -> int | None:
+        """The process ID, or None if the program is not running."""
+        child = self._child
+        return child.pid if child is not None and child.poll() is None else None
+
+    @property
+    def exit_code(self) -> int | None:
+        """The exit code if the program has exited without a call to `close`."""
+        return None if self._child is None else self._child.poll()
+
+    def send_signal(self, number: int) -> None:
+        """Signals the program if it is running."""
+        if self._child is not None:
+            self._child.send_signal(number)
+
     def ensure_running(self) -> None:
         """Starts the program unless it is already running."""
-        if self._child is None or self._child.poll() is not None:
+        if self.pid is None:
             self._start()
 
     def run(self) -> int:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import secrets
 import shutil
+import signal
 from abc import ABC, abstractmethod
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
@@ -45,17 +46,24 @@ class Store(ABC):
         for process in self._processes[node]:
             process.close()
 
+    def pause(self, node: int) -> None:
+        """Stops all processes of the node with SIGSTOP."""
+        for process in self._processes[node]:
+            process.send_signal(signal.SIGSTOP)
+
     def partition(self, node: int) -> None:
         """Drops all packets between the node and its peers. Clients still reach every node."""
         for peer in _peers(node):
             self._network.cut([(node, peer), (peer, node)])
 
     def recover(self) -> None:
-        """Heals the network and starts every process that is not running."""
+        """Heals the network and resumes or restarts every process that a fault has stopped."""
         self._network.heal()
         for processes in self._processes.values():
             for process in processes:
-                process.ensure_running()
+                process.send_signal(signal.SIGCONT)
+                if process.exit_code is None:
+                    process.ensure_running()
 
     def has_replaced(self, primary: int) -> bool:
         """Returns whether the other two nodes agree on a new primary."""
@@ -85,7 +93,14 @@ class Store(ABC):
         return self._query(node, SENTINEL_PORT, "SENTINEL", "MASTER", SERVICE) or {}
 
     def _query(self, node: int, port: int, *command: str) -> Any:
-        """Returns the unparsed reply, or None if the command fails."""
+        """Returns the unparsed reply, or None if the command fails.
+
+        Raises:
+            BenchError: The node has crashed.
+        """
+        for process in self._processes[node]:
+            if (code := process.exit_code) is not None:
+                raise BenchError(f"node {node} exited with code {code}. See {process.log}")
         try:
             with redis.Redis(
                 self.hosts[node],
@@ -105,7 +120,7 @@ class Store(ABC):
 class ClusterStore(Store):
     """Three kvstore nodes. One port serves both data and Sentinel commands."""
 
-    def __init__(self, stack: ExitStack, folder: Path, *, return_pops: bool) -> None:
+    def __init__(self, stack: ExitStack, folder: Path, flags: Sequence[str]) -> None:
         super().__init__(stack, folder)
         files = {"password": PASSWORD, "peer-secret": secrets.token_hex(32)}
         for node, host in self.hosts.items():
@@ -114,12 +129,19 @@ class ClusterStore(Store):
                 find_binary("kvstore").resolve(),
                 *("--id", node, "--host", host, "--port", SENTINEL_PORT, "--peers", peers),
                 *("--requirepass-file", "password", "--peer-secret-file", "peer-secret"),
-                *(["--return-pops"] if return_pops else []),
+                *flags,
             ]
             self._start(node, "node", argv, files)
 
+    def process(self, node: int) -> Process:
+        return self._processes[node][0]
+
+    def query(self, node: int, *command: str) -> Any:
+        """Returns the node's unparsed reply, or None if the command fails."""
+        return self._query(node, SENTINEL_PORT, *command)
+
     def _is_ready(self, node: int) -> bool:
-        return self._query(node, SENTINEL_PORT, "EXISTS", "probe") is not None
+        return self.query(node, "EXISTS", "probe") is not None
 
 
 class RedisStore(Store):

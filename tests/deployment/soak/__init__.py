@@ -1,0 +1,1 @@
+"""Soak test: job queues on three nodes that are killed, paused and partitioned."""
