@@ -138,7 +138,7 @@ class Trial {
   // Returns the leader if it has committed an entry in its term, or nullptr.
   TrialNode* serving_leader() {
     for (auto& node : nodes_) {
-      if (node.is_running() && query_fields(node, "KV.STATUS")["ready"] == "true") return &node;
+      if (node.is_running() && query_fields(node, "KV.STATUS")["is_leader"] == "true") return &node;
     }
     return nullptr;
   }

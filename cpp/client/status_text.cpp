@@ -79,7 +79,7 @@ std::string table(const std::vector<Row>& rows) {
 std::string status_text(const kv::Reply& status) {
   const kv::Reply& raft = field(status, "raft");
   const kv::Reply& state = field(status, "state");
-  std::string out = text(status, "why") + "\n\n";
+  std::string out = text(status, "message") + "\n\n";
   const auto line = [&out](const char* name, const std::string& value) {
     out += fmt::format("{}: {}\n", name, value);
   };

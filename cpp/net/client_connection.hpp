@@ -115,6 +115,8 @@ class ClientConnection final : public Flushable,
 
   [[nodiscard]] const std::string& remote() const { return remote_; }
 
+  [[nodiscard]] bool in_tls() const { return stream_.in_tls(); }
+
  private:
   void flush() override;
   void read();

@@ -258,7 +258,9 @@ void Listener::Impl::begin_client_tls(const std::shared_ptr<PendingConnection>& 
 
 void Listener::Impl::admit_client(const std::shared_ptr<PendingConnection>& pending) {
   if (options.client_tls.required && !pending->stream.in_tls()) {
-    return refuse(pending, options.tls_required_reply);
+    return refuse(
+        pending,
+        "-ERR this node requires TLS; use redis-cli --tls, rediss:// or kv_client --tls\r\n");
   }
   const bool has_slot = *clients < options.max_clients && !pending->peer_only;
   const auto try_evict = [&] {

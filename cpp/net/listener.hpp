@@ -68,9 +68,6 @@ struct ListenerOptions {
   std::shared_ptr<const PeerTls> tls{};
   bool plain_peers = false;
   ClientTlsOptions client_tls{};
-  // The reply to a plaintext client when TLS is required.
-  BytesView tls_required_reply =
-      "-ERR this node requires TLS; use redis-cli --tls, rediss:// or kv_client --tls\r\n";
 };
 
 // If `client` or `peer` is empty, connections of that kind are rejected with an error message.

@@ -223,6 +223,9 @@ void PeerLink::Impl::process_greeting(std::size_t size) {
   if (!*greeting) return read();
   if ((*greeting)->size != input_size) return on_lost("the peer sent unexpected data");
   if (const auto* refusal = std::get_if<wire::Refusal>(&(*greeting)->content)) {
+    if (refusal->code == wire::RefusalCode::kTryAgain) {
+      return on_refused({ErrorCode::kBusy, refusal->message});
+    }
     const bool removed = refusal->code == wire::RefusalCode::kRemoved;
     return on_refused(
         {removed ? ErrorCode::kNotFound : ErrorCode::kWrongIdentity, refusal->message});

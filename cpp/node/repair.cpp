@@ -8,6 +8,17 @@
 #include "storage/log_recovery.hpp"
 
 namespace kvcluster::node {
+namespace {
+
+constexpr const char* kNewDirectory = "this node's data directory is new";
+constexpr const char* kNewInRestoredCluster =
+    "this node is new, and its cluster was restored from a backup";
+
+}  // namespace
+
+bool is_initial_sync(const storage::RepairMark& mark) {
+  return mark.cause == kNewDirectory || mark.cause == kNewInRestoredCluster;
+}
 
 storage::RepairMark repair_mark_for(const replica::Replica& replica) {
   return {.floor = replica.core().status().last_log,
@@ -46,8 +57,7 @@ Status Repair::on_diverged(const replica::Replica& replica) {
 
 storage::RepairMark Repair::on_new_directory(const replica::GenesisOffer& offer) {
   const bool from_backup = offer.genesis.predecessor && offer.floor == offer.genesis.entry();
-  cause_ = from_backup ? "this node is new, and its cluster was restored from a backup"
-                       : "this node's data directory is new";
+  cause_ = from_backup ? kNewInRestoredCluster : kNewDirectory;
   storage::RepairMark mark{offer.floor, offer.configuration, {}, {}};
   replica::encode(offer.genesis, mark.genesis);
   return mark;
@@ -95,9 +105,10 @@ void Repair::finish(Index applied) {
   // A node that lost the cluster's first log entry (the genesis) reads it from the new state when
   // it reopens the store.
   reopen_ = mark_->genesis.empty();
-  mark_.reset();
-  log_.info("repaired: the state matches the majority's again",
+  log_.info(is_initial_sync(*mark_) ? "initial sync complete"
+                                    : "repaired: the state matches the majority's again",
             {{"event", "repaired"}, {"index", applied}});
+  mark_.reset();
 }
 
 bool Repair::is_impossible(const replica::Replica& replica) const {

@@ -70,6 +70,9 @@ class Repair {
   int attempts_ = 0;  // since the process started
 };
 
+// Whether the repair is the initial sync of a new data directory, and not the result of a fault.
+[[nodiscard]] bool is_initial_sync(const storage::RepairMark& mark);
+
 // Builds the argument of Repair::begin() from a running replica.
 [[nodiscard]] storage::RepairMark repair_mark_for(const replica::Replica& replica);
 

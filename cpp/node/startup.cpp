@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "kv/machine/meta.hpp"
+#include "node/repair.hpp"
 #include "storage/directory/restored_directory.hpp"
 
 namespace kvcluster::node {
@@ -81,8 +82,11 @@ Result<std::optional<replica::Genesis>> adopt_genesis(BytesView payload, storage
 
 Status announce_repair(const storage::RepairMark& mark, const storage::Store& store,
                        EventLog& log) {
-  log.warn("repairing the log and state from the peers: " + mark.cause,
-           {{"event", "repair"}, {"floor_term", mark.floor.term}, {"floor", mark.floor.index}});
+  const bool initial = is_initial_sync(mark);
+  log.write(initial ? LogLevel::kInfo : LogLevel::kWarn,
+            fmt::format("{} the log and state from the peers: {}",
+                        initial ? "copying" : "repairing", mark.cause),
+            {{"event", "repair"}, {"floor_term", mark.floor.term}, {"floor", mark.floor.index}});
   if (store.identity().cluster != replica::kNoCluster) return {};
   return fail(
       ErrorCode::kCorruption,

@@ -113,7 +113,7 @@ Status Node::housekeeping(Instant now) {
   ports_.peers.maintain(now);
   ports_.network.maintain(now);
   if (!shutdown_ && ports_.peers.removal().confirmed(now)) {
-    ports_.log.critical(
+    ports_.log.info(
         "this node was removed from its cluster and is stopping. Its data directory can be deleted",
         {{"event", "removed"}});
     stop();

@@ -60,16 +60,13 @@ Health leader_health(const raft::CoreStatus& status, const raft::Configuration& 
                                "committed yet",
                                term)};
   }
-  if (status.last_log.index > status.commit_index) {
-    return {false, fmt::format("entries not yet durable on a quorum: {}",
-                               status.last_log.index.value() - status.commit_index.value())};
-  }
   const std::string problems = follower_problems(status);
-  if (problems.empty()) {
-    return {std::ranges::all_of(status.peers, &raft::PeerStatus::recently_active),
-            fmt::format("this node is the leader in term {}", term)};
-  }
-  return {false, fmt::format("this node is the leader in term {}, but {}", term, problems)};
+  const std::uint64_t in_flight = status.last_log.index.value() - status.commit_index.value();
+  std::string message = fmt::format("this node is the leader in term {}", term);
+  if (!problems.empty()) message += ", but " + problems;
+  if (in_flight > 0) message += fmt::format("; entries being committed: {}", in_flight);
+  const bool all_active = std::ranges::all_of(status.peers, &raft::PeerStatus::recently_active);
+  return {all_active && problems.empty() && in_flight == 0, message};
 }
 
 Health Replica::diagnose(Instant now) const {

@@ -1,25 +1,18 @@
 #include "server/http_endpoints.hpp"
 
-#include <fmt/format.h>
-
 #include <nlohmann/json.hpp>
 
-#include "frontend/reply/client_errors.hpp"
 #include "frontend/stats/status_json.hpp"
 #include "server/metrics.hpp"
 
 namespace kvcluster::server {
 
 HttpResponse serve_endpoint(BytesView path, const frontend::Context& context) {
-  const frontend::NodeView& view = context.view;
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") {
-    if (const auto error = frontend::not_serving_error(view))
-      return {.status = 503, .body = *error + "\n"};
-    if (view.leader() == kNoNode) {
-      return {.status = 503, .body = fmt::format("no leader: {}\n", view.why())};
+    if (const auto reason = frontend::not_ready_reason(context.view)) {
+      return {.status = 503, .body = *reason + "\n"};
     }
-    if (view.is_lagging()) return {.status = 503, .body = "catching up with the leader\n"};
     return {.body = "ok\n"};
   }
   if (path == "/metrics") {

@@ -62,9 +62,19 @@ std::optional<std::size_t> head_size(BytesView bytes) {
   return crlf < lf ? crlf + 4 : lf + 2;
 }
 
-bool is_probe(BytesView head) {
+bool is_probe(BytesView path) { return path == "/healthz" || path == "/readyz"; }
+
+BytesView request_path(BytesView head) {
   const BytesView target = head.substr(head.find(' ') + 1);
-  return target.starts_with("/healthz") || target.starts_with("/readyz");
+  return target.substr(0, target.find_first_of(" ?"));
+}
+
+// Serves a plaintext request on a node that requires TLS. Health checkers such as the kubelet
+// cannot present a certificate, so probes are answered, but they reveal only their status.
+HttpResponse serve_probe_only(BytesView path, const HttpServer::Handler& handler) {
+  if (!is_probe(path)) return {.status = 400, .body = "this node requires TLS; use https://\n"};
+  const int status = handler(path).status;
+  return {.status = status, .body = status == 200 ? "ok\n" : "not ready\n"};
 }
 
 bool has_no_space_or_control(BytesView text) {
@@ -120,11 +130,14 @@ struct HttpServer::Impl final : net::ClientHandler {
   std::size_t on_bytes(net::ClientConnection& connection, BytesView bytes) override {
     const auto size = head_size(bytes);
     if (!size && bytes.size() < kMaxHeadBytes) return 0;
-    if (size && probes_only && !is_probe(bytes)) {
+    if (size && probes_only && !is_probe(request_path(bytes))) {
       deferred.try_emplace(&connection, bytes);
       return bytes.size();
     }
-    connection.output() += size ? handle_http_request(bytes.substr(0, *size), handler)
+    const auto serve = [&](BytesView path) {
+      return tls_required && !connection.in_tls() ? serve_probe_only(path, handler) : handler(path);
+    };
+    connection.output() += size ? handle_http_request(bytes.substr(0, *size), serve)
                                 : error_response(431, "the request is too long");
     connection.close_after_flush();
     return bytes.size();
@@ -139,6 +152,7 @@ struct HttpServer::Impl final : net::ClientHandler {
   net::Turn& turn;
   std::unique_ptr<net::Listener> listener;
   std::deque<std::shared_ptr<net::ClientConnection>> connections;  // oldest first
+  bool tls_required = false;
   bool probes_only = false;
   std::map<net::ClientConnection*, Bytes> deferred;  // requests held while probes_only is set
 };
@@ -150,15 +164,14 @@ Result<std::unique_ptr<HttpServer>> HttpServer::open(asio::io_context& io, net::
                                                      const net::Endpoint& address, Handler handler,
                                                      const net::ClientTlsOptions& tls) {
   auto impl = std::make_unique<Impl>(std::move(handler), turn);
-  static const Bytes kTlsRequired = error_response(400, "this node requires TLS; use https://");
+  impl->tls_required = tls.required;
   const net::ListenerOptions options{.address = address,
                                      .max_clients = kMaxConnections + 1,
                                      .max_peers = 0,
                                      .max_pending = kMaxConnections,
                                      .reserved_descriptors = kReservedDescriptors,
                                      .first_bytes_timeout = kHttpIdleTimeout,
-                                     .client_tls = tls,
-                                     .tls_required_reply = kTlsRequired};
+                                     .client_tls = {.handshakes = tls.handshakes}};
   auto listener = net::Listener::open(
       io, options,
       {.client = [raw = impl.get()](net::Incoming incoming) { raw->accept(std::move(incoming)); },

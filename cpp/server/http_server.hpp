@@ -31,6 +31,7 @@ class HttpServer {
   using Handler = std::function<HttpResponse(BytesView path)>;
 
   // Starts listening. Port 0 picks a free port. Responses are sent by turn.flush().
+  // /healthz and /readyz also accept plaintext requests if TLS is required.
   // Requires: `io` and `turn` outlive the server.
   // Errors: kBusy (the port is in use), kInvalidArgument (unknown host), kIo.
   [[nodiscard]] static Result<std::unique_ptr<HttpServer>> open(

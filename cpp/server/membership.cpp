@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 #include <variant>
 
@@ -10,6 +11,10 @@
 
 namespace kvcluster::server {
 namespace {
+
+// A join normally takes less than a second, plus a few retries if another change is in progress.
+constexpr Duration kJoinGracePeriod = std::chrono::seconds(5);
+constexpr Duration kJoinWarningInterval = std::chrono::minutes(1);
 
 node::PeerOptions peers_options(const settings::NodeOptions& options,
                                 const Membership::Random& random) {
@@ -54,6 +59,7 @@ void Membership::open(const std::string& peer_address, const std::string& client
 void Membership::request_join(const std::vector<net::Endpoint>& addresses, NodeId replaces) {
   peers_.local().set_replaces(replaces);
   network_.request_join(addresses);
+  if (!addresses.empty()) next_join_warning_ = monotonic_now() + kJoinGracePeriod;
 }
 
 // The address in --peers takes precedence, unless an operator has since moved the member. If a
@@ -82,6 +88,8 @@ void Membership::add_members() {
 void Membership::joined(const replica::Replica& replica, const std::vector<NodeId>& refused) {
   replica_ = &replica;
   network_.request_join({});
+  next_join_warning_ = Instant::max();
+  unreachable_log_.reset();
   network_.redial_all(refused);
   heartbeat_log_.schedule_lag_check();
   if (is_open_) add_members();
@@ -108,6 +116,12 @@ std::vector<PeerNetwork::PeerConnectionState> Membership::peer_states() const {
 
 void Membership::maintain(Instant now) {
   if (replica_ != nullptr) add_members();
+  if (now >= next_join_warning_) {
+    next_join_warning_ = now + kJoinWarningInterval;
+    log_.warn(peers_.formation().explain(), {{"event", "join_delayed"}});
+  }
+  // The members are expected to refuse a node that was removed.
+  if (peers_.removal().sender() != kNoNode) return unreachable_log_.reset();
   unreachable_log_.update(now, peer_states(), replica_ == nullptr);
 }
 
@@ -156,11 +170,12 @@ void Membership::on_lost(NodeId peer, const std::string& reason) {
 }
 
 void Membership::on_refused(NodeId peer, std::string_view refused_by, const std::string& reason) {
-  const bool is_joining = peer == options_.id;
-  log_.warn(is_joining
-                ? fmt::format("waiting to join: {}: {}", refused_by, reason)
-                : fmt::format("refused by {} (peer {}): {}", refused_by, peer.value(), reason),
+  log_.warn(fmt::format("refused by {} (peer {}): {}", refused_by, peer.value(), reason),
             {{"event", "peer_refused"}, {"peer", peer}});
+}
+
+void Membership::on_membership_notice(NodeId member, const std::string& message) {
+  log_.info(message, {{"event", "membership"}, {"peer", member}});
 }
 
 void Membership::on_message(NodeId from, const replica::PeerMessage& message) {

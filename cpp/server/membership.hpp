@@ -71,6 +71,7 @@ class Membership final : public node::Network {
   void on_introduced(NodeId peer) override;
   void on_lost(NodeId peer, const std::string& reason) override;
   void on_refused(NodeId peer, std::string_view refused_by, const std::string& reason) override;
+  void on_membership_notice(NodeId member, const std::string& message) override;
   void on_hello_changed() override { network_.redial_all({}); }
   void on_stale_link(NodeId peer) override { network_.redial(peer); }
   void on_message(NodeId from, const replica::PeerMessage& message) override;
@@ -84,6 +85,7 @@ class Membership final : public node::Network {
   frontend::Presence& presence_;
   UnreachableLog unreachable_log_;
   HeartbeatLog heartbeat_log_;
+  Instant next_join_warning_ = Instant::max();
   bool is_open_ = false;
   const replica::Replica* replica_ = nullptr;
 

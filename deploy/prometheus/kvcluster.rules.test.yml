@@ -1,159 +1,243 @@
-# promtool test rules: what makes an alert, and what does not.
+# Run with `promtool test rules`. Series have one sample per minute.
 rule_files:
   - kvcluster.rules.yml
 
-evaluation_interval: 5s
-
 tests:
-  - name: a cluster without a leader alerts after ten seconds, and not before
-    interval: 5s
-    input_series:
-      - series: kvcluster_is_leader{job="kvcluster", instance="a"}
-        values: 1 1 0x20
-      - series: kvcluster_is_leader{job="kvcluster", instance="b"}
-        values: 0x20
-    alert_rule_test:
-      - eval_time: 15s
-        alertname: KvclusterNoLeader
-        exp_alerts: []
-      - eval_time: 30s
-        alertname: KvclusterNoLeader
-        exp_alerts:
-          - exp_labels:
-              severity: critical
-              job: kvcluster
-            exp_annotations:
-              summary: No node of kvcluster leads; nothing can be written or read.
-              description: >-
-                Ask a node why (kv_client why). A majority of the nodes must run and reach each
-                other.
-
-  - name: a cluster of which no node answers has no leader
-    interval: 5s
-    input_series:
-      - series: up{job="kvcluster", instance="a"}
-        values: 0x20
-      - series: up{job="kvcluster", instance="b"}
-        values: 0x20
-    alert_rule_test:
-      - eval_time: 30s
-        alertname: KvclusterNoLeader
-        exp_alerts:
-          - exp_labels:
-              severity: critical
-              job: kvcluster
-            exp_annotations:
-              summary: No node of kvcluster leads; nothing can be written or read.
-              description: >-
-                Ask a node why (kv_client why). A majority of the nodes must run and reach each
-                other.
-
-  - name: another state than the majority's alerts, whoever noticed it
-    interval: 5s
-    input_series:
-      - series: kvcluster_roots_mismatches_total{job="kvcluster", instance="a"}
-        values: 0x5 1x20
-      - series: kvcluster_roots_mismatches_total{job="kvcluster", instance="b"}
-        values: 0x25
-    alert_rule_test:
-      - eval_time: 20s
-        alertname: KvclusterDiverged
-        exp_alerts: []
-      - eval_time: 1m
-        alertname: KvclusterDiverged
-        exp_alerts:
-          - exp_labels:
-              severity: critical
-              job: kvcluster
-            exp_annotations:
-              summary: A node of kvcluster had another state than the majority.
-              description: >-
-                The log with event=diverged names it. It takes its state anew from the others by
-                itself; suspect its memory or disk.
-
-  - name: only the leader's word on lost members and lags counts
-    interval: 5s
-    input_series:
-      - series: kvcluster_is_leader{job="kvcluster", instance="a"}
-        values: 1x30
-      - series: kvcluster_is_leader{job="kvcluster", instance="b"}
-        values: 0x30
-      - series: kvcluster_member_connected{job="kvcluster", instance="a", member="2"}
-        values: 0x30
-      - series: kvcluster_member_connected{job="kvcluster", instance="b", member="3"}
-        values: 0x30
-      - series: kvcluster_last_log_index{job="kvcluster", instance="a"}
-        values: 500000x30
-      - series: kvcluster_member_match_index{job="kvcluster", instance="a", member="2"}
-        values: 499999x30
-      - series: kvcluster_member_match_index{job="kvcluster", instance="a", member="3"}
-        values: 100000x30
-    alert_rule_test:
-      - eval_time: 1m
-        alertname: KvclusterMemberUnreachable
-        exp_alerts:
-          - exp_labels:
-              severity: warning
-              job: kvcluster
-              instance: a
-              member: "2"
-            exp_annotations:
-              summary: The leader a has lost member 2.
-              description: Another loss may cost the majority. Look at that node and its network.
-      - eval_time: 2m
-        alertname: KvclusterMemberLags
-        exp_alerts:
-          - exp_labels:
-              severity: warning
-              job: kvcluster
-              instance: a
-              member: "3"
-            exp_annotations:
-              summary: Member 3 is 400000 entries behind its leader.
-              description: Its disk or network cannot keep up; it may get a snapshot instead.
-
-  - name: a certificate that expires is seen, one that is not there is not
+  - name: an election does not alert, but a lost quorum does
     interval: 1m
     input_series:
-      - series: kvcluster_tls_certificate_days_left{job="kvcluster", instance="old"}
-        values: 6x5
-      - series: kvcluster_tls_certificate_days_left{job="kvcluster", instance="new"}
-        values: 60x5
-      - series: kvcluster_tls_certificate_days_left{job="kvcluster", instance="none"}
-        values: NaN NaN NaN NaN NaN NaN
-    alert_rule_test:
-      - eval_time: 2m
-        alertname: KvclusterCertificateExpires
-        exp_alerts:
-          - exp_labels:
-              severity: warning
-              job: kvcluster
-              instance: old
-            exp_annotations:
-              summary: The certificate of old expires in 6 days.
-              description: >-
-                Put a new one where --tls-cert-file and --tls-key-file say; the node reads it by
-                itself.
+      - series: kvcluster_leader_id{job="kvcluster", instance="a"}
+        values: 1 0 2 0 0
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterNoLeader", alertstate="firing"}
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum by (job) (ALERTS{alertname="KvclusterNoLeader", alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
 
-  - name: a slow disk is seen, an idle one is not
-    interval: 5s
+  - name: a leader that cannot be scraped is still a leader
+    interval: 1m
     input_series:
-      - series: kvcluster_wal_sync_seconds_total{job="kvcluster", instance="slow"}
-        values: 0+1x60
-      - series: kvcluster_wal_syncs_total{job="kvcluster", instance="slow"}
-        values: 0+10x60
-      - series: kvcluster_wal_sync_seconds_total{job="kvcluster", instance="idle"}
-        values: 7x60
-      - series: kvcluster_wal_syncs_total{job="kvcluster", instance="idle"}
-        values: 7x60
-    alert_rule_test:
-      - eval_time: 4m
-        alertname: KvclusterSlowDisk
-        exp_alerts:
-          - exp_labels:
-              severity: warning
-              job: kvcluster
-              instance: slow
-            exp_annotations:
-              summary: A sync takes 100ms on slow.
-              description: Every write waits for a majority of the disks.
+      - series: up{job="kvcluster", instance="a"}
+        values: 0+0x5
+      - series: kvcluster_leader_id{job="kvcluster", instance="b"}
+        values: 1x5
+      - series: kvcluster_build_info{job="kvcluster", instance="b"}
+        values: 1x5
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterNoLeader", alertstate="firing"}
+        eval_time: 3m
+        exp_samples: []
+      - expr: ALERTS{alertname="KvclusterDown", alertstate="firing"}
+        eval_time: 3m
+        exp_samples: []
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterNodeDown", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: all targets disappear
+    interval: 1m
+    input_series:
+      - series: kvcluster_build_info{job="kvcluster", instance="a"}
+        values: 1 stale
+    promql_expr_test:
+      - expr: sum by (job) (ALERTS{alertname="KvclusterDown", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
+
+  - name: a mismatch alerts, whichever node found it
+    interval: 1m
+    input_series:
+      - series: kvcluster_hash_mismatches_total{job="kvcluster", instance="a"}
+        values: 0+0x5
+      - series: kvcluster_hash_mismatches_total{job="kvcluster", instance="b"}
+        values: 0 0 1x3
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterDiverged", alertstate="firing"}
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum by (job) (ALERTS{alertname="KvclusterDiverged", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
+
+  - name: only the leader reports members, and an unreachable member is not also lagging
+    interval: 1m
+    input_series:
+      - series: kvcluster_is_leader{job="kvcluster", instance="a"}
+        values: 1x9
+      - series: kvcluster_is_leader{job="kvcluster", instance="b"}
+        values: 0+0x9
+      - series: kvcluster_last_log_index{job="kvcluster", instance="a"}
+        values: 500000x9
+      - series: kvcluster_member_connected{job="kvcluster", instance="a", member="2"}
+        values: 1x9
+      - series: kvcluster_member_connected{job="kvcluster", instance="a", member="3"}
+        values: 0+0x9
+      - series: kvcluster_member_connected{job="kvcluster", instance="b", member="3"}
+        values: 0+0x9
+      - series: kvcluster_member_match_index{job="kvcluster", instance="a", member="2"}
+        values: 1000x9
+      - series: kvcluster_member_match_index{job="kvcluster", instance="a", member="3"}
+        values: 0+0x9
+    promql_expr_test:
+      - expr: sum by (member) (ALERTS{alertname="KvclusterMemberUnreachable", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{member="3"}', value: 1}]
+      - expr: sum by (member) (ALERTS{alertname="KvclusterMemberLagging", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{member="2"}', value: 1}]
+
+  - name: a joining node does not count as elections
+    interval: 1m
+    input_series:
+      - series: kvcluster_term{job="kvcluster", instance="a"}
+        values: 40x5 41+2x5
+      - series: kvcluster_term{job="kvcluster", instance="b"}
+        values: 0 0 40x3
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterFrequentElections", alertstate="firing"}
+        eval_time: 5m
+        exp_samples: []
+      - expr: sum by (job) (ALERTS{alertname="KvclusterFrequentElections", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
+
+  - name: growing data alerts hours before writes stop at minute 400
+    interval: 1m
+    input_series:
+      - series: kvcluster_free_disk_bytes{job="kvcluster", instance="a"}
+        values: 100e9-125e6x200
+      - series: kvcluster_required_disk_bytes{job="kvcluster", instance="a"}
+        values: 0+125e6x200
+      - series: kvcluster_data_bytes{job="kvcluster", instance="a"}
+        values: 0+100e6x200
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterDiskFilling", alertstate="firing"}
+        eval_time: 120m
+        exp_samples: []
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterDiskFilling", alertstate="firing"})
+        eval_time: 170m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: low headroom alerts without a trend
+    interval: 1m
+    input_series:
+      - series: kvcluster_free_disk_bytes{job="kvcluster", instance="a"}
+        values: 50e9x5
+      - series: kvcluster_required_disk_bytes{job="kvcluster", instance="a"}
+        values: 35e9x5
+      - series: kvcluster_data_bytes{job="kvcluster", instance="a"}
+        values: 30e9x5
+    promql_expr_test:
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterDiskFilling", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: the initial copy of a new node is not a trend
+    interval: 1m
+    input_series:
+      - series: kvcluster_free_disk_bytes{job="kvcluster", instance="a"}
+        values: 100e9 99e9x30
+      - series: kvcluster_required_disk_bytes{job="kvcluster", instance="a"}
+        values: 0 1e9x30
+      - series: kvcluster_data_bytes{job="kvcluster", instance="a"}
+        values: 0 1e9x30
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterDiskFilling", alertstate="firing"}
+        eval_time: 3m
+        exp_samples: []
+      - expr: ALERTS{alertname="KvclusterDiskFilling", alertstate="firing"}
+        eval_time: 12m
+        exp_samples: []
+
+  - name: a missed daily backup alerts, and a node that reports 0 does not
+    interval: 1m
+    input_series:
+      - series: kvcluster_last_backup_timestamp_seconds{job="kvcluster", instance="a"}
+        values: 60x1620
+      - series: kvcluster_last_backup_timestamp_seconds{job="kvcluster", instance="b"}
+        values: 0+0x1620
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterBackupTooOld", alertstate="firing"}
+        eval_time: 25h
+        exp_samples: []
+      - expr: sum by (job) (ALERTS{alertname="KvclusterBackupTooOld", alertstate="firing"})
+        eval_time: 27h
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
+      - expr: ALERTS{alertname="KvclusterBackupMissing", alertstate="firing"}
+        eval_time: 27h
+        exp_samples: []
+
+  - name: a new cluster has a day for its first backup
+    interval: 1m
+    input_series:
+      - series: kvcluster_last_backup_timestamp_seconds{job="kvcluster", instance="a"}
+        values: 0+0x1620
+    promql_expr_test:
+      - expr: ALERTS{alertname="KvclusterBackupMissing", alertstate="firing"}
+        eval_time: 25h
+        exp_samples: []
+      - expr: sum by (job) (ALERTS{alertname="KvclusterBackupMissing", alertstate="firing"})
+        eval_time: 27h
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
+      - expr: ALERTS{alertname="KvclusterBackupTooOld", alertstate="firing"}
+        eval_time: 27h
+        exp_samples: []
+
+  - name: a node without TLS has no expiring certificate
+    interval: 1m
+    input_series:
+      - series: kvcluster_tls_certificate_days_left{job="kvcluster", instance="a"}
+        values: 3 3
+      - series: kvcluster_tls_certificate_days_left{job="kvcluster", instance="b"}
+        values: NaN NaN
+    promql_expr_test:
+      - expr: >-
+          sum by (instance) (ALERTS{alertname="KvclusterCertificateExpiring", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: an idle disk is not slow
+    interval: 1m
+    input_series:
+      - series: kvcluster_wal_syncs_total{job="kvcluster", instance="a"}
+        values: 0+100x9
+      - series: kvcluster_wal_sync_seconds_total{job="kvcluster", instance="a"}
+        values: 0+10x9
+      - series: kvcluster_wal_syncs_total{job="kvcluster", instance="b"}
+        values: 5x9
+      - series: kvcluster_wal_sync_seconds_total{job="kvcluster", instance="b"}
+        values: 1x9
+    promql_expr_test:
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterSlowDisk", alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: uncertain writes alert
+    interval: 1m
+    input_series:
+      - series: kvcluster_uncertain_replies_total{job="kvcluster", instance="a"}
+        values: 0 0 1
+      - series: kvcluster_uncertain_replies_total{job="kvcluster", instance="b"}
+        values: 7 7 7
+    promql_expr_test:
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterUncertainWrites", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+
+  - name: unlimited data is never near its limit
+    interval: 1m
+    input_series:
+      - series: kvcluster_data_bytes{job="kvcluster", instance="a"}
+        values: 90x3
+      - series: kvcluster_max_data_bytes{job="kvcluster", instance="a"}
+        values: 100x3
+      - series: kvcluster_data_bytes{job="kvcluster", instance="b"}
+        values: 90x3
+      - series: kvcluster_max_data_bytes{job="kvcluster", instance="b"}
+        values: 0+0x3
+    promql_expr_test:
+      - expr: sum by (instance) (ALERTS{alertname="KvclusterDataNearLimit", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]

@@ -8,8 +8,8 @@ rule_files:
 
 scrape_configs:
   - job_name: kvcluster
-    # Nodes with --tls-cert-file are asked over HTTPS, and shown a certificate where they want one:
+    # For nodes with TLS, copy these files from the client directory of `kvcluster init`:
     # scheme: https
-    # tls_config: {ca_file: ca.pem, cert_file: prometheus.pem, key_file: prometheus.key}
+    # tls_config: {ca_file: ca.pem, cert_file: client.pem, key_file: client.key}
     static_configs:
       - targets: ["10.0.0.1:9101", "10.0.0.2:9101", "10.0.0.3:9101"]

@@ -77,7 +77,8 @@ class NodeStatus:
         id: The node id.
         phase: `serving`, `bootstrapping`, `repairing`, `stopping` or `ended`.
         role: `leader`, `pre-candidate`, `candidate` or `follower`.
-        ready: Whether it is the leader and has committed an entry of its term.
+        ready: Whether it is serving, has a leader and is caught up.
+        is_leader: Whether it is the leader and has committed an entry of its term.
         leader: The id of its leader, or 0 if it knows none.
         term: Its current term.
         commit_index: The highest index that it knows to be committed.
@@ -85,7 +86,7 @@ class NodeStatus:
         first_index: The first index of its log in memory. The checkpoint covers earlier entries.
         last_index: The last index of its log.
         keys: The number of keys.
-        why: An explanation of why there is no leader or why writes wait. May be empty.
+        message: A description of its state and problems, such as why there is no leader.
         fields: All fields of `KV.STATUS`, by name.
     """
 
@@ -93,6 +94,7 @@ class NodeStatus:
     phase: str
     role: str
     ready: bool
+    is_leader: bool
     leader: int
     term: int
     commit_index: int
@@ -100,7 +102,7 @@ class NodeStatus:
     first_index: int
     last_index: int
     keys: int
-    why: str
+    message: str
     fields: Mapping[str, Reply] = field(repr=False, compare=False)
 
 
@@ -163,6 +165,7 @@ def node_status(reply: Reply) -> NodeStatus:
         phase=text(fields["phase"]),
         role=text(fields["role"]),
         ready=bool(fields["ready"]),
+        is_leader=bool(fields["is_leader"]),
         leader=int(fields["leader"]),
         term=int(raft["term"]),
         commit_index=int(raft["commit_index"]),
@@ -170,7 +173,7 @@ def node_status(reply: Reply) -> NodeStatus:
         first_index=int(raft["first_index"]),
         last_index=int(raft["last_index"]),
         keys=int(mapping(fields["state"])["keys"]),
-        why=text(fields["why"]),
+        message=text(fields["message"]),
         fields=fields,
     )
 

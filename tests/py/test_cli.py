@@ -247,7 +247,7 @@ def test_suggested_command_applies_option_change(shell: Shell) -> None:
 def leader_of(shell: Shell) -> int:
     cluster = BackgroundCluster(shell.folder / "data/cluster")
     statuses = [cluster.status(node) for node in cluster.nodes]
-    ready = [status for status in statuses if status is not None and status.ready]
+    ready = [status for status in statuses if status is not None and status.is_leader]
     return max(ready, key=lambda status: status.term).id  # A deposed leader may still be ready.
 
 
@@ -349,7 +349,7 @@ def test_down_without_cluster_creates_no_directory(shell: Shell, tmp_path: Path)
         (("get", "k"), 3, "kvcluster up"),
         (("put", "k", "v"), 3, "kvcluster up"),
         (("status",), 1, "kvcluster up"),
-        (("get", "k", "--nodes", "nowhere"), 2, "nowhere"),
+        (("get", "k", "--nodes", "nowhere:x"), 2, "nowhere"),
         (("get", "k", "--nodes", "127.0.0.1:1", "--timeout", "0.2"), 3, "refused"),
         (("frobnicate",), 2, "frobnicate"),
         (("check", "missing.jsonl"), 2, "missing.jsonl"),

@@ -95,8 +95,8 @@ def test_checkpoints_and_hash_checks_progress_with_hashing_backlog(
             cluster.wait_for(write_and_check, what=f"a later {name} on all nodes", timeout=60)
 
         write_until_advanced("checkpoint_index")
-        write_until_advanced("roots_verified")
-    assert {cluster.info(node)["roots_mismatches"] for node in cluster.ids} == {"0"}
+        write_until_advanced("hash_verified")
+    assert {cluster.info(node)["hash_mismatches"] for node in cluster.ids} == {"0"}
     for node in cluster.ids:
         cluster.kill(node)
     for node in cluster.ids:

@@ -128,7 +128,7 @@ def lose_two_disks(cluster: LocalCluster) -> None:
 def wait_for_why(cluster: LocalCluster, node: int, expected: bytes) -> None:
     def reported() -> bool:
         status = cluster.statuses().get(node)
-        return status is not None and expected in status.fields["why"]
+        return status is not None and expected in status.fields["message"]
 
     cluster.wait_for(reported, what=f"KV.WHY of node {node}", timeout=20)
 

@@ -177,7 +177,7 @@ void kvcluster_section(const Context& context, const NodeStatus& status, std::st
   out += fmt::format(
       "node_id:{}\r\ncluster_id:{}\r\nphase:{}\r\nraft_role:{}\r\nhistory_hash:{}\r\nstate_hash:{}"
       "\r\n"
-      "hash_index:{}\r\nlease_reads:{}\r\nlease_left_ms:{}\r\nwhy:{}\r\n",
+      "hash_index:{}\r\nlease_reads:{}\r\nlease_left_ms:{}\r\nmessage:{}\r\n",
       status.id.value(), cluster_id_text(status), to_string(status.phase),
       role_name(status.core.role), status.hashes.history.hex(), status.hashes.state.hex(),
       status.hashes.index.value(), context.options.lease_reads ? 1 : 0,

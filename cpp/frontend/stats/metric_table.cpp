@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "frontend/stats/status_json.hpp"
+#include "kv/state/cluster_settings.hpp"
+
 namespace kvcluster::frontend {
 namespace {
 
@@ -100,6 +103,8 @@ constexpr Metric kMetrics[] = {
 
     {"up", kGauge, "1 if the node is serving requests.",
      [](const Source& source) { return value(accepts_commands(source.status.phase)); }},
+    {"ready", kGauge, "1 if the node is serving, has a leader and is caught up, as in /readyz.",
+     [](const Source& source) { return value(!not_ready_reason(source.context.view)); }},
     {"is_leader", kGauge, "1 if the node is the leader and is ready to serve.",
      [](const Source& source) { return value(source.context.view.is_leader()); }},
     {"leader_id", kGauge, "Id of the current leader, or 0 if unknown.", core<&CoreStatus::leader>,
@@ -137,18 +142,26 @@ constexpr Metric kMetrics[] = {
        return value(state != nullptr && state->keyspace().is_freeing());
      },
      Alias{}, Alias{"state", "freeing"}},
+    {"last_backup_timestamp_seconds", kGauge,
+     "Unix time at which the last backup of the cluster was stored, or 0.",
+     [](const Source& source) {
+       const kv::StateMachine* const state = source.context.view.state();
+       if (state == nullptr) return value(std::uint64_t{0});
+       return value(kv::setting_count(state->keyspace(), kv::kLastBackupSetting));
+     },
+     Alias{}, Alias{"state", "last_backup_time"}},
     {"sessions", kGauge, "Number of client sessions.", node<&NodeStatus::sessions>,
      Alias{"kvcluster", "sessions"}, Alias{"state", "sessions"}},
-    {"roots_verified_index", kGauge, "Highest index at which a majority had matching state hashes.",
-     hash_status<&StateHashStatus::verified>, Alias{"kvcluster", "roots_verified"},
-     Alias{"roots", "verified_index"}},
-    {"roots_comparisons_total", kCounter, "Comparisons of state hashes between members.",
-     hash_status<&StateHashStatus::comparisons>, Alias{}, Alias{"roots", "comparisons"}},
-    {"roots_mismatches_total", kCounter, "State hash comparisons that found a mismatch.",
-     hash_status<&StateHashStatus::mismatches>, Alias{"kvcluster", "roots_mismatches"},
-     Alias{"roots", "mismatches"}},
+    {"hash_verified_index", kGauge, "Highest index at which a majority had matching state hashes.",
+     hash_status<&StateHashStatus::verified>, Alias{"kvcluster", "hash_verified"},
+     Alias{"hash_checks", "verified_index"}},
+    {"hash_comparisons_total", kCounter, "Comparisons of state hashes between members.",
+     hash_status<&StateHashStatus::comparisons>, Alias{}, Alias{"hash_checks", "comparisons"}},
+    {"hash_mismatches_total", kCounter, "State hash comparisons that found a mismatch.",
+     hash_status<&StateHashStatus::mismatches>, Alias{"kvcluster", "hash_mismatches"},
+     Alias{"hash_checks", "mismatches"}},
     {"diverged", kGauge, "1 if this node's state has diverged from the majority.",
-     hash_status<&StateHashStatus::diverged>, Alias{}, Alias{"roots", "diverged"}},
+     hash_status<&StateHashStatus::diverged>, Alias{}, Alias{"hash_checks", "diverged"}},
 
     {"wal_bytes", kGauge, "Size of the write-ahead log on disk.",
      storage<&StorageStatus::wal_bytes>, Alias{"persistence", "wal_bytes"},
@@ -280,15 +293,18 @@ constexpr HistogramMetric kHistogramMetrics[] = {
      &NodeLatencies::reads},
     {"write_duration_seconds", "Time from the arrival of a write to its reply.",
      &NodeLatencies::writes},
-    {"turn_duration_seconds", "Time that an event loop iteration spends without reading sockets.",
-     &NodeLatencies::turns},
+    {"event_loop_duration_seconds",
+     "Time that an event loop iteration spends without reading sockets.", &NodeLatencies::turns},
     {"wal_sync_duration_seconds", "Duration of write-ahead log syncs.", &NodeLatencies::wal_syncs},
 };
 
 constexpr MemberMetric kMemberMetrics[] = {
-    {"member_connected", "1 if the member is connected in both directions.",
-     [](const NodeStatus&, const MemberStatus& member) {
-       return std::optional<std::uint64_t>(member.connected);
+    {"member_connected", "1 if the member is connected. A leader also requires recent replies.",
+     [](const NodeStatus& status, const MemberStatus& member) {
+       // A hung process keeps its connections open.
+       const raft::PeerStatus* peer = peer_status(status, member.id);
+       return std::optional<std::uint64_t>(member.connected &&
+                                           (peer == nullptr || peer->recently_active));
      }},
     {"member_match_index", "Highest log index known to be replicated on the member. Leader only.",
      [](const NodeStatus& status, const MemberStatus& member) {

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "frontend/commands/handlers.hpp"
+#include "frontend/reply/client_errors.hpp"
 #include "frontend/stats/metric_table.hpp"
 #include "settings/setting_text.hpp"
 
@@ -70,6 +71,13 @@ std::chrono::milliseconds lease_left(const NodeView& view, const NodeStatus& sta
   return std::chrono::ceil<std::chrono::milliseconds>(status.core.lease_until - now);
 }
 
+std::optional<std::string> not_ready_reason(const NodeView& view) {
+  if (auto error = not_serving_error(view)) return error;
+  if (view.leader() == kNoNode) return "no leader: " + view.why();
+  if (view.is_lagging()) return "catching up with the leader";
+  return std::nullopt;
+}
+
 Json status_json(const Context& context) {
   const NodeView& view = context.view;
   const NodeStatus status = view.status();
@@ -82,8 +90,9 @@ Json status_json(const Context& context) {
       {"role", role_name(status.core.role)},
       {"leader", status.core.leader.value()},
       {"leader_address", view.leader_client_address()},
-      {"ready", view.is_leader()},
-      {"joins", view.is_joining()},
+      {"is_leader", view.is_leader()},
+      {"ready", !not_ready_reason(view)},
+      {"joining", view.is_joining()},
       {"client_address", view.client_address()},
       {"follower_mode", settings::name_of(settings::kFollowerModes, options.follower_mode)},
       {"priority", options.priority},
@@ -93,7 +102,7 @@ Json status_json(const Context& context) {
       {"lease_reads", options.lease_reads},
       {"lease_left_ms", lease_left(view, status).count()},
       {"uptime_ms", milliseconds(status.uptime)},
-      {"why", view.why()},
+      {"message", view.why()},
       {"raft",
        {{"voted_for", status.core.voted_for.value()},
         {"transfer_to", status.core.transfer_to.value()},

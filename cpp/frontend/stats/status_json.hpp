@@ -3,6 +3,8 @@
 
 #include <chrono>
 #include <nlohmann/json_fwd.hpp>
+#include <optional>
+#include <string>
 
 #include "frontend/context.hpp"
 #include "raft/effects.hpp"
@@ -10,6 +12,9 @@
 namespace kvcluster::frontend {
 
 [[nodiscard]] nlohmann::ordered_json status_json(const Context& context);
+
+// Returns why clients should avoid this node, or nullopt if it is ready for them.
+[[nodiscard]] std::optional<std::string> not_ready_reason(const NodeView& view);
 
 // "leader", "follower", "candidate", "pre-candidate".
 [[nodiscard]] const char* role_name(raft::Role role);

@@ -59,7 +59,8 @@ void Formation::tick(Instant now) {
 
 void Formation::on_join_reply(const std::string& address, const std::string& reply) {
   const std::string text = address + ": " + reply;
-  if (std::exchange(join_reply_, text) != text) handler_.on_refused(options_.self, address, reply);
+  if (std::exchange(join_reply_, text) == text) return;
+  handler_.on_membership_notice(options_.self, "waiting to join: " + text);
 }
 
 const replica::Genesis* Formation::genesis() const {

@@ -23,6 +23,8 @@ class PeersHandler {
   virtual void on_lost(NodeId peer, const std::string& reason) = 0;
   // A repeated refusal is reported only if its reason has changed.
   virtual void on_refused(NodeId peer, std::string_view refused_by, const std::string& reason) = 0;
+  // Reports a normal step in the join or removal of `member`, which may be this node.
+  virtual void on_membership_notice(NodeId /*member*/, const std::string& /*message*/) {}
   // This node's handshake message has changed. The handler redials every link.
   virtual void on_hello_changed() = 0;
   // The link may be dead. The handler redials it, without calling link_lost().

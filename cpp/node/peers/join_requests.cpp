@@ -46,7 +46,8 @@ void JoinRequests::handle_forwarded(Instant now, const raft::AddMember& request)
   if (reply.code == ErrorCode::kBusy) {
     last_failure_.clear();
   } else if (std::exchange(last_failure_, reply.context) != reply.context) {
-    handler_.on_refused(request.id, "this node", reply.context);
+    handler_.on_membership_notice(
+        request.id, fmt::format("cannot add node {}: {}", request.id.value(), reply.context));
   }
 }
 

@@ -27,6 +27,21 @@ Duration time_absent(Instant now, const LocalMember& local, const Peer& peer) {
   return now - std::max(peer.absent_since, local.joined_at());
 }
 
+// A new member can connect before this node has processed its addition. Fails with kBusy if the
+// unknown sender of `hello` belongs to this cluster. The sender will retry.
+Status defer_new_member(const LocalMember& local, const replica::Hello& hello) {
+  const bool same_cluster =
+      hello.cluster_id != replica::kNoCluster && hello.cluster_id == local.cluster_id();
+  if (!same_cluster || hello.to != local.id() || hello.from == local.id()) return {};
+  return fail(ErrorCode::kBusy, fmt::format("node {} does not know member {} yet",
+                                            local.id().value(), hello.from.value()));
+}
+
+// Whether a refusal is a normal step in a removal (kNotFound) or a join (kBusy).
+bool is_routine(const Error& refusal) {
+  return refusal.code == ErrorCode::kNotFound || refusal.code == ErrorCode::kBusy;
+}
+
 }  // namespace
 
 Peers::Peers(PeerOptions options, PeersHandler& handler)
@@ -126,6 +141,9 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
   if (peer == nullptr) return;
   if (reason.code == ErrorCode::kNotFound) removal_.received(now, id);
   if (std::exchange(peer->remote_refusal, reason.context) == reason.context) return;
+  if (is_routine(reason)) {
+    return handler_.on_membership_notice(local_.id(), reason.context);
+  }
   handler_.on_refused(id, "the peer", reason.context);
 }
 
@@ -137,7 +155,10 @@ Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
   }
   if (!table_.contains(hello.from)) KV_TRY(discover(hello));
   Peer* const peer = table_.find(hello.from);
-  if (peer == nullptr) return std::unexpected(unknown_.refuse(now, hello.from));
+  if (peer == nullptr) {
+    KV_TRY(defer_new_member(local_, hello));
+    return std::unexpected(unknown_.refuse(now, hello.from));
+  }
   KV_TRY(check_not_clone(*peer, hello));
   KV_TRY(admit(now, *peer, hello));
   if (peer->inbound_run_id) {
@@ -242,6 +263,9 @@ Status Peers::check_hello(Instant now, const Peer& peer, const replica::Hello& h
     replica::Admission admission = decide_admission(local_, hello);
     if (admission.verdict != Verdict::kRefuse) return {};
     if (claims_membership(local_, hello)) KV_TRY(check_not_removed(local_, hello.from));
+    if (local_.replica()->core().configuration().find(hello.from) == nullptr && !hello.bound) {
+      KV_TRY(defer_new_member(local_, hello));
+    }
     return fail(ErrorCode::kWrongIdentity, std::move(admission.message));
   }
   if (hello.to == local_.id()) return formation_.on_peer_hello(now, hello, !peer.hello);
@@ -253,7 +277,7 @@ Status Peers::admit(Instant now, Peer& peer, const replica::Hello& hello) {
   peer.lost_disk = local_.replica() != nullptr && has_lost_disk(local_, hello);
   Status admitted = check_hello(now, peer, hello);
   if (!admitted) {
-    report_refusal(hello.from, peer, admitted.error().context);
+    if (!is_routine(admitted.error())) report_refusal(hello.from, peer, admitted.error().context);
   } else if (!peer.hello || !replica::is_outdated(hello, *peer.hello)) {
     peer.hello = hello;
   }

@@ -22,6 +22,8 @@ class UnreachableLog {
   // so on. `forming` is true while the node is waiting for all members to form a new cluster.
   void update(Instant now, const std::vector<PeerNetwork::PeerConnectionState>& peers,
               bool forming);
+  // Restarts the grace period of every peer.
+  void reset();
 
  private:
   NodeLog& log_;

@@ -5,9 +5,10 @@ import os
 import shutil
 import signal
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from kvcluster.admin.safe_path import check_private, private_directory
 from kvcluster.cli.background_state import (
@@ -20,8 +21,9 @@ from kvcluster.cli.background_state import (
 )
 from kvcluster.cli.node_connection import NodeConnection
 from kvcluster.cli.polling import poll
+from kvcluster.cli.survey import NodeReport, Surveyor
 from kvcluster.client import Client
-from kvcluster.directory import parse_address
+from kvcluster.directory import DEFAULT_PORT, parse_address
 from kvcluster.errors import CommandError, KvError, NodeFailed, Timeout, Unavailable
 from kvcluster.native.binaries import find_binary
 from kvcluster.replies import NodeStatus, node_status
@@ -32,9 +34,7 @@ from kvcluster.testing.timeline import read_log
 
 DEFAULT_DIRECTORY = Path("data/cluster")
 _DEFAULT_SIZE = 3
-_DEFAULT_FIRST_PORT = 9001
 _STOP_TIMEOUT_SECONDS = 15.0
-_TRANSFER_RETRY_SECONDS = 1.0
 
 
 class BackgroundCluster:
@@ -106,7 +106,7 @@ class BackgroundCluster:
                 )
             started = self._start({node.id: node for node in planned}, settings, timeout)
         if primary is not None:
-            self._transfer_leadership(primary, timeout)
+            self.surveyor().transfer(primary, timeout)
         return started
 
     def down(self) -> list[int]:
@@ -139,8 +139,18 @@ class BackgroundCluster:
                 return None
             raise KvError(
                 f"the cluster in {self.directory} is running, but requires a password. Use "
-                "kvcluster repl with --user and --password-file"
+                "kvcluster status with --user and --password-file"
             ) from error
+
+    def surveyor(self, **options: Any) -> Surveyor:
+        """Takes the options of `NodeConnection`. Raises KvError if there is no cluster."""
+        if not (nodes := self.nodes):
+            raise KvError(
+                f"there is no cluster in {self.directory}. Start one with kvcluster up, or use "
+                "--nodes or --port"
+            )
+        stopped = [NodeReport(node.address, node.id) for node in nodes if not node.running]
+        return Surveyor([node.address for node in nodes if node.running], options, stopped)
 
     def client(self, *, timeout: float = 5.0) -> Client:
         """Returns a client of the running nodes. Raises Unavailable if there are none."""
@@ -167,7 +177,7 @@ class BackgroundCluster:
             os.close(descriptor)
 
     def _new_nodes(self, count: int, first_port: int | None) -> list[BackgroundNode]:
-        first = _DEFAULT_FIRST_PORT if first_port is None else first_port
+        first = DEFAULT_PORT if first_port is None else first_port
         nodes = [
             BackgroundNode(self.directory, n + 1, first + n if first else 0) for n in range(count)
         ]
@@ -252,29 +262,14 @@ class BackgroundCluster:
                     reason = reason or f"exit code {process.exit_code}"
                     raise NodeFailed(f"node {process.spec.id} did not start: {reason}")
             statuses = self._statuses()
-            has_leader = any(status.ready for status in statuses.values())
+            has_leader = any(status.is_leader for status in statuses.values())
             # A node that does not respond yet may still fail, even if the others have a leader.
             if has_leader and all(process.spec.id in statuses for process in started):
                 return
         if not has_leader:
-            reasons = sorted({status.why for status in statuses.values() if status.why})
+            reasons = sorted({status.message for status in statuses.values() if status.message})
             lines = [f"no leader within {timeout:g} s", *reasons, self._describe_running()]
             raise Timeout("\n".join(lines))
-
-    def _leader(self) -> int | None:
-        leaders = [(status.term, node) for node, status in self._statuses().items() if status.ready]
-        return max(leaders)[1] if leaders else None
-
-    def _transfer_leadership(self, target: int, timeout: float) -> None:
-        addresses = {node.id: parse_address(node.address) for node in self.nodes}
-        for _ in poll(timeout):
-            if (leader := self._leader()) and leader != target:
-                # The leader may have changed. The next round handles that.
-                with suppress(KvError), NodeConnection(addresses[leader]) as connection:
-                    connection.call("KV.TRANSFER", str(target))
-            if any(self._leader() == target for _ in poll(_TRANSFER_RETRY_SECONDS)):
-                return
-        raise Timeout(f"node {target} did not become the leader within {timeout:g} s")
 
     def _describe_running(self) -> str:
         if running := [node.id for node in self.nodes if node.running]:

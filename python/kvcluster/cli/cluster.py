@@ -1,22 +1,18 @@
-"""`kvcluster up`, `status` and `down`."""
+"""`kvcluster up` and `down`."""
 
+import os
 import re
-import time
-from contextlib import suppress
 from pathlib import Path
 from typing import Annotated
 
 import typer
-from rich.live import Live
-from rich.table import Table
 
-from kvcluster.cli import Exit, show
+from kvcluster.cli import show
 from kvcluster.cli.background import DEFAULT_DIRECTORY, BackgroundCluster
+from kvcluster.cli.connection import NODES_VARIABLE
 from kvcluster.cli.help_format import in_range
-from kvcluster.errors import KvError
+from kvcluster.cli.status import render
 from kvcluster.testing import wording
-
-_REFRESH_SECONDS = 0.25
 
 Directory = Annotated[
     Path, typer.Option("--dir", metavar="DIR", help="Directory for data, logs and state.")
@@ -79,48 +75,14 @@ def up(
         show.line("nothing to start: every node was running")
     if primary is not None:
         show.line(f"node {primary} is the leader")
-    table, _ = _status(cluster)
-    show.console().print(table)
+    show.console().print(render(cluster.surveyor().survey(), title=str(cluster.directory)))
+    if os.environ.get(NODES_VARIABLE):
+        show.note(f"warning: {NODES_VARIABLE} is set. To use this cluster, add --dir {directory}")
     port = cluster.nodes[0].port
     show.line(f"try: kvcluster put greeting hello; redis-cli -p {port} get greeting")
-
-
-def status(
-    directory: Directory = DEFAULT_DIRECTORY,
-    watch: Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C.")] = False,
-) -> None:
-    """Show each node's role, term, applied index and state hash.
-
-    Exits with 1 if there is no leader.
-    """
-    cluster = BackgroundCluster(directory)
-    if not cluster.nodes:
-        raise KvError(f"there is no cluster in {cluster.directory}. Start one with kvcluster up")
-    table, has_leader = _status(cluster)
-    if watch:
-        with Live(table, console=show.console()) as live, suppress(KeyboardInterrupt):
-            while True:
-                time.sleep(_REFRESH_SECONDS)
-                table, has_leader = _status(cluster)
-                live.update(table, refresh=True)
-    else:
-        show.console().print(table)
-    if not has_leader:
-        raise typer.Exit(Exit.FAILED)
 
 
 def down(directory: Directory = DEFAULT_DIRECTORY) -> None:
     """Stop the cluster and keep its data."""
     stopped = BackgroundCluster(directory).down()
     show.line(f"stopped {wording.nodes(stopped)}" if stopped else "no node was running")
-
-
-def _status(cluster: BackgroundCluster) -> tuple[Table, bool]:
-    """Returns the table of nodes, and whether there is a leader."""
-    statuses = {node: cluster.status(node) for node in cluster.nodes}
-    rows = [
-        (str(node.id), node.address, status or ("no reply" if node.running else "down"))
-        for node, status in statuses.items()
-    ]
-    has_leader = any(status and status.ready for status in statuses.values())
-    return show.node_table(rows, title=str(cluster.directory)), has_leader

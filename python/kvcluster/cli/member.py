@@ -2,6 +2,7 @@
 
 import dataclasses
 from collections.abc import Callable
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -12,7 +13,8 @@ from kvcluster.cli.connection import ConnectionOptions, Seconds, connects
 from kvcluster.cli.help_format import PlainUsage
 from kvcluster.cli.polling import poll
 from kvcluster.client import Client
-from kvcluster.errors import KvError, Timeout
+from kvcluster.directory import DEFAULT_PORT
+from kvcluster.errors import CommandError, KvError, Timeout
 
 app = typer.Typer(help="Show and change the members of a running cluster.", no_args_is_help=True)
 upgrade_app = typer.Typer(help="Check and finish a rolling upgrade.", no_args_is_help=True)
@@ -21,6 +23,14 @@ DryRun = Annotated[bool, typer.Option("--dry-run", help="Describe the change wit
 MemberId = Annotated[int, typer.Argument(metavar="ID", help="ID of the member.")]
 NewNode = Annotated[
     str, typer.Argument(metavar="HOST:PORT", help="Client address of the new node.")
+]
+NodePassword = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="Password of the new node (its --requirepass-file). Needed with --user, because an "
+        "empty node does not have the cluster's users yet.",
+    ),
 ]
 
 
@@ -35,14 +45,18 @@ def list_members(connection: ConnectionOptions) -> None:
 @app.command(cls=PlainUsage)
 @connects
 def add(
-    connection: ConnectionOptions, new: NewNode, dry_run: DryRun = False, timeout: Seconds = 60.0
+    connection: ConnectionOptions,
+    new: NewNode,
+    dry_run: DryRun = False,
+    timeout: Seconds = 60.0,
+    node_password_file: NodePassword = None,
 ) -> None:
     """Add a node that was started with an empty data directory and `--join=later`.
 
     With `--join=later`, a new node waits for this command. It then copies the data, and becomes
     a voter once it has caught up. A node started with `--join=HOST:PORT` joins by itself.
     """
-    _join(connection, new, None, dry_run, timeout)
+    _join(connection, new, None, dry_run, timeout, node_password_file)
 
 
 @app.command(cls=PlainUsage)
@@ -53,6 +67,7 @@ def replace(
     new: NewNode,
     dry_run: DryRun = False,
     timeout: Seconds = 60.0,
+    node_password_file: NodePassword = None,
 ) -> None:
     """Replace a member with a new node.
 
@@ -60,7 +75,7 @@ def replace(
     this command. The new node first copies the data. A single membership change then makes it a
     voter and removes the old member.
     """
-    _join(connection, new, member, dry_run, timeout)
+    _join(connection, new, member, dry_run, timeout, node_password_file)
 
 
 @app.command(cls=PlainUsage)
@@ -120,18 +135,31 @@ def finish(connection: ConnectionOptions, dry_run: DryRun = False) -> None:
 
 
 def _join(
-    connection: ConnectionOptions, address: str, old: int | None, dry_run: bool, timeout: float
+    connection: ConnectionOptions,
+    address: str,
+    old: int | None,
+    dry_run: bool,
+    timeout: float,
+    node_password_file: Path | None,
 ) -> None:
     login = connection
-    if connection.user:  # An empty node does not have the cluster's users yet.
-        login = dataclasses.replace(connection, user=None, password_file=None)
-    with connection.client(timeout) as client, Client([address], **login.redis_options()) as node:
+    if connection.user or node_password_file:
+        login = dataclasses.replace(connection, user=None, password_file=node_password_file)
+    with (
+        connection.client(timeout) as client,
+        Client(address, DEFAULT_PORT, **login.redis_options()) as node,
+    ):
         members = admin.members(client)
         ids = {member.id for member in members}
         if old is not None and old not in ids:
             raise KvError(f"node {old} is not a member of this cluster")
-        new = node.status()
-        if new.phase != "bootstrapping" or not new.fields["joins"]:
+        try:
+            new = node.status()
+        except CommandError as error:
+            raise ValueError(
+                f"{address} replied: {error}. Give its password with --node-password-file"
+            ) from error
+        if new.phase != "bootstrapping" or not new.fields["joining"]:
             raise KvError(
                 f"node {new.id} at {address} is not waiting to join. Start it with an empty data "
                 "directory and --join=later"

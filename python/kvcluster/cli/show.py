@@ -54,7 +54,10 @@ def raw(value: bytes) -> None:
 
 
 def table(*headings: str, title: str | None = None) -> Table:
-    columns = (Column(heading, no_wrap=True) for heading in headings)
+    # Long host names wrap, so that no column is truncated.
+    columns = (
+        Column(heading, no_wrap="address" not in heading, overflow="fold") for heading in headings
+    )
     return Table(*columns, title=title, title_style="dim")
 
 
@@ -80,6 +83,6 @@ def node_table(
             state_hash
             if state["index"] == status.applied_index
             else f"{state_hash} at {state['index']}",
-            style="bold green" if status.ready else "",
+            style="bold green" if status.is_leader else "",
         )
     return rows

@@ -133,7 +133,7 @@ class ClusterView:
 
     def leader(self) -> int | None:
         """Returns the ID of the leader, or None if no leader is ready to serve."""
-        leaders = [status for status in self.statuses().values() if status.ready]
+        leaders = [status for status in self.statuses().values() if status.is_leader]
         return max(leaders, key=lambda status: status.term).id if leaders else None
 
     def members(self) -> list[Member]:
@@ -303,7 +303,7 @@ class ClusterView:
         statuses = self.statuses()
         states = [
             f"node {node} is {status.role} in term {status.term} at index {status.applied_index}"
-            + (f" ({status.why})" if status.why else "")
+            + (f" ({status.message})" if status.message else "")
             for node, status in statuses.items()
         ]
         if unresponsive := sorted(self.ids - statuses.keys()):

@@ -41,7 +41,7 @@ Reply status(std::vector<Reply> members) {
               {"phase", Reply::bulk("serving")},
               {"role", Reply::bulk("leader")},
               {"leader", Reply::integer(1)},
-              {"why", Reply::bulk("all is well: this node is the leader in term 7")},
+              {"message", Reply::bulk("all is well: this node is the leader in term 7")},
               {"raft", map({{"term", Reply::integer(7)},
                             {"commit_index", Reply::integer(53)},
                             {"applied_index", Reply::integer(52)},
@@ -90,7 +90,7 @@ TEST(StatusText, SevenMembersFitOnScreen) {
 TEST(StatusText, ToleratesMissingFields) {
   const std::string text = status_text(map({{"id", Reply::integer(1)},
                                             {"phase", Reply::bulk("bootstrapping")},
-                                            {"why", Reply::bulk("waiting for node 2")}}));
+                                            {"message", Reply::bulk("waiting for node 2")}}));
   EXPECT_THAT(text, HasSubstr("waiting for node 2"));
   EXPECT_THAT(text, HasSubstr("phase: bootstrapping"));
 }

@@ -216,9 +216,16 @@ TEST_F(PeersTest, RejectsUnknownIncarnationOrNodeId) {
   EXPECT_FALSE(peers->inbound_up(now(), hello(1, make_id(1))));
 }
 
+TEST_F(PeersTest, NewMemberThatDialsEarlyIsNotReported) {
+  join();
+  EXPECT_EQ(peers->inbound_up(now(), hello(4, make_id(1))).error().code, ErrorCode::kBusy);
+  EXPECT_THAT(events, IsEmpty());
+  EXPECT_THAT(peers->unknown().recent_refusals(now()), IsEmpty());
+}
+
 TEST_F(PeersTest, NonMemberRefusalIsReportedOnceAndExpires) {
   join();
-  for (int i = 0; i < 3; ++i) EXPECT_FALSE(peers->inbound_up(now(), hello(4, make_id(1))));
+  for (int i = 0; i < 3; ++i) EXPECT_FALSE(peers->inbound_up(now(), hello(4, make_id(5))));
   EXPECT_THAT(events, ElementsAre("refused by this node 4"));
   EXPECT_THAT(peers->unknown().recent_refusals(now()),
               ElementsAre(HasSubstr("node 4 is not among the members")));

@@ -30,6 +30,19 @@ TEST(LeaderHealth, LearnerDoesNotCountTowardQuorum) {
   EXPECT_TRUE(health_with(roles, {2, 3, 4}).healthy);
 }
 
+TEST(LeaderHealth, WritesInFlightDoNotHideFollowerProblems) {
+  raft::Configuration configuration;
+  configuration.members.push_back({NodeId(1), MemberRole::kVoter, {}, {}});
+  raft::CoreStatus status;
+  status.self = NodeId(1);
+  status.ready = true;
+  status.last_log.index = Index(3);
+  status.peers.push_back({NodeId(2), {}, {}, true});
+  status.peers.back().storage_full = true;
+  EXPECT_TRUE(leader_health(status, configuration)
+                  .message.ends_with("node 2 is out of disk space; entries being committed: 3"));
+}
+
 TEST(LeaderHealth, JointConfigurationNeedsBothMajorities) {
   using enum MemberRole;
   const std::vector roles = {kVoter, kVoter, kOutgoing, kIncoming};

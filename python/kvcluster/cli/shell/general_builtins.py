@@ -59,8 +59,8 @@ def show_status(shell: Context) -> None:
         rows.append((str(shell.ids.get(address, "?")), format_address(address), state))
     shell.show(show.node_table(rows))
     up = [status for status in statuses.values() if isinstance(status, NodeStatus)]
-    if not any(status.ready for status in up):
-        reasons = "; ".join(sorted({status.why for status in up if status.why}))
+    if not any(status.is_leader for status in up):
+        reasons = "; ".join(sorted({status.message for status in up if status.message}))
         raise Unavailable(f"no leader: {reasons or 'no node is reachable'}")
 
 
@@ -108,7 +108,7 @@ def transfer(shell: Context, node: str) -> None:
         leader.call("KV.TRANSFER", node, timeout=_TRANSFER_SECONDS)
     for _ in poll(_TRANSFER_SECONDS):
         for status in shell.statuses().values():
-            if isinstance(status, NodeStatus) and status.ready and status.id == int(node):
+            if isinstance(status, NodeStatus) and status.is_leader and status.id == int(node):
                 shell.print(f"node {status.id} is the leader in term {status.term}")
                 return
     raise Unavailable(f"node {node} did not become the leader within {_TRANSFER_SECONDS:g} s")

@@ -48,7 +48,7 @@ class Shell(Context):
         statuses = self.statuses()
         up = [status for status in statuses.values() if isinstance(status, NodeStatus)]
         leader = next(
-            (f"node {status.id} is the leader" for status in up if status.ready), "no leader"
+            (f"node {status.id} is the leader" for status in up if status.is_leader), "no leader"
         )
         self.print(f"{len(up)} of {len(statuses)} nodes reachable; {leader}")
         self.print("type help for builtins and commands, Ctrl-D to exit")

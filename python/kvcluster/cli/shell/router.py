@@ -100,7 +100,7 @@ class Router:
 
         def rank(address: Address) -> tuple[int, ...]:
             if isinstance(status := statuses[address], NodeStatus):
-                return 2, status.ready, status.term
+                return 2, status.is_leader, status.term
             return (isinstance(status, CommandError),)  # The user may lack access to KV.STATUS.
 
         return max(statuses, key=rank)

@@ -46,7 +46,7 @@ class NodeView:
         state = mapping(status.fields["state"])
         return result | {
             "role": status.role if status.phase == "serving" else status.phase,
-            "ready": status.ready,
+            "ready": status.is_leader,
             "term": status.term,
             "leader": status.leader,
             "commit": status.commit_index,
@@ -56,7 +56,7 @@ class NodeView:
             "keys": status.keys,
             "hash_index": int(state["index"]),
             "hash": text(state["state"])[:_HASH_DIGITS],
-            "why": status.why if self.condition == "running" else "",
+            "why": status.message if self.condition == "running" else "",
             "log": [
                 {
                     "index": index,
@@ -136,7 +136,7 @@ def links(nodes: Sequence[NodeView], cut: Iterable[tuple[int, int]]) -> list[Jso
         }
         for source, target in ((first, second), (second, first)):
             peer = _peer_status(source, target.id)
-            if source.status is not None and source.status.ready and "match_index" in peer:
+            if source.status is not None and source.status.is_leader and "match_index" in peer:
                 link["from"] = source.id
                 if peer["connected"]:
                     link["bytes"] = int(peer["inflight_bytes"])
@@ -158,7 +158,7 @@ def _peer_status(source: NodeView, target: int) -> Mapping[str, Any]:
 
 def leader_id(nodes: Iterable[NodeView]) -> int:
     """Returns the id of the ready leader with the highest term, or 0 if there is none."""
-    leaders = [status for status in _live_statuses(nodes) if status.ready]
+    leaders = [status for status in _live_statuses(nodes) if status.is_leader]
     return max(leaders, key=lambda status: status.term).id if leaders else 0
 
 
