@@ -39,7 +39,11 @@ Result<std::vector<Address>> parse_addresses(BytesView text, BytesView default_h
   std::vector<Address> addresses;
   while (true) {
     const auto comma = text.find(',');
-    auto address = parse_address(text.substr(0, comma), default_host);
+    std::string item(text.substr(0, comma));
+    const bool has_host =
+        item.find_first_not_of("0123456789") != std::string::npos && !item.contains(' ');
+    if (has_host && (!item.contains(':') || item.ends_with(']'))) item += ":9001";
+    auto address = parse_address(item, default_host);
     if (!address) return std::unexpected(address.error());
     addresses.push_back(std::move(*address));
     if (comma == BytesView::npos) return addresses;

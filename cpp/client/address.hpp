@@ -22,7 +22,8 @@ struct Address {
 // Parses "host:port", "[::1]:port", or a bare port on `default_host`. Errors: kInvalidArgument.
 [[nodiscard]] Result<Address> parse_address(BytesView text, BytesView default_host);
 
-// Parses a non-empty, comma-separated list of addresses. Errors: kInvalidArgument.
+// Parses a non-empty, comma-separated list of addresses. The port defaults to 9001.
+// Errors: kInvalidArgument.
 [[nodiscard]] Result<std::vector<Address>> parse_addresses(BytesView text, BytesView default_host);
 
 }  // namespace kvcluster::client

@@ -8,6 +8,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <fstream>
 #include <random>
@@ -49,6 +50,10 @@ constexpr const char* kFooter = R"(Examples:
   kv_client --port 9001 watch user: --from 17
       Prints every change to keys with this prefix, from revision 17 until Ctrl-C.
 
+Environment:
+  KVCLUSTER_NODES, KVCLUSTER_USER, KVCLUSTER_PASSWORD_FILE, KVCLUSTER_CACERT, KVCLUSTER_CERT and
+  KVCLUSTER_KEY supply defaults for the flags of the same names. --port overrides KVCLUSTER_NODES.
+
 Exit codes:
   0  success
   1  not found, revision mismatch (cas), or revision already compacted (watch)
@@ -88,7 +93,7 @@ Result<std::string> read_password(const Settings& settings) {
   if (!std::getline(file, line) || line.empty()) {
     return fail(ErrorCode::kInvalidArgument, "no password in " + settings.password_file);
   }
-  return line;
+  return line.substr(0, line.find('\r'));
 }
 
 // The TLS options are named as in redis-cli. Any of them enables TLS. Errors: kInvalidArgument.
@@ -237,18 +242,23 @@ int main(int argc, char** argv) {
       ->type_name("HOST:PORT,...");
   app.add_option("--user", settings.user,
                  "User name for authentication [default: the user named `default`]")
+      ->envname("KVCLUSTER_USER")
       ->type_name("NAME");
   app.add_option("--password-file", settings.password_file,
                  "File that contains the password on its first line")
+      ->envname("KVCLUSTER_PASSWORD_FILE")
       ->type_name("FILE");
   app.add_flag("--tls", settings.tls, "Connect with TLS and verify the server certificate");
   app.add_option("--cacert", settings.certificates.ca,
                  "CA certificate for verifying the server. Implies --tls")
+      ->envname("KVCLUSTER_CACERT")
       ->type_name("FILE");
   auto* certificate = app.add_option("--cert", settings.certificates.certificate,
                                      "Client certificate for mutual TLS. Implies --tls")
+                          ->envname("KVCLUSTER_CERT")
                           ->type_name("FILE");
   auto* key = app.add_option("--key", settings.certificates.key, "Private key for --cert")
+                  ->envname("KVCLUSTER_KEY")
                   ->type_name("FILE");
   certificate->needs(key);
   key->needs(certificate);
@@ -291,6 +301,10 @@ int main(int argc, char** argv) {
                     "--client-id must not be empty, and --seq must be at least 1");
     }
     request = client::in_session(settings.session, std::move(request));
+  }
+  if (app.count("--host") + app.count("--port") + app.count("--nodes") == 0) {
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists
+    if (const char* const addresses = std::getenv("KVCLUSTER_NODES")) settings.nodes = addresses;
   }
   auto nodes = parse_nodes(settings);
   if (!nodes) return report(settings, kUsage, "usage", nodes.error().context);

@@ -1,5 +1,6 @@
 kv_layer(kvstore
-  SOURCES cli_flags.cpp cli_options.cpp secret_file.cpp peer_list.cpp ready_report.cpp signals.cpp
+  SOURCES cli_flags.cpp cli_options.cpp config_check.cpp environment.cpp
+          peer_list.cpp ready_report.cpp signals.cpp
   DEPENDS server
   PRIVATE_DEPENDS fmt::fmt CLI11::CLI11 nlohmann_json::nlohmann_json kvcluster::version)
 

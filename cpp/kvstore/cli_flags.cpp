@@ -7,7 +7,8 @@
 #include <functional>
 
 #include "base/integer.hpp"
-#include "kvstore/secret_file.hpp"
+#include "settings/quantity.hpp"
+#include "settings/secret_file.hpp"
 #include "settings/setting_text.hpp"
 
 namespace kvcluster::kvstore {
@@ -30,13 +31,51 @@ constexpr const char* kFooter = R"(Examples:
     port = 9001
     peers = ["9002", "9003"]
 
+Units:
+  Sizes accept KiB, MiB, GiB and TiB, as in --memory-bytes 1.5GiB.
+  Durations accept us, ms, s, m, h and d, as in --election-timeout-ms 1s-2s.
+
+Environment:
+  Each flag has a variable, such as KVSTORE_MEMORY_BYTES=4GiB or KVSTORE_RETURN_POPS=true.
+  Flags override the environment, and the environment overrides the configuration file.
+
 Exit codes:
-  0  stopped by SIGTERM or SIGINT, after transferring leadership
+  0  stopped by SIGTERM or SIGINT, after transferring leadership; or --check passed
   2  invalid arguments or configuration
   3  the data directory is unusable, or a disk error occurred
   4  the address or the data directory is in use by another process
   5  the disk is full; free some space and restart the node
   A second SIGTERM or SIGINT stops the node immediately. Acknowledged writes remain durable.)";
+
+// Errors: kInvalidArgument.
+Result<std::int64_t> parse_size_flag(const Setting& setting, BytesView text) {
+  const auto min = static_cast<std::int64_t>(setting.details.min);
+  const auto max =
+      static_cast<std::int64_t>(std::min<std::uint64_t>(setting.details.max, INT64_MAX));
+  const auto bytes = settings::parse_size(text);
+  if (bytes && *bytes >= min && *bytes <= max) return *bytes;
+  const std::string bounds =
+      max == INT64_MAX
+          ? "such as 512MiB"
+          : fmt::format("from {} to {}", settings::format_size(min), settings::format_size(max));
+  return fail(ErrorCode::kInvalidArgument,
+              fmt::format("--{}: '{}' must be a size {}, in B, KiB, MiB, GiB or TiB", setting.name,
+                          text, bounds));
+}
+
+// Errors: kInvalidArgument.
+Result<Duration> parse_duration_flag(const Setting& setting, BytesView text) {
+  const Duration unit = settings::time_unit(setting);
+  const auto min = static_cast<std::int64_t>(setting.details.min);
+  const auto max = static_cast<std::int64_t>(setting.details.max);
+  const auto count = settings::parse_duration(text, unit);
+  if (count && *count >= min && *count <= max) return *count * unit;
+  return fail(ErrorCode::kInvalidArgument,
+              fmt::format("--{}: '{}' must be a duration from {} to {} in steps of {}, with one "
+                          "unit out of us, ms, s, m, h and d",
+                          setting.name, text, settings::format_duration(min * unit),
+                          settings::format_duration(max * unit), settings::format_duration(unit)));
+}
 
 // Parses "MIN-MAX". Errors: kInvalidArgument.
 Result<settings::TimeRange> parse_time_range(const Setting& setting, BytesView text) {
@@ -44,20 +83,20 @@ Result<settings::TimeRange> parse_time_range(const Setting& setting, BytesView t
     return fail(ErrorCode::kInvalidArgument, fmt::format("--{}: {}", setting.name, reason));
   };
   const std::size_t dash = text.find('-');
-  const auto low = parse_integer(text.substr(0, dash));
-  const auto high = dash == BytesView::npos ? std::nullopt : parse_integer(text.substr(dash + 1));
-  const auto in_range = [&](std::optional<std::int64_t> value) {
-    return value && std::cmp_greater_equal(*value, setting.details.min) &&
-           std::cmp_less_equal(*value, setting.details.max);
-  };
-  if (!in_range(low) || !in_range(high)) {
-    return invalid(fmt::format("'{}' must be MIN-MAX in milliseconds, such as 150-300", text));
+  const BytesView first = text.substr(0, dash);
+  const BytesView second = dash == BytesView::npos ? "" : text.substr(dash + 1);
+  const auto low = parse_duration_flag(setting, first);
+  const auto high = parse_duration_flag(setting, second);
+  // "1-2s" would otherwise start at 1 ms.
+  const bool lacks_one_unit = parse_integer(first).has_value() != parse_integer(second).has_value();
+  if (!low || !high || lacks_one_unit) {
+    return invalid(fmt::format(
+        "'{}' must be MIN-MAX in milliseconds or with two units, such as 150-300 or 1s-2s", text));
   }
   if (*low >= *high) {
     return invalid(fmt::format("MIN must be below MAX to avoid split votes, got {}", text));
   }
-  const Duration unit = settings::time_unit(setting);
-  return settings::TimeRange{*low * unit, *high * unit};
+  return settings::TimeRange{*low, *high};
 }
 
 // Converts an error into the exception that makes CLI11 abort parsing.
@@ -113,20 +152,31 @@ class SettingFlags {
     if (setting.details.cli_default != nullptr) {
       value = static_cast<Number>(parse_integer(setting.details.cli_default).value());
     }
+    if (BytesView(setting.unit) == "BYTES") {
+      return add_with_callback<std::string>(
+          flag, text_of(setting, value), [&](const std::string& text) {
+            value = static_cast<Number>(value_or_throw(parse_size_flag(setting, text)));
+          });
+    }
     return app_.add_option(flag, value)->check(range<Number>(setting))->capture_default_str();
   }
   CLI::Option* declare(const Setting& setting, const std::string& flag, std::int64_t& value) {
-    const CLI::Range bounds(settings::kNever, static_cast<std::int64_t>(setting.details.max));
-    return app_.add_option(flag, value)->check(bounds.description(""))->capture_default_str();
+    return add_with_callback<std::string>(
+        flag, text_of(setting, value), [&](const std::string& text) {
+          value = parse_integer(text) == settings::kNever
+                      ? settings::kNever
+                      : value_or_throw(parse_duration_flag(setting, text)) /
+                            settings::time_unit(setting);
+        });
   }
   CLI::Option* declare(const Setting& /*setting*/, const std::string& flag,
                        std::optional<std::uint16_t>& value) {
     return app_.add_option(flag, value);
   }
   CLI::Option* declare(const Setting& setting, const std::string& flag, std::string& value) {
-    if (setting.details.secret_lines > 0) {
+    if (setting.details.is_secret) {
       return add_with_callback<std::string>(flag, "", [&setting, &value](const std::string& path) {
-        value = value_or_throw(read_secret_file(setting.name, path, setting.details.secret_lines));
+        value = value_or_throw(settings::read_secret_file(setting.name, path));
       });
     }
     CLI::Option* const option = app_.add_option(flag, value)->capture_default_str();
@@ -144,12 +194,10 @@ class SettingFlags {
         ->check(choice(setting));
   }
   CLI::Option* declare(const Setting& setting, const std::string& flag, Duration& value) {
-    return add_with_callback<std::uint64_t>(flag, text_of(setting, value),
-                                            [&](std::uint64_t count) {
-                                              value = static_cast<std::int64_t>(count) *
-                                                      settings::time_unit(setting);
-                                            })
-        ->check(range<std::uint64_t>(setting));
+    return add_with_callback<std::string>(
+        flag, text_of(setting, value), [&](const std::string& text) {
+          value = value_or_throw(parse_duration_flag(setting, text));
+        });
   }
   CLI::Option* declare(const Setting& setting, const std::string& flag,
                        settings::TimeRange& value) {
@@ -178,13 +226,20 @@ class SettingFlags {
 void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& options) {
   app.footer(kFooter);
   app.set_version_flag("--version", "kvstore " KVCLUSTER_VERSION);
-  app.set_config("--config", "",
-                 "Read settings from a TOML or INI file. Command-line flags take precedence")
+  app.set_config(
+         "--config", "",
+         "Read settings from a TOML or INI file. Flags and environment variables take precedence")
       ->type_name("FILE");
-  app.allow_config_extras(false);
+  app.add_flag("--check", options.check_only,
+               "Validate the settings, secrets and certificates, print the settings that differ "
+               "from the defaults, and exit")
+      ->configurable(false);
   SettingFlags flags(app, peers);
   settings::for_each_setting(
       options.node, [&](const Setting& setting, auto& value) { flags.add(setting, value); });
+  app.get_option("--requirepass-file")->each([&options](const std::string& path) {
+    options.node.password_file = path;
+  });
   app.add_option("--ports-file", options.ports_file,
                  "Write the bound ports to this file as JSON once the node is listening")
       ->type_name("FILE")

@@ -4,12 +4,14 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "base/help_formatter.hpp"
 #include "kvstore/cli_flags.hpp"
+#include "kvstore/environment.hpp"
 #include "kvstore/peer_list.hpp"
 
 namespace kvcluster::kvstore {
@@ -18,6 +20,39 @@ namespace {
 constexpr const char* kDescription =
     "kvstore runs one node of kvcluster, a replicated, durable, linearizable key-value store that "
     "uses the Redis protocol.";
+
+// Rejects unknown and repeated settings, and resolves relative paths against the file's directory.
+class ConfigFile final : public CLI::ConfigTOML {
+ public:
+  explicit ConfigFile(const CLI::App& app) : app_(app) {}
+
+  std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
+    const std::filesystem::path file = app_.get_config_ptr()->as<std::string>();
+    std::vector<CLI::ConfigItem> entries = CLI::ConfigTOML::from_config(input);
+    for (CLI::ConfigItem& item : entries) {
+      if (!item.parents.empty()) {
+        throw CLI::ConfigError(
+            fmt::format("{}: unknown section '{}'", file.native(), item.parents.front()));
+      }
+      const CLI::Option* const option = app_.get_option_no_throw("--" + item.name);
+      if (option == nullptr) {
+        throw CLI::ConfigError(fmt::format("{}: unknown setting '{}'", file.native(), item.name));
+      }
+      if (std::ranges::count(entries, item.name, &CLI::ConfigItem::name) > 1) {
+        throw CLI::ConfigError(
+            fmt::format("{}: '{}' is set more than once", file.native(), item.name));
+      }
+      if (option->get_type_name() != "FILE" && option->get_type_name() != "DIR") continue;
+      for (std::string& path : item.inputs) {
+        if (!path.empty()) path = file.parent_path() / path;
+      }
+    }
+    return entries;
+  }
+
+ private:
+  const CLI::App& app_;
+};
 
 auto invalid_usage(std::string message) {
   return fail(ErrorCode::kInvalidArgument, std::move(message));
@@ -64,33 +99,44 @@ Status finalize_options(const std::vector<std::string>& peers, settings::NodeOpt
   return check(node);
 }
 
-CliExit usage_error(std::string_view message) {
+CliExit usage_error(std::string_view message, const Environment& environment) {
   // A CLI11 message or a file name may contain newlines.
   std::string line = fmt::format("kvstore: {}", message);
   std::ranges::replace(line, '\n', ' ');
+  for (const EnvironmentFlag& item : environment.flags) {
+    if (message.contains(item.flag))
+      line += fmt::format("; {} is set by {}", item.flag, item.variable);
+  }
   return {ExitCode::kUsage, line + " (see kvstore --help)"};
 }
 
 }  // namespace
 
-std::expected<CliOptions, CliExit> parse_command_line(std::span<const std::string> arguments) {
+std::expected<CliOptions, CliExit> parse_command_line(std::span<const std::string> arguments,
+                                                      std::span<const std::string> variables) {
   CliOptions options;
   std::vector<std::string> peers;
   CLI::App app(kDescription, "kvstore");
   app.formatter(std::make_shared<HelpFormatter>());
+  app.config_formatter(std::make_shared<ConfigFile>(app));
   declare_flags(app, peers, options);
+  const Environment environment = read_environment(app, variables, arguments);
+  options.unknown_variables = environment.unknown_variables;
+  // CLI11 expects the arguments in reverse order.
+  std::vector<std::string> reversed(arguments.rbegin(), arguments.rend());
+  for (const EnvironmentFlag& item : environment.flags)
+    reversed.push_back(item.flag + "=" + item.value);
   try {
-    // CLI11 expects the arguments in reverse order.
-    app.parse(std::vector<std::string>(arguments.rbegin(), arguments.rend()));
+    app.parse(std::move(reversed));
   } catch (const CLI::CallForHelp&) {
     return std::unexpected(CliExit{ExitCode::kStopped, app.help()});
   } catch (const CLI::CallForVersion& version) {
     return std::unexpected(CliExit{ExitCode::kStopped, version.what()});
   } catch (const CLI::ParseError& error) {
-    return std::unexpected(usage_error(error.what()));
+    return std::unexpected(usage_error(error.what(), environment));
   }
   if (const Status status = finalize_options(peers, options.node); !status) {
-    return std::unexpected(usage_error(status.error().context));
+    return std::unexpected(usage_error(status.error().context, environment));
   }
   return options;
 }

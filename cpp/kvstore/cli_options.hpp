@@ -1,9 +1,10 @@
-// Parses the command line and configuration file of `kvstore`.
+// Parses the command line, environment and configuration file of `kvstore`.
 #pragma once
 
 #include <expected>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "settings/node_options.hpp"
 
@@ -22,6 +23,8 @@ struct CliOptions {
   settings::NodeOptions node;
   std::string ports_file;  // receives ready_json() once the node is listening; empty if unset
   int ready_fd = -1;       // receives ready_json() and is then closed; -1 if unset
+  bool check_only = false;
+  std::vector<std::string> unknown_variables;  // KVSTORE_* variables that name no setting
 };
 
 // Indicates that the process should exit without starting a node. `text` is either the help or
@@ -32,8 +35,8 @@ struct CliExit {
 };
 
 // Parses `arguments`, which exclude the program name, and reads the configuration and secret files
-// that they refer to.
+// that they refer to. `variables` is the environment, as NAME=VALUE items.
 [[nodiscard]] std::expected<CliOptions, CliExit> parse_command_line(
-    std::span<const std::string> arguments);
+    std::span<const std::string> arguments, std::span<const std::string> variables = {});
 
 }  // namespace kvcluster::kvstore

@@ -1,6 +1,7 @@
 // The kvstore program, which runs one node of a cluster.
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <atomic>
 #include <cstdio>
@@ -13,6 +14,7 @@
 #endif
 
 #include "kvstore/cli_options.hpp"
+#include "kvstore/config_check.hpp"
 #include "kvstore/ready_report.hpp"
 #include "kvstore/signals.hpp"
 #include "server/server.hpp"
@@ -47,12 +49,20 @@ void raise_open_file_limit() {
   static_cast<void>(::setrlimit(RLIMIT_NOFILE, &limit));  // a failure only limits the client count
 }
 
+std::vector<std::string> environment_variables() {
+  std::vector<std::string> variables;
+  for (char** variable = environ; *variable != nullptr; ++variable)
+    variables.emplace_back(*variable);
+  return variables;
+}
+
 Status report_ready(const server::Server& node, const kvstore::CliOptions& options) {
   if (!options.ports_file.empty()) {
     KV_TRY(kvstore::write_file_atomically(options.ports_file, kvstore::ready_json(node)));
   }
   std::printf("%s\n", kvstore::ready_line(node).c_str());
   std::fflush(stdout);
+  kvstore::notify_systemd();
   if (options.ready_fd >= 0) {
     KV_TRY(kvstore::write_and_close(options.ready_fd, kvstore::ready_json(node)));
   }
@@ -70,8 +80,17 @@ int main(int argc, char** argv) {
   MallocExtension::instance()->SetNumericProperty("tcmalloc.aggressive_memory_decommit", 1);
 #endif
   const std::vector<std::string> arguments(argv + 1, argv + argc);
-  const auto options = kvstore::parse_command_line(arguments);
+  const auto options = kvstore::parse_command_line(arguments, environment_variables());
   if (!options) return report_exit(options.error().code, options.error().text);
+  for (const std::string& name : options->unknown_variables) {
+    std::fprintf(stderr,
+                 "kvstore: warning: ignoring %s, which is not a setting (see kvstore --help)\n",
+                 name.c_str());
+  }
+  if (options->check_only) {
+    const auto report = kvstore::check_configuration(options->node);
+    return report ? report_exit(ExitCode::kStopped, *report) : report_exit(report.error());
+  }
 
   std::atomic<server::Server*> running = nullptr;
   kvstore::Signals signals;

@@ -8,6 +8,7 @@ kv_layer(server
     connected_client.cpp
     driver.cpp
     driver_status.cpp
+    file_watcher.cpp
     http_endpoints.cpp
     http_server.cpp
     logging/unreachable_log.cpp
@@ -20,6 +21,7 @@ kv_layer(server
     membership.cpp
     metrics.cpp
     node_config.cpp
+    password_file.cpp
     peer_network.cpp
     server.cpp
     subscribers.cpp

@@ -1,10 +1,8 @@
 #include "server/certificates.hpp"
 
 #include <fmt/format.h>
-#include <sys/stat.h>
 
 #include <algorithm>
-#include <asio/post.hpp>
 #include <utility>
 
 namespace kvcluster::server {
@@ -13,9 +11,6 @@ namespace {
 using std::chrono::days;
 using std::chrono::sys_seconds;
 
-// A change is loaded only after two polls agree, because the certificate and key files are not
-// replaced atomically.
-constexpr auto kCertificatePollInterval = std::chrono::seconds(2);
 constexpr auto kValidityCheckInterval = days(1);
 constexpr auto kExpiryWarningPeriod = days(14);
 constexpr auto kFailureLogInterval = std::chrono::minutes(1);
@@ -42,13 +37,14 @@ Certificates::Certificates(asio::io_context& io, const settings::NodeOptions& op
     : files_{options.tls_cert_file, options.tls_key_file, options.tls_ca_file},
       client_cert_optional_(options.tls_auth_clients == settings::TlsAuthClients::kOptional),
       log_(log),
-      io_(io),
       handshakes_(std::make_shared<net::TlsHandshakes>(
           io, worker_, net::TlsHandshakes::Options{},
           [this](const std::string& remote, const std::string& reason) {
             log_handshake_failure(remote, reason);
           })),
-      timer_(io) {}
+      timer_(io),
+      watcher_(io, {files_.certificate, files_.key, files_.ca},
+               [this] { return [this, loaded = load()] { install(loaded); }; }) {}
 
 Certificates::~Certificates() {
   timer_.cancel();
@@ -62,7 +58,6 @@ Result<std::unique_ptr<Certificates>> Certificates::open(asio::io_context& io,
                                                          node::EventLog& log) {
   if (options.tls_cert_file.empty()) return nullptr;
   std::unique_ptr<Certificates> certificates(new Certificates(io, options, log));
-  certificates->loaded_version_ = certificates->polled_version_ = certificates->file_version();
   LoadResult loaded = certificates->load();
   if (!loaded) return std::unexpected(std::move(loaded).error());
   certificates->current_ = std::move(*loaded);
@@ -76,38 +71,12 @@ Certificates::LoadResult Certificates::load() const {
   return net::ServerTls::load(files_, client_cert_optional_);
 }
 
-Certificates::FileVersion Certificates::file_version() const {
-  FileVersion version;
-  for (const std::string& path : {files_.certificate, files_.key, files_.ca}) {
-    struct stat info{};
-    if (path.empty() || ::stat(path.c_str(), &info) != 0) info = {};
-    version += fmt::format("{} {} {}.{};", info.st_ino, info.st_size, info.st_mtim.tv_sec,
-                           info.st_mtim.tv_nsec);
-  }
-  return version;
-}
-
 void Certificates::arm_timer() {
-  timer_.expires_after(kCertificatePollInterval);
+  timer_.expires_after(kValidityCheckInterval);
   timer_.async_wait([this, weak_alive = std::weak_ptr(alive_)](const std::error_code& error) {
     if (error || weak_alive.expired()) return;
     check_validity();
-    poll_files(/*force=*/false);
     arm_timer();
-  });
-}
-
-void Certificates::reload() { poll_files(/*force=*/true); }
-
-// Runs on the worker thread, because file access may block.
-void Certificates::poll_files(bool force) {
-  asio::post(worker_, [this, force, weak_alive = std::weak_ptr(alive_)] {
-    const FileVersion before = std::exchange(polled_version_, file_version());
-    if (!force && (polled_version_ == loaded_version_ || polled_version_ != before)) return;
-    loaded_version_ = polled_version_;
-    asio::post(io_, [this, weak_alive, loaded = load()] {
-      if (!weak_alive.expired()) install(loaded);
-    });
   });
 }
 
@@ -128,7 +97,6 @@ void Certificates::install(const LoadResult& loaded) {
   log_.info(fmt::format("reloaded the TLS certificate: valid until {} ({} days left)",
                         format_date(current_->not_after()), days_left()),
             {{"event", "certificate_renewed"}, {"days_left", days_left()}});
-  next_validity_check_ = {};
   check_validity();
 }
 
@@ -136,8 +104,6 @@ void Certificates::install(const LoadResult& loaded) {
 // expiry warning starts only in the last quarter.
 void Certificates::check_validity() {
   const sys_seconds now = now_seconds();
-  if (now < next_validity_check_) return;
-  next_validity_check_ = now + kValidityCheckInterval;
   const auto lifetime = current_->not_after() - current_->not_before();
   const auto warning_period = std::min<std::chrono::seconds>(kExpiryWarningPeriod, lifetime / 4);
   if (now < current_->not_before()) {

@@ -2,7 +2,7 @@
 // startup, and again when its files change or reload() is called. Invalid files are logged and the
 // current certificate stays in use. An approaching expiry is also logged.
 //
-// Thread-safety: use only on the reactor thread. Reloads and handshakes run on a worker thread.
+// Thread-safety: use only on the reactor thread. Reloads and handshakes run on worker threads.
 #pragma once
 
 #include <asio/io_context.hpp>
@@ -17,6 +17,7 @@
 #include "net/certificate_tls.hpp"
 #include "net/tls_handshakes.hpp"
 #include "node/event_log.hpp"
+#include "server/file_watcher.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::server {
@@ -35,21 +36,17 @@ class Certificates {
   [[nodiscard]] const std::shared_ptr<net::TlsHandshakes>& handshakes() const {
     return handshakes_;
   }
-  void reload();
+  void reload() { watcher_.reload(); }
 
   [[nodiscard]] std::uint64_t days_left() const;
 
  private:
   using LoadResult = Result<std::shared_ptr<const net::ServerTls>>;
-  // Identifies a version of the files by inode, size and modification time.
-  using FileVersion = std::string;
 
   Certificates(asio::io_context& io, const settings::NodeOptions& options, node::EventLog& log);
   [[nodiscard]] LoadResult load() const;
-  [[nodiscard]] FileVersion file_version() const;
 
   void arm_timer();
-  void poll_files(bool force);
   void install(const LoadResult& loaded);
   void check_validity();
   void log_handshake_failure(const std::string& remote, const std::string& reason);
@@ -57,19 +54,14 @@ class Certificates {
   const net::CertificateFiles files_;
   const bool client_cert_optional_;
   node::EventLog& log_;
-  asio::io_context& io_;
   asio::thread_pool worker_{1};
   std::shared_ptr<net::TlsHandshakes> handshakes_;
   std::shared_ptr<const net::ServerTls> current_;
   asio::steady_timer timer_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for handlers that outlive this
-  std::chrono::sys_seconds next_validity_check_{};
   std::chrono::steady_clock::time_point next_failure_log_{};
   std::uint64_t suppressed_failures_ = 0;
-
-  // Accessed only by the worker thread.
-  FileVersion loaded_version_;  // at the last load
-  FileVersion polled_version_;  // at the last poll
+  FileWatcher watcher_;
 };
 
 }  // namespace kvcluster::server

@@ -15,6 +15,7 @@
 #include "server/http_endpoints.hpp"
 #include "server/logging/crash_reporter.hpp"
 #include "server/node_config.hpp"
+#include "server/password_file.hpp"
 
 namespace kvcluster::server {
 
@@ -82,6 +83,7 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   driver->certificates_ = std::move(*certificates);
   KV_TRY(driver->node_.open());
   KV_TRY(driver->listen());
+  driver->password_watcher_ = watch_password_file(driver->io_, *driver, *driver->log_);
   return driver;
 }
 
@@ -145,6 +147,7 @@ Status Driver::listen() {
 void Driver::reload() {
   log_->reopen();
   if (certificates_) certificates_->reload();
+  if (password_watcher_) password_watcher_->reload();
 }
 
 void Driver::change_options(const settings::NodeOptions& options) {

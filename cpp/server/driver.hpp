@@ -48,7 +48,7 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
 
   [[nodiscard]] node::Node& node() { return node_; }
 
-  // Reopens the log file and reloads the TLS certificate.
+  // Reopens the log file and reloads the TLS certificate and the password file.
   void reload();
 
   // The ports bound by open(). http_port() is 0 if HTTP is disabled.
@@ -145,7 +145,8 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   Instant next_http_poll_{};
   bool polling_http_ = false;
   std::shared_ptr<const net::PeerTls> peer_tls_;
-  std::unique_ptr<Certificates> certificates_;  // null if client TLS is disabled
+  std::unique_ptr<Certificates> certificates_;     // null if client TLS is disabled
+  std::unique_ptr<FileWatcher> password_watcher_;  // null without a password file
 
   Clients clients_;
   Membership membership_;

@@ -57,7 +57,7 @@ class Server {
   [[nodiscard]] Result<std::string> why() const;
   // Transfers leadership to `to`, or to the best follower for kNoNode. Does nothing on a follower.
   void transfer_leadership(NodeId to);
-  // Reopens the log file and reloads the TLS certificate.
+  // Reopens the log file and reloads the TLS certificate and the password file.
   void reload();
 
  private:

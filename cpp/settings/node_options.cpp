@@ -8,6 +8,7 @@
 #include "net/endpoint.hpp"
 #include "net/peer_tls.hpp"
 #include "raft/configuration.hpp"
+#include "settings/secret_file.hpp"
 
 namespace kvcluster::settings {
 namespace {
@@ -61,6 +62,17 @@ Status check_peer_secret(const NodeOptions& options) {
                     "read and write all data. Start all nodes with the same --peer-secret-file "
                     "FILE. To generate a secret, run: head -c 32 /dev/urandom | base64",
                     options.host));
+  }
+  return {};
+}
+
+Status check_password(const NodeOptions& options) {
+  const std::vector<BytesView> passwords = split_secrets(options.password);
+  if (std::ranges::find_first_of(passwords, split_secrets(options.peer_secret)) !=
+      passwords.end()) {
+    return invalid_option(
+        "the password must differ from the peer secret, or any client could act as a member of the "
+        "cluster. To generate another secret, run: head -c 32 /dev/urandom | base64");
   }
   return {};
 }
@@ -160,6 +172,7 @@ Status check(const NodeOptions& options) {
   KV_TRY(check_peers(options));
   KV_TRY(check_join(options));
   KV_TRY(check_peer_secret(options));
+  KV_TRY(check_password(options));
   KV_TRY(check_tls(options));
   if (options.election_timeout.min > options.election_timeout.max ||
       options.heartbeat_interval >= options.election_timeout.min ||

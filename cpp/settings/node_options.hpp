@@ -1,5 +1,6 @@
-// The settings of a node and their defaults. They can be set on the command line, in a
-// configuration file or from Python. setting_table.hpp has their names, bounds and help texts.
+// The settings of a node and their defaults. They can be set on the command line, in the
+// environment, in a configuration file or from Python. setting_table.hpp has their names, bounds
+// and help texts.
 #pragma once
 
 #include <chrono>
@@ -93,7 +94,8 @@ struct NodeOptions {
 
   // --- clients ---
   FollowerMode follower_mode = FollowerMode::kProxy;
-  std::string password;  // empty if AUTH is not required
+  std::string password;       // one or two lines; empty if AUTH is not required
+  std::string password_file;  // the source of `password`, watched for changes; may be empty
   bool unlock_default_user = false;
   std::string tls_cert_file;  // empty disables client TLS
   std::string tls_key_file;

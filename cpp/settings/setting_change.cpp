@@ -8,6 +8,7 @@
 #include "base/check.hpp"
 #include "base/integer.hpp"
 #include "kv/commands/command.hpp"
+#include "settings/quantity.hpp"
 #include "settings/setting_text.hpp"
 
 namespace kvcluster::settings {
@@ -18,8 +19,7 @@ bool is_redis_name(const Setting& setting, BytesView name) {
 }
 
 template <typename Number>
-Status set_number(BytesView text, Number min, Number max, Number& value) {
-  const auto number = parse_integer(text);
+Status set_number(std::optional<std::int64_t> number, Number min, Number max, Number& value) {
   if (!number) {
     return fail(ErrorCode::kInvalidArgument, "argument couldn't be parsed into an integer");
   }
@@ -35,7 +35,7 @@ Status set_duration(const Setting& setting, Duration input_unit, BytesView text,
   const auto scale = static_cast<std::uint64_t>(input_unit / time_unit(setting));
   const std::uint64_t min = (setting.details.min + scale - 1) / scale;
   std::uint64_t count = 0;
-  KV_TRY(set_number(text, min, setting.details.max / scale, count));
+  KV_TRY(set_number(parse_duration(text, input_unit), min, setting.details.max / scale, count));
   value = static_cast<std::int64_t>(count) * input_unit;
   return {};
 }
@@ -70,9 +70,12 @@ Status change_setting(NodeOptions& options, BytesView name, BytesView text) {
   for_each_setting(options, [&]<typename Value>(const Setting& setting, Value& value) {
     if (&setting != target) return;
     if constexpr (std::is_same_v<Value, std::uint64_t>) {
-      status = set_number(text, setting.details.min, setting.details.max, value);
+      const bool is_size = BytesView(setting.unit) == "BYTES";
+      status = set_number(is_size ? parse_size(text) : parse_integer(text), setting.details.min,
+                          setting.details.max, value);
     } else if constexpr (std::is_same_v<Value, std::int64_t>) {
-      status = set_number(text, kNever, static_cast<std::int64_t>(setting.details.max), value);
+      status = set_number(parse_duration(text, time_unit(setting)), kNever,
+                          static_cast<std::int64_t>(setting.details.max), value);
     } else if constexpr (std::is_same_v<Value, Duration>) {
       const Duration unit =
           is_redis_name(setting, name) ? Duration(std::chrono::seconds(1)) : time_unit(setting);

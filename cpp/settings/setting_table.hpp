@@ -27,7 +27,7 @@ struct Details {
   // `min` and `max` are in the setting's unit. Signed settings also accept kNever.
   std::uint64_t min = 0;
   std::uint64_t max = UINT64_MAX;
-  std::size_t secret_lines = 0;   // if nonzero, the value is read from a file and never displayed
+  bool is_secret = false;         // the value is read from a file and never displayed
   const char* heading = nullptr;  // starts a new section in --help
   const char* redis = nullptr;    // Redis alias, under which durations are in seconds
   const char* python = nullptr;   // Python name, if it cannot be derived from `name`
@@ -163,7 +163,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       "--host is a loopback address. All nodes must use the same secret",
       Details{.argument_help = "The secret is read from the first line of FILE. During a rotation, "
                                "put the other secret on a second line, and the node accepts both",
-              .secret_lines = 2,
+              .is_secret = true,
               .python = "peer_secret"}}},
     {&NodeOptions::plain_peers,
      {"plain-peers", "",
@@ -199,8 +199,10 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       Details{.heading = "Clients"}}},
     {&NodeOptions::password,
      {"requirepass-file", "FILE", "Password that clients must send with AUTH",
-      Details{.argument_help = "The password is read from the first line of FILE",
-              .secret_lines = 1,
+      Details{.argument_help = "The password is read from the first line of FILE. During a "
+                               "rotation, put the other password on a second line, and the node "
+                               "accepts both. The file is reloaded when it changes",
+              .is_secret = true,
               .python = "password"}}},
     {&NodeOptions::unlock_default_user,
      {"unlock-default-user", "",

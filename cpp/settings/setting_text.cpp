@@ -17,12 +17,14 @@ std::vector<std::string> choices(BytesView unit) {
 }
 
 Duration time_unit(const Setting& setting) {
-  return BytesView(setting.unit) == "SECONDS" ? Duration(std::chrono::seconds(1))
-                                              : Duration(std::chrono::milliseconds(1));
+  const BytesView unit = setting.unit;
+  if (unit == "SECONDS") return std::chrono::seconds(1);
+  if (unit == "MICROSECONDS") return std::chrono::microseconds(1);
+  return std::chrono::milliseconds(1);
 }
 
 std::string text_of(const Setting& setting, const std::string& value) {
-  return setting.details.secret_lines > 0 && !value.empty() ? "(hidden)" : value;
+  return setting.details.is_secret && !value.empty() ? "(hidden)" : value;
 }
 
 std::string text_of(const Setting& /*setting*/, bool value) { return value ? "yes" : "no"; }

@@ -18,7 +18,7 @@ std::string name_of(BytesView unit, Enum value) {
   return choices(unit).at(static_cast<std::size_t>(value));
 }
 
-// Returns the unit of a duration setting: one second or one millisecond.
+// Returns the unit that a duration setting assumes for a bare number.
 [[nodiscard]] Duration time_unit(const Setting& setting);
 
 // A non-empty secret is formatted as "(hidden)".

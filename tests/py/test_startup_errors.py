@@ -86,7 +86,7 @@ def test_kvstore_rejects_invalid_arguments(
             "--seq",
         ),
         (("--port", "9001", "--client-id", "c", "--seq", "1", "get", "k"), EXIT_USAGE, "writes"),
-        (("--nodes", "127.0.0.1", "get", "k"), EXIT_USAGE, "127.0.0.1"),
+        (("--nodes", "127.0.0.1:x", "get", "k"), EXIT_USAGE, "127.0.0.1"),
         (("--port", "9001", "--password-file", "missing", "get", "k"), EXIT_USAGE, "missing"),
     ],
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",

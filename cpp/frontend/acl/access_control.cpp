@@ -9,6 +9,7 @@
 #include "base/check.hpp"
 #include "base/digest.hpp"
 #include "frontend/commands/command_docs.hpp"
+#include "settings/secret_file.hpp"
 
 namespace kvcluster::frontend {
 
@@ -26,20 +27,28 @@ void AccessControl::refresh(const kv::StateMachine* state) {
   users_ = state != nullptr ? state->users()
                             : std::make_shared<const kv::UserMap>(
                                   kv::UserMap{{Bytes(kv::kDefaultUser), kv::default_user()}});
-  default_ =
-      options_.unlock_default_user ? kv::default_user() : users_->find(kv::kDefaultUser)->second;
-  if (!options_.password.empty()) {
-    default_.any_password = false;
-    Bytes local_hash = password_hash(options_.password);
-    if (std::ranges::find(default_.passwords, local_hash) == default_.passwords.end()) {
-      default_.passwords.push_back(std::move(local_hash));
-    }
-  }
+  update_default_user();
   std::erase_if(permissions_, [this](const auto& cached) {
     const kv::User* const user = find(cached.first);
     return user == nullptr || user->selectors != cached.second->selectors();
   });
   changed_ = true;
+}
+
+void AccessControl::options_changed() {
+  if (users_ != nullptr) update_default_user();
+}
+
+void AccessControl::update_default_user() {
+  default_ =
+      options_.unlock_default_user ? kv::default_user() : users_->find(kv::kDefaultUser)->second;
+  if (!options_.password.empty()) default_.any_password = false;
+  for (const BytesView password : settings::split_secrets(options_.password)) {
+    Bytes hash = password_hash(password);
+    if (std::ranges::find(default_.passwords, hash) == default_.passwords.end()) {
+      default_.passwords.push_back(std::move(hash));
+    }
+  }
 }
 
 const kv::User* AccessControl::find(BytesView name) const {

@@ -20,12 +20,14 @@ class AccessControl {
  public:
   using Permissions = std::shared_ptr<const kv::UserPermissions>;
 
-  // `options` must outlive this object. It may change until the first refresh().
+  // `options` must outlive this object.
   explicit AccessControl(const settings::NodeOptions& options) : options_(options) {}
 
   // Loads the users from `state`, or keeps the current users if `state` is nullptr. Must be called
   // before any other method. Cheap if the users are unchanged.
   void refresh(const kv::StateMachine* state);
+  // Applies a changed password. As in Redis, authenticated connections stay authenticated.
+  void options_changed();
   // Returns true if the users have changed since the last call. The caller must then notify every
   // CommandPipeline.
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
@@ -52,6 +54,8 @@ class AccessControl {
   [[nodiscard]] Permissions permissions_for(BytesView name);
 
  private:
+  void update_default_user();
+
   const settings::NodeOptions& options_;
   std::shared_ptr<const kv::UserMap> users_;
   kv::User default_;

@@ -36,6 +36,10 @@ TEST(Addresses, ParsesCommaSeparatedList) {
   EXPECT_EQ(parse_addresses("a:1,2", "b"), (std::vector<Address>{{"a", 1}, {"b", 2}}));
 }
 
+TEST(Addresses, PortIsOptional) {
+  EXPECT_EQ(parse_addresses("a,[::1]", "b"), (std::vector<Address>{{"a", 9001}, {"::1", 9001}}));
+}
+
 TEST(Addresses, RejectsEmptyItem) { EXPECT_FALSE(parse_addresses("a:1,,b:2", "c")); }
 
 }  // namespace

@@ -18,23 +18,25 @@
 namespace kvcluster::kvstore {
 namespace {
 
+using Variables = std::vector<std::string>;
+
 // Parses space-separated arguments. `line` excludes the program name.
-std::expected<CliOptions, CliExit> parse(const std::string& line) {
+std::expected<CliOptions, CliExit> parse(const std::string& line, const Variables& variables = {}) {
   std::istringstream words(line);
   std::vector<std::string> arguments;
   for (std::string word; words >> word;) arguments.push_back(word);
-  return parse_command_line(arguments);
+  return parse_command_line(arguments, variables);
 }
 
-settings::NodeOptions parse_ok(const std::string& line) {
-  const auto options = parse(line);
+settings::NodeOptions parse_ok(const std::string& line, const Variables& variables = {}) {
+  const auto options = parse(line, variables);
   EXPECT_TRUE(options) << line << ": " << (options ? "" : options.error().text);
   return options ? options->node : settings::NodeOptions{};
 }
 
 // Expects parsing to fail and returns the one-line error message.
-std::string parse_error(const std::string& line) {
-  const auto options = parse(line);
+std::string parse_error(const std::string& line, const Variables& variables = {}) {
+  const auto options = parse(line, variables);
   EXPECT_FALSE(options) << line;
   if (options) return {};
   EXPECT_EQ(options.error().code, ExitCode::kUsage);
@@ -281,6 +283,80 @@ TEST(CliOptions, FlagsOverrideConfigFile) {
 TEST(CliOptions, RejectsUnknownConfigKey) {
   const TemporaryFile file("prot = 9002\n", 0600);
   EXPECT_TRUE(contains(parse_error("--config " + file.path()), "prot"));
+}
+
+TEST(CliOptions, RejectsRepeatedConfigKey) {
+  const TemporaryFile file("port = 1\nid = 1\nport = 2\n", 0600);
+  EXPECT_TRUE(contains(parse_error("--config " + file.path()), "'port' is set more than once"));
+}
+
+TEST(CliOptions, PathsInConfigFileAreRelativeToIt) {
+  const TemporaryFile password("secret\n", 0600);
+  const std::filesystem::path path = password.path();
+  const TemporaryFile file(
+      "data-dir = d\nlog-file = /l\nrequirepass-file = " + path.filename().string(), 0600);
+  const settings::NodeOptions node = parse_ok("--config " + file.path());
+  EXPECT_EQ(node.password_file, password.path());
+  EXPECT_EQ(node.data_dir, path.parent_path() / "d");
+  EXPECT_EQ(node.log_file, "/l");
+  EXPECT_EQ(parse_ok("--data-dir e --config " + file.path()).data_dir, "e");
+}
+
+TEST(CliOptions, UnitsWorkInEverySource) {
+  const TemporaryFile file("memory-bytes = \"1 GiB\"  # comment\nslowlog-log-slower-than = 2ms\n",
+                           0600);
+  const settings::NodeOptions node =
+      parse_ok("--election-timeout-ms 500ms-1.5s --config " + file.path(),
+               {"KVSTORE_SCRUB_INTERVAL_SECONDS=7d"});
+  EXPECT_EQ(node.memory_bytes, 1U << 30U);
+  EXPECT_EQ(node.slow_command_us, 2000);
+  EXPECT_EQ(node.election_timeout.max, std::chrono::milliseconds(1500));
+  EXPECT_EQ(node.scrub_interval, std::chrono::days(7));
+  EXPECT_EQ(parse_ok("--slowlog-log-slower-than -1").slow_command_us, -1);
+}
+
+TEST(CliOptions, RejectsInvalidQuantities) {
+  EXPECT_TRUE(contains(parse_error("--memory-bytes 1MiB"), "from 8MiB to 1TiB"));
+  EXPECT_TRUE(contains(parse_error("--max-data-bytes -1"), "must be a size"));
+  EXPECT_TRUE(contains(parse_error("--tcp-keepalive-seconds 500ms"), "steps of 1s"));
+  EXPECT_TRUE(contains(parse_error("--election-timeout-ms 100-2s"), "two units"));
+}
+
+TEST(CliOptions, EnvironmentRanksBetweenFlagsAndConfigFile) {
+  const TemporaryFile file("port = 1\npriority = 1\nseed = 1\nprimary = true\n", 0600);
+  const settings::NodeOptions node = parse_ok(
+      "--port=3 --peers 4",
+      {"KVSTORE_CONFIG=" + file.path(), "KVSTORE_PORT=2", "KVSTORE_PEERS=5,6", "KVSTORE_PRIORITY=2",
+       "KVSTORE_SEED=", "KVSTORE_PRIMARY=false", "KVSTORE_RETURN_POPS=true"});
+  EXPECT_EQ(node.port, 3);
+  EXPECT_EQ(node.peers.size(), 1U);
+  EXPECT_EQ(node.priority, 2U);
+  EXPECT_EQ(node.seed, 1U);
+  EXPECT_FALSE(node.primary);
+  EXPECT_TRUE(node.return_pops);
+}
+
+TEST(CliOptions, IgnoresVariablesThatAreNotSettings) {
+  const auto options = parse("", {"KVSTORE_PORT=tcp://10.0.0.1:1", "KVSTORE_PORT_1_TCP_PORT=1",
+                                  "KVSTORE_SERVICE_HOST=10.0.0.1", "KVCLUSTER_NODES=a:1",
+                                  "KVSTORE_VERSION=1", "KVSTORE_PROT=1"});
+  ASSERT_TRUE(options);
+  EXPECT_EQ(options->node.port, 9001);
+  EXPECT_EQ(options->unknown_variables, (Variables{"KVSTORE_VERSION", "KVSTORE_PROT"}));
+}
+
+TEST(CliOptions, ErrorNamesTheVariable) {
+  EXPECT_TRUE(contains(parse_error("", {"KVSTORE_MEMORY_BYTES=much"}), "KVSTORE_MEMORY_BYTES"));
+  EXPECT_TRUE(contains(parse_error("", {"KVSTORE_RETURN_POPS=maybe"}), "KVSTORE_RETURN_POPS"));
+}
+
+TEST(CliOptions, NoPasswordMayEqualAPeerSecret) {
+  const std::string shared(32, 's');
+  const TemporaryFile passwords("first\n" + shared, 0600);
+  const TemporaryFile secrets(std::string(32, 'x') + "\n" + shared, 0600);
+  EXPECT_TRUE(contains(parse_error("--requirepass-file " + passwords.path() +
+                                   " --peer-secret-file " + secrets.path()),
+                       "must differ from the peer secret"));
 }
 
 TEST(CliOptions, RejectsMissingConfigFile) {

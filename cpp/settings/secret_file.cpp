@@ -1,4 +1,4 @@
-#include "kvstore/secret_file.hpp"
+#include "settings/secret_file.hpp"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -8,15 +8,16 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <ranges>
 
 #include "base/bytes.hpp"
 
-namespace kvcluster::kvstore {
+namespace kvcluster::settings {
 namespace {
 
-Result<std::string> first_lines(BytesView text, std::size_t max_lines) {
+Result<std::string> first_lines(BytesView text) {
   std::string secrets;
-  for (std::size_t count = 0; count < max_lines; ++count) {
+  for (std::size_t count = 0; count < kMaxSecrets; ++count) {
     const BytesView line = text.substr(0, text.find_first_of("\r\n"));
     if (line.size() > kMaxSecretBytes) {
       return fail(ErrorCode::kInvalidArgument,
@@ -35,15 +36,14 @@ Result<std::string> first_lines(BytesView text, std::size_t max_lines) {
 
 }  // namespace
 
-Result<std::string> read_secret_file(BytesView flag, const std::string& path,
-                                     std::size_t max_lines) {
+Result<std::string> read_secret_file(BytesView flag, const std::string& path) {
   const auto invalid = [&](BytesView reason) {
     return fail(ErrorCode::kInvalidArgument, fmt::format("--{} {}: {}", flag, path, reason));
   };
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (fd < 0) return invalid(std::strerror(errno));
   struct stat info{};
-  std::string buffer(max_lines * (kMaxSecretBytes + 2), '\0');
+  std::string buffer(kMaxSecrets * (kMaxSecretBytes + 2), '\0');
   ssize_t size = -1;
   // Use fstat(), because the path may refer to a different file by now.
   const bool stat_ok = ::fstat(fd, &info) == 0;
@@ -58,10 +58,17 @@ Result<std::string> read_secret_file(BytesView flag, const std::string& path,
         fmt::format("the file is world-readable or world-writable; run chmod 600 {}", path));
   }
   if (size < 0) return invalid(std::strerror(read_error));
-  auto secrets =
-      first_lines(BytesView(buffer).substr(0, static_cast<std::size_t>(size)), max_lines);
+  auto secrets = first_lines(BytesView(buffer).substr(0, static_cast<std::size_t>(size)));
   if (!secrets) return invalid(secrets.error().context);
   return secrets;
 }
 
-}  // namespace kvcluster::kvstore
+std::vector<BytesView> split_secrets(BytesView secrets) {
+  std::vector<BytesView> lines;
+  for (const auto line : std::views::split(secrets, '\n')) {
+    if (!line.empty()) lines.emplace_back(line.begin(), line.end());
+  }
+  return lines;
+}
+
+}  // namespace kvcluster::settings

@@ -1,0 +1,24 @@
+// Reads passwords and secrets from a file that only its owner and group can access.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "base/result.hpp"
+
+namespace kvcluster::settings {
+
+// Returns the first kMaxSecrets non-empty lines of the file, joined by newlines.
+// Errors: kInvalidArgument, naming `flag`, if the file is missing, world-readable or
+// world-writable, if its first line is empty, or if a line exceeds kMaxSecretBytes.
+[[nodiscard]] Result<std::string> read_secret_file(BytesView flag, const std::string& path);
+
+// Returns the non-empty lines of `secrets`, as views into it.
+[[nodiscard]] std::vector<BytesView> split_secrets(BytesView secrets);
+
+inline constexpr std::size_t kMaxSecrets = 2;  // the old and the new secret of a rotation
+inline constexpr std::size_t kMaxSecretBytes = 512;
+
+}  // namespace kvcluster::settings
