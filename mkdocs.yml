@@ -22,6 +22,7 @@ theme:
 nav:
   - Home: index.md
   - Quick start: quickstart.md
+  - Installation: installation.md
   - Running the binaries: standalone.md
   - How it works, in pictures: pictures.md
   - Guide: guide.md
@@ -36,7 +37,18 @@ nav:
   - Compatibility with Redis: compatibility.md
   - Guarantees and limits: guarantees.md
   - Migrating from Redis: migration.md
-  - Operations: operations.md
+  - Operations:
+      - Overview: operations.md
+      - Secured cluster: runbooks/secured-setup.md
+      - Containers: runbooks/containers.md
+      - Kubernetes: runbooks/kubernetes.md
+      - Sizing: runbooks/sizing.md
+      - Monitoring: runbooks/monitoring.md
+      - Backup and restore: runbooks/backup.md
+      - Rotating secrets: runbooks/rotating-secrets.md
+      - Members: runbooks/members.md
+      - Restart and upgrade: runbooks/upgrades.md
+      - Recovery: runbooks/lost-quorum.md
   - Settings and metrics: settings.md
   - Troubleshooting: troubleshooting.md
   - Notebooks:

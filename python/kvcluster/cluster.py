@@ -64,11 +64,7 @@ copyreg.pickle(_BoundClass, lambda cls: (_bound_class, (cls.__bases__, cls.clust
 def _parse_nodes(nodes: Nodes, port: int) -> list[Address]:
     if not isinstance(nodes, str):
         return [parse_address(node) for node in nodes]
-    names = [name.strip() for name in nodes.split(",")]
-    return [
-        parse_address(name if name.count(":") == 1 or "]:" in name else f"{name}:{port}")
-        for name in names
-    ]
+    return [parse_address(name.strip(), port) for name in nodes.split(",")]
 
 
 def split_options(**options: Any) -> tuple[dict[str, Any], dict[str, Any]]:

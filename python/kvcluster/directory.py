@@ -8,15 +8,20 @@ from typing import TypeAlias
 
 Address: TypeAlias = tuple[str, int]
 
+DEFAULT_PORT = 9001
 _MAX_NODES = 64
 
 
-def parse_address(node: str | Address) -> Address:
+def parse_address(node: str | Address, default_port: int | None = None) -> Address:
     """Parses `"host:port"` or `"[::1]:port"`, or validates a pair.
+
+    The port is optional if `default_port` is given.
 
     Raises:
         ValueError: The host is missing, or the port is not in the range 1 to 65535.
     """
+    if default_port and isinstance(node, str) and node.count(":") != 1 and "]:" not in node:
+        node = f"{node}:{default_port}"
     host, port = node.rpartition(":")[::2] if isinstance(node, str) else node
     if not host or not str(port).isdecimal() or not 0 < int(port) < 65536:
         raise ValueError(f"invalid address {node!r}: expected host:port with a port of 1 to 65535")

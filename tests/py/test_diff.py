@@ -12,8 +12,8 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster, admin
+from kvcluster.certificates import Authority
 from kvcluster.errors import Unavailable
-from kvcluster.testing.certificates import Authority
 from kvcluster.testing.ports import ReservedPort
 from tests.compatibility.servers import redis_server
 

@@ -24,8 +24,8 @@ from both_clients import both_clients, maybe_await, using
 from conftest import StartCluster
 from kvcluster import Client, LocalCluster, Unavailable
 from kvcluster.asyncio import Client as AsyncClient
+from kvcluster.certificates import Authority, Certificate
 from kvcluster.native.binaries import find_binary
-from kvcluster.testing.certificates import Authority, Certificate
 from kvcluster.testing.ports import ReservedPort
 
 PEER_MAGIC = b"\x1bKVPEER"

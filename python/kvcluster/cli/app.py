@@ -15,12 +15,14 @@ from kvcluster.cli import (
     diff,
     export,
     import_command,
+    init,
     keys,
     lab,
     member,
     recover,
     repl,
     show,
+    status,
 )
 from kvcluster.cli.help_format import PlainUsage
 
@@ -34,11 +36,18 @@ app = typer.Typer(
     "3 not applied, 4 outcome unknown.",
 )
 
-for command in (cluster.up, cluster.status, cluster.down, repl.repl, keys.put, keys.get):
+for command in (cluster.up, status.status, cluster.down, repl.repl, keys.put, keys.get):
     app.command(cls=PlainUsage)(command)
 app.command("del", cls=PlainUsage)(keys.delete)
 
-for command in (backup.archive, backup.restore, recover.recover):
+for command in (
+    init.init,
+    status.leader,
+    status.transfer,
+    backup.archive,
+    backup.restore,
+    recover.recover,
+):
     app.command(rich_help_panel="Administration", cls=PlainUsage)(command)
 app.add_typer(backup.app, name="backup", rich_help_panel="Administration")
 app.add_typer(member.app, name="member", rich_help_panel="Administration")

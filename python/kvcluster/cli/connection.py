@@ -4,22 +4,47 @@ import inspect
 import os
 import ssl
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, is_dataclass
+from dataclasses import dataclass, is_dataclass, replace
 from pathlib import Path
-from typing import Annotated, Any, ClassVar
+from typing import Annotated, Any, ClassVar, Self
 
 import typer
 
+from kvcluster.admin.tls_connection import TlsConnection
 from kvcluster.cli.background import DEFAULT_DIRECTORY, BackgroundCluster
 from kvcluster.cli.help_format import in_range
+from kvcluster.cli.units import duration_option
 from kvcluster.client import Client
+from kvcluster.directory import DEFAULT_PORT, format_address, parse_address
 
-Seconds = Annotated[
-    float, typer.Option(metavar="SECONDS", help="Time limit in seconds.", callback=in_range(0.001))
-]
+Seconds = Annotated[float, duration_option("Time limit, in seconds or with a unit: 500ms, 2m.")]
+
+NODES_VARIABLE = "KVCLUSTER_NODES"
+_FLAGS = {
+    "user": "user",
+    "password_file": "password-file",
+    "ca": "cacert",
+    "cert": "cert",
+    "cert_key": "key",
+}
+
+
+def _variable(flag: str) -> str:
+    return f"KVCLUSTER_{flag.upper().replace('-', '_')}"
+
+
+def _environment() -> dict[str, Any]:
+    """Returns the fields of `Credentials` that the environment sets."""
+    return {
+        field: value if field == "user" else Path(value)
+        for field, flag in _FLAGS.items()
+        if (value := os.environ.get(_variable(flag)))
+    }
 
 
 def _option(name: str, metavar: str, description: str, **extra: Any) -> Any:
+    if (flag := name.removeprefix("--")) in (*_FLAGS.values(), "nodes"):
+        description += f" [env: {_variable(flag)}]"
     return typer.Option(
         name, metavar=metavar, help=description, rich_help_panel="Connection", **extra
     )
@@ -45,6 +70,14 @@ class Credentials:
         None
     )
 
+    def with_environment(self) -> Self:
+        """Takes the options that were not given from the environment."""
+        values = _environment()
+        return replace(self, **{name: values[name] for name in values if not getattr(self, name)})
+
+    def is_from_environment(self, field: str) -> bool:
+        return (field, getattr(self, field)) in _environment().items()
+
     def redis_options(self) -> dict[str, Any]:
         """Returns the equivalent redis-py options. Raises ValueError if a file is unusable."""
         return {"username": self.user, "password": self.password(), **self._tls_options()}
@@ -56,28 +89,35 @@ class Credentials:
             return file.read_text().partition("\n")[0]
         except OSError as error:
             raise ValueError(
-                f"{self._prefix}password-file {file} cannot be read: {error.strerror}"
+                f"{self._origin('password_file')} {file} cannot be read: {error.strerror}"
             ) from error
         except UnicodeDecodeError as error:
-            raise ValueError(f"{self._prefix}password-file {file} is not a text file") from error
+            raise ValueError(
+                f"{self._origin('password_file')} {file} is not a text file"
+            ) from error
 
     def tls_context(self) -> ssl.SSLContext | None:
         """Returns None if no TLS option is given."""
         if self.cert_key and not self.cert:
-            raise ValueError(f"{self._prefix}key needs {self._prefix}cert")
+            raise ValueError(f"{self._origin('cert_key')} needs {self._prefix}cert")
         if not (self.ca or self.cert):
             return None
-        option = f"{self._prefix}cacert {self.ca}"
+        option = f"{self._origin('ca')} {self.ca}"
         try:
             context = ssl.create_default_context(cafile=self.ca)
             if self.cert:
-                option = f"{self._prefix}cert {self.cert} or its key"
+                option = f"{self._origin('cert')} {self.cert} or its key"
                 context.load_cert_chain(self.cert, self.cert_key)
         except ssl.SSLError as error:
             raise ValueError(f"{option} is not a valid PEM file") from error
         except OSError as error:
             raise ValueError(f"{option} cannot be read: {error.strerror}") from error
         return context
+
+    def _origin(self, field: str) -> str:
+        """Returns the variable or flag that set a field, for error messages."""
+        flag = _FLAGS[field]
+        return _variable(flag) if self.is_from_environment(field) else self._prefix + flag
 
     def _tls_options(self) -> dict[str, Any]:
         # redis-py would report a bad file as a connection error of every node.
@@ -111,6 +151,9 @@ class SourceCredentials(Credentials):
         Path | None, _option("--source-key", "FILE", "Private key of --source-cert (PEM).")
     ] = None
 
+    def with_environment(self) -> Self:
+        return self  # The cluster's credentials must not be sent to the source.
+
 
 @dataclass(frozen=True, kw_only=True)
 class ConnectionOptions(Credentials):
@@ -122,11 +165,18 @@ class ConnectionOptions(Credentials):
             "--dir", "DIR", "Directory of a cluster from kvcluster up. [default: data/cluster]"
         ),
     ] = None
-    nodes: Annotated[str | None, _option("--nodes", "HOST:PORT,...", "Node addresses.")] = None
+    nodes: Annotated[
+        str | None, _option("--nodes", "HOST:PORT,...", "Node addresses. The default port is 9001.")
+    ] = None
     port: Annotated[
         int | None,
         _option("--port", "PORT", "Port of a node on this machine.", callback=in_range(1, 65535)),
     ] = None
+
+    def with_environment(self) -> Self:
+        if self.directory and os.environ.get(NODES_VARIABLE):
+            return self  # The environment describes another cluster.
+        return super().with_environment()
 
     def check_exclusive(self, others: Mapping[str, object]) -> None:
         """Raises ValueError if more than one option selects a cluster, counting `others`."""
@@ -135,20 +185,36 @@ class ConnectionOptions(Credentials):
         if len(given) > 1:
             raise ValueError(f"{' and '.join(given)} are mutually exclusive")
 
-    def addresses(self, *, include_stopped: bool = False) -> list[str]:
-        """Returns the given addresses, or else those of the background cluster."""
+    def background_cluster(self) -> BackgroundCluster | None:
+        """Returns the cluster from `kvcluster up`, or None if addresses select the cluster."""
         self.check_exclusive({})
-        if self.port is not None:
-            return [f"127.0.0.1:{self.port}"]
-        if self.nodes is not None:
-            return self.nodes.split(",")
+        if self.port is not None or self.nodes is not None:
+            return None
+        if self.directory is None and os.environ.get(NODES_VARIABLE):
+            return None
         if self.ca or self.cert:
             raise ValueError("TLS needs --nodes or --port, because kvcluster up does not enable it")
-        cluster = BackgroundCluster(self.directory or DEFAULT_DIRECTORY)
-        return cluster.addresses(include_stopped=include_stopped)
+        return BackgroundCluster(self.directory or DEFAULT_DIRECTORY)
+
+    def addresses(self, *, include_stopped: bool = False) -> list[str]:
+        """Returns the given addresses, or else those of the background cluster."""
+        if cluster := self.background_cluster():
+            return cluster.addresses(include_stopped=include_stopped)
+        if self.port is not None:
+            return [f"127.0.0.1:{self.port}"]
+        nodes = os.environ[NODES_VARIABLE] if self.nodes is None else self.nodes
+        if "://" in nodes:  # The message omits the URL, which may contain a password.
+            raise ValueError(f"--nodes and {NODES_VARIABLE} take HOST:PORT,... instead of a URL")
+        return [
+            format_address(parse_address(node.strip(), DEFAULT_PORT)) for node in nodes.split(",")
+        ]
 
     def client(self, timeout: float = 5.0) -> Client:
-        return Client(self.addresses(), timeout=timeout, **self.redis_options())
+        """Unlike `redis_options`, leaves the system's CAs in place for object storage."""
+        options: dict[str, Any] = {"nodes": self.addresses(), "timeout": timeout}
+        if self.tls_context():
+            options.update(connection_class=TlsConnection, make_context=self.tls_context)
+        return Client.from_url("redis://", username=self.user, password=self.password(), **options)
 
 
 def connects(command: Callable[..., None]) -> Callable[..., None]:
@@ -160,7 +226,7 @@ def connects(command: Callable[..., None]) -> Callable[..., None]:
     def run(**arguments: Any) -> None:
         for group in groups:
             values = {name: arguments.pop(f"{group.name}_{name}") for name in fields[group.name]}
-            arguments[group.name] = group.annotation(**values)
+            arguments[group.name] = group.annotation(**values).with_environment()
         command(**arguments)
 
     parameters = [parameter for parameter in declared if parameter not in groups]

@@ -1,29 +1,32 @@
 """`kvcluster diff`."""
 
 from collections import Counter
+from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
 
 from kvcluster import admin
 from kvcluster.cli import Exit, show
-from kvcluster.cli.connection import Credentials, SourceCredentials, connects
+from kvcluster.cli.connection import ConnectionOptions, Credentials, SourceCredentials, connects
 from kvcluster.cli.help_format import in_range
 from kvcluster.cli.progress import ProgressDisplay
+from kvcluster.cli.units import DAY, duration_option
 from kvcluster.testing.wording import format_count
-
-_DAY_SECONDS = 86400
 
 
 @connects
 def diff(
-    target_credentials: Credentials,
+    connection: ConnectionOptions,
     source_credentials: SourceCredentials,
     source: Annotated[
         str,
         typer.Argument(metavar="SOURCE", help="Server as redis://HOST:PORT (rediss:// for TLS)."),
     ],
-    target: Annotated[str, typer.Argument(metavar="TARGET", help="URL of the other server.")],
+    target: Annotated[
+        str | None,
+        typer.Argument(metavar="TARGET", help="URL of the other server. [default: the cluster]"),
+    ] = None,
     ignore: Annotated[
         list[admin.DifferenceKind] | None,
         typer.Option(
@@ -33,10 +36,8 @@ def diff(
     ] = None,
     ttl_tolerance: Annotated[
         float,
-        typer.Option(
-            metavar="SECONDS",
-            help="Accepted difference between expiry times.",
-            callback=in_range(0, _DAY_SECONDS),
+        duration_option(
+            "Accepted difference between expiry times.", default="1s", minimum=0, maximum=DAY
         ),
     ] = 1.0,
     limit: Annotated[
@@ -52,6 +53,11 @@ def diff(
     compared. Stop writes first for an exact result. The --source options apply to SOURCE, and the
     other connection options to TARGET.
     """
+    connection.check_exclusive({"TARGET": target})
+    if target is None:
+        target = ",".join(connection.addresses())
+    elif "@" in target and connection.is_from_environment("password_file"):
+        connection = replace(connection, user=None, password_file=None)
     found: Counter[str] = Counter()
     ignored: Counter[str] = Counter()
     keys = 0
@@ -67,7 +73,7 @@ def diff(
             target,
             ttl_tolerance=ttl_tolerance,
             source_options=_options(source_credentials),
-            target_options=_options(target_credentials),
+            target_options=_options(connection),
             progress=on_progress,
         ):
             if difference.kind in (ignore or ()):

@@ -5,6 +5,7 @@ import sys
 import redis
 
 from kvcluster.cli import Exit
+from kvcluster.cli.tls_hints import tls_hints
 from kvcluster.errors import CommandError, NotLeader, StorageError, Timeout, Unavailable
 from kvcluster.native.binaries import pip_install
 
@@ -54,4 +55,5 @@ def _message(error: Exception) -> str:
                 return (
                     f"this command needs the {extra} extra. Run: {pip_install(' '.join(packages))}"
                 )
-    return str(error)
+    hints = tls_hints(str(error)) if isinstance(error, (CommandError, Unavailable)) else []
+    return "\n".join([str(error), *hints])

@@ -15,8 +15,8 @@ import typer
 from kvcluster import admin
 from kvcluster.cli import Exit, show
 from kvcluster.cli.connection import ConnectionOptions, SourceCredentials, connects
-from kvcluster.cli.help_format import in_range
 from kvcluster.cli.progress import ProgressDisplay
+from kvcluster.cli.units import duration_option
 from kvcluster.client import Client
 from kvcluster.testing.wording import format_count
 
@@ -59,12 +59,7 @@ def import_(
         bool, typer.Option("--finish", help="End an unfinished import. It cannot be resumed.")
     ] = False,
     timeout: Annotated[
-        float,
-        typer.Option(
-            metavar="SECONDS",
-            help="Time to wait for an unavailable cluster or source.",
-            callback=in_range(0.001),
-        ),
+        float, duration_option("Time to wait for an unavailable cluster or source.", default="1m")
     ] = 60.0,
 ) -> None:
     """Import the data of Redis or Valkey.

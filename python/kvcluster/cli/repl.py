@@ -45,7 +45,7 @@ def repl(
         raise ValueError("--history only applies to lines typed at a terminal")
     connection.check_exclusive({"--cluster": cluster})
     if cluster is not None:
-        if connection != ConnectionOptions():
+        if connection != ConnectionOptions().with_environment():
             raise ValueError("--cluster starts a cluster that has no password and no TLS")
         run_on_temporary_cluster(cluster, timeout=timeout, history=history)
         return

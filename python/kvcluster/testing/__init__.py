@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING
 from kvcluster._lazy import lazy_exports
 
 if TYPE_CHECKING:
+    from kvcluster.certificates import Authority
     from kvcluster.native.check import NotLinearizable, assert_linearizable
     from kvcluster.native.history import History
-    from kvcluster.testing.certificates import Authority
     from kvcluster.testing.chaos import ChaosOptions, run_chaos
     from kvcluster.testing.link_faults import LinkQuality
     from kvcluster.testing.local_cluster import LocalCluster
@@ -32,7 +32,7 @@ else:
         {
             "kvcluster.native.check": ["NotLinearizable", "assert_linearizable"],
             "kvcluster.native.history": ["History"],
-            "kvcluster.testing.certificates": ["Authority"],
+            "kvcluster.certificates": ["Authority"],
             "kvcluster.testing.chaos": ["ChaosOptions", "run_chaos"],
             "kvcluster.testing.link_faults": ["LinkQuality"],
             "kvcluster.testing.local_cluster": ["LocalCluster"],

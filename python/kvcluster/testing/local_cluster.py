@@ -18,7 +18,6 @@ from typing import Literal
 from kvcluster.directory import Address
 from kvcluster.errors import NodeFailed, Unavailable
 from kvcluster.native.binaries import find_binary
-from kvcluster.testing.certificates import Authority
 from kvcluster.testing.cluster_faults import ClusterFaults
 from kvcluster.testing.disk_faults import LIBRARY, DiskFaults
 from kvcluster.testing.guard import Guard
@@ -51,7 +50,7 @@ class LocalCluster(ClusterFaults):
         faults: Enable network and disk fault injection. Disable it for benchmarks.
         network: `proxy` routes peer traffic through this process. `namespaces` cuts links in the
             kernel instead. It requires root and `ip`, sets a password, and cannot degrade links.
-        tls: Require TLS from clients. The attribute `authority` is the CA. Requires `openssl`.
+        tls: Require TLS from clients. The attribute `authority` is the CA.
         seed: Random seed for link faults.
         follower_mode: `proxy`, `redirect` or `reject`.
         election_timeout_ms: Minimum and maximum election timeout.
@@ -363,6 +362,8 @@ class LocalCluster(ClusterFaults):
         self._prepare_disk(node)
 
     def _prepare_tls(self) -> None:
+        from kvcluster.certificates import Authority  # cryptography is slow to import.
+
         self.authority = Authority(self.directory / "tls")
         hosts = {"localhost", "127.0.0.1", *map(self._host, self.ids)}
         certificate = self.authority.issue("node", hosts=sorted(hosts))

@@ -1,14 +1,13 @@
 """Runs many comparisons concurrently over one connection to each server."""
 
 import re
-import socket
-import ssl
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 import hiredis
 import redis
 
+from kvcluster.admin.tls_connection import TlsConnection
 from kvcluster.cluster import split_options, split_url
 from kvcluster.directory import Address
 from kvcluster.errors import Unavailable
@@ -22,18 +21,6 @@ Steps = Generator[tuple[Command | None, Command | None], tuple[Any, Any], T]
 _DEFAULTS = {"host": "localhost", "port": 6379, "socket_connect_timeout": 5, "socket_timeout": 60}
 # The stub of hiredis allows only commands without arguments.
 _pack: Callable[[Any], bytes] = hiredis.pack_command
-
-
-class _TlsConnection(redis.Connection):
-    """Uses a given context. `redis.SSLConnection` always trusts the system's CAs as well."""
-
-    def __init__(self, ssl_context: ssl.SSLContext, **options: Any) -> None:
-        super().__init__(**options)  # type: ignore[no-untyped-call]
-        self._context = ssl_context
-
-    def _connect(self) -> socket.socket:
-        plain = super()._connect()  # type: ignore[no-untyped-call]
-        return self._context.wrap_socket(plain, server_hostname=self.host)
 
 
 def _parse_url(role: str, url: str) -> tuple[list[Address], dict[str, Any]]:
@@ -63,8 +50,8 @@ class Server:
     def __init__(self, role: str, url: str, overrides: Mapping[str, Any]) -> None:
         addresses, options = _parse_url(role, url)
         options.update(overrides, protocol=2)
-        if "ssl_context" in options:
-            options["connection_class"] = _TlsConnection
+        if context := options.pop("ssl_context", None):
+            options.update(connection_class=TlsConnection, make_context=lambda: context)
         self.db: int = options.get("db", 0)
         for host, port in addresses:
             self._name = f"the {role} ({host}:{port})"

@@ -1,0 +1,12 @@
+"""Advice for TLS errors."""
+
+_TLS_HINTS = {
+    "requires TLS": "Set --cacert or KVCLUSTER_CACERT to the cluster's CA certificate.",
+    "ALERT_CERTIFICATE_REQUIRED": "The server needs a client certificate. Use --cert and --key.",
+    "ALERT_UNKNOWN_CA": "The server does not trust the CA of the client certificate.",
+}
+
+
+def tls_hints(error: str) -> list[str]:
+    """Returns advice for the TLS problems that an error message mentions."""
+    return [hint for symptom, hint in _TLS_HINTS.items() if symptom in error]
