@@ -1,7 +1,7 @@
 """Validates the files in deploy/ and prints each tool's result.
 
-Run by ./dev lint: yamllint, the schemas of compose and Kubernetes, systemd-analyze, promtool.
-Checks that need a running node are in tests/py/test_deploy.py.
+Run by ./dev lint: yamllint, the schemas of Compose and the chart, systemd-analyze, promtool.
+Checks that need a running node are in tests/py/test_deploy*.py and tests/deployment.
 """
 
 import argparse
@@ -42,9 +42,11 @@ def check_schemas() -> bool:
     compose = run(
         *(venv_program("check-jsonschema"), "--builtin-schema", "vendor.compose-spec"),
         DEPLOY / "docker" / "compose.yaml",
+        ROOT / "demo" / "chat" / "compose.yaml",
     )
-    manifests = sorted((DEPLOY / "kubernetes").glob("*.yaml"))
-    return run(venv_program("kubernetes-validate"), "--strict", *manifests) and compose
+    chart = DEPLOY / "helm" / "kvcluster"
+    schema = ("--schemafile", chart / "values.schema.json")
+    return run(venv_program("check-jsonschema"), *schema, chart / "values.yaml") and compose
 
 
 def check_units() -> bool:
@@ -53,7 +55,7 @@ def check_units() -> bool:
         units = []
         for unit in sorted([*UNIT.parent.glob("*.service"), *UNIT.parent.glob("*.timer")]):
             units.append(Path(folder) / unit.name)
-            units[-1].write_text(unit.read_text().replace("/usr/local/bin/kvstore", "/bin/true"))
+            units[-1].write_text(re.sub(r"(?m)^(Exec\w+=)\S+", r"\1/bin/true", unit.read_text()))
         analyze = ("systemd-analyze", "--no-pager")
         verified = run(*analyze, "verify", "--man=no", *units)
         offline = ("--offline=true", f"--threshold={MAX_EXPOSURE}")

@@ -1,7 +1,6 @@
 """Builds and audits the wheel, then uses it in an empty environment."""
 
 import fcntl
-import json
 import os
 import re
 import subprocess
@@ -15,6 +14,8 @@ from pathlib import Path
 import pytest
 from elftools.elf.dynamic import DynamicSection
 from elftools.elf.elffile import ELFFile
+
+from conftest import import_ci_script
 
 # The first test compiles the wheel unless the package was already built.
 pytestmark = pytest.mark.timeout(1200)
@@ -178,9 +179,42 @@ def test_wheel_requires_only_system_libraries(wheel: Path) -> None:
     assert required - first_party - MANYLINUX_LIBRARIES == set()
 
 
-def test_auditwheel_reports_manylinux_tag(wheel: Path) -> None:
-    report = run(sys.executable, "-m", "auditwheel", "show", "--json", wheel, cwd=wheel.parent)
-    assert json.loads(report)["overall_tag"].startswith("manylinux_2_"), report
+def test_build_tree_is_hardened(wheel: Path, repository: Path) -> None:
+    build = repository / BUILD
+    files = [*(build / name for name in PROGRAMS), *build.glob("bindings/_core*.so")]
+    hardening = import_ci_script(repository, "hardening")
+    assert all(map(hardening.is_elf, files))
+    assert hardening.audit(files) == []
+
+
+@pytest.fixture(scope="module")
+def artifacts(wheel: Path, repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Packages the wheel like ./dev release, which fails unless all of its files are hardened."""
+    directory = tmp_path_factory.mktemp("dist")
+    run(sys.executable, repository / ".ci/release.py", wheel, directory, cwd=directory)
+    return directory
+
+
+def test_release_wheel_has_manylinux_tag(artifacts: Path) -> None:
+    [wheel] = artifacts.glob("*.whl")
+    assert "-manylinux_2_" in wheel.name
+
+
+def test_tarball_ignores_libraries_in_current_directory(artifacts: Path, tmp_path: Path) -> None:
+    run("tar", "--strip-components=1", "-xf", *artifacts.glob("*.tar.gz"), cwd=tmp_path)
+    (tmp_path / "libstdc++.so.6").write_text("not a library")
+    for program in ("kvstore", "kv_client", "kv_bench"):
+        assert run(tmp_path / "bin" / program, "--help", cwd=tmp_path)
+
+
+def test_debian_package_contains_server_and_units(artifacts: Path, tmp_path: Path) -> None:
+    [package] = artifacts.glob("*.deb")
+    run("dpkg-deb", "--extract", package, ".", cwd=tmp_path)
+    version = run("dpkg-deb", "--field", package, "Version", cwd=tmp_path).strip()
+    assert version in run(tmp_path / "usr/bin/kvstore", "--version", cwd=tmp_path)
+    assert "libc6 (>= " in run("dpkg-deb", "--field", package, "Depends", cwd=tmp_path)
+    units = {unit.name for unit in (tmp_path / "lib/systemd/system").iterdir()}
+    assert units >= {"kvstore.service", "kvcluster-backup.service", "kvcluster-backup.timer"}
 
 
 def test_wheel_includes_all_dependency_licenses(wheel: Path, repository: Path) -> None:
