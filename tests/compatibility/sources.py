@@ -46,10 +46,10 @@ def fetch_redis(work_dir: Path) -> Path:
     return fetch_redis(work_dir)
 
 
-def fetch_conda_program(work_dir: Path, package: str) -> Path:
-    """Installs `package` (NAME=VERSION) from conda-forge, and returns its program NAME."""
+def fetch_conda_program(work_dir: Path, package: str, name: str = "") -> Path:
+    """Installs `package` (NAME=VERSION) from conda-forge, and returns its program `name` or NAME."""
     prefix = work_dir / package.replace("=", "-")
-    program = prefix / "bin" / package.partition("=")[0]
+    program = prefix / "bin" / (name or package.partition("=")[0])
     if not program.exists():
         installer = shutil.which("micromamba") or shutil.which("conda")
         if installer is None:

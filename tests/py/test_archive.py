@@ -10,8 +10,9 @@ import fsspec
 import pytest
 
 from conftest import StartCluster
-from kvcluster import Corruption, LocalCluster
+from kvcluster import Corruption, LocalCluster, admin
 from kvcluster.admin.archive import Archiver, restore_archive
+from kvcluster.admin.archive_catalog import Catalog
 
 
 def idle_timestamp(cluster: LocalCluster) -> datetime:
@@ -55,8 +56,8 @@ def test_resumed_archive_restores_to_any_index(start_cluster: StartCluster, tmp_
         indices = []
         for number in range(4):
             client.put("k", number)
-            Archiver(client, url, backup_every=0 if number == 2 else 1000).step()
             indices.append(client.hash().index)
+            Archiver(client, url, backup_every=0 if number == 2 else 1000).step()
     for number, index in enumerate(indices):
         info = restore_archive(url, tmp_path / f"at-{number}", index=index)
         assert info.index == index
@@ -95,12 +96,65 @@ def test_archiver_takes_backup_after_log_compaction(
             what="log compaction",
             timeout=20,
         )
+        applied = client.hash().index
         archiver.step()
-        assert archiver.last_index == client.hash().index
+        assert archiver.last_index == applied
+    before, after = admin.archive_ranges(tmp_path / "archive")
+    assert before.end < gap_time.astimezone() < after.start
+    assert restore_archive(tmp_path / "archive", tmp_path / "edge", at=before.end).index == last
     assert restore_archive(tmp_path / "archive", tmp_path / "node").keys == 300
     with pytest.raises(Corruption, match=f"has a gap.*entry {last} is the last one"):
         restore_archive(tmp_path / "archive", tmp_path / "lost", at=gap_time)
     assert restore_archive(tmp_path / "archive", tmp_path / "first", index=last).keys == 0
+
+
+def test_range_of_idle_cluster_keeps_growing(start_cluster: StartCluster, tmp_path: Path) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    with cluster.client() as client:
+        client.put("k", "v")
+        archiver = Archiver(client, tmp_path / "archive")
+        archiver.step()
+        archiver.step()
+        idle = idle_timestamp(cluster)
+        with pytest.raises(ValueError, match="ends at"):
+            restore_archive(tmp_path / "archive", tmp_path / "node", at=idle)
+        assert archiver.step() is False
+    assert restore_archive(tmp_path / "archive", tmp_path / "node", at=idle).keys == 1
+
+
+def test_missing_last_log_file_is_detected(start_cluster: StartCluster, tmp_path: Path) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    with cluster.client() as client:
+        archiver = Archiver(client, tmp_path)
+        archiver.step()
+        client.put("k", "v")
+        archiver.step()
+    max(tmp_path.glob("log-*")).unlink()
+    with pytest.raises(Corruption, match="has a gap"):
+        restore_archive(tmp_path, tmp_path / "node")
+
+
+def test_retention_of_encrypted_archive_keeps_the_whole_period(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    identity, recipient = admin.generate_key()
+    archive = tmp_path / "archive"
+    cluster = start_cluster(nodes=1, faults=False)
+    with cluster.client() as client:
+        archiver = Archiver(client, archive, backup_every=0, recipients=[recipient])
+        for number in range(4):
+            client.put(f"key-{number}", "v")
+            if number == 2:
+                cutoff = idle_timestamp(cluster)
+            archiver.step()
+        with pytest.raises(ValueError, match="--recipient"):
+            Archiver(client, archive)
+    Catalog(archive).prune((datetime.now() - cutoff).total_seconds())
+    data = [file for file in sorted(archive.iterdir()) if not file.suffix]
+    assert [file.name[:3] for file in data] == ["bac"] * 3 + ["log"] * 2
+    assert all(file.read_bytes().startswith(b"age-") for file in data)
+    assert len(admin.archive_ranges(archive)) == 1
+    assert restore_archive(archive, tmp_path / "node", at=cutoff, identities=[identity]).keys == 3
 
 
 def test_archive_command_fails_fast_on_bad_credentials(

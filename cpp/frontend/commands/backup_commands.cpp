@@ -5,14 +5,20 @@
 //   READ backup offset   returns the next chunk, which is empty at the end
 //   END backup           releases the backup
 //   LOG index            returns the next index and committed entries (replica/log_frames.hpp)
+//   STORED               records on all nodes that a backup has reached its storage
 #include <fmt/format.h>
 
+#include <array>
 #include <optional>
+#include <string>
 
 #include "base/integer.hpp"
+#include "frontend/commands/data_commands.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
+#include "kv/commands/generic/config_command.hpp"
 #include "kv/error_line.hpp"
+#include "kv/state/cluster_settings.hpp"
 #include "replica/log_frames.hpp"
 
 namespace kvcluster::frontend {
@@ -76,9 +82,17 @@ void send_log(const CommandCall& call, Index from) {
       {kv::Reply::integer(static_cast<std::int64_t>(next.value())), kv::Reply::bulk(frames)}));
 }
 
+void record_stored_backup(const CommandCall& call) {
+  const std::string seconds = std::to_string(call.context.view.wall() / 1000);
+  const std::array<BytesView, 2> setting = {kv::kLastBackupSetting, seconds};
+  submit_log_request(call, {kv::encode_settings(setting).value()});
+}
+
 }  // namespace
 
 void run_backup(const CommandCall& call) {
+  if (call.args.size() == 2 && equals_ignoring_case(call.args[1], "stored"))
+    return record_stored_backup(call);
   if (call.args.size() == 3 && equals_ignoring_case(call.args[1], "log")) {
     const auto from = parse_non_negative(call.args[2]);
     if (!from || *from == 0)
@@ -90,8 +104,8 @@ void run_backup(const CommandCall& call) {
   auto request = parse_backup_request(call.args);
   if (!request) {
     return call.replies.send_error(
-        "ERR syntax error; use KV.BACKUP BEGIN [index], READ backup offset, END backup, or "
-        "LOG index");
+        "ERR syntax error; use KV.BACKUP BEGIN [index], READ backup offset, END backup, "
+        "LOG index, or STORED");
   }
   if (const auto error = not_serving_error(call.context.view))
     return call.replies.send_error(*error);

@@ -87,6 +87,7 @@ constexpr SubcommandHelp kSubcommandHelp[] = {
     {"KV.BACKUP", "END <backup>", "Release a backup."},
     {"KV.BACKUP", "LOG <index>", "Return committed log entries, starting at <index>."},
     {"KV.BACKUP", "READ <backup> <offset>", "Return a chunk of a backup."},
+    {"KV.BACKUP", "STORED", "Set the time of the last stored backup to now."},
 
     {"KV.MEMBER", "JOIN <address>[,<address> ...] [REPLACING <id>]",
      "Make this empty node join a cluster."},

@@ -55,7 +55,7 @@ std::span<const LocalCommand> local_commands() {
        run_hello},
       {"info", "[section [section ...]]", kDangerous, "server",
        "Returns information and statistics about this node.", run_info, kQueue},
-      {"kv.backup", "BEGIN|END|LOG|READ [index|backup [offset]]", kAdmin, "kvcluster",
+      {"kv.backup", "BEGIN|END|LOG|READ|STORED [index|backup [offset]]", kAdmin, "kvcluster",
        "Streams a consistent backup in chunks, or the log entries that follow it.", run_backup},
       {"kv.member", "JOIN|LIST|MOVE|REMOVE [value [value ...]]", kAdmin, "kvcluster",
        "Lists or changes the cluster membership.", run_member},

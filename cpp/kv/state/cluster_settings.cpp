@@ -33,6 +33,7 @@ Result<Bytes> validate_session_timeout(BytesView value) {
 constexpr ClusterSetting kClusterSettings[] = {
     {"hash-max-listpack-entries", "512", validate_count, "hash-max-ziplist-entries"},
     {"hash-max-listpack-value", "64", validate_count, "hash-max-ziplist-value"},
+    {kLastBackupSetting, "0", validate_count},
     {"list-compress-depth", "0", validate_count},
     {"list-max-listpack-size", "-2", validate_integer, "list-max-ziplist-size"},
     {kNotifySetting, "", normalize_event_classes},

@@ -25,6 +25,7 @@ from kvcluster.admin.migration.diff.keyspace import diff
 from kvcluster.replies import Member
 
 __all__ = [
+    "ArchiveRange",
     "Archiver",
     "BackupInfo",
     "Difference",
@@ -38,6 +39,7 @@ __all__ = [
     "RedisImport",
     "RedisSource",
     "UpgradeStatus",
+    "archive_ranges",
     "backup_directory",
     "check_rdb",
     "check_redis",
@@ -45,10 +47,12 @@ __all__ = [
     "export_rdb",
     "finish_import",
     "finish_upgrade",
+    "generate_key",
     "import_rdb",
     "inspect_directory",
     "members",
     "move_member",
+    "record_backup",
     "recover",
     "remove_member",
     "restore_archive",
@@ -60,14 +64,16 @@ __all__ = [
 
 if TYPE_CHECKING:
     from kvcluster.admin.archive import Archiver, restore_archive
+    from kvcluster.admin.archive_catalog import ArchiveRange, archive_ranges
     from kvcluster.admin.backup import restore_backup, verify_backup
+    from kvcluster.admin.encryption import generate_key
     from kvcluster.admin.migration.export import ExportReport, export_rdb
     from kvcluster.admin.migration.follow import FollowStatus, RedisImport, check_redis
     from kvcluster.admin.migration.rdb_file import check_rdb, import_rdb
     from kvcluster.admin.migration.snapshot import RdbReport
     from kvcluster.admin.migration.source import RedisSource
     from kvcluster.admin.migration.writer import ImportFailed, finish_import
-    from kvcluster.admin.online_backup import take_backup
+    from kvcluster.admin.online_backup import record_backup, take_backup
     from kvcluster.admin.recovery import Omit, backup_directory, inspect_directory, recover
     from kvcluster.native.backup import BackupInfo
 else:
@@ -75,14 +81,16 @@ else:
         __name__,
         {
             "kvcluster.admin.archive": ["Archiver", "restore_archive"],
+            "kvcluster.admin.archive_catalog": ["ArchiveRange", "archive_ranges"],
             "kvcluster.admin.backup": ["restore_backup", "verify_backup"],
+            "kvcluster.admin.encryption": ["generate_key"],
             "kvcluster.admin.migration.export": ["ExportReport", "export_rdb"],
             "kvcluster.admin.migration.follow": ["FollowStatus", "RedisImport", "check_redis"],
             "kvcluster.admin.migration.rdb_file": ["check_rdb", "import_rdb"],
             "kvcluster.admin.migration.snapshot": ["RdbReport"],
             "kvcluster.admin.migration.source": ["RedisSource"],
             "kvcluster.admin.migration.writer": ["ImportFailed", "finish_import"],
-            "kvcluster.admin.online_backup": ["take_backup"],
+            "kvcluster.admin.online_backup": ["record_backup", "take_backup"],
             "kvcluster.admin.recovery": [
                 "Omit",
                 "backup_directory",

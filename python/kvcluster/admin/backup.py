@@ -5,12 +5,18 @@ includes expiry times and client sessions, so a write retried after a restore is
 """
 
 import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
 from typing import IO
 
 import zstandard
 
 from kvcluster import _core
-from kvcluster.admin.storage import Location, reading
+from kvcluster.admin.backup_series import list_backups
+from kvcluster.admin.encryption import Read, decrypting
+from kvcluster.admin.migration.snapshot import Progress
+from kvcluster.admin.storage import Location, is_directory, reading
 from kvcluster.native.backup import BackupInfo, backup_info, restore, verify
 
 
@@ -33,25 +39,37 @@ class BackupWriter:
         return info
 
 
-def verify_backup(source: Location) -> BackupInfo:
+def verify_backup(
+    source: Location, *, identities: Sequence[str] = (), progress: Progress = lambda *_: None
+) -> BackupInfo:
     """Reads a backup and recomputes its hashes. Needs no cluster.
 
     Args:
-        source: A file, `-` for standard input, or a URL such as `s3://bucket/key`.
+        source: A file, `-` for standard input, or a URL such as `s3://bucket/key`. A directory
+            that `kvcluster backup` writes to stands for its newest backup.
+        identities: The age private keys to try if the backup is encrypted.
+        progress: Called with the phase, the bytes processed in it, and the total if it is known.
 
     Raises:
+        ValueError: No identity decrypts the backup.
         Corruption: The file is corrupt, truncated or not a backup.
         StorageError: The file cannot be read, or a newer version wrote it.
 
     >>> verify_backup("monday.kvbackup").keys  # doctest: +SKIP
     1200
     """
-    with reading(source) as read:
+    with _open(source, identities, progress) as read:
         return verify(read)
 
 
 def restore_backup(
-    source: Location, data_dir: str | os.PathLike[str], *, node: int = 1, min_revision: int = 0
+    source: Location,
+    data_dir: str | os.PathLike[str],
+    *,
+    node: int = 1,
+    min_revision: int = 0,
+    identities: Sequence[str] = (),
+    progress: Progress = lambda *_: None,
 ) -> BackupInfo:
     """Creates the first data directory of a new cluster from a backup.
 
@@ -64,13 +82,36 @@ def restore_backup(
         node: The ID of the node that will use the directory.
         min_revision: Lower bound for the revisions (key version numbers) of new writes. Revisions
             always exceed the backup's index and the Unix time in microseconds at the first start.
+        identities: As in `verify_backup`.
+        progress: As in `verify_backup`.
 
     Raises:
-        ValueError: `data_dir` is not empty.
+        ValueError: `data_dir` is not empty, or no identity decrypts the backup.
         Corruption: As in `verify_backup`.
         StorageError: As in `verify_backup`, or the disk is full.
 
     >>> restore_backup("monday.kvbackup", "data/new/node-1")  # doctest: +SKIP
     """
-    with reading(source) as read:
+    with _open(source, identities, progress) as read:
         return restore(read, data_dir, node=node, min_revision=min_revision)
+
+
+@contextmanager
+def _open(source: Location, identities: Sequence[str], progress: Progress) -> Iterator[Read]:
+    if is_directory(source):
+        backups = list_backups(source)
+        if not backups:
+            raise ValueError(f"{source} has no backup named <time>.kvbackup. Give a file name")
+        source = backups[-1].location
+    with reading(source) as read_stored, decrypting(read_stored, identities) as read:
+        total = Path(source).stat().st_size if Path(source).is_file() else None
+        done = 0
+
+        def read_with_progress(size: int) -> bytes:
+            nonlocal done
+            data = read(size)
+            done += len(data)
+            progress("Unpacking", done, total)
+            return data
+
+        yield read_with_progress

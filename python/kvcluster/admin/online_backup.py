@@ -1,6 +1,6 @@
 """Backups of a running cluster."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 
 import redis
@@ -9,6 +9,7 @@ from redis.exceptions import AuthenticationError, NoPermissionError
 from redis.retry import Retry
 
 from kvcluster.admin.backup import BackupWriter
+from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.storage import Location, is_stream, writing
 from kvcluster.client import Client
 from kvcluster.directory import Address, format_address
@@ -25,7 +26,11 @@ _RECONNECT = Retry(ConstantBackoff(0.5), retries=10)
 
 
 def take_backup(
-    client: Client, target: Location, *, progress: Callable[[int, int], object] | None = None
+    client: Client,
+    target: Location,
+    *,
+    recipients: Sequence[str] = (),
+    progress: Callable[[int, int], object] | None = None,
 ) -> BackupInfo:
     """Writes a consistent backup that includes every write acknowledged before the call.
 
@@ -35,6 +40,7 @@ def take_backup(
         client: A client of the cluster.
         target: A file, `-` for standard output, or a URL such as `s3://bucket/key`. An existing
             file is replaced only when the backup is complete.
+        recipients: The age public keys to encrypt to. The default is no encryption.
         progress: Called with the bytes received so far and the estimated total.
 
     Raises:
@@ -52,7 +58,11 @@ def take_backup(
     for address, _ in sources:
         received = 0
         try:
-            with writing(target) as file, client.node_client(address) as node:
+            with (
+                writing(target) as stored,
+                encrypting(stored, recipients) as file,
+                client.node_client(address) as node,
+            ):
                 writer = BackupWriter(file)
                 for chunk, total in _chunks(node, min_index):
                     writer.write(chunk)
@@ -69,6 +79,14 @@ def take_backup(
                     f"the backup on standard output is incomplete: {failures[-1]}"
                 ) from error
     raise Unavailable(f"no node could provide a backup: {'; '.join(failures)}")
+
+
+def record_backup(client: Client) -> None:
+    """Sets `kvcluster_last_backup_timestamp_seconds` to now. Call it once a backup is stored.
+
+    >>> record_backup(client)  # doctest: +SKIP
+    """
+    client.execute_command("KV.BACKUP", "STORED")
 
 
 def _sources(client: Client, failures: list[str]) -> list[tuple[Address, NodeStatus]]:

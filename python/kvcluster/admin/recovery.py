@@ -13,6 +13,7 @@ from pathlib import Path
 from kvcluster import _core
 from kvcluster._core.raft import MemberRole
 from kvcluster.admin.backup import BackupWriter
+from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.member_probe import Finding, MemberProbe, Presence
 from kvcluster.admin.safe_path import check_no_links
 from kvcluster.admin.storage import Location, writing
@@ -217,7 +218,11 @@ def recover(
 
 
 def backup_directory(
-    path: str | os.PathLike[str], target: Location, *, omit: Omit | None = None
+    path: str | os.PathLike[str],
+    target: Location,
+    *,
+    omit: Omit | None = None,
+    recipients: Sequence[str] = (),
 ) -> BackupInfo:
     """Writes a backup of a stopped node's data directory, which is not changed.
 
@@ -227,6 +232,7 @@ def backup_directory(
         path: The data directory.
         target: As in `take_backup`.
         omit: As in `recover`.
+        recipients: As in `take_backup`.
 
     Raises:
         Unavailable: The node is running.
@@ -237,7 +243,7 @@ def backup_directory(
     >>> backup_directory("data/cluster/node-3", "monday.kvbackup")  # doctest: +SKIP
     """
     source = _replay(path, omit)
-    with writing(target) as file:
+    with writing(target) as stored, encrypting(stored, recipients) as file:
         writer = BackupWriter(file)
         source.write_to(writer.write)
         return writer.finish()

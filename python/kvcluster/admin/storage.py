@@ -2,10 +2,11 @@
 
 import errno
 import os
+import re
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, Any, TypeAlias
 
@@ -15,6 +16,10 @@ from kvcluster.native.binaries import pip_install
 Location: TypeAlias = str | os.PathLike[str]
 """A path, `-` for a standard stream, or an fsspec URL such as `s3://bucket/key`."""
 
+# These packages raise errors that do not derive from OSError.
+_STORAGE_PACKAGES = {"aiobotocore", "aiohttp", "botocore", "fsspec", "gcsfs", "google", "s3fs"}
+_PARTIAL_FILE = re.compile(r"\.(.+)\.\w+\.part")
+
 
 def is_remote(location: Location) -> bool:
     return "://" in os.fspath(location)
@@ -22,6 +27,32 @@ def is_remote(location: Location) -> bool:
 
 def is_stream(location: Location) -> bool:
     return os.fspath(location) == "-"
+
+
+def is_directory(location: Location) -> bool:
+    """Returns whether a location ends with a slash or is an existing directory."""
+    if os.fspath(location).endswith("/"):
+        return True
+    if not is_remote(location):
+        return not is_stream(location) and Path(location).is_dir()
+    # Credentials may allow access to an object but no listing.
+    with _storage_errors("open", location), suppress(PermissionError):
+        filesystem, path = _remote(location)
+        return bool(filesystem.isdir(path))
+    return False
+
+
+def make_directory(location: Location) -> None:
+    """Creates a local directory if it is missing. Object storage needs none."""
+    if not is_remote(location):
+        with _storage_errors("create", location):
+            Path(location).mkdir(parents=True, exist_ok=True)
+
+
+def final_name(name: str) -> str:
+    """Maps the temporary file of a killed writer to its intended name. Other names are kept."""
+    match = _PARTIAL_FILE.fullmatch(name)
+    return match[1] if match else name
 
 
 def join(directory: Location, name: str) -> str:
@@ -55,6 +86,8 @@ def replacing(path: Path) -> Iterator[IO[bytes]]:
     """Replaces a local file atomically and durably. A link at `path` is replaced, not followed."""
     if path.is_dir():
         raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR))
+    if path.is_char_device() or path.is_block_device() or path.is_fifo():
+        raise OSError(errno.EINVAL, "Not a regular file")
     descriptor, name = tempfile.mkstemp(prefix=f".{path.name}.", suffix=".part", dir=path.parent)
     try:
         with os.fdopen(descriptor, "wb") as file:
@@ -93,31 +126,66 @@ def reading(location: Location) -> Iterator[Callable[[int], bytes]]:
             raise Corruption(f"cannot use {location}: {error}") from error
 
 
-def list_directory(location: Location) -> list[str]:
-    """Returns the sorted file names. A missing directory counts as empty."""
-    with _storage_errors("list", location):
-        try:
-            if not is_remote(location):
-                return sorted(file.name for file in Path(location).iterdir())
+def read_file(location: Location) -> bytes:
+    """Reads a small file in one request, so that it may be replaced concurrently."""
+    with _storage_errors("read", location):
+        if not is_remote(location):
+            return Path(location).read_bytes()
+        filesystem, path = _remote(location)
+        return bytes(filesystem.cat_file(path))
+
+
+def list_directory(location: Location) -> dict[str, int]:
+    """Returns the size of each file, sorted by name. A missing directory counts as empty."""
+    sizes = {}
+    with _storage_errors("list", location), suppress(FileNotFoundError, NotADirectoryError):
+        if is_remote(location):
             filesystem, path = _remote(location)
-            return sorted(name.rpartition("/")[2] for name in filesystem.ls(path, detail=False))
-        except FileNotFoundError:
-            return []
+            for entry in filesystem.ls(path, detail=True):
+                sizes[entry["name"].rpartition("/")[2]] = entry["size"]
+        else:
+            for file in Path(location).iterdir():
+                with suppress(FileNotFoundError):  # A writer has renamed its temporary file.
+                    sizes[file.name] = file.stat().st_size
+    return dict(sorted(sizes.items()))
+
+
+def delete(directory: Location, names: Sequence[str]) -> None:
+    for location in (join(directory, name) for name in names):
+        with _storage_errors("delete", location), suppress(FileNotFoundError):
+            if is_remote(location):
+                filesystem, path = _remote(location)
+                filesystem.rm_file(path)  # A bulk delete would not report denied objects.
+            else:
+                Path(location).unlink()
 
 
 @contextmanager
 def _storage_errors(action: str, location: Location) -> Iterator[None]:
     try:
         yield
-    except OSError as error:
-        raise StorageError(f"cannot {action} {location}: {error.strerror or error}") from error
+    except Exception as error:
+        package = type(error).__module__.partition(".")[0]
+        if not isinstance(error, OSError) and package not in _STORAGE_PACKAGES:
+            raise
+        raise StorageError(f"cannot {action} {location}: {_reason(error, location)}") from error
+
+
+def _reason(error: Exception, location: Location) -> str:
+    if isinstance(error, FileNotFoundError) and is_remote(location):
+        return "No such bucket or object"
+    reason = str(getattr(error, "strerror", None) or error)
+    if os.fspath(location).startswith("s3://") and getattr(error, "errno", None) is None:
+        variables = "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL"
+        return f"{reason.rstrip('.')}. Check {variables}"
+    return reason
 
 
 def _remote(url: Location) -> tuple[Any, str]:
     try:
         import fsspec
 
-        filesystem, path = fsspec.core.url_to_fs(os.fspath(url), skip_instance_cache=True)
+        filesystem, path = fsspec.core.url_to_fs(os.fspath(url), use_listings_cache=False)
     except ImportError as error:
         command = pip_install("fsspec s3fs gcsfs")
         raise StorageError(f"cannot open {url}: {error}. For S3 or GCS, run: {command}") from error

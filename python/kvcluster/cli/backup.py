@@ -2,33 +2,44 @@
 
 from __future__ import annotations
 
+import os
 import signal
+import sys
 import threading
-from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
+from rich import filesize
 from typer.core import TyperGroup
 
 from kvcluster import admin
+from kvcluster.admin.archive_catalog import format_time, is_archive
+from kvcluster.admin.backup_series import list_backups, new_backup_location, prune_backups
 from kvcluster.admin.safe_path import private_directory
+from kvcluster.admin.storage import is_directory, is_stream, join, make_directory
 from kvcluster.cli import show
 from kvcluster.cli.background import DEFAULT_DIRECTORY
+from kvcluster.cli.backup_options import (
+    At,
+    Directory,
+    File,
+    Identity,
+    Keep,
+    Recipients,
+    public_keys,
+    read_keys,
+)
 from kvcluster.cli.connection import ConnectionOptions, connects
 from kvcluster.cli.help_format import PlainUsage, in_range
 from kvcluster.cli.progress import ProgressDisplay
 from kvcluster.cli.recover import MinRevision, Skip, StopBefore, loss_report
+from kvcluster.cli.units import duration_option
 from kvcluster.errors import CommandError, KvError
 from kvcluster.testing.wording import format_count
 
-_TIME_FORMATS = ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M:%S.%f"]
 _ACCESS_DENIED = ("NOAUTH", "WRONGPASS", "NOPERM")
-
-File = Annotated[
-    str, typer.Argument(metavar="FILE", help="Path, - for a pipe, or URL such as s3://bucket/key.")
-]
 
 
 class _TakeByDefault(TyperGroup):
@@ -40,7 +51,7 @@ class _TakeByDefault(TyperGroup):
 
 app = typer.Typer(
     cls=_TakeByDefault,
-    help="Take or verify a backup. `backup FILE` is short for `backup take FILE`.",
+    help="Take, list or verify backups. `backup FILE` is short for `backup take FILE`.",
     no_args_is_help=True,
 )
 
@@ -50,6 +61,8 @@ app = typer.Typer(
 def take(
     connection: ConnectionOptions,
     file: File,
+    keep: Keep = None,
+    recipients: Recipients = None,
     data_dir: Annotated[
         Path | None, typer.Option(metavar="DIR", help="Data directory of a stopped node.")
     ] = None,
@@ -60,30 +73,91 @@ def take(
 
     The backup of a cluster has every write that was acknowledged before it began. The data is read
     from a follower if possible, and the cluster keeps serving clients. FILE is replaced when the
-    backup is complete.
+    backup is complete. If FILE is a directory or ends with a slash, the backup is stored in it
+    under the current time. --keep never deletes the three newest backups.
     """
     connection.check_exclusive({"--data-dir": data_dir})
-    if data_dir is not None:
+    if (skip or stop_before) and data_dir is None:
+        raise ValueError("--skip and --stop-before need --data-dir")
+    keys = public_keys(recipients)
+    target = _backup_location(file)
+    if keep is not None and target == file:
+        raise ValueError(f"--keep needs a directory, such as backups/, got {file}")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the unfinished file.
+    if data_dir is None:
+        info = _backup_cluster(connection, target, keys)
+    else:
         omit = admin.Omit(skip or (), stop_before)
         for line in loss_report(data_dir, omit):
             show.note(line)
-        info = admin.backup_directory(data_dir, file, omit=omit)
-    elif skip or stop_before:
-        raise ValueError("--skip and --stop-before need --data-dir")
-    else:
-        info = _backup_cluster(connection, file)
-    show.note(f"{'standard output' if file == '-' else file}: {_describe(info)}")
+        info = admin.backup_directory(data_dir, target, omit=omit, recipients=keys)
+    name = "standard output" if is_stream(target) else target
+    show.note(f"{name}: {_describe(info)}{', encrypted' if keys else ''}")
+    if keep is not None:
+        for expired in prune_backups(file, target, keep):
+            show.note(f"deleted {join(file, expired)}")
 
 
-def _backup_cluster(connection: ConnectionOptions, file: str) -> admin.BackupInfo:
-    with connection.client() as client, ProgressDisplay() as progress:
-        return admin.take_backup(client, file, progress=partial(progress, "Backing up"))
+def _backup_location(file: str) -> str:
+    if is_stream(file) and sys.stdout.isatty():
+        raise ValueError("a backup is binary. Redirect standard output, or give a file name")
+    if not is_directory(file):
+        return file
+    make_directory(file)
+    return new_backup_location(file)
+
+
+def _backup_cluster(connection: ConnectionOptions, file: str, keys: list[str]) -> admin.BackupInfo:
+    with connection.client() as client:
+        with ProgressDisplay() as progress:
+            report = partial(progress, "Backing up")
+            info = admin.take_backup(client, file, recipients=keys, progress=report)
+        if not is_stream(file):  # The rest of a pipeline may still fail.
+            try:
+                admin.record_backup(client)
+            except KvError as error:
+                show.note(f"warning: the backup is stored, but its time was not recorded: {error}")
+    return info
+
+
+@app.command("list", cls=PlainUsage)
+def list_(target: Directory) -> None:
+    """List the backups in a directory, or the time ranges that an archive can restore."""
+    ranges, backups = admin.archive_ranges(target), list_backups(target)
+    if not ranges and not backups:
+        raise ValueError(f"{target} is not an archive, and has no backup named <time>.kvbackup")
+    for number, each in enumerate(ranges):
+        if number:
+            show.line("gap")
+        show.line(
+            f"{format_time(each.start)} to {format_time(each.end)}  "
+            f"entries {each.first_index} to {each.last_index}"
+        )
+    for backup in backups:
+        show.line(f"{backup.time:%FT%TZ}  {filesize.decimal(backup.size):>9}  {backup.location}")
 
 
 @app.command(cls=PlainUsage)
-def verify(file: File) -> None:
+def keygen(
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="New file for the private key.")],
+) -> None:
+    """Create a key pair for encrypted backups, and print the public key."""
+    identity, recipient = admin.generate_key()
+    file.touch(0o600, exist_ok=False)
+    with file.open("w") as stream:
+        print(f"# public key: {recipient}\n{identity}", file=stream, flush=True)
+        os.fsync(stream)
+    show.note(f"Keep {file} safe. Backups cannot be restored without it. The key for --recipient:")
+    show.line(recipient)
+
+
+@app.command(cls=PlainUsage)
+def verify(file: File, identity: Identity = None) -> None:
     """Recompute the hashes of a backup. Exit with 1 if it is corrupt or truncated."""
-    info = admin.verify_backup(file)
+    if is_archive(file):
+        raise ValueError(f"{file} is an archive. To verify it, restore it into a new directory")
+    with ProgressDisplay() as progress:
+        info = admin.verify_backup(file, identities=read_keys(identity), progress=progress)
     show.line(f"Backup OK: {_describe(info)}; {format_count(info.sessions, 'session')}")
     show.line(f"cluster {info.cluster}")
     show.line(f"state   {info.state}")
@@ -94,26 +168,28 @@ def verify(file: File) -> None:
 @connects
 def archive(
     connection: ConnectionOptions,
-    target: Annotated[str, typer.Argument(help="Directory, or URL such as s3://bucket/name.")],
+    target: Directory,
     every: Annotated[
-        float,
-        typer.Option(
-            metavar="SECONDS", help="Seconds between polls of the log.", callback=in_range(0.1)
-        ),
+        float, duration_option("Interval between polls of the log.", default="5s", minimum=0.1)
     ] = 5.0,
-    backup_hours: Annotated[
-        float, typer.Option(metavar="HOURS", help="Hours between backups.", callback=in_range(0.01))
-    ] = 24.0,
+    backup_every: Annotated[
+        float, duration_option("Interval between base backups.", default="1d", minimum=1)
+    ] = 86_400.0,
+    keep: Keep = None,
+    recipients: Recipients = None,
 ) -> None:
     """Archive the log of a cluster until Ctrl-C, for point-in-time restore.
 
-    Restore with `kvcluster restore TARGET --at "2026-12-01 14:03"`.
+    `kvcluster backup list TARGET` shows the time range. Restore with
+    `kvcluster restore TARGET --at 2026-12-01T14:03:00Z`.
     """
     stop = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: stop.set())
     with connection.client(30.0) as client:
-        archiver = admin.Archiver(client, target, backup_every=backup_hours * 3600)
+        archiver = admin.Archiver(
+            client, target, backup_every=backup_every, keep=keep, recipients=public_keys(recipients)
+        )
         previous_failure = None
         while not stop.is_set():
             failure = _try_step(archiver)
@@ -151,15 +227,7 @@ def restore(
         int,
         typer.Option("--id", metavar="ID", help="Node ID for --data-dir.", callback=in_range(1)),
     ] = 1,
-    at: Annotated[
-        datetime | None,
-        typer.Option(
-            metavar="TIME",
-            help="Restore the data as it was at this local time, given as "
-            "'YYYY-MM-DD HH:MM' with optional seconds. Requires an archive.",
-            formats=_TIME_FORMATS,
-        ),
-    ] = None,
+    at: At = None,
     index: Annotated[
         int | None,
         typer.Option(
@@ -169,25 +237,27 @@ def restore(
         ),
     ] = None,
     min_revision: MinRevision = 0,
+    identity: Identity = None,
 ) -> None:
     """Create a new cluster from a backup or an archive.
 
     Writes the data directory of one node, and never overwrites data. Start that node, and any
-    number of others with empty directories. They copy the data from it.
+    number of others with empty directories. They copy the data from it. If FILE is a directory of
+    backups, the newest one is restored.
     """
-    from kvcluster.admin.archive import is_archive
-
     if data_dir is not None and directory is not None:
         raise ValueError("--dir and --data-dir are mutually exclusive")
     if data_dir is None and node != 1:
         raise ValueError("--id needs --data-dir")
     target = data_dir or _first_data_dir(directory or DEFAULT_DIRECTORY)
-    if at or index or is_archive(file):
-        info = admin.restore_archive(
-            file, target, node=node, index=index, at=at, min_revision=min_revision
+    from_archive = partial(admin.restore_archive, index=index, at=at)
+    run = from_archive if at or index or is_archive(file) else admin.restore_backup
+    keys = read_keys(identity)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the unfinished directory.
+    with ProgressDisplay() as progress:
+        info = run(
+            file, target, node=node, min_revision=min_revision, identities=keys, progress=progress
         )
-    else:
-        info = admin.restore_backup(file, target, node=node, min_revision=min_revision)
     show.line(f"restored into {target}: {_describe(info)}")
     if data_dir is not None:
         show.line(
@@ -205,4 +275,4 @@ def _first_data_dir(directory: Path) -> Path:
 
 def _describe(info: admin.BackupInfo) -> str:
     keys = format_count(info.keys, "key")
-    return f"{keys} as of entry {info.index} of term {info.term}, {info.time:%F %T} UTC"
+    return f"{keys} as of entry {info.index} of term {info.term}, {format_time(info.time)}"

@@ -8,8 +8,9 @@ from typing import Annotated
 import typer
 
 from kvcluster import admin
+from kvcluster.admin.archive_catalog import format_time
 from kvcluster.cli import show
-from kvcluster.cli.backup import File
+from kvcluster.cli.backup_options import File, Identity, Recipients, public_keys, read_keys
 from kvcluster.cli.connection import ConnectionOptions, connects
 from kvcluster.cli.progress import ProgressDisplay
 from kvcluster.testing.wording import format_count
@@ -23,6 +24,8 @@ def export(
         str | None,
         typer.Option(metavar="FILE", help="Backup or archive to export instead of a cluster."),
     ] = None,
+    recipients: Recipients = None,
+    identity: Identity = None,
     new_listpacks: Annotated[
         bool,
         typer.Option(
@@ -44,13 +47,24 @@ def export(
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the temporary files.
     with ExitStack() as stack, ProgressDisplay() as progress:
         source = stack.enter_context(connection.client()) if backup is None else backup
-        report = admin.export_rdb(source, file, new_listpacks=new_listpacks, progress=progress)
+        report = admin.export_rdb(
+            source,
+            file,
+            new_listpacks=new_listpacks,
+            recipients=public_keys(recipients),
+            identities=read_keys(identity),
+            progress=progress,
+        )
     contents = format_count(report.keys, "key")
     if count := report.libraries:
         contents += f" and {count} function {'library' if count == 1 else 'libraries'}"
     show.note(
         f"{'standard output' if file == '-' else file}: {contents} as of entry "
-        f"{report.snapshot.index}, {report.snapshot.time:%F %T} UTC"
+        f"{report.snapshot.index}, {format_time(report.snapshot.time)}"
     )
+    if recipients:
+        show.note(
+            "The file is encrypted. Before loading it, run: age --decrypt --identity KEY FILE"
+        )
     for warning in report.warnings:
         show.note(f"warning: {warning}")

@@ -5,20 +5,23 @@ The export restores it into a temporary directory and reads the keys from there.
 """
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from kvcluster import _core
-from kvcluster.admin.archive import is_archive, restore_archive
+from kvcluster.admin.archive import restore_archive
+from kvcluster.admin.archive_catalog import is_archive
+from kvcluster.admin.backup import restore_backup
+from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.migration.diff.difference import quote
 from kvcluster.admin.migration.snapshot import Progress
 from kvcluster.admin.online_backup import take_backup
-from kvcluster.admin.storage import Location, is_remote, is_stream, reading, writing
+from kvcluster.admin.storage import Location, is_remote, is_stream, writing
 from kvcluster.client import Client
-from kvcluster.native.backup import BackupInfo, restore
+from kvcluster.native.backup import BackupInfo
 from kvcluster.testing.wording import format_count
 
 
@@ -46,6 +49,8 @@ def export_rdb(
     target: Location,
     *,
     new_listpacks: bool = False,
+    recipients: Sequence[str] = (),
+    identities: Sequence[str] = (),
     progress: Progress = lambda *_: None,
 ) -> ExportReport:
     """Writes a consistent snapshot as an RDB file that Redis 7.0 and later and Valkey load.
@@ -59,6 +64,8 @@ def export_rdb(
             file is replaced only when the export is complete.
         new_listpacks: Encode streams for Redis 8.8 and Valkey 9.1 instead of older servers. This
             affects only strings of three exact lengths, and a warning reports them.
+        recipients: The age public keys to encrypt the file to. The temporary copy is unencrypted.
+        identities: The age private keys to try if the backup is encrypted.
         progress: Called with the phase, the bytes processed in it, and the total if it is known.
 
     Raises:
@@ -75,7 +82,8 @@ def export_rdb(
     if path and not isinstance(source, Client) and path == _local_path(source):
         raise ValueError(f"the export would overwrite the backup {source}. Choose another file")
     with (
-        writing(target) as file,
+        writing(target) as stored,
+        encrypting(stored, recipients) as file,
         TemporaryDirectory(prefix=".export-", dir=path.parent if path else None) as scratch,
     ):
         if isinstance(source, Client):
@@ -83,7 +91,8 @@ def export_rdb(
             take_backup(source, backup, progress=partial(progress, "Downloading"))
             source = backup
         data_dir = f"{scratch}/state"
-        snapshot = _unpack(source, data_dir, progress)
+        restore = restore_archive if is_archive(source) else restore_backup
+        snapshot = restore(source, data_dir, identities=identities, progress=progress)
         written = 0
 
         def write(chunk: bytes) -> None:
@@ -100,25 +109,6 @@ def export_rdb(
 
 def _local_path(location: Location) -> Path | None:
     return None if is_stream(location) or is_remote(location) else Path(location).resolve()
-
-
-def _unpack(source: Location, data_dir: str, progress: Progress) -> BackupInfo:
-    if is_archive(source):
-        progress("Replaying the archive", 0, None)
-        return restore_archive(source, data_dir)
-    with reading(source) as read:
-        path = _local_path(source)
-        total = path.stat().st_size if path and path.is_file() else None
-        done = 0
-
-        def read_with_progress(size: int) -> bytes:
-            nonlocal done
-            data = read(size)
-            done += len(data)
-            progress("Unpacking", done, total)
-            return data
-
-        return restore(read_with_progress, data_dir)
 
 
 def _warnings(summary: _core.backup.ExportSummary, *, new_listpacks: bool) -> Iterator[str]:
