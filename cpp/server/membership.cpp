@@ -120,6 +120,7 @@ void Membership::maintain(Instant now) {
     next_join_warning_ = now + kJoinWarningInterval;
     log_.warn(peers_.formation().explain(), {{"event", "join_delayed"}});
   }
+  if (replica_ == nullptr && peers_.local().options().join_existing) return;
   // The members are expected to refuse a node that was removed.
   if (peers_.removal().sender() != kNoNode) return unreachable_log_.reset();
   unreachable_log_.update(now, peer_states(), replica_ == nullptr);

@@ -10,9 +10,9 @@ namespace {
 
 constexpr Duration kInitialLogInterval = std::chrono::seconds(10);
 constexpr Duration kMaxLogInterval = std::chrono::minutes(10);
-// Shorter outages are not logged. They are normal when nodes start together or a link reconnects.
+// Shorter outages are not logged. They are normal when nodes start, join or restart.
 constexpr Duration kFormingGracePeriod = std::chrono::milliseconds(200);
-constexpr Duration kGracePeriod = std::chrono::seconds(1);
+constexpr Duration kGracePeriod = std::chrono::seconds(3);
 
 }  // namespace
 
