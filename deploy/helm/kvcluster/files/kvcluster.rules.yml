@@ -1,0 +1,1 @@
+../../../prometheus/kvcluster.rules.yml

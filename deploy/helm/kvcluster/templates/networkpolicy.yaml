@@ -1,0 +1,18 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- $own := dict "podSelector" (dict "matchLabels" (include "kvcluster.labels" . | fromYaml)) }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "kvcluster.name" . }}
+  {{- include "kvcluster.metadata" . | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "kvcluster.memberLabels" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 9001}]
+      from: {{ append (.Values.networkPolicy.clients | default list) $own | toJson }}
+    - ports: [{port: 9101}]
+      from: {{ append (.Values.networkPolicy.monitors | default list) $own | toJson }}
+{{- end }}

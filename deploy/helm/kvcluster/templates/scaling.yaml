@@ -1,0 +1,49 @@
+{{- $name := include "kvcluster.name" . }}
+{{- with (lookup "v1" "ConfigMap" .Release.Namespace $name).data }}
+{{- range untilStep (int .members) (int $.Values.members) 1 }}
+{{- $claim := printf "data-%s-%d" $name . }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- fail (printf "The volume %s belongs to a removed member. Delete it first: kubectl -n %s delete pvc %s" $claim $.Release.Namespace $claim) }}
+{{- end }}
+{{- end }}
+{{- end }}
+# The hook runs before this ConfigMap is updated, so it reads the previous size.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  {{- include "kvcluster.metadata" . | nindent 2 }}
+data:
+  members: {{ quote .Values.members }}
+---
+# Removes members before their pods are deleted. They would otherwise still count toward the quorum.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-scale
+  {{- include "kvcluster.metadata" . | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 2
+  template:
+    {{- include "kvcluster.jobPod" . | nindent 4 }}
+      containers:
+        - name: scale
+          {{- include "kvcluster.container" . | nindent 10 }}
+          command:
+            - bash
+            - -c
+            - |
+              {{- .Files.Get "files/scale-down.sh" | trim | nindent 14 }}
+          env:
+            - {name: MEMBERS, value: {{ quote .Values.members }}}
+            - name: CURRENT_MEMBERS
+              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: members, optional: true}}
+            {{- include "kvcluster.clientEnv" . | nindent 12 }}
+          resources: {{ toJson .Values.jobs.resources }}
+          volumeMounts:
+            - {name: client, mountPath: /etc/kvcluster/client}
+      volumes:
+        {{- include "kvcluster.clientVolume" . | nindent 8 }}

@@ -1,0 +1,39 @@
+{{- /* Secrets are generated once. Like the volumes, they survive upgrades and uninstallation. */}}
+{{- $name := include "kvcluster.name" . }}
+{{- $secrets := dict }}
+
+{{- if not .Values.auth.existingSecret }}
+{{- $new := dict "password" (randAlphaNum 32 | b64enc) "peer-secret" (randAlphaNum 48 | b64enc) }}
+{{- $_ := set $secrets "auth" ((lookup "v1" "Secret" .Release.Namespace (print $name "-auth")).data | default $new) }}
+{{- end }}
+
+{{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}
+{{- range list "tls" "client-tls" }}
+{{- $_ := set $secrets . (lookup "v1" "Secret" $.Release.Namespace (print $name "-" .)).data }}
+{{- end }}
+{{- if not (and $secrets.tls (get $secrets "client-tls")) }}
+{{- $days := 3650 }}
+{{- $ca := genCA (print $name " CA") $days }}
+{{- $host := include "kvcluster.host" . }}
+{{- $names := list $name (print $name "." .Release.Namespace) $host (print $host "." .Values.clusterDomain) }}
+{{- $names = concat $names (list (print "*." (include "kvcluster.peerDomain" .)) "localhost") }}
+{{- $server := genSignedCert $name (list "127.0.0.1") $names $days $ca }}
+{{- $client := genSignedCert (print $name " client") nil nil $days $ca }}
+{{- range $suffix, $pair := dict "tls" $server "client-tls" $client }}
+{{- $_ := set $secrets $suffix (dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $pair.Cert) "tls.key" (b64enc $pair.Key)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- range $suffix, $data := $secrets }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-{{ $suffix }}
+  {{- include "kvcluster.metadata" $ | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
+data:
+  {{- toYaml $data | nindent 2 }}
+{{- end }}

@@ -1,0 +1,129 @@
+{{- $name := include "kvcluster.name" . }}
+{{- $members := include "kvcluster.memberLabels" . | fromYaml }}
+{{- $selector := dict "matchLabels" $members | toJson }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "kvcluster.metadata" . | nindent 2 }}
+spec:
+  serviceName: {{ $name }}-peers
+  replicas: {{ if .Values.restore.from }}0{{ else }}{{ .Values.members }}{{ end }}
+  # No pod can become ready alone, so all of them start together. Updates replace one at a time.
+  podManagementPolicy: Parallel
+  # DNS caches may return the old address of a replaced pod for this long.
+  minReadySeconds: 30
+  selector: {{ $selector }}
+  template:
+    metadata:
+      labels: {{ merge dict $members .Values.podLabels | toJson }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "kvcluster.podSpec" . | nindent 6 }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.spread.hosts "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector: {{ $selector }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector: {{ $selector }}
+          {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          labelSelector: {{ $selector }}
+      containers:
+        - name: kvstore
+          {{- include "kvcluster.container" . | nindent 10 }}
+          command:
+            - bash
+            - -c
+            - |
+              {{- .Files.Get "files/start.sh" | trim | nindent 14 }}
+            - start.sh
+          args:
+            {{- if .Values.jobQueues }}
+            - --return-pops
+            {{- end }}
+            {{- if .Values.tls.enabled }}
+            - --tls-cert-file=/etc/kvcluster/tls/tls.crt
+            - --tls-key-file=/etc/kvcluster/tls/tls.key
+            {{- if .Values.tls.requireClientCertificates }}
+            - --tls-ca-file=/etc/kvcluster/tls/ca.crt
+            {{- end }}
+            {{- else if .Values.tls.requireClientCertificates }}
+            {{- fail "tls.requireClientCertificates needs tls.enabled=true." }}
+            {{- end }}
+            {{- /* toJson prints large numbers without an exponent. */}}
+            {{- range $flag, $value := .Values.settings }}
+            - "--{{ $flag }}={{ toJson $value | trimAll "\"" }}"
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: PEER_DOMAIN
+              value: {{ include "kvcluster.peerDomain" . }}
+            {{- include "kvcluster.clientEnv" . | nindent 12 }}
+          ports:
+            - {name: redis, containerPort: 9001}
+            - {name: http, containerPort: 9101}
+          # The probe endpoints also accept plain HTTP when TLS is required.
+          startupProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800  # A member verifies all its data at startup.
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # The threshold outlasts an election, so a failover does not empty the Service.
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          # The Service must stop routing new connections to the pod before its port closes.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kvcluster}
+            - {name: tmp, mountPath: /tmp}
+            - {name: auth, mountPath: /etc/kvcluster/auth}
+            - {name: client, mountPath: /etc/kvcluster/client}
+            {{- if .Values.tls.enabled }}
+            - {name: tls, mountPath: /etc/kvcluster/tls}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - name: auth
+          secret: {secretName: {{ include "kvcluster.authSecret" . }}, defaultMode: 0440}
+        {{- include "kvcluster.clientVolume" . | nindent 8 }}
+        {{- if .Values.tls.enabled }}
+        - name: tls
+          secret: {secretName: {{ include "kvcluster.serverSecret" . }}, defaultMode: 0440}
+        {{- end }}
+  # Volumes are always retained. With `whenScaled: Delete`, scaling to zero would erase all data.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        {{- include "kvcluster.claimSpec" . | nindent 8 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  {{- include "kvcluster.metadata" . | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector: {{ $selector }}

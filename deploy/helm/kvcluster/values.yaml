@@ -1,0 +1,128 @@
+# See docs/runbooks/kubernetes.md for the procedures.
+
+# Number of members: 3 tolerate one failure, and 5 tolerate two. Change it with `helm upgrade`.
+members: 3
+
+# Requeue popped jobs whose delivery was not recorded (--return-pops). Enable it for job queues.
+jobQueues: false
+
+image:
+  # The repository to which you pushed the image.
+  repository: kvcluster
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Example: [{name: registry-login}]
+  pullSecrets: []
+
+# Flags of `kvstore --help`, without the leading dashes. The timeouts allow for shared hosts.
+settings:
+  election-timeout-ms: 1s-2s
+  heartbeat-ms: 200ms
+  request-timeout-ms: 10s
+  log-format: json
+
+auth:
+  # Secret with the keys `password` and `peer-secret`. By default, the chart generates one.
+  existingSecret: ""
+
+# TLS for clients and metrics. Traffic between members is always encrypted.
+tls:
+  enabled: true
+  requireClientCertificates: false
+  # Secret with tls.crt, tls.key and ca.crt. By default, the chart generates ten-year certificates.
+  existingSecret: ""
+  # Secret with the same keys for jobs, Prometheus and `kubectl exec`. Defaults to existingSecret.
+  existingClientSecret: ""
+
+# A member uses half of its memory limit for buffers, up to 2 GiB. The rest is page cache.
+resources:
+  requests: {cpu: 500m, memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# The volume of each member. Kubernetes does not allow changing these values after installation.
+persistence:
+  size: 10Gi
+  # Defaults to the cluster's default class.
+  storageClass: ""
+
+# Placement of the members on different hosts and zones: `required` or `preferred`.
+spread:
+  hosts: required
+  zones: preferred
+
+service:
+  type: ClusterIP
+  port: 9001
+  annotations: {}
+
+# The lists contain NetworkPolicy peers. The release's own pods can always connect.
+networkPolicy:
+  enabled: true
+  # Access to the data. The default is every pod in the release's namespace.
+  clients:
+    - podSelector: {}
+  # Access to /metrics and /status. The default is every pod in the cluster.
+  monitors:
+    - namespaceSelector: {}
+
+# A ServiceMonitor and a PrometheusRule with the alerts. Requires the Prometheus Operator.
+monitoring:
+  enabled: false
+  interval: 15s
+  # Labels by which your Prometheus selects both resources.
+  labels: {}
+
+# Set either `url` or `claim` to schedule backups. They go into a subdirectory named after the
+# release. Releases with the same name must not share a URL.
+backup:
+  # Example: s3://bucket/prefix
+  url: ""
+  # An existing PersistentVolumeClaim.
+  claim: ""
+  schedule: "17 2 * * *"
+  timeZone: Etc/UTC
+  keep: 14d
+  # A backup that takes longer is canceled, so that it cannot block the next one.
+  deadlineSeconds: 21600
+  # Public key from `kvcluster backup keygen`. Enables encryption.
+  recipient: ""
+  # Secret with environment variables, such as AWS_ACCESS_KEY_ID.
+  envSecret: ""
+
+# While `from` is set, a new release runs a restore job instead of its members.
+restore:
+  # A backup, a directory of backups or an archive. Either a URL or a path within `claim`.
+  from: ""
+  claim: ""
+  # Whether `from` is the data directory of a stopped member, to recover from a lost quorum.
+  dataDirectory: false
+  # Point in time of an archive, such as 2026-12-01T14:03:00Z.
+  at: ""
+  # Secret whose key `identity` contains the private key for an encrypted backup.
+  identitySecret: ""
+  envSecret: ""
+
+# The jobs for backup, restore and scaling.
+jobs:
+  # An existing service account, for example one with access to a bucket.
+  serviceAccountName: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 2Gi}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+clusterDomain: cluster.local
+# Prefix of all resource names. Defaults to RELEASE-kvcluster, or RELEASE if it contains kvcluster.
+fullnameOverride: ""

@@ -1,0 +1,1 @@
+"""Installs and operates the Helm chart on a real single-node Kubernetes."""
