@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <asio/error.hpp>
 #include <asio/ip/address.hpp>
+#include <cerrno>
 
 namespace kvcluster::net {
 namespace {
@@ -61,7 +62,8 @@ std::unexpected<Error> listen_error(const Endpoint& address, const std::error_co
             "port {} on {} is in use by another process; stop that process or choose another port",
             address.port, address.host));
   }
-  if (error == std::errc::address_not_available) {
+  // Asio's error category does not map its codes to std::errc.
+  if (error == std::error_code(EADDRNOTAVAIL, asio::system_category())) {
     return fail(
         ErrorCode::kBusy,
         fmt::format("the address {} is not currently assigned to this machine", address.host));

@@ -38,3 +38,16 @@ def test_node_notifies_systemd_and_stops_cleanly(
             finally:
                 node.terminate()
     assert node.returncode == 0
+
+
+def test_unassigned_address_is_retried(
+    repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert CliRunner().invoke(app, "init 203.0.113.77").exit_code == 0  # Reserved by RFC 5737.
+    command = unit_command(repository, "ExecStart")
+    node = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    assert "not currently assigned" in node.stderr
+    unit = (repository / "deploy/systemd/kvstore.service").read_text()
+    [fatal] = re.findall(r"^RestartPreventExitStatus=(.*)$", unit, re.MULTILINE)
+    assert str(node.returncode) not in ["0", *fatal.split()]
