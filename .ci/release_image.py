@@ -9,7 +9,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.deployment.podman import CommandError, private_podman, run
+from tests.deployment.podman import CommandError, private_podman
 
 ROOT = Path(__file__).resolve().parents[1]
 DIST = ROOT / "dist"
@@ -20,15 +20,17 @@ def write_image(scratch: Path, cache: Path) -> None:
     version = wheel.name.split("-")[1]
     # Both Docker and Podman resolve the short name kvcluster:VERSION to this name.
     tag = f"docker.io/library/kvcluster:{version}"
+    # Podman 4.3 fails to load this archive if it is compressed with gzip.
     archive = DIST / f"kvcluster-{version}-image-{platform.machine()}.tar"
     archive.unlink(missing_ok=True)
     with private_podman(scratch, cache) as podman:
         dockerfile = ROOT / "deploy/docker/Dockerfile"
         podman.build(tag, ROOT, f"--file={dockerfile}", "--build-arg=WHEEL_FROM=dist")
-        podman("run", "--rm", "--network=none", tag, "--version")
         podman("save", "--output", archive, tag)
+        podman("rmi", tag)
+        podman("load", "--input", archive)
+        podman("run", "--rm", "--network=none", tag, "--version")
     archive.chmod(0o644)
-    run("gzip", "--force", "--no-name", archive)
 
 
 def main() -> None:

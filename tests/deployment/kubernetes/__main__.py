@@ -45,7 +45,7 @@ def fetch_programs(cache: Path) -> Path:
 
 def main() -> None:
     options = argument_parser(__doc__).parse_args()
-    image = find_artifact(options.artifacts, "kvcluster-*-image-*.tar.gz")
+    image = find_artifact(options.artifacts, "kvcluster-*-image-*.tar")
     cache = options.directory.resolve()
     programs = fetch_programs(cache)
     with (
