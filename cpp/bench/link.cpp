@@ -5,6 +5,7 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
+#include <asio/error.hpp>
 #include <cerrno>
 #include <cstring>
 #include <system_error>
@@ -66,7 +67,7 @@ bool Link::flush() {
   while (tls_ && has_unsent()) {
     std::error_code error;
     sent_ += tls_->write(socket_, out.data() + sent_, out.size() - sent_, error);
-    if (error) return error == std::errc::operation_would_block;
+    if (error) return error == asio::error::would_block;
   }
   while (has_unsent()) {
     const ssize_t count =
@@ -86,7 +87,7 @@ std::string_view Link::receive(std::vector<char>& buffer, bool& lost) {
   if (tls_) {
     std::error_code error;
     const std::size_t count = tls_->read(socket_, buffer.data(), buffer.size(), error);
-    lost = count == 0 && error != std::errc::operation_would_block;
+    lost = count == 0 && error != asio::error::would_block;
     return {buffer.data(), count};
   }
   while (true) {

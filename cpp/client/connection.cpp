@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <array>
+#include <asio/error.hpp>
 #include <cerrno>
 #include <cstring>
 #include <memory>
@@ -42,6 +43,11 @@ Ready wait_for(int socket, short events, Deadline deadline) {
     if (count == 0 && Clock::now() >= deadline) return Ready::kDeadline;
     // Retry if poll() was interrupted or its timeout was capped.
   }
+}
+
+// The TLS channel uses Asio's error category, which does not map its codes to std::errc.
+bool would_block(const std::error_code& error) {
+  return error == std::errc::operation_would_block || error == asio::error::would_block;
 }
 
 // Converts the result of send() or recv() into a byte count and an error code.
@@ -175,7 +181,7 @@ Status Connection::send(const std::vector<std::string>& args, Deadline deadline)
   while (sent < bytes.size()) {
     std::error_code error;
     sent += write_some(BytesView(bytes).substr(sent), error);
-    if (error == std::errc::operation_would_block) {
+    if (would_block(error)) {
       if (wait_for(socket_, POLLOUT, deadline) == Ready::kDeadline) return send_error("timed out");
     } else if (error && error != std::errc::interrupted) {
       return send_error(describe_error(error));
@@ -205,7 +211,7 @@ Result<std::optional<kv::Reply>> Connection::receive(Deadline deadline) {
     const std::size_t count = read_some(chunk.data(), chunk.size(), error);
     input_.append(chunk.data(), count);
     received_bytes_ += count;
-    if (count > 0 || error == std::errc::operation_would_block || error == std::errc::interrupted) {
+    if (count > 0 || would_block(error) || error == std::errc::interrupted) {
       continue;
     }
     if (!error) {
