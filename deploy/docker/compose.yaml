@@ -1,60 +1,69 @@
-# Three nodes on one machine, with one password for every client, and a secret that the nodes prove
-# to each other. They run as user 10001, who must be able to read both; files that everybody can
-# read are refused:
-#   (umask 077; cd deploy/docker; for file in password peer-secret; do
-#     head -c 32 /dev/urandom | base64 > $file.txt; done)
-#   sudo chown 10001 deploy/docker/password.txt deploy/docker/peer-secret.txt
-#   docker compose -f deploy/docker/compose.yaml up --build --detach
+# Three nodes on one machine, with a password and TLS. See docs/runbooks/containers.md.
+#   docker compose up --detach
+#   docker exec kvcluster-node-1 kvcluster status --wait 60s
 name: kvcluster
 
-x-node: &node
+x-container: &container
   image: kvcluster:0.1.0
-  restart: unless-stopped
-  stop_grace_period: 15s
+  pull_policy: never
   read_only: true
   cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
-  secrets: [password, peer-secret]
+  security_opt: [no-new-privileges]
+
+x-node: &node
+  <<: *container
+  depends_on:
+    init:
+      condition: service_completed_successfully
+  restart: unless-stopped
+  stop_grace_period: 15s
+  tmpfs: [/tmp]
+  environment:
+    # Settings of the server. Set KVSTORE_RETURN_POPS to "true" for job queues.
+    KVSTORE_LOG_FORMAT: json
+    KVSTORE_RETURN_POPS: "false"
+    # Settings of kvcluster and kv_client.
+    KVCLUSTER_NODES: node-1:9001,node-2:9001,node-3:9001
+    KVCLUSTER_CACERT: /etc/kvcluster/client/ca.pem
+    KVCLUSTER_PASSWORD_FILE: /etc/kvcluster/client/password
 
 services:
-  node-1:
-    <<: *node
+  # Writes the secrets, certificates and config files on the first start.
+  init:
+    <<: *container
     build:
       context: ../..
       dockerfile: deploy/docker/Dockerfile
-    command: >-
-      --id 1 --host 0.0.0.0 --advertise node-1 --port 9001
-      --peers 2@node-2:9001,3@node-3:9001
-      --requirepass-file /run/secrets/password --peer-secret-file /run/secrets/peer-secret
-      --log-format json
+    entrypoint: [sh, -c]
+    command:
+      - >-
+        test -d /etc/kvcluster/client ||
+        kvcluster init node-1 node-2 node-3 --out /etc/kvcluster
+        --listen 0.0.0.0 >/dev/null
+    healthcheck:
+      disable: true
+    volumes: ["config:/etc/kvcluster"]
+  node-1:
+    <<: *node
+    container_name: kvcluster-node-1
+    command: --config /etc/kvcluster/node-1/node.toml
     ports: ["127.0.0.1:9001:9001", "127.0.0.1:9101:9101"]
-    volumes: ["node-1:/var/lib/kvcluster"]
+    volumes: ["config:/etc/kvcluster:ro", "node-1:/var/lib/kvcluster"]
   node-2:
     <<: *node
-    command: >-
-      --id 2 --host 0.0.0.0 --advertise node-2 --port 9001
-      --peers 1@node-1:9001,3@node-3:9001
-      --requirepass-file /run/secrets/password --peer-secret-file /run/secrets/peer-secret
-      --log-format json
+    container_name: kvcluster-node-2
+    command: --config /etc/kvcluster/node-2/node.toml
     ports: ["127.0.0.1:9002:9001", "127.0.0.1:9102:9101"]
-    volumes: ["node-2:/var/lib/kvcluster"]
+    volumes: ["config:/etc/kvcluster:ro", "node-2:/var/lib/kvcluster"]
   node-3:
     <<: *node
-    command: >-
-      --id 3 --host 0.0.0.0 --advertise node-3 --port 9001
-      --peers 1@node-1:9001,2@node-2:9001
-      --requirepass-file /run/secrets/password --peer-secret-file /run/secrets/peer-secret
-      --log-format json
+    container_name: kvcluster-node-3
+    command: --config /etc/kvcluster/node-3/node.toml
     ports: ["127.0.0.1:9003:9001", "127.0.0.1:9103:9101"]
-    volumes: ["node-3:/var/lib/kvcluster"]
-
-secrets:
-  password:
-    file: password.txt
-  peer-secret:
-    file: peer-secret.txt
+    volumes: ["config:/etc/kvcluster:ro", "node-3:/var/lib/kvcluster"]
 
 volumes:
+  config:
   node-1:
   node-2:
   node-3:

@@ -105,6 +105,10 @@ class NodeProcess:
     ) -> None:
         self.spec = spec
         self.paused = False
+        # KVSTORE_* variables configure one particular server, such as that of the container image.
+        inherited = {
+            name: value for name, value in os.environ.items() if not name.startswith("KVSTORE_")
+        }
         with spec.log.open("ab") as log:
             self._process = subprocess.Popen(
                 spec.command,
@@ -112,7 +116,7 @@ class NodeProcess:
                 stdout=log,
                 stderr=subprocess.STDOUT,
                 start_new_session=detached,
-                env={**os.environ, **environment} if environment else None,
+                env={**inherited, **(environment or {})},
             )
 
     @property
