@@ -43,7 +43,7 @@ class Pods:
         flags = [f"--{name}={value}" for name, value in settings.items()]
         arguments = subprocess.check_output(
             ["/bin/bash", CHART / "files" / "start.sh", *flags],
-            env={"PATH": self.folder, "POD_NAME": f"my-kv-{pod}", "PEER_DOMAIN": "peers"},
+            env={"PATH": str(self.folder), "POD_NAME": f"my-kv-{pod}", "PEER_DOMAIN": "peers"},
             text=True,
         )
         local = {

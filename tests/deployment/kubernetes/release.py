@@ -43,7 +43,8 @@ class Release:
         self._helm("upgrade", "--reuse-values", f"--set={values}")
 
     def uninstall(self) -> None:
-        self.node.shell(f"helm uninstall {self.name} --cascade foreground --wait")
+        self.node.shell(f"helm uninstall {self.name}")
+        self.node.shell(f"kubectl delete pods -l app.kubernetes.io/instance={self.name}")
 
     def _helm(self, verb: str, *options: str) -> None:
         wait = ("--wait", "--wait-for-jobs", "--timeout=10m")
