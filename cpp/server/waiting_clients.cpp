@@ -28,6 +28,9 @@ constexpr auto kConfirmInterval = std::chrono::milliseconds(10);
 // If the client sends nothing after a pop, the pop is confirmed only after this delay. It gives a
 // worker time to record the element through another connection, as Celery does.
 constexpr auto kPopGrace = std::chrono::seconds(1);
+// The time that a worker may take to close its connections after a failed request. It must be
+// shorter than the 5 s after which an unconfirmed pop returns.
+constexpr auto kWorkerResetTime = std::chrono::seconds(3);
 
 }  // namespace
 
@@ -135,6 +138,12 @@ void WaitingClients::check_waits() {
 }
 
 void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cutoff) {
+  // After an error, Celery reads the reply to its pending pop, discards it and disconnects. During
+  // that time, only further input shows that a client has accepted an element.
+  if (client.pipeline.client().connected_at <= last_failure_ &&
+      context_.view.now() < last_failure_ + kWorkerResetTime) {
+    cutoff = Instant::min();
+  }
   if (client.connection->output_bytes() == 0)
     client.pipeline.pops().take_delivered(cutoff, delivered_pops_);
 }
@@ -163,6 +172,7 @@ void WaitingClients::confirm_pops() {
 }
 
 void WaitingClients::abandon_pops() {
+  last_failure_ = context_.view.now();
   for (const std::uint64_t id : std::exchange(context_.with_unconfirmed_pops, {})) {
     host_.find(id)->pipeline.pops().abandon();
   }

@@ -131,3 +131,26 @@ def test_pop_is_requeued_if_partition_fails_next_write(start_cluster: StartClust
         assert b"no leader" in recorder.recv(1000)
         cluster.heal()
         assert list(worker.blpop(["jobs"], 20)) == [b"jobs", b"job"]
+
+
+def test_pending_pop_is_requeued_if_worker_disconnects_after_failed_write(
+    start_cluster: StartCluster, block: Block
+) -> None:
+    """After an error, Celery reads the reply to its pending BRPOP, discards it and disconnects."""
+    # The write must time out, while the pop keeps waiting for a leader.
+    options = {"return-pops": True, "request-timeout-ms": 1000}
+    cluster = start_cluster(options=options, election_timeout_ms=(2000, 2500))
+    node = follower_of(cluster)
+    worker = block(cluster, node, "BRPOP", "jobs", 0)
+    with (
+        socket.create_connection(("127.0.0.1", cluster.port(node)), timeout=30) as recorder,
+        redis.Redis(port=cluster.port(cluster.wait_for_leader()), socket_timeout=30) as other,
+    ):
+        cluster.partition([node])
+        recorder.sendall(b"DEL running\r\n")
+        assert recorder.recv(1000) == b""  # An unknown outcome closes the connection.
+        cluster.heal()
+        other.rpush("jobs", "job")
+        assert worker.read_response() == [b"jobs", b"job"]
+        worker.disconnect()
+        assert list(other.blpop(["jobs"], 15) or []) == [b"jobs", b"job"]
