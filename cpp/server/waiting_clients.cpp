@@ -28,9 +28,17 @@ constexpr auto kConfirmInterval = std::chrono::milliseconds(10);
 // If the client sends nothing after a pop, the pop is confirmed only after this delay. It gives a
 // worker time to record the element through another connection, as Celery does.
 constexpr auto kPopGrace = std::chrono::seconds(1);
-// The time that a worker may take to close its connections after a failed request. It must be
-// shorter than the 5 s after which an unconfirmed pop returns.
-constexpr auto kWorkerResetTime = std::chrono::seconds(3);
+// After an outage, that write can still fail, possibly on another node. For this long, only further
+// input confirms a pop. It is the default request timeout plus the 5 s after which a pop returns.
+constexpr auto kOutageWindow = std::chrono::seconds(10);
+
+// Most refusals are not outages. Workers must be able to drain a queue that is over its quota.
+bool failed_in_outage(const replica::Completion& completion) {
+  using enum replica::Completion::Outcome;
+  if (completion.outcome != kRefused) return completion.outcome != kReplied;
+  const auto* const error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+  return error != nullptr && error->text.starts_with("TRYAGAIN reason=replaced");
+}
 
 }  // namespace
 
@@ -138,10 +146,8 @@ void WaitingClients::check_waits() {
 }
 
 void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cutoff) {
-  // After an error, Celery reads the reply to its pending pop, discards it and disconnects. During
-  // that time, only further input shows that a client has accepted an element.
-  if (client.pipeline.client().connected_at <= last_failure_ &&
-      context_.view.now() < last_failure_ + kWorkerResetTime) {
+  if (client.pipeline.client().connected_at <= last_outage_ &&
+      context_.view.now() < last_outage_ + kOutageWindow) {
     cutoff = Instant::min();
   }
   if (client.connection->output_bytes() == 0)
@@ -153,7 +159,8 @@ void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cut
 void WaitingClients::observe_leader() {
   const NodeId leader = context_.view.leader();
   if (leader == kNoNode || leader != observed_leader_.value_or(leader)) {
-    confirm_not_before_ = context_.view.now() + kPopGrace;
+    last_outage_ = context_.view.now();
+    confirm_not_before_ = last_outage_ + kPopGrace;
   }
   observed_leader_ = leader;
 }
@@ -172,7 +179,7 @@ void WaitingClients::confirm_pops() {
 }
 
 void WaitingClients::abandon_pops() {
-  last_failure_ = context_.view.now();
+  last_outage_ = context_.view.now();
   for (const std::uint64_t id : std::exchange(context_.with_unconfirmed_pops, {})) {
     host_.find(id)->pipeline.pops().abandon();
   }
@@ -183,8 +190,7 @@ void WaitingClients::abandon_pops() {
 void WaitingClients::on_completion(const replica::Completion& completion) {
   using enum replica::Completion::Outcome;
   if (frontend::connection_of(completion.id) != 0) {
-    // A refusal is not an outage. Workers must be able to drain a queue that is over its quota.
-    if (completion.outcome != kReplied && completion.outcome != kRefused) abandon_pops();
+    if (failed_in_outage(completion)) abandon_pops();
     return;
   }
   // Confirmations are idempotent, so they are retried if the outcome is unknown.

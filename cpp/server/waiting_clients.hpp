@@ -84,7 +84,7 @@ class WaitingClients {
   Instant leader_last_seen_{};
   std::optional<NodeId> observed_leader_;
   Instant confirm_not_before_{};
-  Instant last_failure_ = Instant::min();                   // of a client request, in an outage
+  Instant last_outage_ = Instant::min();                    // a leader change or a failed request
   std::vector<Index> delivered_pops_;                       // log indexes for the next confirmation
   std::map<std::uint64_t, std::vector<Index>> confirming_;  // in flight, by request ID
   // Next request ID for a confirmation. Confirmations use connection ID 0.

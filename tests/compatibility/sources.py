@@ -47,7 +47,7 @@ def fetch_redis(work_dir: Path) -> Path:
 
 
 def fetch_conda_program(work_dir: Path, package: str, name: str = "") -> Path:
-    """Installs `package` (NAME=VERSION) from conda-forge, and returns its program `name` or NAME."""
+    """Installs `package` (NAME=VERSION) from conda-forge. Returns its program `name` or NAME."""
     prefix = work_dir / package.replace("=", "-")
     program = prefix / "bin" / (name or package.partition("=")[0])
     if not program.exists():

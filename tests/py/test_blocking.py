@@ -136,7 +136,7 @@ def test_pop_is_requeued_if_partition_fails_next_write(start_cluster: StartClust
 def test_pending_pop_is_requeued_if_worker_disconnects_after_failed_write(
     start_cluster: StartCluster, block: Block
 ) -> None:
-    """After an error, Celery reads the reply to its pending BRPOP, discards it and disconnects."""
+    """A worker that resets its connections after an error may not process a late reply."""
     # The write must time out, while the pop keeps waiting for a leader.
     options = {"return-pops": True, "request-timeout-ms": 1000}
     cluster = start_cluster(options=options, election_timeout_ms=(2000, 2500))
@@ -153,4 +153,34 @@ def test_pending_pop_is_requeued_if_worker_disconnects_after_failed_write(
         other.rpush("jobs", "job")
         assert worker.read_response() == [b"jobs", b"job"]
         worker.disconnect()
+        assert list(other.blpop(["jobs"], 15) or []) == [b"jobs", b"job"]
+
+
+@pytest.mark.parametrize("same_node", [True, False])
+def test_pop_is_requeued_if_new_leader_discards_next_write(
+    start_cluster: StartCluster, same_node: bool
+) -> None:
+    options = {"return-pops": True, "request-timeout-ms": 30_000}
+    cluster = start_cluster(options=options, election_timeout_ms=(300, 500))
+    leader, follower = cluster.wait_for_leader(), follower_of(cluster)
+    run(cluster, "RPUSH", "jobs", "job")
+    with (
+        redis.Redis(port=cluster.port(leader if same_node else follower)) as worker,
+        socket.create_connection(("127.0.0.1", cluster.port(leader)), timeout=30) as recorder,
+    ):
+        assert worker.llen("jobs") == 1
+        if same_node:
+            assert worker.lpop("jobs") == b"job"
+        cluster.partition([leader])
+        recorder.sendall(b"SET running job\r\n")
+        cluster.wait_for(
+            lambda: any(cluster.status(node).is_leader for node in cluster.ids if node != leader),
+            what="a new leader",
+            timeout=20,
+        )
+        if not same_node:
+            assert worker.lpop("jobs") == b"job"
+        cluster.heal()
+        recorder.recv(1000)  # Waits for the outcome.
+    with redis.Redis(port=cluster.port(follower), socket_timeout=30) as other:
         assert list(other.blpop(["jobs"], 15) or []) == [b"jobs", b"job"]

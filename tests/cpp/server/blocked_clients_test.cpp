@@ -107,10 +107,10 @@ class PopConfirmationTest : public ClientsTest {
     EXPECT_EQ(request_count, 1U);
     return client;
   }
-  void write_on_other_connection(Outcome outcome) {
+  void write_on_other_connection(Outcome outcome, const std::string& error = "ERR failed") {
     tcp::socket other = connect();
     send(other, "SET running job\r\n");
-    complete_next(outcome, kv::Reply::error("ERR failed"));
+    complete_next(outcome, kv::Reply::error(error));
   }
 
   Bytes confirmation;
@@ -164,10 +164,17 @@ TEST_F(PopConfirmationTest, RefusedRequestKeepsConfirmation) {
   EXPECT_EQ(last_request, confirmation);
 }
 
-TEST_F(PopConfirmationTest, WaitsOneSecondAfterLeaderChange) {
+TEST_F(PopConfirmationTest, ReplacedRequestCancelsConfirmation) {
   const auto client = pop();
+  write_on_other_connection(Outcome::kRefused, "TRYAGAIN reason=replaced not applied");
+  EXPECT_EQ(server->pending_replies(), 0U);
+}
+
+TEST_F(PopConfirmationTest, WaitsOneSecondAfterLeaderChange) {
+  auto client = pop();
   server->on_entries_applied();
   view.set_leader(3);
+  send(client, "PING\r\n");
   const Instant changed_at = view.time;
   ASSERT_TRUE(run_until([&] {
     view.time += std::chrono::milliseconds(20);
