@@ -146,7 +146,7 @@ def test_pending_pop_is_requeued_if_worker_disconnects_after_failed_write(
         socket.create_connection(("127.0.0.1", cluster.port(node)), timeout=30) as recorder,
         redis.Redis(port=cluster.port(cluster.wait_for_leader()), socket_timeout=30) as other,
     ):
-        cluster.partition([node])
+        cluster.partition([node], [peer for peer in cluster.ids if peer != node])
         recorder.sendall(b"DEL running\r\n")
         assert recorder.recv(1000) == b""  # An unknown outcome closes the connection.
         cluster.heal()
@@ -171,10 +171,11 @@ def test_pop_is_requeued_if_new_leader_discards_next_write(
         assert worker.llen("jobs") == 1
         if same_node:
             assert worker.lpop("jobs") == b"job"
-        cluster.partition([leader])
+        others = [node for node in cluster.ids if node != leader]
+        cluster.partition([leader], others)
         recorder.sendall(b"SET running job\r\n")
         cluster.wait_for(
-            lambda: any(cluster.status(node).is_leader for node in cluster.ids if node != leader),
+            lambda: any(cluster.status(node).is_leader for node in others),
             what="a new leader",
             timeout=20,
         )

@@ -87,7 +87,7 @@ TEST_F(NodeForgery, SecretAloneDoesNotGrantMembership) {
   EXPECT_THAT(rejection_reason(forged), HasSubstr("cluster"));
   forged = node_2_hello();
   forged.from = NodeId(9);
-  EXPECT_THAT(rejection_reason(forged), HasSubstr("not among the members"));
+  EXPECT_THAT(rejection_reason(forged), HasSubstr("does not know member 9"));
   forged = node_2_hello();
   forged.from = NodeId(1);
   forged.to = NodeId(2);  // reflects node 1's own hello back to it
