@@ -22,7 +22,7 @@ DEPLOY = ROOT / "deploy"
 PROGRAMS = ("kvstore", "kv_client", "kv_bench")
 DOCUMENTS = (
     *(ROOT / name for name in ("CHANGELOG.md", "LICENSE", "SECURITY.md", "licenses")),
-    *(ROOT / "docs" / name for name in ("installation.md", "runbooks")),
+    ROOT / "docs",
 )
 MONITORING = (DEPLOY / "grafana", DEPLOY / "prometheus")
 

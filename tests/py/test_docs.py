@@ -88,7 +88,8 @@ def test_settings_page_lists_all_flags(site: Path, repository: Path) -> None:
         for name, text in re.findall(r"^  --([a-z-]+)(.*?)(?=^  --|^\S|\Z)", help_text, re.M | re.S)
     }
     documented = import_ci_script(repository, "docs_settings").settings()
-    assert documented.keys() == flags.keys() - {"version", "config", "ports-file", "ready-fd"}
+    not_settings = {"version", "check", "config", "ports-file", "ready-fd"}
+    assert documented.keys() == flags.keys() - not_settings
     for name, (default, text) in documented.items():
         assert text in flags[name]
         shown = re.search(r"\[default: (.+)\]$", flags[name])

@@ -105,7 +105,7 @@ def test_failed_command_sets_exit_code(shared_cluster: LocalCluster, tmp_path: P
     [
         ([], "kvcluster repl --cluster 3"),
         (["--cluster", "3", "--port", "1"], "are mutually exclusive"),
-        (["--nodes", "nowhere"], "host:port"),
+        (["--nodes", "nowhere:x"], "host:port"),
     ],
 )
 def test_invalid_cluster_options_are_reported(

@@ -207,7 +207,7 @@ constexpr OperationSpec kImportOperations[] = {
 };
 
 constexpr DataCommand kImportCommandTable[] = {
-    {"kv.import", "APPLY|BEGIN|FINISH|STATUS [argument [argument ...]]",
+    {"kv.import", "APPLY|BEGIN|FINISH|STATUS [expected] [position] [commands|mode]",
      kWrite | kReadWrite | kDenyOom | kAdmin, "kvcluster",
      "Applies the writes of another server exactly once and in order.", Operation::kImportApply,
      parse_import},
