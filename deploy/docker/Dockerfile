@@ -3,7 +3,7 @@
 #   docker build -f deploy/docker/Dockerfile -t kvcluster:0.1.0 .
 
 # Any image of Debian 12.
-ARG BASE_IMAGE=docker.io/library/debian:12-slim
+ARG BASE_IMAGE=debian:12-slim
 
 FROM ${BASE_IMAGE} AS runtime
 RUN apt-get update \
