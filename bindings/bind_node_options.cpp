@@ -41,6 +41,10 @@ void register_node_options(py::module_& module) {
       "Limits on client connections. Times are in microseconds, sizes in bytes.");
   setting_class<settings::NodeOptions, 2>(
       module, "NodeOptions", "Node settings. Times are in microseconds, sizes in bytes.");
+  // Read-only, because a file without its password would leave the node unauthenticated.
+  py::class_<settings::NodeOptions>(py::type::of<settings::NodeOptions>())
+      .def_readonly("password_file", &settings::NodeOptions::password_file,
+                    "File that kvstore reloads the password from. Empty for an in-process node.");
 }
 
 }  // namespace kvcluster::python

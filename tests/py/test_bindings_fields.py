@@ -64,6 +64,4 @@ def test_bound_structs_expose_all_fields(repository: Path) -> None:
         for field in field_names
     }
     assert len(exposed) > 200
-    unbound = [field for field, is_bound in exposed.items() if not is_bound]
-    # Only kvstore sets this field, after it has read the password from that file.
-    assert unbound == ["NodeOptions.password_file"]
+    assert [field for field, is_bound in exposed.items() if not is_bound] == []

@@ -200,8 +200,11 @@ def test_error_in_the_middle_of_a_value_leaves_no_files(client: Client, dump: Pa
 
 def test_sigterm_leaves_no_files(shared_cluster: LocalCluster, dump: Path) -> None:
     with subprocess.Popen([*EXPORT, str(dump), "--backup", "-"], stdin=subprocess.PIPE) as process:
+        assert process.stdin is not None
+        process.stdin.write(bytes(len("age-encryption.org/")))  # Enough to rule out encryption.
+        process.stdin.flush()
         shared_cluster.wait_for(
-            lambda: any(dump.parent.glob(".export-*/")), what="the scratch directory", timeout=60
+            lambda: any(dump.parent.glob("*/state")), what="the temporary copy", timeout=60
         )
         process.send_signal(signal.SIGTERM)
         assert process.wait(60) == 130

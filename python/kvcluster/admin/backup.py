@@ -46,7 +46,7 @@ def verify_backup(
 
     Args:
         source: A file, `-` for standard input, or a URL such as `s3://bucket/key`. A directory
-            that `kvcluster backup` writes to stands for its newest backup.
+            that `kvcluster backup` writes to selects its newest backup.
         identities: The age private keys to try if the backup is encrypted.
         progress: Called with the phase, the bytes processed in it, and the total if it is known.
 
