@@ -39,7 +39,7 @@ include(MutantProgram)
 
 enable_testing()
 
-# A layer may depend only on layers listed before it. See docs/architecture.md.
+# A layer may depend only on layers listed before it. See docs/internals/architecture.md.
 foreach(layer IN ITEMS base raft kv script replica wire migrate net settings storage node frontend server kvstore client
                       testing/disk testing/check testing/sim testing/campaign testing/faults bench)
   add_subdirectory(cpp/${layer})

@@ -8,7 +8,7 @@ strict: true
 theme:
   name: material
   font: false  # Avoids requests to external hosts.
-  features: [content.code.copy, navigation.footer, navigation.indexes, navigation.sections]
+  features: [content.code.copy, navigation.footer, navigation.indexes, navigation.tabs]
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
@@ -21,55 +21,68 @@ theme:
 
 nav:
   - Home: index.md
-  - Quick start: quickstart.md
-  - Installation: installation.md
-  - Running the binaries: standalone.md
-  - How it works, in pictures: pictures.md
-  - Guide: guide.md
-  - Shell: shell.md
-  - Chat: chat.md
-  - Recipes: recipes.md
-  - Queues and messages: queues.md
-  - Lab: lab.md
-  - Demonstrations: demonstrations.md
-  - Demo FAQ: questions.md
-  - Protocol: protocol.md
-  - Compatibility with Redis: compatibility.md
-  - Guarantees and limits: guarantees.md
-  - Migrating from Redis: migration.md
-  - Operations:
-      - Overview: operations.md
-      - Secured cluster: runbooks/secured-setup.md
+  - Getting started:
+      - Quick start: quickstart.md
+      - Installation: installation.md
+      - When to choose kvcluster: choosing.md
+      - Roadmap: roadmap.md
+  - Guides:
+      - Connecting an application: guides/connecting.md
+      - Job queues: guides/job-queues.md
+      - Locks: guides/locks.md
+      - Configuration and watches: guides/watches.md
+      - Python: guides/python.md
+      - Testing with faults: guides/fault-testing.md
+  - Runbooks:
+      - runbooks/index.md
+      - Secured setup: runbooks/secured-setup.md
       - Containers: runbooks/containers.md
       - Kubernetes: runbooks/kubernetes.md
+      - Migrating from Redis: runbooks/migration.md
       - Sizing: runbooks/sizing.md
-      - Monitoring: runbooks/monitoring.md
-      - Backup and restore: runbooks/backup.md
-      - Rotating secrets: runbooks/rotating-secrets.md
       - Members: runbooks/members.md
-      - Restart and upgrade: runbooks/upgrades.md
-      - Recovery: runbooks/lost-quorum.md
-  - Settings and metrics: settings.md
-  - Troubleshooting: troubleshooting.md
-  - Notebooks:
-      - notebooks/README.md
-      - A failover: notebooks/01_failover.md
-      - Consensus, step by step: notebooks/02_consensus_step_by_step.md
-      - What if: notebooks/03_what_if.md
-  - Internals:
-      - Architecture: architecture.md
-      - Formats: format.md
-      - Comparison with Raft: raft-comparison.md
-      - Testing: testing.md
-      - Acceptance gates: gates.md
-      - Benchmarks: benchmarks.md
-      - Job queues under failure: job-queues.md
-      - Roadmap: roadmap.md
+      - Rotating secrets: runbooks/rotating-secrets.md
+      - Backup and restore: runbooks/backup.md
+      - Lost quorum: runbooks/lost-quorum.md
+      - Upgrades: runbooks/upgrades.md
+      - Monitoring: runbooks/monitoring.md
+      - Troubleshooting: runbooks/troubleshooting.md
   - Reference:
-      - Python, clients and clusters: reference/python.md
-      - Python, recipes: reference/recipes.md
-      - Python, native bindings: reference/native.md
-      - C++: reference/cpp.md
+      - Guarantees and limits: reference/guarantees.md
+      - Differences from Redis: reference/differences.md
+      - Security model: reference/security.md
+      - Commands: reference/commands.md
+      - Protocol and errors: reference/protocol.md
+      - Settings: reference/settings.md
+      - Metrics: reference/metrics.md
+      - Programs: reference/programs.md
+      - Shell: reference/shell.md
+      - Glossary: reference/glossary.md
+      - Python API: reference/python.md
+      - Python recipes API: reference/recipes.md
+      - Python native API: reference/native.md
+      - C++ API: reference/cpp.md
+  - Results:
+      - Benchmarks: results/benchmarks.md
+      - Job queues under failure: results/job-queues.md
+      - Compatibility tests: results/compatibility.md
+  - Internals:
+      - Architecture: internals/architecture.md
+      - Formats: internals/format.md
+      - Comparison with the Raft paper: internals/raft-comparison.md
+      - Testing: internals/testing.md
+  - Demos and course:
+      - Demonstrations: course/demonstrations.md
+      - Raft in pictures: course/pictures.md
+      - Lab: course/lab.md
+      - Chat: course/chat.md
+      - Demo FAQ: course/questions.md
+      - Acceptance gates: course/gates.md
+      - Notebooks:
+          - notebooks/README.md
+          - A failover: notebooks/01_failover.md
+          - Consensus, step by step: notebooks/02_consensus_step_by_step.md
+          - What if: notebooks/03_what_if.md
 
 plugins:
   - search

@@ -1,4 +1,4 @@
-"""Generates docs/benchmarks.md."""
+"""Generates docs/results/benchmarks.md."""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 // change takes effect at the log entry that raises the cluster to that level (raft::RaiseLevel).
 // Until then, old and new releases can run together, and a node can be downgraded.
 //
-// Only one level exists so far. See "Upgrades" in docs/operations.md.
+// Only one level exists so far. See "Upgrades" in docs/runbooks/index.md.
 #pragma once
 
 #include <cstdint>

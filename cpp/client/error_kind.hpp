@@ -9,7 +9,7 @@
 
 namespace kvcluster::client {
 
-// Determined by the error code. docs/protocol.md lists the codes.
+// Determined by the error code. docs/reference/protocol.md lists the codes.
 enum class ErrorKind : std::uint8_t {
   kRefused,      // the command failed, and would fail on any node
   kNotAdmitted,  // rejected by a quota or ACL; an earlier attempt may have been applied

@@ -1,7 +1,8 @@
 // Formats and parses error replies. An error consists of a code, optional machine-readable fields
 // and a human-readable message:
 //   READONLY leader=2 address=127.0.0.1:7002 node 1 is a follower
-// docs/protocol.md lists the codes, their fields, and what they imply about the command's outcome.
+// docs/reference/protocol.md lists the codes, their fields, and what they imply about the command's
+// outcome.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // TLS 1.3 between peers, authenticated with a pre-shared key (RFC 8446, 2.2) instead of
 // certificates. Without the shared secret, an attacker cannot impersonate a peer, or read or modify
-// peer traffic. See "Peer frames" in docs/format.md for the key derivation.
+// peer traffic. See "Peer frames" in docs/internals/format.md for the key derivation.
 #pragma once
 
 #include <array>

@@ -21,7 +21,7 @@
 
 namespace kvcluster::settings {
 
-// How a follower handles a data command. See docs/protocol.md.
+// How a follower handles a data command. See docs/reference/protocol.md.
 enum class FollowerMode : std::uint8_t {
   kProxy,     // serve a read, and forward a write to the leader
   kRedirect,  // reply with -MOVED slot host:port

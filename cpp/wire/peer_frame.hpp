@@ -1,5 +1,5 @@
 // Framing of the peer protocol. A frame carries the messages of one event loop iteration. See "Peer
-// frames" in docs/format.md.
+// frames" in docs/internals/format.md.
 //
 //   u32 length    of kind and body
 //   u32 crc32c    of length

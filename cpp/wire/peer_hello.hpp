@@ -1,5 +1,5 @@
 // The peer handshake. The dialing side sends a Hello, and the accepting side replies with a Hello
-// or a Refusal. See "Peer frames" in docs/format.md.
+// or a Refusal. See "Peer frames" in docs/internals/format.md.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-# The three nodes of the chat demo. See docs/chat.md.
+# The three nodes of the chat demo. See docs/course/chat.md.
 #   docker compose up --build
 name: chat
 

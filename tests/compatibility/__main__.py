@@ -25,7 +25,7 @@ from tests.compatibility.sources import RESP_REPOSITORY, FetchError, fetch_conda
 from tests.compatibility.suites import ClientSuite, suites
 
 _ROOT = Path(__file__).resolve().parents[2]
-_PAGE = _ROOT / "docs" / "compatibility.md"
+_PAGE = _ROOT / "docs" / "results/compatibility.md"
 _WORK_DIR = _ROOT / "build" / "compatibility"
 # The title and the parts of this project's own suites, which must pass completely.
 _OWN_SUITES = {
@@ -44,7 +44,7 @@ def _log(line: str) -> None:
 def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./dev compat",
-        description="Run third-party Redis test suites and update docs/compatibility.md.",
+        description="Run third-party Redis test suites and update docs/results/compatibility.md.",
     )
     parser.add_argument(
         "--only",

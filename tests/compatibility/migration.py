@@ -1,4 +1,4 @@
-"""Runs the procedure of docs/migration.md under write load, with crashes."""
+"""Runs the procedure of docs/runbooks/migration.md under write load, with crashes."""
 
 from __future__ import annotations
 

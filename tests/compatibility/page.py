@@ -1,4 +1,4 @@
-"""Generates docs/compatibility.md."""
+"""Generates docs/results/compatibility.md."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ ROW = re.compile(r"^\| `([^`]+)`", re.MULTILINE)
 
 def documented_log_lines() -> list[str]:
     """Returns the log lines in questions.md as patterns that match any numbers."""
-    table = (DOCS / "questions.md").read_text().split("## What to look for in the logs")[1]
+    table = (DOCS / "course/questions.md").read_text().split("## What to look for in the logs")[1]
     return [re.sub(r"\d+", r"\\d+", re.escape(line)) for line in ROW.findall(table)]
 
 
@@ -51,7 +51,7 @@ def test_documented_log_lines_appear_during_failover() -> None:
 @pytest.mark.parametrize("week", [Week11, Week12])
 def test_the_gates_page_lists_the_points_and_tags(week: type[Gate], tmp_path: Path) -> None:
     name, points = week.tag, week(tmp_path).points()
-    [row] = re.findall(rf"^\| `{re.escape(name)}` .*$", (DOCS / "gates.md").read_text(), re.M)
+    [row] = re.findall(rf"^\| `{re.escape(name)}` .*$", (DOCS / "course/gates.md").read_text(), re.M)
     assert row.split("|")[3].strip().split(" · ") == list(points)
 
 
@@ -69,7 +69,7 @@ def test_the_documented_git_commands_list_and_delete_tags(tmp_path: Path) -> Non
     )
     for week in (Week11, Week12):
         assert create_tag(tmp_path, week.tag, week.tag_message) == f"tag {week.tag} created"
-    script = next(body for _, body in code_blocks(DOCS / "gates.md") if "git tag -l" in body)
+    script = next(body for _, body in code_blocks(DOCS / "course/gates.md") if "git tag -l" in body)
     output = shell(script)
     assert output.startswith(
         "v0.11-election\nv0.12-cluster-demo\ntag v0.11-election\nTagger: Tester"

@@ -118,7 +118,7 @@ def test_a_failed_demo_exits_with_1(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 
 def test_docs_list_every_demo_step(repository: Path) -> None:
-    page = (repository / "docs/demonstrations.md").read_text()
+    page = (repository / "docs/course/demonstrations.md").read_text()
     for demo in DEMOS:
         name, plan = demo.name, demo.plan()
         section = page.split(f"\n## {name}\n")[1].split("\n## ")[0]

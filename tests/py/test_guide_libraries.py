@@ -16,7 +16,7 @@ from rq.command import send_shutdown_command
 from docs_sandbox import code_blocks
 from kvcluster import Client, LocalCluster
 
-GUIDE = [body for _, body in code_blocks(Path(__file__).resolve().parents[2] / "docs/guide.md")]
+GUIDE = [body for _, body in code_blocks(Path(__file__).resolve().parents[2] / "docs/guides/python.md")]
 FILES = {match[1]: body for body in GUIDE if (match := re.match(r"# (\S+)", body))}
 [RQ_SCRIPT] = [body for body in GUIDE if "rq worker" in body]
 TIMEOUT_S = 60.0

@@ -1,4 +1,4 @@
-"""Enforces the C++ layering rules in docs/architecture.md.
+"""Enforces the C++ layering rules in docs/internals/architecture.md.
 
 Each folder of cpp/ is a layer. A table on that page lists the layers that each one may #include,
 and whether it is pure (deterministic and free of I/O). `TABLE` below shows the format. A second
@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-ARCHITECTURE = Path("docs/architecture.md")
+ARCHITECTURE = Path("docs/internals/architecture.md")
 
 # Matches a quoted include with a directory. Directories not in the table are third-party.
 LAYER_INCLUDE = re.compile(r'^\s*#\s*include\s*"(?:testing/)?(?P<layer>[a-z_]+)/[^"]+"')

@@ -44,7 +44,7 @@ def test_leader_restart_is_transparent_to_clients(tmp_path: Path) -> None:
     ],
 )
 def test_section_cited_by_error_messages_exists(title: str, page: str) -> None:
-    assert f"[{title}](runbooks/{page}#" in (DOCS / "operations.md").read_text()
+    assert f"[{title}](runbooks/{page}#" in (DOCS / "runbooks/index.md").read_text()
     assert f"\n## {title}\n" in (DOCS / "runbooks" / page).read_text()
 
 

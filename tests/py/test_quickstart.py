@@ -10,7 +10,7 @@ from docs_sandbox import Sandbox, code_blocks
 
 PAGES = Path(__file__).resolve().parents[2] / "docs"
 QUICKSTART = code_blocks(PAGES / "quickstart.md")
-GUIDE = code_blocks(PAGES / "guide.md")
+GUIDE = code_blocks(PAGES / "guides/python.md")
 BUILD, WHEEL = "./dev build\n", "pip wheel"
 
 

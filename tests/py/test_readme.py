@@ -1,4 +1,4 @@
-"""Runs the examples in README.md and docs/standalone.md."""
+"""Runs the examples in README.md and docs/reference/programs.md."""
 
 import re
 import subprocess
@@ -21,7 +21,7 @@ WAIT = "from kvcluster import Client; Client(['127.0.0.1:9001'], timeout=60).put
 
 @pytest.fixture(scope="module")
 def blocks(repository: Path) -> list[str]:
-    pages = "README.md", "docs/standalone.md"
+    pages = "README.md", "docs/reference/programs.md"
     return [body for page in pages for _, body in code_blocks(repository / page)]
 
 

@@ -1,4 +1,4 @@
-"""Runs the examples in docs/recipes.md and docs/chat.md."""
+"""Runs the examples in docs/guides/locks.md and docs/course/chat.md."""
 
 import subprocess
 from collections.abc import Iterator
@@ -17,7 +17,7 @@ TIMEOUT = 60.0
 
 def programs_and_outputs() -> Iterator[tuple[str, str]]:
     """Yields each program and its documented output."""
-    blocks = code_blocks(DOCS / "recipes.md")
+    blocks = code_blocks(DOCS / "guides/locks.md")
     for (language, program), (output_language, output) in zip(
         blocks[::2], blocks[1::2], strict=True
     ):
@@ -37,7 +37,7 @@ def test_recipe_output_matches_docs(program: str, output: str, sandbox: Sandbox)
 
 def test_chat_walkthrough_matches_docs(sandbox: Sandbox, repository: Path) -> None:
     start, *client_commands, script = (
-        body for language, body in code_blocks(DOCS / "chat.md") if language == "bash"
+        body for language, body in code_blocks(DOCS / "course/chat.md") if language == "bash"
     )
     config_dir = sandbox.folder / "demo" / "chat"
     config_dir.mkdir(parents=True)

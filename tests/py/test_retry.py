@@ -111,7 +111,7 @@ def test_client_follows_scenario(scenario: str, monkeypatch: pytest.MonkeyPatch)
 
 def documented_codes() -> dict[str, str]:
     """Returns the documented outcome of each error code."""
-    page = (SCENARIO_FILE.parents[2] / "docs" / "protocol.md").read_text()
+    page = (SCENARIO_FILE.parents[2] / "docs" / "reference/protocol.md").read_text()
     rows = page.partition("| code and fields |")[2].partition("\n\n")[0].splitlines()[2:]
     return {
         code: outcome.strip(" *")

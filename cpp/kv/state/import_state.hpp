@@ -1,4 +1,4 @@
-// The replicated record of an unfinished import (KV.IMPORT, see docs/protocol.md).
+// The replicated record of an unfinished import (KV.IMPORT, see docs/reference/protocol.md).
 //
 // An importer lags behind its source, which may have extended a TTL that has already passed here.
 // Like a Redis replica, the cluster therefore frees no expired key while an import is active.

@@ -1,4 +1,5 @@
-// The key spaces of a Table, one for each kind of record. docs/format.md describes their contents.
+// The key spaces of a Table, one for each kind of record. docs/internals/format.md describes their
+// contents.
 //
 // To add a space, append an enumerator and an entry in kSpaces. That entry determines how
 // checkpoints, snapshots, the state hash and FLUSHALL treat the space.

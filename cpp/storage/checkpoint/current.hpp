@@ -1,4 +1,5 @@
-// The file CURRENT names the active LMDB environment (checkpoint directory). See docs/format.md.
+// The file CURRENT names the active LMDB environment (checkpoint directory). See
+// docs/internals/format.md.
 #pragma once
 
 #include <cstdint>

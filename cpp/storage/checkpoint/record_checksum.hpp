@@ -13,7 +13,7 @@ inline constexpr std::size_t kRecordChecksumBytes = 4;
 // The space ID of metadata records. It is distinct from every kv::Space.
 inline constexpr std::uint8_t kMetaSpace = 0xFF;
 
-// Computes the checksum of a record. See docs/format.md, "Checkpoint".
+// Computes the checksum of a record. See docs/internals/format.md, "Checkpoint".
 [[nodiscard]] std::uint32_t record_checksum(std::uint8_t space, BytesView key, BytesView value);
 
 // Returns the checksum at the end of `stored` without verifying it, or 0 if there is none.

@@ -11,7 +11,7 @@
 namespace kvcluster::storage {
 namespace {
 
-// docs/format.md, "changes".
+// docs/internals/format.md, "changes".
 constexpr BytesView kChangesMagic = "KVCH";
 constexpr std::uint16_t kChangesVersion = 1;
 constexpr const char* kTempSuffix = ".new";

@@ -10,7 +10,7 @@ namespace kvcluster::storage {
 
 namespace {
 
-// docs/format.md, "REPAIR".
+// docs/internals/format.md, "REPAIR".
 constexpr BytesView kRepairMagic = "KVRP";
 constexpr std::uint16_t kRepairVersion = 1;
 constexpr std::size_t kMaxRepairMarkBytes = 1U << 20U;

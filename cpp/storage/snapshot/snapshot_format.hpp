@@ -1,5 +1,5 @@
 // The snapshot stream format: a header, the records in key order, and a trailer with record counts
-// and a digest. See docs/format.md, "Snapshot stream".
+// and a digest. See docs/internals/format.md, "Snapshot stream".
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // The WAL segment format: a header followed by records. Each write starts with a "mark", a record
-// that states how much of the segment is durable. See docs/format.md, "WAL".
+// that states how much of the segment is durable. See docs/internals/format.md, "WAL".
 #pragma once
 
 #include <cstdint>

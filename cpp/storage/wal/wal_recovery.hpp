@@ -1,4 +1,4 @@
-// Scans the WAL segments at startup. See docs/format.md, "WAL", for how a torn tail is
+// Scans the WAL segments at startup. See docs/internals/format.md, "WAL", for how a torn tail is
 // distinguished from corruption.
 #pragma once
 

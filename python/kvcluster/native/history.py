@@ -144,7 +144,7 @@ def append(key: Key, text: Value) -> Action:
 def on_collection(command: str, key: Key, *arguments: Value) -> Action:
     """A command on a hash, list, set or sorted set.
 
-    docs/testing.md lists the supported commands. Any other makes the verdict undecided.
+    docs/internals/testing.md lists the supported commands. Any other makes the verdict undecided.
     """
     name = command.upper()
     kind = Kind.READ_COLLECTION if name in READING_COMMANDS else Kind.WRITE_COLLECTION

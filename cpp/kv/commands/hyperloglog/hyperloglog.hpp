@@ -1,5 +1,5 @@
 // A sketch that estimates the number of distinct elements with a standard error of 0.81%. The hash
-// function, estimator and string encoding match Redis (docs/format.md).
+// function, estimator and string encoding match Redis (docs/internals/format.md).
 //
 // Thread-safety: not thread-safe.
 #pragma once
