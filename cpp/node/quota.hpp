@@ -40,7 +40,7 @@ class Quota {
   explicit Quota(const Options& options) : options_(options) {}
 
   void update(const Usage& usage);
-  // Returns true if so much was written since the last update() that the usage must be measured
+  // Returns true if the writes since the last update() require the usage to be measured
   // again. The threshold shrinks as the usage approaches a limit.
   [[nodiscard]] bool is_stale(std::uint64_t logged_bytes, std::uint64_t memtable_bytes) const;
 

@@ -38,7 +38,7 @@ class Blocking:
 
 
 class Recipes:
-    """Creates recipes on one client: `recipes.Lock(name)` stands for `Lock(client, name)`."""
+    """Creates recipes on one client: `recipes.Lock(name)` calls `Lock(client, name)`."""
 
     def __init__(self, client: Any, loop: asyncio.AbstractEventLoop | None = None) -> None:
         self.client = client

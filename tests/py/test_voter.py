@@ -1,4 +1,4 @@
-"""Tests Voter, the single Raft server that the guide uses to demonstrate RequestVote."""
+"""Tests Voter, the single Raft server that demonstrates RequestVote in docs/course/gates.md."""
 
 import pytest
 

@@ -1,6 +1,6 @@
 """Checks that keep other users from redirecting file access.
 
-A path is safe if nobody but the current user and root can change what it refers to. The result of
+A path is safe if only the current user and root can change what it refers to. The result of
 such a check stays true, so the path can be used afterwards, also by child processes.
 """
 
