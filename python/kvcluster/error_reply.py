@@ -1,6 +1,7 @@
 """Parses and classifies error replies.
 
-An error reply has the form `CODE [name=value ...] description`. docs/reference/protocol.md lists the codes.
+An error reply has the form `CODE [name=value ...] description`.
+docs/reference/protocol.md lists the codes.
 """
 
 from __future__ import annotations

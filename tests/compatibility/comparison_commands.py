@@ -103,6 +103,6 @@ COMPARISONS = {
     "valkey-strings": Comparison(VALKEY, _valkey_string_commands, _without_relative_expiry),
     "fields": Comparison(REDIS, field_commands, normalize_fields),
     "ranks": Comparison(REDIS, _rank_commands),
-    # A consumer that is created implicitly sends no notification. See docs/guides/job-queues.md.
+    # An implicitly created consumer sends no notification. See docs/reference/differences.md.
     "streams": Comparison(REDIS, _stream_commands, _without_consumer_times, events="g"),
 }

@@ -1,6 +1,6 @@
 """Bitmap, HyperLogLog, geo, SORT and LCS commands for test_redis_differences.py.
 
-These commands use separate keys to avoid the known differences in docs/reference/protocol.md.
+These commands use separate keys to avoid the known differences in docs/reference/differences.md.
 """
 
 import random

@@ -1,4 +1,4 @@
-"""Differential tests against Redis. docs/reference/protocol.md lists the permitted differences."""
+"""Differential tests against Redis. docs/reference/differences.md lists the exceptions."""
 
 import os
 import random
@@ -161,7 +161,7 @@ def test_stream_commands_match_redis(servers: ServerPair, protocol: str) -> None
     for seed in SEEDS:
         rng = random.Random(f"{seed} {protocol}")
         commands = [rng.choice(stream_commands(rng, STREAMS)) for _ in range(COMMANDS_PER_SEED)]
-        # After XSETID, Redis may keep entries that MINID should trim. See docs/reference/protocol.md.
+        # After XSETID, Redis may keep entries that MINID should trim.
         excluded = rng.choice(["XSETID", "MINID"])
         commands = [command for command in commands if excluded not in command]
         commands.insert(

@@ -112,7 +112,8 @@ def test_client_follows_scenario(scenario: str, monkeypatch: pytest.MonkeyPatch)
 def documented_codes() -> dict[str, str]:
     """Returns the documented outcome of each error code."""
     page = (SCENARIO_FILE.parents[2] / "docs" / "reference/protocol.md").read_text()
-    rows = page.partition("| code and fields |")[2].partition("\n\n")[0].splitlines()[2:]
+    tables = [block for block in page.split("\n\n") if block.startswith("| Code and fields |")]
+    rows = [row for table in tables for row in table.splitlines()[2:]]
     return {
         code: outcome.strip(" *")
         for _, codes, outcome, *_ in (row.split("|") for row in rows)
