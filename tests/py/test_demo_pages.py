@@ -1,4 +1,4 @@
-"""The documentation of log lines, gates and tags matches the code."""
+"""The log lines, gates and examples in docs/course/ match the code."""
 
 import re
 import subprocess
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from docs_sandbox import code_blocks
+from docs_sandbox import Sandbox, code_blocks
 from kvcluster import LocalCluster
 from kvcluster.learn.gate.points import Gate, create_tag
 from kvcluster.learn.gate.week11 import Week11
@@ -50,9 +50,14 @@ def test_documented_log_lines_appear_during_failover() -> None:
 
 @pytest.mark.parametrize("week", [Week11, Week12])
 def test_the_gates_page_lists_the_points_and_tags(week: type[Gate], tmp_path: Path) -> None:
-    name, points = week.tag, week(tmp_path).points()
-    [row] = re.findall(rf"^\| `{re.escape(name)}` .*$", (DOCS / "course/gates.md").read_text(), re.M)
-    assert row.split("|")[3].strip().split(" · ") == list(points)
+    sections = (DOCS / "course/gates.md").read_text().split("\n## ")
+    [section] = (text for text in sections if f"`{week.tag}`" in text)
+    assert re.findall(r"^\d\. (.+)$", section, re.MULTILINE) == list(week(tmp_path).points())
+
+
+def test_the_vote_example_prints_the_documented_output(tmp_path: Path) -> None:
+    blocks = dict(code_blocks(DOCS / "course/gates.md"))
+    assert Sandbox(tmp_path).python(blocks["python"]) == blocks["text"]
 
 
 def test_the_documented_git_commands_list_and_delete_tags(tmp_path: Path) -> None:
@@ -69,9 +74,8 @@ def test_the_documented_git_commands_list_and_delete_tags(tmp_path: Path) -> Non
     )
     for week in (Week11, Week12):
         assert create_tag(tmp_path, week.tag, week.tag_message) == f"tag {week.tag} created"
-    script = next(body for _, body in code_blocks(DOCS / "course/gates.md") if "git tag -l" in body)
-    output = shell(script)
-    assert output.startswith(
-        "v0.11-election\nv0.12-cluster-demo\ntag v0.11-election\nTagger: Tester"
-    )
+    list_tags, delete_tag = re.findall(r"`(git tag .+?)`", (DOCS / "course/gates.md").read_text())
+    assert shell(list_tags) == "v0.11-election\nv0.12-cluster-demo\n"
+    assert shell(f"git show {Week11.tag}").startswith("tag v0.11-election\nTagger: Tester")
+    shell(delete_tag.replace("TAG", Week11.tag))
     assert shell("git tag") == "v0.12-cluster-demo\n"
