@@ -114,10 +114,10 @@ markdown_extensions:
   - toc:
       permalink: true
 
+extra_css: [site.css]
+
 extra:
   generator: false
-
-hooks: [.ci/docs_commands.py, .ci/docs_settings.py]
 
 validation:
   links:

@@ -51,7 +51,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument(
         "--output",
         type=Path,
-        help="directory for benchmarks.md [default: docs, or none with --only or --quick]",
+        help="directory for benchmarks.md [default: docs/results, or none with --only or --quick]",
     )
     parser.add_argument(
         "--no-report", action="store_true", help="print the results without writing benchmarks.md"
@@ -115,7 +115,7 @@ def main() -> int:
         print(f"bench: {error}", file=sys.stderr)
         return 2
     if not arguments.no_report and (arguments.output or full):
-        _write_page(record, arguments.output or _ROOT / "docs")
+        _write_page(record, arguments.output or _ROOT / "docs" / "results")
     suite = record.suite
     show(console, comparison_table(suite.results))
     if warning := background_load_warning(suite.results):

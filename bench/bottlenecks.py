@@ -78,7 +78,7 @@ def _explain_profile(experiments: ExperimentResults) -> Iterator[str]:
     yield (
         "**CPU profile.** The largest categories are "
         + ", ".join(f"{part} {fraction:.0%}" for part, fraction in largest)
-        + " (see the full profile below). The leader's event loop, a single thread that handles "
+        + " (see the full profile above). The leader's event loop, a single thread that handles "
         f"every command, is busy for {experiments.profile.busiest_thread:.0%} of the time."
     )
 

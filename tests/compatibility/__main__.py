@@ -25,8 +25,9 @@ from tests.compatibility.sources import RESP_REPOSITORY, FetchError, fetch_conda
 from tests.compatibility.suites import ClientSuite, suites
 
 _ROOT = Path(__file__).resolve().parents[2]
-_PAGE = _ROOT / "docs" / "results/compatibility.md"
+_PAGE = _ROOT / "docs/results/compatibility.md"
 _WORK_DIR = _ROOT / "build" / "compatibility"
+_MAX_MESSAGE_LENGTH = 500
 # The title and the parts of this project's own suites, which must pass completely.
 _OWN_SUITES = {
     "comparison": ("Random comparison with Redis 8 and Valkey 9", list(COMPARISONS)),
@@ -100,15 +101,16 @@ def _run(name: str, arguments: argparse.Namespace) -> Section:
     if name in _OWN_SUITES:
         title, parts = _OWN_SUITES[name]
         selected = [arguments.part] if arguments.part else parts
-        return Section(title, "-", [_run_own_part(name, part, arguments) for part in selected])
+        units = [_run_own_part(name, part, arguments) for part in selected]
+        return Section(title, "-", units, f"Tested: {', '.join(selected)}.")
     _log(f"fetching {name}")
     clones = arguments.resp_repository, arguments.bullmq_repository, arguments.redis_repository
     suite = suites(*clones)[name](_WORK_DIR)
     if isinstance(suite, ClientSuite):
         units = run_client_suite(suite, _WORK_DIR, _log)
-        return Section(suite.title, suite.version, units, NOTE, REASONS)
-    note = f"The baseline is Redis {redis_version()}."
-    return Section(suite.title, suite.version, run_suite(suite, _WORK_DIR, _log), note)
+        return Section(suite.title, suite.version, units, NOTE, REASONS, baseline="redis-py")
+    units = run_suite(suite, _WORK_DIR, _log)
+    return Section(suite.title, suite.version, units, baseline=f"Redis {redis_version()}")
 
 
 def main() -> int:
@@ -125,6 +127,8 @@ def main() -> int:
             errors.append(f"{name} was not run, because it could not be fetched: {error}")
             continue
         sections.append(section)
+        for failure in section.unexplained:
+            _log(f"{failure.name}: {failure.message[:_MAX_MESSAGE_LENGTH]!r}")
         if name in (*_OWN_SUITES, "clients"):
             errors += [f"failed: {failure.name}" for failure in section.unexplained]
         if not arguments.is_trial:

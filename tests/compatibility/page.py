@@ -8,31 +8,31 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
-from kvcluster.testing.wording import format_count, markdown_table
-from tests.compatibility.outcomes import Outcome, PartResult, cause_of
-
-# A long message keeps its head and its tail, which often has the expected value.
-_HEAD_CHARACTERS = 130
-_TAIL_CHARACTERS = 70
-# Ports, process ids and memory addresses differ between runs.
-_NONDETERMINISTIC = re.compile(
-    r"(?<=127\.0\.0\.1:)\d+|(?<=port[=:])\d+|(?<=process_id:)\d+|(?<=\b0x)[0-9a-f]+"
-)
-# Matches the "where" lines of pytest's assertion introspection.
-_WHERE = re.compile(r"\n *\+ +where .*", re.DOTALL)
+from kvcluster.testing.wording import markdown_table
+from tests.compatibility.outcomes import NO_REPLY, RESULT_MISMATCH, Outcome, PartResult, cause_of
 
 _INTRODUCTION = """\
-# Compatibility
+# Compatibility tests
 
-This page lists the results of third-party Redis test suites on a three-node cluster.
-`./dev compat` downloads the suites, runs them and generates the page.
+These are the results of running test suites for Redis against a three-node cluster. To find out
+whether your application is affected, read [Differences from Redis](../reference/differences.md).
 """
 
 _METHODOLOGY = """\
-A test is counted only if it passes on Redis in the same setup. This excludes stress tests, tests
-that start their own servers or use no server, and tests that need `DEBUG`, modules, Redis Cluster
-or a newer Redis version.
+A third-party test counts only if it passes on the baseline in the same setup. This excludes stress
+tests, tests that start their own servers or use no server, and tests that need `DEBUG`, modules,
+Redis Cluster or a newer Redis version. Suites without a version are this project's own.
+
+`./dev compat` runs the suites, prints the message of each failure, and generates this page.
 """
+
+# Describes common causes, by a part of the error reply.
+_DESCRIPTIONS = {
+    "Unknown option or number of arguments for CONFIG SET": "setting does not exist",
+    "can't set immutable config": "setting cannot be changed at run time",
+    "is not allowed inside a transaction": "command is not allowed in a transaction",
+    "is not allowed from script": "command is not allowed in a script",
+}
 
 
 @dataclass(frozen=True)
@@ -42,6 +42,7 @@ class Section:
     Attributes:
         note: an introductory paragraph.
         reasons: explanations of expected failures, by glob pattern of test functions.
+        baseline: the system on which a test must pass in order to count.
     """
 
     title: str
@@ -49,6 +50,7 @@ class Section:
     units: Sequence[PartResult]
     note: str = ""
     reasons: Mapping[str, str] = field(default_factory=dict)
+    baseline: str = "-"
 
     @property
     def total(self) -> int:
@@ -71,19 +73,15 @@ class Section:
         return next((each for each in self.reasons if fnmatchcase(failure.function, each)), None)
 
 
-def summary(sections: Iterable[Section]) -> list[tuple[str, str, int, int, str]]:
-    """Returns one row per suite: title, version, passed, total and pass rate."""
+SUMMARY_HEADINGS = ("Suite", "Version", "Baseline", "Passed", "Failed", "Total")
+
+
+def summary(sections: Iterable[Section]) -> list[tuple[str, str, str, int, int, int]]:
+    """Returns one row per suite, with the columns of SUMMARY_HEADINGS."""
     return [
-        (section.title, section.version, section.passed, section.total, _pass_rate(section))
-        for section in sections
+        (each.title, each.version, each.baseline, each.passed, len(each.failures), each.total)
+        for each in sections
     ]
-
-
-SUMMARY_HEADINGS = ("tests", "version", "passed", "total", "pass rate")
-
-
-def _pass_rate(section: Section | PartResult) -> str:
-    return f"{100 * section.passed / section.total:.0f} %" if section.total else "-"
 
 
 def page(section: Section, previous: str = "") -> str:
@@ -93,52 +91,31 @@ def page(section: Section, previous: str = "") -> str:
     known_rows = [line for line in top.splitlines() if line.startswith("|")][len(headings) :]
     # A later section replaces an earlier one with the same title.
     rows = {each.split("|")[1]: each for each in (*known_rows, row)}
-    texts = {each.partition("\n")[0]: each for each in (*others, "\n".join(_section(section)))}
+    texts = {each.partition("\n")[0]: each for each in others}
+    texts[f"## {section.title}"] = "\n".join(_section(section))
     lines = [_INTRODUCTION, *headings, *rows.values(), "", _METHODOLOGY]
-    return "\n".join([*lines, *(f"{text.rstrip()}\n" for text in texts.values())])
+    return "\n".join([*lines, *(f"{text.rstrip()}\n" for text in texts.values() if text)])
 
 
 def _section(section: Section) -> list[str]:
-    files = [
-        (f"`{unit.name}`", unit.passed, unit.total - unit.passed, unit.total, _pass_rate(unit))
-        for unit in section.units
-    ]
-    causes = Counter(map(cause_of, section.unexplained))
-    lines = [f"## {section.title}", ""]
-    if section.note:
-        lines += [section.note, ""]
-    lines += [*markdown_table(("file", "passed", "failed", "total", "pass rate"), files), ""]
-    lines += _expected_failures(section)
-    if not causes:
-        return lines
-    lines += ["Failures, grouped by their first error:", ""]
-    lines += [*markdown_table(("cause", "tests"), causes.most_common()), ""]
-    # The other causes quote a command or a reply, and need no details.
-    others = [failure for failure in section.unexplained if not cause_of(failure).startswith("`")]
-    if others:
-        lines += [f"The {format_count(len(others), 'failure')} without an error reply:", ""]
-        rows = [(_code(failure.name), _code(failure.message)) for failure in others]
-        lines += [*markdown_table(("test", "message"), rows), ""]
-    return lines
-
-
-def _expected_failures(section: Section) -> list[str]:
-    by_reason: dict[str, list[str]] = {}
+    """Returns the details of a suite, or nothing if its summary row is sufficient."""
+    lines = [section.note, ""] if section.note else []
+    by_reason: dict[str, list[Outcome]] = {}
     for failure in section.failures:
-        if pattern := section.pattern_of(failure):
-            by_reason.setdefault(section.reasons[pattern], []).append(_code(pattern))
-    rows = [
-        (", ".join(sorted(set(names))), len(names), reason) for reason, names in by_reason.items()
-    ]
-    return [*markdown_table(("tests", "failed", "reason"), rows), ""] if rows else []
+        by_reason.setdefault(_reason(section, failure), []).append(failure)
+    if by_reason:
+        counts = Counter({reason: len(failures) for reason, failures in by_reason.items()})
+        lines += [*markdown_table(("Reason", "Failed"), counts.most_common()), ""]
+    # These reasons do not identify a feature, so the tests are listed by name.
+    for reason in (RESULT_MISMATCH, NO_REPLY):
+        if failures := by_reason.get(reason):
+            names = (failure.name.replace("`", "'") for failure in failures)
+            lines += [f'Tests with "{reason}":', "", *(f"- `{name}`" for name in names), ""]
+    return [f"## {section.title}", "", *lines] if lines else []
 
 
-def _code(text: str) -> str:
-    """Formats text as a single line of inline code."""
-    text = _NONDETERMINISTIC.sub("…", _WHERE.sub("", text))
-    line = "".join(char if char.isprintable() else " " for char in " ".join(text.split()))
-    if len(line) > _HEAD_CHARACTERS + _TAIL_CHARACTERS:
-        line = f"{line[:_HEAD_CHARACTERS]}…{line[-_TAIL_CHARACTERS:]}"
-    if not line:
-        return "nothing"
-    return f"`` {line} ``" if "`" in line else f"`{line}`"
+def _reason(section: Section, failure: Outcome) -> str:
+    if pattern := section.pattern_of(failure):
+        return section.reasons[pattern]
+    cause = cause_of(failure)
+    return next((text for error, text in _DESCRIPTIONS.items() if error in cause), cause)

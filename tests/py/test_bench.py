@@ -287,6 +287,7 @@ def test_page_lists_results_failures_and_commands(tmp_path: Path) -> None:
     record.save(path)
     text = page(Record.load(path), None)
     assert text == page(record, None)
+    assert text.split("\n## ")[1].startswith("Comparison")
     assert "| SET c=50 P=16 / Redis fsync always | >= 0.8 | 0.80 (0.80-0.80) | reached |" in text
     assert f"{SET_P16}, {KVCLUSTER}: no request completed" in text
     assert "**kvcluster** 1.2.3, 3 nodes" in text

@@ -169,7 +169,7 @@ def test_command_sets_match_server_flags(kv: Client) -> None:
     readonly = {name for name, flags in table.items() if "readonly" in flags}
     blocking = {name for name, flags in table.items() if "blocking" in flags}
     assert blocking == BLOCKING_COMMANDS
-    assert readonly - blocking == READING_COMMANDS, "run .ci/docs_commands.py"
+    assert readonly - blocking == READING_COMMANDS, "run ./dev docs --tables"
 
 
 def test_oversized_transaction_fails_with_known_outcome(kv: Client) -> None:

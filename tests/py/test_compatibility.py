@@ -53,9 +53,10 @@ def test_only_tests_that_pass_on_redis_are_counted() -> None:
         "`LPUSH` is missing",
     ]
     text = page(Section("Redis test suite", "Redis 7.0.15", [unit]))
-    assert "| Redis test suite | Redis 7.0.15 | 1 | 5 | 20 % |" in text
+    assert "| Redis test suite | Redis 7.0.15 | - | 1 | 4 | 5 |" in text
     assert "| `SADD` is missing | 1 |" in text
-    assert "| `unit/scan::SCAN basic (2)` | `Expected '1 2' to match '3'` |" in text
+    assert f'"{RESULT_MISMATCH}":\n\n- `unit/scan::SCAN basic (2)`' in text
+    assert "Expected" not in text
 
 
 def test_rerun_replaces_only_its_section() -> None:
@@ -71,7 +72,8 @@ def test_rerun_replaces_only_its_section() -> None:
     other = Section("Huey", "Huey 1", [PartResult("a.py", 1, (failed,))])
     text = render(before, other, after)
     assert text == render(after, other)
-    assert "| RQ | RQ 2 | 3 | 3 | 100 % |\n| Huey | Huey 1 | 0 | 1 | 0 % |" in text
+    assert "| RQ | RQ 2 | - | 3 | 0 | 3 |\n| Huey | Huey 1 | - | 0 | 1 | 1 |" in text
+    assert "## RQ" not in text
     assert text.count("| `no` | 1 |") == 1
 
 
@@ -83,7 +85,7 @@ def test_expected_failure_matches_exact_test_name() -> None:
     )
     assert section.unexplained == [failures[2]]
     text = page(section)
-    assert "| `test_a` | 2 | By design. |" in text
+    assert "| By design. | 2 |" in text
     assert "| `no` | 1 |" in text
 
 

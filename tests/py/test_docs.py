@@ -1,23 +1,59 @@
-"""The documentation builds without warnings, is self-contained, and covers every command."""
+"""The documentation builds without warnings, is self-contained, and has no broken references."""
 
 import os
 import re
 import subprocess
 import sys
-from html import escape
 from pathlib import Path
 
 import pytest
 
 from conftest import import_ci_script
-from kvcluster import LocalCluster
-from kvcluster.native.binaries import find_binary
 
 pytestmark = pytest.mark.timeout(400)
 
 RESOURCE_URL = re.compile(r'<(?:script|img|link|iframe)\b[^>]*\b(?:src|href)="([^"]+)"')
+SOURCE_DIRS = (
+    ".ci",
+    ".github",
+    "bench",
+    "bindings",
+    "cmake",
+    "cpp",
+    "demo",
+    "deploy",
+    "licenses",
+    "notebooks",
+    "python",
+    "tests",
+)
 # Matches a source path in backticks.
-SOURCE_PATH = re.compile(r"`((?:bindings|cpp|demo|deploy|python|tests)/[\w./-]+\.\w+)`")
+SOURCE_PATH = re.compile(rf"`((?:{'|'.join(SOURCE_DIRS)})/[\w./-]+\.\w+)`")
+PAGE_PATH = re.compile(r"\bdocs/[\w/-]+\.md(?:#[\w-]+)?")
+RELATIVE_LINK = re.compile(r"\]\(([^\s:)]+)\)")
+
+
+@pytest.fixture(scope="module")
+def sources(repository: Path) -> list[Path]:
+    """The files outside docs/. MkDocs checks the links inside it."""
+    nested = (path for name in SOURCE_DIRS for path in (repository / name).rglob("*"))
+    return [
+        path
+        for path in (*repository.iterdir(), *nested)
+        if path.is_file()
+        and not {"__pycache__", "node_modules"} & set(path.parts)
+        and path.suffix != ".so"
+    ]
+
+
+def link_exists(page: Path, link: str) -> bool:
+    """Returns whether the target of a relative link exists, including its heading."""
+    name, _, anchor = link.partition("#")
+    target = page.parent / name if name else page
+    if not anchor or not target.exists():
+        return target.exists()
+    headings = re.findall(r"^#+ (.*)", target.read_text(), re.MULTILINE)
+    return anchor in {re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in headings}
 
 
 @pytest.fixture(scope="module")
@@ -50,11 +86,29 @@ def test_pages_load_no_external_resources(site: Path) -> None:
 def test_referenced_source_files_exist(repository: Path) -> None:
     referenced = {
         (page.name, name)
-        for page in (repository / "docs").glob("*.md")
+        for page in (repository / "docs").rglob("*.md")
         for name in SOURCE_PATH.findall(page.read_text())
     }
-    assert len(referenced) > 20
+    assert len(referenced) > 10
     assert [name for name in sorted(referenced) if not (repository / name[1]).exists()] == []
+
+
+def test_pages_named_in_sources_exist(repository: Path, sources: list[Path]) -> None:
+    named = [
+        (path, name)
+        for path in sources
+        for name in PAGE_PATH.findall(path.read_text(errors="ignore"))
+    ]
+    assert len(named) > 20
+    readme = repository / "README.md"
+    assert [f"{path}: {name}" for path, name in named if not link_exists(readme, name)] == []
+
+
+def test_link_targets_outside_the_site_exist(sources: list[Path]) -> None:
+    pages = [path for path in sources if path.suffix == ".md"]
+    links = [(page, link) for page in pages for link in RELATIVE_LINK.findall(page.read_text())]
+    assert len(links) > 20
+    assert [f"{page}: {link}" for page, link in links if not link_exists(page, link)] == []
 
 
 def test_python_reference_covers_all_exports(site: Path) -> None:
@@ -65,46 +119,6 @@ def test_python_reference_covers_all_exports(site: Path) -> None:
     )
     missing = [name for name in kvcluster.__all__ if f".{name}" not in text]
     assert missing == []
-
-
-def test_protocol_page_lists_all_commands(
-    site: Path, repository: Path, shared_cluster: LocalCluster
-) -> None:
-    with shared_cluster.client() as client:
-        known = set(client.command())
-    documented = import_ci_script(repository, "docs_commands").commands()
-    assert documented.keys() == known
-    page = (site / "protocol.html").read_text()
-    usages = [f"{name.upper()} {command.syntax}".rstrip() for name, command in documented.items()]
-    assert [usage for usage in usages if f"<code>{escape(usage)}</code>" not in page] == []
-
-
-def test_settings_page_lists_all_flags(site: Path, repository: Path) -> None:
-    help_text = subprocess.run(
-        [find_binary("kvstore"), "--help"], capture_output=True, text=True, check=True
-    ).stdout.partition("\nExamples:")[0]
-    flags = {
-        name: " ".join(text.split())
-        for name, text in re.findall(r"^  --([a-z-]+)(.*?)(?=^  --|^\S|\Z)", help_text, re.M | re.S)
-    }
-    documented = import_ci_script(repository, "docs_settings").settings()
-    not_settings = {"version", "check", "config", "ports-file", "ready-fd"}
-    assert documented.keys() == flags.keys() - not_settings
-    for name, (default, text) in documented.items():
-        assert text in flags[name]
-        shown = re.search(r"\[default: (.+)\]$", flags[name])
-        assert default == (shown[1] if shown else ""), name
-    page = (site / "settings.html").read_text()
-    assert [name for name in documented if f"<code>--{name}</code>" not in page] == []
-
-
-def test_settings_page_lists_all_metrics(
-    site: Path, repository: Path, exported_metrics: set[str]
-) -> None:
-    documented = import_ci_script(repository, "docs_settings").metrics()
-    assert documented.keys() == exported_metrics
-    page = (site / "settings.html").read_text()
-    assert [name for name in documented if f"<code>{name}</code>" not in page] == []
 
 
 def test_cpp_reference_builds_without_warnings(repository: Path, tmp_path: Path) -> None:

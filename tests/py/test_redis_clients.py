@@ -199,16 +199,15 @@ def test_redis_cli_resp3(port: int) -> None:
 
 
 def test_redis_cli_help_shows_command_syntax(port: int, repository: Path) -> None:
-    commands = import_ci_script(repository, "docs_commands").commands()
+    page = (repository / "docs/reference/commands.md").read_text()
+    commands = re.findall(r"^- \*\*(\S+)\*\*(?: `(.*)`)?<br>", page, re.MULTILINE)
     output: dict[str, str] = {}
-    for group in {command.group for command in commands.values()}:
+    for group in import_ci_script(repository, "reference_tables").GROUPS:
         result = run_tool("redis-cli", "-p", str(port), "help", f"@{group}")
         assert result.stderr == ""
         output |= dict(re.findall(r"\x1b\[1m(\S+)\x1b\[0m \x1b\[90m(.*?)\x1b\[0m", result.stdout))
     # redis-cli 7.0 puts no angle brackets around a choice.
-    assert output == {
-        name.upper(): re.sub("[<>]", "", command.syntax) for name, command in commands.items()
-    }
+    assert output == {name: re.sub("[<>]", "", syntax) for name, syntax in commands}
 
 
 def read_until(terminal: int, text: bytes) -> None:

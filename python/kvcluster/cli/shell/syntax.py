@@ -14,12 +14,17 @@ from kvcluster.replies import Reply, mapping, text
 _MAX_EXPANDED_KEYS = 9
 
 
-def format_syntax(arguments: Reply, separator: str = " ") -> str:
-    """Formats the arguments that COMMAND DOCS reports."""
-    return separator.join(_format_argument(argument) for argument in arguments)
+def format_syntax(arguments: Reply, separator: str = " ", *, abbreviate: bool = True) -> str:
+    """Formats the arguments that COMMAND DOCS reports.
+
+    `abbreviate` shortens `[name [name ...]]` to `[name ...]`, the form that `hint` requires.
+    """
+    return separator.join(
+        _format_argument(argument, abbreviate=abbreviate) for argument in arguments
+    )
 
 
-def _format_argument(argument: Reply) -> str:
+def _format_argument(argument: Reply, *, abbreviate: bool) -> str:
     parts = mapping(argument)
     kind, token = text(parts["type"]), text(parts.get("token", ""))
     flags = {text(flag) for flag in parts.get("flags", ())}
@@ -27,13 +32,14 @@ def _format_argument(argument: Reply) -> str:
     if kind == "pure-token":
         inner = ""
     elif kind in ("oneof", "block"):
-        inner = format_syntax(parts["arguments"], "|" if kind == "oneof" else " ")
+        separator = "|" if kind == "oneof" else " "
+        inner = format_syntax(parts["arguments"], separator, abbreviate=abbreviate)
     if kind == "oneof" and " " in inner and "optional" not in flags:
         inner = f"<{inner}>"
-    once = f"{token} {inner}".strip()
-    if "optional" in flags:
-        return f"[{once} ...]" if "multiple" in flags else f"[{once}]"
-    return f"{once} [{inner} ...]" if "multiple" in flags else once
+    syntax = f"{token} {inner}".strip()
+    if "multiple" in flags:
+        syntax += " ..." if abbreviate and "optional" in flags else f" [{inner} ...]"
+    return f"[{syntax}]" if "optional" in flags else syntax
 
 
 @dataclass(frozen=True, slots=True)
