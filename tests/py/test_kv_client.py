@@ -265,3 +265,10 @@ def test_watch_exits_when_all_nodes_are_down(start_cluster: StartCluster) -> Non
         _, output = watch.communicate(timeout=TIMEOUT_S)
         assert watch.returncode == 3
         assert "read failed" in output
+
+
+def test_hash_works_on_every_node(shared_cluster: LocalCluster) -> None:
+    for address in shared_cluster.nodes:
+        code, output = run_client("--nodes", address, "hash")
+        assert code == 0, output
+        assert re.search(r"^index: \d+$", output, re.MULTILINE), output

@@ -11,7 +11,7 @@ from docs_sandbox import Sandbox, code_blocks
 PAGES = Path(__file__).resolve().parents[2] / "docs"
 QUICKSTART = code_blocks(PAGES / "quickstart.md")
 GUIDE = code_blocks(PAGES / "guides/python.md")
-BUILD, WHEEL = "./dev build\n", "pip wheel"
+BUILD = "./dev build\n"
 
 
 def programs_and_outputs() -> Iterator[tuple[str, str]]:
@@ -29,25 +29,16 @@ def sandbox(tmp_path: Path) -> Sandbox:
 
 @pytest.mark.timeout(300)
 def test_the_quick_start_from_top_to_bottom(sandbox: Sandbox) -> None:
-    # ./dev build and the wheel have their own tests.
-    scripts = [body for language, body in QUICKSTART if language == "bash"]
-    assert [script for script in scripts if script == BUILD] != []
-    run_with_cluster = "".join(
-        script for script in scripts if script != BUILD and WHEEL not in script
-    )
-    output = sandbox.run_with_cluster(run_with_cluster)
-    lines = [line.strip('"') for line in output.splitlines()]
-    assert "hello" in lines, "the greeting"
-    assert lines.count("42") == 2, "visits, as redis-cli and kv_client see them"
-    assert "43" in lines, "visits, counted on after the leader was killed"
-    hashes = re.findall(r"^index: (\d+)$", output, re.MULTILINE)
-    assert len(hashes) == 3, output
-    assert "stopped nodes 1, 2 and 3" in lines
-
-
-def test_the_program_of_the_quick_start(sandbox: Sandbox) -> None:
-    [program] = [body for language, body in QUICKSTART if language == "python"]
-    assert sandbox.python(program) == "b'9' True\n"
+    build, *scripts = [body for language, body in QUICKSTART if language == "bash"]
+    assert build == BUILD
+    output = sandbox.run_with_cluster("".join(scripts))
+    lines = output.splitlines()
+    assert [line for line in lines if line in {"OK", "42"}] == ["OK", "42", "42", "42", "OK"]
+    assert re.search(r"^node \d: not running$", output, re.MULTILINE), output
+    # The last table shows two keys and the same hash on every node.
+    hashes = re.findall(r"│ 2 +│ ([0-9a-f]{8}) │", output)
+    assert hashes[-3:] == [hashes[-1]] * 3, output
+    assert lines[-1] == "stopped nodes 1, 2 and 3"
 
 
 @pytest.mark.parametrize(("program", "output"), list(programs_and_outputs()))
