@@ -1,7 +1,8 @@
-"""Checks the reference pages for commands, settings, metrics and the shell."""
+"""Checks the reference pages for commands, settings, metrics, programs and the shell."""
 
 import re
 import subprocess
+import sys
 from contextlib import suppress
 from pathlib import Path
 from types import ModuleType
@@ -13,6 +14,7 @@ from conftest import import_ci_script
 from docs_sandbox import Sandbox, code_blocks
 from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
+from kvcluster.testing.ports import ReservedPort
 
 PAGES = Path(__file__).resolve().parents[2] / "docs" / "reference"
 
@@ -78,3 +80,20 @@ def test_shell_session(tmp_path: Path) -> None:
     commands = "".join(prompt.findall(session))
     output = Sandbox(tmp_path).run(f"kvcluster repl --cluster 3 <<'END'\n{commands}END")
     assert re.sub(r"\d+", "N", prompt.sub("", session)) in re.sub(r"\d+", "N", output)
+
+
+def test_three_manually_started_nodes(tmp_path: Path) -> None:
+    (_, start), (_, use) = code_blocks(PAGES / "programs.md")
+    start = re.sub("^cmake .*$", "", start, flags=re.MULTILINE)  # The programs are already built.
+    write = "from kvcluster import Client; Client(['127.0.0.1:9001'], timeout=60).put('a', 'b')"
+    wait_for_leader = f'"{sys.executable}" -c "{write}"'
+    script = f"trap 'kill $(jobs -p) && wait' EXIT\n{start}\n{wait_for_leader}\n{use}"
+    ports = sorted((ReservedPort() for _ in range(3)), key=lambda port: port.number)
+    script = re.sub(r"\b900([123])\b", lambda match: str(ports[int(match[1]) - 1].number), script)
+    try:
+        output = Sandbox(tmp_path).run(script)
+    finally:
+        for port in ports:
+            port.release()
+    assert "testvalue" in output
+    assert "PASS" in output
