@@ -1,4 +1,4 @@
-// How --memory-bytes is divided. docs/runbooks/sizing.md has the same table.
+// How --memory-bytes is divided. docs/runbooks/sizing.md quotes the watch and client shares.
 //
 // Each share is an upper bound, and nothing is allocated in advance. The budget excludes the
 // working memory of the executing request (kv::Limits).

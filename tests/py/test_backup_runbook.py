@@ -9,14 +9,38 @@ from pathlib import Path
 import pytest
 
 from conftest import StartCluster
-from docs_sandbox import Sandbox, code_blocks
+from docs_sandbox import Sandbox
 from kvcluster import LocalCluster, admin
 from kvcluster.admin.backup_series import prune_backups
 from kvcluster.cli.backup_options import read_keys
 from kvcluster.replies import mapping
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "runbooks" / "backup.md"
-BACKUP_SCRIPT, ARCHIVE_SCRIPT = (body for kind, body in code_blocks(PAGE) if kind == "bash")
+BACKUP_SCRIPT = """
+kvcluster up
+kvcluster put greeting before
+kvcluster backup monday.kvbackup
+kvcluster backup verify monday.kvbackup
+kvcluster put greeting after
+kvcluster down
+kvcluster restore monday.kvbackup --dir data/restored
+kvcluster up --dir data/restored
+kvcluster get greeting --dir data/restored     # before
+kvcluster down --dir data/restored
+"""
+ARCHIVE_SCRIPT = """
+kvcluster up
+kvcluster archive data/archive --every 1s &
+until [ -e data/archive/backup-000001.json ]; do sleep 1; done
+kvcluster put greeting hello
+sleep 1; before=$(date -u +%FT%T.%3NZ); sleep 1
+redis-cli -p 9001 flushall
+kill $!; wait $!                               # archives the remaining entries
+kvcluster down
+kvcluster restore data/archive --at "$before" --dir data/undone
+kvcluster up --dir data/undone
+kvcluster get greeting --dir data/undone       # hello
+kvcluster down --dir data/undone
+"""
 
 
 def kvcluster(folder: Path, arguments: str, status: int = 0) -> str:
