@@ -27,6 +27,12 @@ bool is_wildcard(const std::string& host) {
   return !error && address.is_unspecified();
 }
 
+bool is_loopback(const std::string& host) {
+  std::error_code error;
+  const auto address = asio::ip::make_address(host, error);
+  return error ? host == "localhost" : address.is_loopback();
+}
+
 Result<Endpoint> parse_endpoint(BytesView text) {
   const std::size_t colon = text.rfind(':');
   if (colon == BytesView::npos) return invalid_address(text, "the port is missing");

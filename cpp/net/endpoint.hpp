@@ -21,6 +21,9 @@ struct Endpoint {
 // Returns true for "0.0.0.0" and "::", which can be listened on but not dialed.
 [[nodiscard]] bool is_wildcard(const std::string& host);
 
+// Returns true for "localhost" and loopback addresses. Other names are not resolved.
+[[nodiscard]] bool is_loopback(const std::string& host);
+
 // Parses "host:port" or "[v6]:port". Errors: kInvalidArgument.
 [[nodiscard]] Result<Endpoint> parse_endpoint(BytesView text);
 

@@ -90,7 +90,7 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
 Status Driver::listen() {
   // Without a peer secret, peers are accepted only on loopback.
   std::function<void(net::Incoming)> peer;
-  if (peer_tls_ || settings::is_loopback(options_.host)) {
+  if (peer_tls_ || net::is_loopback(options_.host)) {
     peer = [this](net::Incoming incoming) { membership_.network().accept(std::move(incoming)); };
   }
   net::ListenerOptions listen;

@@ -20,7 +20,7 @@ auto invalid_option(std::string message) {
 }
 
 Status check_addresses(const NodeOptions& options) {
-  if (!is_loopback(options.host) && options.password.empty()) {
+  if (!net::is_loopback(options.host) && options.password.empty()) {
     return invalid_option(
         fmt::format("host {} is reachable from other machines and requires a password; set "
                     "--requirepass-file FILE, or omit --host",
@@ -56,7 +56,7 @@ Status check_peer_secret(const NodeOptions& options) {
   if (options.plain_peers) {
     return invalid_option("--plain-peers requires --peer-secret-file");
   }
-  if ((!options.peers.empty() || !options.join.empty()) && !is_loopback(options.host)) {
+  if ((!options.peers.empty() || !options.join.empty()) && !net::is_loopback(options.host)) {
     return invalid_option(
         fmt::format("host {} is reachable from other machines, and an unauthenticated peer could "
                     "read and write all data. Start all nodes with the same --peer-secret-file "
@@ -140,10 +140,6 @@ Status check_peers(const NodeOptions& options) {
 }
 
 }  // namespace
-
-bool is_loopback(BytesView host) {
-  return host == "localhost" || host == "::1" || host.starts_with("127.");
-}
 
 raft::Configuration configured_members(const NodeOptions& options) {
   raft::Configuration configuration;

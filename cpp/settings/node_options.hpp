@@ -160,9 +160,6 @@ struct NodeOptions {
   }
 };
 
-// Returns true if `host` is reachable only from this machine.
-[[nodiscard]] bool is_loopback(BytesView host);
-
 // Returns the initial members of a new cluster, as configured. This node's address is left empty.
 [[nodiscard]] raft::Configuration configured_members(const NodeOptions& options);
 

@@ -249,7 +249,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
     {&NodeOptions::return_pops,
      {"return-pops", "",
       "Requeue a popped list or sorted set element unless its delivery is recorded within 5 "
-      "seconds. A node crash then loses no jobs, but some may run twice"}},
+      "seconds. Recommended for job queues. A job may then run twice"}},
     {&NodeOptions::lease_reads,
      {"lease-reads", "",
       "Let the leader serve reads under a lease, without contacting a quorum. Set on all nodes or "

@@ -33,7 +33,7 @@ def init(
         bool,
         typer.Option(
             "--job-queues",
-            help="Set --return-pops, so that a node crash loses no jobs. Some may run twice.",
+            help="Set --return-pops, which requeues undelivered jobs. Some may run twice.",
         ),
     ] = False,
     client_certs: Annotated[

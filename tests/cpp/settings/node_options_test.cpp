@@ -33,7 +33,7 @@ TEST(NodeOptionsCheck, AcceptsSingleNodeDefaults) {
 }
 
 TEST(NodeOptionsCheck, NonLoopbackHostRequiresPassword) {
-  for (const std::string host : {"10.0.0.1", "kv1.local", "0.0.0.0", "::"}) {
+  for (const std::string host : {"10.0.0.1", "kv1.local", "127.example.com", "0.0.0.0", "::"}) {
     NodeOptions options = valid_options();
     options.host = host;
     options.advertise = "kv1.local";
