@@ -108,6 +108,8 @@ class CommandError(KvError, exceptions.ResponseError):
         reply = ErrorReply(message)
         super().__init__(reply.exception_message, reply)
         self.code = reply.code
+        if self.code == "IMPORTFAILED":  # Part of the batch may have been applied.
+            self.outcome = "unknown"
 
 
 class AuthenticationError(CommandError, exceptions.AuthenticationError):

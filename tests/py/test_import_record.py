@@ -3,7 +3,7 @@
 import pytest
 import redis
 
-from kvcluster import LocalCluster
+from kvcluster import CommandError, LocalCluster
 from kvcluster.admin.migration.writer import encode
 
 
@@ -58,3 +58,12 @@ def test_import_requires_admin_rights_all_writes_and_all_keys(
         for prefix in ((), ("KV.ONCE", "client", "1")):
             with pytest.raises(redis.exceptions.NoPermissionError):
                 app.execute_command(*prefix, "KV.IMPORT", "BEGIN", "", "0", "REPLACE")
+
+
+def test_partly_applied_batch_has_unknown_outcome(cluster: LocalCluster) -> None:
+    batch = encode(b"SET", b"a", b"1") + encode(b"LPUSH", b"a", b"x")
+    with cluster.client() as client:
+        client.execute_command("KV.IMPORT", "BEGIN", "", "0", "EMPTY")
+        with pytest.raises(CommandError, match="IMPORTFAILED") as raised:
+            client.execute_command("KV.IMPORT", "APPLY", "0", "1", batch)
+        assert (raised.value.outcome, client.get("a")) == ("unknown", b"1")
