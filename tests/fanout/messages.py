@@ -10,7 +10,7 @@ CHANNEL = b"news"
 
 
 class ViolationError(Exception):
-    """The cluster violated a guarantee of docs/guides/job-queues.md."""
+    """The cluster violated a guarantee of docs/reference/guarantees.md."""
 
 
 def message(publisher: int, number: int) -> bytes:

@@ -44,7 +44,7 @@ _DIFFERENCES = {
 
 
 def without_known_differences(step: Step, events: list[Event]) -> list[Event]:
-    """Filters out the differences that are documented in docs/guides/job-queues.md."""
+    """Filters out the differences that are documented in docs/reference/differences.md."""
     words = {word for command in step for word in command}
     kept = [event for event in events if words.isdisjoint(_DIFFERENCES.get(event[1], ()))]
     return list(dict.fromkeys(kept)) if words & {"MSET", "MSETNX"} else kept

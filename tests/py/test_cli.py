@@ -201,13 +201,14 @@ def test_leader_timeout_lists_running_nodes(shell: Shell) -> None:
     assert shell.run("down").stdout == "stopped nodes 1, 2 and 3\n"
 
 
-def test_follower_mode_persists_across_restarts(shell: Shell) -> None:
-    shell.up("--port", "0", "--nodes", "1", "--follower-mode", "redirect")
+def test_settings_persist_across_restarts(shell: Shell) -> None:
+    shell.up("--port", "0", "--nodes", "1", "--follower-mode", "redirect", "--job-queues")
     shell.run("down")
     shell.up()
     (node,) = BackgroundCluster(shell.folder / "data/cluster").nodes
     with Client([node.address]) as client:
         assert client.status().fields["follower_mode"] == b"redirect"
+        assert client.config_get("return-pops") == {"return-pops": "yes"}
 
 
 @pytest.mark.parametrize(
@@ -215,6 +216,7 @@ def test_follower_mode_persists_across_restarts(shell: Shell) -> None:
     [
         (("--follower-mode", "reject"), "kvcluster up --follower-mode reject"),
         (("--priority", "7"), "kvcluster up --priority 7"),
+        (("--job-queues",), "kvcluster up --job-queues"),
         (("--port", "1"), "size and ports are fixed"),
         (("--nodes", "3"), "size and ports are fixed"),
     ],

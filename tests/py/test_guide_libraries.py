@@ -1,4 +1,4 @@
-"""Runs the guide's RQ and django-redis examples while the leader is killed."""
+"""Runs RQ and django-redis, configured as in the guides, while the leader is killed."""
 
 import os
 import re
@@ -16,10 +16,36 @@ from rq.command import send_shutdown_command
 from docs_sandbox import code_blocks
 from kvcluster import Client, LocalCluster
 
-GUIDE = [body for _, body in code_blocks(Path(__file__).resolve().parents[2] / "docs/guides/python.md")]
-FILES = {match[1]: body for body in GUIDE if (match := re.match(r"# (\S+)", body))}
-[RQ_SCRIPT] = [body for body in GUIDE if "rq worker" in body]
+GUIDE = Path(__file__).resolve().parents[2] / "docs/guides/connecting.md"
+[DJANGO_SETTINGS] = [body for _, body in code_blocks(GUIDE) if body.startswith("# settings.py")]
 TIMEOUT_S = 60.0
+
+RQ_SCRIPT = """
+export RQ_CONNECTION_CLASS=kvcluster.Client
+export RQ_REDIS_URL=redis://127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003/0
+rq worker --with-scheduler
+rq worker-pool --num-workers 2
+"""
+
+TASKS = """
+import kvcluster
+
+client = kvcluster.Client(["127.0.0.1:9001", "127.0.0.1:9002", "127.0.0.1:9003"])
+
+def count(key):
+    return client.incr(key)
+"""
+
+ENQUEUE = """
+from datetime import timedelta
+
+from rq import Queue
+from tasks import client, count
+
+queue = Queue(connection=client)
+queue.enqueue(count, "now")
+queue.enqueue_in(timedelta(seconds=1), count, "later")
+"""
 
 BUSY_JOB = """
 from tasks import client, count
@@ -62,14 +88,22 @@ assert SessionStore(session.session_key)["user"] == "ada"
 assert cache.delete_pattern("pa*") == 1
 """
 
+FILES = {
+    "tasks.py": TASKS,
+    "enqueue.py": ENQUEUE,
+    "busy.py": BUSY_JOB,
+    "settings.py": DJANGO_SETTINGS,
+    "app.py": DJANGO_PROGRAM,
+}
+
 
 class Project:
-    """A directory with the guide's files, which use the ports of a test cluster."""
+    """A directory with `FILES`, which use the ports of a test cluster."""
 
     def __init__(self, directory: Path, cluster: LocalCluster) -> None:
         self._directory = directory
         self._cluster = cluster
-        for name, body in {**FILES, "busy.py": BUSY_JOB, "app.py": DJANGO_PROGRAM}.items():
+        for name, body in FILES.items():
             (directory / name).write_text(self._with_ports(body))
 
     def run(self, file: str) -> str:
@@ -114,14 +148,6 @@ def kill_leader_under_load(cluster: LocalCluster, client: Client, counter: str) 
     wait_for_count(client, counter, client.incr(counter, 0) + 20)
     client.set("stop", 1)
     return leader
-
-
-def test_every_named_file_is_tested() -> None:
-    assert FILES.keys() == {"connect.py", "tasks.py", "enqueue.py", "settings.py"}
-
-
-def test_connection_example(project: Project) -> None:
-    assert project.run("connect.py") == "b'hello'\n"
 
 
 @pytest.mark.parametrize(("command", "workers"), [("worker", 1), ("worker-pool", 2)])

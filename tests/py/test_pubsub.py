@@ -1,4 +1,4 @@
-"""Checks the Pub/Sub guarantees of docs/guides/job-queues.md on real nodes."""
+"""Checks the Pub/Sub guarantees of docs/reference/guarantees.md on real nodes."""
 
 import socket
 from collections.abc import Callable, Iterator
