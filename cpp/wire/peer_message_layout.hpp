@@ -1,5 +1,5 @@
 // The type byte and the field order of each peer message. The encoder and the decoder both follow
-// these lists. docs/internals/format.md has the encoding of each field. Type numbers are never
+// these lists. peer_message_codec.cpp has the encoding of each field. Type numbers are never
 // reused.
 #pragma once
 
