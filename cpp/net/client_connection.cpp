@@ -215,6 +215,7 @@ void ClientConnection::close() {
   closed_ = true;
   timer_.cancel();
   stream_.close();
+  output_discarded_ = output_bytes() > 0;
   output_.clear();
   memory_.set(0);
   slot_ = ConnectionSlot();

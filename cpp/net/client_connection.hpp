@@ -83,6 +83,8 @@ class ClientConnection final : public Flushable,
   [[nodiscard]] OutputBuffer& output_buffer() { return output_; }
   // Returns the number of bytes not yet written to the socket.
   [[nodiscard]] std::size_t output_bytes() const { return output_.size(); }
+  // Returns true if all output was written to the socket. Closing discards unwritten output.
+  [[nodiscard]] bool is_flushed() const { return output_bytes() == 0 && !output_discarded_; }
 
   // Returns the memory usage that is charged to ClientOptions::memory_total. Shared output counts
   // in full here, but only once in the total.
@@ -151,6 +153,7 @@ class ClientConnection final : public Flushable,
   bool closing_ = false;    // input is discarded; closes once all output is written
   bool lingering_ = false;  // all output is written; waiting for the client to close
   bool closed_ = false;
+  bool output_discarded_ = false;
 };
 
 }  // namespace kvcluster::net

@@ -150,7 +150,7 @@ void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cut
       context_.view.now() < last_outage_ + kOutageWindow) {
     cutoff = Instant::min();
   }
-  if (client.connection->output_bytes() == 0)
+  if (client.connection->is_flushed())
     client.pipeline.pops().take_delivered(cutoff, delivered_pops_);
 }
 

@@ -185,3 +185,16 @@ def test_pop_is_requeued_if_new_leader_discards_next_write(
         recorder.recv(1000)  # Waits for the outcome.
     with redis.Redis(port=cluster.port(follower), socket_timeout=30) as other:
         assert list(other.blpop(["jobs"], 15) or []) == [b"jobs", b"job"]
+
+
+def test_pop_is_requeued_if_connection_closes_before_reply_is_sent(
+    start_cluster: StartCluster,
+) -> None:
+    cluster = start_cluster(nodes=1, faults=False, options={"return-pops": True})
+    job = bytes(32 << 20)  # Exceeds the socket buffers.
+    with redis.Redis(port=cluster.port(1), socket_timeout=30) as other:
+        other.rpush("jobs", job)
+        with socket.create_connection(("127.0.0.1", cluster.port(1)), timeout=30) as worker:
+            worker.sendall(b"LPOP jobs\r\n")
+            assert worker.recv(1) == b"$"
+        cluster.wait_for(lambda: other.llen("jobs") == 1, what="the requeued job", timeout=15)
