@@ -44,7 +44,7 @@ def test_job_queue_walkthrough_finishes_all_jobs(sandbox: Sandbox) -> None:
         r"(?m)^python ": f'"{sys.executable}" ',
         r"--port 9101": "--port 0",
         r"redis://.*": r"redis://$(kvcluster status | grep -oP '127.0.0.1:[0-9]+' | paste -sd,)",
-        r"sleep\(\d\)": "sleep(0.05)",
+        r"(?<=sleep\()\d": "0.05",
         r"worker=\$!": "worker=$!; trap 'kill -9 $(jobs -p) || true' EXIT\n"
         "until grep -qs 'Job OK' worker.log; do kill -0 $worker; sleep 0.05; done",
     }.items():
