@@ -42,7 +42,7 @@ def test_job_queue_walkthrough_finishes_all_jobs(sandbox: Sandbox) -> None:
     for pattern, replacement in {
         r"pip install .*": f'PATH="$PATH:{Path(sys.executable).parent}"',
         r"(?m)^python ": f'"{sys.executable}" ',
-        r"--port 9101": "--port 0",
+        r"--port 9201": "--port 0",
         r"redis://.*": r"redis://$(kvcluster status | grep -oP '127.0.0.1:[0-9]+' | paste -sd,)",
         r"(?<=sleep\()\d": "0.05",
         r"worker=\$!": "worker=$!; trap 'kill -9 $(jobs -p) || true' EXIT\n"

@@ -146,7 +146,9 @@ class Week11(Gate):
     def _raft_comparison(self) -> str:
         page = (source_tree() / "docs/internals/raft-comparison.md").read_text()
         missing = len(re.findall(r"^\| [^|]*\| (?:no|partly)\b", page, re.MULTILINE))
-        return require(missing >= 3, f"docs/internals/raft-comparison.md lists {missing} missing features")
+        return require(
+            missing >= 3, f"docs/internals/raft-comparison.md lists {missing} missing features"
+        )
 
     def _election_test(self) -> str:
         result = _run("election_test")
