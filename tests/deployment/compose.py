@@ -1,4 +1,4 @@
-"""Runs the steps of docs/runbooks/containers.md and docs/course/chat.md with two Compose programs."""
+"""Follows docs/runbooks/containers.md and docs/course/chat.md with two Compose programs."""
 
 import re
 import subprocess

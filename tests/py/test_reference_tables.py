@@ -60,7 +60,7 @@ def test_run_time_settings_are_listed() -> None:
     with LocalCluster(1, faults=False) as cluster, cluster.client() as client:
         for name, value in client.config_get("*").items():
             with suppress(ResponseError):
-                client.config_set(name, value)
+                client.config_set(str(name), str(value))
                 mutable.add(name)
     page = (PAGES / "settings.md").read_text()
     section = page.split("## Changing settings at run time")[1].split("\n## ")[0]

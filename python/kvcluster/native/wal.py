@@ -7,7 +7,8 @@
 ...     wal.recovered.entries
 (Entry(term=1, index=1, kind=<EntryKind.COMMAND: 1>, payload=b'x'),)
 
-An open log locks its directory, as a running node does. docs/internals/format.md specifies the format.
+An open log locks its directory, as a running node does.
+docs/internals/format.md specifies the format.
 """
 
 from __future__ import annotations
