@@ -81,8 +81,12 @@ function(kv_test name)
   target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1>")
   kv_warnings(${target})
   add_dependencies(tests ${target})
+  set(timeout_s 120)
+  if(KVCLUSTER_SANITIZE)
+    set(timeout_s 600)
+  endif()
   gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-                       PROPERTIES TIMEOUT 120)
+                       PROPERTIES TIMEOUT ${timeout_s})
 endfunction()
 
 # kv_binary(<name> SOURCES <file>... DEPENDS <layer or target>...)
