@@ -45,6 +45,35 @@ def test_new_user_can_log_in_on_every_node_immediately(shared_cluster: LocalClus
                     assert client.acl_whoami() == name
 
 
+@pytest.mark.parametrize("node", [1, 2, 3])
+def test_node_enforces_rules_once_it_has_replied(shared_cluster: LocalCluster, node: int) -> None:
+    set_user(shared_cluster, "toggled", APP_RULES, via=node)
+    with (
+        redis.Redis(port=shared_cluster.port(node)) as admin,
+        logged_in(shared_cluster, node, "toggled") as client,
+    ):
+        for _ in range(50):
+            admin.execute_command("ACL SETUSER toggled -set")
+            with pytest.raises(redis.exceptions.NoPermissionError):
+                client.set("app:k", "v")
+            admin.execute_command("ACL SETUSER toggled +set")
+            assert client.set("app:k", "v")
+
+
+@pytest.mark.parametrize("node", [1, 2, 3])
+def test_rules_apply_to_rest_of_pipeline(shared_cluster: LocalCluster, node: int) -> None:
+    set_user(shared_cluster, "piped", [*APP_RULES, "+acl"], via=node)
+    with logged_in(shared_cluster, node, "piped") as client:
+        pipeline = client.pipeline(transaction=False)
+        for rule in ("-set", "+set"):
+            pipeline.execute_command("ACL SETUSER piped", rule)
+            pipeline.set("app:k", "v")
+        _, denied, _, allowed = pipeline.execute(raise_on_error=False)
+        assert isinstance(denied, redis.exceptions.NoPermissionError)
+        assert allowed is True
+        assert client.acl_deluser("piped") == 1
+
+
 def test_redis_py_manages_users(shared_cluster: LocalCluster) -> None:
     follower = next(n for n in shared_cluster.ids if n != shared_cluster.wait_for_leader())
     with redis.Redis(port=shared_cluster.port(follower), decode_responses=True) as admin:

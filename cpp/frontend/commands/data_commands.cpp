@@ -6,6 +6,7 @@
 #include "frontend/commands/handlers.hpp"
 #include "frontend/routing.hpp"
 #include "frontend/watch/tracking.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/encode_request.hpp"
 
@@ -87,8 +88,18 @@ void submit_log_request(const CommandCall& call, const LogRequest& request) {
   if (const auto error = leader_error(call.context)) return call.replies.send_error(*error);
   const auto info = kv::inspect_request(request.encoded);
   if (!info) return call.replies.send_error("ERR " + info.error().context);
-  call.context.batch.begin().append(request.encoded);
+  replica::RequestBatch& batch = call.context.batch;
+  batch.begin().append(request.encoded);
+  if (call.context.view.is_leader()) {
+    call.replies.submit(Mode::kWrite, {.pauses_input = true});
+    return;
+  }
+  // The leader may reply before this node has applied the write. A read that follows the write
+  // waits for that, and its silent slot holds back the reply.
+  const std::uint64_t barrier = call.replies.reserve({.is_silent = true, .pauses_input = true});
   call.replies.submit(Mode::kWrite, {});
+  kv::encode_applied_index(batch.begin());
+  batch.commit(barrier, call.client.id, Mode::kRead);
 }
 
 }  // namespace kvcluster::frontend
