@@ -88,7 +88,7 @@ def init(
     if renew:
         _show_nodes(config.renew())
         show.line("Copy node.pem and node.key to each node. It loads them without a restart.")
-        show.line(f"Copy client.pem and client.key from {config.client} to the clients.")
+        show.line(f"If clients use certificates, give them the new files in {config.client}.")
         return
     if add:
         nodes = config.add(hosts)
