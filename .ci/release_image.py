@@ -18,8 +18,8 @@ DIST = ROOT / "dist"
 def write_image(scratch: Path, cache: Path) -> None:
     [wheel] = DIST.glob("kvcluster-*.whl")
     version = wheel.name.split("-")[1]
-    # Both Docker and Podman resolve the short name kvcluster:VERSION to this name.
-    tag = f"docker.io/library/kvcluster:{version}"
+    # With this prefix, a missing image is never pulled from a public registry.
+    tag = f"localhost/kvcluster:{version}"
     # Podman 4.3 fails to load this archive if it is compressed with gzip.
     archive = DIST / f"kvcluster-{version}-image-{platform.machine()}.tar"
     archive.unlink(missing_ok=True)

@@ -3,7 +3,7 @@
 name: chat
 
 x-node: &node
-  image: kvcluster:0.2.0
+  image: localhost/kvcluster:0.2.0
   pull_policy: never
   stop_grace_period: 15s
   # The nodes listen on the host's loopback interface, so they need no password.

@@ -1,6 +1,6 @@
 # The server (kvstore), the client (kv_client) and the admin command (kvcluster).
 # Build it from the root of the source tree. With Podman, add --format docker for the health check.
-#   docker build -f deploy/docker/Dockerfile -t kvcluster:0.2.0 .
+#   docker build -f deploy/docker/Dockerfile -t localhost/kvcluster:0.2.0 .
 
 # Any image of Debian 12.
 ARG BASE_IMAGE=debian:12-slim

@@ -4,7 +4,7 @@
 name: kvcluster
 
 x-container: &container
-  image: kvcluster:0.2.0
+  image: localhost/kvcluster:0.2.0
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
-IMAGE = f"kvcluster:{VERSION}"
+IMAGE = f"localhost/kvcluster:{VERSION}"
 
 
 def argument_parser(description: str | None) -> argparse.ArgumentParser:

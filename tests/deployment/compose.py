@@ -166,7 +166,7 @@ def main() -> None:
         if options.from_source:
             print("Compiling the image")
             dockerfile = ROOT / "deploy/docker/Dockerfile"
-            podman.build(f"docker.io/library/{IMAGE}", ROOT, "--file", dockerfile)
+            podman.build(IMAGE, ROOT, "--file", dockerfile)
         else:
             podman("load", "--input", find_artifact(options.artifacts, "kvcluster-*-image-*"))
         with docker_api(podman):

@@ -8,7 +8,7 @@ jobQueues: false
 
 image:
   # The repository to which you pushed the image.
-  repository: kvcluster
+  repository: localhost/kvcluster
   # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent

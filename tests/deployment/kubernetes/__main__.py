@@ -53,7 +53,7 @@ def main() -> None:
         private_kubernetes(Path(directory), programs) as node,
     ):
         node.load_image(programs / "pause.tar", PAUSE_IMAGE)
-        node.load_image(image, f"docker.io/library/{IMAGE}")
+        node.load_image(image, IMAGE)
         node.add_volumes(25)
         try:
             for step in STEPS:

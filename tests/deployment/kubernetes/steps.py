@@ -53,8 +53,7 @@ def kill_leader(release: Release) -> None:
 
 
 def rolling_upgrade(release: Release) -> None:
-    image = f"docker.io/library/{IMAGE}"
-    release.node.shell(f"ctr -n k8s.io images tag {image} docker.io/library/kvcluster:next")
+    release.node.shell(f"ctr -n k8s.io images tag {IMAGE} localhost/kvcluster:next")
     with release.under_load():
         release.upgrade("image.tag=next,settings.max-data-bytes=2000000000")
         release.wait_until_healthy(3)
