@@ -424,9 +424,11 @@ void Host::on_inbound_lost(std::uint8_t peer) {
 
 bool Host::on_messages(std::uint8_t peer, std::vector<replica::PeerMessage> messages) {
   const Status status = peers_->received(now(), NodeId(peer), std::move(messages));
-  // Messages that the peer sent before its data directory was replaced may still arrive.
+  // Messages that the peer sent before its removal or disk replacement may still arrive. The error
+  // is kBusy while the removal is uncommitted.
   const bool is_stale = !status && (status.error().code == ErrorCode::kWrongIdentity ||
-                                    status.error().code == ErrorCode::kNotFound);
+                                    status.error().code == ErrorCode::kNotFound ||
+                                    status.error().code == ErrorCode::kBusy);
   if (!status && !is_stale) {
     world_.invariants.report(
         Check::kAssertion, id_,

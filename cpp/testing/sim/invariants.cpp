@@ -291,6 +291,8 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
   observe_members(core);
   check_configuration(id, core);
   check_time(id, state.cluster_time());
+  const bool was_leader = node.led_term == core.term();
+  if (core.role() == raft::Role::kLeader) node.led_term = core.term();
   if (commit > node.commit) {
     node.commit = commit;
     if (core.role() == raft::Role::kLeader) check_match_indexes(id, core);
@@ -301,6 +303,10 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
         configs_at_commit_[index] = leader_configs_.size();
       }
       if (const auto entry = core.entry(commit)) {
+        // A later leader could still overwrite such an entry (dissertation, 3.6.2).
+        if (was_leader && entry->term != core.term()) {
+          report(Check::kLeaderCompleteness, id, "a leader committed an entry of an earlier term");
+        }
         committed_ = entry->id();
         commit_term_ = core.term();
       }

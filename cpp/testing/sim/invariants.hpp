@@ -191,6 +191,7 @@ class Invariants {
     Index max_synced;  // highest index that this incarnation had before losing synced data
     std::uint64_t run_id = 0;
     std::array<std::uint64_t, 8> peer_run_ids{};  // indexed by peer id
+    std::optional<Term> led_term;  // the last term in which the node was observed as leader
     Index configured_at;
     Index commit;
     Index applied;

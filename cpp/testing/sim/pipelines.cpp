@@ -167,7 +167,7 @@ Pipelines::Command Pipelines::make_command(std::uint64_t client) {
     action.key = target_key;
     if (mode == Mode::kWrite) action.argument = kind == ActionKind::kAdd ? "1" : words.back();
   };
-  const std::uint64_t choice = random.below(100);
+  const std::uint64_t choice = profile_.write_only_pipelines ? 0 : random.below(100);
   if (choice >= 60 && random.chance(profile_.evaluated_percent, 100)) {
     set_command(Mode::kWrite, ActionKind::kAdd, counter,
                 {"EVAL", Bytes(kIncrementScript), "1", counter});

@@ -148,6 +148,7 @@ void randomize_leader_wait(Random random, Profile& profile) {
   if (!random.chance(1, 8)) return;
   profile.replica.raft.max_uncommitted_bytes = 100;
   for (bool& is_short : profile.short_leader_wait) is_short = random.chance(1, 2);
+  profile.write_only_pipelines = random.chance(2, 3);
 }
 
 // A small memory budget: entries are read back from the WAL, and apply waits for checkpoints.

@@ -14,5 +14,5 @@ add_test(NAME kv_sim_finds_classic_bugs
          COMMAND kv_sim_mutants --first 1 --seeds 40 --seconds 60 --jobs 2
                  AckBeforeSync BarrierSkipped CheckpointUnhashed CommitBeyondMessage StaleAppendTruncates
                  DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
-                 FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted)
+                 CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted)
 set_tests_properties(kv_sim_finds_classic_bugs PROPERTIES TIMEOUT 120)
