@@ -274,7 +274,8 @@ TEST_F(NodeCluster, RestartsFromCheckpoint) {
   kill(1);
   start(1, 1);
   ASSERT_EQ(leader(), 1U);
-  EXPECT_EQ(status(1).hashes.keys, before.keys);
+  // A new leader may still be applying its log.
+  EXPECT_TRUE(eventually([&] { return converged(before.keys); }));
   EXPECT_GT(status(1).storage.checkpoint_index, Index(100));
 }
 
