@@ -33,7 +33,7 @@ Three temporary nodes are running. Try these commands:
   status                 show each node's role and state
   kill leader            the other nodes elect a new leader
   get greeting           the value is still there
-  restart N              restart the killed node N, which then catches up
+  restart {leader}              restart the killed node, which then catches up
   hash                   compare the state of all nodes
 """
 

@@ -60,11 +60,11 @@ def repl(
 def run_on_temporary_cluster(
     nodes: int, *, timeout: float = 5.0, history: Path | None = None, banner: str = ""
 ) -> None:
-    """Runs a shell on a temporary cluster. Prints `banner` once the cluster is ready."""
+    """Runs a shell on a temporary cluster. Prints `banner`, with a node ID for `{leader}`."""
     show.note(f"starting a temporary cluster of {nodes}")
     with LocalCluster(nodes=nodes, detached=True) as cluster:
         if banner:
-            show.note(banner)
+            show.note(banner.format(leader=cluster.wait_for_leader()))
         _run(Router(cluster.nodes, timeout=timeout), history, cluster)
 
 
