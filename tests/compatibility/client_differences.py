@@ -20,6 +20,10 @@ REASONS = {
         "The test requires the exact type `ResponseError`. The clients raise its subclass "
         "`CommandError`, which carries the outcome."
     ),
+    "test_info_with_non_utf8_errorstat": (
+        "`INFO errorstats` counts the error of an exactly-once script as `SCRIPTFAILED`, the code "
+        "that carries its outcome. The clients raise the script's own error."
+    ),
     "test_slowlog_get": (
         "The test patches `parse_response`. The clients do not call that method, because the retry "
         "policy must see a reply first. Use `set_response_callback` instead."
