@@ -64,6 +64,29 @@ namespace kvcluster {
   X(UncertainTooSoon, "any lost connection makes forwarded writes uncertain")                 \
   X(ForwardNeverExpires, "an unanswered forwarded request never times out")                   \
   X(UseLeaderWallClock, "a new leader resets the cluster time to its wall clock")             \
+  /* time */                                                                                  \
+  X(LateClockReportAdopted, "a delayed report moves the clock of a follower backwards")       \
+  X(WinnerTakesHighestClock, "a new leader jumps to the highest clock of its voters")         \
+  X(WallOffsetNotLogged, "a term accepts writes before it has logged its wall offset")        \
+  /* transactions */                                                                          \
+  X(UnrelatedDeletionAborts, "the deletion of an unrelated key aborts EXEC")                  \
+  X(DeletionForgotten, "EXEC commits although a watched key was created and deleted")         \
+  X(FailedWatchIgnored, "EXEC commits after a WATCH that failed")                             \
+  X(AbortKeepsSelection, "a SELECT in an aborted transaction takes effect")                   \
+  /* permissions */                                                                           \
+  X(ReadWithOldPermissions, "a read is not checked again at its read index")                  \
+  X(WriteWithOldPermissions, "a write is not checked again when it takes effect")             \
+  X(LoginWithOldUsers, "AUTH uses the users of a node that has not caught up")                \
+  /* connections */                                                                           \
+  X(ListenersStay, "a node without a leader keeps its listeners")                             \
+  X(SubscribeBeforeCatchUp, "a follower confirms a subscription before it catches up")        \
+  X(LoadingBeforeWrite, "a command fails with LOADING, and the next one is applied")          \
+  X(LoadingAfterWrite, "a command fails with LOADING after an earlier one was applied")       \
+  X(ClaimNotReleased, "a waiter that gets no element does not wake the next waiter")          \
+  X(MessagesReordered, "the messages of one batch are delivered in reverse order")            \
+  X(SnapshotSkipsMessages, "subscribers stay connected when a snapshot skips messages")       \
+  X(WatchSkipsChanges, "KV.WATCH continues after changes that were compacted")                \
+  X(InvalidationOvertakes, "an invalidation is sent before the reply with the old value")     \
   /* storage and snapshots */                                                                 \
   X(AppliedOutsideCheckpoint, "the applied index is stored separately from the data")         \
   X(CheckpointUnhashed, "a checkpoint is taken before deferred hash updates are flushed")     \
