@@ -37,7 +37,7 @@ function(kv_mutant_program name)
   list(REMOVE_ITEM libraries ${own_layers} kvcluster::base)
   list(REMOVE_DUPLICATES libraries)
   # Linking a layer's regular library would silently disable its mutants.
-  foreach(layer IN ITEMS base raft kv script replica wire storage node check sim)
+  foreach(layer IN ITEMS base raft kv script replica wire storage node frontend check sim)
     if("kvcluster::${layer}" IN_LIST libraries AND NOT layer IN_LIST arg_PARTIAL_LAYERS)
       message(FATAL_ERROR "kv_mutant_program(${name}): ${layer} is missing from LAYERS")
     endif()

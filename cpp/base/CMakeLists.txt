@@ -1,3 +1,3 @@
 kv_layer(base
-  SOURCES check.cpp crc32c.cpp digest.cpp feature_level.cpp result.cpp siphash.cpp
+  SOURCES check.cpp crc32c.cpp digest.cpp endpoint.cpp feature_level.cpp result.cpp siphash.cpp
   PRIVATE_DEPENDS kvcluster::dep_b2)

@@ -9,6 +9,13 @@ kv_layer(frontend
     catch_up.cpp
     client_info.cpp
     client_pause.cpp
+    clients/client_eviction.cpp
+    clients/client_log.cpp
+    clients/clients.cpp
+    clients/connected_client.cpp
+    clients/connection_slots.cpp
+    clients/subscribers.cpp
+    clients/waiting_clients.cpp
     command_pipeline.cpp
     commands/acl_commands.cpp
     commands/backup_commands.cpp
@@ -34,6 +41,7 @@ kv_layer(frontend
     commands/wait_commands.cpp
     hash_slot.cpp
     local_limits.cpp
+    local_node.cpp
     presence/client_queries.cpp
     presence/presence.cpp
     pubsub/master_switch.cpp
@@ -50,7 +58,6 @@ kv_layer(frontend
     stats/latency_histogram.cpp
     stats/memory_report.cpp
     stats/metric_table.cpp
-    stats/process_usage.cpp
     stats/redacted_command.cpp
     stats/slow_log.cpp
     stats/stats_sampler.cpp

@@ -68,7 +68,7 @@ void expire_one_shot_modes(const CommandCall& call) {
 }  // namespace
 
 CommandPipeline::CommandPipeline(std::uint64_t id, std::string address, Context& context,
-                                 net::OutputBuffer& output)
+                                 wire::OutputBuffer& output)
     : context_(context),
       parser_(limits_before_auth(context.options.client_limits)),
       queue_(output),

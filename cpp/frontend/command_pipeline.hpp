@@ -22,7 +22,7 @@ class CommandPipeline {
  public:
   // Requires: `context` and `output` outlive the pipeline. `id` is never reused and is below 2^40.
   CommandPipeline(std::uint64_t id, std::string address, Context& context,
-                  net::OutputBuffer& output);
+                  wire::OutputBuffer& output);
   ~CommandPipeline();
   CommandPipeline(const CommandPipeline&) = delete;
   CommandPipeline& operator=(const CommandPipeline&) = delete;

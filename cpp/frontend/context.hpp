@@ -72,7 +72,7 @@ struct Context {
   LatencyEvents latency_events{};
   NodeLatencies latencies{};
   StatsSampler sampler{};
-  std::uint64_t startup_memory_bytes = process_memory().allocated_bytes;
+  std::uint64_t startup_memory_bytes = view.process_usage().memory.allocated_bytes;
   std::map<BytesView, std::uint64_t> stats_at_reset{};  // by INFO field name
   std::set<std::uint64_t> monitors{};                   // connection ids
   Bytes monitor_output{};                               // MONITOR lines for the server to send

@@ -9,9 +9,9 @@
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
+#include "frontend/stats/process_usage.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/meter.hpp"
-#include "net/traffic.hpp"
 #include "node/checkpoint/backups.hpp"
 #include "node/checkpoint/saves.hpp"
 #include "node/peers/upgrade.hpp"
@@ -21,6 +21,7 @@
 #include "replica/genesis.hpp"
 #include "replica/replica.hpp"
 #include "settings/node_options.hpp"
+#include "wire/traffic.hpp"
 
 namespace kvcluster::frontend {
 
@@ -81,8 +82,8 @@ struct NodeStatus {
 // Statistics of the running process. Unlike NodeStatus, they are cheap to read.
 struct NodeActivity {
   std::uint64_t run_id = 0;  // random; changes with every start
-  net::Traffic clients{};
-  net::Traffic peers{};
+  wire::Traffic clients{};
+  wire::Traffic peers{};
   node::SaveStatus saves{};
   std::uint64_t script_bytes = 0;  // memory of the cached Lua interpreters
 };
@@ -96,6 +97,10 @@ class NodeView {
   [[nodiscard]] virtual node::Phase phase() const = 0;
   [[nodiscard]] virtual NodeStatus status() const = 0;
   [[nodiscard]] virtual NodeActivity activity() const = 0;
+  // Makes system calls, so it is too slow to call for every command.
+  [[nodiscard]] virtual ProcessUsage process_usage() const = 0;
+  // Returns bytes that are suitable for a password.
+  [[nodiscard]] virtual Bytes random_bytes(std::size_t count) = 0;
   // Returns a human-readable explanation of why there is no leader or why writes are stalled.
   [[nodiscard]] virtual std::string why() const = 0;
 

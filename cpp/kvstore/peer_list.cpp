@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <set>
 
+#include "base/endpoint.hpp"
 #include "base/integer.hpp"
-#include "net/endpoint.hpp"
 #include "raft/configuration.hpp"
 
 namespace kvcluster::kvstore {
@@ -73,7 +73,7 @@ Result<settings::PeerAddress> parse_full(const std::string& item) {
     return invalid_peers(
         fmt::format("--peers: '{}' must begin with a positive ID, as in 2@host:port", item));
   }
-  const auto endpoint = net::parse_endpoint(BytesView(item).substr(at + 1));
+  const auto endpoint = parse_endpoint(BytesView(item).substr(at + 1));
   if (!endpoint || endpoint->port == 0) {
     return invalid_peers(
         fmt::format("--peers: '{}' must include a host and port, as in 2@host:port", item));

@@ -14,7 +14,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
-#include "net/endpoint.hpp"
+#include "base/endpoint.hpp"
 
 namespace kvcluster::kvstore {
 namespace {
@@ -27,7 +27,7 @@ auto io_error(const std::string& context) {
 
 std::string ready_line(const server::Server& node) {
   const settings::NodeOptions& options = node.options();
-  const auto address = [&](std::uint16_t port) { return net::Endpoint{options.host, port}.text(); };
+  const auto address = [&](std::uint16_t port) { return Endpoint{options.host, port}.text(); };
   std::string line = fmt::format("kvstore {} ready: ", options.id.value());
   if (node.peer_port() == node.client_port()) {
     line += fmt::format("clients and peers on {}", address(node.client_port()));

@@ -1,7 +1,7 @@
 kv_layer(net
-  SOURCES certificate_tls.cpp client_connection.cpp endpoint.cpp frame_queue.cpp listener.cpp peer_link.cpp
+  SOURCES certificate_tls.cpp client_connection.cpp frame_queue.cpp listener.cpp peer_link.cpp
           inbound_link.cpp peer_tls.cpp read_buffer.cpp stream.cpp tcp.cpp tls_handshakes.cpp
-          output_buffer.cpp tls_channel.cpp turn.cpp
+          ip_address.cpp tls_channel.cpp turn.cpp
   DEPENDS base raft kv replica wire kvcluster::dep_asio
   PRIVATE_DEPENDS fmt::fmt OpenSSL::SSL)
 

@@ -128,7 +128,7 @@ void ClientConnection::deliver() {
 
 void ClientConnection::flush() {
   if (closed_) return;
-  OutputBuffer::Scratch scratch;
+  wire::OutputBuffer::Scratch scratch;
   while (!write_pending_ && output_.size() > 0) {
     std::error_code error;
     const std::size_t written = stream_.write_some(asio::buffer(output_.front(scratch)), error);

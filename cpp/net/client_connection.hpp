@@ -17,9 +17,9 @@
 #include "base/memory_share.hpp"
 #include "base/time.hpp"
 #include "net/listener.hpp"
-#include "net/output_buffer.hpp"
 #include "net/read_buffer.hpp"
 #include "net/turn.hpp"
+#include "wire/output_buffer.hpp"
 
 namespace kvcluster::net {
 
@@ -80,7 +80,7 @@ class ClientConnection final : public Flushable,
     return output_.tail();
   }
   // Returns the whole output. A caller that appends to it must call output() to schedule a flush.
-  [[nodiscard]] OutputBuffer& output_buffer() { return output_; }
+  [[nodiscard]] wire::OutputBuffer& output_buffer() { return output_; }
   // Returns the number of bytes not yet written to the socket.
   [[nodiscard]] std::size_t output_bytes() const { return output_.size(); }
   // Returns true if all output was written to the socket. Closing discards unwritten output.
@@ -140,7 +140,7 @@ class ClientConnection final : public Flushable,
   ClientOptions options_;
   MemoryShare memory_;
   ReadBuffer input_;
-  OutputBuffer output_;
+  wire::OutputBuffer output_;
   std::size_t last_undelivered_ = 0;  // undelivered_bytes() when the close timer was last armed
   asio::steady_timer timer_;          // for the idle timeout or the close timeout
   bool reading_ = false;              // a read is pending

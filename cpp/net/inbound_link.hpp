@@ -18,8 +18,8 @@
 #include "base/time.hpp"
 #include "net/listener.hpp"
 #include "net/read_buffer.hpp"
-#include "net/traffic.hpp"
 #include "replica/peer_message.hpp"
+#include "wire/traffic.hpp"
 
 namespace kvcluster::net {
 
@@ -47,7 +47,7 @@ struct InboundLinkOptions {
   // A Hello or message for another node closes the link. Only a Hello may be addressed to kNoNode.
   NodeId self;
   Duration hello_timeout = std::chrono::seconds(2);
-  Traffic* traffic = nullptr;  // optional; must outlive the open link
+  wire::Traffic* traffic = nullptr;  // optional; must outlive the open link
 };
 
 class InboundLink final : public std::enable_shared_from_this<InboundLink> {

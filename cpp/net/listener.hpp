@@ -18,9 +18,9 @@
 #include <string>
 
 #include "base/bytes.hpp"
+#include "base/endpoint.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "net/endpoint.hpp"
 #include "net/peer_tls.hpp"
 #include "net/stream.hpp"
 #include "net/tls_handshakes.hpp"

@@ -14,8 +14,8 @@
 #include <memory>
 #include <string>
 
+#include "base/endpoint.hpp"
 #include "base/time.hpp"
-#include "net/endpoint.hpp"
 #include "net/peer_tls.hpp"
 #include "net/turn.hpp"
 #include "replica/peer_message.hpp"

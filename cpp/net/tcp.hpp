@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "base/endpoint.hpp"
 #include "base/result.hpp"
-#include "net/endpoint.hpp"
 
 namespace kvcluster::net {
 

@@ -15,7 +15,7 @@
 #include <functional>
 #include <vector>
 
-#include "net/traffic.hpp"
+#include "wire/traffic.hpp"
 
 namespace kvcluster::net {
 
@@ -61,8 +61,8 @@ class Turn {
   std::function<void()> on_progress;
 
   // Totals of all connections on this event loop.
-  Traffic client_traffic;
-  Traffic peer_traffic;
+  wire::Traffic client_traffic;
+  wire::Traffic peer_traffic;
 
  private:
   friend class Flushable;

@@ -2,17 +2,14 @@ kv_layer(server
   SOURCES
     certificates.cpp
     checkpointer.cpp
-    connection_slots.cpp
-    clients.cpp
+    client_socket.cpp
     clock.cpp
-    connected_client.cpp
     driver.cpp
     driver_status.cpp
     file_watcher.cpp
     http_endpoints.cpp
     http_server.cpp
     logging/unreachable_log.cpp
-    logging/client_log.cpp
     logging/crash_reporter.cpp
     logging/election_log.cpp
     logging/heartbeat_log.cpp
@@ -23,10 +20,9 @@ kv_layer(server
     node_config.cpp
     password_file.cpp
     peer_network.cpp
+    process_usage.cpp
     server.cpp
-    subscribers.cpp
-    waiting_clients.cpp
     wal_thread.cpp
     workers.cpp
   DEPENDS frontend net node storage Threads::Threads
-  PRIVATE_DEPENDS fmt::fmt spdlog::spdlog_header_only nlohmann_json::nlohmann_json kvcluster::version)
+  PRIVATE_DEPENDS fmt::fmt OpenSSL::Crypto spdlog::spdlog_header_only nlohmann_json::nlohmann_json kvcluster::version)

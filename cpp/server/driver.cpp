@@ -11,6 +11,8 @@
 #include <utility>
 
 #include "base/check.hpp"
+#include "net/ip_address.hpp"
+#include "server/client_socket.hpp"
 #include "server/clock.hpp"
 #include "server/http_endpoints.hpp"
 #include "server/logging/crash_reporter.hpp"
@@ -37,12 +39,12 @@ std::shared_ptr<const net::PeerTls> peer_tls(const settings::NodeOptions& option
 
 Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
                const Membership::Random& random, const raft::Incarnation& fresh_incarnation)
-    : options_(std::move(options)),
+    : LocalNode(monotonic_now()),
+      options_(std::move(options)),
       log_(std::move(log)),
       election_log_(*log_),
-      started_(monotonic_now()),
       peer_tls_(peer_tls(options_)),
-      clients_(io_, turn_, *this, *log_, frontend::ClientIds(random.run_id)),
+      clients_(*this, *log_, frontend::ClientIds(random.run_id)),
       membership_(io_, turn_, options_, random, peer_tls_, *log_, clients_.presence()),
       workers_(
           io_, options_.snapshot_chunk_bytes,
@@ -57,6 +59,7 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
                              clients_.context().subscriptions.counts()),
             {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {
   membership_.network().set_progress(node_.progress());
+  clients_.on_stop_accepting = [this] { client_listener_.reset(); };
   turn_.on_progress = [this] { node_.progress().report_progress(); };
 }
 
@@ -103,13 +106,18 @@ Status Driver::listen() {
   }
   if (listen.client_tls.required) listen.first_bytes_timeout = kTlsFirstByteTimeout;
   net::ListenerHandlers handlers;
-  handlers.client = [this](net::Incoming incoming) { clients_.accept(std::move(incoming)); };
-  handlers.evict_for = [this](const std::string& remote) { return clients_.evict_for(remote); };
+  handlers.client = [this](net::Incoming incoming) {
+    accept_client(std::move(incoming), turn_, options_.client_limits, clients_);
+  };
+  handlers.evict_for = [this](const std::string& remote) {
+    return clients_.evict_for(net::source_address(remote));
+  };
   if (!options_.peer_port) handlers.peer = peer;
   auto listener = net::Listener::open(io_, listen, std::move(handlers));
   if (!listener) return std::unexpected(std::move(listener).error());
   client_port_ = peer_port_ = (*listener)->address().port;
-  clients_.set_listener(std::move(*listener));
+  client_listener_ = std::move(*listener);
+  clients_.mark_users_stale();
   if (options_.peer_port) {
     listen.address.port = *options_.peer_port;
     handlers = {};
@@ -129,10 +137,10 @@ Status Driver::listen() {
     http_port_ = http_->port();
   }
   const std::string& advertised_host = options_.advertised_host();
-  client_address_ = net::Endpoint{advertised_host, options_.advertised_port(client_port_)}.text();
-  peer_address_ = net::Endpoint{advertised_host, options_.advertised_peer_port(peer_port_)}.text();
+  client_address_ = Endpoint{advertised_host, options_.advertised_port(client_port_)}.text();
+  peer_address_ = Endpoint{advertised_host, options_.advertised_peer_port(peer_port_)}.text();
   membership_.open(peer_address_, client_address_);
-  std::string message = "listening on " + net::Endpoint{options_.host, client_port_}.text();
+  std::string message = "listening on " + Endpoint{options_.host, client_port_}.text();
   if (peer_port_ != client_port_) message += fmt::format(", peer port {}", peer_port_);
   if (http_port_ != 0) message += fmt::format(", HTTP port {}", http_port_);
   if (certificates_) message += listen.client_tls.required ? ", TLS required" : ", TLS optional";
@@ -156,6 +164,7 @@ void Driver::change_options(const settings::NodeOptions& options) {
            "CONFIG SET accepted an invalid log level");
   node_.set_limits(options_.limits);
   clients_.options_changed();
+  if (client_listener_) client_listener_->set_max_clients(options_.client_limits.max_connections);
 }
 
 void Driver::post(std::function<void()> task) { asio::post(io_, std::move(task)); }
@@ -170,8 +179,7 @@ void Driver::run() {
   while (node_.phase() != node::Phase::kStopped) {
     wait_and_drain();
     const Instant begin = monotonic_now();
-    for (const auto& [to, message] : clients_.poll_presence(begin))
-      membership_.network().send(to, message);
+    for (const auto& [to, message] : clients_.poll(begin)) membership_.network().send(to, message);
     node_.turn();
     clients_.record_turn(begin, monotonic_now());
     record_sync_latency();
@@ -180,7 +188,7 @@ void Driver::run() {
       poll_http(/*probes_only=*/false);
     }
   }
-  clients_.stop_listening();
+  client_listener_.reset();
   peer_listener_.reset();
   http_.reset();
   membership_.close();
@@ -191,8 +199,8 @@ void Driver::run() {
 }
 
 void Driver::wait_and_drain() {
-  const Instant until = std::min({node_.next_turn(), clients_.presence().next_poll(),
-                                  http_ ? next_http_poll_ : Instant::max()});
+  const Instant until =
+      std::min({node_.next_turn(), clients_.next_poll(), http_ ? next_http_poll_ : Instant::max()});
   const Duration wait = until - monotonic_now();
   if (wait > Duration::zero() && io_.run_one_for(wait) == 0) return;
   // If the handlers took longer than a heartbeat interval, read the sockets again. Otherwise the
@@ -253,7 +261,7 @@ void Driver::on_turn(const replica::Replica& /*replica*/) {
 }
 
 void Driver::on_trace(const std::vector<raft::Trace>& trace, const raft::Core& core) {
-  election_log_.write(trace, core.configuration(), monotonic_now() - started_);
+  election_log_.write(trace, core.configuration(), uptime());
 }
 
 }  // namespace kvcluster::server

@@ -15,13 +15,13 @@
 #include <vector>
 
 #include "base/result.hpp"
-#include "frontend/node_view.hpp"
+#include "frontend/clients/clients.hpp"
+#include "frontend/local_node.hpp"
 #include "net/listener.hpp"
 #include "net/peer_tls.hpp"
 #include "net/turn.hpp"
 #include "node/node.hpp"
 #include "server/certificates.hpp"
-#include "server/clients.hpp"
 #include "server/http_server.hpp"
 #include "server/logging/election_log.hpp"
 #include "server/logging/node_log.hpp"
@@ -31,7 +31,7 @@
 
 namespace kvcluster::server {
 
-class Driver final : public frontend::NodeView, node::Machine, node::Observer {
+class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
  public:
   // Recovers the data directory and binds the listeners. Server::start() lists the errors.
   [[nodiscard]] static Result<std::unique_ptr<Driver>> open(settings::NodeOptions options);
@@ -46,7 +46,7 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   // Runs the tasks that were still queued when run() returned.
   void run_remaining_tasks();
 
-  [[nodiscard]] node::Node& node() { return node_; }
+  [[nodiscard]] node::Node& node() override { return node_; }
 
   // Reopens the log file and reloads the TLS certificate and the password file.
   void reload();
@@ -56,54 +56,18 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   [[nodiscard]] std::uint16_t peer_port() const { return peer_port_; }
   [[nodiscard]] std::uint16_t http_port() const { return http_port_; }
 
-  // NodeView (driver_status.cpp)
+  // frontend::NodeView (driver_status.cpp). now() and wall() also implement node::Machine.
   [[nodiscard]] const settings::NodeOptions& options() const override { return options_; }
-  [[nodiscard]] node::Phase phase() const override { return node_.phase(); }
   [[nodiscard]] frontend::NodeStatus status() const override;
   [[nodiscard]] frontend::NodeActivity activity() const override;
+  [[nodiscard]] frontend::ProcessUsage process_usage() const override;
+  [[nodiscard]] Bytes random_bytes(std::size_t count) override;
   [[nodiscard]] std::string why() const override;
-  [[nodiscard]] bool is_leader() const override {
-    return node::accepts_commands(phase()) && node_.replica()->is_leader();
-  }
-  [[nodiscard]] NodeId leader() const override;
-  [[nodiscard]] std::string leader_client_address() const override;
   [[nodiscard]] const std::string& client_address() const override { return client_address_; }
-  [[nodiscard]] const kv::StateMachine* state() const override {
-    return node_.replica() != nullptr ? &node_.replica()->state() : nullptr;
-  }
-  [[nodiscard]] const replica::ChangeRing* changes() const override { return node_.changes(); }
-  [[nodiscard]] replica::DurableIndices durable_indices() const override {
-    const replica::Replica* const replica = node_.replica();
-    return replica == nullptr ? replica::DurableIndices{} : replica->durable_indices();
-  }
-  [[nodiscard]] bool is_lagging() const override {
-    return node_.replica() != nullptr && node_.replica()->is_lagging();
-  }
-  // now() and wall() also implement node::Machine.
   [[nodiscard]] Instant now() const override;
   [[nodiscard]] WallMillis wall() const override;
-  [[nodiscard]] kv::Progress& progress() override { return node_.progress(); }
   void change_options(const settings::NodeOptions& options) override;
-  void transfer_leadership(NodeId to) override { node_.transfer_leadership(to); }
-  [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override;
-  void save(std::optional<std::uint64_t> reply_id) override {
-    node_.checkpoints()->saves().request(state()->applied(), reply_id);
-  }
-  void back_up(const node::BackupRequest& request) override {
-    node_.checkpoints()->backups().submit(request);
-  }
-  [[nodiscard]] Result<raft::Configuration> change_members(const raft::MemberChange& change,
-                                                           bool dry_run) override {
-    return node_.change_members(change, dry_run);
-  }
-  [[nodiscard]] node::Upgrade upgrade() const override {
-    return node::plan_upgrade(membership_.peers());
-  }
-  [[nodiscard]] bool is_joining() const override {
-    return membership_.peers().local().options().join_existing && node_.replica() == nullptr;
-  }
   [[nodiscard]] Status join(const std::string& addresses, NodeId replaces) override;
-  void connection_closed(std::uint64_t connection) override { node_.connection_closed(connection); }
 
  private:
   Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
@@ -119,9 +83,10 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   void on_turn(const replica::Replica& replica) override;
   void on_busy() override { poll_http(/*probes_only=*/true); }
 
-  // driver_status.cpp
-  [[nodiscard]] std::vector<frontend::MemberStatus> member_statuses() const;
-  [[nodiscard]] frontend::StorageStatus storage_status() const;
+  // frontend::LocalNode
+  [[nodiscard]] const node::Node& node() const override { return node_; }
+  [[nodiscard]] const node::Peers& peers() const override { return membership_.peers(); }
+  [[nodiscard]] std::string peer_address() const override { return peer_address_; }
 
   void wait_and_drain();
   // Runs ready handlers, and returns the time that they took.
@@ -134,7 +99,6 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   std::size_t nodes_on_disk_ = 1;
   std::shared_ptr<NodeLog> log_;
   ElectionLog election_log_;
-  Instant started_;
 
   asio::io_context io_{1};
   asio::executor_work_guard<asio::io_context::executor_type> work_{io_.get_executor()};
@@ -148,13 +112,14 @@ class Driver final : public frontend::NodeView, node::Machine, node::Observer {
   std::unique_ptr<Certificates> certificates_;     // null if client TLS is disabled
   std::unique_ptr<FileWatcher> password_watcher_;  // null without a password file
 
-  Clients clients_;
+  frontend::Clients clients_;
   Membership membership_;
   Workers workers_;
   node::Node node_;
   node::LogCounters last_log_counters_;
 
-  std::unique_ptr<net::Listener> peer_listener_;  // null without --peer-port
+  std::unique_ptr<net::Listener> client_listener_;  // null once the node is stopping
+  std::unique_ptr<net::Listener> peer_listener_;    // null without --peer-port
   std::unique_ptr<HttpServer> http_;
   std::uint16_t client_port_ = 0;
   std::uint16_t peer_port_ = 0;

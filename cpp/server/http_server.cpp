@@ -161,7 +161,7 @@ HttpServer::HttpServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 HttpServer::~HttpServer() = default;
 
 Result<std::unique_ptr<HttpServer>> HttpServer::open(asio::io_context& io, net::Turn& turn,
-                                                     const net::Endpoint& address, Handler handler,
+                                                     const Endpoint& address, Handler handler,
                                                      const net::ClientTlsOptions& tls) {
   auto impl = std::make_unique<Impl>(std::move(handler), turn);
   impl->tls_required = tls.required;

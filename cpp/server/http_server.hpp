@@ -12,8 +12,8 @@
 #include <string>
 
 #include "base/bytes.hpp"
+#include "base/endpoint.hpp"
 #include "base/result.hpp"
-#include "net/endpoint.hpp"
 #include "net/tls_handshakes.hpp"
 #include "net/turn.hpp"
 
@@ -35,7 +35,7 @@ class HttpServer {
   // Requires: `io` and `turn` outlive the server.
   // Errors: kBusy (the port is in use), kInvalidArgument (unknown host), kIo.
   [[nodiscard]] static Result<std::unique_ptr<HttpServer>> open(
-      asio::io_context& io, net::Turn& turn, const net::Endpoint& address, Handler handler,
+      asio::io_context& io, net::Turn& turn, const Endpoint& address, Handler handler,
       const net::ClientTlsOptions& tls = {});
   // Closes the listener and every connection.
   ~HttpServer();

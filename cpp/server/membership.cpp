@@ -56,7 +56,7 @@ void Membership::open(const std::string& peer_address, const std::string& client
   request_join(settings::join_addresses(options_), options_.replaces);
 }
 
-void Membership::request_join(const std::vector<net::Endpoint>& addresses, NodeId replaces) {
+void Membership::request_join(const std::vector<Endpoint>& addresses, NodeId replaces) {
   peers_.local().set_replaces(replaces);
   network_.request_join(addresses);
   if (!addresses.empty()) next_join_warning_ = monotonic_now() + kJoinGracePeriod;
@@ -67,7 +67,7 @@ void Membership::request_join(const std::vector<net::Endpoint>& addresses, NodeI
 void Membership::add_members() {
   const raft::Configuration* const initial = peers_.local().initial_members();
   for (const raft::Member& member : replica_->core().configuration().members) {
-    if (auto address = net::parse_endpoint(peers_.fallback_address(monotonic_now(), member.id))) {
+    if (auto address = parse_endpoint(peers_.fallback_address(monotonic_now(), member.id))) {
       network_.add_peer(member.id, std::move(*address));
       continue;
     }
@@ -79,7 +79,7 @@ void Membership::add_members() {
         std::ranges::find(options_.peers, member.id, &settings::PeerAddress::id);
     if (configured != options_.peers.end() && !moved) {
       network_.add_peer(member.id, {configured->host, configured->port});
-    } else if (auto address = net::parse_endpoint(member.address)) {
+    } else if (auto address = parse_endpoint(member.address)) {
       network_.add_peer(member.id, std::move(*address));
     }
   }
@@ -142,7 +142,7 @@ void Membership::send_join_request(NodeId leader, const replica::JoinRequest& re
 }
 
 void Membership::on_member_found(NodeId peer, const std::string& address) {
-  if (auto endpoint = net::parse_endpoint(address)) network_.add_peer(peer, std::move(*endpoint));
+  if (auto endpoint = parse_endpoint(address)) network_.add_peer(peer, std::move(*endpoint));
 }
 
 void Membership::on_member_removed(NodeId peer) {

@@ -53,7 +53,7 @@ class Membership final : public node::Network {
   void maintain(Instant now) override;
 
   // Sends join requests to `addresses`. `replaces` is the member to replace, or kNoNode.
-  void request_join(const std::vector<net::Endpoint>& addresses, NodeId replaces);
+  void request_join(const std::vector<Endpoint>& addresses, NodeId replaces);
 
   [[nodiscard]] PeerNetwork& network() { return network_; }
   // Returns the connection state of each peer. A leader also reports unresponsive peers as

@@ -26,7 +26,7 @@ void PeerNetwork::close() {
   join_links_.clear();
 }
 
-void PeerNetwork::add_peer(NodeId peer, net::Endpoint address) {
+void PeerNetwork::add_peer(NodeId peer, Endpoint address) {
   if (peer == options_.self) return;
   peers_.add(peer);
   // Create the entry before the link can call back.
@@ -44,12 +44,12 @@ void PeerNetwork::remove_peer(NodeId peer) {
   connections_.erase(found);
 }
 
-void PeerNetwork::request_join(const std::vector<net::Endpoint>& addresses) {
+void PeerNetwork::request_join(const std::vector<Endpoint>& addresses) {
   join_links_.clear();
-  for (const net::Endpoint& address : addresses) join_links_.push_back(dial(kNoNode, address));
+  for (const Endpoint& address : addresses) join_links_.push_back(dial(kNoNode, address));
 }
 
-std::unique_ptr<net::PeerLink> PeerNetwork::dial(NodeId peer, net::Endpoint address) {
+std::unique_ptr<net::PeerLink> PeerNetwork::dial(NodeId peer, Endpoint address) {
   net::PeerLinkOptions options;
   options.peer = peer;
   options.address = std::move(address);

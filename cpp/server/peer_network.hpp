@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "base/endpoint.hpp"
 #include "base/result.hpp"
 #include "kv/meter.hpp"
-#include "net/endpoint.hpp"
 #include "net/inbound_link.hpp"
 #include "net/listener.hpp"
 #include "net/peer_link.hpp"
@@ -42,10 +42,10 @@ class PeerNetwork final : net::PeerLinkHandler, net::InboundLinkHandler {
   void set_progress(kv::Progress& progress) { progress_ = &progress; }
 
   // Starts dialing the peer. An existing link switches to `address` only if it is down.
-  void add_peer(NodeId peer, net::Endpoint address);
+  void add_peer(NodeId peer, Endpoint address);
   void remove_peer(NodeId peer);
   // Sends join requests to `addresses` repeatedly. An empty list stops the requests.
-  void request_join(const std::vector<net::Endpoint>& addresses);
+  void request_join(const std::vector<Endpoint>& addresses);
   // Takes ownership of an incoming peer connection.
   void accept(net::Incoming incoming);
 
@@ -64,7 +64,7 @@ class PeerNetwork final : net::PeerLinkHandler, net::InboundLinkHandler {
 
   struct PeerConnectionState {
     NodeId id;
-    net::Endpoint address;
+    Endpoint address;
     bool connected = false;
     std::string last_error;  // why the peer is not connected
     bool refused = false;    // the peer is reachable, but one side rejects the other
@@ -97,7 +97,7 @@ class PeerNetwork final : net::PeerLinkHandler, net::InboundLinkHandler {
   net::Turn& turn_;
   Options options_;
   node::Peers& peers_;
-  [[nodiscard]] std::unique_ptr<net::PeerLink> dial(NodeId peer, net::Endpoint address);
+  [[nodiscard]] std::unique_ptr<net::PeerLink> dial(NodeId peer, Endpoint address);
 
   kv::Progress* progress_ = nullptr;
   std::map<NodeId, Peer> connections_;

@@ -5,7 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "net/endpoint.hpp"
+#include "base/endpoint.hpp"
+#include "net/ip_address.hpp"
 #include "net/peer_tls.hpp"
 #include "raft/configuration.hpp"
 #include "settings/secret_file.hpp"
@@ -91,15 +92,14 @@ Status check_tls(const NodeOptions& options) {
 }
 
 // Parses a list such as "9001,db2:9001". A bare port refers to 127.0.0.1.
-Result<std::vector<net::Endpoint>> parse_join(const std::string& text) {
-  std::vector<net::Endpoint> addresses;
+Result<std::vector<Endpoint>> parse_join(const std::string& text) {
+  std::vector<Endpoint> addresses;
   if (text.empty() || text == kJoinLater) return addresses;
   for (std::size_t begin = 0; begin <= text.size();) {
     const std::size_t end = std::min(text.find(',', begin), text.size());
     const std::string item = text.substr(begin, end - begin);
     begin = end + 1;
-    auto address =
-        net::parse_endpoint(item.find(':') == std::string::npos ? "127.0.0.1:" + item : item);
+    auto address = parse_endpoint(item.find(':') == std::string::npos ? "127.0.0.1:" + item : item);
     if (!address || address->port == 0) {
       return invalid_option(
           fmt::format("--join: invalid address '{}'; expected HOST:PORT or a local port", item));
@@ -151,14 +151,14 @@ raft::Configuration configured_members(const NodeOptions& options) {
   };
   add(options.id, {});
   for (const PeerAddress& peer : options.peers) {
-    add(peer.id, net::Endpoint{peer.host, peer.port}.text());
+    add(peer.id, Endpoint{peer.host, peer.port}.text());
   }
   std::ranges::sort(configuration.members, {}, &raft::Member::id);
   return configuration;
 }
 
-std::vector<net::Endpoint> join_addresses(const NodeOptions& options) {
-  return parse_join(options.join).value_or(std::vector<net::Endpoint>());
+std::vector<Endpoint> join_addresses(const NodeOptions& options) {
+  return parse_join(options.join).value_or(std::vector<Endpoint>());
 }
 
 Status check(const NodeOptions& options) {

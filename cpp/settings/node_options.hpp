@@ -10,11 +10,11 @@
 #include <string>
 #include <vector>
 
+#include "base/endpoint.hpp"
 #include "base/ids.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/codec/request.hpp"
-#include "net/endpoint.hpp"
 #include "raft/configuration.hpp"
 #include "settings/memory_budget.hpp"
 #include "settings/memory_limit.hpp"
@@ -165,7 +165,7 @@ struct NodeOptions {
 
 // Returns the addresses in `options.join`, or an empty list for kJoinLater.
 // Requires: check(options) succeeded.
-[[nodiscard]] std::vector<net::Endpoint> join_addresses(const NodeOptions& options);
+[[nodiscard]] std::vector<Endpoint> join_addresses(const NodeOptions& options);
 
 // Validates the options. Must be called before a node starts. Errors: kInvalidArgument.
 [[nodiscard]] Status check(const NodeOptions& options);

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "net/endpoint.hpp"
+#include "base/endpoint.hpp"
 
 namespace kvcluster::settings {
 
@@ -46,7 +46,7 @@ std::string text_of(const Setting& /*setting*/, const std::vector<PeerAddress>& 
   std::string text;
   for (const PeerAddress& peer : value) {
     text += fmt::format("{}{}@{}", text.empty() ? "" : ",", peer.id.value(),
-                        net::Endpoint{peer.host, peer.port}.text());
+                        Endpoint{peer.host, peer.port}.text());
   }
   return text;
 }

@@ -91,7 +91,7 @@ class FuzzConnection {
   replica::ChangeRing ring_{4096};
   Context context_{view_, view_.node_options};
   Bytes input_;
-  net::OutputBuffer output_;
+  wire::OutputBuffer output_;
   std::optional<CommandPipeline> pipeline_;
   kv::MapTable table_;
   kv::StateMachine state_{table_};

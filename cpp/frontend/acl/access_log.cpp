@@ -16,8 +16,8 @@ constexpr std::ptrdiff_t kDedupEntries = 10;
 
 }  // namespace
 
-void AccessLog::add(Instant now, WallMillis wall, DeniedAccess denied, const std::string& address) {
-  if (on_denial) on_denial(now, denied, address);
+void AccessLog::add(Instant now, WallMillis wall, DeniedAccess denied, std::uint64_t connection) {
+  if (on_denial) on_denial(now, denied, connection);
   const auto end = entries_.begin() + std::min(kDedupEntries, std::ssize(entries_));
   const auto duplicate = std::find_if(entries_.begin(), end, [&](const Entry& entry) {
     const DeniedAccess& other = entry.denied;

@@ -27,14 +27,14 @@ class AccessLog {
  public:
   static constexpr std::size_t kMaxEntries = 128;
 
-  // Records a denial for the client at `address`. Repeats within a minute share one entry.
-  void add(Instant now, WallMillis wall, DeniedAccess denied, const std::string& address);
+  // Records a denial for `connection`. Repeats within a minute share one entry.
+  void add(Instant now, WallMillis wall, DeniedAccess denied, std::uint64_t connection);
   void clear() { entries_.clear(); }
   // Returns up to `count` entries, newest first.
   [[nodiscard]] kv::Reply newest(Instant now, std::size_t count) const;
 
   // Optional callback, invoked for every denial.
-  std::function<void(Instant, const DeniedAccess&, const std::string& address)> on_denial;
+  std::function<void(Instant, const DeniedAccess&, std::uint64_t connection)> on_denial;
 
  private:
   struct Entry {

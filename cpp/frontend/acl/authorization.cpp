@@ -40,7 +40,7 @@ void deny(const CommandCall& call, const kv::AccessDenial& denial) {
        .object = denial.object.substr(0, kMaxLoggedNameBytes),
        .user = call.client.user,
        .client = format_client_info(call.context, call.client.id).substr(0, kMaxLoggedNameBytes)},
-      call.client.address);
+      call.client.id);
   const std::string text = denial_message(denial);
   if (in_transaction && is_command && denial.object == "exec") {
     return call.replies.send_error("EXECABORT Transaction discarded because of: " + text);

@@ -4,6 +4,7 @@
 #include <span>
 #include <utility>
 
+#include "base/mutant.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/routing.hpp"
@@ -134,8 +135,9 @@ void Blocker::complete(const kv::Reply& reply, Index index) {
   command.elapsed += context_.replies_at - command.submitted_at;
   if (command.replica_wait) return complete_poll(reply);
   // Release the claim, so that other waiters are offered the element.
-  if (std::exchange(command.has_claim, false) || command.step == Step::kWriting)
-    context_.key_waits.mark_ready(client_.id, index);
+  bool had_claim = std::exchange(command.has_claim, false) || command.step == Step::kWriting;
+  if (mutated(Mutant::kClaimNotReleased)) had_claim = false;
+  if (had_claim) context_.key_waits.mark_ready(client_.id, index);
   if (std::exchange(command.step, Step::kParked) == Step::kWriting) {
     if (!is_nil(reply)) return finish(reply);
     command.empty_at = index;

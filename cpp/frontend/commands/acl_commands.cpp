@@ -1,6 +1,5 @@
 // ACL: manages the cluster's users and shows this node's access log.
 #include <fmt/format.h>
-#include <openssl/rand.h>
 
 #include <algorithm>
 #include <array>
@@ -250,12 +249,11 @@ HandlerResult acl_genpass(const CommandCall& call) {
         "number up to {}",
         kMaxBits));
   }
-  std::array<unsigned char, kMaxBits / 8> random{};
-  KV_CHECK(::RAND_bytes(random.data(), static_cast<int>(random.size())) == 1,
-           "OpenSSL failed to generate random bytes");
+  const Bytes random = call.context.view.random_bytes(kMaxBits / 8);
   Bytes password;
   for (std::size_t i = 0; i < static_cast<std::size_t>(bits + 3) / 4; ++i) {
-    password += "0123456789abcdef"[i % 2 == 0 ? random[i / 2] / 16 : random[i / 2] % 16];
+    const auto byte = static_cast<unsigned char>(random[i / 2]);
+    password += "0123456789abcdef"[i % 2 == 0 ? byte / 16 : byte % 16];
   }
   return Reply::bulk(password);
 }

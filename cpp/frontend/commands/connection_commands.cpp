@@ -46,7 +46,7 @@ bool authenticate(const CommandCall& call, BytesView user, BytesView password) {
        .object = Bytes(call.args[0].substr(0, kMaxNameBytes)),
        .user = Bytes(user.substr(0, kMaxNameBytes)),
        .client = format_client_info(call.context, call.client.id).substr(0, kMaxLoggedNameBytes)},
-      call.client.address);
+      call.client.id);
   return false;
 }
 

@@ -5,15 +5,15 @@
 #include <algorithm>
 #include <iterator>
 
+#include "base/endpoint.hpp"
 #include "frontend/presence/presence.hpp"
-#include "net/endpoint.hpp"
 
 namespace kvcluster::frontend {
 
 std::vector<VisibleMember> visible_members(const NodeStatus& status) {
   std::vector<VisibleMember> members;
   for (const MemberStatus& member : status.members) {
-    const auto endpoint = net::parse_endpoint(member.client_address);
+    const auto endpoint = parse_endpoint(member.client_address);
     if (!endpoint) continue;
     members.push_back({.id = member.id,
                        .host = endpoint->host,

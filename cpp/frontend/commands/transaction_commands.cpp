@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/mutant.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/presence/client_queries.hpp"
 #include "frontend/routing.hpp"
@@ -64,6 +65,7 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   call.replies.transform(id, [&client = call.client, selected, receivers = std::move(counts),
                               local = std::move(local_replies)](kv::Reply reply) mutable {
     if (selected && std::holds_alternative<kv::Array>(reply.value)) client.database = *selected;
+    if (mutated(Mutant::kAbortKeepsSelection)) client.database = selected.value_or(client.database);
     return with_receiver_counts(merge_replies(std::move(reply), std::move(local)), receivers);
   });
 }

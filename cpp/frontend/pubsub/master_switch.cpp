@@ -4,8 +4,8 @@
 
 #include <utility>
 
+#include "base/endpoint.hpp"
 #include "frontend/commands/handlers.hpp"
-#include "net/endpoint.hpp"
 
 namespace kvcluster::frontend {
 
@@ -19,7 +19,7 @@ void MasterSwitch::record_name(BytesView name) {
 std::vector<Bytes> MasterSwitch::poll(const NodeView& view) {
   const NodeId leader = view.leader();
   if (leader == kNoNode || leader == leader_) return {};
-  const auto endpoint = net::parse_endpoint(view.leader_client_address());
+  const auto endpoint = parse_endpoint(view.leader_client_address());
   if (!endpoint) return {};  // unknown until the peer handshake
   leader_ = leader;
   const std::string previous =

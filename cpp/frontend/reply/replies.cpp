@@ -8,7 +8,7 @@ namespace kvcluster::frontend {
 namespace {
 
 // Each reply lowers the value size estimate by 1/16, down to a third of the default. The minimum
-// keeps unexpectedly large replies below the limit that closes a connection (server/clients.cpp).
+// keeps unexpectedly large replies below the limit that closes a connection.
 constexpr std::size_t kEstimateDecay = 16;
 constexpr std::size_t kMinValueBytes = Replies::kDefaultValueBytes / 3;
 

@@ -48,7 +48,7 @@ Bytes& ReplyQueue::add_message() {
   return out;
 }
 
-void ReplyQueue::add_message(const net::SharedOutput& message) {
+void ReplyQueue::add_message(const wire::SharedOutput& message) {
   if (empty() || first_unsent() >= message_fence_) return out_.append(message);
   Slot& added = add();
   added.ready = true;

@@ -11,7 +11,7 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
-#include "net/output_buffer.hpp"
+#include "wire/output_buffer.hpp"
 #include "wire/resp_encoder.hpp"
 
 namespace kvcluster::frontend {
@@ -55,7 +55,7 @@ class ReplyQueue {
   };
 
   // Ready replies are appended to `out`, which must outlive the queue.
-  explicit ReplyQueue(net::OutputBuffer& out) : out_(out) {}
+  explicit ReplyQueue(wire::OutputBuffer& out) : out_(out) {}
 
   [[nodiscard]] bool empty() const { return head_ == tail_; }
   // The number of replies that are pending or queued after a pending one.
@@ -86,7 +86,7 @@ class ReplyQueue {
   }
   // Like between_replies(), but ordered after the replies queued before the last fence_messages().
   [[nodiscard]] Bytes& add_message();
-  void add_message(const net::SharedOutput& message);
+  void add_message(const wire::SharedOutput& message);
   void fence_messages() { message_fence_ = tail_; }
   // Reserves a slot and returns its number. Numbers are consecutive and start at 0.
   std::uint64_t add_pending(const PendingReply& waiting);
@@ -117,7 +117,7 @@ class ReplyQueue {
     PendingReply waiting;
     bool ready = false;
     Bytes reply;
-    net::SharedOutput message;  // instead of a reply
+    wire::SharedOutput message;  // instead of a reply
   };
   Slot& slot_at(std::uint64_t number) { return ring_[number & (ring_.size() - 1)]; }
   [[nodiscard]] const Slot& slot_at(std::uint64_t number) const {
@@ -127,7 +127,7 @@ class ReplyQueue {
   // Adds the size of the most recently returned buffer to held_bytes_.
   void account_open_slot();
 
-  net::OutputBuffer& out_;
+  wire::OutputBuffer& out_;
   std::vector<Slot> ring_;  // size: 0 or a power of two
   std::uint64_t head_ = 0;
   std::uint64_t tail_ = 0;

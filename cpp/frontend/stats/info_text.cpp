@@ -1,8 +1,6 @@
 #include "frontend/stats/info_text.hpp"
 
 #include <fmt/format.h>
-#include <sys/utsname.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cmath>
@@ -35,16 +33,16 @@ void add_field(std::string& out, BytesView name, const auto& value) {
 
 void server_section(const Context& context, const NodeStatus& status, std::string& out) {
   const bool redirects = context.options.follower_mode == settings::FollowerMode::kRedirect;
+  const ProcessUsage process = context.view.process_usage();
   out += fmt::format(
       "redis_version:{}\r\nredis_mode:{}\r\nkvcluster_version:{}\r\nprocess_id:{}\r\nrun_id:{}\r\n"
       "tcp_port:{}\r\nuptime_in_days:{}\r\narch_bits:{}\r\nmultiplexing_api:epoll\r\n",
-      kv::kRedisVersion, redirects ? "cluster" : "standalone", KVCLUSTER_VERSION, ::getpid(),
+      kv::kRedisVersion, redirects ? "cluster" : "standalone", KVCLUSTER_VERSION,
+      process.process_id,
       blake2b_256(std::to_string(context.view.activity().run_id)).hex().substr(0, 40),
       context.view.client_address().substr(context.view.client_address().rfind(':') + 1),
       status.uptime / std::chrono::days(1), 8 * sizeof(void*));
-  ::utsname system{};
-  ::uname(&system);
-  add_field(out, "os", fmt::format("{} {} {}", system.sysname, system.release, system.machine));
+  add_field(out, "os", process.operating_system);
   add_field(out, "server_time_usec", context.view.wall() * 1000);
 }
 
@@ -95,14 +93,15 @@ void stats_section(const Context& context, const NodeStatus&, std::string& out) 
   add_rates(context.sampler, out);
 }
 
-void cpu_section(const Context&, const NodeStatus&, std::string& out) {
+void cpu_section(const Context& context, const NodeStatus&, std::string& out) {
   const auto add_times = [&out](BytesView suffix, const CpuTime& time) {
     using Seconds = std::chrono::duration<double>;
     out += fmt::format("used_cpu_sys{0}:{1:.6f}\r\nused_cpu_user{0}:{2:.6f}\r\n", suffix,
                        Seconds(time.system).count(), Seconds(time.user).count());
   };
-  add_times("", process_cpu_time());
-  add_times("_main_thread", thread_cpu_time());
+  const ProcessUsage process = context.view.process_usage();
+  add_times("", process.cpu);
+  add_times("_main_thread", process.reactor_cpu);
 }
 
 // The checkpoint corresponds to Redis's RDB file, and the WAL to its AOF.

@@ -19,7 +19,8 @@ double size_ratio(std::uint64_t part, std::uint64_t whole) {
 struct MemoryReport {
   const Context& context;
   const StorageStatus& storage;
-  ProcessMemory process = process_memory();
+  ProcessUsage usage = context.view.process_usage();
+  ProcessMemory process = usage.memory;
   std::uint64_t used = process.allocated_bytes;
   std::uint64_t peak = context.sampler.update_peak(used);
   std::uint64_t dataset = std::min(storage.memtable_bytes, used);
@@ -51,7 +52,7 @@ void memory_section(const Context& context, const NodeStatus& status, std::strin
   add_size("used_memory_peak", report.peak);
   add_size("used_memory_lua", report.scripts);
   add_size("used_memory_vm_total", report.scripts);
-  add_size("total_system_memory", system_memory_bytes());
+  add_size("total_system_memory", report.usage.system_memory_bytes);
   add_size("maxmemory", 0);  // the disk limits the data set
   out += "maxmemory_policy:noeviction\r\n";
   out +=

@@ -10,9 +10,9 @@ namespace {
 
 using enum Metric::Kind;
 using Counters = kv::Keyspace::Counters;
-using net::Traffic;
 using raft::CoreStatus;
 using replica::StateHashStatus;
+using wire::Traffic;
 using Alias = Metric::Alias;
 using Source = MetricSource;
 
@@ -51,8 +51,8 @@ MetricValue clients(const Source& source) {
   return value(source.context.counters.*Field);
 }
 template <auto Field>
-MetricValue memory(const Source& /*source*/) {
-  return value(process_memory().*Field);
+MetricValue memory(const Source& source) {
+  return value(source.context.view.process_usage().memory.*Field);
 }
 template <auto Group, auto Direction, auto Field = &Traffic::Direction::bytes>
 MetricValue traffic(const Source& source) {
@@ -75,8 +75,8 @@ constexpr Metric kMetrics[] = {
     {"anonymous_memory_bytes", kGauge, "Resident memory of the process, excluding mapped files.",
      memory<&ProcessMemory::anonymous_bytes>},
     {"cpu_seconds_total", kCounter, "User and system CPU time of the process.",
-     [](const Source&) {
-       const CpuTime time = process_cpu_time();
+     [](const Source& source) {
+       const CpuTime time = source.context.view.process_usage().cpu;
        return value(time.user + time.system);
      }},
     {"network_bytes_total", kCounter, "Bytes exchanged with clients and peers.",

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 
 #include "base/time.hpp"
 
@@ -14,14 +15,19 @@ struct ProcessMemory {
   // Live heap allocations. Equals `anonymous_bytes` unless the allocator is tcmalloc.
   std::uint64_t allocated_bytes = 0;
 };
-[[nodiscard]] ProcessMemory process_memory();
-[[nodiscard]] std::uint64_t system_memory_bytes();
 
 struct CpuTime {
   Duration user;
   Duration system;
 };
-[[nodiscard]] CpuTime process_cpu_time();
-[[nodiscard]] CpuTime thread_cpu_time();
+
+struct ProcessUsage {
+  ProcessMemory memory{};
+  CpuTime cpu{};
+  CpuTime reactor_cpu{};
+  std::uint64_t system_memory_bytes = 0;
+  std::int64_t process_id = 0;
+  std::string operating_system{};  // name, release and architecture
+};
 
 }  // namespace kvcluster::frontend

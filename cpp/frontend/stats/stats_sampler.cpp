@@ -23,7 +23,7 @@ void StatsSampler::sample_if_due(const Context& context, Instant now) {
                       .peer_bytes_out = activity.peers.out.bytes,
                       .turns = turns.count(),
                       .turn_time_us = static_cast<std::uint64_t>(turns.sum().count())});
-  update_peak(process_memory().allocated_bytes);
+  update_peak(context.view.process_usage().memory.allocated_bytes);
 }
 
 double StatsSampler::per_second(std::uint64_t Sample::* counter) const {

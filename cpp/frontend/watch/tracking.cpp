@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "base/mutant.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/pubsub/subscriber.hpp"
 #include "kv/commands/command_table.hpp"
@@ -149,6 +150,7 @@ bool push_invalidations(const PushRound& round, KeyWatch& watch, const Blocker& 
       tracked.barrier_revision = round.ring.last();
       tracked.barrier_reply = round.queue.next_number();
     }
+    if (mutated(Mutant::kInvalidationOvertakes)) tracked.barrier_reply = 0;
     // Do not wait for a blocked command. It may never return, and its reply is not cached.
     const bool only_blocked = blocker.active() && round.queue.size() == 1 && !blocker.is_writing();
     if (round.queue.first_unsent() < tracked.barrier_reply && !only_blocked) return false;

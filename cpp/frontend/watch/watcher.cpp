@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/integer.hpp"
+#include "base/mutant.hpp"
 #include "base/reused_buffer.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/local_limits.hpp"
@@ -152,6 +153,9 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
     if (watch.tracked != nullptr) {
       caught_up = push_invalidations(round, watch, blocker_) && caught_up;
       return false;
+    }
+    if (mutated(Mutant::kWatchSkipsChanges)) {
+      if (watch.cursor.next < ring.oldest()) watch.cursor = {.next = ring.oldest()};
     }
     if (watch.cursor.next < ring.oldest()) {
       const std::string text = compacted_error(watch.cursor.next, ring.oldest());

@@ -13,7 +13,7 @@ if(NOT KVCLUSTER_SANITIZE)
   target_link_libraries(kv_sim PRIVATE kvcluster::dep_tcmalloc)
   kv_mutant_program(kv_sim_mutants
     SOURCES kv_sim_mutants_main.cpp
-    LAYERS raft replica wire storage disk node sim
+    LAYERS raft replica wire storage disk node frontend sim
     PARTIAL_LAYERS base kv script check
     DEPENDS CLI11::CLI11 fmt::fmt Threads::Threads kvcluster::dep_tcmalloc)
 endif()

@@ -44,28 +44,18 @@ Clients::Clients(const Profile& profile, std::uint64_t seed, Scheduler& schedule
       trace_(trace),
       coverage_(coverage),
       invariants_(invariants),
-      streams_(invariants),
-      pipelines_(profile, seed, scheduler, trace, coverage, invariants, counters_) {
+      streams_(invariants) {
   for (std::uint32_t i = 0; i < profile.clients; ++i) {
     clients_.push_back(
         {.session = fmt::format("c{}", i), .random = random_stream(seed, Stream::kClients, i)});
   }
 }
 
-void Clients::attach(std::vector<Host*> nodes) {
-  pipelines_.attach(nodes);
-  nodes_ = std::move(nodes);
-}
+void Clients::attach(std::vector<Host*> nodes) { nodes_ = std::move(nodes); }
 
-void Clients::stop() {
-  stopped_ = true;
-  pipelines_.stop();
-}
+void Clients::stop() { stopped_ = true; }
 
-void Clients::prefer(const std::vector<std::uint8_t>& nodes) {
-  preferred_ = nodes;
-  pipelines_.prefer(nodes);
-}
+void Clients::prefer(const std::vector<std::uint8_t>& nodes) { preferred_ = nodes; }
 
 Event Clients::make_event(EventKind kind, std::uint64_t request_id) const {
   Event event;
@@ -82,7 +72,6 @@ Duration Clients::latency(Random& random) const {
 }
 
 void Clients::begin() {
-  pipelines_.begin();
   for (std::uint32_t i = 0; i < clients_.size(); ++i) {
     reconnect(clients_[i], 0);
     Event wake;
@@ -93,7 +82,6 @@ void Clients::begin() {
 }
 
 void Clients::on_event(const Event& event) {
-  if (Pipelines::owns(event)) return pipelines_.on_event(event);
   if (event.kind == EventKind::kClientWake) return wake(static_cast<std::uint32_t>(event.value));
   if (event.kind == EventKind::kReply) {
     const replica::Completion completion = replies_.take(event.value);
@@ -131,8 +119,7 @@ void Clients::wake(std::uint32_t client_id) {
   next.value = client_id;
   const auto mean = static_cast<std::uint64_t>(profile_.think_time.count()) / burst_factor_ + 1;
   scheduler_.after(Duration(static_cast<Duration::rep>(client.random.below(2 * mean))), next);
-  if (client.pending >= (burst_factor_ > 1 ? kMaxPendingInBurst : 1) || stays_blocked(client))
-    return;
+  if (client.pending >= (burst_factor_ > 1 ? kMaxPendingInBurst : 1)) return;
   start(make_request(client_id));
 }
 
@@ -213,7 +200,6 @@ void Clients::reconnect(Client& client, std::uint8_t avoid_node) {
 }
 
 void Clients::completed(std::uint8_t node, replica::Completion completion) {
-  if (Pipelines::owns(completion)) return pipelines_.completed(std::move(completion));
   const std::uint64_t request_id = completion.id >> 16U;
   const Request& request = requests_[request_id];
   if (completion.outcome == replica::Completion::Outcome::kUncertain && request.is_pending &&
@@ -229,11 +215,7 @@ void Clients::completed(std::uint8_t node, replica::Completion completion) {
 }
 
 void Clients::connections_lost(std::uint8_t node) {
-  pipelines_.connections_lost(node);
   messages_.disconnect(node);
-  for (Client& client : clients_) {
-    if (client.blocked && client.blocked->node == node) client.blocked.reset();
-  }
   for (const std::uint64_t request_id : pending_) {
     const Request& request = requests_[request_id];
     if (request.node != node || !request.delivered) continue;
@@ -241,6 +223,11 @@ void Clients::connections_lost(std::uint8_t node) {
     Event end = make_event(EventKind::kClientLost, request_id);
     scheduler_.after(2 * profile_.latency_min + Duration(1), end);
   }
+}
+
+void Clients::notify(std::uint8_t node, const node::AppliedEvents& events) {
+  messages_.deliver(node, events);
+  if (!events.messages.empty()) coverage_.hit(Path::kMessageDelivered);
 }
 
 void Clients::on_completion(std::uint64_t request_id, const replica::Completion& completion) {
@@ -362,7 +349,6 @@ check::History Clients::take_history() {
     if (requests_[request_id].delivered) mark_reply_lost(requests_[request_id]);
     finish(request_id, check::Outcome::kUnknown);
   }
-  pipelines_.take_history(history_);
   return std::move(history_);
 }
 

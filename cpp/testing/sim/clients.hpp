@@ -1,5 +1,5 @@
-// Simulated clients. They send requests, retry when it is safe, and record the replies in a
-// history.
+// Simulated clients that bypass the frontend, which makes them cheap (compare resp/workloads.hpp).
+// They send encoded requests, retry when it is safe, and record the replies in a history.
 //
 // Each client has a session (KV.ONCE with a client id and a sequence number) and retries session
 // commands on any node until it gets a reply. A write outside the session is never retried once it
@@ -21,7 +21,6 @@
 #include "testing/sim/evaluated_calls.hpp"
 #include "testing/sim/host.hpp"
 #include "testing/sim/messages.hpp"
-#include "testing/sim/pipelines.hpp"
 #include "testing/sim/requests.hpp"
 #include "testing/sim/streams.hpp"
 
@@ -34,11 +33,9 @@ class Clients final : public CompletionSink {
   void attach(std::vector<Host*> nodes);
 
   void begin();
-  // Schedules pipelined batches so that they are likely to be in flight at `time`.
-  void send_around(Instant time) { pipelines_.send_around(time); }
   // Stops issuing new requests. Pending requests continue.
   void stop();
-  [[nodiscard]] bool idle() const { return pending_.empty() && pipelines_.idle(); }
+  [[nodiscard]] bool idle() const { return pending_.empty(); }
   void set_burst(std::uint64_t factor) { burst_factor_ = factor; }
 
   // Sends a write that is not recorded in the history, retrying rejections for up to `timeout`.
@@ -67,13 +64,6 @@ class Clients final : public CompletionSink {
   void check_exactly_once(std::uint8_t node, const kv::StateMachine& state);
 
  private:
-  struct BlockedPop {
-    Bytes key;
-    std::uint8_t node = 0;
-    Term term;
-    Index empty_at;
-    Instant deadline;
-  };
   struct Client {
     std::string session;
     std::uint64_t sequence = 0;
@@ -85,7 +75,6 @@ class Clients final : public CompletionSink {
     Index max_seen_index{};
     std::map<Bytes, std::uint64_t> revisions{};  // last observed revision of each key
     std::uint64_t appended = 0;
-    std::optional<BlockedPop> blocked{};
   };
   struct Request {
     std::uint32_t client = 0;
@@ -106,7 +95,6 @@ class Clients final : public CompletionSink {
     std::optional<StreamCall> stream;
     std::vector<EvaluatedCall> calls;
     std::vector<Bytes> messages;  // published by this request
-    bool blocks = false;          // true for BLPOP
     Instant deadline;
   };
   struct Tag {
@@ -146,14 +134,6 @@ class Clients final : public CompletionSink {
   void make_evaluated_request(Request& request, Client& client, const Bytes& suffix);
   [[nodiscard]] bool handle_evaluated_reply(Request& request, const kv::Reply& reply);
 
-  // workload_queues.cpp
-  void make_queue_request(Request& request, Client& client, const Bytes& suffix);
-  static void make_blocking_pop(Request& request, const Bytes& key);
-  [[nodiscard]] bool handle_pop_reply(Request& request, const kv::Reply& reply, Index index);
-  [[nodiscard]] bool has_element(const BlockedPop& pop) const;
-  // Returns true while the client is blocked. On timeout, checks that it did not miss a wake-up.
-  [[nodiscard]] bool stays_blocked(Client& client);
-
   const Profile& profile_;
   Scheduler& scheduler_;
   Trace& trace_;
@@ -174,7 +154,6 @@ class Clients final : public CompletionSink {
   bool stopped_ = false;
   Instant last_write_acked_{};
   ClientCounters counters_;
-  Pipelines pipelines_;
 };
 
 }  // namespace kvcluster::sim

@@ -113,6 +113,9 @@ void Cluster::dispatch(const Event& event) {
     case EventKind::kClientTimeout:
     case EventKind::kClientLost:
       return clients_.on_event(event);
+    case EventKind::kCall:
+      if (target != 0 && node(target).paused()) return backlog_[target].push_back(event);
+      return scheduler_.call(event);
     case EventKind::kFault:
       return begin_fault(event.value);
     case EventKind::kFaultEnd:
@@ -124,15 +127,16 @@ void Cluster::dispatch(const Event& event) {
 
 void Cluster::safety_phase() {
   start_nodes();
-  clients_.begin();
   for (std::size_t number = 0; number < faults_.size(); ++number) {
     if (!is_fault_enabled(number)) continue;
     Event event;
     event.kind = EventKind::kFault;
     event.value = number;
     scheduler_.at(kOrigin + faults_[number].at, event);
-    if (number % 2 == 0) clients_.send_around(kOrigin + faults_[number].at);
+    if (number % 2 == 0) resp_.send_around(kOrigin + faults_[number].at);
   }
+  clients_.begin();
+  resp_.begin();
   run_until(kOrigin + options_.time, [] { return false; });
 }
 
@@ -161,7 +165,6 @@ SimulationResult Cluster::run() {
   result_.simulated = scheduler_.now() - kOrigin;
   result_.frames = network_.frames_sent();
   for (std::uint8_t id = 1; id <= profile_.nodes; ++id) result_.syncs += node(id).workers().syncs();
-  result_.clients = clients_.counters();
   result_.terms = invariants_.newest_term().value();
   result_.committed = invariants_.committed().value();
   result_.coverage = coverage_;

@@ -11,6 +11,7 @@
 #include "testing/sim/clones.hpp"
 #include "testing/sim/host.hpp"
 #include "testing/sim/network.hpp"
+#include "testing/sim/resp/workloads.hpp"
 #include "testing/sim/simulation.hpp"
 
 namespace kvcluster::sim {
@@ -96,6 +97,7 @@ class Cluster {
   World world_;
   std::vector<std::unique_ptr<Host>> nodes_;  // indexed by node id, excludes clones
   Clones clones_;
+  RespWorkloads resp_{world_, nodes_};
   std::array<std::vector<Event>, 8> backlog_;  // events deferred while a node is paused
   std::array<std::uint64_t, 8> full_disks_{};  // number of active kFullDisk faults per node
   std::vector<bool> active_;                   // indexed by fault number

@@ -82,6 +82,14 @@ namespace kvcluster::sim {
   X(LocalReadWaited, "a local read waited for its index")                    \
   X(Pipelined, "pipelined commands got their replies in order")              \
   X(PipelineForwarded, "a pipeline was served through a follower")           \
+  X(PipelineLoading, "a pipeline received LOADING")                          \
+  X(HalfClosed, "a client half-closed its connection")                       \
+  X(SendBufferFull, "a slow client filled the node's send buffer")           \
+  X(ListenerNotified, "a listener received a change")                        \
+  X(ListenerClosed, "a node without a leader closed a listener")             \
+  X(LockExpired, "a lock expired and was granted again")                     \
+  X(WatchFailed, "EXEC followed a WATCH that had failed")                    \
+  X(CommandRevoked, "a command failed after a revocation")                   \
   X(LearnerPromoted, "a learner that had caught up became a voter")          \
   X(VotersChanged, "a change of the voter set completed")                    \
   X(DisksFilled, "clients filled all disks and then freed them")             \

@@ -57,9 +57,13 @@ void Host::schedule(EventKind kind, std::optional<Duration> delay) {
   world_.scheduler.after(*delay, event);
 }
 
+Instant Host::next_turn() const {
+  return std::min(node_->next_turn(), frontend_->clients().next_poll());
+}
+
 void Host::schedule_wake() {
   // Enforce a minimum delay, so that a busy node cannot stop virtual time from advancing.
-  const Instant at = std::max(to_global(node_->next_turn()),
+  const Instant at = std::max(to_global(std::max(next_turn(), now())),
                               world_.scheduler.now() + std::chrono::microseconds(5));
   if (at >= wake_at_) return;
   wake_at_ = at;
@@ -161,6 +165,8 @@ void Host::make_node() {
   options.replica.raft.priority = profile.priorities[self_.value()];
   options.replica.raft.primary = profile.primary == self_.value();
   if (profile.short_leader_wait[self_.value()]) options.replica.leader_wait /= 512;
+  frontend_.emplace(*this, options.replica);
+  options.replica.subscribers = &frontend_->clients().context().subscriptions.counts();
   options.store = store_options();
   options.checkpoints = {.policy = {.self = self_,
                                     .trigger = {.log_bytes = profile.checkpoint_bytes},
@@ -204,7 +210,8 @@ void Host::start() {
   if (stored_hash_corrupt_ && is_serving()) check_stored_hash();
   // The node may have rejoined and then crashed before logging the end of its repair.
   if (node_->phase() == node::Phase::kServing) wiped_ = false;
-  peers_->open(now(), fmt::format("node{}", id_), {});
+  peers_->open(now(), fmt::format("node{}", id_), frontend_->client_address());
+  frontend_->clients().mark_users_stale();
   if (is_serving()) {
     add_members();
   } else {
@@ -252,11 +259,10 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
   if (std::exchange(running_, false)) {
     workers_.crash(surviving_operations);
     node_.reset();
+    frontend_.reset();
     peers_.reset();
     listening_ = false;
     for (auto& queued : outbox_) queued.clear();
-    batch_.clear();
-    static_cast<void>(batch_.take_buffer());
     pending_replies_ = 0;
     world_.network.on_process_exit(id_, !power_cut);
     world_.clients.connections_lost(id_);
@@ -275,6 +281,7 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
 
 void Host::turn() {
   if (!running_ || paused_) return;
+  for (auto& [to, message] : frontend_->poll()) std::ignore = send(to, std::move(message));
   node_->turn();
   if (node_->phase() == node::Phase::kStopped) {
     if (const auto failure = node_->failure()) return on_failure(*failure);
@@ -300,7 +307,7 @@ void Host::on_event(const Event& event) {
   switch (event.kind) {
     case EventKind::kWake:
       if (event.at == wake_at_) wake_at_ = Instant::max();
-      if (now() < node_->next_turn()) return schedule_wake();
+      if (now() < next_turn()) return schedule_wake();
       break;
     case EventKind::kDiskDone:
       if (workers_.hung()) return;
@@ -335,8 +342,8 @@ void Host::request(BytesView encoded, std::uint64_t id, std::uint64_t connection
   }
   const bool local = mode == replica::RequestBatch::Mode::kLocalRead;
   if (local && min_index > state().applied()) world_.coverage.hit(Path::kLocalReadWaited);
-  batch_.begin().append(encoded);
-  batch_.commit(id, connection, mode, min_index);
+  batch().begin().append(encoded);
+  batch().commit(kTypedClient | id, kTypedClient | connection, mode, min_index);
   ++pending_replies_;
 }
 

@@ -1,5 +1,5 @@
-// A simulated machine. It runs the production node::Node with a simulated clock, network, disk and
-// clients.
+// A simulated machine. It runs the production node::Node and frontend::Clients with a simulated
+// clock, network and disk.
 //
 // host.cpp implements the process lifecycle and event handling, host_ports.cpp the interfaces that
 // the node calls, and host_faults.cpp disk and memory corruption. Not thread-safe.
@@ -27,6 +27,7 @@
 #include "testing/sim/network.hpp"
 #include "testing/sim/prediction.hpp"
 #include "testing/sim/profile.hpp"
+#include "testing/sim/resp/host_frontend.hpp"
 #include "testing/sim/scheduler.hpp"
 #include "testing/sim/trace.hpp"
 #include "testing/sim/workers.hpp"
@@ -127,7 +128,10 @@ class Host final : public PeerHandler,
   // Corrupts the state hash but not the records. Returns false if there is no state hash yet.
   bool corrupt_state_hash();
   void set_clock_skew_ms(std::int64_t ms) { clock_skew_ms_ = ms; }
-  void set_paused(bool paused) { paused_ = paused; }
+  void set_paused(bool paused) {
+    paused_ = paused;
+    resumed_at_ = world_.scheduler.now();
+  }
   void resume_disk();  // call when a hung disk recovers
 
   // --- Accessors ---
@@ -153,9 +157,8 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool is_connected(NodeId peer) const {
     return running_ && peers_->table()[peer].connected;
   }
-  [[nodiscard]] bool has_notified_all_changes() const {
-    return notified_index_ == state().applied();
-  }
+  // Requires: running().
+  [[nodiscard]] HostFrontend& frontend() { return *frontend_; }
   [[nodiscard]] bool state_hash_corrupt() const { return state_hash_corrupt_; }
   [[nodiscard]] bool disk_corrupt() const { return disk_corrupt_; }
   [[nodiscard]] bool wiped() const { return wiped_; }
@@ -173,6 +176,10 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool is_dead() const { return dead_; }
   [[nodiscard]] const node::Quota& quota() const { return node_->quota(); }
   [[nodiscard]] bool paused() const { return paused_; }
+  // Returns how long the process has run without a pause since `start`.
+  [[nodiscard]] Duration running_since(Instant start) const {
+    return paused_ ? Duration{} : world_.scheduler.now() - std::max(start, resumed_at_);
+  }
   [[nodiscard]] std::int64_t clock_skew_ms() const { return clock_skew_ms_; }
 
   // PeerHandler
@@ -191,7 +198,12 @@ class Host final : public PeerHandler,
                                  std::vector<replica::PeerMessage> messages) override;
 
  private:
+  friend class HostFrontend;
+  // Marks the request IDs and connection IDs of the clients that bypass the frontend.
+  static constexpr std::uint64_t kTypedClient = std::uint64_t{1} << 63U;
+
   // host.cpp
+  [[nodiscard]] Instant next_turn() const;
   [[nodiscard]] Instant to_local(Instant global) const;
   [[nodiscard]] Instant to_global(Instant local) const;
   [[nodiscard]] storage::StoreOptions store_options();
@@ -215,18 +227,21 @@ class Host final : public PeerHandler,
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override {
     return disk_.free_bytes();
   }
-  // node::Clients
-  [[nodiscard]] replica::RequestBatch& batch() override { return batch_; }
+  // node::Clients, shared by the frontend and the clients that bypass it
+  [[nodiscard]] replica::RequestBatch& batch() override { return frontend_->clients().batch(); }
   void complete(replica::Completion&& completion) override;
-  void on_entries_applied() override { notified_index_ = state().applied(); }
+  void on_entries_applied() override { frontend_->clients().on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override {
-    return world_.profile.queue_percent > 0;
+    return frontend_->clients().has_blocked_clients();
   }
-  void notify(const node::AppliedEvents& events) override { world_.clients.notify(id_, events); }
-  [[nodiscard]] bool stop_reading() override { return false; }
-  [[nodiscard]] std::size_t pending_replies() const override { return pending_replies_; }
-  void close_all() override { world_.clients.connections_lost(id_); }
+  void notify(const node::AppliedEvents& events) override;
+  [[nodiscard]] bool stop_reading() override { return frontend_->clients().stop_reading(); }
+  [[nodiscard]] std::size_t pending_replies() const override {
+    return pending_replies_ + frontend_->clients().pending_replies();
+  }
+  void close_all() override;
   // node::Network
+  void flush_to_peers();
   [[nodiscard]] bool send(NodeId to, replica::PeerMessage&& message) override;
   void send_immediately(NodeId to, const replica::PeerMessage& message) override;
   void flush() override;
@@ -237,10 +252,8 @@ class Host final : public PeerHandler,
   void send_join_request(NodeId leader, const replica::JoinRequest& request) override;
   void on_member_found(NodeId peer, const std::string& address) override;
   void on_member_removed(NodeId peer) override;
-  void on_introduced(NodeId peer) override {
-    world_.invariants.set_peer_run_id(id_, peer, peers_->table()[peer].hello->run_id);
-  }
-  void on_lost(NodeId /*peer*/, const std::string& /*reason*/) override {}
+  void on_introduced(NodeId peer) override;
+  void on_lost(NodeId peer, const std::string& reason) override;
   void on_refused(NodeId peer, std::string_view rejected_by, const std::string& message) override;
   void on_hello_changed() override;
   void on_stale_link(NodeId peer) override;
@@ -296,11 +309,11 @@ class Host final : public PeerHandler,
   bool listening_ = false;
   Workers workers_;
   std::optional<node::Peers> peers_;
+  std::optional<HostFrontend> frontend_;
   std::optional<node::Node> node_;
   std::array<std::vector<replica::PeerMessage>, sim::Network::kMaxNodes> outbox_;
-  replica::RequestBatch batch_;
-  std::size_t pending_replies_ = 0;
-  Index notified_index_;  // clients have been notified of changes up to this index
+  std::size_t pending_replies_ = 0;  // of the clients that bypass the frontend
+  Instant resumed_at_{};
   std::map<raft::EntryId, Prediction> predictions_;
   Instant wake_at_ = Instant::max();
   std::int64_t clock_skew_ms_ = 0;

@@ -39,11 +39,23 @@ WallMillis Host::wall() const {
 }
 
 void Host::complete(replica::Completion&& completion) {
-  --pending_replies_;
   if (completion.outcome == replica::Completion::Outcome::kReplied && completion.index > Index{}) {
     world_.invariants.on_write_acked(id_, completion.index);
   }
+  if (completion.id < kTypedClient) return frontend_->clients().complete(std::move(completion));
+  completion.id -= kTypedClient;
+  --pending_replies_;
   world_.clients.completed(id_, std::move(completion));
+}
+
+void Host::notify(const node::AppliedEvents& events) {
+  world_.clients.notify(id_, events);
+  frontend_->clients().notify(events);
+}
+
+void Host::close_all() {
+  world_.clients.connections_lost(id_);
+  frontend_->clients().close_all();
 }
 
 // --- Network ---
@@ -66,10 +78,15 @@ bool Host::send(NodeId to, replica::PeerMessage&& message) {
 }
 
 void Host::send_immediately(NodeId to, const replica::PeerMessage& message) {
-  if (send(to, replica::PeerMessage(message))) flush();
+  if (send(to, replica::PeerMessage(message))) flush_to_peers();
 }
 
 void Host::flush() {
+  frontend_->flush();
+  flush_to_peers();
+}
+
+void Host::flush_to_peers() {
   for (std::uint8_t peer = 1; peer <= world_.profile.nodes; ++peer) {
     if (outbox_[peer].empty()) continue;
     world_.network.send(id_, peer, std::exchange(outbox_[peer], {}));
@@ -98,7 +115,18 @@ void Host::on_member_found(NodeId peer, const std::string& /*address*/) {
   if (listening_) world_.network.reconnect(id_, static_cast<std::uint8_t>(peer.value()));
 }
 
+// Runs without RESP clients omit the heartbeats between the frontends.
+void Host::on_introduced(NodeId peer) {
+  world_.invariants.set_peer_run_id(id_, peer, peers_->table()[peer].hello->run_id);
+  if (world_.profile.has_resp_clients()) frontend_->clients().presence().peer_connected(peer);
+}
+
+void Host::on_lost(NodeId peer, const std::string& /*reason*/) {
+  frontend_->clients().presence().peer_lost(peer);
+}
+
 void Host::on_member_removed(NodeId peer) {
+  frontend_->clients().presence().peer_lost(peer);
   world_.network.break_connections(id_, static_cast<std::uint8_t>(peer.value()));
 }
 
@@ -128,7 +156,8 @@ void Host::on_stale_link(NodeId peer) {
   world_.network.reconnect(id_, static_cast<std::uint8_t>(peer.value()));
 }
 
-void Host::on_message(NodeId /*from*/, const replica::PeerMessage& message) {
+void Host::on_message(NodeId from, const replica::PeerMessage& message) {
+  frontend_->clients().presence().receive(from, message);
   if (std::holds_alternative<replica::StateHashReport>(message)) {
     world_.coverage.hit(Path::kStateHashesCompared);
   }
@@ -186,7 +215,6 @@ void Host::write(node::LogLevel level, std::string_view message,
 
 void Host::on_replica_start(const raft::Restored& restored) {
   formed_ = true;
-  notified_index_ = {};
   predictions_.clear();
   const storage::Wal& wal = node_->store()->wal();
   if (world_.invariants.synced(id_) < wal.last()) world_.coverage.hit(Path::kUnsyncedSurvived);
@@ -200,6 +228,7 @@ void Host::on_replica_start(const raft::Restored& restored) {
 }
 
 void Host::on_turn(const replica::Replica& replica) {
+  frontend_->clients().begin_replies();
   const raft::Core& core = replica.core();
   if (core.configuration().level > kFirstLevel) world_.coverage.hit(Path::kLevelRaised);
   world_.invariants.observe(id_, core, replica.state());

@@ -88,6 +88,18 @@ std::string_view to_string(Check check) {
       return "messages";
     case Check::kWakeUps:
       return "wake-ups";
+    case Check::kListeners:
+      return "listeners";
+    case Check::kLocks:
+      return "locks";
+    case Check::kWatch:
+      return "watch";
+    case Check::kConnectionState:
+      return "connection state";
+    case Check::kPermissions:
+      return "permissions";
+    case Check::kResend:
+      return "resend";
     case Check::kRecovery:
       return "recovery";
     case Check::kWipedNodeRejected:

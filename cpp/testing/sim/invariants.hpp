@@ -46,6 +46,12 @@ enum class Check : std::uint8_t {
   kDryRun,              // applying an entry gives the reply and data of its dry run
   kMessages,            // published messages arrive once, in the same order on all nodes
   kWakeUps,             // no client stays blocked on a list that has an element
+  kListeners,           // a listener receives every change from its start on, or is closed
+  kLocks,               // two clients never hold one lock within its TTL
+  kWatch,               // EXEC aborts if and only if a watched key changed
+  kConnectionState,     // a transaction leaves its connection in the state that Redis would
+  kPermissions,         // a command that is sent after a revocation fails
+  kResend,              // a pipeline that receives LOADING can be resent without repeating a write
   kRecovery,            // a node can restart after any crash
   kWipedNodeRejected,   // a member with a wiped disk does not participate
   kLiveness,            // a healed quorum elects a leader and commits in bounded time

@@ -232,6 +232,7 @@ void Cluster::liveness_phase() {
     return;
   }
   clients_.stop();
+  resp_.stop();
   const Duration convergence_timeout =
       40 * timeout + std::chrono::seconds(8) + unbatched_catch_up_time();
   const auto has_converged = [&] { return clients_.idle() && quorum_converged(); };
@@ -409,6 +410,8 @@ void Cluster::repair_phase(Duration timeout) {
 
 void Cluster::check_history(SimulationResult& result) {
   check::History history = clients_.take_history();
+  result.clients = clients_.counters();
+  resp_.take_history(history, result.clients);
   if (!invariants_.violation()) {
     check::Verdict verdict = check::check_linearizable(history, kFirstPassLimits);
     if (verdict.finding == check::Finding::kUndecided) {

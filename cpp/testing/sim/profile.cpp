@@ -121,8 +121,6 @@ void randomize_types(Random random, Profile& profile) {
 
 // The limits are low, so that a runaway script costs little real time.
 void randomize_evaluation(Random random, Profile& profile) {
-  if (random.chance(1, 3))
-    profile.queue_percent = static_cast<std::uint32_t>(random.between(5, 40));
   if (!random.chance(2, 5)) return;
   profile.evaluated_percent = static_cast<std::uint32_t>(random.between(10, 60));
   profile.progress_time = Duration(pick<Duration::rep>(random, {25, 200, 1500}));
@@ -130,6 +128,20 @@ void randomize_evaluation(Random random, Profile& profile) {
   limits.max_execution_time = 40 * profile.progress_time;
   limits.max_memory_bytes = 512U << 10U;
   limits.max_request_bytes = 64U << 10U;
+}
+
+void randomize_resp_clients(Random random, Profile& profile) {
+  using enum settings::FollowerMode;
+  if (!profile.replica.forward_to_leader)
+    profile.follower_mode = pick(random, {kRedirect, kReject});
+  if (random.chance(1, 6)) profile.client_limits.max_pipeline_depth = 3;
+  if (random.chance(1, 6)) profile.client_limits.max_output_buffer = 200;
+  // The old version used in upgrade runs supports only the commands of the pipelines.
+  if (profile.upgrade_interval > Duration{}) return;
+  for (bool* const workload : {&profile.locks, &profile.transactions, &profile.queues,
+                               &profile.listeners, &profile.revocations}) {
+    *workload = random.chance(1, 5);
+  }
 }
 
 // A low limit lets the small states of the simulator reach it.
@@ -224,12 +236,15 @@ Profile generate_profile(std::uint64_t seed) {
     profile.primary = static_cast<std::uint8_t>(random.between(1, profile.nodes));
   }
   randomize_limits(random, profile);
+  randomize_resp_clients(random_stream(seed, Stream::kProfile, 18), profile);
   if (random.chance(1, 2)) {
     profile.pipelines = static_cast<std::uint8_t>(random.between(1, 3));
     randomize_leader_wait(random_stream(seed, Stream::kProfile, 15), profile);
     profile.pipeline_depth = random.between(2, 20);
     profile.pipeline_pause = milliseconds(100 * profile.pipeline_depth * profile.pipelines);
-    // Without batching, a follower on a slow link could not keep up with pipelined writes.
+  }
+  if (profile.has_resp_clients()) {
+    // Without batching, a follower on a slow link could not keep up with the additional writes.
     raft::Config& raft = profile.replica.raft;
     raft.max_append_bytes = std::max<std::size_t>(raft.max_append_bytes, 1000);
     raft.max_inflight_bytes = std::max(raft.max_inflight_bytes, raft.max_append_bytes);
@@ -265,12 +280,22 @@ std::string describe(const Profile& profile) {
   if (profile.clone_interval > Duration{}) {
     kinds += fmt::format(", clone every {} ms", profile.clone_interval.count() / 1000);
   }
+  std::string workloads;
+  const std::pair<bool, const char*> features[] = {
+      {profile.locks, ", locks"},
+      {profile.transactions, ", transactions"},
+      {profile.queues, ", queues"},
+      {profile.listeners, ", listeners"},
+      {profile.revocations, ", revocations"},
+      {profile.follower_mode == settings::FollowerMode::kRedirect, ", followers redirect"},
+      {profile.follower_mode == settings::FollowerMode::kReject, ", followers reject"}};
+  for (const auto& [is_enabled, text] : features) workloads += is_enabled ? text : "";
   return fmt::format(
       "{} nodes, election timeout {}-{} ms, heartbeat {} ms, latency {}-{} us, loss {}/1000, "
       "duplicates {}/1000, reordered {}/1000, {}sync {}-{} us, segment size {}, checkpoint every "
       "{} bytes, chunk size {}, retained log {}, append size {}, apply batch {}, {} clients, think "
-      "time {} ms, {}% streams, {}% collections, {}% queues, {}% evaluated, {} pipelines of depth "
-      "{}; a fault every {} ms: {}",
+      "time {} ms, {}% streams, {}% collections, {}% evaluated, {} pipelines of depth "
+      "{}{}; a fault every {} ms: {}",
       profile.nodes, raft.election_timeout_min.count() / 1000,
       raft.election_timeout_max.count() / 1000, raft.heartbeat_interval.count() / 1000,
       profile.latency_min.count(), profile.latency_max.count(), profile.loss_permille,
@@ -278,9 +303,8 @@ std::string describe(const Profile& profile) {
       profile.sync_min.count(), profile.sync_max.count(), profile.wal.segment_bytes,
       profile.checkpoint_bytes, profile.chunk_bytes, raft.retained_log_bytes, raft.max_append_bytes,
       raft.max_committed_per_step, profile.clients, profile.think_time.count() / 1000,
-      profile.stream_percent, profile.typed_percent, profile.queue_percent,
-      profile.evaluated_percent, profile.pipelines, profile.pipeline_depth,
-      profile.fault_interval.count() / 1000, kinds);
+      profile.stream_percent, profile.typed_percent, profile.evaluated_percent, profile.pipelines,
+      profile.pipeline_depth, workloads, profile.fault_interval.count() / 1000, kinds);
 }
 
 }  // namespace kvcluster::sim

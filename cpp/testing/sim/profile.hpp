@@ -10,6 +10,7 @@
 #include "base/random.hpp"
 #include "base/time.hpp"
 #include "replica/replica.hpp"
+#include "settings/node_options.hpp"
 #include "storage/wal/wal.hpp"
 #include "testing/sim/fault.hpp"
 
@@ -20,6 +21,12 @@ namespace kvcluster::sim {
 enum class Stream : std::uint64_t { kProfile = 1, kFaults, kNetwork, kDisks, kClients, kNodes };
 [[nodiscard]] Random random_stream(std::uint64_t seed, Stream kind, std::uint64_t number = 0);
 
+// Returns a duration between zero and `max`.
+[[nodiscard]] inline Duration random_duration(Random& random, Duration max) {
+  return Duration(
+      static_cast<Duration::rep>(random.below(static_cast<std::uint64_t>(max.count()) + 1)));
+}
+
 // Disk contents of the initial members at the start of a run.
 enum class InitialState : std::uint8_t {
   kFormed,    // an existing cluster
@@ -28,6 +35,10 @@ enum class InitialState : std::uint8_t {
 };
 
 struct Profile {
+  [[nodiscard]] bool has_resp_clients() const {
+    return pipelines > 0 || locks || transactions || queues || listeners || revocations;
+  }
+
   std::uint8_t nodes = 3;            // includes spare nodes
   std::uint8_t initial_members = 3;  // the remaining nodes may join later
   InitialState initial_state = InitialState::kFormed;
@@ -86,12 +97,20 @@ struct Profile {
   std::uint32_t stream_percent = 0;     // stream commands
   std::uint32_t typed_percent = 0;      // collection commands (typed_calls.hpp)
   std::uint8_t typed_database = 0;      // database for the collection commands
-  std::uint32_t queue_percent = 0;      // blocking pops, pushes and PUBLISH
   std::uint32_t evaluated_percent = 0;  // calls from evaluated_calls.hpp
-  std::uint8_t pipelines = 0;           // number of pipelining connections
-  std::uint64_t pipeline_depth = 2;     // maximum commands per batch
-  bool write_only_pipelines = false;    // a read would end a follower's run of forwarded writes
-  Duration pipeline_pause{};            // mean interval between batches
+
+  // Clients that speak RESP (resp/workloads.hpp)
+  settings::FollowerMode follower_mode = settings::FollowerMode::kProxy;
+  settings::ClientLimits client_limits;
+  bool locks = false;
+  bool transactions = false;
+  bool queues = false;
+  bool listeners = false;
+  bool revocations = false;
+  std::uint8_t pipelines = 0;         // number of pipelining connections
+  std::uint64_t pipeline_depth = 2;   // maximum commands per batch
+  bool write_only_pipelines = false;  // a read would end a follower's run of forwarded writes
+  Duration pipeline_pause{};          // mean interval between batches
 
   // Faults. A weight of 0 disables that kind. All intervals are means.
   std::array<std::uint32_t, kFaultKinds> weights{};

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
+#include <utility>
 #include <vector>
 
 #include "base/check.hpp"
@@ -37,6 +39,7 @@ enum class EventKind : std::uint8_t {
   kReply,    // arrives at the client (`value`: pool slot)
   kClientTimeout,
   kClientLost,  // the client's connection closes
+  kCall,        // see Scheduler::call_at() (`value`: pool slot)
   // Fault events.
   kFault,        // `value`: fault number
   kFaultEnd,     // `value`: fault number
@@ -51,44 +54,6 @@ struct Event {
   std::uint8_t peer = 0;
   std::uint32_t generation = 0;
   std::uint64_t value = 0;
-};
-
-class Scheduler {
- public:
-  [[nodiscard]] Instant now() const { return now_; }
-
-  // Schedules `event`. A time in the past is treated as now.
-  void at(Instant when, Event event) {
-    event.at = std::max(when, now_);
-    event.sequence = ++scheduled_count_;
-    heap_.push_back(event);
-    std::push_heap(heap_.begin(), heap_.end(), Later{});
-  }
-  void after(Duration delay, const Event& event) { at(now_ + delay, event); }
-
-  [[nodiscard]] bool empty() const { return heap_.empty(); }
-  [[nodiscard]] Instant next_at() const { return heap_.front().at; }
-  // Removes the next event and advances the clock to its time. Requires: !empty().
-  Event pop() {
-    KV_CHECK(!heap_.empty(), "event queue is empty");
-    std::pop_heap(heap_.begin(), heap_.end(), Later{});
-    const Event event = heap_.back();
-    heap_.pop_back();
-    advance_to(event.at);  // a long request may have moved the clock past the event
-    return event;
-  }
-  void advance_to(Instant when) { now_ = std::max(now_, when); }
-  [[nodiscard]] std::uint64_t scheduled_count() const { return scheduled_count_; }
-
- private:
-  struct Later {
-    bool operator()(const Event& a, const Event& b) const {
-      return a.at != b.at ? a.at > b.at : a.sequence > b.sequence;
-    }
-  };
-  Instant now_{std::chrono::seconds(1)};
-  std::uint64_t scheduled_count_ = 0;
-  std::vector<Event> heap_;
 };
 
 // Stores the payloads of scheduled events. Freed slots are reused.
@@ -113,6 +78,53 @@ class Pool {
  private:
   std::vector<T> slots_;
   std::vector<std::uint64_t> free_;
+};
+
+class Scheduler {
+ public:
+  [[nodiscard]] Instant now() const { return now_; }
+
+  // Schedules `event`. A time in the past is treated as now.
+  void at(Instant when, Event event) {
+    event.at = std::max(when, now_);
+    event.sequence = ++scheduled_count_;
+    heap_.push_back(event);
+    std::push_heap(heap_.begin(), heap_.end(), Later{});
+  }
+  void after(Duration delay, const Event& event) { at(now_ + delay, event); }
+  // Schedules `function`. If `node` is not 0, the call waits while that node is paused.
+  void call_at(Instant when, std::uint8_t node, std::function<void()> function) {
+    at(when, {.at = {},
+              .kind = EventKind::kCall,
+              .node = node,
+              .value = calls_.put(std::move(function))});
+  }
+  void call(const Event& event) { calls_.take(event.value)(); }
+
+  [[nodiscard]] bool empty() const { return heap_.empty(); }
+  [[nodiscard]] Instant next_at() const { return heap_.front().at; }
+  // Removes the next event and advances the clock to its time. Requires: !empty().
+  Event pop() {
+    KV_CHECK(!heap_.empty(), "event queue is empty");
+    std::pop_heap(heap_.begin(), heap_.end(), Later{});
+    const Event event = heap_.back();
+    heap_.pop_back();
+    advance_to(event.at);  // a long request may have moved the clock past the event
+    return event;
+  }
+  void advance_to(Instant when) { now_ = std::max(now_, when); }
+  [[nodiscard]] std::uint64_t scheduled_count() const { return scheduled_count_; }
+
+ private:
+  struct Later {
+    bool operator()(const Event& a, const Event& b) const {
+      return a.at != b.at ? a.at > b.at : a.sequence > b.sequence;
+    }
+  };
+  Instant now_{std::chrono::seconds(1)};
+  std::uint64_t scheduled_count_ = 0;
+  std::vector<Event> heap_;
+  Pool<std::function<void()>> calls_;
 };
 
 }  // namespace kvcluster::sim

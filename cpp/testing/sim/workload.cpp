@@ -101,10 +101,6 @@ Clients::Request Clients::make_request(std::uint32_t client_id) {
     make_typed_call(request, client, suffix);
     return request;
   }
-  if (random.chance(profile_.queue_percent, 100)) {
-    make_queue_request(request, client, suffix);
-    return request;
-  }
   if (random.chance(profile_.evaluated_percent, 100)) {
     make_evaluated_request(request, client, suffix);
     return request;
@@ -211,7 +207,6 @@ void Clients::make_transaction(Request& request, Client& client, const Bytes& su
 
 bool Clients::handle_reply(Request& request, const kv::Reply& reply, Index index) {
   if (!request.calls.empty()) return handle_evaluated_reply(request, reply);
-  if (request.blocks) return handle_pop_reply(request, reply, index);
   Client& client = clients_[request.client];
   std::vector<Action>& actions = request.record.actions;
   if (actions.size() > 1) {

@@ -1,9 +1,11 @@
 kv_test(frontend
   SOURCES
     client_commands_test.cpp
+    client_log_test.cpp
     command_pipeline_test.cpp
     commands_test.cpp
     config_commands_test.cpp
+    connection_slots_test.cpp
     info_test.cpp
     introspection_test.cpp
     key_waits_test.cpp

@@ -31,7 +31,7 @@ class WritePauseTest : public FrontendTest {
   // Sends `commands` on a new connection, with writes paused only for the last command. Returns
   // true if that command is delayed.
   bool is_delayed(const std::vector<Argv>& commands) {
-    net::OutputBuffer output;
+    wire::OutputBuffer output;
     CommandPipeline other(2, "127.0.0.1:2", context(), output);
     for (const Argv& args : commands) {
       context().pause.reset();

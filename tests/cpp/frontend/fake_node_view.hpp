@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/random.hpp"
 #include "frontend/node_view.hpp"
 
 namespace kvcluster::frontend {
@@ -16,6 +17,19 @@ class FakeNodeView final : public NodeView, public kv::Progress {
   [[nodiscard]] node::Phase phase() const override { return node_status.phase; }
   [[nodiscard]] NodeStatus status() const override { return node_status; }
   [[nodiscard]] NodeActivity activity() const override { return node_activity; }
+  [[nodiscard]] ProcessUsage process_usage() const override {
+    return {.memory = {3U << 20U, 2U << 20U, 1U << 20U},
+            .cpu = {std::chrono::seconds(3), std::chrono::seconds(2)},
+            .reactor_cpu = {std::chrono::seconds(2), std::chrono::seconds(1)},
+            .system_memory_bytes = 1U << 30U,
+            .process_id = 4242,
+            .operating_system = "Linux 6.1.0 x86_64"};
+  }
+  [[nodiscard]] Bytes random_bytes(std::size_t count) override {
+    Bytes bytes(count, '\0');
+    for (char& byte : bytes) byte = static_cast<char>(random.next());
+    return bytes;
+  }
   [[nodiscard]] std::string why() const override { return reason; }
   [[nodiscard]] bool is_leader() const override {
     return node_status.core.leader == node_status.id;
@@ -105,6 +119,7 @@ class FakeNodeView final : public NodeView, public kv::Progress {
   std::vector<raft::Configuration> started_changes;
   std::vector<std::pair<std::string, NodeId>> join_requests;
   std::vector<std::uint64_t> closed;
+  Random random{1};
 };
 
 }  // namespace kvcluster::frontend

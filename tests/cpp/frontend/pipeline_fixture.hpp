@@ -96,7 +96,7 @@ class FrontendTest : public ::testing::Test {
  private:
   std::unique_ptr<Context> context_;
   std::unique_ptr<CommandPipeline> pipeline_;
-  net::OutputBuffer output_;
+  wire::OutputBuffer output_;
   Bytes input_;
 };
 

@@ -20,7 +20,7 @@ void fill(ReplyQueue& queue, std::uint64_t number, BytesView text) {
 }
 
 TEST(ReplyQueue, ReadyReplyIsSentImmediately) {
-  net::OutputBuffer out;
+  wire::OutputBuffer out;
   ReplyQueue queue(out);
   queue.add_ready().append("a");
   EXPECT_EQ(out.tail(), "a");
@@ -28,7 +28,7 @@ TEST(ReplyQueue, ReadyReplyIsSentImmediately) {
 }
 
 TEST(ReplyQueue, SharedMessageWaitsBehindFenceWithoutCopy) {
-  net::OutputBuffer out;
+  wire::OutputBuffer out;
   ReplyQueue queue(out);
   const auto number = queue.add_pending({});
   queue.fence_messages();
@@ -38,13 +38,13 @@ TEST(ReplyQueue, SharedMessageWaitsBehindFenceWithoutCopy) {
   EXPECT_EQ(queue.memory_bytes(), memory);
   queue.add_ready().append(">");
   fill(queue, number, "<");
-  net::OutputBuffer::Scratch scratch;
+  wire::OutputBuffer::Scratch scratch;
   EXPECT_EQ(out.front(scratch), "<message>");
   EXPECT_EQ(queue.held_bytes(), 0U);
 }
 
 TEST(ReplyQueue, ReadyReplyWaitsBehindPendingReply) {
-  net::OutputBuffer out;
+  wire::OutputBuffer out;
   ReplyQueue queue(out);
   const auto number = queue.add_pending({});
   queue.add_ready().append("b");
@@ -56,7 +56,7 @@ TEST(ReplyQueue, ReadyReplyWaitsBehindPendingReply) {
 }
 
 TEST(ReplyQueue, FindReturnsOnlyPendingSlots) {
-  net::OutputBuffer out;
+  wire::OutputBuffer out;
   ReplyQueue queue(out);
   queue.add_pending({});
   const auto second = queue.add_pending({.hash_slot = 7});
@@ -70,7 +70,7 @@ TEST(ReplyQueue, FindReturnsOnlyPendingSlots) {
 TEST(ReplyQueue, RandomCompletionsPreserveCommandOrder) {
   const std::uint64_t seed = 20'251'120;
   Random random(seed);
-  net::OutputBuffer out;
+  wire::OutputBuffer out;
   Bytes expected;
   ReplyQueue queue(out);
   std::vector<std::uint64_t> pending;

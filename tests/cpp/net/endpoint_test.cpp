@@ -1,6 +1,8 @@
-#include "net/endpoint.hpp"
+#include "base/endpoint.hpp"
 
 #include <gtest/gtest.h>
+
+#include "net/ip_address.hpp"
 
 namespace kvcluster::net {
 namespace {
@@ -35,6 +37,13 @@ TEST(Endpoint, RejectsInvalidPort) {
   for (const char* text : {"h:0", "h:65536", "h:-1", "h:+1", "h: 1", "h:1x", "h:99999999999"}) {
     EXPECT_FALSE(parse_endpoint(text)) << text;
   }
+}
+
+TEST(Endpoint, SourceAddressIsIpv4HostOrIpv6Prefix) {
+  EXPECT_EQ(source_address("10.0.0.7:41234"), "10.0.0.7");
+  EXPECT_EQ(source_address("[::ffff:10.0.0.7]:41234"), "10.0.0.7");
+  EXPECT_EQ(source_address("[2001:db8:1:2:3:4:5:6]:41234"), "2001:db8:1:2::/64");
+  EXPECT_EQ(source_address("[2001:db8:1:2:ffff::1]:9"), "2001:db8:1:2::/64");
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "base/bytes.hpp"
-#include "net/endpoint.hpp"
+#include "base/endpoint.hpp"
 #include "net/loop.hpp"
 
 namespace kvcluster::net {

@@ -18,8 +18,9 @@
 #include <vector>
 
 #include "frontend/pipeline_fixture.hpp"
+#include "net/ip_address.hpp"
 #include "net/listener.hpp"
-#include "server/clients.hpp"
+#include "server/client_socket.hpp"
 
 namespace kvcluster::server {
 
@@ -38,16 +39,19 @@ class ClientsTest : public ::testing::Test {
 
   // Starts listening. Set view.node_options first.
   void open() {
-    server = std::make_unique<Clients>(io, turn, view, log);
+    server = std::make_unique<frontend::Clients>(view, log);
     auto opened = net::Listener::open(
         io, {.max_clients = view.node_options.client_limits.max_connections},
         {.client =
              [this](net::Incoming incoming) {
                accepted_fd = incoming.stream.socket().native_handle();
-               server->accept(std::move(incoming));
+               accept_client(std::move(incoming), turn, view.node_options.client_limits, *server);
              },
          .peer = nullptr,
-         .evict_for = [this](const std::string& remote) { return server->evict_for(remote); }});
+         .evict_for =
+             [this](const std::string& remote) {
+               return server->evict_for(net::source_address(remote));
+             }});
     ASSERT_TRUE(opened);
     listener = std::move(*opened);
   }
@@ -66,14 +70,17 @@ class ClientsTest : public ::testing::Test {
     ASSERT_EQ(sent, bytes.size());
   }
 
-  // Runs the event loop until `done` returns true. Returns false on timeout.
+  // Runs the event loop until `done` returns true. Each iteration advances the node's clock by 1
+  // ms. Returns false on timeout.
   bool run_until(const std::function<bool()>& done) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
     while (!done()) {
       if (std::chrono::steady_clock::now() > deadline) return false;
       io.restart();
-      io.run_one_for(std::chrono::milliseconds(20));
+      io.run_one_for(std::chrono::milliseconds(1));
+      view.time += std::chrono::milliseconds(1);
       io.poll();
+      EXPECT_TRUE(server->poll(view.now()).empty());
       process_requests();
       turn.flush();
     }
@@ -150,7 +157,7 @@ class ClientsTest : public ::testing::Test {
   asio::io_context io;
   asio::io_context client_io;
   net::Turn turn;
-  std::unique_ptr<Clients> server;
+  std::unique_ptr<frontend::Clients> server;
   std::unique_ptr<net::Listener> listener;
 };
 

@@ -1,0 +1,104 @@
+// The methods of Clients that close connections to free memory or connection slots.
+#include <algorithm>
+#include <tuple>
+
+#include "frontend/clients/clients.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+// Unauthenticated clients are evicted first if they use more than 1/4 of the client memory limit.
+constexpr std::size_t kUnauthenticatedShare = 4;
+
+}  // namespace
+
+// One authenticated client may exceed the shared client memory limit by up to
+// --max-request-memory-bytes. Otherwise a single request or reply larger than the shared limit
+// could never be served.
+bool Clients::is_over_memory_limit() {
+  const std::size_t limit = context_.options.budget().client_bytes;
+  if (*memory_total() <= limit) return false;
+  const std::size_t excess = *memory_total() - limit;
+  if (excess > context_.options.limits.max_memory_bytes) return true;
+  const auto holds_excess = [excess](const auto& client) {
+    return client.second->authenticated && client.second->memory_bytes() >= excess;
+  };
+  auto holder = clients_.find(oversized_client_);
+  if (holder == clients_.end() || !holds_excess(*holder)) {
+    holder = std::ranges::find_if(clients_, holds_excess);
+  }
+  if (holder == clients_.end()) return true;
+  oversized_client_ = holder->first;
+  return false;
+}
+
+void Clients::evict_largest() {
+  const std::size_t limit = context_.options.budget().client_bytes;
+  while (!clients_.empty() && is_over_memory_limit()) {
+    std::size_t unauthenticated_bytes = 0;
+    for (const auto& [id, client] : clients_) {
+      if (!client->authenticated) unauthenticated_bytes += client->memory_bytes();
+    }
+    const bool over_share = unauthenticated_bytes > limit / kUnauthenticatedShare;
+    const auto largest = std::ranges::max_element(clients_, {}, [&](const auto& client) {
+      const bool evictable = !client.second->pipeline.client().no_evict;
+      return std::tuple(over_share && !client.second->authenticated, evictable,
+                        client.second->memory_bytes());
+    });
+    ConnectedClient& client = *largest->second;
+    log_.closed_for_memory(view_.now(), client.pipeline.client().address, client.memory_bytes(),
+                           *memory_total(), limit);
+    ++context_.counters.clients_closed_for_memory;
+    close(client);
+  }
+}
+
+ConnectedClient* Clients::oldest_unauthenticated() {
+  if (context_.access.allows_anonymous()) return nullptr;
+  for (const std::uint64_t id : unauthenticated_) {
+    ConnectedClient* const client = find(id);
+    if (client != nullptr && !client->authenticated) return client;
+  }
+  return nullptr;
+}
+
+// Evicts an unauthenticated client, or one whose address has more connections than `address`.
+bool Clients::evict_for(const std::string& address) {
+  if (ConnectedClient* const oldest = oldest_unauthenticated()) {
+    ++context_.counters.connections_evicted;
+    close(*oldest);
+    return true;
+  }
+  const std::span<const std::uint64_t> candidates = slots_.eviction_candidates(address);
+  if (candidates.empty()) {
+    const std::string& top_address = clients_.empty() ? address : slots_.top_address();
+    ++context_.counters.connections_refused;
+    log_.refused(view_.now(), address, clients_.size(), top_address, slots_.count(top_address));
+    return false;
+  }
+  // Prefer unauthenticated connections, then idle ones.
+  const auto eviction_rank = [this](std::uint64_t id) {
+    const ConnectedClient& client = *find(id);
+    return std::tuple(client.authenticated, is_waiting(id), client.last_used);
+  };
+  ConnectedClient& client = *find(*std::ranges::min_element(candidates, {}, eviction_rank));
+  ++context_.counters.connections_evicted;
+  log_.evicted(view_.now(), client.address, candidates.size(), address);
+  close(client);
+  return true;
+}
+
+void Clients::close_expired_handshakes(Instant now) {
+  const Duration limit = context_.options.client_limits.handshake_timeout;
+  std::erase_if(unauthenticated_, [&](std::uint64_t id) {
+    ConnectedClient* const client = find(id);
+    if (client == nullptr || client->pipeline.client().authenticated) return true;
+    if (now - client->pipeline.client().connected_at < limit) return false;
+    ++context_.counters.auth_timeouts;
+    close(*client);
+    return true;
+  });
+  next_handshake_check_ = unauthenticated_.empty() ? Instant::max() : now + kHandshakeCheckInterval;
+}
+
+}  // namespace kvcluster::frontend

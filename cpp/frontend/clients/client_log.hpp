@@ -1,0 +1,68 @@
+// Logs rejected and evicted clients. Each kind of message is logged at most once per minute, with a
+// count of the suppressed messages.
+//
+// Thread-safety: not thread-safe.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/time.hpp"
+#include "frontend/acl/access_log.hpp"
+#include "node/event_log.hpp"
+
+namespace kvcluster::frontend {
+
+// Allows one message per minute for each key.
+class LogRateLimiter {
+ public:
+  // Returns nullopt if this message should be suppressed. Otherwise, returns the number of messages
+  // suppressed since the last one.
+  [[nodiscard]] std::optional<std::uint64_t> try_acquire(Instant now, std::string_view key);
+
+ private:
+  struct Entry {
+    Instant next_allowed;
+    std::uint64_t suppressed = 0;
+  };
+  std::map<std::string, Entry, std::less<>> entries_;
+};
+
+class ClientLog {
+ public:
+  // `log` must outlive this object.
+  explicit ClientLog(node::EventLog& log) : log_(log) {}
+  ClientLog(const ClientLog&) = delete;
+  ClientLog& operator=(const ClientLog&) = delete;
+
+  // A client was rejected because no connection slot was free.
+  void refused(Instant now, std::string_view address, std::size_t connected,
+               std::string_view top_address, std::size_t connections);
+  // A client of the address with the most connections was evicted to free a slot.
+  void evicted(Instant now, std::string_view address, std::size_t connections,
+               std::string_view new_address);
+  void closed_for_memory(Instant now, std::string_view client, std::size_t bytes,
+                         std::size_t total_bytes, std::size_t limit);
+  // `reason` is appended to the message, and each reason is rate-limited separately.
+  void subscriber_closed(Instant now, std::string_view client, std::string_view name,
+                         std::string_view reason);
+  // Rate-limited per address, with a separate limit for wrong passwords.
+  void access_denied(Instant now, std::string_view address, const DeniedAccess& refused);
+
+ private:
+  void wrong_password(Instant now, std::string_view address);
+
+  node::EventLog& log_;
+  LogRateLimiter refused_;
+  LogRateLimiter evicted_;
+  LogRateLimiter memory_;
+  LogRateLimiter subscribers_;
+  LogRateLimiter passwords_;
+  LogRateLimiter denied_;
+};
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,248 @@
+#include "frontend/clients/clients.hpp"
+
+#include <algorithm>
+#include <chrono>
+
+namespace kvcluster::frontend {
+namespace {
+
+// A stopping node disconnects its clients in up to 100 batches.
+constexpr std::size_t kDrainSteps = 100;
+constexpr std::size_t kMinDrainBatch = 5;
+// Time allowed for a pipeline to finish on shutdown. Clients resend an interrupted pipeline in
+// full.
+constexpr auto kPipelineGrace = std::chrono::seconds(1);
+
+Flow flow_of(ConnectedClient& client) {
+  CommandPipeline& pipeline = client.pipeline;
+  // A blocking command can wait forever, so its socket is read to detect a disconnect.
+  if (pipeline.blocker().active()) return Flow::kReading;
+  if (pipeline.blocked() || pipeline.client().closing) return Flow::kPaused;
+  if (pipeline.queue().output_bytes() <= pipeline.output_limit()) return Flow::kReading;
+  return client.authenticated ? Flow::kBuffering : Flow::kPaused;
+}
+
+}  // namespace
+
+Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
+    : view_(view), context_{view, view.options()}, log_(log) {
+  context_.client_ids = ids;
+  context_.access_log.on_denial = [this](Instant now, const DeniedAccess& denied,
+                                         std::uint64_t connection) {
+    log_.access_denied(now, find(connection)->address, denied);
+  };
+}
+
+// --- sockets ---
+
+std::uint64_t Clients::accept(std::unique_ptr<Socket> socket) {
+  const std::uint64_t id = context_.client_ids.next_connection();
+  auto& client = clients_[id] = std::make_unique<ConnectedClient>(id, std::move(socket), context_);
+  by_id_.emplace(id, client.get());
+  slots_.add(id, client->address);
+  if (!client->authenticated) {
+    unauthenticated_.push_back(id);
+    next_handshake_check_ = std::min(next_handshake_check_, view_.now() + kHandshakeCheckInterval);
+  }
+  ++context_.counters.connections_accepted;
+  ++context_.counters.connections_open;
+  return id;
+}
+
+std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
+  ConnectedClient& client = *find(id);
+  client.last_used = ++lru_clock_;
+  client.socket->schedule_flush();
+  const std::uint64_t watches = context_.key_watches.added();
+  const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.pipeline.feed(bytes);
+  if (context_.key_watches.added() != watches) waiting_.schedule_push_changes();
+  after_progress(client);
+  close_killed();
+  waiting_.unblock();
+  subscribers_.feed_monitors();
+  return consumed;
+}
+
+// A half-closed connection still receives its pending replies.
+bool Clients::on_end_of_input(std::uint64_t id) {
+  ConnectedClient& client = *find(id);
+  client.pipeline.hang_up();
+  if (client.pipeline.queue().empty() && client.pipeline.queue().output_bytes() == 0) return false;
+  after_progress(client);
+  return true;
+}
+
+void Clients::on_drained(std::uint64_t id) { after_progress(*find(id)); }
+
+bool Clients::is_waiting(std::uint64_t id) {
+  const CommandPipeline& pipeline = find(id)->pipeline;
+  return !pipeline.queue().empty() || !pipeline.client().subscribed.empty() ||
+         !context_.key_watches.of(id).empty() || context_.monitors.contains(id);
+}
+
+ConnectedClient* Clients::find(std::uint64_t id) {
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() ? nullptr : found->second;
+}
+
+// Enforces the memory limit, applies backpressure, and closes a finished connection.
+void Clients::after_progress(ConnectedClient& client) {
+  const ClientState& state = client.pipeline.client();
+  client.pipeline_memory.set(client.pipeline.memory_bytes());
+  client.socket->update_memory_usage();
+  if (is_over_memory_limit()) {
+    const std::uint64_t id = state.id;
+    evict_largest();
+    if (find(id) == nullptr) return;
+  }
+  if (std::exchange(client.authenticated, state.authenticated) != state.authenticated)
+    client.set_limits(context_.options);
+  if (state.is_paused() && !std::exchange(client.resume_scheduled, true))
+    paused_.emplace(state.paused_until, state.id);
+  if (state.closing && client.pipeline.queue().empty()) return client.socket->close_after_flush();
+  waiting_.schedule_wait_check();
+  const bool is_blocked = client.pipeline.blocker().active();
+  const bool wait_ended = std::exchange(client.was_blocked, is_blocked) && !is_blocked;
+  const Flow flow = flow_of(client);
+  if (std::exchange(client.flow, flow) != flow || wait_ended) client.socket->set_flow(flow);
+}
+
+void Clients::close(ConnectedClient& client) {
+  const std::uint64_t id = client.pipeline.client().id;
+  waiting_.collect_delivered_pops(client);
+  presence_.connection_closed(id);
+  if (client.pipeline.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
+    view_.progress().announce_busy();
+  slots_.remove(id, client.address);
+  by_id_.erase(id);
+  clients_.erase(id);
+  --context_.counters.connections_open;
+  waiting_.schedule_serve_blocked();
+  waiting_.schedule_wait_check();
+  closed_since_poll_.push_back(id);
+}
+
+// Closes the connections selected by CLIENT KILL.
+void Clients::close_killed() {
+  for (const std::uint64_t id : std::exchange(context_.killed, {})) {
+    view_.progress().report_progress();  // one command can close thousands of sockets
+    if (ConnectedClient* const client = find(id)) close(*client);
+  }
+}
+
+// --- the event loop ---
+
+std::vector<replica::Outgoing> Clients::poll(Instant now) {
+  for (const std::uint64_t id : closed_before_poll_) view_.connection_closed(id);
+  closed_before_poll_ = std::exchange(closed_since_poll_, {});
+  context_.replies_at = now;
+  if (now >= next_handshake_check_) close_expired_handshakes(now);
+  resume_paused(now);
+  subscribers_.close_listeners_if_isolated(now);
+  waiting_.poll(now);
+  if (now < presence_.next_poll()) return {};
+  close_killed();  // by a peer's query
+  Presence::Output output = presence_.poll(now);
+  for (replica::Completion& completion : output.completions) complete(std::move(completion));
+  close_killed();
+  return std::move(output.messages);
+}
+
+Instant Clients::next_poll() const {
+  if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
+  return std::min({next_handshake_check_, waiting_.next_poll(), presence_.next_poll(),
+                   paused_.empty() ? Instant::max() : paused_.begin()->first});
+}
+
+// A paused client's socket is not read, so a disconnect is detected only after the pause.
+void Clients::resume_paused(Instant now) {
+  while (!paused_.empty() && paused_.begin()->first <= now) {
+    ConnectedClient* const client = find(paused_.extract(paused_.begin()).value().second);
+    if (client == nullptr) continue;
+    client->resume_scheduled = false;
+    client->pipeline.resume_input();
+    after_progress(*client);
+  }
+}
+
+void Clients::begin_replies() {
+  context_.replies_at = view_.now();
+  subscribers_.announce_leader();
+}
+
+void Clients::record_turn(Instant begin, Instant end) {
+  record_latency(context_, LatencyEvent::kTurn, end - begin);
+  context_.latencies.turns.add(end - begin);
+  context_.sampler.sample_if_due(context_, end);
+}
+
+void Clients::record_wal_sync(Duration elapsed) {
+  record_latency(context_, LatencyEvent::kWalSync, elapsed);
+  context_.latencies.wal_syncs.add(elapsed);
+}
+
+void Clients::options_changed() {
+  context_.access.options_changed();
+  for (const auto& [id, client] : clients_) client->set_limits(context_.options);
+}
+
+// --- node::Clients ---
+
+void Clients::complete(replica::Completion&& completion) {
+  ConnectedClient* const client = find(connection_of(completion.id));
+  waiting_.on_completion(completion);
+  if (client == nullptr) return;
+  client->socket->schedule_flush();
+  client->pipeline.complete(std::move(completion));
+  after_progress(*client);
+  waiting_.schedule_serve_blocked();
+  subscribers_.feed_monitors();  // the commands of a script
+}
+
+void Clients::notify(const node::AppliedEvents& events) {
+  subscribers_.publish(events);
+  waiting_.on_keys_changed(events);
+}
+
+// Disconnecting all clients at once would overload the remaining nodes.
+bool Clients::stop_reading() {
+  if (!drain_) {
+    on_stop_accepting();
+    drain_ = {.remaining = {},
+              .batch_size = std::max(kMinDrainBatch, clients_.size() / kDrainSteps),
+              .pipeline_deadline = view_.now() + kPipelineGrace};
+    for (const auto& [id, client] : clients_) drain_->remaining.push_back(id);
+  }
+  std::vector<std::uint64_t>& remaining = drain_->remaining;
+  const bool in_grace = accepts_commands(view_.phase()) && view_.now() < drain_->pipeline_deadline;
+  std::vector<std::uint64_t> deferred;
+  for (std::size_t count = std::min(drain_->batch_size, remaining.size()); count > 0; --count) {
+    ConnectedClient* const client = find(remaining.back());
+    remaining.pop_back();
+    if (client == nullptr) continue;
+    if (in_grace && client->pipeline.replies().is_throttled()) {
+      deferred.push_back(client->pipeline.client().id);
+      continue;
+    }
+    // The client's next request will fail, so only the pops that it has acknowledged are confirmed.
+    waiting_.collect_delivered_pops(*client, Instant::min());
+    client->pipeline.pops().abandon();
+    client->pipeline.hang_up();
+    after_progress(*client);
+  }
+  remaining.insert(remaining.begin(), deferred.begin(), deferred.end());
+  return !remaining.empty();
+}
+
+std::size_t Clients::pending_replies() const {
+  std::size_t pending = waiting_.unconfirmed_pops();
+  for (const auto& [id, client] : clients_) pending += client->pipeline.queue().size();
+  return pending;
+}
+
+void Clients::close_all() {
+  for (const auto& [id, client] : clients_) client->socket->close_after_flush();
+  mark_users_stale();  // the state may be replaced
+}
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,142 @@
+// The entry point of the frontend. It owns the client connections, each of which has a Socket and a
+// CommandPipeline.
+//
+// In each turn (iteration) of the event loop, the pipelines parse their input into batch(), and the
+// caller runs poll(). The node then takes the batch, passes each completion to complete(), and
+// flushes once per client. If a completion unblocks a pipeline, its remaining input is parsed in
+// the next turn.
+//
+// Connection slots and memory are shared. When they run out, the largest consumer is evicted.
+//
+// The frontend uses no sockets, clocks or threads, so the simulator runs the same code as the
+// server. Thread-safety: none.
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "frontend/clients/client_log.hpp"
+#include "frontend/clients/connection_slots.hpp"
+#include "frontend/clients/subscribers.hpp"
+#include "frontend/clients/waiting_clients.hpp"
+#include "frontend/presence/presence.hpp"
+#include "node/ports.hpp"
+
+namespace kvcluster::frontend {
+
+class Clients final : public node::Clients, ClientHost {
+ public:
+  // Requires: the arguments outlive this object, and view.options() is already initialized.
+  Clients(NodeView& view, node::EventLog& log, ClientIds ids = {});
+  Clients(const Clients&) = delete;
+  Clients& operator=(const Clients&) = delete;
+
+  // --- Events of the sockets. Each may destroy any socket, including the caller.
+
+  // Returns the connection ID for the socket's other events.
+  std::uint64_t accept(std::unique_ptr<Socket> socket);
+  // Tries to free a connection slot for a client whose Socket::source() is `address`, by evicting
+  // another client. Returns false if the new client must be rejected.
+  [[nodiscard]] bool evict_for(const std::string& address);
+  // Receives all unconsumed input, and returns the number of bytes consumed.
+  [[nodiscard]] std::size_t on_input(std::uint64_t id, BytesView bytes);
+  // Called when the client has half-closed the connection and no input awaits another on_input().
+  // Returns false if no replies remain, in which case the socket must close.
+  [[nodiscard]] bool on_end_of_input(std::uint64_t id);
+  // Called when all output has been sent while the flow is not kReading.
+  void on_drained(std::uint64_t id);
+  void on_closed(std::uint64_t id) { close(*find(id)); }
+  // Returns true if the client is waiting for a reply, messages or key changes.
+  [[nodiscard]] bool is_waiting(std::uint64_t id);
+
+  // --- The event loop.
+
+  // Does the work that is due, and returns the messages to send to peers. Must be called before
+  // each Node::turn(), and no later than next_poll().
+  [[nodiscard]] std::vector<replica::Outgoing> poll(Instant now);
+  [[nodiscard]] Instant next_poll() const;
+  // Records the time and announces any leader change. Called before the completions of each turn.
+  void begin_replies();
+  // These update the statistics of LATENCY, INFO and /metrics.
+  void record_turn(Instant begin, Instant end);
+  void record_wal_sync(Duration elapsed);
+  // Applies the new NodeView::options() after CONFIG SET.
+  void options_changed();
+  // Called after recovery, since the recovered users may be out of date.
+  void mark_users_stale() { context_.access.mark_stale(); }
+
+  // node::Clients. Completions for closed connections are dropped.
+  [[nodiscard]] replica::RequestBatch& batch() override { return context_.batch; }
+  void complete(replica::Completion&& completion) override;
+  void on_entries_applied() override { waiting_.on_entries_applied(); }
+  [[nodiscard]] bool has_blocked_clients() const override { return !context_.key_waits.empty(); }
+  void notify(const node::AppliedEvents& events) override;
+  [[nodiscard]] bool stop_reading() override;
+  [[nodiscard]] std::size_t pending_replies() const override;
+  void close_all() override;
+
+  [[nodiscard]] Presence& presence() { return presence_; }
+  [[nodiscard]] const MemoryShare::Total& memory_total() const { return context_.client_memory; }
+  [[nodiscard]] const Context& context() const { return context_; }
+
+  // Called once, when a stopping node must no longer accept connections.
+  std::function<void()> on_stop_accepting = [] {};
+
+ private:
+  // How often unauthenticated connections are checked for the handshake timeout.
+  static constexpr Duration kHandshakeCheckInterval = std::chrono::seconds(1);
+
+  // The clients that a stopping node has not yet disconnected.
+  struct Drain {
+    std::vector<std::uint64_t> remaining;
+    std::size_t batch_size = 0;
+    Instant pipeline_deadline;
+  };
+
+  // ClientHost
+  [[nodiscard]] ConnectedClient* find(std::uint64_t id) override;
+  void after_progress(ConnectedClient& client) override;
+  void close(ConnectedClient& client) override;
+
+  void close_killed();
+  void resume_paused(Instant now);
+
+  // client_eviction.cpp
+  [[nodiscard]] bool is_over_memory_limit();
+  void evict_largest();
+  [[nodiscard]] ConnectedClient* oldest_unauthenticated();
+  void close_expired_handshakes(Instant now);
+
+  NodeView& view_;
+  Context context_;
+  Presence presence_{context_};
+  ClientLog log_;
+  WaitingClients waiting_{*this, context_};
+  Subscribers subscribers_{*this, context_, log_};
+
+  // Ordered, so that the simulator is deterministic.
+  std::map<std::uint64_t, std::unique_ptr<ConnectedClient>> clients_;
+  absl::flat_hash_map<std::uint64_t, ConnectedClient*> by_id_;  // a faster index of clients_
+  ConnectionSlots slots_;
+  std::uint64_t lru_clock_ = 0;
+  std::uint64_t oversized_client_ = 0;          // caches the search in is_over_memory_limit()
+  std::vector<std::uint64_t> unauthenticated_;  // oldest first; may contain outdated IDs
+  Instant next_handshake_check_ = Instant::max();
+  std::set<std::pair<Instant, std::uint64_t>> paused_;  // by the time at which they resume
+  // The batch may still contain requests of a closed connection, so the node learns of the close
+  // only after its next turn.
+  std::vector<std::uint64_t> closed_since_poll_;
+  std::vector<std::uint64_t> closed_before_poll_;
+  std::optional<Drain> drain_;
+};
+
+}  // namespace kvcluster::frontend

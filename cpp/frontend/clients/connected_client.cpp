@@ -1,0 +1,26 @@
+#include "frontend/clients/connected_client.hpp"
+
+#include <utility>
+
+namespace kvcluster::frontend {
+
+ConnectedClient::ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted,
+                                 Context& context)
+    : socket(std::move(accepted)),
+      pipeline(id, socket->remote(), context, socket->output()),
+      address(socket->source()),
+      pipeline_memory(context.client_memory),
+      authenticated(pipeline.client().authenticated) {
+  pipeline_memory.set(pipeline.memory_bytes());
+  set_limits(context.options);
+}
+
+// Before AUTH, the input limit exceeds the parser's, so that an oversized command gets a protocol
+// error from the parser. After AUTH, the shared client memory limit applies instead.
+void ConnectedClient::set_limits(const settings::NodeOptions& options) const {
+  const settings::ClientLimits& limits = options.client_limits;
+  socket->set_limits(authenticated ? SIZE_MAX : 4 * limits.max_unauthenticated_bytes,
+                     limits.idle_timeout);
+}
+
+}  // namespace kvcluster::frontend

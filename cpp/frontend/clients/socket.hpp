@@ -1,0 +1,55 @@
+// The byte stream of one client. The server implements it with TCP and TLS, and the simulator in
+// memory. An implementation reports its events to Clients, but never from within these methods.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "base/time.hpp"
+#include "wire/output_buffer.hpp"
+
+namespace kvcluster::frontend {
+
+enum class Flow : std::uint8_t {
+  kReading,
+  // Input is still received, but not consumed until the output has been sent. A client may send its
+  // whole pipeline before it reads a reply, so pausing would deadlock.
+  kBuffering,
+  kPaused,
+};
+
+class Socket {
+ public:
+  Socket() = default;
+  // Closes the connection immediately, and discards the unsent output.
+  virtual ~Socket() = default;
+  Socket(const Socket&) = delete;
+  Socket& operator=(const Socket&) = delete;
+
+  // The client's host:port.
+  [[nodiscard]] virtual std::string remote() const = 0;
+  // The client's IPv4 address or IPv6 network. Limits apply to all connections of one source.
+  [[nodiscard]] virtual std::string source() const = 0;
+
+  [[nodiscard]] virtual wire::OutputBuffer& output() = 0;
+  // Sends the output at the end of this event loop iteration.
+  virtual void schedule_flush() = 0;
+  // Returns true if all output was handed to the network.
+  [[nodiscard]] virtual bool is_flushed() const = 0;
+  // Discards further input, sends the output and then calls Clients::on_closed().
+  virtual void close_after_flush() = 0;
+
+  // Unless `flow` is kPaused, the unconsumed input is passed to Clients::on_input() again.
+  virtual void set_flow(Flow flow) = 0;
+  // The connection closes if its unconsumed input exceeds `max_input_bytes`, or if it is idle for
+  // `idle_timeout` (zero: never) while Clients::is_waiting() is false.
+  virtual void set_limits(std::size_t max_input_bytes, Duration idle_timeout) = 0;
+
+  // Charges the current size of the buffers to Clients::memory_total().
+  virtual void update_memory_usage() = 0;
+  // The charged memory, plus the shared output that this socket keeps alive.
+  [[nodiscard]] virtual std::size_t memory_bytes() const = 0;
+};
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,64 @@
+// Delivers messages to subscribers and monitors, and closes those that fall behind or miss one.
+//
+// Receivers share the encoded bytes. The messages of one turn are stored consecutively for each
+// subscription and protocol version, so a burst costs a subscriber one reference per block.
+//
+// Thread-safety: none; the reactor thread only.
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+
+#include <optional>
+#include <string_view>
+#include <tuple>
+#include <vector>
+
+#include "frontend/clients/client_log.hpp"
+#include "frontend/clients/connected_client.hpp"
+#include "node/applied_events.hpp"
+#include "wire/output_buffer.hpp"
+
+namespace kvcluster::frontend {
+
+class Subscribers {
+ public:
+  Subscribers(ClientHost& host, Context& context, ClientLog& log)
+      : host_(host), context_(context), log_(log) {}
+
+  void publish(const node::AppliedEvents& events);
+  // Sends Sentinel's +switch-master if the leader has changed.
+  void announce_leader();
+  void feed_monitors();
+  // A node without a leader applies no entries, and its clients cannot tell that from a quiet
+  // cluster. After longer than an election takes, closes the subscribers, watchers and tracking
+  // connections, so that they reconnect to another node. Called in every event loop iteration.
+  void close_listeners_if_isolated(Instant now);
+
+ private:
+  using ConnectionIds = std::vector<std::uint64_t>;
+  struct Delivery;
+
+  void deliver(const node::AppliedEvents::Message& message);
+  void send(const std::vector<Delivery>& deliveries, const kv::Publication& publication);
+  // Encodes a message, without its payload if that is stored separately.
+  [[nodiscard]] wire::SharedOutput encode(const Delivery& delivery, wire::RespVersion version,
+                                          const kv::Publication& publication, bool with_payload);
+  void push(ConnectedClient& client, const wire::SharedOutput& bytes);
+  void enforce_output_limits();
+  void close_subscribed_before(Index index);
+  [[nodiscard]] ConnectionIds subscribed_before(Index index) const;
+  void close(const ConnectionIds& connections, std::string_view reason);
+
+  ClientHost& host_;
+  Context& context_;
+  ClientLog& log_;
+  std::optional<Instant> leaderless_since_;
+
+  // These members are reset by enforce_output_limits().
+  ConnectionIds receivers_;
+  std::size_t added_bytes_ = 0;  // an upper bound for new blocks and references
+  absl::flat_hash_map<std::tuple<ChannelKind, Bytes, wire::RespVersion>, wire::SharedOutput>
+      last_encoded_;
+};
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,232 @@
+#include "frontend/clients/waiting_clients.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "frontend/reply/client_errors.hpp"
+#include "kv/commands/queue/unconfirmed_pops.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+// A watcher receives no more changes while this much output is unsent.
+constexpr std::size_t kMaxWatchOutput = std::size_t{256} << 10U;
+// Maximum number of changes scanned for all watchers per event loop iteration (about 0.5 ms).
+constexpr std::size_t kWatchBudget = std::size_t{1} << 14U;
+constexpr auto kPushDelay = std::chrono::milliseconds(1);
+constexpr auto kProgressInterval = std::chrono::seconds(1);
+// How often blocked commands check that the cluster is still available.
+constexpr auto kWaitCheckInterval = std::chrono::milliseconds(100);
+
+// Delivered pops are confirmed in batches, with one log entry per interval. If the node crashes
+// before it confirms a pop, the element is requeued.
+constexpr auto kConfirmInterval = std::chrono::milliseconds(10);
+// If the client sends nothing after a pop, the pop is confirmed only after this delay. It gives a
+// worker time to record the element through another connection, as Celery does.
+constexpr auto kPopGrace = std::chrono::seconds(1);
+// After an outage, that write can still fail, possibly on another node. For this long, only further
+// input confirms a pop. It is the default request timeout plus the 5 s after which a pop returns.
+constexpr auto kOutageWindow = std::chrono::seconds(10);
+
+// Most refusals are not outages. Workers must be able to drain a queue that is over its quota.
+bool failed_in_outage(const replica::Completion& completion) {
+  using enum replica::Completion::Outcome;
+  if (completion.outcome != kRefused) return completion.outcome != kReplied;
+  const auto* const error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+  return error != nullptr && error->text.starts_with("TRYAGAIN reason=replaced");
+}
+
+}  // namespace
+
+void WaitingClients::for_each(const ConnectionIds& connections,
+                              const std::function<void(CommandPipeline&)>& action) {
+  for (const std::uint64_t id : connections) {
+    ConnectedClient* const client = host_.find(id);
+    if (client == nullptr) continue;
+    client->socket->schedule_flush();
+    action(client->pipeline);
+    host_.after_progress(*client);
+  }
+}
+
+void WaitingClients::poll(Instant now) {
+  if (std::exchange(serve_scheduled_, false)) serve_blocked();
+  if (now >= push_deadline_) {
+    push_deadline_ = Instant::max();
+    push_changes(/*notify_progress=*/false);
+  }
+  if (now < wait_deadline_) return;
+  wait_deadline_ = Instant::max();
+  confirm_pops();
+  check_waits();
+  if (context_.key_waits.empty()) leader_last_seen_ = Instant{};  // restarts with the next wait
+  schedule_wait_check();
+}
+
+void WaitingClients::on_entries_applied() {
+  observe_leader();
+  context_.access.refresh(context_.view.state());
+  if (context_.access.take_changed()) {
+    ConnectionIds all;
+    for (const auto& [id, client] : context_.clients) all.push_back(id);
+    for_each(all, &CommandPipeline::on_users_changed);
+  }
+  if (!context_.key_watches.empty() && push_deadline_ == Instant::max())
+    push_changes(/*notify_progress=*/false);
+  serve_blocked();
+}
+
+void WaitingClients::on_keys_changed(const node::AppliedEvents& events) {
+  if (events.all_keys) context_.key_waits.mark_all_ready();
+  for (const auto& [database, key] : events.keys) context_.key_waits.key_changed(database, key);
+  serve_blocked();
+}
+
+// --- blocked commands ---
+
+void WaitingClients::serve_blocked() {
+  if (!context_.key_waits.has_ready()) return;
+  const kv::StateMachine* const state = context_.view.state();
+  context_.key_waits.serve(
+      state == nullptr ? Index{} : state->applied(),
+      [state](const kv::AwaitedKey& key) { return available_elements(state, key); },
+      [this](std::uint64_t connection, bool may_take) {
+        bool claims = false;
+        for_each({connection},
+                 [&](CommandPipeline& pipeline) { claims = pipeline.blocker().retry(may_take); });
+        return claims;
+      });
+}
+
+void WaitingClients::schedule_serve_blocked() { serve_scheduled_ = context_.key_waits.has_ready(); }
+
+void WaitingClients::unblock() {
+  for (const auto& [connection, reply] : std::exchange(context_.unblocked, {})) {
+    for_each({connection}, [&](CommandPipeline& pipeline) { pipeline.blocker().unblock(reply); });
+  }
+}
+
+void WaitingClients::schedule_wait_check() {
+  const bool has_unconfirmed = !context_.with_unconfirmed_pops.empty() || !delivered_pops_.empty();
+  if (context_.key_waits.empty() && context_.key_watches.empty() && !has_unconfirmed) return;
+  const Instant now = context_.view.now();
+  const Instant due = std::min(context_.key_waits.next_deadline(),
+                               now + (has_unconfirmed ? kConfirmInterval : kWaitCheckInterval));
+  wait_deadline_ = std::min(wait_deadline_, due);
+}
+
+void WaitingClients::check_waits() {
+  const NodeView& view = context_.view;
+  KeyWaits& waits = context_.key_waits;
+  const Instant now = view.now();
+  if (!context_.key_watches.empty()) {
+    const bool notify_progress = now >= next_progress_notification_;
+    if (notify_progress) next_progress_notification_ = now + kProgressInterval;
+    push_changes(notify_progress);
+  }
+  for_each(waits.take_timed_out(now),
+           [](CommandPipeline& pipeline) { pipeline.blocker().on_deadline(); });
+  if (!accepts_commands(view.phase()))
+    for_each(waits.all(),
+             [](CommandPipeline& pipeline) { pipeline.blocker().retry(/*may_take=*/false); });
+  if (view.leader() != kNoNode || leader_last_seen_ == Instant{}) {
+    leader_last_seen_ = now;
+  } else if (now - leader_last_seen_ > context_.options.effective_leader_wait()) {
+    const kv::Reply error = kv::Reply::error(not_leader_error(view, 0));
+    for_each(waits.all(), [&error](CommandPipeline& pipeline) {
+      if (pipeline.blocker().needs_quorum()) pipeline.blocker().unblock(error);
+    });
+  }
+}
+
+void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cutoff) {
+  if (client.pipeline.client().connected_at <= last_outage_ &&
+      context_.view.now() < last_outage_ + kOutageWindow) {
+    cutoff = Instant::min();
+  }
+  if (client.socket->is_flushed()) client.pipeline.pops().take_delivered(cutoff, delivered_pops_);
+}
+
+// Requests that were in flight during a leader change fail only once the new leader is known.
+// Confirmations wait for that outcome.
+void WaitingClients::observe_leader() {
+  const NodeId leader = context_.view.leader();
+  if (leader == kNoNode || leader != observed_leader_.value_or(leader)) {
+    last_outage_ = context_.view.now();
+    confirm_not_before_ = last_outage_ + kPopGrace;
+  }
+  observed_leader_ = leader;
+}
+
+void WaitingClients::confirm_pops() {
+  observe_leader();
+  const ConnectionIds connections(context_.with_unconfirmed_pops.begin(),
+                                  context_.with_unconfirmed_pops.end());
+  const Instant cutoff = context_.view.now() - kPopGrace;
+  for (const std::uint64_t id : connections) collect_delivered_pops(*host_.find(id), cutoff);
+  if (delivered_pops_.empty()) return;
+  if (context_.view.now() < confirm_not_before_ && !is_stopping(context_.view.phase())) return;
+  kv::encode_confirmation(delivered_pops_, context_.batch.begin());
+  context_.batch.commit(++next_confirmation_, 0, replica::RequestBatch::Mode::kWrite, Index{});
+  confirming_[next_confirmation_] = std::exchange(delivered_pops_, {});
+}
+
+void WaitingClients::abandon_pops() {
+  last_outage_ = context_.view.now();
+  for (const std::uint64_t id : std::exchange(context_.with_unconfirmed_pops, {})) {
+    host_.find(id)->pipeline.pops().abandon();
+  }
+  delivered_pops_.clear();
+  confirming_.clear();
+}
+
+void WaitingClients::on_completion(const replica::Completion& completion) {
+  using enum replica::Completion::Outcome;
+  if (connection_of(completion.id) != 0) {
+    if (failed_in_outage(completion)) abandon_pops();
+    return;
+  }
+  // Confirmations are idempotent, so they are retried if the outcome is unknown.
+  const auto pops = confirming_.extract(completion.id);
+  if (pops.empty() || completion.outcome == kReplied) return;
+  const bool forwards = context_.options.follower_mode == settings::FollowerMode::kProxy;
+  if (!accepts_commands(context_.view.phase()) || !(forwards || context_.view.is_leader())) return;
+  delivered_pops_.insert(delivered_pops_.end(), pops.mapped().begin(), pops.mapped().end());
+  schedule_wait_check();
+}
+
+// --- watchers ---
+
+// Changes that a slow client has not read yet stay in the replica::ChangeRing.
+void WaitingClients::push_changes(bool notify_progress) {
+  const replica::ChangeRing* const ring = context_.view.changes();
+  if (ring == nullptr) return;
+  bool caught_up = true;
+  std::size_t budget = kWatchBudget;
+  ConnectionIds connections = context_.key_watches.connections();
+  std::ranges::rotate(connections, std::ranges::lower_bound(connections, push_first_));
+  for (const std::uint64_t id : connections) {
+    ConnectedClient* const client = host_.find(id);
+    if (client == nullptr || (budget == 0 && !notify_progress)) continue;
+    const std::size_t unsent = client->pipeline.queue().output_bytes();
+    if (unsent >= kMaxWatchOutput) continue;
+    client->socket->schedule_flush();
+    if (budget > 0) push_first_ = id + 1;  // round robin
+    caught_up = client->pipeline.watcher().push_changes(*ring, kMaxWatchOutput - unsent, budget,
+                                                        notify_progress) &&
+                caught_up;
+    host_.after_progress(*client);
+  }
+  for (const auto& [connection, keys] : std::exchange(context_.invalidated, {})) {
+    for_each({connection}, [&](CommandPipeline& pipeline) {
+      push_redirected_invalidation(pipeline.client(), pipeline.replies().queue(), keys);
+    });
+  }
+  if (!caught_up || budget == 0) schedule_push_changes();
+}
+
+void WaitingClients::schedule_push_changes() {
+  push_deadline_ = std::min(push_deadline_, context_.view.now() + kPushDelay);
+}
+
+}  // namespace kvcluster::frontend

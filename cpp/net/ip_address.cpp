@@ -1,0 +1,33 @@
+#include "net/ip_address.hpp"
+
+#include <asio/ip/address.hpp>
+#include <asio/ip/network_v6.hpp>
+#include <system_error>
+
+namespace kvcluster::net {
+
+bool is_wildcard(const std::string& host) {
+  std::error_code error;
+  const auto address = asio::ip::make_address(host, error);
+  return !error && address.is_unspecified();
+}
+
+bool is_loopback(const std::string& host) {
+  std::error_code error;
+  const auto address = asio::ip::make_address(host, error);
+  return error ? host == "localhost" : address.is_loopback();
+}
+
+std::string source_address(std::string_view endpoint) {
+  constexpr unsigned short kNetworkBits = 64;
+  std::string_view host = endpoint.substr(0, endpoint.rfind(':'));
+  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  std::error_code error;
+  const auto address = asio::ip::make_address(host, error);
+  if (error || !address.is_v6()) return std::string(host);
+  const asio::ip::address_v6 v6 = address.to_v6();
+  if (v6.is_v4_mapped()) return make_address_v4(asio::ip::v4_mapped, v6).to_string();
+  return asio::ip::make_network_v6(v6, kNetworkBits).canonical().to_string();
+}
+
+}  // namespace kvcluster::net

@@ -1,0 +1,11 @@
+// Asks the operating system about this process.
+#pragma once
+
+#include "frontend/stats/process_usage.hpp"
+
+namespace kvcluster::server {
+
+// The calling thread is reported as the reactor.
+[[nodiscard]] frontend::ProcessUsage read_process_usage();
+
+}  // namespace kvcluster::server

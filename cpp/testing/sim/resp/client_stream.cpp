@@ -1,0 +1,167 @@
+#include "testing/sim/resp/client_stream.hpp"
+
+#include <chrono>
+#include <utility>
+
+namespace kvcluster::sim {
+
+using frontend::Flow;
+
+class ClientStream::NodeEnd final : public frontend::Socket {
+ public:
+  explicit NodeEnd(std::shared_ptr<ClientStream> stream) : stream_(std::move(stream)) {}
+  ~NodeEnd() override {
+    stream_->is_open_ = false;
+    stream_->schedule_read();
+  }
+
+  [[nodiscard]] std::string remote() const override { return "client:1"; }
+  [[nodiscard]] std::string source() const override { return "client"; }
+  [[nodiscard]] wire::OutputBuffer& output() override { return stream_->output_; }
+  void schedule_flush() override {
+    if (!std::exchange(stream_->flush_scheduled_, true))
+      stream_->host_.frontend().schedule_flush(stream_);
+  }
+  [[nodiscard]] bool is_flushed() const override { return stream_->output_.size() == 0; }
+  void close_after_flush() override {
+    if (!std::exchange(stream_->is_closing_, true)) schedule_flush();
+  }
+  void set_flow(Flow flow) override {
+    stream_->flow_ = flow;
+    if (flow != Flow::kPaused && !std::exchange(stream_->deliver_scheduled_, true))
+      stream_->run_on_node(stream_->world_.scheduler.now(), &ClientStream::deliver);
+  }
+  // No workload reaches the limits on input, idle time or memory.
+  void set_limits(std::size_t /*max_input_bytes*/, Duration /*idle_timeout*/) override {}
+  void update_memory_usage() override {}
+  [[nodiscard]] std::size_t memory_bytes() const override { return 0; }
+
+ private:
+  std::shared_ptr<ClientStream> stream_;
+};
+
+ClientStream::ClientStream(World& world, Host& host, Random random, std::function<void()> on_change)
+    : world_(world),
+      host_(host),
+      generation_(host.generation()),
+      random_(random),
+      on_change_(std::move(on_change)),
+      send_buffer_limit_(random_.chance(1, 4) ? 100 : 64U << 10U),
+      is_slow_reader_(random_.chance(1, 8)) {}
+
+Duration ClientStream::latency() {
+  return world_.profile.latency_min + random_duration(random_, world_.profile.latency_min);
+}
+
+// --- from the client to the node ---
+
+bool ClientStream::write(BytesView bytes) {
+  const bool is_whole = random_.chance(2, 3);
+  // Later parts may arrive after the replies to earlier ones.
+  for (Duration delay{}; !bytes.empty();) {
+    const bool is_last = is_whole || random_.chance(1, 3);
+    const std::size_t size = is_last ? bytes.size() : random_.between(1, bytes.size());
+    transmit({.data = Bytes(bytes.substr(0, size))}, delay);
+    bytes.remove_prefix(size);
+    delay += random_duration(random_, random_.chance(1, 10) ? Duration(std::chrono::seconds(1))
+                                                            : 4 * world_.profile.latency_min);
+  }
+  return is_whole;
+}
+
+void ClientStream::reset() {
+  on_change_ = nullptr;
+  transmit({.kind = Segment::Kind::kReset}, {});
+}
+
+void ClientStream::transmit(Segment segment, Duration delay) {
+  segments_.push_back(std::move(segment));
+  last_arrival_ = std::max(last_arrival_, world_.scheduler.now() + delay + latency());
+  world_.scheduler.call_at(last_arrival_, host_.id(),
+                           [self = shared_from_this()] { self->arrive(); });
+}
+
+void ClientStream::run_on_node(Instant time, void (ClientStream::*handler)()) {
+  world_.scheduler.call_at(time, host_.id(), [self = shared_from_this(), handler] {
+    if (!self->is_open_) return;
+    (*self.*handler)();
+    self->host_.turn();
+  });
+}
+
+void ClientStream::arrive() {
+  const Segment segment = std::move(segments_.front());
+  segments_.pop_front();
+  if (id_ == 0 && !has_exited() && host_.frontend().is_accepting()) {
+    is_open_ = true;
+    id_ = host_.frontend().clients().accept(std::make_unique<NodeEnd>(shared_from_this()));
+  }
+  if (!is_open_) return schedule_read();  // the client learns that the stream has ended
+  input_ += segment.data;
+  fin_pending_ |= segment.kind == Segment::Kind::kFin;
+  if (segment.kind == Segment::Kind::kReset) {
+    host_.frontend().clients().on_closed(id_);
+  } else {
+    deliver();
+  }
+  // A busy node reads several sockets before its next turn.
+  const Duration delay = random_.chance(1, 4) ? latency() : Duration{};
+  world_.scheduler.call_at(world_.scheduler.now() + delay, host_.id(),
+                           [&host = host_] { host.turn(); });
+}
+
+void ClientStream::deliver() {
+  deliver_scheduled_ = false;
+  if (is_closing_ || flow_ == Flow::kPaused) return;
+  frontend::Clients& clients = host_.frontend().clients();
+  if (!input_.empty()) input_.erase(0, clients.on_input(id_, input_));
+  const bool will_deliver_again =
+      !input_.empty() && (flow_ != Flow::kReading || deliver_scheduled_);
+  if (!is_open_ || is_closing_ || flow_ == Flow::kPaused || will_deliver_again) return;
+  if (std::exchange(fin_pending_, false) && !clients.on_end_of_input(id_)) clients.on_closed(id_);
+}
+
+// --- from the node to the client ---
+
+void ClientStream::flush() {
+  flush_scheduled_ = false;
+  if (!is_open_) return;
+  wire::OutputBuffer::Scratch scratch;
+  while (output_.size() > 0 && send_buffer_.size() < send_buffer_limit_) {
+    const BytesView sent =
+        output_.front(scratch).substr(0, send_buffer_limit_ - send_buffer_.size());
+    send_buffer_ += sent;
+    output_.consume(sent.size());
+    schedule_read();
+  }
+  is_write_blocked_ = output_.size() > 0;
+  if (is_write_blocked_) return world_.coverage.hit(Path::kSendBufferFull);
+  if (is_closing_) return host_.frontend().clients().on_closed(id_);
+  if (flow_ != Flow::kReading) host_.frontend().clients().on_drained(id_);
+}
+
+void ClientStream::schedule_read() {
+  if (std::exchange(read_scheduled_, true)) return;
+  const Duration pause = is_slow_reader_ ? std::chrono::milliseconds(40) : Duration{};
+  world_.scheduler.call_at(world_.scheduler.now() + latency() + random_duration(random_, pause), 0,
+                           [self = shared_from_this()] { self->read(); });
+}
+
+void ClientStream::read() {
+  read_scheduled_ = false;
+  if (!on_change_) return;
+  if (has_exited()) send_buffer_.clear();
+  const bool is_partial = is_slow_reader_ && random_.chance(1, 2);
+  const std::size_t size =
+      is_partial ? random_.below(send_buffer_.size() + 1) : send_buffer_.size();
+  received_.append(send_buffer_, 0, size);
+  send_buffer_.erase(0, size);
+  last_read_ = world_.scheduler.now();
+  if (!send_buffer_.empty()) schedule_read();
+  if (std::exchange(is_write_blocked_, false)) run_on_node(last_read_, &ClientStream::flush);
+  const std::function<void()> on_change = on_change_;  // the client may reset the stream
+  if (!is_open_ && send_buffer_.empty()) on_change_ = nullptr;
+  on_change();
+}
+
+}  // namespace kvcluster::sim

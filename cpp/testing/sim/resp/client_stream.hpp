@@ -1,0 +1,94 @@
+// A simulated TCP connection between a client and a node. The node's end behaves like
+// net::ClientConnection.
+//
+// The client's writes may be split at any byte. The node's output passes through a bounded send
+// buffer, which some clients read slowly and which is lost when the process exits.
+//
+// Not thread-safe.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+
+#include "frontend/clients/socket.hpp"
+#include "testing/sim/host.hpp"
+
+namespace kvcluster::sim {
+
+class ClientStream : public std::enable_shared_from_this<ClientStream> {
+ public:
+  // `on_change` is called when received() grows or the stream ends.
+  ClientStream(World& world, Host& host, Random random, std::function<void()> on_change);
+
+  // --- The client's end.
+
+  // Returns true if the bytes will arrive in one piece.
+  bool write(BytesView bytes);
+  // Half-closes the connection.
+  void shut_down() { transmit({.kind = Segment::Kind::kFin}, {}); }
+  void reset();
+  [[nodiscard]] Bytes& received() { return received_; }
+  // Returns true if nothing more will be received.
+  [[nodiscard]] bool has_ended() const { return !on_change_ || has_exited(); }
+  // Returns true if the node has consumed all input, and the client has received all output.
+  [[nodiscard]] bool is_idle() const {
+    return is_open_ && !is_closing_ && segments_.empty() && input_.empty() && output_.size() == 0 &&
+           send_buffer_.empty() && received_.empty();
+  }
+  // The latest time at which bytes arrived, or will arrive, at either end.
+  [[nodiscard]] Instant active_at() const { return std::max(last_arrival_, last_read_); }
+  [[nodiscard]] Host& host() const { return host_; }
+
+  // --- The node's end.
+
+  void flush();
+
+ private:
+  class NodeEnd;
+  struct Segment {
+    enum class Kind : std::uint8_t { kData, kFin, kReset };
+    Kind kind = Kind::kData;
+    Bytes data{};
+  };
+
+  [[nodiscard]] bool has_exited() const {
+    return !host_.running() || host_.generation() != generation_;
+  }
+  [[nodiscard]] Duration latency();
+  void transmit(Segment segment, Duration delay);
+  // Calls `handler` on the node if its end is still open at `time`, and then runs a turn.
+  void run_on_node(Instant time, void (ClientStream::*handler)());
+  void arrive();
+  void deliver();
+  void schedule_read();
+  void read();
+
+  World& world_;
+  Host& host_;
+  std::uint32_t generation_;
+  Random random_;
+  std::function<void()> on_change_;  // empty once the client's end is closed
+
+  std::deque<Segment> segments_;  // in transit to the node
+  Instant last_arrival_{};
+  Bytes send_buffer_;  // in transit to the client
+  std::size_t send_buffer_limit_;
+  bool is_slow_reader_;
+  bool read_scheduled_ = false;
+  Instant last_read_{};
+  Bytes received_;
+
+  std::uint64_t id_ = 0;  // 0 until the node accepts the connection
+  bool is_open_ = false;
+  bool is_closing_ = false;
+  bool fin_pending_ = false;
+  bool deliver_scheduled_ = false;
+  bool flush_scheduled_ = false;
+  bool is_write_blocked_ = false;
+  frontend::Flow flow_ = frontend::Flow::kReading;
+  Bytes input_;
+  wire::OutputBuffer output_;
+};
+
+}  // namespace kvcluster::sim

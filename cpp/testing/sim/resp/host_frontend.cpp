@@ -1,0 +1,59 @@
+#include "testing/sim/resp/host_frontend.hpp"
+
+#include <fmt/format.h>
+
+#include "testing/sim/host.hpp"
+#include "testing/sim/resp/client_stream.hpp"
+
+namespace kvcluster::sim {
+namespace {
+
+settings::NodeOptions frontend_options(const Profile& profile, const replica::Options& replica) {
+  settings::NodeOptions options;
+  options.id = replica.raft.self;
+  options.follower_mode = profile.follower_mode;
+  options.client_limits = profile.client_limits;
+  options.request_timeout = replica.request_timeout;
+  options.leader_wait = replica.leader_wait;
+  // The defaults of these two depend on the machine that runs the simulator.
+  options.limits = replica.limits;
+  options.memory_bytes = std::size_t{1} << 30U;
+  return options;
+}
+
+}  // namespace
+
+HostFrontend::HostFrontend(Host& host, const replica::Options& replica)
+    : LocalNode(host.now()),
+      host_(host),
+      options_(frontend_options(host.world_.profile, replica)),
+      address_(fmt::format("node{}:6379", host.id())),
+      leader_seen_at_(host.world_.scheduler.now()),
+      clients_(*this, host) {
+  clients_.on_stop_accepting = [this] { is_accepting_ = false; };
+}
+
+std::vector<replica::Outgoing> HostFrontend::poll() {
+  if (leader() != kNoNode) leader_seen_at_ = host_.world_.scheduler.now();
+  return clients_.poll(now());
+}
+
+void HostFrontend::flush() {
+  while (!unflushed_.empty()) {
+    for (const auto& stream : std::exchange(unflushed_, {})) stream->flush();
+  }
+}
+
+node::Node& HostFrontend::node() { return *host_.node_; }
+const node::Node& HostFrontend::node() const { return *host_.node_; }
+const node::Peers& HostFrontend::peers() const { return *host_.peers_; }
+Instant HostFrontend::now() const { return host_.now(); }
+WallMillis HostFrontend::wall() const { return host_.wall(); }
+
+Bytes HostFrontend::random_bytes(std::size_t count) {
+  Bytes bytes(count, '\0');
+  for (char& byte : bytes) byte = static_cast<char>(host_.random_.next());
+  return bytes;
+}
+
+}  // namespace kvcluster::sim

@@ -1,0 +1,59 @@
+// The frontend of a simulated process. It stands in for server::Driver. Not thread-safe.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "frontend/clients/clients.hpp"
+#include "frontend/local_node.hpp"
+
+namespace kvcluster::sim {
+
+class ClientStream;
+class Host;
+
+class HostFrontend final : frontend::LocalNode {
+ public:
+  HostFrontend(Host& host, const replica::Options& replica);
+
+  [[nodiscard]] frontend::Clients& clients() { return clients_; }
+  [[nodiscard]] const frontend::Clients& clients() const { return clients_; }
+  [[nodiscard]] bool is_accepting() const { return is_accepting_; }
+  [[nodiscard]] const std::string& client_address() const override { return address_; }
+  // The simulator's time at which poll() last found that the node had a leader.
+  [[nodiscard]] Instant leader_seen_at() const { return leader_seen_at_; }
+
+  // Runs before each turn of the node. Returns the messages for the peers.
+  [[nodiscard]] std::vector<replica::Outgoing> poll();
+  void schedule_flush(std::shared_ptr<ClientStream> stream) {
+    unflushed_.push_back(std::move(stream));
+  }
+  void flush();
+
+ private:
+  [[nodiscard]] node::Node& node() override;
+  [[nodiscard]] const node::Node& node() const override;
+  [[nodiscard]] const node::Peers& peers() const override;
+  [[nodiscard]] Instant now() const override;
+  [[nodiscard]] WallMillis wall() const override;
+  [[nodiscard]] Bytes random_bytes(std::size_t count) override;
+  [[nodiscard]] const settings::NodeOptions& options() const override { return options_; }
+  void change_options(const settings::NodeOptions& options) override { options_ = options; }
+  [[nodiscard]] frontend::ProcessUsage process_usage() const override { return {}; }
+  [[nodiscard]] std::string why() const override { return node().diagnose().message; }
+  [[nodiscard]] std::string peer_address() const override { return address_; }
+  [[nodiscard]] Status join(const std::string& /*addresses*/, NodeId /*replaces*/) override {
+    return fail(ErrorCode::kInvalidArgument, "simulated nodes join through Host::handle_join()");
+  }
+
+  Host& host_;
+  settings::NodeOptions options_;
+  std::string address_;
+  bool is_accepting_ = true;
+  Instant leader_seen_at_;
+  std::vector<std::shared_ptr<ClientStream>> unflushed_;
+  frontend::Clients clients_;
+};
+
+}  // namespace kvcluster::sim

@@ -1,0 +1,79 @@
+#include "testing/sim/resp/workloads.hpp"
+
+#include <utility>
+
+namespace kvcluster::sim {
+
+void RespWorkloads::begin() {
+  constexpr std::uint64_t kFirstNumber = 100;  // the other clients are numbered from 0
+  const auto new_client = [this]() -> RespClient& {
+    return clients_.emplace_back(world_, hosts_, kFirstNumber + clients_.size());
+  };
+  const auto start = [&](int count, Task (RespWorkloads::*workload)(RespClient&)) {
+    for (int i = 0; i < count; ++i) tasks_.push_back((this->*workload)(new_client()));
+  };
+  const Profile& profile = world_.profile;
+  start(profile.pipelines, &RespWorkloads::send_pipelines);
+  if (profile.locks) start(3, &RespWorkloads::take_locks);
+  if (profile.transactions) {
+    start(1, &RespWorkloads::change_keys);
+    start(2, &RespWorkloads::watch_keys);
+  }
+  if (profile.queues) {
+    start(1, &RespWorkloads::produce);
+    start(5, &RespWorkloads::consume);
+  }
+  if (profile.listeners) {
+    start(2, &RespWorkloads::announce);
+    start(3, &RespWorkloads::subscribe);
+    start(1, &RespWorkloads::cache);
+  }
+  if (profile.revocations) {
+    RespClient& admin = new_client();
+    tasks_.push_back(revoke(admin, new_client()));
+  }
+}
+
+void RespWorkloads::stop() {
+  for (RespClient& client : clients_) client.stop();
+}
+
+Bytes RespWorkloads::current_key(BytesView name) const {
+  return fmt::format("{}.{}", name, key_epoch((now() - kOrigin).count()));
+}
+
+check::Operation& RespWorkloads::begin_operation(const RespClient& client,
+                                                 std::vector<check::Action> actions) {
+  return history_.emplace_back(check::Operation{.process = client.number(),
+                                                .invoked = (now() - kOrigin).count(),
+                                                .outcome = check::Outcome::kUnknown,
+                                                .actions = std::move(actions),
+                                                .connection = client.connection(),
+                                                .sequence = history_.size() + 1});
+}
+
+// An operation with several actions is a transaction.
+void RespWorkloads::finish_operation(check::Operation& operation, const Response& response) const {
+  operation.returned = (now() - kOrigin).count();
+  operation.outcome = response.outcome();
+  if (response.is_error("UNCERTAIN")) world_.coverage.hit(Path::kUncertain);
+  for (std::size_t i = 0; i < operation.actions.size() && response.ok(); ++i) {
+    const bool is_exec = operation.actions.size() > 1;
+    KV_CHECK(!is_exec || response.items().size() == operation.actions.size(),
+             "EXEC must return one reply for each command");
+    KV_CHECK(record_reply(operation.actions[i], is_exec ? response.items()[i] : *response.reply),
+             "the reply does not fit its command");
+  }
+}
+
+void RespWorkloads::take_history(check::History& history, ClientCounters& counters) {
+  for (check::Operation& operation : history_) {
+    const bool is_ok = operation.outcome == check::Outcome::kOk;
+    const bool is_void = operation.outcome == check::Outcome::kFailed || check::is_read(operation);
+    ++counters.issued;
+    ++(is_ok ? counters.succeeded : is_void ? counters.failed : counters.unknown);
+    if (!operation.actions.empty() && (is_ok || !is_void)) history.push_back(std::move(operation));
+  }
+}
+
+}  // namespace kvcluster::sim

@@ -1,0 +1,90 @@
+// The applications that reach the simulated nodes through the frontend, as real ones do. Each
+// workload has its own keys and its own file, which states its invariants.
+//
+// Not thread-safe.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <set>
+#include <vector>
+
+#include "testing/sim/requests.hpp"
+#include "testing/sim/resp/resp_client.hpp"
+
+namespace kvcluster::sim {
+
+class RespWorkloads {
+ public:
+  RespWorkloads(World& world, const Hosts& hosts) : world_(world), hosts_(hosts) {}
+
+  // Makes it likely that pipelines are in flight at `time`.
+  void send_around(Instant time) { busy_times_.insert(time); }
+  // Starts the workloads that the profile enables.
+  void begin();
+  // Resets all connections. The outcome of their pending writes remains unknown.
+  void stop();
+  // Appends the operations for the linearizability checker, and adds them to `counters`.
+  void take_history(check::History& history, ClientCounters& counters);
+
+ private:
+  // A listener that hears nothing looks at its node at this interval.
+  static constexpr Duration kSampleInterval = std::chrono::milliseconds(100);
+
+  // A request took effect, if at all, between these times.
+  struct Interval {
+    Instant sent;
+    Instant received = Instant::max();
+    check::Outcome outcome = check::Outcome::kUnknown;
+  };
+
+  [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
+  // Returns a key that changes every few seconds (see key_epoch()).
+  [[nodiscard]] Bytes current_key(BytesView name) const;
+  [[nodiscard]] Bytes unique_value() { return fmt::format("r{}", ++last_value_); }
+  // Adds an operation to the history. Its outcome is unknown until finish_operation().
+  check::Operation& begin_operation(const RespClient& client, std::vector<check::Action> actions);
+  void finish_operation(check::Operation& operation, const Response& response) const;
+
+  // pipelines.cpp
+  struct Step;
+  Task send_pipelines(RespClient& client);
+  [[nodiscard]] Duration pause_before_pipeline(Random& random) const;
+  [[nodiscard]] Step send_step(RespClient& client, bool uses_revisions, std::uint64_t min_index);
+  void check_pipeline(RespClient& client, std::span<Step> steps, bool is_resent);
+  // locks.cpp
+  Task take_locks(RespClient& client);
+  // transactions.cpp
+  Task change_keys(RespClient& client);
+  Task watch_keys(RespClient& client);
+  void check_exec(RespClient& client, const Bytes& key, Interval watch, Interval exec,
+                  bool committed);
+  // queues.cpp
+  Task produce(RespClient& client);
+  Task consume(RespClient& client);
+  // listeners.cpp
+  Task announce(RespClient& client);
+  Task subscribe(RespClient& client);
+  Task cache(RespClient& client);
+  void check_has_leader(RespClient& client, Instant since) const;
+  // revocations.cpp
+  Task revoke(RespClient& admin, RespClient& user);
+
+  World& world_;
+  const Hosts& hosts_;
+  std::deque<RespClient> clients_;
+  std::vector<Task> tasks_;
+  std::deque<check::Operation> history_;
+  std::uint64_t last_value_ = 0;
+
+  std::set<Instant> busy_times_;
+  struct Grant {
+    Instant received;
+    Instant held_until;
+  };
+  std::vector<Grant> grants_;                      // of the lock
+  std::map<Bytes, std::deque<Interval>> changes_;  // of each watched key
+  std::int64_t announced_ = 0;                     // the highest acknowledged value of the counter
+};
+
+}  // namespace kvcluster::sim
