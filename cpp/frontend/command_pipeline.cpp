@@ -113,6 +113,7 @@ std::size_t CommandPipeline::feed(BytesView input) {
     used += parser_.consumed();
     if (outcome == wire::RespParser::Outcome::kNeedMore) break;
     if (outcome == wire::RespParser::Outcome::kTooLarge) {
+      client_.transaction.on_command(parser_.dropped_name());
       client_.transaction.mark_failed();
       replies_.send_error(kv::request_too_large(context_.options.limits));
     } else if (outcome == wire::RespParser::Outcome::kError) {
@@ -148,6 +149,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   }
   if (catch_up_.pending()) return false;
   catch_up_.end_command();
+  if (args.size() > 1) client_.transaction.on_command(args[0]);
   recorder_.end_command(args);
   expire_one_shot_modes(call);
   return true;

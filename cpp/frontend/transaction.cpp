@@ -1,5 +1,6 @@
 #include "frontend/transaction.hpp"
 
+#include "base/mutant.hpp"
 #include "kv/commands/command.hpp"
 #include "kv/state/effects.hpp"
 
@@ -45,16 +46,30 @@ void Transaction::encode_local_replies(BytesView user) {
   local_replies_.clear();
 }
 
-void Transaction::watch(kv::Watched key) {
-  if (!watched_keys_.emplace(key.database, key.key).second) return;
-  watched_bytes_ += 2 * (key.key.size() + sizeof(kv::Watched));
-  watched_.push_back(std::move(key));
+void Transaction::on_command(BytesView name) {
+  // As in Redis, WATCH inside MULTI is an error that does not affect the transaction.
+  if (!active_ && kv::equals_ignoring_case(name, "watch")) ++incomplete_watches_;
+}
+
+void Transaction::watch(std::vector<kv::Watched> keys) {
+  --incomplete_watches_;
+  for (kv::Watched& key : keys) {
+    if (!watched_keys_.emplace(key.database, key.key).second) continue;
+    watched_bytes_ += 2 * (key.key.size() + sizeof(kv::Watched));
+    watched_.push_back(std::move(key));
+  }
 }
 
 void Transaction::unwatch() {
   watched_.clear();
   watched_keys_.clear();
   watched_bytes_ = 0;
+  incomplete_watches_ = 0;
+}
+
+bool Transaction::has_failed_watch() const {
+  if (mutated(Mutant::kFailedWatchIgnored)) return false;
+  return incomplete_watches_ > 0;
 }
 
 std::size_t Transaction::memory_bytes() const {

@@ -62,9 +62,15 @@ class Transaction {
   void select(kv::Database database) { selected_ = database; }
   [[nodiscard]] std::optional<kv::Database> selected() const { return selected_; }
 
-  // If the key is already watched, the earlier revision is kept.
-  void watch(kv::Watched key);
+  // Called for every command with arguments, even if it was rejected. A WATCH counts as failed
+  // until it reaches watch(), so that no path to an error can leave the transaction unguarded.
+  void on_command(BytesView name);
+  // Completes a WATCH. If a key is already watched, the earlier revision is kept.
+  void watch(std::vector<kv::Watched> keys);
+  // Also forgets a failed WATCH.
   void unwatch();
+  // Requires: no WATCH is waiting for its reply.
+  [[nodiscard]] bool has_failed_watch() const;
   [[nodiscard]] std::span<const kv::Watched> watched() const { return watched_; }
 
   // Keys that CLIENT TRACKING starts to track at EXEC.
@@ -96,6 +102,7 @@ class Transaction {
   std::vector<kv::Watched> watched_;
   absl::flat_hash_set<std::pair<kv::Database, Bytes>> watched_keys_;
   std::size_t watched_bytes_ = 0;
+  std::uint64_t incomplete_watches_ = 0;
 };
 
 // Whether the command is `KV.ONCE client sequence EXEC`.

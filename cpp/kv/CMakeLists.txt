@@ -122,6 +122,7 @@ kv_layer(kv
     state/operation.cpp
     state/overflow.cpp
     state/pages.cpp
+    state/recent_deletions.cpp
     state/scan_marks.cpp
     state/session_table.cpp
     state/state_hash.cpp

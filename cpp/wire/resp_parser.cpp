@@ -56,7 +56,7 @@ RespParser::Outcome RespParser::parse(BytesView input) {
       case Step::kNeedMore:
         if (state_ == State::kBulkLength && limits_.authenticated && !dropping_ &&
             wanted_ - start_ > limits_.max_query_buffer) {
-          drop_command();
+          drop_command(input);
         }
         consumed_ = start_;
         wanted_ -= start_;
@@ -207,7 +207,7 @@ RespParser::Step RespParser::read_bulk_length(BytesView input) {
   }
   const bool command_too_long = pos_ - start_ + bulk_size_ + 2 > limits_.max_query_buffer;
   if (command_too_long && !limits_.authenticated) return fail_too_large();
-  if ((bulk_too_long || command_too_long) && !dropping_) drop_command();
+  if ((bulk_too_long || command_too_long) && !dropping_) drop_command(input);
   if (dropping_) bulk_size_ += 2;
   state_ = dropping_ ? State::kDrop : State::kBulk;
   return Step::kContinue;
@@ -215,7 +215,10 @@ RespParser::Step RespParser::read_bulk_length(BytesView input) {
 
 // Discards the input so far. The rest of the command is discarded as it arrives, so it is never
 // buffered in full.
-void RespParser::drop_command() {
+void RespParser::drop_command(BytesView input) {
+  constexpr std::size_t kMaxNameBytes = 32;  // longer than the name of any command
+  const bool has_name = !extents_.empty() && extents_[0].size <= kMaxNameBytes;
+  dropped_name_ = has_name ? input.substr(start_ + extents_[0].offset, extents_[0].size) : "";
   dropping_ = true;
   start_ = pos_;
   extents_.clear();

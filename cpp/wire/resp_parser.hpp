@@ -63,6 +63,8 @@ class RespParser {
   // After kCommand: the arguments, never empty. They point into the input, or into the parser for
   // an inline command. They are valid until the input changes or parse() is called again.
   [[nodiscard]] std::span<const BytesView> args() const { return args_; }
+  // After kTooLarge: the name of the discarded command, or empty if the name is implausibly long.
+  [[nodiscard]] BytesView dropped_name() const { return dropped_name_; }
   // After kError: "ERR Protocol error: ...", without the leading '-'.
   [[nodiscard]] const std::string& error() const { return error_; }
   // After kNeedMore: the minimum size of unconsumed input needed to make progress, as a hint for
@@ -94,7 +96,7 @@ class RespParser {
   Step read_bulk_length(BytesView input);
   Step read_bulk(BytesView input);
   Step drop_bulk(BytesView input);
-  void drop_command();
+  void drop_command(BytesView input);
   Step read_inline(BytesView input);
   // Finds the end of the line that starts at pos_. The search resumes at scanned_.
   Step find_line(BytesView input, BytesView too_big_error, BytesView& line);
@@ -119,6 +121,7 @@ class RespParser {
   std::vector<Extent> extents_;
   std::vector<BytesView> args_;
   Bytes unquoted_;  // an inline command's arguments
+  Bytes dropped_name_;
   std::string error_;
 };
 

@@ -72,6 +72,14 @@ def connect_failure(error: Exception) -> Outcome:
     return outcome
 
 
+def is_failed_watch(frames: Sequence[Frame], replies: Sequence[Reply]) -> bool:
+    """Returns whether the node will abort the next transaction on this socket.
+
+    The socket must then be closed, because the `WATCH` may be retried or the connection reused.
+    """
+    return isinstance(replies[0], ErrorReply) and frames[0][0].upper() == b"WATCH"
+
+
 def updated_state(
     state: Mapping[bytes, Frame], frames: Sequence[Frame], replies: Sequence[Reply]
 ) -> dict[bytes, Frame]:

@@ -173,6 +173,8 @@ class FailoverConnection(redis.Connection):
             raise
         finally:
             attempts.in_exchange.set(False)
+        if attempts.is_failed_watch(attempt.frames, replies):
+            self.disconnect()
         if attempt.sets_state:
             self._state = attempts.updated_state(self._state, attempt.frames, replies)
         return Outcome(replies)

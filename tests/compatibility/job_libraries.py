@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.compatibility.checks import Check, CheckError
-from tests.compatibility.sources import install_node_project
+from tests.compatibility.sources import install_node_project, install_with_own_dependencies
 
 _PROGRAMS = Path(__file__).resolve().parent / "libraries"
 _TIMEOUT_SECONDS = 300
@@ -24,17 +24,20 @@ LIBRARIES = {
     "bull": ("bull_jobs.mjs", {"addBulk": 5_000}),
     "laravel": ("laravel_jobs.php", {"due": 60_000}),
     "rq": ("rq_jobs.py", {"expired": 25_000}),
+    "arq": ("arq_jobs.py", {"enqueue": 20_000}),
     "celery": ("celery_jobs.py", {"group": 10_500}),
 }
 
 
 def library_checks(work_dir: Path, part: str, port: int, scale: float) -> Iterator[Check]:
-    """Yields the checks of one library. Installs npm packages under `work_dir`."""
+    """Yields the checks of one library. Installs packages under `work_dir`."""
     program, scenarios = LIBRARIES[part]
     if program.endswith(".mjs"):
         argv = ["node", str(install_node_project(work_dir, _PROGRAMS) / program)]
     else:
         argv = ["php" if program.endswith(".php") else sys.executable, str(_PROGRAMS / program)]
+    if part == "arq":  # It requires an older redis-py.
+        argv = ["env", f"PYTHONPATH={install_with_own_dependencies(work_dir, part)}", *argv]
     for scenario, full_size in scenarios.items():
         jobs = max(int(full_size * scale), 1)
         yield f"{scenario}, {jobs:,} jobs", partial(_run, [*argv, str(port), str(jobs), scenario])

@@ -98,6 +98,14 @@ def install_standalone(work_dir: Path, package: str) -> Path:
     return directory
 
 
+def install_with_own_dependencies(work_dir: Path, package: str) -> Path:
+    """Like `install_standalone`, for a package that conflicts with the project's environment."""
+    directory = work_dir / package
+    if not directory.exists():
+        _run([sys.executable, "-m", "pip", "install", "--target", str(directory), package])
+    return directory
+
+
 def pinned(package: str) -> str:
     """Returns a pip requirement for the installed version of the package."""
     return f"{package}=={version(package)}"

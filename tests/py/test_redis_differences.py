@@ -21,7 +21,7 @@ from differential_collections import (
     without_negative_zero,
     without_order,
 )
-from differential_commands import STREAMS, Commands
+from differential_commands import COLLECTIONS, KEYS, STREAMS, Commands
 from differential_databases import database_commands
 from differential_functions import dumped_values
 from differential_notifications import ALL_WRITES, Event, Step, without_known_differences
@@ -351,6 +351,28 @@ def test_watch_detects_created_and_removed_key(
         server.call(["MULTI"])
         server.call(["SET", "lock", "2"])
         assert server.call(["EXEC"]) is None
+
+
+def aborts_transaction(server: Server, key: str, command: list[str]) -> bool:
+    server.send([["WATCH", key], command, ["MULTI"], ["EXEC"]])
+    return [server.receive() for _ in range(4)][-1] is None
+
+
+def test_random_commands_abort_transactions_as_in_redis(servers: ServerPair) -> None:
+    differences = []
+    for seed in SEEDS:
+        commands, rng = Commands(seed), random.Random(seed)
+        for server in servers:
+            flush(server)
+        for _ in range(COMMANDS_PER_SEED):
+            command, *transaction = commands.draw()
+            if transaction or not is_defined(command, servers[1]):
+                continue
+            key = rng.choice([w for w in command if w in KEYS + STREAMS + COLLECTIONS] or KEYS)
+            actual, expected = (aborts_transaction(server, key, command) for server in servers)
+            if actual != expected:
+                differences.append(f"{seed}: {key}: {command}: aborts in Redis: {expected}")
+    assert not differences, "\n".join(differences)
 
 
 # --- ACLs ---

@@ -90,6 +90,11 @@ void run_exec(const CommandCall& call) {
   if (transaction.failed()) {
     return call.replies.send_error("EXECABORT Transaction discarded because of previous errors.");
   }
+  // A nil reply would claim a conflict. Libraries then retry without end or drop a job silently.
+  if (transaction.has_failed_watch()) {
+    return call.replies.send_error(
+        "EXECABORT Transaction discarded because an earlier WATCH failed. Retry from WATCH.");
+  }
   if (call.client.permissions != nullptr &&
       call.client.permissions.get() != transaction.permissions()) {
     return call.replies.send_error(
@@ -140,15 +145,14 @@ void run_watch(const CommandCall& call) {
   kv::encode_revisions(keys, call.context.batch.begin(), call.client.database);
   const std::uint64_t id =
       call.replies.submit(Mode::kRead, {.hash_slot = slot, .pauses_input = true});
-  std::vector<Bytes> copies(keys.begin(), keys.end());
-  call.replies.transform(id, [&client = call.client, names = std::move(copies)](kv::Reply reply) {
-    const auto* revisions = std::get_if<kv::Array>(&reply.value);
-    if (revisions == nullptr) return reply;  // an error: nothing is watched
-    for (std::size_t i = 0; i < names.size() && i < revisions->items.size(); ++i) {
-      const auto* revision = std::get_if<std::int64_t>(&revisions->items[i].value);
-      if (revision == nullptr) continue;
-      client.transaction.watch({names[i], static_cast<std::uint64_t>(*revision), client.database});
-    }
+  std::vector<kv::Watched> copies;
+  copies.reserve(keys.size());
+  for (const BytesView key : keys)
+    copies.push_back({.key = Bytes(key), .database = call.client.database});
+  call.replies.transform(id, [&transaction = call.client.transaction,
+                              watched = std::move(copies)](kv::Reply reply) mutable {
+    if (!kv::decode_revisions(reply, watched)) return reply;
+    transaction.watch(std::move(watched));
     return kv::Reply::ok();
   });
 }

@@ -149,6 +149,16 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
   encode(request, out);
 }
 
+bool decode_revisions(const Reply& reply, std::span<Watched> watched) {
+  const auto* const array = std::get_if<Array>(&reply.value);
+  if (array == nullptr || array->items.size() != 2 * watched.size()) return false;
+  for (auto item = array->items.begin(); Watched & key : watched) {
+    key.revision = static_cast<std::uint64_t>(std::get<std::int64_t>(item++->value));
+    key.field_expiry_ms = static_cast<WallMillis>(std::get<std::int64_t>(item++->value));
+  }
+  return true;
+}
+
 bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> positions, Bytes& out) {
   auto request = decode_request(encoded);
   KV_CHECK(request, "a resumed read must be a valid request");

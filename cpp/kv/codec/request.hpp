@@ -12,6 +12,7 @@
 #include "base/time.hpp"
 #include "kv/database.hpp"
 #include "kv/limits.hpp"
+#include "kv/reply.hpp"
 
 namespace kvcluster::kv {
 
@@ -60,8 +61,11 @@ inline constexpr std::uint64_t kMissingSince = std::uint64_t{1} << 63U;
 // A key that a transaction watches, with the revision seen by WATCH.
 struct Watched {
   Bytes key;
-  std::uint64_t revision = 0;
+  std::uint64_t revision = 0;  // 0 only requires that the key is missing at EXEC
   Database database = 0;
+  // The cluster time at which the next field of a hash expires, or 0. That changes the hash, but
+  // not its revision.
+  WallMillis field_expiry_ms = 0;
 };
 
 // Combines the encoded commands queued between MULTI and EXEC into one request. The request is a
@@ -79,8 +83,12 @@ struct Watched {
                                                           std::span<const Bytes> encoded_commands,
                                                           const Limits& limits, Bytes& out);
 
-// Encodes the read that WATCH uses. Its reply is an array with the revision of each key.
+// Encodes the read that WATCH uses. Its reply is an array with two integers for each key: the
+// revision and the field expiry time.
 void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database database = 0);
+// Completes `watched` from the reply to encode_revisions() for the same keys. Returns false for any
+// other reply, such as an error.
+[[nodiscard]] bool decode_revisions(const Reply& reply, std::span<Watched> watched);
 
 // Validates an encoded request received from a peer. Errors: kCorruption.
 [[nodiscard]] Result<RequestInfo> inspect_request(BytesView encoded);

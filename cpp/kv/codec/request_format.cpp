@@ -100,6 +100,7 @@ void encode_transaction_header(std::span<const Watched> watched, std::size_t cou
   for (const Watched& watch : watched) {
     encoder.bytes(watch.key);
     encoder.varint(watch.revision | (std::uint64_t{watch.database} << kWatchedDatabaseShift));
+    encoder.varint(watch.field_expiry_ms);
   }
   encoder.varint(count);
 }
@@ -128,6 +129,7 @@ RequestSummary summarize_request(BytesView encoded) {
   Decoder in(encoded.substr(1));
   for (std::uint64_t watched = in.varint(); watched > 0; --watched) {
     in.bytes();
+    in.varint();
     in.varint();
   }
   return {operation, in.varint() == 0 ? BytesView() : summarize_request(in.bytes()).user};
@@ -243,8 +245,8 @@ Result<TransactionRequest> decode_transaction(BytesView encoded) {
     const BytesView key = read_length_prefixed(in);
     const std::uint64_t revision = read_canonical_varint(in);
     const std::uint64_t database = (revision >> kWatchedDatabaseShift) % kDatabases;
-    transaction.watched.push_back(
-        {key, revision - (database << kWatchedDatabaseShift), static_cast<Database>(database)});
+    transaction.watched.push_back({key, revision - (database << kWatchedDatabaseShift),
+                                   static_cast<Database>(database), read_canonical_varint(in)});
   }
   const std::uint64_t count = read_canonical_varint(in);
   for (std::uint64_t i = 0; i < count && in.ok(); ++i) {

@@ -8,10 +8,10 @@
 //
 // KV.ONCE and transactions wrap other requests:
 //   u8 kOnce        | bytes client | varint sequence | request
-//   u8 kTransaction | varint watched | watched x (bytes key | varint revision)
+//   u8 kTransaction | varint watched | watched x (bytes key | varint revision | varint expiry)
 //                   | varint count | count x bytes request
 // A revision is the log index of a key's last write. Bits 59 to 62 of that field hold the database
-// of the watched key.
+// of the watched key. The expiry is Watched::field_expiry_ms.
 //
 // KV.ONCE wraps a plain request or a transaction of plain requests. A top-level transaction may
 // contain a KV.ONCE that wraps a plain request. Varints must use their shortest form, so that each
@@ -323,6 +323,7 @@ struct TransactionRequest {
     BytesView key;
     std::uint64_t revision = 0;
     Database database = 0;
+    WallMillis field_expiry_ms = 0;
   };
   std::vector<WatchedKey> watched;
   std::vector<BytesView> requests;

@@ -70,10 +70,6 @@ void MutableHash::move_deadline(BytesView name, WallMillis old_time, WallMillis 
   deadlines_.insert(deadlines_.locate(key), {key, {}});
 }
 
-WallMillis MutableHash::deadline_at(std::uint64_t rank) const {
-  return read_big_endian(deadlines_.locate_rank(rank).item.key.substr(0, sizeof(WallMillis)));
-}
-
 void MutableHash::encode(Bytes& out) const {
   if (deadlines_.size() == 0) return fields_.encode(out);
   Bytes deadlines;

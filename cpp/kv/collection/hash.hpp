@@ -50,6 +50,11 @@ class BasicHash {
       return true;
     });
   }
+  // Returns the earliest expiry time of a live field, or 0 if none has a TTL.
+  [[nodiscard]] WallMillis next_expiry() const {
+    const std::uint64_t expired = expired_count();
+    return expired < deadlines_.size() ? deadline_at(expired) : 0;
+  }
   // Includes the expired fields.
   [[nodiscard]] const Sequence& stored_fields() const { return fields_; }
 
@@ -58,6 +63,9 @@ class BasicHash {
     if (deadlines_.size() == 0) return 0;
     // The rank can exceed the size only if a page is corrupt.
     return std::min(deadlines_.rank_of(big_endian_bytes(now_ + 1)), fields_.size());
+  }
+  [[nodiscard]] WallMillis deadline_at(std::uint64_t rank) const {
+    return read_big_endian(deadlines_.locate_rank(rank).item.key.substr(0, sizeof(WallMillis)));
   }
 
   Items fields_;
@@ -97,7 +105,6 @@ class MutableHash : public BasicHash<MutableSequence> {
 
  private:
   void move_deadline(BytesView name, WallMillis old_time, WallMillis new_time);
-  [[nodiscard]] WallMillis deadline_at(std::uint64_t rank) const;
 
   std::uint64_t overwritten_expired_ = 0;
 };

@@ -137,7 +137,7 @@ void Executor::begin_entry(Index index, const CommandEntry& entry) {
 void Executor::end_entry(const CommandEntry& entry) {
   const std::uint64_t written = keyspace_.records().write_cost() - write_cost_before_;
   keyspace_.reclaim(time_, (entry.is_purge() ? kPurgeBudget : kEntryBudget) + 2 * written,
-                    index_.value(), MutableHash::purge);
+                    MutableHash::purge);
 }
 
 // Only purge entries fire timers. After a stall the leader delays those entries, so that the
@@ -246,16 +246,20 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
 }
 
 bool Executor::watched_key_changed(const TransactionRequest& transaction) const {
-  return std::ranges::any_of(transaction.watched, [this](const auto& watched) {
+  std::vector<RecentDeletions::MissingKey> missing;
+  for (const auto& watched : transaction.watched) {
     const Slot slot = keyspace_.find(watched.database, watched.key, time_);
     const std::uint64_t revision = keyspace_.last_revision(slot);
-    // An expired field changes the revision only when it is freed.
-    if (slot.live)
-      return revision != watched.revision || has_passed(slot.record.first_expiry(), time_);
-    if (watched.revision == 0) return false;  // revision 0 only requires that the key is absent
-    return (watched.revision & kMissingSince) == 0 ||
-           revision > (watched.revision & ~kMissingSince);
-  });
+    if ((watched.revision & kMissingSince) != 0) {
+      const std::uint64_t since = watched.revision & ~kMissingSince;
+      if (slot.live || revision > since) return true;
+      missing.push_back({watched.database, watched.key, since});
+    } else if (watched.revision != (slot.live ? revision : 0) ||
+               has_passed(watched.field_expiry_ms, time_)) {
+      return true;
+    }
+  }
+  return keyspace_.deletions().may_have_existed(missing);
 }
 
 Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis now,

@@ -10,7 +10,7 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 8;
+constexpr std::uint8_t kVersion = 9;
 
 void encode_optional(const std::optional<Bytes>& payload, Encoder& out) {
   out.boolean(payload.has_value());
@@ -58,7 +58,7 @@ void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes
   encode_optional(meta.genesis, encoder);
   encode_optional(meta.configuration, encoder);
   encoder.varint(counts.longest_value);
-  for (const std::uint64_t revision : counts.erased) encoder.varint(revision);
+  counts.deletions.encode(encoder);
   encoder.bytes(meta.users);
 }
 
@@ -90,7 +90,7 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   meta.genesis = decode_optional(decoder);
   meta.configuration = decode_optional(decoder);
   counts.longest_value = decoder.varint();
-  for (std::uint64_t& revision : counts.erased) revision = decoder.varint();
+  counts.deletions = RecentDeletions::Block::decode(decoder);
   meta.users = decoder.bytes();
   if (!decoder.finished() || !history || meta.time > kMaxTimeMs ||
       !is_valid_wall_offset(meta.wall_offset)) {

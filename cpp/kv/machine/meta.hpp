@@ -1,13 +1,13 @@
 // State machine metadata that is not stored in the table. It is saved with each checkpoint.
 //
-//   u8 version (8) | u64 index | u64 term | u64 time_ms | u64 wall_offset
+//   u8 version (9) | u64 index | u64 term | u64 time_ms | u64 wall_offset
 //   | bytes history | hash key (32)
 //   | sum of the state hash (72) | 16 x varint keys
 //   | 16 x (varint keys with a TTL | sum of their expiry times: varint high, varint low
 //           | varint hashes with field TTLs)
 //   | u64 sessions
 //   | u8 has genesis | bytes genesis | u8 has configuration | bytes configuration
-//   | varint longest value | 1024 x varint erased revision
+//   | varint longest value | current block of recent deletions (recent_deletions.hpp)
 //   | bytes users
 // `bytes` is a varint length followed by the data. The history field is the intermediate Blake2b256
 // state after the last entry. The genesis is the payload of the log entry that created the cluster.
@@ -49,7 +49,7 @@ struct Counts {
   ExpiryCounts expiring{};
   std::uint64_t sessions = 0;
   std::uint64_t longest_value = 0;
-  ErasedRevisions erased{};
+  RecentDeletions::Block deletions{};
 };
 
 struct RestoredMeta {

@@ -293,7 +293,7 @@ void StateMachine::encode_meta(Bytes& out) const {
           .expiring = impl_->keyspace.databases().expiring,
           .sessions = impl_->keyspace.sessions().size(),
           .longest_value = impl_->keyspace.longest_value(),
-          .erased = impl_->keyspace.erased()},
+          .deletions = impl_->keyspace.deletions().current()},
          impl_->hash, out);
 }
 
@@ -308,7 +308,7 @@ Status StateMachine::restore(BytesView meta) {
   impl_->hash.restore_parts(parts_of(impl_->meta));
   const Counts& counts = restored->counts;
   impl_->keyspace.restore(counts.keys, counts.expiring, counts.sessions, counts.longest_value,
-                          counts.erased);
+                          counts.deletions);
   impl_->last_digests.reset();
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};

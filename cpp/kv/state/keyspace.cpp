@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "base/check.hpp"
-#include "base/crc32c.hpp"
 #include "base/reused_buffer.hpp"
 #include "kv/record/root_pages.hpp"
 #include "kv/record/stream_record.hpp"
@@ -26,11 +25,6 @@ constexpr WallMillis kGarbageDeadline = 1;
 // entries at this interval advance the time of an idle cluster, which hides keys from readers.
 constexpr WallMillis kHeldExpiryIntervalMs = 100;
 
-std::size_t erased_bucket(const Slot& slot) {
-  return (crc32c(slot.key) ^ std::to_underlying(slot.partition)) %
-         std::tuple_size_v<ErasedRevisions>;
-}
-
 RootPages root_pages(const Slot& slot) {
   return may_have_pages(slot.record.type) ? root_pages_of(slot.record) : RootPages();
 }
@@ -45,9 +39,9 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
       sessions_(base.sessions_, records_, expiry_),
       timers_(base.timers_, records_),
       import_state_(base.import_state_, named_records_),
+      deletions_(base.deletions_, records_),
       databases_(base.databases_),
       longest_value_(base.longest_value_),
-      erased_revisions_(base.erased_revisions_),
       base_counters_(&base.counters_) {}
 
 Slot Keyspace::find(Database database, BytesView key, WallMillis now) const {
@@ -77,9 +71,8 @@ void Keyspace::report_lookups_since(const Counters& before) const {
 }
 
 std::uint64_t Keyspace::last_revision(const Slot& slot) const {
-  const std::uint64_t erased = slot.live ? 0 : erased_revisions_[erased_bucket(slot)];
   const std::uint64_t replaced = databases_.replaced_at[*databases_.owner_of(slot.partition)];
-  return std::max({slot.record.revision, erased, replaced});
+  return std::max(slot.record.revision, replaced);
 }
 
 void Keyspace::report_change(ChangeKind kind, const Slot& slot, BytesView value) {
@@ -160,13 +153,12 @@ bool Keyspace::erase(const Slot& slot, bool without_pages) {
     if (database) {
       --databases_.keys[*database];
       databases_.expiring[*database].update(slot.record, {});
-      std::uint64_t& highest = erased_revisions_[erased_bucket(slot)];
-      highest = std::max(highest, slot.record.revision);
     }
     const TableKey position(slot.partition, slot.key);
     records_.erase(Space::kData, position.view(), *slot.stored);
     expiry_.update(Space::kData, position.view(), old_expiry, 0);
     marks_.key_deleted(slot.partition, position.view(), database.has_value());
+    if (database) deletions_.add(*database, slot.key, slot.record.revision);
   }
   for (const std::uint64_t page : pages) garbage_.push_tree(page);
   return was_live;
@@ -192,7 +184,7 @@ std::size_t Keyspace::erase_at(BytesView position) {
 }
 
 std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std::uint64_t budget,
-                             std::uint64_t revision, FieldPurger purger) {
+                             FieldPurger purger) {
   if (due.space == Space::kSession) return sessions_.expire(due.key, due.time);
   Bytes key;
   Slot slot = find_at(due.key, key);
@@ -210,7 +202,6 @@ std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std:
   if (!slot.stored) return 0;
   report_expired_fields(slot, purged.count);
   Record record = slot.record;
-  record.revision = revision;
   record.value = purged.value;
   replace_record(slot, record, /*is_new_collection=*/false);
   return slot.stored->value.size() + purged.cost;
@@ -226,12 +217,11 @@ void Keyspace::scan(Partition partition, BytesView from, Visitor visitor) const 
               });
 }
 
-void Keyspace::reclaim(WallMillis now, std::uint64_t budget, std::uint64_t revision,
-                       FieldPurger purger) {
+void Keyspace::reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger) {
   const bool is_held = now < import_state_.holds_expiry_until();
   for (std::uint64_t cost = 0; cost < budget;) {
     if (const auto due = is_held ? std::nullopt : expiry_.first_due(now)) {
-      cost += record_cost(expire(*due, now, budget - cost, revision, purger));
+      cost += record_cost(expire(*due, now, budget - cost, purger));
     } else if (const auto top = garbage_.pop()) {
       cost += record_cost(top->kind == Garbage::Kind::kTree
                               ? free_root(top->id)

@@ -2,7 +2,7 @@
 // table.
 //
 // Every key modification goes through this class, which keeps the state hash, the expiry index, the
-// scan marks and the key counts consistent.
+// scan marks, the recent deletions and the key counts consistent.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -10,7 +10,6 @@
 #include <absl/functional/function_ref.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdint>
 #include <optional>
 
@@ -25,6 +24,7 @@
 #include "kv/state/import_state.hpp"
 #include "kv/state/named_records.hpp"
 #include "kv/state/pages.hpp"
+#include "kv/state/recent_deletions.hpp"
 #include "kv/state/scan_marks.hpp"
 #include "kv/state/session_table.hpp"
 #include "kv/state/timers.hpp"
@@ -49,10 +49,6 @@ struct ScannedKey {
   Record record;
 };
 
-// The highest revision (log index of the last write) of any erased record, bucketed by key
-// checksum. WATCH uses it to detect that a missing key was created and deleted again.
-using ErasedRevisions = std::array<std::uint64_t, 1024>;
-
 // The result of freeing expired fields of a hash.
 struct PurgedFields {
   Bytes value;  // the new value of the record
@@ -76,7 +72,7 @@ class Keyspace {
 
   // Called after the table was replaced. The arguments come from the saved metadata.
   void restore(const KeyCounts& keys, const ExpiryCounts& expiring, std::uint64_t sessions,
-               std::uint64_t longest_value, const ErasedRevisions& erased);
+               std::uint64_t longest_value, const RecentDeletions::Block& deletions);
   // Called after a cluster setting changed.
   void reconfigure();
 
@@ -89,8 +85,8 @@ class Keyspace {
   // false. Starts at the position `from`, or at the first key if that is empty.
   using Visitor = absl::FunctionRef<bool(const ScannedKey&)>;
   void scan(Partition partition, BytesView from, Visitor visitor) const;
-  // Returns the index of the entry that last modified the key, for WATCH. For a missing key,
-  // returns an upper bound.
+  // Returns the index of the entry that last wrote the record in `slot` or replaced its database,
+  // for WATCH. Returns 0 if there is no such entry.
   [[nodiscard]] std::uint64_t last_revision(const Slot& slot) const;
 
   // Replaces the record in `slot`. The new value may be a view into the old one. The old record's
@@ -116,9 +112,9 @@ class Keyspace {
   using FieldPurger = PurgedFields (*)(Keyspace&, BytesView stored, WallMillis now,
                                        std::uint64_t budget);
   // Frees expired keys, fields and sessions, then garbage, until their record_cost() reaches
-  // `budget`. A hash that loses fields gets `revision`. An active import suspends all but garbage
-  // collection.
-  void reclaim(WallMillis now, std::uint64_t budget, std::uint64_t revision, FieldPurger purger);
+  // `budget`. A hash that loses fields keeps its revision, because readers see no change. An active
+  // import suspends all but garbage collection.
+  void reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger);
   // Called when expired fields are removed from a live hash.
   void report_expired_fields(const Slot& slot, std::uint64_t count);
   // Returns the earliest expiry time, or nullopt if nothing will expire. A result after `now` is
@@ -132,6 +128,7 @@ class Keyspace {
 
   [[nodiscard]] const Databases& databases() const { return databases_; }
   [[nodiscard]] const ScanMarks& marks() const { return marks_; }
+  [[nodiscard]] const RecentDeletions& deletions() const { return deletions_; }
   [[nodiscard]] const HashedTable& records() const { return records_; }
   [[nodiscard]] HashedTable& records() { return records_; }
   [[nodiscard]] const Pages& pages() const { return pages_; }
@@ -151,7 +148,6 @@ class Keyspace {
   // Increases with every table modification.
   [[nodiscard]] std::uint64_t writes() const { return table_.writes(); }
   [[nodiscard]] std::uint64_t key_count() const { return total(databases_.keys); }
-  [[nodiscard]] const ErasedRevisions& erased() const { return erased_revisions_; }
   // An upper bound on the size of any value or collection item.
   [[nodiscard]] std::uint64_t longest_value() const { return longest_value_; }
   void update_longest_value(std::uint64_t bytes) {
@@ -177,7 +173,7 @@ class Keyspace {
   [[nodiscard]] Slot find_at(BytesView position, Bytes& key) const;
   // These four return the number of bytes that they freed.
   std::size_t expire(const ExpiryIndex::Entry& due, WallMillis now, std::uint64_t budget,
-                     std::uint64_t revision, FieldPurger purger);
+                     FieldPurger purger);
   std::size_t erase_at(BytesView position);
   std::size_t free_first_key(Partition partition, BytesView from);
   std::size_t free_root(std::uint64_t number);
@@ -197,10 +193,10 @@ class Keyspace {
   Timers timers_{records_};
   NamedRecords named_records_{records_};
   ImportState import_state_{named_records_};
+  RecentDeletions deletions_{records_};
   ChangeEvents events_;
   Databases databases_;
   std::uint64_t longest_value_ = 0;
-  ErasedRevisions erased_revisions_{};
   mutable Counters counters_;
   Counters* base_counters_ = nullptr;
   Bytes buffer_;  // reused to avoid allocations

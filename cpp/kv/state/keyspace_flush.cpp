@@ -94,7 +94,7 @@ void Keyspace::flush_table(std::uint64_t revision) {
   records_.clear();
   reload_components();
   longest_value_ = 0;
-  erased_revisions_.fill(revision);  // any key may have existed
+  deletions_.restore({.earlier_revision = revision});  // any key may have existed
   for (const auto& [space, key, stored] : survivors) {
     spec_of(space).is_hashed ? records_.put(space, key, stored) : table_.put(space, key, stored);
     if (space == Space::kSession)
@@ -118,14 +118,14 @@ void Keyspace::mark_replaced(Database database, std::uint64_t revision) {
 }
 
 void Keyspace::restore(const KeyCounts& keys, const ExpiryCounts& expiring, std::uint64_t sessions,
-                       std::uint64_t longest_value, const ErasedRevisions& erased) {
+                       std::uint64_t longest_value, const RecentDeletions::Block& deletions) {
   records_.discard_deferred();
   reload_components();
   databases_.keys = keys;
   databases_.expiring = expiring;
   sessions_.restore(sessions);
   longest_value_ = longest_value;
-  erased_revisions_ = erased;
+  deletions_.restore(deletions);
   import_state_.reload();
   reconfigure();
 }

@@ -63,6 +63,7 @@ void MutableStream::begin_change() {
 template <typename Edit>
 void MutableStream::edit(Bytes& stored, const Edit& apply) {
   begin_change();
+  entries_changed_ |= &stored == &record_.entries;
   MutableSequence items(context_.keyspace, stored);
   apply(items);
   Bytes edited;
@@ -98,6 +99,7 @@ bool MutableStream::erase(StreamId id) {
 
 void MutableStream::set_counters(StreamId last_id, std::uint64_t added, StreamId max_deleted_id) {
   begin_change();
+  entries_changed_ = true;
   record_.last_id = last_id;
   record_.added = added;
   record_.max_deleted_id = max_deleted_id;
@@ -131,8 +133,9 @@ void MutableStream::save() {
   Bytes value;
   encode(record_, value);
   const Slot slot = context_.find(key_);
+  const bool keeps_revision = !std::exchange(entries_changed_, false) && slot.live;
   const Record record{.type = RecordType::kStream,
-                      .revision = changed ? context_.index.value() : slot.record.revision,
+                      .revision = keeps_revision ? slot.record.revision : context_.index.value(),
                       .expire_at_ms = slot.live ? slot.record.expire_at_ms : 0,
                       .value = value};
   if (changed) return context_.keyspace.write(slot, record);

@@ -77,8 +77,9 @@ class MutableStream : public Stream {
   void erase_group_item(BytesView key);
   void erase_group_items(RankRange range);
 
-  // Writes the key's record if anything has changed. The key keeps its expiry. If items were only
-  // touched, it also keeps its revision, and watchers see no change.
+  // Writes the key's record if anything has changed. The key keeps its expiry. If only consumer
+  // groups changed, it also keeps its revision, because WATCH ignores them in Redis. If items were
+  // only touched, no change is reported either.
   void save();
 
  private:
@@ -89,6 +90,7 @@ class MutableStream : public Stream {
   const WriteContext& context_;
   bool replaces_expired_;
   bool changed_ = false;
+  bool entries_changed_ = false;  // or their counters
   bool touched_ = false;
 };
 

@@ -205,6 +205,7 @@ void Clients::make_transaction(Request& request, Client& client, const Bytes& su
   const auto known = client.revisions.find(key);
   if (known != client.revisions.end() && client.random.chance(1, 2)) {
     watched.push_back({key, known->second});
+    request.record.actions.back().expected_revision = known->second;
   }
   encode_transaction(request, watched, commands);
 }
@@ -217,13 +218,16 @@ bool Clients::handle_reply(Request& request, const kv::Reply& reply, Index index
   if (actions.size() > 1) {
     const auto* array = std::get_if<kv::Array>(&reply.value);
     if (reply.is_error()) return false;  // the session has moved on to a later sequence number
+    for (std::size_t i = 0; array != nullptr && i < actions.size(); ++i) {
+      if (!record_reply(actions[i], array->items.at(i))) return false;
+    }
+    // The write to a watched key is checked like KV.CAS, so that the checker rejects both a commit
+    // after a change and an abort without one.
+    if (actions.back().expected_revision != 0) actions.back().kind = ActionKind::kCompareRevision;
     if (array == nullptr) {
       coverage_.hit(Path::kWatchConflict);
-      request.maybe_applied = false;  // a nil reply proves that the transaction was aborted
-      return false;
-    }
-    for (std::size_t i = 0; i < actions.size(); ++i) {
-      if (!record_reply(actions[i], array->items.at(i))) return false;
+      actions.erase(actions.begin(), actions.end() - 1);
+      actions.back().succeeded = false;
     }
   } else if (actions.empty()) {
     if (reply.is_error()) return false;
@@ -242,7 +246,8 @@ bool Clients::handle_reply(Request& request, const kv::Reply& reply, Index index
   // A retry has its own log index but returns the reply of the first attempt.
   if (request.attempt == 1 && request.mode == Mode::kWrite) {
     request.record.index = index.value();
-    if (last.kind == ActionKind::kPut) last.revision = index.value();
+    const bool is_watched = last.kind == ActionKind::kCompareRevision && actions.size() > 1;
+    if (last.kind == ActionKind::kPut || is_watched) last.revision = index.value();
   }
   if (request.once && request.attempt > 1) coverage_.hit(Path::kOnceDeduplicated);
   if (request.mode == Mode::kLocalRead && last.result && last.revision < request.known_revision) {

@@ -174,6 +174,8 @@ class FailoverConnection(redis.asyncio.Connection):
             raise
         finally:
             attempts.in_exchange.set(False)
+        if attempts.is_failed_watch(attempt.frames, replies):
+            await self.disconnect()
         if attempt.sets_state:
             self._state = attempts.updated_state(self._state, attempt.frames, replies)
         return Outcome(replies)

@@ -55,7 +55,7 @@ TEST_F(SessionTest, AbortedTransactionIsNotApplied) {
   EXPECT_EQ(state.key_count(), 0U);
 }
 
-TEST_F(SessionTest, FailedWatchConsumesSequenceNumber) {
+TEST_F(SessionTest, WatchConflictConsumesSequenceNumber) {
   for (const Case& test_case : cases) {
     execute({"WATCH", "watched"});
     execute({"INCR", "watched"});
@@ -65,6 +65,14 @@ TEST_F(SessionTest, FailedWatchConsumesSequenceNumber) {
     ++sequence;
   }
   EXPECT_EQ(execute({"EXISTS", "n"}), ":0\r\n");
+}
+
+TEST_F(SessionTest, DeniedWatchAbortsWithoutConsumingSequenceNumber) {
+  log_in_with({"+@all", "~n"});
+  EXPECT_TRUE(execute({"WATCH", "forbidden"}).starts_with("-NOPERM "));
+  EXPECT_TRUE(exec({{"INCR", "n"}}).starts_with("-EXECABORT "));
+  EXPECT_EQ(execute({"WATCH", "n"}), "+OK\r\n");
+  EXPECT_EQ(exec({{"INCR", "n"}}), "*1\r\n:1\r\n");
 }
 
 TEST_F(SessionTest, QueuedSelectTakesEffect) {

@@ -8,6 +8,17 @@ namespace {
 
 using kv::Reply;
 
+// Returns the reply to the read of WATCH, for keys without expiring fields.
+Reply watch_reply(const std::vector<std::int64_t>& revisions) {
+  std::vector<Reply> items;
+  for (const std::int64_t revision : revisions)
+    items.insert(items.end(), {Reply::integer(revision), Reply::integer(0)});
+  return Reply::array(std::move(items));
+}
+
+constexpr BytesView kFailedWatch =
+    "-EXECABORT Transaction discarded because an earlier WATCH failed. Retry from WATCH.\r\n";
+
 class TransactionTest : public FrontendTest {
  protected:
   // Returns the encoded request that EXEC is expected to submit.
@@ -168,7 +179,7 @@ TEST_F(TransactionTest, ExecIncludesWatchedRevisions) {
   send({"WATCH", "a", "b"});
   const Request watch = only_request();
   EXPECT_EQ(watch.mode, Mode::kRead);
-  reply(watch.id, Reply::array({Reply::integer(5), Reply::integer(0)}));
+  reply(watch.id, watch_reply({5, 0}));
   EXPECT_EQ(received(), "+OK\r\n");
   send_bytes("MULTI\r\nSET a 1\r\nEXEC\r\n");
   EXPECT_EQ(only_request().encoded, transaction({{"a", 5}, {"b", 0}}, {{"SET", "a", "1"}}));
@@ -178,14 +189,14 @@ TEST_F(TransactionTest, PendingWatchBlocksPipeline) {
   send_bytes("WATCH a\r\nMULTI\r\nSET a 1\r\nEXEC\r\n");
   const Request watch = only_request();
   EXPECT_TRUE(pipeline().blocked());
-  reply(watch.id, Reply::array({Reply::integer(9)}));
+  reply(watch.id, watch_reply({9}));
   resume();
   EXPECT_EQ(only_request().encoded, transaction({{"a", 9}}, {{"SET", "a", "1"}}));
 }
 
 TEST_F(TransactionTest, WatchConflictReturnsNil) {
   send({"WATCH", "a"});
-  reply(only_request().id, Reply::array({Reply::integer(5)}));
+  reply(only_request().id, watch_reply({5}));
   received();
   send_bytes("MULTI\r\nSET a 1\r\nEXEC\r\n");
   received();
@@ -196,7 +207,7 @@ TEST_F(TransactionTest, WatchConflictReturnsNil) {
 TEST_F(TransactionTest, RepeatedWatchKeepsFirstRevision) {
   for (const std::int64_t revision : {5, 6}) {
     send({"WATCH", "a"});
-    reply(only_request().id, Reply::array({Reply::integer(revision)}));
+    reply(only_request().id, watch_reply({revision}));
   }
   send_bytes("MULTI\r\nEXEC\r\n");
   EXPECT_EQ(only_request().encoded, transaction({{"a", 5}}, {}));
@@ -205,7 +216,7 @@ TEST_F(TransactionTest, RepeatedWatchKeepsFirstRevision) {
 TEST_F(TransactionTest, UnwatchAndDiscardClearWatchedKeys) {
   for (const BytesView commands : {"UNWATCH\r\n", "MULTI\r\nDISCARD\r\n"}) {
     send({"WATCH", "a"});
-    reply(only_request().id, Reply::array({Reply::integer(5)}));
+    reply(only_request().id, watch_reply({5}));
     send_bytes(commands);
     received();
     send_bytes("MULTI\r\nEXEC\r\n");
@@ -222,7 +233,7 @@ TEST_F(TransactionTest, WatchInsideMultiFailsWithoutAborting) {
 TEST_F(TransactionTest, ReadsAfterWatchAreLinearizable) {
   EXPECT_EQ(call({"READONLY"}), "+OK\r\n");
   send({"WATCH", "a"});
-  reply(only_request().id, kv::Reply::array({kv::Reply::integer(7)}));
+  reply(only_request().id, watch_reply({7}));
   send({"GET", "a"});
   const Request read = only_request();
   EXPECT_EQ(read.mode, Mode::kRead);
@@ -231,13 +242,60 @@ TEST_F(TransactionTest, ReadsAfterWatchAreLinearizable) {
   EXPECT_EQ(only_request().mode, Mode::kLocalRead);
 }
 
-TEST_F(TransactionTest, FailedWatchHasNoEffect) {
-  send({"WATCH", "a"});
+TEST_F(TransactionTest, FailedWatchAbortsPipelinedTransaction) {
   view.set_leader(0);
+  for (const Bytes exec : {"EXEC\r\n", "KV.ONCE c 1 EXEC\r\n"}) {
+    send_bytes("WATCH a\r\nMULTI\r\nSET a 1\r\n" + exec);
+    fail(only_request().id, Outcome::kNoLeader);
+    resume();
+    EXPECT_TRUE(received().ends_with("+OK\r\n+QUEUED\r\n" + Bytes(kFailedWatch)));
+    EXPECT_TRUE(requests().empty());
+  }
+}
+
+TEST_F(TransactionTest, FailedWatchLastsUntilKeysAreUnwatched) {
+  for (const BytesView commands :
+       {"UNWATCH\r\n", "MULTI\r\nDISCARD\r\n", "MULTI\r\nEXEC\r\n", "RESET\r\n"}) {
+    send({"WATCH", "a"});
+    fail(only_request().id, Outcome::kNoLeader);
+    send_bytes(commands);
+    received();
+    send_bytes("MULTI\r\nEXEC\r\n");
+    EXPECT_EQ(received(), "+OK\r\n*0\r\n") << commands;
+  }
+}
+
+TEST_F(TransactionTest, FailedWatchOutlastsSuccessfulWatchAndQueuedUnwatch) {
+  send({"WATCH", "a"});
   fail(only_request().id, Outcome::kNoLeader);
-  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
-  EXPECT_FALSE(pipeline().blocked());
-  EXPECT_EQ((send_bytes("MULTI\r\nEXEC\r\n"), received()), "+OK\r\n*0\r\n");
+  send({"WATCH", "a"});
+  reply(only_request().id, watch_reply({5}));
+  send_bytes("EXEC\r\nMULTI\r\nUNWATCH\r\n");
+  received();
+  EXPECT_EQ(call({"EXEC"}), kFailedWatch);
+}
+
+TEST_F(TransactionTest, RedirectedWatchAborts) {
+  view.node_options.follower_mode = settings::FollowerMode::kRedirect;
+  view.set_leader(2);
+  EXPECT_TRUE(call({"watch", "a"}).starts_with("-MOVED "));
+  call({"MULTI"});
+  EXPECT_EQ(call({"EXEC"}), kFailedWatch);
+}
+
+TEST_F(TransactionTest, OversizedWatchAbortsButOtherOversizedCommandDoesNot) {
+  view.node_options.limits.max_request_bytes = 2000;
+  for (const BytesView name : {"WATCH", "GET"}) {
+    EXPECT_TRUE(call({name, Bytes(2500, 'k')}).contains("max-request-bytes (2000)"));
+    call({"MULTI"});
+    EXPECT_EQ(call({"EXEC"}), name == "WATCH" ? kFailedWatch : "*0\r\n");
+  }
+}
+
+TEST_F(TransactionTest, WatchWithoutKeysDoesNotAbort) {
+  EXPECT_TRUE(call({"WATCH"}).starts_with("-ERR wrong number"));
+  call({"MULTI"});
+  EXPECT_EQ(call({"EXEC"}), "*0\r\n");
 }
 
 TEST_F(TransactionTest, ExecReportsUncertainOutcome) {
@@ -271,7 +329,7 @@ TEST_F(TransactionTest, ExceedingRequestLimitAborts) {
 TEST_F(TransactionTest, WatchedKeysCountTowardRequestLimit) {
   view.node_options.limits.max_request_bytes = 2000;
   send({"WATCH", Bytes(500, 'k')});
-  reply(only_request().id, Reply::array({Reply::integer(1)}));
+  reply(only_request().id, watch_reply({1}));
   call({"MULTI"});
   EXPECT_EQ(call({"SET", "a", Bytes(1700, 'v')}), "+QUEUED\r\n");
   const Bytes error = call({"EXEC"});
@@ -289,15 +347,13 @@ TEST_F(TransactionTest, CommandCountIsUnlimited) {
 TEST_F(TransactionTest, WatchedKeysCountTowardMemoryUsage) {
   std::vector<Bytes> keys(10'000);
   Argv args = {"WATCH"};
-  std::vector<Reply> revisions;
   for (std::size_t i = 0; i < keys.size(); ++i) {
     keys[i] = "key:" + std::to_string(i % 5000);
     args.push_back(keys[i]);
-    revisions.push_back(Reply::integer(1));
   }
   send(args);
   const std::size_t before = pipeline().memory_bytes();
-  reply(only_request().id, Reply::array(std::move(revisions)));
+  reply(only_request().id, watch_reply(std::vector<std::int64_t>(keys.size(), 1)));
   EXPECT_EQ(received(), "+OK\r\n");
   EXPECT_GT(pipeline().memory_bytes(), before / 2) << "watched keys are counted";
   call({"UNWATCH"});

@@ -49,4 +49,5 @@ kv_test(kv
     string_value_test.cpp
     transaction_test.cpp
     users_test.cpp
+    watch_test.cpp
   DEPENDS script kv fmt::fmt)

@@ -26,11 +26,8 @@ class DatabasesTest : public testing::Test {
     return count;
   }
   Watched watch(Database database, const std::string& key) {
-    Bytes encoded;
-    encode_revisions(std::vector<BytesView>{key}, encoded, database);
-    const Reply reply = machine.state.read(encoded);
-    const auto revision = std::get<std::int64_t>(std::get<Array>(reply.value).items[0].value);
-    return {key, static_cast<std::uint64_t>(revision), database};
+    machine.database = database;
+    return machine.watch(key);
   }
   void restart() {
     Bytes meta;

@@ -240,7 +240,7 @@ TEST_F(FieldTtls, FlushedDatabaseReportsNoExpiry) {
 TEST_F(FieldTtls, ExpiryAbortsWatchBeforeAndAfterFreeing) {
   run("HSET h a 1 b 2");
   run("HPEXPIRE h 10 FIELDS 1 a");
-  const std::vector<Watched> watched{{"h", machine.index()}};
+  const std::vector<Watched> watched{machine.watch("h")};
   EXPECT_EQ(machine.run_transaction({{"INCR", "n"}}, watched), "[1]");
   machine.clock_ms += 10;
   EXPECT_EQ(machine.run_transaction({{"INCR", "n"}}, watched), "nil");

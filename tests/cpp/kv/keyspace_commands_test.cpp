@@ -158,7 +158,8 @@ TEST(KeyspaceCommands, RevisionOfMissingKey) {
   encode_revisions(keys, encoded);
   const auto missing = static_cast<std::int64_t>(kMissingSince | machine.index());
   EXPECT_EQ(machine.run_encoded(encoded, false),
-            Reply::array({Reply::integer(2), Reply::integer(missing)}));
+            Reply::array({Reply::integer(2), Reply::integer(0), Reply::integer(missing),
+                          Reply::integer(0)}));
 }
 
 }  // namespace

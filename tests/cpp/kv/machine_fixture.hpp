@@ -108,6 +108,15 @@ class BasicMachine : Progress {
     return state.apply({.index = next_index(), .term = Term(1)}, payload);
   }
 
+  // Returns what WATCH would record for `key`.
+  Watched watch(BytesView key) {
+    Bytes request;
+    encode_revisions(std::span(&key, 1), request, database);
+    Watched watched{.key = Bytes(key), .database = database};
+    EXPECT_TRUE(decode_revisions(state.read(request), std::span(&watched, 1)));
+    return watched;
+  }
+
   // Queues the commands as MULTI would and runs them as one entry.
   std::string run_transaction(const std::vector<Words>& commands,
                               const std::vector<Watched>& watched = {}) {

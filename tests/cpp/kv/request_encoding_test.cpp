@@ -329,11 +329,11 @@ TEST(RequestEncoding, InternalRequestsAreStable) {
 }
 
 TEST(RequestEncoding, TransactionIsStable) {
-  const std::vector<Watched> watched = {{"w", 300}};
+  const std::vector<Watched> watched = {{"w", 300, 0, 7}};
   const std::vector<Bytes> commands = Machine::encode_all({{"GET", "k"}});
   Bytes transaction;
   ASSERT_TRUE(encode_transaction(watched, commands, {}, transaction));
-  EXPECT_EQ(hex(transaction), "41010177ac020105010001016b");
+  EXPECT_EQ(hex(transaction), "41010177ac02070105010001016b");
 }
 
 }  // namespace

@@ -30,7 +30,7 @@ class SequenceTest : public ::testing::Test {
   // Frees all garbage, as subsequent log entries would.
   void purge() {
     for (int i = 0; i < 10'000 && keyspace.expiry_deadline(10); ++i) {
-      keyspace.reclaim(10, 64 * record_cost(0), /*revision=*/1, MutableHash::purge);
+      keyspace.reclaim(10, 64 * record_cost(0), MutableHash::purge);
     }
     EXPECT_EQ(keyspace.expiry_deadline(10), std::nullopt);
   }
@@ -201,7 +201,7 @@ TEST_F(SequenceTest, ErasedPagesAreFreedIncrementally) {
   EXPECT_EQ(collect_values(sequence, Direction::kForward, 0), values);
   sequence.erase(0, sequence.size());
   const std::size_t before = page_count();
-  keyspace.reclaim(10, 64 * record_cost(0), /*revision=*/1, MutableHash::purge);
+  keyspace.reclaim(10, 64 * record_cost(0), MutableHash::purge);
   EXPECT_GT(page_count(), before - 64);
   EXPECT_LT(page_count(), before);
   purge();

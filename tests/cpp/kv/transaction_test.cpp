@@ -50,16 +50,6 @@ TEST(Transactions, AbortsIfWatchedKeyExpired) {
   EXPECT_EQ(machine.run_transaction({{"SET", "a", "1"}}, {{"w", revision}}), "nil");
 }
 
-// Returns the current revision of `key`, as WATCH would record it.
-Watched watch_key(Machine& machine, const std::string& key) {
-  Bytes encoded;
-  const std::vector<BytesView> keys = {key};
-  encode_revisions(keys, encoded);
-  const Reply revisions = machine.run_encoded(encoded, false);
-  const auto& revision = std::get<Array>(revisions.value).items.front();
-  return {key, static_cast<std::uint64_t>(std::get<std::int64_t>(revision.value))};
-}
-
 TEST(Transactions, AbortsIfWatchedKeyCreatedAndDeleted) {
   const std::vector<std::vector<Words>> scenarios = {
       {{"SET", "w", "1"}, {"DEL", "w"}},
@@ -70,7 +60,7 @@ TEST(Transactions, AbortsIfWatchedKeyCreatedAndDeleted) {
   };
   for (const std::vector<Words>& scenario : scenarios) {
     Machine machine;
-    const Watched watched = watch_key(machine, "w");
+    const Watched watched = machine.watch("w");
     for (const Words& words : scenario) machine.run(words);
     machine.advance_time(20);
     EXPECT_EQ(machine.run({"EXISTS", "w"}), "0");
@@ -85,7 +75,7 @@ TEST(Transactions, CommitsIfWatchedKeyStillMissing) {
   machine.run({"SET", "v", "1", "PX", "10"});
   machine.clock_ms += 20;
   machine.run({"SET", "a", "1"});  // advances cluster time past the expiry of `v`
-  const std::vector<Watched> watched = {watch_key(machine, "w"), watch_key(machine, "v")};
+  const std::vector<Watched> watched = {machine.watch("w"), machine.watch("v")};
   machine.run({"SET", "b", "1"});
   machine.run({"DEL", "a"});
   EXPECT_EQ(machine.run_transaction({{"SET", "a", "1"}}, watched), "[+OK]");
@@ -93,7 +83,7 @@ TEST(Transactions, CommitsIfWatchedKeyStillMissing) {
 
 TEST(Transactions, WatchDetectsDeletionAfterRestart) {
   Machine machine;
-  const Watched watched = watch_key(machine, "w");
+  const Watched watched = machine.watch("w");
   machine.run({"SET", "w", "1"});
   machine.run({"DEL", "w"});
   Bytes meta;

@@ -2,6 +2,7 @@
 // revision is the index of the log entry that wrote it.
 #include <set>
 
+#include "kv/collection/hash.hpp"
 #include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/machine/state_machine.hpp"
@@ -65,14 +66,17 @@ Status parse_compare_and_delete(Call& call, Request& request) {
   return parse_revision(call, request);
 }
 
-// Returns the current revision of each key, for WATCH.
+// The read of WATCH. See encode_revisions().
 Reply revisions(const ReadContext& context, const Request& request) {
   std::vector<Reply> replies;
-  replies.reserve(request.args.size());
+  replies.reserve(2 * request.args.size());
   for (const BytesView key : request.args) {
     const Slot slot = context.keyspace.find(context.database, key, context.now);
     replies.push_back(unsigned_reply(slot.live ? context.keyspace.last_revision(slot)
                                                : kMissingSince | context.index.value()));
+    const bool fields_expire = slot.live && slot.record.has_expiring_fields();
+    replies.push_back(unsigned_reply(
+        fields_expire ? Hash(context.keyspace, slot.record.value, context.now).next_expiry() : 0));
   }
   return Reply::array(std::move(replies));
 }

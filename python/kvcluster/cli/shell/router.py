@@ -206,6 +206,8 @@ class Router:
         except KvError as error:
             if name in SCRIPTS and not queued:
                 error.outcome = "unknown"
+            if name == "WATCH" and arguments and not queued:  # The next EXEC will abort.
+                self.state.add(_ENTERS[name])
             raise
         self.state -= _LEAVES.get(name, set())
         if name in _ENTERS:
