@@ -1,25 +1,27 @@
-// The cluster time, which the leader writes into log entries and which determines key expiry. It
-// advances with the monotonic clock as long as any node is running. Wall clocks are used only after
-// all nodes were down.
+// The cluster time, which the leader writes into log entries and which determines key expiry.
 //
-// Each follower extrapolates from the leader's last report. Voters report their time to a
-// candidate, and the winner continues from the latest reported time. If no node has a running
-// clock, the winner uses the latest time that a quorum of wall clocks has reached, so a single fast
-// clock cannot expire keys early.
+// Each term has a clock, which advances with the monotonic clock of its leader. The other nodes
+// estimate it from the leader's reports. A report can arrive arbitrarily late, so an estimate is
+// only a lower bound.
 //
-// A new cluster starts at the latest wall clock time. If it started earlier, a full restart would
-// count the difference as downtime. Until a timestamp is committed, each leader may choose a
-// different start time, so the clock is valid for one term only.
+// Invariant: a new leader's clock is not ahead of the clock of the term of its last entry. By
+// induction, it is not ahead of any clock that wrote a timestamp into its log, so no key expires
+// early. The clock of any other term is unsafe, because a later or an uncommitted term may have
+// been slower.
+//
+// If no voter knows the clock of that term, as after a full restart, the leader uses the latest
+// time that a quorum of wall clocks has reached. A single fast clock therefore cannot expire keys
+// early.
 //
 // `now` is always this node's monotonic time, and never decreases.
 // Thread-safety: none.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <vector>
 
 #include "base/ids.hpp"
 #include "base/time.hpp"
@@ -28,48 +30,55 @@
 
 namespace kvcluster::replica {
 
+inline constexpr Duration kClockReportInterval = std::chrono::seconds(1);
+
+// What the log of a new leader records about time, including its uncommitted entries.
+struct LoggedTime {
+  Term term;                     // of the last entry before the election
+  WallMillis time = 0;           // the highest timestamp, or 0 in a new cluster
+  std::int64_t wall_offset = 0;  // wall clock time minus cluster time
+};
+
 class ClusterClock {
  public:
-  // Reports older than `max_report_age` are ignored.
+  // Reports of voters that are older than `max_report_age` are ignored.
   explicit ClusterClock(Duration max_report_age) : max_report_age_(max_report_age) {}
 
-  // Returns this node's clock readings. `wall_offset` is the logged difference between the wall
-  // clocks and the cluster time.
-  [[nodiscard]] ClockReport report(Instant now, WallMillis wall, std::int64_t wall_offset) const;
-  // Like report(), but always derives the time from the wall clock.
-  [[nodiscard]] static ClockReport estimate_from_wall(WallMillis wall, std::int64_t wall_offset);
+  // Reads the newest clock that this node knows of `term` and the earlier terms, or returns 0.
+  [[nodiscard]] WallMillis time(Instant now, Term term) const;
+  // Returns this node's estimate of the clock of `term`, together with its wall clock time.
+  [[nodiscard]] ClockReport report(Instant now, Term term, WallMillis wall) const;
 
-  // Stops the clock and discards all reports, which may be based on an uncommitted start time.
-  void reset();
-  // Adopts the leader's time.
+  // Updates the estimate for the term of a leader's report.
   void follow(Instant now, const ClockReport& leader_report);
+  // Discards the clocks of earlier terms. Requires: an entry of `term` is committed.
+  void drop_terms_before(Term term);
   // Records a voter's report on a candidate or leader.
   void record_report(Instant now, NodeId voter, const ClockReport& report);
   // Discards the reports of nodes that are no longer voters.
   void drop_non_voters(const raft::Configuration& configuration);
-  // Sets the time on a new leader. `is_new_cluster` is true if the log has no timestamp yet.
-  void on_elected(Instant now, const ClockReport& own, std::size_t quorum,
-                  bool is_new_cluster = false);
-  // Advances the clock if it is behind the logged time.
-  void catch_up(Instant now, WallMillis logged);
 
-  // Returns 0 if the clock is not running yet.
-  [[nodiscard]] WallMillis time(Instant now) const;
-  // Returns the offset closest to `current` that is consistent with a quorum of the wall clocks.
-  // Leader only.
-  [[nodiscard]] std::int64_t agreed_wall_offset(Instant now, const ClockReport& own,
-                                                std::int64_t current, std::size_t quorum) const;
+  // Starts the clock of `term` on its leader.
+  void on_elected(Instant now, Term term, WallMillis wall, const LoggedTime& logged,
+                  std::size_t quorum);
+  // Returns the offset closest to `current` that is consistent with a quorum of the wall clocks, or
+  // nullopt if too few voters have replied in this term. `own` is the leader's report.
+  [[nodiscard]] std::optional<std::int64_t> agreed_wall_offset(Instant now, const ClockReport& own,
+                                                               std::int64_t current,
+                                                               std::size_t quorum) const;
 
  private:
+  struct TermClock {
+    Duration epoch;       // cluster time at monotonic time 0
+    Instant reported_at;  // of the leader's last report; Instant::max() on that leader
+  };
   struct Voter {
     Instant received_at;
     ClockReport report;
   };
-  // Returns `own` and the recent reports of the voters, extrapolated to `now`.
-  [[nodiscard]] std::vector<ClockReport> reports(Instant now, const ClockReport& own) const;
 
   Duration max_report_age_;
-  std::optional<std::int64_t> epoch_ms_;  // cluster time at monotonic time 0
+  std::map<Term, TermClock> terms_;
   std::map<NodeId, Voter> voters_;
 };
 

@@ -117,11 +117,11 @@ struct StateHashVerdict {
 // time. A follower sends them in reply, before a vote, and as a keepalive while it receives a large
 // message.
 struct ClockReport {
-  // True if the sender's cluster clock is running. Otherwise `time` is estimated from its wall
-  // clock.
-  bool is_running = false;
+  Term term{};          // the term whose clock was read, or 0 if the sender does not know it
   WallMillis time = 0;  // cluster time
-  WallMillis wall = 0;  // the sender's wall clock
+  WallMillis synchronized = 0;  // cluster time at which the sender last heard that term's clock
+  WallMillis wall = 0;          // the sender's wall clock
+  bool is_leader = false;       // the sender leads `term`
   // True if the sender is in the middle of receiving a large message, which delays its replies.
   bool is_receiving = false;
   friend bool operator==(const ClockReport&, const ClockReport&) = default;

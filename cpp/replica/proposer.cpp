@@ -40,13 +40,13 @@ Proposal Proposer::admit(std::vector<Request> requests) {
         request.is_write && !request.is_fence() && kv::needs_dry_run(request.encoded.view());
   }
   Proposal proposal{barrier_.admit(std::move(requests))};
-  if (!proposal.requests.empty() && context_.core.may_propose()) stamp_writes(proposal);
+  if (!proposal.requests.empty() && timekeeper_.may_propose()) stamp_writes(proposal);
   return proposal;
 }
 
 // Local writes are stamped in place. The others are copied into one shared buffer.
 void Proposer::stamp_writes(Proposal& proposal) {
-  const WallMillis time = timekeeper_.entry_time(context_.now);
+  const WallMillis time = timekeeper_.time(context_.now);
   static_assert(sizeof(time) == kv::StateMachine::kEntryTimeBytes);
   std::size_t copied_bytes = 0;
   for (const Request& request : proposal.requests) {
@@ -71,7 +71,7 @@ void Proposer::stamp_writes(Proposal& proposal) {
 }
 
 bool Proposer::can_evaluate() const {
-  if (barrier_.empty() || !context_.core.may_propose()) return false;
+  if (barrier_.empty() || !timekeeper_.may_propose()) return false;
   if (mutated(Mutant::kBarrierSkipped)) return true;
   return !barrier_.needs_dry_run() || context_.state.applied() == context_.core.last_index();
 }
@@ -88,7 +88,7 @@ Proposal Proposer::evaluate_batch() {
   for (bool closed = false; !closed && !barrier_.empty();) {
     Request request = barrier_.pop();
     if (request.is_write) {
-      kv::CommandEntry entry = entry_for(request, timekeeper_.entry_time(current_time));
+      kv::CommandEntry entry = entry_for(request, timekeeper_.time(current_time));
       kv::Evaluation evaluation;
       if (request.needs_dry_run) {
         evaluation = dry_run.evaluate(entry, options.limits);

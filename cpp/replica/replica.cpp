@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
-#include <span>
 #include <utility>
 #include <variant>
 
@@ -36,16 +35,6 @@ std::uint64_t first_message_id(std::uint64_t seed, Instant start) {
   return Random(seed ^ static_cast<std::uint64_t>(start.time_since_epoch().count())).next() >> 1U;
 }
 
-std::optional<std::int64_t> last_wall_offset(std::span<const raft::Entry> entries) {
-  std::optional<std::int64_t> last;
-  for (const raft::Entry& entry : entries) {
-    if (entry.kind != raft::EntryKind::kCommand) continue;
-    if (const auto offset = kv::StateMachine::decode_wall_offset_entry(entry.payload.view()))
-      last = offset;
-  }
-  return last;
-}
-
 // Commands must be validated before they are appended, because nodes apply log entries without
 // checking them again.
 bool has_valid_commands(const raft::Message& message) {
@@ -67,12 +56,11 @@ std::string too_large(std::size_t bytes) {
 // it.
 struct Replica::Impl {
   Impl(const Options& options_in, raft::Restored restored, kv::StateMachine& machine,
-       std::uint64_t seed, Instant start, std::optional<std::int64_t> wall_offset)
+       std::uint64_t seed, Instant start)
       : options(options_in),
         now(start),
         core(options_in.raft, std::move(restored), seed, start, options_in.log_cache),
         state(machine),
-        timekeeper(context, wall_offset),
         follower_reads(context, first_message_id(seed, start)),
         router(context, sequencer, follower_reads, first_message_id(seed, start)) {}
 
@@ -93,7 +81,6 @@ struct Replica::Impl {
   void on_role_changed() {
     const bool new_term = std::exchange(last_term, core.term()) != core.term();
     const bool is_leader = context.is_leader();
-    if (new_term) timekeeper.on_new_term();
     router.on_role_changed();
     if (was_leader && (!is_leader || new_term)) {
       router.on_stepped_down(proposer.take_unproposed());
@@ -165,8 +152,8 @@ struct Replica::Impl {
     if (!has_valid_commands(message)) {
       return fail(ErrorCode::kCorruption, "malformed command entry");
     }
-    if (std::holds_alternative<raft::RequestVote>(message.body)) {
-      outbox.send(from, timekeeper.report(/*for_next_term=*/true));
+    if (const auto* request = std::get_if<raft::RequestVote>(&message.body)) {
+      outbox.send(from, timekeeper.report(request->last_log.term));
     }
     if (const auto* entries = std::get_if<raft::AppendEntries>(&message.body)) {
       lag.on_leader_commit(now, entries->commit_index, state.applied());
@@ -218,7 +205,7 @@ struct Replica::Impl {
   LastCommands last_writes{options.request_timeout + options.leader_wait};
   StateHashCheck hash_check{options.raft.self};
   ApplyLag lag;
-  Timekeeper timekeeper;
+  Timekeeper timekeeper{context};
   FollowerReads follower_reads;
   Router router;
   Proposer proposer{context, timekeeper, scripts};
@@ -235,8 +222,7 @@ struct Replica::Impl {
 Replica::Replica(const Options& options, raft::Restored restored, kv::StateMachine& state,
                  std::uint64_t seed, Instant now) {
   KV_CHECK(restored.applied == state.applied(), "the state machine must be at the restored index");
-  const auto wall_offset = last_wall_offset(restored.entries);
-  impl_ = std::make_unique<Impl>(options, std::move(restored), state, seed, now, wall_offset);
+  impl_ = std::make_unique<Impl>(options, std::move(restored), state, seed, now);
 }
 
 Replica::~Replica() = default;
@@ -273,9 +259,12 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   Impl& self = impl_->at(now);
   self.timekeeper.set_wall(wall);
   const bool tick_due = self.core.next_deadline() <= now;
-  if (tick_due) self.step(raft::Tick{});
+  if (tick_due) {
+    self.step(raft::Tick{});
+    self.timekeeper.synchronize();  // shares a frame with the heartbeat
+  }
+  self.append(self.timekeeper.due_wall_offset());
   self.serve_requests();
-  if (tick_due) self.append(self.timekeeper.synchronize());  // shares a frame with the heartbeat
   self.compare_state_hashes();
   self.report_applied();
 
@@ -358,13 +347,14 @@ void Replica::persisted(Instant now, std::uint64_t sequence) {
 void Replica::peer_connected(Instant now, const Hello& hello) {
   impl_->at(now).step(raft::PeerConnected{hello.from, hello.priority, hello.log_lost, hello.run_id,
                                           hello.log_end, hello.term});
-  if (impl_->core.ready()) impl_->outbox.send(hello.from, impl_->timekeeper.report());
+  if (!impl_->context.is_leader()) return;
+  impl_->outbox.send(hello.from, impl_->timekeeper.report(impl_->core.term()));
 }
 
 void Replica::peer_alive(Instant now, NodeId peer) {
   impl_->at(now).step(raft::PeerAlive{peer});
   if (peer != impl_->core.leader()) return;
-  ClockReport report = impl_->timekeeper.report();
+  ClockReport report = impl_->timekeeper.report(impl_->core.term());
   report.is_receiving = true;
   impl_->outbox.send(peer, report);
 }

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <vector>
 
 #include "replica/cluster_clock.hpp"
@@ -14,38 +13,42 @@ namespace kvcluster::replica {
 
 class Timekeeper {
  public:
-  // `logged_wall_offset` is the latest wall clock offset in the log at startup. It may be committed
-  // but not yet applied, and is needed to compute the length of a full outage.
-  Timekeeper(const Context& context, std::optional<std::int64_t> logged_wall_offset);
+  explicit Timekeeper(const Context& context);
 
   void set_wall(WallMillis wall);
-  [[nodiscard]] WallMillis time(Instant at) const { return clock_.time(at); }
-  // The time for a new entry, which is never before that of an applied entry.
-  [[nodiscard]] WallMillis entry_time(Instant at);
+  // On a leader, this is the timestamp for a new entry.
+  [[nodiscard]] WallMillis time(Instant at) const { return clock_.time(at, context_.core.term()); }
+  // Returns true if the core accepts proposals and the log has the wall offset of this term.
+  [[nodiscard]] bool may_propose() const { return has_wall_offset_ && context_.core.may_propose(); }
 
-  [[nodiscard]] ClockReport report(bool for_next_term = false) const;
+  [[nodiscard]] ClockReport report(Term term) const;
   void on_report(NodeId from, const ClockReport& received);
-  void on_new_term();
   void on_elected();
 
-  // Sends the leader's time to the peers, once a second. Returns an entry to propose if their wall
-  // clocks have drifted from the cluster time.
-  [[nodiscard]] std::vector<raft::Propose::Item> synchronize();
+  // Sends the leader's time to the peers, once a second.
+  void synchronize();
+  // Returns an entry that the caller must propose, if the logged wall offset is out of date.
+  [[nodiscard]] std::vector<raft::Propose::Item> due_wall_offset();
   // Returns purge entries that the caller must propose.
   [[nodiscard]] std::vector<raft::Propose::Item> due_purges();
-  [[nodiscard]] Instant next_purge();
+  [[nodiscard]] Instant next_purge() const;
   [[nodiscard]] PurgeSchedule& purges() { return purges_; }
 
  private:
-  [[nodiscard]] bool log_has_time() const;
+  [[nodiscard]] WallMillis wall() const;
+  [[nodiscard]] LoggedTime logged_time() const;
 
   Context context_;
   ClusterClock clock_;
   PurgeSchedule purges_;
-  std::optional<std::int64_t> logged_wall_offset_;
   WallMillis wall_ = 0;
   Instant wall_read_at_;
+
+  // Leader only.
   Instant next_report_;
+  std::int64_t wall_offset_ = 0;     // the last one in the log
+  bool has_wall_offset_ = false;     // wall_offset_ fits the clock of this term
+  bool wall_offset_is_due_ = false;  // it must be compared with the voters' wall clocks
 };
 
 }  // namespace kvcluster::replica

@@ -184,7 +184,9 @@ class MessageReader {
 
   void validate(const auto& /*message*/) {}
   void validate(const replica::ClockReport& report) {
-    if (std::max(report.time, report.wall) > kMaxMillis) reject("clock value out of range");
+    if (std::max({report.time, report.synchronized, report.wall}) > kMaxMillis) {
+      reject("clock value out of range");
+    }
   }
   // Indices are consecutive and terms never decrease (dissertation, 3.5).
   void validate(const raft::AppendEntries& append) {

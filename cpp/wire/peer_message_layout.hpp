@@ -60,7 +60,7 @@ auto layout(Is<replica::GenesisOffer> auto& m) {
   return Layout(20, m.genesis, m.floor, m.configuration);
 }
 auto layout(Is<replica::ClockReport> auto& m) {
-  return Layout(21, m.is_running, m.time, m.wall, m.is_receiving);
+  return Layout(21, m.term, m.time, m.synchronized, m.wall, m.is_leader, m.is_receiving);
 }
 auto layout(Is<replica::JoinRequest> auto& m) { return Layout(22, m.member); }
 auto layout(Is<replica::Busy> auto& m) { return Layout(23, m.elapsed_ms); }

@@ -15,7 +15,7 @@ Cluster::Cluster(const SimulationOptions& options)
       profile_(generate_profile(options.seed)),
       faults_(generate_faults(profile_, options.seed, options.time)),
       trace_(options.with_timeline),
-      invariants_(profile_.nodes),
+      invariants_(profile_.nodes, profile_.max_drift_ppm),
       network_(profile_, options.seed, scheduler_, coverage_),
       clients_(profile_, options.seed, scheduler_, trace_, coverage_, invariants_),
       world_{profile_, options.seed, scheduler_,  network_,

@@ -111,6 +111,42 @@ std::vector<Fault> generate_independent(FaultKind kind, Duration interval, const
   return faults;
 }
 
+// Generates the sequences of faults that make the nodes disagree about the cluster time. All nodes
+// but one pause, and later read its messages late. That node is cut off until they have had time to
+// elect a leader. Then either another node is cut off, or all nodes restart.
+std::vector<Fault> generate_stalls(const Profile& profile, Random random, Duration time) {
+  std::vector<Fault> faults;
+  if (profile.stall_interval == Duration{}) return faults;
+  const auto mean_ms = static_cast<std::uint64_t>(profile.stall_interval.count() / 1000);
+  const auto random_node = [&] {
+    return static_cast<std::uint8_t>(random.between(1, profile.nodes));
+  };
+  const auto add = [&](Duration at, FaultKind kind, std::uint8_t node, Duration duration) {
+    const auto peer = static_cast<std::uint8_t>(node % profile.nodes + 1);
+    if (at < time) faults.push_back({at, kind, node, peer, duration});
+  };
+  for (Duration at{}; at < time && faults.size() < kMaxFaults;) {
+    at += millis_between(random, 0, 2 * mean_ms);
+    const std::uint8_t sender = random_node();
+    const Duration pause = millis_between(random, 1000, 4000);
+    const Duration sending = millis_between(random, 100, 700);
+    const Duration end = at + pause + millis_between(random, 500, 2000);
+    for (std::uint8_t node = 1; node <= profile.nodes; ++node) {
+      if (node != sender) add(at, FaultKind::kPause, node, pause);
+    }
+    add(at + sending, FaultKind::kIsolate, sender, end - at - sending);
+    at = end;
+    if (random.chance(2, 3)) {
+      add(at, FaultKind::kIsolate, random_node(), pause);
+      continue;
+    }
+    for (std::uint8_t node = 1; node <= profile.nodes; ++node) {
+      add(at, FaultKind::kKill, node, random_duration(FaultKind::kKill, random));
+    }
+  }
+  return faults;
+}
+
 }  // namespace
 
 std::string_view to_string(FaultKind kind) {
@@ -227,6 +263,7 @@ std::vector<Fault> generate_faults(const Profile& profile, std::uint64_t seed, D
                            random_stream(seed, Stream::kFaults, 11), time));
   add(generate_independent(FaultKind::kUpgrade, profile.upgrade_interval, profile,
                            random_stream(seed, Stream::kFaults, 12), time));
+  add(generate_stalls(profile, random_stream(seed, Stream::kFaults, 50), time));
   return faults;
 }
 

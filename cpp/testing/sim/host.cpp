@@ -275,6 +275,7 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
 
 void Host::turn() {
   if (!running_ || paused_) return;
+  world_.invariants.time_check().on_turn_begin(id_, world_.scheduler.now() - kOrigin);
   node_->turn();
   if (node_->phase() == node::Phase::kStopped) {
     if (const auto failure = node_->failure()) return on_failure(*failure);

@@ -126,7 +126,10 @@ class Host final : public PeerHandler,
   bool corrupt_log(FaultKind kind, std::uint64_t position);
   // Corrupts the state hash but not the records. Returns false if there is no state hash yet.
   bool corrupt_state_hash();
-  void set_clock_skew_ms(std::int64_t ms) { clock_skew_ms_ = ms; }
+  void set_clock_skew_ms(std::int64_t ms) {
+    clock_skew_ms_ = ms;
+    world_.invariants.time_check().on_clock_skew(ms);
+  }
   void set_paused(bool paused) { paused_ = paused; }
   void resume_disk();  // call when a hung disk recovers
 

@@ -132,6 +132,11 @@ void Host::on_message(NodeId /*from*/, const replica::PeerMessage& message) {
   if (std::holds_alternative<replica::StateHashReport>(message)) {
     world_.coverage.hit(Path::kStateHashesCompared);
   }
+  const auto* const clock = std::get_if<replica::ClockReport>(&message);
+  if (clock != nullptr && clock->is_leader) {
+    world_.invariants.time_check().on_leader_time(id_, clock->term, clock->time,
+                                                  world_.scheduler.now() - kOrigin);
+  }
 }
 
 // --- Logging and observers ---

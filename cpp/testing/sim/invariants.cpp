@@ -142,7 +142,8 @@ std::optional<Term> TermLog::term_at(Index index) const {
   return terms_[static_cast<std::size_t>(offset)];
 }
 
-Invariants::Invariants(std::size_t nodes) : nodes_(nodes + 1) {}
+Invariants::Invariants(std::size_t nodes, std::int64_t max_drift_ppm)
+    : nodes_(nodes + 1), time_check_(nodes, max_drift_ppm) {}
 
 void Invariants::report(Check check, std::uint8_t node, std::string text) {
   if (!violation_) violation_ = Violation{check, now_, node, std::move(text)};
@@ -217,6 +218,7 @@ void Invariants::on_start(std::uint8_t id, const raft::Restored& restored, bool 
   mark_truncations_synced(node);
   node.applied = restored.applied;
   node.commit = {};
+  time_check_.on_start(id);
   newest_term_ = std::max(newest_term_, restored.hard_state.current_term);
 }
 
@@ -290,7 +292,7 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
   }
   observe_members(core);
   check_configuration(id, core);
-  check_time(id, state.cluster_time());
+  if (auto text = time_check_.observe(id, core, state, now_)) report(Check::kTime, id, *text);
   const bool was_leader = node.led_term == core.term();
   if (core.role() == raft::Role::kLeader) node.led_term = core.term();
   if (commit > node.commit) {
@@ -385,19 +387,6 @@ void Invariants::check_match_indexes(std::uint8_t id, const raft::Core& core) {
   }
 }
 
-// If cluster time ran fast, a lock could expire early and be held by two clients.
-void Invariants::check_time(std::uint8_t id, WallMillis cluster_time) {
-  // Allow for drift between correct clocks.
-  const Duration limit = now_ + now_ / 10 + std::chrono::seconds(1);
-  if (start_time_ == 0) start_time_ = cluster_time;
-  if (cluster_time <= start_time_) return;
-  const WallMillis elapsed = cluster_time - start_time_;
-  if (elapsed <= static_cast<WallMillis>(limit.count() / 1000)) return;
-  report(Check::kTime, id,
-         fmt::format("node {}: cluster time advanced by {} ms in {} ms", id, elapsed,
-                     now_.count() / 1000));
-}
-
 // A corrupt state hash can spread by snapshot and leave a correct node in the minority.
 void Invariants::on_divergence(std::uint8_t id) {
   if (std::ranges::any_of(nodes_, &NodeRecord::state_hash_corrupt)) return;
@@ -419,6 +408,7 @@ void Invariants::check_applied_entry(std::uint8_t id, const raft::Entry& entry) 
   const std::uint64_t hash = hash_entry(entry);
   if (known.first_node == 0) {
     known = {entry.term, hash, id};
+    if (auto text = time_check_.on_committed(entry)) report(Check::kTime, id, *text);
   } else if (known.term != entry.term || known.hash != hash) {
     report(
         Check::kStateMachineSafety, id,

@@ -21,6 +21,7 @@
 #include "kv/machine/state_machine.hpp"
 #include "raft/core.hpp"
 #include "raft/effects.hpp"
+#include "testing/sim/time_check.hpp"
 
 namespace kvcluster::sim {
 
@@ -52,7 +53,7 @@ enum class Check : std::uint8_t {
   kConvergence,         // the nodes of a healed quorum reach the same state
   kStableTerm,          // a healed quorum holds no unnecessary elections
   kResourceRelease,     // log space and memory are released, and checkpoints complete
-  kTime,                // cluster time does not run ahead of elapsed time
+  kTime,                // keys never expire early (time_check.hpp)
   kFalseAlarm,          // no node reports a fault that did not occur
   kRepair,              // corrupt nodes are repaired in bounded time once faults stop
   kUniqueProcess,       // only one process participates per member, even if it is cloned
@@ -60,9 +61,6 @@ enum class Check : std::uint8_t {
   kAssertion,           // no internal assertion fails
 };
 [[nodiscard]] std::string_view to_string(Check check);
-
-// Wall-clock time at the start of a run.
-inline constexpr WallMillis kWallOrigin = 1'700'000'000'000;
 
 struct Violation {
   Check check{};
@@ -94,12 +92,13 @@ class TermLog {
 
 class Invariants {
  public:
-  explicit Invariants(std::size_t nodes);
+  explicit Invariants(std::size_t nodes, std::int64_t max_drift_ppm = 0);
 
   // Records a violation, which ends the run. Only the first one is kept.
   void report(Check check, std::uint8_t node, std::string text);
   [[nodiscard]] const std::optional<Violation>& violation() const { return violation_; }
   void set_time(Duration elapsed) { now_ = elapsed; }
+  [[nodiscard]] TimeCheck& time_check() { return time_check_; }
 
   // Called when a process starts from `restored`. Synced entries may be missing only up to the
   // repair floor, the log position that a node under repair must reach again. If `resumes_repair`,
@@ -202,7 +201,6 @@ class Invariants {
   void check_configuration(std::uint8_t id, const raft::Core& core);
   void check_match_indexes(std::uint8_t id, const raft::Core& core);
   void check_log_matching(std::uint8_t node, const raft::Entry& entry, Term prev_term);
-  void check_time(std::uint8_t id, WallMillis cluster_time);
   void check_applied_entry(std::uint8_t node, const raft::Entry& entry);
   static void apply_batch(TermLog& log, const raft::PersistBatch& batch);
   static void record_lost_log(NodeRecord& node);
@@ -227,7 +225,7 @@ class Invariants {
   raft::EntryId committed_;
   Term commit_term_;  // a term in which committed_ was observed to be committed
   Term newest_term_;
-  WallMillis start_time_ = 0;  // first observed cluster time
+  TimeCheck time_check_;
   std::uint64_t elections_ = 0;
   std::uint8_t last_elected_ = 0;
   std::uint64_t transfers_ = 0;

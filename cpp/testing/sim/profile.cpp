@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 
 namespace kvcluster::sim {
 namespace {
@@ -94,6 +95,10 @@ void randomize_fault_weights(Random& random, Profile& profile) {
 void randomize_clones(Random random, Profile& profile) {
   if (profile.nodes < 3 || !random.chance(1, 4)) return;
   profile.clone_interval = milliseconds(pick<std::uint64_t>(random, {4000, 15'000, 40'000}));
+}
+
+void randomize_stalls(Random random, Profile& profile) {
+  if (profile.nodes >= 3 && random.chance(1, 4)) profile.stall_interval = milliseconds(10'000);
 }
 
 void randomize_members(Random random, Profile& profile) {
@@ -199,6 +204,7 @@ Profile generate_profile(std::uint64_t seed) {
   if (random.chance(1, 3)) {
     for (std::int32_t& drift : profile.drift_ppm) {
       drift = static_cast<std::int32_t>(random.below(60'001)) - 30'000;
+      profile.max_drift_ppm = std::max(profile.max_drift_ppm, std::abs(drift));
     }
   }
   profile.clients = static_cast<std::uint8_t>(random.between(2, 6));
@@ -211,6 +217,7 @@ Profile generate_profile(std::uint64_t seed) {
   }
   randomize_fault_weights(random, profile);
   randomize_clones(random_stream(seed, Stream::kProfile, 10), profile);
+  randomize_stalls(random_stream(seed, Stream::kProfile, 50), profile);
   randomize_members(random_stream(seed, Stream::kProfile, 11), profile);
   randomize_upgrades(random_stream(seed, Stream::kProfile, 12), profile);
   randomize_initial_state(random_stream(seed, Stream::kProfile, 13), profile);
@@ -264,6 +271,9 @@ std::string describe(const Profile& profile) {
   }
   if (profile.clone_interval > Duration{}) {
     kinds += fmt::format(", clone every {} ms", profile.clone_interval.count() / 1000);
+  }
+  if (profile.stall_interval > Duration{}) {
+    kinds += fmt::format(", stall every {} ms", profile.stall_interval.count() / 1000);
   }
   return fmt::format(
       "{} nodes, election timeout {}-{} ms, heartbeat {} ms, latency {}-{} us, loss {}/1000, "

@@ -76,6 +76,7 @@ struct Profile {
   Duration replace_lost_disk_after{};
   // Clocks
   std::array<std::int32_t, 8> drift_ppm{};  // drift of each node's monotonic clock
+  std::int32_t max_drift_ppm = 0;           // bounds the magnitude of drift_ppm
   Duration progress_time{};                 // time consumed per progress report of a request
 
   // Clients. Each percentage applies to the requests not selected by the preceding ones.
@@ -97,6 +98,7 @@ struct Profile {
   std::array<std::uint32_t, kFaultKinds> weights{};
   Duration fault_interval{};
   Duration clone_interval{};   // zero disables clones
+  Duration stall_interval{};   // zero disables faults that affect most nodes at once
   Duration member_interval{};  // zero disables membership changes
   // If nonzero, all nodes start on a version that supports only the first feature level. If zero,
   // they always run the latest version.

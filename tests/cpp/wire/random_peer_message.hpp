@@ -51,7 +51,8 @@ class RandomPeerMessage {
       case 10:
         return replica::StateHashVerdict{Index(number()), digest(), digest()};
       case 11:
-        return replica::ClockReport{flag(), number() >> 12U, number() >> 12U, flag()};
+        return replica::ClockReport{Term(number()),  number() >> 12U, number() >> 12U,
+                                    number() >> 12U, flag(),          flag()};
       case 12: {
         raft::AddMember member{NodeId(number()), {}, text(random_.below(40)), NodeId(number())};
         fill(member.incarnation);
