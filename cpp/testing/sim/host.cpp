@@ -281,6 +281,7 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
 
 void Host::turn() {
   if (!running_ || paused_) return;
+  world_.invariants.time_check().on_turn_begin(id_, world_.scheduler.now() - kOrigin);
   for (auto& [to, message] : frontend_->poll()) std::ignore = send(to, std::move(message));
   node_->turn();
   if (node_->phase() == node::Phase::kStopped) {
