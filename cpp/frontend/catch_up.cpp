@@ -2,13 +2,12 @@
 
 #include <utility>
 
-#include "frontend/routing.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 
 namespace kvcluster::frontend {
 
 bool CatchUp::start() {
-  if (state_ != State::kIdle || leader_error(context_)) return pending();
+  if (state_ != State::kIdle || !accepts_commands(context_.view.phase())) return pending();
   kv::encode_applied_index(context_.batch.begin());
   replies_.submit(Mode::kRead, {.kind = ReplyKind::kCatchUp, .pauses_input = true});
   state_ = State::kPending;
@@ -18,16 +17,13 @@ bool CatchUp::start() {
 bool CatchUp::start_if_stale() {
   const NodeView& view = context_.view;
   const kv::StateMachine* const state = view.state();
-  const bool is_current = context_.access.is_up_to_date() && view.is_leader() &&
-                          replies_.queue().empty() &&
+  const bool is_current = view.is_leader() && replies_.queue().empty() &&
                           (state == nullptr || state->applied() >= view.status().core.commit_index);
   return !is_current && start();
 }
 
 void CatchUp::complete(std::uint64_t id, ReplyQueue::PendingReply waiting, kv::Reply reply) {
   state_ = std::holds_alternative<std::int64_t>(reply.value) ? State::kSucceeded : State::kFailed;
-  context_.access.refresh(context_.view.state());
-  if (succeeded()) context_.access.mark_up_to_date();
   error_ = failed() ? std::move(reply) : kv::Reply::nil();
   waiting.is_silent = true;  // the command replies when it runs again
   replies_.deliver(id, waiting, kv::Reply::nil());

@@ -13,9 +13,10 @@ class CatchUp {
   CatchUp(Context& context, Replies& replies) : context_(context), replies_(replies) {}
 
   // Returns true if the command must wait. Returns false if it has waited already, or if this node
-  // cannot query the leader and must use its own state.
+  // is not serving.
   [[nodiscard]] bool start();
-  // Like start(), but a leader whose state is current does not wait.
+  // Like start(), but a leader that has applied its commit index does not wait. Such a node may
+  // have been deposed without knowing it.
   [[nodiscard]] bool start_if_stale();
   void complete(std::uint64_t id, ReplyQueue::PendingReply waiting, kv::Reply reply);
   void end_command() { state_ = State::kIdle; }

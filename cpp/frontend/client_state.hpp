@@ -36,9 +36,12 @@ struct ClientState {
   bool authenticated = false;
   Bytes user = Bytes(kv::kDefaultUser);
   std::shared_ptr<const kv::UserPermissions> permissions;  // nullptr: the unrestricted default user
-  // The ACL that the login was checked against, if that ACL may have been stale.
-  std::shared_ptr<const kv::UserMap> users_at_login;
-  std::string name;  // CLIENT SETNAME
+  Index user_revision;  // kv::User::revision() of the user that `permissions` come from
+  // Whether the credentials are known to have been valid at or after the login. Until then, every
+  // request checks that they have not changed.
+  bool login_confirmed = false;
+  std::uint64_t first_reply = 0;  // the reply number of the first command under this login
+  std::string name;               // CLIENT SETNAME
   std::string library_name;
   std::string library_version;
 

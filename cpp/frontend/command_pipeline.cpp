@@ -52,7 +52,7 @@ bool admit(const CommandCall& call, const kv::Command* command) {
   }
   if (command == nullptr) return true;
   if (!client.subscribed.empty() && handle_subscriber_mode(call, *command)) return false;
-  return client.permissions == nullptr || authorize(call, *command);
+  return authorize(call, *command);
 }
 
 // CLIENT REPLY SKIP applies to one command, and CLIENT CACHING to one command or transaction.
@@ -80,7 +80,8 @@ CommandPipeline::CommandPipeline(std::uint64_t id, std::string address, Context&
   client_.address = std::move(address);
   client_.connected_at = client_.last_used = context.view.now();
   context.access.refresh(context.view.state());
-  log_in_as_default(context.access, client_);
+  users_generation_ = context.access.generation();
+  log_in_as_default(context.access, client_, queue_);
   context.clients.emplace(id, &client_);
   context.pipelines.emplace(id, this);
 }
@@ -97,7 +98,10 @@ CommandPipeline::~CommandPipeline() {
 }
 
 std::size_t CommandPipeline::feed(BytesView input) {
-  if (!has_input_left_ && queue_.empty()) replies_.begin_burst();
+  if (!has_input_left_ && parser_.is_between_commands() && !client_.transaction.active() &&
+      queue_.empty() && queue_.output_bytes() == 0) {
+    replies_.begin_burst();
+  }
   if (!has_input_left_ && !input.empty()) pops_.on_input();
   if (input.size() + client_.transaction.request_bytes() >= kv::kLongWorkBytes) {
     context_.view.progress().announce_busy();
@@ -129,6 +133,9 @@ std::size_t CommandPipeline::feed(BytesView input) {
 }
 
 bool CommandPipeline::admit_and_record(Args args) {
+  load_users();
+  if (client_.closing || awaits_refusals()) return false;
+  user_changed_ = false;
   const CommandCall call{args, client_, context_, replies_, catch_up_};
   if (context_.pause && delay_if_paused(call)) return false;
   const LocalCommand* const local = find_local_command(args[0]);
@@ -137,8 +144,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;
   recorder_.begin_command(command, args);
   if (admit(call, command)) {
-    if (const auto id =
-            client_.permissions ? user_scoped_session_id(client_.user, args) : std::nullopt) {
+    if (const auto id = user_scoped_session_id(client_.user, args)) {
       std::vector<BytesView> rewritten(args.begin(), args.end());
       rewritten[1] = *id;
       route({rewritten, client_, context_, replies_, catch_up_}, local);
@@ -187,7 +193,50 @@ void CommandPipeline::complete(replica::Completion&& completion) {
   const std::uint64_t id = completion.id;
   const ReplyQueue::PendingReply* const found = queue_.find(id, kReplyNumberMask);
   if (connection_of(id) != client_.id || found == nullptr) return;
-  const ReplyQueue::PendingReply waiting = *found;
+  const std::uint64_t number = queue_.full_number(id, kReplyNumberMask);
+  const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
+  const bool saw_current_users = replied && found->is_linearizable && !completion.reply.is_error();
+  // Other requests have checked the credentials themselves, which may have changed since then.
+  if (found->kind == ReplyKind::kCatchUp) load_users();
+  if (saw_current_users && number >= client_.first_reply) client_.login_confirmed = true;
+  load_users();
+  if (user_changed_ && replied && kv::Users::is_changed_error(completion.reply)) {
+    refused_.push_back(id);
+  } else {
+    deliver(std::move(completion));
+  }
+  if (!refused_.empty()) resubmit_refused();
+}
+
+// Once a request is refused, so are all later ones that were admitted for the same user. Waiting
+// for all of them therefore keeps the order. A parked command has no request in flight.
+void CommandPipeline::resubmit_refused() {
+  if (refused_.size() + (blocker_.is_parked() ? 1 : 0) < queue_.pending_count()) return;
+  user_changed_ = false;
+  const auto number_of = [this](std::uint64_t id) {
+    return queue_.full_number(id, kReplyNumberMask);
+  };
+  std::ranges::sort(refused_, {}, number_of);
+  for (const std::uint64_t id : std::exchange(refused_, {})) {
+    const bool same_login = number_of(id) >= client_.first_reply;
+    if (same_login && queue_.find(id, kReplyNumberMask)->kind == ReplyKind::kBlocking) {
+      blocker_.resubmit();
+      continue;
+    }
+    kv::Reply error = kv::Users::changed_error();
+    const auto args = decode_saved_command(queue_.saved_command(id, kReplyNumberMask));
+    if (same_login && !args.empty()) {
+      const auto denial = resubmit_data_command({args, client_, context_, replies_, catch_up_}, id);
+      if (!denial) continue;
+      error = kv::Reply::error(*denial);
+    }
+    deliver({.id = id, .index = {}, .reply = std::move(error)});
+  }
+}
+
+void CommandPipeline::deliver(replica::Completion&& completion) {
+  const std::uint64_t id = completion.id;
+  const ReplyQueue::PendingReply waiting = *queue_.find(id, kReplyNumberMask);
   Index index;
   if (completion.outcome == replica::Completion::Outcome::kReplied) {
     index = completion.index;
@@ -222,16 +271,39 @@ void CommandPipeline::consume_script_traces(replica::Completion& completion) {
   }
 }
 
+void CommandPipeline::load_users() {
+  context_.access.refresh(context_.view.state());
+  if (users_generation_ != context_.access.generation()) on_users_changed();
+}
+
 void CommandPipeline::on_users_changed() {
   AccessControl& access = context_.access;
-  if (client_.user == kv::kDefaultUser && access.allows_anonymous()) client_.authenticated = true;
-  if (!client_.authenticated) return;
-  if (access.find(client_.user) == nullptr || !revalidate_login(access, client_)) {
-    blocker_.unblock(kv::Reply::error("NOPERM this user was deleted"));
-    return stop();
+  users_generation_ = access.generation();
+  if (!client_.authenticated) return log_in_as_default(access, client_, queue_);
+  const kv::User* const user = access.find(client_.user);
+  const bool is_deleted = user == nullptr || user->created_at > client_.user_revision;
+  if (is_deleted ||
+      (!client_.login_confirmed && user->credentials_changed_at > client_.user_revision)) {
+    return revoke_login();
   }
+  if (std::exchange(client_.user_revision, user->revision()) != user->revision())
+    user_changed_ = true;
   const auto previous = std::exchange(client_.permissions, access.permissions_for(client_.user));
   if (client_.permissions != previous) enforce_permissions();
+}
+
+// A new connection is logged in as the default user without asking for it. It stays open, because
+// its next command may be AUTH.
+void CommandPipeline::revoke_login() {
+  const bool is_listening = !client_.subscribed.empty() || context_.monitors.contains(client_.id) ||
+                            !context_.key_watches.of(client_.id).empty();
+  if (client_.user == kv::kDefaultUser && !is_listening && !blocker_.active()) {
+    client_.transaction.mark_failed();
+    return log_in_as_default(context_.access, client_, queue_);
+  }
+  client_.first_reply = queue_.next_number();
+  blocker_.unblock(kv::Users::changed_error());
+  stop();
 }
 
 void CommandPipeline::enforce_permissions() {

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "frontend/blocking/blocker.hpp"
 #include "frontend/blocking/unconfirmed_pops.hpp"
@@ -43,7 +44,7 @@ class CommandPipeline {
 
   // Whether input must wait for a completion, a key or resume_input().
   [[nodiscard]] bool blocked() const {
-    return blocker_.active() || client_.is_paused() || replies_.blocks_input();
+    return blocker_.active() || client_.is_paused() || replies_.blocks_input() || awaits_refusals();
   }
   // Command processing pauses while the unsent output exceeds this many bytes.
   [[nodiscard]] std::size_t output_limit() const;
@@ -64,7 +65,16 @@ class CommandPipeline {
   // Chooses between a local handler, the open transaction and the replica.
   void route(const CommandCall& call, const LocalCommand* local);
   void run_local(const CommandCall& call, const LocalCommand& command);
+  // Turns a completion into the reply of its command.
+  void deliver(replica::Completion&& completion);
+  // Calls on_users_changed() if this node has applied a change since the last call.
+  void load_users();
+  // Whether requests in flight may be refused because their user has changed. New commands wait, so
+  // that they cannot overtake a command that is submitted again.
+  [[nodiscard]] bool awaits_refusals() const { return user_changed_ && queue_.pending_count() > 0; }
+  void resubmit_refused();
   void consume_script_traces(replica::Completion& completion);
+  void revoke_login();
   void enforce_permissions();
   void update_parser_limits();
 
@@ -73,6 +83,9 @@ class CommandPipeline {
   wire::RespParser parser_;
   std::size_t parser_limit_ = 0;  // the parser's max_request_bytes, or 0 before AUTH
   bool has_input_left_ = false;
+  std::uint64_t users_generation_ = 0;  // AccessControl::generation() as of on_users_changed()
+  bool user_changed_ = false;           // since the requests in flight were admitted
+  std::vector<std::uint64_t> refused_;  // request ids
 
   // Each component depends only on those declared before it.
   ReplyQueue queue_;

@@ -27,9 +27,11 @@ void Applier::run_slice(std::size_t max_entries) {
   const kv::StateMachine& state = context_.state;
   const auto slice = std::span(queue_).subspan(next_, std::min(max_entries, queue_.size() - next_));
   const std::uint64_t work_before = state.work();
+  const auto users = state.users();
   context_.outbox.reserve_replies(std::min(slice.size(), responder_.size()));
   for (std::size_t i = 0; i < slice.size(); ++i, ++next_) {
-    if (state.work() - work_before >= kMaxSliceWork || is_blocked()) break;
+    if (state.work() - work_before >= kMaxSliceWork || is_blocked() || state.users() != users)
+      break;
     if (i % kPrefetchGroup == 0) prefetch(slice.subspan(i));
     const raft::Entry& entry = slice[i];
     if (entry.index <= state.applied()) continue;  // a snapshot covered it

@@ -33,7 +33,8 @@ class Applier {
            context_.outbox.reply_bytes() >= context_.options.max_reply_bytes ||
            context_.options.apply_must_wait();
   }
-  // Applies up to `max_entries`. Stops early when blocked, or after a few milliseconds of work.
+  // Applies up to `max_entries`. Stops early when blocked, after a change to the users, or after a
+  // few milliseconds of work.
   void run_slice(std::size_t max_entries);
   // Extends the request timeouts while applying is blocked on a checkpoint. The wait is
   // backpressure, so it should not make requests fail.

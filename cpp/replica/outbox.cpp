@@ -40,7 +40,9 @@ void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
   if (origin.is_local()) {
     reply_bytes_ += bytes;
     complete(origin, Outcome::kReplied, index, std::move(result));
-  } else if (bytes <= kMaxForwardedReplyBytes) {
+  } else if (bytes <= kMaxForwardedReplyBytes && !kv::Users::is_changed_error(result)) {
+    // The follower takes the other replies from its own log. It has then applied the change to the
+    // user, and can check the request again.
     Bytes encoded;
     kv::encode(result, encoded);
     send(origin.node,

@@ -302,12 +302,13 @@ bool Replica::apply(Instant now) {
     return false;
   }
   const std::size_t slice = self.options.apply_batch_entries;
+  const auto users = self.state.users();
   do {
     // If a state hash comparison is due, try to apply all queued entries so that it can start.
     self.applier.run_slice(self.core.ready() && self.hash_check.is_due(now) ? SIZE_MAX : slice);
     self.compare_state_hashes();
     self.report_applied();  // may queue more entries
-  } while (!self.applier.empty() && !self.applier.is_blocked() &&
+  } while (!self.applier.empty() && !self.applier.is_blocked() && self.state.users() == users &&
            self.core.commit_index() > self.state.applied().plus(kMaxLagSlices * slice));
   return true;
 }

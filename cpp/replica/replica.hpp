@@ -56,7 +56,7 @@ struct Options {
   // the last checkpoint have used up their memory budget. The pause ends when a checkpoint starts.
   std::function<bool()> apply_must_wait = [] { return false; };
   // If true, a follower serves reads and forwards writes (--follower-mode proxy). Otherwise both
-  // complete with kNotLeader.
+  // complete with kNotLeader, except for kv::encode_applied_index().
   bool forward_to_leader = true;
   // How long a command waits for a leader before it completes with kNoLeader.
   Duration leader_wait = std::chrono::milliseconds(600);
@@ -226,7 +226,8 @@ class Replica {
   // Applies committed entries, normally at most Options::apply_batch_entries. It applies more if
   // this node is far behind the commit index or a state hash comparison is due. Call it after
   // starting the turn's I/O, so that entries are applied while the disk and the peers are working.
-  // Returns true if the driver must run another turn immediately.
+  // It stops after a change to the users, so that the driver can disconnect listeners that must not
+  // see later entries. Returns true if the driver must run another turn immediately.
   [[nodiscard]] bool apply(Instant now);
 
   // Returns the cluster's feature level (base/feature_level.hpp) as of the last applied entry.

@@ -6,6 +6,7 @@
 
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
+#include "kv/codec/request_format.hpp"
 
 namespace kvcluster::replica {
 namespace {
@@ -25,6 +26,12 @@ Router::Router(const Context& context, Sequencer& sequencer, FollowerReads& read
 Leadership Router::leader() const {
   return {context_.is_leader() ? context_.options.raft.self : context_.core.leader(),
           context_.core.term()};
+}
+
+// In every mode, a follower serves the read with which it catches up. That read returns no data.
+bool Router::is_for_leader_only(const Request& request) const {
+  return !context_.options.forward_to_leader &&
+         kv::peek_operation(request.encoded.view()) != kv::Operation::kAppliedIndex;
 }
 
 std::vector<Request> Router::route() {
@@ -116,7 +123,7 @@ void Router::defer_excess(std::vector<Request>& requests) {
 }
 
 void Router::route_as_follower(Request request) {
-  if (!request.origin.is_local() || !context_.options.forward_to_leader) {
+  if (!request.origin.is_local() || is_for_leader_only(request)) {
     return context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   }
   if (!request.is_write) return reads_.add(std::move(request));
@@ -142,7 +149,7 @@ void Router::send_fence_if_due() {
 // A leader also queues a request that a peer forwarded. If the leader returned the request to the
 // peer, the peer's next request could overtake it.
 void Router::retry(Request request) {
-  const bool redirects = leader().node != kNoNode && !context_.options.forward_to_leader;
+  const bool redirects = leader().node != kNoNode && is_for_leader_only(request);
   if (!context_.is_leader() && (!request.origin.is_local() || redirects)) {
     context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   } else if (forwarder_.size() >= context_.options.max_pending_requests) {

@@ -60,6 +60,7 @@ class Router {
 
  private:
   [[nodiscard]] Leadership leader() const;
+  [[nodiscard]] bool is_for_leader_only(const Request& request) const;
   [[nodiscard]] Forwarder::Connections hold_connections();
   [[nodiscard]] std::vector<Request> take_routable();
   void defer_excess(std::vector<Request>& requests);

@@ -366,7 +366,6 @@ bool Clients::evict_for(const std::string& remote) { return impl_->evict_for(rem
 
 void Clients::set_listener(std::unique_ptr<net::Listener> listener) {
   impl_->listener = std::move(listener);
-  impl_->context.access.mark_stale();
 }
 
 void Clients::stop_listening() { impl_->listener.reset(); }
@@ -472,7 +471,6 @@ std::size_t Clients::pending_replies() const {
 
 void Clients::close_all() {
   for (auto& [id, client] : impl_->clients) client->connection->close_after_flush();
-  impl_->context.access.mark_stale();  // the state may be replaced
 }
 
 const frontend::Context& Clients::context() const { return impl_->context; }

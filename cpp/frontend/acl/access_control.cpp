@@ -33,6 +33,7 @@ void AccessControl::refresh(const kv::StateMachine* state) {
     return user == nullptr || user->selectors != cached.second->selectors();
   });
   changed_ = true;
+  ++generation_;
 }
 
 void AccessControl::options_changed() {
@@ -67,16 +68,6 @@ bool AccessControl::check_password(BytesView name, BytesView password) const {
          });
 }
 
-bool AccessControl::has_same_credentials(const kv::UserMap& previous, BytesView name) const {
-  if (options_.unlock_default_user && name == kv::kDefaultUser) return true;
-  const auto before = previous.find(name);
-  const auto current = users_->find(name);
-  if (before == previous.end() || current == users_->end()) return false;
-  return before->second.enabled == current->second.enabled &&
-         before->second.any_password == current->second.any_password &&
-         before->second.passwords == current->second.passwords;
-}
-
 AccessControl::Permissions AccessControl::permissions_for(BytesView name) {
   const kv::User* const user = find(name);
   KV_CHECK(user != nullptr, "an authenticated user must exist");
@@ -87,8 +78,7 @@ AccessControl::Permissions AccessControl::permissions_for(BytesView name) {
                                                                            all_commands()))
                 .first;
   }
-  const bool unrestricted =
-      found->second->is_unrestricted() && name == kv::kDefaultUser && up_to_date_;
+  const bool unrestricted = found->second->is_unrestricted() && name == kv::kDefaultUser;
   return unrestricted ? nullptr : found->second;
 }
 

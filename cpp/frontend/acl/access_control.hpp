@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "base/bytes.hpp"
@@ -31,12 +32,12 @@ class AccessControl {
   // Returns true if the users have changed since the last call. The caller must then notify every
   // CommandPipeline.
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
+  // Increases whenever refresh() loads other users.
+  [[nodiscard]] std::uint64_t generation() const { return generation_; }
 
-  // Whether the ACL is known to be up to date. After a restart it may be stale, so requests that
-  // need the leader are delayed or rejected until this node has caught up once.
-  [[nodiscard]] bool is_up_to_date() const { return up_to_date_; }
-  void mark_up_to_date() { changed_ = !std::exchange(up_to_date_, true) || changed_; }
-  void mark_stale() { up_to_date_ = false; }
+  // Whether this node has failed to find a leader, and has applied nothing since.
+  [[nodiscard]] bool is_cut_off(Index applied) const { return cut_off_at_ == applied; }
+  void mark_cut_off(Index applied) { cut_off_at_ = applied; }
 
   // Returns the user with node-local overrides applied, or nullptr if there is no such user.
   [[nodiscard]] const kv::User* find(BytesView name) const;
@@ -45,12 +46,9 @@ class AccessControl {
   [[nodiscard]] bool check_password(BytesView name, BytesView password) const;
   // Returns true if new connections are logged in as the default user without a password.
   [[nodiscard]] bool allows_anonymous() const { return default_.enabled && default_.any_password; }
-  // Returns true if the user's passwords and enabled flag are the same as in `previous`.
-  [[nodiscard]] bool has_same_credentials(const kv::UserMap& previous, BytesView name) const;
 
-  // Returns nullptr for an unrestricted default user, provided that is_up_to_date() is true.
-  // Otherwise returns the same object until the user's permissions change. Requires: the user
-  // exists.
+  // Returns nullptr for an unrestricted default user. Otherwise returns the same object until the
+  // user's permissions change. Requires: the user exists.
   [[nodiscard]] Permissions permissions_for(BytesView name);
 
  private:
@@ -60,7 +58,8 @@ class AccessControl {
   std::shared_ptr<const kv::UserMap> users_;
   kv::User default_;
   std::map<Bytes, Permissions, std::less<>> permissions_;  // cache, by user name
-  bool up_to_date_ = true;
+  std::uint64_t generation_ = 0;
+  std::optional<Index> cut_off_at_;
   bool changed_ = false;
 };
 

@@ -2,31 +2,57 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "base/digest.hpp"
+#include "base/mutant.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/client_info.hpp"
 #include "frontend/local_limits.hpp"
-#include "frontend/routing.hpp"
 
 namespace kvcluster::frontend {
 namespace {
 
-// Returns true if the command can access data that is newer than this node's copy of the ACL.
-bool needs_up_to_date_acl(const CommandCall& call, const kv::Command& command) {
-  using enum kv::Command::Flag;
-  if (command.name == "watch" || command.name == "kv.watch") return true;
-  if (command.has(kNodeLocal)) return command.has(kAdmin) && command.group == "kvcluster";
-  const kv::StateMachine* const state = call.context.view.state();
-  const bool is_local_read = call.client.readonly && command.has(kReadonly) && state != nullptr &&
-                             call.client.min_index <= state->applied();
-  return !is_local_read;
+// Returns true for the commands that log in, reveal data or change the cluster without a request
+// that the state machine could refuse. Subscriptions and watches always catch up, in their
+// handlers.
+bool needs_current_users(const kv::Command& command, Args args) {
+  static constexpr BytesView kAdministrative[] = {
+      "acl|deluser", "acl|dryrun",        "acl|getuser",   "acl|list",       "acl|setuser",
+      "acl|users",   "kv.backup|begin",   "kv.backup|log", "kv.member|move", "kv.member|remove",
+      "kv.transfer", "kv.upgrade|finish", "monitor"};
+  if (command.name == "auth" || command.name == "hello") {
+    bool logs_in = std::ranges::any_of(
+        args, [](BytesView word) { return equals_ignoring_case(word, "auth"); });
+    if (mutated(Mutant::kLoginWithOldUsers)) logs_in = false;
+    return logs_in;
+  }
+  if (!command.has(kv::Command::kAdmin) && command.name != "acl") return false;
+  const Bytes name = kv::full_name(command, args.size() > 1 ? args[1] : BytesView());
+  return std::ranges::count(kAdministrative, name) > 0;
 }
 
-// Records the denial in the ACL log and sends the error reply.
-void deny(const CommandCall& call, const kv::AccessDenial& denial) {
-  const bool in_transaction = call.client.transaction.active();
+// Returns false if the command waits for CatchUp, or has failed because this node lags. A node
+// without a leader uses its own users, so that operators can still log in. It waits for a leader
+// once per outage, so that an election is not mistaken for one.
+bool await_current_users(const CommandCall& call) {
+  const kv::StateMachine* const state = call.context.view.state();
+  const bool has_leader = call.context.view.leader() != kNoNode;
+  AccessControl& access = call.context.access;
+  if (state == nullptr || (!has_leader && access.is_cut_off(state->applied()))) return true;
+  if (call.catch_up.start()) return false;
+  if (!call.catch_up.failed()) return true;
+  if (has_leader) {
+    call.replies.send(call.catch_up.error());
+  } else {
+    access.mark_cut_off(state->applied());
+  }
+  return !has_leader;
+}
+
+// Records the denial in the ACL log and returns the error.
+std::string deny(const CommandCall& call, const kv::AccessDenial& denial, bool in_transaction) {
   const bool is_command = denial.reason == kv::AccessDenial::Reason::kCommand;
   const bool is_channel = denial.reason == kv::AccessDenial::Reason::kChannel;
   const char* const object_type = is_channel ? "channel" : "key";
@@ -41,65 +67,48 @@ void deny(const CommandCall& call, const kv::AccessDenial& denial) {
        .user = call.client.user,
        .client = format_client_info(call.context, call.client.id).substr(0, kMaxLoggedNameBytes)},
       call.client.address);
-  const std::string text = denial_message(denial);
-  if (in_transaction && is_command && denial.object == "exec") {
-    return call.replies.send_error("EXECABORT Transaction discarded because of: " + text);
-  }
-  call.replies.send_error(text);
-}
-
-// Returns true if the command may run now. Otherwise sends an error or defers the command.
-bool check_permissions(const CommandCall& call, const kv::Command& command) {
-  // A stale ACL could grant revoked permissions, so defer the command until this node has caught up
-  // with the leader.
-  if (!call.context.access.is_up_to_date() && needs_up_to_date_acl(call, command) &&
-      !leader_error(call.context)) {
-    if (!call.catch_up.start()) call.replies.send(call.catch_up.error());
-    return false;
-  }
-  // The client may have logged in against a stale ACL, with a password that has since changed.
-  if (!command.has(kv::Command::kNoAuth) && !revalidate_login(call.context.access, call.client)) {
-    call.client.closing = true;
-    call.replies.send_error(
-        "NOAUTH the credentials changed while this node was offline. Authenticate again.");
-    return false;
-  }
-  if (call.client.permissions == nullptr) return true;
-  std::optional<kv::AccessDenial> denial;
-  const Status status = run_limited(call.context.view, [&](kv::Meter& meter) {
-    denial = check_command_access(*call.client.permissions, command, call.args, meter,
-                                  !call.client.transaction.active());
-  });
-  if (!status) {
-    call.replies.send_error(status.error().context);
-    return false;
-  }
-  if (denial) deny(call, *denial);
-  return !denial;
+  const bool is_exec = in_transaction && is_command && denial.object == "exec";
+  return (is_exec ? "EXECABORT Transaction discarded because of: " : "") + denial_message(denial);
 }
 
 }  // namespace
 
-void log_in_as_default(AccessControl& access, ClientState& client) {
-  client.authenticated = access.allows_anonymous();
-  client.permissions = access.permissions_for(kv::kDefaultUser);
-  if (client.authenticated && !access.is_up_to_date()) client.users_at_login = access.users();
+void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user) {
+  client.authenticated = true;
+  client.user = user;
+  client.permissions = access.permissions_for(user);
+  client.user_revision = access.find(user)->revision();
+  client.login_confirmed = false;
+  client.first_reply = queue.next_number();
 }
 
-bool revalidate_login(AccessControl& access, ClientState& client) {
-  if (client.users_at_login == nullptr) return true;
-  if (!access.has_same_credentials(*client.users_at_login, client.user)) return false;
-  if (access.is_up_to_date()) {
-    client.users_at_login = nullptr;
-    client.permissions = access.permissions_for(client.user);
-  }
-  return true;
+void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQueue& queue) {
+  log_in(access, client, queue, kv::kDefaultUser);
+  client.authenticated = access.allows_anonymous();
+}
+
+std::optional<std::string> permission_error(const CommandCall& call, const kv::Command& command,
+                                            bool in_transaction) {
+  if (call.client.permissions == nullptr) return std::nullopt;
+  std::optional<kv::AccessDenial> denial;
+  const Status status = run_limited(call.context.view, [&](kv::Meter& meter) {
+    denial =
+        check_command_access(*call.client.permissions, command, call.args, meter, !in_transaction);
+  });
+  if (!status) return status.error().context;
+  return denial ? std::optional(deny(call, *denial, in_transaction)) : std::nullopt;
 }
 
 bool authorize(const CommandCall& call, const kv::Command& command) {
-  if (!command.accepts_arity(call.args.size()) || check_permissions(call, command)) return true;
+  if (!command.accepts_arity(call.args.size())) return true;
   Transaction& transaction = call.client.transaction;
-  if (call.catch_up.pending() || !transaction.active()) return false;
+  const auto error = permission_error(call, command, transaction.active());
+  if (!error) {
+    return !command.has(kv::Command::kNodeLocal) || transaction.active() ||
+           !needs_current_users(command, call.args) || await_current_users(call);
+  }
+  call.replies.send_error(*error);
+  if (!transaction.active()) return false;
   // A rejected command makes the open transaction fail at EXEC. A rejected EXEC discards it.
   transaction.mark_failed();
   if (command.name == "exec" || is_exec_in_session(call.args)) transaction = {};

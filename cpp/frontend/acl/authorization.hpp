@@ -1,21 +1,32 @@
-// Checks a connection's commands against this node's copy of the ACL. The copy may be stale after a
-// restart, so a command that needs the leader first waits until this node has caught up (see
-// catch_up.hpp).
+// Checks a connection's commands against this node's copy of the users, which may be out of date.
+// A revocation nevertheless holds as soon as it is acknowledged:
+//
+// - A request carries a kv::AclCheck, so the state machine refuses it if its user has changed.
+//   CommandPipeline then checks the command against the changed user, and submits it again.
+// - A command that grants access without a request, such as AUTH or SUBSCRIBE, first waits for
+//   CatchUp. It is checked again when it is parsed again.
 #pragma once
 
 #include <optional>
+#include <string>
 
 #include "frontend/commands/local_commands.hpp"
 
 namespace kvcluster::frontend {
 
-void log_in_as_default(AccessControl& access, ClientState& client);
-
-// Returns false if the client logged in against stale users and its credentials have since changed.
-[[nodiscard]] bool revalidate_login(AccessControl& access, ClientState& client);
+// Starts an unconfirmed login. Requires: the user exists.
+void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user);
+// The client is authenticated only if the default user needs no password.
+void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQueue& queue);
 
 // Returns false if the command was rejected or waits for CatchUp.
 [[nodiscard]] bool authorize(const CommandCall& call, const kv::Command& command);
+
+// Returns the error if the user may not run the command, and records it in the ACL log.
+// Requires: command.accepts_arity(call.args.size()).
+[[nodiscard]] std::optional<std::string> permission_error(const CommandCall& call,
+                                                          const kv::Command& command,
+                                                          bool in_transaction);
 
 // For a KV.ONCE command, returns a session id that is private to `user` and replaces the id that
 // the client sent. Returns nullopt if no replacement is needed. A session stores its last reply, so

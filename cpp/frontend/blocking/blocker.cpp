@@ -75,13 +75,12 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   }
   command.deadline = deadline_after(context_.view.now(), *info.block_ms);
   context_.key_waits.add(client_.id, std::move(keys), command.deadline);
-  const bool needs_probe = info.is_write && command.step == Step::kReading;
-  context_.batch.begin().append(needs_probe ? command.local_read : command.request);
-  command.id = replies_.submit(needs_probe ? Mode::kRead : mode,
-                               {.kind = ReplyKind::kBlocking,
-                                .hash_slot = redirect_slot(context_, info.key),
-                                .returns_pop = info.returns_pop,
-                                .expected_values = info.max_reply_values});
+  command.id =
+      replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
+                                             .hash_slot = redirect_slot(context_, info.key),
+                                             .is_write = info.is_write,
+                                             .returns_pop = info.returns_pop,
+                                             .expected_values = info.max_reply_values});
   blocked_ = std::move(command);
 }
 
@@ -91,17 +90,40 @@ void Blocker::start(const ReplicaWait& wait) {
   command.submitted_at = client_.last_used;
   command.deadline = deadline_after(context_.view.now(), wait.timeout_ms);
   context_.key_waits.add(client_.id, {}, command.deadline);
-  kv::encode_applied_index(context_.batch.begin());
-  command.id = replies_.submit(Mode::kRead, {.kind = ReplyKind::kBlocking});
+  command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking});
+}
+
+Mode Blocker::encode_step(const BlockedCommand& command) {
+  Bytes& out = replies_.begin_request();
+  if (command.replica_wait) {
+    kv::encode_applied_index(out);
+    return Mode::kRead;
+  }
+  const bool is_probe = command.is_write && command.step == Step::kReading;
+  out.append(is_probe ? command.local_read : command.request);
+  if (command.is_local) return Mode::kLocalRead;
+  return command.step == Step::kWriting ? Mode::kWrite : Mode::kRead;
+}
+
+void Blocker::submit_step() {
+  blocked_->submitted_at = context_.view.now();
+  const Mode mode = encode_step(*blocked_);
+  context_.batch.commit(blocked_->id, client_.id, mode,
+                        blocked_->is_local ? client_.min_index : Index{});
+}
+
+void Blocker::resubmit() {
+  const std::optional<kv::Reply> reason = blocked_->unblock_reply;
+  if (reason && reason->is_error()) return complete(*reason, Index{});
+  if (client_.closing) return complete(kv::Users::changed_error(), Index{});
+  submit_step();
 }
 
 void Blocker::on_deadline() {
   const bool polls = blocked_ && blocked_->replica_wait && blocked_->step == Step::kParked;
   if (!polls) return unblock(kv::Reply::nil());
   blocked_->step = Step::kReading;
-  blocked_->submitted_at = context_.view.now();
-  kv::encode_applied_index(context_.batch.begin());
-  context_.batch.commit(blocked_->id, client_.id, Mode::kRead);
+  submit_step();
 }
 
 void Blocker::complete_poll(const kv::Reply& reply) {
@@ -180,10 +202,8 @@ bool Blocker::retry(bool may_take) {
 
 void Blocker::propose() {
   blocked_->step = Step::kWriting;
-  blocked_->submitted_at = context_.view.now();
   ++context_.counters.writes;
-  context_.batch.begin().append(blocked_->request);
-  context_.batch.commit(blocked_->id, client_.id, Mode::kWrite, Index{});
+  submit_step();
 }
 
 void Blocker::unblock(const kv::Reply& reply) {

@@ -61,6 +61,8 @@ class Blocker {
   void on_deadline();
   // Handles the result of the request in flight.
   void complete(const kv::Reply& reply, Index index);
+  // Repeats the request in flight, which was refused because the user had changed.
+  void resubmit();
   // Called when an awaited key has changed. `may_take` allows this client to consume an element.
   // Returns true if the client has claimed one. See KeyWaits::serve().
   bool retry(bool may_take = true);
@@ -70,6 +72,9 @@ class Blocker {
   void enforce_permissions();
 
   [[nodiscard]] bool active() const { return blocked_.has_value(); }
+  [[nodiscard]] bool is_parked() const {
+    return blocked_ && blocked_->step == BlockedCommand::Step::kParked;
+  }
   [[nodiscard]] bool needs_quorum() const { return blocked_ && !blocked_->is_local; }
   [[nodiscard]] bool may_write() const { return blocked_ && blocked_->is_write; }
   [[nodiscard]] bool is_writing() const {
@@ -85,6 +90,9 @@ class Blocker {
   void complete_poll(const kv::Reply& reply);
   [[nodiscard]] Copies copies() const;
   void propose();
+  // Opens the request of the current step in Context::batch, and returns its mode.
+  [[nodiscard]] Mode encode_step(const BlockedCommand& command);
+  void submit_step();
   void finish(const kv::Reply& reply);
 
   Context& context_;

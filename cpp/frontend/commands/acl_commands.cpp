@@ -35,13 +35,6 @@ bool is_category(BytesView name) {
                              [name](BytesView known) { return equals_ignoring_case(name, known); });
 }
 
-// Returns false if the command must first wait for this node to catch up.
-bool ensure_current_users(const CommandCall& call) {
-  if (call.catch_up.start_if_stale()) return false;
-  call.context.access.refresh(call.context.view.state());
-  return true;
-}
-
 Reply names_reply(const std::vector<Bytes>& names) {
   std::vector<Reply> replies;
   replies.reserve(names.size());
@@ -52,7 +45,6 @@ Reply names_reply(const std::vector<Bytes>& names) {
 // --- Listing users ---
 
 HandlerResult acl_list(const CommandCall& call) {
-  if (!ensure_current_users(call)) return Reply::nil();
   const AccessControl& access = call.context.access;
   std::vector<Bytes> lines;
   for (const auto& [name, user] : *access.users()) {
@@ -62,7 +54,6 @@ HandlerResult acl_list(const CommandCall& call) {
 }
 
 HandlerResult acl_users(const CommandCall& call) {
-  if (!ensure_current_users(call)) return Reply::nil();
   std::vector<Bytes> names;
   for (const auto& [name, user] : *call.context.access.users()) names.push_back(name);
   return names_reply(names);
@@ -75,7 +66,6 @@ std::vector<std::pair<Reply, Reply>> selector_fields(const kv::Selector& selecto
 }
 
 HandlerResult acl_getuser(const CommandCall& call) {
-  if (!ensure_current_users(call)) return Reply::nil();
   const kv::User* const user = call.context.access.find(call.args[2]);
   if (user == nullptr) return Reply::nil();
   std::vector<Bytes> flags = {user->enabled ? "on" : "off"};
@@ -152,7 +142,6 @@ HandlerResult acl_setuser(const CommandCall& call) {
   std::size_t bytes = 0;
   for (const BytesView word : call.args.subspan(2)) bytes += word.size() + 1;
   if (bytes > kv::Users::kMaxBytes) return kv::Users::too_large_error();
-  if (!ensure_current_users(call)) return Reply::nil();
   auto rules = kv::join_selectors(call.args.subspan(3));
   if (!rules) return Reply::error(rules.error().context);
   const kv::UserMap& users = *call.context.access.users();
@@ -214,7 +203,6 @@ HandlerResult acl_cat(const CommandCall& call) {
 }
 
 HandlerResult acl_dryrun(const CommandCall& call) {
-  if (!ensure_current_users(call)) return Reply::nil();
   AccessControl& access = call.context.access;
   if (access.find(call.args[2]) == nullptr) {
     return Reply::error(

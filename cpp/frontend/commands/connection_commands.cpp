@@ -23,17 +23,10 @@ constexpr const char* kWrongPass = "WRONGPASS invalid username-password pair or 
 // occupies a connection slot for the whole pause even if the client disconnects.
 constexpr auto kWrongPasswordPause = std::chrono::seconds(1);
 
-// Returns false if authentication failed, or must be retried after this node has caught up.
 bool authenticate(const CommandCall& call, BytesView user, BytesView password) {
-  AccessControl& access = call.context.access;
-  access.refresh(call.context.view.state());
-  const bool valid = access.check_password(user, password);
-  if ((!valid || !access.is_up_to_date()) && call.catch_up.start_if_stale()) return false;
-  if (valid) {
-    call.client.authenticated = true;
-    call.client.user = user;
-    call.client.permissions = access.permissions_for(user);
-    call.client.users_at_login = access.is_up_to_date() ? nullptr : access.users();
+  if (call.context.access.check_password(user, password)) {
+    log_in(call.context.access, call.client, call.replies.queue(), user);
+    call.client.login_confirmed = call.catch_up.succeeded();
     return true;
   }
   constexpr std::size_t kMaxNameBytes = 128;
@@ -167,7 +160,7 @@ Reply run_reset(const CommandCall& call) {
   client.last_used = old.last_used;
   client.library_name = old.library_name;
   client.library_version = old.library_version;
-  log_in_as_default(call.context.access, client);
+  log_in_as_default(call.context.access, client, call.replies.queue());
   return Reply::simple("RESET");
 }
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/codec.hpp"
 #include "frontend/acl/authorization.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/routing.hpp"
@@ -12,6 +13,10 @@
 
 namespace kvcluster::frontend {
 namespace {
+
+// A request is saved for resubmit_data_command() only up to this size, because that doubles its
+// memory.
+constexpr std::size_t kMaxSavedRequestBytes = std::size_t{64} << 10U;
 
 Mode mode_of(const ClientState& client, const kv::RequestInfo& info) {
   if (info.is_write) return Mode::kWrite;
@@ -37,6 +42,17 @@ std::size_t estimate_values(const CommandCall& call, const kv::RequestInfo& info
              : info.max_reply_values;
 }
 
+// The filter captures the permissions, because AUTH may switch the user before the reply arrives.
+void filter_key_listing(const CommandCall& call, std::uint64_t id) {
+  if (call.client.permissions == nullptr) return;
+  if (!equals_ignoring_case(call.args[0], "keys") && !equals_ignoring_case(call.args[0], "scan"))
+    return;
+  call.replies.transform(
+      id, [&view = call.context.view, permissions = call.client.permissions](kv::Reply reply) {
+        return filter_keys(view, *permissions, std::move(reply));
+      });
+}
+
 }  // namespace
 
 void submit_data_command(const CommandCall& call, Blocker& blocker) {
@@ -45,7 +61,10 @@ void submit_data_command(const CommandCall& call, Blocker& blocker) {
   if (!accepts_commands(context.view.phase()) && kv::is_data_command(args[0])) {
     return call.replies.send_error(*not_serving_error(context.view));
   }
-  Bytes& buffer = context.batch.begin();
+  // Reads fail too, so that the burst ends even if the client never stops sending.
+  if (const auto& error = call.replies.loading_error(); error && kv::is_data_command(args[0]))
+    return call.replies.send_error(*error);
+  Bytes& buffer = call.replies.begin_request();
   const std::size_t begin = buffer.size();
   const auto info = kv::encode_blocking_request(args, context.options.limits, buffer,
                                                 caller_of(context, call.client));
@@ -67,29 +86,62 @@ void submit_data_command(const CommandCall& call, Blocker& blocker) {
     context.batch.abandon();
     return blocker.start(args, std::move(request), *info, mode);
   }
+  std::size_t saved_bytes = 0;
+  for (const BytesView arg : args) saved_bytes += 1 + arg.size();
+  if (saved_bytes > kMaxSavedRequestBytes) saved_bytes = 0;
   const std::uint64_t id = call.replies.submit(
       mode, {.kind = info->publishes ? ReplyKind::kPublish : ReplyKind::kPlain,
              .hash_slot = slot,
+             .database = call.client.database,
              .returns_pop = info->returns_pop,
              .in_window = info->is_scripting,
              .receivers = info->publishes ? count_receivers(context, args.last(3)) : 0,
-             .expected_values = estimate_values(call, *info)});
-  if (call.client.permissions == nullptr) return;
-  if (equals_ignoring_case(args[0], "keys") || equals_ignoring_case(args[0], "scan")) {
-    // Capture the current permissions: AUTH may switch the user before the reply arrives.
-    call.replies.transform(
-        id, [&view = context.view, permissions = call.client.permissions](kv::Reply reply) {
-          return filter_keys(view, *permissions, std::move(reply));
-        });
+             .expected_values = estimate_values(call, *info),
+             .request_bytes = saved_bytes});
+  filter_key_listing(call, id);
+  if (saved_bytes == 0) return;
+  append_at_most(call.replies.queue().saved_command(id, kReplyNumberMask),
+                 saved_bytes + args.size() * kMaxVarintBytes, [args](auto encoder) {
+                   for (const BytesView arg : args) encoder.bytes(arg);
+                 });
+}
+
+std::vector<BytesView> decode_saved_command(BytesView saved) {
+  std::vector<BytesView> args;
+  for (Decoder in(saved); in.remaining() > 0;) args.push_back(in.bytes());
+  return args;
+}
+
+std::optional<std::string> resubmit_data_command(const CommandCall& call, std::uint64_t id) {
+  const kv::Command& command = *kv::find_data_command(call.args[0]);
+  if (auto error = permission_error(call, command, /*in_transaction=*/false)) return error;
+  const ReplyQueue::PendingReply& waiting = *call.replies.queue().find(id, kReplyNumberMask);
+  kv::Caller caller = caller_of(call.context, call.client);
+  caller.database = waiting.database;
+  caller.tracks_reads = call.client.tracking_enabled;  // CLIENT CACHING has expired by now
+  replica::RequestBatch& batch = call.context.batch;
+  const auto info = kv::encode_blocking_request(call.args, call.context.options.limits,
+                                                call.replies.begin_request(), caller);
+  if (!info) {
+    batch.abandon();
+    return info.error().context;
   }
+  if (waiting.is_linearizable) {
+    batch.commit(id, call.client.id, info->is_write ? Mode::kWrite : Mode::kRead);
+  } else {
+    batch.commit(id, call.client.id, Mode::kLocalRead, call.client.min_index);
+  }
+  filter_key_listing(call, id);
+  return std::nullopt;
 }
 
 void submit_log_request(const CommandCall& call, const LogRequest& request) {
+  if (const auto& error = call.replies.loading_error()) return call.replies.send_error(*error);
   if (const auto error = leader_error(call.context)) return call.replies.send_error(*error);
   const auto info = kv::inspect_request(request.encoded);
   if (!info) return call.replies.send_error("ERR " + info.error().context);
   replica::RequestBatch& batch = call.context.batch;
-  batch.begin().append(request.encoded);
+  call.replies.begin_request().append(request.encoded);
   if (call.context.view.is_leader()) {
     call.replies.submit(Mode::kWrite, {.pauses_input = true});
     return;

@@ -103,8 +103,9 @@ void run_exec(const CommandCall& call) {
     call.client.database = transaction.selected().value_or(call.client.database);
     return call.replies.send(merge_replies(kv::Reply::array({}), transaction.take_local_replies()));
   }
+  if (const auto& error = call.replies.loading_error()) return call.replies.send_error(*error);
   if (const auto error = leader_error(call.context)) return call.replies.send_error(*error);
-  Bytes& buffer = call.context.batch.begin();
+  Bytes& buffer = call.replies.begin_request();
   const kv::Limits& limits = call.context.options.limits;
   const auto info =
       in_session ? kv::encode_transaction_once(call.args[1], call.args[2], transaction.watched(),
@@ -137,7 +138,7 @@ void run_watch(const CommandCall& call) {
   const Args keys = call.args.subspan(1);
   const std::uint16_t slot = redirect_slot(call.context, keys.front());
   if (const auto error = leader_error(call.context, slot)) return call.replies.send_error(*error);
-  kv::encode_revisions(keys, call.context.batch.begin(), call.client.database);
+  kv::encode_revisions(keys, call.replies.begin_request(), call.client.database);
   const std::uint64_t id =
       call.replies.submit(Mode::kRead, {.hash_slot = slot, .pauses_input = true});
   std::vector<Bytes> copies(keys.begin(), keys.end());

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/mutant.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/presence/presence.hpp"
 #include "frontend/reply/client_errors.hpp"
@@ -41,7 +42,9 @@ void run_subscribe(const CommandCall& call) {
   const ChannelKind kind = kind_of_command(command);
   if (const auto error = not_serving_error(call.context.view))
     return call.replies.send_error(*error);
-  if (call.catch_up.start()) return;
+  bool catches_up = true;
+  if (mutated(Mutant::kSubscribeBeforeCatchUp)) catches_up = call.context.view.is_leader();
+  if (catches_up && call.catch_up.start()) return;
   if (call.catch_up.failed()) return call.replies.send(call.catch_up.error());
   const kv::StateMachine* const state = call.context.view.state();
   hold_replies_for_peers(call);

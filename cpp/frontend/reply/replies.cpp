@@ -2,7 +2,9 @@
 
 #include <utility>
 
+#include "base/mutant.hpp"
 #include "frontend/reply/client_errors.hpp"
+#include "kv/codec/request_format.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -11,6 +13,11 @@ namespace {
 // keeps unexpectedly large replies below the limit that closes a connection (server/clients.cpp).
 constexpr std::size_t kEstimateDecay = 16;
 constexpr std::size_t kMinValueBytes = Replies::kDefaultValueBytes / 3;
+
+// The command that waited for CatchUp decides whether to send its error.
+bool is_visible(const ReplyQueue::PendingReply& waiting) {
+  return !waiting.is_silent && waiting.kind != ReplyKind::kCatchUp;
+}
 
 }  // namespace
 
@@ -21,8 +28,21 @@ void Replies::send(const kv::Reply& reply) {
 }
 
 void Replies::send_error(BytesView text) {
-  recorder_.record_failure(text);
-  if (!is_silent()) wire::encode_error(text, queue_.add_ready());
+  Bytes error(text);
+  if (!is_silent()) check_loading(error, /*is_write=*/false);
+  recorder_.record_failure(error);
+  if (!is_silent()) wire::encode_error(error, queue_.add_ready());
+}
+
+Bytes& Replies::begin_request() {
+  Bytes& buffer = context_.batch.begin();
+  const bool is_default = client_.user == kv::kDefaultUser;
+  if (is_default && context_.options.unlock_default_user) return buffer;
+  kv::encode(kv::AclCheck{.user = is_default ? BytesView() : BytesView(client_.user),
+                          .revision = client_.user_revision,
+                          .with_credentials = !client_.login_confirmed},
+             buffer);
+  return buffer;
 }
 
 std::uint64_t Replies::reserve(const ReplyQueue::PendingReply& waiting) {
@@ -48,7 +68,6 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   switch (mode) {
     case Mode::kWrite:
       waiting.is_write = true;
-      ++writes_in_burst_;
       ++context_.counters.writes;
       break;
     case Mode::kRead:
@@ -58,6 +77,8 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
       ++context_.counters.local_reads;
       break;
   }
+  if (waiting.is_write) ++writes_in_burst_;
+  waiting.is_linearizable = mode != Mode::kLocalRead;
   waiting.request_bytes += context_.batch.request_bytes();
   const std::uint64_t id = defer(waiting);
   // A later command may read the value that this one writes.
@@ -69,7 +90,7 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
 
 void Replies::transform(std::uint64_t id, Transform function) {
   queue_.pending_at(queue_.full_number(id, kReplyNumberMask))->kind = ReplyKind::kTransformed;
-  transforms_.emplace(id, std::move(function));
+  transforms_.insert_or_assign(id, std::move(function));
 }
 
 kv::Reply Replies::resolve(replica::Completion&& completion,
@@ -86,6 +107,11 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
           ? std::move(completion.reply)
           : adapt_error(completion_reply(context_.view, std::move(completion), waiting.hash_slot),
                         waiting);
+  // A read returns LOADING on a node that needs repair. From a write, it is a script's own error.
+  if (auto* const error = std::get_if<kv::ErrorReply>(&reply.value);
+      error != nullptr && replied && !waiting.is_write && is_visible(waiting)) {
+    check_loading(error->text, /*is_write=*/false);
+  }
   if (waiting.kind == ReplyKind::kTransformed) {
     reply = transforms_.extract(id).mapped()(std::move(reply));
   } else if (waiting.kind == ReplyKind::kPublish && !reply.is_error()) {
@@ -94,14 +120,32 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
   return reply;
 }
 
-// On LOADING, clients resend their whole pipeline, including writes that were already applied. The
-// error is therefore rewritten only if that cannot repeat a write. Cluster clients understand the
-// original errors.
-kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) const {
-  const bool has_other_writes = is_throttled_ || writes_in_burst_ > (waiting.is_write ? 1 : 0);
+// Cluster clients understand the original errors.
+kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) {
   const bool redirects = context_.options.follower_mode == settings::FollowerMode::kRedirect;
-  if (client_.understands_kv_errors || has_other_writes || redirects) return error;
-  return as_loading(std::move(error));
+  if (!client_.understands_kv_errors && !redirects && may_resend_burst(waiting.is_write))
+    error = as_loading(std::move(error));
+  auto* const line = std::get_if<kv::ErrorReply>(&error.value);
+  if (line != nullptr && is_visible(waiting)) check_loading(line->text, waiting.is_write);
+  return error;
+}
+
+// Every error passes through here before it is sent.
+void Replies::check_loading(Bytes& error, bool is_write) {
+  constexpr BytesView kLoading = "LOADING ";
+  if (!error.starts_with(kLoading)) return;
+  if (!may_resend_burst(is_write)) {
+    error.replace(0, kLoading.size(), "TRYAGAIN ");
+    return;
+  }
+  writes_in_burst_ = 0;
+  loading_error_ = error;
+  if (mutated(Mutant::kLoadingBeforeWrite)) loading_error_.reset();
+}
+
+bool Replies::may_resend_burst(bool is_write) const {
+  if (mutated(Mutant::kLoadingAfterWrite)) return true;
+  return !is_throttled_ && writes_in_burst_ <= (is_write ? 1 : 0);
 }
 
 void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,

@@ -1,9 +1,16 @@
 // Submits the requests of one connection, encodes its replies, and bounds the memory of both.
+//
+// On LOADING, client libraries resend their whole pipeline. The protocol does not mark the end of a
+// pipeline, so the node uses the *burst*: the commands between two moments at which the connection
+// has no partial command, open transaction, pending reply or unsent output.
+// Invariant: a burst does not contain both a LOADING error and a write that may be applied.
 #pragma once
 
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <optional>
+#include <string>
 
 #include "frontend/context.hpp"
 #include "frontend/reply/reply_queue.hpp"
@@ -31,6 +38,8 @@ class Replies {
   std::uint64_t reserve(const ReplyQueue::PendingReply& waiting);
   // Like reserve(), but also accounts for the request's memory and applies the connection's modes.
   std::uint64_t defer(ReplyQueue::PendingReply waiting);
+  // Opens a request in Context::batch, with the kv::AclCheck of the connection's user.
+  [[nodiscard]] Bytes& begin_request();
   // Adds the request that was just encoded to Context::batch, and reserves a slot and memory for
   // its reply. `waiting.request_bytes` is additional memory to account for until the reply arrives.
   // Returns the request id.
@@ -40,16 +49,19 @@ class Replies {
   // Converts a completion into the reply for this client.
   [[nodiscard]] kv::Reply resolve(replica::Completion&& completion,
                                   const ReplyQueue::PendingReply& waiting);
-  // Turns a retryable error into LOADING if the client can safely resend its pipeline.
-  [[nodiscard]] kv::Reply adapt_error(kv::Reply error,
-                                      const ReplyQueue::PendingReply& waiting) const;
+  // Turns a retryable error into LOADING if the client can safely resend its pipeline, and LOADING
+  // into TRYAGAIN if it cannot.
+  [[nodiscard]] kv::Reply adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting);
   // Fills the slot of request `id` and releases its memory.
   void deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting, const kv::Reply& reply);
 
   void expect_value(std::size_t bytes) { value_bytes_ = std::max(value_bytes_, bytes); }
-  // Starts a burst: a sequence of pipelined commands that lasts until all input has been parsed and
-  // every command has its reply.
-  void begin_burst() { writes_in_burst_ = 0; }
+  void begin_burst() {
+    writes_in_burst_ = 0;
+    loading_error_.reset();
+  }
+  // The LOADING error of this burst. The caller must send it instead of submitting a write.
+  [[nodiscard]] const std::optional<std::string>& loading_error() const { return loading_error_; }
   void end_input(bool has_more) { is_throttled_ = has_more && (is_full() || window_.is_full()); }
   // Whether received commands are waiting for capacity.
   [[nodiscard]] bool is_throttled() const { return is_throttled_; }
@@ -65,6 +77,9 @@ class Replies {
 
  private:
   [[nodiscard]] bool is_silent() const { return client_.reply_mode != ReplyMode::kOn; }
+  // `is_write` describes the command that failed.
+  [[nodiscard]] bool may_resend_burst(bool is_write) const;
+  void check_loading(Bytes& error, bool is_write);
   [[nodiscard]] bool is_full() const {
     // Writers that outpace the log are throttled before they would be evicted for their memory.
     constexpr std::size_t kMinWindowBytes = 16U << 10U;
@@ -87,6 +102,7 @@ class Replies {
   std::size_t reserved_bytes_ = 0;                 // request_bytes_ plus estimated replies
   std::size_t value_bytes_ = kDefaultValueBytes;   // decaying maximum of recent value sizes
   std::size_t writes_in_burst_ = 0;
+  std::optional<std::string> loading_error_;
   bool is_throttled_ = false;
   bool is_paused_ = false;  // the next command depends on a pending reply
 };

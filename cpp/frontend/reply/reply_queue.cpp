@@ -60,6 +60,7 @@ void ReplyQueue::add_message(const net::SharedOutput& message) {
 std::uint64_t ReplyQueue::add_pending(const PendingReply& waiting) {
   const std::uint64_t number = tail_;
   add().waiting = waiting;
+  ++pending_count_;
   return number;
 }
 
@@ -77,6 +78,8 @@ Bytes& ReplyQueue::fill(std::uint64_t number, std::uint64_t mask) {
   Slot& found = slot_at(full);
   KV_CHECK(!found.ready, "reply slot is already filled");
   found.ready = true;
+  found.reply.clear();
+  --pending_count_;
   if (full == head_ && full < discard_from_) return out_.tail();
   open_ = &found;
   return found.reply;

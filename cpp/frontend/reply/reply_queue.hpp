@@ -11,6 +11,7 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
+#include "kv/database.hpp"
 #include "net/output_buffer.hpp"
 #include "wire/resp_encoder.hpp"
 
@@ -41,7 +42,9 @@ class ReplyQueue {
     // The protocol version when the command arrived. HELLO may change it before the reply.
     wire::RespVersion version = wire::RespVersion::kResp2;
     std::uint16_t hash_slot = 0;
-    bool is_write = false;
+    kv::Database database = 0;  // of a saved command
+    bool is_write = false;      // may change data, now or when it is unblocked
+    bool is_linearizable = false;
     bool returns_pop = false;   // the pop is undone unless its delivery is confirmed
     bool in_window = false;     // counted by ScriptWindow
     bool is_silent = false;     // CLIENT REPLY
@@ -60,6 +63,7 @@ class ReplyQueue {
   [[nodiscard]] bool empty() const { return head_ == tail_; }
   // The number of replies that are pending or queued after a pending one.
   [[nodiscard]] std::size_t size() const { return static_cast<std::size_t>(tail_ - head_); }
+  [[nodiscard]] std::size_t pending_count() const { return pending_count_; }
   // The numbers of the next slot and of the first unsent reply.
   [[nodiscard]] std::uint64_t next_number() const { return tail_; }
   [[nodiscard]] std::uint64_t first_unsent() const { return std::min(head_, discard_from_); }
@@ -102,6 +106,10 @@ class ReplyQueue {
   [[nodiscard]] std::uint64_t full_number(std::uint64_t number, std::uint64_t mask) const {
     return head_ + ((number - head_) & mask);
   }
+  // Returns a buffer that lasts until the slot is filled. Requires: as for fill().
+  [[nodiscard]] Bytes& saved_command(std::uint64_t number, std::uint64_t mask) {
+    return slot_at(full_number(number, mask)).reply;
+  }
   // Returns the slot's buffer. Write the reply to it, then call flush_ready().
   // Requires: find() succeeds for the same arguments.
   [[nodiscard]] Bytes& fill(std::uint64_t number, std::uint64_t mask);
@@ -116,7 +124,7 @@ class ReplyQueue {
   struct Slot {
     PendingReply waiting;
     bool ready = false;
-    Bytes reply;
+    Bytes reply;                // saved_command() while the slot is pending
     net::SharedOutput message;  // instead of a reply
   };
   Slot& slot_at(std::uint64_t number) { return ring_[number & (ring_.size() - 1)]; }
@@ -133,6 +141,7 @@ class ReplyQueue {
   std::uint64_t tail_ = 0;
   std::uint64_t discard_from_ = UINT64_MAX;
   std::uint64_t message_fence_ = 0;
+  std::size_t pending_count_ = 0;
   std::size_t held_bytes_ = 0;
   std::size_t referenced_bytes_ = 0;
   Slot* open_ = nullptr;  // slot not yet counted in held_bytes_

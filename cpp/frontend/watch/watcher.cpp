@@ -110,17 +110,12 @@ void run_kv_watch(const CommandCall& call) {
     return call.replies.send_error(fmt::format("ERR a connection can watch at most {} prefixes",
                                                KeyWatches::kMaxPerConnection));
   }
+  if (call.catch_up.start()) return;
+  if (call.catch_up.failed()) return call.replies.send(call.catch_up.error());
   const Index from =
       requested ? Index(static_cast<std::uint64_t>(*requested)) : ring->last().next();
   if (from < ring->oldest()) return call.replies.send_error(compacted_error(from, ring->oldest()));
   if (from > ring->last().next()) {
-    // Either this node lags or the revision does not exist. A linearizable read decides.
-    if (call.catch_up.start()) return;
-    if (!call.catch_up.succeeded()) {
-      return call.replies.send_error(
-          fmt::format("TRYAGAIN this node has not reached revision {}: it is at {}", from.value(),
-                      ring->last().value()));
-    }
     return call.replies.send_error(
         fmt::format("ERR revision {} is in the future: the cluster is at {}. Read the keys again, "
                     "then watch from the current revision.",

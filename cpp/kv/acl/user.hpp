@@ -3,6 +3,7 @@
 // the user.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <map>
 #include <optional>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/ids.hpp"
 #include "base/result.hpp"
 
 namespace kvcluster::kv {
@@ -51,7 +53,14 @@ struct User {
   std::vector<Bytes> passwords;  // SHA-256, as 64 hexadecimal digits
   // The root selector, followed by those given in parentheses.
   std::vector<Selector> selectors = {Selector{}};
+  // The log indexes of the user's creation and latest changes, or 0 for none.
+  Index created_at{};
+  Index selectors_changed_at{};
+  Index credentials_changed_at{};  // `enabled`, `any_password` or `passwords`
 
+  [[nodiscard]] Index revision() const {
+    return std::max({created_at, selectors_changed_at, credentials_changed_at});
+  }
   friend bool operator==(const User&, const User&) = default;
 };
 

@@ -6,12 +6,22 @@
 #include <utility>
 #include <vector>
 
+#include "base/integer.hpp"
+
 namespace kvcluster::kv {
 namespace {
 
+constexpr BytesView kUserChanged =
+    "NOPERM the user was changed or deleted while this command was in progress. The command was "
+    "not applied.";
+
 Bytes serialize_users(const UserMap& users) {
   Bytes text;
-  for (const auto& [name, user] : users) text += fmt::format("user {} {}\n", name, describe(user));
+  for (const auto& [name, user] : users) {
+    text += fmt::format("user {} {} {} {} {}\n", name, user.created_at.value(),
+                        user.selectors_changed_at.value(), user.credentials_changed_at.value(),
+                        describe(user));
+  }
   return text;
 }
 
@@ -41,15 +51,31 @@ bool Users::replace(UserMap users) {
   return true;
 }
 
-Reply Users::set_user(BytesView name, std::span<const BytesView> rules) {
+bool Users::is_unchanged(BytesView name, Index revision, bool with_credentials) const {
+  const auto found = all_->find(name);
+  if (found == all_->end()) return false;
+  const User& user = found->second;
+  if (with_credentials) return user.revision() <= revision;
+  return std::max(user.created_at, user.selectors_changed_at) <= revision;
+}
+
+Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> rules) {
   const auto existing = all_->find(name);
-  User user =
-      existing == all_->end() ? User{.name = Bytes(name), .passwords = {}} : existing->second;
+  const User old = existing == all_->end()
+                       ? User{.name = Bytes(name), .passwords = {}, .created_at = index}
+                       : existing->second;
+  User user = old;
   for (const BytesView rule : rules) {
     if (const auto error = apply_rule(rule, user)) {
       return Reply::error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, *error));
     }
   }
+  const bool same_credentials = user.enabled == old.enabled &&
+                                user.any_password == old.any_password &&
+                                user.passwords == old.passwords;
+  user.created_at = old.created_at;  // the rule "reset" clears the indexes
+  user.selectors_changed_at = user.selectors == old.selectors ? old.selectors_changed_at : index;
+  user.credentials_changed_at = same_credentials ? old.credentials_changed_at : index;
   UserMap users = *all_;
   users.insert_or_assign(Bytes(name), std::move(user));
   if (replace(std::move(users))) return Reply::ok();
@@ -59,6 +85,13 @@ Reply Users::set_user(BytesView name, std::span<const BytesView> rules) {
 Reply Users::too_large_error() {
   return Reply::error(
       fmt::format("ERR the total size of all ACL users would exceed {} bytes", kMaxBytes));
+}
+
+Reply Users::changed_error() { return Reply::error(Bytes(kUserChanged)); }
+
+bool Users::is_changed_error(const Reply& reply) {
+  const auto* const error = std::get_if<ErrorReply>(&reply.value);
+  return error != nullptr && error->text == kUserChanged;
 }
 
 Reply Users::remove(std::span<const BytesView> names) {
@@ -81,12 +114,18 @@ Result<std::shared_ptr<const UserMap>> Users::parse(BytesView text) {
     if (end == BytesView::npos) return malformed_users();
     const std::vector<BytesView> words = split_user_line(text.substr(0, end));
     text.remove_prefix(end + 1);
-    if (words.size() < 2 || words[0] != "user" || !is_user_name(words[1])) return malformed_users();
-    const auto rules = join_selectors(std::span(words).subspan(2));
+    if (words.size() < 5 || words[0] != "user" || !is_user_name(words[1])) return malformed_users();
+    const auto rules = join_selectors(std::span(words).subspan(5));
     if (!rules) return malformed_users();
     User user{.name = Bytes(words[1]), .passwords = {}};
     for (const Bytes& rule : *rules) {
       if (apply_rule(rule, user)) return malformed_users();
+    }
+    for (std::size_t word = 2; Index* const index : {&user.created_at, &user.selectors_changed_at,
+                                                     &user.credentials_changed_at}) {
+      const auto number = parse_integer(words[word++]);
+      if (!number || *number < 0) return malformed_users();
+      *index = Index(static_cast<std::uint64_t>(*number));
     }
     users.insert_or_assign(Bytes(words[1]), std::move(user));
   }

@@ -25,16 +25,24 @@ class Users {
   // Maximum size of the serialized users, which are written with every checkpoint.
   static constexpr std::size_t kMaxBytes = std::size_t{1} << 20U;
   [[nodiscard]] static Reply too_large_error();
+  // The reply to a request whose user has changed since admission. The request had no effect.
+  [[nodiscard]] static Reply changed_error();
+  [[nodiscard]] static bool is_changed_error(const Reply& reply);
 
-  // `text` holds the serialized users, one "user NAME RULES" line each, sorted by name. It is empty
-  // until the first change. Both arguments must outlive this object.
+  // `text` holds the serialized users, one line each (docs/internals/format.md), sorted by name. It
+  // is empty until the first change. Both arguments must outlive this object.
   Users(StateHash& hash, Bytes& text) : hash_(hash), text_(text) {}
 
   // Returns an immutable snapshot. Every change creates a new map.
   [[nodiscard]] const std::shared_ptr<const UserMap>& all() const { return all_; }
 
-  // Implements ACL SETUSER. Applies all rules, or returns an error and applies none.
-  [[nodiscard]] Reply set_user(BytesView name, std::span<const BytesView> rules);
+  // Returns true if the user exists and has the selectors that it had at `revision`. If
+  // `with_credentials` is set, the same must hold for its credentials.
+  [[nodiscard]] bool is_unchanged(BytesView name, Index revision, bool with_credentials) const;
+
+  // Implements ACL SETUSER in the log entry `index`. Applies all rules, or returns an error and
+  // applies none.
+  [[nodiscard]] Reply set_user(Index index, BytesView name, std::span<const BytesView> rules);
   // Implements ACL DELUSER. Returns the number of users deleted.
   [[nodiscard]] Reply remove(std::span<const BytesView> names);
 

@@ -81,6 +81,7 @@ Result<RequestInfo> inspect_transaction(BytesView encoded, bool allow_once) {
 }  // namespace
 
 Result<RequestInfo> inspect_request(BytesView encoded) {
+  take_acl_check(encoded);
   if (has_operation(Operation::kTransaction, encoded))
     return inspect_transaction(encoded, /*allow_once=*/true);
   return has_operation(Operation::kOnce, encoded)

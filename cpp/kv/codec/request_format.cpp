@@ -30,6 +30,7 @@ BytesView read_length_prefixed(Decoder& in) { return in.raw(read_canonical_varin
 constexpr std::uint8_t kDatabaseTag = 0xF0;  // greater than every Operation value
 
 constexpr char kUserTag = '\xEF';
+constexpr char kAclCheckTag = '\xEE';
 
 // Consumes the optional user prefix and returns the user name.
 BytesView take_user(BytesView& encoded) {
@@ -93,6 +94,23 @@ void encode(const Request& request, Bytes& out) {
   });
 }
 
+void encode(const AclCheck& check, Bytes& out) {
+  out.push_back(kAclCheckTag);
+  Encoder encoder(out);
+  encoder.bytes(check.user);
+  encoder.varint(2 * check.revision.value() + (check.with_credentials ? 1 : 0));
+}
+
+std::optional<AclCheck> take_acl_check(BytesView& encoded) {
+  if (!encoded.starts_with(kAclCheckTag)) return std::nullopt;
+  Decoder in(encoded.substr(1));
+  const BytesView user = read_length_prefixed(in);
+  const std::uint64_t number = read_canonical_varint(in);
+  if (!in.ok()) return std::nullopt;
+  encoded = in.raw(in.remaining());
+  return AclCheck{user, Index(number / 2), number % 2 == 1};
+}
+
 void encode_transaction_header(std::span<const Watched> watched, std::size_t count, Bytes& out) {
   Encoder encoder(out);
   encoder.u8(static_cast<std::uint8_t>(Operation::kTransaction));
@@ -122,6 +140,7 @@ Result<Operation> peek_operation(BytesView encoded) {
 }
 
 RequestSummary summarize_request(BytesView encoded) {
+  take_acl_check(encoded);
   const Operation operation = peek_operation(encoded).value();
   if (operation == Operation::kOnce) return summarize_request(decode_once(encoded).value().request);
   if (operation != Operation::kTransaction) return {operation, take_user(encoded)};
@@ -134,6 +153,7 @@ RequestSummary summarize_request(BytesView encoded) {
 }
 
 bool needs_dry_run(BytesView encoded) {
+  take_acl_check(encoded);
   // A direct request is logged without a dry run. Each of its commands may rewrite a 32 KiB record,
   // and each argument may rewrite a 1 KiB page. These bounds limit it to about 100 MiB of writes.
   constexpr std::size_t kMaxDirectCommands = 1024;
@@ -162,6 +182,7 @@ bool needs_dry_run(BytesView encoded) {
 }
 
 bool grows_data(BytesView encoded) {
+  take_acl_check(encoded);
   const auto operation = peek_operation(encoded);
   if (!operation) return false;
   if (*operation == Operation::kOnce) return grows_data(decode_once(encoded).value().request);
@@ -176,6 +197,7 @@ bool grows_data(BytesView encoded) {
 }
 
 BytesView peek_key(BytesView encoded) {
+  take_acl_check(encoded);
   take_user(encoded);
   Decoder in(encoded);
   const OperationSpec* operation = find_operation(static_cast<Operation>(in.u8()));

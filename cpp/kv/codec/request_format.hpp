@@ -16,16 +16,21 @@
 // KV.ONCE wraps a plain request or a transaction of plain requests. A top-level transaction may
 // contain a KV.ONCE that wraps a plain request. Varints must use their shortest form, so that each
 // request has exactly one encoding.
+//
+// A top-level request may start with an AclCheck:
+//   u8 0xEE | bytes user, empty for the default user | varint (2 x revision + with_credentials)
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
 #include "base/bytes.hpp"
+#include "base/ids.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/codec/request.hpp"
@@ -310,6 +315,15 @@ struct Request {
   [[nodiscard]] bool has(std::uint8_t bit) const { return (flags & bit) != 0; }
 };
 
+// The node that admits a request checks it against its own copy of the user, which may be out of
+// date. The request names that copy, and is refused where it would take effect if the user has
+// changed since (Users::is_unchanged()).
+struct AclCheck {
+  BytesView user;  // empty for the default user
+  Index revision;  // User::revision()
+  bool with_credentials = false;
+};
+
 struct OnceRequest {
   BytesView client;
   std::uint64_t sequence = 0;
@@ -372,6 +386,11 @@ enum class KeyPositions : std::uint8_t {
 }
 
 void encode(const Request& request, Bytes& out);
+// The caller must then append the request.
+void encode(const AclCheck& check, Bytes& out);
+// Removes the AclCheck from a top-level request, if it has one. peek_operation() and the decoders
+// reject a request that still has it.
+std::optional<AclCheck> take_acl_check(BytesView& encoded);
 // The caller must then append `count` length-prefixed requests.
 void encode_transaction_header(std::span<const Watched> watched, std::size_t count, Bytes& out);
 void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);

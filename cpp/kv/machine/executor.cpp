@@ -10,6 +10,7 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/mutant.hpp"
+#include "kv/acl/users.hpp"
 #include "kv/codec/script_trace.hpp"
 #include "kv/collection/hash.hpp"
 #include "kv/error_line.hpp"
@@ -84,11 +85,28 @@ void omit_traced_commands(Reply& reply, Meter& meter) {
   encoded.swap(header);  // an assignment would keep the capacity
 }
 
+// Removes the request's AclCheck. Returns false if the request must be refused.
+bool passes_acl_check(const Users& users, BytesView& request) {
+  const auto check = take_acl_check(request);
+  return !check || users.is_unchanged(check->user.empty() ? kDefaultUser : check->user,
+                                      check->revision, check->with_credentials);
+}
+
+// A session does not save the refusal, because the request may be admitted again.
+bool may_write(const Users& users, BytesView& request) {
+  bool passes = passes_acl_check(users, request);
+  if (mutated(Mutant::kWriteWithOldPermissions)) passes = true;
+  return passes;
+}
+
 }  // namespace
 
 Reply Executor::run_entry(Index index, const CommandEntry& entry) {
   begin_entry(index, entry);
-  Reply reply = entry.request.empty() ? Reply::ok() : dispatch(entry.request, nullptr);
+  BytesView request = entry.request;
+  Reply reply = !may_write(users_, request) ? Users::changed_error()
+                : request.empty()           ? Reply::ok()
+                                            : dispatch(request, nullptr);
   end_entry(entry);
   return reply;
 }
@@ -97,17 +115,24 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
   begin_entry(index, entry);
   logged_reply_bytes_ = 0;
   Evaluation result;
+  // The check is not logged, because every node applies the entry to the same state as this run.
+  BytesView request = entry.request;
+  if (!may_write(users_, request)) {
+    result.reply = log_reply(Users::changed_error(), &result.request);
+    end_entry(entry);
+    return result;
+  }
   try {
     const Meter::Scope scope(keyspace_.meter(), limits);
-    result.reply = dispatch(entry.request, &result.request);
+    result.reply = dispatch(request, &result.request);
     // The original size was checked by the node that received the request.
-    if (result.request.size() > entry.request.size()) check_size(result.request);
+    if (result.request.size() > request.size()) check_size(result.request);
   } catch (const LimitExceeded& limit) {
-    return aborted(entry.request, limit.what());
+    return aborted(request, limit.what());
   }
   // A bug in a command's parser must not put an entry into the log that no node can apply.
-  if (result.request != entry.request && !inspect_request(result.request)) {
-    return aborted(entry.request, "the script's writes or reply cannot be replicated.");
+  if (result.request != request && !inspect_request(result.request)) {
+    return aborted(request, "the script's writes or reply cannot be replicated.");
   }
   end_entry(entry);
   return result;
@@ -260,6 +285,9 @@ bool Executor::watched_key_changed(const TransactionRequest& transaction) const 
 
 Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis now,
                      const Limits& limits, ScriptEngine* scripts) {
+  bool passes = passes_acl_check(users_, encoded);
+  if (mutated(Mutant::kReadWithOldPermissions)) passes = true;
+  if (!passes) return Users::changed_error();
   const auto operation = peek_operation(encoded);
   const bool is_transaction = operation == Operation::kTransaction;
   const ReadContext context{.keyspace = keyspace_,

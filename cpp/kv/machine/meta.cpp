@@ -10,7 +10,7 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 8;
+constexpr std::uint8_t kVersion = 9;
 
 void encode_optional(const std::optional<Bytes>& payload, Encoder& out) {
   out.boolean(payload.has_value());

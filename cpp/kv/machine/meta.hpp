@@ -1,6 +1,6 @@
 // State machine metadata that is not stored in the table. It is saved with each checkpoint.
 //
-//   u8 version (8) | u64 index | u64 term | u64 time_ms | u64 wall_offset
+//   u8 version (9) | u64 index | u64 term | u64 time_ms | u64 wall_offset
 //   | bytes history | hash key (32)
 //   | sum of the state hash (72) | 16 x varint keys
 //   | 16 x (varint keys with a TTL | sum of their expiry times: varint high, varint low

@@ -7,6 +7,7 @@ kv_test(frontend
     info_test.cpp
     introspection_test.cpp
     key_waits_test.cpp
+    loading_test.cpp
     presence_test.cpp
     reply_queue_test.cpp
     script_window_test.cpp

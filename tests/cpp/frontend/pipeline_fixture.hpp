@@ -11,6 +11,7 @@
 
 #include "frontend/command_pipeline.hpp"
 #include "frontend/fake_node_view.hpp"
+#include "kv/codec/request_format.hpp"
 #include "wire/resp_encoder.hpp"
 
 namespace kvcluster::frontend {
@@ -25,7 +26,8 @@ class FrontendTest : public ::testing::Test {
     std::uint64_t id;
     Mode mode;
     Index min_index;
-    Bytes encoded;
+    Bytes encoded;    // without the kv::AclCheck
+    Bytes submitted;  // with the kv::AclCheck
   };
 
   // Creates the pipeline on first use. Set view.node_options before that.
@@ -62,8 +64,10 @@ class FrontendTest : public ::testing::Test {
     pipeline();
     std::vector<Request> submitted;
     for (const auto& item : context_->batch.items()) {
-      submitted.push_back({item.id, item.mode, item.min_index,
-                           context_->batch.buffer().substr(item.offset, item.size)});
+      const Bytes whole = context_->batch.buffer().substr(item.offset, item.size);
+      BytesView encoded = whole;
+      kv::take_acl_check(encoded);
+      submitted.push_back({item.id, item.mode, item.min_index, Bytes(encoded), whole});
     }
     context_->batch.clear();
     return submitted;
@@ -88,6 +92,13 @@ class FrontendTest : public ::testing::Test {
   // Sends a command and returns its immediate reply, if any.
   Bytes call(const Argv& args) {
     send(args);
+    return received();
+  }
+  // Like call(), but also completes the read with which the command catches up.
+  Bytes call_after_catch_up(const Argv& args) {
+    EXPECT_EQ(call(args), "");
+    reply(only_request().id, kv::Reply::integer(1));
+    resume();
     return received();
   }
 

@@ -1,84 +1,257 @@
-// Tests for authentication on a node whose user table may be stale.
+// Tests for a node whose users are out of date when it admits a command.
+#include <map>
+#include <set>
+
 #include "frontend/users_fixture.hpp"
-#include "kv/commands/acl/user_commands.hpp"
+#include "kv/commands/command_syntax.hpp"
+#include "kv/commands/command_table.hpp"
+#include "kv/rdb/payload.hpp"
 
 namespace kvcluster::frontend {
 namespace {
 
-// The user was created through another node, and this node has not applied that entry yet.
-TEST_F(FrontendUsers, FollowerCatchesUpBeforeRejectingPassword) {
-  view.set_leader(2);
-  send({"AUTH", "bob", "x"});
-  send({"PING"});
-  const Request index_read = only_request();
-  EXPECT_EQ(index_read.mode, Mode::kRead);
-  EXPECT_EQ(received(), "");
-  set_user("bob", {"on", "nopass", "+ping"});
-  reply(index_read.id, kv::Reply::integer(2));
-  resume();
-  EXPECT_EQ(received(), "+OK\r\n+PONG\r\n");
-  send({"AUTH", "bob2", "x"});
-  fail(only_request().id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-WRONGPASS ")) << "should fall back to the local user table";
+class StaleUsers : public FrontendUsers {
+ protected:
+  StaleUsers() { view.set_leader(2); }
+
+  // Applies ACL SETUSER without notifying the connection.
+  void apply_rules(BytesView name, const std::vector<Bytes>& rules) {
+    Bytes encoded;
+    kv::encode_acl_setuser(name, rules, encoded);
+    ASSERT_EQ(run(encoded, true), kv::Reply::ok());
+  }
+  // Sends the commands, and applies the rules before their requests take effect.
+  Bytes execute_before_change(BytesView commands, BytesView name, const std::vector<Bytes>& rules) {
+    send_bytes(commands);
+    apply_rules(name, rules);
+    return execute_pending();
+  }
+  Bytes fail_catch_up(const Argv& args) {
+    EXPECT_EQ(call(args), "");
+    fail(only_request().id, Outcome::kNoLeader);
+    resume();
+    return received();
+  }
+
+  const Bytes password_rule = "#" + password_hash("secret");
+};
+
+// Appends a value for each required argument. A choice takes its first alternative.
+void append_required(std::span<const kv::Argument> arguments, std::vector<Bytes>& words) {
+  for (const kv::Argument& argument : arguments) {
+    if (argument.optional) continue;
+    if (!argument.token.empty()) words.push_back(argument.token);
+    if (!argument.arguments.empty()) {
+      const std::size_t count = argument.type == "oneof" ? 1 : argument.arguments.size();
+      append_required(std::span(argument.arguments).first(count), words);
+    } else if (argument.type != "pure-token") {
+      const std::map<BytesView, BytesView> values = {{"destination", "2"}, {"max-member", "+"},
+                                                     {"min-member", "-"},  {"newkey", "2"},
+                                                     {"operation", "AND"}, {"unit", "km"}};
+      words.emplace_back(values.contains(argument.name) ? values.at(argument.name) : "1");
+    }
+  }
 }
 
-// After a restart, the applied state may predate the creation of the users.
-TEST_F(FrontendUsers, DataCommandsWaitForCurrentUsers) {
-  context().access.mark_stale();
+std::vector<Bytes> valid_invocation(const kv::Command& command) {
+  Bytes payload(2, '\0');
+  kv::Meter meter;
+  kv::rdb::append_footer(payload, meter);
+  const std::vector<std::vector<Bytes>> irregular = {{"function", "flush"},
+                                                     {"kv.import", "status"},
+                                                     {"kv.once", "c", "1", "incr", "1"},
+                                                     {"memory", "usage", "1"},
+                                                     {"restore", "1", "0", payload},
+                                                     {"script", "flush"},
+                                                     {"xgroup", "destroy", "1", "1"},
+                                                     {"xinfo", "stream", "1"}};
+  for (const std::vector<Bytes>& words : irregular) {
+    if (words[0] == command.name) return words;
+  }
+  std::vector<Bytes> words = {Bytes(command.name)};
+  append_required(kv::command_arguments(command), words);
+  if (command.group == "scripting") words.emplace_back("key");
+  return words;
+}
+
+TEST_F(StaleUsers, EveryDataCommandFailsAfterRevocation) {
+  for (const BytesView user : {"bob", "default"}) {
+    for (const kv::Command* command : kv::data_commands()) {
+      set_user(user, {"reset", "on", "nopass", "+@all", "~*", "&*"});
+      ASSERT_EQ(execute({"AUTH", user, ""}), "+OK\r\n");
+      const std::vector<Bytes> words = valid_invocation(*command);
+      EXPECT_EQ(call({words.begin(), words.end()}), "") << command->name;
+      apply_rules(user, {"-@all"});
+      const std::uint64_t writes = state.keyspace().writes();
+      EXPECT_TRUE(execute_pending().starts_with(kCommandDenied)) << user << " " << command->name;
+      EXPECT_EQ(state.keyspace().writes(), writes) << user << " " << command->name;
+    }
+  }
+}
+
+// A new local command must either fail here, or be listed as one that uses the node's own users.
+TEST_F(StaleUsers, EveryLocalCommandFailsAfterRevocationOrIsListed) {
+  const std::set<BytesView> uses_own_users = {
+      "asking",     "client",      "cluster",      "command",     "discard",  "echo",
+      "exec",       "hello",       "info",         "kv.minindex", "kv.nodes", "kv.status",
+      "kv.unwatch", "kv.why",      "lastsave",     "latency",     "module",   "multi",
+      "ping",       "pubsub",      "punsubscribe", "quit",        "readonly", "readwrite",
+      "reset",      "role",        "select",       "sentinel",    "slowlog",  "sunsubscribe",
+      "time",       "unsubscribe", "unwatch",      "wait",        "waitaof"};
+  const std::vector<Argv> with_subcommands = {{"acl", "setuser", "bob", "+@all"},
+                                              {"acl", "deluser", "eve"},
+                                              {"acl", "dryrun", "bob", "get", "k"},
+                                              {"acl", "getuser", "bob"},
+                                              {"acl", "list"},
+                                              {"acl", "users"},
+                                              {"config", "set", "session-timeout", "100"},
+                                              {"kv.backup", "begin"},
+                                              {"kv.backup", "log", "1"},
+                                              {"kv.backup", "stored"},
+                                              {"kv.member", "move", "3", "host:1"},
+                                              {"kv.member", "remove", "3"},
+                                              {"kv.upgrade", "finish"}};
+  std::vector<Argv> commands = with_subcommands;
+  for (const LocalCommand& command : local_commands()) {
+    const auto is_this = [&](const Argv& args) { return args[0] == command.name; };
+    if (command.name == "auth" || uses_own_users.contains(command.name) ||
+        std::ranges::any_of(with_subcommands, is_this)) {
+      continue;
+    }
+    commands.push_back(minimal_invocation(command));
+  }
+  call({"HELLO", "3"});
+  for (const Argv& args : commands) {
+    log_in_with({"+@all", "~*", "&*"});
+    EXPECT_EQ(call(args), "") << args[0];
+    apply_rules("bob", {"-@all"});
+    EXPECT_TRUE(execute_pending().starts_with("-NOPERM ")) << args[0];
+    EXPECT_EQ(state.users()->at("bob").selectors.at(0).commands, std::vector<Bytes>{"-@all"});
+  }
+}
+
+TEST_F(StaleUsers, PipelineIsCheckedAgainAndKeepsItsOrder) {
+  log_in_with({"+@all", "~*"});
+  send_bytes("APPEND a 1\r\nAPPEND b 1\r\nGET a\r\nSELECT 1\r\nAPPEND a 22\r\nSELECT 0\r\n");
+  const std::vector<Request> admitted = requests();
+  set_user("bob", {"resetkeys", "~a"});
+  send_bytes("APPEND a 3\r\nGET a\r\n");
+  EXPECT_TRUE(requests().empty()) << "new commands would overtake the refused ones";
+  for (const std::size_t i : {1U, 3U, 0U, 2U}) run_and_reply(admitted.at(i));
+  EXPECT_EQ(execute_pending(),
+            ":1\r\n" + Bytes(kKeyDenied) + "$1\r\n1\r\n+OK\r\n:2\r\n+OK\r\n:2\r\n$2\r\n13\r\n");
+  EXPECT_EQ(counters().keys_denied, 1U);
+}
+
+TEST_F(StaleUsers, UnrelatedChangesRefuseNothing) {
+  log_in_with({"+@all", "~*"});
+  const Bytes transaction = "MULTI\r\nSET k v\r\nEXEC\r\n";
+  EXPECT_TRUE(execute_before_change(transaction, "eve", {"on"}).ends_with("*1\r\n+OK\r\n"));
+  EXPECT_TRUE(execute_before_change(transaction, "bob", {"reset", password_rule, "+@all", "~*"})
+                  .ends_with("*1\r\n+OK\r\n"));
+}
+
+TEST_F(StaleUsers, TransactionIsRefusedAsAWhole) {
+  for (const BytesView body : {"GET k", "SET k v", "EVAL \"return redis.call('set','k',1)\" 0"}) {
+    log_in_with({"+@all", "~*"});
+    const Bytes replies =
+        execute_before_change("MULTI\r\n" + Bytes(body) + "\r\nEXEC\r\n", "bob", {"resetkeys"});
+    EXPECT_TRUE(replies.starts_with("+OK\r\n+QUEUED\r\n-NOPERM ")) << replies;
+    EXPECT_EQ(state.key_count(), 0U);
+  }
+}
+
+TEST_F(StaleUsers, ScriptOfDefaultUserRunsWithNewPermissions) {
+  const Bytes reply = execute_before_change("EVAL \"return redis.call('set','k',1)\" 0\r\n",
+                                            "default", {"resetkeys"});
+  EXPECT_TRUE(has_substr(reply, "can't access")) << reply;
+}
+
+TEST_F(StaleUsers, ScriptCannotForgeRefusal) {
+  const Bytes text = std::get<kv::ErrorReply>(kv::Users::changed_error().value).text;
+  EXPECT_EQ(execute({"EVAL", "redis.call('incr','n') return {err=ARGV[1]}", "0", text}),
+            "-" + text + "\r\n");
+  EXPECT_EQ(execute({"GET", "n"}), "$1\r\n1\r\n");
+}
+
+TEST_F(StaleUsers, SessionNeitherSavesRefusalNorRevealsReply) {
+  log_in_with({"+@all", "~*"});
+  EXPECT_EQ(execute_before_change("KV.ONCE c 1 INCR n\r\n", "bob", {"-del"}), ":1\r\n");
+  EXPECT_EQ(execute_before_change("KV.ONCE c 1 INCR n\r\n", "bob", {"resetkeys"}), kKeyDenied);
+}
+
+TEST_F(StaleUsers, KeyListingIsFilteredWithNewPatterns) {
+  execute({"MSET", "a", "1", "b", "1"});
+  EXPECT_EQ(execute_before_change("KEYS *\r\n", "default", {"resetkeys", "~a"}),
+            "*1\r\n$1\r\na\r\n");
+}
+
+TEST_F(StaleUsers, BlockingPopThatIsStillAllowedContinues) {
+  log_in_with({"+@all", "~*"});
+  EXPECT_EQ(execute_before_change("RPUSH q x\r\nBLPOP q 0\r\n", "bob", {"-del"}), ":1\r\n");
+  EXPECT_TRUE(pipeline().blocker().retry());
+  apply_rules("bob", {"-set"});
+  EXPECT_EQ(execute_pending(), "*2\r\n$1\r\nq\r\n$1\r\nx\r\n");
+}
+
+TEST_F(StaleUsers, RefusedCommandDoesNotRunAsNextUser) {
+  log_in_with({"+@all", "~*"});
+  const Bytes replies = execute_before_change("SET k v\r\nRESET\r\n", "bob", {"-set"});
+  EXPECT_TRUE(replies.starts_with("-NOPERM ")) << replies;
+  EXPECT_EQ(state.key_count(), 0U);
+}
+
+TEST_F(StaleUsers, RecreatedUserIsAnotherUser) {
+  log_in_with({"+@all", "~*"});
+  send({"SET", "k", "v"});
+  Bytes deletion;
+  kv::encode_acl_deluser(std::vector<BytesView>{"bob"}, deletion);
+  run(deletion, true);
+  apply_rules("bob", {"on", "nopass", "+@all", "~*"});
+  EXPECT_TRUE(execute_pending().starts_with("-NOPERM "));
+  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_EQ(state.key_count(), 0U);
+}
+
+TEST_F(StaleUsers, RevokedChannelCannotBeSubscribedInAnyMode) {
+  using enum settings::FollowerMode;
+  for (const settings::FollowerMode mode : {kProxy, kRedirect, kReject}) {
+    view.node_options.follower_mode = mode;
+    log_in_with({"+@all", "&*"});
+    EXPECT_TRUE(
+        execute_before_change("SUBSCRIBE c\r\n", "bob", {"resetchannels"}).starts_with("-NOPERM "));
+  }
+}
+
+TEST_F(StaleUsers, LoginUsesCurrentCredentialsEvenOnLeader) {
+  view.set_leader(1);
+  for (const BytesView login : {"AUTH bob secret\r\n", "HELLO 2 AUTH bob secret\r\n"}) {
+    for (const char* revocation : {"off", "resetpass"}) {
+      set_user("bob", {"on", password_rule});
+      EXPECT_TRUE(execute_before_change(login, "bob", {revocation}).starts_with("-WRONGPASS "));
+      pipeline().resume_input();
+    }
+  }
+  EXPECT_EQ(execute_before_change("AUTH eve x\r\n", "eve", {"on", "nopass"}), "+OK\r\n");
+}
+
+TEST_F(StaleUsers, LoginFailsOnNodeThatLagsBehindItsLeader) {
+  EXPECT_TRUE(fail_catch_up({"AUTH", "default", "x"}).starts_with("-LOADING "));
+}
+
+TEST_F(StaleUsers, NodeWithoutLeaderWaitsOnceAndThenUsesItsOwnUsers) {
+  set_user("bob", {"on", password_rule, "+@all", "~*"});
   view.set_leader(0);
-  EXPECT_EQ(call({"RESET"}), "+RESET\r\n") << "RESET simulates a new connection";
+  EXPECT_EQ(fail_catch_up({"AUTH", "bob", "secret"}), "+OK\r\n");
+  EXPECT_EQ(call({"AUTH", "bob", "secret"}), "+OK\r\n");
   EXPECT_EQ(call({"PING"}), "+PONG\r\n");
-  send({"GET", "k"});
-  const Request first = only_request();
-  fail(first.id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
-  EXPECT_TRUE(requests().empty());
-  view.set_leader(1);
-  send({"GET", "k"});
-  const Request second = only_request();
-  reply(second.id, kv::Reply::integer(1));
-  resume();
-  const Request get = only_request();
-  EXPECT_EQ(kv::peek_key(get.encoded), "k");
-  reply(get.id, kv::Reply::nil());
-  EXPECT_EQ(received(), "$-1\r\n");
+  view.set_leader(2);
+  EXPECT_TRUE(execute_before_change("GET k\r\n", "bob", {"resetpass"}).starts_with("-NOPERM "));
+  EXPECT_TRUE(pipeline().client().closing);
 }
 
-TEST_F(FrontendUsers, CommandRejectedWithStaleUsersAbortsTransaction) {
-  context().access.mark_stale();
-  view.set_leader(0);
-  call({"RESET"});
-  call({"MULTI"});
-  send({"SET", "a", "1"});
-  fail(only_request().id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-LOADING no leader"));
-  view.set_leader(1);
-  send({"SET", "b", "1"});
-  reply(only_request().id, kv::Reply::integer(1));
-  resume();
-  EXPECT_EQ(received(), "+QUEUED\r\n");
-  EXPECT_TRUE(call({"EXEC"}).starts_with("-EXECABORT "));
-  EXPECT_TRUE(requests().empty());
-}
-
-TEST_F(FrontendUsers, ExecRejectedWithStaleUsersEndsTransaction) {
-  context().access.mark_stale();
-  view.set_leader(0);
-  call({"RESET"});
-  call({"MULTI"});
-  send({"KV.ONCE", "client", "1", "EXEC"});
-  fail(only_request().id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-"));
-  EXPECT_EQ(call({"MULTI"}), "+OK\r\n");
-}
-
-TEST_F(FrontendUsers, BootstrappingNodeAuthenticatesLocally) {
+TEST_F(StaleUsers, BootstrappingNodeAuthenticatesLocally) {
   view.node_options.password = "secret";
-  context().access.mark_stale();
   view.node_status.phase = node::Phase::kBootstrapping;
   EXPECT_EQ(call({"AUTH", "secret"}), "+OK\r\n");
   EXPECT_EQ(call({"PING"}), "+PONG\r\n");
@@ -86,44 +259,30 @@ TEST_F(FrontendUsers, BootstrappingNodeAuthenticatesLocally) {
   EXPECT_TRUE(requests().empty());
 }
 
-TEST_F(FrontendUsers, LeaderAppliesBacklogBeforeAuth) {
-  view.node_status.core.commit_index = Index(9);
-  call({"AUTH", "bob", "x"});
-  EXPECT_EQ(only_request().mode, Mode::kRead);
+TEST_F(StaleUsers, AnonymousLoginEndsIfPasswordWasSetBeforeItsFirstRequest) {
+  const Bytes replies = execute_before_change("SET k v\r\n", "default", {password_rule});
+  EXPECT_TRUE(replies.starts_with("-NOPERM ")) << replies;
+  EXPECT_EQ(state.key_count(), 0U);
+  EXPECT_TRUE(call({"GET", "k"}).starts_with("-NOAUTH "));
+  EXPECT_EQ(execute({"AUTH", "secret"}), "+OK\r\n");
 }
 
-TEST_F(FrontendUsers, StaleLoginIsRevalidated) {
-  context().access.mark_stale();
-  call({"RESET"});
-  send({"GET", "k"});
-  const Request index_read = only_request();
-  Bytes change;
-  kv::encode_acl_setuser("default", std::vector<Bytes>{"#" + Bytes(64, 'a')}, change);
-  run(change, true);
-  reply(index_read.id, kv::Reply::integer(2));
-  resume();
-  EXPECT_TRUE(received().starts_with("-NOAUTH "));
-  EXPECT_TRUE(pipeline().client().closing);
-  EXPECT_TRUE(requests().empty());
-}
-
-// A new member starts from a state that has no users.
-TEST_F(FrontendUsers, StaleLoginCannotReadNewerState) {
-  context().access.mark_stale();
-  call({"RESET"});
-  call({"HELLO", "3"});
-  EXPECT_EQ(call({"KV.WATCH", ""}), "") << "should wait for the current user table";
-  fail(only_request().id, Outcome::kNoLeader);
-  resume();
-  EXPECT_TRUE(received().starts_with("-"));
+TEST_F(StaleUsers, LocalReadDoesNotConfirmLogin) {
   call({"READONLY"});
-  call({"GET", "k"});
-  EXPECT_EQ(only_request().mode, Mode::kLocalRead);
-  call({"KV.MININDEX", "99"});
-  call({"GET", "k"});
-  EXPECT_EQ(only_request().mode, Mode::kRead) << "should fetch the cluster's index first";
-  set_user("default", {"#" + Bytes(64, 'a')});
-  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_EQ(execute({"GET", "k"}), "$-1\r\n");
+  call({"KV.MININDEX", "2"});
+  EXPECT_TRUE(
+      execute_before_change("GET k\r\n", "default", {password_rule}).starts_with("-NOPERM "));
+}
+
+TEST_F(StaleUsers, ConfirmedLoginSurvivesNewPasswordAsInRedis) {
+  send_bytes("INCR n\r\nINCR n\r\n");
+  const std::vector<Request> admitted = requests();
+  const kv::Reply first = run(admitted.at(0).submitted, true);
+  apply_rules("default", {password_rule});
+  reply(admitted.at(0).id, first);
+  run_and_reply(admitted.at(1));
+  EXPECT_EQ(execute_pending(), ":1\r\n:2\r\n");
 }
 
 }  // namespace

@@ -141,7 +141,7 @@ TEST_F(FrontendTracking, LaggingClientGetsFullInvalidation) {
 TEST_F(FrontendTracking, StopsOnTrackingOffButNotUnwatch) {
   track();
   read("a");
-  call({"KV.WATCH", "x"});
+  call_after_catch_up({"KV.WATCH", "x"});
   EXPECT_EQ(call({"KV.UNWATCH"}), ":1\r\n");
   change("a");
   EXPECT_EQ(pushes(), invalidation("a"));

@@ -1,6 +1,7 @@
 // A fixture for ACL tests, with users stored in a real state machine.
 #pragma once
 
+#include <algorithm>
 #include <vector>
 
 #include "frontend/pipeline_fixture.hpp"
@@ -10,6 +11,25 @@
 #include "script/engine.hpp"
 
 namespace kvcluster::frontend {
+
+// Returns a minimal invocation of `command` that uses "1" for every key.
+inline std::vector<BytesView> minimal_invocation(const kv::Command& command) {
+  if (command.name == "xread") return {"xread", "STREAMS", "1", "0"};
+  if (command.name == "xreadgroup") return {"xreadgroup", "GROUP", "g", "c", "STREAMS", "1", "0"};
+  if (command.name == "kv.once") return {"kv.once", "1", "1", "get", "1"};
+  if (command.name.starts_with("eval") || command.name.starts_with("fcall"))
+    return {command.name, "return 1", "1", "1"};
+  std::vector<BytesView> args = {command.name};
+  if (!kv::subcommands(command).empty()) {
+    args.push_back(command.syntax.substr(0, command.syntax.find_first_of("| ")));
+  }
+  const auto min_args = static_cast<std::size_t>(std::abs(command.layout.arity));
+  args.resize(std::max(args.size(), min_args), "1");
+  if (command.layout.first_key > 0) {
+    args.resize(std::max(args.size(), static_cast<std::size_t>(command.layout.first_key) + 1), "1");
+  }
+  return args;
+}
 
 inline bool has_substr(BytesView text, BytesView needle) {
   return text.find(needle) != BytesView::npos;
@@ -56,15 +76,18 @@ class FrontendUsers : public FrontendTest {
   }
   // Sends a command, runs its requests against the state machine and returns the reply.
   Bytes execute(const Argv& args) {
-    Bytes output = call(args);
+    send(args);
+    return execute_pending();
+  }
+  Bytes execute_pending() {
     for (auto pending = requests(); !pending.empty(); pending = requests()) {
-      for (const auto& [id, mode, min_index, encoded] : pending) {
-        reply(id, run(encoded, mode == Mode::kWrite));
-      }
+      for (const Request& request : pending) run_and_reply(request);
       resume();
-      output += received();
     }
-    return output;
+    return received();
+  }
+  void run_and_reply(const Request& request) {
+    reply(request.id, run(request.submitted, request.mode == Mode::kWrite));
   }
   // Returns true if the command passes the ACL check and is submitted. The request is completed
   // with nil instead of being executed.

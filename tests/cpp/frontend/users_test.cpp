@@ -13,25 +13,6 @@
 namespace kvcluster::frontend {
 namespace {
 
-// Returns a minimal invocation of `command` that uses "1" for every key.
-std::vector<BytesView> minimal_invocation(const kv::Command& command) {
-  if (command.name == "xread") return {"xread", "STREAMS", "1", "0"};
-  if (command.name == "xreadgroup") return {"xreadgroup", "GROUP", "g", "c", "STREAMS", "1", "0"};
-  if (command.name == "kv.once") return {"kv.once", "1", "1", "get", "1"};
-  if (command.name.starts_with("eval") || command.name.starts_with("fcall"))
-    return {command.name, "return 1", "1", "1"};
-  std::vector<BytesView> args = {command.name};
-  if (!kv::subcommands(command).empty()) {
-    args.push_back(command.syntax.substr(0, command.syntax.find_first_of("| ")));
-  }
-  const auto min_args = static_cast<std::size_t>(std::abs(command.layout.arity));
-  args.resize(std::max(args.size(), min_args), "1");
-  if (command.layout.first_key > 0) {
-    args.resize(std::max(args.size(), static_cast<std::size_t>(command.layout.first_key) + 1), "1");
-  }
-  return args;
-}
-
 // The reply arrives after RESET has switched the connection to another user.
 TEST_F(FrontendUsers, ScanIsFilteredForOriginalUser) {
   execute({"MSET", "app:1", "x", "other", "x"});
@@ -219,7 +200,7 @@ TEST_F(FrontendUsers, RevocationCancelsWatch) {
   call({"HELLO", "3"});
   log_in_with({"+@all", "%R~app:*"});
   EXPECT_TRUE(call({"KV.WATCH", ""}).starts_with("-NOPERM "));
-  EXPECT_TRUE(call({"KV.WATCH", "app:1"}).starts_with(":"));
+  EXPECT_TRUE(execute({"KV.WATCH", "app:1"}).starts_with(":"));
   set_user("bob", {"resetkeys", "%R~app:2*"});
   const Bytes push = received();
   EXPECT_TRUE(push.starts_with(">4\r\n$10\r\nkv.unwatch\r\n$5\r\napp:1\r\n:")) << push;
@@ -293,30 +274,30 @@ TEST_F(FrontendUsers, DeletingUserClosesConnection) {
 }
 
 TEST_F(FrontendUsers, LogContainsNoPlaintextPassword) {
-  send({"ACL", "SETUSER", "eve", "on", ">secret", "<secret", "#" + Bytes(64, 'a')});
+  call_after_catch_up({"ACL", "SETUSER", "eve", "on", ">secret", "<secret", "#" + Bytes(64, 'a')});
   const Request request = only_request();
   EXPECT_EQ(request.mode, Mode::kWrite);
   EXPECT_FALSE(has_substr(request.encoded, "secret"));
   reply(request.id, run(request.encoded, true));
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_TRUE(has_substr(call({"ACL", "LIST"}), "user eve on #aaaa"));
+  EXPECT_TRUE(has_substr(execute({"ACL", "LIST"}), "user eve on #aaaa"));
 }
 
 TEST_F(FrontendUsers, NodePasswordAuthenticatesDefaultUser) {
   view.node_options.password = "node password";
   set_user("default", {"#" + password_hash("cluster password")});
   EXPECT_TRUE(call({"PING"}).starts_with("-NOAUTH "));
-  EXPECT_EQ(call({"AUTH", "node password"}), "+OK\r\n");
-  EXPECT_EQ(call({"AUTH", "cluster password"}), "+OK\r\n");
+  EXPECT_EQ(execute({"AUTH", "node password"}), "+OK\r\n");
+  EXPECT_EQ(execute({"AUTH", "cluster password"}), "+OK\r\n");
   set_user("default", {"off"});
-  EXPECT_TRUE(call({"AUTH", "node password"}).starts_with("-WRONGPASS "));
+  EXPECT_TRUE(execute({"AUTH", "node password"}).starts_with("-WRONGPASS "));
 }
 
 TEST_F(FrontendUsers, UnlockDefaultUserOverridesAcl) {
   view.node_options.password = "node password";
   view.node_options.unlock_default_user = true;
   set_user("default", {"off", "-@all"});
-  EXPECT_EQ(call({"AUTH", "node password"}), "+OK\r\n");
+  EXPECT_EQ(execute({"AUTH", "node password"}), "+OK\r\n");
   EXPECT_EQ(execute({"ACL", "SETUSER", "default", "reset", "on", "+@all", "~*"}), "+OK\r\n");
 }
 

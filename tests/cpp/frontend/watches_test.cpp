@@ -32,7 +32,7 @@ constexpr auto kPut = kv::ChangeKind::kPut;
 
 TEST_F(FrontendWatches, FiltersByPrefix) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "a:"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "a:"}), ":1\r\n");
   apply({{kPut, "a:1", "x"}, {kPut, "b:1", "y"}, {kv::ChangeKind::kDelete, "a:2", ""}});
   EXPECT_EQ(pushes(),
             ">4\r\n$8\r\nkv.watch\r\n$2\r\na:\r\n:1\r\n*2\r\n*3\r\n$3\r\nput\r\n$3\r\na:1\r\n$1\r\n"
@@ -43,7 +43,7 @@ TEST_F(FrontendWatches, FiltersByPrefix) {
 
 TEST_F(FrontendWatches, ExpireAndStreamEvents) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", ""}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", ""}), ":1\r\n");
   apply({{kv::ChangeKind::kExpire, "k", ""}, {kv::ChangeKind::kStream, "s", "7-0"}});
   EXPECT_EQ(pushes(),
             ">4\r\n$8\r\nkv.watch\r\n$0\r\n\r\n:1\r\n*2\r\n*3\r\n$6\r\nexpire\r\n$1\r\nk\r\n_\r\n"
@@ -54,9 +54,9 @@ TEST_F(FrontendWatches, StartsAtGivenRevision) {
   hello();
   apply({{kPut, "k", "1"}});
   apply({{kPut, "k", "2"}});
-  EXPECT_EQ(call({"KV.WATCH", "k", "FROM", "2"}), ":2\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k", "FROM", "2"}), ":2\r\n");
   EXPECT_TRUE(pushes().find("$1\r\n2\r\n") != Bytes::npos);
-  EXPECT_EQ(call({"KV.WATCH", "", "from", "3"}), ":3\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "", "from", "3"}), ":3\r\n");
 }
 
 TEST_F(FrontendWatches, RejectsFutureRevision) {
@@ -83,20 +83,36 @@ TEST_F(FrontendWatches, FailedCatchUpReturnsTryagain) {
   EXPECT_EQ(call({"KV.WATCH", "k", "FROM", "2"}), "");
   fail(only_request().id, Outcome::kNotLeader);
   resume();
-  EXPECT_TRUE(received().starts_with("-TRYAGAIN this node has not reached revision 2"));
+  EXPECT_TRUE(received().starts_with("-TRYAGAIN "));
 }
 
 TEST_F(FrontendWatches, StartsAtNextRevisionByDefault) {
   hello();
   apply({{kPut, "k", "1"}});
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":2\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":2\r\n");
   EXPECT_EQ(pushes(), "");
+}
+
+TEST_F(FrontendWatches, FollowerStartsAfterAcknowledgedChangesInEveryMode) {
+  hello();
+  view.set_leader(2);
+  using enum settings::FollowerMode;
+  for (const settings::FollowerMode mode : {kProxy, kRedirect, kReject}) {
+    view.node_options.follower_mode = mode;
+    EXPECT_EQ(call({"KV.WATCH", "k"}), "");
+    apply({{kPut, "k", "before the watch"}});
+    reply(only_request().id, kv::Reply::integer(1));
+    resume();
+    EXPECT_EQ(received(), ":" + std::to_string(ring.last().next().value()) + "\r\n");
+    EXPECT_EQ(pushes(), "");
+    call({"KV.UNWATCH"});
+  }
 }
 
 TEST_F(FrontendWatches, BusyPrefixDoesNotStarveOthers) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "busy"}), ":1\r\n");
-  EXPECT_EQ(call({"KV.WATCH", "calm"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "busy"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "calm"}), ":1\r\n");
   apply({{kPut, "calm", "1"}});
   Bytes output;
   for (int i = 0; i < 10; ++i) {
@@ -121,7 +137,7 @@ TEST_F(FrontendWatches, InfoCountsWatches) {
 
 TEST_F(FrontendWatches, SendsProgressNotifications) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":1\r\n");
   EXPECT_EQ(pushes(true), "") << "nothing was applied";
   apply({{kPut, "other", "1"}});
   EXPECT_EQ(pushes(), "");
@@ -131,18 +147,19 @@ TEST_F(FrontendWatches, SendsProgressNotifications) {
 
 TEST_F(FrontendWatches, CompactionCancelsWatch) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":1\r\n");
   ring.restored(Index(10));
   EXPECT_TRUE(pushes().starts_with(">4\r\n$10\r\nkv.unwatch\r\n$1\r\nk\r\n:11\r\n"));
   apply({{kPut, "k", "1"}});
   EXPECT_EQ(pushes(), "");
-  EXPECT_TRUE(call({"KV.WATCH", "k", "FROM", "3"}).starts_with("-COMPACTED oldest=11 "));
-  EXPECT_EQ(call({"KV.WATCH", "k", "FROM", "11"}), ":11\r\n");
+  EXPECT_TRUE(
+      call_after_catch_up({"KV.WATCH", "k", "FROM", "3"}).starts_with("-COMPACTED oldest=11 "));
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k", "FROM", "11"}), ":11\r\n");
 }
 
 TEST_F(FrontendWatches, RespectsByteBudget) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":1\r\n");
   const Bytes value(1000, 'v');
   for (int i = 0; i < 10; ++i) apply({{kPut, "k", value}});
   EXPECT_LT(pushes(false, 2500).size(), 4000U);
@@ -153,7 +170,8 @@ TEST_F(FrontendWatches, RespectsByteBudget) {
 
 TEST_F(FrontendWatches, WatchesShareRevisionBudget) {
   hello();
-  for (const char* prefix : {"a", "b", "c"}) EXPECT_EQ(call({"KV.WATCH", prefix}), ":1\r\n");
+  for (const char* prefix : {"a", "b", "c"})
+    EXPECT_EQ(call_after_catch_up({"KV.WATCH", prefix}), ":1\r\n");
   for (int i = 0; i < 10; ++i) apply({{kPut, "c", "1"}});
   Bytes output;
   int turns = 0;
@@ -165,14 +183,15 @@ TEST_F(FrontendWatches, WatchesShareRevisionBudget) {
 
 TEST_F(FrontendWatches, CaughtUpWatchesNeedNoBudget) {
   hello();
-  for (const char* prefix : {"a", "b", "c"}) EXPECT_EQ(call({"KV.WATCH", prefix}), ":1\r\n");
+  for (const char* prefix : {"a", "b", "c"})
+    EXPECT_EQ(call_after_catch_up({"KV.WATCH", prefix}), ":1\r\n");
   EXPECT_EQ(pushes(false, kMaxBytes, 0), "");
   EXPECT_TRUE(caught_up) << "the node must go idle even if it has more watches than budget";
 }
 
 TEST_F(FrontendWatches, PushesInterleaveWithReplies) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":1\r\n");
   send({"GET", "a"});
   send({"PING"});
   apply({{kPut, "k", "1"}});
@@ -183,8 +202,8 @@ TEST_F(FrontendWatches, PushesInterleaveWithReplies) {
 
 TEST_F(FrontendWatches, Unwatch) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "a"}), ":1\r\n");
-  EXPECT_EQ(call({"KV.WATCH", "b"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "a"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "b"}), ":1\r\n");
   EXPECT_EQ(call({"KV.UNWATCH", "c"}), ":0\r\n");
   EXPECT_EQ(call({"KV.UNWATCH", "a"}), ":1\r\n");
   apply({{kPut, "a", "1"}});
@@ -195,13 +214,13 @@ TEST_F(FrontendWatches, Unwatch) {
 
 TEST_F(FrontendWatches, SwitchingToResp2StopsPushes) {
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":1\r\n");
   send({"HELLO", "2"});
   (void)received();
   apply({{kPut, "k", "1"}});
   EXPECT_EQ(pushes(), "");
   hello();
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":2\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":2\r\n");
   EXPECT_EQ(call({"RESET"}), "+RESET\r\n");
   apply({{kPut, "k", "1"}});
   EXPECT_EQ(pushes(), "");
@@ -212,9 +231,10 @@ TEST_F(FrontendWatches, RejectsInvalidRequests) {
   hello();
   EXPECT_TRUE(call({"KV.WATCH", "k", "FROM"}).starts_with("-ERR syntax error"));
   EXPECT_TRUE(call({"KV.WATCH", "k", "FROM", "0"}).starts_with("-ERR FROM revision must be"));
-  EXPECT_EQ(call({"KV.WATCH", "k"}), ":1\r\n");
+  EXPECT_EQ(call_after_catch_up({"KV.WATCH", "k"}), ":1\r\n");
   EXPECT_TRUE(call({"KV.WATCH", "k"}).starts_with("-ERR this connection is already watching"));
-  for (int i = 1; i < 64; ++i) EXPECT_EQ(call({"KV.WATCH", std::to_string(i)}), ":1\r\n");
+  for (int i = 1; i < 64; ++i)
+    EXPECT_EQ(call_after_catch_up({"KV.WATCH", std::to_string(i)}), ":1\r\n");
   EXPECT_TRUE(call({"KV.WATCH", "x"}).starts_with("-ERR a connection can watch at most 64"));
   view.node_status.phase = node::Phase::kRepairing;
   EXPECT_TRUE(call({"KV.WATCH", "y"}).starts_with("-LOADING"));

@@ -1,6 +1,7 @@
 // A follower serves linearizable reads from its own state, at a read index from the leader.
 #include <gtest/gtest.h>
 
+#include "kv/commands/acl/user_commands.hpp"
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {
@@ -42,6 +43,19 @@ class FollowerReadsTest : public testing::Test {
   const std::uint64_t follower = cluster.other_than(leader);
   std::vector<ReadIndexReply> intercepted;
 };
+
+TEST(FollowerCatchUp, WorksWithoutForwarding) {
+  ReplicaCluster cluster(3, /*forward=*/false);
+  const std::uint64_t leader = cluster.wait_for_leader();
+  const std::uint64_t follower = cluster.other_than(leader);
+  const Index written = cluster.call(leader, {"SET", "k", "v"}).index;
+  Bytes request;
+  kv::encode_applied_index(request);
+  const auto id = cluster.submit_encoded(follower, request, RequestBatch::Mode::kRead);
+  EXPECT_EQ(cluster.finish(follower, id).outcome, Completion::Outcome::kReplied);
+  EXPECT_GE(cluster.state(follower).applied(), written);
+  EXPECT_EQ(cluster.call(follower, {"GET", "k"}).outcome, Completion::Outcome::kNotLeader);
+}
 
 TEST_F(FollowerReadsTest, OneIndexServesAllReadsOfATurn) {
   intercept();

@@ -108,6 +108,12 @@ class ReplicaCluster {
     batch.commit(++last_request_, connection, effective_mode, min_index);
     return last_request_;
   }
+  std::uint64_t submit_encoded(std::uint64_t node, BytesView request, RequestBatch::Mode mode) {
+    RequestBatch& batch = nodes_.at(node).batch;
+    batch.begin().append(request);
+    batch.commit(++last_request_, /*connection=*/1, mode);
+    return last_request_;
+  }
   // Submits a command and runs until it completes.
   Completion call(std::uint64_t node, const std::vector<std::string>& command) {
     const std::uint64_t id = submit(node, command);

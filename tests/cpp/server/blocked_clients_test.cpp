@@ -194,7 +194,10 @@ TEST_F(PopConfirmationTest, ShutdownDoesNotConfirmPopOfSilentClient) {
 
 class ClientWatchTest : public ClientsTest {
  protected:
-  ClientWatchTest() { view.ring = &ring; }
+  ClientWatchTest() {
+    view.ring = &ring;
+    auto_reply = kv::Reply::integer(1);  // KV.WATCH reads the applied index
+  }
 
   void apply(BytesView key, BytesView value) {
     ring.changed({kv::ChangeKind::kPut, key, value});

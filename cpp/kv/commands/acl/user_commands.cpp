@@ -9,7 +9,8 @@ namespace kvcluster::kv {
 namespace {
 
 Reply acl_setuser(const WriteContext& context, const Request& request) {
-  return context.users.set_user(request.args.front(), std::span(request.args).subspan(1));
+  return context.users.set_user(context.index, request.args.front(),
+                                std::span(request.args).subspan(1));
 }
 
 Reply acl_deluser(const WriteContext& context, const Request& request) {
