@@ -118,21 +118,14 @@ def test_subscriber_receives_no_earlier_message(lagging: Lagging) -> None:
     assert subscriber.read_response() == [b"message", b"c", b"after"]
 
 
-def test_subscriber_receives_nothing_from_a_brief_revocation(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(election_timeout_ms=(1000, 1500))
-    leader = cluster.wait_for_leader()
-    follower = next(node for node in cluster.ids if node != leader)
-    with ExitStack() as stack:
-        lagging = Lagging(cluster, stack)
-        subscriber = lagging.connect()
-        call(subscriber, "SUBSCRIBE c")
-        cluster.pause(follower)  # It then applies the next three entries together.
-        lagging.set_user("resetchannels")
-        lagging.admin.publish("c", "secret")
-        lagging.set_user("&*")
-        cluster.resume(follower)
-        with pytest.raises(redis.ConnectionError, match="closed"):
-            subscriber.read_response()
+def test_subscriber_receives_nothing_after_revocation(lagging: Lagging) -> None:
+    subscriber = lagging.connect()
+    call(subscriber, "SUBSCRIBE c")
+    lagging.set_user("resetchannels")
+    lagging.admin.publish("c", "secret")
+    lagging.set_user("&*")
+    with pytest.raises(redis.ConnectionError, match="closed"):
+        subscriber.read_response()
 
 
 def test_allowed_pipeline_survives_changes_to_its_user(cluster: LocalCluster) -> None:

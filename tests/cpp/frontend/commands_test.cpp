@@ -359,13 +359,13 @@ TEST_F(FrontendTest, BackupLogReturnsCommittedEntries) {
   Bytes frames;
   replica::encode_frame(view.log[1], frames);
   replica::encode_proof(Index(3), state.digests().history, frames);
-  EXPECT_EQ(call({"KV.BACKUP", "LOG", "3"}),
+  EXPECT_EQ(call_after_catch_up({"KV.BACKUP", "LOG", "3"}),
             "*2\r\n:4\r\n$" + std::to_string(frames.size()) + "\r\n" + frames + "\r\n");
-  EXPECT_EQ(call({"KV.BACKUP", "LOG", "4"}), "*2\r\n:4\r\n$0\r\n\r\n")
+  EXPECT_EQ(call_after_catch_up({"KV.BACKUP", "LOG", "4"}), "*2\r\n:4\r\n$0\r\n\r\n")
       << "entry 4 does not exist yet";
-  EXPECT_TRUE(call({"KV.BACKUP", "LOG", "1"})
+  EXPECT_TRUE(call_after_catch_up({"KV.BACKUP", "LOG", "1"})
                   .starts_with("-COMPACTED oldest=2 entry 1 has been compacted"));
-  EXPECT_TRUE(call({"KV.BACKUP", "LOG", "0"}).starts_with("-ERR "));
+  EXPECT_TRUE(call_after_catch_up({"KV.BACKUP", "LOG", "0"}).starts_with("-ERR "));
 }
 
 TEST_F(FrontendTest, BackupErrors) {

@@ -128,8 +128,8 @@ TEST_F(FrontendWatches, InfoCountsWatches) {
   };
   hello();
   EXPECT_TRUE(info_contains("\r\nwatches:0\r\n"));
-  call({"KV.WATCH", "a"});
-  call({"KV.WATCH", "b"});
+  call_after_catch_up({"KV.WATCH", "a"});
+  call_after_catch_up({"KV.WATCH", "b"});
   EXPECT_TRUE(info_contains("\r\nwatches:2\r\n"));
   call({"KV.UNWATCH", "a"});
   EXPECT_TRUE(info_contains("\r\nwatches:1\r\n"));

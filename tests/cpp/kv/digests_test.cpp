@@ -171,7 +171,7 @@ TEST(Meta, VersionMismatch) {
   Machine machine;
   Bytes meta;
   machine.state.encode_meta(meta);
-  meta[0] = 9;
+  ++meta[0];
   const Status status = machine.state.restore(meta);
   ASSERT_FALSE(status);
   EXPECT_EQ(status.error().code, ErrorCode::kVersionMismatch);

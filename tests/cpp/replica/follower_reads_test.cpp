@@ -1,6 +1,7 @@
 // A follower serves linearizable reads from its own state, at a read index from the leader.
 #include <gtest/gtest.h>
 
+#include "kv/codec/request_format.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 #include "replica/replica_cluster.hpp"
 
@@ -55,6 +56,49 @@ TEST(FollowerCatchUp, WorksWithoutForwarding) {
   EXPECT_EQ(cluster.finish(follower, id).outcome, Completion::Outcome::kReplied);
   EXPECT_GE(cluster.state(follower).applied(), written);
   EXPECT_EQ(cluster.call(follower, {"GET", "k"}).outcome, Completion::Outcome::kNotLeader);
+}
+
+// The follower must have the changed user by the time that it checks the command again.
+TEST_F(FollowerReadsTest, RefusedWriteIsAnsweredOnlyAfterFollowerAppliesIt) {
+  Bytes request;
+  kv::encode(kv::AclCheck{.user = "nobody", .revision = Index(1)}, request);
+  ASSERT_TRUE(kv::encode_request(std::vector<BytesView>{"SET", "k", "new"}, {}, request));
+  bool leader_replied = false;
+  cluster.should_drop = [&](const PeerMessage& message) {
+    leader_replied |= std::holds_alternative<ForwardReply>(message);
+    return false;
+  };
+  const auto id = cluster.submit_encoded(follower, request, RequestBatch::Mode::kWrite);
+  EXPECT_EQ(reply_to(id), kv::Users::changed_error());
+  EXPECT_FALSE(leader_replied);
+  EXPECT_EQ(cluster.call(follower, {"GET", "k"}).reply, bulk("old"));
+}
+
+// Otherwise a subscriber could receive a message from between a revocation and a new grant.
+TEST(Applying, StopsAfterChangeToUsers) {
+  ReplicaCluster cluster;
+  const std::uint64_t leader = cluster.wait_for_leader();
+  cluster.run_ms(100);
+  const Index before = cluster.state(leader).applied();
+  std::vector<raft::Message> acknowledgements;
+  cluster.should_drop = [&](const PeerMessage& message) {
+    const auto* const sent = std::get_if<raft::Message>(&message);
+    if (sent == nullptr || sent->to != NodeId(leader)) return false;
+    acknowledgements.push_back(*sent);
+    return true;
+  };
+  Bytes change;
+  kv::encode_acl_setuser("default", std::vector<Bytes>{"resetchannels"}, change);
+  cluster.submit_encoded(leader, change, RequestBatch::Mode::kWrite);
+  cluster.submit(leader, {"PUBLISH", "channel", "message"});
+  cluster.turn(leader);
+  cluster.run_ms(10);
+  Replica& replica = cluster.at(leader);
+  for (const raft::Message& message : acknowledgements)
+    ASSERT_TRUE(replica.receive(cluster.now(), message.from, message));
+  ASSERT_EQ(replica.core().commit_index(), before.plus(2));
+  EXPECT_TRUE(replica.apply(cluster.now()));
+  EXPECT_EQ(cluster.state(leader).applied(), before.plus(1));
 }
 
 TEST_F(FollowerReadsTest, OneIndexServesAllReadsOfATurn) {
