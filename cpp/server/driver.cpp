@@ -117,7 +117,6 @@ Status Driver::listen() {
   if (!listener) return std::unexpected(std::move(listener).error());
   client_port_ = peer_port_ = (*listener)->address().port;
   client_listener_ = std::move(*listener);
-  clients_.mark_users_stale();
   if (options_.peer_port) {
     listen.address.port = *options_.peer_port;
     handlers = {};

@@ -242,7 +242,6 @@ std::size_t Clients::pending_replies() const {
 
 void Clients::close_all() {
   for (const auto& [id, client] : clients_) client->socket->close_after_flush();
-  mark_users_stale();  // the state may be replaced
 }
 
 }  // namespace kvcluster::frontend

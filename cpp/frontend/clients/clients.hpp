@@ -71,8 +71,6 @@ class Clients final : public node::Clients, ClientHost {
   void record_wal_sync(Duration elapsed);
   // Applies the new NodeView::options() after CONFIG SET.
   void options_changed();
-  // Called after recovery, since the recovered users may be out of date.
-  void mark_users_stale() { context_.access.mark_stale(); }
 
   // node::Clients. Completions for closed connections are dropped.
   [[nodiscard]] replica::RequestBatch& batch() override { return context_.batch; }

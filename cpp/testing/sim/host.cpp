@@ -211,7 +211,6 @@ void Host::start() {
   // The node may have rejoined and then crashed before logging the end of its repair.
   if (node_->phase() == node::Phase::kServing) wiped_ = false;
   peers_->open(now(), fmt::format("node{}", id_), frontend_->client_address());
-  frontend_->clients().mark_users_stale();
   if (is_serving()) {
     add_members();
   } else {

@@ -1,7 +1,7 @@
 // Clients that compete for a lock with a TTL, and never release it.
 //
 // A holder may rely on the lock from the reply until the TTL has passed since its request. On the
-// simulator's true clock, two such periods never overlap.
+// simulator's true clock, two such periods overlap by no more than the error of the nodes' clocks.
 #include "testing/sim/resp/workloads.hpp"
 
 namespace kvcluster::sim {
@@ -14,10 +14,14 @@ Task RespWorkloads::take_locks(RespClient& client) {
     const Instant sent = now();
     const Response response = co_await client.call("SET", "lock", 1, "NX", "PX", ttl.count());
     if (!response.ok() || response.is_nil()) continue;
-    const Grant grant{now(), sent + ttl};
+    const Grant grant{sent, now(), sent + ttl};
     for (const Grant& other : grants_) {
       const Duration overlap = std::min(grant.held_until, other.held_until) - grant.received;
-      if (overlap <= Duration::max()) continue;
+      const Duration first_sent = std::min(grant.sent, other.sent) - kOrigin;
+      if (overlap <= Duration{} ||
+          overlap <= world_.invariants.time_check().expiry_allowance(first_sent, now() - kOrigin)) {
+        continue;
+      }
       client.report(Check::kLocks, fmt::format("another client holds the lock for {} ms more",
                                                overlap.count() / 1000));
     }

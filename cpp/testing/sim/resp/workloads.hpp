@@ -79,6 +79,7 @@ class RespWorkloads {
 
   std::set<Instant> busy_times_;
   struct Grant {
+    Instant sent;
     Instant received;
     Instant held_until;
   };
