@@ -370,7 +370,8 @@ def test_random_commands_abort_transactions_as_in_redis(servers: ServerPair) -> 
                 continue
             key = rng.choice([w for w in command if w in KEYS + STREAMS + COLLECTIONS] or KEYS)
             actual, expected = (aborts_transaction(server, key, command) for server in servers)
-            if actual != expected:
+            # Redis overlooks that XSETID changes a stream.
+            if actual != expected and not (actual and "XSETID" in command):
                 differences.append(f"{seed}: {key}: {command}: aborts in Redis: {expected}")
     assert not differences, "\n".join(differences)
 

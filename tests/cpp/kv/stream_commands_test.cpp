@@ -207,14 +207,14 @@ TEST_F(StreamCommands, XaddUpdatesRevision) {
 TEST_F(StreamCommands, IdleConsumerKeepsRevision) {
   machine.run_line("XGROUP CREATE s g 0 MKSTREAM");
   machine.run_line("XREADGROUP GROUP g c STREAMS s >");
-  const std::uint64_t revision = machine.index();
+  const Watched stream = machine.watch("s");
   for (const char* line : {"XREADGROUP GROUP g c STREAMS s >", "XREADGROUP GROUP g c STREAMS s 0",
                            "XCLAIM s g c 0 9", "XAUTOCLAIM s g c 0 0"}) {
     SCOPED_TRACE(line);
     machine.advance_time(10);
     machine.run_line(line);
     EXPECT_TRUE(machine.run_line("XINFO CONSUMERS s g").contains(R"("idle":0)"));
-    EXPECT_EQ(machine.run_transaction({{"XLEN", "s"}}, {{"s", revision}}), "[0]");
+    EXPECT_EQ(machine.run_transaction({{"XLEN", "s"}}, {stream}), "[0]");
     EXPECT_TRUE(machine.hash_is_consistent());
   }
 }
