@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+import redis
 
 from conftest import StartCluster
 from kvcluster import Client, KvError, LocalCluster, StorageError
@@ -105,6 +106,20 @@ def test_short_writes_are_retried(cluster: LocalCluster, client: Client) -> None
         client.put(f"k{number}", b"x" * 1000)
     cluster.assert_hashes_equal(full=True)
     assert all(cluster.disk_counters(node).injected > 0 for node in cluster.ids)
+
+
+def test_short_write_of_checkpoint_stops_node_as_full_disk(
+    cluster: LocalCluster, client: Client
+) -> None:
+    client.put("k", "v")
+    cluster.wait_for_convergence()
+    cluster.shorten_writes(1)
+    with cluster.node_client(1) as node, pytest.raises(redis.RedisError):
+        node.save()
+    assert cluster.wait_for_exit(1) == 5
+    cluster.heal_disk(1)
+    cluster.restart(1)
+    assert cluster.assert_hashes_equal(full=True).keys == 1
 
 
 @pytest.mark.parametrize("when", list(When))

@@ -15,7 +15,7 @@ from kvcluster.testing.disk_faults import Operation, When
 from kvcluster.testing.link_faults import LinkQuality
 from kvcluster.testing.local_cluster import LocalCluster
 
-_SURVIVABLE = frozenset({Kind.PAUSE, Kind.SLOW_DISK, Kind.HUNG_DISK, Kind.SHORT_WRITES})
+_SURVIVABLE = frozenset({Kind.PAUSE, Kind.SLOW_DISK, Kind.HUNG_DISK})
 _MEMBERSHIP_POLL_SECONDS = 0.25
 _MEMBERSHIP_TIMEOUT_SECONDS = 60.0
 _MAX_HEALTHY_LAG_ENTRIES = 100
@@ -212,6 +212,8 @@ class Injector:
                 cluster.hang_disk(node)
             case Kind.SHORT_WRITES:
                 cluster.shorten_writes(node, every=1 + int(3 * severity))
+                # LMDB does not retry a short write, so a checkpoint fails as on a full disk.
+                injected.heal = lambda: self._recover(node, _EXIT_DISK_FULL)
             case Kind.FULL_DISK:
                 cluster.fill_disk(node, free_bytes=int(100_000 * severity))
                 injected.heal = lambda: self._recover(node, _EXIT_DISK_FULL)
