@@ -11,10 +11,13 @@ import redis
 from redis._parsers import BaseParser
 
 from kvcluster import request
+from kvcluster.cluster import Cluster
+from kvcluster.directory import Address
 from kvcluster.error_reply import ErrorReply
+from kvcluster.errors import KvError
 from kvcluster.replies import Reply
 from kvcluster.request import Frame
-from kvcluster.retry import NO_REPLY, Outcome
+from kvcluster.retry import NO_REPLY, Outcome, Run
 
 # Set while a client takes a connection from its pool. The pool would connect immediately, but
 # connecting is part of the call's attempts and of its timeout.
@@ -23,9 +26,19 @@ defer_connect = ContextVar("defer_connect", default=False)
 in_exchange = ContextVar("in_exchange", default=False)
 
 # A request that every user may send. Running it leaves a connection on a live node.
-HELLO = request.command((b"HELLO",), undecoded=True)
+_HELLO = request.command((b"HELLO",), undecoded=True)
 # Maximum number of reconnects during one read by a subscriber.
 SUBSCRIBER_RETRIES = 1000
+# The errors after which a subscriber reconnects. redis-py raises LOADING as a `ConnectionError`.
+SUBSCRIBER_ERRORS = (
+    redis.ConnectionError,
+    redis.TimeoutError,
+    TimeoutError,
+    redis.exceptions.ClusterDownError,
+    redis.exceptions.MovedError,
+    redis.exceptions.ReadOnlyError,
+    redis.exceptions.TryAgainError,
+)
 # The send timeout applies to each chunk, so that a large value can cross a slow link.
 _CHUNK_BYTES = 256 << 10
 
@@ -34,6 +47,24 @@ def pack(frames: Iterable[Any]) -> Iterable[bytes]:
     """Serializes frames into chunks."""
     data = b"".join(map(hiredis.pack_command, frames))
     return (data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES))
+
+
+def node_search(cluster: Cluster, lost_by_subscriber: Address | None) -> Run:
+    """Returns a run that leaves a connection on a live node.
+
+    A node that has no leader closes its subscribers, but it still accepts connections. A subscriber
+    therefore looks for a node that reaches the leader, and prefers another than the one it lost.
+    """
+    if lost_by_subscriber is None:
+        return cluster.run([_HELLO])
+    cluster.directory.failed(lost_by_subscriber)
+    return cluster.run([request.command(request.LEADER_PROBE)])
+
+
+def check_node_search(reply: Reply | KvError) -> None:
+    """Raises the error of a failed search. A subscriber needs no permission for the probe."""
+    if isinstance(reply, KvError) and not (reply.reply and reply.reply.code == "NOPERM"):
+        raise reply
 
 
 def parse_error(message: str) -> Any:

@@ -16,7 +16,7 @@ from kvcluster import attempts
 from kvcluster.cluster import Cluster, Nodes, enable_failover, split_options, split_url
 from kvcluster.directory import Address
 from kvcluster.error_reply import ErrorReply
-from kvcluster.errors import KvError, MaxConnectionsError
+from kvcluster.errors import MaxConnectionsError
 from kvcluster.replies import Reply
 from kvcluster.request import Frame
 from kvcluster.retry import NO_REPLY, Attempt, Outcome, Pause, Run
@@ -68,10 +68,10 @@ class FailoverConnection(redis.Connection):
                 return
             # A subscriber's callback must wait until the search for a node has ended.
             callbacks, self._connect_callbacks = self._connect_callbacks, []
+            lost = (self.host, self.port) if callbacks else None
             try:
-                (reply,) = self.execute(self.cluster.run([attempts.HELLO]))
-                if isinstance(reply, KvError):
-                    raise reply
+                (reply,) = self.execute(attempts.node_search(self.cluster, lost))
+                attempts.check_node_search(reply)
             except BaseException:
                 self.disconnect()
                 raise
@@ -91,7 +91,7 @@ class FailoverConnection(redis.Connection):
     def register_connect_callback(self, callback: Any) -> None:
         # `PubSub` continues to read after a reconnect only if the connection has retries.
         super().register_connect_callback(callback)  # type: ignore[no-untyped-call]
-        self.retry = Retry(NoBackoff(), attempts.SUBSCRIBER_RETRIES)
+        self.retry = Retry(NoBackoff(), attempts.SUBSCRIBER_RETRIES, attempts.SUBSCRIBER_ERRORS)
 
     def deregister_connect_callback(self, callback: Any) -> None:
         super().deregister_connect_callback(callback)  # type: ignore[no-untyped-call]

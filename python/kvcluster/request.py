@@ -77,6 +77,8 @@ _KINDS = {
 _CONTAINERS = {name.partition("|")[0] for name in _KINDS if "|" in name}
 _ENDS_TRANSACTION = {b"DISCARD", b"EXEC", b"QUIT", b"RESET"}
 _SESSION_HEADER_WORDS = 3
+# Only a node that reaches the leader can serve this read. The key need not exist.
+LEADER_PROBE = (b"EXISTS", b"kvcluster:probe")
 
 # A failover would silently end the mode that these commands start.
 _ALTERNATIVES = {

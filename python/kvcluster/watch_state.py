@@ -18,12 +18,10 @@ from kvcluster.directory import Address, format_address
 from kvcluster.error_reply import ErrorKind, ErrorReply
 from kvcluster.errors import Compacted, ConnectionLost, Corruption, KvError, Unavailable, from_reply
 from kvcluster.replies import Change, Key, Reply, node_addresses, text
-from kvcluster.request import Frame
+from kvcluster.request import LEADER_PROBE, Frame
 from kvcluster.retry import NO_REPLY, Outcome, backoff_seconds
 
 _NODES = (b"KV.NODES",)
-# Only a node that reaches the leader can serve this read. The key need not exist.
-_PROBE = (b"EXISTS", b"kvcluster:probe")
 
 
 class WatchState:
@@ -132,9 +130,9 @@ class WatchState:
     def _probe(self) -> list[Frame]:
         if self._awaiting_reply:
             raise ConnectionLost(NO_REPLY)
-        self._awaiting_reply.append(_PROBE)
+        self._awaiting_reply.append(LEADER_PROBE)
         self._last_activity = self._clock()
-        return [_PROBE]
+        return [LEADER_PROBE]
 
     def _on_reply(self, command: Frame, reply: Reply) -> None:
         if command is _NODES:
@@ -147,9 +145,9 @@ class WatchState:
                 raise ConnectionLost(error.message, error)
             if error.code == "COMPACTED":
                 raise Compacted(error.message, int(error.fields["oldest"]))
-            if command is not _PROBE:
+            if command is not LEADER_PROBE:
                 raise from_reply(error)
-        elif command is not _PROBE:
+        elif command is not LEADER_PROBE:
             self.established = True
             self._next_revision = reply
         self._on_progress()

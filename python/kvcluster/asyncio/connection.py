@@ -17,7 +17,7 @@ from kvcluster import attempts
 from kvcluster.cluster import Cluster, Nodes, enable_failover, split_options, split_url
 from kvcluster.directory import Address
 from kvcluster.error_reply import ErrorReply
-from kvcluster.errors import KvError, MaxConnectionsError
+from kvcluster.errors import MaxConnectionsError
 from kvcluster.replies import Reply
 from kvcluster.request import Frame
 from kvcluster.retry import NO_REPLY, Attempt, Outcome, Pause, Run
@@ -70,10 +70,10 @@ class FailoverConnection(redis.asyncio.Connection):
                 return
             # A subscriber's callback must wait until the search for a node has ended.
             callbacks, self._connect_callbacks = self._connect_callbacks, []
+            lost = (self.host, self.port) if callbacks else None
             try:
-                (reply,) = await self.execute(self.cluster.run([attempts.HELLO]))
-                if isinstance(reply, KvError):
-                    raise reply
+                (reply,) = await self.execute(attempts.node_search(self.cluster, lost))
+                attempts.check_node_search(reply)
             except BaseException:
                 await self.disconnect()
                 raise
@@ -99,7 +99,7 @@ class FailoverConnection(redis.asyncio.Connection):
     def register_connect_callback(self, callback: Any) -> None:
         # `PubSub` continues to read after a reconnect only if the connection has retries.
         super().register_connect_callback(callback)  # type: ignore[no-untyped-call]
-        self.retry = Retry(NoBackoff(), attempts.SUBSCRIBER_RETRIES)
+        self.retry = Retry(NoBackoff(), attempts.SUBSCRIBER_RETRIES, attempts.SUBSCRIBER_ERRORS)
 
     def deregister_connect_callback(self, callback: Any) -> None:
         super().deregister_connect_callback(callback)  # type: ignore[no-untyped-call]
