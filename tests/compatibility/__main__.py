@@ -18,6 +18,7 @@ from tests.compatibility.migration import SOURCES, run_migration
 from tests.compatibility.outcomes import PartResult
 from tests.compatibility.page import SUMMARY_HEADINGS, Section, page, summary
 from tests.compatibility.runner import run_client_suite, run_suite
+from tests.compatibility.sentinel_clients import SENTINEL_CLIENTS, run_sentinel_client
 from tests.compatibility.servers import redis_server, redis_version, three_node_cluster
 from tests.compatibility.size_cases import FAMILIES
 from tests.compatibility.size_checks import size_checks
@@ -34,6 +35,7 @@ _OWN_SUITES = {
     "size": ("Commands at scale", list(FAMILIES)),
     "libraries": ("Job libraries at scale", list(LIBRARIES)),
     "haproxy": ("Applications behind HAProxy", list(APPLICATIONS)),
+    "sentinel": ("Sentinel clients that read from replicas", list(SENTINEL_CLIENTS)),
     "migration": ("Migration from Redis and back", list(SOURCES)),
 }
 
@@ -77,14 +79,16 @@ def _parse_arguments() -> argparse.Namespace:
         parser.error(f"--scale, --part and --on-redis need --only {'|'.join(_OWN_SUITES)}")
     if arguments.part and arguments.part not in (parts := _OWN_SUITES[arguments.only][1]):
         parser.error(f"--part must be one of {', '.join(parts)}")
-    if arguments.on_redis and arguments.only == "migration":
-        parser.error("--on-redis does not apply to the migration suite")
+    if arguments.on_redis and arguments.only in ("migration", "sentinel"):
+        parser.error(f"--on-redis does not apply to the {arguments.only} suite")
     return arguments
 
 
 def _run_own_part(name: str, part: str, arguments: argparse.Namespace) -> PartResult:
     if name == "haproxy":
         return run_application(part, _WORK_DIR, _log, on_redis=arguments.on_redis)
+    if name == "sentinel":
+        return run_sentinel_client(part, _WORK_DIR, _log)
     if name == "migration":
         program = fetch_conda_program(_WORK_DIR, package) if (package := SOURCES[part]) else None
         return run_migration(part, program, arguments.scale, _log)

@@ -57,17 +57,23 @@ _Backends = tuple[Sequence[int], Callable[[int | None], None]]
 
 
 def run_application(name: str, work_dir: Path, log: Log, *, on_redis: bool) -> PartResult:
-    """Runs all rounds on an empty cluster. The rounds after a failure count as failed."""
-    output = work_dir / f"haproxy-{name}.log"
+    """Runs an application on an empty cluster."""
     with (
-        _redis_backends() if on_redis else _cluster_backends() as (ports, take_down),
+        _redis_backends() if on_redis else cluster_backends() as (ports, take_down),
         _haproxy(ports) as port,
+    ):
+        command = _command(name, port, work_dir)
+        return run_rounds(name, command, take_down, work_dir / f"haproxy-{name}.log", log)
+
+
+def run_rounds(
+    name: str, command: Command, take_down: Callable[[int | None], None], output: Path, log: Log
+) -> PartResult:
+    """Runs a program through all rounds. The rounds after a failure count as failed."""
+    with (
         output.open("wb") as errors,
         process_group(
-            _command(name, port, work_dir),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=errors.fileno(),
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors.fileno()
         ) as program,
     ):
         for index, (title, node) in enumerate(_ROUNDS.items()):
@@ -127,7 +133,7 @@ def _haproxy(backends: Sequence[int]) -> Iterator[int]:
 
 
 @contextmanager
-def _cluster_backends() -> Iterator[_Backends]:
+def cluster_backends() -> Iterator[_Backends]:
     with local_cluster() as cluster:
 
         def take_down(node: int | None) -> None:

@@ -267,6 +267,22 @@ def test_sentinel_client_follows_failover(start_cluster: StartCluster, mode: str
             connection.close()
 
 
+@pytest.mark.parametrize(("mode", "replicas"), [("proxy", 2), ("redirect", 0), ("reject", 0)])
+def test_sentinel_lists_replicas_that_confirm_their_role_and_serve_reads(
+    start_cluster: StartCluster, mode: str, replicas: int
+) -> None:
+    cluster = start_cluster(follower_mode=mode, faults=False)
+    with cluster.node_client(cluster.wait_for_leader()) as master:
+        master.set("k", "v")
+        cluster.wait_for_convergence()
+        assert master.role()[0] == b"master"
+        listed = master.sentinel_slaves("mymaster")
+    assert len(listed) == replicas
+    for each in listed:
+        with redis.Redis(each["ip"], each["port"]) as replica:
+            assert (replica.role()[0], replica.get("k")) == (b"slave", b"v")
+
+
 def test_redis_cluster_follows_failover(start_cluster: StartCluster) -> None:
     cluster = start_cluster(follower_mode="redirect", faults=False)
     nodes = [ClusterNode("127.0.0.1", cluster.port(node)) for node in cluster.ids]

@@ -137,7 +137,7 @@ constexpr SubcommandHelp kSubcommandHelp[] = {
     {"SENTINEL", "GET-MASTER-ADDR-BY-NAME <name>", "Return the address of the leader."},
     {"SENTINEL", "MASTER <name>", "Describe the leader."},
     {"SENTINEL", "MASTERS", "Describe the leader, as a list."},
-    {"SENTINEL", "REPLICAS <name>", "Describe the followers."},
+    {"SENTINEL", "REPLICAS <name>", "Describe the followers, if they serve reads."},
     {"SENTINEL", "SENTINELS <name>", "Describe the other nodes as sentinels."},
     {"SENTINEL", "SLAVES <name>", "Legacy alias for REPLICAS."},
 

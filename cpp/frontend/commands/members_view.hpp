@@ -37,8 +37,8 @@ struct ReplicaProgress {
 // Returns true if this node knows no leader and is not part of a connected majority of voters.
 [[nodiscard]] bool is_partitioned(const NodeStatus& status);
 
-// Returns true if INFO, ROLE and HELLO report "master". In proxy mode, that is every node that can
-// serve. An election does not change the role, because commands wait for its result.
+// Returns true if INFO and HELLO report "master". In proxy mode, that is every node that can serve.
+// An election does not change the role, because commands wait for its result.
 [[nodiscard]] bool is_primary(const NodeView& view);
 
 // Returns the member's Redis Cluster node id: 40 hex digits, identical on every node.

@@ -112,10 +112,18 @@ std::vector<std::pair<Reply, Reply>> sentinel_fields(const VisibleMember& member
   };
 }
 
-Reply sentinel_master(const NodeStatus& status, const VisibleMember& leader, BytesView name) {
+// Sentinel clients do not send READONLY, so a follower serves their reads only in proxy mode. Many
+// of them read from the master if no replica is listed.
+bool lists_replicas(const CommandCall& call) {
+  return call.context.options.follower_mode == settings::FollowerMode::kProxy;
+}
+
+Reply sentinel_master(const CommandCall& call, const NodeStatus& status,
+                      const VisibleMember& leader, BytesView name) {
   auto fields = sentinel_fields(leader, name, "master");
   const std::size_t others = status.members.empty() ? 0 : status.members.size() - 1;
-  fields.emplace_back(Reply::bulk("num-slaves"), Reply::bulk(std::to_string(others)));
+  fields.emplace_back(Reply::bulk("num-slaves"),
+                      Reply::bulk(std::to_string(lists_replicas(call) ? others : 0)));
   fields.emplace_back(Reply::bulk("num-other-sentinels"), Reply::bulk(std::to_string(others)));
   fields.emplace_back(Reply::bulk("quorum"),
                       Reply::bulk(std::to_string(status.members.size() / 2 + 1)));
@@ -132,14 +140,14 @@ Reply sentinel_masters(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const auto leader = known_leader(status);
   if (!leader) return Reply::array({});
-  return Reply::array({sentinel_master(status, *leader, kMasterName)});
+  return Reply::array({sentinel_master(call, status, *leader, kMasterName)});
 }
 
 Reply sentinel_one_master(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const auto leader = known_leader(status);
   if (!leader) return Reply::error("ERR No such master with that name");
-  return sentinel_master(status, *leader, call.args[2]);
+  return sentinel_master(call, status, *leader, call.args[2]);
 }
 
 Reply sentinel_get_master_addr_by_name(const CommandCall& call) {
@@ -149,6 +157,7 @@ Reply sentinel_get_master_addr_by_name(const CommandCall& call) {
 }
 
 Reply sentinel_replicas(const CommandCall& call) {
+  if (!lists_replicas(call)) return Reply::array({});
   const NodeStatus status = call.context.view.status();
   const auto leader = known_leader(status);
   std::vector<Reply> replicas;
@@ -246,10 +255,12 @@ Reply run_sentinel(const CommandCall& call) {
   return run_subcommand(call, kSubcommands, "SENTINEL", "sentinel");
 }
 
+// Sentinel clients verify an address with ROLE, so the reply must agree with SENTINEL. It therefore
+// differs from INFO and HELLO on a follower in proxy mode.
 Reply run_role(const CommandCall& call) {
   const NodeStatus status = call.context.view.status();
   const auto members = visible_members(status);
-  if (is_primary(call.context.view)) {
+  if (call.context.view.is_leader()) {
     std::vector<Reply> replicas;
     for (const VisibleMember& member : members) {
       if (member.is_self || !member.connected) continue;

@@ -8,7 +8,6 @@ namespace {
 class TopologyTest : public FrontendTest {
  protected:
   void expect_primary(bool expected) {
-    EXPECT_EQ(call({"ROLE"}).contains("master"), expected);
     EXPECT_EQ(call({"HELLO"}).contains("master"), expected);
     EXPECT_EQ(call({"INFO", "replication"}).contains("role:master"), expected);
   }
@@ -155,6 +154,28 @@ TEST_F(TopologyTest, SentinelReturnsLeader) {
   EXPECT_TRUE(call({"SENTINEL", "REPLICAS", "kvcluster"}).starts_with("*2\r\n"));
   view.set_leader(0);
   EXPECT_EQ(call({"SENTINEL", "MASTERS"}), "*0\r\n");
+}
+
+TEST_F(TopologyTest, RoleAgreesWithSentinelInEveryMode) {
+  for (const auto mode : {settings::FollowerMode::kProxy, settings::FollowerMode::kRedirect,
+                          settings::FollowerMode::kReject}) {
+    view.node_options.follower_mode = mode;
+    for (const std::uint64_t leader : {1U, 2U, 0U}) {
+      view.set_leader(leader);
+      EXPECT_EQ(call({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", "any"}).contains("9001"), leader == 1);
+      EXPECT_TRUE(call({"ROLE"}).contains(leader == 1 ? "master" : "slave"));
+    }
+  }
+}
+
+TEST_F(TopologyTest, SentinelListsOnlyReplicasThatServeReads) {
+  EXPECT_TRUE(call({"SENTINEL", "MASTER", "any"}).contains("num-slaves\r\n$1\r\n2\r\n"));
+  for (const auto mode : {settings::FollowerMode::kRedirect, settings::FollowerMode::kReject}) {
+    view.node_options.follower_mode = mode;
+    EXPECT_EQ(call({"SENTINEL", "REPLICAS", "any"}), "*0\r\n");
+    EXPECT_EQ(call({"SENTINEL", "SLAVES", "any"}), "*0\r\n");
+    EXPECT_TRUE(call({"SENTINEL", "MASTER", "any"}).contains("num-slaves\r\n$1\r\n0\r\n"));
+  }
 }
 
 TEST_F(RedirectTopologyTest, RoleMatchesRedis) {
