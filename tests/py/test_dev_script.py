@@ -65,9 +65,9 @@ def test_package_replaced_by_another_extra_is_reinstalled(repository: Path, tmp_
 
 
 def test_every_listed_command_exists(repository: Path, tmp_path: Path) -> None:
-    listed = re.findall(r"^  ([a-z]+) +\S", run_dev(repository, cwd=tmp_path).stdout, re.MULTILINE)
-    defined = re.findall(r"^command_([a-z]+)\(\)", (repository / "dev").read_text(), re.MULTILINE)
-    assert sorted(listed) == sorted(defined)
+    listed = re.findall(r"^  ([a-z-]+)\s", run_dev(repository, cwd=tmp_path).stdout, re.MULTILINE)
+    defined = re.findall(r"^command_(\w+)\(\)", (repository / "dev").read_text(), re.MULTILINE)
+    assert sorted(listed) == sorted(name.replace("_", "-") for name in defined)
 
 
 @pytest.mark.parametrize(

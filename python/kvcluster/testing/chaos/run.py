@@ -27,7 +27,7 @@ from kvcluster.testing.timeline import leaders_by_term, leaders_text, timeline_t
 _STEP_SECONDS = 0.02
 _RECOVERY_TIMEOUT_SECONDS = 60.0
 # Small limits trigger checkpoints, segment recycling, snapshots and backpressure within seconds.
-_OPTIONS = {
+NODE_OPTIONS = {
     "memtable-bytes": 256 * 1024,
     "wal-checkpoint-bytes": 256 * 1024,
     "retained-log-bytes": 64 * 1024,
@@ -100,7 +100,7 @@ def run_chaos(
     with LocalCluster(
         options.nodes,
         seed=options.seed,
-        options=_OPTIONS,
+        options=NODE_OPTIONS,
         bin_dir=options.bin_dir,
         keep_logs=options.artifacts,
     ) as cluster:
