@@ -76,6 +76,7 @@ TEST_F(TopologyTest, LeaderReportsReplicaOffsetAndLag) {
   EXPECT_TRUE(info.contains("slave0:ip=127.0.0.1,port=9002,state=online,offset=7,lag=3\r\n"));
   EXPECT_TRUE(info.contains("master_replid:" + Bytes(40, '0') + "\r\n"));
   EXPECT_TRUE(info.contains("master_repl_offset:9\r\n"));
+  EXPECT_TRUE(call({"ROLE"}).contains("9002\r\n$1\r\n7\r\n"));
 }
 
 TEST_F(TopologyTest, FollowerReportsOffsetsFromHeartbeatsUpToItsOwn) {
@@ -90,7 +91,6 @@ TEST_F(TopologyTest, FollowerReportsOffsetsFromHeartbeatsUpToItsOwn) {
   const Bytes info = call({"INFO", "replication"});
   EXPECT_TRUE(info.contains("port=9002,state=online,offset=9,lag=3\r\n"));
   EXPECT_TRUE(info.contains("port=9003,state=online,offset=7,lag=3\r\n"));
-  EXPECT_TRUE(call({"ROLE"}).ends_with("9003\r\n$1\r\n7\r\n"));
 }
 
 TEST_F(TopologyTest, NodesListsReachableMembersLeaderFirst) {
