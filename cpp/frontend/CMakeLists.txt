@@ -9,6 +9,7 @@ kv_layer(frontend
     catch_up.cpp
     client_info.cpp
     client_pause.cpp
+    client_registry.cpp
     clients/client_eviction.cpp
     clients/client_log.cpp
     clients/clients.cpp

@@ -7,15 +7,15 @@
 namespace kvcluster::frontend {
 
 bool CatchUp::start() {
-  if (state_ != State::kIdle || !accepts_commands(context_.view.phase())) return pending();
-  kv::encode_applied_index(context_.batch.begin());
+  if (state_ != State::kIdle || !accepts_commands(view_.phase())) return pending();
+  kv::encode_applied_index(replies_.batch().begin());
   replies_.submit(Mode::kRead, {.kind = ReplyKind::kCatchUp, .pauses_input = true});
   state_ = State::kPending;
   return true;
 }
 
 bool CatchUp::start_if_stale() {
-  const NodeView& view = context_.view;
+  const NodeView& view = view_;
   const kv::StateMachine* const state = view.state();
   const bool is_current = view.is_leader() && replies_.queue().empty() &&
                           (state == nullptr || state->applied() >= view.status().core.commit_index);

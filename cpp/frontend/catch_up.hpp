@@ -10,7 +10,7 @@ namespace kvcluster::frontend {
 
 class CatchUp {
  public:
-  CatchUp(Context& context, Replies& replies) : context_(context), replies_(replies) {}
+  CatchUp(NodeView& view, Replies& replies) : view_(view), replies_(replies) {}
 
   // Returns true if the command must wait. Returns false if it has waited already, or if this node
   // is not serving.
@@ -29,7 +29,7 @@ class CatchUp {
  private:
   enum class State : std::uint8_t { kIdle, kPending, kSucceeded, kFailed };
 
-  Context& context_;
+  NodeView& view_;
   Replies& replies_;
   State state_ = State::kIdle;
   kv::Reply error_;

@@ -11,7 +11,7 @@ namespace kvcluster::frontend {
 namespace {
 
 // An invalid command is not a write, so it is rejected without delay.
-bool counts_as_write(const CommandCall& call) {
+bool counts_as_write(const CommandCall& call, Listeners& listeners) {
   if (equals_ignoring_case(call.args[0], "exec") || is_exec_in_session(call.args)) {
     return std::ranges::any_of(call.client.transaction.encoded_commands(), [](BytesView queued) {
       const auto info = kv::inspect_request(queued);
@@ -25,22 +25,22 @@ bool counts_as_write(const CommandCall& call) {
   // The script cache does not count as data.
   if (command->has(kv::Command::kReadonly) || command->name == "script") return false;
   Bytes encoded;
-  const auto info = kv::encode_request(call.args, call.context.options.limits, encoded,
-                                       caller_of(call.context, call.client));
+  const auto info = kv::encode_request(call.args, call.options.limits, encoded,
+                                       caller_of(call.view, listeners, call.client));
   return info && info->is_write;
 }
 
 }  // namespace
 
-bool delay_if_paused(const CommandCall& call) {
+bool delay_if_paused(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
   constexpr auto kPollInterval = std::chrono::milliseconds(20);  // for CLIENT UNPAUSE
-  const ClientPause pause = *call.context.pause;
-  const Instant now = call.context.view.now();
+  const ClientPause pause = *registry.pause();
+  const Instant now = call.view.now();
   if (now >= pause.until) {
-    call.context.pause.reset();
+    registry.end_pause();
     return false;
   }
-  if (!pause.all && !counts_as_write(call)) return false;
+  if (!pause.all && !counts_as_write(call, listeners)) return false;
   call.client.paused_until = std::min(pause.until, now + kPollInterval);
   return true;
 }

@@ -6,7 +6,8 @@
 namespace kvcluster::frontend {
 
 // Returns true and sets ClientState::paused_until if the command must wait. Requires:
-// Context::pause.
-[[nodiscard]] bool delay_if_paused(const CommandCall& call);
+// ClientRegistry::pause().
+[[nodiscard]] bool delay_if_paused(const CommandCall& call, ClientRegistry& registry,
+                                   Listeners& listeners);
 
 }  // namespace kvcluster::frontend

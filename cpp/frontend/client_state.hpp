@@ -47,7 +47,7 @@ struct ClientState {
 
   ReplyMode reply_mode = ReplyMode::kOn;
   ClientSubscriptions subscribed;
-  bool tracking_enabled = false;  // CLIENT TRACKING; see Context::key_watches
+  bool tracking_enabled = false;  // CLIENT TRACKING; see KeyWatches
   bool readonly = false;          // READONLY: serve reads from local state
   Index min_index;                // KV.MININDEX: local reads wait for this index
   Index last_write;               // the log index that WAIT refers to

@@ -43,7 +43,8 @@ void yield_after_time_slice(ClientState& client, Instant now) {
 
 // Checks authentication, subscriber mode and ACL permissions. Returns false if a reply was sent or
 // the command waits for CatchUp. `command` is nullptr for an unknown command.
-bool admit(const CommandCall& call, const kv::Command* command) {
+bool admit(const CommandCall& call, const kv::Command* command, AccessControl& access,
+           AccessLog& access_log) {
   ClientState& client = call.client;
   if (!client.authenticated && (command == nullptr || !command->has(kv::Command::kNoAuth))) {
     client.closing = looks_like_http(call.args[0]);
@@ -52,49 +53,44 @@ bool admit(const CommandCall& call, const kv::Command* command) {
   }
   if (command == nullptr) return true;
   if (!client.subscribed.empty() && handle_subscriber_mode(call, *command)) return false;
-  return authorize(call, *command);
+  return authorize(call, *command, access, access_log);
 }
 
 // CLIENT REPLY SKIP applies to one command, and CLIENT CACHING to one command or transaction.
-void expire_one_shot_modes(const CommandCall& call) {
+void expire_one_shot_modes(const CommandCall& call, Listeners& listeners) {
   ClientState& client = call.client;
   if (client.reply_mode == ReplyMode::kSkipThis) client.reply_mode = ReplyMode::kOn;
   if (client.reply_mode == ReplyMode::kSkipNext) client.reply_mode = ReplyMode::kSkipThis;
   if (!client.tracking_enabled || client.transaction.active()) return;
-  TrackedKeys* const tracked = call.context.key_watches.tracked(client.id);
+  TrackedKeys* const tracked = listeners.watches.tracked(client.id);
   if (tracked != nullptr && !equals_ignoring_case(call.args[0], "client")) tracked->caching = false;
 }
 
 }  // namespace
 
-CommandPipeline::CommandPipeline(std::uint64_t id, std::string address, Context& context,
+CommandPipeline::CommandPipeline(std::uint64_t id, std::string address, Parts& parts,
                                  wire::OutputBuffer& output)
-    : context_(context),
-      parser_(limits_before_auth(context.options.client_limits)),
+    : parts_(parts),
+      parser_(limits_before_auth(parts.view.options().client_limits)),
       queue_(output),
-      pops_(context, id, queue_) {
+      pops_(parts.view, parts.registry, id, queue_) {
   KV_CHECK(id < (std::uint64_t{1} << (64 - kReplyNumberBits)), "connection id must be below 2^40");
-  KV_CHECK(context.options.client_limits.max_pipeline_depth < kReplyNumberMask,
+  KV_CHECK(parts.view.options().client_limits.max_pipeline_depth < kReplyNumberMask,
            "pipeline depth must fit in the reply number of a request id");
   client_.id = id;
   client_.address = std::move(address);
-  client_.connected_at = client_.last_used = context.view.now();
-  context.access.refresh(context.view.state());
-  users_generation_ = context.access.generation();
-  log_in_as_default(context.access, client_, queue_);
-  context.clients.emplace(id, &client_);
-  context.pipelines.emplace(id, this);
+  client_.connected_at = client_.last_used = parts_.view.now();
+  parts_.access.refresh(parts_.view.state());
+  users_generation_ = parts_.access.generation();
+  log_in_as_default(parts_.access, client_, queue_);
+  parts_.registry.add(client_, *this);
 }
 
 CommandPipeline::~CommandPipeline() {
-  if (blocker_.may_write()) context_.key_waits.mark_ready(client_.id);
-  context_.key_waits.remove(client_.id);
-  context_.key_watches.remove(client_.id);
-  context_.subscriptions.remove_all(client_);
-  context_.monitors.erase(client_.id);
-  context_.with_unconfirmed_pops.erase(client_.id);
-  context_.pipelines.erase(client_.id);
-  context_.clients.erase(client_.id);
+  if (blocker_.may_write()) parts_.key_waits.mark_ready(client_.id);
+  parts_.key_waits.remove(client_.id);
+  parts_.listeners.remove(client_);
+  parts_.registry.remove(client_.id);
 }
 
 std::size_t CommandPipeline::feed(BytesView input) {
@@ -104,9 +100,9 @@ std::size_t CommandPipeline::feed(BytesView input) {
   }
   if (!has_input_left_ && !input.empty()) pops_.on_input();
   if (input.size() + client_.transaction.request_bytes() >= kv::kLongWorkBytes) {
-    context_.view.progress().announce_busy();
+    parts_.view.progress().announce_busy();
   }
-  client_.last_used = context_.view.now();
+  client_.last_used = parts_.view.now();
   std::size_t used = 0;
   while (!client_.closing && !blocked() && !replies_.is_window_full() &&
          queue_.output_bytes() <= output_limit()) {
@@ -119,14 +115,14 @@ std::size_t CommandPipeline::feed(BytesView input) {
     if (outcome == wire::RespParser::Outcome::kTooLarge) {
       client_.transaction.on_command(parser_.dropped_name());
       client_.transaction.mark_failed();
-      replies_.send_error(kv::request_too_large(context_.options.limits));
+      replies_.send_error(kv::request_too_large(options_.limits));
     } else if (outcome == wire::RespParser::Outcome::kError) {
-      ++context_.counters.protocol_errors;
+      ++parts_.stats.counters.protocol_errors;
       replies_.send_error(parser_.error());
       client_.closing = true;
     }
     // The pipeline depth already bounds submitted commands, so they skip the clock read.
-    if (replies_.request_bytes() == submitted) yield_after_time_slice(client_, context_.view.now());
+    if (replies_.request_bytes() == submitted) yield_after_time_slice(client_, parts_.view.now());
   }
   has_input_left_ = used < input.size();
   replies_.end_input(has_input_left_);
@@ -137,18 +133,19 @@ bool CommandPipeline::admit_and_record(Args args) {
   load_users();
   if (client_.closing || awaits_refusals()) return false;
   user_changed_ = false;
-  const CommandCall call{args, client_, context_, replies_, catch_up_};
-  if (context_.pause && delay_if_paused(call)) return false;
+  const CommandCall call{args, client_, parts_.view, options_, replies_, catch_up_};
+  if (parts_.registry.pause() && delay_if_paused(call, parts_.registry, parts_.listeners))
+    return false;
   const LocalCommand* const local = find_local_command(args[0]);
   const kv::Command* command = local;
   if (command == nullptr) command = kv::find_data_command(args[0]);
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;
   recorder_.begin_command(command, args);
-  if (admit(call, command)) {
+  if (admit(call, command, parts_.access, parts_.access_log)) {
     if (const auto id = user_scoped_session_id(client_.user, args)) {
       std::vector<BytesView> rewritten(args.begin(), args.end());
       rewritten[1] = *id;
-      route({rewritten, client_, context_, replies_, catch_up_}, local);
+      route({rewritten, client_, parts_.view, options_, replies_, catch_up_}, local);
     } else {
       route(call, local);
     }
@@ -157,7 +154,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   catch_up_.end_command();
   if (args.size() > 1) client_.transaction.on_command(args[0]);
   recorder_.end_command(args);
-  expire_one_shot_modes(call);
+  expire_one_shot_modes(call, parts_.listeners);
   return true;
 }
 
@@ -166,27 +163,29 @@ void CommandPipeline::route(const CommandCall& call, const LocalCommand* local) 
   if (local != nullptr) return run_local(call, *local);
   if (const auto* subcommand = find_local_subcommand(call.args))
     return run_local(call, *subcommand);
-  if (is_exec_in_session(call.args)) return run_exec(call);
-  if (client_.transaction.active()) return queue_data_command(call);
-  submit_data_command(call, blocker_);
+  if (is_exec_in_session(call.args)) return run_exec(call, parts_.listeners);
+  if (client_.transaction.active()) return queue_data_command(call, parts_.listeners);
+  submit_data_command(call, blocker_, parts_.listeners);
 }
 
 void CommandPipeline::run_local(const CommandCall& call, const LocalCommand& command) {
   if (!command.accepts_arity(call.args.size())) return reject(call, wrong_arity(command.name));
   if (client_.transaction.active() && command.in_transaction != InTransaction::kRun) {
-    return queue_local_command(call, command);
+    return queue_local_command(call, command, parts_.presence, parts_);
   }
   recorder_.mark_executed();
-  if (const auto* direct = std::get_if<DirectHandler>(&command.handler)) return (*direct)(call);
+  if (const auto* direct = std::get_if<DirectHandler>(&command.handler))
+    return (*direct)(call, parts_);
   const auto permissions = client_.permissions;
-  const HandlerResult result = command.invoke(call);
+  const HandlerResult result = command.invoke(call, parts_);
   if (catch_up_.pending()) return;
   if (const auto* write = std::get_if<LogRequest>(&result)) return submit_log_request(call, *write);
-  if (const auto* query = std::get_if<PeerQuery>(&result)) return submit_peer_query(call, *query);
+  if (const auto* query = std::get_if<PeerQuery>(&result))
+    return submit_peer_query(call, *query, parts_.presence);
   if (const auto* wait = std::get_if<ReplicaWait>(&result)) return blocker_.start(*wait);
   // RESP2 has no push messages, so HELLO 2 cancels all watches.
   if (client_.version == wire::RespVersion::kResp2)
-    context_.key_watches.remove_prefixes(client_.id);
+    parts_.listeners.watches.remove_prefixes(client_.id);
   if (client_.permissions != permissions) enforce_permissions();
   replies_.send(std::get<kv::Reply>(result));
 }
@@ -228,7 +227,9 @@ void CommandPipeline::resubmit_refused() {
     kv::Reply error = kv::Users::changed_error();
     const auto args = decode_saved_command(queue_.saved_command(id, kReplyNumberMask));
     if (same_login && !args.empty()) {
-      const auto denial = resubmit_data_command({args, client_, context_, replies_, catch_up_}, id);
+      const auto denial =
+          resubmit_data_command({args, client_, parts_.view, options_, replies_, catch_up_}, id,
+                                parts_.access_log, parts_.listeners);
       if (!denial) continue;
       error = kv::Reply::error(*denial);
     }
@@ -247,12 +248,12 @@ void CommandPipeline::deliver(replica::Completion&& completion) {
     if (waiting.returns_pop && !is_probe) pops_.add(completion);
     // Invalidations are sent after this reply, so the write is recorded in time for NOLOOP.
     TrackedKeys* const tracked =
-        client_.tracking_enabled ? context_.key_watches.tracked(client_.id) : nullptr;
+        client_.tracking_enabled ? parts_.listeners.watches.tracked(client_.id) : nullptr;
     if (tracked != nullptr && index != Index{}) tracked->record_own_write(index);
     // Any write in a session may return the saved reply of a script.
     if (waiting.in_window || waiting.is_write) consume_script_traces(completion);
   } else if (completion.outcome == replica::Completion::Outcome::kUncertain) {
-    ++context_.counters.uncertain;
+    ++parts_.stats.counters.uncertain;
     if (!client_.understands_kv_errors) {
       queue_.discard_from(id, kReplyNumberMask);
       hang_up();
@@ -268,18 +269,18 @@ void CommandPipeline::consume_script_traces(replica::Completion& completion) {
   for (const Bytes& encoded : kv::detach_traces(completion.reply)) {
     const kv::ScriptTrace trace(encoded);
     recorder_.record_script(trace);
-    track_script_reads(context_, client_, trace,
-                       queue_.full_number(completion.id, kReplyNumberMask));
+    track_script_reads(parts_.listeners.watches, options_.client_limits.max_tracked_keys, client_,
+                       trace, queue_.full_number(completion.id, kReplyNumberMask));
   }
 }
 
 void CommandPipeline::load_users() {
-  context_.access.refresh(context_.view.state());
-  if (users_generation_ != context_.access.generation()) on_users_changed();
+  parts_.access.refresh(parts_.view.state());
+  if (users_generation_ != parts_.access.generation()) on_users_changed();
 }
 
 void CommandPipeline::on_users_changed() {
-  AccessControl& access = context_.access;
+  AccessControl& access = parts_.access;
   users_generation_ = access.generation();
   if (!client_.authenticated) return log_in_as_default(access, client_, queue_);
   const kv::User* const user = access.find(client_.user);
@@ -297,11 +298,10 @@ void CommandPipeline::on_users_changed() {
 // A new connection is logged in as the default user without asking for it. It stays open, because
 // its next command may be AUTH.
 void CommandPipeline::revoke_login() {
-  const bool is_listening = !client_.subscribed.empty() || context_.monitors.contains(client_.id) ||
-                            !context_.key_watches.of(client_.id).empty();
-  if (client_.user == kv::kDefaultUser && !is_listening && !blocker_.active()) {
+  if (client_.user == kv::kDefaultUser && !parts_.listeners.contains(client_) &&
+      !blocker_.active()) {
     client_.transaction.mark_failed();
-    return log_in_as_default(context_.access, client_, queue_);
+    return log_in_as_default(parts_.access, client_, queue_);
   }
   client_.first_reply = queue_.next_number();
   blocker_.unblock(kv::Users::changed_error());
@@ -311,7 +311,8 @@ void CommandPipeline::revoke_login() {
 void CommandPipeline::enforce_permissions() {
   if (client_.permissions == nullptr) return;
   blocker_.enforce_permissions();
-  if (!subscriptions_allowed(context_, client_)) stop();  // as in Redis
+  if (!subscriptions_allowed(parts_.view, parts_.listeners.monitors, client_))
+    stop();  // as in Redis
   watcher_.enforce_permissions();
 }
 
@@ -326,13 +327,13 @@ void CommandPipeline::hang_up() {
 }
 
 std::size_t CommandPipeline::output_limit() const {
-  const settings::ClientLimits& limits = context_.options.client_limits;
+  const settings::ClientLimits& limits = options_.client_limits;
   return client_.authenticated ? limits.max_output_buffer / 2 : limits.max_unauthenticated_bytes;
 }
 
 std::size_t CommandPipeline::memory_bytes() const {
   const std::size_t watches =
-      context_.key_watches.empty() ? 0 : context_.key_watches.memory_bytes(client_.id);
+      parts_.listeners.watches.empty() ? 0 : parts_.listeners.watches.memory_bytes(client_.id);
   return sizeof(*this) + replies_.request_bytes() + queue_.memory_bytes() + parser_.memory_bytes() +
          client_.transaction.memory_bytes() + watches + blocker_.memory_bytes() +
          client_.subscribed.memory_bytes + recorder_.memory_bytes() + client_.name.size() +
@@ -341,11 +342,11 @@ std::size_t CommandPipeline::memory_bytes() const {
 
 // AUTH, RESET and CONFIG SET change the limits, starting with the next command.
 void CommandPipeline::update_parser_limits() {
-  const std::size_t limit = client_.authenticated ? context_.options.limits.max_request_bytes : 0;
+  const std::size_t limit = client_.authenticated ? options_.limits.max_request_bytes : 0;
   if (limit == parser_limit_ || !parser_.is_between_commands()) return;
   parser_limit_ = limit;
-  parser_.set_limits(client_.authenticated ? limits_after_auth(context_.options)
-                                           : limits_before_auth(context_.options.client_limits));
+  parser_.set_limits(client_.authenticated ? limits_after_auth(options_)
+                                           : limits_before_auth(options_.client_limits));
 }
 
 }  // namespace kvcluster::frontend

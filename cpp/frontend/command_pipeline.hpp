@@ -4,7 +4,7 @@
 // A data command is encoded directly into the current request batch and reserves a slot in the
 // reply queue. A local command runs immediately, and its reply is queued after the pending ones.
 //
-// Thread-safety: the entire frontend runs on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <string>
@@ -21,9 +21,8 @@ namespace kvcluster::frontend {
 
 class CommandPipeline {
  public:
-  // Requires: `context` and `output` outlive the pipeline. `id` is never reused and is below 2^40.
-  CommandPipeline(std::uint64_t id, std::string address, Context& context,
-                  wire::OutputBuffer& output);
+  // Requires: `parts` and `output` outlive the pipeline. `id` is never reused and is below 2^40.
+  CommandPipeline(std::uint64_t id, std::string address, Parts& parts, wire::OutputBuffer& output);
   ~CommandPipeline();
   CommandPipeline(const CommandPipeline&) = delete;
   CommandPipeline& operator=(const CommandPipeline&) = delete;
@@ -48,6 +47,8 @@ class CommandPipeline {
   }
   // Command processing pauses while the unsent output exceeds this many bytes.
   [[nodiscard]] std::size_t output_limit() const;
+  // Returns the line of CLIENT LIST.
+  [[nodiscard]] std::string describe() const;
   // Excludes the socket's buffers.
   [[nodiscard]] std::size_t memory_bytes() const;
 
@@ -78,7 +79,8 @@ class CommandPipeline {
   void enforce_permissions();
   void update_parser_limits();
 
-  Context& context_;
+  Parts& parts_;
+  const settings::NodeOptions& options_ = parts_.view.options();
   ClientState client_;
   wire::RespParser parser_;
   std::size_t parser_limit_ = 0;  // the parser's max_request_bytes, or 0 before AUTH
@@ -89,11 +91,13 @@ class CommandPipeline {
 
   // Each component depends only on those declared before it.
   ReplyQueue queue_;
-  CommandRecorder recorder_{context_, client_, queue_};
-  Replies replies_{context_, client_, queue_, recorder_};
-  CatchUp catch_up_{context_, replies_};
-  Blocker blocker_{context_, client_, replies_};
-  Watcher watcher_{context_, client_, queue_, blocker_};
+  CommandRecorder recorder_{parts_.view, parts_.stats, parts_.listeners, client_, queue_};
+  Replies replies_{parts_.view, parts_.batch, parts_.stats, parts_.registry.memory(),
+                   client_,     queue_,       recorder_};
+  CatchUp catch_up_{parts_.view, replies_};
+  Blocker blocker_{parts_.view, parts_.key_waits, parts_.stats, client_, replies_};
+  Watcher watcher_{parts_.view, parts_.listeners.watches, parts_.registry, client_, queue_,
+                   blocker_};
   UnconfirmedPops pops_;
 };
 

@@ -88,7 +88,7 @@ struct NodeActivity {
   std::uint64_t script_bytes = 0;  // memory of the cached Lua interpreters
 };
 
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 class NodeView {
  public:
   virtual ~NodeView() = default;

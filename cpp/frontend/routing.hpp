@@ -4,39 +4,39 @@
 #include <optional>
 #include <string>
 
-#include "frontend/context.hpp"
 #include "frontend/hash_slot.hpp"
+#include "frontend/listeners.hpp"
 #include "frontend/reply/client_errors.hpp"
 
 namespace kvcluster::frontend {
 
 // Returns an error if this node can neither serve nor forward a request that needs the leader.
-[[nodiscard]] inline std::optional<std::string> leader_error(const Context& context,
+[[nodiscard]] inline std::optional<std::string> leader_error(const NodeView& view,
                                                              std::uint16_t slot = 0) {
-  const NodeView& view = context.view;
   if (!accepts_commands(view.phase())) return not_serving_error(view);
-  if (context.options.follower_mode == settings::FollowerMode::kProxy) return std::nullopt;
+  if (view.options().follower_mode == settings::FollowerMode::kProxy) return std::nullopt;
   // Without a known leader the command waits for one inside the replica.
-  if (view.is_leader() || view.leader() == context.options.id || view.leader() == kNoNode) {
+  if (view.is_leader() || view.leader() == view.options().id || view.leader() == kNoNode) {
     return std::nullopt;
   }
   return not_leader_error(view, slot);
 }
 
 // Hashes the key only if the node redirects, since only MOVED reports the slot.
-[[nodiscard]] inline std::uint16_t redirect_slot(const Context& context, BytesView key) {
-  if (context.options.follower_mode != settings::FollowerMode::kRedirect || key.empty()) return 0;
+[[nodiscard]] inline std::uint16_t redirect_slot(const NodeView& view, BytesView key) {
+  if (view.options().follower_mode != settings::FollowerMode::kRedirect || key.empty()) return 0;
   return hash_slot(key);
 }
 
-[[nodiscard]] inline kv::Caller caller_of(Context& context, const ClientState& client) {
+[[nodiscard]] inline kv::Caller caller_of(const NodeView& view, Listeners& listeners,
+                                          const ClientState& client) {
   const TrackedKeys* const tracked =
-      client.tracking_enabled ? context.key_watches.tracked(client.id) : nullptr;
+      client.tracking_enabled ? listeners.watches.tracked(client.id) : nullptr;
   return {.user = client.permissions == nullptr ? BytesView() : BytesView(client.user),
           .database = client.transaction.selected().value_or(client.database),
-          .returns_pops = context.options.return_pops,
+          .returns_pops = view.options().return_pops,
           .logged_user = client.user == kv::kDefaultUser ? BytesView() : BytesView(client.user),
-          .is_monitored = !context.monitors.empty(),
+          .is_monitored = !listeners.monitors.connections.empty(),
           .tracks_reads = tracked != nullptr && tracked->tracks_next_read()};
 }
 

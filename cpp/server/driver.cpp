@@ -56,7 +56,7 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
             node_.on_checkpointer_report(std::move(report));
           }),
       node_(make_node_config(options_, random.seed, fresh_incarnation,
-                             clients_.context().subscriptions.counts()),
+                             clients_.parts().listeners.subscriptions.counts()),
             {*this, workers_, clients_, membership_, membership_.peers(), *log_, *this}) {
   membership_.network().set_progress(node_.progress());
   clients_.on_stop_accepting = [this] { client_listener_.reset(); };
@@ -129,7 +129,7 @@ Status Driver::listen() {
   if (options_.http_port) {
     auto http = HttpServer::open(
         http_io_, http_turn_, {options_.host, *options_.http_port},
-        [this](BytesView path) { return serve_endpoint(path, clients_.context()); },
+        [this](BytesView path) { return serve_endpoint(path, clients_.parts()); },
         listen.client_tls);
     if (!http) return std::unexpected(std::move(http).error());
     http_ = std::move(*http);

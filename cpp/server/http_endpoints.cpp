@@ -7,20 +7,20 @@
 
 namespace kvcluster::server {
 
-HttpResponse serve_endpoint(BytesView path, const frontend::Context& context) {
+HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts) {
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") {
-    if (const auto reason = frontend::not_ready_reason(context.view)) {
+    if (const auto reason = frontend::not_ready_reason(parts.view)) {
       return {.status = 503, .body = *reason + "\n"};
     }
     return {.body = "ok\n"};
   }
   if (path == "/metrics") {
     return {.content_type = "text/plain; version=0.0.4; charset=utf-8",
-            .body = metrics_text(context)};
+            .body = metrics_text(parts)};
   }
   if (path == "/status") {
-    const auto status = frontend::status_json(context);
+    const auto status = frontend::status_json(parts);
     // Replace invalid UTF-8, which can occur in an address.
     return {.content_type = "application/json",
             .body = status.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) +

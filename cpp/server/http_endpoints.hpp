@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/bytes.hpp"
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 #include "server/http_server.hpp"
 
 namespace kvcluster::server {
@@ -11,6 +11,6 @@ namespace kvcluster::server {
 // /healthz  200 while the node runs
 // /readyz   200 if the node is serving and knows the leader, otherwise 503 with the reason
 // /status   JSON
-[[nodiscard]] HttpResponse serve_endpoint(BytesView path, const frontend::Context& context);
+[[nodiscard]] HttpResponse serve_endpoint(BytesView path, const frontend::Parts& parts);
 
 }  // namespace kvcluster::server

@@ -43,20 +43,20 @@ void write_histogram(BytesView name, const frontend::LatencyHistogram& histogram
 
 }  // namespace
 
-std::string metrics_text(const frontend::Context& context) {
-  const frontend::NodeStatus status = context.view.status();
+std::string metrics_text(const frontend::Parts& parts) {
+  const frontend::NodeStatus status = parts.view.status();
   std::string out;
   for (const Metric& metric : frontend::metrics()) {
     if (metric.name.empty()) continue;
     const BytesView type = metric.kind == Metric::Kind::kGauge ? "gauge" : "counter";
     if (!metric.help.empty()) write_metric_header(metric.name, metric.help, type, out);
-    const frontend::MetricValue value = metric.read({context, status});
+    const frontend::MetricValue value = metric.read({parts, status});
     write_sample(metric.name, metric.labels,
                  std::visit([](auto sample) { return to_double(sample); }, value), out);
   }
   for (const frontend::HistogramMetric& metric : frontend::histogram_metrics()) {
     write_metric_header(metric.name, metric.help, "histogram", out);
-    write_histogram(metric.name, context.latencies.*metric.histogram, out);
+    write_histogram(metric.name, parts.stats.latencies.*metric.histogram, out);
   }
   for (const frontend::MemberMetric& metric : frontend::member_metrics()) {
     bool first = true;

@@ -3,10 +3,10 @@
 
 #include <string>
 
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 
 namespace kvcluster::server {
 
-[[nodiscard]] std::string metrics_text(const frontend::Context& context);
+[[nodiscard]] std::string metrics_text(const frontend::Parts& parts);
 
 }  // namespace kvcluster::server

@@ -22,7 +22,7 @@ class FuzzConnection {
     view_.machine = &state_;
     view_.ring = &ring_;
     state_.set_observer(&ring_);
-    pipeline_.emplace(1, "127.0.0.1:55555", context_, output_);
+    pipeline_.emplace(1, "127.0.0.1:55555", parts_, output_);
     state_.apply_genesis({.index = Index(1), .term = Term(1)}, {}, "");
   }
 
@@ -52,11 +52,11 @@ class FuzzConnection {
 
  private:
   std::size_t complete_requests(std::uint8_t outcome) {
-    const auto items = context_.batch.items();
+    const auto items = parts_.batch.items();
     KV_CHECK(items.empty() || pipeline_->client().authenticated,
              "unauthenticated clients must not submit requests");
     for (const auto& item : items) {
-      const BytesView request = BytesView(context_.batch.buffer()).substr(item.offset, item.size);
+      const BytesView request = BytesView(parts_.batch.buffer()).substr(item.offset, item.size);
       replica::Completion completion{.id = item.id, .outcome = {}, .index = {}, .reply = {}};
       if (outcome < 5) {
         completion.outcome = static_cast<replica::Completion::Outcome>(outcome);
@@ -67,7 +67,7 @@ class FuzzConnection {
       }
       pipeline_->complete(std::move(completion));
     }
-    context_.batch.clear();
+    parts_.batch.clear();
     return items.size();
   }
 
@@ -89,7 +89,7 @@ class FuzzConnection {
 
   FakeNodeView view_;
   replica::ChangeRing ring_{4096};
-  Context context_{view_, view_.node_options};
+  Parts parts_{view_};
   Bytes input_;
   wire::OutputBuffer output_;
   std::optional<CommandPipeline> pipeline_;

@@ -155,12 +155,13 @@ def test_allowed_pipeline_survives_changes_to_its_user(cluster: LocalCluster) ->
     cluster.assert_hashes_equal()
 
 
-def test_operator_logs_in_without_leader(cluster: LocalCluster) -> None:
+def test_node_without_leader_admits_only_the_default_user(cluster: LocalCluster) -> None:
     with cluster.node_client(1) as admin:
         admin.execute_command("ACL", "SETUSER", "app", *ALL_RULES)
     cluster.kill(2)
     cluster.kill(3)
-    with cluster.node_client(1, username="app", password="secret") as operator:
+    with cluster.node_client(1) as operator:
+        with pytest.raises(redis.RedisError, match=r"no leader|in time"):
+            operator.execute_command("AUTH", "app", "secret")
         assert operator.info("server")
         assert operator.execute_command("KV.STATUS")
-        assert "app" in operator.acl_users()

@@ -68,6 +68,12 @@ bool AccessControl::check_password(BytesView name, BytesView password) const {
          });
 }
 
+bool AccessControl::is_local_login(BytesView name, BytesView password) const {
+  if (name != kv::kDefaultUser) return false;
+  return default_.any_password || std::ranges::count(settings::split_secrets(options_.password),
+                                                     password_hash(password), password_hash) > 0;
+}
+
 AccessControl::Permissions AccessControl::permissions_for(BytesView name) {
   const kv::User* const user = find(name);
   KV_CHECK(user != nullptr, "an authenticated user must exist");

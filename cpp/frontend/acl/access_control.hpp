@@ -1,7 +1,7 @@
 // Authenticates users and looks up their permissions. Combines the replicated ACL, as applied on
 // this node, with the node's own password for the default user (--requirepass-file).
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <functional>
@@ -44,6 +44,8 @@ class AccessControl {
   // Returns the replicated users by name, without node-local overrides.
   [[nodiscard]] const std::shared_ptr<const kv::UserMap>& users() const { return users_; }
   [[nodiscard]] bool check_password(BytesView name, BytesView password) const;
+  // Returns true for the default user with this node's own password, or if it needs none.
+  [[nodiscard]] bool is_local_login(BytesView name, BytesView password) const;
   // Returns true if new connections are logged in as the default user without a password.
   [[nodiscard]] bool allows_anonymous() const { return default_.enabled && default_.any_password; }
 

@@ -1,6 +1,6 @@
 // ACL LOG: the recent permission denials and authentication failures on this node.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <cstddef>
@@ -11,6 +11,9 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
+#include "frontend/client_registry.hpp"
+#include "frontend/node_view.hpp"
+#include "frontend/stats/client_counters.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::frontend {
@@ -20,15 +23,17 @@ struct DeniedAccess {
   bool in_transaction = false;
   Bytes object;  // the denied command, key or channel
   Bytes user;
-  std::string client;  // in CLIENT INFO format
 };
 
 class AccessLog {
  public:
   static constexpr std::size_t kMaxEntries = 128;
 
-  // Records a denial for `connection`. Repeats within a minute share one entry.
-  void add(Instant now, WallMillis wall, DeniedAccess denied, std::uint64_t connection);
+  AccessLog(const NodeView& view, const ClientRegistry& registry, ClientCounters& counters)
+      : view_(view), registry_(registry), counters_(counters) {}
+
+  // Counts and records a denial for `connection`. Repeats within a minute share one entry.
+  void add(DeniedAccess denied, std::uint64_t connection);
   void clear() { entries_.clear(); }
   // Returns up to `count` entries, newest first.
   [[nodiscard]] kv::Reply newest(Instant now, std::size_t count) const;
@@ -39,12 +44,16 @@ class AccessLog {
  private:
   struct Entry {
     DeniedAccess denied;
+    std::string client;  // in CLIENT INFO format
     std::uint64_t count = 1;
     Instant last_seen;
     std::int64_t entry_id = 0;
     WallMillis created_at = 0;
     WallMillis updated_at = 0;
   };
+  const NodeView& view_;
+  const ClientRegistry& registry_;
+  ClientCounters& counters_;
   std::deque<Entry> entries_;
   std::int64_t next_id_ = 0;
 };

@@ -8,7 +8,6 @@
 #include "base/digest.hpp"
 #include "base/mutant.hpp"
 #include "frontend/acl/access_text.hpp"
-#include "frontend/client_info.hpp"
 #include "frontend/local_limits.hpp"
 
 namespace kvcluster::frontend {
@@ -34,12 +33,11 @@ bool needs_current_users(const kv::Command& command, Args args) {
 }
 
 // Returns false if the command waits for CatchUp, or has failed because this node lags. A node
-// without a leader uses its own users, so that operators can still log in. It waits for a leader
-// once per outage, so that an election is not mistaken for one.
-bool await_current_users(const CommandCall& call) {
-  const kv::StateMachine* const state = call.context.view.state();
-  const bool has_leader = call.context.view.leader() != kNoNode;
-  AccessControl& access = call.context.access;
+// without a leader uses its own users, so that operators can diagnose it (see authenticate() for
+// logins). It waits for a leader once per outage, so that an election is not mistaken for one.
+bool await_current_users(const CommandCall& call, AccessControl& access) {
+  const kv::StateMachine* const state = call.view.state();
+  const bool has_leader = call.view.leader() != kNoNode;
   if (state == nullptr || (!has_leader && access.is_cut_off(state->applied()))) return true;
   if (call.catch_up.start()) return false;
   if (!call.catch_up.failed()) return true;
@@ -52,21 +50,16 @@ bool await_current_users(const CommandCall& call) {
 }
 
 // Records the denial in the ACL log and returns the error.
-std::string deny(const CommandCall& call, const kv::AccessDenial& denial, bool in_transaction) {
+std::string deny(const CommandCall& call, const kv::AccessDenial& denial, bool in_transaction,
+                 AccessLog& access_log) {
   const bool is_command = denial.reason == kv::AccessDenial::Reason::kCommand;
   const bool is_channel = denial.reason == kv::AccessDenial::Reason::kChannel;
   const char* const object_type = is_channel ? "channel" : "key";
-  ClientCounters& counters = call.context.counters;
-  std::uint64_t& objects_denied = is_channel ? counters.channels_denied : counters.keys_denied;
-  ++(is_command ? counters.commands_denied : objects_denied);
-  call.context.access_log.add(
-      call.context.view.now(), call.context.view.wall(),
-      {.reason = is_command ? "command" : object_type,
-       .in_transaction = in_transaction,
-       .object = denial.object.substr(0, kMaxLoggedNameBytes),
-       .user = call.client.user,
-       .client = format_client_info(call.context, call.client.id).substr(0, kMaxLoggedNameBytes)},
-      call.client.id);
+  access_log.add({.reason = is_command ? "command" : object_type,
+                  .in_transaction = in_transaction,
+                  .object = denial.object.substr(0, kMaxLoggedNameBytes),
+                  .user = call.client.user},
+                 call.client.id);
   const bool is_exec = in_transaction && is_command && denial.object == "exec";
   return (is_exec ? "EXECABORT Transaction discarded because of: " : "") + denial_message(denial);
 }
@@ -88,24 +81,25 @@ void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQu
 }
 
 std::optional<std::string> permission_error(const CommandCall& call, const kv::Command& command,
-                                            bool in_transaction) {
+                                            bool in_transaction, AccessLog& access_log) {
   if (call.client.permissions == nullptr) return std::nullopt;
   std::optional<kv::AccessDenial> denial;
-  const Status status = run_limited(call.context.view, [&](kv::Meter& meter) {
+  const Status status = run_limited(call.view, [&](kv::Meter& meter) {
     denial =
         check_command_access(*call.client.permissions, command, call.args, meter, !in_transaction);
   });
   if (!status) return status.error().context;
-  return denial ? std::optional(deny(call, *denial, in_transaction)) : std::nullopt;
+  return denial ? std::optional(deny(call, *denial, in_transaction, access_log)) : std::nullopt;
 }
 
-bool authorize(const CommandCall& call, const kv::Command& command) {
+bool authorize(const CommandCall& call, const kv::Command& command, AccessControl& access,
+               AccessLog& access_log) {
   if (!command.accepts_arity(call.args.size())) return true;
   Transaction& transaction = call.client.transaction;
-  const auto error = permission_error(call, command, transaction.active());
+  const auto error = permission_error(call, command, transaction.active(), access_log);
   if (!error) {
     return !command.has(kv::Command::kNodeLocal) || transaction.active() ||
-           !needs_current_users(command, call.args) || await_current_users(call);
+           !needs_current_users(command, call.args) || await_current_users(call, access);
   }
   call.replies.send_error(*error);
   if (!transaction.active()) return false;

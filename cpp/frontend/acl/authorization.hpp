@@ -20,13 +20,15 @@ void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue,
 void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQueue& queue);
 
 // Returns false if the command was rejected or waits for CatchUp.
-[[nodiscard]] bool authorize(const CommandCall& call, const kv::Command& command);
+[[nodiscard]] bool authorize(const CommandCall& call, const kv::Command& command,
+                             AccessControl& access, AccessLog& access_log);
 
 // Returns the error if the user may not run the command, and records it in the ACL log.
 // Requires: command.accepts_arity(call.args.size()).
 [[nodiscard]] std::optional<std::string> permission_error(const CommandCall& call,
                                                           const kv::Command& command,
-                                                          bool in_transaction);
+                                                          bool in_transaction,
+                                                          AccessLog& access_log);
 
 // For a KV.ONCE command, returns a session id that is private to `user` and replaces the id that
 // the client sent. Returns nullopt if no replacement is needed. A session stores its last reply, so

@@ -64,9 +64,9 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
                          .submitted_at = client_.last_used};
   if (info.is_write) {
     kv::encode_probe(command.request, command.local_read);
-    const kv::StateMachine* const state = context_.view.state();
+    const kv::StateMachine* const state = view_.state();
     const bool has_spare = std::ranges::any_of(keys, [&](const kv::AwaitedKey& key) {
-      return available_elements(state, key) > context_.key_waits.queue_length(key);
+      return available_elements(state, key) > key_waits_.queue_length(key);
     });
     // XREADGROUP creates its consumer and resets the idle time even if it has to wait.
     const bool is_group_read = keys.front().type == kv::RecordType::kStream;
@@ -74,14 +74,13 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
       command.step = Step::kWriting;
     }
   }
-  command.deadline = deadline_after(context_.view.now(), *info.block_ms);
-  context_.key_waits.add(client_.id, std::move(keys), command.deadline);
-  command.id =
-      replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
-                                             .hash_slot = redirect_slot(context_, info.key),
-                                             .is_write = info.is_write,
-                                             .returns_pop = info.returns_pop,
-                                             .expected_values = info.max_reply_values});
+  command.deadline = deadline_after(view_.now(), *info.block_ms);
+  key_waits_.add(client_.id, std::move(keys), command.deadline);
+  command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
+                                                      .hash_slot = redirect_slot(view_, info.key),
+                                                      .is_write = info.is_write,
+                                                      .returns_pop = info.returns_pop,
+                                                      .expected_values = info.max_reply_values});
   blocked_ = std::move(command);
 }
 
@@ -89,8 +88,8 @@ void Blocker::start(const ReplicaWait& wait) {
   BlockedCommand& command = blocked_.emplace();
   command.replica_wait = wait;
   command.submitted_at = client_.last_used;
-  command.deadline = deadline_after(context_.view.now(), wait.timeout_ms);
-  context_.key_waits.add(client_.id, {}, command.deadline);
+  command.deadline = deadline_after(view_.now(), wait.timeout_ms);
+  key_waits_.add(client_.id, {}, command.deadline);
   command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking});
 }
 
@@ -107,10 +106,10 @@ Mode Blocker::encode_step(const BlockedCommand& command) {
 }
 
 void Blocker::submit_step() {
-  blocked_->submitted_at = context_.view.now();
+  blocked_->submitted_at = view_.now();
   const Mode mode = encode_step(*blocked_);
-  context_.batch.commit(blocked_->id, client_.id, mode,
-                        blocked_->is_local ? client_.min_index : Index{});
+  replies_.batch().commit(blocked_->id, client_.id, mode,
+                          blocked_->is_local ? client_.min_index : Index{});
 }
 
 void Blocker::resubmit() {
@@ -129,7 +128,7 @@ void Blocker::on_deadline() {
 
 void Blocker::complete_poll(const kv::Reply& reply) {
   BlockedCommand& command = *blocked_;
-  const Instant now = context_.view.now();
+  const Instant now = view_.now();
   command.step = Step::kParked;
   const auto* const applied = std::get_if<std::int64_t>(&reply.value);
   if (applied == nullptr) return finish(reply);
@@ -143,23 +142,23 @@ void Blocker::complete_poll(const kv::Reply& reply) {
       command.replica_wait->is_satisfied_by(copies())) {
     return unblock(command.unblock_reply.value_or(kv::Reply::nil()));
   }
-  context_.key_waits.remove(client_.id);
-  context_.key_waits.add(client_.id, {}, std::min(command.deadline, now + command.poll_interval));
+  key_waits_.remove(client_.id);
+  key_waits_.add(client_.id, {}, std::min(command.deadline, now + command.poll_interval));
   command.poll_interval = std::min(2 * command.poll_interval, kMaxPollInterval);
 }
 
 Copies Blocker::copies() const {
-  return Copies::of(blocked_->awaited_write, context_.view.durable_indices());
+  return Copies::of(blocked_->awaited_write, view_.durable_indices());
 }
 
 void Blocker::complete(const kv::Reply& reply, Index index) {
   BlockedCommand& command = *blocked_;
-  command.elapsed += context_.replies_at - command.submitted_at;
+  command.elapsed += stats_.replies_at - command.submitted_at;
   if (command.replica_wait) return complete_poll(reply);
   // Release the claim, so that other waiters are offered the element.
   bool had_claim = std::exchange(command.has_claim, false) || command.step == Step::kWriting;
   if (mutated(Mutant::kClaimNotReleased)) had_claim = false;
-  if (had_claim) context_.key_waits.mark_ready(client_.id, index);
+  if (had_claim) key_waits_.mark_ready(client_.id, index);
   if (std::exchange(command.step, Step::kParked) == Step::kWriting) {
     if (!is_nil(reply)) return finish(reply);
     command.empty_at = index;
@@ -169,13 +168,13 @@ void Blocker::complete(const kv::Reply& reply, Index index) {
     return finish(kv::Reply::error("ERR malformed internal reply"));
   }
   if (command.unblock_reply) return unblock(kv::Reply(*command.unblock_reply));
-  if (command.deadline <= context_.view.now()) return unblock(kv::Reply::nil());
+  if (command.deadline <= view_.now()) return unblock(kv::Reply::nil());
   // Data may have arrived since the read.
-  const kv::StateMachine* const state = context_.view.state();
+  const kv::StateMachine* const state = view_.state();
   if (!command.is_write) {
     retry(/*may_take=*/false);
   } else if (state != nullptr && should_propose(state->read(command.local_read))) {
-    context_.key_waits.mark_ready(client_.id);
+    key_waits_.mark_ready(client_.id);
   }
 }
 
@@ -185,15 +184,15 @@ bool Blocker::retry(bool may_take) {
     if (may_take) blocked_->has_claim = blocked_->is_write;
     return blocked_->has_claim;
   }
-  if (const auto error = not_serving_error(context_.view)) {
+  if (const auto error = not_serving_error(view_)) {
     finish(kv::Reply::error(*error));
     return false;
   }
   if (blocked_->replica_wait) return false;
-  const kv::StateMachine* const state = context_.view.state();
+  const kv::StateMachine* const state = view_.state();
   if (state == nullptr || state->applied() < blocked_->empty_at.value_or(Index{})) return false;
   if (blocked_->is_write && !may_take) return false;
-  const kv::Reply found = state->read(blocked_->local_read, context_.view.wall());
+  const kv::Reply found = state->read(blocked_->local_read, view_.wall());
   if (!blocked_->is_write) {
     if (!is_nil(found)) finish(found);
     return false;
@@ -204,7 +203,7 @@ bool Blocker::retry(bool may_take) {
 
 void Blocker::propose() {
   blocked_->step = Step::kWriting;
-  ++context_.counters.writes;
+  ++stats_.counters.writes;
   submit_step();
 }
 
@@ -222,10 +221,10 @@ void Blocker::unblock(const kv::Reply& reply) {
 }
 
 void Blocker::finish(const kv::Reply& reply) {
-  context_.key_waits.remove(client_.id);
+  key_waits_.remove(client_.id);
   const std::uint64_t id = blocked_->id;
   ReplyQueue::PendingReply waiting = *replies_.queue().find(id, kReplyNumberMask);
-  waiting.started_at = context_.replies_at - blocked_->elapsed;
+  waiting.started_at = stats_.replies_at - blocked_->elapsed;
   blocked_.reset();
   if (is_nil(reply)) return replies_.deliver(id, waiting, kv::Reply::nil_array());
   if (reply.is_error()) return replies_.deliver(id, waiting, replies_.adapt_error(reply, waiting));
@@ -235,7 +234,7 @@ void Blocker::finish(const kv::Reply& reply) {
 void Blocker::enforce_permissions() {
   if (!blocked_ || blocked_->replica_wait) return;
   const std::vector<BytesView> args(blocked_->args.begin(), blocked_->args.end());
-  kv::Meter meter = unlimited_meter(context_.view);
+  kv::Meter meter = unlimited_meter(view_);
   const auto denial = client_.permissions->check(*kv::find_data_command(args[0]), args, meter);
   if (denial) unblock(kv::Reply::error(denial_message(*denial)));
 }

@@ -52,8 +52,9 @@ struct BlockedCommand {
 
 class Blocker {
  public:
-  Blocker(Context& context, const ClientState& client, Replies& replies)
-      : context_(context), client_(client), replies_(replies) {}
+  Blocker(NodeView& view, KeyWaits& key_waits, Statistics& stats, const ClientState& client,
+          Replies& replies)
+      : view_(view), key_waits_(key_waits), stats_(stats), client_(client), replies_(replies) {}
 
   void start(Args args, Bytes request, const kv::RequestInfo& info, Mode mode);
   void start(const ReplicaWait& wait);
@@ -90,12 +91,14 @@ class Blocker {
   void complete_poll(const kv::Reply& reply);
   [[nodiscard]] Copies copies() const;
   void propose();
-  // Opens the request of the current step in Context::batch, and returns its mode.
+  // Opens the request of the current step in the batch, and returns its mode.
   [[nodiscard]] Mode encode_step(const BlockedCommand& command);
   void submit_step();
   void finish(const kv::Reply& reply);
 
-  Context& context_;
+  NodeView& view_;
+  KeyWaits& key_waits_;
+  Statistics& stats_;
   const ClientState& client_;
   Replies& replies_;
   std::optional<BlockedCommand> blocked_;

@@ -1,6 +1,6 @@
 // The clients blocked on this node, in one FIFO queue per key.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <cstddef>
@@ -15,6 +15,7 @@
 #include "base/ids.hpp"
 #include "base/time.hpp"
 #include "kv/commands/queue/blocking.hpp"
+#include "kv/reply.hpp"
 
 namespace kvcluster::kv {
 class StateMachine;
@@ -51,6 +52,12 @@ class KeyWaits {
   void serve(Index applied, const CountAvailable& count_available, const WakeCallback& wake);
   [[nodiscard]] bool has_ready() const { return !ready_.empty(); }
 
+  // CLIENT UNBLOCK. The wait ends with `reply` after the current command.
+  void request_unblock(std::uint64_t connection, kv::Reply reply) {
+    unblocks_.emplace_back(connection, std::move(reply));
+  }
+  [[nodiscard]] auto take_unblocks() { return std::exchange(unblocks_, {}); }
+
   [[nodiscard]] std::size_t size() const { return waits_.size(); }
   [[nodiscard]] bool empty() const { return waits_.empty(); }
   [[nodiscard]] std::size_t key_count() const { return queues_.size(); }
@@ -74,6 +81,7 @@ class KeyWaits {
 
   void serve_queue(const kv::AwaitedKey& key, std::uint64_t remaining, const WakeCallback& wake);
 
+  std::vector<std::pair<std::uint64_t, kv::Reply>> unblocks_;
   std::uint64_t last_ticket_ = 0;
   std::map<std::uint64_t, Wait> waits_;  // by connection
   std::map<kv::AwaitedKey, Queue> queues_;

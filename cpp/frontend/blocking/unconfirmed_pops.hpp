@@ -4,22 +4,23 @@
 
 #include <vector>
 
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 #include "frontend/reply/reply_queue.hpp"
 
 namespace kvcluster::frontend {
 
 class UnconfirmedPops {
  public:
-  UnconfirmedPops(Context& context, std::uint64_t connection, const ReplyQueue& queue)
-      : context_(context), connection_(connection), queue_(queue) {}
+  UnconfirmedPops(NodeView& view, ClientRegistry& registry, std::uint64_t connection,
+                  const ReplyQueue& queue)
+      : view_(view), registry_(registry), connection_(connection), queue_(queue) {}
 
   void add(const replica::Completion& completion) {
     const kv::Reply& reply = completion.reply;
     if (has_hung_up_ || reply.is_error() || std::holds_alternative<kv::Nil>(reply.value)) return;
-    pops_.push_back({queue_.full_number(completion.id, kReplyNumberMask), completion.index,
-                     context_.view.now()});
-    context_.with_unconfirmed_pops.insert(connection_);
+    pops_.push_back(
+        {queue_.full_number(completion.id, kReplyNumberMask), completion.index, view_.now()});
+    registry_.with_unconfirmed_pops().insert(connection_);
   }
   // Called when the client sends more input, which is taken as an acknowledgement of all replies
   // sent so far.
@@ -29,7 +30,7 @@ class UnconfirmedPops {
   // Forgets the current pops, so that the cluster requeues their elements.
   void abandon() {
     pops_.clear();
-    context_.with_unconfirmed_pops.erase(connection_);
+    registry_.with_unconfirmed_pops().erase(connection_);
   }
 
   // Removes the delivered pops and appends their log indexes to `entries`. A pop is delivered if
@@ -42,7 +43,7 @@ class UnconfirmedPops {
       if (pop.reply_number < end) entries.push_back(pop.entry);
       return pop.reply_number < end;
     });
-    if (pops_.empty()) context_.with_unconfirmed_pops.erase(connection_);
+    if (pops_.empty()) registry_.with_unconfirmed_pops().erase(connection_);
   }
 
  private:
@@ -52,7 +53,8 @@ class UnconfirmedPops {
     Instant applied_at;
   };
 
-  Context& context_;
+  NodeView& view_;
+  ClientRegistry& registry_;
   std::uint64_t connection_;
   const ReplyQueue& queue_;
   std::vector<Pop> pops_;

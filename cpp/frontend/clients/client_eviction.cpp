@@ -16,10 +16,10 @@ constexpr std::size_t kUnauthenticatedShare = 4;
 // --max-request-memory-bytes. Otherwise a single request or reply larger than the shared limit
 // could never be served.
 bool Clients::is_over_memory_limit() {
-  const std::size_t limit = context_.options.budget().client_bytes;
+  const std::size_t limit = parts_.view.options().budget().client_bytes;
   if (*memory_total() <= limit) return false;
   const std::size_t excess = *memory_total() - limit;
-  if (excess > context_.options.limits.max_memory_bytes) return true;
+  if (excess > parts_.view.options().limits.max_memory_bytes) return true;
   const auto holds_excess = [excess](const auto& client) {
     return client.second->authenticated && client.second->memory_bytes() >= excess;
   };
@@ -33,7 +33,7 @@ bool Clients::is_over_memory_limit() {
 }
 
 void Clients::evict_largest() {
-  const std::size_t limit = context_.options.budget().client_bytes;
+  const std::size_t limit = parts_.view.options().budget().client_bytes;
   while (!clients_.empty() && is_over_memory_limit()) {
     std::size_t unauthenticated_bytes = 0;
     for (const auto& [id, client] : clients_) {
@@ -48,13 +48,13 @@ void Clients::evict_largest() {
     ConnectedClient& client = *largest->second;
     log_.closed_for_memory(view_.now(), client.pipeline.client().address, client.memory_bytes(),
                            *memory_total(), limit);
-    ++context_.counters.clients_closed_for_memory;
+    ++parts_.stats.counters.clients_closed_for_memory;
     close(client);
   }
 }
 
 ConnectedClient* Clients::oldest_unauthenticated() {
-  if (context_.access.allows_anonymous()) return nullptr;
+  if (parts_.access.allows_anonymous()) return nullptr;
   for (const std::uint64_t id : unauthenticated_) {
     ConnectedClient* const client = find(id);
     if (client != nullptr && !client->authenticated) return client;
@@ -65,14 +65,14 @@ ConnectedClient* Clients::oldest_unauthenticated() {
 // Evicts an unauthenticated client, or one whose address has more connections than `address`.
 bool Clients::evict_for(const std::string& address) {
   if (ConnectedClient* const oldest = oldest_unauthenticated()) {
-    ++context_.counters.connections_evicted;
+    ++parts_.stats.counters.connections_evicted;
     close(*oldest);
     return true;
   }
   const std::span<const std::uint64_t> candidates = slots_.eviction_candidates(address);
   if (candidates.empty()) {
     const std::string& top_address = clients_.empty() ? address : slots_.top_address();
-    ++context_.counters.connections_refused;
+    ++parts_.stats.counters.connections_refused;
     log_.refused(view_.now(), address, clients_.size(), top_address, slots_.count(top_address));
     return false;
   }
@@ -82,19 +82,19 @@ bool Clients::evict_for(const std::string& address) {
     return std::tuple(client.authenticated, is_waiting(id), client.last_used);
   };
   ConnectedClient& client = *find(*std::ranges::min_element(candidates, {}, eviction_rank));
-  ++context_.counters.connections_evicted;
+  ++parts_.stats.counters.connections_evicted;
   log_.evicted(view_.now(), client.address, candidates.size(), address);
   close(client);
   return true;
 }
 
 void Clients::close_expired_handshakes(Instant now) {
-  const Duration limit = context_.options.client_limits.handshake_timeout;
+  const Duration limit = parts_.view.options().client_limits.handshake_timeout;
   std::erase_if(unauthenticated_, [&](std::uint64_t id) {
     ConnectedClient* const client = find(id);
     if (client == nullptr || client->pipeline.client().authenticated) return true;
     if (now - client->pipeline.client().connected_at < limit) return false;
-    ++context_.counters.auth_timeouts;
+    ++parts_.stats.counters.auth_timeouts;
     close(*client);
     return true;
   });

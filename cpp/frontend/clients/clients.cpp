@@ -25,10 +25,9 @@ Flow flow_of(ConnectedClient& client) {
 }  // namespace
 
 Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
-    : view_(view), context_{view, view.options()}, log_(log) {
-  context_.client_ids = ids;
-  context_.access_log.on_denial = [this](Instant now, const DeniedAccess& denied,
-                                         std::uint64_t connection) {
+    : view_(view), parts_(view, ids), log_(log) {
+  parts_.access_log.on_denial = [this](Instant now, const DeniedAccess& denied,
+                                       std::uint64_t connection) {
     log_.access_denied(now, find(connection)->address, denied);
   };
 }
@@ -36,16 +35,16 @@ Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
 // --- sockets ---
 
 std::uint64_t Clients::accept(std::unique_ptr<Socket> socket) {
-  const std::uint64_t id = context_.client_ids.next_connection();
-  auto& client = clients_[id] = std::make_unique<ConnectedClient>(id, std::move(socket), context_);
+  const std::uint64_t id = parts_.registry.ids().next_connection();
+  auto& client = clients_[id] = std::make_unique<ConnectedClient>(id, std::move(socket), parts_);
   by_id_.emplace(id, client.get());
   slots_.add(id, client->address);
   if (!client->authenticated) {
     unauthenticated_.push_back(id);
     next_handshake_check_ = std::min(next_handshake_check_, view_.now() + kHandshakeCheckInterval);
   }
-  ++context_.counters.connections_accepted;
-  ++context_.counters.connections_open;
+  ++parts_.stats.counters.connections_accepted;
+  ++parts_.stats.counters.connections_open;
   return id;
 }
 
@@ -53,9 +52,9 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   ConnectedClient& client = *find(id);
   client.last_used = ++lru_clock_;
   client.socket->schedule_flush();
-  const std::uint64_t watches = context_.key_watches.added();
+  const std::uint64_t watches = parts_.listeners.watches.added();
   const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.pipeline.feed(bytes);
-  if (context_.key_watches.added() != watches) waiting_.schedule_push_changes();
+  if (parts_.listeners.watches.added() != watches) waiting_.schedule_push_changes();
   after_progress(client);
   close_killed();
   waiting_.unblock();
@@ -76,8 +75,7 @@ void Clients::on_drained(std::uint64_t id) { after_progress(*find(id)); }
 
 bool Clients::is_waiting(std::uint64_t id) {
   const CommandPipeline& pipeline = find(id)->pipeline;
-  return !pipeline.queue().empty() || !pipeline.client().subscribed.empty() ||
-         !context_.key_watches.of(id).empty() || context_.monitors.contains(id);
+  return !pipeline.queue().empty() || parts_.listeners.contains(pipeline.client());
 }
 
 ConnectedClient* Clients::find(std::uint64_t id) {
@@ -96,7 +94,7 @@ void Clients::after_progress(ConnectedClient& client) {
     if (find(id) == nullptr) return;
   }
   if (std::exchange(client.authenticated, state.authenticated) != state.authenticated)
-    client.set_limits(context_.options);
+    client.set_limits(parts_.view.options());
   if (state.is_paused() && !std::exchange(client.resume_scheduled, true))
     paused_.emplace(state.paused_until, state.id);
   if (state.closing && client.pipeline.queue().empty()) return client.socket->close_after_flush();
@@ -110,13 +108,13 @@ void Clients::after_progress(ConnectedClient& client) {
 void Clients::close(ConnectedClient& client) {
   const std::uint64_t id = client.pipeline.client().id;
   waiting_.collect_delivered_pops(client);
-  presence_.connection_closed(id);
+  parts_.presence.connection_closed(id);
   if (client.pipeline.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
   slots_.remove(id, client.address);
   by_id_.erase(id);
   clients_.erase(id);
-  --context_.counters.connections_open;
+  --parts_.stats.counters.connections_open;
   waiting_.schedule_serve_blocked();
   waiting_.schedule_wait_check();
   closed_since_poll_.push_back(id);
@@ -124,7 +122,7 @@ void Clients::close(ConnectedClient& client) {
 
 // Closes the connections selected by CLIENT KILL.
 void Clients::close_killed() {
-  for (const std::uint64_t id : std::exchange(context_.killed, {})) {
+  for (const std::uint64_t id : parts_.registry.take_killed()) {
     view_.progress().report_progress();  // one command can close thousands of sockets
     if (ConnectedClient* const client = find(id)) close(*client);
   }
@@ -135,14 +133,14 @@ void Clients::close_killed() {
 std::vector<replica::Outgoing> Clients::poll(Instant now) {
   for (const std::uint64_t id : closed_before_poll_) view_.connection_closed(id);
   closed_before_poll_ = std::exchange(closed_since_poll_, {});
-  context_.replies_at = now;
+  parts_.stats.replies_at = now;
   if (now >= next_handshake_check_) close_expired_handshakes(now);
   resume_paused(now);
   subscribers_.close_listeners_if_isolated(now);
   waiting_.poll(now);
-  if (now < presence_.next_poll()) return {};
+  if (now < parts_.presence.next_poll()) return {};
   close_killed();  // by a peer's query
-  Presence::Output output = presence_.poll(now);
+  Presence::Output output = parts_.presence.poll(now);
   for (replica::Completion& completion : output.completions) complete(std::move(completion));
   close_killed();
   return std::move(output.messages);
@@ -150,7 +148,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
 
 Instant Clients::next_poll() const {
   if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
-  return std::min({next_handshake_check_, waiting_.next_poll(), presence_.next_poll(),
+  return std::min({next_handshake_check_, waiting_.next_poll(), parts_.presence.next_poll(),
                    paused_.empty() ? Instant::max() : paused_.begin()->first});
 }
 
@@ -166,24 +164,24 @@ void Clients::resume_paused(Instant now) {
 }
 
 void Clients::begin_replies() {
-  context_.replies_at = view_.now();
+  parts_.stats.replies_at = view_.now();
   subscribers_.announce_leader();
 }
 
 void Clients::record_turn(Instant begin, Instant end) {
-  record_latency(context_, LatencyEvent::kTurn, end - begin);
-  context_.latencies.turns.add(end - begin);
-  context_.sampler.sample_if_due(context_, end);
+  parts_.stats.record_latency(parts_.view, LatencyEvent::kTurn, end - begin);
+  parts_.stats.latencies.turns.add(end - begin);
+  parts_.stats.sampler.sample_if_due(view_, parts_.stats, end);
 }
 
 void Clients::record_wal_sync(Duration elapsed) {
-  record_latency(context_, LatencyEvent::kWalSync, elapsed);
-  context_.latencies.wal_syncs.add(elapsed);
+  parts_.stats.record_latency(parts_.view, LatencyEvent::kWalSync, elapsed);
+  parts_.stats.latencies.wal_syncs.add(elapsed);
 }
 
 void Clients::options_changed() {
-  context_.access.options_changed();
-  for (const auto& [id, client] : clients_) client->set_limits(context_.options);
+  parts_.access.options_changed();
+  for (const auto& [id, client] : clients_) client->set_limits(parts_.view.options());
 }
 
 // --- node::Clients ---

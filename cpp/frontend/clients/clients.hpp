@@ -73,18 +73,18 @@ class Clients final : public node::Clients, ClientHost {
   void options_changed();
 
   // node::Clients. Completions for closed connections are dropped.
-  [[nodiscard]] replica::RequestBatch& batch() override { return context_.batch; }
+  [[nodiscard]] replica::RequestBatch& batch() override { return parts_.batch; }
   void complete(replica::Completion&& completion) override;
   void on_entries_applied() override { waiting_.on_entries_applied(); }
-  [[nodiscard]] bool has_blocked_clients() const override { return !context_.key_waits.empty(); }
+  [[nodiscard]] bool has_blocked_clients() const override { return !parts_.key_waits.empty(); }
   void notify(const node::AppliedEvents& events) override;
   [[nodiscard]] bool stop_reading() override;
   [[nodiscard]] std::size_t pending_replies() const override;
   void close_all() override;
 
-  [[nodiscard]] Presence& presence() { return presence_; }
-  [[nodiscard]] const MemoryShare::Total& memory_total() const { return context_.client_memory; }
-  [[nodiscard]] const Context& context() const { return context_; }
+  [[nodiscard]] Presence& presence() { return parts_.presence; }
+  [[nodiscard]] const MemoryShare::Total& memory_total() const { return parts_.registry.memory(); }
+  [[nodiscard]] const Parts& parts() const { return parts_; }
 
   // Called once, when a stopping node must no longer accept connections.
   std::function<void()> on_stop_accepting = [] {};
@@ -115,11 +115,11 @@ class Clients final : public node::Clients, ClientHost {
   void close_expired_handshakes(Instant now);
 
   NodeView& view_;
-  Context context_;
-  Presence presence_{context_};
+  Parts parts_;
   ClientLog log_;
-  WaitingClients waiting_{*this, context_};
-  Subscribers subscribers_{*this, context_, log_};
+  WaitingClients waiting_{*this, parts_};
+  Subscribers subscribers_{
+      *this, view_, parts_.listeners, parts_.stats.counters, parts_.registry.memory(), log_};
 
   // Ordered, so that the simulator is deterministic.
   std::map<std::uint64_t, std::unique_ptr<ConnectedClient>> clients_;

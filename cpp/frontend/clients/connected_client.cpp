@@ -4,15 +4,14 @@
 
 namespace kvcluster::frontend {
 
-ConnectedClient::ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted,
-                                 Context& context)
+ConnectedClient::ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted, Parts& parts)
     : socket(std::move(accepted)),
-      pipeline(id, socket->remote(), context, socket->output()),
+      pipeline(id, socket->remote(), parts, socket->output()),
       address(socket->source()),
-      pipeline_memory(context.client_memory),
+      pipeline_memory(parts.registry.memory()),
       authenticated(pipeline.client().authenticated) {
   pipeline_memory.set(pipeline.memory_bytes());
-  set_limits(context.options);
+  set_limits(parts.view.options());
 }
 
 // Before AUTH, the input limit exceeds the parser's, so that an oversized command gets a protocol

@@ -11,13 +11,13 @@
 #include "base/memory_share.hpp"
 #include "frontend/clients/socket.hpp"
 #include "frontend/command_pipeline.hpp"
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 #include "settings/node_options.hpp"
 
 namespace kvcluster::frontend {
 
 struct ConnectedClient {
-  ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted, Context& context);
+  ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted, Parts& parts);
 
   // Passes the limits that depend on `options` and `authenticated` to the socket.
   void set_limits(const settings::NodeOptions& options) const;

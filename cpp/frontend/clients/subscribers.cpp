@@ -49,8 +49,8 @@ void Subscribers::deliver(const node::AppliedEvents::Message& message) {
   const kv::Publication& publication = message.publication;
   if (!publication.is_sharded && publication.channel == kSwitchChannel) return;
   std::vector<Delivery> deliveries;  // collected first, because sending can close subscribers
-  const ConnectionIds skipped = context_.subscriptions.match(
-      context_.view, publication.channel, publication.is_sharded,
+  const ConnectionIds skipped = listeners_.subscriptions.match(
+      view_, publication.channel, publication.is_sharded,
       [&](ChannelKind kind, BytesView name, const auto& subscribers) {
         Delivery& delivery = deliveries.emplace_back(kind, Bytes(name));
         for (const auto& [connection, after] : subscribers) {
@@ -73,7 +73,7 @@ void Subscribers::send(const std::vector<Delivery>& deliveries,
     Bytes encoded;
     wire::encode_bulk(publication.message, encoded);
     added_bytes_ += encoded.size();
-    payload = {std::move(encoded), context_.client_memory};
+    payload = {std::move(encoded), client_memory_};
   }
   for (const Delivery& delivery : deliveries) {
     wire::SharedOutput resp2;
@@ -104,15 +104,15 @@ wire::SharedOutput Subscribers::encode(const Delivery& delivery, wire::RespVersi
   if (with_payload) wire::encode_bulk(publication.message, encoded);
   added_bytes_ += encoded.size();
   wire::SharedOutput& last = last_encoded_[std::tuple(delivery.kind, delivery.name, version)];
-  last = last.store_next(encoded, context_.client_memory);
+  last = last.store_next(encoded, client_memory_);
   return last;
 }
 
 // Each node generates this message locally. It is not delivered to pattern subscribers, so that a
 // subscriber of `*` sees the same messages on every node.
 void Subscribers::announce_leader() {
-  for (const Bytes& text : context_.master_switch.poll(context_.view)) {
-    const auto& channels = context_.subscriptions.of(ChannelKind::kChannel);
+  for (const Bytes& text : listeners_.master_switch.poll(view_)) {
+    const auto& channels = listeners_.subscriptions.of(ChannelKind::kChannel);
     const auto found = channels.find(kSwitchChannel);
     if (found == channels.end()) return;
     Delivery delivery{ChannelKind::kChannel, found->first};
@@ -124,11 +124,11 @@ void Subscribers::announce_leader() {
 }
 
 void Subscribers::feed_monitors() {
-  if (context_.monitor_output.empty()) return;
+  if (listeners_.monitors.unsent_lines.empty()) return;
   {
-    const wire::SharedOutput lines(std::exchange(context_.monitor_output, {}),
-                                   context_.client_memory);
-    for (const std::uint64_t id : context_.monitors) {
+    const wire::SharedOutput lines(std::exchange(listeners_.monitors.unsent_lines, {}),
+                                   client_memory_);
+    for (const std::uint64_t id : listeners_.monitors.connections) {
       if (ConnectedClient* const client = host_.find(id)) push(*client, lines);
     }
   }
@@ -157,22 +157,22 @@ void Subscribers::enforce_output_limits() {
       host_.after_progress(*client);
       continue;
     }
-    ++context_.counters.slow_clients_closed;
+    ++counters_.slow_clients_closed;
     close({id}, "unread messages exceed half of --max-output-bytes");
   }
 }
 
 void Subscribers::close_listeners_if_isolated(Instant now) {
-  if (context_.view.leader() != kNoNode) return leaderless_since_.reset();
+  if (view_.leader() != kNoNode) return leaderless_since_.reset();
   if (!leaderless_since_) leaderless_since_ = now;
-  const Duration limit = std::max(kMinIsolationTime, context_.options.effective_leader_wait());
+  const Duration limit = std::max(kMinIsolationTime, view_.options().effective_leader_wait());
   if (now - *leaderless_since_ < limit) return;
   if (mutated(Mutant::kListenersStay)) return;
   ConnectionIds listeners = subscribed_before(Index(UINT64_MAX));
-  for (const std::uint64_t id : context_.key_watches.connections()) {
+  for (const std::uint64_t id : listeners_.watches.connections()) {
     listeners.push_back(id);
     // A client that redirects its invalidations flushes its cache when their connection closes.
-    if (const TrackedKeys* const tracked = context_.key_watches.tracked(id))
+    if (const TrackedKeys* const tracked = listeners_.watches.tracked(id))
       listeners.push_back(tracked->tracking.redirect);
   }
   close(listeners, "this node has no leader, and receives no messages or changes");
@@ -186,7 +186,7 @@ void Subscribers::close_subscribed_before(Index index) {
 Subscribers::ConnectionIds Subscribers::subscribed_before(Index index) const {
   ConnectionIds connections;
   for (const ChannelKind kind : kChannelKinds) {
-    for (const auto& [name, subscribers] : context_.subscriptions.of(kind)) {
+    for (const auto& [name, subscribers] : listeners_.subscriptions.of(kind)) {
       for (const auto& [connection, after] : subscribers) {
         if (after < index) connections.push_back(connection);
       }
@@ -200,7 +200,7 @@ void Subscribers::close(const ConnectionIds& connections, std::string_view reaso
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
     const ClientState& state = client->pipeline.client();
-    log_.subscriber_closed(context_.view.now(), state.address, state.name, reason);
+    log_.subscriber_closed(view_.now(), state.address, state.name, reason);
     host_.close(*client);
   }
 }

@@ -3,7 +3,7 @@
 // Receivers share the encoded bytes. The messages of one turn are stored consecutively for each
 // subscription and protocol version, so a burst costs a subscriber one reference per block.
 //
-// Thread-safety: none; the reactor thread only.
+// Thread-safety: none.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -22,8 +22,14 @@ namespace kvcluster::frontend {
 
 class Subscribers {
  public:
-  Subscribers(ClientHost& host, Context& context, ClientLog& log)
-      : host_(host), context_(context), log_(log) {}
+  Subscribers(ClientHost& host, NodeView& view, Listeners& listeners, ClientCounters& counters,
+              const MemoryShare::Total& client_memory, ClientLog& log)
+      : host_(host),
+        view_(view),
+        listeners_(listeners),
+        counters_(counters),
+        client_memory_(client_memory),
+        log_(log) {}
 
   void publish(const node::AppliedEvents& events);
   // Sends Sentinel's +switch-master if the leader has changed.
@@ -50,7 +56,10 @@ class Subscribers {
   void close(const ConnectionIds& connections, std::string_view reason);
 
   ClientHost& host_;
-  Context& context_;
+  NodeView& view_;
+  Listeners& listeners_;
+  ClientCounters& counters_;
+  const MemoryShare::Total& client_memory_;
   ClientLog& log_;
   std::optional<Instant> leaderless_since_;
 

@@ -59,35 +59,35 @@ void WaitingClients::poll(Instant now) {
   wait_deadline_ = Instant::max();
   confirm_pops();
   check_waits();
-  if (context_.key_waits.empty()) leader_last_seen_ = Instant{};  // restarts with the next wait
+  if (parts_.key_waits.empty()) leader_last_seen_ = Instant{};  // restarts with the next wait
   schedule_wait_check();
 }
 
 void WaitingClients::on_entries_applied() {
   observe_leader();
-  context_.access.refresh(context_.view.state());
-  if (context_.access.take_changed()) {
+  parts_.access.refresh(parts_.view.state());
+  if (parts_.access.take_changed()) {
     ConnectionIds all;
-    for (const auto& [id, client] : context_.clients) all.push_back(id);
+    for (const auto& [id, client] : parts_.registry.all()) all.push_back(id);
     for_each(all, &CommandPipeline::on_users_changed);
   }
-  if (!context_.key_watches.empty() && push_deadline_ == Instant::max())
+  if (!parts_.listeners.watches.empty() && push_deadline_ == Instant::max())
     push_changes(/*notify_progress=*/false);
   serve_blocked();
 }
 
 void WaitingClients::on_keys_changed(const node::AppliedEvents& events) {
-  if (events.all_keys) context_.key_waits.mark_all_ready();
-  for (const auto& [database, key] : events.keys) context_.key_waits.key_changed(database, key);
+  if (events.all_keys) parts_.key_waits.mark_all_ready();
+  for (const auto& [database, key] : events.keys) parts_.key_waits.key_changed(database, key);
   serve_blocked();
 }
 
 // --- blocked commands ---
 
 void WaitingClients::serve_blocked() {
-  if (!context_.key_waits.has_ready()) return;
-  const kv::StateMachine* const state = context_.view.state();
-  context_.key_waits.serve(
+  if (!parts_.key_waits.has_ready()) return;
+  const kv::StateMachine* const state = parts_.view.state();
+  parts_.key_waits.serve(
       state == nullptr ? Index{} : state->applied(),
       [state](const kv::AwaitedKey& key) { return available_elements(state, key); },
       [this](std::uint64_t connection, bool may_take) {
@@ -98,28 +98,29 @@ void WaitingClients::serve_blocked() {
       });
 }
 
-void WaitingClients::schedule_serve_blocked() { serve_scheduled_ = context_.key_waits.has_ready(); }
+void WaitingClients::schedule_serve_blocked() { serve_scheduled_ = parts_.key_waits.has_ready(); }
 
 void WaitingClients::unblock() {
-  for (const auto& [connection, reply] : std::exchange(context_.unblocked, {})) {
+  for (const auto& [connection, reply] : parts_.key_waits.take_unblocks()) {
     for_each({connection}, [&](CommandPipeline& pipeline) { pipeline.blocker().unblock(reply); });
   }
 }
 
 void WaitingClients::schedule_wait_check() {
-  const bool has_unconfirmed = !context_.with_unconfirmed_pops.empty() || !delivered_pops_.empty();
-  if (context_.key_waits.empty() && context_.key_watches.empty() && !has_unconfirmed) return;
-  const Instant now = context_.view.now();
-  const Instant due = std::min(context_.key_waits.next_deadline(),
+  const bool has_unconfirmed =
+      !parts_.registry.with_unconfirmed_pops().empty() || !delivered_pops_.empty();
+  if (parts_.key_waits.empty() && parts_.listeners.watches.empty() && !has_unconfirmed) return;
+  const Instant now = parts_.view.now();
+  const Instant due = std::min(parts_.key_waits.next_deadline(),
                                now + (has_unconfirmed ? kConfirmInterval : kWaitCheckInterval));
   wait_deadline_ = std::min(wait_deadline_, due);
 }
 
 void WaitingClients::check_waits() {
-  const NodeView& view = context_.view;
-  KeyWaits& waits = context_.key_waits;
+  const NodeView& view = parts_.view;
+  KeyWaits& waits = parts_.key_waits;
   const Instant now = view.now();
-  if (!context_.key_watches.empty()) {
+  if (!parts_.listeners.watches.empty()) {
     const bool notify_progress = now >= next_progress_notification_;
     if (notify_progress) next_progress_notification_ = now + kProgressInterval;
     push_changes(notify_progress);
@@ -131,7 +132,7 @@ void WaitingClients::check_waits() {
              [](CommandPipeline& pipeline) { pipeline.blocker().retry(/*may_take=*/false); });
   if (view.leader() != kNoNode || leader_last_seen_ == Instant{}) {
     leader_last_seen_ = now;
-  } else if (now - leader_last_seen_ > context_.options.effective_leader_wait()) {
+  } else if (now - leader_last_seen_ > parts_.view.options().effective_leader_wait()) {
     const kv::Reply error = kv::Reply::error(not_leader_error(view, 0));
     for_each(waits.all(), [&error](CommandPipeline& pipeline) {
       if (pipeline.blocker().needs_quorum()) pipeline.blocker().unblock(error);
@@ -141,7 +142,7 @@ void WaitingClients::check_waits() {
 
 void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cutoff) {
   if (client.pipeline.client().connected_at <= last_outage_ &&
-      context_.view.now() < last_outage_ + kOutageWindow) {
+      parts_.view.now() < last_outage_ + kOutageWindow) {
     cutoff = Instant::min();
   }
   if (client.socket->is_flushed()) client.pipeline.pops().take_delivered(cutoff, delivered_pops_);
@@ -150,9 +151,9 @@ void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cut
 // Requests that were in flight during a leader change fail only once the new leader is known.
 // Confirmations wait for that outcome.
 void WaitingClients::observe_leader() {
-  const NodeId leader = context_.view.leader();
+  const NodeId leader = parts_.view.leader();
   if (leader == kNoNode || leader != observed_leader_.value_or(leader)) {
-    last_outage_ = context_.view.now();
+    last_outage_ = parts_.view.now();
     confirm_not_before_ = last_outage_ + kPopGrace;
   }
   observed_leader_ = leader;
@@ -160,20 +161,20 @@ void WaitingClients::observe_leader() {
 
 void WaitingClients::confirm_pops() {
   observe_leader();
-  const ConnectionIds connections(context_.with_unconfirmed_pops.begin(),
-                                  context_.with_unconfirmed_pops.end());
-  const Instant cutoff = context_.view.now() - kPopGrace;
+  const ConnectionIds connections(parts_.registry.with_unconfirmed_pops().begin(),
+                                  parts_.registry.with_unconfirmed_pops().end());
+  const Instant cutoff = parts_.view.now() - kPopGrace;
   for (const std::uint64_t id : connections) collect_delivered_pops(*host_.find(id), cutoff);
   if (delivered_pops_.empty()) return;
-  if (context_.view.now() < confirm_not_before_ && !is_stopping(context_.view.phase())) return;
-  kv::encode_confirmation(delivered_pops_, context_.batch.begin());
-  context_.batch.commit(++next_confirmation_, 0, replica::RequestBatch::Mode::kWrite, Index{});
+  if (parts_.view.now() < confirm_not_before_ && !is_stopping(parts_.view.phase())) return;
+  kv::encode_confirmation(delivered_pops_, parts_.batch.begin());
+  parts_.batch.commit(++next_confirmation_, 0, replica::RequestBatch::Mode::kWrite, Index{});
   confirming_[next_confirmation_] = std::exchange(delivered_pops_, {});
 }
 
 void WaitingClients::abandon_pops() {
-  last_outage_ = context_.view.now();
-  for (const std::uint64_t id : std::exchange(context_.with_unconfirmed_pops, {})) {
+  last_outage_ = parts_.view.now();
+  for (const std::uint64_t id : std::exchange(parts_.registry.with_unconfirmed_pops(), {})) {
     host_.find(id)->pipeline.pops().abandon();
   }
   delivered_pops_.clear();
@@ -189,8 +190,8 @@ void WaitingClients::on_completion(const replica::Completion& completion) {
   // Confirmations are idempotent, so they are retried if the outcome is unknown.
   const auto pops = confirming_.extract(completion.id);
   if (pops.empty() || completion.outcome == kReplied) return;
-  const bool forwards = context_.options.follower_mode == settings::FollowerMode::kProxy;
-  if (!accepts_commands(context_.view.phase()) || !(forwards || context_.view.is_leader())) return;
+  const bool forwards = parts_.view.options().follower_mode == settings::FollowerMode::kProxy;
+  if (!accepts_commands(parts_.view.phase()) || !(forwards || parts_.view.is_leader())) return;
   delivered_pops_.insert(delivered_pops_.end(), pops.mapped().begin(), pops.mapped().end());
   schedule_wait_check();
 }
@@ -199,11 +200,11 @@ void WaitingClients::on_completion(const replica::Completion& completion) {
 
 // Changes that a slow client has not read yet stay in the replica::ChangeRing.
 void WaitingClients::push_changes(bool notify_progress) {
-  const replica::ChangeRing* const ring = context_.view.changes();
+  const replica::ChangeRing* const ring = parts_.view.changes();
   if (ring == nullptr) return;
   bool caught_up = true;
   std::size_t budget = kWatchBudget;
-  ConnectionIds connections = context_.key_watches.connections();
+  ConnectionIds connections = parts_.listeners.watches.connections();
   std::ranges::rotate(connections, std::ranges::lower_bound(connections, push_first_));
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
@@ -217,7 +218,7 @@ void WaitingClients::push_changes(bool notify_progress) {
                 caught_up;
     host_.after_progress(*client);
   }
-  for (const auto& [connection, keys] : std::exchange(context_.invalidated, {})) {
+  for (const auto& [connection, keys] : parts_.listeners.watches.take_redirected()) {
     for_each({connection}, [&](CommandPipeline& pipeline) {
       push_redirected_invalidation(pipeline.client(), pipeline.replies().queue(), keys);
     });
@@ -226,7 +227,7 @@ void WaitingClients::push_changes(bool notify_progress) {
 }
 
 void WaitingClients::schedule_push_changes() {
-  push_deadline_ = std::min(push_deadline_, context_.view.now() + kPushDelay);
+  push_deadline_ = std::min(push_deadline_, parts_.view.now() + kPushDelay);
 }
 
 }  // namespace kvcluster::frontend

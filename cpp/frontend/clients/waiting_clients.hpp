@@ -9,7 +9,7 @@
 //   A worker may drop its job if its next request fails, and that request can use any connection.
 //   A request that fails in an outage therefore cancels all pending confirmations of this node.
 //
-// Thread-safety: none; the reactor thread only.
+// Thread-safety: none.
 #pragma once
 
 #include <algorithm>
@@ -27,7 +27,7 @@ namespace kvcluster::frontend {
 class WaitingClients {
  public:
   // The arguments must outlive this object.
-  WaitingClients(ClientHost& host, Context& context) : host_(host), context_(context) {}
+  WaitingClients(ClientHost& host, Parts& parts) : host_(host), parts_(parts) {}
 
   // Does the scheduled work that is due. The caller must poll again no later than next_poll().
   void poll(Instant now);
@@ -57,7 +57,8 @@ class WaitingClients {
   void on_completion(const replica::Completion& completion);
   // Nonzero while a confirmation is due or in flight.
   [[nodiscard]] std::size_t unconfirmed_pops() const {
-    return context_.with_unconfirmed_pops.size() + delivered_pops_.size() + confirming_.size();
+    return parts_.registry.with_unconfirmed_pops().size() + delivered_pops_.size() +
+           confirming_.size();
   }
 
  private:
@@ -76,7 +77,7 @@ class WaitingClients {
   void push_changes(bool notify_progress);
 
   ClientHost& host_;
-  Context& context_;
+  Parts& parts_;
   // Instant::max() means that nothing is scheduled.
   Instant wait_deadline_ = Instant::max();  // for confirm_pops() and check_waits()
   Instant push_deadline_ = Instant::max();  // for push_changes()

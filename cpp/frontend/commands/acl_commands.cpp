@@ -43,8 +43,7 @@ Reply names_reply(const std::vector<Bytes>& names) {
 
 // --- Listing users ---
 
-HandlerResult acl_list(const CommandCall& call) {
-  const AccessControl& access = call.context.access;
+HandlerResult acl_list(const CommandCall& /*call*/, AccessControl& access) {
   std::vector<Bytes> lines;
   for (const auto& [name, user] : *access.users()) {
     lines.push_back(fmt::format("user {} {}", name, kv::describe(*access.find(name))));
@@ -52,9 +51,9 @@ HandlerResult acl_list(const CommandCall& call) {
   return names_reply(lines);
 }
 
-HandlerResult acl_users(const CommandCall& call) {
+HandlerResult acl_users(const CommandCall& /*call*/, AccessControl& access) {
   std::vector<Bytes> names;
-  for (const auto& [name, user] : *call.context.access.users()) names.push_back(name);
+  for (const auto& [name, user] : *access.users()) names.push_back(name);
   return names_reply(names);
 }
 
@@ -64,8 +63,8 @@ std::vector<std::pair<Reply, Reply>> selector_fields(const kv::Selector& selecto
           {Reply::bulk("channels"), Reply::bulk(kv::describe_channels(selector))}};
 }
 
-HandlerResult acl_getuser(const CommandCall& call) {
-  const kv::User* const user = call.context.access.find(call.args[2]);
+HandlerResult acl_getuser(const CommandCall& call, AccessControl& access) {
+  const kv::User* const user = access.find(call.args[2]);
   if (user == nullptr) return Reply::nil();
   std::vector<Bytes> flags = {user->enabled ? "on" : "off"};
   if (user->any_password) flags.emplace_back("nopass");
@@ -133,7 +132,7 @@ Bytes hash_password_rule(const Bytes& rule) {
   return rule;
 }
 
-HandlerResult acl_setuser(const CommandCall& call) {
+HandlerResult acl_setuser(const CommandCall& call, AccessControl& access) {
   const BytesView name = call.args[2];
   if (!kv::is_user_name(name)) {
     return Reply::error("ERR Usernames can't contain spaces or null characters");
@@ -143,7 +142,7 @@ HandlerResult acl_setuser(const CommandCall& call) {
   if (bytes > kv::Users::kMaxBytes) return kv::Users::too_large_error();
   auto rules = kv::join_selectors(call.args.subspan(3));
   if (!rules) return Reply::error(rules.error().context);
-  const kv::UserMap& users = *call.context.access.users();
+  const kv::UserMap& users = *access.users();
   const auto existing = users.find(name);
   kv::User user =
       existing == users.end() ? kv::User{.name = Bytes(name), .passwords = {}} : existing->second;
@@ -201,8 +200,7 @@ HandlerResult acl_cat(const CommandCall& call) {
   return names_reply(members);
 }
 
-HandlerResult acl_dryrun(const CommandCall& call) {
-  AccessControl& access = call.context.access;
+HandlerResult acl_dryrun(const CommandCall& call, AccessControl& access) {
   if (access.find(call.args[2]) == nullptr) {
     return Reply::error(
         fmt::format("ERR User '{}' not found", call.args[2].substr(0, kMaxQuotedBytes)));
@@ -216,7 +214,7 @@ HandlerResult acl_dryrun(const CommandCall& call) {
   if (!command->accepts_arity(command_args.size())) return wrong_arity(command->name);
   const AccessControl::Permissions permissions = access.permissions_for(call.args[2]);
   if (permissions == nullptr) return Reply::ok();
-  return limited_reply(call.context.view, [&](kv::Meter& meter) {
+  return limited_reply(call.view, [&](kv::Meter& meter) {
     const auto denial = check_command_access(*permissions, *command, command_args, meter);
     return denial ? Reply::bulk(dry_run_message(*denial)) : Reply::ok();
   });
@@ -237,7 +235,7 @@ HandlerResult acl_genpass(const CommandCall& call) {
         "number up to {}",
         kMaxBits));
   }
-  const Bytes random = call.context.view.random_bytes(kMaxBits / 8);
+  const Bytes random = call.view.random_bytes(kMaxBits / 8);
   Bytes password;
   for (std::size_t i = 0; i < static_cast<std::size_t>(bits + 3) / 4; ++i) {
     const auto byte = static_cast<unsigned char>(random[i / 2]);
@@ -246,8 +244,8 @@ HandlerResult acl_genpass(const CommandCall& call) {
   return Reply::bulk(password);
 }
 
-HandlerResult acl_log(const CommandCall& call) {
-  AccessLog& log = call.context.access_log;
+HandlerResult acl_log(const CommandCall& call, AccessLog& access_log) {
+  AccessLog& log = access_log;
   if (call.args.size() > 3) return wrong_arity("acl|log");
   std::int64_t count = 10;
   if (call.args.size() == 3) {
@@ -259,7 +257,7 @@ HandlerResult acl_log(const CommandCall& call) {
     if (!requested) return Reply::error("ERR value is not an integer or out of range");
     count = std::max<std::int64_t>(*requested, 0);
   }
-  return log.newest(call.context.view.now(), static_cast<std::size_t>(count));
+  return log.newest(call.view.now(), static_cast<std::size_t>(count));
 }
 
 // ACL LOAD and ACL SAVE fail as in Redis without an ACL file. Checkpoints always include the users.
@@ -272,24 +270,27 @@ HandlerResult acl_load_or_save(const CommandCall& /*call*/) {
 
 }  // namespace
 
-HandlerResult run_acl(const CommandCall& call) {
+HandlerResult run_acl(const CommandCall& call, Parts& parts) {
   struct Subcommand {
     BytesView name;
     int arity;  // -N means at least N arguments
-    HandlerResult (*run)(const CommandCall&);
+    HandlerResult (*run)(const CommandCall&, Parts&);
   };
   static constexpr Subcommand kSubcommands[] = {
-      {"cat", -2, acl_cat},          {"deluser", -3, acl_deluser}, {"dryrun", -4, acl_dryrun},
-      {"genpass", -2, acl_genpass},  {"getuser", 3, acl_getuser},  {"list", 2, acl_list},
-      {"load", 2, acl_load_or_save}, {"log", -2, acl_log},         {"save", 2, acl_load_or_save},
-      {"setuser", -3, acl_setuser},  {"users", 2, acl_users},      {"whoami", 2, acl_whoami},
+      {"cat", -2, handler<acl_cat>},          {"deluser", -3, handler<acl_deluser>},
+      {"dryrun", -4, handler<acl_dryrun>},    {"genpass", -2, handler<acl_genpass>},
+      {"getuser", 3, handler<acl_getuser>},   {"list", 2, handler<acl_list>},
+      {"load", 2, handler<acl_load_or_save>}, {"log", -2, handler<acl_log>},
+      {"save", 2, handler<acl_load_or_save>}, {"setuser", -3, handler<acl_setuser>},
+      {"users", 2, handler<acl_users>},       {"whoami", 2, handler<acl_whoami>},
   };
   const auto count = static_cast<int>(call.args.size());
   for (const Subcommand& subcommand : kSubcommands) {
     if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
     const bool arity_ok =
         subcommand.arity < 0 ? count >= -subcommand.arity : count == subcommand.arity;
-    return arity_ok ? subcommand.run(call) : wrong_arity(fmt::format("acl|{}", subcommand.name));
+    return arity_ok ? subcommand.run(call, parts)
+                    : wrong_arity(fmt::format("acl|{}", subcommand.name));
   }
   return Reply::error(fmt::format("ERR unknown subcommand '{}'. Try ACL HELP.",
                                   call.args[1].substr(0, kMaxQuotedBytes)));

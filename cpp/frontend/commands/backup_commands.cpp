@@ -58,7 +58,7 @@ std::optional<node::BackupRequest> parse_backup_request(std::span<const BytesVie
 // Replies with the committed entries starting at `from`. If they reach the applied index, the
 // history hash is appended.
 void send_log(const CommandCall& call, Index from) {
-  const NodeView& view = call.context.view;
+  const NodeView& view = call.view;
   const kv::StateMachine& state = *view.state();
   Bytes frames;
   Index next = from;
@@ -83,7 +83,7 @@ void send_log(const CommandCall& call, Index from) {
 }
 
 void record_stored_backup(const CommandCall& call) {
-  const std::string seconds = std::to_string(call.context.view.wall() / 1000);
+  const std::string seconds = std::to_string(call.view.wall() / 1000);
   const std::array<BytesView, 2> setting = {kv::kLastBackupSetting, seconds};
   submit_log_request(call, {kv::encode_settings(setting).value()});
 }
@@ -97,8 +97,7 @@ void run_backup(const CommandCall& call) {
     const auto from = parse_non_negative(call.args[2]);
     if (!from || *from == 0)
       return call.replies.send_error("ERR LOG index must be a positive integer");
-    if (const auto error = not_serving_error(call.context.view))
-      return call.replies.send_error(*error);
+    if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
     return send_log(call, Index(*from));
   }
   auto request = parse_backup_request(call.args);
@@ -107,10 +106,9 @@ void run_backup(const CommandCall& call) {
         "ERR syntax error; use KV.BACKUP BEGIN [index], READ backup offset, END backup, "
         "LOG index, or STORED");
   }
-  if (const auto error = not_serving_error(call.context.view))
-    return call.replies.send_error(*error);
+  if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
   request->reply_id = call.replies.reserve({.version = call.client.version});
-  call.context.view.back_up(*request);
+  call.view.back_up(*request);
 }
 
 }  // namespace kvcluster::frontend

@@ -6,7 +6,6 @@
 #include <variant>
 
 #include "base/integer.hpp"
-#include "frontend/client_info.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/presence/client_queries.hpp"
 
@@ -17,13 +16,13 @@ using kv::Reply;
 
 Reply syntax_error() { return Reply::error("ERR syntax error"); }
 
-Reply client_info(const CommandCall& call) {
-  return Reply::bulk(format_client_info(call.context, call.client.id) + "\n");
+Reply client_info(const CommandCall& call, ClientRegistry& registry) {
+  return Reply::bulk(registry.describe(call.client.id) + "\n");
 }
 
 // --- CLIENT UNBLOCK and CLIENT PAUSE ---
 
-Reply client_unblock(const CommandCall& call) {
+Reply client_unblock(const CommandCall& call, ClientRegistry& registry, KeyWaits& key_waits) {
   if (call.args.size() > 4) return wrong_arity("client|unblock");
   const BytesView reason = call.args.size() == 4 ? call.args[3] : "timeout";
   const bool with_error = equals_ignoring_case(reason, "error");
@@ -31,17 +30,17 @@ Reply client_unblock(const CommandCall& call) {
     return Reply::error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   const auto id = parse_integer(call.args[2]);
   if (!id) return Reply::error("ERR value is not an integer or out of range");
-  const auto connection = call.context.client_ids.local_connection(*id);
+  const auto connection = registry.ids().local_connection(*id);
   if (!connection) return Reply::error(connection.error().context);
-  if (!call.context.key_waits.contains(*connection)) return Reply::integer(0);
-  call.context.unblocked.emplace_back(
+  if (!key_waits.contains(*connection)) return Reply::integer(0);
+  key_waits.request_unblock(
       *connection,
       with_error ? Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply::nil());
   return Reply::integer(1);
 }
 
 // Never shortens an active pause or weakens it from ALL to WRITE.
-Reply client_pause(const CommandCall& call) {
+Reply client_pause(const CommandCall& call, ClientRegistry& registry) {
   constexpr std::int64_t kMaxPauseMs = std::int64_t{365} * 24 * 3'600'000;
   if (call.args.size() > 4) return wrong_arity("client|pause");
   const BytesView mode = call.args.size() == 4 ? call.args[3] : "all";
@@ -51,15 +50,21 @@ Reply client_pause(const CommandCall& call) {
   const auto ms = parse_integer(call.args[2]);
   if (!ms) return Reply::error("ERR timeout is not an integer or out of range");
   if (*ms < 0) return Reply::error("ERR timeout is negative");
-  const Instant until =
-      call.context.view.now() + std::chrono::milliseconds(std::min(*ms, kMaxPauseMs));
-  const ClientPause previous = call.context.pause.value_or(ClientPause{});
-  call.context.pause = {.until = std::max(until, previous.until), .all = all || previous.all};
+  const Instant until = call.view.now() + std::chrono::milliseconds(std::min(*ms, kMaxPauseMs));
+  registry.extend_pause({until, all});
   return Reply::ok();
 }
 
-Reply client_unpause(const CommandCall& call) {
-  call.context.pause.reset();
+Reply client_getname(const CommandCall& call) {
+  return call.client.name.empty() ? Reply::nil() : Reply::bulk(call.client.name);
+}
+
+Reply client_id(const CommandCall& call, ClientRegistry& registry) {
+  return Reply::integer(registry.ids().of(call.client.id));
+}
+
+Reply client_unpause(const CommandCall& /*call*/, ClientRegistry& registry) {
+  registry.end_pause();
   return Reply::ok();
 }
 
@@ -108,7 +113,7 @@ Reply client_setname(const CommandCall& call) {
 
 }  // namespace
 
-HandlerResult run_client(const CommandCall& call) {
+HandlerResult run_client(const CommandCall& call, Parts& parts) {
   struct Subcommand {
     BytesView name;
     int arity;  // includes the command and subcommand; -N means at least N
@@ -116,27 +121,23 @@ HandlerResult run_client(const CommandCall& call) {
     bool has_side_effects = false;
   };
   static constexpr Subcommand kSubcommands[] = {
-      {"caching", 3, client_caching, true},
-      {"getname", 2,
-       [](const CommandCall& c) {
-         return c.client.name.empty() ? Reply::nil() : Reply::bulk(c.client.name);
-       }},
-      {"getredir", 2, client_getredir},
-      {"id", 2,
-       [](const CommandCall& c) { return Reply::integer(c.context.client_ids.of(c.client.id)); }},
-      {"info", 2, client_info},
-      {"kill", -3, run_client_query, true},
-      {"list", -2, run_client_query},
-      {"no-evict", 3, client_set_flag<&ClientState::no_evict>, true},
-      {"no-touch", 3, client_set_flag<&ClientState::no_touch>, true},
-      {"pause", -3, client_pause, true},
-      {"reply", 3, client_reply, true},
-      {"setinfo", 4, client_setinfo, true},
-      {"setname", 3, client_setname, true},
-      {"tracking", -3, client_tracking, true},
-      {"trackinginfo", 2, client_trackinginfo},
-      {"unblock", -3, client_unblock, true},
-      {"unpause", 2, client_unpause, true},
+      {"caching", 3, handler<client_caching>, true},
+      {"getname", 2, handler<client_getname>},
+      {"getredir", 2, handler<client_getredir>},
+      {"id", 2, handler<client_id>},
+      {"info", 2, handler<client_info>},
+      {"kill", -3, handler<run_client_query>, true},
+      {"list", -2, handler<run_client_query>},
+      {"no-evict", 3, handler<client_set_flag<&ClientState::no_evict>>, true},
+      {"no-touch", 3, handler<client_set_flag<&ClientState::no_touch>>, true},
+      {"pause", -3, handler<client_pause>, true},
+      {"reply", 3, handler<client_reply>, true},
+      {"setinfo", 4, handler<client_setinfo>, true},
+      {"setname", 3, handler<client_setname>, true},
+      {"tracking", -3, handler<client_tracking>, true},
+      {"trackinginfo", 2, handler<client_trackinginfo>},
+      {"unblock", -3, handler<client_unblock>, true},
+      {"unpause", 2, handler<client_unpause>, true},
   };
   const auto count = static_cast<int>(call.args.size());
   for (const Subcommand& subcommand : kSubcommands) {
@@ -147,7 +148,7 @@ HandlerResult run_client(const CommandCall& call) {
     if (subcommand.has_side_effects && call.client.transaction.active()) {
       return forbidden_in_transaction(fmt::format("client|{}", subcommand.name));
     }
-    return std::visit([&](auto run) -> HandlerResult { return run(call); }, subcommand.run);
+    return std::visit([&](auto run) -> HandlerResult { return run(call, parts); }, subcommand.run);
   }
   return unknown_subcommand("CLIENT", call.args[1], names_of(kSubcommands));
 }

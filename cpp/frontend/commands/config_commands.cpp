@@ -70,7 +70,7 @@ NamesAndValues list_settings(const NodeView& view) {
 
 Reply config_get(const CommandCall& call, kv::Meter& meter) {
   std::vector<std::pair<Reply, Reply>> found;
-  for (const auto& [name, value] : list_settings(call.context.view)) {
+  for (const auto& [name, value] : list_settings(call.view)) {
     for (const BytesView pattern : call.args.subspan(2)) {
       if (!equals_ignoring_case(pattern, name) && !kv::glob_matches(pattern, name, meter)) continue;
       const bool is_replicated = kv::find_cluster_setting(name) != nullptr;
@@ -91,7 +91,7 @@ Reply set_failed(BytesView name, BytesView reason) {
 // Applies the settings atomically.
 Reply set_node_settings(const CommandCall& call, Args pairs) {
   if (call.client.transaction.active()) return forbidden_in_transaction("config|set");
-  settings::NodeOptions options = call.context.options;
+  settings::NodeOptions options = call.options;
   std::set<const settings::Setting*> seen;
   for (std::size_t i = 0; i < pairs.size(); i += 2) {
     const BytesView name = pairs[i];
@@ -104,7 +104,7 @@ Reply set_node_settings(const CommandCall& call, Args pairs) {
     const Status status = settings::change_setting(options, name, pairs[i + 1]);
     if (!status) return set_failed(name, status.error().context);
   }
-  call.context.view.change_options(options);
+  call.view.change_options(options);
   return Reply::ok();
 }
 
@@ -112,7 +112,7 @@ HandlerResult config_set(const CommandCall& call) {
   const Args pairs = call.args.subspan(2);
   if (pairs.empty() || pairs.size() % 2 != 0) return wrong_arity("config|set");
   bool has_node_setting = false;
-  for (const auto& [name, value] : list_settings(call.context.view)) {
+  for (const auto& [name, value] : list_settings(call.view)) {
     for (std::size_t i = 0; i < pairs.size(); i += 2) {
       if (!equals_ignoring_case(pairs[i], name) || kv::find_cluster_setting(name) != nullptr)
         continue;
@@ -127,23 +127,22 @@ HandlerResult config_set(const CommandCall& call) {
   return LogRequest{*std::move(encoded)};
 }
 
-Reply config_reset_stats(const CommandCall& call) {
+Reply config_reset_stats(const CommandCall& call, Parts& parts) {
   if (call.args.size() != 2) return wrong_arity("config|resetstat");
   if (call.client.transaction.active()) return forbidden_in_transaction("config|resetstat");
-  reset_info_stats(call.context);
+  reset_info_stats(parts);
   return Reply::ok();
 }
 
 }  // namespace
 
-HandlerResult run_config(const CommandCall& call) {
+HandlerResult run_config(const CommandCall& call, Parts& parts) {
   if (equals_ignoring_case(call.args[1], "get")) {
     if (call.args.size() < 3) return wrong_arity("config|get");
-    return limited_reply(call.context.view,
-                         [&](kv::Meter& meter) { return config_get(call, meter); });
+    return limited_reply(call.view, [&](kv::Meter& meter) { return config_get(call, meter); });
   }
   if (equals_ignoring_case(call.args[1], "set")) return config_set(call);
-  if (equals_ignoring_case(call.args[1], "resetstat")) return config_reset_stats(call);
+  if (equals_ignoring_case(call.args[1], "resetstat")) return config_reset_stats(call, parts);
   return unknown_subcommand("CONFIG", call.args[1],
                             std::array<BytesView, 3>{"get", "resetstat", "set"});
 }

@@ -6,11 +6,12 @@
 #include <utility>
 
 #include "base/integer.hpp"
+#include "base/mutant.hpp"
 #include "frontend/acl/authorization.hpp"
-#include "frontend/client_info.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/commands/members_view.hpp"
 #include "frontend/pubsub/subscriber.hpp"
+#include "frontend/reply/client_errors.hpp"
 #include "kv/redis_version.hpp"
 
 namespace kvcluster::frontend {
@@ -23,36 +24,41 @@ constexpr const char* kWrongPass = "WRONGPASS invalid username-password pair or 
 // occupies a connection slot for the whole pause even if the client disconnects.
 constexpr auto kWrongPasswordPause = std::chrono::seconds(1);
 
-bool authenticate(const CommandCall& call, BytesView user, BytesView password) {
-  if (call.context.access.check_password(user, password)) {
-    log_in(call.context.access, call.client, call.replies.queue(), user);
-    call.client.login_confirmed = call.catch_up.succeeded();
-    return true;
+// Returns the error reply if the login fails.
+std::optional<Reply> authenticate(const CommandCall& call, BytesView user, BytesView password,
+                                  AccessControl& access, AccessLog& access_log) {
+  if (access.check_password(user, password)) {
+    bool is_current = call.catch_up.succeeded();
+    if (mutated(Mutant::kLoginWithOldUsers)) is_current = true;
+    // A node that could not catch up does not know whether a replicated password was revoked.
+    if (!is_current && !access.is_local_login(user, password)) {
+      const Bytes error = not_serving_error(call.view).value_or(no_leader_error(call.view));
+      return call.replies.adapt_error(Reply::error(error), {.is_silent = true});
+    }
+    log_in(access, call.client, call.replies.queue(), user);
+    call.client.login_confirmed = is_current;
+    return std::nullopt;
   }
   constexpr std::size_t kMaxNameBytes = 128;
-  ++call.context.counters.auth_failures;
-  call.client.paused_until = call.context.view.now() + kWrongPasswordPause;
-  call.context.access_log.add(
-      call.context.view.now(), call.context.view.wall(),
-      {.reason = "auth",
-       .in_transaction = false,
-       .object = Bytes(call.args[0].substr(0, kMaxNameBytes)),
-       .user = Bytes(user.substr(0, kMaxNameBytes)),
-       .client = format_client_info(call.context, call.client.id).substr(0, kMaxLoggedNameBytes)},
-      call.client.id);
-  return false;
+  call.client.paused_until = call.view.now() + kWrongPasswordPause;
+  access_log.add({.reason = "auth",
+                  .in_transaction = false,
+                  .object = Bytes(call.args[0].substr(0, kMaxNameBytes)),
+                  .user = Bytes(user.substr(0, kMaxNameBytes))},
+                 call.client.id);
+  return Reply::error(kWrongPass);
 }
 
 // Clients enable features by server name and version. INFO has kvcluster's own version.
-Reply hello_map(const CommandCall& call) {
-  const bool redirects = call.context.options.follower_mode == settings::FollowerMode::kRedirect;
+Reply hello_map(const CommandCall& call, ClientRegistry& registry) {
+  const bool redirects = call.options.follower_mode == settings::FollowerMode::kRedirect;
   return Reply::map({
       {Reply::bulk("server"), Reply::bulk("redis")},
       {Reply::bulk("version"), Reply::bulk(kv::kRedisVersion)},
       {Reply::bulk("proto"), Reply::integer(static_cast<int>(call.client.version))},
-      {Reply::bulk("id"), Reply::integer(call.context.client_ids.of(call.client.id))},
+      {Reply::bulk("id"), Reply::integer(registry.ids().of(call.client.id))},
       {Reply::bulk("mode"), Reply::bulk(redirects ? "cluster" : "standalone")},
-      {Reply::bulk("role"), Reply::bulk(is_primary(call.context.view) ? "master" : "replica")},
+      {Reply::bulk("role"), Reply::bulk(is_primary(call.view) ? "master" : "replica")},
       {Reply::bulk("modules"), Reply::array({})},
   });
 }
@@ -68,20 +74,20 @@ Reply invalid_name(BytesView subject) {
       fmt::format("ERR {} cannot contain spaces, newlines or special characters.", subject));
 }
 
-Reply run_auth(const CommandCall& call) {
+Reply run_auth(const CommandCall& call, AccessControl& access, AccessLog& access_log) {
   if (call.args.size() > 3) return Reply::error("ERR syntax error");
   const bool has_name = call.args.size() == 3;
-  if (!has_name && call.context.access.find(kv::kDefaultUser)->any_password) {
+  if (!has_name && access.find(kv::kDefaultUser)->any_password) {
     return Reply::error(
         "ERR AUTH <password> called without any password configured for the default user. Are you "
         "sure your configuration is correct?");
   }
   const BytesView user = has_name ? call.args[1] : BytesView("default");
-  if (!authenticate(call, user, call.args.back())) return Reply::error(kWrongPass);
-  return Reply::ok();
+  return authenticate(call, user, call.args.back(), access, access_log).value_or(Reply::ok());
 }
 
-Reply run_hello(const CommandCall& call) {
+Reply run_hello(const CommandCall& call, AccessControl& access, AccessLog& access_log,
+                ClientRegistry& registry) {
   const Args args = call.args;
   wire::RespVersion version = call.client.version;
   if (args.size() >= 2) {
@@ -95,7 +101,8 @@ Reply run_hello(const CommandCall& call) {
   bool has_name = false;
   for (std::size_t i = 2; i < args.size();) {
     if (equals_ignoring_case(args[i], "auth") && i + 2 < args.size()) {
-      if (!authenticate(call, args[i + 1], args[i + 2])) return Reply::error(kWrongPass);
+      if (auto error = authenticate(call, args[i + 1], args[i + 2], access, access_log))
+        return *std::move(error);
       i += 3;
     } else if (equals_ignoring_case(args[i], "setname") && i + 1 < args.size()) {
       name = args[i + 1];
@@ -115,7 +122,7 @@ Reply run_hello(const CommandCall& call) {
   if (has_name && !valid_name(name)) return invalid_name("Client names");
   if (has_name) call.client.name = name;
   call.client.version = version;
-  return hello_map(call);
+  return hello_map(call, registry);
 }
 
 Reply run_ping(const CommandCall& call) {
@@ -147,12 +154,11 @@ Reply run_minindex(const CommandCall& call) {
   return Reply::ok();
 }
 
-Reply run_reset(const CommandCall& call) {
+Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& listeners,
+                Presence& presence) {
   ClientState& client = call.client;
-  call.context.key_watches.remove(client.id);
-  if (!call.client.subscribed.empty()) hold_replies_for_peers(call);
-  call.context.subscriptions.remove_all(client);
-  call.context.monitors.erase(client.id);
+  if (!call.client.subscribed.empty()) hold_replies_for_peers(call, presence);
+  listeners.remove(client);
   const ClientState old = std::exchange(client, ClientState());
   client.id = old.id;
   client.address = old.address;
@@ -160,7 +166,7 @@ Reply run_reset(const CommandCall& call) {
   client.last_used = old.last_used;
   client.library_name = old.library_name;
   client.library_version = old.library_version;
-  log_in_as_default(call.context.access, client, call.replies.queue());
+  log_in_as_default(access, client, call.replies.queue());
   return Reply::simple("RESET");
 }
 

@@ -28,7 +28,7 @@ Mode mode_of(const ClientState& client, const kv::RequestInfo& info) {
 
 // Refines the reply size estimate from the local state. Returns the expected number of values.
 std::size_t estimate_values(const CommandCall& call, const kv::RequestInfo& info) {
-  const kv::StateMachine* const state = call.context.view.state();
+  const kv::StateMachine* const state = call.view.state();
   if (info.max_reply_values == 0 || state == nullptr) return info.max_reply_values;
   const bool is_unbounded = info.max_reply_values == kv::RequestInfo::kUnboundedValues;
   if (!is_unbounded && state->longest_value() <= Replies::kDefaultValueBytes)
@@ -48,42 +48,41 @@ void filter_key_listing(const CommandCall& call, std::uint64_t id) {
   if (!equals_ignoring_case(call.args[0], "keys") && !equals_ignoring_case(call.args[0], "scan"))
     return;
   call.replies.transform(
-      id, [&view = call.context.view, permissions = call.client.permissions](kv::Reply reply) {
+      id, [&view = call.view, permissions = call.client.permissions](kv::Reply reply) {
         return filter_keys(view, *permissions, std::move(reply));
       });
 }
 
 }  // namespace
 
-void submit_data_command(const CommandCall& call, Blocker& blocker) {
-  Context& context = call.context;
+void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& listeners) {
   const Args args = call.args;
-  if (!accepts_commands(context.view.phase()) && kv::is_data_command(args[0])) {
-    return call.replies.send_error(*not_serving_error(context.view));
+  if (!accepts_commands(call.view.phase()) && kv::is_data_command(args[0])) {
+    return call.replies.send_error(*not_serving_error(call.view));
   }
   // Reads fail too, so that the burst ends even if the client never stops sending.
   if (const auto& error = call.replies.loading_error(); error && kv::is_data_command(args[0]))
     return call.replies.send_error(*error);
   Bytes& buffer = call.replies.begin_request();
   const std::size_t begin = buffer.size();
-  const auto info = kv::encode_blocking_request(args, context.options.limits, buffer,
-                                                caller_of(context, call.client));
+  const auto info = kv::encode_blocking_request(args, call.options.limits, buffer,
+                                                caller_of(call.view, listeners, call.client));
   if (!info) {
-    context.batch.abandon();
+    call.replies.batch().abandon();
     call.client.closing = looks_like_http(args[0]);
     if (info.error().code == ErrorCode::kInvalidArgument) call.replies.recorder().mark_executed();
     return call.replies.send_error(info.error().context);
   }
   const Mode mode = mode_of(call.client, *info);
-  const std::uint16_t slot = redirect_slot(context, info->key);
-  if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(context, slot)) {
-    context.batch.abandon();
+  const std::uint16_t slot = redirect_slot(call.view, info->key);
+  if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view, slot)) {
+    call.replies.batch().abandon();
     return call.replies.send_error(*error);
   }
-  if (call.client.tracking_enabled) track_reads(call, *info);
+  if (call.client.tracking_enabled) track_reads(call, *info, listeners);
   if (info->block_ms) {
     Bytes request = buffer.substr(begin);
-    context.batch.abandon();
+    call.replies.batch().abandon();
     return blocker.start(args, std::move(request), *info, mode);
   }
   std::size_t saved_bytes = 0;
@@ -95,7 +94,7 @@ void submit_data_command(const CommandCall& call, Blocker& blocker) {
              .database = call.client.database,
              .returns_pop = info->returns_pop,
              .in_window = info->is_scripting,
-             .receivers = info->publishes ? count_receivers(context, args.last(3)) : 0,
+             .receivers = info->publishes ? count_receivers(call, args.last(3), listeners) : 0,
              .expected_values = estimate_values(call, *info),
              .request_bytes = saved_bytes});
   filter_key_listing(call, id);
@@ -112,15 +111,17 @@ std::vector<BytesView> decode_saved_command(BytesView saved) {
   return args;
 }
 
-std::optional<std::string> resubmit_data_command(const CommandCall& call, std::uint64_t id) {
+std::optional<std::string> resubmit_data_command(const CommandCall& call, std::uint64_t id,
+                                                 AccessLog& access_log, Listeners& listeners) {
   const kv::Command& command = *kv::find_data_command(call.args[0]);
-  if (auto error = permission_error(call, command, /*in_transaction=*/false)) return error;
+  if (auto error = permission_error(call, command, /*in_transaction=*/false, access_log))
+    return error;
   const ReplyQueue::PendingReply& waiting = *call.replies.queue().find(id, kReplyNumberMask);
-  kv::Caller caller = caller_of(call.context, call.client);
+  kv::Caller caller = caller_of(call.view, listeners, call.client);
   caller.database = waiting.database;
   caller.tracks_reads = call.client.tracking_enabled;  // CLIENT CACHING has expired by now
-  replica::RequestBatch& batch = call.context.batch;
-  const auto info = kv::encode_blocking_request(call.args, call.context.options.limits,
+  replica::RequestBatch& batch = call.replies.batch();
+  const auto info = kv::encode_blocking_request(call.args, call.options.limits,
                                                 call.replies.begin_request(), caller);
   if (!info) {
     batch.abandon();
@@ -137,12 +138,12 @@ std::optional<std::string> resubmit_data_command(const CommandCall& call, std::u
 
 void submit_log_request(const CommandCall& call, const LogRequest& request) {
   if (const auto& error = call.replies.loading_error()) return call.replies.send_error(*error);
-  if (const auto error = leader_error(call.context)) return call.replies.send_error(*error);
+  if (const auto error = leader_error(call.view)) return call.replies.send_error(*error);
   const auto info = kv::inspect_request(request.encoded);
   if (!info) return call.replies.send_error("ERR " + info.error().context);
-  replica::RequestBatch& batch = call.context.batch;
+  replica::RequestBatch& batch = call.replies.batch();
   call.replies.begin_request().append(request.encoded);
-  if (call.context.view.is_leader()) {
+  if (call.view.is_leader()) {
     call.replies.submit(Mode::kWrite, {.pauses_input = true});
     return;
   }

@@ -190,15 +190,15 @@ kv::Reply reject_help_arguments(const CommandCall& call) {
   return wrong_arity(kv::lower_case(call.args[0]) + "|help");
 }
 
-constexpr LocalCommand help_command(LocalHandler handler) {
-  return {"help", "", kv::Command::kVariadic, "server", "", handler, InTransaction::kQueue};
+constexpr LocalCommand help_command(LocalHandler run) {
+  return {"help", "", kv::Command::kVariadic, "server", "", run, InTransaction::kQueue};
 }
 
 }  // namespace
 
 const LocalCommand* find_help_command(Args args) {
-  static constexpr LocalCommand kHelp = help_command(run_help);
-  static constexpr LocalCommand kInvalidHelp = help_command(reject_help_arguments);
+  static constexpr LocalCommand kHelp = help_command(handler<run_help>);
+  static constexpr LocalCommand kInvalidHelp = help_command(handler<reject_help_arguments>);
   // Clients wrap commands such as XGROUP in KV.ONCE, regardless of the subcommand.
   if (args.size() == 5 && equals_ignoring_case(args[0], "kv.once")) args = args.last(2);
   if (args.size() < 2 || !equals_ignoring_case(args[1], "help")) return nullptr;

@@ -59,7 +59,7 @@ Reply run_command(const CommandCall& call) {
   const bool with_flags = equals_ignoring_case(subcommand, "getkeysandflags");
   if (with_flags || equals_ignoring_case(subcommand, "getkeys")) {
     if (rest.empty()) return wrong_arity("command|" + kv::lower_case(subcommand));
-    return limited_reply(call.context.view, [&](kv::Meter& meter) {
+    return limited_reply(call.view, [&](kv::Meter& meter) {
       constexpr std::size_t kMaxRepliesPerKey = 6;
       meter.charge(rest.size() * kMaxRepliesPerKey * sizeof(Reply));
       return command_keys(rest, with_flags);
@@ -70,8 +70,7 @@ Reply run_command(const CommandCall& call) {
     return Reply::error("ERR too many command names: the limit is COMMAND COUNT");
   }
   if (equals_ignoring_case(subcommand, "list")) {
-    return limited_reply(call.context.view,
-                         [&](kv::Meter& meter) { return command_list(rest, meter); });
+    return limited_reply(call.view, [&](kv::Meter& meter) { return command_list(rest, meter); });
   }
   if (equals_ignoring_case(subcommand, "docs")) return command_docs(rest);
   if (equals_ignoring_case(subcommand, "info")) {
@@ -85,12 +84,12 @@ Reply run_command(const CommandCall& call) {
       std::array<BytesView, 6>{"count", "docs", "getkeys", "getkeysandflags", "info", "list"});
 }
 
-Reply run_info(const CommandCall& call) {
-  return Reply::bulk(info_text(call.context, call.args.subspan(1)));
+Reply run_info(const CommandCall& call, const Parts& parts) {
+  return Reply::bulk(info_text(parts, call.args.subspan(1)));
 }
 
-Reply run_memory_stats(const CommandCall& call) {
-  return call.args.size() == 2 ? memory_stats(call.context) : wrong_arity("memory|stats");
+Reply run_memory_stats(const CommandCall& call, const Parts& parts) {
+  return call.args.size() == 2 ? memory_stats(parts) : wrong_arity("memory|stats");
 }
 
 Reply run_module(const CommandCall& call) {
@@ -101,7 +100,7 @@ Reply run_module(const CommandCall& call) {
 
 Reply run_time(const CommandCall& call) {
   // The clock has millisecond resolution and is read once per event loop iteration.
-  const WallMillis now = call.context.view.wall();
+  const WallMillis now = call.view.wall();
   return Reply::array({Reply::bulk(fmt::format("{}", now / 1000)),
                        Reply::bulk(fmt::format("{}", now % 1000 * 1000))});
 }

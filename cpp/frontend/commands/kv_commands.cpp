@@ -34,12 +34,14 @@ Reply json_to_reply(const nlohmann::ordered_json& json) {
 
 }  // namespace
 
-Reply run_status(const CommandCall& call) { return json_to_reply(status_json(call.context)); }
+Reply run_status(const CommandCall& /*call*/, const Parts& parts) {
+  return json_to_reply(status_json(parts));
+}
 
-Reply run_why(const CommandCall& call) { return Reply::bulk(call.context.view.why()); }
+Reply run_why(const CommandCall& call) { return Reply::bulk(call.view.why()); }
 
 Reply run_transfer(const CommandCall& call) {
-  NodeView& view = call.context.view;
+  NodeView& view = call.view;
   if (call.args.size() > 2) return wrong_arity("kv.transfer");
   NodeId to = kNoNode;
   const NodeStatus status = view.status();

@@ -10,7 +10,7 @@
 #include "base/bytes.hpp"
 #include "frontend/blocking/replica_wait.hpp"
 #include "frontend/catch_up.hpp"
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 #include "kv/commands/command.hpp"
 #include "kv/reply.hpp"
 
@@ -18,16 +18,17 @@ namespace kvcluster::frontend {
 
 using kv::equals_ignoring_case;
 
-// A command and the parts of its connection that a handler may use. `args` starts with the name.
+// A command and the objects that every handler may use. `args` starts with the name.
 struct CommandCall {
   Args args;
   ClientState& client;
-  Context& context;
+  NodeView& view;
+  const settings::NodeOptions& options;  // same as view.options()
   Replies& replies;
   // If a handler starts a catch-up, its result is discarded and the command runs again later.
   CatchUp& catch_up;
 };
-using LocalHandler = kv::Reply (*)(const CommandCall& call);
+using LocalHandler = kv::Reply (*)(const CommandCall& call, Parts& parts);
 
 // An encoded write to replicate. Its result becomes the command's reply. A handler that may change
 // cluster state returns either a LogRequest or an immediate reply.
@@ -40,10 +41,10 @@ struct PeerQuery {
   Replies::Transform finish;
 };
 using HandlerResult = std::variant<kv::Reply, LogRequest, PeerQuery, ReplicaWait>;
-using ClusterHandler = HandlerResult (*)(const CommandCall& call);
+using ClusterHandler = HandlerResult (*)(const CommandCall& call, Parts& parts);
 
 // A handler that sends or submits its replies itself.
-using DirectHandler = void (*)(const CommandCall& call);
+using DirectHandler = void (*)(const CommandCall& call, Parts& parts);
 
 // How a command is handled between MULTI and EXEC.
 enum class InTransaction : std::uint8_t {
@@ -65,9 +66,9 @@ struct LocalCommand : kv::Command {
   }
 
   // Requires: `handler` is not a DirectHandler.
-  [[nodiscard]] HandlerResult invoke(const CommandCall& call) const {
-    if (const auto* const local = std::get_if<LocalHandler>(&handler)) return (*local)(call);
-    return std::get<ClusterHandler>(handler)(call);
+  [[nodiscard]] HandlerResult invoke(const CommandCall& call, Parts& parts) const {
+    if (const auto* const local = std::get_if<LocalHandler>(&handler)) return (*local)(call, parts);
+    return std::get<ClusterHandler>(handler)(call, parts);
   }
 
   Handler handler;

@@ -26,10 +26,9 @@ std::optional<NodeId> parse_member_id(BytesView text) {
 Reply invalid_member_id() { return Reply::error("ERR member id must be a positive integer"); }
 
 Reply member_list(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   if (status.phase == node::Phase::kBootstrapping) {
-    return Reply::error("CLUSTERDOWN this node has not joined a cluster yet: " +
-                        call.context.view.why());
+    return Reply::error("CLUSTERDOWN this node has not joined a cluster yet: " + call.view.why());
   }
   std::vector<Reply> members;
   members.reserve(status.members.size());
@@ -62,8 +61,8 @@ Reply propose_member_change(const CommandCall& call, const raft::MemberChange& c
   const bool dry_run =
       call.args.size() == arg_count + 1 && equals_ignoring_case(call.args[arg_count], "dryrun");
   if (call.args.size() != arg_count && !dry_run) return Reply::error("ERR syntax error");
-  if (!call.context.view.is_leader()) return Reply::error(follower_error(call.context.view));
-  const auto next = call.context.view.change_members(change, dry_run);
+  if (!call.view.is_leader()) return Reply::error(follower_error(call.view));
+  const auto next = call.view.change_members(change, dry_run);
   if (!next) return Reply::error("ERR " + next.error().context);
   return Reply::bulk(describe_final_voters(*next));
 }
@@ -93,7 +92,7 @@ Reply member_join(const CommandCall& call) {
     if (!id) return invalid_member_id();
     replaces = *id;
   }
-  const Status status = call.context.view.join(std::string(call.args[2]), replaces);
+  const Status status = call.view.join(std::string(call.args[2]), replaces);
   return status ? Reply::ok() : Reply::error("ERR " + status.error().context);
 }
 

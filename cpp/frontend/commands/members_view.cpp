@@ -30,16 +30,16 @@ std::vector<VisibleMember> visible_members(const NodeStatus& status) {
   return members;
 }
 
-ReplicaProgress replica_progress(const Context& context, const NodeStatus& status, NodeId id) {
+ReplicaProgress replica_progress(const NodeView& view, const Presence& presence,
+                                 const NodeStatus& status, NodeId id) {
   const auto peer = std::ranges::find(status.core.peers, id, &raft::PeerStatus::id);
   if (peer != status.core.peers.end())
     return {peer->match_index, peer->silence, peer->installing_snapshot};
-  if (context.presence == nullptr) return {};
-  const auto position = context.presence->log_position(id);
+  const auto position = presence.log_position(id);
   if (!position) return {};
   // Monitoring agents subtract the offset from this node's, and expect no negative result.
   return {.offset = std::min(position->durable, status.core.last_log.index),
-          .lag = context.view.now() - position->received_at};
+          .lag = view.now() - position->received_at};
 }
 
 bool is_partitioned(const NodeStatus& status) {

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "base/ids.hpp"
-#include "frontend/context.hpp"
 #include "frontend/node_view.hpp"
+#include "frontend/presence/presence.hpp"
 
 namespace kvcluster::frontend {
 
@@ -31,8 +31,8 @@ struct ReplicaProgress {
 };
 
 // Returns another member's progress: from Raft on the leader, otherwise from presence heartbeats.
-[[nodiscard]] ReplicaProgress replica_progress(const Context& context, const NodeStatus& status,
-                                               NodeId id);
+[[nodiscard]] ReplicaProgress replica_progress(const NodeView& view, const Presence& presence,
+                                               const NodeStatus& status, NodeId id);
 
 // Returns true if this node knows no leader and is not part of a connected majority of voters.
 [[nodiscard]] bool is_partitioned(const NodeStatus& status);

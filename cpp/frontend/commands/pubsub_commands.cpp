@@ -4,16 +4,17 @@
 
 namespace kvcluster::frontend {
 
-kv::Reply run_pubsub(const CommandCall& call) {
-  return limited_reply(call.context.view, [&](kv::Meter& meter) {
-    return call.context.subscriptions.counts().run_pubsub(call.args, meter);
+kv::Reply run_pubsub(const CommandCall& call, Listeners& listeners) {
+  return limited_reply(call.view, [&](kv::Meter& meter) {
+    return listeners.subscriptions.counts().run_pubsub(call.args, meter);
   });
 }
 
-void count_receivers(const Context& context, std::span<ReceiverCount> messages) {
-  const SubscriberCounts& counts = context.subscriptions.counts();
+void count_receivers(const CommandCall& call, std::span<ReceiverCount> messages,
+                     Listeners& listeners) {
+  const SubscriberCounts& counts = listeners.subscriptions.counts();
   auto next = messages.begin();
-  const Status counted = run_limited(context.view, [&](kv::Meter& meter) {
+  const Status counted = run_limited(call.view, [&](kv::Meter& meter) {
     for (; next != messages.end(); ++next)
       next->receivers = counts.count_receivers(next->channel, next->is_sharded, meter);
   });
@@ -28,9 +29,9 @@ ReceiverCount receiver_count_for(Args publish) {
   return {.channel = Bytes(publish[1]), .is_sharded = equals_ignoring_case(publish[0], "spublish")};
 }
 
-std::uint32_t count_receivers(const Context& context, Args publish) {
+std::uint32_t count_receivers(const CommandCall& call, Args publish, Listeners& listeners) {
   ReceiverCount message = receiver_count_for(publish);
-  count_receivers(context, std::span(&message, 1));
+  count_receivers(call, std::span(&message, 1), listeners);
   return static_cast<std::uint32_t>(message.receivers);
 }
 

@@ -9,11 +9,11 @@ namespace {
 // include all acknowledged writes, but a node that cannot reach the leader saves the state that it
 // has.
 bool is_ready_to_save(const CommandCall& call) {
-  if (const auto error = not_serving_error(call.context.view)) {
+  if (const auto error = not_serving_error(call.view)) {
     call.replies.send_error(*error);
     return false;
   }
-  if (call.context.view.activity().saves.pending >= node::Saves::kMaxPending) {
+  if (call.view.activity().saves.pending >= node::Saves::kMaxPending) {
     call.replies.send_error("ERR Background save already in progress");
     return false;
   }
@@ -24,7 +24,7 @@ bool is_ready_to_save(const CommandCall& call) {
 
 void run_save(const CommandCall& call) {
   if (!is_ready_to_save(call)) return;
-  call.context.view.save(call.replies.defer({.pauses_input = true}));
+  call.view.save(call.replies.defer({.pauses_input = true}));
 }
 
 void run_bgsave(const CommandCall& call) {
@@ -33,12 +33,12 @@ void run_bgsave(const CommandCall& call) {
     return call.replies.send_error("ERR syntax error");
   }
   if (!is_ready_to_save(call)) return;
-  call.context.view.save(std::nullopt);
+  call.view.save(std::nullopt);
   call.replies.send(kv::Reply::simple("Background saving started"));
 }
 
 kv::Reply run_lastsave(const CommandCall& call) {
-  const WallMillis saved_at = call.context.view.activity().saves.completed_at;
+  const WallMillis saved_at = call.view.activity().saves.completed_at;
   return kv::Reply::integer(static_cast<std::int64_t>(saved_at / 1000));
 }
 

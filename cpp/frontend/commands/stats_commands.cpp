@@ -21,11 +21,11 @@ struct StatsSubcommand {
   BytesView name;
   std::size_t min_args;  // excluding the command and subcommand
   std::size_t max_args;
-  Reply (*run)(const CommandCall&);
+  Reply (*run)(const CommandCall&, Statistics&);
 };
 
 Reply run_stats_subcommand(std::span<const StatsSubcommand> subcommands, BytesView command,
-                           const CommandCall& call) {
+                           const CommandCall& call, Statistics& stats) {
   const std::size_t arg_count = call.args.size() - 2;
   for (const StatsSubcommand& subcommand : subcommands) {
     if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
@@ -34,35 +34,35 @@ Reply run_stats_subcommand(std::span<const StatsSubcommand> subcommands, BytesVi
       return wrong_arity(name);
     if (subcommand.name == "reset" && call.client.transaction.active())
       return forbidden_in_transaction(name);
-    return subcommand.run(call);
+    return subcommand.run(call, stats);
   }
   return unknown_subcommand(command, call.args[1], names_of(subcommands));
 }
 
 // --- SLOWLOG ---
 
-Reply slowlog_get(const CommandCall& call) {
+Reply slowlog_get(const CommandCall& call, Statistics& stats) {
   const auto count = parse_integer(call.args.size() > 2 ? call.args[2] : "10");
   if (!count || *count < -1) return Reply::error("ERR count should be greater than or equal to -1");
-  const SlowLog& log = call.context.slow_log;
+  const SlowLog& log = stats.slow_log;
   return log.newest(*count == -1 ? log.size() : static_cast<std::size_t>(*count));
 }
 
-Reply slowlog_len(const CommandCall& call) {
-  return Reply::integer(std::ssize(call.context.slow_log));
+Reply slowlog_len(const CommandCall& /*call*/, Statistics& stats) {
+  return Reply::integer(std::ssize(stats.slow_log));
 }
 
-Reply slowlog_reset(const CommandCall& call) {
-  call.context.slow_log.clear();
+Reply slowlog_reset(const CommandCall& /*call*/, Statistics& stats) {
+  stats.slow_log.clear();
   return Reply::ok();
 }
 
 // --- LATENCY ---
 
-Reply latency_doctor(const CommandCall& call) {
-  const Bytes report = call.context.latency_events.report();
+Reply latency_doctor(const CommandCall& call, Statistics& stats) {
+  const Bytes report = stats.latency_events.report();
   if (!report.empty()) return Reply::bulk(report);
-  const auto ms = call.context.options.latency_threshold / std::chrono::milliseconds(1);
+  const auto ms = call.options.latency_threshold / std::chrono::milliseconds(1);
   if (ms > 0)
     return Reply::bulk(fmt::format("No latency spikes of {} ms or longer were recorded.\n", ms));
   return Reply::bulk(
@@ -83,35 +83,37 @@ Reply histogram_reply(const CallCounts& counts) {
                      {Reply::bulk("histogram_usec"), Reply::map(std::move(buckets))}});
 }
 
-Reply command_histograms(const CommandCall& call, kv::Meter& meter) {
+Reply command_histograms(const CommandCall& call, kv::Meter& meter, Statistics& stats) {
   const Args requested = call.args.subspan(2);
   std::vector<std::pair<Reply, Reply>> items;
-  for (const auto& [name, stats] : call.context.command_stats.all()) {
+  for (const auto& [name, entry] : stats.command_stats.all()) {
     meter.tick_bytes(requested.size_bytes());
     const auto matches = [qualified = BytesView(name)](BytesView arg) {
       return equals_ignoring_case(arg, qualified) ||
              equals_ignoring_case(arg, qualified.substr(0, qualified.find('|')));
     };
-    if (stats.counts.calls > 0 && (requested.empty() || std::ranges::any_of(requested, matches))) {
-      items.emplace_back(Reply::bulk(name), histogram_reply(stats.counts));
+    if (entry.counts.calls > 0 && (requested.empty() || std::ranges::any_of(requested, matches))) {
+      items.emplace_back(Reply::bulk(name), histogram_reply(entry.counts));
     }
   }
   return Reply::map(std::move(items));
 }
 
-Reply latency_histogram(const CommandCall& call) {
-  return limited_reply(call.context.view,
-                       [&](kv::Meter& meter) { return command_histograms(call, meter); });
+Reply latency_histogram(const CommandCall& call, Statistics& stats) {
+  return limited_reply(call.view,
+                       [&](kv::Meter& meter) { return command_histograms(call, meter, stats); });
 }
 
-Reply latency_history(const CommandCall& call) {
-  return call.context.latency_events.history(call.args[2]);
+Reply latency_history(const CommandCall& call, Statistics& stats) {
+  return stats.latency_events.history(call.args[2]);
 }
 
-Reply latency_latest(const CommandCall& call) { return call.context.latency_events.latest(); }
+Reply latency_latest(const CommandCall& /*call*/, Statistics& stats) {
+  return stats.latency_events.latest();
+}
 
-Reply latency_reset(const CommandCall& call) {
-  LatencyEvents& events = call.context.latency_events;
+Reply latency_reset(const CommandCall& call, Statistics& stats) {
+  LatencyEvents& events = stats.latency_events;
   std::int64_t count = call.args.size() == 2 ? events.reset_all() : 0;
   for (const BytesView name : call.args.subspan(2)) count += events.reset(name);
   return Reply::integer(count);
@@ -119,16 +121,16 @@ Reply latency_reset(const CommandCall& call) {
 
 }  // namespace
 
-Reply run_slowlog(const CommandCall& call) {
+Reply run_slowlog(const CommandCall& call, Statistics& stats) {
   static constexpr StatsSubcommand kSubcommands[] = {
       {"get", 0, 1, slowlog_get},
       {"len", 0, 0, slowlog_len},
       {"reset", 0, 0, slowlog_reset},
   };
-  return run_stats_subcommand(kSubcommands, "SLOWLOG", call);
+  return run_stats_subcommand(kSubcommands, "SLOWLOG", call, stats);
 }
 
-Reply run_latency(const CommandCall& call) {
+Reply run_latency(const CommandCall& call, Statistics& stats) {
   static constexpr StatsSubcommand kSubcommands[] = {
       {"doctor", 0, 0, latency_doctor},
       {"histogram", 0, kUnlimitedArgs, latency_histogram},
@@ -136,7 +138,7 @@ Reply run_latency(const CommandCall& call) {
       {"latest", 0, 0, latency_latest},
       {"reset", 0, kUnlimitedArgs, latency_reset},
   };
-  return run_stats_subcommand(kSubcommands, "LATENCY", call);
+  return run_stats_subcommand(kSubcommands, "LATENCY", call, stats);
 }
 
 }  // namespace kvcluster::frontend

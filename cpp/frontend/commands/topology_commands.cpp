@@ -27,12 +27,12 @@ std::int64_t as_signed(std::uint64_t value) { return static_cast<std::int64_t>(v
 // as the master, clients would stop querying other nodes. The error makes them try another.
 std::optional<Reply> error_if_partitioned(const CommandCall& call, const NodeStatus& status) {
   if (!is_partitioned(status)) return std::nullopt;
-  return Reply::error(no_leader_error(call.context.view));
+  return Reply::error(no_leader_error(call.view));
 }
 
 // Returns a single slot range. Omits unreachable followers, as Redis omits failed replicas.
 Reply cluster_slots(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   if (auto error = error_if_partitioned(call, status)) return *std::move(error);
   std::vector<Reply> range = {Reply::integer(0), Reply::integer(kHashSlots - 1)};
   for (const VisibleMember& member : visible_members(status)) {
@@ -45,7 +45,7 @@ Reply cluster_slots(const CommandCall& call) {
 }
 
 Reply cluster_shards(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   if (auto error = error_if_partitioned(call, status)) return *std::move(error);
   std::vector<Reply> nodes;
   bool first = true;
@@ -70,7 +70,7 @@ Reply cluster_shards(const CommandCall& call) {
 
 // Returns one line per member: id, address, flags, master, ping, pong, epoch, link state, slots.
 Reply cluster_nodes(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   if (auto error = error_if_partitioned(call, status)) return *std::move(error);
   const auto members = visible_members(status);
   std::string text;
@@ -87,7 +87,7 @@ Reply cluster_nodes(const CommandCall& call) {
 }
 
 Reply cluster_info(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   const bool ok = accepts_commands(status.phase) && status.core.leader != kNoNode;
   return Reply::bulk(
       fmt::format("cluster_enabled:1\r\ncluster_state:{}\r\ncluster_slots_assigned:{}\r\n"
@@ -115,7 +115,7 @@ std::vector<std::pair<Reply, Reply>> sentinel_fields(const VisibleMember& member
 // Sentinel clients do not send READONLY, so a follower serves their reads only in proxy mode. Many
 // of them read from the master if no replica is listed.
 bool lists_replicas(const CommandCall& call) {
-  return call.context.options.follower_mode == settings::FollowerMode::kProxy;
+  return call.options.follower_mode == settings::FollowerMode::kProxy;
 }
 
 Reply sentinel_master(const CommandCall& call, const NodeStatus& status,
@@ -137,28 +137,28 @@ std::optional<VisibleMember> known_leader(const NodeStatus& status) {
 }
 
 Reply sentinel_masters(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   const auto leader = known_leader(status);
   if (!leader) return Reply::array({});
   return Reply::array({sentinel_master(call, status, *leader, kMasterName)});
 }
 
 Reply sentinel_one_master(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   const auto leader = known_leader(status);
   if (!leader) return Reply::error("ERR No such master with that name");
   return sentinel_master(call, status, *leader, call.args[2]);
 }
 
 Reply sentinel_get_master_addr_by_name(const CommandCall& call) {
-  const auto leader = known_leader(call.context.view.status());
+  const auto leader = known_leader(call.view.status());
   if (!leader) return Reply::nil();
   return Reply::array({Reply::bulk(leader->host), Reply::bulk(std::to_string(leader->port))});
 }
 
 Reply sentinel_replicas(const CommandCall& call) {
   if (!lists_replicas(call)) return Reply::array({});
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   const auto leader = known_leader(status);
   std::vector<Reply> replicas;
   for (const VisibleMember& member : visible_members(status)) {
@@ -178,7 +178,7 @@ Reply sentinel_replicas(const CommandCall& call) {
 // Every member acts as a sentinel. The reply excludes this node.
 Reply sentinel_sentinels(const CommandCall& call) {
   std::vector<Reply> others;
-  for (const VisibleMember& member : visible_members(call.context.view.status())) {
+  for (const VisibleMember& member : visible_members(call.view.status())) {
     if (member.is_self) continue;
     others.push_back(Reply::map(sentinel_fields(
         member, node_name(member.id), member.connected ? "sentinel" : "sentinel,disconnected")));
@@ -211,7 +211,7 @@ Reply cluster_disabled() { return Reply::error("ERR This instance has cluster su
 }  // namespace
 
 Reply run_nodes(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+  const NodeStatus status = call.view.status();
   if (auto error = error_if_partitioned(call, status)) return *std::move(error);
   std::vector<Reply> nodes;
   for (const VisibleMember& member : visible_members(status)) {
@@ -222,19 +222,18 @@ Reply run_nodes(const CommandCall& call) {
 }
 
 Reply run_asking(const CommandCall& call) {
-  const bool is_cluster = call.context.options.follower_mode == settings::FollowerMode::kRedirect;
+  const bool is_cluster = call.options.follower_mode == settings::FollowerMode::kRedirect;
   return is_cluster ? Reply::ok() : cluster_disabled();
 }
 
 Reply run_cluster(const CommandCall& call) {
-  if (call.context.options.follower_mode != settings::FollowerMode::kRedirect) {
+  if (call.options.follower_mode != settings::FollowerMode::kRedirect) {
     return cluster_disabled();
   }
   static constexpr Subcommand kSubcommands[] = {
       {"info", 2, cluster_info},
       {"keyslot", 3, [](const CommandCall& c) { return Reply::integer(hash_slot(c.args[2])); }},
-      {"myid", 2,
-       [](const CommandCall& c) { return Reply::bulk(node_name(c.context.options.id)); }},
+      {"myid", 2, [](const CommandCall& c) { return Reply::bulk(node_name(c.options.id)); }},
       {"nodes", 2, cluster_nodes},
       {"shards", 2, cluster_shards},
       {"slots", 2, cluster_slots},
@@ -242,7 +241,7 @@ Reply run_cluster(const CommandCall& call) {
   return run_subcommand(call, kSubcommands, "CLUSTER", "cluster");
 }
 
-Reply run_sentinel(const CommandCall& call) {
+Reply run_sentinel(const CommandCall& call, Listeners& listeners) {
   static constexpr Subcommand kSubcommands[] = {
       {"get-master-addr-by-name", 3, sentinel_get_master_addr_by_name},
       {"master", 3, sentinel_one_master},
@@ -251,20 +250,21 @@ Reply run_sentinel(const CommandCall& call) {
       {"sentinels", 3, sentinel_sentinels},
       {"slaves", 3, sentinel_replicas},
   };
-  if (call.args.size() == 3) call.context.master_switch.record_name(call.args[2]);
+  if (call.args.size() == 3) listeners.master_switch.record_name(call.args[2]);
   return run_subcommand(call, kSubcommands, "SENTINEL", "sentinel");
 }
 
 // Sentinel clients verify an address with ROLE, so the reply must agree with SENTINEL. It therefore
 // differs from INFO and HELLO on a follower in proxy mode.
-Reply run_role(const CommandCall& call) {
-  const NodeStatus status = call.context.view.status();
+Reply run_role(const CommandCall& call, Presence& presence) {
+  const NodeStatus status = call.view.status();
   const auto members = visible_members(status);
-  if (call.context.view.is_leader()) {
+  if (call.view.is_leader()) {
     std::vector<Reply> replicas;
     for (const VisibleMember& member : members) {
       if (member.is_self || !member.connected) continue;
-      const std::uint64_t offset = replica_progress(call.context, status, member.id).offset.value();
+      const std::uint64_t offset =
+          replica_progress(call.view, presence, status, member.id).offset.value();
       replicas.push_back(
           Reply::array({Reply::bulk(member.host), Reply::bulk(std::to_string(member.port)),
                         Reply::bulk(std::to_string(offset))}));

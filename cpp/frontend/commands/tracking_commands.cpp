@@ -37,14 +37,15 @@ Status add_prefix(BytesView prefix, const TrackedKeys* tracked, Tracking& tracki
 }
 
 // The target must belong to the same user, so that other users get no unsolicited messages.
-Status set_redirection(const CommandCall& call, BytesView text, Tracking& tracking) {
+Status set_redirection(const CommandCall& call, BytesView text, Tracking& tracking,
+                       ClientRegistry& registry) {
   const auto id = kv::parse_number(text);
   if (!id) return std::unexpected(id.error());
-  const auto connection = call.context.client_ids.local_connection(*id);
+  const auto connection = registry.ids().local_connection(*id);
   KV_TRY(connection);
   tracking.redirect = *connection;
-  const auto other = call.context.clients.find(tracking.redirect);
-  if (other != call.context.clients.end() && other->second->user == call.client.user) return {};
+  const auto other = registry.all().find(tracking.redirect);
+  if (other != registry.all().end() && other->second->user == call.client.user) return {};
   return invalid_argument("ERR The client ID you want redirect to does not exist");
 }
 
@@ -62,7 +63,8 @@ Status set_tracking_flag(BytesView option, Tracking& tracking) {
   return invalid_argument("ERR OPTIN, OPTOUT and BCAST are not compatible");
 }
 
-Status parse_tracking(const CommandCall& call, const TrackedKeys* tracked, Tracking& tracking) {
+Status parse_tracking(const CommandCall& call, const TrackedKeys* tracked, Tracking& tracking,
+                      ClientRegistry& registry) {
   for (std::size_t i = 3; i < call.args.size(); ++i) {
     const BytesView option = call.args[i];
     const bool has_value = i + 1 < call.args.size();
@@ -70,7 +72,7 @@ Status parse_tracking(const CommandCall& call, const TrackedKeys* tracked, Track
     if (has_value && equals_ignoring_case(option, "prefix")) {
       status = add_prefix(call.args[++i], tracked, tracking);
     } else if (has_value && equals_ignoring_case(option, "redirect")) {
-      status = set_redirection(call, call.args[++i], tracking);
+      status = set_redirection(call, call.args[++i], tracking, registry);
     } else {
       status = set_tracking_flag(option, tracking);
     }
@@ -79,14 +81,14 @@ Status parse_tracking(const CommandCall& call, const TrackedKeys* tracked, Track
   return {};
 }
 
-Status start_tracking(const CommandCall& call) {
-  const TrackedKeys* const tracked = call.context.key_watches.tracked(call.client.id);
+Status start_tracking(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
+  const TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
   Tracking tracking;
   if (tracked != nullptr) {
     tracking.prefixes = tracked->tracking.prefixes;
     tracking.prefix_bytes = tracked->tracking.prefix_bytes;
   }
-  KV_TRY(parse_tracking(call, tracked, tracking));
+  KV_TRY(parse_tracking(call, tracked, tracking, registry));
   const bool is_broadcast = tracking.mode == Tracking::Mode::kBroadcast;
   if (tracked != nullptr &&
       is_broadcast != (tracked->tracking.mode == Tracking::Mode::kBroadcast)) {
@@ -97,28 +99,28 @@ Status start_tracking(const CommandCall& call) {
   if (!is_broadcast && !tracking.prefixes.empty())
     return invalid_argument("ERR PREFIX option requires BCAST mode to be enabled");
   if (is_broadcast && tracking.prefixes.empty()) tracking.prefixes.emplace();
-  const replica::ChangeRing* const ring = call.context.view.changes();
+  const replica::ChangeRing* const ring = call.view.changes();
   if (ring == nullptr) return invalid_argument("TRYAGAIN this node's state is being repaired");
-  call.context.key_watches.track(call.client.id, ring->last().next(), std::move(tracking));
+  listeners.watches.track(call.client.id, ring->last().next(), std::move(tracking));
   return {};
 }
 
 }  // namespace
 
-Reply client_tracking(const CommandCall& call) {
+Reply client_tracking(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
   const bool on = equals_ignoring_case(call.args[2], "on");
   if (!on && !equals_ignoring_case(call.args[2], "off")) return Reply::error("ERR syntax error");
   if (!on) {
-    call.context.key_watches.stop_tracking(call.client.id);
-  } else if (const Status started = start_tracking(call); !started) {
+    listeners.watches.stop_tracking(call.client.id);
+  } else if (const Status started = start_tracking(call, registry, listeners); !started) {
     return Reply::error(started.error().context);
   }
   call.client.tracking_enabled = on;
   return Reply::ok();
 }
 
-Reply client_caching(const CommandCall& call) {
-  TrackedKeys* const tracked = call.context.key_watches.tracked(call.client.id);
+Reply client_caching(const CommandCall& call, Listeners& listeners) {
+  TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
   if (tracked == nullptr) {
     return Reply::error(
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
@@ -135,14 +137,13 @@ Reply client_caching(const CommandCall& call) {
   return Reply::ok();
 }
 
-Reply client_getredir(const CommandCall& call) {
-  const TrackedKeys* const tracked = call.context.key_watches.tracked(call.client.id);
-  return Reply::integer(
-      tracked == nullptr ? -1 : call.context.client_ids.of(tracked->tracking.redirect));
+Reply client_getredir(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
+  const TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
+  return Reply::integer(tracked == nullptr ? -1 : registry.ids().of(tracked->tracking.redirect));
 }
 
-Reply client_trackinginfo(const CommandCall& call) {
-  const TrackedKeys* const tracked = call.context.key_watches.tracked(call.client.id);
+Reply client_trackinginfo(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
+  const TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
   std::vector<Reply> flags = {Reply::bulk(tracked == nullptr ? "off" : "on")};
   std::vector<Reply> prefixes;
   if (tracked != nullptr) {
@@ -156,7 +157,7 @@ Reply client_trackinginfo(const CommandCall& call) {
     std::ranges::transform(tracked->tracking.prefixes, std::back_inserter(prefixes), Reply::bulk);
   }
   return Reply::map({{Reply::bulk("flags"), Reply::set(std::move(flags))},
-                     {Reply::bulk("redirect"), client_getredir(call)},
+                     {Reply::bulk("redirect"), client_getredir(call, registry, listeners)},
                      {Reply::bulk("prefixes"), Reply::array(std::move(prefixes))}});
 }
 

@@ -22,16 +22,16 @@ kv::Reply queued_status(Transaction& transaction, const kv::Limits& limits) {
 }
 
 void confirm_queued(const CommandCall& call) {
-  call.replies.send(queued_status(call.client.transaction, call.context.options.limits));
+  call.replies.send(queued_status(call.client.transaction, call.options.limits));
 }
 
-void queue_peer_query(const CommandCall& call, PeerQuery query) {
-  query.finish = [&transaction = call.client.transaction, &limits = call.context.options.limits,
+void queue_peer_query(const CommandCall& call, PeerQuery query, Presence& presence) {
+  query.finish = [&transaction = call.client.transaction, &limits = call.options.limits,
                   finish = std::move(query.finish)](kv::Reply answers) {
     transaction.queue_local(finish(std::move(answers)));
     return queued_status(transaction, limits);
   };
-  submit_peer_query(call, std::move(query));
+  submit_peer_query(call, std::move(query), presence);
 }
 
 void queue_reply(const CommandCall& call, kv::Reply result) {
@@ -41,9 +41,9 @@ void queue_reply(const CommandCall& call, kv::Reply result) {
 
 // Requires: the transaction is the open request of the batch.
 void submit_transaction(const CommandCall& call, Transaction& transaction,
-                        const kv::RequestInfo& info) {
-  if (TrackedKeys* const tracked = call.context.key_watches.tracked(call.client.id)) {
-    const std::size_t limit = call.context.options.client_limits.max_tracked_keys;
+                        const kv::RequestInfo& info, Listeners& listeners) {
+  if (TrackedKeys* const tracked = listeners.watches.tracked(call.client.id)) {
+    const std::size_t limit = call.options.client_limits.max_tracked_keys;
     for (const Bytes& key : transaction.keys_to_track())
       tracked->track(key, call.replies.queue().next_number(), limit);
   }
@@ -51,12 +51,12 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   std::size_t local_bytes = 0;
   for (const auto& [position, result] : local_replies) local_bytes += memory_of(result);
   std::vector<ReceiverCount> counts = transaction.take_receiver_counts();
-  count_receivers(call.context, counts);
+  count_receivers(call, counts, listeners);
   for (const ReceiverCount& count : counts) local_bytes += sizeof(count) + count.channel.size();
   // A queued SELECT takes effect only if the transaction is applied.
   const std::optional<kv::Database> selected = transaction.selected();
   const std::uint64_t id = call.replies.submit(info.is_write ? Mode::kWrite : Mode::kRead,
-                                               {.hash_slot = redirect_slot(call.context, info.key),
+                                               {.hash_slot = redirect_slot(call.view, info.key),
                                                 .in_window = true,
                                                 .pauses_input = selected.has_value(),
                                                 .expected_values = info.max_reply_values,
@@ -86,7 +86,7 @@ void run_discard(const CommandCall& call) {
   call.replies.send(kv::Reply::ok());
 }
 
-void run_exec(const CommandCall& call) {
+void run_exec(const CommandCall& call, Listeners& listeners) {
   if (!call.client.transaction.active()) return call.replies.send_error("ERR EXEC without MULTI");
   Transaction transaction = std::exchange(call.client.transaction, {});
   if (transaction.failed()) {
@@ -105,27 +105,27 @@ void run_exec(const CommandCall& call) {
   }
   const bool in_session = is_exec_in_session(call.args);
   if (in_session) {
-    transaction.encode_local_replies(caller_of(call.context, call.client).logged_user);
+    transaction.encode_local_replies(caller_of(call.view, listeners, call.client).logged_user);
   } else if (transaction.encoded_commands().empty() && transaction.watched().empty()) {
     call.client.database = transaction.selected().value_or(call.client.database);
     return call.replies.send(merge_replies(kv::Reply::array({}), transaction.take_local_replies()));
   }
   if (const auto& error = call.replies.loading_error()) return call.replies.send_error(*error);
-  if (const auto error = leader_error(call.context)) return call.replies.send_error(*error);
+  if (const auto error = leader_error(call.view)) return call.replies.send_error(*error);
   Bytes& buffer = call.replies.begin_request();
-  const kv::Limits& limits = call.context.options.limits;
+  const kv::Limits& limits = call.options.limits;
   const auto info =
       in_session ? kv::encode_transaction_once(call.args[1], call.args[2], transaction.watched(),
                                                transaction.encoded_commands(), limits, buffer)
                  : kv::encode_transaction(transaction.watched(), transaction.encoded_commands(),
                                           limits, buffer);
   if (!info) {
-    call.context.batch.abandon();
+    call.replies.batch().abandon();
     const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
     return call.replies.send_error(
         (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context);
   }
-  submit_transaction(call, transaction, *info);
+  submit_transaction(call, transaction, *info, listeners);
 }
 
 void run_select(const CommandCall& call) {
@@ -143,8 +143,8 @@ void run_watch(const CommandCall& call) {
   if (call.client.transaction.active())
     return call.replies.send_error("ERR WATCH inside MULTI is not allowed");
   const Args keys = call.args.subspan(1);
-  const std::uint16_t slot = redirect_slot(call.context, keys.front());
-  if (const auto error = leader_error(call.context, slot)) return call.replies.send_error(*error);
+  const std::uint16_t slot = redirect_slot(call.view, keys.front());
+  if (const auto error = leader_error(call.view, slot)) return call.replies.send_error(*error);
   kv::encode_revisions(keys, call.replies.begin_request(), call.client.database);
   const std::uint64_t id =
       call.replies.submit(Mode::kRead, {.hash_slot = slot, .pauses_input = true});
@@ -167,10 +167,10 @@ void run_unwatch(const CommandCall& call) {
   call.replies.send(kv::Reply::ok());
 }
 
-void queue_data_command(const CommandCall& call) {
+void queue_data_command(const CommandCall& call, Listeners& listeners) {
   Bytes encoded;
-  const auto info = kv::encode_request(call.args, call.context.options.limits, encoded,
-                                       caller_of(call.context, call.client));
+  const auto info = kv::encode_request(call.args, call.options.limits, encoded,
+                                       caller_of(call.view, listeners, call.client));
   if (!info) {
     const kv::Reply error = kv::Reply::error(info.error().context);
     // EXEC reports an invalid argument in its reply and still applies the other commands.
@@ -180,23 +180,24 @@ void queue_data_command(const CommandCall& call) {
   if (info->is_node_local) {
     return reject(call, forbidden_in_transaction(kv::find_data_command(call.args[0])->name));
   }
-  if (const auto error = leader_error(call.context, redirect_slot(call.context, info->key))) {
+  if (const auto error = leader_error(call.view, redirect_slot(call.view, info->key))) {
     return reject(call, kv::Reply::error(*error));
   }
   call.client.transaction.queue(std::move(encoded));
   if (info->publishes)
     call.client.transaction.add_receiver_count(receiver_count_for(call.args.last(3)));
-  if (call.client.tracking_enabled) track_reads(call, *info);
+  if (call.client.tracking_enabled) track_reads(call, *info, listeners);
   confirm_queued(call);
 }
 
-void queue_local_command(const CommandCall& call, const LocalCommand& command) {
+void queue_local_command(const CommandCall& call, const LocalCommand& command, Presence& presence,
+                         Parts& parts) {
   if (command.in_transaction == InTransaction::kForbid) {
     return reject(call, forbidden_in_transaction(command.name));
   }
-  HandlerResult result = command.invoke(call);
+  HandlerResult result = command.invoke(call, parts);
   if (auto* const query = std::get_if<PeerQuery>(&result))
-    return queue_peer_query(call, std::move(*query));
+    return queue_peer_query(call, std::move(*query), presence);
   auto* const reply = std::get_if<kv::Reply>(&result);
   if (reply == nullptr)
     return reject(call, forbidden_in_transaction(full_name(command, call.args[1])));

@@ -7,14 +7,15 @@ namespace kvcluster::frontend {
 
 void run_multi(const CommandCall& call);
 void run_discard(const CommandCall& call);
-void run_exec(const CommandCall& call);  // also KV.ONCE client sequence EXEC
+void run_exec(const CommandCall& call, Listeners& listeners);  // also KV.ONCE client sequence EXEC
 void run_select(const CommandCall& call);
 void run_watch(const CommandCall& call);
 void run_unwatch(const CommandCall& call);
 
-void queue_data_command(const CommandCall& call);
+void queue_data_command(const CommandCall& call, Listeners& listeners);
 // Runs the command immediately and queues its reply, so the command must have no side effects.
-void queue_local_command(const CommandCall& call, const LocalCommand& command);
+void queue_local_command(const CommandCall& call, const LocalCommand& command, Presence& presence,
+                         Parts& parts);
 // Sends the error and makes the open transaction, if any, fail at EXEC.
 void reject(const CommandCall& call, const kv::Reply& error);
 

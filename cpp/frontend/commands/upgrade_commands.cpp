@@ -16,7 +16,7 @@ namespace {
 using kv::Reply;
 
 Reply upgrade_status_reply(const CommandCall& call) {
-  const node::Upgrade upgrade = call.context.view.upgrade();
+  const node::Upgrade upgrade = call.view.upgrade();
   std::vector<Reply> missing;
   missing.reserve(upgrade.missing.size());
   for (const std::string& message : upgrade.missing) missing.push_back(Reply::bulk(message));
@@ -28,9 +28,9 @@ Reply upgrade_status_reply(const CommandCall& call) {
 Reply finish_upgrade(const CommandCall& call) {
   const bool dry_run = call.args.size() == 3 && equals_ignoring_case(call.args[2], "dryrun");
   if (call.args.size() > 2 && !dry_run) return Reply::error("ERR syntax error");
-  if (!call.context.view.is_leader()) return Reply::error(follower_error(call.context.view));
-  const node::Upgrade upgrade = call.context.view.upgrade();
-  const auto next = call.context.view.change_members(raft::RaiseLevel{upgrade.next}, dry_run);
+  if (!call.view.is_leader()) return Reply::error(follower_error(call.view));
+  const node::Upgrade upgrade = call.view.upgrade();
+  const auto next = call.view.change_members(raft::RaiseLevel{upgrade.next}, dry_run);
   if (!next) return Reply::error("ERR " + next.error().context);
   return Reply::bulk(fmt::format(
       "the feature level will be {}; older versions can no longer join the cluster", next->level));

@@ -10,14 +10,14 @@ namespace {
 
 // The timeout is the last argument of both commands.
 HandlerResult wait_for_copies(const CommandCall& call, ReplicaWait wait) {
-  const NodeView& view = call.context.view;
+  const NodeView& view = call.view;
   const auto timeout_ms = parse_integer(call.args.back());
   if (!timeout_ms) return kv::Reply::error("ERR timeout is not an integer or out of range");
   if (*timeout_ms < 0) return kv::Reply::error("ERR timeout is negative");
   if (*timeout_ms > INT64_MAX - static_cast<std::int64_t>(view.wall())) {
     return kv::Reply::error("ERR timeout is out of range");
   }
-  if (const auto error = leader_error(call.context)) return kv::Reply::error(*error);
+  if (const auto error = leader_error(call.view)) return kv::Reply::error(*error);
   if (call.client.transaction.active()) {  // a transaction never blocks
     return wait.reply(Copies::of(call.client.last_write, view.durable_indices()));
   }

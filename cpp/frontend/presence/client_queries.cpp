@@ -8,7 +8,6 @@
 
 #include "base/codec.hpp"
 #include "base/integer.hpp"
-#include "frontend/client_info.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/presence/presence.hpp"
 
@@ -116,48 +115,50 @@ Result<ClientQuery> decode_client_query(BytesView body) {
   return parse_client_query(args);
 }
 
-bool selects(const ClientQuery& query, const Context& context, const ClientState& client) {
+bool selects(const ClientQuery& query, const NodeView& view, const ClientRegistry& registry,
+             const ClientState& client) {
   const auto type =
       client.subscribed.empty() ? ClientQuery::Type::kNormal : ClientQuery::Type::kPubsub;
   const auto passes = [](const auto& filter, const auto& value) {
     return !filter || *filter == value;
   };
-  return (query.ids.empty() || query.ids.contains(context.client_ids.of(client.id))) &&
+  return (query.ids.empty() || query.ids.contains(registry.ids().of(client.id))) &&
          passes(query.type, type) && passes(query.address, client.address) &&
-         passes(query.local_address, context.view.client_address()) &&
-         passes(query.user, client.user) &&
-         (context.view.now() - client.connected_at) / std::chrono::seconds(1) >=
-             query.min_age_seconds;
+         passes(query.local_address, view.client_address()) && passes(query.user, client.user) &&
+         (view.now() - client.connected_at) / std::chrono::seconds(1) >= query.min_age_seconds;
 }
 
-Reply list_clients(Context& context, const ClientQuery& query) {
-  kv::Meter meter = unlimited_meter(context.view);
+Reply list_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& query) {
+  kv::Meter meter = unlimited_meter(view);
   Bytes lines;
-  for (const auto& [id, client] : context.clients) {
+  for (const auto& [id, client] : registry.all()) {
     meter.tick();
-    if (selects(query, context, *client)) lines += format_client_info(context, id) + "\n";
+    if (selects(query, view, registry, *client)) lines += registry.describe(id) + "\n";
   }
   return {kv::BulkString{std::move(lines)}};
 }
 
 // A client that kills its own connection still receives the reply.
-Reply kill_clients(Context& context, const ClientQuery& query, std::uint64_t caller) {
+Reply kill_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& query,
+                   std::uint64_t caller) {
   std::int64_t killed = 0;
-  for (const auto& [id, client] : context.clients) {
+  for (const auto& [id, client] : registry.all()) {
     if (client->closing || (query.skips_caller && id == caller)) continue;
-    if (!selects(query, context, *client)) continue;
+    if (!selects(query, view, registry, *client)) continue;
     client->closing = true;
-    if (id != caller) context.killed.push_back(id);
+    if (id != caller) registry.kill(id);
     ++killed;
   }
   return Reply::integer(killed);
 }
 
 // `caller` is a connection id, or 0 for a client of another node.
-Reply query_local_clients(Context& context, BytesView body, std::uint64_t caller) {
+Reply query_local_clients(NodeView& view, ClientRegistry& registry, BytesView body,
+                          std::uint64_t caller) {
   const auto query = decode_client_query(body);
   if (!query) return Reply::error(query.error().context);
-  return query->kills ? kill_clients(context, *query, caller) : list_clients(context, *query);
+  return query->kills ? kill_clients(view, registry, *query, caller)
+                      : list_clients(view, registry, *query);
 }
 
 Reply combine_answers(Reply total, const kv::Array& answers) {
@@ -174,40 +175,41 @@ Reply combine_answers(Reply total, const kv::Array& answers) {
 
 }  // namespace
 
-HandlerResult run_client_query(const CommandCall& call) {
+HandlerResult run_client_query(const CommandCall& call, AccessControl& access,
+                               ClientRegistry& registry, Presence& presence) {
   const Args args = call.args.subspan(1);
   const auto query = parse_client_query(args);
   if (!query) return Reply::error(query.error().context);
-  if (query->user && call.context.access.find(*query->user) == nullptr)
+  if (query->user && access.find(*query->user) == nullptr)
     return Reply::error(fmt::format("ERR No such user '{}'", query->user->substr(0, 128)));
   Bytes encoded;
   for (const BytesView argument : args) Encoder(encoded).bytes(argument);
   const Slice body = Slice::of(std::move(encoded));
   // This node runs the command last, so that a waiting query holds no result.
-  const auto finish = [&context = call.context, caller = call.client.id, body,
+  const auto finish = [&view = call.view, &connections = registry, caller = call.client.id, body,
                        returns_status = query->kills && args.size() == 2](const Reply& answers) {
-    Reply total = combine_answers(query_local_clients(context, body.view(), caller),
+    Reply total = combine_answers(query_local_clients(view, connections, body.view(), caller),
                                   std::get<kv::Array>(answers.value));
     if (!returns_status || total.is_error()) return total;
     return total == Reply::integer(0) ? Reply::error("ERR No such client") : Reply::ok();
   };
-  if (!has_reachable_peers(call.context)) return finish(Reply::array({}));
+  if (!presence.has_reachable_peers()) return finish(Reply::array({}));
   return PeerQuery{body, finish};
 }
 
-void submit_peer_query(const CommandCall& call, PeerQuery query) {
+void submit_peer_query(const CommandCall& call, PeerQuery query, Presence& presence) {
   const std::uint64_t id =
       call.replies.defer({.pauses_input = true, .request_bytes = query.body.size()});
   call.replies.transform(id, std::move(query.finish));
-  call.context.presence->query(id, std::move(query.body));
+  presence.query(id, std::move(query.body));
 }
 
-Reply answer_client_query(Context& context, BytesView body) {
-  Reply answer = query_local_clients(context, body, 0);
+Reply answer_client_query(NodeView& view, ClientRegistry& registry, BytesView body) {
+  Reply answer = query_local_clients(view, registry, body, 0);
   if (memory_of(answer) <= kv::kMaxRequestLimit) return answer;
   return Reply::error(
       fmt::format("ERR the client list of node {} exceeds {} bytes. Filter it by TYPE or ID",
-                  context.options.id.value(), kv::kMaxRequestLimit));
+                  view.options().id.value(), kv::kMaxRequestLimit));
 }
 
 }  // namespace kvcluster::frontend

@@ -47,13 +47,12 @@ void Presence::on_request(NodeId from, Peer& peer, const replica::PresenceReques
     send(from, peer, Kind::kHeartbeat, heartbeat_body());
   } else if (request.kind == Kind::kHeartbeat) {
     if (const auto durable = parse_integer(request.body.view()))
-      peer.log_position =
-          LogPosition{Index(static_cast<std::uint64_t>(*durable)), context_.view.now()};
+      peer.log_position = LogPosition{Index(static_cast<std::uint64_t>(*durable)), view_.now()};
   } else if (request.kind == Kind::kUpdate && in_sync) {
-    kv::Meter meter = unlimited_meter(context_.view);
-    in_sync = context_.subscriptions.counts().apply(from, request.body.view(), meter);
+    kv::Meter meter = unlimited_meter(view_);
+    in_sync = counts_.apply(from, request.body.view(), meter);
   } else if (request.kind == Kind::kQuery) {
-    kv::encode(answer_client_query(context_, request.body.view()), answer);
+    kv::encode(answer_client_query(view_, registry_, request.body.view()), answer);
   }
   if (in_sync) peer.received = request.sequence;
   output_.messages.push_back(
@@ -81,8 +80,8 @@ void Presence::on_reply(Peer& peer, const replica::PresenceReply& reply) {
 
 void Presence::drop_counts(NodeId id, Peer& peer) {
   if (!std::exchange(peer.received, std::nullopt)) return;
-  kv::Meter meter = unlimited_meter(context_.view);
-  context_.subscriptions.counts().remove(id, meter);
+  kv::Meter meter = unlimited_meter(view_);
+  counts_.remove(id, meter);
 }
 
 bool Presence::has_reachable_peers() const {
@@ -110,7 +109,7 @@ void Presence::connection_closed(std::uint64_t connection) {
 }
 
 Instant Presence::next_poll() const {
-  return has_events_ || context_.subscriptions.counts().has_changes() ? Instant{} : next_heartbeat_;
+  return has_events_ || counts_.has_changes() ? Instant{} : next_heartbeat_;
 }
 
 Presence::Output Presence::poll(Instant now) {
@@ -133,7 +132,7 @@ std::uint64_t Presence::send(NodeId to, Peer& peer, Kind kind, Slice body) {
 }
 
 Slice Presence::heartbeat_body() const {
-  return Slice::of(std::to_string(context_.view.status().core.durable_index.value()));
+  return Slice::of(std::to_string(view_.status().core.durable_index.value()));
 }
 
 void Presence::send_heartbeats() {
@@ -158,18 +157,17 @@ std::deque<Presence::Update> Presence::make_updates(std::vector<Bytes> bodies) c
 }
 
 void Presence::send_counts() {
-  SubscriberCounts& counts = context_.subscriptions.counts();
   std::deque<Update> changes;
-  if (std::exchange(last_queued_ticket_, last_ticket_) != last_ticket_ || counts.has_changes())
-    changes = make_updates(counts.take_changes());
+  if (std::exchange(last_queued_ticket_, last_ticket_) != last_ticket_ || counts_.has_changes())
+    changes = make_updates(counts_.take_changes());
   for (auto& [id, peer] : peers_) {
     if (!peer.is_reachable()) continue;
     if (peer.transfer) {
       peer.transfer->unsent.insert(peer.transfer->unsent.end(), changes.begin(), changes.end());
     } else {
-      kv::Meter meter = unlimited_meter(context_.view);
+      kv::Meter meter = unlimited_meter(view_);
       peer.transfer = Transfer{.reset_sequence = send(id, peer, Kind::kReset),
-                               .unsent = make_updates(counts.snapshot(meter))};
+                               .unsent = make_updates(counts_.snapshot(meter))};
     }
     Transfer& transfer = *peer.transfer;
     while (!transfer.unsent.empty() && transfer.in_flight_bytes < kMaxInFlightBytes) {

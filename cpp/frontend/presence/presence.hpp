@@ -9,7 +9,7 @@
 // A peer that disconnects or stops replying is unreachable: its counts are dropped, and nothing
 // waits for it until it replies again.
 //
-// This class does no I/O. Thread-safety: use only on the reactor thread.
+// This class does no I/O. Thread-safety: none.
 #pragma once
 
 #include <chrono>
@@ -19,7 +19,9 @@
 #include <optional>
 #include <vector>
 
-#include "frontend/context.hpp"
+#include "frontend/client_registry.hpp"
+#include "frontend/node_view.hpp"
+#include "frontend/pubsub/subscriber_counts.hpp"
 #include "replica/peer_message.hpp"
 
 namespace kvcluster::frontend {
@@ -43,11 +45,8 @@ class Presence {
     Instant received_at{};
   };
 
-  // Sets Context::presence for the lifetime of this object.
-  explicit Presence(Context& context) : context_(context) { context.presence = this; }
-  ~Presence() { context_.presence = nullptr; }
-  Presence(const Presence&) = delete;
-  Presence& operator=(const Presence&) = delete;
+  Presence(NodeView& view, SubscriberCounts& counts, ClientRegistry& registry)
+      : view_(view), counts_(counts), registry_(registry) {}
 
   void peer_connected(NodeId id);
   void peer_lost(NodeId id);
@@ -114,7 +113,9 @@ class Presence {
   void complete_waits();
   void advance_queries();
 
-  Context& context_;
+  NodeView& view_;
+  SubscriberCounts& counts_;
+  ClientRegistry& registry_;
   std::map<NodeId, Peer> peers_;  // the connected peers
   std::uint64_t requests_sent_ = 0;
   Instant next_heartbeat_{};
@@ -129,10 +130,5 @@ class Presence {
   std::deque<Query> queries_;
   Output output_;
 };
-
-// Whether a command must involve other nodes.
-[[nodiscard]] inline bool has_reachable_peers(const Context& context) {
-  return context.presence != nullptr && context.presence->has_reachable_peers();
-}
 
 }  // namespace kvcluster::frontend

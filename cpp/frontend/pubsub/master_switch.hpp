@@ -4,7 +4,7 @@
 // Clients ignore a message unless it starts with their configured master name, and SENTINEL accepts
 // any name. A node therefore sends one message for each name that clients have queried.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <cstddef>

@@ -32,33 +32,32 @@ void confirm_subscription(const CommandCall& call, BytesView command, ChannelKin
 
 }  // namespace
 
-void hold_replies_for_peers(const CommandCall& call) {
-  if (!has_reachable_peers(call.context)) return;
-  call.context.presence->await_counts(call.replies.reserve({.is_silent = true}));
+void hold_replies_for_peers(const CommandCall& call, Presence& presence) {
+  if (!presence.has_reachable_peers()) return;
+  presence.await_counts(call.replies.reserve({.is_silent = true}));
 }
 
-void run_subscribe(const CommandCall& call) {
+void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
   const BytesView command = find_local_command(call.args[0])->name;
   const ChannelKind kind = kind_of_command(command);
-  if (const auto error = not_serving_error(call.context.view))
-    return call.replies.send_error(*error);
+  if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
   bool catches_up = true;
-  if (mutated(Mutant::kSubscribeBeforeCatchUp)) catches_up = call.context.view.is_leader();
+  if (mutated(Mutant::kSubscribeBeforeCatchUp)) catches_up = call.view.is_leader();
   if (catches_up && call.catch_up.start()) return;
   if (call.catch_up.failed()) return call.replies.send(call.catch_up.error());
-  const kv::StateMachine* const state = call.context.view.state();
-  hold_replies_for_peers(call);
+  const kv::StateMachine* const state = call.view.state();
+  hold_replies_for_peers(call, presence);
   Bytes& out = call.replies.queue().add_ready();
-  kv::Meter meter = unlimited_meter(call.context.view);
+  kv::Meter meter = unlimited_meter(call.view);
   for (const BytesView name : call.args.subspan(1)) {
     meter.tick_bytes(name.size());
-    call.context.subscriptions.add(call.client, kind, name,
-                                   state == nullptr ? Index{} : state->applied());
+    listeners.subscriptions.add(call.client, kind, name,
+                                state == nullptr ? Index{} : state->applied());
     confirm_subscription(call, command, kind, name, out);
   }
 }
 
-void run_unsubscribe(const CommandCall& call) {
+void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
   const BytesView command = find_local_command(call.args[0])->name;
   const ChannelKind kind = kind_of_command(command);
   std::vector<Bytes> names(call.args.begin() + 1, call.args.end());
@@ -67,18 +66,18 @@ void run_unsubscribe(const CommandCall& call) {
   if (names.empty())
     return confirm_subscription(call, command, kind, std::nullopt,
                                 call.replies.queue().add_ready());
-  hold_replies_for_peers(call);
+  hold_replies_for_peers(call, presence);
   Bytes& out = call.replies.queue().add_ready();
-  kv::Meter meter = unlimited_meter(call.context.view);
+  kv::Meter meter = unlimited_meter(call.view);
   for (const Bytes& name : names) {
     meter.tick_bytes(name.size());
-    call.context.subscriptions.remove(call.client, kind, name);
+    listeners.subscriptions.remove(call.client, kind, name);
     confirm_subscription(call, command, kind, name, out);
   }
 }
 
-void run_monitor(const CommandCall& call) {
-  call.context.monitors.insert(call.client.id);
+void run_monitor(const CommandCall& call, Listeners& listeners) {
+  listeners.monitors.connections.insert(call.client.id);
   call.replies.send(kv::Reply::ok());
   call.replies.queue().fence_messages();
 }
@@ -114,8 +113,8 @@ bool handle_subscriber_mode(const CommandCall& call, const kv::Command& command)
   return true;
 }
 
-bool subscriptions_allowed(const Context& context, const ClientState& client) {
-  kv::Meter meter = unlimited_meter(context.view);
+bool subscriptions_allowed(NodeView& view, const Monitors& monitors, const ClientState& client) {
+  kv::Meter meter = unlimited_meter(view);
   for (const ChannelKind kind : kChannelKinds) {
     for (const Bytes& name : client.subscribed.of(kind)) {
       if (!client.permissions->can_subscribe(name, kind == ChannelKind::kPattern, meter))
@@ -123,7 +122,7 @@ bool subscriptions_allowed(const Context& context, const ClientState& client) {
     }
   }
   constexpr BytesView kMonitorArgs[] = {"monitor"};
-  return !context.monitors.contains(client.id) ||
+  return !monitors.connections.contains(client.id) ||
          !client.permissions->check(*find_local_command(kMonitorArgs[0]), kMonitorArgs, meter);
 }
 

@@ -7,11 +7,11 @@
 namespace kvcluster::frontend {
 
 // These also handle the pattern and shard variants.
-void run_subscribe(const CommandCall& call);
-void run_unsubscribe(const CommandCall& call);
-void run_monitor(const CommandCall& call);
+void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& presence);
+void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& presence);
+void run_monitor(const CommandCall& call, Listeners& listeners);
 // Delays the replies of this command until all reachable nodes have its subscription changes.
-void hold_replies_for_peers(const CommandCall& call);
+void hold_replies_for_peers(const CommandCall& call, Presence& presence);
 
 // Encodes the header of a message with `count` elements.
 void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& out);
@@ -24,6 +24,7 @@ void push_message(const ClientState& client, ReplyQueue& queue, std::size_t coun
 
 // Returns true if the user's permissions cover the client's subscriptions and MONITOR.
 // Requires: a restricted user.
-[[nodiscard]] bool subscriptions_allowed(const Context& context, const ClientState& client);
+[[nodiscard]] bool subscriptions_allowed(NodeView& view, const Monitors& monitors,
+                                         const ClientState& client);
 
 }  // namespace kvcluster::frontend

@@ -3,7 +3,7 @@
 // Nodes exchange their counts as updates (presence/presence.hpp). An update is a list of records:
 //   1 byte ChannelKind | bytes name | varint count
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <array>

@@ -1,6 +1,6 @@
 // The channel and pattern subscriptions of this node's clients.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <array>

@@ -35,9 +35,9 @@ void Replies::send_error(BytesView text) {
 }
 
 Bytes& Replies::begin_request() {
-  Bytes& buffer = context_.batch.begin();
+  Bytes& buffer = batch_.begin();
   const bool is_default = client_.user == kv::kDefaultUser;
-  if (is_default && context_.options.unlock_default_user) return buffer;
+  if (is_default && options_.unlock_default_user) return buffer;
   kv::encode(kv::AclCheck{.user = is_default ? BytesView() : BytesView(client_.user),
                           .revision = client_.user_revision,
                           .with_credentials = !client_.login_confirmed},
@@ -53,7 +53,7 @@ std::uint64_t Replies::reserve(const ReplyQueue::PendingReply& waiting) {
 std::uint64_t Replies::defer(ReplyQueue::PendingReply waiting) {
   // All requests in a batch may complete before the client reads any reply.
   const std::size_t expected = waiting.expected_values == kv::RequestInfo::kUnboundedValues
-                                   ? context_.options.client_limits.max_output_buffer
+                                   ? options_.client_limits.max_output_buffer
                                    : waiting.expected_values * value_bytes_;
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
@@ -68,23 +68,22 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   switch (mode) {
     case Mode::kWrite:
       waiting.is_write = true;
-      ++context_.counters.writes;
+      ++stats_.counters.writes;
       break;
     case Mode::kRead:
-      if (waiting.kind != ReplyKind::kCatchUp) ++context_.counters.reads;
+      if (waiting.kind != ReplyKind::kCatchUp) ++stats_.counters.reads;
       break;
     case Mode::kLocalRead:
-      ++context_.counters.local_reads;
+      ++stats_.counters.local_reads;
       break;
   }
   if (waiting.is_write) ++writes_in_burst_;
   waiting.is_linearizable = mode != Mode::kLocalRead;
-  waiting.request_bytes += context_.batch.request_bytes();
+  waiting.request_bytes += batch_.request_bytes();
   const std::uint64_t id = defer(waiting);
   // A later command may read the value that this one writes.
-  expect_value(context_.batch.request_bytes());
-  context_.batch.commit(id, client_.id, mode,
-                        mode == Mode::kLocalRead ? client_.min_index : Index{});
+  expect_value(batch_.request_bytes());
+  batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{});
   return id;
 }
 
@@ -98,15 +97,14 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
   const std::uint64_t id = completion.id;
   const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
   if (waiting.in_window && replied) {
-    window_.on_reply(waiting.is_write, context_.replies_at - waiting.started_at);
+    window_.on_reply(waiting.is_write, stats_.replies_at - waiting.started_at);
   } else if (waiting.in_window) {
     window_.on_failure();
   }
   kv::Reply reply =
       replied
           ? std::move(completion.reply)
-          : adapt_error(completion_reply(context_.view, std::move(completion), waiting.hash_slot),
-                        waiting);
+          : adapt_error(completion_reply(view_, std::move(completion), waiting.hash_slot), waiting);
   // A read returns LOADING on a node that needs repair. From a write, it is a script's own error.
   if (auto* const error = std::get_if<kv::ErrorReply>(&reply.value);
       error != nullptr && replied && !waiting.is_write && is_visible(waiting)) {
@@ -122,7 +120,7 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
 
 // Cluster clients understand the original errors.
 kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) {
-  const bool redirects = context_.options.follower_mode == settings::FollowerMode::kRedirect;
+  const bool redirects = options_.follower_mode == settings::FollowerMode::kRedirect;
   if (!client_.understands_kv_errors && !redirects && may_resend_burst(waiting.is_write))
     error = as_loading(std::move(error));
   auto* const line = std::get_if<kv::ErrorReply>(&error.value);
@@ -153,7 +151,7 @@ void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
   recorder_.count_errors(reply);
   if (waiting.pauses_input) is_paused_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
-  if (memory_of(reply) >= kv::kLongWorkBytes) context_.view.progress().announce_busy();
+  if (memory_of(reply) >= kv::kLongWorkBytes) view_.progress().announce_busy();
   Bytes& out = queue_.fill(id, kReplyNumberMask);
   const std::size_t before = out.size();
   if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);

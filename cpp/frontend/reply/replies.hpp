@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 #include "frontend/reply/reply_queue.hpp"
 #include "frontend/script_window.hpp"
 #include "frontend/stats/command_recorder.hpp"
@@ -27,8 +27,16 @@ class Replies {
   // The initial estimate for the size of a value in a reply.
   static constexpr std::size_t kDefaultValueBytes = std::size_t{1} << 20U;
 
-  Replies(Context& context, const ClientState& client, ReplyQueue& queue, CommandRecorder& recorder)
-      : context_(context), client_(client), queue_(queue), recorder_(recorder) {}
+  Replies(NodeView& view, replica::RequestBatch& batch, Statistics& stats,
+          const MemoryShare::Total& client_memory, const ClientState& client, ReplyQueue& queue,
+          CommandRecorder& recorder)
+      : view_(view),
+        batch_(batch),
+        stats_(stats),
+        client_memory_(client_memory),
+        client_(client),
+        queue_(queue),
+        recorder_(recorder) {}
 
   // Queues a completed reply after all pending ones.
   void send(const kv::Reply& reply);
@@ -38,9 +46,9 @@ class Replies {
   std::uint64_t reserve(const ReplyQueue::PendingReply& waiting);
   // Like reserve(), but also accounts for the request's memory and applies the connection's modes.
   std::uint64_t defer(ReplyQueue::PendingReply waiting);
-  // Opens a request in Context::batch, with the kv::AclCheck of the connection's user.
+  // Opens a request in batch(), with the kv::AclCheck of the connection's user.
   [[nodiscard]] Bytes& begin_request();
-  // Adds the request that was just encoded to Context::batch, and reserves a slot and memory for
+  // Adds the request that was just encoded to batch(), and reserves a slot and memory for
   // its reply. `waiting.request_bytes` is additional memory to account for until the reply arrives.
   // Returns the request id.
   std::uint64_t submit(Mode mode, ReplyQueue::PendingReply waiting);
@@ -72,6 +80,8 @@ class Replies {
     return is_paused_ || is_full() || (is_throttled_ && window_.is_full());
   }
   [[nodiscard]] std::size_t request_bytes() const { return request_bytes_; }
+  // The requests of all connections for the next turn of the node.
+  [[nodiscard]] replica::RequestBatch& batch() const { return batch_; }
   [[nodiscard]] ReplyQueue& queue() const { return queue_; }
   [[nodiscard]] CommandRecorder& recorder() const { return recorder_; }
 
@@ -83,16 +93,19 @@ class Replies {
   [[nodiscard]] bool is_full() const {
     // Writers that outpace the log are throttled before they would be evicted for their memory.
     constexpr std::size_t kMinWindowBytes = 16U << 10U;
-    if (request_bytes_ > kMinWindowBytes &&
-        *context_.client_memory > context_.options.budget().client_bytes / 4) {
+    if (request_bytes_ > kMinWindowBytes && *client_memory_ > options_.budget().client_bytes / 4) {
       return true;
     }
-    const settings::ClientLimits& limits = context_.options.client_limits;
+    const settings::ClientLimits& limits = options_.client_limits;
     return queue_.size() >= limits.max_pipeline_depth ||
            std::max(queue_.held_bytes(), reserved_bytes_) > limits.max_output_buffer / 2;
   }
 
-  Context& context_;
+  NodeView& view_;
+  replica::RequestBatch& batch_;
+  Statistics& stats_;
+  const MemoryShare::Total& client_memory_;
+  const settings::NodeOptions& options_ = view_.options();
   const ClientState& client_;
   ReplyQueue& queue_;
   CommandRecorder& recorder_;

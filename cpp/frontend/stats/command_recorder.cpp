@@ -21,14 +21,8 @@ bool is_slow(const settings::NodeOptions& options, Duration elapsed) {
 
 }  // namespace
 
-void record_latency(Context& context, LatencyEvent event, Duration elapsed) {
-  const Duration threshold = context.options.latency_threshold;
-  if (threshold == Duration::zero() || elapsed < threshold) return;
-  context.latency_events.add(event, context.view.wall(), elapsed);
-}
-
 void CommandRecorder::begin_command(const kv::Command* command, Args args) {
-  current_ = {.stats = command == nullptr ? nullptr : &context_.command_stats.of(*command, args),
+  current_ = {.stats = command == nullptr ? nullptr : &stats_.command_stats.of(*command, args),
               .reply_number = queue_.next_number(),
               .was_in_transaction = client_.transaction.active()};
   client_.last_command = command == nullptr ? BytesView("unknown") : current_.stats->name;
@@ -48,8 +42,8 @@ void CommandRecorder::count_errors(const kv::Reply& reply) {
 }
 
 void CommandRecorder::count_error(BytesView text) {
-  ++context_.counters.errors;
-  context_.command_stats.add_error(text);
+  ++stats_.counters.errors;
+  stats_.command_stats.add_error(text);
 }
 
 void CommandRecorder::end_command(Args args) {
@@ -60,49 +54,50 @@ void CommandRecorder::end_command(Args args) {
     ++stats.counts.rejected;
     return;
   }
-  ++context_.counters.commands;
-  if (!context_.monitors.empty() && !stats.is_admin) {
-    append_monitor_line(caller_of(context_, client_).database, client_.address, args);
+  ++stats_.counters.commands;
+  if (!listeners_.monitors.connections.empty() && !stats.is_admin) {
+    append_monitor_line(caller_of(view_, listeners_, client_).database, client_.address, args);
   }
   if (ReplyQueue::PendingReply* const waiting = queue_.pending_at(current_.reply_number)) {
     waiting->stats = &stats;
     waiting->started_at = client_.last_used;
-    const std::int64_t slow_us = context_.options.slow_command_us;
+    const std::int64_t slow_us = options_.slow_command_us;
     if (slow_us < 0 || (stats.is_fast && slow_us >= kKeepAllArgsThresholdUs)) return;
     const auto kept = kept_commands_.try_emplace(current_.reply_number, args, false).first;
     kept_command_bytes_ += kept->second.memory_bytes();
   } else if (current_.was_in_transaction && client_.transaction.active() && !is_error) {
     ++stats.counts.calls;  // queued; the time is attributed to EXEC
   } else {
-    const Duration elapsed = context_.view.now() - client_.last_used;
+    const Duration elapsed = view_.now() - client_.last_used;
     stats.counts.add(elapsed, is_error);
-    record_latency(context_, LatencyEvent::kCommand, elapsed);
-    if (is_slow(context_.options, elapsed)) log_slow(RedactedCommand(args, is_error), elapsed);
+    stats_.record_latency(view_, LatencyEvent::kCommand, elapsed);
+    if (is_slow(options_, elapsed)) log_slow(RedactedCommand(args, is_error), elapsed);
   }
 }
 
 void CommandRecorder::record_reply(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
                                    bool is_error) {
-  const Duration elapsed = std::max(context_.replies_at - waiting.started_at, Duration::zero());
+  const Duration elapsed = std::max(stats_.replies_at - waiting.started_at, Duration::zero());
   waiting.stats->counts.add(elapsed, is_error);
   if (waiting.request_bytes > 0) {
-    (waiting.is_write ? context_.latencies.writes : context_.latencies.reads).add(elapsed);
+    (waiting.is_write ? stats_.latencies.writes : stats_.latencies.reads).add(elapsed);
   }
-  record_latency(context_, LatencyEvent::kCommand, elapsed);
+  stats_.record_latency(view_, LatencyEvent::kCommand, elapsed);
   const auto kept = kept_commands_.find(queue_.full_number(id, kReplyNumberMask));
   if (kept != kept_commands_.end()) {
     kept_command_bytes_ -= kept->second.memory_bytes();
-    if (is_slow(context_.options, elapsed)) log_slow(std::move(kept->second), elapsed);
+    if (is_slow(options_, elapsed)) log_slow(std::move(kept->second), elapsed);
     kept_commands_.erase(kept);
-  } else if (is_slow(context_.options, elapsed) &&
-             std::exchange(context_.slow_replies_at, context_.replies_at) != context_.replies_at) {
+  } else if (is_slow(options_, elapsed) &&
+             std::exchange(stats_.slow_replies_at, stats_.replies_at) != stats_.replies_at) {
     // Log one fast command per batch of replies. On a busy node, thousands are delayed together.
     log_slow(RedactedCommand::without_arguments(waiting.stats->name), elapsed);
   }
 }
 
 void CommandRecorder::record_script(const kv::ScriptTrace& trace) {
-  if (context_.monitors.empty() || (trace.flags & kv::flag::kTraceForMonitor) == 0) return;
+  if (listeners_.monitors.connections.empty() || (trace.flags & kv::flag::kTraceForMonitor) == 0)
+    return;
   for (const auto& [database, args] : trace.commands) append_monitor_line(database, "lua", args);
   if (trace.omitted == 0) return;
   const Bytes note = fmt::format("... ({} more commands)", trace.omitted);
@@ -110,18 +105,18 @@ void CommandRecorder::record_script(const kv::ScriptTrace& trace) {
 }
 
 void CommandRecorder::log_slow(RedactedCommand command, Duration elapsed) {
-  context_.slow_log.add({.completed_at = context_.view.wall(),
-                         .elapsed = elapsed,
-                         .command = std::move(command),
-                         .address = client_.address,
-                         .client_name = client_.name.substr(0, kMaxLoggedNameBytes)},
-                        context_.options.slow_log_entries);
+  stats_.slow_log.add({.completed_at = view_.wall(),
+                       .elapsed = elapsed,
+                       .command = std::move(command),
+                       .address = client_.address,
+                       .client_name = client_.name.substr(0, kMaxLoggedNameBytes)},
+                      options_.slow_log_entries);
 }
 
 // Example: +1700000000.123000 [0 127.0.0.1:55555] "SET" "key" "value"
 void CommandRecorder::append_monitor_line(kv::Database database, BytesView source, Args args) {
-  const WallMillis now = context_.view.wall();
-  Bytes& lines = context_.monitor_output;
+  const WallMillis now = view_.wall();
+  Bytes& lines = listeners_.monitors.unsent_lines;
   lines += fmt::format("+{}.{:03}000 [{} {}]", now / 1000, now % 1000, database, source);
   append_quoted_args(args, lines);
   lines += "\r\n";

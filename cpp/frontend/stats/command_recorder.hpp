@@ -1,15 +1,15 @@
 // Records the commands of one connection for INFO commandstats, LATENCY, SLOWLOG and MONITOR.
 //
 // To avoid reading the clock for every data command, latency is measured from the arrival of the
-// input to Context::replies_at. The arguments of commands that are normally fast are not saved for
-// SLOWLOG, since copying them is costly.
+// input to Statistics::replies_at. The arguments of commands that are normally fast are not saved
+// for SLOWLOG, since copying them is costly.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
 
 #include <span>
 
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 #include "frontend/reply/reply_queue.hpp"
 #include "kv/codec/script_trace.hpp"
 
@@ -19,8 +19,9 @@ using Args = std::span<const BytesView>;
 
 class CommandRecorder {
  public:
-  CommandRecorder(Context& context, ClientState& client, ReplyQueue& queue)
-      : context_(context), client_(client), queue_(queue) {}
+  CommandRecorder(NodeView& view, Statistics& stats, Listeners& listeners, ClientState& client,
+                  ReplyQueue& queue)
+      : view_(view), stats_(stats), listeners_(listeners), client_(client), queue_(queue) {}
 
   // `command` is nullptr for an unknown command.
   void begin_command(const kv::Command* command, Args args);
@@ -49,7 +50,10 @@ class CommandRecorder {
   void count_error(BytesView text);
   void log_slow(RedactedCommand command, Duration elapsed);
 
-  Context& context_;
+  NodeView& view_;
+  Statistics& stats_;
+  Listeners& listeners_;
+  const settings::NodeOptions& options_ = view_.options();
   ClientState& client_;
   ReplyQueue& queue_;
   CurrentCommand current_;

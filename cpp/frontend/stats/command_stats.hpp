@@ -1,6 +1,6 @@
 // Call counts and latencies by command, and error counts by code, for INFO and LATENCY HISTOGRAM.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>

@@ -31,37 +31,38 @@ void add_field(std::string& out, BytesView name, const auto& value) {
   out += fmt::format("{}:{}\r\n", name, value);
 }
 
-void server_section(const Context& context, const NodeStatus& status, std::string& out) {
-  const bool redirects = context.options.follower_mode == settings::FollowerMode::kRedirect;
-  const ProcessUsage process = context.view.process_usage();
+void server_section(const Parts& parts, const NodeStatus& status, std::string& out) {
+  const bool redirects = parts.view.options().follower_mode == settings::FollowerMode::kRedirect;
+  const ProcessUsage process = parts.view.process_usage();
   out += fmt::format(
       "redis_version:{}\r\nredis_mode:{}\r\nkvcluster_version:{}\r\nprocess_id:{}\r\nrun_id:{}\r\n"
       "tcp_port:{}\r\nuptime_in_days:{}\r\narch_bits:{}\r\nmultiplexing_api:epoll\r\n",
       kv::kRedisVersion, redirects ? "cluster" : "standalone", KVCLUSTER_VERSION,
       process.process_id,
-      blake2b_256(std::to_string(context.view.activity().run_id)).hex().substr(0, 40),
-      context.view.client_address().substr(context.view.client_address().rfind(':') + 1),
+      blake2b_256(std::to_string(parts.view.activity().run_id)).hex().substr(0, 40),
+      parts.view.client_address().substr(parts.view.client_address().rfind(':') + 1),
       status.uptime / std::chrono::days(1), 8 * sizeof(void*));
   add_field(out, "os", process.operating_system);
-  add_field(out, "server_time_usec", context.view.wall() * 1000);
+  add_field(out, "server_time_usec", parts.view.wall() * 1000);
 }
 
-void clients_section(const Context& context, const NodeStatus&, std::string& out) {
+void clients_section(const Parts& parts, const NodeStatus&, std::string& out) {
   const auto is_paused = [](const auto& client) { return client.second->is_paused(); };
-  const auto paused = context.pause ? std::ranges::count_if(context.clients, is_paused) : 0;
+  const auto paused =
+      parts.registry.pause() ? std::ranges::count_if(parts.registry.all(), is_paused) : 0;
   out += fmt::format("maxclients:{}\r\nblocked_clients:{}\r\n",
-                     context.options.client_limits.max_connections,
-                     std::ssize(context.key_waits) + paused);
-  out += fmt::format("tracking_clients:{}\r\n", context.key_watches.tracking_totals().clients);
+                     parts.view.options().client_limits.max_connections,
+                     std::ssize(parts.key_waits) + paused);
+  out += fmt::format("tracking_clients:{}\r\n", parts.listeners.watches.tracking_totals().clients);
   std::size_t subscribed = 0;
   std::size_t watching = 0;
-  for (const auto& [id, client] : context.clients) {
+  for (const auto& [id, client] : parts.registry.all()) {
     if (!client->subscribed.empty()) ++subscribed;
     if (!client->transaction.watched().empty()) ++watching;
   }
   add_field(out, "pubsub_clients", subscribed);
   add_field(out, "watching_clients", watching);
-  add_field(out, "total_blocking_keys", context.key_waits.key_count());
+  add_field(out, "total_blocking_keys", parts.key_waits.key_count());
 }
 
 void add_rates(const StatsSampler& sampler, std::string& out) {
@@ -81,35 +82,36 @@ void add_rates(const StatsSampler& sampler, std::string& out) {
 }
 
 // Keys are tracked per connection, so the item count equals the key count.
-void stats_section(const Context& context, const NodeStatus&, std::string& out) {
-  const KeyWatches::TrackingTotals tracked = context.key_watches.tracking_totals();
+void stats_section(const Parts& parts, const NodeStatus&, std::string& out) {
+  const KeyWatches::TrackingTotals tracked = parts.listeners.watches.tracking_totals();
   out += fmt::format(
       "tracking_total_keys:{0}\r\ntracking_total_items:{0}\r\ntracking_total_prefixes:{1}\r\n",
       tracked.keys, tracked.prefixes);
-  add_field(out, "pubsub_channels", context.subscriptions.of(ChannelKind::kChannel).size());
-  add_field(out, "pubsub_patterns", context.subscriptions.of(ChannelKind::kPattern).size());
-  add_field(out, "pubsubshard_channels", context.subscriptions.of(ChannelKind::kShard).size());
+  add_field(out, "pubsub_channels", parts.listeners.subscriptions.of(ChannelKind::kChannel).size());
+  add_field(out, "pubsub_patterns", parts.listeners.subscriptions.of(ChannelKind::kPattern).size());
+  add_field(out, "pubsubshard_channels",
+            parts.listeners.subscriptions.of(ChannelKind::kShard).size());
   add_field(out, "evicted_keys", 0);  // keys are never evicted
-  add_rates(context.sampler, out);
+  add_rates(parts.stats.sampler, out);
 }
 
-void cpu_section(const Context& context, const NodeStatus&, std::string& out) {
+void cpu_section(const Parts& parts, const NodeStatus&, std::string& out) {
   const auto add_times = [&out](BytesView suffix, const CpuTime& time) {
     using Seconds = std::chrono::duration<double>;
     out += fmt::format("used_cpu_sys{0}:{1:.6f}\r\nused_cpu_user{0}:{2:.6f}\r\n", suffix,
                        Seconds(time.system).count(), Seconds(time.user).count());
   };
-  const ProcessUsage process = context.view.process_usage();
+  const ProcessUsage process = parts.view.process_usage();
   add_times("", process.cpu);
   add_times("_main_thread", process.reactor_cpu);
 }
 
 // The checkpoint corresponds to Redis's RDB file, and the WAL to its AOF.
-void persistence_section(const Context& context, const NodeStatus& status, std::string& out) {
+void persistence_section(const Parts& parts, const NodeStatus& status, std::string& out) {
   const StorageStatus& storage = status.storage;
   const std::int64_t sync_us =
       storage.syncs == 0 ? 0 : storage.sync_time.count() / static_cast<std::int64_t>(storage.syncs);
-  const node::SaveStatus saves = context.view.activity().saves;
+  const node::SaveStatus saves = parts.view.activity().saves;
   const Index saved = std::min(storage.checkpoint_index, status.core.applied);
   add_field(out, "loading", accepts_commands(status.phase) ? 0 : 1);
   add_field(out, "rdb_changes_since_last_save", status.core.applied.value() - saved.value());
@@ -117,7 +119,7 @@ void persistence_section(const Context& context, const NodeStatus& status, std::
   add_field(out, "rdb_last_save_time", saves.completed_at / 1000);
   add_field(out, "rdb_last_bgsave_time_sec", to_info_seconds(saves.last_duration));
   add_field(out, "rdb_current_bgsave_time_sec",
-            saves.running_since ? to_info_seconds(context.view.now() - *saves.running_since) : -1);
+            saves.running_since ? to_info_seconds(parts.view.now() - *saves.running_since) : -1);
   add_field(out, "rdb_saves", storage.checkpoints);
   add_field(out, "aof_current_size", storage.wal_bytes);
   add_field(out, "wal_sync_us_mean", sync_us);
@@ -127,16 +129,17 @@ void persistence_section(const Context& context, const NodeStatus& status, std::
       "aof_last_bgrewrite_status:ok\r\naof_last_write_status:ok\r\nrdb_last_bgsave_status:ok\r\n";
 }
 
-void replication_section(const Context& context, const NodeStatus& status, std::string& out) {
+void replication_section(const Parts& parts, const NodeStatus& status, std::string& out) {
   const auto members = visible_members(status);
-  const bool primary = is_primary(context.view);
+  const bool primary = is_primary(parts.view);
   out += fmt::format("role:{}\r\n", primary ? "master" : "slave");
   if (primary) {
     std::string replicas;
     std::size_t connected = 0;
     for (const VisibleMember& member : members) {
       if (member.is_self || !member.connected) continue;
-      const ReplicaProgress progress = replica_progress(context, status, member.id);
+      const ReplicaProgress progress =
+          replica_progress(parts.view, parts.presence, status, member.id);
       replicas += fmt::format("slave{}:ip={},port={},state={},offset={},lag={}\r\n", connected++,
                               member.host, member.port,
                               progress.installing_snapshot ? "send_bulk" : "online",
@@ -155,40 +158,41 @@ void replication_section(const Context& context, const NodeStatus& status, std::
   out += fmt::format("master_repl_offset:{}\r\n", status.core.last_log.index.value());
 }
 
-void cluster_section(const Context& context, const NodeStatus&, std::string& out) {
-  out += fmt::format("cluster_enabled:{}\r\n",
-                     context.options.follower_mode == settings::FollowerMode::kRedirect ? 1 : 0);
+void cluster_section(const Parts& parts, const NodeStatus&, std::string& out) {
+  out +=
+      fmt::format("cluster_enabled:{}\r\n",
+                  parts.view.options().follower_mode == settings::FollowerMode::kRedirect ? 1 : 0);
 }
 
 // The state's own time does not advance while the log is idle.
-WallMillis current_cluster_time(const Context& context, const kv::StateMachine& state) {
-  return context.view.wall() - static_cast<WallMillis>(state.wall_offset());
+WallMillis current_cluster_time(const Parts& parts, const kv::StateMachine& state) {
+  return parts.view.wall() - static_cast<WallMillis>(state.wall_offset());
 }
 
-BytesView import_state_name(const Context& context) {
-  const kv::StateMachine* const state = context.view.state();
+BytesView import_state_name(const Parts& parts) {
+  const kv::StateMachine* const state = parts.view.state();
   const kv::ImportRecord* const record =
       state != nullptr ? state->keyspace().import_state().record() : nullptr;
-  return record != nullptr ? record->state_name(current_cluster_time(context, *state)) : "none";
+  return record != nullptr ? record->state_name(current_cluster_time(parts, *state)) : "none";
 }
 
-void kvcluster_section(const Context& context, const NodeStatus& status, std::string& out) {
+void kvcluster_section(const Parts& parts, const NodeStatus& status, std::string& out) {
   out += fmt::format(
       "node_id:{}\r\ncluster_id:{}\r\nphase:{}\r\nraft_role:{}\r\nhistory_hash:{}\r\nstate_hash:{}"
       "\r\n"
       "hash_index:{}\r\nlease_reads:{}\r\nlease_left_ms:{}\r\nmessage:{}\r\n",
       status.id.value(), cluster_id_text(status), to_string(status.phase),
       role_name(status.core.role), status.hashes.history.hex(), status.hashes.state.hex(),
-      status.hashes.index.value(), context.options.lease_reads ? 1 : 0,
-      lease_left(context.view, status).count(), context.view.why());
-  out += fmt::format("import_state:{}\r\n", import_state_name(context));
+      status.hashes.index.value(), parts.view.options().lease_reads ? 1 : 0,
+      lease_left(parts.view, status).count(), parts.view.why());
+  out += fmt::format("import_state:{}\r\n", import_state_name(parts));
 }
 
-void keyspace_section(const Context& context, const NodeStatus&, std::string& out) {
-  const kv::StateMachine* const state = context.view.state();
+void keyspace_section(const Parts& parts, const NodeStatus&, std::string& out) {
+  const kv::StateMachine* const state = parts.view.state();
   if (state == nullptr) return;
   const kv::Databases& databases = state->keyspace().databases();
-  const WallMillis now = current_cluster_time(context, *state);
+  const WallMillis now = current_cluster_time(parts, *state);
   for (kv::Database database = 0; database < kv::kDatabases; ++database) {
     if (databases.keys[database] == 0) continue;
     const kv::ExpiringKeys& expiring = databases.expiring[database];
@@ -198,8 +202,8 @@ void keyspace_section(const Context& context, const NodeStatus&, std::string& ou
   }
 }
 
-void command_stats_section(const Context& context, const NodeStatus&, std::string& out) {
-  for (const auto& [name, stats] : context.command_stats.all()) {
+void command_stats_section(const Parts& parts, const NodeStatus&, std::string& out) {
+  for (const auto& [name, stats] : parts.stats.command_stats.all()) {
     const CallCounts& counts = stats.counts;
     if (counts.calls == 0 && counts.rejected == 0) continue;
     const double mean_us = static_cast<double>(counts.latencies.sum().count()) /
@@ -211,13 +215,13 @@ void command_stats_section(const Context& context, const NodeStatus&, std::strin
   }
 }
 
-void error_stats_section(const Context& context, const NodeStatus&, std::string& out) {
-  for (const auto& [code, count] : context.command_stats.errors())
+void error_stats_section(const Parts& parts, const NodeStatus&, std::string& out) {
+  for (const auto& [code, count] : parts.stats.command_stats.errors())
     out += fmt::format("errorstat_{}:count={}\r\n", code, count);
 }
 
-void latency_stats_section(const Context& context, const NodeStatus&, std::string& out) {
-  for (const auto& [name, stats] : context.command_stats.all()) {
+void latency_stats_section(const Parts& parts, const NodeStatus&, std::string& out) {
+  for (const auto& [name, stats] : parts.stats.command_stats.all()) {
     const LatencyHistogram& latencies = stats.counts.latencies;
     if (latencies.count() == 0) continue;
     out += fmt::format("latency_percentiles_usec_{}:p50={}.000,p99={}.000,p99.9={}.000\r\n", name,
@@ -232,7 +236,7 @@ std::uint64_t read_info_integer(const Metric& metric, const MetricSource& source
 
 // Appends the metrics that belong to `section`.
 void write_metrics(BytesView section, const MetricSource& source, std::string& out) {
-  const auto& at_reset = source.context.stats_at_reset;
+  const auto& at_reset = source.parts.stats.at_reset;
   for (const Metric& metric : metrics()) {
     if (metric.info.section != section) continue;
     std::uint64_t number = read_info_integer(metric, source);
@@ -247,7 +251,7 @@ struct Section {
   BytesView name;
   const char* title;
   // Appends the fields that are not in the metric table.
-  void (*write)(const Context&, const NodeStatus&, std::string&);
+  void (*write)(const Parts&, const NodeStatus&, std::string&);
   bool is_default = true;
 };
 
@@ -259,7 +263,7 @@ constexpr Section kSections[] = {
     {"stats", "Stats", stats_section},
     {"replication", "Replication", replication_section},
     {"cpu", "CPU", cpu_section},
-    {"modules", "Modules", [](const Context&, const NodeStatus&, std::string&) {}},
+    {"modules", "Modules", [](const Parts&, const NodeStatus&, std::string&) {}},
     {"commandstats", "Commandstats", command_stats_section, false},
     {"errorstats", "Errorstats", error_stats_section},
     {"latencystats", "Latencystats", latency_stats_section, false},
@@ -270,33 +274,33 @@ constexpr Section kSections[] = {
 
 }  // namespace
 
-std::string info_text(const Context& context, std::span<const BytesView> sections) {
+std::string info_text(const Parts& parts, std::span<const BytesView> sections) {
   const auto requested = [&](BytesView name) {
     return std::ranges::any_of(
         sections, [&](BytesView section) { return equals_ignoring_case(section, name); });
   };
   const bool all = requested("all") || requested("everything");
   const bool defaults = sections.empty() || requested("default");
-  const NodeStatus status = context.view.status();
+  const NodeStatus status = parts.view.status();
   std::string out;
   for (const Section& section : kSections) {
     if (!all && !(defaults && section.is_default) && !requested(section.name)) continue;
     if (!out.empty()) out += "\r\n";
     out += fmt::format("# {}\r\n", section.title);
-    section.write(context, status, out);
-    write_metrics(section.name, {context, status}, out);
+    section.write(parts, status, out);
+    write_metrics(section.name, {parts, status}, out);
   }
   return out;
 }
 
-void reset_info_stats(Context& context) {
-  const NodeStatus status = context.view.status();
+void reset_info_stats(Parts& parts) {
+  const NodeStatus status = parts.view.status();
   for (const Metric& metric : metrics()) {
     if (metric.info.section != "stats" || metric.kind != Metric::Kind::kCounter) continue;
-    context.stats_at_reset[metric.info.name] = read_info_integer(metric, {context, status});
+    parts.stats.at_reset[metric.info.name] = read_info_integer(metric, {parts, status});
   }
-  context.command_stats.reset();
-  context.sampler.reset();
+  parts.stats.command_stats.reset();
+  parts.stats.sampler.reset();
 }
 
 }  // namespace kvcluster::frontend

@@ -1,6 +1,6 @@
 // Recent latency spikes on this node, as reported by LATENCY.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <array>

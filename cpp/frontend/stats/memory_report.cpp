@@ -17,14 +17,14 @@ double size_ratio(std::uint64_t part, std::uint64_t whole) {
 
 // Of the data set, only the memtables are on the heap.
 struct MemoryReport {
-  const Context& context;
+  const Parts& parts;
   const StorageStatus& storage;
-  ProcessUsage usage = context.view.process_usage();
+  ProcessUsage usage = parts.view.process_usage();
   ProcessMemory process = usage.memory;
   std::uint64_t used = process.allocated_bytes;
-  std::uint64_t peak = context.sampler.update_peak(used);
+  std::uint64_t peak = parts.stats.sampler.update_peak(used);
   std::uint64_t dataset = std::min(storage.memtable_bytes, used);
-  std::uint64_t scripts = context.view.activity().script_bytes;
+  std::uint64_t scripts = parts.view.activity().script_bytes;
   double fragmentation = size_ratio(process.anonymous_bytes, used);
   std::int64_t fragmentation_bytes = static_cast<std::int64_t>(process.anonymous_bytes - used);
 };
@@ -42,8 +42,8 @@ std::string human_size(std::uint64_t bytes) {
 
 }  // namespace
 
-void memory_section(const Context& context, const NodeStatus& status, std::string& out) {
-  const MemoryReport report{context, status.storage};
+void memory_section(const Parts& parts, const NodeStatus& status, std::string& out) {
+  const MemoryReport report{parts, status.storage};
   const auto add_size = [&out](BytesView name, std::uint64_t bytes) {
     out += fmt::format("{0}:{1}\r\n{0}_human:{2}\r\n", name, bytes, human_size(bytes));
   };
@@ -57,22 +57,22 @@ void memory_section(const Context& context, const NodeStatus& status, std::strin
   out += "maxmemory_policy:noeviction\r\n";
   out +=
       fmt::format("used_memory_peak_perc:{:.2f}%\r\n", 100 * size_ratio(report.used, report.peak));
-  out += fmt::format("used_memory_startup:{}\r\n", context.startup_memory_bytes);
+  out += fmt::format("used_memory_startup:{}\r\n", parts.stats.startup_memory_bytes);
   out += fmt::format("used_memory_dataset:{}\r\n", report.dataset);
   out += fmt::format("used_memory_overhead:{}\r\n", report.used - report.dataset);
   out += fmt::format("mem_fragmentation_ratio:{:.2f}\r\n", report.fragmentation);
   out += fmt::format("mem_fragmentation_bytes:{}\r\n", report.fragmentation_bytes);
-  out += fmt::format("mem_clients_normal:{}\r\n", *context.client_memory);
+  out += fmt::format("mem_clients_normal:{}\r\n", *parts.registry.memory());
   out += fmt::format("mem_replication_backlog:{}\r\n", status.storage.log_memory_bytes);
-  const kv::StateMachine* const state = context.view.state();
+  const kv::StateMachine* const state = parts.view.state();
   out += fmt::format("lazyfree_pending_objects:{}\r\n",
                      state == nullptr ? 0 : state->keyspace().garbage_count());
 }
 
-kv::Reply memory_stats(const Context& context) {
-  const NodeStatus status = context.view.status();
-  const MemoryReport report{context, status.storage};
-  const kv::StateMachine* const state = context.view.state();
+kv::Reply memory_stats(const Parts& parts) {
+  const NodeStatus status = parts.view.status();
+  const MemoryReport report{parts, status.storage};
+  const kv::StateMachine* const state = parts.view.state();
   const std::uint64_t keys = state == nullptr ? 0 : state->keyspace().key_count();
   std::vector<std::pair<kv::Reply, kv::Reply>> fields;
   const auto add = [&fields](BytesView name, auto number) {
@@ -84,9 +84,9 @@ kv::Reply memory_stats(const Context& context) {
   };
   add("peak.allocated", report.peak);
   add("total.allocated", report.used);
-  add("startup.allocated", context.startup_memory_bytes);
+  add("startup.allocated", parts.stats.startup_memory_bytes);
   add("replication.backlog", status.storage.log_memory_bytes);
-  add("clients.normal", *context.client_memory);
+  add("clients.normal", *parts.registry.memory());
   add("lua.caches", report.scripts);
   add("overhead.total", report.used - report.dataset);
   add("keys.count", keys);

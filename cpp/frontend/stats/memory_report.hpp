@@ -3,11 +3,11 @@
 
 #include <string>
 
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 
 namespace kvcluster::frontend {
 
-void memory_section(const Context& context, const NodeStatus& status, std::string& out);
-[[nodiscard]] kv::Reply memory_stats(const Context& context);
+void memory_section(const Parts& parts, const NodeStatus& status, std::string& out);
+[[nodiscard]] kv::Reply memory_stats(const Parts& parts);
 
 }  // namespace kvcluster::frontend

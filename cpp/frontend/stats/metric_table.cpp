@@ -43,20 +43,20 @@ MetricValue storage(const Source& source) {
 }
 template <auto Field>
 MetricValue keyspace(const Source& source) {
-  const kv::StateMachine* const state = source.context.view.state();
+  const kv::StateMachine* const state = source.parts.view.state();
   return value(state == nullptr ? std::uint64_t{0} : state->counters().*Field);
 }
 template <auto Field>
 MetricValue clients(const Source& source) {
-  return value(source.context.counters.*Field);
+  return value(source.parts.stats.counters.*Field);
 }
 template <auto Field>
 MetricValue memory(const Source& source) {
-  return value(source.context.view.process_usage().memory.*Field);
+  return value(source.parts.view.process_usage().memory.*Field);
 }
 template <auto Group, auto Direction, auto Field = &Traffic::Direction::bytes>
 MetricValue traffic(const Source& source) {
-  return value(source.context.view.activity().*Group.*Direction.*Field);
+  return value(source.parts.view.activity().*Group.*Direction.*Field);
 }
 
 // A counter that appears only in the stats section of INFO.
@@ -76,7 +76,7 @@ constexpr Metric kMetrics[] = {
      memory<&ProcessMemory::anonymous_bytes>},
     {"cpu_seconds_total", kCounter, "User and system CPU time of the process.",
      [](const Source& source) {
-       const CpuTime time = source.context.view.process_usage().cpu;
+       const CpuTime time = source.parts.view.process_usage().cpu;
        return value(time.user + time.system);
      }},
     {"network_bytes_total", kCounter, "Bytes exchanged with clients and peers.",
@@ -94,19 +94,19 @@ constexpr Metric kMetrics[] = {
                  traffic<&NodeActivity::clients, &Traffic::out, &Traffic::Direction::calls>),
     info_counter(
         "eventloop_cycles",
-        [](const Source& source) { return value(source.context.latencies.turns.count()); }),
+        [](const Source& source) { return value(source.parts.stats.latencies.turns.count()); }),
     info_counter("eventloop_duration_sum",
                  [](const Source& source) {
-                   return value(
-                       static_cast<std::uint64_t>(source.context.latencies.turns.sum().count()));
+                   return value(static_cast<std::uint64_t>(
+                       source.parts.stats.latencies.turns.sum().count()));
                  }),
 
     {"up", kGauge, "1 if the node is serving requests.",
      [](const Source& source) { return value(accepts_commands(source.status.phase)); }},
     {"ready", kGauge, "1 if the node is serving, has a leader and is caught up, as in /readyz.",
-     [](const Source& source) { return value(!not_ready_reason(source.context.view)); }},
+     [](const Source& source) { return value(!not_ready_reason(source.parts.view)); }},
     {"is_leader", kGauge, "1 if the node is the leader and is ready to serve.",
-     [](const Source& source) { return value(source.context.view.is_leader()); }},
+     [](const Source& source) { return value(source.parts.view.is_leader()); }},
     {"leader_id", kGauge, "Id of the current leader, or 0 if unknown.", core<&CoreStatus::leader>,
      Alias{"kvcluster", "leader"}},
     {"term", kGauge, "Current Raft term.", core<&CoreStatus::term>, Alias{"kvcluster", "term"},
@@ -138,14 +138,14 @@ constexpr Metric kMetrics[] = {
     {"freeing", kGauge,
      "1 while deleted collections or flushed databases are waiting to be purged.",
      [](const Source& source) {
-       const kv::StateMachine* const state = source.context.view.state();
+       const kv::StateMachine* const state = source.parts.view.state();
        return value(state != nullptr && state->keyspace().is_freeing());
      },
      Alias{}, Alias{"state", "freeing"}},
     {"last_backup_timestamp_seconds", kGauge,
      "Unix time at which the last backup of the cluster was stored, or 0.",
      [](const Source& source) {
-       const kv::StateMachine* const state = source.context.view.state();
+       const kv::StateMachine* const state = source.parts.view.state();
        if (state == nullptr) return value(std::uint64_t{0});
        return value(kv::setting_count(state->keyspace(), kv::kLastBackupSetting));
      },
@@ -170,7 +170,9 @@ constexpr Metric kMetrics[] = {
      storage<&StorageStatus::memtable_bytes>, Alias{"persistence", "memtable_bytes"},
      Alias{"storage", "memtable_bytes"}},
     {"memory_budget_bytes", kGauge, "The value of --memory-bytes.",
-     [](const Source& source) { return value(std::uint64_t{source.context.options.memory_bytes}); },
+     [](const Source& source) {
+       return value(std::uint64_t{source.parts.view.options().memory_bytes});
+     },
      Alias{"memory", "memory_budget_bytes"}, Alias{}},
     {"log_memory_bytes", kGauge, "Size of the log entries held in memory.",
      storage<&StorageStatus::log_memory_bytes>, Alias{"memory", "log_memory_bytes"}, Alias{}},
@@ -231,14 +233,14 @@ constexpr Metric kMetrics[] = {
      Alias{"clients", "connections_evicted"}},
     {"client_memory_bytes", kGauge,
      "Memory used by the requests and pending replies of all clients.",
-     [](const Source& source) { return value(std::uint64_t{*source.context.client_memory}); },
+     [](const Source& source) { return value(std::uint64_t{*source.parts.registry.memory()}); },
      Alias{"clients", "clients_memory_bytes"}, Alias{"clients", "memory_bytes"}},
     {"clients_closed_for_memory_total", kCounter,
      "Clients evicted because total client memory exceeded its share of --memory-bytes.",
      clients<&ClientCounters::clients_closed_for_memory>, Alias{"stats", "evicted_clients"},
      Alias{"clients", "closed_for_memory"}},
     {"watches", kGauge, "Prefixes that clients watch with KV.WATCH.",
-     [](const Source& source) { return value(source.context.key_watches.size()); },
+     [](const Source& source) { return value(source.parts.listeners.watches.size()); },
      Alias{"clients", "watches"}, Alias{"clients", "watches"}},
     {"commands_total", kCounter, "Commands processed, excluding rejected ones.",
      clients<&ClientCounters::commands>, Alias{"stats", "total_commands_processed"},
@@ -263,7 +265,7 @@ constexpr Metric kMetrics[] = {
      Alias{"clients", "auth_failures"}},
     {"access_denied_total", kCounter, "Commands denied by ACL rules.",
      [](const Source& source) {
-       const ClientCounters& counters = source.context.counters;
+       const ClientCounters& counters = source.parts.stats.counters;
        return value(counters.commands_denied + counters.keys_denied + counters.channels_denied);
      },
      Alias{"stats", "access_denied"}, Alias{"clients", "access_denied"}},
@@ -282,7 +284,7 @@ constexpr Metric kMetrics[] = {
     {"slow_clients_closed_total", kCounter,
      "Clients disconnected for reading too slowly or not authenticating in time.",
      [](const Source& source) {
-       const ClientCounters& counters = source.context.counters;
+       const ClientCounters& counters = source.parts.stats.counters;
        return value(counters.slow_clients_closed + counters.auth_timeouts);
      },
      Alias{}, Alias{"clients", "slow_clients_closed"}},

@@ -9,14 +9,14 @@
 
 #include "base/bytes.hpp"
 #include "base/time.hpp"
-#include "frontend/context.hpp"
 #include "frontend/node_view.hpp"
+#include "frontend/parts.hpp"
 
 namespace kvcluster::frontend {
 
 // The inputs of the accessors. Metrics are read between event loop iterations.
 struct MetricSource {
-  const Context& context;
+  const Parts& parts;
   const NodeStatus& status;
 };
 

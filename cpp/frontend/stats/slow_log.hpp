@@ -1,6 +1,6 @@
 // SLOWLOG: the most recent slow commands on this node.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: none.
 #pragma once
 
 #include <cstddef>

@@ -3,27 +3,27 @@
 #include <algorithm>
 #include <chrono>
 
-#include "frontend/context.hpp"
 #include "frontend/stats/process_usage.hpp"
+#include "frontend/stats/statistics.hpp"
 
 namespace kvcluster::frontend {
 
-void StatsSampler::sample_if_due(const Context& context, Instant now) {
+void StatsSampler::sample_if_due(const NodeView& view, const Statistics& stats, Instant now) {
   constexpr auto kInterval = std::chrono::milliseconds(100);
   constexpr auto kWindow = 16 * kInterval;
   if (!samples_.empty() && now - samples_.back().at < kInterval) return;
   while (samples_.size() > 1 && now - samples_.front().at > kWindow) samples_.pop_front();
-  const NodeActivity activity = context.view.activity();
-  const LatencyHistogram& turns = context.latencies.turns;
+  const NodeActivity activity = view.activity();
+  const LatencyHistogram& turns = stats.latencies.turns;
   samples_.push_back({.at = now,
-                      .commands = context.counters.commands,
+                      .commands = stats.counters.commands,
                       .client_bytes_in = activity.clients.in.bytes,
                       .client_bytes_out = activity.clients.out.bytes,
                       .peer_bytes_in = activity.peers.in.bytes,
                       .peer_bytes_out = activity.peers.out.bytes,
                       .turns = turns.count(),
                       .turn_time_us = static_cast<std::uint64_t>(turns.sum().count())});
-  update_peak(context.view.process_usage().memory.allocated_bytes);
+  update_peak(view.process_usage().memory.allocated_bytes);
 }
 
 double StatsSampler::per_second(std::uint64_t Sample::* counter) const {

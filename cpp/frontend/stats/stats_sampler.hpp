@@ -9,7 +9,8 @@
 
 namespace kvcluster::frontend {
 
-struct Context;
+class NodeView;
+struct Statistics;
 
 class StatsSampler {
  public:
@@ -25,7 +26,7 @@ class StatsSampler {
   };
 
   // Called in every turn. Takes a sample every 100 ms.
-  void sample_if_due(const Context& context, Instant now);
+  void sample_if_due(const NodeView& view, const Statistics& stats, Instant now);
   void reset() { *this = {}; }
 
   [[nodiscard]] double per_second(std::uint64_t Sample::* counter) const;

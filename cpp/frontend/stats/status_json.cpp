@@ -78,8 +78,8 @@ std::optional<std::string> not_ready_reason(const NodeView& view) {
   return std::nullopt;
 }
 
-Json status_json(const Context& context) {
-  const NodeView& view = context.view;
+Json status_json(const Parts& parts) {
+  const NodeView& view = parts.view;
   const NodeStatus status = view.status();
   const settings::NodeOptions& options = view.options();
   Json json{
@@ -122,7 +122,7 @@ Json status_json(const Context& context) {
     const auto& [section, name] = metric.status;
     if (name.empty()) continue;
     Json value = std::visit([](auto sample) { return metric_to_json(sample); },
-                            metric.read({context, status}));
+                            metric.read({parts, status}));
     if (value.is_null()) continue;
     Json& object = section.empty() ? json : json[section];
     object[name] = std::move(value);

@@ -6,12 +6,12 @@
 #include <optional>
 #include <string>
 
-#include "frontend/context.hpp"
+#include "frontend/parts.hpp"
 #include "raft/effects.hpp"
 
 namespace kvcluster::frontend {
 
-[[nodiscard]] nlohmann::ordered_json status_json(const Context& context);
+[[nodiscard]] nlohmann::ordered_json status_json(const Parts& parts);
 
 // Returns why clients should avoid this node, or nullopt if it is ready for them.
 [[nodiscard]] std::optional<std::string> not_ready_reason(const NodeView& view);

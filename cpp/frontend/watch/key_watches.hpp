@@ -9,10 +9,12 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
+#include "kv/reply.hpp"
 #include "replica/change_ring.hpp"
 
 namespace kvcluster::frontend {
@@ -96,6 +98,12 @@ class KeyWatches {
   std::size_t remove(std::uint64_t connection, BytesView prefix);
   std::size_t remove_prefixes(std::uint64_t connection);
 
+  // Queues an invalidation for the connection that CLIENT TRACKING REDIRECT named.
+  void redirect(std::uint64_t connection, kv::Reply keys) {
+    redirected_.emplace_back(connection, std::move(keys));
+  }
+  [[nodiscard]] auto take_redirected() { return std::exchange(redirected_, {}); }
+
   [[nodiscard]] bool empty() const { return by_connection_.empty(); }
   // Returns the total number of watches.
   [[nodiscard]] std::size_t size() const;
@@ -119,6 +127,7 @@ class KeyWatches {
 
   std::map<std::uint64_t, std::vector<KeyWatch>> by_connection_;
   std::vector<KeyWatch> no_watches_;
+  std::vector<std::pair<std::uint64_t, kv::Reply>> redirected_;
   std::uint64_t added_ = 0;
 };
 

@@ -59,20 +59,20 @@ std::vector<kv::Reply> build_invalidations(const Tracking& tracking,
 void send_invalidation(const PushRound& round, TrackedKeys& tracked, kv::Reply keys) {
   const std::uint64_t target_id = tracked.tracking.redirect;
   if (target_id == 0) return append_tracking_push("invalidate", keys, round.out);
-  const auto receiver = round.context.clients.find(target_id);
-  tracked.redirect_broken = receiver == round.context.clients.end() || receiver->second->closing;
+  const auto receiver = round.registry.all().find(target_id);
+  tracked.redirect_broken = receiver == round.registry.all().end() || receiver->second->closing;
   if (!tracked.redirect_broken) {
-    round.context.invalidated.emplace_back(target_id, std::move(keys));
+    round.watches.redirect(target_id, std::move(keys));
   } else if (round.client.version == wire::RespVersion::kResp3) {
     append_tracking_push("tracking-redir-broken",
-                         kv::Reply::integer(round.context.client_ids.of(target_id)), round.out);
+                         kv::Reply::integer(round.registry.ids().of(target_id)), round.out);
   }
 }
 
 // Returns false if more keys remain to be evicted.
 bool evict_excess_keys(const PushRound& round, TrackedKeys& tracked) {
   constexpr std::size_t kBatchSize = 1024;
-  const std::size_t limit = round.context.options.client_limits.max_tracked_keys;
+  const std::size_t limit = round.view.options().client_limits.max_tracked_keys;
   if (tracked.replies.size() <= limit) return true;
   const std::vector<Bytes> keys = tracked.evict(
       std::min(tracked.replies.size() - limit, kBatchSize), round.queue.first_unsent());
@@ -83,8 +83,8 @@ bool evict_excess_keys(const PushRound& round, TrackedKeys& tracked) {
 
 }  // namespace
 
-void track_reads(const CommandCall& call, const kv::RequestInfo& info) {
-  TrackedKeys* const tracked = call.context.key_watches.tracked(call.client.id);
+void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners& listeners) {
+  TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
   if (tracked == nullptr || !tracked->tracks_next_read()) return;
   const kv::Command& command = *kv::find_data_command(call.args[0]);
   if (info.is_write || info.is_scripting) return;
@@ -93,14 +93,14 @@ void track_reads(const CommandCall& call, const kv::RequestInfo& info) {
       call.client.transaction.keys_to_track().emplace_back(key);
     } else {
       tracked->track(key, call.replies.queue().next_number(),
-                     call.context.options.client_limits.max_tracked_keys);
+                     call.options.client_limits.max_tracked_keys);
     }
   }
 }
 
-void track_script_reads(Context& context, const ClientState& client, const kv::ScriptTrace& trace,
-                        std::uint64_t reply) {
-  TrackedKeys* const tracked = context.key_watches.tracked(client.id);
+void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientState& client,
+                        const kv::ScriptTrace& trace, std::uint64_t reply) {
+  TrackedKeys* const tracked = watches.tracked(client.id);
   if (tracked == nullptr || (trace.flags & kv::flag::kTraceForTracking) == 0) return;
   if (trace.omitted > 0) return tracked->overflow();
   for (const auto& [database, args] : trace.commands) {
@@ -110,7 +110,7 @@ void track_script_reads(Context& context, const ClientState& client, const kv::S
       continue;
     }
     for (const BytesView key : extract_keys(*command, args)) {
-      tracked->track(key, reply, context.options.client_limits.max_tracked_keys);
+      tracked->track(key, reply, max_keys);
     }
   }
 }
@@ -129,7 +129,7 @@ void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,
 }
 
 bool push_invalidations(const PushRound& round, KeyWatch& watch, const Blocker& blocker) {
-  kv::Meter meter = unlimited_meter(round.context.view);
+  kv::Meter meter = unlimited_meter(round.view);
   TrackedKeys& tracked = *watch.tracked;
   // RESP2 has no pushes, so invalidations wait for HELLO 3.
   if (round.client.version == wire::RespVersion::kResp2 && tracked.tracking.redirect == 0)

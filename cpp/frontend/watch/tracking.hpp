@@ -12,10 +12,10 @@
 namespace kvcluster::frontend {
 
 // Tracks the keys that a data command reads. Requires: the command has not been submitted yet.
-void track_reads(const CommandCall& call, const kv::RequestInfo& info);
+void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners& listeners);
 // Tracks the keys that a script has read. Requires: reply number `reply` has not been sent yet.
-void track_script_reads(Context& context, const ClientState& client, const kv::ScriptTrace& trace,
-                        std::uint64_t reply);
+void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientState& client,
+                        const kv::ScriptTrace& trace, std::uint64_t reply);
 
 // Sends an invalidation that another connection has redirected to this one.
 void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,
@@ -23,7 +23,9 @@ void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,
 
 // One pass over the change ring for one connection.
 struct PushRound {
-  Context& context;
+  NodeView& view;
+  KeyWatches& watches;
+  const ClientRegistry& registry;
   const ClientState& client;
   const ReplyQueue& queue;
   const replica::ChangeRing& ring;

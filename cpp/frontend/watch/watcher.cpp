@@ -83,7 +83,7 @@ void append_unwatch(BytesView prefix, Index next, BytesView text, Bytes& out) {
 
 }  // namespace
 
-void run_kv_watch(const CommandCall& call) {
+void run_kv_watch(const CommandCall& call, Listeners& listeners) {
   if (call.client.version != wire::RespVersion::kResp3) {
     return call.replies.send_error(
         "ERR KV.WATCH requires RESP3 push messages. Send HELLO 3 first.");
@@ -97,12 +97,11 @@ void run_kv_watch(const CommandCall& call) {
     return call.replies.send_error("ERR syntax error; use KV.WATCH prefix [FROM revision]");
   }
   const BytesView prefix = call.args[1];
-  if (const auto error = not_serving_error(call.context.view))
-    return call.replies.send_error(*error);
-  const replica::ChangeRing* const ring = call.context.view.changes();
+  if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
+  const replica::ChangeRing* const ring = call.view.changes();
   if (ring == nullptr)
     return call.replies.send_error("TRYAGAIN this node's state is being repaired");
-  KeyWatches& watches = call.context.key_watches;
+  KeyWatches& watches = listeners.watches;
   if (watches.has(call.client.id, prefix)) {
     return call.replies.send_error(
         "ERR this connection is already watching that prefix. Run KV.UNWATCH first.");
@@ -126,10 +125,10 @@ void run_kv_watch(const CommandCall& call) {
   call.replies.send(kv::Reply::integer(static_cast<std::int64_t>(from.value())));
 }
 
-void run_kv_unwatch(const CommandCall& call) {
+void run_kv_unwatch(const CommandCall& call, Listeners& listeners) {
   if (call.args.size() > 2)
     return call.replies.send_error("ERR syntax error; use KV.UNWATCH [prefix]");
-  KeyWatches& watches = call.context.key_watches;
+  KeyWatches& watches = listeners.watches;
   const std::size_t removed = call.args.size() == 2 ? watches.remove(call.client.id, call.args[1])
                                                     : watches.remove_prefixes(call.client.id);
   call.replies.send(kv::Reply::integer(static_cast<std::int64_t>(removed)));
@@ -137,10 +136,11 @@ void run_kv_unwatch(const CommandCall& call) {
 
 bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_bytes,
                            std::size_t& budget, bool notify_progress) {
-  std::vector<KeyWatch>& watches = context_.key_watches.of(client_.id);
+  std::vector<KeyWatch>& watches = watches_.of(client_.id);
   if (client_.closing) watches.clear();
   Bytes& out = queue_.between_replies();
-  const PushRound round{context_, client_, queue_, ring, out, out.size() + max_bytes, budget};
+  const PushRound round{
+      view_, watches_, registry_, client_, queue_, ring, out, out.size() + max_bytes, budget};
   bool caught_up = true;
   // Serve the oldest cursor first, so that a busy prefix cannot starve the others.
   std::ranges::sort(watches, {}, [](const KeyWatch& watch) { return watch.cursor.next; });
@@ -165,7 +165,7 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
     }
     return false;
   });
-  if (watches.empty()) context_.key_watches.remove(client_.id);
+  if (watches.empty()) watches_.remove(client_.id);
   return caught_up;
 }
 
@@ -191,7 +191,7 @@ bool Watcher::push_prefix(const PushRound& round, KeyWatch& watch) {
 }
 
 void Watcher::enforce_permissions() {
-  std::vector<KeyWatch>& watches = context_.key_watches.of(client_.id);
+  std::vector<KeyWatch>& watches = watches_.of(client_.id);
   std::erase_if(watches, [&](KeyWatch& watch) {
     if (watch.tracked != nullptr) {
       watch.tracked->invalidate_all = true;
@@ -199,14 +199,14 @@ void Watcher::enforce_permissions() {
       return false;
     }
     const BytesView args[] = {"kv.watch", watch.prefix};
-    kv::Meter meter = unlimited_meter(context_.view);
+    kv::Meter meter = unlimited_meter(view_);
     const auto denial = client_.permissions->check(*find_local_command(args[0]), args, meter);
     if (!denial) return false;
     append_unwatch(watch.prefix, watch.cursor.next, denial_message(*denial),
                    queue_.between_replies());
     return true;
   });
-  if (watches.empty()) context_.key_watches.remove(client_.id);
+  if (watches.empty()) watches_.remove(client_.id);
 }
 
 }  // namespace kvcluster::frontend

@@ -12,14 +12,20 @@
 
 namespace kvcluster::frontend {
 
-void run_kv_watch(const CommandCall& call);
-void run_kv_unwatch(const CommandCall& call);
+void run_kv_watch(const CommandCall& call, Listeners& listeners);
+void run_kv_unwatch(const CommandCall& call, Listeners& listeners);
 
 // Advances the watches of one connection, including the one that CLIENT TRACKING uses.
 class Watcher {
  public:
-  Watcher(Context& context, const ClientState& client, ReplyQueue& queue, const Blocker& blocker)
-      : context_(context), client_(client), queue_(queue), blocker_(blocker) {}
+  Watcher(NodeView& view, KeyWatches& watches, const ClientRegistry& registry,
+          const ClientState& client, ReplyQueue& queue, const Blocker& blocker)
+      : view_(view),
+        watches_(watches),
+        registry_(registry),
+        client_(client),
+        queue_(queue),
+        blocker_(blocker) {}
 
   // Sends up to about `max_bytes` and subtracts the work from `budget`. `notify_progress` adds
   // progress notifications. Returns false if changes may remain.
@@ -31,7 +37,9 @@ class Watcher {
  private:
   bool push_prefix(const PushRound& round, KeyWatch& watch);
 
-  Context& context_;
+  NodeView& view_;
+  KeyWatches& watches_;
+  const ClientRegistry& registry_;
   const ClientState& client_;
   ReplyQueue& queue_;
   const Blocker& blocker_;

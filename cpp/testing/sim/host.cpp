@@ -166,7 +166,7 @@ void Host::make_node() {
   options.replica.raft.primary = profile.primary == self_.value();
   if (profile.short_leader_wait[self_.value()]) options.replica.leader_wait /= 512;
   frontend_.emplace(*this, options.replica);
-  options.replica.subscribers = &frontend_->clients().context().subscriptions.counts();
+  options.replica.subscribers = &frontend_->clients().parts().listeners.subscriptions.counts();
   options.store = store_options();
   options.checkpoints = {.policy = {.self = self_,
                                     .trigger = {.log_bytes = profile.checkpoint_bytes},

@@ -1,7 +1,6 @@
 // Tests for CLIENT INFO and CLIENT PAUSE.
 #include <gmock/gmock.h>
 
-#include "frontend/client_info.hpp"
 #include "frontend/pipeline_fixture.hpp"
 
 namespace kvcluster::frontend {
@@ -12,7 +11,7 @@ using ::testing::HasSubstr;
 TEST_F(FrontendTest, ClientInfoShowsMultiAndPendingReplies) {
   EXPECT_THAT(call({"CLIENT", "INFO"}), HasSubstr(" cmd=client|info user=default redir=-1 "));
   send_bytes("GET a\r\nMULTI\r\nSET a 1\r\nPING\r\n");
-  const Bytes line = format_client_info(context(), 1);
+  const Bytes line = parts().registry.describe(1);
   EXPECT_THAT(line, HasSubstr(" flags=x "));
   EXPECT_THAT(line, HasSubstr(" multi=2 "));
   EXPECT_THAT(line, HasSubstr(" oll=4 omem=23 "));
@@ -22,8 +21,8 @@ TEST_F(FrontendTest, ClientInfoShowsTrackingAndBlocking) {
   const replica::ChangeRing ring(1U << 12U);
   view.ring = &ring;
   send_bytes("CLIENT TRACKING ON BCAST REDIRECT 1\r\nXREAD BLOCK 0 STREAMS room 0\r\n");
-  EXPECT_THAT(format_client_info(context(), 1), HasSubstr(" flags=btB "));
-  EXPECT_THAT(format_client_info(context(), 1), HasSubstr(" redir=1 "));
+  EXPECT_THAT(parts().registry.describe(1), HasSubstr(" flags=btB "));
+  EXPECT_THAT(parts().registry.describe(1), HasSubstr(" redir=1 "));
 }
 
 class WritePauseTest : public FrontendTest {
@@ -32,9 +31,9 @@ class WritePauseTest : public FrontendTest {
   // true if that command is delayed.
   bool is_delayed(const std::vector<Argv>& commands) {
     wire::OutputBuffer output;
-    CommandPipeline other(2, "127.0.0.1:2", context(), output);
+    CommandPipeline other(2, "127.0.0.1:2", parts(), output);
     for (const Argv& args : commands) {
-      context().pause.reset();
+      parts().registry.pause().reset();
       if (&args == &commands.back()) call({"CLIENT", "PAUSE", "1000", "WRITE"});
       Bytes input;
       wire::encode_command(args, input);

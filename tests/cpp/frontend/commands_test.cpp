@@ -392,7 +392,7 @@ TEST_F(FrontendTest, TransferErrors) {
 }
 
 TEST_F(FrontendTest, SwitchMasterPublishedOncePerName) {
-  const auto poll = [this] { return context().master_switch.poll(view); };
+  const auto poll = [this] { return parts().listeners.master_switch.poll(view); };
   for (const BytesView name : {"jobs", "mymaster", "two words", "jobs"}) {
     call({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", name});
   }

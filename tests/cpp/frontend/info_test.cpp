@@ -58,7 +58,7 @@ TEST_F(FrontendInfo, InvalidArgumentFailsButWrongArityRejects) {
 }
 
 TEST_F(FrontendInfo, ErrorCodesAreSanitizedAndBounded) {
-  CommandStats& stats = context().command_stats;
+  CommandStats& stats = parts().stats.command_stats;
   stats.add_error("A:#\nB text");
   for (int code = 0; code < 1000; ++code) stats.add_error(std::to_string(code) + " text");
   stats.add_error("A:#\nB text");
@@ -73,7 +73,7 @@ TEST_F(FrontendInfo, RatesFollowRecentLoad) {
     for (int ms = 0; ms < 2000; ++ms) {
       counters().commands += commands_per_ms;
       view.node_activity.clients.in.add(1024 * commands_per_ms);
-      context().sampler.sample_if_due(context(), view.time += std::chrono::milliseconds(1));
+      parts().stats.sampler.sample_if_due(parts(), view.time += std::chrono::milliseconds(1));
     }
   };
   run_two_seconds(3);

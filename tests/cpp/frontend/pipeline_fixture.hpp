@@ -33,16 +33,16 @@ class FrontendTest : public ::testing::Test {
   // Creates the pipeline on first use. Set view.node_options before that.
   CommandPipeline& pipeline() {
     if (!pipeline_) {
-      context_ = std::make_unique<Context>(Context{view, view.node_options});
-      pipeline_ = std::make_unique<CommandPipeline>(1, "127.0.0.1:55555", *context_, output_);
+      parts_ = std::make_unique<Parts>(view);
+      pipeline_ = std::make_unique<CommandPipeline>(1, "127.0.0.1:55555", *parts_, output_);
     }
     return *pipeline_;
   }
-  Context& context() {
+  Parts& parts() {
     pipeline();
-    return *context_;
+    return *parts_;
   }
-  ClientCounters& counters() { return context().counters; }
+  ClientCounters& counters() { return parts().stats.counters; }
 
   // Feeds any unconsumed input, followed by `bytes`, to the pipeline.
   void send_bytes(BytesView bytes) {
@@ -63,13 +63,13 @@ class FrontendTest : public ::testing::Test {
   std::vector<Request> requests() {
     pipeline();
     std::vector<Request> submitted;
-    for (const auto& item : context_->batch.items()) {
-      const Bytes whole = context_->batch.buffer().substr(item.offset, item.size);
+    for (const auto& item : parts_->batch.items()) {
+      const Bytes whole = parts_->batch.buffer().substr(item.offset, item.size);
       BytesView encoded = whole;
       kv::take_acl_check(encoded);
       submitted.push_back({item.id, item.mode, item.min_index, Bytes(encoded), whole});
     }
-    context_->batch.clear();
+    parts_->batch.clear();
     return submitted;
   }
   Request only_request() {
@@ -79,7 +79,7 @@ class FrontendTest : public ::testing::Test {
   }
 
   void reply(std::uint64_t id, kv::Reply value) {
-    context().replies_at = view.time;
+    parts().stats.replies_at = view.time;
     pipeline().complete(
         {.id = id, .outcome = Outcome::kReplied, .index = {}, .reply = std::move(value)});
   }
@@ -105,7 +105,7 @@ class FrontendTest : public ::testing::Test {
   FakeNodeView view;
 
  private:
-  std::unique_ptr<Context> context_;
+  std::unique_ptr<Parts> parts_;
   std::unique_ptr<CommandPipeline> pipeline_;
   wire::OutputBuffer output_;
   Bytes input_;

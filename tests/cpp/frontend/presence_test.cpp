@@ -18,8 +18,8 @@ class PresenceTest : public ::testing::Test {
  protected:
   struct Node {
     FakeNodeView view;
-    Context context{view, view.node_options};
-    Presence presence{context};
+    Parts parts{view};
+    Presence& presence = parts.presence;
     std::map<std::uint64_t, kv::Reply> completed;
   };
   static constexpr std::array<std::uint64_t, 3> kIds = {1, 2, 3};
@@ -62,12 +62,13 @@ class PresenceTest : public ::testing::Test {
   void heal() { isolate(0); }
   // Returns the id of a request that waits for the change.
   std::uint64_t set(std::uint64_t id, BytesView channel, std::uint64_t subscribers) {
-    at(id).context.subscriptions.counts().set_local(ChannelKind::kChannel, channel, subscribers);
+    at(id).parts.listeners.subscriptions.counts().set_local(ChannelKind::kChannel, channel,
+                                                            subscribers);
     at(id).presence.await_counts(++last_request);
     return last_request;
   }
   std::int64_t count(std::uint64_t id, BytesView channel) {
-    return at(id).context.subscriptions.counts().total(ChannelKind::kChannel, channel);
+    return at(id).parts.listeners.subscriptions.counts().total(ChannelKind::kChannel, channel);
   }
 
   std::array<Node, 3> nodes;

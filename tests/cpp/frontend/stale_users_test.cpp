@@ -239,15 +239,19 @@ TEST_F(StaleUsers, LoginFailsOnNodeThatLagsBehindItsLeader) {
   EXPECT_TRUE(fail_catch_up({"AUTH", "default", "x"}).starts_with("-LOADING "));
 }
 
-TEST_F(StaleUsers, NodeWithoutLeaderWaitsOnceAndThenUsesItsOwnUsers) {
-  set_user("bob", {"on", password_rule, "+@all", "~*"});
+TEST_F(StaleUsers, NodeWithoutLeaderWaitsOnceAndThenAcceptsOnlyItsOwnPassword) {
+  view.node_options.password = "own";
+  apply_rules("bob", {"on", password_rule, "+@all", "~*"});
+  apply_rules("default", {password_rule});
   view.set_leader(0);
-  EXPECT_EQ(fail_catch_up({"AUTH", "bob", "secret"}), "+OK\r\n");
-  EXPECT_EQ(call({"AUTH", "bob", "secret"}), "+OK\r\n");
+  EXPECT_TRUE(fail_catch_up({"AUTH", "bob", "secret"}).starts_with("-LOADING no leader"));
+  EXPECT_TRUE(call({"HELLO", "2", "AUTH", "default", "secret"}).starts_with("-LOADING no leader"));
+  EXPECT_TRUE(call({"PING"}).starts_with("-NOAUTH "));
+  EXPECT_EQ(call({"AUTH", "own"}), "+OK\r\n");
   EXPECT_EQ(call({"PING"}), "+PONG\r\n");
   view.set_leader(2);
-  EXPECT_TRUE(execute_before_change("GET k\r\n", "bob", {"resetpass"}).starts_with("-NOPERM "));
-  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_TRUE(execute_before_change("GET k\r\n", "default", {"off"}).starts_with("-NO"));
+  EXPECT_FALSE(pipeline().client().authenticated);
 }
 
 TEST_F(StaleUsers, BootstrappingNodeAuthenticatesLocally) {

@@ -94,7 +94,7 @@ TEST_F(FrontendStats, SlowlogCanBeCappedAndDisabled) {
 TEST_F(FrontendStats, LatencyExcludesBlockedTime) {
   const auto empty_read = kv::Reply::array({kv::Reply::integer(1), kv::Reply::integer(0)});
   run({"XREAD", "BLOCK", "0", "STREAMS", "room", "0"}, milliseconds(2), empty_read);
-  context().replies_at = view.time += milliseconds(5000);
+  parts().stats.replies_at = view.time += milliseconds(5000);
   pipeline().blocker().unblock(kv::Reply::nil());
   (void)received();
   EXPECT_THAT(call({"INFO", "commandstats"}), HasSubstr("cmdstat_xread:calls=1,usec=2000,"));
@@ -137,7 +137,7 @@ TEST_F(FrontendStats, LatencyRecordsMaxSpikePerSecond) {
   run({"GET", "k"}, milliseconds(900));
   EXPECT_THAT(call({"LATENCY", "DOCTOR"}), HasSubstr("Latency monitoring is disabled"));
   call({"CONFIG", "SET", "latency-monitor-threshold", "100"});
-  record_latency(context(), LatencyEvent::kWalSync, milliseconds(99));
+  record_latency(parts(), LatencyEvent::kWalSync, milliseconds(99));
   for (const int ms : {100, 300, 200}) run({"GET", "k"}, milliseconds(ms));
   EXPECT_EQ(call({"LATENCY", "LATEST"}),
             "*1\r\n*4\r\n$7\r\ncommand\r\n:1700000000\r\n:300\r\n:300\r\n");
@@ -150,22 +150,22 @@ TEST_F(FrontendStats, LatencyRecordsMaxSpikePerSecond) {
 
 TEST_F(FrontendStats, LatencyHistoryIsBounded) {
   for (WallMillis second = 0; second < 1000; ++second) {
-    context().latency_events.add(LatencyEvent::kTurn, second * 1000, milliseconds(1));
+    parts().stats.latency_events.add(LatencyEvent::kTurn, second * 1000, milliseconds(1));
   }
   EXPECT_TRUE(call({"LATENCY", "HISTORY", "turn"}).starts_with("*160\r\n*2\r\n:840\r\n"));
 }
 
 TEST_F(FrontendStats, MonitorHidesPasswordsAndAdminCommands) {
   send_bytes("PING\r\nMONITOR\r\nSLOWLOG LEN\r\nNOSUCH\r\nGET\r\n");
-  EXPECT_EQ(context().monitor_output, "");
+  EXPECT_EQ(parts().listeners.monitors.unsent_lines, "");
   send({"ECHO", "a\"b\\\n\x92"});
   send({"AUTH", "sesame"});
   const Bytes prefix = "+1700000000.123000 [0 127.0.0.1:55555] ";
   const Bytes echo = R"("ECHO" "a\"b\\\n\x92")";
-  EXPECT_EQ(context().monitor_output,
+  EXPECT_EQ(parts().listeners.monitors.unsent_lines,
             prefix + echo + "\r\n" + prefix + "\"AUTH\" \"(redacted)\"\r\n");
   send({"RESET"});
-  EXPECT_TRUE(context().monitors.empty());
+  EXPECT_TRUE(parts().listeners.monitors.connections.empty());
 }
 
 }  // namespace

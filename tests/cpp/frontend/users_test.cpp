@@ -31,10 +31,10 @@ TEST_F(FrontendUsers, ReauthCancelsForbiddenWatches) {
   execute({"HELLO", "3"});
   execute({"KV.WATCH", "app:"});
   execute({"KV.WATCH", "other"});
-  ASSERT_TRUE(context().key_watches.has(1, "other"));
+  ASSERT_TRUE(parts().listeners.watches.has(1, "other"));
   execute({"AUTH", "bob", ""});
-  EXPECT_FALSE(context().key_watches.has(1, "other"));
-  EXPECT_TRUE(context().key_watches.has(1, "app:"));
+  EXPECT_FALSE(parts().listeners.watches.has(1, "other"));
+  EXPECT_TRUE(parts().listeners.watches.has(1, "app:"));
 }
 
 TEST_F(FrontendUsers, RevokingMonitorClosesConnection) {

@@ -19,7 +19,7 @@ class WaitTest : public FrontendTest {
     return received();
   }
   Bytes poll_again() {
-    view.time = context().key_waits.next_deadline();
+    view.time = parts().key_waits.next_deadline();
     pipeline().blocker().on_deadline();
     return answer_poll();
   }
@@ -31,7 +31,7 @@ TEST_F(WaitTest, BlocksUntilEnoughFollowersHaveTheWrite) {
   EXPECT_EQ(poll_again(), "");
   view.durable.followers[1] = Index(8);
   EXPECT_EQ(poll_again(), ":2\r\n");
-  EXPECT_TRUE(context().key_waits.empty());
+  EXPECT_TRUE(parts().key_waits.empty());
 }
 
 TEST_F(WaitTest, TimeoutReturnsTheCount) {

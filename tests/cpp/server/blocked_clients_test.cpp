@@ -32,7 +32,7 @@ TEST_F(ClientsTest, DisconnectReleasesBlockedClient) {
   }
   ASSERT_TRUE(run_until([&] { return !view.closed.empty(); }));
   EXPECT_FALSE(server->has_blocked_clients());
-  EXPECT_EQ(server->context().counters.connections_open, 0U);
+  EXPECT_EQ(server->parts().stats.counters.connections_open, 0U);
 }
 
 TEST_F(ClientsTest, ProlongedLeaderLossUnblocksClients) {
@@ -253,7 +253,7 @@ TEST_F(ClientWatchTest, CancelsWatchOfSlowReader) {
     turn.flush();
   }
   EXPECT_TRUE(receive_until(client, "kv.unwatch"));
-  EXPECT_EQ(server->context().counters.slow_clients_closed, 0U)
+  EXPECT_EQ(server->parts().stats.counters.slow_clients_closed, 0U)
       << "the connection should stay open";
   send(client, "PING\r\n");
   EXPECT_TRUE(receive_until(client, "+PONG"));
@@ -267,7 +267,7 @@ TEST_F(ClientWatchTest, DisconnectCancelsWatch) {
   ASSERT_TRUE(run_until([&] { return !view.closed.empty(); }));
   apply("k", "1");
   server->on_entries_applied();
-  EXPECT_EQ(server->context().counters.connections_open, 0U);
+  EXPECT_EQ(server->parts().stats.counters.connections_open, 0U);
 }
 
 }  // namespace

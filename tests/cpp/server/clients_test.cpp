@@ -62,7 +62,7 @@ TEST_F(ClientsTest, DisconnectReleasesClient) {
   }
   ASSERT_TRUE(run_until([&] { return !view.closed.empty(); }));
   EXPECT_EQ(view.closed, std::vector<std::uint64_t>{1});
-  EXPECT_EQ(server->context().counters.connections_open, 0U);
+  EXPECT_EQ(server->parts().stats.counters.connections_open, 0U);
 }
 
 // EOF may be only a half-close, so the server waits for the pending reply.
@@ -77,7 +77,7 @@ TEST_F(ClientsTest, DisconnectWaitsForPendingReply) {
   const std::uint64_t id = pending[0].id;
   auto_reply = kv::Reply::ok();
   ASSERT_TRUE(run_until([&] { return !view.closed.empty(); }));
-  EXPECT_EQ(server->context().counters.connections_open, 0U);
+  EXPECT_EQ(server->parts().stats.counters.connections_open, 0U);
   // A completion for a closed connection is ignored.
   server->complete({.id = id, .outcome = Outcome::kReplied, .index = {}, .reply = {}});
 }
@@ -119,7 +119,7 @@ TEST_F(ClientsTest, FullPipelineResumesAfterReplies) {
   EXPECT_EQ(server->pending_replies(), 4U);
   auto_reply = kv::Reply::integer(7);
   EXPECT_EQ(receive(client, 400).size(), 400U);
-  EXPECT_EQ(server->context().counters.reads, 100U);
+  EXPECT_EQ(server->parts().stats.counters.reads, 100U);
 }
 
 TEST_F(ClientsTest, SlowReaderGetsAllReplies) {
@@ -137,7 +137,7 @@ TEST_F(ClientsTest, SlowReaderGetsAllReplies) {
   EXPECT_LT(request_count, 30U) << "reading should pause while replies are unsent";
   EXPECT_EQ(receive(client, 200 * (kReplyBytes + kFramingBytes)).size(),
             200 * (kReplyBytes + kFramingBytes));
-  EXPECT_EQ(server->context().counters.slow_clients_closed, 0U);
+  EXPECT_EQ(server->parts().stats.counters.slow_clients_closed, 0U);
 }
 
 TEST_F(ClientsTest, DeliversReplyAboveOutputLimit) {
@@ -156,7 +156,7 @@ TEST_F(ClientsTest, EnforcesTotalClientMemoryLimit) {
   view.node_options.limits.max_memory_bytes = kReplyBytes;
   auto_reply = kv::Reply::bulk(Bytes(kReplyBytes, 'x'));
   open();
-  const frontend::Context& context = server->context();
+  const frontend::Parts& parts = server->parts();
   constexpr std::size_t kReadsPerClient = 20;
   Bytes commands;
   for (std::size_t i = 0; i < kReadsPerClient; ++i) commands += "GET k\r\n";
@@ -167,9 +167,9 @@ TEST_F(ClientsTest, EnforcesTotalClientMemoryLimit) {
     send(stalled.back(), commands);
   }
   ASSERT_TRUE(run_until([&] { return request_count == kReadsPerClient * stalled.size(); }));
-  EXPECT_LE(*context.client_memory, view.node_options.budget().client_bytes + kReplyBytes);
-  EXPECT_GT(context.counters.clients_closed_for_memory, 0U);
-  EXPECT_LT(context.counters.clients_closed_for_memory, stalled.size());
+  EXPECT_LE(*parts.registry.memory(), view.node_options.budget().client_bytes + kReplyBytes);
+  EXPECT_GT(parts.stats.counters.clients_closed_for_memory, 0U);
+  EXPECT_LT(parts.stats.counters.clients_closed_for_memory, stalled.size());
   ASSERT_EQ(log.lines.size(), 1U) << "logging is limited to one line per minute";
   EXPECT_NE(log.lines[0].find("--memory-bytes"), std::string::npos) << log.lines[0];
   send(light_client, "PING\r\n");
@@ -177,8 +177,8 @@ TEST_F(ClientsTest, EnforcesTotalClientMemoryLimit) {
       << "a client that uses little memory should stay connected";
   stalled.clear();
   light_client.close();
-  ASSERT_TRUE(run_until([&] { return context.counters.connections_open == 0; }));
-  EXPECT_EQ(*context.client_memory, 0U);
+  ASSERT_TRUE(run_until([&] { return parts.stats.counters.connections_open == 0; }));
+  EXPECT_EQ(*parts.registry.memory(), 0U);
 }
 
 TEST_F(ClientsTest, EvictsFromAddressWithMostConnections) {
@@ -198,8 +198,8 @@ TEST_F(ClientsTest, EvictsFromAddressWithMostConnections) {
     send(refused, "PING\r\n");
     EXPECT_EQ(receive_all(refused), "-ERR max number of clients reached\r\n");
   }
-  EXPECT_EQ(server->context().counters.connections_refused, 2U);
-  EXPECT_EQ(server->context().counters.connections_evicted, 2U);
+  EXPECT_EQ(server->parts().stats.counters.connections_refused, 2U);
+  EXPECT_EQ(server->parts().stats.counters.connections_evicted, 2U);
   EXPECT_EQ(log.lines.size(), 2U) << "each kind of event is logged once per minute";
 }
 
@@ -227,7 +227,7 @@ TEST_F(ClientsTest, UnauthenticatedClientTimesOut) {
   view.time += std::chrono::seconds(1);
   Bytes rest;
   EXPECT_TRUE(run_until([&] { return read_more(client, rest); }));
-  EXPECT_EQ(server->context().counters.connections_open, 0U);
+  EXPECT_EQ(server->parts().stats.counters.connections_open, 0U);
 }
 
 TEST_F(ClientsTest, ShutdownDrainsOnlyAcceptedRequests) {

@@ -66,10 +66,10 @@ TEST(Http, RejectsMalformedRequests) {
 
 class HttpEndpointsTest : public ::testing::Test {
  protected:
-  HttpResponse get(BytesView path) const { return serve_endpoint(path, context); }
+  HttpResponse get(BytesView path) const { return serve_endpoint(path, parts); }
 
   frontend::FakeNodeView view;
-  frontend::Context context{view, view.node_options};
+  frontend::Parts parts{view};
 };
 
 TEST_F(HttpEndpointsTest, HealthyWhileBootstrapping) {
@@ -94,7 +94,7 @@ TEST_F(HttpEndpointsTest, LaggingNodeIsNotReady) {
 }
 
 TEST_F(HttpEndpointsTest, MetricsDescribeEveryFamilyOnce) {
-  context.counters.writes = 9'007'199'254'740'991;
+  parts.stats.counters.writes = 9'007'199'254'740'991;
   const Bytes text = get("/metrics").body;
   EXPECT_TRUE(contains(text, "# TYPE kvcluster_is_leader gauge\nkvcluster_is_leader 1\n"));
   EXPECT_TRUE(contains(text, "kvcluster_requests_total{kind=\"write\"} 9007199254740991\n"));
@@ -115,7 +115,7 @@ TEST_F(HttpEndpointsTest, MetricsDescribeEveryFamilyOnce) {
 }
 
 TEST_F(HttpEndpointsTest, HistogramsAreCumulative) {
-  for (const int us : {1024, 1025, 60'000'000}) context.latencies.writes.add(Duration(us));
+  for (const int us : {1024, 1025, 60'000'000}) parts.stats.latencies.writes.add(Duration(us));
   const Bytes text = get("/metrics").body;
   for (const char* sample : {R"(bucket{le="0.001024"} 1)", R"(bucket{le="0.002048"} 2)",
                              R"(bucket{le="+Inf"} 3)", "sum 60.002049", "count 3"})

@@ -40,7 +40,7 @@ class FanOutTest : public ClientsTest {
     for (std::size_t i = 0; i < count; ++i) expected += message;
     EXPECT_TRUE(receive(sockets[subscriber], expected.size()) == expected) << subscriber;
   }
-  [[nodiscard]] std::size_t memory() const { return *server->context().client_memory; }
+  [[nodiscard]] std::size_t memory() const { return *server->parts().registry.memory(); }
 
   const Bytes large = Bytes(1U << 20U, 'm');
   std::vector<tcp::socket> sockets;
@@ -81,11 +81,11 @@ TEST_F(FanOutTest, SharedMessagesCountTowardOutputLimit) {
   open();
   add_subscriber("SUBSCRIBE c");
   add_subscriber("SUBSCRIBE c");
-  for (int i = 0; i < 64 && server->context().counters.connections_open == 2; ++i) {
+  for (int i = 0; i < 64 && server->parts().stats.counters.connections_open == 2; ++i) {
     publish("c", large);
     expect_messages(0, false, {"message", "c", large});
   }
-  EXPECT_EQ(server->context().counters.slow_clients_closed, 1U);
+  EXPECT_EQ(server->parts().stats.counters.slow_clients_closed, 1U);
   EXPECT_LT(memory(), large.size());
 }
 
@@ -95,7 +95,7 @@ TEST_F(FanOutTest, MemoryLimitEvictsHoldersOfSharedMessages) {
   tcp::socket bystander = connect_and_ping();
   for (std::size_t i = 0; i < kSubscribers; ++i) add_subscriber(fmt::format("SUBSCRIBE {}", i / 2));
   for (std::size_t i = 0; i < kSubscribers / 2; ++i) publish(std::to_string(i), large);
-  EXPECT_GT(server->context().counters.clients_closed_for_memory, 0U);
+  EXPECT_GT(server->parts().stats.counters.clients_closed_for_memory, 0U);
   EXPECT_LT(memory(), view.node_options.budget().client_bytes + 2 * large.size());
   send(bystander, "PING\r\n");
   EXPECT_EQ(receive(bystander, 7), "+PONG\r\n");

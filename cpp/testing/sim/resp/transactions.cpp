@@ -49,6 +49,7 @@ Task RespWorkloads::watch_keys(RespClient& client) {
     client.send(discards ? "DISCARD" : "EXEC");
     for (int i = 0; i < 4; ++i) response = co_await client.receive();
     exec.received = now();
+    if (watch.outcome == check::Outcome::kFailed) world_.coverage.hit(Path::kWatchFailed);
     const bool committed = !response.items().empty();
     if (committed && is_invalid) client.report(Check::kWatch, "EXEC ran after an invalid command");
     if (committed || response.is_nil()) check_exec(client, key, watch, exec, committed);
@@ -67,7 +68,6 @@ Task RespWorkloads::watch_keys(RespClient& client) {
 void RespWorkloads::check_exec(RespClient& client, const Bytes& key, Interval watch, Interval exec,
                                bool committed) {
   if (watch.outcome != check::Outcome::kOk) {
-    world_.coverage.hit(Path::kWatchFailed);
     if (committed) client.report(Check::kWatch, "EXEC committed after WATCH had failed");
     return;
   }
