@@ -18,7 +18,7 @@ namespace kvcluster::wire {
 // peers share one port.
 inline constexpr BytesView kPeerMagic = "\x1BKVPEER";
 inline constexpr char kTlsFirstByte = '\x16';  // TLS handshake record
-inline constexpr std::uint8_t kPeerVersion = 9;
+inline constexpr std::uint8_t kPeerVersion = 10;
 
 enum class Protocol : std::uint8_t { kNeedMore, kPeer, kClient, kTls };
 // Detects the protocol from the first bytes of a connection.

@@ -128,8 +128,8 @@ def without_owner(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def main() -> None:
-    target = GOLDEN / VERSION
+def generate(target: Path) -> None:
+    """Writes data.tar.xz and expected.json into the new directory `target`."""
     if target.exists():
         sys.exit(f"{target} exists and must not change. Set a new version in pyproject.toml.")
     print(f"Writing {target}", flush=True)
@@ -157,4 +157,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    generate(GOLDEN / VERSION)

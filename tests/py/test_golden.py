@@ -1,4 +1,4 @@
-"""This version opens the data that every release wrote. See tests/data/golden/README.md."""
+"""This build opens its own data and that of every release. See tests/data/golden/README.md."""
 
 import json
 import tarfile
@@ -7,12 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from kvcluster import Corruption, LocalCluster, admin
+from kvcluster import Corruption, KvError, LocalCluster, admin
 from kvcluster.admin.archive import restore_archive
-from tests.golden.__main__ import main as generate
-from tests.golden.contents import GOLDEN, VERSION, hashes, read_contents, wait_for_held_pops
+from tests.golden.__main__ import generate
+from tests.golden.contents import GOLDEN, hashes, read_contents, wait_for_held_pops
 
-VERSIONS = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
+UNSUPPORTED = GOLDEN / "0.2.0"  # never published
+RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir() and path != UNSUPPORTED)
 DIRECTORIES = ("crashed", "restored")
 
 
@@ -39,18 +40,35 @@ class Golden:
         return hashes(admin.restore_backup(source, data_dir, identities=[identity]))
 
 
-@pytest.fixture(params=VERSIONS)
-def golden(request: pytest.FixtureRequest, tmp_path: Path) -> Golden:
-    folder = GOLDEN / request.param
+def unpack(folder: Path, target: Path) -> Golden:
     with tarfile.open(folder / "data.tar.xz") as tar:
-        tar.extractall(tmp_path, filter="data")
-    return Golden(tmp_path, **json.loads((folder / "expected.json").read_text()))
+        tar.extractall(target, filter="data")
+    return Golden(target, **json.loads((folder / "expected.json").read_text()))
 
 
-def test_current_version_has_golden_data_that_is_never_overwritten() -> None:
-    assert VERSION in VERSIONS, "run: python -m tests.golden"
+@pytest.fixture(scope="module", params=[*RELEASES, "this build"])
+def folder(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    if request.param in RELEASES:
+        return GOLDEN / str(request.param)
+    target = tmp_path_factory.mktemp("golden") / "data"
+    generate(target)
+    return target
+
+
+@pytest.fixture
+def golden(folder: Path, tmp_path: Path) -> Golden:
+    return unpack(folder, tmp_path)
+
+
+def test_golden_data_is_never_overwritten() -> None:
     with pytest.raises(SystemExit, match="must not change"):
-        generate()
+        generate(UNSUPPORTED)
+
+
+@pytest.mark.parametrize("name", [*DIRECTORIES, "plain.kvbackup", "encrypted.kvbackup", "archive"])
+def test_data_of_0_2_0_is_refused_with_advice(name: str, tmp_path: Path) -> None:
+    with pytest.raises(KvError, match=r"kvcluster export.*kvcluster import"):
+        unpack(UNSUPPORTED, tmp_path).install(name)
 
 
 @pytest.mark.parametrize("name", [*DIRECTORIES, "plain.kvbackup", "encrypted.kvbackup", "archive"])

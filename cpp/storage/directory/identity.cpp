@@ -11,7 +11,7 @@ namespace kvcluster::storage {
 namespace {
 
 constexpr BytesView kIdentityMagic = "KVID";
-constexpr std::uint16_t kIdentityVersion = 4;
+constexpr std::uint16_t kIdentityVersion = 5;
 
 template <typename Array>
 BytesView view_of(const Array& bytes) {
@@ -45,9 +45,11 @@ Result<Identity> decode_identity(BytesView in) {
   if (const std::uint16_t version = decoder.u16(); version != kIdentityVersion) {
     return fail(
         ErrorCode::kVersionMismatch,
-        fmt::format("the data directory has format {}, but this version of kvcluster reads only "
-                    "format {}. Use the version that wrote it, or start with an empty directory",
-                    version, kIdentityVersion));
+        fmt::format(
+            "the data directory has format {}, but this version of kvcluster reads only "
+            "format {}. Run the version that wrote it, save the data with `kvcluster export`, "
+            "and load that file into a new cluster with `kvcluster import`",
+            version, kIdentityVersion));
   }
   const std::uint16_t level = decoder.u16();
   Identity identity;

@@ -47,10 +47,12 @@ Result<std::optional<SnapshotHeader>> consume_snapshot_header(BytesView& in) {
     return malformed_snapshot("bad magic number");
   }
   if (const std::uint16_t version = decoder.u16(); version != kSnapshotVersion) {
-    return fail(ErrorCode::kVersionMismatch,
-                fmt::format("the backup or snapshot has format {}, but this version of kvcluster "
-                            "reads only format {}. Use the version that wrote it",
-                            version, kSnapshotVersion));
+    return fail(
+        ErrorCode::kVersionMismatch,
+        fmt::format("the backup or snapshot has format {}, but this version of kvcluster "
+                    "reads only format {}. Convert it with `kvcluster export` of the version that "
+                    "wrote it, and load the result with `kvcluster import`",
+                    version, kSnapshotVersion));
   }
   decoder.u16();
   SnapshotHeader header;

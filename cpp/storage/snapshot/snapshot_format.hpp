@@ -16,7 +16,7 @@
 namespace kvcluster::storage {
 
 inline constexpr std::array<char, 4> kSnapshotMagic = {'K', 'V', 'S', 'N'};
-inline constexpr std::uint16_t kSnapshotVersion = 3;
+inline constexpr std::uint16_t kSnapshotVersion = 4;
 inline constexpr std::size_t kSnapshotPrefixBytes = 32;  // fixed-size part of the header
 inline constexpr std::size_t kMaxSnapshotMetaBytes = 16U << 20U;
 // A record can hold a key and a value that each came in a request of the maximum size.

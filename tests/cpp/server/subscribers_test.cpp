@@ -101,5 +101,53 @@ TEST_F(FanOutTest, MemoryLimitEvictsHoldersOfSharedMessages) {
   EXPECT_EQ(receive(bystander, 7), "+PONG\r\n");
 }
 
+class IsolationTest : public FanOutTest {
+ protected:
+  // Returns the number of open connections after `time` without a leader.
+  std::uint64_t connections_after(Duration time) {
+    view.set_leader(0);
+    EXPECT_TRUE(server->poll(view.time).empty());
+    view.time += time;
+    EXPECT_TRUE(server->poll(view.time).empty());
+    return server->parts().stats.counters.connections_open;
+  }
+  void add_listeners() {
+    view.ring = &ring;
+    open();
+    add_subscriber("SUBSCRIBE news");
+    add_subscriber("HELLO 3\r\nKV.WATCH prefix");
+    add_subscriber("HELLO 3\r\nCLIENT TRACKING ON");
+    add_subscriber("HELLO 3");  // receives the invalidations of the next connection
+    add_subscriber("CLIENT TRACKING ON REDIRECT 4");
+    add_subscriber("PING");
+  }
+
+  replica::ChangeRing ring{4096};
+};
+
+TEST_F(IsolationTest, OnlyListenersAreClosedAfterFiveSecondsWithoutLeader) {
+  add_listeners();
+  EXPECT_EQ(connections_after(std::chrono::milliseconds(4999)), 6U);
+  EXPECT_EQ(connections_after(std::chrono::milliseconds(1)), 1U);
+  ASSERT_EQ(log.lines.size(), 1U);
+  EXPECT_TRUE(log.lines.front().contains("this node has no leader"));
+}
+
+TEST_F(IsolationTest, EachLeaderRestartsTheTime) {
+  add_listeners();
+  for (int election = 0; election < 3; ++election) {
+    EXPECT_EQ(connections_after(std::chrono::seconds(4)), 6U);
+    view.set_leader(2);
+    EXPECT_TRUE(server->poll(view.time).empty());
+  }
+}
+
+TEST_F(IsolationTest, LongerLeaderWaitApplies) {
+  view.node_options.leader_wait = std::chrono::seconds(20);
+  add_listeners();
+  EXPECT_EQ(connections_after(std::chrono::seconds(19)), 6U);
+  EXPECT_EQ(connections_after(std::chrono::seconds(1)), 1U);
+}
+
 }  // namespace
 }  // namespace kvcluster::server
