@@ -50,6 +50,8 @@ void WaitingClients::for_each(const ConnectionIds& connections,
 }
 
 void WaitingClients::poll(Instant now) {
+  if (now < next_poll()) return;
+  enforce_users();  // a snapshot may have replaced the users and the data since the last turn
   if (std::exchange(serve_scheduled_, false)) serve_blocked();
   if (now >= push_deadline_) {
     push_deadline_ = Instant::max();
@@ -63,14 +65,18 @@ void WaitingClients::poll(Instant now) {
   schedule_wait_check();
 }
 
-void WaitingClients::on_entries_applied() {
-  observe_leader();
+void WaitingClients::enforce_users() {
   parts_.access.refresh(parts_.view.state());
   if (parts_.access.take_changed()) {
     ConnectionIds all;
     for (const auto& [id, client] : parts_.registry.all()) all.push_back(id);
     for_each(all, &CommandPipeline::on_users_changed);
   }
+}
+
+void WaitingClients::on_entries_applied() {
+  observe_leader();
+  enforce_users();
   if (!parts_.listeners.watches.empty() && push_deadline_ == Instant::max())
     push_changes(/*notify_progress=*/false);
   serve_blocked();

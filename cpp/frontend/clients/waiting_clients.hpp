@@ -67,6 +67,8 @@ class WaitingClients {
   // Calls `action` for each open connection and schedules a flush of its output.
   void for_each(const ConnectionIds& connections,
                 const std::function<void(CommandPipeline&)>& action);
+  // Applies ACL changes to all connections.
+  void enforce_users();
   void serve_blocked();
   void confirm_pops();
   void abandon_pops();

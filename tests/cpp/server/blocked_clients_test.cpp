@@ -205,7 +205,9 @@ class ClientWatchTest : public ClientsTest {
   }
   tcp::socket watch(const Bytes& command, BytesView reply) {
     tcp::socket client = connect();
+    const std::uint64_t added = server->context().key_watches.added();
     send(client, "HELLO 3\r\n" + command + "\r\n");
+    EXPECT_TRUE(run_until([&] { return server->context().key_watches.added() > added; }));
     EXPECT_TRUE(receive_until(client, reply));
     return client;
   }
