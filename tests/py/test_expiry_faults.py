@@ -21,7 +21,8 @@ def test_lock_keeps_its_ttl_when_an_earlier_leader_returns(start_cluster: StartC
             cluster.pause(node)
         with pytest.raises(redis.RedisError):
             client.get("k")  # Fails one second after the leader has stepped down.
-    cluster.partition([first], followers)
+    # A partition would deliver the next leader's report to `first` when it heals.
+    cluster.drop(1.0, links=[link for node in followers for link in [(first, node), (node, first)]])
     for node in followers:
         cluster.resume(node)  # The node now reads that report late.
 
@@ -29,10 +30,10 @@ def test_lock_keeps_its_ttl_when_an_earlier_leader_returns(start_cluster: StartC
     with cluster.node_client(second) as client:
         sent_at = time.monotonic()
         assert client.set("lock", "holder", nx=True, px=TTL_MS)
-    others = [node for node in cluster.ids if node != second]
-    cluster.partition([second], others)
+    cluster.kill(second)
+    cluster.heal_links()
 
-    with cluster.node_client(cluster.wait_for_leader(among=others, timeout=30)) as client:
+    with cluster.node_client(cluster.wait_for_leader(timeout=30)) as client:
         remaining_ms = client.execute_command("PTTL", "lock")
         elapsed_ms = 1000 * (time.monotonic() - sent_at)
     assert remaining_ms + elapsed_ms >= TTL_MS - 2

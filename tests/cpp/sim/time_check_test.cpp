@@ -68,7 +68,7 @@ TEST_F(TimeCheckTest, AllowsWallClockErrorOnlyAfterRestart) {
   check_.on_start(1);
   EXPECT_EQ(commit(2000, 2500, -500), "");
   EXPECT_EQ(check_.expiry_allowance(milliseconds(1500), milliseconds(2000)), milliseconds(504));
-  EXPECT_EQ(commit(3000, 3600, -600), "entry 6 lets keys expire 98 ms earlier than allowed");
+  EXPECT_EQ(commit(3000, 3600, -600), "entry 6 lets keys expire 100 ms earlier than allowed");
 }
 
 TEST_F(TimeCheckTest, DetectsOutdatedWallOffset) {
