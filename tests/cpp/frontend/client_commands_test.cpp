@@ -33,7 +33,7 @@ class WritePauseTest : public FrontendTest {
     wire::OutputBuffer output;
     CommandPipeline other(2, "127.0.0.1:2", parts(), output);
     for (const Argv& args : commands) {
-      parts().registry.pause().reset();
+      parts().registry.end_pause();
       if (&args == &commands.back()) call({"CLIENT", "PAUSE", "1000", "WRITE"});
       Bytes input;
       wire::encode_command(args, input);

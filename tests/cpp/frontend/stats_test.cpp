@@ -137,7 +137,7 @@ TEST_F(FrontendStats, LatencyRecordsMaxSpikePerSecond) {
   run({"GET", "k"}, milliseconds(900));
   EXPECT_THAT(call({"LATENCY", "DOCTOR"}), HasSubstr("Latency monitoring is disabled"));
   call({"CONFIG", "SET", "latency-monitor-threshold", "100"});
-  record_latency(parts(), LatencyEvent::kWalSync, milliseconds(99));
+  parts().stats.record_latency(view, LatencyEvent::kWalSync, milliseconds(99));
   for (const int ms : {100, 300, 200}) run({"GET", "k"}, milliseconds(ms));
   EXPECT_EQ(call({"LATENCY", "LATEST"}),
             "*1\r\n*4\r\n$7\r\ncommand\r\n:1700000000\r\n:300\r\n:300\r\n");

@@ -82,7 +82,7 @@ TEST_F(TopologyTest, LeaderReportsReplicaOffsetAndLag) {
 TEST_F(TopologyTest, FollowerReportsOffsetsFromHeartbeatsUpToItsOwn) {
   view.set_leader(2);
   view.node_status.core.last_log.index = Index(9);
-  Presence presence(parts());
+  Presence& presence = parts().presence;
   for (const auto& [id, durable] : {std::pair(NodeId(2), "12"), std::pair(NodeId(3), "7")}) {
     presence.peer_connected(id);
     presence.receive(id, replica::PresenceRequest{.body = Slice::of(Bytes(durable))});
