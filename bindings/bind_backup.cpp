@@ -115,8 +115,7 @@ void register_backup(py::module_& module) {
       required("field_ttls", &ExportSummary::field_ttls, "Fields written without their TTL."),
       required("hashes", &ExportSummary::hashes, "Hashes with such fields."),
       required("first_hashes", &ExportSummary::first_hashes, "(database, key) of the first ten."),
-      required("users", &ExportSummary::users, "ACL users omitted."),
-      required("unconfirmed_pops", &ExportSummary::unconfirmed_pops, "Pops not pushed back."));
+      required("users", &ExportSummary::users, "ACL users omitted."));
   py::class_<SnapshotCheck>(module, "Check", "Incremental verifier for a snapshot stream.")
       .def(py::init<>())
       .def("feed", &feed_without_gil<SnapshotCheck>, py::arg("data"),

@@ -87,6 +87,11 @@ namespace kvcluster {
   X(SnapshotSkipsMessages, "subscribers stay connected when a snapshot skips messages")       \
   X(WatchSkipsChanges, "KV.WATCH continues after changes that were compacted")                \
   X(InvalidationOvertakes, "an invalidation is sent before the reply with the old value")     \
+  /* redelivery */                                                                            \
+  X(PopConfirmedEarly, "a pop is confirmed before its reply has left the node")               \
+  X(PopInFlightReturned, "a pop is returned while its request is still in flight")            \
+  X(LiveOwnerPopsReturned, "the leader returns the pops of an owner that it hears")           \
+  X(OrphanedPopKept, "a restarted node does not return the pops of its last run")             \
   /* storage and snapshots */                                                                 \
   X(AppliedOutsideCheckpoint, "the applied index is stored separately from the data")         \
   X(CheckpointUnhashed, "a checkpoint is taken before deferred hash updates are flushed")     \

@@ -14,7 +14,6 @@ void ClientRegistry::add(ClientState& client, const CommandPipeline& pipeline) {
 void ClientRegistry::remove(std::uint64_t connection) {
   clients_.erase(connection);
   pipelines_.erase(connection);
-  with_unconfirmed_pops_.erase(connection);
 }
 
 std::string ClientRegistry::describe(std::uint64_t connection) const {

@@ -7,7 +7,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -50,8 +49,6 @@ class ClientRegistry {
 
   // The memory used by the requests and replies of all clients.
   [[nodiscard]] const MemoryShare::Total& memory() const { return memory_; }
-  // See blocking/unconfirmed_pops.hpp.
-  [[nodiscard]] std::set<std::uint64_t>& with_unconfirmed_pops() { return with_unconfirmed_pops_; }
 
  private:
   ClientIds ids_;
@@ -60,7 +57,6 @@ class ClientRegistry {
   std::vector<std::uint64_t> killed_;
   std::optional<ClientPause> pause_;
   MemoryShare::Total memory_ = std::make_shared<std::size_t>(0);
-  std::set<std::uint64_t> with_unconfirmed_pops_;
 };
 
 }  // namespace kvcluster::frontend

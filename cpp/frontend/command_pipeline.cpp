@@ -72,8 +72,7 @@ CommandPipeline::CommandPipeline(std::uint64_t id, std::string address, Parts& p
                                  wire::OutputBuffer& output)
     : parts_(parts),
       parser_(limits_before_auth(parts.view.options().client_limits)),
-      queue_(output),
-      pops_(parts.view, parts.registry, id, queue_) {
+      queue_(output) {
   KV_CHECK(id < (std::uint64_t{1} << (64 - kReplyNumberBits)), "connection id must be below 2^40");
   KV_CHECK(parts.view.options().client_limits.max_pipeline_depth < kReplyNumberMask,
            "pipeline depth must fit in the reply number of a request id");
@@ -98,7 +97,7 @@ std::size_t CommandPipeline::feed(BytesView input) {
       queue_.empty() && queue_.output_bytes() == 0) {
     replies_.begin_burst();
   }
-  if (!has_input_left_ && !input.empty()) pops_.on_input();
+  if (!has_input_left_ && !input.empty()) parts_.pops.on_input(client_.id, queue_.written_bytes());
   if (input.size() + client_.transaction.request_bytes() >= kv::kLongWorkBytes) {
     parts_.view.progress().announce_busy();
   }
@@ -244,8 +243,6 @@ void CommandPipeline::deliver(replica::Completion&& completion) {
   if (completion.outcome == replica::Completion::Outcome::kReplied) {
     index = completion.index;
     client_.last_write = std::max(client_.last_write, index);
-    const bool is_probe = waiting.kind == ReplyKind::kBlocking && !blocker_.is_writing();
-    if (waiting.returns_pop && !is_probe) pops_.add(completion);
     // Invalidations are sent after this reply, so the write is recorded in time for NOLOOP.
     TrackedKeys* const tracked =
         client_.tracking_enabled ? parts_.listeners.watches.tracked(client_.id) : nullptr;
@@ -256,10 +253,16 @@ void CommandPipeline::deliver(replica::Completion&& completion) {
     ++parts_.stats.counters.uncertain;
     if (!client_.understands_kv_errors) {
       queue_.discard_from(id, kReplyNumberMask);
-      hang_up();
+      stop();
     }
   }
   kv::Reply reply = replies_.resolve(std::move(completion), waiting);
+  if (waiting.is_pop && (waiting.kind != ReplyKind::kBlocking || blocker_.is_writing())) {
+    const bool is_empty = reply.is_error() || std::holds_alternative<kv::Nil>(reply.value);
+    const Index popped_at = is_empty ? Index{} : index;
+    queue_.pending_at(queue_.full_number(id, kReplyNumberMask))->popped_at = popped_at;
+    parts_.pops.on_completed(id, popped_at);
+  }
   if (waiting.kind == ReplyKind::kBlocking) return blocker_.complete(reply, index);
   if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, std::move(reply));
   replies_.deliver(id, waiting, reply);
@@ -319,11 +322,6 @@ void CommandPipeline::enforce_permissions() {
 void CommandPipeline::stop() {
   client_.closing = true;
   blocker_.unblock(kv::Reply::nil());
-}
-
-void CommandPipeline::hang_up() {
-  pops_.on_hang_up();
-  stop();
 }
 
 std::size_t CommandPipeline::output_limit() const {

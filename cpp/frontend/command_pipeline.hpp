@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "frontend/blocking/blocker.hpp"
-#include "frontend/blocking/unconfirmed_pops.hpp"
 #include "frontend/catch_up.hpp"
 #include "frontend/commands/local_commands.hpp"
 #include "frontend/watch/watcher.hpp"
@@ -38,8 +37,6 @@ class CommandPipeline {
   void on_users_changed();
   // Stops accepting commands and ends any wait. Pending replies are still sent.
   void stop();
-  // Like stop(), but for a client that may have disconnected.
-  void hang_up();
 
   // Whether input must wait for a completion, a key or resume_input().
   [[nodiscard]] bool blocked() const {
@@ -56,7 +53,6 @@ class CommandPipeline {
   [[nodiscard]] const ReplyQueue& queue() const { return queue_; }
   [[nodiscard]] Replies& replies() { return replies_; }
   [[nodiscard]] Blocker& blocker() { return blocker_; }
-  [[nodiscard]] UnconfirmedPops& pops() { return pops_; }
   [[nodiscard]] Watcher& watcher() { return watcher_; }
 
  private:
@@ -92,13 +88,12 @@ class CommandPipeline {
   // Each component depends only on those declared before it.
   ReplyQueue queue_;
   CommandRecorder recorder_{parts_.view, parts_.stats, parts_.listeners, client_, queue_};
-  Replies replies_{parts_.view, parts_.batch, parts_.stats, parts_.registry.memory(),
+  Replies replies_{parts_.view, parts_.batch, parts_.stats, parts_.pops, parts_.registry.memory(),
                    client_,     queue_,       recorder_};
   CatchUp catch_up_{parts_.view, replies_};
   Blocker blocker_{parts_.view, parts_.key_waits, parts_.stats, client_, replies_};
   Watcher watcher_{parts_.view, parts_.listeners.watches, parts_.registry, client_, queue_,
                    blocker_};
-  UnconfirmedPops pops_;
 };
 
 }  // namespace kvcluster::frontend

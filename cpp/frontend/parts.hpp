@@ -11,6 +11,7 @@
 #include "frontend/acl/access_control.hpp"
 #include "frontend/acl/access_log.hpp"
 #include "frontend/blocking/key_waits.hpp"
+#include "frontend/blocking/pop_ledger.hpp"
 #include "frontend/client_registry.hpp"
 #include "frontend/listeners.hpp"
 #include "frontend/presence/presence.hpp"
@@ -32,6 +33,7 @@ struct Parts {
   AccessControl access{view.options()};
   AccessLog access_log{view, registry, stats.counters};
   KeyWaits key_waits;
+  PopLedger pops{view, batch};
   Listeners listeners;
   Presence presence{view, listeners.subscriptions.counts(), registry};
 };

@@ -34,7 +34,7 @@ namespace kvcluster::frontend {
       client.tracking_enabled ? listeners.watches.tracked(client.id) : nullptr;
   return {.user = client.permissions == nullptr ? BytesView() : BytesView(client.user),
           .database = client.transaction.selected().value_or(client.database),
-          .returns_pops = view.options().return_pops,
+          .node = view.options().id,
           .logged_user = client.user == kv::kDefaultUser ? BytesView() : BytesView(client.user),
           .is_monitored = !listeners.monitors.connections.empty(),
           .tracks_reads = tracked != nullptr && tracked->tracks_next_read()};

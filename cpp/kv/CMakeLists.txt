@@ -57,7 +57,7 @@ kv_layer(kv
     commands/parse_command.cpp
     commands/queue/blocking.cpp
     commands/queue/list_end_commands.cpp
-    commands/queue/unconfirmed_pops.cpp
+    commands/queue/redelivery.cpp
     commands/queue/publish_commands.cpp
     commands/scripting/effects_command.cpp
     commands/scripting/function_commands.cpp
@@ -126,7 +126,7 @@ kv_layer(kv
     state/scan_marks.cpp
     state/session_table.cpp
     state/state_hash.cpp
-    state/timers.cpp
+    state/pending_pops.cpp
     stream/group.cpp
     stream/stream.cpp
     table/map_table.cpp

@@ -36,7 +36,7 @@ Units:
   Durations accept us, ms, s, m, h and d, as in --election-timeout-ms 1s-2s.
 
 Environment:
-  Each flag has a variable, such as KVSTORE_MEMORY_BYTES=4GiB or KVSTORE_RETURN_POPS=true.
+  Each flag has a variable, such as KVSTORE_MEMORY_BYTES=4GiB or KVSTORE_LEASE_READS=true.
   Flags override the environment, and the environment overrides the configuration file.
 
 Exit codes:

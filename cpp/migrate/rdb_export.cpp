@@ -6,7 +6,9 @@
 
 #include "base/integer.hpp"
 #include "kv/collection/hash.hpp"
+#include "kv/commands/queue/redelivery.hpp"
 #include "kv/commands/scripting/stored_libraries.hpp"
+#include "kv/machine/dry_run.hpp"
 #include "kv/rdb/crc64.hpp"
 #include "kv/rdb/format.hpp"
 #include "kv/rdb/writer.hpp"
@@ -14,18 +16,20 @@
 namespace kvcluster::migrate {
 namespace {
 
-kv::rdb::KeyspaceView view_at(const kv::StateMachine& state, WallMillis wall_ms) {
+kv::rdb::KeyspaceView view_at(const kv::StateMachine& state, const kv::Keyspace& keyspace,
+                              WallMillis wall_ms) {
   const std::int64_t now =
       std::max(saturated_add(static_cast<std::int64_t>(wall_ms), -state.wall_offset()),
                static_cast<std::int64_t>(state.cluster_time()));
-  return {state.keyspace(), static_cast<WallMillis>(now), state.wall_offset()};
+  return {keyspace, static_cast<WallMillis>(now), state.wall_offset()};
 }
 
 class Exporter final : private kv::rdb::Output {
  public:
-  Exporter(const kv::StateMachine& state, const ExportOptions& options, ExportSink sink)
+  Exporter(const kv::StateMachine& state, const kv::Keyspace& keyspace,
+           const ExportOptions& options, ExportSink sink)
       : state_(state),
-        view_(view_at(state, options.wall_ms)),
+        view_(view_at(state, keyspace, options.wall_ms)),
         new_listpacks_(options.new_listpacks),
         sink_(sink) {}
 
@@ -122,10 +126,6 @@ class Exporter final : private kv::rdb::Output {
     for (const auto& [name, user] : *state_.users()) {
       if (name != kv::kDefaultUser || user != kv::default_user()) ++summary_.users;
     }
-    view_.keyspace.records().table().scan(kv::Space::kTimer, {}, [this](BytesView, BytesView) {
-      ++summary_.unconfirmed_pops;
-      return true;
-    });
   }
 
   const kv::StateMachine& state_;
@@ -142,7 +142,15 @@ class Exporter final : private kv::rdb::Output {
 
 Result<ExportSummary> export_rdb(const kv::StateMachine& state, const ExportOptions& options,
                                  ExportSink sink) {
-  return Exporter(state, options, sink).run();
+  // An RDB file cannot hold pending pops, so their elements are returned to their keys.
+  kv::DryRun returned = state.dry_run();
+  const kv::PendingPops& pending = returned.keyspace().pending_pops();
+  while (!pending.counts().empty() && !state.keyspace().records().table().is_corrupt()) {
+    Bytes request;
+    kv::encode_return(pending, pending.counts().begin()->first, request);
+    returned.run_direct({.time = state.cluster_time(), .request = request});
+  }
+  return Exporter(state, returned.keyspace(), options, sink).run();
 }
 
 }  // namespace kvcluster::migrate

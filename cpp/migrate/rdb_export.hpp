@@ -38,7 +38,6 @@ struct ExportSummary {
   std::uint64_t hashes = 0;        // that have such fields
   std::vector<std::pair<kv::Database, Slice>> first_hashes;
   std::uint64_t users = 0;  // other than an unmodified default user
-  std::uint64_t unconfirmed_pops = 0;
 };
 
 // Receives the next chunk of at most 1 MiB. It may throw.

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <asio/buffer.hpp>
 #include <asio/error.hpp>
 #include <asio/post.hpp>
@@ -92,7 +93,7 @@ void ClientConnection::read() {
         self->reading_ = false;
         if (self->closed_) return;
         if (error == asio::error::eof) return self->on_end_of_input();
-        if (error) return self->fail(fmt::format("reading failed: {}", error.message()));
+        if (error) return self->fail_with("reading", error);
         self->on_read(size);
       });
 }
@@ -110,7 +111,9 @@ void ClientConnection::on_end_of_input() {
   if (eof_deferred_) return;
   eof_received_ = true;
   if (!lingering_ && (closing_ || handler_->on_end_of_input(*this))) return;
-  fail("closed by the client");
+  if (output_bytes() > 0) return fail("closed by the client");
+  closing_ = lingering_ = true;
+  close_when_acknowledged(options_.close_timeout);
 }
 
 void ClientConnection::deliver() {
@@ -136,7 +139,7 @@ void ClientConnection::flush() {
       flush_when_writable();
       break;
     }
-    if (error) return fail(fmt::format("writing failed: {}", error.message()));
+    if (error) return fail_with("writing", error);
     output_.consume(written);
     loop().client_traffic.out.add(written);
     active_ = true;
@@ -149,12 +152,12 @@ void ClientConnection::flush() {
 
 void ClientConnection::flush_when_writable() {
   write_pending_ = true;
-  stream_.socket().async_wait(
-      Stream::Socket::wait_write, [self = shared_from_this()](const std::error_code& error) {
-        self->write_pending_ = false;
-        if (error) return self->fail(fmt::format("writing failed: {}", error.message()));
-        self->flush();
-      });
+  stream_.socket().async_wait(Stream::Socket::wait_write,
+                              [self = shared_from_this()](const std::error_code& error) {
+                                self->write_pending_ = false;
+                                if (error) return self->fail_with("writing", error);
+                                self->flush();
+                              });
 }
 
 void ClientConnection::close_after_flush() {
@@ -185,10 +188,36 @@ std::size_t ClientConnection::undelivered_bytes() const {
 void ClientConnection::linger() {
   if (lingering_) return;
   lingering_ = true;
-  if (eof_received_) return fail("closed after the last reply");
   stream_.shutdown_send();
+  if (eof_received_) return close_when_acknowledged(options_.close_timeout);
   input_.consume(input_.view().size());
   read();
+}
+
+// The end of the input does not tell whether the client still reads. A client that does will
+// acknowledge the output, and one that does not will reset the connection. Neither causes an event.
+void ClientConnection::close_when_acknowledged(Duration remaining) {
+  constexpr Duration kPollInterval = std::chrono::milliseconds(10);
+  const std::size_t undelivered = undelivered_bytes();
+  if (undelivered < std::exchange(last_undelivered_, undelivered))
+    remaining = options_.close_timeout;
+  if (undelivered == 0 || remaining <= Duration::zero() || take_socket_error(stream_.socket()))
+    return fail("closed by the client");
+  timer_.expires_after(kPollInterval);
+  timer_.async_wait(
+      [self = shared_from_this(), left = remaining - kPollInterval](const std::error_code& error) {
+        if (!error && !self->closed_) self->close_when_acknowledged(left);
+      });
+}
+
+// The kernel's queues also hold TLS framing and the FIN, which only makes the result lower.
+wire::OutputProgress ClientConnection::output_progress() const {
+  if (closed_) return final_progress_;
+  const auto before = [written = output_.consumed()](std::uint64_t queued) {
+    return written - std::min(written, queued);
+  };
+  return {before(untransmitted_bytes(stream_.socket())),
+          before(unacknowledged_bytes(stream_.socket()))};
 }
 
 void ClientConnection::set_idle_timeout(Duration timeout) {
@@ -212,13 +241,23 @@ void ClientConnection::arm_idle_timer() {
 
 void ClientConnection::close() {
   if (closed_) return;
+  final_progress_ = output_progress();
   closed_ = true;
   timer_.cancel();
   stream_.close();
-  output_discarded_ = output_bytes() > 0;
   output_.clear();
   memory_.set(0);
   slot_ = ConnectionSlot();
+}
+
+void ClientConnection::fail_with(const char* action, const std::error_code& error) {
+  if (closed_) return;
+  const auto self = shared_from_this();
+  close();
+  // Linux reports a reset that follows the client's FIN as EPIPE.
+  if (error == asio::error::connection_reset)
+    final_progress_.acknowledged = final_progress_.transmitted;
+  handler_->on_closed(*this, fmt::format("{} failed: {}", action, error.message()));
 }
 
 // May destroy this object, so callers must return immediately.

@@ -83,8 +83,10 @@ class ClientConnection final : public Flushable,
   [[nodiscard]] wire::OutputBuffer& output_buffer() { return output_; }
   // Returns the number of bytes not yet written to the socket.
   [[nodiscard]] std::size_t output_bytes() const { return output_.size(); }
-  // Returns true if all output was written to the socket. Closing discards unwritten output.
-  [[nodiscard]] bool is_flushed() const { return output_bytes() == 0 && !output_discarded_; }
+  // Asks the kernel how far the output has come. Once the connection is closed, returns the last
+  // result. A client that resets its connection omits its last acknowledgement, so everything that
+  // was transmitted then counts as acknowledged.
+  [[nodiscard]] wire::OutputProgress output_progress() const;
 
   // Returns the memory usage that is charged to ClientOptions::memory_total. Shared output counts
   // in full here, but only once in the total.
@@ -127,6 +129,8 @@ class ClientConnection final : public Flushable,
   void deliver();
   void flush_when_writable();
   void linger();
+  void close_when_acknowledged(Duration remaining);
+  void fail_with(const char* action, const std::error_code& error);
   void arm_idle_timer();
   void arm_close_timer();
   void fail(const std::string& reason);
@@ -153,7 +157,7 @@ class ClientConnection final : public Flushable,
   bool closing_ = false;    // input is discarded; closes once all output is written
   bool lingering_ = false;  // all output is written; waiting for the client to close
   bool closed_ = false;
-  bool output_discarded_ = false;
+  wire::OutputProgress final_progress_;
 };
 
 }  // namespace kvcluster::net

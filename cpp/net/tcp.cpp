@@ -149,11 +149,33 @@ Status listen_on(tcp::acceptor& acceptor, const Endpoint& address, int backlog) 
   return {};
 }
 
-std::size_t unacknowledged_bytes(const tcp::socket& socket) {
+namespace {
+
+int descriptor_of(const tcp::socket& socket) {
+  return const_cast<tcp::socket&>(socket).native_handle();
+}
+
+std::size_t queued_bytes(const tcp::socket& socket, unsigned long request) {
   int bytes = 0;
-  const int descriptor = const_cast<tcp::socket&>(socket).native_handle();
-  return ::ioctl(descriptor, SIOCOUTQ, &bytes) == 0 && bytes > 0 ? static_cast<std::size_t>(bytes)
-                                                                 : 0;
+  const bool is_known = ::ioctl(descriptor_of(socket), request, &bytes) == 0 && bytes > 0;
+  return is_known ? static_cast<std::size_t>(bytes) : 0;
+}
+
+}  // namespace
+
+std::size_t unacknowledged_bytes(const tcp::socket& socket) {
+  return queued_bytes(socket, SIOCOUTQ);
+}
+
+std::size_t untransmitted_bytes(const tcp::socket& socket) {
+  return queued_bytes(socket, SIOCOUTQNSD);
+}
+
+bool take_socket_error(const tcp::socket& socket) {
+  int error = 0;
+  ::socklen_t size = sizeof(error);
+  return ::getsockopt(descriptor_of(socket), SOL_SOCKET, SO_ERROR, &error, &size) != 0 ||
+         error != 0;
 }
 
 std::string remote_address(const tcp::socket& socket) {

@@ -1,5 +1,5 @@
 // Decides when the leader proposes purge entries. Each frees a fixed amount of garbage and expired
-// keys, and fires due timers.
+// keys.
 //
 // Purges take a third of the leader's time while there is a backlog. They are pipelined, so their
 // rate does not depend on the commit latency.
@@ -26,10 +26,6 @@ class PurgeSchedule {
   // `cost` is how long the purge took. `has_backlog` is true if overdue work remains.
   void on_applied(Duration cost, bool has_backlog);
   void on_elected() { in_flight_ = 0; }
-  // Pauses purges after a long stall of any member. With --return-pops, a purge requeues popped
-  // elements whose delivery was not confirmed in time. The pause lets confirmations that the stall
-  // delayed arrive first.
-  void on_stall(Instant now, Duration stall);
 
  private:
   static constexpr int kIntervalPerCost = 3;
@@ -40,7 +36,6 @@ class PurgeSchedule {
   std::size_t window_ = 1;  // limit of in_flight_
   Duration interval_ = kMinInterval;
   Instant last_proposed_{};
-  Instant held_until_ = Instant::min();
 };
 
 }  // namespace kvcluster::replica

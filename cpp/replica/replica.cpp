@@ -11,6 +11,7 @@
 #include "base/check.hpp"
 #include "base/random.hpp"
 #include "kv/codec/command_entry.hpp"
+#include "replica/abandoned_pops.hpp"
 #include "replica/applier.hpp"
 #include "replica/apply_lag.hpp"
 #include "replica/proposer.hpp"
@@ -119,9 +120,11 @@ struct Replica::Impl {
     }
     const bool can_evaluate = proposer.can_evaluate();
     if (can_evaluate) propose(proposer.evaluate_batch());
-    // A purge entry must not be appended while requests wait for the log to be fully applied
-    // (barrier.hpp). It can be appended directly after a batch of those requests.
-    if (can_evaluate || proposer.barrier().empty()) append(timekeeper.due_purges());
+    // The leader appends no entry of its own while requests wait for the log to be fully applied
+    // (barrier.hpp). It can append one directly after a batch of those requests.
+    if (!can_evaluate && !proposer.barrier().empty()) return;
+    append(timekeeper.due_purges());
+    append(abandoned_pops.due_returns());
   }
 
   PendingReads::Evaluated read(BytesView request) {
@@ -206,6 +209,7 @@ struct Replica::Impl {
   StateHashCheck hash_check{options.raft.self};
   ApplyLag lag;
   Timekeeper timekeeper{context};
+  AbandonedPops abandoned_pops{context, timekeeper};
   FollowerReads follower_reads;
   Router router;
   Proposer proposer{context, timekeeper, scripts};
@@ -326,7 +330,6 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     const Duration elapsed = std::chrono::milliseconds(busy->elapsed_ms);
     self.step(raft::PeerBusy{from, elapsed});
     self.timeouts.restart(now);
-    self.timekeeper.purges().on_stall(now, elapsed);
   }
   return {};  // the other messages are not for the replica
 }
@@ -373,7 +376,6 @@ std::vector<NodeId> Replica::peers_awaiting_heartbeats() const {
 void Replica::resumed(Instant now, Duration stall) {
   impl_->at(now).step(raft::Resumed{stall});
   if (impl_->core.leader() != kNoNode) impl_->timeouts.restart(now);
-  impl_->timekeeper.purges().on_stall(now, stall);
 }
 
 void Replica::set_limits(const kv::Limits& limits) { impl_->options.limits = limits; }

@@ -28,10 +28,12 @@ Leadership Router::leader() const {
           context_.core.term()};
 }
 
-// In every mode, a follower serves the read with which it catches up. That read returns no data.
+// In every mode, a follower handles its own requests: the read with which it catches up, and the
+// write that settles its pops.
 bool Router::is_for_leader_only(const Request& request) const {
-  return !context_.options.forward_to_leader &&
-         kv::peek_operation(request.encoded.view()) != kv::Operation::kAppliedIndex;
+  if (context_.options.forward_to_leader || request.is_fence()) return false;
+  const auto operation = kv::peek_operation(request.encoded.view());
+  return operation != kv::Operation::kAppliedIndex && operation != kv::Operation::kSettlePops;
 }
 
 std::vector<Request> Router::route() {

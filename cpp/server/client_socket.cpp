@@ -24,7 +24,9 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   [[nodiscard]] std::string source() const override { return net::source_address(remote()); }
   [[nodiscard]] wire::OutputBuffer& output() override { return connection_->output_buffer(); }
   void schedule_flush() override { std::ignore = connection_->output(); }
-  [[nodiscard]] bool is_flushed() const override { return connection_->is_flushed(); }
+  [[nodiscard]] wire::OutputProgress output_progress() const override {
+    return connection_->output_progress();
+  }
   void close_after_flush() override { connection_->close_after_flush(); }
   void set_flow(frontend::Flow flow) override {
     switch (flow) {

@@ -112,7 +112,6 @@ struct NodeOptions {
   Duration heartbeat_interval = std::chrono::milliseconds(50);
   std::uint32_t priority = 0;
   bool primary = false;
-  bool return_pops = false;
   bool lease_reads = false;  // see raft::Config::lease_reads for the trade-offs
   std::uint64_t seed = 0;
   // Highest feature level (version of the replicated commands and formats) to announce. 0 means the

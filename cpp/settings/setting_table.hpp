@@ -246,10 +246,6 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"primary", "",
       "Prefer this node as the first leader when the whole cluster starts. Unlike --priority, this "
       "does not reclaim leadership after a failover"}},
-    {&NodeOptions::return_pops,
-     {"return-pops", "",
-      "Requeue a popped list or sorted set element unless its delivery is recorded within 5 "
-      "seconds. Recommended for job queues. A job may then run twice"}},
     {&NodeOptions::lease_reads,
      {"lease-reads", "",
       "Let the leader serve reads under a lease, without contacting a quorum. Set on all nodes or "

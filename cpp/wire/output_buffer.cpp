@@ -78,6 +78,7 @@ BytesView OutputBuffer::front(Scratch& scratch) const {
 
 void OutputBuffer::consume(std::size_t count) {
   KV_CHECK(count <= size(), "consumed more bytes than are queued");
+  consumed_ += count;
   front_sent_ += count;
   while (!ranges_.empty() && front_sent_ >= ranges_.front().size()) {
     front_sent_ -= ranges_.front().size();

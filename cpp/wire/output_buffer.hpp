@@ -6,6 +6,7 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <memory>
 #include <utility>
@@ -41,6 +42,12 @@ class SharedOutput {
   std::size_t size_ = 0;
 };
 
+// How many bytes of a connection's output have reached each stage. Both are lower bounds.
+struct OutputProgress {
+  std::uint64_t transmitted = 0;
+  std::uint64_t acknowledged = 0;  // by the TCP of the other end
+};
+
 class OutputBuffer {
  public:
   using Scratch = std::array<char, 16U << 10U>;  // one TLS record
@@ -60,6 +67,8 @@ class OutputBuffer {
   void clear() { consume(size()); }
 
   [[nodiscard]] std::size_t size() const { return range_bytes_ - front_sent_ + tail_.size(); }
+  // The total of all bytes that were passed to consume().
+  [[nodiscard]] std::uint64_t consumed() const { return consumed_; }
   // The memory outside of blocks, which the owner must charge.
   [[nodiscard]] std::size_t private_bytes() const;
   // The bytes that this buffer keeps alive in blocks, which are already charged.
@@ -71,6 +80,7 @@ class OutputBuffer {
 
   MemoryShare::Total total_;
   std::deque<SharedOutput> ranges_;  // Invariant: no range is empty
+  std::uint64_t consumed_ = 0;
   std::size_t range_bytes_ = 0;
   std::size_t front_sent_ = 0;  // bytes of the first range
   Bytes tail_;

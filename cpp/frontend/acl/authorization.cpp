@@ -64,6 +64,26 @@ std::string deny(const CommandCall& call, const kv::AccessDenial& denial, bool i
   return (is_exec ? "EXECABORT Transaction discarded because of: " : "") + denial_message(denial);
 }
 
+using AccessResult = Result<std::optional<kv::AccessDenial>>;
+
+// Errors: kLimitExceeded, with the text of the error reply.
+AccessResult check_access(const CommandCall& call, const kv::Command& command,
+                          bool in_transaction) {
+  std::optional<kv::AccessDenial> denial;
+  if (call.client.permissions == nullptr) return denial;
+  KV_TRY(run_limited(call.view, [&](kv::Meter& meter) {
+    denial =
+        check_command_access(*call.client.permissions, command, call.args, meter, !in_transaction);
+  }));
+  return denial;
+}
+
+std::optional<std::string> error_for(const CommandCall& call, const AccessResult& result,
+                                     bool in_transaction, AccessLog& access_log) {
+  if (!result) return result.error().context;
+  return *result ? std::optional(deny(call, **result, in_transaction, access_log)) : std::nullopt;
+}
+
 }  // namespace
 
 void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user) {
@@ -82,26 +102,22 @@ void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQu
 
 std::optional<std::string> permission_error(const CommandCall& call, const kv::Command& command,
                                             bool in_transaction, AccessLog& access_log) {
-  if (call.client.permissions == nullptr) return std::nullopt;
-  std::optional<kv::AccessDenial> denial;
-  const Status status = run_limited(call.view, [&](kv::Meter& meter) {
-    denial =
-        check_command_access(*call.client.permissions, command, call.args, meter, !in_transaction);
-  });
-  if (!status) return status.error().context;
-  return denial ? std::optional(deny(call, *denial, in_transaction, access_log)) : std::nullopt;
+  return error_for(call, check_access(call, command, in_transaction), in_transaction, access_log);
 }
 
 bool authorize(const CommandCall& call, const kv::Command& command, AccessControl& access,
                AccessLog& access_log) {
   if (!command.accepts_arity(call.args.size())) return true;
   Transaction& transaction = call.client.transaction;
-  const auto error = permission_error(call, command, transaction.active(), access_log);
-  if (!error) {
+  const AccessResult result = check_access(call, command, transaction.active());
+  if (result && !*result) {
     return !command.has(kv::Command::kNodeLocal) || transaction.active() ||
            !needs_current_users(command, call.args) || await_current_users(call, access);
   }
-  call.replies.send_error(*error);
+  // A follower may not have applied a grant that the leader has already acknowledged.
+  const bool is_follower = !call.view.is_leader() && call.view.leader() != kNoNode;
+  if (result && is_follower && call.catch_up.start()) return false;
+  call.replies.send_error(*error_for(call, result, transaction.active(), access_log));
   if (!transaction.active()) return false;
   // A rejected command makes the open transaction fail at EXEC. A rejected EXEC discards it.
   transaction.mark_failed();

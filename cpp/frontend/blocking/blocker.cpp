@@ -79,7 +79,7 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
                                                       .hash_slot = redirect_slot(view_, info.key),
                                                       .is_write = info.is_write,
-                                                      .returns_pop = info.returns_pop,
+                                                      .is_pop = info.is_pop,
                                                       .expected_values = info.max_reply_values});
   blocked_ = std::move(command);
 }
@@ -108,6 +108,8 @@ Mode Blocker::encode_step(const BlockedCommand& command) {
 void Blocker::submit_step() {
   blocked_->submitted_at = view_.now();
   const Mode mode = encode_step(*blocked_);
+  if (is_writing() && replies_.queue().find(blocked_->id, kReplyNumberMask)->is_pop)
+    replies_.pops().on_submitted(blocked_->id);
   replies_.batch().commit(blocked_->id, client_.id, mode,
                           blocked_->is_local ? client_.min_index : Index{});
 }
@@ -192,6 +194,10 @@ bool Blocker::retry(bool may_take) {
   const kv::StateMachine* const state = view_.state();
   if (state == nullptr || state->applied() < blocked_->empty_at.value_or(Index{})) return false;
   if (blocked_->is_write && !may_take) return false;
+  if (blocked_->is_write && blocked_->empty_at && replies_.pops().is_stopping()) {
+    finish(kv::Reply::nil());  // the client repeats the command on another node
+    return false;
+  }
   const kv::Reply found = state->read(blocked_->local_read, view_.wall());
   if (!blocked_->is_write) {
     if (!is_nil(found)) finish(found);

@@ -9,9 +9,9 @@ namespace {
 // A stopping node disconnects its clients in up to 100 batches.
 constexpr std::size_t kDrainSteps = 100;
 constexpr std::size_t kMinDrainBatch = 5;
-// Time allowed for a pipeline to finish on shutdown. Clients resend an interrupted pipeline in
-// full.
-constexpr auto kPipelineGrace = std::chrono::seconds(1);
+// Time allowed on shutdown for pops to be confirmed and pipelines to finish. Clients resend an
+// interrupted pipeline in full.
+constexpr Duration kDrainGrace = PopLedger::kConfirmDelay * 3 / 2;
 
 Flow flow_of(ConnectedClient& client) {
   CommandPipeline& pipeline = client.pipeline;
@@ -65,7 +65,7 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
 // A half-closed connection still receives its pending replies.
 bool Clients::on_end_of_input(std::uint64_t id) {
   ConnectedClient& client = *find(id);
-  client.pipeline.hang_up();
+  client.pipeline.stop();
   if (client.pipeline.queue().empty() && client.pipeline.queue().output_bytes() == 0) return false;
   after_progress(client);
   return true;
@@ -107,7 +107,7 @@ void Clients::after_progress(ConnectedClient& client) {
 
 void Clients::close(ConnectedClient& client) {
   const std::uint64_t id = client.pipeline.client().id;
-  waiting_.collect_delivered_pops(client);
+  parts_.pops.on_closed(id, *client.socket);
   parts_.presence.connection_closed(id);
   if (client.pipeline.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
@@ -138,6 +138,10 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   resume_paused(now);
   subscribers_.close_listeners_if_isolated(now);
   waiting_.poll(now);
+  parts_.pops.poll(now, [this](std::uint64_t id) -> const Socket* {
+    const ConnectedClient* const client = find(id);
+    return client == nullptr ? nullptr : client->socket.get();
+  });
   if (now < parts_.presence.next_poll()) return {};
   close_killed();  // by a peer's query
   Presence::Output output = parts_.presence.poll(now);
@@ -148,7 +152,8 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
 
 Instant Clients::next_poll() const {
   if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
-  return std::min({next_handshake_check_, waiting_.next_poll(), parts_.presence.next_poll(),
+  return std::min({next_handshake_check_, waiting_.next_poll(), parts_.pops.next_poll(),
+                   parts_.presence.next_poll(),
                    paused_.empty() ? Instant::max() : paused_.begin()->first});
 }
 
@@ -187,8 +192,8 @@ void Clients::options_changed() {
 // --- node::Clients ---
 
 void Clients::complete(replica::Completion&& completion) {
+  if (connection_of(completion.id) == 0) return parts_.pops.on_settled(completion);
   ConnectedClient* const client = find(connection_of(completion.id));
-  waiting_.on_completion(completion);
   if (client == nullptr) return;
   client->socket->schedule_flush();
   client->pipeline.complete(std::move(completion));
@@ -206,13 +211,16 @@ void Clients::notify(const node::AppliedEvents& events) {
 bool Clients::stop_reading() {
   if (!drain_) {
     on_stop_accepting();
+    parts_.pops.stop();
     drain_ = {.remaining = {},
               .batch_size = std::max(kMinDrainBatch, clients_.size() / kDrainSteps),
-              .pipeline_deadline = view_.now() + kPipelineGrace};
+              .deadline = view_.now() + kDrainGrace};
     for (const auto& [id, client] : clients_) drain_->remaining.push_back(id);
   }
   std::vector<std::uint64_t>& remaining = drain_->remaining;
-  const bool in_grace = accepts_commands(view_.phase()) && view_.now() < drain_->pipeline_deadline;
+  const bool in_grace = accepts_commands(view_.phase()) && view_.now() < drain_->deadline;
+  // A worker that has just received a job may need any of its connections to record that job.
+  if (in_grace && parts_.pops.size() > 0) return true;
   std::vector<std::uint64_t> deferred;
   for (std::size_t count = std::min(drain_->batch_size, remaining.size()); count > 0; --count) {
     ConnectedClient* const client = find(remaining.back());
@@ -222,10 +230,7 @@ bool Clients::stop_reading() {
       deferred.push_back(client->pipeline.client().id);
       continue;
     }
-    // The client's next request will fail, so only the pops that it has acknowledged are confirmed.
-    waiting_.collect_delivered_pops(*client, Instant::min());
-    client->pipeline.pops().abandon();
-    client->pipeline.hang_up();
+    client->pipeline.stop();
     after_progress(*client);
   }
   remaining.insert(remaining.begin(), deferred.begin(), deferred.end());
@@ -233,12 +238,13 @@ bool Clients::stop_reading() {
 }
 
 std::size_t Clients::pending_replies() const {
-  std::size_t pending = waiting_.unconfirmed_pops();
+  std::size_t pending = parts_.pops.size();
   for (const auto& [id, client] : clients_) pending += client->pipeline.queue().size();
   return pending;
 }
 
 void Clients::close_all() {
+  parts_.pops.forget_settlement();
   for (const auto& [id, client] : clients_) client->socket->close_after_flush();
 }
 

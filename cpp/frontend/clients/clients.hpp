@@ -97,7 +97,7 @@ class Clients final : public node::Clients, ClientHost {
   struct Drain {
     std::vector<std::uint64_t> remaining;
     std::size_t batch_size = 0;
-    Instant pipeline_deadline;
+    Instant deadline;  // see kDrainGrace
   };
 
   // ClientHost

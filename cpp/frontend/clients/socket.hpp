@@ -35,8 +35,9 @@ class Socket {
   [[nodiscard]] virtual wire::OutputBuffer& output() = 0;
   // Sends the output at the end of this event loop iteration.
   virtual void schedule_flush() = 0;
-  // Returns true if all output was handed to the network.
-  [[nodiscard]] virtual bool is_flushed() const = 0;
+  // Makes system calls. After the client has reset the connection, all output that was transmitted
+  // counts as acknowledged.
+  [[nodiscard]] virtual wire::OutputProgress output_progress() const = 0;
   // Discards further input, sends the output and then calls Clients::on_closed().
   virtual void close_after_flush() = 0;
 

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "frontend/reply/client_errors.hpp"
-#include "kv/commands/queue/unconfirmed_pops.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -17,24 +16,6 @@ constexpr auto kPushDelay = std::chrono::milliseconds(1);
 constexpr auto kProgressInterval = std::chrono::seconds(1);
 // How often blocked commands check that the cluster is still available.
 constexpr auto kWaitCheckInterval = std::chrono::milliseconds(100);
-
-// Delivered pops are confirmed in batches, with one log entry per interval. If the node crashes
-// before it confirms a pop, the element is requeued.
-constexpr auto kConfirmInterval = std::chrono::milliseconds(10);
-// If the client sends nothing after a pop, the pop is confirmed only after this delay. It gives a
-// worker time to record the element through another connection, as Celery does.
-constexpr auto kPopGrace = std::chrono::seconds(1);
-// After an outage, that write can still fail, possibly on another node. For this long, only further
-// input confirms a pop. It is the default request timeout plus the 5 s after which a pop returns.
-constexpr auto kOutageWindow = std::chrono::seconds(10);
-
-// Most refusals are not outages. Workers must be able to drain a queue that is over its quota.
-bool failed_in_outage(const replica::Completion& completion) {
-  using enum replica::Completion::Outcome;
-  if (completion.outcome != kRefused) return completion.outcome != kReplied;
-  const auto* const error = std::get_if<kv::ErrorReply>(&completion.reply.value);
-  return error != nullptr && error->text.starts_with("TRYAGAIN reason=replaced");
-}
 
 }  // namespace
 
@@ -59,7 +40,6 @@ void WaitingClients::poll(Instant now) {
   }
   if (now < wait_deadline_) return;
   wait_deadline_ = Instant::max();
-  confirm_pops();
   check_waits();
   if (parts_.key_waits.empty()) leader_last_seen_ = Instant{};  // restarts with the next wait
   schedule_wait_check();
@@ -75,7 +55,6 @@ void WaitingClients::enforce_users() {
 }
 
 void WaitingClients::on_entries_applied() {
-  observe_leader();
   enforce_users();
   if (!parts_.listeners.watches.empty() && push_deadline_ == Instant::max())
     push_changes(/*notify_progress=*/false);
@@ -113,12 +92,9 @@ void WaitingClients::unblock() {
 }
 
 void WaitingClients::schedule_wait_check() {
-  const bool has_unconfirmed =
-      !parts_.registry.with_unconfirmed_pops().empty() || !delivered_pops_.empty();
-  if (parts_.key_waits.empty() && parts_.listeners.watches.empty() && !has_unconfirmed) return;
-  const Instant now = parts_.view.now();
-  const Instant due = std::min(parts_.key_waits.next_deadline(),
-                               now + (has_unconfirmed ? kConfirmInterval : kWaitCheckInterval));
+  if (parts_.key_waits.empty() && parts_.listeners.watches.empty()) return;
+  const Instant due =
+      std::min(parts_.key_waits.next_deadline(), parts_.view.now() + kWaitCheckInterval);
   wait_deadline_ = std::min(wait_deadline_, due);
 }
 
@@ -144,62 +120,6 @@ void WaitingClients::check_waits() {
       if (pipeline.blocker().needs_quorum()) pipeline.blocker().unblock(error);
     });
   }
-}
-
-void WaitingClients::collect_delivered_pops(ConnectedClient& client, Instant cutoff) {
-  if (client.pipeline.client().connected_at <= last_outage_ &&
-      parts_.view.now() < last_outage_ + kOutageWindow) {
-    cutoff = Instant::min();
-  }
-  if (client.socket->is_flushed()) client.pipeline.pops().take_delivered(cutoff, delivered_pops_);
-}
-
-// Requests that were in flight during a leader change fail only once the new leader is known.
-// Confirmations wait for that outcome.
-void WaitingClients::observe_leader() {
-  const NodeId leader = parts_.view.leader();
-  if (leader == kNoNode || leader != observed_leader_.value_or(leader)) {
-    last_outage_ = parts_.view.now();
-    confirm_not_before_ = last_outage_ + kPopGrace;
-  }
-  observed_leader_ = leader;
-}
-
-void WaitingClients::confirm_pops() {
-  observe_leader();
-  const ConnectionIds connections(parts_.registry.with_unconfirmed_pops().begin(),
-                                  parts_.registry.with_unconfirmed_pops().end());
-  const Instant cutoff = parts_.view.now() - kPopGrace;
-  for (const std::uint64_t id : connections) collect_delivered_pops(*host_.find(id), cutoff);
-  if (delivered_pops_.empty()) return;
-  if (parts_.view.now() < confirm_not_before_ && !is_stopping(parts_.view.phase())) return;
-  kv::encode_confirmation(delivered_pops_, parts_.batch.begin());
-  parts_.batch.commit(++next_confirmation_, 0, replica::RequestBatch::Mode::kWrite, Index{});
-  confirming_[next_confirmation_] = std::exchange(delivered_pops_, {});
-}
-
-void WaitingClients::abandon_pops() {
-  last_outage_ = parts_.view.now();
-  for (const std::uint64_t id : std::exchange(parts_.registry.with_unconfirmed_pops(), {})) {
-    host_.find(id)->pipeline.pops().abandon();
-  }
-  delivered_pops_.clear();
-  confirming_.clear();
-}
-
-void WaitingClients::on_completion(const replica::Completion& completion) {
-  using enum replica::Completion::Outcome;
-  if (connection_of(completion.id) != 0) {
-    if (failed_in_outage(completion)) abandon_pops();
-    return;
-  }
-  // Confirmations are idempotent, so they are retried if the outcome is unknown.
-  const auto pops = confirming_.extract(completion.id);
-  if (pops.empty() || completion.outcome == kReplied) return;
-  const bool forwards = parts_.view.options().follower_mode == settings::FollowerMode::kProxy;
-  if (!accepts_commands(parts_.view.phase()) || !(forwards || parts_.view.is_leader())) return;
-  delivered_pops_.insert(delivered_pops_.end(), pops.mapped().begin(), pops.mapped().end());
-  schedule_wait_check();
 }
 
 // --- watchers ---

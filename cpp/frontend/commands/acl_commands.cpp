@@ -149,6 +149,12 @@ HandlerResult acl_setuser(const CommandCall& call, AccessControl& access) {
   for (Bytes& rule : *rules) {
     Bytes hashed = hash_password_rule(rule);
     BytesView error = validate_command_names(hashed);
+    if (name == kv::kDefaultUser && !call.options.password.empty() &&
+        equals_ignoring_case(rule, "resetpass")) {
+      error =
+          "The password in --requirepass-file would stay valid. Change that file, remove other "
+          "passwords with <password, or turn the user off";
+    }
     if (error.empty()) error = kv::apply_rule(hashed, user).value_or(BytesView());
     if (!error.empty()) {
       return Reply::error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, error));

@@ -81,6 +81,7 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   waiting.is_linearizable = mode != Mode::kLocalRead;
   waiting.request_bytes += batch_.request_bytes();
   const std::uint64_t id = defer(waiting);
+  if (waiting.is_pop && waiting.is_write) pops_.on_submitted(id);
   // A later command may read the value that this one writes.
   expect_value(batch_.request_bytes());
   batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{});
@@ -130,6 +131,7 @@ kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& 
 
 // Every error passes through here before it is sent.
 void Replies::check_loading(Bytes& error, bool is_write) {
+  pops_.on_error(error);
   constexpr BytesView kLoading = "LOADING ";
   if (!error.starts_with(kLoading)) return;
   if (!may_resend_burst(is_write)) {
@@ -161,7 +163,8 @@ void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
     value_bytes_ = std::max({(out.size() - before) / waiting.expected_values,
                              value_bytes_ - value_bytes_ / kEstimateDecay, kMinValueBytes});
   }
-  queue_.flush_ready();
+  queue_.flush_ready(
+      [this](Index index, std::uint64_t end) { pops_.on_replied(client_.id, index, end); });
 }
 
 }  // namespace kvcluster::frontend

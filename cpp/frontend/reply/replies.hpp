@@ -27,12 +27,13 @@ class Replies {
   // The initial estimate for the size of a value in a reply.
   static constexpr std::size_t kDefaultValueBytes = std::size_t{1} << 20U;
 
-  Replies(NodeView& view, replica::RequestBatch& batch, Statistics& stats,
+  Replies(NodeView& view, replica::RequestBatch& batch, Statistics& stats, PopLedger& pops,
           const MemoryShare::Total& client_memory, const ClientState& client, ReplyQueue& queue,
           CommandRecorder& recorder)
       : view_(view),
         batch_(batch),
         stats_(stats),
+        pops_(pops),
         client_memory_(client_memory),
         client_(client),
         queue_(queue),
@@ -82,6 +83,7 @@ class Replies {
   [[nodiscard]] std::size_t request_bytes() const { return request_bytes_; }
   // The requests of all connections for the next turn of the node.
   [[nodiscard]] replica::RequestBatch& batch() const { return batch_; }
+  [[nodiscard]] PopLedger& pops() const { return pops_; }
   [[nodiscard]] ReplyQueue& queue() const { return queue_; }
   [[nodiscard]] CommandRecorder& recorder() const { return recorder_; }
 
@@ -104,6 +106,7 @@ class Replies {
   NodeView& view_;
   replica::RequestBatch& batch_;
   Statistics& stats_;
+  PopLedger& pops_;
   const MemoryShare::Total& client_memory_;
   const settings::NodeOptions& options_ = view_.options();
   const ClientState& client_;

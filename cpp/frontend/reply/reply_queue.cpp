@@ -85,11 +85,14 @@ Bytes& ReplyQueue::fill(std::uint64_t number, std::uint64_t mask) {
   return found.reply;
 }
 
-void ReplyQueue::flush_ready() {
+void ReplyQueue::flush_ready(absl::FunctionRef<void(Index, std::uint64_t)> on_pop) {
   account_open_slot();
   while (!empty() && slot_at(head_).ready) {
     Slot& first = slot_at(head_);
     if (head_ < discard_from_) out_.tail().append(first.reply);
+    const Index popped_at = std::exchange(first.waiting.popped_at, {});
+    if (popped_at != Index{} && head_ < discard_from_)
+      on_pop(popped_at, out_.consumed() + out_.size());
     if (first.message.size() > 0) {
       if (head_ < discard_from_) out_.append(first.message);
       referenced_bytes_ -= std::exchange(first.message, {}).size();

@@ -4,12 +4,15 @@
 // Thread-safety: not thread-safe.
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/ids.hpp"
 #include "base/time.hpp"
 #include "kv/database.hpp"
 #include "wire/output_buffer.hpp"
@@ -45,7 +48,7 @@ class ReplyQueue {
     kv::Database database = 0;  // of a saved command
     bool is_write = false;      // may change data, now or when it is unblocked
     bool is_linearizable = false;
-    bool returns_pop = false;   // the pop is undone unless its delivery is confirmed
+    bool is_pop = false;        // see PopLedger
     bool in_window = false;     // counted by ScriptWindow
     bool is_silent = false;     // CLIENT REPLY
     bool pauses_input = false;  // the next command depends on this reply
@@ -53,6 +56,7 @@ class ReplyQueue {
     std::size_t expected_values = 0;  // number of stored values that the reply may contain
     std::size_t request_bytes = 0;
     std::size_t bytes = 0;               // request plus estimated reply
+    Index popped_at{};                   // the log index of a pop that has returned elements
     CommandStatsEntry* stats = nullptr;  // nullptr for an internal request
     Instant started_at{};
   };
@@ -73,6 +77,7 @@ class ReplyQueue {
   }
 
   [[nodiscard]] std::size_t output_bytes() const { return out_.size(); }
+  [[nodiscard]] std::uint64_t written_bytes() const { return out_.consumed(); }
   // The part of held_bytes() that is shared with other connections.
   [[nodiscard]] std::size_t referenced_bytes() const { return referenced_bytes_; }
   // Excludes the output buffer and referenced_bytes().
@@ -114,7 +119,8 @@ class ReplyQueue {
   // Requires: find() succeeds for the same arguments.
   [[nodiscard]] Bytes& fill(std::uint64_t number, std::uint64_t mask);
   // Moves the completed replies at the front of the queue to the output.
-  void flush_ready();
+  // Calls `on_pop` with the `popped_at` of each, if set, and the offset of its end in the output.
+  void flush_ready(absl::FunctionRef<void(Index, std::uint64_t)> on_pop = [](auto, auto) {});
   // Discards the reply of this pending slot and all later replies.
   void discard_from(std::uint64_t number, std::uint64_t mask) {
     discard_from_ = std::min(discard_from_, full_number(number, mask));

@@ -24,13 +24,9 @@ bool is_visible(const kv::UserPermissions* permissions, BytesView key, kv::Meter
   return permissions == nullptr || permissions->can_see_key(key, meter);
 }
 
-// Returns false for side effects of applying a log entry: expired keys and fields, and requeued
-// pops.
+// Returns false for expired keys and fields, which are a side effect of applying a log entry.
 bool is_caused_by_request(const kv::Change& change) {
-  if (change.kind == kv::ChangeKind::kExpireFields) return false;
-  if (change.kind != kv::ChangeKind::kCollection) return change.kind != kv::ChangeKind::kExpire;
-  return change.value != kv::type_name(kv::RecordType::kList) &&
-         change.value != kv::type_name(kv::RecordType::kSortedSet);
+  return change.kind != kv::ChangeKind::kExpire && change.kind != kv::ChangeKind::kExpireFields;
 }
 
 struct ChangedKey {

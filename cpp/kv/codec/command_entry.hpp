@@ -3,8 +3,8 @@
 // The optional part identifies the node that forwarded the request. That node uses it to find its
 // write in the log if the leader does not reply.
 //
-// A purge entry contains only the time. It fires timers and has a larger garbage collection budget
-// than other entries.
+// A purge entry contains only the time. It has a larger garbage collection budget than
+// other entries.
 #pragma once
 
 #include <cstdint>

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/ids.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/database.hpp"
@@ -21,9 +22,9 @@ namespace kvcluster::kv {
 
 // The connection that sends a request.
 struct Caller {
-  BytesView user{};           // empty for an unrestricted user
-  Database database = 0;      // set by SELECT
-  bool returns_pops = false;  // --return-pops
+  BytesView user{};       // empty for an unrestricted user
+  Database database = 0;  // set by SELECT
+  NodeId node{};  // the client's node, which owns its pending pops; kNoNode disables redelivery
   BytesView logged_user{};    // see Request::user
   bool is_monitored = false;  // the node has a MONITOR client
   bool tracks_reads = false;  // CLIENT TRACKING applies to this command
@@ -41,8 +42,8 @@ struct RequestInfo {
   static constexpr std::size_t kUnboundedValues = SIZE_MAX;
   // The blocking timeout, where 0 means no timeout. Set only by encode_blocking_request().
   std::optional<std::int64_t> block_ms{};
-  // The pop is undone unless its delivery is confirmed (queue/unconfirmed_pops.hpp).
-  bool returns_pop = false;
+  // The pop is undone unless its delivery is confirmed (queue/redelivery.hpp).
+  bool is_pop = false;  // may create a pending pop
   bool publishes = false;
   bool is_scripting = false;  // may run or compile Lua
 };

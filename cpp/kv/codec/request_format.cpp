@@ -81,13 +81,15 @@ void encode(const Request& request, Bytes& out) {
     out.push_back(kUserTag);
     Encoder(out).bytes(request.user);
   }
-  const std::size_t numbers = find_operation(request.operation)->number_count;
-  std::size_t max_bytes = 3 + (numbers + 1) * kMaxVarintBytes;
+  const OperationSpec& operation = *find_operation(request.operation);
+  const std::size_t numbers = operation.number_count;
+  std::size_t max_bytes = 3 + (numbers + 2) * kMaxVarintBytes;
   for (const BytesView arg : request.args) max_bytes += kMaxVarintBytes + arg.size();
   append_at_most(out, max_bytes, [&](auto encoder) {
     if (request.database != 0) encoder.u8(kDatabaseTag | request.database);
     encoder.u8(static_cast<std::uint8_t>(request.operation));
     encoder.u8(request.flags);
+    if (operation.pop_type && request.has(flag::kHasOwner)) encoder.varint(request.owner.value());
     for (std::size_t i = 0; i < numbers; ++i) encoder.varint(zigzag(request.numbers[i]));
     encoder.varint(request.args.size());
     for (const BytesView arg : request.args) encoder.bytes(arg);
@@ -220,6 +222,8 @@ bool decode_into(BytesView encoded, Request& request) {
   const OperationSpec* operation = find_operation(request.operation);
   if (!in.ok() || operation == nullptr) return false;
   request.flags = in.u8();
+  if (operation->pop_type && request.has(flag::kHasOwner))
+    request.owner = NodeId(read_canonical_varint(in));
   for (std::size_t i = 0; i < operation->number_count; ++i) {
     request.numbers[i] = unzigzag(read_canonical_varint(in));
   }

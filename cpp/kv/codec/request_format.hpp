@@ -154,8 +154,8 @@ enum class Operation : std::uint8_t {
   kGroupClaim = 114,
   kGroupAutoClaim = 115,
 
-  kPublish = 116,      // args: channel, message; flag kSharded
-  kConfirmPops = 117,  // args: log indices, each a big-endian u64
+  kPublish = 116,     // args: channel, message; flag kSharded
+  kSettlePops = 117,  // numbers: the owner; args: the pops (queue/redelivery.cpp)
 
   kImportBegin = 118,  // number: ImportMode; args: expected position, new position
   kImportApply = 119,  // args: expected position, new position, encoded plain writes...
@@ -285,9 +285,8 @@ inline constexpr std::uint8_t kByLex = 0x20;
 inline constexpr std::uint8_t kNoUpperBound = 0x40;  // kByLex: the range has no upper bound
 inline constexpr std::uint8_t kRangeFlags =
     kByRank | kByLex | kNoUpperBound | kReverse | kWithValues;
-// List and sorted set pops: undo the pop unless its delivery is confirmed
-// (queue/unconfirmed_pops.hpp).
-inline constexpr std::uint8_t kRequeueUnconfirmed = 0x40;
+// List and sorted set pops: Request::owner follows the flags.
+inline constexpr std::uint8_t kHasOwner = 0x40;
 // kPublish
 inline constexpr std::uint8_t kSharded = 0x01;
 // kStoreScript
@@ -311,6 +310,7 @@ struct Request {
   absl::InlinedVector<BytesView, 4> args{};
   Database database = 0;
   BytesView user{};  // the sender, for crash reports and sessions; empty for the default user
+  NodeId owner{};    // the client's node, for a pop with flag::kHasOwner (queue/redelivery.hpp)
 
   [[nodiscard]] bool has(std::uint8_t bit) const { return (flags & bit) != 0; }
 };

@@ -28,7 +28,7 @@ constexpr const CommandFamily* kFamilies[] = {
     &kListCommands,
     &kListEndCommands,
     &kObjectCommands,
-    &kUnconfirmedPopCommands,
+    &kRedeliveryCommands,
     &kPublishCommands,
     &kScriptCommands,
     &kSetCommands,

@@ -60,7 +60,7 @@ extern const CommandFamily kLcsCommands;
 extern const CommandFamily kListCommands;
 extern const CommandFamily kListEndCommands;
 extern const CommandFamily kObjectCommands;
-extern const CommandFamily kUnconfirmedPopCommands;
+extern const CommandFamily kRedeliveryCommands;
 extern const CommandFamily kPublishCommands;
 extern const CommandFamily kScriptCommands;
 extern const CommandFamily kSetCommands;

@@ -37,9 +37,10 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
   if (!blocking) call.block_ms.reset();
   if (call.block_ms && !is_write(request.operation)) request.flags |= flag::kReadPositions;
   const OperationSpec& operation = *find_operation(request.operation);
-  const bool returns_pop = blocking && caller.returns_pops && operation.pop_type &&
-                           (operation.allowed_flags & flag::kRequeueUnconfirmed) != 0;
-  if (returns_pop) request.flags |= flag::kRequeueUnconfirmed;
+  const bool is_pop = blocking && caller.node != kNoNode && operation.pop_type &&
+                      (operation.allowed_flags & flag::kHasOwner) != 0;
+  if (is_pop) request.flags |= flag::kHasOwner;
+  request.owner = caller.node;
   request.user = caller.logged_user;
   const std::size_t original_size = out.size();
   encode(request, out);
@@ -48,7 +49,7 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
     return limit_exceeded(request_too_large(limits));
   }
   RequestInfo info = info_of(request);
-  info.returns_pop = returns_pop;
+  info.is_pop = is_pop;
   info.publishes = request.operation == Operation::kPublish;
   info.is_node_local = command.has(DataCommand::kNodeLocal);
   info.block_ms = call.block_ms;

@@ -154,7 +154,6 @@ void Executor::begin_entry(Index index, const CommandEntry& entry) {
   position_ = 0;
   in_session_ = false;
   time_ = std::max(time_, std::min(entry.time, kMaxTimeMs));
-  if (entry.is_purge()) fire_timers();
   write_cost_before_ = keyspace_.records().write_cost();
 }
 
@@ -163,17 +162,6 @@ void Executor::end_entry(const CommandEntry& entry) {
   const std::uint64_t written = keyspace_.records().write_cost() - write_cost_before_;
   keyspace_.reclaim(time_, (entry.is_purge() ? kPurgeBudget : kEntryBudget) + 2 * written,
                     MutableHash::purge);
-}
-
-// Only purge entries fire timers. After a stall the leader delays those entries, so that the
-// confirmations of delivered pops are applied first.
-void Executor::fire_timers() {
-  for (std::uint64_t cost = 0; cost < kPurgeBudget;) {
-    const auto request = keyspace_.timers().take_due(time_);
-    if (!request) return;
-    run_command(*request, nullptr);
-    cost += record_cost(request->size());
-  }
 }
 
 Reply Executor::dispatch(BytesView encoded, Bytes* logged) {

@@ -48,7 +48,6 @@ class Executor {
  private:
   void begin_entry(Index index, const CommandEntry& entry);
   void end_entry(const CommandEntry& entry);
-  void fire_timers();
   void check_size(BytesView logged) const;
 
   // In a dry run, these append the form of the request that will be logged to `logged`. Otherwise

@@ -20,6 +20,12 @@ Result<Bytes> validate_count(BytesView value) {
   return validate_integer(value);
 }
 
+Result<Bytes> validate_switch(BytesView value) {
+  if (equals_ignoring_case(value, "yes")) return "yes";
+  if (equals_ignoring_case(value, "no")) return "no";
+  return invalid_argument("argument must be 'yes' or 'no'");
+}
+
 Result<Bytes> validate_session_timeout(BytesView value) {
   constexpr std::int64_t kMin = 60;  // a session must outlive the retries of its client
   const std::int64_t seconds = parse_integer(value).value_or(0);
@@ -37,6 +43,7 @@ constexpr ClusterSetting kClusterSettings[] = {
     {"list-compress-depth", "0", validate_count},
     {"list-max-listpack-size", "-2", validate_integer, "list-max-ziplist-size"},
     {kNotifySetting, "", normalize_event_classes},
+    {kRedeliverSetting, "yes", validate_switch},
     {kSessionTimeoutSetting, "86400", validate_session_timeout},
     {"set-max-intset-entries", "512", validate_count},
     {"set-max-listpack-entries", "128", validate_count},

@@ -16,6 +16,8 @@ class Keyspace;
 
 // Idle time after which a KV.ONCE session is deleted, in seconds.
 inline constexpr BytesView kSessionTimeoutSetting = "session-timeout";
+// Whether a pop is undone unless its reply reaches the client (commands/queue/redelivery.hpp).
+inline constexpr BytesView kRedeliverSetting = "redeliver-pops";
 // Unix time of the last KV.BACKUP STORED, in seconds. It is only used for monitoring.
 inline constexpr BytesView kLastBackupSetting = "last-backup-time";
 

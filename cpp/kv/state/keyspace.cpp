@@ -37,7 +37,8 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
       expiry_(base.expiry_, table_),
       garbage_(base.garbage_, table_),
       sessions_(base.sessions_, records_, expiry_),
-      timers_(base.timers_, records_),
+      pending_pops_(base.pending_pops_, records_),
+      redelivers_pops_(base.redelivers_pops_),
       import_state_(base.import_state_, named_records_),
       deletions_(base.deletions_, records_),
       databases_(base.databases_),
@@ -99,6 +100,7 @@ void Keyspace::report_expired_fields(const Slot& slot, std::uint64_t count) {
 
 void Keyspace::reconfigure() {
   events_.configure(setting_text(*this, kNotifySetting));
+  redelivers_pops_ = setting_text(*this, kRedeliverSetting) == "yes";
   sessions_.set_timeout(1000 * setting_count(*this, kSessionTimeoutSetting));
 }
 
@@ -258,8 +260,7 @@ std::optional<WallMillis> Keyspace::expiry_deadline(WallMillis now, WallMillis c
   WallMillis expiry = expiry_.deadline(now);
   if (expiry <= cluster_time && cluster_time < import_state_.holds_expiry_until())
     expiry = cluster_time + kHeldExpiryIntervalMs;
-  const WallMillis deadline = std::min(expiry, timers_.deadline(now));
-  return deadline == kNoDeadline ? std::nullopt : std::optional(deadline);
+  return expiry == kNoDeadline ? std::nullopt : std::optional(expiry);
 }
 
 }  // namespace kvcluster::kv

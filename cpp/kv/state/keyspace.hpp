@@ -24,10 +24,10 @@
 #include "kv/state/import_state.hpp"
 #include "kv/state/named_records.hpp"
 #include "kv/state/pages.hpp"
+#include "kv/state/pending_pops.hpp"
 #include "kv/state/recent_deletions.hpp"
 #include "kv/state/scan_marks.hpp"
 #include "kv/state/session_table.hpp"
-#include "kv/state/timers.hpp"
 #include "kv/table/metered_table.hpp"
 
 namespace kvcluster::kv {
@@ -140,7 +140,9 @@ class Keyspace {
   [[nodiscard]] ChangeEvents& events() { return events_; }
   [[nodiscard]] Garbage& garbage() { return garbage_; }
   [[nodiscard]] SessionTable& sessions() { return sessions_; }
-  [[nodiscard]] Timers& timers() { return timers_; }
+  [[nodiscard]] PendingPops& pending_pops() { return pending_pops_; }
+  [[nodiscard]] const PendingPops& pending_pops() const { return pending_pops_; }
+  [[nodiscard]] bool redelivers_pops() const { return redelivers_pops_; }
   [[nodiscard]] Meter& meter() const { return table_.meter(); }
 
   // --- statistics ---
@@ -190,7 +192,8 @@ class Keyspace {
   ScanMarks marks_{table_};
   Pages pages_{records_};
   SessionTable sessions_{records_, expiry_};
-  Timers timers_{records_};
+  PendingPops pending_pops_{records_};
+  bool redelivers_pops_ = true;  // caches the setting
   NamedRecords named_records_{records_};
   ImportState import_state_{named_records_};
   RecentDeletions deletions_{records_};

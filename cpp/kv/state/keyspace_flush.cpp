@@ -58,14 +58,17 @@ void Keyspace::flush_keys(Database database) {
 
 void Keyspace::flush_all(std::uint64_t revision) {
   if (!is_small_keyspace(*this)) return flush_table(revision);
-  timers_.cancel_all();
+  pending_pops_.discard(std::nullopt);
   for (Database database = 0; database < kDatabases; ++database) flush_keys(database);
 }
 
 void Keyspace::flush(Database database, std::uint64_t revision) {
+  pending_pops_.discard(database);
   const std::uint64_t keys = databases_.keys[database];
-  if (database == 0 && keys == key_count() && !is_small_keyspace(*this) && timers_.empty()) {
-    // Database 0 holds every key and no timer would be lost, so the whole table can be cleared.
+  if (database == 0 && keys == key_count() && !is_small_keyspace(*this) &&
+      pending_pops_.counts().empty()) {
+    // Database 0 holds every key and no pending pop would be lost, so the whole table can be
+    // cleared.
     flush_table(revision);
   } else if (is_small_database(*this, database)) {
     flush_keys(database);
@@ -103,7 +106,10 @@ void Keyspace::flush_table(std::uint64_t revision) {
 }
 
 void Keyspace::swap_databases(Database first, Database second, std::uint64_t revision) {
-  if (first == second || databases_.keys[first] + databases_.keys[second] == 0) return;
+  if (first == second) return;
+  pending_pops_.discard(first);
+  pending_pops_.discard(second);
+  if (databases_.keys[first] + databases_.keys[second] == 0) return;
   std::swap(databases_.partitions[first], databases_.partitions[second]);
   std::swap(databases_.keys[first], databases_.keys[second]);
   std::swap(databases_.expiring[first], databases_.expiring[second]);
@@ -133,7 +139,7 @@ void Keyspace::restore(const KeyCounts& keys, const ExpiryCounts& expiring, std:
 void Keyspace::reload_components() {
   expiry_.reload();
   garbage_.reload();
-  timers_.reload();
+  pending_pops_.reload();
   databases_ = {};
   if (const auto stored = named_records_.get(Space::kDatabase, kDatabasesRecord))
     databases_.decode(*stored);

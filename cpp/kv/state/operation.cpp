@@ -17,7 +17,7 @@ Random seeded_random(std::initializer_list<std::uint64_t> parts) {
 bool writes_user_data(const OperationSpec& spec) {
   switch (spec.operation) {
     case Operation::kConfigure:
-    case Operation::kConfirmPops:
+    case Operation::kSettlePops:
     case Operation::kEffects:
     case Operation::kFlushScripts:
     case Operation::kStoreScript:

@@ -1,5 +1,5 @@
 kv_layer(sim
-  SOURCES requests.cpp clients.cpp clones.cpp cluster.cpp evaluated_calls.cpp fault.cpp inject.cpp
+  SOURCES requests.cpp check_names.cpp clients.cpp clones.cpp cluster.cpp evaluated_calls.cpp fault.cpp inject.cpp
           invariants.cpp liveness.cpp messages.cpp
           network.cpp network_dial.cpp host.cpp host_faults.cpp host_ports.cpp prediction.cpp profile.cpp
           raft_trace.cpp replay_line.cpp fill_disks.cpp shrink.cpp streams.cpp typed_calls.cpp workers.cpp

@@ -53,6 +53,7 @@ class Cluster {
   [[nodiscard]] std::string describe_quorum();
   [[nodiscard]] Duration unbatched_catch_up_time();
   [[nodiscard]] bool leader_outside_quorum() const;
+  void check_pops_settled(Duration timeout);
   void check_resources_released();
   void repair_phase(Duration timeout);
   // fill_disks.cpp

@@ -259,6 +259,7 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
     workers_.crash(surviving_operations);
     node_.reset();
     frontend_.reset();
+    world_.outages.on_failure(id_, world_.scheduler.now());
     peers_.reset();
     listening_ = false;
     for (auto& queued : outbox_) queued.clear();

@@ -28,6 +28,7 @@
 #include "testing/sim/prediction.hpp"
 #include "testing/sim/profile.hpp"
 #include "testing/sim/resp/host_frontend.hpp"
+#include "testing/sim/resp/outages.hpp"
 #include "testing/sim/scheduler.hpp"
 #include "testing/sim/trace.hpp"
 #include "testing/sim/workers.hpp"
@@ -56,6 +57,7 @@ struct World {
   Coverage& coverage;
   Invariants& invariants;
   CompletionSink& clients;
+  Outages outages{};
 };
 
 class Host final : public PeerHandler,

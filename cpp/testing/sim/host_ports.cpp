@@ -54,6 +54,7 @@ void Host::notify(const node::AppliedEvents& events) {
 }
 
 void Host::close_all() {
+  world_.outages.on_failure(id_, world_.scheduler.now());
   world_.clients.connections_lost(id_);
   frontend_->clients().close_all();
 }
@@ -158,6 +159,9 @@ void Host::on_stale_link(NodeId peer) {
 
 void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   frontend_->clients().presence().receive(from, message);
+  const auto* const raft_message = std::get_if<raft::Message>(&message);
+  if (raft_message != nullptr && is_leader() && raft_message->term == term())
+    world_.outages.on_contact(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
   if (std::holds_alternative<replica::StateHashReport>(message)) {
     world_.coverage.hit(Path::kStateHashesCompared);
   }

@@ -295,6 +295,7 @@ void Cluster::liveness_phase() {
     }
     if (!node(id).is_serving() || (has_membership_changes() && node(id).repairing())) continue;
     clients_.check_exactly_once(id, node(id).state());
+    if (node(id).is_healthy()) resp_.check_jobs(node(id));
     if (profile_.initial_state == InitialState::kRestored && !node(id).has_backup_records()) {
       invariants_.report(Check::kDurability, id,
                          fmt::format("node {} is missing records restored from the backup", id));
@@ -306,9 +307,26 @@ void Cluster::liveness_phase() {
           fmt::format("node {}: incremental and recomputed state hashes differ", id));
     }
   }
+  if (!invariants_.violation()) check_pops_settled(timeout);
   if (!invariants_.violation()) check_resources_released();
   if (!invariants_.violation()) repair_phase(timeout);
   if (options_.fill_disks && !invariants_.violation()) fill_disks_phase(timeout);
+}
+
+// All clients are gone. A healed node must settle its pops, and the leader those of a node that is
+// down. A node outside the quorum may be able to keep its pops pending without settling them.
+void Cluster::check_pops_settled(Duration timeout) {
+  const auto is_settled = [this](std::uint8_t id) {
+    if (!node(id).is_healthy()) return true;
+    return std::ranges::none_of(node(id).state().keyspace().pending_pops().counts(),
+                                [&](const auto& pops) {
+                                  const auto owner = static_cast<std::uint8_t>(pops.first.value());
+                                  return owner == id || !node(owner).running();
+                                });
+  };
+  const auto done = [&] { return std::ranges::all_of(quorum_, is_settled); };
+  if (done() || run_until(scheduler_.now() + 20 * timeout + std::chrono::seconds(6), done)) return;
+  invariants_.report(Check::kRedelivery, 0, "pops are still pending in a healed quorum");
 }
 
 // Checks that, once the clients have stopped, pending requests complete within their timeout, a

@@ -147,6 +147,7 @@ void randomize_resp_clients(Random random, Profile& profile) {
                                &profile.listeners, &profile.revocations}) {
     *workload = random.chance(1, 5);
   }
+  profile.redelivery = random.chance(2, 3);
 }
 
 // A low limit lets the small states of the simulator reach it.
@@ -294,7 +295,7 @@ std::string describe(const Profile& profile) {
   const std::pair<bool, const char*> features[] = {
       {profile.locks, ", locks"},
       {profile.transactions, ", transactions"},
-      {profile.queues, ", queues"},
+      {profile.queues, profile.redelivery ? ", queues" : ", queues without redelivery"},
       {profile.listeners, ", listeners"},
       {profile.revocations, ", revocations"},
       {profile.follower_mode == settings::FollowerMode::kRedirect, ", followers redirect"},

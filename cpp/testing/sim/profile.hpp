@@ -106,6 +106,7 @@ struct Profile {
   bool locks = false;
   bool transactions = false;
   bool queues = false;
+  bool redelivery = true;  // the setting redeliver-pops
   bool listeners = false;
   bool revocations = false;
   std::uint8_t pipelines = 0;         // number of pipelining connections

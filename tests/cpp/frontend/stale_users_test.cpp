@@ -254,6 +254,21 @@ TEST_F(StaleUsers, NodeWithoutLeaderWaitsOnceAndThenAcceptsOnlyItsOwnPassword) {
   EXPECT_FALSE(pipeline().client().authenticated);
 }
 
+TEST_F(StaleUsers, FollowerCatchesUpBeforeItDeniesCommand) {
+  apply_rules("default", {"resetkeys"});
+  EXPECT_EQ(execute_before_change("SET k v\r\n", "default", {"~k"}), "+OK\r\n");
+  EXPECT_TRUE(execute_before_change("SET other v\r\n", "bob", {"on"}).starts_with("-NOPERM "));
+  EXPECT_EQ(counters().keys_denied, 1U);
+}
+
+TEST_F(StaleUsers, PasswordOfNodeCannotBeReset) {
+  view.node_options.password = "own";
+  send({"AUTH", "own"});
+  EXPECT_EQ(execute_pending(), "+OK\r\n");
+  send({"ACL", "SETUSER", "default", "resetpass", ">new"});
+  EXPECT_TRUE(execute_pending().contains("--requirepass-file would stay valid"));
+}
+
 TEST_F(StaleUsers, BootstrappingNodeAuthenticatesLocally) {
   view.node_options.password = "secret";
   view.node_status.phase = node::Phase::kBootstrapping;

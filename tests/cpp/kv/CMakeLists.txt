@@ -34,7 +34,7 @@ kv_test(kv
     object_commands_test.cpp
     overflow_test.cpp
     page_test.cpp
-    unconfirmed_pops_test.cpp
+    redelivery_test.cpp
     random_history_test.cpp
     rdb_reader_test.cpp
     reply_test.cpp

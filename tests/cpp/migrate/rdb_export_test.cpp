@@ -36,15 +36,23 @@ TEST_F(RdbExport, SplitsALargeElementIntoChunks) {
   EXPECT_TRUE(file.contains(element));
 }
 
-TEST_F(RdbExport, ReportsUnconfirmedPops) {
-  apply({.operation = kv::Operation::kListPush, .args = {"list", "job"}});
-  apply({.operation = kv::Operation::kListPop,
-         .flags = kv::flag::kRequeueUnconfirmed,
-         .numbers = {1},
-         .args = {"list"}});
-  const ExportSummary summary = export_rdb(state_, {}, [](BytesView) {}).value();
-  EXPECT_EQ(summary.keys, 0U);
-  EXPECT_EQ(summary.unconfirmed_pops, 1U);
+TEST_F(RdbExport, IncludesPendingPops) {
+  apply({.operation = kv::Operation::kListPush, .args = {"list", "first job", "second job"}});
+  const auto exported = [this] {
+    Bytes file;
+    EXPECT_EQ(export_rdb(state_, {}, [&](BytesView chunk) { file += chunk; }).value().keys, 1U);
+    return file;
+  };
+  const Bytes before = exported();
+  for (int i = 0; i < 2; ++i) {
+    apply({.operation = kv::Operation::kListPop,
+           .flags = kv::flag::kHasOwner,
+           .numbers = {1},
+           .args = {"list"},
+           .owner = NodeId(2)});
+  }
+  EXPECT_EQ(exported(), before);
+  EXPECT_EQ(state_.keyspace().key_count(), 0U);
 }
 
 }  // namespace

@@ -40,12 +40,6 @@ TEST_F(PurgeScheduleTest, ElectionResetsInFlightCount) {
   EXPECT_EQ(schedule.allowed(start + 1s), 1U);
 }
 
-TEST_F(PurgeScheduleTest, StallDelaysPurgesAcrossElection) {
-  schedule.on_stall(start + 6s, 6s);
-  schedule.on_elected();
-  EXPECT_EQ(schedule.next(), start + 7s);
-}
-
 TEST(Purges, IdleClusterDrainsBacklogThenStops) {
   ReplicaCluster cluster;
   const std::uint64_t leader = cluster.wait_for_leader();

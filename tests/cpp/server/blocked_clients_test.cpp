@@ -1,5 +1,4 @@
-// Socket-level tests for XREAD BLOCK, MONITOR, pop confirmations and KV.WATCH.
-#include "kv/commands/queue/unconfirmed_pops.hpp"
+// Socket-level tests for XREAD BLOCK, MONITOR and KV.WATCH.
 #include "server/clients_fixture.hpp"
 
 namespace kvcluster::server {
@@ -78,120 +77,6 @@ TEST_F(ClientsTest, MonitorSeesOtherClients) {
   EXPECT_EQ(receive(monitor, line.size()), line);
 }
 
-class PopConfirmationTest : public ClientsTest {
- protected:
-  PopConfirmationTest() {
-    view.node_options.return_pops = true;
-    auto_reply.reset();
-    kv::encode_confirmation(std::vector{Index(7)}, confirmation);
-  }
-
-  void complete_next(Outcome outcome, kv::Reply reply) {
-    ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
-    ASSERT_EQ(pending.size(), 1U);
-    server->complete({.id = std::exchange(pending, {})[0].id,
-                      .outcome = outcome,
-                      .index = Index(7),
-                      .reply = std::move(reply)});
-  }
-  // Pops an element and checks that the pop is still unconfirmed a few loop iterations later.
-  // Returns the client.
-  tcp::socket pop() {
-    open();
-    tcp::socket client = connect();
-    send(client, "LPOP jobs\r\n");
-    complete_next(Outcome::kReplied, kv::Reply::bulk("job"));
-    EXPECT_EQ(receive(client, 9), "$3\r\njob\r\n");
-    view.time += std::chrono::milliseconds(900);
-    EXPECT_TRUE(run_until([turns = 0]() mutable { return ++turns > 5; }));
-    EXPECT_EQ(request_count, 1U);
-    return client;
-  }
-  void write_on_other_connection(Outcome outcome, const std::string& error = "ERR failed") {
-    tcp::socket other = connect();
-    send(other, "SET running job\r\n");
-    complete_next(outcome, kv::Reply::error(error));
-  }
-
-  Bytes confirmation;
-};
-
-TEST_F(PopConfirmationTest, ConfirmsOnNextCommand) {
-  auto client = pop();
-  send(client, "PING\r\n");
-  complete_next(Outcome::kReplied, kv::Reply::ok());
-  EXPECT_EQ(last_request, confirmation);
-}
-
-TEST_F(PopConfirmationTest, ConfirmsOnDisconnect) {
-  pop().close();
-  complete_next(Outcome::kReplied, kv::Reply::ok());
-  EXPECT_EQ(last_request, confirmation);
-}
-
-TEST_F(PopConfirmationTest, ConfirmsAfterOneSecondAndRetriesOnLeaderLoss) {
-  const auto client = pop();
-  view.time += std::chrono::milliseconds(200);
-  for (const Outcome outcome : {Outcome::kUncertain, Outcome::kNoLeader, Outcome::kReplied}) {
-    EXPECT_GT(server->pending_replies(), 0U) << "shutdown must wait for the confirmation";
-    complete_next(outcome, kv::Reply::ok());
-    EXPECT_EQ(last_request, confirmation);
-  }
-  EXPECT_EQ(server->pending_replies(), 0U);
-}
-
-TEST_F(PopConfirmationTest, FailedRequestCancelsConfirmation) {
-  const auto client = pop();
-  write_on_other_connection(Outcome::kNoLeader);
-  EXPECT_EQ(server->pending_replies(), 0U);
-}
-
-TEST_F(PopConfirmationTest, FailedRequestCancelsRetry) {
-  pop().close();
-  ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
-  auto in_flight = std::exchange(pending, {});
-  write_on_other_connection(Outcome::kNoLeader);
-  pending = std::move(in_flight);
-  complete_next(Outcome::kNoLeader, kv::Reply::ok());
-  EXPECT_EQ(server->pending_replies(), 0U);
-}
-
-TEST_F(PopConfirmationTest, RefusedRequestKeepsConfirmation) {
-  auto client = pop();
-  write_on_other_connection(Outcome::kRefused);
-  client.close();
-  complete_next(Outcome::kReplied, kv::Reply::ok());
-  EXPECT_EQ(last_request, confirmation);
-}
-
-TEST_F(PopConfirmationTest, ReplacedRequestCancelsConfirmation) {
-  const auto client = pop();
-  write_on_other_connection(Outcome::kRefused, "TRYAGAIN reason=replaced not applied");
-  EXPECT_EQ(server->pending_replies(), 0U);
-}
-
-TEST_F(PopConfirmationTest, WaitsOneSecondAfterLeaderChange) {
-  auto client = pop();
-  server->on_entries_applied();
-  view.set_leader(3);
-  send(client, "PING\r\n");
-  const Instant changed_at = view.time;
-  ASSERT_TRUE(run_until([&] {
-    view.time += std::chrono::milliseconds(20);
-    return !pending.empty();
-  }));
-  EXPECT_GE(view.time - changed_at, std::chrono::seconds(1));
-  EXPECT_EQ(last_request, confirmation);
-}
-
-TEST_F(PopConfirmationTest, ShutdownDoesNotConfirmPopOfSilentClient) {
-  auto client = pop();
-  std::ignore = server->stop_reading();
-  EXPECT_EQ(receive_all(client), "");
-  EXPECT_EQ(server->pending_replies(), 0U);
-  EXPECT_EQ(request_count, 1U);
-}
-
 class ClientWatchTest : public ClientsTest {
  protected:
   ClientWatchTest() {
@@ -205,9 +90,9 @@ class ClientWatchTest : public ClientsTest {
   }
   tcp::socket watch(const Bytes& command, BytesView reply) {
     tcp::socket client = connect();
-    const std::uint64_t added = server->context().key_watches.added();
+    const std::uint64_t added = server->parts().listeners.watches.added();
     send(client, "HELLO 3\r\n" + command + "\r\n");
-    EXPECT_TRUE(run_until([&] { return server->context().key_watches.added() > added; }));
+    EXPECT_TRUE(run_until([&] { return server->parts().listeners.watches.added() > added; }));
     EXPECT_TRUE(receive_until(client, reply));
     return client;
   }

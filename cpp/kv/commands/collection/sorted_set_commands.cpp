@@ -9,7 +9,7 @@
 #include "kv/commands/collection/collection_options.hpp"
 #include "kv/commands/collection/score_range.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/commands/queue/unconfirmed_pops.hpp"
+#include "kv/commands/queue/redelivery.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -202,7 +202,7 @@ Reply zpop(const WriteContext& context, const Request& request) {
       std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
   std::vector<Reply> popped = pop_members(set, request.has(flag::kAtEnd), pop_count);
   if (pop_count > 0) store(context, key, RecordType::kSortedSet, set);
-  track_unconfirmed_pop(context, request, key, popped);
+  keep_pending(context, request, key, popped);
   return request.has(flag::kHasCount) ? Reply::pairs(std::move(popped))
                                       : Reply::array(std::move(popped));
 }
@@ -217,7 +217,7 @@ Reply zmpop(const WriteContext& context, const Request& request) {
         std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
     std::vector<Reply> popped = pop_members(set, request.has(flag::kAtEnd), pop_count);
     store(context, key, RecordType::kSortedSet, set);
-    track_unconfirmed_pop(context, request, key, popped);
+    keep_pending(context, request, key, popped);
     if (request.has(flag::kSingleItem)) {
       popped.insert(popped.begin(), Reply::bulk(key));
       return Reply::array(std::move(popped));
@@ -299,7 +299,7 @@ constexpr OperationSpec kSortedSetOperations[] = {
      .write = zpop,
      .write_path = pop_write_path,
      .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kRequeueUnconfirmed,
+     .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kHasOwner,
      .validate = is_valid_pop,
      .max_reply_values = pop_reply_values,
      .pop_type = RecordType::kSortedSet},
@@ -308,7 +308,7 @@ constexpr OperationSpec kSortedSetOperations[] = {
      .write_path = pop_write_path,
      .args = kManyKeys,
      .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kRequeueUnconfirmed,
+     .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kHasOwner,
      .validate = is_valid_pop_any,
      .max_reply_values = pop_reply_values,
      .pop_type = RecordType::kSortedSet},

@@ -6,7 +6,7 @@
 #include "kv/collection/sequence.hpp"
 #include "kv/commands/collection/collection_options.hpp"
 #include "kv/commands/command_table.hpp"
-#include "kv/commands/queue/unconfirmed_pops.hpp"
+#include "kv/commands/queue/redelivery.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -56,8 +56,8 @@ Reply pop(const WriteContext& context, const Request& request, BytesView key, Mu
   const bool at_end = request.has(flag::kAtEnd);
   Reply reply = single ? pop_one(list, at_end) : Reply::array(pop_elements(list, at_end, count));
   store(context, key, RecordType::kList, list);
-  track_unconfirmed_pop(context, request, key,
-                        single ? std::span(&reply, 1) : std::get<Array>(reply.value).items);
+  keep_pending(context, request, key,
+               single ? std::span(&reply, 1) : std::get<Array>(reply.value).items);
   return reply;
 }
 
@@ -156,7 +156,7 @@ constexpr OperationSpec kListEndOperations[] = {
      .write = list_pop,
      .write_path = pop_write_path,
      .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kRequeueUnconfirmed,
+     .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kHasOwner,
      .validate = is_valid_pop,
      .max_reply_values = pop_reply_values,
      .pop_type = RecordType::kList},
@@ -165,7 +165,7 @@ constexpr OperationSpec kListEndOperations[] = {
      .write_path = pop_write_path,
      .args = kManyKeys,
      .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kRequeueUnconfirmed,
+     .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kHasOwner,
      .validate = is_valid_pop_any,
      .max_reply_values = pop_reply_values,
      .pop_type = RecordType::kList},

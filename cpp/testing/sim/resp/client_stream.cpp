@@ -22,7 +22,9 @@ class ClientStream::NodeEnd final : public frontend::Socket {
     if (!std::exchange(stream_->flush_scheduled_, true))
       stream_->host_.frontend().schedule_flush(stream_);
   }
-  [[nodiscard]] bool is_flushed() const override { return stream_->output_.size() == 0; }
+  [[nodiscard]] wire::OutputProgress output_progress() const override {
+    return stream_->output_progress();
+  }
   void close_after_flush() override {
     if (!std::exchange(stream_->is_closing_, true)) schedule_flush();
   }
@@ -100,6 +102,7 @@ void ClientStream::arrive() {
   input_ += segment.data;
   fin_pending_ |= segment.kind == Segment::Kind::kFin;
   if (segment.kind == Segment::Kind::kReset) {
+    progress_.acknowledged = progress_.transmitted;
     host_.frontend().clients().on_closed(id_);
   } else {
     deliver();
@@ -118,7 +121,9 @@ void ClientStream::deliver() {
   const bool will_deliver_again =
       !input_.empty() && (flow_ != Flow::kReading || deliver_scheduled_);
   if (!is_open_ || is_closing_ || flow_ == Flow::kPaused || will_deliver_again) return;
-  if (std::exchange(fin_pending_, false) && !clients.on_end_of_input(id_)) clients.on_closed(id_);
+  if (!std::exchange(fin_pending_, false) || clients.on_end_of_input(id_)) return;
+  is_closing_ = true;
+  linger();
 }
 
 // --- from the node to the client ---
@@ -136,8 +141,20 @@ void ClientStream::flush() {
   }
   is_write_blocked_ = output_.size() > 0;
   if (is_write_blocked_) return world_.coverage.hit(Path::kSendBufferFull);
-  if (is_closing_) return host_.frontend().clients().on_closed(id_);
+  if (is_closing_) return linger();
   if (flow_ != Flow::kReading) host_.frontend().clients().on_drained(id_);
+}
+
+void ClientStream::linger() {
+  if (output_progress().acknowledged == output_.consumed())
+    return host_.frontend().clients().on_closed(id_);
+  run_on_node(world_.scheduler.now() + std::chrono::milliseconds(10), &ClientStream::linger);
+}
+
+// Like Linux, the client delays its acknowledgement by up to 40 ms.
+wire::OutputProgress ClientStream::output_progress() const {
+  const bool is_acknowledged = world_.scheduler.now() - last_read_ > std::chrono::milliseconds(40);
+  return {progress_.transmitted, is_acknowledged ? progress_.transmitted : progress_.acknowledged};
 }
 
 void ClientStream::schedule_read() {
@@ -156,6 +173,7 @@ void ClientStream::read() {
       is_partial ? random_.below(send_buffer_.size() + 1) : send_buffer_.size();
   received_.append(send_buffer_, 0, size);
   send_buffer_.erase(0, size);
+  progress_ = {progress_.transmitted + size, progress_.transmitted};
   last_read_ = world_.scheduler.now();
   if (!send_buffer_.empty()) schedule_read();
   if (std::exchange(is_write_blocked_, false)) run_on_node(last_read_, &ClientStream::flush);

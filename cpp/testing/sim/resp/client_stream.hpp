@@ -61,6 +61,8 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   void run_on_node(Instant time, void (ClientStream::*handler)());
   void arrive();
   void deliver();
+  void linger();
+  [[nodiscard]] wire::OutputProgress output_progress() const;
   void schedule_read();
   void read();
 
@@ -78,6 +80,7 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   bool read_scheduled_ = false;
   Instant last_read_{};
   Bytes received_;
+  wire::OutputProgress progress_;  // as of last_read_
 
   std::uint64_t id_ = 0;  // 0 until the node accepts the connection
   bool is_open_ = false;

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "testing/sim/host.hpp"
 #include "testing/sim/resp/client_stream.hpp"
 
@@ -34,7 +36,17 @@ HostFrontend::HostFrontend(Host& host, const replica::Options& replica)
 }
 
 std::vector<replica::Outgoing> HostFrontend::poll() {
-  if (leader() != kNoNode) leader_seen_at_ = host_.world_.scheduler.now();
+  World& world = host_.world_;
+  if (leader() != kNoNode) leader_seen_at_ = world.scheduler.now();
+  if (is_leader()) world.outages.on_contact(host_.id(), world.scheduler.now());
+  // The workloads cause these errors themselves, and a full disk is not an outage.
+  constexpr BytesView kExpected[] = {"BUSYGROUP", "ERR", "EXECABORT", "NOGROUP", "NOPERM", "OOM"};
+  std::uint64_t failures = 0;
+  for (const auto& [code, count] : clients_.parts().stats.command_stats.errors()) {
+    if (std::ranges::count(kExpected, code) == 0) failures += count;
+  }
+  if (std::exchange(failures_, failures) != failures)
+    world.outages.on_failure(host_.id(), world.scheduler.now());
   return clients_.poll(now());
 }
 

@@ -52,6 +52,7 @@ class HostFrontend final : frontend::LocalNode {
   std::string address_;
   bool is_accepting_ = true;
   Instant leader_seen_at_;
+  std::uint64_t failures_ = 0;  // failed requests
   std::vector<std::shared_ptr<ClientStream>> unflushed_;
   frontend::Clients clients_;
 };

@@ -16,7 +16,8 @@ using check::ActionKind;
 struct RespWorkloads::Step {
   check::Operation* operation = nullptr;
   int commands = 1;
-  bool is_local_read = false;  // followed by READWRITE
+  bool has_epilogue = false;  // one more command follows, which restores the connection's state
+  bool is_local_read = false;
 };
 
 Duration RespWorkloads::pause_before_pipeline(Random& random) const {
@@ -51,6 +52,12 @@ RespWorkloads::Step RespWorkloads::send_step(RespClient& client, bool uses_revis
     client.send("SET", key, value);
     return step(put);
   }
+  if (choice < 34) {  // the next command is not parsed until WATCH has its reply
+    client.send("WATCH", key);
+    client.send("GET", key);
+    client.send("UNWATCH");
+    return {step({.key = key}).operation, 2, true};
+  }
   if (choice < 70) {
     client.send(uses_revisions ? "KV.GET" : "GET", key);
     return step({.key = key});
@@ -74,7 +81,7 @@ RespWorkloads::Step RespWorkloads::send_step(RespClient& client, bool uses_revis
   client.send("KV.MININDEX", min_index);
   client.send("KV.GET", key);
   client.send("READWRITE");
-  return {step({.key = key}).operation, 3, true};
+  return {step({.key = key}).operation, 3, true, true};
 }
 
 Task RespWorkloads::send_pipelines(RespClient& client) {
@@ -108,8 +115,8 @@ Task RespWorkloads::send_pipelines(RespClient& client) {
                         fmt::format("a local read returned revision {} of {} after revision {}",
                                     read.revision, read.key, known.at(read.key)));
         }
-        co_await client.receive();
       }
+      if (step.has_epilogue) co_await client.receive();
       revisions[read.key] = std::max(revisions[read.key], read.revision);
       max_revision = std::max(max_revision, read.revision);
       if (random.chance(1, 200)) client.disconnect();

@@ -129,7 +129,7 @@ bool RespClient::is_ready() {
   if (outcome == wire::RespReplyParser::Outcome::kError) report(Check::kReplies, parser_.error());
   if (outcome != wire::RespReplyParser::Outcome::kReply) return !is_open();
   reply_ = parser_.take_reply();
-  saw_error_ |= reply_->is_error();
+  saw_error_ |= reply_->is_error() && kv::error_code(to_text(*reply_)) != "BUSYGROUP";
   if (world_.trace.with_timeline()) trace("receives", describe_reply(*reply_));
   return true;
 }
@@ -159,7 +159,8 @@ void RespClient::on_timer() {
 // --- checks ---
 
 bool RespClient::is_idle() const {
-  return is_open() && stream_->is_idle() && host().is_healthy() && !host().paused();
+  return is_open() && unsent_.empty() && stream_->is_idle() && host().is_healthy() &&
+         !host().paused();
 }
 
 kv::Reply RespClient::peek(const std::vector<Bytes>& words) const {

@@ -21,7 +21,8 @@ void RespWorkloads::begin() {
   }
   if (profile.queues) {
     start(1, &RespWorkloads::produce);
-    start(5, &RespWorkloads::consume);
+    start(4, &RespWorkloads::consume);
+    start(3, &RespWorkloads::read_stream);
   }
   if (profile.listeners) {
     start(2, &RespWorkloads::announce);

@@ -24,6 +24,8 @@ class RespWorkloads {
   void begin();
   // Resets all connections. The outcome of their pending writes remains unknown.
   void stop();
+  // Checks that each acknowledged job was received, or is still stored on `host`.
+  void check_jobs(const Host& host) const;
   // Appends the operations for the linearizability checker, and adds them to `counters`.
   void take_history(check::History& history, ClientCounters& counters);
 
@@ -62,6 +64,8 @@ class RespWorkloads {
   // queues.cpp
   Task produce(RespClient& client);
   Task consume(RespClient& client);
+  Task read_stream(RespClient& client);
+  void receive_job(RespClient& client, const Bytes& value);
   // listeners.cpp
   Task announce(RespClient& client);
   Task subscribe(RespClient& client);
@@ -78,6 +82,14 @@ class RespWorkloads {
   std::uint64_t last_value_ = 0;
 
   std::set<Instant> busy_times_;
+  struct Job {
+    Bytes key;
+    Instant sent;
+    bool is_acknowledged = false;
+    std::vector<std::uint8_t> received_from{};  // node ids
+  };
+  std::map<Bytes, Job> jobs_;                        // by value
+  std::set<std::pair<Bytes, Bytes>> group_entries_;  // the streams and IDs that the group received
   struct Grant {
     Instant sent;
     Instant received;

@@ -1,0 +1,135 @@
+#include "frontend/blocking/pop_ledger.hpp"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/mutant.hpp"
+#include "frontend/reply/reply_queue.hpp"
+#include "kv/error_line.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+// The pops of one interval share a log entry. A crash repeats those that it has not confirmed.
+constexpr Duration kSettleInterval = std::chrono::milliseconds(20);
+
+}  // namespace
+
+void PopLedger::on_submitted(std::uint64_t id) { in_flight_.emplace(id, view_.state()->applied()); }
+
+void PopLedger::on_completed(std::uint64_t id, Index index) {
+  in_flight_.erase(id);
+  if (index != Index{}) pops_[index] = {connection_of(id)};
+}
+
+void PopLedger::on_replied(std::uint64_t connection, Index index, std::uint64_t end) {
+  connections_[connection].replies.push_back({index, end});
+}
+
+void PopLedger::on_input(std::uint64_t connection, std::uint64_t written) {
+  const auto found = connections_.find(connection);
+  if (found != connections_.end()) found->second.written_at_input = written;
+}
+
+// OOM does not count, because workers must be able to drain a queue that is over its quota.
+void PopLedger::on_error(BytesView error) {
+  constexpr BytesView kFailures[] = {"CLUSTERDOWN", "LOADING",  "MOVED",
+                                     "READONLY",    "TRYAGAIN", "UNCERTAIN"};
+  if (pops_.empty() || std::ranges::count(kFailures, kv::error_code(error)) == 0) return;
+  request_failed_ = true;
+  next_poll_ = {};
+}
+
+void PopLedger::on_closed(std::uint64_t connection, const Socket& socket) {
+  if (auto closed = connections_.extract(connection)) decide(closed.mapped(), socket, true);
+}
+
+void PopLedger::decide(Connection& connection, const Socket& socket, bool is_closed) {
+  wire::OutputProgress progress = socket.output_progress();
+  if (mutated(Mutant::kPopConfirmedEarly)) progress = {UINT64_MAX, UINT64_MAX};
+  const Instant now = view_.now();
+  std::erase_if(connection.replies, [&](SentReply& reply) {
+    const bool is_acknowledged = reply.end <= progress.acknowledged;
+    if (is_acknowledged) reply.acknowledged_at = std::min(reply.acknowledged_at, now);
+    Verdict verdict = Verdict::kUndecided;
+    if (is_acknowledged && reply.end <= connection.written_at_input) {
+      verdict = Verdict::kConfirm;
+    } else if (request_failed_ && reply.end <= progress.transmitted) {
+      verdict = Verdict::kReturn;
+    } else if (is_acknowledged && is_closed) {
+      verdict = Verdict::kConfirm;
+    } else if (reply.acknowledged_at <= now - kConfirmDelay) {
+      verdict = Verdict::kConfirmUnlessFailure;
+    }
+    if (verdict == Verdict::kUndecided) return false;
+    if (const auto pop = pops_.find(reply.index); pop != pops_.end()) pop->second.verdict = verdict;
+    return true;
+  });
+}
+
+// An idle node must still find the pops of its last run, but Node::turn() runs often enough.
+Instant PopLedger::next_poll() const { return size() == 0 ? Instant::max() : next_poll_; }
+
+void PopLedger::poll(Instant now, absl::FunctionRef<const Socket*(std::uint64_t)> find) {
+  if (now < next_poll_) return;
+  next_poll_ = now + kSettleInterval;
+  for (auto& [id, connection] : connections_) decide(connection, *find(id), false);
+  absl::erase_if(connections_, [](const auto& entry) { return entry.second.replies.empty(); });
+  absl::erase_if(in_flight_, [&](const auto& pop) { return !find(connection_of(pop.first)); });
+  for (auto& [index, pop] : pops_) {
+    if (pop.verdict == Verdict::kUndecided && find(pop.connection) == nullptr)
+      pop.verdict = Verdict::kReturn;
+    // A request that began within the client's second can fail much later, in an outage that also
+    // delays the confirmation.
+    if (pop.verdict == Verdict::kConfirmUnlessFailure && request_failed_)
+      pop.verdict = Verdict::kReturn;
+  }
+  request_failed_ = false;
+  const kv::StateMachine* const state = view_.state();
+  if (state == nullptr || view_.changes() == nullptr) return;  // the state cannot be trusted
+  adopt_orphans(*state);
+  if (settling_.empty()) submit_settlement(*state);
+}
+
+// A request in flight gets an index above the one that was applied when it was submitted. Any other
+// pop that this node does not know belongs to no request.
+void PopLedger::adopt_orphans(const kv::StateMachine& state) {
+  Index end = state.applied();
+  for (const auto& [id, applied] : in_flight_) end = std::min(end, applied);
+  if (mutated(Mutant::kPopInFlightReturned)) end = state.applied();
+  if (mutated(Mutant::kOrphanedPopKept)) return;
+  if (end <= adopted_to_) return;
+  state.keyspace().pending_pops().scan(
+      view_.options().id, adopted_to_.next(), [&](Index index, BytesView /*push*/) {
+        if (index <= end) pops_.try_emplace(index, Pop{.verdict = Verdict::kReturn});
+        return index < end;
+      });
+  adopted_to_ = end;
+}
+
+void PopLedger::submit_settlement(const kv::StateMachine& state) {
+  const auto applied = pops_.upper_bound(state.applied());
+  if (!state.keyspace().pending_pops().counts().contains(view_.options().id)) {
+    pops_.erase(pops_.begin(), applied);  // redelivery is off, or these pops have been settled
+    return;
+  }
+  for (auto pop = std::make_reverse_iterator(applied);
+       pop != pops_.rend() && settling_.size() < kv::kMaxSettledPops; ++pop) {
+    if (pop->second.verdict != Verdict::kUndecided)
+      settling_.push_back({pop->first, pop->second.verdict == Verdict::kReturn});
+  }
+  if (settling_.empty()) return;
+  kv::encode_settlement(view_.options().id, settling_, batch_.begin());
+  batch_.commit(++settlement_id_, 0, replica::RequestBatch::Mode::kWrite);
+}
+
+void PopLedger::on_settled(const replica::Completion& completion) {
+  if (completion.id != settlement_id_) return;
+  const std::vector<kv::SettledPop> pops = std::exchange(settling_, {});
+  const auto* const count = std::get_if<std::int64_t>(&completion.reply.value);
+  if (count == nullptr) return;
+  for (const kv::SettledPop& pop : pops | std::views::take(*count)) pops_.erase(pop.index);
+  if (*count < std::ssize(pops) || pops.size() == kv::kMaxSettledPops) next_poll_ = {};
+}
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,99 @@
+// Settles the pending pops of this node (kv/commands/queue/redelivery.hpp).
+//
+// A pop is confirmed once the client's TCP has acknowledged the reply, and the client has since
+// sent something, closed the connection or had a second. That second lets a worker record its job
+// through another connection, as Celery does. Such a worker drops the job if the write fails, so a
+// request that fails on this node in the meantime returns the pop.
+//
+// A pop that no connection is waiting for is also returned, as after a restart, an unknown outcome
+// or a close before the reply. A settlement is repeated until it succeeds.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <absl/container/btree_map.h>
+#include <absl/container/flat_hash_map.h>
+#include <absl/functional/function_ref.h>
+
+#include <chrono>
+#include <deque>
+#include <vector>
+
+#include "frontend/clients/socket.hpp"
+#include "frontend/node_view.hpp"
+#include "kv/commands/queue/redelivery.hpp"
+
+namespace kvcluster::frontend {
+
+class PopLedger {
+ public:
+  static constexpr Duration kConfirmDelay = std::chrono::seconds(1);
+
+  PopLedger(const NodeView& view, replica::RequestBatch& batch) : view_(view), batch_(batch) {}
+
+  // --- The stages of a pop. `id` is its request ID, and `index` its log index.
+  void on_submitted(std::uint64_t id);
+  // `index` is 0 if the request popped nothing, or if its outcome is unknown.
+  void on_completed(std::uint64_t id, Index index);
+  // The reply ends at byte `end` of the connection's output.
+  void on_replied(std::uint64_t connection, Index index, std::uint64_t end);
+
+  // --- Other events of the connections.
+  // `written` is the number of output bytes that had been written to the socket by then.
+  void on_input(std::uint64_t connection, std::uint64_t written);
+  // Receives every error reply that the node itself generates.
+  void on_error(BytesView error);
+  void on_closed(std::uint64_t connection, const Socket& socket);
+
+  // Submits a settlement if one is due. `find` returns nullptr for a closed connection.
+  void poll(Instant now, absl::FunctionRef<const Socket*(std::uint64_t connection)> find);
+  [[nodiscard]] Instant next_poll() const;
+  // Receives the completions of connection 0.
+  void on_settled(const replica::Completion& completion);
+  // Called when the node drops its pending requests.
+  void forget_settlement() { settling_.clear(); }
+
+  // A stopping node starts no new pops, so that it can settle the others before it exits.
+  void stop() { is_stopping_ = true; }
+  [[nodiscard]] bool is_stopping() const { return is_stopping_; }
+  [[nodiscard]] std::size_t size() const { return in_flight_.size() + pops_.size(); }
+
+ private:
+  enum class Verdict : std::uint8_t {
+    kUndecided,
+    kConfirm,
+    kConfirmUnlessFailure,  // the client has sent nothing since the reply
+    kReturn,
+  };
+  struct Pop {
+    std::uint64_t connection = 0;
+    Verdict verdict = Verdict::kUndecided;
+  };
+  struct SentReply {
+    Index index;
+    std::uint64_t end = 0;
+    Instant acknowledged_at = Instant::max();
+  };
+  struct Connection {
+    std::deque<SentReply> replies;  // of the undecided pops, in output order
+    std::uint64_t written_at_input = 0;
+  };
+
+  void decide(Connection& connection, const Socket& socket, bool is_closed);
+  void adopt_orphans(const kv::StateMachine& state);
+  void submit_settlement(const kv::StateMachine& state);
+
+  const NodeView& view_;
+  replica::RequestBatch& batch_;
+  absl::flat_hash_map<std::uint64_t, Index> in_flight_;  // the applied index, by request ID
+  absl::btree_map<Index, Pop> pops_;
+  absl::flat_hash_map<std::uint64_t, Connection> connections_;
+  Index adopted_to_;  // Invariant: pops_ has every pending pop of this node up to this index
+  std::vector<kv::SettledPop> settling_;  // the settlement in flight
+  std::uint16_t settlement_id_ = 0;       // its request ID, which belongs to connection 0
+  Instant next_poll_{};
+  bool request_failed_ = false;  // since the last poll()
+  bool is_stopping_ = false;
+};
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,40 @@
+// Redelivery (the setting redeliver-pops): a pop commits before its reply is sent, so the popped
+// elements stay in the replicated state as a *pending pop* until they have reached the client.
+//
+// A pending pop belongs to the client's node, and has no deadline. That node settles it: it either
+// confirms the pop or returns the elements (frontend/blocking/pop_ledger.hpp). The leader returns
+// the pops of a node that is gone (replica/abandoned_pops.hpp).
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "base/bytes.hpp"
+#include "base/ids.hpp"
+#include "kv/reply.hpp"
+
+namespace kvcluster::kv {
+
+class PendingPops;
+struct Request;
+struct WriteContext;
+
+// Keeps `popped` as a pending pop, if the request has an owner and redelivery is on. `popped` holds
+// list elements, or alternating members and scores, in pop order.
+void keep_pending(const WriteContext& context, const Request& pop, BytesView key,
+                  std::span<const Reply> popped);
+
+struct SettledPop {
+  Index index;
+  bool is_returned = false;
+};
+inline constexpr std::size_t kMaxSettledPops = 8192;
+
+// Encodes a write that settles `pops` in order, and skips those that are not pending. To restore a
+// list's order, name its newest pop first. The write stops after about 1 MiB of elements, and
+// replies with the number of `pops` that it has handled. Requires: at most kMaxSettledPops.
+void encode_settlement(NodeId owner, std::span<const SettledPop> pops, Bytes& out);
+// Encodes a settlement that returns the owner's newest pops.
+void encode_return(const PendingPops& pending, NodeId owner, Bytes& out);
+
+}  // namespace kvcluster::kv
