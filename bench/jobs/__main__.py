@@ -14,6 +14,7 @@ import typer
 
 from bench.jobs.chart import Results, plot_jobs
 from bench.jobs.ledger import Tally, total_lost
+from bench.jobs.libraries import RQ_ONE_QUEUE
 from bench.jobs.stores import find_redis
 from bench.jobs.trial import SCENARIOS, STORES, Trial, Workload, run_trial
 from kvcluster.cli.help_format import in_range
@@ -52,10 +53,6 @@ def main(
     parallel: Annotated[
         int, typer.Option(callback=in_range(1), help="Number of concurrent runs.")
     ] = 5,
-    return_pops: Annotated[
-        bool | None,
-        typer.Option(help="Test kvcluster only with, or only without, this flag (default: both)."),
-    ] = None,
     redis: Annotated[bool, typer.Option(help="Also test Redis with Sentinel.")] = True,
     output: Annotated[
         Path | None,
@@ -64,20 +61,15 @@ def main(
         ),
     ] = None,
 ) -> None:
-    """Count the jobs that Celery, RQ, Huey and BullMQ lose when the primary fails.
+    """Count the jobs that job queue libraries lose when the primary fails.
 
-    The exit code is 1 if kvcluster lost a job. When both of its configurations are tested, only
-    the one with --return-pops counts.
+    The exit code is 1 if kvcluster lost a job. RQ with one queue is reported but does not count,
+    because RQ itself gives up on a job whose reply was lost.
     """
     folder = output or Path("build", time.strftime("jobs-%Y%m%d-%H%M%S"))
     if redis:
         find_redis()  # Fail before the first trial starts.
-    enabled = {
-        "redis": redis,
-        "kvcluster": not return_pops,
-        "return-pops": return_pops is not False,
-    }
-    stores = [store for store in STORES if enabled[store]]
+    stores = [store for store in STORES if redis or store != "redis"]
     trials = [Trial(*values) for values in product(range(1, runs + 1), stores, SCENARIOS)]
     workload = Workload(rate, faults, fault_seconds, idle_timeout, sentinel_timeout)
 
@@ -92,10 +84,10 @@ def main(
     by_name = {trial.name: tallies for trial, tallies in results.items()}
     (folder / "results.json").write_text(json.dumps(by_name, default=asdict, indent=2))
     plot_jobs(results, workload, folder / "jobs.svg")
-    _print_summary(results, checked_store=stores[-1])
+    _print_summary(results)
 
 
-def _print_summary(results: Results, checked_store: str) -> None:
+def _print_summary(results: Results) -> None:
     rows = [
         (trial.name, library, tally.acknowledged, len(tally.never_ran), tally.ran_again)
         for trial, tallies in results.items()
@@ -103,9 +95,15 @@ def _print_summary(results: Results, checked_store: str) -> None:
     ]
     for line in table(("run", "library", "acknowledged", "lost", "duplicated"), sorted(rows)):
         typer.echo(line)
-    lost = sum(total_lost(results[trial]) for trial in results if trial.store == checked_store)
+    lost = sum(
+        len(tally.never_ran)
+        for trial, tallies in results.items()
+        for library, tally in tallies.items()
+        if trial.store == "kvcluster" and library != RQ_ONE_QUEUE
+    )
+    verdict = "FAIL" if lost else "PASS"
     typer.echo(
-        f"{'FAIL' if lost else 'PASS'}: {format_count(lost, 'job')} lost on {STORES[checked_store]}"
+        f"{verdict}: {format_count(lost, 'job')} lost on kvcluster, excluding {RQ_ONE_QUEUE}"
     )
     raise typer.Exit(1 if lost else 0)
 

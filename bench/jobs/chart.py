@@ -11,7 +11,7 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import MaxNLocator
 
 from bench.jobs.ledger import Tally, total_lost
-from bench.jobs.libraries import BACKLOG
+from bench.jobs.libraries import BACKLOG, LIBRARIES, RQ_ONE_QUEUE
 from bench.jobs.trial import SCENARIOS, STORES, Trial, Workload
 from kvcluster.testing.wording import format_count
 
@@ -20,10 +20,19 @@ Results = Mapping[Trial, Mapping[str, Tally]]
 
 def plot_jobs(results: Results, workload: Workload, file: Path) -> None:
     """Writes an SVG file with one column per scenario and one bar per store and run."""
-    backlog = {trial: len(tallies[BACKLOG].never_ran) for trial, tallies in results.items()}
-    live = {trial: total_lost(tallies) - backlog[trial] for trial, tallies in results.items()}
-    rows = {"Celery, RQ, Huey, BullMQ": live, "backlog with no worker": backlog}
-    figure = Figure(figsize=(10.4, 4.6), layout="constrained")
+    groups = {
+        "six libraries": LIBRARIES.keys() - {RQ_ONE_QUEUE, BACKLOG},
+        "RQ with one queue": {RQ_ONE_QUEUE},
+        "backlog with no worker": {BACKLOG},
+    }
+    rows = {
+        title: {
+            trial: total_lost({name: tallies[name] for name in tallies.keys() & names})
+            for trial, tallies in results.items()
+        }
+        for title, names in groups.items()
+    }
+    figure = Figure(figsize=(10.4, 5.2), layout="constrained")
     panels = figure.subplots(len(rows), len(SCENARIOS), sharex="row", sharey=True)
     for row, (queues, lost) in zip(panels, rows.items(), strict=True):
         for panel, (scenario, title) in zip(row, SCENARIOS.items(), strict=True):

@@ -6,8 +6,13 @@
 from __future__ import annotations
 
 import asyncio
+import json
+import os
+import subprocess
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
 from typing import Any, Protocol
 
 import bullmq
@@ -18,15 +23,18 @@ import redis.asyncio
 import redis.asyncio.retry
 import redis.retry
 import rq
+import taskiq.api
+import taskiq_redis
 from celery.exceptions import OperationalError
 from redis.backoff import ConstantBackoff
 from redis.sentinel import SentinelManagedConnection
+from taskiq.exceptions import SendTaskError
 
 from bench.jobs.ledger import record
 from bench.jobs.stores import PASSWORD, SENTINEL_PORT, SERVICE
 
 # Raised by `enqueue` when a job is not acknowledged.
-ERRORS = (redis.RedisError, OperationalError)
+ERRORS = (redis.RedisError, OperationalError, SendTaskError)
 
 _RETRY_SECONDS = 0.1
 _RETRIES = 600
@@ -121,16 +129,74 @@ class Celery:
 
 
 class Rq:
-    def __init__(self, hosts: Sequence[str]) -> None:
-        self._queue = rq.Queue(connection=_sync_client(hosts))
+    """RQ fetches with BLPOP if the worker has several queues, and otherwise with BLMOVE."""
+
+    def __init__(self, hosts: Sequence[str], queues: Sequence[str]) -> None:
+        self._queues = queues
+        self._queue = rq.Queue(queues[-1], connection=_sync_client(hosts))
 
     def enqueue(self, job: int) -> None:
         self._queue.enqueue(record, job, result_ttl=0, retry=rq.Retry(max=3))
 
     def work(self) -> None:
-        # With two queues RQ fetches by BLPOP, which --return-pops covers.
-        worker = rq.SimpleWorker(["urgent", self._queue.name], connection=self._queue.connection)
+        worker = rq.SimpleWorker(self._queues, connection=self._queue.connection)
         worker.work(logging_level="WARNING")
+
+
+class Sidekiq:
+    """Runs sidekiq.rb. The producer process exits when its input closes."""
+
+    _PROGRAM = Path(__file__).with_name("sidekiq.rb")
+
+    def __init__(self, hosts: Sequence[str]) -> None:
+        sentinels = [{"host": host, "port": SENTINEL_PORT, "password": PASSWORD} for host in hosts]
+        options = {"url": f"redis://{SERVICE}", "password": PASSWORD, "sentinels": sentinels}
+        self._environment = os.environ | {"REDIS_OPTIONS": json.dumps(options)}
+        self._producer: Any = None
+
+    def enqueue(self, job: int) -> None:
+        self._producer = self._producer or subprocess.Popen(
+            ["ruby", self._PROGRAM],
+            env=self._environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+        print(job, file=self._producer.stdin, flush=True)
+        if (reply := self._producer.stdout.readline().strip()) != "ok":
+            raise redis.RedisError(reply)
+
+    def work(self) -> None:
+        os.execvpe("sidekiq", ["sidekiq", "-r", str(self._PROGRAM)], self._environment)
+
+
+class Taskiq:
+    """The list queue of taskiq, which has no acknowledgements."""
+
+    def __init__(self, hosts: Sequence[str]) -> None:
+        self._loop = asyncio.new_event_loop()
+        self._broker = taskiq_redis.ListQueueSentinelBroker(
+            [(host, SENTINEL_PORT) for host in hosts],
+            SERVICE,
+            sentinel_kwargs={
+                "password": PASSWORD,
+                "retry": redis.asyncio.retry.Retry(ConstantBackoff(0), 0),
+            },
+            password=PASSWORD,
+            socket_timeout=None,
+        )
+
+        # taskiq renames the function that it registers, so it cannot share `record`.
+        def run(job: int) -> None:
+            record(job)
+
+        self._task = self._broker.register_task(run, "record")
+
+    def enqueue(self, job: int) -> None:
+        self._loop.run_until_complete(self._task.kiq(job))
+
+    def work(self) -> None:
+        self._loop.run_until_complete(taskiq.api.run_receiver_task(self._broker))
 
 
 class Huey:
@@ -187,9 +253,13 @@ class Backlog:
 
 
 BACKLOG = "backlog"
+RQ_ONE_QUEUE = "RQ-one-queue"
 LIBRARIES: dict[str, Callable[[Sequence[str]], Library]] = {
     "Celery": Celery,
-    "RQ": Rq,
+    "RQ": partial(Rq, queues=["urgent", "default"]),
+    RQ_ONE_QUEUE: partial(Rq, queues=["only"]),
+    "Sidekiq": Sidekiq,
+    "taskiq": Taskiq,
     "Huey": Huey,
     "BullMQ": BullMq,
     BACKLOG: Backlog,

@@ -19,11 +19,7 @@ from bench.process import BenchError
 from kvcluster.testing.guard import Guard
 
 # Display names, keyed by the names used in directories and in results.json.
-STORES = {
-    "redis": "Redis with Sentinel",
-    "kvcluster": "kvcluster, default flags",
-    "return-pops": "kvcluster --return-pops",
-}
+STORES = {"redis": "Redis with Sentinel", "kvcluster": "kvcluster"}
 SCENARIOS = {"kill": "Primary killed", "partition": "Primary partitioned"}
 
 # Command prefix that lets a trial configure its own network without root privileges.
@@ -91,8 +87,7 @@ def _main(arguments: Sequence[str]) -> None:
         if trial.store == "redis":
             store = RedisStore(stack, Path.cwd(), down_after_s=workload.sentinel_timeout_s)
         else:
-            flags = ["--return-pops"] if trial.store == "return-pops" else []
-            store = ClusterStore(stack, Path.cwd(), flags)
+            store = ClusterStore(stack, Path.cwd(), flags=())
         wait_for(store.healthy_primary, "the store to start")
         applications = Applications(stack, store, libraries.LIBRARIES)
         with applications.producing(workload.jobs_per_second):

@@ -19,9 +19,8 @@ x-node: &node
   stop_grace_period: 15s
   tmpfs: [/tmp]
   environment:
-    # Settings of the server. Set KVSTORE_RETURN_POPS to "true" for job queues.
+    # Settings of the server.
     KVSTORE_LOG_FORMAT: json
-    KVSTORE_RETURN_POPS: "false"
     # Settings of kvcluster and kv_client.
     KVCLUSTER_NODES: node-1:9001,node-2:9001,node-3:9001
     KVCLUSTER_CACERT: /etc/kvcluster/client/ca.pem

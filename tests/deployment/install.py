@@ -74,7 +74,7 @@ def install(site: Site, tarball: Path, wheel: Path) -> None:
     site.podman.build("admin", site.directory)
     site.create("admin", "admin", "exec redis-server --enable-debug-command local")
     site.podman("start", "admin")
-    site.shell(f"kvcluster init {' '.join(HOSTS)} --client-certs --job-queues", connected=False)
+    site.shell(f"kvcluster init {' '.join(HOSTS)} --client-certs", connected=False)
     for node, host in enumerate(HOSTS, 1):
         start = f"kvcluster-*/bin/kvstore --config node-{node}/node.toml --data-dir data"
         site.create(host, BASE_IMAGE, f"tar -xf {tarball.name} && exec {start}")

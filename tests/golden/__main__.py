@@ -21,9 +21,10 @@ from tests.golden.contents import (
     read_contents,
     run,
 )
+from tests.pops import held_pops, wait_for_pending_pops
 from tests.resp import pack
 
-OPTIONS = {"return-pops": True, "wal-segment-bytes": 1 << 20}
+OPTIONS = {"wal-segment-bytes": 1 << 20}
 LARGE_DATABASE_KEYS = 10_001  # Exceeds Keyspace::kSmallFlushRecords.
 
 
@@ -33,15 +34,12 @@ def checkpoint_index(data_dir: Path) -> int:
 
 @contextmanager
 def held_pop(cluster: LocalCluster, key: str) -> Iterator[None]:
-    """Leaves a pop unconfirmed for 5 seconds, by queuing its reply behind a large unread one."""
-    with connect(cluster) as connection, connect(cluster) as stalled:
+    """Leaves one pop pending during the block, and returns its element afterwards."""
+    with connect(cluster) as connection:
         run(connection, f"RPUSH {key} job")
-        stalled.send_command("ECHO", bytes(24 << 20))
-        stalled.send_command("LPOP", key)
-        cluster.wait_for(lambda: not run(connection, f"EXISTS {key}"), what="the pop", timeout=30)
+    with held_pops(cluster, 1, f"LPOP {key}"):
         yield
-        assert not run(connection, f"EXISTS {key}"), "the pop was requeued too early: try again"
-        cluster.wait_for(lambda: run(connection, f"EXISTS {key}"), what="the requeue", timeout=30)
+    wait_for_pending_pops(cluster, 1, 0)
 
 
 def write_checkpoint(cluster: LocalCluster) -> int:
@@ -76,8 +74,12 @@ def change_members(cluster: LocalCluster) -> None:
     with connect(cluster) as connection:
         run(connection, "SET forwarded v")
     cluster.wait_for_leader(among=[1], timeout=30)
-    for node in (cluster.add_node(replaces=others[0]), others[1]):
-        cluster.remove_node(node)
+    # A removed node takes seconds to exit, so the nodes that the quorum can spare are killed first.
+    cluster.kill(others[0])
+    replacement = cluster.add_node(replaces=others[0])
+    cluster.kill(others[1])
+    cluster.remove_node(others[1])
+    cluster.remove_node(replacement)
 
 
 def write_files(files: Path) -> dict[str, str]:

@@ -56,11 +56,11 @@ def read_contents(cluster: LocalCluster, queries: Iterable[str]) -> dict[str, st
 
 
 def wait_for_held_pops(cluster: LocalCluster) -> None:
-    """Waits until the unconfirmed pops of the workload have been requeued."""
+    """Waits until the pending pops of the workload have been returned."""
     with connect(cluster) as connection:
         cluster.wait_for(
             lambda: run(connection, "EXISTS checkpoint:held wal:held") == 2,
-            what="waiting for the held pops to be requeued",
+            what="waiting for the held pops to be returned",
             timeout=30,
         )
 

@@ -32,6 +32,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="number of leader kills for the median failover time (test_failover.py)",
     )
     parser.addoption(
+        "--planned-restarts",
+        type=int,
+        default=3,
+        help="number of restarts and of leader transfers under load (test_redelivery.py)",
+    )
+    parser.addoption(
         "--all-crash-points",
         action="store_true",
         help="crash a node at every disk operation instead of a sample (test_crash_points.py)",

@@ -10,7 +10,7 @@ import pytest
 
 from bench.jobs.chart import plot_jobs
 from bench.jobs.ledger import Tally, record, tally
-from bench.jobs.libraries import BACKLOG, LIBRARIES
+from bench.jobs.libraries import BACKLOG, LIBRARIES, RQ_ONE_QUEUE
 from bench.jobs.trial import SCENARIOS, UNSHARE, Trial, Workload
 
 
@@ -24,7 +24,7 @@ def test_duplicate_does_not_hide_lost_job(tmp_path: Path, monkeypatch: pytest.Mo
 @pytest.mark.timeout(400)
 def test_both_stores_run_both_scenarios(tmp_path: Path) -> None:
     options = ["--runs=1", "--faults=1", "--rate=2", "--fault-seconds=3", "--sentinel-timeout=2"]
-    options += ["--idle-timeout=20", "--return-pops", f"--output={tmp_path}"]
+    options += ["--idle-timeout=20", f"--output={tmp_path}"]
     command = [sys.executable, "-m", "bench.jobs", *options]
     process = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True)
     if subprocess.run([*UNSHARE, "true"], capture_output=True).returncode != 0:
@@ -40,21 +40,32 @@ def test_both_stores_run_both_scenarios(tmp_path: Path) -> None:
         assert tallies.keys() == LIBRARIES.keys()
         assert all(each["acknowledged"] > 2 for each in tallies.values())
     for scenario in SCENARIOS:
-        assert not any(each["never_ran"] for each in results[f"return-pops-{scenario}-1"].values())
+        tallies = results[f"kvcluster-{scenario}-1"]
+        assert {name for name, each in tallies.items() if each["never_ran"]} <= {RQ_ONE_QUEUE}
     # Shows that clients reached the partitioned primary, and that lost writes are detected.
     assert results["redis-partition-1"][BACKLOG]["never_ran"]
     assert "Redis with Sentinel" in (tmp_path / "jobs.svg").read_text()
 
 
-def test_chart_sums_libraries_and_separates_backlog(tmp_path: Path) -> None:
+def test_chart_sums_libraries_and_separates_other_queues(tmp_path: Path) -> None:
     def lost(count: int) -> Tally:
         return Tally(acknowledged=999, never_ran=list(range(count)), ran_again=4)
 
     results = {
-        Trial(1, "redis", "kill"): {"RQ": lost(100), "Huey": lost(1), BACKLOG: lost(301)},
-        Trial(1, "redis", "partition"): {"RQ": lost(199), "Huey": lost(2), BACKLOG: lost(401)},
+        Trial(1, "redis", "kill"): {
+            "RQ": lost(100),
+            "Huey": lost(1),
+            RQ_ONE_QUEUE: lost(301),
+            BACKLOG: lost(501),
+        },
+        Trial(1, "redis", "partition"): {
+            "RQ": lost(199),
+            "Huey": lost(2),
+            RQ_ONE_QUEUE: lost(401),
+            BACKLOG: lost(601),
+        },
     }
     workload = Workload(10, faults=1, min_fault_s=0, idle_timeout_s=0, sentinel_timeout_s=1)
     file = tmp_path / "jobs.svg"
     plot_jobs(results, workload, file)
-    assert re.findall(r">(\d01)<", file.read_text()) == ["101", "201", "301", "401"]
+    assert re.findall(r">(\d01)<", file.read_text()) == [f"{n}01" for n in range(1, 7)]

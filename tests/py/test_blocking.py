@@ -1,6 +1,5 @@
 """Blocking pops on real nodes: order, cost and node failures."""
 
-import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import Any
@@ -8,7 +7,6 @@ from typing import Any
 import pytest
 import redis
 
-from conftest import StartCluster
 from kvcluster import LocalCluster
 
 # Sends a command to a node and returns its connection, once the node counts it as blocked.
@@ -91,110 +89,3 @@ def test_each_message_wakes_one_consumer_of_each_group(cluster: LocalCluster, bl
     run(cluster, "XGROUP", "DESTROY", "s", "g")
     with pytest.raises(redis.ResponseError, match="NOGROUP"):
         second.read_response()
-
-
-def test_undelivered_pop_is_requeued_after_node_failure(start_cluster: StartCluster) -> None:
-    # The follower must still follow its leader when it receives the LPOP.
-    cluster = start_cluster(options={"return-pops": True}, election_timeout_ms=(1000, 2000))
-    leader, node = cluster.wait_for_leader(), follower_of(cluster)
-    run(cluster, "RPUSH", "jobs", "delivered", "lost")
-    with socket.create_connection(("127.0.0.1", cluster.port(leader))) as short_lived:
-        short_lived.sendall(b"LPOP jobs\r\nQUIT\r\n")
-        assert b"delivered" in short_lived.recv(100)
-    connection: Any = redis.Connection(host="127.0.0.1", port=cluster.port(node), protocol=2)
-    # A node's first data command waits for the current ACL, which the delay would hold up.
-    connection.send_command("LLEN", "jobs")
-    assert connection.read_response() == 1
-    cluster.delay(3000, links=[(leader, node)])
-    connection.send_command("LPOP", "jobs")
-    with redis.Redis("127.0.0.1", cluster.port(leader), socket_timeout=30) as worker:
-        cluster.wait_for(lambda: worker.llen("jobs") == 0, what="the pop", timeout=10)
-        cluster.kill(node)
-        connection.disconnect()
-        assert list(worker.blpop(["jobs"], 20)) == [b"jobs", b"lost"]
-        assert worker.llen("jobs") == 0
-
-
-def test_pop_is_requeued_if_partition_fails_next_write(start_cluster: StartCluster) -> None:
-    """Celery records a popped job through another connection, and drops the job if that fails."""
-    cluster = start_cluster(options={"return-pops": True})
-    leader = cluster.wait_for_leader()
-    run(cluster, "RPUSH", "jobs", "job")
-    with (
-        redis.Redis(port=cluster.port(leader), socket_timeout=30) as worker,
-        socket.create_connection(("127.0.0.1", cluster.port(leader)), timeout=30) as recorder,
-    ):
-        assert worker.lpop("jobs") == b"job"
-        cluster.partition([leader])
-        cluster.wait_for(lambda: not cluster.status(leader).is_leader, what="step-down", timeout=10)
-        recorder.sendall(b"SET running job\r\n")
-        assert b"no leader" in recorder.recv(1000)
-        cluster.heal()
-        assert list(worker.blpop(["jobs"], 20)) == [b"jobs", b"job"]
-
-
-def test_pending_pop_is_requeued_if_worker_disconnects_after_failed_write(
-    start_cluster: StartCluster, block: Block
-) -> None:
-    """A worker that resets its connections after an error may not process a late reply."""
-    # The write must time out, while the pop keeps waiting for a leader.
-    options = {"return-pops": True, "request-timeout-ms": 1000}
-    cluster = start_cluster(options=options, election_timeout_ms=(2000, 2500))
-    node = follower_of(cluster)
-    worker = block(cluster, node, "BRPOP", "jobs", 0)
-    with (
-        socket.create_connection(("127.0.0.1", cluster.port(node)), timeout=30) as recorder,
-        redis.Redis(port=cluster.port(cluster.wait_for_leader()), socket_timeout=30) as other,
-    ):
-        cluster.partition([node], [peer for peer in cluster.ids if peer != node])
-        recorder.sendall(b"DEL running\r\n")
-        assert recorder.recv(1000) == b""  # An unknown outcome closes the connection.
-        cluster.heal()
-        other.rpush("jobs", "job")
-        assert worker.read_response() == [b"jobs", b"job"]
-        worker.disconnect()
-        assert list(other.blpop(["jobs"], 15) or []) == [b"jobs", b"job"]
-
-
-@pytest.mark.parametrize("same_node", [True, False])
-def test_pop_is_requeued_if_new_leader_discards_next_write(
-    start_cluster: StartCluster, same_node: bool
-) -> None:
-    options = {"return-pops": True, "request-timeout-ms": 30_000}
-    cluster = start_cluster(options=options, election_timeout_ms=(300, 500))
-    leader, follower = cluster.wait_for_leader(), follower_of(cluster)
-    run(cluster, "RPUSH", "jobs", "job")
-    with (
-        redis.Redis(port=cluster.port(leader if same_node else follower)) as worker,
-        socket.create_connection(("127.0.0.1", cluster.port(leader)), timeout=30) as recorder,
-    ):
-        assert worker.llen("jobs") == 1
-        if same_node:
-            assert worker.lpop("jobs") == b"job"
-        others = [node for node in cluster.ids if node != leader]
-        cluster.partition([leader], others)
-        recorder.sendall(b"SET running job\r\n")
-        cluster.wait_for(
-            lambda: any(cluster.status(node).is_leader for node in others),
-            what="a new leader",
-            timeout=20,
-        )
-        if not same_node:
-            assert worker.lpop("jobs") == b"job"
-        cluster.heal()
-        recorder.recv(1000)  # Waits for the outcome.
-    with redis.Redis(port=cluster.port(follower), socket_timeout=30) as other:
-        assert list(other.blpop(["jobs"], 15) or []) == [b"jobs", b"job"]
-
-
-def test_pop_is_requeued_if_connection_closes_before_reply_is_sent(
-    start_cluster: StartCluster,
-) -> None:
-    cluster = start_cluster(nodes=1, faults=False, options={"return-pops": True})
-    job = bytes(32 << 20)  # Exceeds the socket buffers.
-    with redis.Redis(port=cluster.port(1), socket_timeout=30) as other:
-        other.rpush("jobs", job)
-        with socket.create_connection(("127.0.0.1", cluster.port(1)), timeout=30) as worker:
-            worker.sendall(b"LPOP jobs\r\n")
-            assert worker.recv(1) == b"$"
-        cluster.wait_for(lambda: other.llen("jobs") == 1, what="the requeued job", timeout=15)

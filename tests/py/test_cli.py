@@ -202,13 +202,12 @@ def test_leader_timeout_lists_running_nodes(shell: Shell) -> None:
 
 
 def test_settings_persist_across_restarts(shell: Shell) -> None:
-    shell.up("--port", "0", "--nodes", "1", "--follower-mode", "redirect", "--job-queues")
+    shell.up("--port", "0", "--nodes", "1", "--follower-mode", "redirect")
     shell.run("down")
     shell.up()
     (node,) = BackgroundCluster(shell.folder / "data/cluster").nodes
     with Client([node.address]) as client:
         assert client.status().fields["follower_mode"] == b"redirect"
-        assert client.config_get("return-pops") == {"return-pops": "yes"}
 
 
 @pytest.mark.parametrize(
@@ -216,7 +215,6 @@ def test_settings_persist_across_restarts(shell: Shell) -> None:
     [
         (("--follower-mode", "reject"), "kvcluster up --follower-mode reject"),
         (("--priority", "7"), "kvcluster up --priority 7"),
-        (("--job-queues",), "kvcluster up --job-queues"),
         (("--port", "1"), "size and ports are fixed"),
         (("--nodes", "3"), "size and ports are fixed"),
     ],

@@ -98,7 +98,7 @@ def test_chart_has_project_version(repository: Path) -> None:
 def test_every_flag_of_stateful_set_exists() -> None:
     help_text = subprocess.check_output([find_binary("kvstore"), "--help"], text=True)
     flags = re.findall(r"- (--[a-z-]+)", (CHART / "templates" / "statefulset.yaml").read_text())
-    assert "--return-pops" in flags
+    assert "--tls-cert-file" in flags
     assert set(flags) <= set(help_text.split())
 
 

@@ -40,7 +40,7 @@ def test_server_accepts_config_for_each_kind_of_host() -> None:
     init("kv1.example,10.0.0.2:7000 fd00::3")
     assert [settings(node)["host"] for node in (1, 2, 3)] == ["0.0.0.0", "10.0.0.2", "fd00::3"]
     assert settings(1)["peers"] == ["2@10.0.0.2:7000", "3@[fd00::3]:9001"]
-    assert not settings(1).keys() & {"return-pops", "tls-ca-file"}
+    assert "tls-ca-file" not in settings(1)
 
 
 def test_repeated_host_gets_next_port() -> None:
@@ -80,11 +80,11 @@ def test_existing_files_are_not_overwritten() -> None:
 
 
 def test_added_node_inherits_settings_and_shared_names() -> None:
-    init("a b c --job-queues --client-certs --san *.example")
+    init("a b c --client-certs --san *.example")
     with (OUT / "node-1/node.toml").open("a") as config:
         config.write('memory-bytes = "1GiB"\n')
     init("--add d")
-    expected = {"return-pops": True, "tls-ca-file": "ca.pem", "memory-bytes": "1GiB"}
+    expected = {"tls-ca-file": "ca.pem", "memory-bytes": "1GiB"}
     assert settings(4).items() >= (expected | {"join": "a:9001,b:9001,c:9001"}).items()
     hosts = Certificate.at(OUT / "node-4", "node").hosts()
     assert hosts == ["d", "localhost", "127.0.0.1", "*.example"]
@@ -125,7 +125,7 @@ def test_environment_script_finds_its_files(shell: str, directory: Path) -> None
         ("a --listen b", "expected an IP address"),
         ("a localhost", "loopback"),
         ("--add a", "must contain"),
-        ("--add a --job-queues", "only to a new cluster"),
+        ("--add a --client-certs", "only to a new cluster"),
         ("--renew a", "takes no hosts"),
     ],
 )

@@ -71,7 +71,7 @@ def test_run_time_settings_are_listed() -> None:
 def test_example_configuration_is_valid(tmp_path: Path) -> None:
     (_, configuration), (_, check) = code_blocks(PAGES / "settings.md")
     output = Sandbox(tmp_path).run(f"cat >node.toml <<'END'\n{configuration}\nEND\n{check}")
-    assert "return-pops" in output
+    assert "memory-bytes" in output
 
 
 def test_shell_session(tmp_path: Path) -> None:

@@ -99,11 +99,11 @@ def test_slow_disk_appears_as_wal_sync_latency(start_cluster: StartCluster) -> N
 def test_very_slow_request_only_delays_other_requests(
     start_cluster: StartCluster, tmp_path: Path, command: str
 ) -> None:
-    """The request, disk-stall and pop-confirmation timeouts are all at most 5 seconds."""
+    """The timeouts for requests, disk stalls and silent owners of pops are at most 5 seconds."""
     ports = {node: tmp_path / f"{node}.json" for node in (1, 2, 3)}
     cluster = start_cluster(
         faults=False,
-        options={"max-execution-time-ms": 6000, "return-pops": True, "http-port": 0},
+        options={"max-execution-time-ms": 6000, "http-port": 0},
         node_options={node: {"ports-file": str(file)} for node, file in ports.items()},
     )
     leader = cluster.wait_for_leader()

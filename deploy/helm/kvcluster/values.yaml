@@ -3,9 +3,6 @@
 # Number of members: 3 tolerate one failure, and 5 tolerate two. Change it with `helm upgrade`.
 members: 3
 
-# Requeue popped jobs whose delivery was not recorded (--return-pops). Enable it for job queues.
-jobQueues: false
-
 image:
   # The repository to which you pushed the image.
   repository: localhost/kvcluster

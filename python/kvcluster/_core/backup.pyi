@@ -26,7 +26,6 @@ class ExportSummary:
     hashes: Final[int]
     first_hashes: Final[tuple[tuple[int, bytes], ...]]
     users: Final[int]
-    unconfirmed_pops: Final[int]
 
 class Check:
     def __init__(self) -> None: ...

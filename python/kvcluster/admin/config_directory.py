@@ -78,7 +78,7 @@ class ConfigDirectory:
     def client(self) -> Path:
         return self.path / "client"
 
-    def create(self, hosts: Sequence[str], *, job_queues: bool, client_certs: bool) -> list[Node]:
+    def create(self, hosts: Sequence[str], *, client_certs: bool) -> list[Node]:
         """Writes the files of a new cluster."""
         nodes = self._plan(hosts, existing=[])
         if any(private_directory(self.path, create=True).iterdir()):
@@ -94,8 +94,6 @@ class ConfigDirectory:
         shared: dict[str, Any] = dict(_SECURITY_SETTINGS)
         if client_certs:
             shared["tls-ca-file"] = "ca.pem"
-        if job_queues:
-            shared["return-pops"] = True
         for node in nodes:
             peers = [f"{peer.id}@{format_address(peer.address)}" for peer in nodes if peer != node]
             self._write_node(node, {"peers": peers, **shared} if peers else shared, files)

@@ -68,7 +68,6 @@ class BackgroundCluster:
         first_port: int | None = None,
         follower_mode: str | None = None,
         priority: Sequence[int] | None = None,
-        job_queues: bool | None = None,
         primary: int | None = None,
         timeout: float = 20.0,
     ) -> list[int]:
@@ -82,7 +81,6 @@ class BackgroundCluster:
             first_port: The first port of a new cluster, by default 9001. 0 picks free ports.
             follower_mode: `proxy` (the default), `redirect` or `reject`.
             priority: One number per node. The healthy node with the highest one becomes leader.
-            job_queues: Whether the nodes run with `--return-pops`.
             primary: The node to transfer leadership to. This is not saved.
             timeout: Seconds to wait for the leader.
 
@@ -98,7 +96,6 @@ class BackgroundCluster:
             settings = Settings(
                 follower_mode or saved.follower_mode,
                 tuple(priority or saved.priority or [0] * len(planned)),
-                saved.job_queues if job_queues is None else job_queues,
             )
             settings.check(len(planned), primary)
             changed = [option for option in settings.options() if option not in saved.options()]
@@ -242,7 +239,6 @@ class BackgroundCluster:
                 "follower-mode": settings.follower_mode,
                 "priority": settings.priority[node.id - 1],
                 "log-format": "json",
-                **({"return-pops": True} if settings.job_queues else {}),
             },
         )
         node.log.touch(mode=0o600)

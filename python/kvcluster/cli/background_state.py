@@ -100,7 +100,6 @@ class Settings:
 
     follower_mode: str = "proxy"
     priority: tuple[int, ...] = ()
-    job_queues: bool = False
 
     def check(self, nodes: int, primary: int | None) -> None:
         """Raises ValueError if the settings do not fit the cluster size or the requested leader."""
@@ -123,8 +122,7 @@ class Settings:
     def options(self) -> list[str]:
         """Returns the equivalent options of `kvcluster up`."""
         priority = ",".join(map(str, self.priority))
-        job_queues = "--job-queues" if self.job_queues else "--no-job-queues"
-        return [f"--follower-mode {self.follower_mode}", f"--priority {priority}", job_queues]
+        return [f"--follower-mode {self.follower_mode}", f"--priority {priority}"]
 
 
 def read_state(directory: Path) -> tuple[list[BackgroundNode], Settings]:
@@ -146,7 +144,7 @@ def read_state(directory: Path) -> tuple[list[BackgroundNode], Settings]:
             if node.id != expected_id or not 0 < node.port < 65536:
                 raise ValueError(f"invalid ID or port of node {expected_id}")
         priority = tuple(map(int, state["priority"]))
-        return nodes, Settings(state["follower_mode"], priority, bool(state.get("job_queues")))
+        return nodes, Settings(state["follower_mode"], priority)
     except FileNotFoundError:
         return [], Settings()
     except (ValueError, TypeError, KeyError, OverflowError) as error:

@@ -46,10 +46,6 @@ def up(
     priority: Annotated[
         str | None, typer.Option(metavar="N,N,...", help="Leader priorities. 3,1,1 prefers node 1.")
     ] = None,
-    job_queues: Annotated[
-        bool | None,
-        typer.Option(help="Set --return-pops, which requeues jobs that a node failed to deliver."),
-    ] = None,
     primary: Annotated[
         int | None,
         typer.Option(
@@ -62,8 +58,8 @@ def up(
     """Start a cluster in the background, or restart its stopped nodes.
 
     The nodes run until `kvcluster down`. The number of nodes and their ports are set at the first
-    start and cannot be changed by a later `up`. Follower mode, priorities and `--job-queues` are
-    saved, and can be changed while the cluster is stopped.
+    start and cannot be changed by a later `up`. Follower mode and priorities are saved, and
+    can be changed while the cluster is stopped.
     """
     if priority is not None and not re.fullmatch(r"[0-9]+(,[0-9]+)*", priority):
         raise ValueError(f"--priority {priority}: expected a number for each node, such as 3,1,1")
@@ -73,7 +69,6 @@ def up(
         first_port=port,
         follower_mode=follower_mode,
         priority=[int(number) for number in priority.split(",")] if priority else None,
-        job_queues=job_queues,
         primary=primary,
     )
     if not started:

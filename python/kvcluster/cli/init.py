@@ -29,13 +29,6 @@ def init(
     out: Annotated[Path, typer.Option(metavar="DIR", help="Directory for the files.")] = Path(
         "kvcluster-config"
     ),
-    job_queues: Annotated[
-        bool,
-        typer.Option(
-            "--job-queues",
-            help="Set --return-pops, which requeues undelivered jobs. Some may run twice.",
-        ),
-    ] = False,
     client_certs: Annotated[
         bool, typer.Option("--client-certs", help="Require client certificates (mutual TLS).")
     ] = False,
@@ -79,10 +72,10 @@ def init(
         raise ValueError("--renew takes no hosts, and cannot be combined with --add or --listen")
     if not (renew or hosts):
         raise ValueError("the hosts are missing. Example: kvcluster init kv1 kv2 kv3")
-    if (add or renew) and (job_queues or client_certs):
+    if (add or renew) and client_certs:
         raise ValueError(
-            "--job-queues and --client-certs apply only to a new cluster. An added node inherits "
-            "them. To change them, edit node.toml on every node"
+            "--client-certs applies only to a new cluster. An added node inherits the setting. "
+            "To change it, edit node.toml on every node"
         )
     config = ConfigDirectory(path=out, days=valid_for / DAY, names=san or (), listen=listen)
     if renew:
@@ -93,7 +86,7 @@ def init(
     if add:
         nodes = config.add(hosts)
     else:
-        nodes = config.create(hosts, job_queues=job_queues, client_certs=client_certs)
+        nodes = config.create(hosts, client_certs=client_certs)
         if len(nodes) < 3 or len(nodes) % 2 == 0:
             show.note("warning: use 3 nodes to tolerate one failure, or 5 to tolerate two")
     _show_nodes(nodes)

@@ -198,7 +198,10 @@ class ClusterView:
         return self.wait_for(elected, what="waiting for a leader", timeout=timeout)
 
     def wait_for_convergence(self, *, timeout: float = 15.0) -> int:
-        """Waits until all running nodes have applied the whole log. Returns its last index."""
+        """Waits until all running nodes have applied the whole log. Returns its last index.
+
+        The log can grow afterwards without a request, for example when a node confirms a pop.
+        """
 
         def converged() -> int | None:
             statuses = self.statuses().values()

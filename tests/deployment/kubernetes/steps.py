@@ -7,7 +7,7 @@ from tests.deployment.kubernetes.cluster import NODE_ADDRESS
 from tests.deployment.kubernetes.release import CHART, Release, eventually
 from tests.deployment.podman import CommandError
 
-SECURED = "tls.requireClientCertificates=true,jobQueues=true"
+SECURED = "tls.requireClientCertificates=true"
 
 
 def lint(release: Release) -> None:
@@ -15,7 +15,7 @@ def lint(release: Release) -> None:
         release.node.run("helm", "lint", "--strict", CHART, f"--set={values}")
     for values, message in {
         "members=4": "members",
-        "jobQueue=true": "jobQueue",
+        "member=3": "member",
         "backup.url=s3://b,backup.claim=b": "not both",
     }.items():
         with pytest.raises(CommandError, match=f"(?s)Error:.*{message}"):
@@ -26,7 +26,6 @@ def install(release: Release) -> None:
     release.node.shell("kubectl label ns default pod-security.kubernetes.io/enforce=restricted")
     release.install(SECURED)
     release.wait_until_healthy(3)
-    assert "yes" in release.exec("kv_client raw CONFIG GET return-pops")
     assert str(512 << 20) in release.exec("kv_client raw CONFIG GET memory-bytes")
     for missing in ("KVCLUSTER_CERT= KVCLUSTER_KEY=", "KVCLUSTER_PASSWORD_FILE="):
         with pytest.raises(CommandError):

@@ -48,9 +48,6 @@ spec:
               {{- .Files.Get "files/start.sh" | trim | nindent 14 }}
             - start.sh
           args:
-            {{- if .Values.jobQueues }}
-            - --return-pops
-            {{- end }}
             {{- if .Values.tls.enabled }}
             - --tls-cert-file=/etc/kvcluster/tls/tls.crt
             - --tls-key-file=/etc/kvcluster/tls/tls.key

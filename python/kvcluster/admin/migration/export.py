@@ -134,11 +134,6 @@ def _warnings(summary: _core.backup.ExportSummary, *, new_listpacks: bool) -> It
             f"omitted {format_count(summary.users, 'ACL user')}, which an RDB file cannot hold. "
             "Copy the output of ACL LIST into the configuration of the target"
         )
-    if summary.unconfirmed_pops:
-        yield (
-            f"omitted the elements of {format_count(summary.unconfirmed_pops, 'unconfirmed pop')} "
-            "(--return-pops). Stop the consumers, wait 5 seconds and export again"
-        )
     for name in summary.valkey_libraries:
         yield (
             f"library {name} calls server.register_function, so only Valkey will load the file. "
