@@ -6,6 +6,7 @@
 #include <asio/buffer.hpp>
 #include <asio/error.hpp>
 #include <asio/post.hpp>
+#include <cerrno>
 #include <utility>
 
 #include "net/tcp.hpp"
@@ -188,8 +189,10 @@ std::size_t ClientConnection::undelivered_bytes() const {
 void ClientConnection::linger() {
   if (lingering_) return;
   lingering_ = true;
-  stream_.shutdown_send();
   if (eof_received_) return close_when_acknowledged(options_.close_timeout);
+  const std::size_t queued = undelivered_bytes();
+  stream_.shutdown_send();
+  shutdown_bytes_ = std::max(undelivered_bytes(), queued) - queued;
   input_.consume(input_.view().size());
   read();
 }
@@ -210,11 +213,11 @@ void ClientConnection::close_when_acknowledged(Duration remaining) {
       });
 }
 
-// The kernel's queues also hold TLS framing and the FIN, which only makes the result lower.
+// The kernel's queues also hold TLS framing, which only makes the result lower.
 wire::OutputProgress ClientConnection::output_progress() const {
   if (closed_) return final_progress_;
-  const auto before = [written = output_.consumed()](std::uint64_t queued) {
-    return written - std::min(written, queued);
+  const auto before = [this, written = output_.consumed()](std::uint64_t queued) {
+    return written - std::min(written, queued - std::min(queued, shutdown_bytes_));
   };
   return {before(untransmitted_bytes(stream_.socket())),
           before(unacknowledged_bytes(stream_.socket()))};
@@ -255,8 +258,7 @@ void ClientConnection::fail_with(const char* action, const std::error_code& erro
   const auto self = shared_from_this();
   close();
   // Linux reports a reset that follows the client's FIN as EPIPE.
-  if (error == asio::error::connection_reset)
-    final_progress_.acknowledged = final_progress_.transmitted;
+  if (error.value() == ECONNRESET) final_progress_.acknowledged = final_progress_.transmitted;
   handler_->on_closed(*this, fmt::format("{} failed: {}", action, error.message()));
 }
 

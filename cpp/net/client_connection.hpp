@@ -157,6 +157,7 @@ class ClientConnection final : public Flushable,
   bool closing_ = false;    // input is discarded; closes once all output is written
   bool lingering_ = false;  // all output is written; waiting for the client to close
   bool closed_ = false;
+  std::uint64_t shutdown_bytes_ = 0;  // queued after the output: the FIN and TLS's close_notify
   wire::OutputProgress final_progress_;
 };
 

@@ -53,10 +53,11 @@ class FuzzConnection {
  private:
   std::size_t complete_requests(std::uint8_t outcome) {
     const auto items = parts_.batch.items();
-    KV_CHECK(items.empty() || pipeline_->client().authenticated,
-             "unauthenticated clients must not submit requests");
     for (const auto& item : items) {
       const BytesView request = BytesView(parts_.batch.buffer()).substr(item.offset, item.size);
+      KV_CHECK(pipeline_->client().authenticated ||
+                   kv::peek_operation(request) == kv::Operation::kAppliedIndex,
+               "an unauthenticated client may only make the node catch up, for AUTH");
       replica::Completion completion{.id = item.id, .outcome = {}, .index = {}, .reply = {}};
       if (outcome < 5) {
         completion.outcome = static_cast<replica::Completion::Outcome>(outcome);

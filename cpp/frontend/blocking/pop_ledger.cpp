@@ -5,6 +5,7 @@
 
 #include "base/mutant.hpp"
 #include "frontend/reply/reply_queue.hpp"
+#include "kv/commands/acl/user_commands.hpp"
 #include "kv/error_line.hpp"
 
 namespace kvcluster::frontend {
@@ -87,8 +88,8 @@ void PopLedger::poll(Instant now, absl::FunctionRef<const Socket*(std::uint64_t)
   request_failed_ = false;
   const kv::StateMachine* const state = view_.state();
   if (state == nullptr || view_.changes() == nullptr) return;  // the state cannot be trusted
-  adopt_orphans(*state);
-  if (settling_.empty()) submit_settlement(*state);
+  if (!has_request_) adopt_orphans(*state);
+  if (!has_request_) submit_settlement(*state);
 }
 
 // A request in flight gets an index above the one that was applied when it was submitted. Any other
@@ -99,12 +100,26 @@ void PopLedger::adopt_orphans(const kv::StateMachine& state) {
   if (mutated(Mutant::kPopInFlightReturned)) end = state.applied();
   if (mutated(Mutant::kOrphanedPopKept)) return;
   if (end <= adopted_to_) return;
-  state.keyspace().pending_pops().scan(
-      view_.options().id, adopted_to_.next(), [&](Index index, BytesView /*push*/) {
-        if (index <= end) pops_.try_emplace(index, Pop{.verdict = Verdict::kReturn});
-        return index < end;
-      });
+  std::vector<Index> orphans;
+  state.keyspace().pending_pops().scan(view_.options().id, adopted_to_.next(),
+                                       [&](Index index, BytesView /*push*/) {
+                                         if (index <= end && !pops_.contains(index))
+                                           orphans.push_back(index);
+                                         return index < end;
+                                       });
+  // To restore their order, the pops of an earlier run must be returned together.
+  if (!orphans.empty() && !is_caught_up_) {
+    settling_.clear();
+    kv::encode_applied_index(batch_.begin());
+    return commit_request(replica::RequestBatch::Mode::kRead);
+  }
+  for (const Index index : orphans) pops_[index].verdict = Verdict::kReturn;
   adopted_to_ = end;
+}
+
+void PopLedger::commit_request(replica::RequestBatch::Mode mode) {
+  has_request_ = true;
+  batch_.commit(++request_id_, 0, mode);
 }
 
 void PopLedger::submit_settlement(const kv::StateMachine& state) {
@@ -113,6 +128,7 @@ void PopLedger::submit_settlement(const kv::StateMachine& state) {
     pops_.erase(pops_.begin(), applied);  // redelivery is off, or these pops have been settled
     return;
   }
+  settling_.clear();
   for (auto pop = std::make_reverse_iterator(applied);
        pop != pops_.rend() && settling_.size() < kv::kMaxSettledPops; ++pop) {
     if (pop->second.verdict != Verdict::kUndecided)
@@ -120,16 +136,17 @@ void PopLedger::submit_settlement(const kv::StateMachine& state) {
   }
   if (settling_.empty()) return;
   kv::encode_settlement(view_.options().id, settling_, batch_.begin());
-  batch_.commit(++settlement_id_, 0, replica::RequestBatch::Mode::kWrite);
+  commit_request(replica::RequestBatch::Mode::kWrite);
 }
 
-void PopLedger::on_settled(const replica::Completion& completion) {
-  if (completion.id != settlement_id_) return;
-  const std::vector<kv::SettledPop> pops = std::exchange(settling_, {});
+void PopLedger::on_own_completion(const replica::Completion& completion) {
+  if (completion.id != request_id_) return;
+  has_request_ = false;
   const auto* const count = std::get_if<std::int64_t>(&completion.reply.value);
   if (count == nullptr) return;
-  for (const kv::SettledPop& pop : pops | std::views::take(*count)) pops_.erase(pop.index);
-  if (*count < std::ssize(pops) || pops.size() == kv::kMaxSettledPops) next_poll_ = {};
+  if (settling_.empty()) is_caught_up_ = true;
+  for (const kv::SettledPop& pop : settling_ | std::views::take(*count)) pops_.erase(pop.index);
+  if (*count < std::ssize(settling_) || settling_.size() == kv::kMaxSettledPops) next_poll_ = {};
 }
 
 }  // namespace kvcluster::frontend

@@ -49,9 +49,9 @@ class PopLedger {
   void poll(Instant now, absl::FunctionRef<const Socket*(std::uint64_t connection)> find);
   [[nodiscard]] Instant next_poll() const;
   // Receives the completions of connection 0.
-  void on_settled(const replica::Completion& completion);
+  void on_own_completion(const replica::Completion& completion);
   // Called when the node drops its pending requests.
-  void forget_settlement() { settling_.clear(); }
+  void forget_request() { has_request_ = false; }
 
   // A stopping node starts no new pops, so that it can settle the others before it exits.
   void stop() { is_stopping_ = true; }
@@ -82,6 +82,7 @@ class PopLedger {
   void decide(Connection& connection, const Socket& socket, bool is_closed);
   void adopt_orphans(const kv::StateMachine& state);
   void submit_settlement(const kv::StateMachine& state);
+  void commit_request(replica::RequestBatch::Mode mode);
 
   const NodeView& view_;
   replica::RequestBatch& batch_;
@@ -89,8 +90,11 @@ class PopLedger {
   absl::btree_map<Index, Pop> pops_;
   absl::flat_hash_map<std::uint64_t, Connection> connections_;
   Index adopted_to_;  // Invariant: pops_ has every pending pop of this node up to this index
-  std::vector<kv::SettledPop> settling_;  // the settlement in flight
-  std::uint16_t settlement_id_ = 0;       // its request ID, which belongs to connection 0
+  bool is_caught_up_ = false;  // all pops of earlier runs have been applied
+  // At most one request is in flight: a settlement, or else the read that catches up.
+  bool has_request_ = false;
+  std::uint16_t request_id_ = 0;  // belongs to connection 0
+  std::vector<kv::SettledPop> settling_;
   Instant next_poll_{};
   bool request_failed_ = false;  // since the last poll()
   bool is_stopping_ = false;

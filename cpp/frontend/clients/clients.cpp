@@ -192,7 +192,7 @@ void Clients::options_changed() {
 // --- node::Clients ---
 
 void Clients::complete(replica::Completion&& completion) {
-  if (connection_of(completion.id) == 0) return parts_.pops.on_settled(completion);
+  if (connection_of(completion.id) == 0) return parts_.pops.on_own_completion(completion);
   ConnectedClient* const client = find(connection_of(completion.id));
   if (client == nullptr) return;
   client->socket->schedule_flush();
@@ -244,7 +244,7 @@ std::size_t Clients::pending_replies() const {
 }
 
 void Clients::close_all() {
-  parts_.pops.forget_settlement();
+  parts_.pops.forget_request();
   for (const auto& [id, client] : clients_) client->socket->close_after_flush();
 }
 

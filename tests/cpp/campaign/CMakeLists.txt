@@ -15,4 +15,9 @@ add_test(NAME kv_sim_finds_classic_bugs
                  AckBeforeSync BarrierSkipped CheckpointUnhashed CommitBeyondMessage StaleAppendTruncates
                  DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
                  CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted)
-set_tests_properties(kv_sim_finds_classic_bugs PROPERTIES TIMEOUT 120)
+add_test(NAME kv_sim_finds_frontend_bugs
+         COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2
+                 WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection
+                 ReadWithOldPermissions WriteWithOldPermissions SubscribeBeforeCatchUp LoadingAfterWrite
+                 MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned)
+set_tests_properties(kv_sim_finds_classic_bugs kv_sim_finds_frontend_bugs PROPERTIES TIMEOUT 120)

@@ -44,6 +44,7 @@ TEST_F(FrontendLoading, StoppingNodeDoesNotSendLoadingAfterWrite) {
     for (const BytesView next : {"GET k\r\n", "INCR n\r\n", "SUBSCRIBE c\r\n", "WATCH k\r\n",
                                  "SAVE\r\n", "MULTI\r\nGET k\r\nEXEC\r\n"}) {
       view.node_status.phase = node::Phase::kServing;
+      execute({"UNWATCH"});  // an earlier WATCH has failed
       execute({"RPUSH", "list", "element"});
       send_bytes(write);
       view.node_status.phase = node::Phase::kStopping;

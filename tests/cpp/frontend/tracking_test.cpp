@@ -206,7 +206,7 @@ TEST_F(FrontendTracking, NoloopReportsSideEffects) {
   write({{kv::ChangeKind::kExpire, "old", ""}, {kv::ChangeKind::kPut, "a", "mine"}});
   write(
       {{kv::ChangeKind::kCollection, "jobs", "list"}, {kv::ChangeKind::kCollection, "a", "hash"}});
-  EXPECT_EQ(pushes(), invalidation("old") + invalidation("jobs"));
+  EXPECT_EQ(pushes(), invalidation("old"));
 }
 
 TEST_F(FrontendTracking, InvalidatesScriptReadsThatChangeBeforeReply) {

@@ -327,13 +327,13 @@ TEST(CliOptions, EnvironmentRanksBetweenFlagsAndConfigFile) {
   const settings::NodeOptions node = parse_ok(
       "--port=3 --peers 4",
       {"KVSTORE_CONFIG=" + file.path(), "KVSTORE_PORT=2", "KVSTORE_PEERS=5,6", "KVSTORE_PRIORITY=2",
-       "KVSTORE_SEED=", "KVSTORE_PRIMARY=false", "KVSTORE_RETURN_POPS=true"});
+       "KVSTORE_SEED=", "KVSTORE_PRIMARY=false", "KVSTORE_LEASE_READS=true"});
   EXPECT_EQ(node.port, 3);
   EXPECT_EQ(node.peers.size(), 1U);
   EXPECT_EQ(node.priority, 2U);
   EXPECT_EQ(node.seed, 1U);
   EXPECT_FALSE(node.primary);
-  EXPECT_TRUE(node.return_pops);
+  EXPECT_TRUE(node.lease_reads);
 }
 
 TEST(CliOptions, IgnoresVariablesThatAreNotSettings) {
@@ -347,7 +347,7 @@ TEST(CliOptions, IgnoresVariablesThatAreNotSettings) {
 
 TEST(CliOptions, ErrorNamesTheVariable) {
   EXPECT_TRUE(contains(parse_error("", {"KVSTORE_MEMORY_BYTES=much"}), "KVSTORE_MEMORY_BYTES"));
-  EXPECT_TRUE(contains(parse_error("", {"KVSTORE_RETURN_POPS=maybe"}), "KVSTORE_RETURN_POPS"));
+  EXPECT_TRUE(contains(parse_error("", {"KVSTORE_LEASE_READS=maybe"}), "KVSTORE_LEASE_READS"));
 }
 
 TEST(CliOptions, NoPasswordMayEqualAPeerSecret) {

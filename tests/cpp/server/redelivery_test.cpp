@@ -19,7 +19,8 @@ class PopLedgerTest : public ClientsTest {
   void apply_next(Outcome outcome = Outcome::kReplied) {
     ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
     ASSERT_EQ(pending.size(), 1U);
-    kv::Reply reply = machine.run_encoded(last_request, true);
+    kv::Reply reply =
+        machine.run_encoded(last_request, pending[0].mode == replica::RequestBatch::Mode::kWrite);
     server->complete({.id = std::exchange(pending, {})[0].id,
                       .outcome = outcome,
                       .index = Index(machine.index()),
@@ -128,6 +129,7 @@ TEST_F(PopLedgerTest, UnknownOutcomeReturns) {
   tcp::socket client = connect();
   send(client, "LPOP jobs\r\n");
   apply_next(Outcome::kUncertain);
+  apply_next();  // the read with which the node catches up
   EXPECT_EQ(jobs_after_settlement(), "1");
 }
 
