@@ -59,12 +59,7 @@ std::optional<kv::Reply> KeyWatch::receive() {
     if (!connection->send({"EXISTS", "kvcluster:probe"}, deadline)) return std::nullopt;
     message = connection->receive_until_idle(idle_timeout_);
   }
-  if (!message || !*message) return std::nullopt;
-  if (!knows_leader(**message)) {
-    if (const auto* error = std::get_if<kv::ErrorReply>(&(*message)->value))
-      last_error_ = error->text;
-    return std::nullopt;
-  }
+  if (!message || !*message || !knows_leader(**message)) return std::nullopt;
   return std::move(*message);
 }
 

@@ -29,10 +29,9 @@ class KeyWatch {
   //   an array: the changes of one log entry. Each row has a revision, kind, key and optional
   //     value. Strings longer than 32 KiB are omitted.
   //   an error: the watch has ended. COMPACTED means that the next changes were discarded.
-  // Errors: any error from ClusterClient::call(), if no node can serve the watch.
+  // Errors: any error from ClusterClient::call(), if no node can serve the watch. The next call
+  // tries again, from the same revision.
   [[nodiscard]] Result<kv::Reply> next();
-  // Returns the last error reply that caused a switch to another node, or an empty string.
-  [[nodiscard]] const std::string& last_error() const { return last_error_; }
 
  private:
   [[nodiscard]] Result<kv::Reply> establish();
@@ -46,7 +45,6 @@ class KeyWatch {
   std::vector<std::string> command_;  // resumes the watch at the current revision
   std::chrono::milliseconds idle_timeout_;
   bool established_ = false;
-  std::string last_error_;
 };
 
 }  // namespace kvcluster::client

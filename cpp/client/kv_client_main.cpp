@@ -130,25 +130,29 @@ int watch(const Settings& settings, const client::Request& request, client::Clus
   // _exit() loses no output, because print() flushes every change.
   std::signal(SIGINT, [](int) { _exit(kSuccess); });
   client::KeyWatch changes(cluster, request.args, idle_timeout);
-  std::string last_notice;  // avoids repeats when the watch keeps restarting without a leader
+  std::string last_notice;  // empty until the watch is established
+  const auto notify = [&last_notice](std::string notice) {
+    if (notice != last_notice) fmt::print(stderr, "kv_client: {}\n", notice);
+    last_notice = std::move(notice);
+  };
   while (true) {
     const auto next = changes.next();
-    if (!next) return report(settings, kNotApplied, "read failed", next.error().context);
+    if (!next) {
+      const std::string& reason = next.error().context;
+      if (last_notice.empty() || !reason.contains("CLUSTERDOWN")) {
+        return report(settings, kNotApplied, "read failed", reason);
+      }
+      notify("the node has no leader; the watch resumes when there is one");
+      continue;
+    }
     if (const auto* error = std::get_if<kv::ErrorReply>(&next->value)) {
       if (kv::error_code(error->text) != "COMPACTED")
         return report_error_reply(settings, error->text);
       return report(settings, kNotFound, "the watch has ended", error->text);
     }
     if (const auto* revision = std::get_if<std::int64_t>(&next->value)) {
-      std::string notice =
-          fmt::format("watching at {} (from revision {})", cluster.last_node().text(), *revision);
-      if (last_notice.starts_with(notice) && !changes.last_error().empty()) {
-        notice += "; the node has no leader: " +
-                  changes.last_error().substr(0, changes.last_error().find(';'));
-      }
-      if (last_notice.starts_with(notice)) continue;
-      fmt::print(stderr, "kv_client: {}\n", notice);
-      last_notice = std::move(notice);
+      notify(
+          fmt::format("watching at {} (from revision {})", cluster.last_node().text(), *revision));
       continue;
     }
     if (!print(settings, *next, request.shape)) return report_output_error(kNotApplied);

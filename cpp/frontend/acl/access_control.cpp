@@ -1,10 +1,11 @@
 #include "frontend/acl/access_control.hpp"
 
-#include <openssl/crypto.h>
 #include <openssl/evp.h>
 
 #include <algorithm>
 #include <array>
+#include <functional>
+#include <numeric>
 
 #include "base/check.hpp"
 #include "base/digest.hpp"
@@ -64,7 +65,10 @@ bool AccessControl::check_password(BytesView name, BytesView password) const {
   const kv::User* const user = find(name);
   if (user == nullptr || !user->enabled) return false;
   return user->any_password || std::ranges::any_of(user->passwords, [&hash](const Bytes& stored) {
-           return ::CRYPTO_memcmp(stored.data(), hash.data(), hash.size()) == 0;
+           // Compares every byte, so that the timing does not reveal a prefix of the hash.
+           return stored.size() == hash.size() &&
+                  std::inner_product(stored.begin(), stored.end(), hash.begin(), 0, std::bit_or(),
+                                     std::bit_xor()) == 0;
          });
 }
 
