@@ -175,7 +175,9 @@ void ClientConnection::arm_close_timer() {
   timer_.expires_after(options_.close_timeout);
   timer_.async_wait([self = shared_from_this()](const std::error_code& error) {
     if (error || self->closed_) return;
-    if (self->undelivered_bytes() < self->last_undelivered_) return self->arm_close_timer();
+    if (self->undelivered_bytes() < self->last_undelivered_ ||
+        self->handler_->awaits_delivery(*self))
+      return self->arm_close_timer();
     self->fail("timed out sending the final replies");
   });
 }
@@ -202,7 +204,8 @@ void ClientConnection::linger() {
 void ClientConnection::close_when_acknowledged(Duration remaining) {
   constexpr Duration kPollInterval = std::chrono::milliseconds(10);
   const std::size_t undelivered = undelivered_bytes();
-  if (undelivered < std::exchange(last_undelivered_, undelivered))
+  if (undelivered < std::exchange(last_undelivered_, undelivered) ||
+      handler_->awaits_delivery(*this))
     remaining = options_.close_timeout;
   if (undelivered == 0 || remaining <= Duration::zero() || take_socket_error(stream_.socket()))
     return fail("closed by the client");
@@ -237,7 +240,9 @@ void ClientConnection::arm_idle_timer() {
         const auto self = weak.lock();
         if (error || !self || self->closed_ || self->closing_) return;
         if (timeout != self->options_.idle_timeout) return;
-        if (!self->active_ && !self->handler_->is_waiting(*self)) return self->fail("idle timeout");
+        ClientHandler& handler = *self->handler_;
+        if (!self->active_ && !handler.is_waiting(*self) && !handler.awaits_delivery(*self))
+          return self->fail("idle timeout");
         self->arm_idle_timer();
       });
 }

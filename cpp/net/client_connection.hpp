@@ -40,6 +40,9 @@ class ClientHandler {
   virtual void on_drained(ClientConnection& /*connection*/) {}
   // Returns true if the client is waiting for the server, which exempts it from the idle timeout.
   virtual bool is_waiting(ClientConnection& /*connection*/) { return false; }
+  // Returning true suspends the idle and close timeouts. The kernel keeps sending after a close, so
+  // the owner would never learn whether the output arrived.
+  virtual bool awaits_delivery(ClientConnection& /*connection*/) { return false; }
 
  protected:
   ~ClientHandler() = default;

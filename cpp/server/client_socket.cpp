@@ -59,6 +59,9 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   }
   void on_drained(Connection& /*connection*/) override { clients_.on_drained(id_); }
   bool is_waiting(Connection& /*connection*/) override { return clients_.is_waiting(id_); }
+  bool awaits_delivery(Connection& /*connection*/) override {
+    return clients_.awaits_delivery(id_);
+  }
 
   frontend::Clients& clients_;
   std::shared_ptr<Connection> connection_;

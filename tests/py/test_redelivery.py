@@ -76,6 +76,27 @@ def test_jobs_return_in_order_after_their_node_crashes(
     cluster.assert_hashes_equal(full=True)
 
 
+@pytest.mark.parametrize("timeout", ["0", "0.01"])
+def test_blocked_worker_does_not_delay_return_of_other_jobs(
+    start_cluster: StartCluster, timeout: str
+) -> None:
+    cluster = start_cluster()
+    run(cluster, "RPUSH", "jobs", *JOBS)
+    node = node_with_role(cluster, "follower")
+    with held_pops(cluster, node, "LPOP jobs 2"):
+        cluster.kill(node)
+    others = [other for other in cluster.ids if other != node]
+    for other in others:  # The worker blocks before the node can return its pops.
+        cluster.pause(other)
+    cluster.restart(node)
+    cluster.wait_for(lambda: node in cluster.statuses(), what="waiting for the restart", timeout=30)
+    with connect(cluster, node) as worker:
+        worker.sendall(f"BLPOP other {timeout}\r\n".encode())
+        for other in others:
+            cluster.resume(other)
+        assert settled_jobs(cluster) == JOBS
+
+
 @pytest.mark.parametrize("owner", [1, 3])
 def test_restored_cluster_returns_pending_jobs(
     cluster: LocalCluster, start_cluster: StartCluster, tmp_path: Path, owner: int
@@ -172,6 +193,35 @@ def test_short_connections_receive_each_job_once(
                 worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             assert read_bulk_strings(worker, 1) == [job]
     assert settled_jobs(cluster) == []
+
+
+@pytest.mark.parametrize("ending", ["half-close", "quit", "idle"])
+def test_timeouts_spare_worker_that_has_yet_to_read_its_job(
+    start_cluster: StartCluster, ending: str
+) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    run(cluster, "RPUSH", "jobs", "job")
+    with held_pops(cluster, 1, "LPOP jobs") as worker:
+        if ending == "half-close":
+            worker.shutdown(socket.SHUT_WR)
+        elif ending == "quit":
+            worker.sendall(b"QUIT\r\n")
+        else:
+            run(cluster, "CONFIG", "SET", "timeout", 1)
+        assert run(cluster, "BLPOP", "jobs", 4.5) is None  # Two close timeouts are 4 s.
+        assert read_bulk_strings(worker, 2) == [FILLER, b"job"]
+    assert settled_jobs(cluster) == []
+
+
+def test_refused_admin_command_does_not_repeat_job(cluster: LocalCluster) -> None:
+    run(cluster, "RPUSH", "jobs", "job")
+    node = node_with_role(cluster, "follower")
+    with connect(cluster, node) as worker, connect(cluster, node) as operator:
+        worker.sendall(b"LPOP jobs\r\n")
+        assert read_bulk_strings(worker, 1) == [b"job"]
+        operator.sendall(b"KV.TRANSFER %d\r\n" % node)
+        assert operator.recv(100).startswith(b"-READONLY")
+        assert settled_jobs(cluster) == []
 
 
 @pytest.mark.parametrize("crashes", [False, True])

@@ -115,6 +115,7 @@ void Blocker::submit_step() {
 }
 
 void Blocker::resubmit() {
+  replies_.pops().on_completed(blocked_->id, Index{});  // the last attempt was not applied
   const std::optional<kv::Reply> reason = blocked_->unblock_reply;
   if (reason && reason->is_error()) return complete(*reason, Index{});
   if (client_.closing) return complete(kv::Users::changed_error(), Index{});

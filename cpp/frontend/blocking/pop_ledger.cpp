@@ -37,6 +37,10 @@ void PopLedger::on_error(BytesView error) {
   constexpr BytesView kFailures[] = {"CLUSTERDOWN", "LOADING",  "MOVED",
                                      "READONLY",    "TRYAGAIN", "UNCERTAIN"};
   if (pops_.empty() || std::ranges::count(kFailures, kv::error_code(error)) == 0) return;
+  // A follower in proxy mode refuses only administrative commands with READONLY.
+  if (error.starts_with("READONLY") &&
+      view_.options().follower_mode == settings::FollowerMode::kProxy)
+    return;
   request_failed_ = true;
   next_poll_ = {};
 }

@@ -56,6 +56,10 @@ class PopLedger {
   // A stopping node starts no new pops, so that it can settle the others before it exits.
   void stop() { is_stopping_ = true; }
   [[nodiscard]] bool is_stopping() const { return is_stopping_; }
+  // Returns true if closing the connection now could return a pop that the client still receives.
+  [[nodiscard]] bool awaits_delivery(std::uint64_t connection) const {
+    return !is_stopping_ && connections_.contains(connection);
+  }
   [[nodiscard]] std::size_t size() const { return in_flight_.size() + pops_.size(); }
 
  private:

@@ -57,6 +57,10 @@ class Clients final : public node::Clients, ClientHost {
   void on_closed(std::uint64_t id) { close(*find(id)); }
   // Returns true if the client is waiting for a reply, messages or key changes.
   [[nodiscard]] bool is_waiting(std::uint64_t id);
+  // Returns true if the client has yet to receive popped elements. The socket must not time out.
+  [[nodiscard]] bool awaits_delivery(std::uint64_t id) const {
+    return parts_.pops.awaits_delivery(id);
+  }
 
   // --- The event loop.
 

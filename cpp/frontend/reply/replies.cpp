@@ -81,7 +81,7 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   waiting.is_linearizable = mode != Mode::kLocalRead;
   waiting.request_bytes += batch_.request_bytes();
   const std::uint64_t id = defer(waiting);
-  if (waiting.is_pop && waiting.is_write) pops_.on_submitted(id);
+  if (waiting.is_pop && mode == Mode::kWrite) pops_.on_submitted(id);
   // A later command may read the value that this one writes.
   expect_value(batch_.request_bytes());
   batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{});

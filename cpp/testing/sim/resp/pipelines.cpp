@@ -43,7 +43,9 @@ RespWorkloads::Step RespWorkloads::send_step(RespClient& client, bool uses_revis
   const auto step = [&](const check::Action& action) {
     return Step{&begin_operation(client, {action})};
   };
-  const std::uint64_t choice = profile.write_only_pipelines ? 0 : random.below(100);
+  // Of the writes, only increments reveal their order in their replies.
+  const std::uint64_t choice =
+      profile.write_only_pipelines ? random.between(70, 86) : random.below(100);
   if (choice >= 60 && random.chance(profile.evaluated_percent, 100)) {
     client.send("EVAL", kIncrementScript, 1, counter);
     return step(add);
@@ -95,9 +97,14 @@ Task RespWorkloads::send_pipelines(RespClient& client) {
     const bool uses_revisions = client.connection() % 2 == 0;
     const std::map<Bytes, std::uint64_t> known = revisions;
     std::vector<Step> steps(random.between(2, world_.profile.pipeline_depth));
-    for (Step& step : steps) step = send_step(client, uses_revisions, max_revision);
+    const bool has_pauses = random.chance(world_.profile.write_only_pipelines ? 3 : 1, 4);
+    for (Step& step : steps) {
+      step = send_step(client, uses_revisions, max_revision);
+      if (!has_pauses || random.chance(1, 2)) continue;
+      co_await client.sleep(random_duration(random, 4 * world_.profile.latency_min));
+    }
     // A node cannot know about the parts of a pipeline that have not arrived.
-    const bool is_whole = client.flush();
+    const bool is_whole = client.flush() && !has_pauses;
     if (random.chance(1, 10)) client.half_close();
     bool saw_loading = false;
     for (Step& step : steps) {
