@@ -73,7 +73,8 @@ TEST_F(FrontendInfo, RatesFollowRecentLoad) {
     for (int ms = 0; ms < 2000; ++ms) {
       counters().commands += commands_per_ms;
       view.node_activity.clients.in.add(1024 * commands_per_ms);
-      parts().stats.sampler.sample_if_due(view, parts().stats, view.time += std::chrono::milliseconds(1));
+      parts().stats.sampler.sample_if_due(view, parts().stats,
+                                          view.time += std::chrono::milliseconds(1));
     }
   };
   run_two_seconds(3);

@@ -109,6 +109,8 @@ Task RespWorkloads::produce(RespClient& client) {
 }
 
 void RespWorkloads::receive_job(RespClient& client, const Bytes& value) {
+  if (!jobs_.contains(value))
+    return client.report(Check::kRedelivery, "received a job that was never pushed");
   Job& job = jobs_.at(value);
   job.received_from.push_back(client.host().id());
   const auto outages = std::ranges::count_if(job.received_from, [&](std::uint8_t node) {
