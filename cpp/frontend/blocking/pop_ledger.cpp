@@ -57,12 +57,12 @@ void PopLedger::decide(Connection& connection, const Socket& socket, bool is_clo
     const bool is_acknowledged = reply.end <= progress.acknowledged;
     if (is_acknowledged) reply.acknowledged_at = std::min(reply.acknowledged_at, now);
     Verdict verdict = Verdict::kUndecided;
-    if (is_acknowledged && reply.end <= connection.written_at_input) {
+    const bool may_be_dropped = request_failed_ && reply.end <= progress.transmitted;
+    const bool has_input_since = reply.end <= connection.written_at_input;
+    if (is_acknowledged && (has_input_since || (is_closed && !may_be_dropped))) {
       verdict = Verdict::kConfirm;
-    } else if (request_failed_ && reply.end <= progress.transmitted) {
+    } else if (may_be_dropped) {
       verdict = Verdict::kReturn;
-    } else if (is_acknowledged && is_closed) {
-      verdict = Verdict::kConfirm;
     } else if (reply.acknowledged_at <= now - kConfirmDelay) {
       verdict = Verdict::kConfirmUnlessFailure;
     }

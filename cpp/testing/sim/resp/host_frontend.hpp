@@ -11,7 +11,7 @@
 namespace kvcluster::sim {
 
 class ClientStream;
-class Host;
+class Host;  // NOLINT(cppcoreguidelines-virtual-class-destructor): Host is final
 
 class HostFrontend final : frontend::LocalNode {
  public:

@@ -25,6 +25,7 @@ Bytes describe_reply(const kv::Reply& reply) {
   if (array == nullptr)
     return std::holds_alternative<kv::Nil>(reply.value) ? "nil" : to_text(reply);
   std::vector<Bytes> items;
+  items.reserve(array->items.size());
   for (const kv::Reply& item : array->items) items.push_back(describe_reply(item));
   return fmt::format("[{}]", fmt::join(items, " "));
 }
