@@ -41,7 +41,13 @@ void Subscribers::publish(const node::AppliedEvents& events) {
     for (const auto& message : std::views::reverse(events.messages)) deliver(message);
     return enforce_output_limits();
   }
-  for (const node::AppliedEvents::Message& message : events.messages) deliver(message);
+  // A node that repairs its state applies old entries again, while its subscribers stay connected.
+  const Index known = published_to_;
+  for (const node::AppliedEvents::Message& message : events.messages) {
+    if (message.index <= known) continue;
+    published_to_ = message.index;
+    deliver(message);
+  }
   enforce_output_limits();
 }
 

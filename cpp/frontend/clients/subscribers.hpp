@@ -62,6 +62,7 @@ class Subscribers {
   const MemoryShare::Total& client_memory_;
   ClientLog& log_;
   std::optional<Instant> leaderless_since_;
+  Index published_to_;  // the log index of the latest message
 
   // These members are reset by enforce_output_limits().
   ConnectionIds receivers_;

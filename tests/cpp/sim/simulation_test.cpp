@@ -82,6 +82,14 @@ TEST(Simulation, TracingDoesNotAffectRun) {
   EXPECT_FALSE(result.history.empty());
 }
 
+// In these runs, a node with subscribers repairs a damaged checkpoint and applies its log again.
+TEST(Simulation, RepairRepeatsNoMessages) {
+  for (const std::uint64_t seed : {1105U, 1147U}) {
+    const SimulationResult result = simulate(options_for(seed, seconds(60)));
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->text;
+  }
+}
+
 TEST(Simulation, DifferentSeedsDiverge) {
   EXPECT_NE(simulate(options_for(1, seconds(2))).trace_hash,
             simulate(options_for(2, seconds(2))).trace_hash);
