@@ -25,8 +25,9 @@ class FanOutTest : public ClientsTest {
                bool is_sharded = false) {
     node::AppliedEvents events;
     events.messages.resize(count);
+    last_index = last_index.next();
     for (auto& message : events.messages) {
-      message.index = Index(2);
+      message.index = last_index;
       message.publication = {.channel = channel, .message = payload, .is_sharded = is_sharded};
     }
     server->notify(events);
@@ -44,6 +45,7 @@ class FanOutTest : public ClientsTest {
 
   const Bytes large = Bytes(1U << 20U, 'm');
   std::vector<tcp::socket> sockets;
+  Index last_index{1};
 };
 
 TEST_F(FanOutTest, PayloadIsHeldOnceAcrossProtocolsAndPatterns) {
