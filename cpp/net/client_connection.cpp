@@ -199,7 +199,7 @@ void ClientConnection::linger() {
   read();
 }
 
-// The end of the input does not tell whether the client still reads. A client that does will
+// The end of the input does not show whether the client still reads. A client that does will
 // acknowledge the output, and one that does not will reset the connection. Neither causes an event.
 void ClientConnection::close_when_acknowledged(Duration remaining) {
   constexpr Duration kPollInterval = std::chrono::milliseconds(10);

@@ -18,7 +18,7 @@ constexpr Duration kMinOwnerSilence = std::chrono::seconds(5);
 std::vector<raft::Propose::Item> AbandonedPops::due_returns() {
   const raft::Config& config = context_.options.raft;
   if (context_.now - checked_at_ < config.heartbeat_interval) return {};
-  // This node hears nobody while it is stalled, so a stall counts only as a short time.
+  // A stalled node receives no messages, so a stall counts only as a short time.
   const Duration elapsed = std::min(context_.now - std::exchange(checked_at_, context_.now),
                                     config.election_timeout_min);
   std::map<NodeId, Duration> before = std::exchange(silence_, {});

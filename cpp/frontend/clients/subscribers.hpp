@@ -35,7 +35,7 @@ class Subscribers {
   // Sends Sentinel's +switch-master if the leader has changed.
   void announce_leader();
   void feed_monitors();
-  // A node without a leader applies no entries, and its clients cannot tell that from a quiet
+  // A node without a leader applies no entries, which its clients cannot distinguish from an idle
   // cluster. After longer than an election takes, closes the subscribers, watchers and tracking
   // connections, so that they reconnect to another node. Called in every event loop iteration.
   void close_listeners_if_isolated(Instant now);

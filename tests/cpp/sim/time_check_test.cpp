@@ -16,7 +16,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// A single voter, which is elected anew for each entry.
+// A single voter, which is elected again for each entry.
 class TimeCheckTest : public testing::Test {
  protected:
   // Commits an entry at the true time `now_ms` whose timestamp is `time_ms` after the origin.

@@ -1,4 +1,4 @@
-// The frontend of a simulated process. It stands in for server::Driver. Not thread-safe.
+// The frontend of a simulated process. It replaces server::Driver. Not thread-safe.
 #pragma once
 
 #include <memory>

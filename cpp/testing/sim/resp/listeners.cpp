@@ -2,7 +2,7 @@
 // a client-side cache.
 //
 // A listener receives nothing from before its start, and then every value in order, unless it is
-// told that it has ended or its connection is closed. It never stays behind its node. A node
+// notified of its end or its connection is closed. It never lags its node for long. A node
 // without a leader closes its listeners.
 #include <algorithm>
 

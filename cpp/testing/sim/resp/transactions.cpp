@@ -36,7 +36,7 @@ Task RespWorkloads::watch_keys(RespClient& client) {
     const Bytes key = current_key(fmt::format("w{}", random.below(4)));
     Interval watch{now()};
     Response response = co_await client.call("WATCH", key);
-    watch = {watch.sent, now(), response.outcome()};  // like some libraries, go on after an error
+    watch = {watch.sent, now(), response.outcome()};  // some libraries ignore an error
     co_await client.sleep_up_to(std::chrono::milliseconds(600));
 
     const bool selects = random.chance(1, 3);
