@@ -75,11 +75,11 @@ void register_storage_status(py::module_& module) {
       required("required_disk_bytes", &StorageStatus::required_disk_bytes,
                "Free disk space below which the quota is exceeded."),
       required("data_bytes", &StorageStatus::data_bytes,
-               "Size of the data: live checkpoint pages plus the memtable."),
+               "Size of all records, to which the quota applies."),
       required("max_data_bytes", &StorageStatus::max_data_bytes,
-               "The value of --max-data-bytes; 0 means unlimited."),
+               "The quota in effect; 0 means unlimited."),
       required("quota_exceeded", &StorageStatus::quota_exceeded,
-               "The disk is full or the data exceeds --max-data-bytes."));
+               "The disk is full or the data has reached max-data-bytes."));
 }
 
 void register_node_status(py::module_& module) {

@@ -141,13 +141,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;
   recorder_.begin_command(command, args);
   if (admit(call, command, parts_.access, parts_.access_log)) {
-    if (const auto id = user_scoped_session_id(client_.user, args)) {
-      std::vector<BytesView> rewritten(args.begin(), args.end());
-      rewritten[1] = *id;
-      route({rewritten, client_, parts_.view, options_, replies_, catch_up_}, local);
-    } else {
-      route(call, local);
-    }
+    route(call, local);
   }
   if (catch_up_.pending()) return false;
   catch_up_.end_command();

@@ -58,6 +58,9 @@ StorageStatus LocalNode::storage_status() const {
   storage.dirty_page_bytes = node().store()->table().dirty_page_bytes();
   if (node().replica() != nullptr) {
     storage.log_memory_bytes = node().replica()->core().log_memory_bytes();
+    storage.data_bytes = node().replica()->state().keyspace().sizes().total();
+    storage.max_data_bytes = node().replica()->max_data_bytes();
+    storage.quota_exceeded = node().replica()->quota_error().has_value();
   }
   storage.syncs = log.syncs;
   storage.sync_time = log.sync_time;
@@ -65,9 +68,6 @@ StorageStatus LocalNode::storage_status() const {
   storage.queued_batches = log.queued_batches;
   storage.free_disk_bytes = node().quota().free_bytes();
   storage.required_disk_bytes = node().quota().required_bytes();
-  storage.data_bytes = node().quota().data_bytes();
-  storage.max_data_bytes = options().max_data_bytes;
-  storage.quota_exceeded = node().quota().exceeded();
   storage.wal_bytes = node().log()->file_bytes();
   if (node().checkpoints() == nullptr) return storage;
   const node::CheckpointCounters& checkpoints = node().checkpoints()->counters();

@@ -121,6 +121,7 @@ class Node {
   Bytes backup_meta_;  // the state machine's metadata in a restored directory, until the cluster
                        // forms
 
+  bool over_quota_ = false;  // as last logged
   bool stopped_ = false;
   std::optional<Error> failure_;
   bool busy_ = false;  // the next turn is due immediately

@@ -1,7 +1,5 @@
 #include "node/quota.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 namespace kvcluster::node {
@@ -13,6 +11,9 @@ constexpr std::uint64_t kCopies = 4;
 constexpr std::uint64_t kPageAmplification = 64;
 // Safety margins and the minimum gain of a compaction are 1/8 of the size they apply to.
 constexpr std::uint64_t kSlackDivisor = 8;
+
+// Entries up to this size are accepted on any disk, so that clients can always delete.
+constexpr std::uint64_t kSmallEntryBytes = 16U << 10U;
 
 std::uint64_t excess(std::uint64_t value, std::uint64_t limit) {
   return value - std::min(value, limit);
@@ -37,45 +38,44 @@ void Quota::update(const Usage& usage) {
   const std::uint64_t growth = usage.checkpoint_bytes;
   const std::uint64_t for_data = growth + space_to_shrink(usage.live_bytes + growth);
   const std::uint64_t hysteresis = disk_full_ ? options_.min_free_bytes / kSlackDivisor : 0;
-  required_bytes_ = options_.min_free_bytes + hysteresis + excess(usage.nodes * for_data, reusable);
+  const std::uint64_t for_margin = kCopies * (usage.data_bytes / replica::kQuotaMarginDivisor);
+  reserve_bytes_ = options_.min_free_bytes + excess(usage.nodes * for_data, reusable);
+  required_bytes_ = options_.min_free_bytes + hysteresis +
+                    excess(usage.nodes * (for_data + for_margin), reusable);
   disk_full_ = usage.free_bytes < required_bytes_;
 }
 
 bool Quota::is_stale(std::uint64_t logged_bytes, std::uint64_t memtable_bytes) const {
   const std::uint64_t written =
       excess(logged_bytes, usage_.logged_bytes) + excess(memtable_bytes, usage_.memtable_bytes);
-  return written > std::min(headroom_bytes() / (kCopies * kPageAmplification),
-                            excess(max_data_bytes(), data_bytes()));
+  return written > headroom_bytes() / (kCopies * kPageAmplification);
 }
 
 bool Quota::disk_low() const {
   return headroom_bytes() <= options_.min_free_bytes + kCopies * usage_.checkpoint_bytes;
 }
 
-std::string Quota::error(NodeId self) const {
-  if (disk_full_) {
-    return fmt::format(
-        "OOM disk full on node {}: {} bytes are free, and {} are needed for checkpoints and "
-        "compaction. Delete keys or add disk space.",
-        self.value(), free_bytes(), required_bytes_);
-  }
-  return fmt::format(
-      "OOM the data on node {} takes {} bytes, and max-data-bytes is {}. Delete keys or raise the "
-      "limit.",
-      self.value(), data_bytes(), options_.max_data_bytes);
-}
-
-std::uint64_t Quota::max_pending_bytes() const {
-  return headroom_bytes() / kCopies + options_.min_free_bytes / kSlackDivisor / usage_.nodes;
+replica::DiskSpace Quota::disk_space() const {
+  const auto share_above = [this](std::uint64_t kept) {
+    return excess(free_bytes(), kept) / usage_.nodes / kCopies;
+  };
+  // The last write may overshoot. Otherwise the disk would never count as full.
+  const std::uint64_t overshoot = options_.min_free_bytes / kSlackDivisor / usage_.nodes;
+  const std::uint64_t limit =
+      disk_full_ ? 0 : usage_.data_bytes + share_above(required_bytes_) + overshoot;
+  return {.state = {.full = disk_full_, .low_space = disk_low()},
+          .free_bytes = free_bytes(),
+          .required_bytes = required_bytes_,
+          .limit_bytes = limit,
+          .hard_limit_bytes = std::max(limit, usage_.data_bytes + share_above(reserve_bytes_)),
+          .max_entry_bytes =
+              std::max(kSmallEntryBytes, share_above(options_.min_free_bytes / kCopies +
+                                                     usage_.nodes * usage_.checkpoint_bytes))};
 }
 
 bool Quota::needs_checkpoint(std::uint64_t log_bytes) const {
-  if (disk_low() &&
-      usage_.nodes * (log_bytes + usage_.checkpoint_bytes) > options_.min_free_bytes / kCopies) {
-    return true;
-  }
-  // Overwritten keys count twice until they are checkpointed.
-  return !exceeded() && data_bytes() + usage_.memtable_bytes > max_data_bytes();
+  return disk_low() &&
+         usage_.nodes * (log_bytes + usage_.checkpoint_bytes) > options_.min_free_bytes / kCopies;
 }
 
 bool Quota::needs_compaction() const {

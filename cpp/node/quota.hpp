@@ -1,4 +1,5 @@
-// The storage quota: decides when writes that grow the data are refused, and when to reclaim space.
+// The disk budget: decides how far the data may grow on this disk, and when to reclaim space. The
+// leader enforces the result (replica/data_quota.hpp).
 //
 // Deleting needs disk space too. A checkpoint copies every page that it changes, and a compaction
 // copies all live pages. The quota stops growth while both still fit, so a node can always recover
@@ -9,16 +10,14 @@
 #pragma once
 
 #include <cstdint>
-#include <string>
 
-#include "base/ids.hpp"
+#include "replica/disk_space.hpp"
 
 namespace kvcluster::node {
 
 class Quota {
  public:
   struct Options {
-    std::uint64_t max_data_bytes = 0;  // 0: unlimited
     // Kept free for the log, in addition to checkpoint and compaction space.
     std::uint64_t min_free_bytes = 0;
   };
@@ -31,6 +30,7 @@ class Quota {
     std::uint64_t checkpoint_bytes = 0;  // estimate of the pages that these changes will write
     std::uint64_t logged_bytes = 0;      // appended to the log since startup
     bool compacting = false;             // a second copy of the file exists temporarily
+    std::uint64_t data_bytes = 0;        // kv::DataSizes::total()
   };
 
   // Budget for the old versions of changed pages. LMDB reuses them after two transactions, so a
@@ -44,17 +44,11 @@ class Quota {
   // again. The threshold shrinks as the usage approaches a limit.
   [[nodiscard]] bool is_stale(std::uint64_t logged_bytes, std::uint64_t memtable_bytes) const;
 
-  // Whether writes that grow the data must be rejected.
-  [[nodiscard]] bool exceeded() const { return disk_full_ || data_bytes() > max_data_bytes(); }
-  // Whether disk space is the limit that was exceeded. If so, another member may be a better
-  // leader.
+  // Whether the data has reached the limit for this disk.
   [[nodiscard]] bool disk_full() const { return disk_full_; }
   // Whether the disk is full or nearly full. If so, the node should not keep optional files.
   [[nodiscard]] bool disk_low() const;
-  // The reply to a refused write. Requires: exceeded().
-  [[nodiscard]] std::string error(NodeId self) const;
-  // The total size of the writes that may be logged but not yet applied.
-  [[nodiscard]] std::uint64_t max_pending_bytes() const;
+  [[nodiscard]] replica::DiskSpace disk_space() const;
 
   // Whether to checkpoint early. That releases the `log_bytes` written since the last checkpoint,
   // and replaces the estimates by real sizes.
@@ -63,9 +57,6 @@ class Quota {
   [[nodiscard]] bool needs_compaction() const;
   [[nodiscard]] bool compaction_fits() const;
 
-  [[nodiscard]] std::uint64_t data_bytes() const {
-    return usage_.live_bytes + usage_.memtable_bytes;
-  }
   [[nodiscard]] std::uint64_t free_bytes() const { return usage_.free_bytes; }
   // The disk counts as full below this much free space.
   [[nodiscard]] std::uint64_t required_bytes() const { return required_bytes_; }
@@ -73,13 +64,10 @@ class Quota {
   [[nodiscard]] std::uint64_t headroom_bytes() const;
 
  private:
-  [[nodiscard]] std::uint64_t max_data_bytes() const {
-    return options_.max_data_bytes == 0 ? UINT64_MAX : options_.max_data_bytes;
-  }
-
   Options options_;
   Usage usage_;
   std::uint64_t available_bytes_ = 0;  // free on the file system or reusable in the file
+  std::uint64_t reserve_bytes_ = 0;    // free space that even the margin above the limit must leave
   std::uint64_t required_bytes_ = 0;
   bool disk_full_ = false;
 };

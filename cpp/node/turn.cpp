@@ -86,7 +86,6 @@ Result<bool> Node::replicate() {
 void Node::update_quota() {
   const storage::LayeredTable& table = store_->table();
   const storage::TreeUsage file = table.usage();
-  const bool was_exceeded = quota_.exceeded();
   quota_.update({.free_bytes = ports_.machine.free_disk_bytes().value_or(quota_.free_bytes()),
                  .nodes = ports_.machine.nodes_on_disk(),
                  .file_bytes = file.file_bytes,
@@ -94,18 +93,16 @@ void Node::update_quota() {
                  .memtable_bytes = table.memory_bytes(),
                  .checkpoint_bytes = table.unwritten_checkpoint_bytes(),
                  .logged_bytes = log_->counters().logged_bytes,
-                 .compacting = engine_ && engine_->checkpoints().compacting()});
-  replica::Replica::QuotaStatus status{
-      .disk = {.full = quota_.disk_full(), .low_space = quota_.disk_low()},
-      .max_pending_bytes = quota_.max_pending_bytes()};
-  if (quota_.exceeded()) {
-    status.refusal = quota_.error(options_.store.node);
-    if (!was_exceeded) ports_.log.error(*status.refusal, {{"event", "quota_exceeded"}});
-  } else if (was_exceeded) {
-    ports_.log.info("the node is within its storage quota again", {{"event", "quota_cleared"}});
-  }
+                 .compacting = engine_ && engine_->checkpoints().compacting(),
+                 .data_bytes = engine_ ? replica()->state().keyspace().sizes().total() : 0});
   store_->wal().set_disk_low(quota_.disk_low());
-  if (engine_) engine_->replica().set_quota(std::move(status));
+  if (!engine_) return;
+  engine_->replica().set_disk_space(quota_.disk_space());
+
+  const auto error = replica()->quota_error();
+  if (std::exchange(over_quota_, error.has_value()) == error.has_value()) return;
+  if (error) return ports_.log.error(*error, {{"event", "quota_exceeded"}});
+  ports_.log.info("the node is within its storage quota again", {{"event", "quota_cleared"}});
 }
 
 Status Node::housekeeping(Instant now) {

@@ -36,7 +36,11 @@ void Applier::run_slice(std::size_t max_entries) {
     const raft::Entry& entry = slice[i];
     if (entry.index <= state.applied()) continue;  // a snapshot covered it
     const bool begins_term = entry.term > state.applied_term();
-    deliver_result(entry, measure_and_apply(entry), begins_term);
+    const bool needs_reply = responder_.awaits(entry.index) || router_.awaits(entry);
+    kv::Reply result = measure_and_apply(entry, needs_reply);
+    if (auto* observer = context_.options.observer)
+      observer->on_applied(entry.id(), needs_reply ? &result : nullptr);
+    deliver_result(entry, std::move(result), begins_term);
   }
   if (2 * next_ >= queue_.size()) {  // amortizes the cost of moving the remaining entries
     queue_.erase(queue_.begin(), queue_.begin() + static_cast<std::ptrdiff_t>(next_));
@@ -64,10 +68,10 @@ void Applier::prefetch(std::span<const raft::Entry> entries) const {
   context_.state.prefetch_entries(commands);
 }
 
-kv::Reply Applier::measure_and_apply(const raft::Entry& entry) {
+kv::Reply Applier::measure_and_apply(const raft::Entry& entry, bool needs_reply) {
   kv::StateMachine& state = context_.state;
   if (entry.kind != raft::EntryKind::kCommand || !kv::is_purge_entry(entry.payload.view())) {
-    return apply_entry(state, entry);
+    return apply_entry(state, entry, needs_reply);
   }
   const Instant begin = context_.read_clock();
   kv::Reply result = apply_entry(state, entry);
@@ -77,7 +81,6 @@ kv::Reply Applier::measure_and_apply(const raft::Entry& entry) {
 }
 
 void Applier::deliver_result(const raft::Entry& entry, kv::Reply result, bool begins_term) {
-  if (auto* observer = context_.options.observer) observer->on_applied(entry.id(), result);
   if (begins_term) {  // writes of earlier terms that are not applied by now never will be
     responder_.on_term_applied(entry.term);
     router_.on_term_applied(entry.term);

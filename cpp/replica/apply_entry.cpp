@@ -18,11 +18,11 @@ void set_current_entry(const raft::Entry* entry) {
   std::atomic_signal_fence(std::memory_order_seq_cst);
 }
 
-kv::Reply dispatch_by_kind(kv::StateMachine& state, const raft::Entry& entry) {
+kv::Reply dispatch_by_kind(kv::StateMachine& state, const raft::Entry& entry, bool needs_reply) {
   const kv::StateMachine::LogPosition position{entry.index, entry.term};
   switch (entry.kind) {
     case raft::EntryKind::kCommand:
-      return state.apply(position, entry.payload.view());
+      return state.apply(position, entry.payload.view(), needs_reply);
     case raft::EntryKind::kNoop:
       state.apply_empty(position, entry.payload.view(), /*is_configuration=*/false);
       break;
@@ -41,9 +41,9 @@ kv::Reply dispatch_by_kind(kv::StateMachine& state, const raft::Entry& entry) {
 
 }  // namespace
 
-kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry) {
+kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry, bool needs_reply) {
   set_current_entry(&entry);
-  kv::Reply reply = dispatch_by_kind(state, entry);
+  kv::Reply reply = dispatch_by_kind(state, entry, needs_reply);
   set_current_entry(nullptr);
   return reply;
 }

@@ -10,7 +10,7 @@ namespace kvcluster::replica {
 
 // Returns the command's reply, or nil for other kinds of entries.
 // Requires: `entry` is the next entry to apply, and was validated before it was appended.
-kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry);
+kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry, bool needs_reply = true);
 
 // The entry that this thread is applying, or nullptr. Only for the handler of a fatal signal: it
 // stays set when an exception leaves apply_entry(), so that the resulting abort can report it.

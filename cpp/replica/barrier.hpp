@@ -26,8 +26,9 @@ class Barrier {
  public:
   // Queues the requests that must wait, and returns the others.
   [[nodiscard]] std::vector<Request> admit(std::vector<Request> requests);
-  // Requires: !empty().
+  // These two require !empty().
   [[nodiscard]] Request pop();
+  [[nodiscard]] const Request& front() const { return queue_.front(); }
 
   // When the first request times out; Instant::max() if there is none.
   [[nodiscard]] Instant next_deadline() const {

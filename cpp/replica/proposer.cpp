@@ -1,7 +1,6 @@
 #include "replica/proposer.hpp"
 
-#include <fmt/format.h>
-
+#include <algorithm>
 #include <chrono>
 #include <cstring>
 #include <memory>
@@ -12,6 +11,12 @@
 
 namespace kvcluster::replica {
 namespace {
+
+// A direct write has a bounded cost. It must not fail on a limit only because the quota needed a
+// dry run.
+constexpr kv::Limits kNoLimits = {.max_request_bytes = kv::kMaxRequestLimit,
+                                  .max_memory_bytes = SIZE_MAX,
+                                  .max_execution_time = Duration::max()};
 
 // A batch closes after this much evaluation, so that its clients get their replies.
 constexpr Duration kMaxBatchTime = std::chrono::milliseconds(10);
@@ -26,21 +31,21 @@ kv::CommandEntry entry_for(const Request& write, WallMillis time) {
 }  // namespace
 
 Proposal Proposer::admit(std::vector<Request> requests) {
-  const auto space_error = quota_error();
-  std::size_t pending_bytes = context_.core.unapplied_bytes();
-  std::erase_if(requests, [&](const Request& request) {
-    if (!request.is_write) return false;
-    if (refuse_for_space(request.origin, request.encoded.view(), space_error, pending_bytes))
-      return true;
-    pending_bytes += request.encoded.size();
-    return false;
-  });
+  quota_.refresh();
+  std::uint64_t size = quota_.projected_bytes();
   for (Request& request : requests) {
-    request.needs_dry_run =
-        request.is_write && !request.is_fence() && kv::needs_dry_run(request.encoded.view());
+    if (!request.is_write) continue;
+    request.max_growth = request.is_fence() ? 0 : kv::max_direct_growth(request.encoded.view());
+    request.needs_dry_run = !request.max_growth || !quota_.has_room(size, *request.max_growth);
+    size += request.max_growth.value_or(0);
   }
+
   Proposal proposal{barrier_.admit(std::move(requests))};
-  if (!proposal.requests.empty() && timekeeper_.may_propose()) stamp_writes(proposal);
+  if (proposal.requests.empty() || !timekeeper_.may_propose()) return proposal;
+  stamp_writes(proposal);
+  std::uint64_t growth = 0;
+  for (const Request& request : proposal.requests) growth += request.max_growth.value_or(0);
+  quota_.reserve(proposal.entries.size(), growth);
   return proposal;
 }
 
@@ -73,46 +78,70 @@ void Proposer::stamp_writes(Proposal& proposal) {
 bool Proposer::can_evaluate() const {
   if (barrier_.empty() || !timekeeper_.may_propose()) return false;
   if (mutated(Mutant::kBarrierSkipped)) return true;
-  return !barrier_.needs_dry_run() || context_.state.applied() == context_.core.last_index();
+  return context_.state.applied() == context_.core.last_index();
 }
 
-Proposal Proposer::evaluate_batch() {
+bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
   const Options& options = context_.options;
-  const auto space_error = quota_error();
-  const Instant begin = context_.read_clock();
-
+  const std::uint64_t max_bytes =
+      std::min<std::uint64_t>(options.max_turn_bytes, quota_.max_entry_bytes());
   kv::DryRun dry_run = context_.state.dry_run(&scripts_);
-  Proposal batch;
-  std::size_t bytes = 0;
-  Instant current_time = begin;
+  const std::uint64_t size_before = dry_run.keyspace().sizes().total();
+  std::uint64_t size = size_before;  // an upper bound on the data after the batch
+  bool skipped_write = false;        // the dry run lacks a direct write of the batch
+  std::uint64_t bytes = 0;
+  bool refused = false;
+  Instant current_time = context_.read_clock();
   for (bool closed = false; !closed && !barrier_.empty();) {
+    const std::optional<std::uint64_t> max_growth = barrier_.front().max_growth;
+    const bool is_measured =
+        barrier_.front().is_write && !(max_growth && quota_.has_room(size, *max_growth));
+    if (is_measured && skipped_write) break;
     Request request = barrier_.pop();
     if (request.is_write) {
       kv::CommandEntry entry = entry_for(request, timekeeper_.time(current_time));
       kv::Evaluation evaluation;
-      if (request.needs_dry_run) {
-        evaluation = dry_run.evaluate(entry, options.limits);
+      if (is_measured) {
+        evaluation = dry_run.evaluate(entry, max_growth ? kNoLimits : options.limits);
         entry.request = evaluation.request;
-        // The dry run now holds changes that will not be logged, so the batch ends here.
-        if (refuse_for_space(request.origin, entry.request, space_error, bytes)) break;
+        // The dry run now holds changes that will not be logged, so it cannot continue.
+        if (auto error = quota_.check(size, evaluation, max_growth.has_value())) {
+          context_.outbox.refuse(request.origin, *std::move(error));
+          refused = true;
+          break;
+        }
         if (options.observer != nullptr) {
           const Index index = context_.core.last_index().plus(1 + batch.entries.size());
           options.observer->on_evaluated({context_.core.term(), index}, dry_run, evaluation.reply);
         }
       } else if (barrier_.needs_dry_run()) {
         dry_run.run_direct(entry);
+      } else {
+        skipped_write = true;
+        size += *max_growth;
       }
+      if (!skipped_write && !evaluation.aborted) size = dry_run.keyspace().sizes().total();
       Bytes payload;
       encode(entry, payload);
       bytes += payload.size();
       batch.entries.push_back({raft::EntryKind::kCommand, Slice::of(std::move(payload))});
       current_time = context_.read_clock();
-      closed = evaluation.aborted || bytes >= options.max_turn_bytes ||
-               current_time - begin >= kMaxBatchTime;
+      closed = evaluation.aborted || bytes >= max_bytes || current_time >= deadline;
     }
     batch.requests.push_back(std::move(request));
   }
+  quota_.reserve(batch.entries.size(), size - std::min(size, size_before));
+  return !refused;
+}
 
+Proposal Proposer::evaluate_batch() {
+  quota_.refresh();
+  const Instant deadline = context_.read_clock() + kMaxBatchTime;
+  Proposal batch;
+  // An empty batch can continue after a refusal, with a new dry run.
+  while (!fill_batch(batch, deadline) && batch.entries.empty() &&
+         context_.read_clock() < deadline) {
+  }
   if (!barrier_.empty()) {  // the queue is moving, so nothing in it should time out
     context_.timeouts.restart(context_.now);
     context_.broadcast(Busy{});
@@ -124,25 +153,6 @@ std::vector<Request> Proposer::take_unproposed() {
   std::vector<Request> requests;
   while (!barrier_.empty()) requests.push_back(barrier_.pop());
   return requests;
-}
-
-std::optional<std::string> Proposer::quota_error() const {
-  if (quota_.refusal || context_.core.quorum_may_have_space()) return quota_.refusal;
-  return "OOM disk full on too many nodes to form a quorum (KV.WHY on a follower shows its free "
-         "space). Delete keys or add disk space.";
-}
-
-bool Proposer::refuse_for_space(const Origin& origin, BytesView write,
-                                const std::optional<std::string>& error,
-                                std::size_t pending_bytes) {
-  const std::size_t bytes = pending_bytes + write.size();
-  if ((!error && bytes <= quota_.max_pending_bytes) || !kv::grows_data(write)) return false;
-  context_.outbox.refuse(
-      origin, error.value_or(fmt::format(
-                  "OOM disk almost full on node {}: pending writes need {} bytes, but only {} are "
-                  "available. Write less at once, delete keys or add disk space.",
-                  context_.options.raft.self.value(), bytes, quota_.max_pending_bytes)));
-  return true;
 }
 
 void Proposer::expire() {

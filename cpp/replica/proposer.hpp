@@ -11,6 +11,7 @@
 
 #include "replica/barrier.hpp"
 #include "replica/context.hpp"
+#include "replica/data_quota.hpp"
 #include "replica/timekeeper.hpp"
 
 namespace kvcluster::replica {
@@ -26,7 +27,7 @@ class Proposer {
   Proposer(const Context& context, Timekeeper& timekeeper, kv::ScriptEngine& scripts)
       : context_(context), timekeeper_(timekeeper), scripts_(scripts) {}
 
-  // Enforces the quota, and returns the requests that need not wait at the barrier.
+  // Returns the requests that need not wait at the barrier.
   [[nodiscard]] Proposal admit(std::vector<Request> requests);
   [[nodiscard]] bool can_evaluate() const;
   // Evaluates a batch of requests from the barrier. The caller must propose the result in the very
@@ -36,25 +37,22 @@ class Proposer {
   [[nodiscard]] std::vector<Request> take_unproposed();
   [[nodiscard]] const Barrier& barrier() const { return barrier_; }
 
-  void set_quota(Replica::QuotaStatus quota) { quota_ = std::move(quota); }
-  // The error for writes that grow the data, or nullopt if they are accepted.
-  [[nodiscard]] std::optional<std::string> quota_error() const;
+  [[nodiscard]] DataQuota& quota() { return quota_; }
 
   void expire();
   [[nodiscard]] Instant next_deadline() const;
 
  private:
-  // Refuses a write that the quota does not allow, and returns whether it did. `error` is
-  // quota_error(). `pending_bytes` is the size of the unapplied writes before this one.
-  bool refuse_for_space(const Origin& origin, BytesView write,
-                        const std::optional<std::string>& error, std::size_t pending_bytes);
+  // Moves requests from the barrier to `batch`, which has no entries yet. Returns false if the
+  // quota refused the last one.
+  bool fill_batch(Proposal& batch, Instant deadline);
   void stamp_writes(Proposal& proposal);
 
   Context context_;
   Timekeeper& timekeeper_;
   kv::ScriptEngine& scripts_;
   Barrier barrier_;
-  Replica::QuotaStatus quota_;
+  DataQuota quota_{context_};
 };
 
 }  // namespace kvcluster::replica

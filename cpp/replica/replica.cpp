@@ -414,9 +414,9 @@ void Replica::transfer_leadership(Instant now, NodeId to) {
   impl_->at(now).step(raft::TransferLeadership{to});
 }
 
-void Replica::set_quota(QuotaStatus quota) {
-  impl_->step(quota.disk);
-  impl_->proposer.set_quota(std::move(quota));
+void Replica::set_disk_space(const DiskSpace& disk) {
+  impl_->step(disk.state);
+  impl_->proposer.quota().set_disk_space(disk);
 }
 
 void Replica::bind_member(Instant now, const Hello& hello) {
@@ -468,6 +468,7 @@ std::size_t Replica::pending_requests() const {
   return impl_->router.size() + impl_->proposer.barrier().size() + impl_->responder.size();
 }
 
-std::optional<std::string> Replica::quota_error() const { return impl_->proposer.quota_error(); }
+std::optional<std::string> Replica::quota_error() const { return impl_->proposer.quota().error(); }
+std::uint64_t Replica::max_data_bytes() const { return impl_->proposer.quota().max_data_bytes(); }
 
 }  // namespace kvcluster::replica

@@ -30,6 +30,7 @@
 #include "kv/machine/state_machine.hpp"
 #include "kv/subscriber_view.hpp"
 #include "raft/core.hpp"
+#include "replica/disk_space.hpp"
 #include "replica/peer_message.hpp"
 
 namespace kvcluster::replica {
@@ -40,7 +41,8 @@ class EntryObserver {
  public:
   virtual void on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run,
                             const kv::Reply& reply) = 0;
-  virtual void on_applied(raft::EntryId entry, const kv::Reply& reply) = 0;
+  // `reply` is null if no client waits for it on this node.
+  virtual void on_applied(raft::EntryId entry, const kv::Reply* reply) = 0;
 
  protected:
   ~EntryObserver() = default;
@@ -50,6 +52,7 @@ struct Options {
   raft::Config raft;
   raft::LogCacheOptions log_cache;
   kv::Limits limits;
+  std::uint64_t max_data_bytes = 0;  // the quota until CONFIG SET stores one; 0 means none
   std::size_t script_cache_bytes = 64U << 20U;
   const kv::SubscriberView* subscribers = nullptr;  // for scripts; must outlive the replica
   // Called before each entry is applied. Returns true to pause applying, because the changes since
@@ -200,16 +203,7 @@ class Replica {
   // Requires: if the snapshot was installed, the caller has already restored the state machine.
   void snapshot_stored(Instant now, const raft::SnapshotStored& stored);
   void transfer_leadership(Instant now, NodeId to);
-  // The state of this node's storage quota (node/quota.hpp).
-  struct QuotaStatus {
-    // If set, a leader rejects writes that would grow the data, and replies with this error.
-    std::optional<std::string> refusal{};
-    raft::StorageFull disk{};
-    // Maximum total size of the writes that are logged but not yet applied. They need a separate
-    // limit, because the quota measures a write only after it is applied.
-    std::uint64_t max_pending_bytes = UINT64_MAX;
-  };
-  void set_quota(QuotaStatus quota);
+  void set_disk_space(const DiskSpace& disk);
   // Proposes a configuration that records the data directory ID (incarnation) in `hello` for the
   // member that sent it. Does nothing unless this node is the leader.
   void bind_member(Instant now, const Hello& hello);
@@ -245,12 +239,14 @@ class Replica {
   [[nodiscard]] std::size_t script_bytes() const;
   // Returns true if this node is the leader and the first entry of its term is committed.
   [[nodiscard]] bool is_leader() const;
+  // The quota in effect, or 0 if there is none.
+  [[nodiscard]] std::uint64_t max_data_bytes() const;
+  // Returns the error for writes that grow the data, if it has reached a limit (data_quota.hpp).
+  [[nodiscard]] std::optional<std::string> quota_error() const;
   // Identifies the leader, or explains why there is no leader or why writes are waiting.
   [[nodiscard]] Health diagnose(Instant now) const;
 
  private:
-  [[nodiscard]] std::optional<std::string> quota_error() const;
-
   struct Impl;
   std::unique_ptr<Impl> impl_;
 };

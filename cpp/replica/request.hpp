@@ -1,6 +1,9 @@
 // A client request that is waiting to be appended, evaluated or forwarded.
 #pragma once
 
+#include <cstdint>
+#include <optional>
+
 #include "base/bytes.hpp"
 #include "base/time.hpp"
 #include "replica/origin.hpp"
@@ -15,6 +18,7 @@ struct Request {
   // Set for a local write: the entry's payload, and the space for the timestamp at its start.
   Slice payload{};
   char* stamp = nullptr;
+  std::optional<std::uint64_t> max_growth{};  // see kv::max_direct_growth()
   bool needs_dry_run = false;
   bool is_tagged = false;  // a forwarded write that this node can recognize in its log
 

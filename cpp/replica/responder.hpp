@@ -41,6 +41,7 @@ class Responder {
   void on_read_outcomes(std::span<const raft::ReadOutcome> outcomes);
   // The first entry of `term` was applied.
   void on_term_applied(Term term);
+  [[nodiscard]] bool awaits(Index index) const { return writes_.awaits(index); }
   // If this node proposed the write in `entry`, moves `result` into the reply to that write.
   void on_applied(const raft::Entry& entry, kv::Reply& result);
   void on_snapshot_installed(Index last);

@@ -209,10 +209,13 @@ void Router::handle_declined(NodeId by, Request request) {
   retry(std::move(request));
 }
 
+bool Router::awaits(const raft::Entry& entry) const {
+  return forwarder_.has_sent() && entry.kind == raft::EntryKind::kCommand &&
+         kv::decode_command_entry(entry.payload.view())->sender == context_.options.raft.self;
+}
+
 void Router::reply_from_log(const raft::Entry& entry, kv::Reply& result) {
-  if (entry.kind != raft::EntryKind::kCommand) return;
   const kv::CommandEntry logged = kv::decode_command_entry(entry.payload.view()).value();
-  if (logged.sender != context_.options.raft.self) return;
   handle_skipped(forwarder_.take_skipped(entry.term, logged.forward_id));
   if (const auto request = forwarder_.take_applied(entry.term, logged.forward_id)) {
     executed_.add(request->origin);

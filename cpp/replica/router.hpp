@@ -49,8 +49,11 @@ class Router {
   void on_term_applied(Term term) { handle_skipped(forwarder_.take_sent_before(term)); }
   // If this node forwarded the write in `entry`, moves `result` into the reply to its client.
   void on_applied(const raft::Entry& entry, kv::Reply& result) {
-    if (forwarder_.has_sent()) reply_from_log(entry, result);
+    if (awaits(entry)) reply_from_log(entry, result);
   }
+
+  // Returns false if on_applied() will not use the result of `entry`.
+  [[nodiscard]] bool awaits(const raft::Entry& entry) const;
 
   void expire();
   [[nodiscard]] Instant next_deadline() const;

@@ -61,7 +61,7 @@ kv::LibraryFunction parse_named_arguments(lua_State* lua) {
       function.description = required_string(
           lua, -1, "ERR description argument given to redis.register_function must be a string");
     } else if (key == "flags") {
-      function.flags = parse_function_flags(lua);
+      function.flags.bits = parse_function_flags(lua);
     } else {
       require(lua, key == "callback", "ERR unknown argument given to redis.register_function");
       require(lua, lua_isfunction(lua, -1),

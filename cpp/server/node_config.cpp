@@ -9,6 +9,8 @@ namespace {
 
 // Replies that have not reached a connection yet may use 1/32 of the client memory.
 constexpr std::size_t kReplyShare = 32;
+// A few short entries can take seconds to apply. This much work, about 5 s, bounds their replay.
+constexpr std::uint64_t kWorkPerCheckpoint = std::uint64_t{4} << 30U;
 constexpr auto kLogIdleAfter = std::chrono::milliseconds(500);
 
 // A checkpoint starts at half of each limit, so that writes can continue while it runs.
@@ -21,7 +23,7 @@ node::CheckpointPolicy::Options checkpoint_thresholds(const settings::NodeOption
     limit.dirty_page_bytes = budget.dirty_page_bytes;
   }
   node::CheckpointPolicy::Thresholds trigger{limit.log_bytes / 2, limit.memtable_bytes / 2,
-                                             limit.dirty_page_bytes / 2};
+                                             limit.dirty_page_bytes / 2, kWorkPerCheckpoint};
   if (options.wal_checkpoint_bytes != 0) trigger.log_bytes = options.wal_checkpoint_bytes;
   if (options.memtable_bytes != 0) trigger.memtable_bytes = options.memtable_bytes;
   return {options.id, trigger, limit};
@@ -57,6 +59,7 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
   raft.primary = options.primary;
   raft.retained_log_bytes = options.retained_log_bytes;
   config.replica.limits = options.limits;
+  config.replica.max_data_bytes = options.max_data_bytes;
   config.replica.forward_to_leader = options.follower_mode == settings::FollowerMode::kProxy;
   config.replica.leader_wait = options.effective_leader_wait();
   config.replica.request_timeout = options.request_timeout;
@@ -72,8 +75,7 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
                         .segment_bytes = config.store.wal.segment_bytes,
                         .idle = kLogIdleAfter,
                         .scrub_interval = options.scrub_interval};
-  config.quota = {.max_data_bytes = options.max_data_bytes,
-                  .min_free_bytes = options.min_free_disk_bytes};
+  config.quota = {.min_free_bytes = options.min_free_disk_bytes};
   config.seed = seed;
   config.replica.subscribers = &subscribers;
   return config;

@@ -289,7 +289,8 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       Details{.max = 31'536'000}}},
     {&NodeOptions::max_data_bytes,
      {"max-data-bytes", "BYTES",
-      "Data size quota. Above it, writes that add data fail with OOM; 0 disables the quota"}},
+      "Data size quota. Above it, writes that add data fail with OOM; 0 disables the quota. "
+      "CONFIG SET overrides it for the whole cluster"}},
     {&NodeOptions::min_free_disk_bytes,
      {"min-free-disk-bytes", "BYTES",
       "Disk space to keep free for the log, beyond what checkpoints and compaction need"}},

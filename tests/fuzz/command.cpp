@@ -1,10 +1,11 @@
 // Runs client commands and encoded peer requests on two state machines. Their replies, digests and
-// table contents must be identical.
+// table contents must be identical. Other inputs check the cost of direct entries (entry_cost.hpp).
 #include <algorithm>
 #include <array>
 #include <vector>
 
 #include "base/check.hpp"
+#include "fuzz/entry_cost.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "fuzz/step_clock.hpp"
 #include "kv/codec/request_format.hpp"
@@ -69,6 +70,15 @@ class ReplicaPair {
              "replica states must match");
     KV_CHECK(first_.recompute_state_digest() == first_.digests().state,
              "incremental hash must match the recomputed hash");
+    DataSizes sizes;
+    for (const SpaceSpec& spec : kSpaces) {
+      if (spec.size == nullptr) continue;
+      first_table_.scan(spec.space, {}, [&](BytesView key, BytesView value) {
+        sizes.*spec.size += DataSizes::kRecordOverhead + key.size() + value.size();
+        return true;
+      });
+    }
+    KV_CHECK(sizes == first_.keyspace().sizes(), "the counted sizes must match the table");
     Bytes meta;
     first_.encode_meta(meta);
     StateMachine restored(second_table_);
@@ -137,6 +147,19 @@ void fuzz_transaction(fuzz::FuzzInput& input, ReplicaPair& replicas) {
   if (encode_transaction(watched, commands, kLimits, request)) replicas.run(request);
 }
 
+void fuzz_cost(fuzz::FuzzInput& input) {
+  fuzz::EntryCost cost;
+  const auto commands = data_commands();
+  for (unsigned count = input.byte() % 8; count > 0; --count) {
+    const unsigned choice = input.byte();
+    fuzz::Words words = fuzz::EntryCost::generate(*commands[choice % commands.size()], input);
+    if (input.flag()) words.insert(words.begin(), {"KV.ONCE", "m", std::to_string(input.byte())});
+    const auto violation = cost.check(fuzz::EntryCost::encode(words));
+    if (violation) fmt::print(stderr, "{}: {}\n", fmt::join(words, " "), *violation);
+    KV_CHECK(!violation, "the cost of a direct entry must be bounded");
+  }
+}
+
 void run(fuzz::FuzzInput input) {
   ReplicaPair replicas;
   while (!input.at_end()) {
@@ -149,6 +172,9 @@ void run(fuzz::FuzzInput input) {
         break;
       case 2:
         fuzz_transaction(input, replicas);
+        break;
+      case 3:
+        if (input.byte() >= 0xE0) fuzz_cost(input);  // rarely, because it is slow
         break;
       default:
         replicas.run(generate_command(input));

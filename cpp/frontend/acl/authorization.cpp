@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/digest.hpp"
 #include "base/mutant.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/local_limits.hpp"
@@ -123,17 +122,6 @@ bool authorize(const CommandCall& call, const kv::Command& command, AccessContro
   transaction.mark_failed();
   if (command.name == "exec" || is_exec_in_session(call.args)) transaction = {};
   return false;
-}
-
-std::optional<Bytes> user_scoped_session_id(BytesView user, Args args) {
-  constexpr char kPrefix = '\xFF';  // marks a user-scoped id
-  if (args.size() < 4 || !equals_ignoring_case(args[0], "kv.once")) return std::nullopt;
-  const BytesView id = args[1];
-  // Leave an invalid id unchanged, so that KV.ONCE rejects it.
-  if (id.empty() || id.size() > kv::kMaxClientBytes) return std::nullopt;
-  // The default user's ids are used as is, unless they could collide with a user-scoped id.
-  if (user == kv::kDefaultUser && !id.starts_with(kPrefix)) return std::nullopt;
-  return kPrefix + Bytes(blake2b_256(fmt::format("{} {}", user, id)).view());
 }
 
 kv::Reply filter_keys(NodeView& view, const kv::UserPermissions& permissions, kv::Reply reply) {

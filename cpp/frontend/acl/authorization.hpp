@@ -30,11 +30,6 @@ void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQu
                                                           bool in_transaction,
                                                           AccessLog& access_log);
 
-// For a KV.ONCE command, returns a session id that is private to `user` and replaces the id that
-// the client sent. Returns nullopt if no replacement is needed. A session stores its last reply, so
-// users must not share sessions.
-[[nodiscard]] std::optional<Bytes> user_scoped_session_id(BytesView user, Args args);
-
 // Removes the keys that the user may not see from a reply to KEYS or SCAN.
 [[nodiscard]] kv::Reply filter_keys(NodeView& view, const kv::UserPermissions& permissions,
                                     kv::Reply reply);

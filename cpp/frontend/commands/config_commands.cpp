@@ -14,6 +14,7 @@
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/glob.hpp"
 #include "kv/state/cluster_settings.hpp"
+#include "settings/quantity.hpp"
 #include "settings/setting_change.hpp"
 #include "settings/setting_text.hpp"
 
@@ -56,7 +57,13 @@ NamesAndValues list_settings(const NodeView& view) {
   for (const kv::ClusterSetting& setting : kv::cluster_settings()) {
     const BytesView value = state == nullptr ? setting.default_value
                                              : kv::setting_text(state->keyspace(), setting.name);
-    result.emplace_back(setting.name, value);
+    // A cluster setting overrides the node's setting of the same name, unless it is empty.
+    const auto own = std::ranges::find(result, setting.name, &NamesAndValues::value_type::first);
+    if (own == result.end()) {
+      result.emplace_back(setting.name, value);
+    } else if (!value.empty()) {
+      own->second = value;
+    }
     if (!setting.old_name.empty()) result.emplace_back(setting.old_name, value);
   }
   // Report the bound port, which differs from the setting with --port 0.
@@ -122,7 +129,12 @@ HandlerResult config_set(const CommandCall& call) {
     }
   }
   if (has_node_setting) return set_node_settings(call, pairs);
-  auto encoded = kv::encode_settings(pairs);
+  std::vector<Bytes> words(pairs.begin(), pairs.end());
+  for (std::size_t i = 0; i < words.size(); i += 2) {
+    if (!kv::lower_case(words[i]).ends_with("-bytes")) continue;
+    if (const auto size = settings::parse_size(words[i + 1])) words[i + 1] = std::to_string(*size);
+  }
+  auto encoded = kv::encode_settings(std::vector<BytesView>(words.begin(), words.end()));
   if (!encoded) return Reply::error(encoded.error().context);
   return LogRequest{*std::move(encoded)};
 }

@@ -104,8 +104,9 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
         "MULTI. Retry the transaction.");
   }
   const bool in_session = is_exec_in_session(call.args);
+  const BytesView user = caller_of(call.view, listeners, call.client).logged_user;
   if (in_session) {
-    transaction.encode_local_replies(caller_of(call.view, listeners, call.client).logged_user);
+    transaction.encode_local_replies(user);
   } else if (transaction.encoded_commands().empty() && transaction.watched().empty()) {
     call.client.database = transaction.selected().value_or(call.client.database);
     return call.replies.send(merge_replies(kv::Reply::array({}), transaction.take_local_replies()));
@@ -116,7 +117,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
   const kv::Limits& limits = call.options.limits;
   const auto info =
       in_session ? kv::encode_transaction_once(call.args[1], call.args[2], transaction.watched(),
-                                               transaction.encoded_commands(), limits, buffer)
+                                               transaction.encoded_commands(), limits, buffer, user)
                  : kv::encode_transaction(transaction.watched(), transaction.encoded_commands(),
                                           limits, buffer);
   if (!info) {

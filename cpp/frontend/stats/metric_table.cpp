@@ -47,6 +47,11 @@ MetricValue keyspace(const Source& source) {
   return value(state == nullptr ? std::uint64_t{0} : state->counters().*Field);
 }
 template <auto Field>
+MetricValue size_of_kind(const Source& source) {
+  const kv::StateMachine* const state = source.parts.view.state();
+  return value(state == nullptr ? std::uint64_t{0} : state->keyspace().sizes().*Field);
+}
+template <auto Field>
 MetricValue clients(const Source& source) {
   return value(source.parts.stats.counters.*Field);
 }
@@ -215,13 +220,38 @@ constexpr Metric kMetrics[] =
         {"required_disk_bytes", kGauge, "Free disk space below which the quota is exceeded.",
          storage<&StorageStatus::required_disk_bytes>, Alias{"persistence", "required_disk_bytes"},
          Alias{"storage", "required_disk_bytes"}},
-        {"data_bytes", kGauge, "Size of the data: live checkpoint pages plus the memtable.",
+        {"data_bytes", kGauge, "Size of all records, to which the quota applies.",
          storage<&StorageStatus::data_bytes>, Alias{"persistence", "data_bytes"},
          Alias{"storage", "data_bytes"}},
-        {"max_data_bytes", kGauge, "The value of --max-data-bytes; 0 means unlimited.",
+        {"record_bytes", kGauge, "Size of the records of one kind.",
+         size_of_kind<&kv::DataSizes::keys>, Alias{"persistence", "key_bytes"}, Alias{},
+         "kind=\"keys\""},
+        {"record_bytes",
+         kGauge,
+         {},
+         size_of_kind<&kv::DataSizes::pending_pops>,
+         Alias{"persistence", "pending_pop_bytes"},
+         Alias{},
+         "kind=\"pending_pops\""},
+        {"record_bytes",
+         kGauge,
+         {},
+         size_of_kind<&kv::DataSizes::sessions>,
+         Alias{"persistence", "session_bytes"},
+         Alias{},
+         "kind=\"sessions\""},
+        {"record_bytes",
+         kGauge,
+         {},
+         size_of_kind<&kv::DataSizes::scripts>,
+         Alias{"persistence", "script_bytes"},
+         Alias{},
+         "kind=\"scripts\""},
+        {"max_data_bytes", kGauge, "The quota in effect; 0 means unlimited.",
          storage<&StorageStatus::max_data_bytes>, Alias{"persistence", "max_data_bytes"},
          Alias{"storage", "max_data_bytes"}},
-        {"quota_exceeded", kGauge, "1 while the disk is full or the data exceeds --max-data-bytes.",
+        {"quota_exceeded", kGauge,
+         "1 while the disk is full or the data has reached max-data-bytes.",
          storage<&StorageStatus::quota_exceeded>, Alias{"persistence", "quota_exceeded"},
          Alias{"storage", "quota_exceeded"}},
 

@@ -41,11 +41,15 @@ enum class WritePath : std::uint8_t {
   // Like kDirect, but evaluated inside a transaction, which could multiply its cost.
   kDirectOutsideMulti,
   kDirect,  // The write is logged without a dry run, because its cost is proportional to its size.
+  // Like kDirectOutsideMulti, and the quota never refuses it, because an operator or a node needs
+  // it to recover. It adds no data.
+  kExempt,
 };
 inline WritePath evaluated(const Request& /*request*/) { return WritePath::kEvaluated; }
 inline WritePath direct_outside_multi(const Request& /*request*/) {
   return WritePath::kDirectOutsideMulti;
 }
+inline WritePath exempt(const Request& /*request*/) { return WritePath::kExempt; }
 inline WritePath direct(const Request& /*request*/) { return WritePath::kDirect; }
 // Requires: the first number of the request is the count.
 inline WritePath pop_write_path(const Request& request) {
@@ -86,7 +90,7 @@ inline std::size_t unbounded_values(const Request& /*request*/) {
 // Returns nullptr if no plain request has this number. Defined in commands/command_table.cpp.
 [[nodiscard]] const OperationSpec* find_operation(Operation operation);
 
-// Returns true if a command that uses this operation may grow the data (Command::kDenyOom).
+// Returns true if the operation may not use the margin above the quota (replica/data_quota.hpp).
 [[nodiscard]] bool is_deny_oom(Operation operation);
 
 }  // namespace kvcluster::kv

@@ -95,7 +95,7 @@ RequestInfo in_session(RequestInfo info) {
   return info;
 }
 
-Status parse_once_header(BytesView client, BytesView sequence, Bytes& out) {
+Status parse_once_header(BytesView client, BytesView sequence, Bytes& out, BytesView user) {
   if (client.empty() || client.size() > kMaxClientBytes) {
     return fail(ErrorCode::kInvalidArgument,
                 fmt::format("ERR KV.ONCE client ID must be 1 to {} bytes long", kMaxClientBytes));
@@ -105,7 +105,7 @@ Status parse_once_header(BytesView client, BytesView sequence, Bytes& out) {
     return fail(ErrorCode::kInvalidArgument,
                 fmt::format("ERR KV.ONCE sequence must be between 1 and {}", INT64_MAX));
   }
-  encode_once_header(client, static_cast<std::uint64_t>(*number), out);
+  encode_once_header(client, static_cast<std::uint64_t>(*number), out, user);
   return {};
 }
 
@@ -129,7 +129,7 @@ Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
 Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence,
                                             std::span<const Watched> watched,
                                             std::span<const Bytes> encoded_commands,
-                                            const Limits& limits, Bytes& out) {
+                                            const Limits& limits, Bytes& out, BytesView user) {
   for (const Bytes& command : encoded_commands) {
     if (has_operation(Operation::kOnce, command)) {
       return fail(ErrorCode::kInvalidArgument,
@@ -137,7 +137,7 @@ Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence
     }
   }
   const std::size_t old_size = out.size();
-  KV_TRY(parse_once_header(client, sequence, out));
+  KV_TRY(parse_once_header(client, sequence, out, user));
   const auto info = encode_transaction(watched, encoded_commands, limits, out);
   if (info) return in_session(*info);
   out.resize(old_size);

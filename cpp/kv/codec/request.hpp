@@ -82,7 +82,8 @@ struct Watched {
 [[nodiscard]] Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence,
                                                           std::span<const Watched> watched,
                                                           std::span<const Bytes> encoded_commands,
-                                                          const Limits& limits, Bytes& out);
+                                                          const Limits& limits, Bytes& out,
+                                                          BytesView user = {});
 
 // Encodes the read that WATCH uses. Its reply is an array with two integers for each key: the
 // revision and the field expiry time.
@@ -94,12 +95,10 @@ void encode_revisions(std::span<const BytesView> keys, Bytes& out, Database data
 // Validates an encoded request received from a peer. Errors: kCorruption.
 [[nodiscard]] Result<RequestInfo> inspect_request(BytesView encoded);
 
-// Returns true if the leader must evaluate this write before logging it (dry_run.hpp).
-// Requires: inspect_request() accepts `encoded`.
-[[nodiscard]] bool needs_dry_run(BytesView encoded);
-
-// Returns true if the request contains a command that may grow the data (Command::kDenyOom). For a
-// script this depends on its effects, so check again after the dry run.
-[[nodiscard]] bool grows_data(BytesView encoded);
+// Returns an upper bound on the bytes that a direct write adds to DataSizes::total(), or 0 if the
+// quota never refuses it. Returns nullopt if the leader must evaluate the write before logging it
+// (dry_run.hpp). Requires: inspect_request() accepts `encoded`.
+[[nodiscard]] std::optional<std::uint64_t> max_direct_growth(BytesView encoded);
+[[nodiscard]] inline bool needs_dry_run(BytesView encoded) { return !max_direct_growth(encoded); }
 
 }  // namespace kvcluster::kv

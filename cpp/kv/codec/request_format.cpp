@@ -32,6 +32,12 @@ constexpr std::uint8_t kDatabaseTag = 0xF0;  // greater than every Operation val
 constexpr char kUserTag = '\xEF';
 constexpr char kAclCheckTag = '\xEE';
 
+void put_user(BytesView user, Bytes& out) {
+  if (user.empty()) return;
+  out.push_back(kUserTag);
+  Encoder(out).bytes(user);
+}
+
 // Consumes the optional user prefix and returns the user name.
 BytesView take_user(BytesView& encoded) {
   if (!encoded.starts_with(kUserTag)) return {};
@@ -77,10 +83,7 @@ RequestInfo info_of(const Request& request) {
 }
 
 void encode(const Request& request, Bytes& out) {
-  if (!request.user.empty()) {
-    out.push_back(kUserTag);
-    Encoder(out).bytes(request.user);
-  }
+  put_user(request.user, out);
   const OperationSpec& operation = *find_operation(request.operation);
   const std::size_t numbers = operation.number_count;
   std::size_t max_bytes = 3 + (numbers + 2) * kMaxVarintBytes;
@@ -125,7 +128,8 @@ void encode_transaction_header(std::span<const Watched> watched, std::size_t cou
   encoder.varint(count);
 }
 
-void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out) {
+void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out, BytesView user) {
+  put_user(user, out);
   Encoder encoder(out);
   encoder.u8(static_cast<std::uint8_t>(Operation::kOnce));
   encoder.bytes(client);
@@ -156,48 +160,57 @@ RequestSummary summarize_request(BytesView encoded) {
   return {operation, in.varint() == 0 ? BytesView() : summarize_request(in.bytes()).user};
 }
 
-bool needs_dry_run(BytesView encoded) {
-  take_acl_check(encoded);
-  // A direct request is logged without a dry run. Each of its commands may rewrite a 32 KiB record,
-  // and each argument may rewrite a 1 KiB page. These bounds limit it to about 100 MiB of writes.
+std::optional<std::uint64_t> max_direct_growth(BytesView encoded) {
+  // Each command of a direct request may rewrite a 32 KiB record, and each argument may rewrite a
+  // 1 KiB page. These bounds limit it to about 100 MiB of writes.
   constexpr std::size_t kMaxDirectCommands = 1024;
   constexpr std::size_t kMaxDirectArguments = 65'536;
+  // The command fuzzer checks the growth. A long key or member is stored up to four times, an
+  // argument may create a record or split a page, and SETRANGE may create a 32 KiB record.
+  constexpr std::uint64_t kGrowthPerByte = 4;
+  constexpr std::uint64_t kGrowthPerArgument = 256;
+  constexpr std::uint64_t kGrowthPerRequest = 2U << 10U;
+  constexpr std::uint64_t kGrowthOutsideMulti = 32U << 10U;
+
+  take_acl_check(encoded);
+  std::uint64_t growth = kGrowthPerRequest + kGrowthPerByte * encoded.size();
   std::size_t arguments = 0;
   const auto path_of = [&arguments](BytesView command) {
     const auto request = decode_request(command);
     // A KV.ONCE inside a transaction may return a saved reply of any size.
     if (!request) return WritePath::kEvaluated;
     arguments += request->args.size();
-    if (arguments > kMaxDirectArguments) return WritePath::kEvaluated;
     return find_operation(request->operation)->write_path(*request);
   };
-  const auto are_direct = [&](std::span<const BytesView> commands) {
-    return commands.size() <= kMaxDirectCommands &&
-           std::ranges::all_of(
-               commands, [&](BytesView nested) { return path_of(nested) == WritePath::kDirect; });
+  const auto path_of_all = [&](std::span<const BytesView> commands) {
+    const auto is_direct = [&](BytesView nested) { return path_of(nested) == WritePath::kDirect; };
+    return commands.size() <= kMaxDirectCommands && std::ranges::all_of(commands, is_direct)
+               ? WritePath::kDirect
+               : WritePath::kEvaluated;
   };
-  const Operation operation = peek_operation(encoded).value();
-  if (operation == Operation::kOnce) return needs_dry_run(decode_once(encoded).value().request);
-  if (operation == Operation::kTransaction)
-    return !are_direct(decode_transaction(encoded).value().requests);
-  if (operation == Operation::kImportApply)
-    return !are_direct(import_writes(decode_request(encoded).value()));
-  return path_of(encoded) == WritePath::kEvaluated;
-}
 
-bool grows_data(BytesView encoded) {
-  take_acl_check(encoded);
-  const auto operation = peek_operation(encoded);
-  if (!operation) return false;
-  if (*operation == Operation::kOnce) return grows_data(decode_once(encoded).value().request);
-  if (*operation == Operation::kTransaction) {
-    return std::ranges::any_of(decode_transaction(encoded).value().requests, grows_data);
+  Operation operation = peek_operation(encoded).value();
+  const bool is_in_session = operation == Operation::kOnce;
+  if (is_in_session) {
+    encoded = decode_once(encoded).value().request;
+    operation = peek_operation(encoded).value();
+    // The session would copy the moved element, which may be long.
+    if (operation == Operation::kListMove) return std::nullopt;
   }
-  if (*operation == Operation::kEffects) {
-    const Request effects = decode_request(encoded).value();
-    return std::any_of(effects.args.begin() + 1, effects.args.end(), grows_data);
+  WritePath path = WritePath::kEvaluated;
+  if (operation == Operation::kTransaction) {
+    const TransactionRequest transaction = decode_transaction(encoded).value();
+    arguments = transaction.watched.size();
+    path = path_of_all(transaction.requests);
+  } else if (operation == Operation::kImportApply) {
+    path = path_of_all(import_writes(decode_request(encoded).value()));
+  } else {
+    path = path_of(encoded);
   }
-  return is_deny_oom(*operation);
+  if (path == WritePath::kEvaluated || arguments > kMaxDirectArguments) return std::nullopt;
+  if (path == WritePath::kExempt && !is_in_session) return 0;
+  if (path == WritePath::kDirectOutsideMulti) growth += kGrowthOutsideMulti;
+  return growth + kGrowthPerArgument * arguments;
 }
 
 BytesView peek_key(BytesView encoded) {
@@ -248,9 +261,10 @@ Result<Request> decode_request(BytesView encoded) {
 }
 
 Result<OnceRequest> decode_once(BytesView encoded) {
+  OnceRequest once;
+  once.user = take_user(encoded);
   Decoder in(encoded);
   const auto operation = static_cast<Operation>(in.u8());
-  OnceRequest once;
   once.client = read_length_prefixed(in);
   once.sequence = read_canonical_varint(in);
   once.request = in.raw(in.remaining());

@@ -7,7 +7,7 @@
 // `bytes` is a varint length followed by the data. The operation determines the count of numbers.
 //
 // KV.ONCE and transactions wrap other requests:
-//   u8 kOnce        | bytes client | varint sequence | request
+//   [u8 0xEF | bytes user] | u8 kOnce | bytes client | varint sequence | request
 //   u8 kTransaction | varint watched | watched x (bytes key | varint revision | varint expiry)
 //                   | varint count | count x bytes request
 // A revision is the log index of a key's last write. Bits 59 to 62 of that field hold the database
@@ -309,7 +309,7 @@ struct Request {
   std::array<std::int64_t, 3> numbers{};
   absl::InlinedVector<BytesView, 4> args{};
   Database database = 0;
-  BytesView user{};  // the sender, for crash reports and sessions; empty for the default user
+  BytesView user{};  // the sender, for crash reports; empty for the default user
   NodeId owner{};    // the client's node, for a pop with flag::kHasOwner (queue/redelivery.hpp)
 
   [[nodiscard]] bool has(std::uint8_t bit) const { return (flags & bit) != 0; }
@@ -325,6 +325,7 @@ struct AclCheck {
 };
 
 struct OnceRequest {
+  BytesView user;  // the owner of the session; empty for the default user
   BytesView client;
   std::uint64_t sequence = 0;
   BytesView request;
@@ -394,9 +395,10 @@ void encode(const AclCheck& check, Bytes& out);
 std::optional<AclCheck> take_acl_check(BytesView& encoded);
 // The caller must then append `count` length-prefixed requests.
 void encode_transaction_header(std::span<const Watched> watched, std::size_t count, Bytes& out);
-void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out);
+void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out, BytesView user = {});
 // Validates client-supplied arguments and calls encode_once_header(). Errors: kInvalidArgument.
-[[nodiscard]] Status parse_once_header(BytesView client, BytesView sequence, Bytes& out);
+[[nodiscard]] Status parse_once_header(BytesView client, BytesView sequence, Bytes& out,
+                                       BytesView user = {});
 // Adjusts `info` for a request wrapped in KV.ONCE. Such a request is a write because it saves its
 // reply, and it may return the saved reply of a different command.
 [[nodiscard]] RequestInfo in_session(RequestInfo info);

@@ -445,6 +445,19 @@ void MutableSequence::replace_entries(const Position& pos, const Page::Splice& s
   for (const std::uint64_t number : unused) keyspace_.garbage().push_tree(number);
 }
 
+Bytes MutableSequence::detach(const Position& pos) {
+  Bytes entry(pos.leaf.entry(pos.index));
+  update_leaf(pos, {pos.index, pos.index + 1}, SplitPoint::kMiddle);
+  return entry;
+}
+
+void MutableSequence::attach(std::uint64_t rank, BytesView entry) {
+  if (root_ == 0 && decode_leaf_entry(entry).long_value) {
+    root_ = keyspace_.pages().add(Bytes(std::exchange(inline_page_, Page::kEmptyLeaf)));
+  }
+  insert_entry(locate_rank(rank), entry);
+}
+
 void MutableSequence::erase_in_leaf(const Position& pos, std::size_t count) {
   replace_entries(pos, {pos.index, pos.index + count});
 }

@@ -167,6 +167,11 @@ class MutableSequence : public Sequence {
   void erase(const Position& pos) { erase_in_leaf(pos, 1); }
   void erase(std::uint64_t first, std::uint64_t count);
 
+  // These two move a list element without copying a long value. detach() erases the item at `pos`
+  // and returns its leaf entry, which still owns its overflow pages. The caller must attach() it.
+  [[nodiscard]] Bytes detach(const Position& pos);
+  void attach(std::uint64_t rank, BytesView entry);
+
   // Replaces all items.
   void assign(std::span<const Item> items);
   // Like assign(), but uses pages even if the items fit into the record.

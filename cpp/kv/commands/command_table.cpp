@@ -72,6 +72,8 @@ struct Tables {
     for (const Operation operation : {Operation::kStreamAdd, Operation::kConsumerCreate}) {
       deny_oom[static_cast<std::size_t>(operation)] = true;
     }
+    // Unlike in Redis, LMOVE counts as a removal, because reliable queues take their jobs with it.
+    deny_oom[static_cast<std::size_t>(Operation::kListMove)] = false;
     std::ranges::sort(by_name, {}, [](const DataCommand* command) { return command->name; });
   }
 };

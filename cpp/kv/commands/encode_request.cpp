@@ -62,7 +62,7 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
 // whichever is logged first and returns it for both.
 Result<RequestInfo> encode_abort(Arguments args, const Caller& caller, Bytes& out) {
   if (args.size() != 4) return wrong_arity("kv.once");
-  KV_TRY(parse_once_header(args[1], args[2], out));
+  KV_TRY(parse_once_header(args[1], args[2], out, caller.logged_user));
   Effects().encode(Reply::nil_array(), caller.logged_user, out);
   return RequestInfo{
       .is_write = true, .key = {}, .max_reply_values = RequestInfo::kUnboundedValues};
@@ -79,7 +79,7 @@ Result<RequestInfo> encode_once(Arguments args, const Limits& limits, const Call
   }
   if (!command->accepts_arity(inner_args.size())) return wrong_arity(command->name);
   const std::size_t original_size = out.size();
-  KV_TRY(parse_once_header(args[1], args[2], out));
+  KV_TRY(parse_once_header(args[1], args[2], out, caller.logged_user));
   const auto info = encode_plain(*command, inner_args, limits, caller, /*blocking=*/false, out);
   if (info) return in_session(*info);
   out.resize(original_size);

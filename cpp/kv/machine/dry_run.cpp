@@ -31,7 +31,7 @@ Index DryRun::next_index() {
 }
 
 Reply DryRun::run_direct(const CommandEntry& direct_write) {
-  return executor_.run_entry(next_index(), direct_write);
+  return executor_.run_entry(next_index(), direct_write, /*needs_reply=*/true);
 }
 
 Evaluation DryRun::evaluate(const CommandEntry& entry, const Limits& limits) {

@@ -41,12 +41,17 @@ Reply abort_error(BytesView request, BytesView cause) {
 // The session records the error, so that a delayed duplicate cannot succeed later.
 Evaluation aborted(BytesView request, BytesView cause) {
   Bytes logged;
-  if (const auto once = decode_once(request)) {
-    encode_once_header(once->client, once->sequence, logged);
+  const auto once = decode_once(request);
+  if (once) {
+    encode_once_header(once->client, once->sequence, logged, once->user);
     request = once->request;
   }
   Reply error = log_reply(abort_error(request, cause), &logged);
-  return {.request = std::move(logged), .reply = std::move(error), .aborted = true};
+  // The session has a record and an index entry, and neither is longer than the logged request.
+  const auto growth =
+      static_cast<std::int64_t>(once ? 2 * (DataSizes::kRecordOverhead + logged.size()) : 0);
+  return {
+      .request = std::move(logged), .reply = std::move(error), .aborted = true, .growth = growth};
 }
 
 bool calls_script(Operation operation) {
@@ -101,8 +106,9 @@ bool may_write(const Users& users, BytesView& request) {
 
 }  // namespace
 
-Reply Executor::run_entry(Index index, const CommandEntry& entry) {
+Reply Executor::run_entry(Index index, const CommandEntry& entry, bool needs_reply) {
   begin_entry(index, entry);
+  needs_reply_ = needs_reply;
   BytesView request = entry.request;
   Reply reply = !may_write(users_, request) ? Users::changed_error()
                 : request.empty()           ? Reply::ok()
@@ -114,6 +120,9 @@ Reply Executor::run_entry(Index index, const CommandEntry& entry) {
 Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, const Limits& limits) {
   begin_entry(index, entry);
   logged_reply_bytes_ = 0;
+  needs_reply_ = true;
+  denies_oom_ = false;
+  const DataSizes before = keyspace_.sizes();
   Evaluation result;
   // The check is not logged, because every node applies the entry to the same state as this run.
   BytesView request = entry.request;
@@ -135,6 +144,11 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
     return aborted(request, "the script's writes or reply cannot be replicated.");
   }
   end_entry(entry);
+  const DataSizes& after = keyspace_.sizes();
+  result.key_growth = static_cast<std::int64_t>(after.keys - before.keys);
+  result.growth = result.key_growth + static_cast<std::int64_t>(after.sessions + after.scripts -
+                                                                before.sessions - before.scripts);
+  result.denies_oom = denies_oom_;
   return result;
 }
 
@@ -179,8 +193,11 @@ Reply Executor::dispatch(BytesView encoded, Bytes* logged) {
 // duplicate of a failed command must not succeed.
 Reply Executor::run_once(BytesView encoded, Bytes* logged) {
   const OnceRequest once = value_or_die(decode_once(encoded));
-  if (logged != nullptr) encode_once_header(once.client, once.sequence, *logged);
-  auto last = keyspace_.sessions().find(once.client);
+  const auto user = users_.all()->find(once.user.empty() ? kDefaultUser : once.user);
+  if (user == users_.all()->end()) return log_reply(Users::changed_error(), logged);
+  const Bytes key = session_key(user->second.created_at, once.client);
+  if (logged != nullptr) encode_once_header(once.client, once.sequence, *logged, once.user);
+  auto last = keyspace_.sessions().find(key);
   if (mutated(Mutant::kSessionForgotten)) last.reset();
   if (last && once.sequence <= last->sequence) {
     log_reply(Reply::nil(), logged);  // a placeholder: every node detects the same duplicate
@@ -189,13 +206,12 @@ Reply Executor::run_once(BytesView encoded, Bytes* logged) {
           fmt::format("ERR KV.ONCE sequence {} is older than the last one used by this client ({})",
                       once.sequence, last->sequence));
     }
-    return keyspace_.sessions().saved_reply(once.client, *last);
+    return needs_reply_ ? keyspace_.sessions().saved_reply(key, *last) : Reply::nil();
   }
   in_session_ = true;
   Reply reply = dispatch(once.request, logged);
   in_session_ = false;
-  keyspace_.sessions().write({.client = once.client,
-                              .user = summarize_request(once.request).user,
+  keyspace_.sessions().write({.key = key,
                               .sequence = once.sequence,
                               .revision = index_.value(),
                               .now = time_,
@@ -237,13 +253,22 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
   const std::uint64_t writes = keyspace_.writes();
   const Keyspace::Counters counters = keyspace_.counters();
   const auto make_context = [&] {
-    return WriteContext{keyspace_, time_,  wall_offset_, users_,
-                        scripts_,  index_, draws,        runs_lua ? &effects : nullptr};
+    return WriteContext{keyspace_,
+                        time_,
+                        wall_offset_,
+                        users_,
+                        scripts_,
+                        index_,
+                        draws,
+                        runs_lua ? &effects : nullptr,
+                        needs_reply_ || in_session_};
   };
+  if (logged != nullptr) denies_oom_ |= is_deny_oom(request->operation);
   if (logged != nullptr && request->operation == Operation::kImportApply)
     return evaluate_import_batch(make_context(), *request, *logged);
   Reply reply = call_handler(make_context(), *request);
   if (logged == nullptr) return reply;
+  denies_oom_ |= effects.denies_oom();
   if (runs_lua) keyspace_.report_lookups_since(counters);  // a script's reads are not replayed
   if (in_session_ && calls_script(request->operation)) mark_script_error(reply, effects);
   if (runs_lua || (reply.is_error() && keyspace_.writes() == writes)) {

@@ -16,6 +16,12 @@ struct Evaluation {
   Bytes request;  // to be logged in place of the original
   Reply reply;
   bool aborted = false;  // a limit was exceeded, and `request` holds only the error
+
+  // The change of DataSizes, in bytes. A pending pop counts as freed. So does garbage, up to the
+  // size of what the request wrote, because each entry collects that much.
+  std::int64_t growth = 0;
+  std::int64_t key_growth = 0;  // the part of `growth` that is not sessions or scripts
+  bool denies_oom = false;      // Redis would refuse the request above maxmemory
 };
 
 class Executor {
@@ -36,8 +42,8 @@ class Executor {
         wall_offset_(wall_offset) {}
 
   // Advances the time, runs the request without limits, and frees garbage.
-  // Requires: the request does not run Lua.
-  Reply run_entry(Index index, const CommandEntry& entry);
+  // See StateMachine::apply() for `needs_reply`. Requires: the request does not run Lua.
+  Reply run_entry(Index index, const CommandEntry& entry, bool needs_reply);
   // Like run_entry(), but enforces `limits`. An abort leaves the keyspace inconsistent.
   // Requires: the keyspace is the throwaway copy of a DryRun.
   Evaluation evaluate_entry(Index index, const CommandEntry& entry, const Limits& limits);
@@ -71,7 +77,9 @@ class Executor {
   std::uint64_t position_ = 0;          // position of the current command in its transaction
   std::size_t logged_reply_bytes_ = 0;  // total for the request being evaluated
   bool in_session_ = false;             // the current command is inside KV.ONCE
-  RandomDraws read_draws_;              // shared by all reads that bypass the log
+  bool needs_reply_ = true;
+  bool denies_oom_ = false;  // see Evaluation
+  RandomDraws read_draws_;   // shared by all reads that bypass the log
 };
 
 }  // namespace kvcluster::kv

@@ -10,7 +10,9 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 9;
+constexpr std::uint8_t kVersion = 10;
+constexpr std::array kSizeFields = {&DataSizes::keys, &DataSizes::pending_pops,
+                                    &DataSizes::sessions, &DataSizes::scripts};
 
 void encode_optional(const std::optional<Bytes>& payload, Encoder& out) {
   out.boolean(payload.has_value());
@@ -60,6 +62,7 @@ void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes
   encoder.varint(counts.longest_value);
   counts.deletions.encode(encoder);
   encoder.bytes(meta.users);
+  for (const auto size : kSizeFields) encoder.varint(counts.sizes.*size);
 }
 
 Result<RestoredMeta> decode_meta(BytesView in) {
@@ -77,7 +80,7 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   meta.wall_offset = static_cast<std::int64_t>(decoder.u64());
   const auto history = Blake2b256::decode(decoder.bytes());
   const BytesView key = decoder.raw(sizeof(HashKey));
-  const BytesView sum = decoder.raw(MultisetHash::kEncodedSize);
+  const BytesView sum = decoder.raw(StateHash::kEncodedSize);
   Counts counts;
   for (std::uint64_t& keys : counts.keys) keys = decoder.varint();
   for (ExpiringKeys& expiring : counts.expiring) {
@@ -92,6 +95,7 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   counts.longest_value = decoder.varint();
   counts.deletions = RecentDeletions::Block::decode(decoder);
   meta.users = decoder.bytes();
+  for (const auto size : kSizeFields) counts.sizes.*size = decoder.varint();
   if (!decoder.finished() || !history || meta.time > kMaxTimeMs ||
       !is_valid_wall_offset(meta.wall_offset)) {
     return fail(ErrorCode::kCorruption, "the saved state machine metadata is malformed");

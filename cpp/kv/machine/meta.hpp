@@ -1,14 +1,14 @@
 // State machine metadata that is not stored in the table. It is saved with each checkpoint.
 //
-//   u8 version (9) | u64 index | u64 term | u64 time_ms | u64 wall_offset
+//   u8 version (10) | u64 index | u64 term | u64 time_ms | u64 wall_offset
 //   | bytes history | hash key (32)
-//   | sum of the state hash (72) | 16 x varint keys
+//   | sums of the state hash (144) | 16 x varint keys
 //   | 16 x (varint keys with a TTL | sum of their expiry times: varint high, varint low
 //           | varint hashes with field TTLs)
 //   | u64 sessions
 //   | u8 has genesis | bytes genesis | u8 has configuration | bytes configuration
 //   | varint longest value | current block of recent deletions (recent_deletions.hpp)
-//   | bytes users
+//   | bytes users | 4 x varint DataSizes
 // `bytes` is a varint length followed by the data. The history field is the intermediate Blake2b256
 // state after the last entry. The genesis is the payload of the log entry that created the cluster.
 #pragma once
@@ -42,15 +42,6 @@ struct Meta {
 
 // Returns the fields that are included in the state hash. Valid while `meta` is unchanged.
 [[nodiscard]] StateParts parts_of(const Meta& meta);
-
-// Keyspace statistics that are saved instead of being recomputed from the table.
-struct Counts {
-  KeyCounts keys{};
-  ExpiryCounts expiring{};
-  std::uint64_t sessions = 0;
-  std::uint64_t longest_value = 0;
-  RecentDeletions::Block deletions{};
-};
 
 struct RestoredMeta {
   Meta meta;

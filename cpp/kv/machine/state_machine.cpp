@@ -96,6 +96,7 @@ struct StateMachine::Impl {
   Executor executor{keyspace, users, meta.time, meta.wall_offset};
   ChangeObserver* observer = nullptr;
   std::optional<Digests> last_digests;
+  std::uint64_t apply_work = 0;
   Bytes entry_header;  // reused to avoid allocations
 };
 
@@ -141,11 +142,13 @@ void StateMachine::apply_empty(LogPosition position, BytesView payload, bool is_
                 payload);
 }
 
-Reply StateMachine::apply(LogPosition position, BytesView payload) {
+Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_reply) {
   impl_->begin(position);
   const auto entry = decode_command_entry(payload);
   KV_CHECK(entry, "a command entry must start with a timestamp");
-  Reply reply = impl_->executor.run_entry(position.index, *entry);
+  const std::uint64_t work_before = work();
+  Reply reply = impl_->executor.run_entry(position.index, *entry, needs_reply);
+  impl_->apply_work += work() - work_before;
   HashedTable& records = impl_->keyspace.records();
   if (records.deferred_bytes() > max_deferred_bytes_) records.hash_deferred();
   impl_->finish(position, EntryType::kCommand, payload);
@@ -246,6 +249,7 @@ std::uint64_t StateMachine::session_count() const { return impl_->keyspace.sessi
 const std::shared_ptr<const UserMap>& StateMachine::users() const { return impl_->users.all(); }
 
 std::uint64_t StateMachine::work() const { return impl_->meter.work(); }
+std::uint64_t StateMachine::apply_work() const { return impl_->apply_work; }
 
 bool StateMachine::has_cheap_digests() const {
   return impl_->keyspace.records().deferred_bytes() <= max_deferred_bytes_ / 8;
@@ -288,13 +292,7 @@ void StateMachine::encode_meta(Bytes& out) const {
   bool hashes_first = true;
   if (mutated(Mutant::kCheckpointUnhashed)) hashes_first = false;
   if (hashes_first) impl_->keyspace.records().hash_deferred();
-  encode(impl_->meta,
-         {.keys = impl_->keyspace.databases().keys,
-          .expiring = impl_->keyspace.databases().expiring,
-          .sessions = impl_->keyspace.sessions().size(),
-          .longest_value = impl_->keyspace.longest_value(),
-          .deletions = impl_->keyspace.deletions().current()},
-         impl_->hash, out);
+  encode(impl_->meta, impl_->keyspace.counts(), impl_->hash, out);
 }
 
 Status StateMachine::restore(BytesView meta) {
@@ -305,10 +303,7 @@ Status StateMachine::restore(BytesView meta) {
   impl_->users.restore(*std::move(users));
   impl_->meta = std::move(restored->meta);
   impl_->hash = std::move(restored->hash);
-  impl_->hash.restore_parts(parts_of(impl_->meta));
-  const Counts& counts = restored->counts;
-  impl_->keyspace.restore(counts.keys, counts.expiring, counts.sessions, counts.longest_value,
-                          counts.deletions);
+  impl_->keyspace.restore(restored->counts);
   impl_->last_digests.reset();
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};

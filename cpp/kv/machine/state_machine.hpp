@@ -68,7 +68,9 @@ class StateMachine {
   void apply_empty(LogPosition position, BytesView payload, bool is_configuration);
   // Applies a command entry produced by encode_entry(). Payloads are validated before they are
   // proposed, so a decoding failure is fatal. Requires: position.index == applied().next().
-  Reply apply(LogPosition position, BytesView payload);
+  // Unless `needs_reply`, the result may be incomplete, so that a short entry never copies a long
+  // stored value for nobody.
+  Reply apply(LogPosition position, BytesView payload, bool needs_reply = true);
 
   // Prefetches the records that these command entries will access. Affects only performance.
   void prefetch_entries(std::span<const BytesView> payloads) const;
@@ -115,6 +117,8 @@ class StateMachine {
   // Total work since construction, in bytes processed (1 to 2 ns each). It can far exceed the
   // request sizes, because a small command may write a lot (SETBIT) or read many records.
   [[nodiscard]] std::uint64_t work() const;
+  // The part of work() that applying entries took, which a replay would repeat.
+  [[nodiscard]] std::uint64_t apply_work() const;
   // Upper bounds on the size of a value or collection item, across all keys and for one key.
   // value_bytes() returns 0 for a missing key.
   [[nodiscard]] std::uint64_t longest_value() const;

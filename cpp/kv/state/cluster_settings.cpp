@@ -20,6 +20,10 @@ Result<Bytes> validate_count(BytesView value) {
   return validate_integer(value);
 }
 
+Result<Bytes> validate_optional_count(BytesView value) {
+  return value.empty() ? Bytes() : validate_count(value);
+}
+
 Result<Bytes> validate_switch(BytesView value) {
   if (equals_ignoring_case(value, "yes")) return "yes";
   if (equals_ignoring_case(value, "no")) return "no";
@@ -42,6 +46,8 @@ constexpr ClusterSetting kClusterSettings[] = {
     {kLastBackupSetting, "0", validate_count},
     {"list-compress-depth", "0", validate_count},
     {"list-max-listpack-size", "-2", validate_integer, "list-max-ziplist-size"},
+    {kMaxDataSetting, "", validate_optional_count},
+    {kMaxScriptSetting, "134217728", validate_count},
     {kNotifySetting, "", normalize_event_classes},
     {kRedeliverSetting, "yes", validate_switch},
     {kSessionTimeoutSetting, "86400", validate_session_timeout},

@@ -18,6 +18,10 @@ class Keyspace;
 inline constexpr BytesView kSessionTimeoutSetting = "session-timeout";
 // Whether a pop is undone unless its reply reaches the client (commands/queue/redelivery.hpp).
 inline constexpr BytesView kRedeliverSetting = "redeliver-pops";
+// The quota (replica/data_quota.hpp). If it is empty, each node uses its own setting of that name.
+inline constexpr BytesView kMaxDataSetting = "max-data-bytes";
+// The limit on the total size of stored scripts and function libraries.
+inline constexpr BytesView kMaxScriptSetting = "max-script-bytes";
 // Unix time of the last KV.BACKUP STORED, in seconds. It is only used for monitoring.
 inline constexpr BytesView kLastBackupSetting = "last-backup-time";
 

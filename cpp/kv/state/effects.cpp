@@ -1,5 +1,7 @@
 #include "kv/state/effects.hpp"
 
+#include "kv/codec/operation_spec.hpp"
+
 namespace kvcluster::kv {
 
 void Effects::add(const Request& write, Meter& meter) {
@@ -11,6 +13,8 @@ void Effects::add(const Request& write, Meter& meter) {
   meter.retain(sizeof(std::size_t) + bytes);
   kv::encode(write, writes_);
   ends_.push_back(writes_.size());
+  if (!denies_oom_ && write.operation != Operation::kPublish)
+    denies_oom_ = is_deny_oom(write.operation);
 }
 
 void Effects::encode(const Reply& reply, BytesView user, Bytes& out) const {

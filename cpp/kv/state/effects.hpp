@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -29,10 +30,16 @@ class Effects {
   [[nodiscard]] bool visible() const { return visible_; }
   void mark_visible() { visible_ = true; }
 
+  // As in Redis, a script's first write decides whether it may run above the quota, unless the
+  // script has the flag allow-oom.
+  [[nodiscard]] bool denies_oom() const { return denies_oom_.value_or(false); }
+  void allow_oom() { denies_oom_ = false; }
+
  private:
   Bytes writes_;
   std::vector<std::size_t> ends_;  // end offset of each request in writes_
   bool visible_ = false;
+  std::optional<bool> denies_oom_;
 };
 
 // Runs KV.IMPORT APPLY in a dry run, and appends the request to log to `logged`. That request holds

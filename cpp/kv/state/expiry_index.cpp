@@ -10,32 +10,37 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr std::size_t kTimeBytes = sizeof(WallMillis);
-static_assert(kTimeBytes + 1 + TableKey::kMaxBytes <= kMaxKeyBytes);
+static_assert(kTimeBytes + TableKey::kMaxBytes <= kMaxKeyBytes);
 
-Bytes expiry_key(WallMillis time, Space space, BytesView key) {
+Bytes expiry_key(WallMillis time, BytesView key) {
   Bytes entry;
-  entry.reserve(kTimeBytes + 1 + key.size());
+  entry.reserve(kTimeBytes + key.size());
   append_big_endian(time, kTimeBytes, entry);
-  entry.append(1, static_cast<char>(space)).append(key);
+  entry.append(key);
   return entry;
 }
 
 }  // namespace
 
-void ExpiryIndex::update(Space space, BytesView key, WallMillis old_time, WallMillis new_time) {
+void ExpiryIndex::update(BytesView key, WallMillis old_time, WallMillis new_time) {
   if (old_time == new_time) return;
-  if (old_time != 0) table_.erase(Space::kExpiry, expiry_key(old_time, space, key));
+  if (old_time != 0) {
+    const Bytes entry = expiry_key(old_time, key);
+    table_.erase(space_, entry);
+    table_.count_removed(space_, entry, 0);
+  }
   if (new_time == 0) return;
-  Bytes entry = expiry_key(new_time, space, key);
-  table_.put(Space::kExpiry, entry, "");
+  Bytes entry = expiry_key(new_time, key);
+  table_.put(space_, entry, "");
+  table_.count_added(space_, entry, 0);
   if (entry < start_.key) start_ = {new_time, std::move(entry)};
 }
 
 WallMillis ExpiryIndex::deadline(WallMillis now) const {
   if (now < start_.time) return start_.time;
   Start first{.time = kNoDeadline, .key = Bytes(kTimeBytes, '\xFF')};
-  table_.scan(Space::kExpiry, start_.key, [&](BytesView entry, BytesView) {
-    KV_CHECK(entry.size() > kTimeBytes + 1, "an entry of the expiry index is corrupt");
+  table_.scan(space_, start_.key, [&](BytesView entry, BytesView) {
+    KV_CHECK(entry.size() > kTimeBytes, "an entry of the expiry index is corrupt");
     first = {read_big_endian(entry.substr(0, kTimeBytes)), Bytes(entry)};
     return false;
   });
@@ -45,9 +50,7 @@ WallMillis ExpiryIndex::deadline(WallMillis now) const {
 
 std::optional<ExpiryIndex::Entry> ExpiryIndex::first_due(WallMillis now) const {
   if (deadline(now) > now) return std::nullopt;
-  return Entry{.time = start_.time,
-               .space = static_cast<Space>(start_.key[kTimeBytes]),
-               .key = start_.key.substr(kTimeBytes + 1)};
+  return Entry{.time = start_.time, .key = start_.key.substr(kTimeBytes)};
 }
 
 }  // namespace kvcluster::kv

@@ -1,6 +1,7 @@
-// Orders keys and sessions by their expiry time. A key has one entry, at Record::first_expiry().
+// Orders records by a time. Space::kExpiry has one entry for each key, at Record::first_expiry(),
+// and Space::kSessionUse has one for each session.
 //
-// Space::kExpiry: u64 time, big-endian | u8 space | key in that space -> empty
+// Both spaces: u64 time, big-endian | key of the record -> empty
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -18,12 +19,13 @@ inline constexpr WallMillis kNoDeadline = std::numeric_limits<WallMillis>::max()
 
 class ExpiryIndex {
  public:
-  explicit ExpiryIndex(MeteredTable& table) : table_(table) {}
+  ExpiryIndex(MeteredTable& table, Space space) : table_(table), space_(space) {}
   // Forks `base` for a dry run (trial execution of a write).
-  ExpiryIndex(const ExpiryIndex& base, MeteredTable& table) : table_(table), start_(base.start_) {}
+  ExpiryIndex(const ExpiryIndex& base, MeteredTable& table)
+      : table_(table), space_(base.space_), start_(base.start_) {}
 
   // Updates a record's index entry. A time of 0 means no expiry, and therefore no entry.
-  void update(Space space, BytesView key, WallMillis old_time, WallMillis new_time);
+  void update(BytesView key, WallMillis old_time, WallMillis new_time);
 
   // Returns the earliest expiry time, or kNoDeadline. A result after `now` is only a lower bound,
   // which usually needs no table access.
@@ -31,7 +33,6 @@ class ExpiryIndex {
 
   struct Entry {
     WallMillis time;
-    Space space;
     Bytes key;
   };
   [[nodiscard]] std::optional<Entry> first_due(WallMillis now) const;
@@ -48,6 +49,7 @@ class ExpiryIndex {
   };
 
   MeteredTable& table_;
+  Space space_;
   mutable Start start_;
 };
 

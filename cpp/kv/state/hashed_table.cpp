@@ -24,7 +24,11 @@ void HashedTable::replace(Space space, BytesView key,
                           const std::optional<Table::ValueWithNote>& old, BytesView value,
                           Hashing hashing) {
   write_cost_ += record_cost(value.size());
-  if (old) hash_.remove(space, key, *old);
+  table_.count_added(space, key, value.size());
+  if (old) {
+    table_.count_removed(space, key, old->value.size());
+    hash_.remove(space, key, *old);
+  }
   if (hashing == Hashing::kImmediate) {
     return table_.put_with_note(space, key, value, hash_.add(space, key, value));
   }
@@ -42,6 +46,8 @@ void HashedTable::replace(Space space, BytesView key,
 void HashedTable::edit(Space space, BytesView key, const Edit& change) {
   if (table_.edit(space, key, {kDeferredTerm, change.new_size, change.capacity, change.write})) {
     write_cost_ += record_cost(change.new_size);
+    table_.count_removed(space, key, change.old.size());
+    table_.count_added(space, key, change.new_size);
     return;
   }
   Bytes copy(change.capacity, '\0');
@@ -55,13 +61,14 @@ void HashedTable::erase(Space space, BytesView key) {
 }
 
 void HashedTable::erase(Space space, BytesView key, const Table::ValueWithNote& old) {
+  table_.count_removed(space, key, old.value.size());
   hash_.remove(space, key, old);
   table_.erase(space, key);
 }
 
 void HashedTable::clear() {
   table_.clear();
-  hash_.remove_records();
+  hash_.clear();
   discard_deferred();
 }
 

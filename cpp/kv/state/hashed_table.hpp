@@ -55,7 +55,8 @@ class HashedTable {
   // Edits the record in place if the table allows it, or else writes a copy. Hashing is deferred.
   void edit(Space space, BytesView key, const Edit& change);
 
-  // Erases all spaces, including those that are not hashed.
+  // Erases the spaces that do not survive a flush, including those that are not hashed.
+  // Requires: hashing is never deferred in the other spaces.
   void clear();
   // Called after the table and the hash were replaced.
   void discard_deferred();

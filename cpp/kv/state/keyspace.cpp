@@ -32,11 +32,11 @@ RootPages root_pages(const Slot& slot) {
 }  // namespace
 
 Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
-    : table_(overlay, base.meter()),
+    : table_(overlay, base.meter(), base.sizes()),
       records_(table_, hash),
       expiry_(base.expiry_, table_),
       garbage_(base.garbage_, table_),
-      sessions_(base.sessions_, records_, expiry_),
+      sessions_(base.sessions_, records_, table_),
       pending_pops_(base.pending_pops_, records_),
       redelivers_pops_(base.redelivers_pops_),
       import_state_(base.import_state_, named_records_),
@@ -101,6 +101,9 @@ void Keyspace::report_expired_fields(const Slot& slot, std::uint64_t count) {
 void Keyspace::reconfigure() {
   events_.configure(setting_text(*this, kNotifySetting));
   redelivers_pops_ = setting_text(*this, kRedeliverSetting) == "yes";
+  max_data_bytes_.reset();
+  if (!setting_text(*this, kMaxDataSetting).empty())
+    max_data_bytes_ = setting_count(*this, kMaxDataSetting);
   sessions_.set_timeout(1000 * setting_count(*this, kSessionTimeoutSetting));
 }
 
@@ -137,7 +140,7 @@ void Keyspace::replace_record(const Slot& slot, const Record& record, bool is_ne
   records_.replace(Space::kData, position.view(), slot.stored, buffer_,
                    is_hot ? Hashing::kDeferred : Hashing::kImmediate);
   recycle(buffer_);
-  expiry_.update(Space::kData, position.view(), old_expiry, new_expiry);
+  expiry_.update(position.view(), old_expiry, new_expiry);
   if (!slot.stored) {
     ++databases_.keys[*database];
     marks_.key_added(slot.partition, position.view(), record.revision);
@@ -158,7 +161,7 @@ bool Keyspace::erase(const Slot& slot, bool without_pages) {
     }
     const TableKey position(slot.partition, slot.key);
     records_.erase(Space::kData, position.view(), *slot.stored);
-    expiry_.update(Space::kData, position.view(), old_expiry, 0);
+    expiry_.update(position.view(), old_expiry, 0);
     marks_.key_deleted(slot.partition, position.view(), database.has_value());
     if (database) deletions_.add(*database, slot.key, slot.record.revision);
   }
@@ -187,7 +190,6 @@ std::size_t Keyspace::erase_at(BytesView position) {
 
 std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std::uint64_t budget,
                              FieldPurger purger) {
-  if (due.space == Space::kSession) return sessions_.expire(due.key, due.time);
   Bytes key;
   Slot slot = find_at(due.key, key);
   if (!slot.stored) return 0;
@@ -224,6 +226,8 @@ void Keyspace::reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger)
   for (std::uint64_t cost = 0; cost < budget;) {
     if (const auto due = is_held ? std::nullopt : expiry_.first_due(now)) {
       cost += record_cost(expire(*due, now, budget - cost, purger));
+    } else if (const auto freed = sessions_.free_first_due(now)) {
+      cost += record_cost(*freed);
     } else if (const auto top = garbage_.pop()) {
       cost += record_cost(top->kind == Garbage::Kind::kTree
                               ? free_root(top->id)
@@ -260,6 +264,7 @@ std::optional<WallMillis> Keyspace::expiry_deadline(WallMillis now, WallMillis c
   WallMillis expiry = expiry_.deadline(now);
   if (expiry <= cluster_time && cluster_time < import_state_.holds_expiry_until())
     expiry = cluster_time + kHeldExpiryIntervalMs;
+  expiry = std::min(expiry, sessions_.deadline(now));
   return expiry == kNoDeadline ? std::nullopt : std::optional(expiry);
 }
 

@@ -56,6 +56,16 @@ struct PurgedFields {
   std::uint64_t cost = 0;  // in record_cost() units
 };
 
+// Keyspace statistics that are saved instead of being recomputed from the table.
+struct Counts {
+  KeyCounts keys{};
+  ExpiryCounts expiring{};
+  std::uint64_t sessions = 0;
+  std::uint64_t longest_value = 0;
+  RecentDeletions::Block deletions{};
+  DataSizes sizes{};
+};
+
 class Keyspace {
  public:
   // Up to these limits, a flush erases keys one by one and emits a change event for each.
@@ -70,9 +80,9 @@ class Keyspace {
   Keyspace(const Keyspace&) = delete;
   Keyspace& operator=(const Keyspace&) = delete;
 
-  // Called after the table was replaced. The arguments come from the saved metadata.
-  void restore(const KeyCounts& keys, const ExpiryCounts& expiring, std::uint64_t sessions,
-               std::uint64_t longest_value, const RecentDeletions::Block& deletions);
+  // Called after the table was replaced. `counts` comes from the saved metadata.
+  void restore(const Counts& counts);
+  [[nodiscard]] Counts counts() const;
   // Called after a cluster setting changed.
   void reconfigure();
 
@@ -113,7 +123,7 @@ class Keyspace {
                                        std::uint64_t budget);
   // Frees expired keys, fields and sessions, then garbage, until their record_cost() reaches
   // `budget`. A hash that loses fields keeps its revision, because readers see no change. An active
-  // import suspends all but garbage collection.
+  // import suspends the expiry of keys and fields.
   void reclaim(WallMillis now, std::uint64_t budget, FieldPurger purger);
   // Called when expired fields are removed from a live hash.
   void report_expired_fields(const Slot& slot, std::uint64_t count);
@@ -143,6 +153,8 @@ class Keyspace {
   [[nodiscard]] PendingPops& pending_pops() { return pending_pops_; }
   [[nodiscard]] const PendingPops& pending_pops() const { return pending_pops_; }
   [[nodiscard]] bool redelivers_pops() const { return redelivers_pops_; }
+  // The quota that CONFIG SET has stored, if any.
+  [[nodiscard]] std::optional<std::uint64_t> max_data_bytes() const { return max_data_bytes_; }
   [[nodiscard]] Meter& meter() const { return table_.meter(); }
 
   // --- statistics ---
@@ -150,6 +162,7 @@ class Keyspace {
   // Increases with every table modification.
   [[nodiscard]] std::uint64_t writes() const { return table_.writes(); }
   [[nodiscard]] std::uint64_t key_count() const { return total(databases_.keys); }
+  [[nodiscard]] const DataSizes& sizes() const { return table_.sizes(); }
   // An upper bound on the size of any value or collection item.
   [[nodiscard]] std::uint64_t longest_value() const { return longest_value_; }
   void update_longest_value(std::uint64_t bytes) {
@@ -187,13 +200,15 @@ class Keyspace {
 
   MeteredTable table_;
   HashedTable records_;
-  ExpiryIndex expiry_{table_};
+  ExpiryIndex expiry_{table_, Space::kExpiry};
   Garbage garbage_{table_};
   ScanMarks marks_{table_};
   Pages pages_{records_};
-  SessionTable sessions_{records_, expiry_};
+  SessionTable sessions_{records_, table_};
   PendingPops pending_pops_{records_};
-  bool redelivers_pops_ = true;  // caches the setting
+  // These two cache their settings.
+  bool redelivers_pops_ = true;
+  std::optional<std::uint64_t> max_data_bytes_;
   NamedRecords named_records_{records_};
   ImportState import_state_{named_records_};
   RecentDeletions deletions_{records_};

@@ -3,7 +3,6 @@
 // All records are stored in one ordered key-value map, the table. Each database keeps its keys in a
 // separate key range of the table, called a partition (see databases.hpp). A small flush erases
 // keys one by one. A large flush clears the table or assigns the database a new partition.
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -26,21 +25,8 @@ bool is_small_database(const Keyspace& keyspace, Database database) {
 }
 
 bool is_small_keyspace(const Keyspace& keyspace) {
-  if (keyspace.key_count() > Keyspace::kSmallFlushRecords) return false;
-  std::size_t records = 0;
-  std::uint64_t bytes = 0;
-  const auto within_limits = [&] {
-    return records <= Keyspace::kSmallFlushRecords && bytes <= Keyspace::kSmallFlushBytes;
-  };
-  for (const Space space : kHashedSpaces) {
-    if (spec_of(space).survives_flush) continue;
-    keyspace.records().table().scan(space, {}, [&](BytesView, BytesView stored) {
-      ++records;
-      bytes += stored.size();
-      return within_limits();
-    });
-  }
-  return within_limits();
+  return keyspace.key_count() <= Keyspace::kSmallFlushRecords &&
+         keyspace.sizes().keys + keyspace.sizes().pending_pops <= Keyspace::kSmallFlushBytes;
 }
 
 }  // namespace
@@ -82,27 +68,13 @@ void Keyspace::flush(Database database, std::uint64_t revision) {
   }
 }
 
-// Clears the table, so the cost does not depend on the number of keys. Records that must survive a
-// flush are copied out and reinserted.
+// Clears the table, so the cost does not depend on the number of records.
 void Keyspace::flush_table(std::uint64_t revision) {
-  std::vector<std::tuple<Space, Bytes, Bytes>> survivors;
-  for (const SpaceSpec& spec : kSpaces) {
-    if (!spec.survives_flush) continue;
-    table_.scan(spec.space, {}, [&](BytesView key, BytesView stored) {
-      survivors.emplace_back(spec.space, key, stored);
-      return true;
-    });
-  }
   events_.database_replaced();
   records_.clear();
   reload_components();
   longest_value_ = 0;
   deletions_.restore({.earlier_revision = revision});  // any key may have existed
-  for (const auto& [space, key, stored] : survivors) {
-    spec_of(space).is_hashed ? records_.put(space, key, stored) : table_.put(space, key, stored);
-    if (space == Space::kSession)
-      expiry_.update(space, key, 0, decode_session(stored).expire_at_ms);
-  }
 }
 
 void Keyspace::swap_databases(Database first, Database second, std::uint64_t revision) {
@@ -123,15 +95,20 @@ void Keyspace::mark_replaced(Database database, std::uint64_t revision) {
   events_.database_replaced();
 }
 
-void Keyspace::restore(const KeyCounts& keys, const ExpiryCounts& expiring, std::uint64_t sessions,
-                       std::uint64_t longest_value, const RecentDeletions::Block& deletions) {
+Counts Keyspace::counts() const {
+  return {databases_.keys, databases_.expiring,  sessions_.size(),
+          longest_value_,  deletions_.current(), sizes()};
+}
+
+void Keyspace::restore(const Counts& counts) {
   records_.discard_deferred();
   reload_components();
-  databases_.keys = keys;
-  databases_.expiring = expiring;
-  sessions_.restore(sessions);
-  longest_value_ = longest_value;
-  deletions_.restore(deletions);
+  table_.restore(counts.sizes);
+  databases_.keys = counts.keys;
+  databases_.expiring = counts.expiring;
+  sessions_.restore(counts.sessions);
+  longest_value_ = counts.longest_value;
+  deletions_.restore(counts.deletions);
   import_state_.reload();
   reconfigure();
 }

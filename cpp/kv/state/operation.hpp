@@ -55,6 +55,7 @@ struct WriteContext {
   Index index;            // index of the entry, used as the revision of its writes
   RandomDraws& draws;
   Effects* effects = nullptr;  // collects the writes of a script
+  bool needs_reply = true;     // if false, the handler may leave long values out of its reply
   Database database = 0;
   std::optional<WallMillis> import_time{};  // the cluster time, set only in an import batch
 

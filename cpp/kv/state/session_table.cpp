@@ -1,6 +1,5 @@
 #include "kv/state/session_table.hpp"
 
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -17,15 +16,14 @@ constexpr std::size_t kReplyQuotaBytes = 64U << 20U;
 constexpr std::size_t kMaxSavedReplyBytes = kReplyQuotaBytes / 2;
 constexpr BytesView kReplyUsageKey("\0", 1);
 
-Bytes reply_key(std::uint64_t revision, BytesView client) {
-  return big_endian_bytes(revision).append(client);
+Bytes reply_key(std::uint64_t revision, BytesView key) {
+  return big_endian_bytes(revision).append(key);
 }
 
-// Rounded up, so that a busy session rarely moves in the expiry index.
-WallMillis session_expiry(WallMillis now, WallMillis timeout_ms) {
-  const WallMillis step = timeout_ms / 24;
-  return (now / step + 1) * step + timeout_ms;
-}
+// The time of use is rounded up, so that a busy session rarely moves in the index.
+constexpr WallMillis kUseStepMs = 1000;
+// An index entry at this time, which no session has, stands for all sessions of a deleted user.
+constexpr WallMillis kAbandonedMs = 1;
 
 struct ReplyUsage {
   std::uint64_t bytes = 0;
@@ -52,41 +50,45 @@ Bytes encode_session(const Session& session) {
   Encoder out(value);
   out.varint(session.sequence);
   out.varint(session.revision);
-  out.varint(session.expire_at_ms);
+  out.varint(session.used_at_ms);
   out.raw(session.reply);
   return value;
 }
-
-}  // namespace
 
 Session decode_session(BytesView stored) {
   Decoder decoder(stored);
   Session session;
   session.sequence = decoder.varint();
   session.revision = decoder.varint();
-  session.expire_at_ms = decoder.varint();
+  session.used_at_ms = decoder.varint();
   session.reply = decoder.raw(decoder.remaining());
   KV_CHECK(decoder.ok(), "a stored session is corrupt");
   return session;
 }
 
-std::optional<Session> SessionTable::find(BytesView client) const {
-  const auto stored = records_.table().get(Space::kSession, client);
+}  // namespace
+
+Bytes session_key(Index user, BytesView client) {
+  Bytes key;
+  Encoder(key).varint(user.value());
+  return key.append(client);
+}
+
+std::optional<Session> SessionTable::find(BytesView key) const {
+  const auto stored = records_.table().get(Space::kSession, key);
   if (!stored) return std::nullopt;
   return decode_session(*stored);
 }
 
-Reply SessionTable::saved_reply(BytesView client, const Session& session) const {
+Reply SessionTable::saved_reply(BytesView key, const Session& session) const {
   BytesView encoded = session.reply;
   if (encoded.empty()) {
-    const auto stored = records_.table().get(Space::kReply, reply_key(session.revision, client));
+    const auto stored = records_.table().get(Space::kReply, reply_key(session.revision, key));
     if (!stored) {
       return Reply::error(error_line("APPLIED", {{"index", session.revision}},
                                      "the command was applied, but its reply is no longer stored"));
     }
-    Decoder in(*stored);
-    in.bytes();
-    encoded = in.raw(in.remaining());
+    encoded = *stored;
   }
   auto reply = decode_reply(encoded);
   KV_CHECK(reply, "a saved reply is corrupt");
@@ -95,37 +97,53 @@ Reply SessionTable::saved_reply(BytesView client, const Session& session) const 
 }
 
 void SessionTable::write(const Update& update) {
-  const auto old = find(update.client);
-  if (old && old->reply.empty()) erase_long_reply(reply_key(old->revision, update.client));
+  const auto old = find(update.key);
+  if (old && old->reply.empty()) erase_long_reply(reply_key(old->revision, update.key));
   Bytes reply;
   if (memory_of(update.reply) <= kMaxSavedReplyBytes) encode(update.reply, reply);
   if (reply.size() > kMaxInlineReplyBytes) save_long_reply(update, std::exchange(reply, {}));
 
-  const WallMillis expiry = session_expiry(update.now, timeout_ms_);
-  records_.put(Space::kSession, update.client,
-               encode_session({update.sequence, update.revision, expiry, reply}));
-  expiry_.update(Space::kSession, update.client, old ? old->expire_at_ms : 0, expiry);
+  const WallMillis used_at = (update.now / kUseStepMs + 1) * kUseStepMs;
+  records_.put(Space::kSession, update.key,
+               encode_session({update.sequence, update.revision, used_at, reply}));
+  by_use_.update(update.key, old ? old->used_at_ms : 0, used_at);
   if (!old) ++size_;
 }
 
-std::size_t SessionTable::expire(BytesView client, WallMillis time) {
-  const auto old = find(client);
-  if (records_.table().is_corrupt()) return 0;
-  KV_CHECK(old && old->expire_at_ms == time,
-           "the expiry index must match the session's expiry time");
-  records_.erase(Space::kSession, client);
-  expiry_.update(Space::kSession, client, time, 0);
+void SessionTable::abandon(Index user) { by_use_.update(session_key(user, {}), 0, kAbandonedMs); }
+
+WallMillis SessionTable::deadline(WallMillis now) const {
+  const WallMillis used_at = by_use_.deadline(cutoff(now));
+  return used_at == kNoDeadline ? kNoDeadline : used_at + timeout_ms_;
+}
+
+std::optional<std::size_t> SessionTable::free_first_due(WallMillis now) {
+  const auto due = by_use_.first_due(cutoff(now));
+  if (!due) return std::nullopt;
+  if (due->time != kAbandonedMs) return erase(due->key);
+
+  Bytes first;
+  records_.table().scan(Space::kSession, due->key, [&](BytesView key, BytesView) {
+    first = key;
+    return false;
+  });
+  if (first.starts_with(due->key)) return erase(first);
+  by_use_.update(due->key, kAbandonedMs, 0);
+  return 0;
+}
+
+std::size_t SessionTable::erase(BytesView key) {
+  const auto old = find(key);
+  KV_CHECK(old, "an indexed session must exist");
+  records_.erase(Space::kSession, key);
+  by_use_.update(key, old->used_at_ms, 0);
   --size_;
-  return old->reply.empty() ? erase_long_reply(reply_key(old->revision, client))
-                            : old->reply.size();
+  return old->reply.empty() ? erase_long_reply(reply_key(old->revision, key)) : old->reply.size();
 }
 
 void SessionTable::save_long_reply(const Update& update, BytesView reply) {
-  Bytes value;
-  Encoder(value).bytes(update.user);
-  value.append(reply);
   ReplyUsage usage = reply_usage(records_);
-  usage.bytes += value.size();
+  usage.bytes += reply.size();
   std::vector<Bytes> evicted;
   if (std::uint64_t left = usage.bytes; left > kReplyQuotaBytes) {
     records_.table().scan(
@@ -138,7 +156,7 @@ void SessionTable::save_long_reply(const Update& update, BytesView reply) {
   }
   write_reply_usage(records_, usage);
   for (const Bytes& key : evicted) erase_long_reply(key);
-  records_.put(Space::kReply, reply_key(update.revision, update.client), value);
+  records_.put(Space::kReply, reply_key(update.revision, update.key), reply);
 }
 
 std::size_t SessionTable::erase_long_reply(BytesView key) {
@@ -150,16 +168,6 @@ std::size_t SessionTable::erase_long_reply(BytesView key) {
   usage.bytes -= bytes;
   write_reply_usage(records_, usage);
   return bytes;
-}
-
-void SessionTable::erase_replies_of(std::span<const BytesView> users) {
-  const std::set<BytesView> names(users.begin(), users.end());
-  std::vector<Bytes> keys;
-  records_.table().scan(Space::kReply, reply_key(0, {}), [&](BytesView key, BytesView value) {
-    if (names.contains(Decoder(value).bytes())) keys.emplace_back(key);
-    return true;
-  });
-  for (const Bytes& key : keys) erase_long_reply(key);
 }
 
 }  // namespace kvcluster::kv

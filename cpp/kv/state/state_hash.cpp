@@ -5,7 +5,7 @@
 
 namespace kvcluster::kv {
 
-StateHash::StateHash(const HashKey& key) : key_(key), sum_(key), parts_(key) {
+StateHash::StateHash(const HashKey& key) : key_(key), sum_(key), survivors_(key) {
   const Digest derived = blake2b_256_keyed(key, "names");
   Decoder in(derived.view());
   for (std::uint64_t& half : name_key_) half = in.u64();
@@ -15,7 +15,7 @@ StateHash::StateHash(const StateHash& base, bool counts_only)
     : key_(base.key_),
       name_key_(base.name_key_),
       sum_(base.sum_),
-      parts_(base.parts_),
+      survivors_(base.survivors_),
       counts_only_(counts_only) {}
 
 StateHash StateHash::counting_copy() const { return {*this, /*counts_only=*/true}; }
@@ -39,28 +39,27 @@ MultisetHash::Term StateHash::term_of(StatePart part, BytesView payload) const {
 MultisetHash::Term StateHash::add(Space space, BytesView key, BytesView stored) {
   const MultisetHash::Term term = term_of(space, key, stored);
   sum_.add(term);
+  if (spec_of(space).survives_flush) survivors_.add(term);
   return term;
 }
 
-void StateHash::remove(Space space, BytesView key, BytesView stored) {
-  sum_.remove(term_of(space, key, stored));
-}
-
 void StateHash::remove(Space space, BytesView key, const Table::ValueWithNote& stored) {
-  if (stored.note != nullptr) return sum_.remove(*stored.note);
-  remove(space, key, stored.value);
+  const MultisetHash::Term term =
+      stored.note != nullptr ? *stored.note : term_of(space, key, stored.value);
+  sum_.remove(term);
+  if (spec_of(space).survives_flush) survivors_.remove(term);
 }
 
 void StateHash::add(StatePart part, BytesView payload) {
   const MultisetHash::Term term = term_of(part, payload);
   sum_.add(term);
-  parts_.add(term);
+  survivors_.add(term);
 }
 
 void StateHash::remove(StatePart part, BytesView payload) {
   const MultisetHash::Term term = term_of(part, payload);
   sum_.remove(term);
-  parts_.remove(term);
+  survivors_.remove(term);
 }
 
 void StateHash::add(const StateParts& parts) {
@@ -69,10 +68,14 @@ void StateHash::add(const StateParts& parts) {
   if (parts.has_users) add(StatePart::kUsers, parts.users);
 }
 
-void StateHash::restore_parts(const StateParts& parts) {
-  StateHash parts_only(key_);
-  parts_only.add(parts);
-  parts_ = parts_only.sum_;
+void StateHash::encode(Bytes& out) const {
+  sum_.encode(out);
+  survivors_.encode(out);
+}
+
+void StateHash::decode(BytesView raw) {
+  sum_.decode(raw.substr(0, MultisetHash::kEncodedSize));
+  survivors_.decode(raw.substr(MultisetHash::kEncodedSize));
 }
 
 StateHash recompute_state_hash(const Table& table, const StateParts& parts, const HashKey& key) {

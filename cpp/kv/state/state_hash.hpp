@@ -50,16 +50,19 @@ class StateHash {
   // and pass it to remove().
   MultisetHash::Term add(Space space, BytesView key, BytesView stored);
   // Requires: the record was added with exactly these bytes.
-  void remove(Space space, BytesView key, BytesView stored);
+  void remove(Space space, BytesView key, BytesView stored) {
+    remove(space, key, Table::ValueWithNote{stored});
+  }
   // Uses the term cached in the record's note, if there is one.
   void remove(Space space, BytesView key, const Table::ValueWithNote& stored);
+  // These two require that the record does not survive a flush.
   void add(const MultisetHash::Term& term) { sum_.add(term); }
   void remove(const MultisetHash::Term& term) { sum_.remove(term); }
   void add(StatePart part, BytesView payload);
   void remove(StatePart part, BytesView payload);
   void add(const StateParts& parts);
-  // Removes all records in constant time.
-  void remove_records() { sum_ = parts_; }
+  // Removes the records that do not survive a flush, in constant time.
+  void clear() { sum_ = survivors_; }
 
   [[nodiscard]] const HashKey& key() const { return key_; }
   // The key that orders names in collections. It is the first half of the BLAKE2b-256 of "names",
@@ -67,11 +70,10 @@ class StateHash {
   [[nodiscard]] const SipKey& name_key() const { return name_key_; }
   [[nodiscard]] std::uint64_t count() const { return sum_.count(); }
   [[nodiscard]] Digest digest(std::uint64_t index) const { return sum_.digest(index); }
-  void encode(Bytes& out) const { sum_.encode(out); }
-  // Must be followed by restore_parts(). Requires: raw.size() == MultisetHash::kEncodedSize.
-  void decode(BytesView raw) { sum_.decode(raw); }
-  // Sets the non-record elements, which the decoded sum already includes.
-  void restore_parts(const StateParts& parts);
+  void encode(Bytes& out) const;
+  static constexpr std::size_t kEncodedSize = 2 * MultisetHash::kEncodedSize;
+  // Requires: raw.size() == kEncodedSize.
+  void decode(BytesView raw);
 
  private:
   StateHash(const StateHash& base, bool counts_only);
@@ -81,7 +83,7 @@ class StateHash {
   HashKey key_;
   SipKey name_key_{};
   MultisetHash sum_;
-  MultisetHash parts_;  // the non-record elements, which are also included in sum_
+  MultisetHash survivors_;  // the elements of sum_ that survive a flush
   bool counts_only_ = false;
   Bytes element_;  // reused to avoid allocations; empty between calls
 };

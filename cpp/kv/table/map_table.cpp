@@ -80,7 +80,9 @@ void MapTable::scan(Space space, BytesView from, const Visitor& visitor) const {
 }
 
 void MapTable::clear() {
-  for (Records& records : spaces_) records.clear();
+  for (const SpaceSpec& spec : kSpaces) {
+    if (!spec.survives_flush) spaces_[space_index(spec.space)].clear();
+  }
 }
 
 }  // namespace kvcluster::kv

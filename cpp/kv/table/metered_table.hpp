@@ -15,11 +15,24 @@ namespace kvcluster::kv {
 
 class MeteredTable {
  public:
-  MeteredTable(Table& table, Meter& meter) : table_(table), meter_(meter) {}
+  MeteredTable(Table& table, Meter& meter, const DataSizes& sizes = {})
+      : table_(table), meter_(meter), sizes_(sizes) {}
 
   [[nodiscard]] Meter& meter() const { return meter_; }
   // The number of modifications since construction.
   [[nodiscard]] std::uint64_t writes() const { return writes_; }
+
+  // The callers maintain the sizes, because they already know the record that a write replaces.
+  [[nodiscard]] const DataSizes& sizes() const { return sizes_; }
+  void restore(const DataSizes& sizes) { sizes_ = sizes; }
+  void count_added(Space space, BytesView key, std::size_t value_bytes) {
+    if (const auto size = spec_of(space).size)
+      sizes_.*size += DataSizes::kRecordOverhead + key.size() + value_bytes;
+  }
+  void count_removed(Space space, BytesView key, std::size_t value_bytes) {
+    if (const auto size = spec_of(space).size)
+      sizes_.*size -= DataSizes::kRecordOverhead + key.size() + value_bytes;
+  }
 
   // These methods forward to the Table methods of the same name.
   [[nodiscard]] auto get(Space space, BytesView key) const {
@@ -59,6 +72,7 @@ class MeteredTable {
   void clear() {
     count_write(0);
     table_.clear();
+    sizes_.keys = sizes_.pending_pops = 0;
   }
 
  private:
@@ -69,6 +83,7 @@ class MeteredTable {
 
   Table& table_;
   Meter& meter_;
+  DataSizes sizes_;
   std::uint64_t writes_ = 0;
 };
 

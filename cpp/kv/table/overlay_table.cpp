@@ -19,7 +19,8 @@ std::optional<BytesView> OverlayTable::get(Space space, BytesView key) const {
 std::optional<Table::ValueWithNote> OverlayTable::get_with_note(Space space, BytesView key) const {
   const Changes& changes = changes_[std::to_underlying(space)];
   const auto change = changes.find(key);
-  if (change == changes.end()) return hides_base_ ? std::nullopt : base_.get_with_note(space, key);
+  if (change == changes.end())
+    return hides_base(space) ? std::nullopt : base_.get_with_note(space, key);
   if (!change->second) return std::nullopt;
   return ValueWithNote{*change->second, &kZeroNote};
 }
@@ -63,7 +64,7 @@ void OverlayTable::scan(Space space, BytesView from, const Visitor& visitor) con
     const auto& [key, value] = *next++;
     if (value) wants_more = visitor(key, *value);
   };
-  if (!hides_base_) {
+  if (!hides_base(space)) {
     base_.scan(space, from, [&](BytesView key, BytesView value) {
       bool is_shadowed = false;
       while (wants_more && next != changes.end() && next->first <= key) {
@@ -78,8 +79,10 @@ void OverlayTable::scan(Space space, BytesView from, const Visitor& visitor) con
 }
 
 void OverlayTable::clear() {
-  changes_ = {};
-  hides_base_ = true;
+  is_cleared_ = true;
+  for (const SpaceSpec& spec : kSpaces) {
+    if (hides_base(spec.space)) changes_[std::to_underlying(spec.space)].clear();
+  }
 }
 
 }  // namespace kvcluster::kv

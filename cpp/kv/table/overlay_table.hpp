@@ -43,11 +43,14 @@ class OverlayTable final : public Table {
 
  private:
   void set(Space space, BytesView key, std::optional<BytesView> value);
+  [[nodiscard]] bool hides_base(Space space) const {
+    return is_cleared_ && !spec_of(space).survives_flush;
+  }
 
   const Table& base_;
   Meter& meter_;
   std::array<Changes, kSpaceCount> changes_;
-  bool hides_base_ = false;  // set by clear()
+  bool is_cleared_ = false;
 };
 
 }  // namespace kvcluster::kv

@@ -2,7 +2,7 @@
 // contents.
 //
 // To add a space, append an enumerator and an entry in kSpaces. That entry determines how
-// checkpoints, snapshots, the state hash and FLUSHALL treat the space.
+// checkpoints, snapshots, the state hash, the quota and FLUSHALL treat the space.
 #pragma once
 
 #include <algorithm>
@@ -27,6 +27,21 @@ enum class Space : std::uint8_t {
   kLibrary,
   kFunction,
   kReply,
+  kSessionUse,
+};
+
+// The size of the data by kind, in bytes. It is replicated state, and the quota applies to it.
+struct DataSizes {
+  // Approximates what LMDB adds to a record: a node header, a checksum and unused page space.
+  static constexpr std::uint64_t kRecordOverhead = 32;
+
+  std::uint64_t keys = 0;  // with their values, including those that wait to be freed
+  std::uint64_t pending_pops = 0;
+  std::uint64_t sessions = 0;
+  std::uint64_t scripts = 0;  // including function libraries
+
+  [[nodiscard]] std::uint64_t total() const { return keys + pending_pops + sessions + scripts; }
+  friend bool operator==(const DataSizes&, const DataSizes&) = default;
 };
 
 struct SpaceSpec {
@@ -34,22 +49,41 @@ struct SpaceSpec {
   const char* name;       // LMDB database name
   bool is_hashed = true;  // false for indexes over other spaces
   bool survives_flush = false;
+  // Null for bookkeeping that has a fixed bound, or is a small fraction of the keys.
+  std::uint64_t DataSizes::* size = nullptr;
 };
 
 inline constexpr auto kSpaces = std::to_array<SpaceSpec>({
-    {.space = Space::kData, .name = "data"},
-    {.space = Space::kSession, .name = "session", .survives_flush = true},
-    {.space = Space::kExpiry, .name = "expiry", .is_hashed = false},
-    {.space = Space::kPage, .name = "page"},
-    {.space = Space::kPendingPop, .name = "pending_pop"},
+    {.space = Space::kData, .name = "data", .size = &DataSizes::keys},
+    {.space = Space::kSession,
+     .name = "session",
+     .survives_flush = true,
+     .size = &DataSizes::sessions},
+    {.space = Space::kExpiry, .name = "expiry", .is_hashed = false, .size = &DataSizes::keys},
+    {.space = Space::kPage, .name = "page", .size = &DataSizes::keys},
+    {.space = Space::kPendingPop, .name = "pending_pop", .size = &DataSizes::pending_pops},
     {.space = Space::kGarbage, .name = "garbage", .is_hashed = false},
     {.space = Space::kScanMark, .name = "scan_mark", .is_hashed = false},
     {.space = Space::kDatabase, .name = "database"},
     {.space = Space::kSetting, .name = "setting", .survives_flush = true},
-    {.space = Space::kScript, .name = "script", .survives_flush = true},
-    {.space = Space::kLibrary, .name = "library", .survives_flush = true},
-    {.space = Space::kFunction, .name = "function", .survives_flush = true},
-    {.space = Space::kReply, .name = "reply", .survives_flush = true},
+    {.space = Space::kScript,
+     .name = "script",
+     .survives_flush = true,
+     .size = &DataSizes::scripts},
+    {.space = Space::kLibrary,
+     .name = "library",
+     .survives_flush = true,
+     .size = &DataSizes::scripts},
+    {.space = Space::kFunction,
+     .name = "function",
+     .survives_flush = true,
+     .size = &DataSizes::scripts},
+    {.space = Space::kReply, .name = "reply", .survives_flush = true, .size = &DataSizes::sessions},
+    {.space = Space::kSessionUse,
+     .name = "session_use",
+     .is_hashed = false,
+     .survives_flush = true,
+     .size = &DataSizes::sessions},
 });
 inline constexpr std::size_t kSpaceCount = kSpaces.size();
 

@@ -71,7 +71,7 @@ class Table {
   // results from then on, so the state machine only needs to tolerate missing records.
   [[nodiscard]] virtual bool is_corrupt() const { return false; }
 
-  // Removes everything, in all spaces.
+  // Removes all records of the spaces that do not survive a flush (space.hpp).
   virtual void clear() = 0;
 
  protected:

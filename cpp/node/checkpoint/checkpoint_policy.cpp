@@ -32,7 +32,8 @@ bool CheckpointPolicy::reaches(const Load& load, const Thresholds& thresholds,
                                std::uint64_t percent) const {
   return logged_since(load) * 100 / percent >= thresholds.log_bytes ||
          load.memtable_bytes * 100 / percent >= thresholds.memtable_bytes ||
-         load.dirty_page_bytes * 100 / percent >= thresholds.dirty_page_bytes;
+         load.dirty_page_bytes * 100 / percent >= thresholds.dirty_page_bytes ||
+         (load.apply_work - work_at_begin_) * 100 / percent >= thresholds.apply_work;
 }
 
 bool CheckpointPolicy::due(const Load& load, const raft::Configuration& configuration) const {
@@ -51,6 +52,7 @@ void CheckpointPolicy::on_started(const Load& load) {
   requested_ = false;
   stagger_origin_.reset();
   logged_at_begin_ = load.logged_bytes;
+  work_at_begin_ = load.apply_work;
 }
 
 void CheckpointPolicy::on_finished(Index index) {

@@ -17,6 +17,7 @@ class CheckpointPolicy {
     std::uint64_t log_bytes = UINT64_MAX;
     std::uint64_t memtable_bytes = UINT64_MAX;
     std::uint64_t dirty_page_bytes = UINT64_MAX;
+    std::uint64_t apply_work = UINT64_MAX;  // see kv::StateMachine::apply_work()
   };
   struct Options {
     NodeId self;
@@ -28,7 +29,8 @@ class CheckpointPolicy {
     std::uint64_t logged_bytes = 0;    // since the process started
     std::uint64_t memtable_bytes = 0;  // the active memtable
     std::uint64_t dirty_page_bytes = 0;
-    bool at_disk_limit = false;  // a larger checkpoint might not fit on the disk
+    bool at_disk_limit = false;    // a larger checkpoint might not fit on the disk
+    std::uint64_t apply_work = 0;  // since the state machine was created
   };
 
   // `restored` is the newest checkpoint. `replayed_bytes` is the size of the log after it.
@@ -65,6 +67,7 @@ class CheckpointPolicy {
   std::optional<Index> in_progress_;
   bool requested_ = false;
   std::uint64_t logged_at_begin_;
+  std::uint64_t work_at_begin_ = 0;
   // Checkpoints are staggered by distance from this member. kNoNode means the first member, and
   // nullopt means no delay.
   std::optional<NodeId> stagger_origin_;

@@ -24,7 +24,7 @@ constexpr std::uint64_t kMinIdleCheckpointBytes = 64U << 10U;
 constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 // The pause after a compaction, as a multiple of its duration.
 constexpr int kCompactionPauseFactor = 4;
-// Over quota, the file is compacted again once a sixteenth of it has changed.
+// On a full disk, the file is compacted again once a sixteenth of it has changed.
 constexpr std::uint64_t kChangedDivisor = 16;
 // A leader transfers leadership after apply has waited this long for one job.
 constexpr auto kMaxApplyStall = std::chrono::seconds(10);
@@ -51,9 +51,12 @@ Checkpoints::Checkpoints(const Options& options, const Dependencies& deps, std::
 
 CheckpointPolicy::Load Checkpoints::load() const {
   const std::uint64_t dirty_bytes = deps_.store.table().dirty_page_bytes();
-  return {deps_.state.applied(), deps_.log.counters().logged_bytes,
-          deps_.store.table().active_bytes(), dirty_bytes,
-          dirty_bytes >= Quota::kMaxReplacedBytes / 2 && deps_.quota.disk_low()};
+  return {deps_.state.applied(),
+          deps_.log.counters().logged_bytes,
+          deps_.store.table().active_bytes(),
+          dirty_bytes,
+          dirty_bytes >= Quota::kMaxReplacedBytes / 2 && deps_.quota.disk_low(),
+          deps_.state.apply_work()};
 }
 
 Backups::NodeProgress Checkpoints::node_progress() const {
@@ -119,7 +122,7 @@ Status Checkpoints::on_report(Instant now, CheckpointWritten written) {
   counters_.checkpoint_index = index;
   ++counters_.checkpoints;
   yield_to_streams_until_ = now + written.elapsed;
-  checkpointed_over_quota_ = deps_.quota.exceeded();
+  checkpointed_while_full_ = deps_.quota.disk_full();
   deps_.ports.log.info(
       fmt::format("checkpoint at index {} in {} ms", index.value(), millis(written.elapsed)),
       {{"event", "checkpoint"}, {"index", index}, {"took_ms", millis(written.elapsed)}});
@@ -142,7 +145,7 @@ Status Checkpoints::maintain(Instant now) {
   KV_TRY(preallocate_if_idle(now));
   KV_TRY(scrub_if_due(now));
   transfer_leadership_if_stalled(now);
-  checkpointed_over_quota_ &= deps_.quota.exceeded();
+  checkpointed_while_full_ &= deps_.quota.disk_full();
   // The entries are applied already, so a checkpoint can replace them.
   if (const auto error = deps_.store.wal().reader().take_error()) {
     deps_.ports.log.warn(
@@ -156,10 +159,10 @@ Status Checkpoints::maintain(Instant now) {
   KV_TRY(backups_.expire(node_progress(),
                          quota.disk_full() && !quota.compaction_fits() && !compacting()));
   const storage::LayeredTable& table = deps_.store.table();
-  const bool idle_flush_due =
-      idle_time(now) >= kIdleCheckpointAfter &&
-      (table.hides_base() || table.next_checkpoint_bytes() >= kMinIdleCheckpointBytes);
-  const bool reclaim_due = quota.exceeded() && now >= next_reclaim_;
+  const bool idle_flush_due = idle_time(now) >= kIdleCheckpointAfter &&
+                              (table.hides_base(kv::Space::kData) ||
+                               table.next_checkpoint_bytes() >= kMinIdleCheckpointBytes);
+  const bool reclaim_due = quota.disk_full() && now >= next_reclaim_;
   if (deps_.state.applied() > policy_.newest() && (idle_flush_due || reclaim_due)) {
     policy_.request();
     next_reclaim_ = now + kReclaimInterval;
@@ -202,16 +205,17 @@ Status Checkpoints::on_report(Instant now, Scrubbed scrubbed) {
 bool Checkpoints::compaction_due(Instant now) const {
   const Quota& quota = deps_.quota;
   const storage::LayeredTable& table = deps_.store.table();
-  if (uses_disk() || changed_bytes_ == 0 || table.hides_base() || !quota.compaction_fits())
+  if (uses_disk() || changed_bytes_ == 0 || table.hides_base(kv::Space::kData) ||
+      !quota.compaction_fits())
     return false;
   if (quota.needs_compaction()) return true;
   // Do not compact while a snapshot or backup is being read. The compaction would stall the reader,
   // and the reader would keep the old file from being freed.
   if (now < next_compaction_ || is_streaming()) return false;
   const storage::TreeUsage file = table.usage();
-  if (quota.exceeded()) {
+  if (quota.disk_full()) {
     // A checkpoint is cheaper and often suffices, so it goes first.
-    if (!checkpointed_over_quota_ && deps_.state.applied() > policy_.newest()) return false;
+    if (!checkpointed_while_full_ && deps_.state.applied() > policy_.newest()) return false;
     // Scattered deletes leave pages half empty, which the page counts do not show.
     return changed_bytes_ >= file.used_bytes / kChangedDivisor;
   }

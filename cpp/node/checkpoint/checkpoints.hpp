@@ -42,7 +42,7 @@ class Checkpoints {
     CheckpointPolicy::Options policy;
     std::uint64_t segment_bytes = 0;  // WAL segment size
     Duration idle{};                  // idle time before a spare segment is prepared
-    // Files below this size are compacted only when the quota requires it.
+    // Files below this size are compacted only when the disk is nearly full.
     std::uint64_t min_compaction_bytes = 32U << 20U;
     Duration scrub_interval{};                   // between passes; zero disables the scrub
     std::uint64_t scrub_step_bytes = 2U << 20U;  // per call of maintain()
@@ -118,13 +118,13 @@ class Checkpoints {
   Saves saves_;
   SnapshotTransfers transfers_;
   bool in_progress_ = false;  // a checkpoint is being written
-  Instant next_reclaim_{};    // earliest time of the next checkpoint while over quota
+  Instant next_reclaim_{};    // earliest time of the next checkpoint on a full disk
   bool copying_ = false;      // a compaction is running, so no checkpoint may begin
   // Outgoing snapshots and backups have priority over the next checkpoint until this time. They get
   // as much of the worker's time as checkpoints do, so they finish under any write load.
   Instant yield_to_streams_until_ = Instant::min();
   std::optional<Instant> stalled_since_;  // when apply began waiting for the current job
-  bool checkpointed_over_quota_ = false;  // still over quota after the last checkpoint
+  bool checkpointed_while_full_ = false;  // the disk was still full after the last checkpoint
   Instant compaction_started_at_{};
   Instant next_compaction_{};
   std::uint64_t changed_bytes_;  // written by checkpoints since the last compaction

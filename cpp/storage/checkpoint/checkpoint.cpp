@@ -159,7 +159,7 @@ Status CheckpointStore::write(const CheckpointJob& job) {
                      : remove_watch_history(disk_, directory));
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
-  if (job.frozen->hides_lower_layers()) KV_TRY(transaction->clear());
+  if (job.frozen->is_cleared()) KV_TRY(transaction->clear());
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);
     for (const Cell& cell : job.frozen->ordered(space)) {

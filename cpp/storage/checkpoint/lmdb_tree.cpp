@@ -211,7 +211,9 @@ class LmdbWriter final : public TreeWriter {
     KV_TRY(check(rc));
     const auto sum = checked_value(kMetaSpace, kChecksumSumKey, to_view(stored));
     if (!sum) return check(MDB_CORRUPTED);
-    checksum_sum_ = Decoder(*sum).u64();
+    Decoder in(*sum);
+    checksum_sum_ = in.u64();
+    flushable_sum_ = in.u64();
     return {};
   }
 
@@ -226,7 +228,7 @@ class LmdbWriter final : public TreeWriter {
     };
     int rc = reserve(append ? MDB_APPEND : MDB_NOOVERWRITE);
     if (rc == MDB_KEYEXIST && !append) {  // `stored` is now the old record
-      checksum_sum_ -= stored_checksum(to_view(stored));
+      add_to_sums(space, -std::uint64_t{stored_checksum(to_view(stored))});
       rc = reserve(0);
     }
     KV_TRY(check(rc));
@@ -234,7 +236,7 @@ class LmdbWriter final : public TreeWriter {
     char* const out = static_cast<char*>(stored.mv_data);
     value.copy(out, value.size());
     std::memcpy(out + value.size(), &checksum, sizeof(checksum));
-    checksum_sum_ += checksum;
+    add_to_sums(space, checksum);
     return {};
   }
   Status erase(std::uint8_t space, BytesView key) override {
@@ -244,24 +246,31 @@ class LmdbWriter final : public TreeWriter {
     const int rc = ::mdb_get(transaction_, database, &key_val, &stored);
     if (rc == MDB_NOTFOUND) return {};
     KV_TRY(check(rc));
-    checksum_sum_ -= stored_checksum(to_view(stored));
+    add_to_sums(space, -std::uint64_t{stored_checksum(to_view(stored))});
     return check(run_write([&] { return ::mdb_del(transaction_, database, &key_val, nullptr); }));
   }
   Status clear() override {
-    for (const MDB_dbi database : databases_) {
+    for (const kv::SpaceSpec& spec : kv::kSpaces) {
+      if (spec.survives_flush) continue;
+      const MDB_dbi database = databases_[std::to_underlying(spec.space)];
       KV_TRY(check(run_write([&] { return ::mdb_drop(transaction_, database, 0); })));
     }
-    checksum_sum_ = 0;
+    checksum_sum_ -= std::exchange(flushable_sum_, 0);
     return {};
   }
   Status commit() override {
     Bytes sum;
     Encoder(sum).u64(checksum_sum_);
+    Encoder(sum).u64(flushable_sum_);
     KV_TRY(put(kMetaSpace, kChecksumSumKey, sum, /*append=*/false));
     return check(run_write([&] { return ::mdb_txn_commit(std::exchange(transaction_, nullptr)); }));
   }
 
  private:
+  void add_to_sums(std::uint8_t space, std::uint64_t checksum) {
+    checksum_sum_ += checksum;
+    if (space != kMetaSpace && !kv::kSpaces[space].survives_flush) flushable_sum_ += checksum;
+  }
   [[nodiscard]] Status check(int rc) const {
     return lmdb_status(rc, "cannot write the checkpoint", path_);
   }
@@ -273,6 +282,7 @@ class LmdbWriter final : public TreeWriter {
   // with the transaction.
   std::array<MDB_cursor*, kDatabaseNames.size()> cursors_{};
   std::uint64_t checksum_sum_ = 0;
+  std::uint64_t flushable_sum_ = 0;  // the part of checksum_sum_ that clear() removes
 };
 
 class LmdbTree final : public Tree {

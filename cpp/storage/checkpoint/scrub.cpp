@@ -51,10 +51,10 @@ Status Scrub::before_checkpoint(const CheckpointJob& job) {
   if (!hash_ || job.environment != store_.environment()->number()) return {};
   const auto view = ReadTransaction::begin(store_.environment());
   if (!view) return std::unexpected(view.error());
-  const bool cleared = job.frozen->hides_lower_layers();
-  if (cleared) hash_->remove_records();
+  if (job.frozen->is_cleared()) hash_->clear();
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);
+    const bool cleared = job.frozen->hides_lower_layers(space);
     for (const Cell& cell : job.frozen->ordered(space)) {
       const bool visited = i < space_ || (i == space_ && cell.key() < next_key_);
       if (!visited) written_ahead_bytes_ += cell.key().size() + cell.value().size();

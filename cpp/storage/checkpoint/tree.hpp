@@ -78,7 +78,7 @@ class TreeWriter {
   [[nodiscard]] virtual Status put(std::uint8_t space, BytesView key, BytesView value,
                                    bool append) = 0;
   [[nodiscard]] virtual Status erase(std::uint8_t space, BytesView key) = 0;
-  // Erases the records of all spaces.
+  // Erases the records of the spaces that do not survive a flush (kv/table/space.hpp).
   [[nodiscard]] virtual Status clear() = 0;
   // Atomic, and durable on return. Must be the last call.
   [[nodiscard]] virtual Status commit() = 0;

@@ -40,12 +40,13 @@ LayeredTable::LayeredTable(ReadTransaction base)
 
 const Cell* LayeredTable::find_cell(kv::Space space, BytesView key) const {
   const Cell* const cell = active_->find(space, key);
-  if (cell != nullptr || frozen_ == nullptr || active_->hides_lower_layers()) return cell;
+  if (cell != nullptr || frozen_ == nullptr || active_->hides_lower_layers(space)) return cell;
   return frozen_->find(space, key);
 }
 
-bool LayeredTable::hides_base() const {
-  return active_->hides_lower_layers() || (frozen_ != nullptr && frozen_->hides_lower_layers());
+bool LayeredTable::hides_base(kv::Space space) const {
+  return active_->hides_lower_layers(space) ||
+         (frozen_ != nullptr && frozen_->hides_lower_layers(space));
 }
 
 std::optional<BytesView> LayeredTable::get(kv::Space space, BytesView key) const {
@@ -59,7 +60,7 @@ std::optional<kv::Table::ValueWithNote> LayeredTable::get_with_note(kv::Space sp
     if (cell->is_tombstone()) return std::nullopt;
     return ValueWithNote{.value = cell->value(), .note = cell->note()};
   }
-  const auto value = hides_base() ? std::nullopt : base_.get(space, key);
+  const auto value = hides_base(space) ? std::nullopt : base_.get(space, key);
   return value ? std::optional(ValueWithNote{.value = *value}) : std::nullopt;
 }
 
@@ -89,10 +90,10 @@ void LayeredTable::erase(kv::Space space, BytesView key) {
 }
 
 bool LayeredTable::exists_in_lower_layer(kv::Space space, BytesView key) const {
-  if (active_->hides_lower_layers()) return false;
+  if (active_->hides_lower_layers(space)) return false;
   const Cell* const cell = frozen_ != nullptr ? frozen_->find(space, key) : nullptr;
   if (cell != nullptr) return !cell->is_tombstone();
-  return !hides_base() && base_.get(space, key);
+  return !hides_base(space) && base_.get(space, key);
 }
 
 void LayeredTable::prefetch(kv::Space space, std::span<const BytesView> keys) const {
@@ -130,11 +131,11 @@ void LayeredTable::scan(kv::Space space, BytesView from, const Visitor& visitor)
 
 std::optional<Bytes> LayeredTable::scan_until_gap(kv::Space space, BytesView from,
                                                   const Visitor& visitor, TombstoneRun& run) const {
-  const Memtable* frozen = active_->hides_lower_layers() ? nullptr : frozen_.get();
+  const Memtable* frozen = active_->hides_lower_layers(space) ? nullptr : frozen_.get();
   CellCursor top(active_.get(), space, from);
   CellCursor middle(frozen, space, from);
   std::optional<ReadCursor> bottom;
-  if (!hides_base()) bottom.emplace(base_, space).seek(from);
+  if (!hides_base(space)) bottom.emplace(base_, space).seek(from);
 
   for (;;) {
     // Pick the smallest key of the three layers. On a tie, the highest layer wins.

@@ -67,8 +67,8 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] std::size_t active_bytes() const { return active_->memory_bytes(); }
   // Estimates the memory that LMDB needs to write the active memtable in one transaction.
   [[nodiscard]] std::uint64_t dirty_page_bytes() const;
-  // Returns true if clear() has made all records in the checkpoint obsolete.
-  [[nodiscard]] bool hides_base() const;
+  // Returns true if clear() has made the checkpoint's records of `space` obsolete.
+  [[nodiscard]] bool hides_base(kv::Space space) const;
   // Returns true if `key` has a live value in a layer below the active memtable.
   [[nodiscard]] bool exists_in_lower_layer(kv::Space space, BytesView key) const;
   // Returns the disk usage of the checkpoint.

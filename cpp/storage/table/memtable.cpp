@@ -80,7 +80,7 @@ bool Memtable::edit(kv::Space space, BytesView key, const kv::Table::Edit& edit)
 }
 
 void Memtable::erase(kv::Space space, BytesView key) {
-  if (hides_lower_layers_) return remove_cell(space, key);
+  if (hides_lower_layers(space)) return remove_cell(space, key);
   cell_for(space, key, 0).erase();
 }
 
@@ -139,14 +139,18 @@ void Memtable::freeze() {
 }
 
 void Memtable::clear() {
-  for (Cells& cells : spaces_) {
+  is_cleared_ = true;
+  for (const kv::SpaceSpec& spec : kv::kSpaces) {
+    if (spec.survives_flush) continue;
+    Cells& cells = spaces_[std::to_underlying(spec.space)];
+    for (const Cell& cell : cells.ordered) {
+      --entries_;
+      memory_bytes_ -= kCellOverheadBytes + cell.allocated_bytes();
+    }
     for (auto& shard : cells.shards) shard.clear();
     cells.ordered.clear();
     cells.cached = nullptr;
   }
-  entries_ = 0;
-  memory_bytes_ = 0;
-  hides_lower_layers_ = true;
 }
 
 void Memtable::prefetch(kv::Space space, std::span<const BytesView> keys) const {

@@ -40,7 +40,7 @@ class Memtable {
   void erase(kv::Space space, BytesView key);
   // Removes the cell for `key` without leaving a tombstone.
   void remove_cell(kv::Space space, BytesView key);
-  // Removes all cells and hides all records in lower layers.
+  // Removes the cells of the spaces that do not survive a flush, and hides their lower layers.
   void clear();
 
   // Makes concurrent iteration safe until the next modification.
@@ -50,8 +50,11 @@ class Memtable {
   void prefetch(kv::Space space, std::span<const BytesView> keys) const;
 
   [[nodiscard]] const CellOrder& ordered(kv::Space space) const { return space_of(space).ordered; }
-  // Returns true after clear(), which makes all records in lower layers obsolete.
-  [[nodiscard]] bool hides_lower_layers() const { return hides_lower_layers_; }
+  [[nodiscard]] bool is_cleared() const { return is_cleared_; }
+  // Returns true if clear() has made the records of `space` in lower layers obsolete.
+  [[nodiscard]] bool hides_lower_layers(kv::Space space) const {
+    return is_cleared_ && !kv::spec_of(space).survives_flush;
+  }
   [[nodiscard]] std::size_t entries() const { return entries_; }
   // Returns the size of all cells plus an estimated overhead per cell.
   [[nodiscard]] std::size_t memory_bytes() const { return memory_bytes_; }
@@ -96,7 +99,7 @@ class Memtable {
 
   Hash hash_;
   std::array<Cells, kv::kSpaceCount> spaces_;
-  bool hides_lower_layers_ = false;
+  bool is_cleared_ = false;
   std::size_t entries_ = 0;
   std::size_t memory_bytes_ = 0;
 };

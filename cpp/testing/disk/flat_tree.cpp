@@ -301,7 +301,9 @@ class FlatChange final : public TreeWriter {
     return {};
   }
   Status clear() override {
-    trees_ = {};
+    for (const kv::SpaceSpec& spec : kv::kSpaces) {
+      if (!spec.survives_flush) trees_[tree_of(std::to_underlying(spec.space))].clear();
+    }
     return {};
   }
   Status commit() override {

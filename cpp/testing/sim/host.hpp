@@ -276,7 +276,7 @@ class Host final : public PeerHandler,
   // replica::EntryObserver
   void on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run,
                     const kv::Reply& reply) override;
-  void on_applied(raft::EntryId entry, const kv::Reply& reply) override;
+  void on_applied(raft::EntryId entry, const kv::Reply* reply) override;
 
   // host_faults.cpp
   void set_state_hash_corrupt(bool corrupt);

@@ -273,7 +273,7 @@ void Host::on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run, const kv
 }
 
 // Only the node that evaluated the entry checks it. The state hash covers the other nodes.
-void Host::on_applied(raft::EntryId entry, const kv::Reply& reply) {
+void Host::on_applied(raft::EntryId entry, const kv::Reply* reply) {
   const auto predicted = predictions_.extract(entry);
   while (!predictions_.empty() && predictions_.begin()->first < entry) {
     if (predictions_.begin()->first.index >= entry.index)

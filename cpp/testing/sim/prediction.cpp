@@ -16,9 +16,9 @@ Prediction::Prediction(const kv::DryRun& dry_run, kv::Reply reply) : reply_(std:
   }
 }
 
-std::optional<std::string> Prediction::compare(const kv::Reply& reply, const kv::Keyspace& keyspace,
+std::optional<std::string> Prediction::compare(const kv::Reply* reply, const kv::Keyspace& keyspace,
                                                const kv::Table& table) const {
-  if (reply != reply_) return "the reply";
+  if (reply != nullptr && *reply != reply_) return "the reply";
   if (key_count_ && key_count_ != keyspace.key_count()) return "the number of keys";
   for (const auto& [space, key, value] : changes_) {
     if (table.get(space, key) != value) {

@@ -18,7 +18,7 @@ class Prediction {
 
   // Describes the first difference, if any. Requires: the entry was just applied to `keyspace`,
   // which is stored in `table`.
-  [[nodiscard]] std::optional<std::string> compare(const kv::Reply& reply,
+  [[nodiscard]] std::optional<std::string> compare(const kv::Reply* reply,
                                                    const kv::Keyspace& keyspace,
                                                    const kv::Table& table) const;
 

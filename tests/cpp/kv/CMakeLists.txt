@@ -51,3 +51,7 @@ kv_test(kv
     users_test.cpp
     watch_test.cpp
   DEPENDS script kv fmt::fmt)
+
+# A program of its own, because it replaces operator new.
+kv_test(entry_cost SOURCES entry_cost_test.cpp DEPENDS script kv fmt::fmt)
+target_include_directories(entry_cost_test PRIVATE "${PROJECT_SOURCE_DIR}/tests")

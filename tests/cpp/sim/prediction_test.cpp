@@ -16,7 +16,7 @@ std::optional<std::string> mispredicted(const kv::Words& evaluated, const kv::Wo
   const Prediction prediction(
       dry_run, dry_run.evaluate({.time = machine.clock_ms, .request = request}, {}).reply);
   const kv::Reply reply = machine.apply_request(encode_words(applied));
-  return prediction.compare(reply, machine.state.keyspace(), machine.table);
+  return prediction.compare(&reply, machine.state.keyspace(), machine.table);
 }
 
 TEST(Prediction, MatchesSameCommand) {

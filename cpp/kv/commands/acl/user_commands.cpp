@@ -14,8 +14,12 @@ Reply acl_setuser(const WriteContext& context, const Request& request) {
 }
 
 Reply acl_deluser(const WriteContext& context, const Request& request) {
-  context.keyspace.sessions().erase_replies_of(request.args);
-  return context.users.remove(request.args);
+  const auto before = context.users.all();
+  Reply reply = context.users.remove(request.args);
+  for (const auto& [name, user] : *before) {
+    if (!context.users.all()->contains(name)) context.keyspace.sessions().abandon(user.created_at);
+  }
+  return reply;
 }
 
 Reply applied_index(const ReadContext& context, const Request& /*request*/) {
@@ -31,12 +35,12 @@ bool is_valid_acl_deluser(const Request& request) {
 constexpr OperationSpec kUserOperations[] = {
     {.operation = Operation::kSetUser,
      .write = acl_setuser,
-     .write_path = direct,
+     .write_path = exempt,
      .args = {1, kAnyCount, KeyPositions::kNone},
      .validate = is_valid_acl_setuser},
     {.operation = Operation::kDeleteUsers,
      .write = acl_deluser,
-     .write_path = direct,
+     .write_path = exempt,
      .args = {1, kAnyCount, KeyPositions::kNone},
      .validate = is_valid_acl_deluser},
     {.operation = Operation::kAppliedIndex, .read = applied_index, .args = kNoArgs},

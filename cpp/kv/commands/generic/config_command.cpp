@@ -48,7 +48,7 @@ Reply config_set(const WriteContext& context, const Request& request) {
 constexpr OperationSpec kSettingOperations[] = {
     {.operation = Operation::kConfigure,
      .write = config_set,
-     .write_path = direct,
+     .write_path = exempt,
      .args = {2, kAnyCount, KeyPositions::kNone},
      .validate = is_valid_configure},
 };

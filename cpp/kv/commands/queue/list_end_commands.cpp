@@ -102,24 +102,24 @@ Reply lmove(const WriteContext& context, const Request& request) {
   if (is_other_type(source, RecordType::kList) ||
       is_other_type(context.find(to), RecordType::kList))
     return wrong_type();
-  Bytes value;
-  {
-    MutableSequence list(context.keyspace, collection_value(source));
-    const std::uint64_t rank = request.has(flag::kAtEnd) ? list.size() - 1 : 0;
-    value = list.at(rank).item.value;
-    if (from == to) {  // push first, so that the list never becomes empty
-      push_at(list, request.has(flag::kToEnd), value);
-      list.erase(request.has(flag::kToEnd) ? rank : rank + 1, 1);
-      store(context, from, RecordType::kList, list);
-      return {BulkString{std::move(value)}};
-    }
-    list.erase(rank, 1);
-    store(context, from, RecordType::kList, list);
+  MutableSequence list(context.keyspace, collection_value(source));
+  const Sequence::Position position =
+      list.locate_rank(request.has(flag::kAtEnd) ? list.size() - 1 : 0);
+  Reply reply =
+      context.needs_reply ? context.meter().bulk(list.load(position).value) : Reply::nil();
+  const Bytes entry = list.detach(position);
+  const auto push = [&](MutableSequence& target) {
+    target.attach(request.has(flag::kToEnd) ? target.size() : 0, entry);
+    store(context, to, RecordType::kList, target);
+  };
+  if (from == to) {
+    push(list);
+    return reply;
   }
-  MutableSequence list(context.keyspace, collection_value(find_for_write(context, to)));
-  push_at(list, request.has(flag::kToEnd), value);
-  store(context, to, RecordType::kList, list);
-  return {BulkString{std::move(value)}};
+  store(context, from, RecordType::kList, list);
+  MutableSequence destination(context.keyspace, collection_value(find_for_write(context, to)));
+  push(destination);
+  return reply;
 }
 
 Status parse_lmove(Call& call, Request& request) {

@@ -25,11 +25,11 @@ constexpr OperationSpec kPublishOperations[] = {
 };
 
 constexpr DataCommand kPublishCommandTable[] = {
-    {"publish", "channel message", kFast | kDenyOom, "pubsub",
+    {"publish", "channel message", kFast, "pubsub",
      "Sends a message to subscribers on all nodes. Returns the number of receivers.",
      Operation::kPublish, parse_verbatim},
-    {"spublish", "channel message", kFast | kDenyOom, "pubsub",
-     "Like PUBLISH, but for a shard channel.", Operation::kPublish, parse_verbatim, flag::kSharded},
+    {"spublish", "channel message", kFast, "pubsub", "Like PUBLISH, but for a shard channel.",
+     Operation::kPublish, parse_verbatim, flag::kSharded},
 };
 
 }  // namespace

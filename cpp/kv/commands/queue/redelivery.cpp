@@ -44,7 +44,7 @@ bool is_valid_settlement(const Request& request) {
 constexpr OperationSpec kRedeliveryOperations[] = {
     {.operation = Operation::kSettlePops,
      .write = settle_pops,
-     .write_path = direct,
+     .write_path = exempt,
      .args = {1, 1, KeyPositions::kNone},
      .number_count = 1,
      .validate = is_valid_settlement},

@@ -8,8 +8,10 @@ namespace kvcluster::kv {
 namespace {
 
 Reply replay_effects(const WriteContext& context, const Request& request) {
+  WriteContext replay = context;
+  replay.needs_reply = false;
   for (const BytesView write : std::span(request.args).subspan(1)) {
-    static_cast<void>(call_handler(WriteContext(context), decode_request(write).value()));
+    static_cast<void>(call_handler(WriteContext(replay), decode_request(write).value()));
   }
   return decode_reply(request.args[0]).value();
 }

@@ -29,7 +29,7 @@ Reply call_function(const ReadContext& context, const WriteContext* write_contex
   const ScriptRequest call(request);
   const auto function = find_function(context.keyspace, call.script);
   if (!function) return Reply::error("ERR Function not found");
-  if (function->writes && write_context == nullptr) {
+  if (function->flags.writes() && write_context == nullptr) {
     return Reply::error("ERR Can not execute a script with write flag using *_ro command.");
   }
   if (!script_user_exists(context, call)) return user_deleted_error();
@@ -44,7 +44,7 @@ Reply call_function(const ReadContext& context, const WriteContext* write_contex
                         .name = function->name,
                         .source = source};
   auto reply =
-      context.scripts->run(program, call, context, function->writes ? write_context : nullptr);
+      context.scripts->run(program, call, context, apply_flags(function->flags, write_context));
   return reply ? *std::move(reply) : Reply::error(reply.error().context);
 }
 
@@ -139,7 +139,8 @@ Reply function_flush(const WriteContext& context, const Request& /*request*/) {
 Reply describe_function(const LibraryFunction& function) {
   std::vector<Reply> flags;
   for (std::size_t i = 0; i < kScriptFlags.size(); ++i) {
-    if ((function.flags & (1U << i)) != 0) flags.push_back(Reply::simple(Bytes(kScriptFlags[i])));
+    if ((function.flags.bits & (1U << i)) != 0)
+      flags.push_back(Reply::simple(Bytes(kScriptFlags[i])));
   }
   const auto& description = function.description;
   return Reply::map(
@@ -236,7 +237,10 @@ constexpr OperationSpec kFunctionOperations[] = {
      .number_count = 1,
      .validate = is_valid_load_policy},
     {.operation = Operation::kDeleteLibrary, .write = function_delete, .args = kLibraryArg},
-    {.operation = Operation::kFlushLibraries, .write = function_flush, .args = kNoArgs},
+    {.operation = Operation::kFlushLibraries,
+     .write = function_flush,
+     .write_path = exempt,
+     .args = kNoArgs},
 };
 
 constexpr DataCommand with_write_subcommands(BytesView names, DataCommand command) {

@@ -14,17 +14,22 @@ namespace kvcluster::kv {
 // Lua's lexer overflows an int on sources of a gigabyte (CVE-2025-46819).
 inline constexpr std::size_t kMaxSourceBytes = std::size_t{64} << 20U;
 
-// Flags that a script or function may declare. Only no-writes has an effect. The order is part of
-// the on-disk format.
+// Flags that a script or function may declare. Only the first two have an effect. The order is part
+// of the on-disk format.
 inline constexpr std::array<BytesView, 5> kScriptFlags = {"no-writes", "allow-oom", "allow-stale",
                                                           "no-cluster", "allow-cross-slot-keys"};
+
+struct ScriptFlags {
+  std::uint8_t bits = 0;  // bit n corresponds to kScriptFlags[n]
+
+  [[nodiscard]] bool writes() const { return (bits & 1U) == 0; }
+  [[nodiscard]] bool allows_oom() const { return (bits & 2U) != 0; }
+};
 
 struct LibraryFunction {
   Bytes name;
   std::optional<Bytes> description;
-  std::uint8_t flags = 0;  // bit n corresponds to kScriptFlags[n]
-
-  [[nodiscard]] bool writes() const { return (flags & 1U) == 0; }
+  ScriptFlags flags{};
 };
 
 struct Library {

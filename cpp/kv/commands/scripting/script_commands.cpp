@@ -17,9 +17,9 @@ namespace {
 using enum Command::Flag;
 
 // Stores the script through call_handler(), so that the write is recorded as an effect.
-void replicate_script(const WriteContext& context, BytesView source, std::uint8_t flags) {
+Reply replicate_script(const WriteContext& context, BytesView source, std::uint8_t flags) {
   const Request store{.operation = Operation::kStoreScript, .flags = flags, .args = {source}};
-  static_cast<void>(call_handler(WriteContext(context), store));  // cannot fail
+  return call_handler(WriteContext(context), store);
 }
 
 // `write_context` is nullptr for a read-only call.
@@ -32,16 +32,16 @@ Reply run_script(const ReadContext& context, const WriteContext* write_context,
   const Bytes sha1 = by_sha ? lower_case(call.script) : sha1_hex(call.script);
   const auto stored = find_script(context.keyspace, sha1);
   if (!stored && by_sha) return Reply::error(Bytes(kNoScript));
-  const auto shebang = stored ? Shebang{.writes = stored->writes} : parse_shebang(call.script);
+  const auto shebang = stored ? stored->flags : parse_shebang(call.script);
   if (!shebang) return Reply::error(shebang.error().context);
 
   const auto source = [&]() -> Result<BytesView> {
     return stored ? script_source(context.keyspace, sha1) : call.script;
   };
   const Program program{.kind = Program::Kind::kScript, .id = sha1, .name = sha1, .source = source};
-  auto reply =
-      context.scripts->run(program, call, context, shebang->writes ? write_context : nullptr);
+  auto reply = context.scripts->run(program, call, context, apply_flags(*shebang, write_context));
   if (!reply) return Reply::error(reply.error().context);
+  // EVAL succeeds even if the script does not fit into the cache.
   if (!stored && write_context != nullptr) replicate_script(*write_context, call.script, 0);
   return *std::move(reply);
 }
@@ -66,15 +66,17 @@ Reply script_load(const WriteContext& context, const Request& request) {
     const Status compiled = context.scripts->check_script(text, context.meter());
     if (!compiled) return Reply::error(compiled.error().context);
   }
-  if (!stored || !stored->is_pinned) replicate_script(context, text, flag::kPinned);
-  return Reply::bulk(sha1);
+  if (stored && stored->is_pinned) return Reply::bulk(sha1);
+  const Reply reply = replicate_script(context, text, flag::kPinned);
+  return reply.is_error() ? reply : Reply::bulk(sha1);
 }
 
 Reply apply_store_script(const WriteContext& context, const Request& request) {
   const BytesView source = request.args[0];
-  store_script(context.keyspace, source,
-               {.is_pinned = request.has(flag::kPinned), .writes = parse_shebang(source)->writes});
-  return Reply::ok();
+  const Status stored =
+      store_script(context.keyspace, source,
+                   {.is_pinned = request.has(flag::kPinned), .flags = *parse_shebang(source)});
+  return stored ? Reply::ok() : Reply::error(stored.error().context);
 }
 
 bool is_valid_stored_script(const Request& request) {
@@ -154,7 +156,10 @@ constexpr OperationSpec kScriptOperations[] = {
      .args = {1, 1, KeyPositions::kNone},
      .allowed_flags = flag::kPinned,
      .validate = is_valid_stored_script},
-    {.operation = Operation::kFlushScripts, .write = script_flush, .args = kNoArgs},
+    {.operation = Operation::kFlushScripts,
+     .write = script_flush,
+     .write_path = exempt,
+     .args = kNoArgs},
 };
 
 constexpr DataCommand kScriptCommandTable[] = {

@@ -8,6 +8,7 @@
 
 #include "kv/acl/users.hpp"
 #include "kv/commands/scripting/library.hpp"
+#include "kv/state/effects.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -16,8 +17,8 @@ constexpr std::size_t kArgsBeforeKeys = 2;  // the script and the user
 
 }  // namespace
 
-Result<Shebang> parse_shebang(BytesView text) {
-  Shebang shebang;
+Result<ScriptFlags> parse_shebang(BytesView text) {
+  ScriptFlags shebang;
   if (!text.starts_with("#!")) return shebang;
   const std::size_t end = text.find('\n');
   if (end == BytesView::npos) return invalid_argument("ERR Invalid script shebang");
@@ -35,10 +36,11 @@ Result<Shebang> parse_shebang(BytesView text) {
     }
     for (const absl::string_view flag : absl::StrSplit(part.substr(6), ',', absl::SkipEmpty())) {
       const BytesView name(flag.data(), flag.size());
-      if (std::ranges::find(kScriptFlags, name) == kScriptFlags.end()) {
+      const auto* const found = std::ranges::find(kScriptFlags, name);
+      if (found == kScriptFlags.end()) {
         return invalid_argument(fmt::format("ERR Unexpected flag in script shebang: {}", name));
       }
-      if (name == "no-writes") shebang.writes = false;
+      shebang.bits |= static_cast<std::uint8_t>(1U << (found - kScriptFlags.begin()));
     }
   }
   return shebang;
@@ -55,7 +57,7 @@ Status parse_script(Call& call, Request& request) {
   }
   if (*count < 0) return invalid_argument("ERR Number of keys can't be negative");
   const auto shebang = parse_shebang(script);
-  if (shebang && !shebang->writes && !request.has(flag::kBySha) && !is_function) {
+  if (shebang && !shebang->writes() && !request.has(flag::kBySha) && !is_function) {
     request.operation = Operation::kReadScript;  // needs no log entry
   }
   if (call.caller.is_monitored) request.flags |= flag::kTraceForMonitor;
@@ -79,6 +81,12 @@ ScriptRequest::ScriptRequest(const Request& request)
   const auto count = static_cast<std::size_t>(request.numbers[0]);
   keys = keys_and_args.first(count);
   arguments = keys_and_args.subspan(count);
+}
+
+const WriteContext* apply_flags(ScriptFlags flags, const WriteContext* context) {
+  if (context == nullptr || !flags.writes()) return nullptr;
+  if (flags.allows_oom() && context->effects != nullptr) context->effects->allow_oom();
+  return context;
 }
 
 bool script_user_exists(const ReadContext& context, const ScriptRequest& request) {

@@ -9,6 +9,7 @@
 #include "base/result.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/parse_command.hpp"
+#include "kv/commands/scripting/library.hpp"
 #include "kv/state/operation.hpp"
 
 namespace kvcluster::kv {
@@ -33,11 +34,12 @@ struct ScriptRequest {
 [[nodiscard]] bool script_user_exists(const ReadContext& context, const ScriptRequest& request);
 [[nodiscard]] Reply user_deleted_error();
 
-// Options from a script's optional first line, such as "#!lua flags=no-writes".
-struct Shebang {
-  bool writes = true;
-};
+// Returns the context for the writes of a script with these flags, or nullptr if it may not write.
+// `context` is nullptr for a read-only call.
+[[nodiscard]] const WriteContext* apply_flags(ScriptFlags flags, const WriteContext* context);
+
+// Returns the flags in a script's optional first line, such as "#!lua flags=no-writes".
 // Errors: kInvalidArgument, with the error reply as its context.
-[[nodiscard]] Result<Shebang> parse_shebang(BytesView text);
+[[nodiscard]] Result<ScriptFlags> parse_shebang(BytesView text);
 
 }  // namespace kvcluster::kv

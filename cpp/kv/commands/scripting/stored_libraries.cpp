@@ -2,7 +2,7 @@
 //   bytes name | bytes source | function...
 //   function: bytes name | u8 flags | u8 has_description | [bytes description]
 // Records in Space::kFunction, keyed by lower-case function name:
-//   bytes name | bytes library | bytes library_id | u8 writes
+//   bytes name | bytes library | bytes library_id | u8 flags
 #include "kv/commands/scripting/stored_libraries.hpp"
 
 #include <fmt/format.h>
@@ -16,6 +16,7 @@
 #include "kv/commands/command.hpp"
 #include "kv/commands/parse_command.hpp"
 #include "kv/commands/scripting/sha1.hpp"
+#include "kv/commands/scripting/stored_scripts.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -54,7 +55,7 @@ void write_library(Keyspace& keyspace, const Library& library) {
     out.bytes(function.name);
     out.bytes(library.name);
     out.bytes(id);
-    out.boolean(function.writes());
+    out.u8(function.flags.bits);
     keyspace.named().put(Space::kFunction, lower_case(function.name), record);
   }
 }
@@ -70,7 +71,7 @@ Bytes encode_library(const Library& library) {
   out.bytes(library.source);
   for (const LibraryFunction& function : library.functions) {
     out.bytes(function.name);
-    out.u8(function.flags);
+    out.u8(function.flags.bits);
     out.boolean(function.description.has_value());
     if (function.description) out.bytes(*function.description);
   }
@@ -83,7 +84,7 @@ std::optional<Library> decode_library(BytesView encoded) {
   while (in.ok() && in.remaining() > 0) {
     LibraryFunction& function = library.functions.emplace_back();
     function.name = in.bytes();
-    function.flags = in.u8();
+    function.flags.bits = in.u8();
     if (in.boolean()) function.description = in.bytes();
   }
   if (!in.finished()) return std::nullopt;
@@ -97,7 +98,7 @@ std::optional<StoredFunction> find_function(const Keyspace& keyspace, BytesView 
   return StoredFunction{.name = Bytes(in.bytes()),
                         .library = Bytes(in.bytes()),
                         .library_id = Bytes(in.bytes()),
-                        .writes = in.boolean()};
+                        .flags = {in.u8()}};
 }
 
 std::optional<Library> find_library(const Keyspace& keyspace, BytesView name) {
@@ -114,6 +115,14 @@ void visit_libraries(const Keyspace& keyspace, absl::FunctionRef<void(const Libr
 
 Status store_libraries(Keyspace& keyspace, const Libraries& added, LoadPolicy policy) {
   KV_TRY(check_conflicts(keyspace, added, policy));
+  std::uint64_t bytes = 0;
+  for (const auto& [name, library] : added) {
+    bytes += library.source.size();
+    // Each function has a record that names its library.
+    for (const LibraryFunction& function : library.functions)
+      bytes += name.size() + function.name.size();
+  }
+  KV_TRY(make_room_for_script(keyspace, bytes));
   if (policy == LoadPolicy::kFlush) erase_libraries(keyspace);
   // Two passes, because a function may move from one library to another.
   for (const auto& [name, library] : added) erase_library(keyspace, name);

@@ -27,7 +27,7 @@ struct StoredFunction {
   Bytes name;  // in its original case
   Bytes library;
   Bytes library_id;
-  bool writes = true;
+  ScriptFlags flags{};
 };
 
 // Returns an ID for a library's source that never collides with the SHA-1 of a script.
@@ -42,7 +42,8 @@ struct StoredFunction {
 [[nodiscard]] std::optional<Library> find_library(const Keyspace& keyspace, BytesView name);
 void visit_libraries(const Keyspace& keyspace, absl::FunctionRef<void(const Library&)> visitor);
 
-// Stores the libraries atomically. Errors: kInvalidArgument, with the error reply as its context.
+// Stores the libraries atomically. Errors: kInvalidArgument or kLimitExceeded, with the error reply
+// as its context.
 [[nodiscard]] Status store_libraries(Keyspace& keyspace, const Libraries& added, LoadPolicy policy);
 // Returns false if there is no such library.
 bool erase_library(Keyspace& keyspace, BytesView name);

@@ -1,15 +1,18 @@
 // Records in Space::kScript:
-//   flags/<sha1>    u8 is_pinned | u8 writes
+//   flags/<sha1>    u8 is_pinned | u8 flags
 //   source/<sha1>   the source
 //   ring/<slot>     the SHA-1 of a script that EVAL stored
 //   next            the slot to overwrite next, in decimal
 #include "kv/commands/scripting/stored_scripts.hpp"
+
+#include <fmt/format.h>
 
 #include <string>
 
 #include "base/codec.hpp"
 #include "base/integer.hpp"
 #include "kv/commands/scripting/sha1.hpp"
+#include "kv/state/cluster_settings.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -17,7 +20,8 @@ namespace {
 Bytes script_flags_record(BytesView sha1) { return Bytes("flags/").append(sha1); }
 Bytes script_source_record(BytesView sha1) { return Bytes("source/").append(sha1); }
 
-// Adds a script to the ring and evicts the oldest one, unless that script has since been pinned.
+// Overwrites the oldest slot of the ring with `sha1`, which may be empty. Evicts the script in that
+// slot, unless it has since been pinned.
 void add_to_ring(Keyspace& keyspace, BytesView sha1) {
   constexpr BytesView kNext = "next";
   const auto slot = static_cast<std::size_t>(
@@ -40,7 +44,7 @@ std::optional<StoredScript> find_script(const Keyspace& keyspace, BytesView sha1
   const auto record = keyspace.named().get(Space::kScript, script_flags_record(sha1));
   if (!record) return std::nullopt;
   Decoder in(*record);
-  return StoredScript{.is_pinned = in.boolean(), .writes = in.boolean()};
+  return StoredScript{.is_pinned = in.boolean(), .flags = {in.u8()}};
 }
 
 BytesView script_source(const Keyspace& keyspace, BytesView sha1) {
@@ -49,15 +53,29 @@ BytesView script_source(const Keyspace& keyspace, BytesView sha1) {
   return keyspace.named().get(Space::kScript, script_source_record(sha1)).value_or("<damaged>");
 }
 
-void store_script(Keyspace& keyspace, BytesView source, StoredScript script) {
+Status make_room_for_script(Keyspace& keyspace, std::uint64_t bytes) {
+  const std::uint64_t limit = setting_count(keyspace, kMaxScriptSetting);
+  const auto fits = [&] { return keyspace.sizes().scripts + bytes <= limit; };
+  for (std::size_t i = 0; i < kMaxUnpinnedScripts && bytes <= limit && !fits(); ++i)
+    add_to_ring(keyspace, {});
+  if (fits()) return {};
+  return fail(ErrorCode::kLimitExceeded,
+              fmt::format("OOM stored scripts exceeded {} ({}). Run SCRIPT FLUSH or FUNCTION "
+                          "DELETE, or raise the limit with CONFIG SET.",
+                          kMaxScriptSetting, limit));
+}
+
+Status store_script(Keyspace& keyspace, BytesView source, StoredScript script) {
   const Bytes sha1 = sha1_hex(source);
+  if (!find_script(keyspace, sha1)) KV_TRY(make_room_for_script(keyspace, source.size()));
   if (!script.is_pinned) add_to_ring(keyspace, sha1);
   Bytes flags;
   Encoder out(flags);
   out.boolean(script.is_pinned);
-  out.boolean(script.writes);
+  out.u8(script.flags.bits);
   keyspace.named().put(Space::kScript, script_flags_record(sha1), flags);
   keyspace.named().put(Space::kScript, script_source_record(sha1), source);
+  return {};
 }
 
 void erase_scripts(Keyspace& keyspace) {

@@ -6,6 +6,8 @@
 #include <optional>
 
 #include "base/bytes.hpp"
+#include "base/result.hpp"
+#include "kv/commands/scripting/library.hpp"
 #include "kv/state/keyspace.hpp"
 
 namespace kvcluster::kv {
@@ -15,7 +17,7 @@ inline constexpr std::size_t kMaxUnpinnedScripts = 500;
 
 struct StoredScript {
   bool is_pinned = false;  // loaded by SCRIPT LOAD and kept until SCRIPT FLUSH
-  bool writes = true;      // false if the script declares no-writes
+  ScriptFlags flags{};
 };
 
 // Returns a script's metadata. The cost does not depend on the size of the source.
@@ -23,7 +25,11 @@ struct StoredScript {
 // The returned view is valid until the keyspace changes. Requires: the script exists.
 [[nodiscard]] BytesView script_source(const Keyspace& keyspace, BytesView sha1);
 
-void store_script(Keyspace& keyspace, BytesView source, StoredScript script);
+// Evicts scripts that EVAL stored, until `bytes` more fit within max-script-bytes.
+// Errors: kLimitExceeded, with the error reply as its context.
+[[nodiscard]] Status make_room_for_script(Keyspace& keyspace, std::uint64_t bytes);
+// Errors: as above.
+[[nodiscard]] Status store_script(Keyspace& keyspace, BytesView source, StoredScript script);
 void erase_scripts(Keyspace& keyspace);
 
 }  // namespace kvcluster::kv

@@ -1,0 +1,88 @@
+// Runs every direct write against the cost bound of fuzz/entry_cost.hpp.
+#include "fuzz/entry_cost.hpp"
+
+#include <gtest/gtest.h>
+
+#include <sstream>
+
+#include "base/random.hpp"
+#include "kv/commands/acl/user_commands.hpp"
+#include "kv/commands/generic/config_command.hpp"
+#include "kv/commands/queue/redelivery.hpp"
+
+namespace kvcluster::fuzz {
+namespace {
+
+class EntryCostTest : public testing::Test {
+ protected:
+  void check(BytesView request, const std::string& name, std::size_t commands = 1) {
+    EntryCost cost;
+    if (const auto violation = cost.check(request, commands))
+      ADD_FAILURE() << name << ": " << *violation;
+    succeeded.merge(cost.succeeded);
+  }
+
+  // Checks a command alone, in a transaction, and as a repeated and a new command of a session.
+  void check_all_forms(const Words& words) {
+    const Bytes encoded = EntryCost::encode(words);
+    if (encoded.empty() || kv::needs_dry_run(encoded) || !seen.insert(encoded).second) return;
+    const std::string name = fmt::format("{}", fmt::join(words, " "));
+    check(encoded, name);
+
+    Bytes transaction;
+    ASSERT_TRUE(kv::encode_transaction({}, std::vector<Bytes>(3, encoded), {}, transaction));
+    check(transaction, "MULTI " + name, 3);
+    for (const char* sequence : {"1", "2"}) {
+      Words once = {"KV.ONCE", "m", sequence};
+      once.insert(once.end(), words.begin(), words.end());
+      check(EntryCost::encode(once), fmt::format("KV.ONCE m {} {}", sequence, name));
+    }
+  }
+
+  std::set<Bytes> seen;
+  std::set<kv::Operation> succeeded;
+};
+
+TEST_F(EntryCostTest, EveryDirectWriteIsBounded) {
+  Random random(1);
+  for (const kv::DataCommand* command : kv::data_commands()) {
+    const std::size_t before = seen.size();
+    for (int attempt = 0; attempt < 500 && seen.size() < before + 25; ++attempt) {
+      std::array<std::uint8_t, 64> choices{};
+      for (std::uint8_t& choice : choices) choice = static_cast<std::uint8_t>(random.next());
+      FuzzInput input(choices.data(), choices.size());
+      check_all_forms(EntryCost::generate(*command, input));
+    }
+  }
+
+  // The syntax of these commands is too general to generate useful arguments.
+  for (const char* line :
+       {"XGROUP SETID stream g 0", "XGROUP CREATE stream new $", "XGROUP CREATE stream g 0",
+        "XGROUP DESTROY stream g", "XGROUP CREATECONSUMER stream g m",
+        "XGROUP CREATECONSUMER stream g new", "XACK stream g 1-1", "XDEL stream 1-1",
+        "XSETID stream 5-0", "XADD stream MAXLEN 10 * f v", "XADD stream MINID 1-2 * f v",
+        "SCRIPT FLUSH", "FUNCTION FLUSH", "KV.IMPORT FINISH", "HINCRBY hash new 1",
+        "HINCRBYFLOAT hash m 1", "INCRBYFLOAT number 1", "INCR number", "RPOPLPUSH list list"}) {
+    std::istringstream in(line);
+    check_all_forms({std::istream_iterator<Bytes>(in), {}});
+  }
+  check_all_forms({"KV.IMPORT", "BEGIN", "", "start", "REPLACE"});
+
+  std::array<Bytes, 5> internal;
+  kv::encode_acl_setuser("user", {}, internal[0]);
+  kv::encode_acl_deluser(std::array<BytesView, 1>{"user"}, internal[1]);
+  internal[2] = kv::encode_settings(std::array<BytesView, 2>{"session-timeout", "60"}).value();
+  kv::encode_settlement(NodeId(1), std::array{kv::SettledPop{Index(1)}}, internal[3]);
+  kv::encode({.operation = kv::Operation::kSetWallOffset}, internal[4]);
+  for (const Bytes& request : internal) check(request, "an internal write");
+
+  for (auto number = std::to_underlying(kv::Operation::kSet); kv::is_write(kv::Operation{number});
+       ++number) {
+    const kv::OperationSpec* const spec = kv::find_operation(kv::Operation{number});
+    if (spec == nullptr || spec->write_path == kv::evaluated) continue;
+    EXPECT_TRUE(succeeded.contains(spec->operation)) << "operation " << int{number} << " never ran";
+  }
+}
+
+}  // namespace
+}  // namespace kvcluster::fuzz
