@@ -54,7 +54,7 @@ void apply_directory_log(DirectoryState& self) {
   const auto log = value_or_throw(server::NodeLog::open(options));
   const server::CrashReporter crash_reporter(*log);
   // An exception must abort while the reporter is installed.
-  [&self]() noexcept { self.apply_log(); }();
+  value_or_throw([&self]() noexcept { return self.apply_log(); }());
 }
 
 // Streams the state to `sink` in chunks, because it may not fit in memory.
@@ -68,11 +68,11 @@ void write_directory(DirectoryState& self, const py::function& sink) {
 ExportSummary write_directory_rdb(const DirectoryState& self, WallMillis wall_ms,
                                   bool new_listpacks, const py::function& sink) {
   const py::gil_scoped_release unlocked;
-  return value_or_throw(
-      migrate::export_rdb(self.state(), {wall_ms, new_listpacks}, [&sink](BytesView chunk) {
-        const py::gil_scoped_acquire locked;
-        sink(py::bytes(chunk.data(), chunk.size()));
-      }));
+  return migrate::export_rdb(*value_or_throw(self.state()), {wall_ms, new_listpacks},
+                             [&sink](BytesView chunk) {
+                               const py::gil_scoped_acquire locked;
+                               sink(py::bytes(chunk.data(), chunk.size()));
+                             });
 }
 
 // Reading `data` without the GIL is safe: it is immutable, and the caller holds a reference.

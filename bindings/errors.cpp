@@ -3,6 +3,7 @@
 #include <pybind11/gil_safe_call_once.h>
 
 #include "bindings.hpp"
+#include "kv/table/table.hpp"
 
 namespace kvcluster::python {
 namespace {
@@ -82,6 +83,8 @@ void register_errors() {
       if (thrown) std::rethrow_exception(thrown);
     } catch (const NativeError& failure) {
       raise(exception_class(failure.error().code), failure.what());
+    } catch (const kv::CorruptRecord& corrupt) {
+      raise(exception_class(ErrorCode::kCorruption), corrupt.what());
     } catch (const InvalidCommand& invalid) {
       raise(error_classes().command_error, invalid.what());
     }

@@ -119,7 +119,7 @@ class NodeView {
   // See replica::Replica.
   [[nodiscard]] virtual replica::DurableIndices durable_indices() const = 0;
   [[nodiscard]] virtual bool is_lagging() const = 0;
-  // Returns the recent changes to state(), or nullptr while they cannot be trusted.
+  // Returns the recent changes to state(), or nullptr if a repair could not start.
   [[nodiscard]] virtual const replica::ChangeRing* changes() const = 0;
   // The monotonic and wall-clock time of the current event loop iteration.
   [[nodiscard]] virtual Instant now() const = 0;

@@ -33,13 +33,11 @@ class Exporter final : private kv::rdb::Output {
         new_listpacks_(options.new_listpacks),
         sink_(sink) {}
 
-  Result<ExportSummary> run() && {
+  ExportSummary run() && {
     raw(fmt::format("REDIS{:04}", kv::rdb::kDefaultVersion));
     kv::visit_libraries(view_.keyspace, [this](const auto& library) { write_library(library); });
     for (kv::Database database = 0; database < kv::kDatabases; ++database) write_database(database);
     count_omitted_state();
-    if (view_.keyspace.records().table().is_corrupt())
-      return fail(ErrorCode::kCorruption, "the local copy of the data is corrupt. Check the disk");
     opcode(Opcode::kEof);
     u64(kv::rdb::crc64(crc_, chunk_));
     flush();
@@ -140,12 +138,12 @@ class Exporter final : private kv::rdb::Output {
 
 }  // namespace
 
-Result<ExportSummary> export_rdb(const kv::StateMachine& state, const ExportOptions& options,
-                                 ExportSink sink) {
+ExportSummary export_rdb(const kv::StateMachine& state, const ExportOptions& options,
+                         ExportSink sink) {
   // An RDB file cannot hold pending pops, so their elements are returned to their keys.
   kv::DryRun returned = state.dry_run();
   const kv::PendingPops& pending = returned.keyspace().pending_pops();
-  while (!pending.counts().empty() && !state.keyspace().records().table().is_corrupt()) {
+  while (!pending.counts().empty()) {
     Bytes request;
     kv::encode_return(pending, pending.counts().begin()->first, request);
     returned.run_direct({.time = state.cluster_time(), .request = request});

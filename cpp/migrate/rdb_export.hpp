@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "base/result.hpp"
 #include "base/time.hpp"
 #include "kv/machine/state_machine.hpp"
 
@@ -43,8 +42,8 @@ struct ExportSummary {
 // Receives the next chunk of at most 1 MiB. It may throw.
 using ExportSink = absl::FunctionRef<void(BytesView chunk)>;
 
-// Errors: kCorruption. The output then has no end marker, so no server loads it.
-[[nodiscard]] Result<ExportSummary> export_rdb(const kv::StateMachine& state,
-                                               const ExportOptions& options, ExportSink sink);
+// Throws kv::CorruptRecord. The output then has no end marker, so no server loads it.
+[[nodiscard]] ExportSummary export_rdb(const kv::StateMachine& state, const ExportOptions& options,
+                                       ExportSink sink);
 
 }  // namespace kvcluster::migrate

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "kv/meter.hpp"
+#include "kv/table/table.hpp"
 #include "net/tcp.hpp"
 #include "wire/peer_frame.hpp"
 #include "wire/peer_hello.hpp"
@@ -134,7 +135,13 @@ Result<bool> InboundLink::process_frame() {
   auto messages = wire::decode_frame(*header, content);
   if (!messages) return std::unexpected(std::move(messages).error());
   KV_TRY(check_sender(*messages));
-  handler_->on_messages(*this, std::move(*messages));
+  try {
+    handler_->on_messages(*this, std::move(*messages));
+  } catch (const kv::CorruptRecord&) {
+    // The link outlives the repair, so it must go on reading.
+    asio::post(stream_.get_executor(), [self = shared_from_this()] { self->deliver(); });
+    throw;
+  }
   return true;
 }
 

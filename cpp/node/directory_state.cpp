@@ -159,9 +159,19 @@ Status DirectoryState::skip(Index index) {
   return {};
 }
 
-void DirectoryState::apply_log() {
-  for (const raft::Entry& entry : entries_) replica::apply_entry(*state_, entry);
+// An error is permanent, because the entry may have been half applied.
+Status DirectoryState::apply(const raft::Entry& entry) {
+  KV_TRY(status_);
+  return status_ = kv::catch_corruption([&] {
+           replica::apply_entry(*state_, entry);
+           return Status();
+         });
+}
+
+Status DirectoryState::apply_log() {
+  for (const raft::Entry& entry : entries_) KV_TRY(apply(entry));
   entries_.clear();
+  return status_;
 }
 
 // Returns the wall-clock time at which `entry` was proposed. Returns 0 if the entry has no
@@ -174,7 +184,7 @@ WallMillis DirectoryState::wall_time_of(const raft::Entry& entry) const {
 }
 
 Result<bool> DirectoryState::replay(BytesView frames, const ReplayLimit& limit) {
-  apply_log();
+  KV_TRY(apply_log());
   unparsed_.append(frames);
   BytesView in = unparsed_;
   for (;;) {
@@ -199,7 +209,7 @@ Result<bool> DirectoryState::replay(BytesView frames, const ReplayLimit& limit) 
                   fmt::format("entry {} of the archive is corrupt", entry.index.value()));
     }
     KV_TRY(check_level(entry));
-    replica::apply_entry(*state_, entry);
+    KV_TRY(apply(entry));
   }
   unparsed_.erase(0, unparsed_.size() - in.size());
   KV_TRY(spill_if_needed());
@@ -226,7 +236,7 @@ Status DirectoryState::spill_if_needed() {
 }
 
 Status DirectoryState::write_to(const storage::SnapshotSink& sink) {
-  apply_log();
+  KV_TRY(apply_log());
   if (state_->applied() == Index{}) {
     return fail(ErrorCode::kNotFound,
                 directory_->path() + " contains no data: its node never joined a cluster");

@@ -27,6 +27,7 @@ namespace kvcluster::node {
 // Returns the checkpoint metadata for the current state of `state`.
 [[nodiscard]] Result<storage::CheckpointMeta> checkpoint_meta(const kv::StateMachine& state);
 
+// Every method that reads records may also throw kv::CorruptRecord.
 class DirectoryState {
  public:
   struct Summary {
@@ -55,8 +56,11 @@ class DirectoryState {
   // kVersionMismatch for an unsupported feature level; kIo; kDiskFull.
   [[nodiscard]] Result<bool> replay(BytesView frames, const ReplayLimit& limit);
   [[nodiscard]] Index applied() const { return state_->applied(); }
-  // The state at applied().
-  [[nodiscard]] const kv::StateMachine& state() const { return *state_; }
+  // The state at applied(). Errors: kCorruption if an entry could not be applied.
+  [[nodiscard]] Result<const kv::StateMachine*> state() const {
+    KV_TRY(status_);
+    return state_.get();
+  }
 
   // Describes a log entry. The string views in the result are valid until the entry is skipped or
   // applied.
@@ -66,7 +70,8 @@ class DirectoryState {
   // Replaces the entry with a no-op, in memory only. Errors: see describe().
   [[nodiscard]] Status skip(Index index);
   // Applies the entries that follow the checkpoint, whether or not they are known to be committed.
-  void apply_log();
+  // Errors: kCorruption.
+  [[nodiscard]] Status apply_log();
 
   // Applies the entire log and writes the resulting state to `sink` as a snapshot stream. Call it
   // at most once.
@@ -77,6 +82,7 @@ class DirectoryState {
   DirectoryState() = default;
   // The position of an entry in entries_.
   [[nodiscard]] Result<std::size_t> position_of(Index index) const;
+  [[nodiscard]] Status apply(const raft::Entry& entry);
   [[nodiscard]] Status check_history(Index index, const Digest& history) const;
   [[nodiscard]] Status spill_if_needed();
   [[nodiscard]] WallMillis wall_time_of(const raft::Entry& entry) const;
@@ -89,6 +95,7 @@ class DirectoryState {
   std::unique_ptr<kv::StateMachine> state_;
   std::vector<raft::Entry> entries_;  // after the checkpoint
   Bytes unparsed_;
+  Status status_;
 };
 
 }  // namespace kvcluster::node

@@ -119,8 +119,8 @@ Status Node::join_cluster(const Formation& formation) {
 Status Node::start_engine(raft::Restored restored, BytesView state_machine_meta) {
   auto state = std::make_unique<kv::StateMachine>(store_->table(), options_.max_deferred_bytes);
   if (!state_machine_meta.empty()) {
-    KV_TRY(state->restore(state_machine_meta));
-    if (const Status valid = verify_state(*state, *store_, ports_); !valid) {
+    if (const Status valid = restore_state(*state, state_machine_meta, *store_, ports_); !valid) {
+      if (valid.error().code != ErrorCode::kCorruption) return valid;
       repair_.on_corruption(valid.error().context);
       const Bytes genesis(state->genesis_payload());
       state.reset();  // it refers to the store, which the repair closes
@@ -213,9 +213,25 @@ void Node::fail(Error error) {
   stopped_ = true;
 }
 
+void Node::guard(absl::FunctionRef<void()> work) {
+  try {
+    work();
+  } catch (const kv::CorruptRecord& corrupt) {
+    repair_.on_corruption(corrupt.what());
+    // The repair may block on the disk, so the clients are released first.
+    ports_.clients.close_all();
+    ports_.network.flush();
+    if (!engine_) fail({ErrorCode::kCorruption, corrupt.what()});
+    if (shutdown_) stop_now();  // the fault is found again after the restart
+    const Status begun = stopped_ ? Status() : begin_repair(repair_mark_for(*replica()));
+    if (!begun) fail(begun.error());
+    if (stopped_) close_store();
+  }
+}
+
 void Node::leave_service() {
   if (shutdown_) return stop_now();  // the fault is found again after the restart
-  if (!is_corrupt()) transfer_leadership(kNoNode);
+  transfer_leadership(kNoNode);
 }
 
 void Node::on_diverged() {
@@ -230,7 +246,7 @@ void Node::on_diverged() {
   leave_service();
 }
 
-// Requires: the log is idle.
+// Waits for the log writer, if it is not idle.
 Status Node::begin_repair(storage::RepairMark initial_mark) {
   const auto mark = repair_.begin(std::move(initial_mark));
   if (!mark) return std::unexpected(mark.error());

@@ -8,6 +8,8 @@
 // Thread-safety: none.
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -33,6 +35,10 @@ class Node {
   // Opens the data directory. An empty node then waits for its cluster (see Peers::open()).
   // Errors: any error from storage::Store::open(); kWrongIdentity for another cluster's directory.
   [[nodiscard]] Status open();
+  // Calls `work`. If it meets a corrupt record, the node closes its client connections and discards
+  // its replica and state, which may be half changed. It then starts a repair, or stops if it has
+  // no peers. Events, turns and all other code that reads the state must run inside this call.
+  void guard(absl::FunctionRef<void()> work);
   // Runs one iteration of the event loop.
   void turn();
   // Returns the deadline for the next call to turn().
@@ -67,21 +73,17 @@ class Node {
   [[nodiscard]] Checkpoints* checkpoints() const {
     return engine_ ? &engine_->checkpoints() : nullptr;
   }
-  // These two are null if the store failed to open.
+  // These two are null if the store failed to open, or was corrupt and could not be repaired.
   [[nodiscard]] storage::Store* store() const { return store_.get(); }
   [[nodiscard]] const LogWriter* log() const { return log_ ? &*log_ : nullptr; }
-  // Recent key changes, for watchers. Null after a corrupt record was read, because the changes may
-  // have been computed from that record.
-  [[nodiscard]] const replica::ChangeRing* changes() const {
-    return store_ && is_corrupt() ? nullptr : &changes_;
-  }
+  // Recent key changes, for watchers. Null while store() is null.
+  [[nodiscard]] const replica::ChangeRing* changes() const { return store_ ? &changes_ : nullptr; }
   [[nodiscard]] const Quota& quota() const { return quota_; }
   // Long-running work on the event loop must report its progress to this object.
   [[nodiscard]] kv::Progress& progress() { return stall_reporter_; }
 
  private:
   [[nodiscard]] Instant now() const { return ports_.machine.now(); }
-  [[nodiscard]] bool is_corrupt() const { return store_->table().is_corrupt(); }
   void fail(Error error);
 
   [[nodiscard]] Result<storage::OpenedStore> open_store();

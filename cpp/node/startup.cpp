@@ -52,6 +52,8 @@ void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOp
                      {"torn_bytes", opened.torn_bytes}});
 }
 
+namespace {
+
 Status verify_state(const kv::StateMachine& state, storage::Store& store, const Ports& ports) {
   if (!store.checkpoints().environment()->tree().verified()) {
     ports.log.warn("skipped the page check of the checkpoint: unknown LMDB data version",
@@ -64,11 +66,20 @@ Status verify_state(const kv::StateMachine& state, storage::Store& store, const 
   ports.log.info(fmt::format("checked the state hash in {} ms",
                              (ports.machine.now() - begin) / std::chrono::milliseconds(1)),
                  {{"event", "verified"}, {"keys", state.key_count()}});
-  if (store.table().is_corrupt()) return fail(ErrorCode::kCorruption, store.table().corruption());
   if (digest_matches) return {};
   return fail(ErrorCode::kCorruption,
               fmt::format("the records of the checkpoint at entry {} do not match its state hash",
                           state.applied().value()));
+}
+
+}  // namespace
+
+Status restore_state(kv::StateMachine& state, BytesView meta, storage::Store& store,
+                     const Ports& ports) {
+  return kv::catch_corruption([&]() -> Status {
+    KV_TRY(state.restore(meta));
+    return verify_state(state, store, ports);
+  });
 }
 
 Result<std::optional<replica::Genesis>> adopt_genesis(BytesView payload, storage::Store& store) {
@@ -172,9 +183,8 @@ Status write_genesis_after_backup(const replica::Genesis& genesis, BytesView bac
   storage::CheckpointMeta meta;
   {
     kv::StateMachine state(store.table());
-    KV_TRY(state.restore(backup));
-    if (const Status valid = verify_state(state, store, ports); !valid) {
-      return fail(ErrorCode::kCorruption,
+    if (const Status valid = restore_state(state, backup, store, ports); !valid) {
+      return fail(valid.error().code,
                   valid.error().context + ". Restore the backup again into a new directory");
     }
     Bytes payload;

@@ -16,12 +16,12 @@ namespace kvcluster::node {
 void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOptions& options,
                       EventLog& log);
 
-// Verifies all records against the state hash. This is slow and normally left to the background
-// scrub. At startup it is done only if the LMDB pages of the checkpoint file could not be checked,
-// and for a restored backup, which no peer can repair.
-// Errors: kCorruption.
-[[nodiscard]] Status verify_state(const kv::StateMachine& state, storage::Store& store,
-                                  const Ports& ports);
+// Restores `state` from the checkpoint's `meta`. Verifying all records against the state hash is
+// slow and normally left to the background scrub. It is done here only if the LMDB pages of the
+// checkpoint file could not be checked, and for a restored backup, which no peer can repair.
+// Errors: kCorruption, kVersionMismatch.
+[[nodiscard]] Status restore_state(kv::StateMachine& state, BytesView meta, storage::Store& store,
+                                   const Ports& ports);
 
 // Decodes the genesis (the cluster's first log entry) and records its cluster ID in the store.
 // Returns nullopt if `payload` is empty, which means that the genesis was lost with a corrupt log.

@@ -30,7 +30,7 @@ void Node::turn() {
   if (stopped_) return;
 
   // Apply committed entries while the disks and the peers work. The next pass sends the replies.
-  if (engine_ && !is_corrupt() && engine_->replica().apply(now())) busy_ = true;
+  if (engine_ && engine_->replica().apply(now())) busy_ = true;
   stall_reporter_.finish();
 
   if (now() >= next_housekeeping_) {
@@ -45,7 +45,6 @@ Instant Node::next_turn() const {
 
 // Replicates, unless the node must first join its cluster or reopen its store.
 Result<bool> Node::pass() {
-  if (engine_ && is_corrupt()) repair_.on_corruption(store_->table().corruption());
   if (repair_.needs_reopen()) {
     if (shutdown_) {
       stop_now();
@@ -73,7 +72,6 @@ Result<bool> Node::replicate() {
     update_quota();
   }
   replica::Output out = engine_->propose();
-  if (is_corrupt()) return true;  // never send results computed from a corrupt record
   next_deadline_ = out.next_deadline;
   Result<bool> dispatched = engine_->dispatch(out);
   if (!dispatched) return dispatched;

@@ -1,5 +1,7 @@
 #include "replica/apply_entry.hpp"
 
+#include <absl/cleanup/cleanup.h>
+
 #include <atomic>
 
 #include "base/check.hpp"
@@ -43,9 +45,8 @@ kv::Reply dispatch_by_kind(kv::StateMachine& state, const raft::Entry& entry) {
 
 kv::Reply apply_entry(kv::StateMachine& state, const raft::Entry& entry) {
   set_current_entry(&entry);
-  kv::Reply reply = dispatch_by_kind(state, entry);
-  set_current_entry(nullptr);
-  return reply;
+  const absl::Cleanup clear = [] { set_current_entry(nullptr); };
+  return dispatch_by_kind(state, entry);
 }
 
 const raft::Entry* entry_being_applied() { return current_entry.load(std::memory_order_relaxed); }

@@ -36,7 +36,7 @@ class Sandbox {
   }
 
   // Calls `body` in protected mode. Errors: kInvalidArgument, with the string that it raised.
-  // Throws LimitExceeded, after which the sandbox can only be destroyed.
+  // Throws LimitExceeded or CorruptRecord, after which the sandbox can only be destroyed.
   using Body = absl::FunctionRef<void(lua_State*)>;
   [[nodiscard]] Status run(kv::Meter& meter, Body body);
 

@@ -1,5 +1,6 @@
 #include "server/driver.hpp"
 
+#include <absl/cleanup/cleanup.h>
 #include <fmt/format.h>
 #include <sys/statvfs.h>
 
@@ -84,7 +85,7 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   auto certificates = Certificates::open(driver->io_, driver->options_, *driver->log_);
   if (!certificates) return std::unexpected(std::move(certificates).error());
   driver->certificates_ = std::move(*certificates);
-  KV_TRY(driver->node_.open());
+  KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
   KV_TRY(driver->listen());
   driver->password_watcher_ = watch_password_file(driver->io_, *driver, *driver->log_);
   return driver;
@@ -175,18 +176,7 @@ void Driver::run_remaining_tasks() {
 
 void Driver::run() {
   const CrashReporter crash_reporter(*log_);
-  while (node_.phase() != node::Phase::kStopped) {
-    wait_and_drain();
-    const Instant begin = monotonic_now();
-    for (const auto& [to, message] : clients_.poll(begin)) membership_.network().send(to, message);
-    node_.turn();
-    clients_.record_turn(begin, monotonic_now());
-    record_sync_latency();
-    if (begin >= next_http_poll_) {
-      next_http_poll_ = begin + kHttpPollInterval;
-      poll_http(/*probes_only=*/false);
-    }
-  }
+  while (node_.phase() != node::Phase::kStopped) node_.guard([this] { iterate(); });
   client_listener_.reset();
   peer_listener_.reset();
   http_.reset();
@@ -195,6 +185,19 @@ void Driver::run() {
   turn_.on_progress = nullptr;  // the peer links are closed
   turn_.flush();
   log_->info(node_.failure() ? "stopped after a fatal error" : "stopped", {{"event", "stopped"}});
+}
+
+void Driver::iterate() {
+  wait_and_drain();
+  const Instant begin = monotonic_now();
+  for (const auto& [to, message] : clients_.poll(begin)) membership_.network().send(to, message);
+  node_.turn();
+  clients_.record_turn(begin, monotonic_now());
+  record_sync_latency();
+  if (begin >= next_http_poll_) {
+    next_http_poll_ = begin + kHttpPollInterval;
+    poll_http(/*probes_only=*/false);
+  }
 }
 
 void Driver::wait_and_drain() {
@@ -221,13 +224,13 @@ void Driver::poll_http(bool probes_only) {
   // Prevent recursion: a slow endpoint such as /status may trigger on_busy(), which calls this
   // function again.
   if (!http_ || std::exchange(polling_http_, true)) return;
+  const absl::Cleanup done = [this] { polling_http_ = false; };
   http_->set_probes_only(probes_only);
   http_io_.restart();
   for (int handled = 0; handled < kMaxHandlers; ++handled) {
     if (http_io_.poll_one() == 0) break;
   }
   http_turn_.flush();
-  polling_http_ = false;
 }
 
 void Driver::record_sync_latency() {

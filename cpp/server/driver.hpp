@@ -88,6 +88,7 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   [[nodiscard]] const node::Peers& peers() const override { return membership_.peers(); }
   [[nodiscard]] std::string peer_address() const override { return peer_address_; }
 
+  void iterate();
   void wait_and_drain();
   // Runs ready handlers, and returns the time that they took.
   Duration drain();

@@ -43,13 +43,14 @@ struct Server::Impl {
     return true;
   }
 
-  // Runs `function` on the reactor thread and waits for its result. Errors: kClosed.
+  // Runs `function` on the reactor thread and waits for its result.
+  // Errors: kClosed, kCorruption.
   template <typename T>
   Result<T> query(std::function<T(const Driver&)> function) const {
-    auto promise = std::make_shared<std::promise<T>>();
+    auto promise = std::make_shared<std::promise<Result<T>>>();
     auto future = promise->get_future();
     if (!post([promise, function = std::move(function)](const Driver& target) {
-          promise->set_value(function(target));
+          promise->set_value(kv::catch_corruption([&] { return Result<T>(function(target)); }));
         })) {
       return fail(ErrorCode::kClosed, "the node has stopped");
     }

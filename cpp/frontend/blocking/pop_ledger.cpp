@@ -91,7 +91,7 @@ void PopLedger::poll(Instant now, absl::FunctionRef<const Socket*(std::uint64_t)
   }
   request_failed_ = false;
   const kv::StateMachine* const state = view_.state();
-  if (state == nullptr || view_.changes() == nullptr) return;  // the state cannot be trusted
+  if (state == nullptr || view_.changes() == nullptr) return;
   if (!has_request_) adopt_orphans(*state);
   if (!has_request_) submit_settlement(*state);
 }

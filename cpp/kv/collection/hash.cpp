@@ -104,7 +104,6 @@ PurgedFields MutableHash::purge(Keyspace& keyspace, BytesView stored, WallMillis
   for (const std::uint64_t expired = hash.expired_count();
        purged.count < expired && purged.cost < budget; ++purged.count) {
     const Sequence::Position deadline = hash.deadlines_.at(purged.count);
-    if (!deadline.found) break;  // the page is corrupt
     const Bytes name(deadline.item.key.substr(sizeof(WallMillis)));
     // Fields are ordered by hash, so each one is likely to be in a different leaf.
     if (hash.fields_.root() != 0) purged.cost += record_cost(Sequence::kPageBytes + name.size());

@@ -61,8 +61,7 @@ class BasicHash {
  protected:
   [[nodiscard]] std::uint64_t expired_count() const {
     if (deadlines_.size() == 0) return 0;
-    // The rank can exceed the size only if a page is corrupt.
-    return std::min(deadlines_.rank_of(big_endian_bytes(now_ + 1)), fields_.size());
+    return deadlines_.rank_of(big_endian_bytes(now_ + 1));
   }
   [[nodiscard]] WallMillis deadline_at(std::uint64_t rank) const {
     return read_big_endian(deadlines_.locate_rank(rank).item.key.substr(0, sizeof(WallMillis)));

@@ -11,9 +11,6 @@
 namespace kvcluster::kv {
 namespace {
 
-// Substitutes for an item in a corrupt page. The key is long enough to parse as a score or a hash.
-constexpr Item kPlaceholderItem{.key = BytesView("\0\0\0\0\0\0\0\0", sizeof(double)), .value = {}};
-
 // A longer value is freed lazily, because overwriting it would hash its old bytes.
 constexpr std::size_t kMaxOverwrittenBytes = 16U << 10U;
 
@@ -98,7 +95,7 @@ std::size_t Sequence::search_long(const Page& content, BytesView key) const {
     if (separator != key.substr(0, kKeyPrefixBytes)) return separator < key;
     Page first = page(content.child(index));
     while (!first.is_leaf()) first = page(first.child(0));
-    return first.size() > 0 && compare_key(keyspace_, first.leaf_entry(0), key) <= 0;
+    return compare_key(keyspace_, first.leaf_entry(0), key) <= 0;
   };
   const auto indices = std::views::iota(content.is_leaf() ? 0U : 1U, unsigned(content.size()));
   return static_cast<std::size_t>(std::ranges::partition_point(indices, is_before) -
@@ -137,7 +134,6 @@ Sequence::Position Sequence::locate_rank(std::uint64_t rank) const {
     return content.is_leaf() ? std::min<std::size_t>(rank, content.size())
                              : child_by_rank(content, rank, items);
   });
-  if (pos.leaf.bytes().empty()) pos.item = kPlaceholderItem;
   return pos;
 }
 
@@ -165,7 +161,7 @@ bool Sequence::visit(const Page& content, Direction direction, std::uint64_t& of
                                 : visit(page(content.child(index)), direction, offset, visitor);
     if (!keep_going) return false;
   }
-  return content.size() > 0;  // an empty page is corrupt
+  return true;
 }
 
 void MutableSequence::encode(Bytes& out) const {
@@ -285,9 +281,7 @@ std::optional<Bytes> MutableSequence::merge(const Page& parent, std::size_t inde
   const std::uint64_t right_page = parent.child(left + 1);
   const Page first = page(left_page);
   const Page second = page(right_page);
-  const bool is_corrupt = first.size() == 0 || second.size() == 0;
-  if (is_corrupt || first.bytes().size() + second.bytes().size() > kPageBytes * 3 / 4)
-    return std::nullopt;
+  if (first.bytes().size() + second.bytes().size() > kPageBytes * 3 / 4) return std::nullopt;
   std::vector<BytesView> moved = entries_of(second, 0, second.size());
   static_assert(kKeyPrefixBytes <= kPageBytes / 4);
   Bytes with_key;
@@ -311,7 +305,6 @@ void MutableSequence::propagate(const Position& pos, Children children, std::int
     child_page = number;
     if (delta == 0 && same_child) return;
     const Page parent = page(number);
-    if (parent.size() == 0) return;  // the page is corrupt
     std::optional<Bytes> content;
     if (same_child) {
       const std::uint64_t items = parent.subtree_items(index) + static_cast<std::uint64_t>(delta);
@@ -371,7 +364,6 @@ MutableSequence::Children MutableSequence::build_level(const Children& children,
 
 template <typename Edit>
 Overflow MutableSequence::with_entry(const Position& pos, const Item& item, const Edit& change) {
-  if (pos.leaf.bytes().empty()) return {};  // the page is corrupt
   keyspace_.update_longest_value(item.key.size() + item.value.size());
   if (!needs_overflow(item)) [[likely]] {
     change(pos, encode_plain_entry(item, keyspace_.pages().scratch()));
@@ -416,7 +408,6 @@ void MutableSequence::set_expiry(const Position& pos, WallMillis expire_at_ms) {
 }
 
 bool MutableSequence::overwrite_value(const Position& pos, const Item& item) {
-  if (!pos.found) return false;  // the page is corrupt
   LeafEntry entry = pos.leaf.leaf_entry(pos.index);
   if (entry.long_key || entry.item.key != item.key) return false;
   if (!entry.long_value || entry.long_value.bytes > kMaxOverwrittenBytes) return false;
@@ -438,7 +429,6 @@ void MutableSequence::replace(const Position& pos, const Item& item) {
 }
 
 void MutableSequence::replace_entries(const Position& pos, const Page::Splice& splice) {
-  if (splice.end > pos.leaf.size()) return;  // the page is corrupt
   std::vector<std::uint64_t> unused;
   append_owned_pages(pos.leaf, splice.first, splice.end, unused);
   update_leaf(pos, splice, SplitPoint::kMiddle);
@@ -455,11 +445,7 @@ void MutableSequence::erase(std::uint64_t first, std::uint64_t count) {
     items_ = 0;
     return set_root({}, /*shrinks=*/true);
   }
-  while (count > 0) {
-    const std::uint64_t erased = erase_batch(first, count);
-    if (erased == 0) return;  // a page is corrupt
-    count -= erased;
-  }
+  while (count > 0) count -= erase_batch(first, count);
 }
 
 // Erases items from a single leaf, or one whole subtree. Returns the number of items erased.
@@ -475,7 +461,7 @@ std::uint64_t MutableSequence::erase_batch(std::uint64_t first, std::uint64_t co
       return items;
     }
   }
-  if (first >= content.size()) return 0;  // the page is corrupt
+  KV_CHECK(first < content.size(), "the erased range must be within the sequence");
   pos.leaf = content;
   pos.index = first;
   const std::size_t erased = std::min<std::size_t>(count, content.size() - first);

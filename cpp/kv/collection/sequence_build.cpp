@@ -51,7 +51,6 @@ void MutableSequence::assign_pages(std::span<const Item> items) {
 
 std::uint64_t MutableSequence::copy(Keyspace& keyspace, std::uint64_t page) {
   const Bytes bytes(keyspace.pages().get(page).bytes());  // adding a page invalidates views
-  if (bytes.empty()) return page;                         // the page is corrupt
   const Page content(bytes);
   std::vector<Bytes> copies;
   copies.reserve(content.size());

@@ -31,7 +31,7 @@ Bytes dictionary_key(const Keyspace& keyspace, BytesView member) {
 ScoredMember decode_dictionary_entry(const Keyspace& keyspace, BytesView name, BytesView value) {
   if (value.size() > sizeof(double)) {
     const BytesView key = read_overflow(keyspace, Decoder(value.substr(sizeof(double))).u64());
-    if (!key.empty()) return decode_scored_member({key, {}});  // empty if the page is corrupt
+    return decode_scored_member({key, {}});
   }
   return {.member = name, .score = decode_score(value)};
 }

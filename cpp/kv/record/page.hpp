@@ -32,8 +32,8 @@ template <typename Pairs>
   return items;
 }
 
-// A view of an encoded page. Empty input, which represents a corrupt page, reads as an empty leaf.
-// Any other malformed input aborts the process.
+// A view of an encoded page. Empty input reads as an empty leaf. Malformed input aborts the
+// process.
 class Page {
  public:
   static constexpr std::size_t kHeaderBytes = 3;

@@ -29,8 +29,7 @@ std::optional<Garbage::Item> Garbage::pop() {
   const Bytes key = big_endian_bytes(~size_);
   --size_;
   const auto stored = table_.get(Space::kGarbage, key);
-  KV_CHECK(stored || table_.is_corrupt(), "the garbage stack must have no gaps");
-  if (!stored) return std::nullopt;
+  KV_CHECK(stored, "the garbage stack must have no gaps");
   Decoder in(*stored);
   Item top{.kind = Kind{in.u8()}, .id = in.varint(), .resume_at = Bytes(in.raw(in.remaining()))};
   table_.erase(Space::kGarbage, key);

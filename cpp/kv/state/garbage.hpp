@@ -35,7 +35,7 @@ class Garbage {
   // Adds a page and all pages below it.
   void push_tree(std::uint64_t page);
   void push_partition(Partition partition, BytesView resume_at = {});
-  // Returns nullopt if the stack is empty or its top is corrupt.
+  // Returns nullopt if the stack is empty.
   [[nodiscard]] std::optional<Item> pop();
   [[nodiscard]] bool empty() const { return size_ == 0; }
   [[nodiscard]] std::uint64_t size() const { return size_; }

@@ -168,7 +168,6 @@ bool Keyspace::erase(const Slot& slot, bool without_pages) {
 
 Slot Keyspace::find_at(BytesView position, Bytes& key) const {
   const auto stored = table_.get_with_note(Space::kData, position);
-  if (table_.is_corrupt()) return {};
   KV_CHECK(stored, "an indexed key must exist");
   const StoredPair pair = decode_pair(position, stored->value);
   key = pair.key;  // a long key is a view into the record, which is about to change
@@ -190,7 +189,6 @@ std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std:
   if (due.space == Space::kSession) return sessions_.expire(due.key, due.time);
   Bytes key;
   Slot slot = find_at(due.key, key);
-  if (!slot.stored) return 0;
   KV_CHECK(due.time == slot.record.first_expiry(),
            "the expiry index must match the key's expiry time");
   const bool is_flushed = !databases_.owner_of(slot.partition);
@@ -201,7 +199,6 @@ std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std:
   }
   const PurgedFields purged = purger(*this, slot.record.value, now, budget);
   slot = find_at(due.key, key);  // page writes invalidated the slot
-  if (!slot.stored) return 0;
   report_expired_fields(slot, purged.count);
   Record record = slot.record;
   record.value = purged.value;

@@ -171,7 +171,7 @@ class Keyspace {
   void report_change(ChangeKind kind, const Slot& slot, BytesView value = {});
   void report_expired_key(const Slot& slot);
   // Looks up a table key, and marks the slot as live. The slot borrows its key from `key`.
-  // Requires: the key exists, unless the table is corrupt.
+  // Requires: the key exists.
   [[nodiscard]] Slot find_at(BytesView position, Bytes& key) const;
   // These four return the number of bytes that they freed.
   std::size_t expire(const ExpiryIndex::Entry& due, WallMillis now, std::uint64_t budget,

@@ -67,14 +67,12 @@ LeafEntry copy_overflow(Keyspace& keyspace, LeafEntry entry) {
 }
 
 BytesView read_overflow(const Keyspace& keyspace, std::uint64_t page) {
-  const BytesView stored = keyspace.pages().get(page).bytes();
-  return stored.empty() ? stored : stored.substr(Page::kHeaderBytes);
+  return keyspace.pages().get(page).bytes().substr(Page::kHeaderBytes);
 }
 
 Item load_item(const Keyspace& keyspace, const LeafEntry& entry) {
   Item item = entry.item;
   if (entry.long_key) item.key = read_overflow(keyspace, entry.long_key.page);
-  if (item.key.empty()) item.key = entry.item.key;  // callers can parse the prefix of a corrupt key
   if (entry.long_value) item.value = read_overflow(keyspace, entry.long_value.page);
   return item;
 }

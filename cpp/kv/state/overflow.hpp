@@ -27,7 +27,7 @@ void overwrite_overflow(Keyspace& keyspace, std::uint64_t page, BytesView value)
 // Copies the entry's overflow pages and returns an entry that refers to the copies.
 [[nodiscard]] LeafEntry copy_overflow(Keyspace& keyspace, LeafEntry entry);
 
-// Views are valid until the keyspace changes. A corrupt page reads as empty.
+// Views are valid until the keyspace changes.
 [[nodiscard]] BytesView read_overflow(const Keyspace& keyspace, std::uint64_t page);
 [[nodiscard]] Item load_item(const Keyspace& keyspace, const LeafEntry& entry);
 // Compares the entry's full key with `target`, like BytesView::compare().

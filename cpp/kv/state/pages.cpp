@@ -8,22 +8,18 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr std::uint64_t kPageCounter = 0;
-// Page numbering continues here if the stored counter is corrupt. Reusing a page number could
-// create a cycle in a tree.
-constexpr std::uint64_t kUnusedPageNumber = std::uint64_t{1} << (8 * Page::kNumberBytes - 1);
 
 }  // namespace
 
 Page Pages::get(std::uint64_t number) const {
   const auto stored = records_.table().get_with_note(Space::kPage, big_endian_bytes(number));
-  KV_CHECK(stored || records_.table().is_corrupt(), "a referenced page must exist");
-  return Page(stored ? stored->value : BytesView());
+  KV_CHECK(stored, "a referenced page must exist");
+  return Page(stored->value);
 }
 
 std::uint64_t Pages::add(BytesView page) {
   const auto highest = records_.table().get(Space::kPage, big_endian_bytes(kPageCounter));
-  const std::uint64_t fallback = records_.table().is_corrupt() ? kUnusedPageNumber : 0;
-  const std::uint64_t number = (highest ? Decoder(*highest).varint() : fallback) + 1;
+  const std::uint64_t number = (highest ? Decoder(*highest).varint() : 0) + 1;
   Bytes encoded;
   Encoder(encoded).varint(number);
   write(kPageCounter, encoded);
@@ -43,7 +39,6 @@ void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& sp
 
 void Pages::adjust_count(std::uint64_t number, std::size_t child, std::int64_t delta) {
   const BytesView old = get(number).bytes();
-  if (old.empty()) return;  // the page is corrupt
   const auto update = [&](char* page) {
     Page({page, old.size()}).adjust_count(page, child, delta);
   };

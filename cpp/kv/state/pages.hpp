@@ -21,8 +21,7 @@ class Pages {
  public:
   explicit Pages(HashedTable& records) : records_(records) {}
 
-  // The view is valid until the next change of the table. A corrupt page has no bytes (see
-  // Table::is_corrupt). Requires: the page exists.
+  // The view is valid until the next change of the table. Requires: the page exists.
   [[nodiscard]] Page get(std::uint64_t number) const;
   // Returns the number of the new page.
   std::uint64_t add(BytesView page);

@@ -110,7 +110,6 @@ void SessionTable::write(const Update& update) {
 
 std::size_t SessionTable::expire(BytesView client, WallMillis time) {
   const auto old = find(client);
-  if (records_.table().is_corrupt()) return 0;
   KV_CHECK(old && old->expire_at_ms == time,
            "the expiry index must match the session's expiry time");
   records_.erase(Space::kSession, client);

@@ -150,8 +150,7 @@ IdRange Group::pending_id_range() const {
   const Sequence items = stream_.groups();
   const RankRange all = ranks_of_ids(items, pending_prefix(), {});
   const auto id_at = [&](std::uint64_t rank) {
-    const Sequence::Position pos = items.at(rank);
-    return pos.found ? StreamId::from_key(pos.item.key) : StreamId();  // missing if corrupt
+    return StreamId::from_key(items.at(rank).item.key);
   };
   return {.first = id_at(all.first), .last = id_at(all.first + all.count - 1)};
 }

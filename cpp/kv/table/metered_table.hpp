@@ -38,7 +38,6 @@ class MeteredTable {
       return visitor(key, value);
     });
   }
-  [[nodiscard]] bool is_corrupt() const { return table_.is_corrupt(); }
   void put(Space space, BytesView key, BytesView value) {
     count_write(value.size());
     table_.put(space, key, value);

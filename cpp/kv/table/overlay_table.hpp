@@ -33,7 +33,6 @@ class OverlayTable final : public Table {
   [[nodiscard]] bool edit(Space space, BytesView key, const Edit& edit) override;
   void erase(Space space, BytesView key) override { set(space, key, std::nullopt); }
   void scan(Space space, BytesView from, const Visitor& visitor) const override;
-  [[nodiscard]] bool is_corrupt() const override { return base_.is_corrupt(); }
   void clear() override;
 
   using Changes = std::map<Bytes, std::optional<Bytes>, std::less<>>;  // nullopt is a tombstone

@@ -10,8 +10,10 @@
 #include <functional>
 #include <optional>
 #include <span>
+#include <stdexcept>
 
 #include "base/bytes.hpp"
+#include "base/result.hpp"
 #include "kv/table/space.hpp"
 
 namespace kvcluster::kv {
@@ -19,6 +21,22 @@ namespace kvcluster::kv {
 // Keys are 1 to 511 bytes long (LMDB's limit) and are compared as unsigned bytes. table_key.hpp
 // maps client keys of any length to table keys.
 inline constexpr std::size_t kMaxKeyBytes = 511;
+
+// Thrown by any access to a table that meets a record with a wrong checksum. The interrupted
+// operation may have been half done, so the owner must discard the table and the state machine.
+class CorruptRecord : public std::runtime_error {
+ public:
+  using std::runtime_error::runtime_error;
+};
+
+// Calls `work`, which returns a Result, and converts CorruptRecord to the error kCorruption.
+[[nodiscard]] auto catch_corruption(const auto& work) -> decltype(work()) {
+  try {
+    return work();
+  } catch (const CorruptRecord& corrupt) {
+    return fail(ErrorCode::kCorruption, corrupt.what());
+  }
+}
 
 class Table {
  public:
@@ -66,10 +84,6 @@ class Table {
   virtual void prefetch(Space /*space*/, std::span<const BytesView> /*keys*/) const {}
   // Recommended number of keys per call. Small enough that the whole batch stays in the CPU cache.
   static constexpr std::size_t kPrefetchBatchSize = 32;
-
-  // Returns true if a corrupt record has been reported as absent. The table's owner discards all
-  // results from then on, so the state machine only needs to tolerate missing records.
-  [[nodiscard]] virtual bool is_corrupt() const { return false; }
 
   // Removes everything, in all spaces.
   virtual void clear() = 0;

@@ -59,12 +59,13 @@ Result<CheckpointMeta> decode_checkpoint_meta(BytesView in) {
 }
 
 Result<std::optional<CheckpointMeta>> read_checkpoint_meta(const ReadTransaction& view) {
-  const auto raw = view.meta();
-  if (!view.corruption().empty()) return fail(ErrorCode::kCorruption, view.corruption());
-  if (!raw) return std::nullopt;
-  auto meta = decode_checkpoint_meta(*raw);
-  if (!meta) return std::unexpected(std::move(meta).error());
-  return std::optional(std::move(*meta));
+  return kv::catch_corruption([&]() -> Result<std::optional<CheckpointMeta>> {
+    const auto raw = view.meta();
+    if (!raw) return std::nullopt;
+    auto meta = decode_checkpoint_meta(*raw);
+    if (!meta) return std::unexpected(std::move(meta).error());
+    return std::optional(std::move(*meta));
+  });
 }
 
 CheckpointStore::CheckpointStore(Disk& disk) : disk_(disk) {}

@@ -65,7 +65,6 @@ Result<ReadTransaction> ReadTransaction::begin(std::shared_ptr<Environment> envi
 ReadTransaction& ReadTransaction::operator=(ReadTransaction&& other) noexcept {
   view_ = std::move(other.view_);  // closes the old view before its environment
   environment_ = std::move(other.environment_);
-  corruption_ = std::move(other.corruption_);
   verified_records_ = std::move(other.verified_records_);
   return *this;
 }
@@ -88,30 +87,28 @@ std::optional<BytesView> ReadTransaction::find(std::uint8_t space, BytesView key
   if (key.empty()) return std::nullopt;
   BytesView stored;
   const LookupResult found = view_->find(space, key, stored);
-  if (found == LookupResult::kCorrupt) record_corruption(kCorruptPages);
-  return found == LookupResult::kFound ? verify(space, key, stored) : std::nullopt;
+  if (found == LookupResult::kCorrupt) throw_corrupt(kCorruptPages);
+  if (found != LookupResult::kFound) return std::nullopt;
+  return verify(space, key, stored);
 }
 
-std::optional<BytesView> ReadTransaction::verify(std::uint8_t space, BytesView key,
-                                                 BytesView stored) const {
+BytesView ReadTransaction::verify(std::uint8_t space, BytesView key, BytesView stored) const {
   const bool is_large = stored.size() >= kLargeRecordBytes;
   if (is_large && verified_records_.contains(stored.data())) {
     return stored.substr(0, stored.size() - kRecordChecksumBytes);
   }
   if (is_large) view_->prefetch(stored);
   const auto value = checked_value(space, key, stored);
-  if (!value) {
-    record_corruption(kChecksumMismatch);
-  } else if (is_large) {
+  if (!value) throw_corrupt(kChecksumMismatch);
+  if (is_large) {
     if (verified_records_.size() >= kMaxVerifiedRecords) verified_records_.clear();
     verified_records_.insert(stored.data());
   }
-  return value;
+  return *value;
 }
 
-void ReadTransaction::record_corruption(std::string_view what) const {
-  if (!corruption_.empty()) return;
-  corruption_ = fmt::format("{}: {}", environment_->path(), what);
+void ReadTransaction::throw_corrupt(std::string_view what) const {
+  throw kv::CorruptRecord(fmt::format("{}: {}", environment_->path(), what));
 }
 
 // --- ReadCursor
@@ -122,13 +119,9 @@ ReadCursor::ReadCursor(const ReadTransaction& transaction, kv::Space space)
       cursor_(transaction.view_->new_cursor(space_)) {}
 
 void ReadCursor::load_record(LookupResult found) {
-  valid_ = false;
-  if (found == LookupResult::kCorrupt) transaction_.record_corruption(kCorruptPages);
-  if (found != LookupResult::kFound) return;
-  const auto value = transaction_.verify(space_, record_.key, record_.stored);
-  if (!value) return;
-  valid_ = true;
-  value_ = *value;
+  if (found == LookupResult::kCorrupt) transaction_.throw_corrupt(kCorruptPages);
+  valid_ = found == LookupResult::kFound;
+  if (valid_) value_ = transaction_.verify(space_, record_.key, record_.stored);
 }
 
 // --- WriteTransaction

@@ -1,5 +1,6 @@
 // An environment, in LMDB's terminology, is a directory that holds one database file (tree.hpp).
-// Its transactions verify the checksum of every record that they read.
+// Its transactions verify the checksum of every record that they read, and throw
+// kv::CorruptRecord if it is wrong.
 //
 // Thread-safety: transactions may be opened on any thread, but each must be used by only one
 // thread. At most one WriteTransaction may be open at a time.
@@ -32,15 +33,10 @@ class ReadTransaction {
   ReadTransaction(ReadTransaction&& other) noexcept = default;
   ReadTransaction& operator=(ReadTransaction&& other) noexcept;
 
-  // Returns nullopt if the record is missing or corrupt. See corruption().
   [[nodiscard]] std::optional<BytesView> get(kv::Space space, BytesView key) const;
   [[nodiscard]] std::optional<BytesView> meta() const;
 
   [[nodiscard]] TreeUsage usage() const { return view_->usage(); }
-
-  // Describes the first corrupt record that was read, or is empty. Such a record appears absent, so
-  // the caller must discard all results that it computed after that read.
-  [[nodiscard]] const std::string& corruption() const { return corruption_; }
 
   // Moves to the newest commit.
   [[nodiscard]] Status renew();
@@ -50,22 +46,20 @@ class ReadTransaction {
  private:
   friend class ReadCursor;
   ReadTransaction(std::shared_ptr<Environment> environment, std::unique_ptr<TreeView> view);
-  void record_corruption(std::string_view what) const;
+  [[noreturn]] void throw_corrupt(std::string_view what) const;
   [[nodiscard]] std::optional<BytesView> find(std::uint8_t space, BytesView key) const;
-  // Verifies and strips the checksum. On a mismatch, records the corruption and returns nullopt.
-  [[nodiscard]] std::optional<BytesView> verify(std::uint8_t space, BytesView key,
-                                                BytesView stored) const;
+  // Verifies and strips the checksum.
+  [[nodiscard]] BytesView verify(std::uint8_t space, BytesView key, BytesView stored) const;
 
   std::shared_ptr<Environment> environment_;  // must outlive view_
   std::unique_ptr<TreeView> view_;
-  mutable std::string corruption_;
   // Large records that this transaction has already verified. They are not verified again, so that
   // commands that need only their length stay cheap.
   mutable absl::flat_hash_set<const char*> verified_records_;
 };
 
-// Iterates over one space in ascending order, and stops at a corrupt record. It must not outlive
-// its transaction or a call to renew().
+// Iterates over one space in ascending order. It must not outlive its transaction or a call to
+// renew(), and must not be used after it has thrown.
 class ReadCursor {
  public:
   ReadCursor(const ReadTransaction& transaction, kv::Space space);

@@ -18,7 +18,8 @@ Result<Scrub::Progress> Scrub::step(std::uint64_t bytes) {
   if (!state) return std::unexpected(state.error());
   if (!hash_) hash_.emplace(state->hash.key());
 
-  auto progress = scan(*view, bytes + std::exchange(written_ahead_bytes_, 0));
+  bytes += std::exchange(written_ahead_bytes_, 0);
+  auto progress = kv::catch_corruption([&] { return scan(*view, bytes); });
   if (!progress || !progress->done) return progress;
 
   hash_->add(kv::parts_of(state->meta));
@@ -40,7 +41,6 @@ Result<Scrub::Progress> Scrub::scan(const ReadTransaction& view, std::uint64_t b
       if (kv::spec_of(space).is_hashed) hash_->add(space, cursor.key(), cursor.value());
       progress.bytes += cursor.key().size() + cursor.value().size();
     }
-    if (!view.corruption().empty()) return fail(ErrorCode::kCorruption, view.corruption());
     next_key_.clear();
   }
   progress.done = true;
@@ -51,22 +51,27 @@ Status Scrub::before_checkpoint(const CheckpointJob& job) {
   if (!hash_ || job.environment != store_.environment()->number()) return {};
   const auto view = ReadTransaction::begin(store_.environment());
   if (!view) return std::unexpected(view.error());
-  const bool cleared = job.frozen->hides_lower_layers();
+  return kv::catch_corruption([&] {
+    account_for(*job.frozen, *view);
+    return Status();
+  });
+}
+
+void Scrub::account_for(const Memtable& changes, const ReadTransaction& view) {
+  const bool cleared = changes.hides_lower_layers();
   if (cleared) hash_->remove_records();
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);
-    for (const Cell& cell : job.frozen->ordered(space)) {
+    for (const Cell& cell : changes.ordered(space)) {
       const bool visited = i < space_ || (i == space_ && cell.key() < next_key_);
       if (!visited) written_ahead_bytes_ += cell.key().size() + cell.value().size();
       if (!visited || !kv::spec_of(space).is_hashed) continue;
-      if (const auto old = cleared ? std::nullopt : view->get(space, cell.key())) {
+      if (const auto old = cleared ? std::nullopt : view.get(space, cell.key())) {
         hash_->remove(space, cell.key(), *old);
       }
       if (!cell.is_tombstone()) hash_->add(space, cell.key(), cell.value());
     }
   }
-  if (!view->corruption().empty()) return fail(ErrorCode::kCorruption, view->corruption());
-  return {};
 }
 
 std::unexpected<Error> Scrub::corruption(std::string_view what) const {

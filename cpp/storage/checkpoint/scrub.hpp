@@ -40,6 +40,8 @@ class Scrub {
 
  private:
   [[nodiscard]] Result<Progress> scan(const ReadTransaction& view, std::uint64_t bytes);
+  // Updates the hash for the changes to records that this pass has already visited.
+  void account_for(const Memtable& changes, const ReadTransaction& view);
   [[nodiscard]] std::unexpected<Error> corruption(std::string_view what) const;
 
   const CheckpointStore& store_;

@@ -39,7 +39,7 @@ Result<SnapshotReader::Chunk> SnapshotReader::read(std::uint64_t offset, std::si
   while (offset > buffer_offset_ + buffer_.size() && !eof_) {
     buffer_offset_ += buffer_.size();
     buffer_.clear();
-    fill(kEncodeStepBytes);
+    KV_TRY(fill(kEncodeStepBytes));
   }
   if (offset < std::max(last_offset_, buffer_offset_) || offset > buffer_offset_ + buffer_.size()) {
     return fail(
@@ -53,15 +53,23 @@ Result<SnapshotReader::Chunk> SnapshotReader::read(std::uint64_t offset, std::si
     buffer_.erase(0, static_cast<std::size_t>(offset - std::exchange(buffer_offset_, offset)));
   }
   const auto skipped = static_cast<std::size_t>(offset - buffer_offset_);
-  fill(skipped + std::min(max_bytes, SIZE_MAX - skipped));
-  if (!view_.corruption().empty()) return fail(ErrorCode::kCorruption, view_.corruption());
+  KV_TRY(fill(skipped + std::min(max_bytes, SIZE_MAX - skipped)));
   const BytesView remaining = BytesView(buffer_).substr(skipped);
   return Chunk{Slice::copy_of(remaining.substr(0, max_bytes)),
                eof_ && remaining.size() <= max_bytes};
 }
 
+// An error is permanent, because a stream that continued would lack the corrupt record.
+Status SnapshotReader::fill(std::size_t min_bytes) {
+  KV_TRY(status_);
+  return status_ = kv::catch_corruption([&] {
+           encode_records(min_bytes);
+           return Status();
+         });
+}
+
 // Encodes records until the buffer holds `min_bytes` or the stream ends.
-void SnapshotReader::fill(std::size_t min_bytes) {
+void SnapshotReader::encode_records(std::size_t min_bytes) {
   Bytes encoded;
   while (buffer_.size() < min_bytes && !eof_) {
     encoded.clear();
@@ -119,8 +127,6 @@ Status write_snapshot(const kv::Table& table, const ClusterId& cluster, const Ch
     });
   }
   KV_TRY(status);
-  if (table.is_corrupt())
-    return fail(ErrorCode::kCorruption, "the state contains a corrupt record");
   encode_snapshot_counts(counts, encoded);
   flush(0);
   KV_TRY(status);

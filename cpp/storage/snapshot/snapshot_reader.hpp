@@ -38,12 +38,13 @@ class SnapshotReader {
   // Returns `max_bytes` starting at `offset`, or fewer at the end of the stream. Offsets must not
   // decrease. The caller may reread the last chunk with any size, or skip ahead to resume an
   // earlier transfer.
-  // Errors: kInvalidArgument if `offset` is out of range. Restart with a new reader.
+  // Errors: kInvalidArgument if `offset` is out of range; kCorruption. Restart with a new reader.
   [[nodiscard]] Result<Chunk> read(std::uint64_t offset, std::size_t max_bytes);
 
  private:
   SnapshotReader(ReadTransaction view, CheckpointMeta meta);
-  void fill(std::size_t min_bytes);
+  [[nodiscard]] Status fill(std::size_t min_bytes);
+  void encode_records(std::size_t min_bytes);
   void emit(const Bytes& encoded);
 
   ReadTransaction view_;
@@ -52,6 +53,7 @@ class SnapshotReader {
   std::size_t space_ = 0;
   SpaceCounts counts_{};
   Blake2b256 hash_;
+  Status status_;
   bool eof_ = false;
   Bytes buffer_;                     // encoded bytes
   std::uint64_t buffer_offset_ = 0;  // stream offset of buffer_[0]
@@ -60,7 +62,7 @@ class SnapshotReader {
 
 // Encodes `table` as a snapshot stream and passes it to `sink` in chunks of about 1 MiB.
 // Requires: `meta` describes `table`, which is not modified during the call.
-// Errors: kCorruption if a record is corrupt; any error returned by `sink`.
+// Errors: any error returned by `sink`. Throws kv::CorruptRecord before the stream is complete.
 using SnapshotSink = std::function<Status(BytesView)>;
 [[nodiscard]] Status write_snapshot(const kv::Table& table, const ClusterId& cluster,
                                     const CheckpointMeta& meta, const SnapshotSink& sink);

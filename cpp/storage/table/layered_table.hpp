@@ -46,7 +46,6 @@ class LayeredTable final : public kv::Table {
   void erase(kv::Space space, BytesView key) override;
   void scan(kv::Space space, BytesView from, const Visitor& visitor) const override;
   void prefetch(kv::Space space, std::span<const BytesView> keys) const override;
-  [[nodiscard]] bool is_corrupt() const override { return !corruption().empty(); }
   void clear() override;
 
   // Freezes the active memtable and returns it for checkpointing.
@@ -58,9 +57,6 @@ class LayeredTable final : public kv::Table {
   [[nodiscard]] Result<OldLayers> move_base(std::shared_ptr<Environment> base);
   // Replaces all layers with an installed snapshot. Errors: kIo, which leaves the table unchanged.
   [[nodiscard]] Result<OldLayers> replace_base(std::shared_ptr<Environment> base);
-
-  // Non-empty if a corrupt record was reported as absent. See ReadTransaction::corruption().
-  [[nodiscard]] const std::string& corruption() const { return base_.corruption(); }
 
   // Returns the memory usage of both memtables.
   [[nodiscard]] std::size_t memory_bytes() const;

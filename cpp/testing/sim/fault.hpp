@@ -37,7 +37,7 @@ enum class FaultKind : std::uint8_t {
   kHungDisk,           // blocks all writes
   kFullDisk,           // leaves `amount` bytes of free space
   kWriteError,         // fails one disk operation after `amount` successful ones
-  kCorruptCheckpoint,  // flips a bit in the checkpoint, detected by the next startup
+  kCorruptCheckpoint,  // flips a bit in the checkpoint, found by a later read or startup
   kCorruptLog,         // flips a bit in the synced log and crashes the node
   kMisdirectedWrite,   // like kCorruptLog, but moves a sector to the wrong offset
   kDestroyLog,         // like kCorruptLog, but corrupts the entire log

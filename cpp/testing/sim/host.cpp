@@ -282,8 +282,10 @@ void Host::crash(CrashKind kind, std::uint64_t surviving_operations) {
 void Host::turn() {
   if (!running_ || paused_) return;
   world_.invariants.time_check().on_turn_begin(id_, world_.scheduler.now() - kOrigin);
-  for (auto& [to, message] : frontend_->poll()) std::ignore = send(to, std::move(message));
-  node_->turn();
+  node_->guard([this] {
+    for (auto& [to, message] : frontend_->poll()) std::ignore = send(to, std::move(message));
+    node_->turn();
+  });
   if (node_->phase() == node::Phase::kStopped) {
     if (const auto failure = node_->failure()) return on_failure(*failure);
     world_.coverage.hit(Path::kStopped);

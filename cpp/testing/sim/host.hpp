@@ -218,6 +218,7 @@ class Host final : public PeerHandler,
   void make_node();
   void on_failure(const Error& error);
   void schedule_restart();
+  void maybe_read_corrupt_record();
   void mark_disk_corrupt() {
     disk_corrupt_ = true;
     repair_resumable_ = false;
@@ -304,6 +305,7 @@ class Host final : public PeerHandler,
   bool stored_hash_corrupt_ = false;  // in the checkpoint
 
   // Process state.
+  std::uint64_t reads_until_corruption_ = 0;  // 0: no read will fail
   std::uint32_t generation_ = 0;
   bool running_ = false;
   bool machine_up_ = true;

@@ -59,7 +59,17 @@ bool Host::roll_back_disk() {
 }
 
 void Host::corrupt_checkpoint(std::uint64_t position) {
-  if (storage::corrupt_checkpoint(disk_, position)) mark_disk_corrupt();
+  if (!storage::corrupt_checkpoint(disk_, position)) return;
+  mark_disk_corrupt();
+  if (position % 2 == 0) reads_until_corruption_ = 1 + position / 2 % 16;
+}
+
+// The node's view of the simulated checkpoint is a copy, which a flipped bit does not reach. This
+// function therefore stands in for the read, in a dry run, while applying, or while replying.
+void Host::maybe_read_corrupt_record() {
+  if (reads_until_corruption_ == 0 || --reads_until_corruption_ > 0 || !disk_corrupt_) return;
+  world_.coverage.hit(Path::kCorruptRecordRead);
+  throw kv::CorruptRecord("record checksum mismatch");
 }
 
 // Simulates a misdirected write: the sector intended for offset `from` lands at offset `to`.

@@ -39,6 +39,7 @@ WallMillis Host::wall() const {
 }
 
 void Host::complete(replica::Completion&& completion) {
+  maybe_read_corrupt_record();
   if (completion.outcome == replica::Completion::Outcome::kReplied && completion.index > Index{}) {
     world_.invariants.on_write_acked(id_, completion.index);
   }
@@ -224,6 +225,7 @@ void Host::write(node::LogLevel level, std::string_view message,
 
 void Host::on_replica_start(const raft::Restored& restored) {
   formed_ = true;
+  reads_until_corruption_ = 0;
   predictions_.clear();
   const storage::Wal& wal = node_->store()->wal();
   if (world_.invariants.synced(id_) < wal.last()) world_.coverage.hit(Path::kUnsyncedSurvived);
@@ -269,11 +271,13 @@ void Host::on_progress() {
 }
 
 void Host::on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run, const kv::Reply& reply) {
+  maybe_read_corrupt_record();
   predictions_.try_emplace(entry, dry_run, reply);
 }
 
 // Only the node that evaluated the entry checks it. The state hash covers the other nodes.
 void Host::on_applied(raft::EntryId entry, const kv::Reply& reply) {
+  maybe_read_corrupt_record();
   const auto predicted = predictions_.extract(entry);
   while (!predictions_.empty() && predictions_.begin()->first < entry) {
     if (predictions_.begin()->first.index >= entry.index)
@@ -284,7 +288,7 @@ void Host::on_applied(raft::EntryId entry, const kv::Reply& reply) {
   world_.coverage.hit(Path::kDryRunCompared);
   const kv::Table& table = node_->store()->table();
   const auto difference = predicted.mapped().compare(reply, state().keyspace(), table);
-  if (!difference || table.is_corrupt()) return;
+  if (!difference) return;
   world_.invariants.report(
       Check::kDryRun, id_,
       fmt::format("entry {}: {} differs from the dry run", entry.index.value(), *difference));

@@ -1,6 +1,5 @@
-// A corrupt checkpoint record reads as missing, and the node later discards any result derived from
-// it (see Table::is_corrupt()). Until then the state machine must keep running. These tests check
-// that no command crashes or hangs, whichever record is corrupt.
+// Reading a corrupt record throws CorruptRecord. These tests check that the exception reaches the
+// caller of the state machine, whichever record is corrupt and whichever command reads it.
 #include <fmt/format.h>
 
 #include <set>
@@ -15,7 +14,7 @@ namespace kvcluster::kv {
 namespace {
 
 // Simulates corruption in a LayeredTable. Only records that have not been written since the
-// checkpoint can be corrupt, and a scan stops at a corrupt record.
+// checkpoint can be corrupt.
 class CorruptTable : public MapTable {
  public:
   // The first `intact_records` distinct records read are intact. The next one is corrupt.
@@ -25,11 +24,13 @@ class CorruptTable : public MapTable {
   [[nodiscard]] std::optional<ValueWithNote> get_with_note(Space space,
                                                            BytesView key) const override {
     const auto found = MapTable::get_with_note(space, key);
-    return found && is_intact(space, key) ? found : std::nullopt;
+    if (found) verify(space, key);
+    return found;
   }
   void scan(Space space, BytesView from, const Visitor& visitor) const override {
     MapTable::scan(space, from, [&](BytesView key, BytesView value) {
-      return is_intact(space, key) && visitor(key, value);
+      verify(space, key);
+      return visitor(key, value);
     });
   }
   void put(Space space, BytesView key, BytesView value) override {
@@ -40,22 +41,22 @@ class CorruptTable : public MapTable {
     intact_.emplace(space, key);
     MapTable::put_with_note(space, key, value, note);
   }
-  [[nodiscard]] bool is_corrupt() const override { return corrupt_.has_value(); }
+  [[nodiscard]] bool has_thrown() const { return has_thrown_; }
   void arm() { armed_ = true; }
 
  private:
   using RecordId = std::pair<Space, Bytes>;
 
-  bool is_intact(Space space, BytesView key) const {
-    RecordId id(space, key);
-    if (!armed_ || intact_.contains(id)) return true;
-    if (!corrupt_ && intact_records_-- == 0) corrupt_ = id;
-    return id != corrupt_ && intact_.insert(std::move(id)).second;
+  void verify(Space space, BytesView key) const {
+    EXPECT_FALSE(has_thrown_) << "the table was read again after the exception";
+    if (!armed_ || !intact_.emplace(space, key).second || intact_records_-- > 0) return;
+    has_thrown_ = true;
+    throw CorruptRecord("record checksum mismatch");
   }
 
   mutable std::size_t intact_records_;
   mutable std::set<RecordId> intact_;
-  mutable std::optional<RecordId> corrupt_;
+  mutable bool has_thrown_ = false;
   bool armed_ = false;
 };
 
@@ -213,6 +214,11 @@ constexpr const char* kCommands[] = {
     "KEYS *",
     "EVAL return(redis.call('zpopmin',KEYS[1],5)) 1 zset",
     "EVAL return(redis.call('spop',KEYS[1],20)) 1 set",
+    "EVAL return(redis.pcall('lpop',KEYS[1],5)) 1 list",
+    "EVAL pcall(redis.call,'lpop',KEYS[1],5)return(1) 1 list",
+    "EVAL xpcall(function()redis.call('lpop',KEYS[1],5)end,type)return(1) 1 list",
+    "EVAL coroutine.resume(coroutine.create(function()redis.call('lpop',KEYS[1])end)) 1 list",
+    "EVAL_RO return(pcall(redis.call,'lindex',KEYS[1],150)) 1 list",
     "EVALSHA 930269f31393d0be681588b6ab08dccee7d6bb67 0",
     "SCRIPT FLUSH",
     "KV.ONCE client 1 INCR number",
@@ -243,7 +249,7 @@ class RestartedMachine {
     EXPECT_TRUE(state_.restore(checkpoint.meta));
     table_.arm();
   }
-  [[nodiscard]] bool found_corruption() const { return table_.is_corrupt(); }
+  [[nodiscard]] bool found_corruption() const { return table_.has_thrown(); }
 
   Reply run(const std::string& line) {
     Bytes request;
@@ -275,23 +281,20 @@ class RestartedMachine {
 
 class CorruptRecordTest : public testing::TestWithParam<const char*> {};
 
-// The remaining entries of the batch are still applied after the corruption is detected.
-TEST_P(CorruptRecordTest, DoesNotCrashOrHang) {
+TEST_P(CorruptRecordTest, ReachesTheCaller) {
   const Checkpoint checkpoint;
   for (std::size_t intact_records = 0;; ++intact_records) {
     RestartedMachine machine(checkpoint, intact_records);
-    const std::string reply = reply_string(machine.run(GetParam()));
-    machine.purge(2);
-    if (!machine.found_corruption()) {
-      EXPECT_FALSE(reply.starts_with('-')) << reply;
-      EXPECT_GT(intact_records, 0U);
-      return;
-    }
-    machine.run(GetParam());
-    for (std::size_t i = 0; i < std::size(kCommands); ++i) {
-      machine.run(kCommands[(intact_records * 7 + i) % std::size(kCommands)]);
-    }
-    machine.purge(1000);
+    const auto reply = catch_corruption([&]() -> Result<std::string> {
+      std::string text = reply_string(machine.run(GetParam()));
+      machine.purge(2);
+      return text;
+    });
+    ASSERT_NE(reply.has_value(), machine.found_corruption()) << intact_records;
+    if (!reply) continue;
+    EXPECT_FALSE(reply->starts_with('-')) << *reply;
+    EXPECT_GT(intact_records, 0U);
+    return;
   }
 }
 

@@ -93,7 +93,7 @@ class BasicMachine : Progress {
     const Evaluation evaluation =
         state.dry_run(&scripts).evaluate({.time = clock_ms, .request = encoded}, limits);
     Reply reply = apply_request(evaluation.request);
-    EXPECT_TRUE(table.is_corrupt() || reply_string(reply) == reply_string(evaluation.reply))
+    EXPECT_EQ(reply_string(reply), reply_string(evaluation.reply))
         << "the applied entry and its dry run returned different replies";
     return reply;
   }

@@ -29,10 +29,11 @@ TEST_F(RdbExport, SplitsALargeElementIntoChunks) {
   const Bytes element(3U << 20U, 'x');
   apply({.operation = kv::Operation::kListPush, .args = {"list", element}});
   Bytes file;
-  ASSERT_TRUE(export_rdb(state_, {}, [&](BytesView chunk) {
+  const ExportSummary summary = export_rdb(state_, {}, [&](BytesView chunk) {
     EXPECT_LE(chunk.size(), 1U << 20U);
     file += chunk;
-  }));
+  });
+  EXPECT_EQ(summary.keys, 1U);
   EXPECT_TRUE(file.contains(element));
 }
 
@@ -40,7 +41,7 @@ TEST_F(RdbExport, IncludesPendingPops) {
   apply({.operation = kv::Operation::kListPush, .args = {"list", "first job", "second job"}});
   const auto exported = [this] {
     Bytes file;
-    EXPECT_EQ(export_rdb(state_, {}, [&](BytesView chunk) { file += chunk; }).value().keys, 1U);
+    EXPECT_EQ(export_rdb(state_, {}, [&](BytesView chunk) { file += chunk; }).keys, 1U);
     return file;
   };
   const Bytes before = exported();

@@ -247,6 +247,27 @@ TEST_F(NodeCheckpointCorruption, LeaderNeverServesCorruptRecord) {
   EXPECT_EQ(new_client.text({"GET", "sentinel"}), kSentinel);
 }
 
+// The frontend reads the key of a blocking command itself, before the node's turn. A script must
+// not be able to catch the failure and go on to write.
+TEST_F(NodeCheckpointCorruption, EveryKindOfReaderTriggersRepair) {
+  start_all();
+  ASSERT_EQ(testing::RespClient(port(leader())).text({"RPUSH", "list", kSentinel}), "1");
+  const auto expect_repair_after = [&](const auto& send) {
+    const std::uint64_t victim = leader();
+    ASSERT_NO_FATAL_FAILURE(flush_to_checkpoint(victim));
+    corrupt_sentinel(victim);
+    testing::RespClient client(port(victim));
+    EXPECT_EQ(send(client), "(closed)");
+    ASSERT_NO_FATAL_FAILURE(expect_repaired(victim, "/checkpoint-", 201));
+  };
+  expect_repair_after([](auto& client) { return client.text({"BLPOP", "list", "0"}); });
+  expect_repair_after([](auto& client) {
+    return client.text(
+        {"EVAL", "pcall(redis.call, 'LPOP', 'list') redis.call('SET', 'x', 1)", "0"});
+  });
+  EXPECT_EQ(testing::RespClient(port(leader())).text({"LINDEX", "list", "0"}), kSentinel);
+}
+
 TEST_F(NodeCheckpointCorruption, WriteToCorruptCollectionTriggersRepair) {
   start_all();
   testing::RespClient client(port(leader()));

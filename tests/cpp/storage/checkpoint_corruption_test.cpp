@@ -11,6 +11,7 @@
 #include "storage/checkpoint/page_format.hpp"
 #include "storage/checkpoint/record_checksum.hpp"
 #include "storage/checkpoint_fixture.hpp"
+#include "storage/snapshot/snapshot_reader.hpp"
 #include "storage/stopping_disk.hpp"
 #include "testing/disk/memory_disk.hpp"
 
@@ -63,7 +64,6 @@ class CheckpointCorruptionTest : public CheckpointTest {
     for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
       EXPECT_EQ(contents_of(*table, static_cast<kv::Space>(i)), expected[i]);
     }
-    EXPECT_TRUE(table->corruption().empty()) << table->corruption();
     close();
   }
 
@@ -320,10 +320,17 @@ TEST_F(CheckpointCorruptionTest, CorruptRecordIsReportedOnRead) {
   file.put('T');
   file.close();
   EXPECT_EQ(get("a"), "one");
-  EXPECT_TRUE(table->corruption().empty());
-  EXPECT_EQ(get("b"), "(none)");
-  EXPECT_THAT(table->corruption(), HasSubstr("checkpoint-1/data.mdb"));
-  EXPECT_EQ(contents_of(*table).size(), 1U) << "the scan must stop at the corrupt record";
+  EXPECT_THAT([&] { std::ignore = get("b"); },
+              ::testing::ThrowsMessage<kv::CorruptRecord>(HasSubstr("checkpoint-1/data.mdb")));
+  EXPECT_THROW(contents_of(*table), kv::CorruptRecord);
+
+  // A snapshot must not continue behind the record.
+  const auto reader = SnapshotReader::open(store->environment(), {}).value();
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    const auto chunk = reader->read(0, SIZE_MAX);
+    ASSERT_FALSE(chunk.has_value());
+    EXPECT_EQ(chunk.error().code, ErrorCode::kCorruption);
+  }
 }
 
 TEST(RecordChecksum, CoversSpaceAndKey) {

@@ -48,9 +48,8 @@ TEST_F(FlatTreeTest, CorruptRecordFailsReadAndCheckpoint) {
   EXPECT_EQ(get("key7"), Bytes(30, 'v'));
   table = std::move(*LayeredTable::open(store->environment()));  // takes a new view
   EXPECT_EQ(get("key0"), Bytes(30, 'v'));
-  EXPECT_EQ(table->corruption(), "");
-  EXPECT_EQ(get("key7"), "(none)");
-  EXPECT_THAT(table->corruption(), HasSubstr("checkpoint-1/data.mdb"));
+  EXPECT_THAT([&] { std::ignore = get("key7"); },
+              ::testing::ThrowsMessage<kv::CorruptRecord>(HasSubstr("checkpoint-1/data.mdb")));
   const Status written = store->write({table->freeze(), meta_at(2), 1});
   ASSERT_FALSE(written.has_value());
   EXPECT_EQ(written.error().code, ErrorCode::kCorruption);

@@ -45,7 +45,6 @@ std::vector<Reply> pop_elements(MutableSequence& list, bool at_end, std::uint64_
   std::vector<Reply> popped = metered_reserve(meter, count);
   list.for_each(at_end ? Direction::kBackward : Direction::kForward, 0, count,
                 [&](const Item& item) { popped.push_back(meter.bulk(item.value)); });
-  popped.resize(count);  // a corrupt page may yield fewer elements
   list.erase(at_end ? list.size() - count : 0, count);
   return popped;
 }

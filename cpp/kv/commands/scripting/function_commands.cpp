@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/scripting/function_options.hpp"
 #include "kv/commands/scripting/script_engine.hpp"
@@ -36,7 +37,7 @@ Reply call_function(const ReadContext& context, const WriteContext* write_contex
   std::optional<Library> library;
   const auto source = [&]() -> Result<BytesView> {
     library = find_library(context.keyspace, function->library);
-    if (!library) return invalid_argument("ERR Library not found");  // the table is corrupt
+    KV_CHECK(library, "the library of a stored function must exist");
     return library->source;
   };
   const Program program{.kind = Program::Kind::kFunction,

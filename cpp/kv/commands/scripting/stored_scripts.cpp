@@ -7,6 +7,7 @@
 
 #include <string>
 
+#include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/integer.hpp"
 #include "kv/commands/scripting/sha1.hpp"
@@ -44,9 +45,9 @@ std::optional<StoredScript> find_script(const Keyspace& keyspace, BytesView sha1
 }
 
 BytesView script_source(const Keyspace& keyspace, BytesView sha1) {
-  // The record is missing only if the table is corrupt. The placeholder does not compile, so it is
-  // never cached.
-  return keyspace.named().get(Space::kScript, script_source_record(sha1)).value_or("<damaged>");
+  const auto source = keyspace.named().get(Space::kScript, script_source_record(sha1));
+  KV_CHECK(source, "the source of a stored script must exist");
+  return *source;
 }
 
 void store_script(Keyspace& keyspace, BytesView source, StoredScript script) {
