@@ -87,7 +87,7 @@ void Node::update_quota() {
   const bool was_exceeded = quota_.exceeded();
   quota_.update({.free_bytes = ports_.machine.free_disk_bytes().value_or(quota_.free_bytes()),
                  .nodes = ports_.machine.nodes_on_disk(),
-                 .file_bytes = file.file_bytes,
+                 .file_bytes = file.file_bytes + (engine_ ? checkpoints()->held_bytes() : 0),
                  .live_bytes = file.used_bytes,
                  .memtable_bytes = table.memory_bytes(),
                  .checkpoint_bytes = table.unwritten_checkpoint_bytes(),

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from conftest import StartCluster
-from kvcluster import KvError, LocalCluster, StorageError
+from kvcluster import KvError, LocalCluster, StorageError, Unavailable, admin
 from kvcluster.native.binaries import find_binary
 from kvcluster.replies import mapping
 
@@ -303,3 +303,25 @@ def test_follower_exits_on_enospc_during_catch_up(small: SmallCluster, by_snapsh
     small.assert_recovers()
     assert not {"damaged", "repair"} & small.events()
     assert not by_snapshot or "snapshot_installed" in small.events()
+
+
+def test_slow_backup_is_aborted_before_writes_are_refused(
+    small: SmallCluster, tmp_path: Path
+) -> None:
+    cluster = small.start(snapshot_chunk_bytes=4096)
+    target = tmp_path / "backups" / "slow"
+    target.parent.mkdir()
+
+    def overwrite(*_: int) -> None:
+        small.client.mset({f"key-{number}": random.randbytes(1000) for number in range(300)})
+        for node in cluster.ids:
+            with cluster.node_client(node) as client:
+                client.save()
+
+    overwrite()
+    with pytest.raises(Unavailable, match=r"(running out of disk space.*){3}"):
+        admin.take_backup(small.client, target, progress=overwrite)
+    assert list(target.parent.iterdir()) == []
+    assert "readers_aborted" in small.events()
+    assert "quota_exceeded" not in small.events()
+    assert admin.take_backup(small.client, target).keys == 300

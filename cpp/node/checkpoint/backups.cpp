@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -60,6 +61,14 @@ Status Backups::handle_request(const BackupRequest& request, const NodeProgress&
     }
     pending_.push_back(
         {request.reply_id, std::max(request.min_index, progress.applied), progress.now});
+    return {};
+  }
+  if (std::ranges::count(aborted_, request.backup) > 0 &&
+      request.kind == BackupRequest::Kind::kRead) {
+    reject(request.reply_id,
+           fmt::format("backup {} was aborted because this node is running out of disk space. Add "
+                       "disk space, read the backup faster, or retry when there are fewer writes",
+                       request.backup));
     return {};
   }
   const auto found = active_.find(request.backup);
@@ -143,6 +152,7 @@ Status Backups::expire(const NodeProgress& progress, bool disk_full) {
     const bool timed_out = !backup.busy && progress.now - backup.last_active >= kBackupIdleTimeout;
     if (!backup.ended && (disk_full || timed_out)) expired.push_back(id);
   }
+  if (disk_full && !expired.empty()) aborted_ = expired;
   for (const std::uint64_t id : expired) KV_TRY(end(id));
   return {};
 }

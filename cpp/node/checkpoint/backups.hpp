@@ -2,8 +2,8 @@
 // client reads in chunks.
 //
 // A backup is not tied to a connection, so the client can resume it after reconnecting. An active
-// backup prevents its checkpoint's pages from being reused. It is therefore aborted after an idle
-// timeout or when the disk is full.
+// backup keeps the disk space of its checkpoint in use. It is therefore aborted after an idle
+// timeout or when the node needs that space.
 //
 // This class does no I/O. Errors: all are fatal for the node.
 #pragma once
@@ -85,6 +85,7 @@ class Backups {
   std::vector<BackupRequest> requests_;
   std::vector<PendingBackup> pending_;  // waiting for a checkpoint
   std::map<std::uint64_t, ActiveBackup> active_;
+  std::vector<std::uint64_t> aborted_;  // the backups that were last aborted for disk space
   std::uint64_t last_id_ = 0;
 };
 

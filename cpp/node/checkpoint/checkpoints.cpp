@@ -129,6 +129,10 @@ Status Checkpoints::on_report(Instant now, CheckpointWritten written) {
 
 Status Checkpoints::dispose(Result<storage::OldLayers> layers) {
   if (!layers) return std::unexpected(std::move(layers).error());
+  if (layers->base.use_count() > 1) {
+    held_files_.push_back(
+        {.base = std::move(layers->base), .file_bytes = std::exchange(layers->file_bytes, 0)});
+  }
   disposed_bytes_ += layers->file_bytes;
   return deps_.ports.workers.submit_job(Dispose{std::move(*layers)});
 }
@@ -136,6 +140,35 @@ Status Checkpoints::dispose(Result<storage::OldLayers> layers) {
 Status Checkpoints::on_report(Instant /*now*/, Disposed disposed) {
   disposed_bytes_ -= std::min(disposed_bytes_, disposed.file_bytes);
   return {};
+}
+
+std::uint64_t Checkpoints::held_bytes() const {
+  std::uint64_t bytes = 0;
+  for (const storage::OldLayers& file : held_files_) bytes += file.file_bytes;
+  return bytes;
+}
+
+Status Checkpoints::release_held_files() {
+  for (storage::OldLayers& file : std::exchange(held_files_, {})) {
+    if (file.base.use_count() > 1) {
+      held_files_.push_back(std::move(file));
+    } else {
+      KV_TRY(dispose(std::move(file)));
+    }
+  }
+  const Quota& quota = deps_.quota;
+  const bool needs_space = !compacting() && !held_files_.empty() && quota.needs_compaction();
+  if (needs_space && is_streaming()) {
+    deps_.ports.log.warn(
+        fmt::format("aborting backups and snapshot transfers: they hold {} bytes of old data, and "
+                    "only {} bytes are free. Add disk space",
+                    held_bytes(), quota.free_bytes()),
+        {{"event", "readers_aborted"}, {"bytes", held_bytes()}});
+    KV_TRY(transfers_.release_all());
+  }
+  // Without space for a compaction, a backup cannot be separated from the file that it makes grow.
+  const bool cannot_compact = !compacting() && quota.disk_full() && !quota.compaction_fits();
+  return backups_.expire(node_progress(), needs_space || cannot_compact);
 }
 
 Status Checkpoints::maintain(Instant now) {
@@ -151,10 +184,8 @@ Status Checkpoints::maintain(Instant now) {
         {{"event", "log_unreadable"}});
     request();
   }
-  // A backup pins old pages. It is aborted only once they keep the node from reclaiming space.
+  KV_TRY(release_held_files());
   const Quota& quota = deps_.quota;
-  KV_TRY(backups_.expire(node_progress(),
-                         quota.disk_full() && !quota.compaction_fits() && !compacting()));
   const storage::LayeredTable& table = deps_.store.table();
   const bool idle_flush_due =
       idle_time(now) >= kIdleCheckpointAfter &&
@@ -204,21 +235,22 @@ bool Checkpoints::compaction_due(Instant now) const {
   const storage::LayeredTable& table = deps_.store.table();
   if (uses_disk() || changed_bytes_ == 0 || table.hides_base() || !quota.compaction_fits())
     return false;
-  if (quota.needs_compaction()) return true;
-  // Do not compact while a snapshot or backup is being read. The compaction would stall the reader,
-  // and the reader would keep the old file from being freed.
-  if (now < next_compaction_ || is_streaming()) return false;
+  if (quota.needs_compaction()) return held_files_.empty();  // releasing those is cheaper
+  if (now < next_compaction_) return false;
   const storage::TreeUsage file = table.usage();
-  if (quota.exceeded()) {
+  if (quota.exceeded() && !is_streaming()) {
     // A checkpoint is cheaper and often suffices, so it goes first.
     if (!checkpointed_over_quota_ && deps_.state.applied() > policy_.newest()) return false;
     // Scattered deletes leave pages half empty, which the page counts do not show.
     return changed_bytes_ >= file.used_bytes / kChangedDivisor;
   }
   // Under load, the pages that the last two checkpoints replaced are about to be reused.
-  const std::uint64_t soon_reused = idle_time(now) < kIdleCheckpointAfter ? 2 * file.used_bytes : 0;
+  // While a snapshot or backup is being read, no page is reused. A compaction then frees nothing,
+  // but it ends the growth, because the reader stays on the old file.
+  const bool is_busy = idle_time(now) < kIdleCheckpointAfter || is_streaming();
+  const std::uint64_t tolerated = is_busy ? 2 * file.used_bytes : 0;
   return file.file_bytes >= options_.min_compaction_bytes &&
-         file.unused_bytes() > file.used_bytes + soon_reused;
+         file.unused_bytes() > file.used_bytes + tolerated;
 }
 
 Status Checkpoints::begin_compaction(Instant now) {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "base/result.hpp"
 #include "base/time.hpp"
@@ -75,6 +76,9 @@ class Checkpoints {
   [[nodiscard]] bool uses_disk() const { return in_progress_ || compacting(); }
   // Whether a second checkpoint file exists: the new copy, or the old file until it is deleted.
   [[nodiscard]] bool compacting() const { return copying_ || disposed_bytes_ > 0; }
+  // The size of the replaced checkpoint files that backups and outgoing snapshots still read. This
+  // space is reclaimable, because those readers are aborted when the quota needs it.
+  [[nodiscard]] std::uint64_t held_bytes() const;
 
   [[nodiscard]] SnapshotTransfers& transfers() { return transfers_; }
   [[nodiscard]] Backups& backups() { return backups_; }
@@ -96,6 +100,8 @@ class Checkpoints {
   [[nodiscard]] Status preallocate_if_idle(Instant now);
   [[nodiscard]] Status scrub_if_due(Instant now);
   [[nodiscard]] Status dispose(Result<storage::OldLayers> layers);
+  // Frees the files whose readers have finished, and aborts the readers if the disk is filling up.
+  [[nodiscard]] Status release_held_files();
   // Compaction copies the live records to a new file, which releases free and half-empty pages.
   [[nodiscard]] bool compaction_due(Instant now) const;
   [[nodiscard]] Status begin_compaction(Instant now);
@@ -129,11 +135,12 @@ class Checkpoints {
   Instant next_compaction_{};
   std::uint64_t changed_bytes_;  // written by checkpoints since the last compaction
   std::uint64_t disposed_bytes_ = 0;
-  bool preallocating_ = false;    // stays true after a failure, to prevent retries
-  std::uint64_t syncs_seen_ = 0;  // WAL sync count at the last check
-  std::uint64_t idle_bytes_;      // bytes logged when the WAL was last idle
-  bool had_load_ = false;         // the WAL has been under load since startup
-  Instant last_busy_at_;          // when the log was last active
+  std::vector<storage::OldLayers> held_files_;  // see held_bytes()
+  bool preallocating_ = false;                  // stays true after a failure, to prevent retries
+  std::uint64_t syncs_seen_ = 0;                // WAL sync count at the last check
+  std::uint64_t idle_bytes_;                    // bytes logged when the WAL was last idle
+  bool had_load_ = false;                       // the WAL has been under load since startup
+  Instant last_busy_at_;                        // when the log was last active
   // Instant::max() while a scrub step is in flight, and after the scrub has found corruption.
   Instant next_scrub_step_ = Instant::min();
 };

@@ -23,7 +23,11 @@ Status SnapshotTransfers::release_finished(const replica::Output& out) {
   for (const raft::Trace& step : out.trace) {
     if (step.kind == raft::Trace::Kind::kFollowerCaughtUp) KV_TRY(release(step.peer));
   }
-  if (recipients_.empty() || replica_.core().role() == raft::Role::kLeader) return {};
+  return replica_.core().role() == raft::Role::kLeader ? Status() : release_all();
+}
+
+Status SnapshotTransfers::release_all() {
+  if (recipients_.empty()) return {};
   recipients_.clear();
   return ports_.workers.submit_job(EndSnapshotReads{kNoNode});
 }

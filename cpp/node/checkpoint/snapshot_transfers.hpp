@@ -24,6 +24,7 @@ class SnapshotTransfers {
   // Ends the LMDB read transaction of the transfer to `peer`, so that later checkpoints can reuse
   // its pages.
   [[nodiscard]] Status release(NodeId peer);
+  [[nodiscard]] Status release_all();
   // Calls release() for the followers that have caught up, or for all followers if this node is no
   // longer the leader.
   [[nodiscard]] Status release_finished(const replica::Output& out);

@@ -1,5 +1,6 @@
 """Backups of a running cluster."""
 
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 
@@ -21,6 +22,7 @@ from kvcluster.replies import NodeStatus, Reply, mapping, node_status
 # The node writes a checkpoint first, and may have to wait for one that is in progress.
 _BEGIN_TIMEOUT_SECONDS = 300.0
 _READ_TIMEOUT_SECONDS = 60.0
+_COMPACTION_TIMEOUT_SECONDS = 3600.0
 # A backup outlives its connection, so reconnecting is cheaper than starting over on another node.
 _RECONNECT = Retry(ConstantBackoff(0.5), retries=10)
 
@@ -126,7 +128,15 @@ def _read(node: redis.Redis, backup: int, offset: int) -> Reply:
     except (redis.ConnectionError, redis.TimeoutError):
         pool = node.connection_pool
         pool.release(_RECONNECT.call_with_retry(pool.get_connection, lambda _: None))
-        return _call(node, "KV.BACKUP", "READ", backup, offset)
+    deadline = time.monotonic() + _COMPACTION_TIMEOUT_SECONDS
+    while True:
+        try:
+            return _call(node, "KV.BACKUP", "READ", backup, offset)
+        except redis.ResponseError as error:
+            # The first request may still be waiting for a compaction.
+            if "another chunk" not in str(error) or time.monotonic() > deadline:
+                raise
+        time.sleep(0.5)
 
 
 def _call(node: redis.Redis, *command: str | int, timeout: float = _READ_TIMEOUT_SECONDS) -> Reply:

@@ -140,6 +140,9 @@ TEST_F(BackupsTest, DiskFullAbortsBackup) {
   start_backup();
   ASSERT_TRUE(backups.expire(progress, true).has_value());
   EXPECT_TRUE(end_requested(1));
+  backups.submit({.kind = RequestKind::kRead, .reply_id = 2, .backup = 1});
+  turn();
+  EXPECT_THAT(error_for(2), HasSubstr("running out of disk space"));
 }
 
 // Otherwise a client could fill the checkpointer's queue by requesting all chunks at once.
