@@ -88,11 +88,10 @@ TEST_F(SessionTest, AbortRejectsInvalidArguments) {
   EXPECT_TRUE(execute({"KV.ONCE", "client", "3", "ABORT", "now"}).starts_with("-ERR wrong number"));
 }
 
-TEST_F(SessionTest, AbortIsWriteExemptFromQuota) {
+TEST_F(SessionTest, AbortIsWrite) {
   send({"KV.ONCE", "client", "1", "ABORT"});
   const Request request = only_request();
   EXPECT_EQ(request.mode, Mode::kWrite);
-  EXPECT_FALSE(kv::grows_data(request.encoded));
 }
 
 TEST_F(SessionTest, RestrictedUserAbortsOnlyOwnRequests) {

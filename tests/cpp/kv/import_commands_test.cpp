@@ -243,7 +243,6 @@ TEST_F(Import, SmallBatchOfDirectWritesNeedsNoDryRun) {
     ASSERT_TRUE(
         encode_words({"KV.IMPORT", "APPLY", "0", "1", batch(Lines(count, "SET k v"))}, request));
     EXPECT_EQ(needs_dry_run(request), count > 1024);
-    EXPECT_TRUE(grows_data(request));
   }
 }
 

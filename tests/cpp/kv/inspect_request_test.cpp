@@ -76,35 +76,6 @@ TEST(InspectRequest, AcceptsValidRequests) {
   for (const Bytes& encoded : encoded_samples()) EXPECT_TRUE(inspect_request(encoded));
 }
 
-TEST(InspectRequest, GrowsData) {
-  const auto encoded = [](const Words& words) {
-    Bytes request;
-    EXPECT_TRUE(encode_words(words, request)) << words[0];
-    return request;
-  };
-  const std::vector<Words> deletes = {{"DEL", "a"},    {"UNLINK", "a", "b"},
-                                      {"FLUSHALL"},    {"EXPIRE", "a", "5"},
-                                      {"GETDEL", "a"}, {"XTRIM", "s", "MAXLEN", "1"},
-                                      {"GET", "a"},    {"KV.ONCE", "c", "1", "DEL", "a"}};
-  const std::vector<Words> writes = {{"SET", "a", "b"},
-                                     {"APPEND", "a", "b"},
-                                     {"INCR", "a"},
-                                     {"KV.ONCE", "c", "1", "SET", "a", "b"}};
-  std::vector<Bytes> batch;
-  for (const Words& words : deletes) {
-    EXPECT_FALSE(grows_data(encoded(words))) << words[0];
-    batch.push_back(encoded(words));
-  }
-  for (const Words& words : writes) EXPECT_TRUE(grows_data(encoded(words))) << words[0];
-  Bytes transaction;
-  ASSERT_TRUE(encode_transaction({}, batch, {}, transaction));
-  EXPECT_FALSE(grows_data(transaction));
-  batch.push_back(encoded({"SET", "a", "b"}));
-  transaction.clear();
-  ASSERT_TRUE(encode_transaction({}, batch, {}, transaction));
-  EXPECT_TRUE(grows_data(transaction));
-}
-
 TEST(InspectRequest, MatchesEncodeRequest) {
   Bytes encoded;
   const auto info = encode_words({"SET", "a", "1"}, encoded);

@@ -57,12 +57,14 @@ TEST(MapTable, VisitorStopsScan) {
   EXPECT_EQ(visited, 2);
 }
 
-TEST(MapTable, ClearEmptiesAllSpaces) {
+TEST(MapTable, ClearKeepsOnlySpacesThatSurviveFlush) {
   MapTable table;
   table.put(Space::kData, "a", "1");
   table.put(Space::kExpiry, "b", "1");
+  MapTable survivors;
+  for (MapTable* const each : {&table, &survivors}) each->put(Space::kScript, "c", "1");
   table.clear();
-  EXPECT_EQ(table, MapTable());
+  EXPECT_EQ(table, survivors);
 }
 
 TEST(MapTableDeathTest, KeyTooLong) {

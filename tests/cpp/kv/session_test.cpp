@@ -96,18 +96,77 @@ TEST(Sessions, LargeReplyIsFreedOnNextCommandOrExpiry) {
   EXPECT_EQ(machine.state.session_count(), 0U);
 }
 
-TEST(Sessions, DeletingUserEvictsRepliesButKeepsSequences) {
+TEST(Sessions, DeletedUserTakesItsSessionsAlong) {
   Machine machine;
-  machine.run({"SET", "a", std::string(2000, 'v')});
-  Bytes read;
-  ASSERT_TRUE(encode_words({"KV.ONCE", "c", "1", "GET", "a"}, read, {}, {.logged_user = "ann"}));
-  machine.run_encoded(read, true);
-  machine.run({"KV.ONCE", "other", "1", "GET", "a"});
+  Bytes creation;
+  encode_acl_setuser("ann", {}, creation);
   Bytes removal;
   encode_acl_deluser(std::array<BytesView, 1>{"ann"}, removal);
+  const auto run_as_ann = [&](const Words& words) {
+    Bytes request;
+    EXPECT_TRUE(encode_words(words, request, {}, {.logged_user = "ann"}));
+    return reply_string(machine.run_encoded(request, true));
+  };
+
+  machine.run({"SET", "a", std::string(2000, 'v')});
+  machine.run({"KV.ONCE", "0", "1", "GET", "a"});
+  const std::uint64_t own_bytes = machine.state.keyspace().sizes().sessions;
+  machine.apply_request(creation);
+  for (int i = 0; i < 100; ++i) run_as_ann({"KV.ONCE", std::to_string(i), "1", "GET", "a"});
   machine.apply_request(removal);
-  EXPECT_TRUE(reply_string(machine.run_encoded(read, true)).starts_with("-APPLIED "));
-  EXPECT_EQ(saved_reply_bytes(machine) / 2000, 1U);
+  EXPECT_TRUE(run_as_ann({"KV.ONCE", "99", "1", "GET", "a"}).starts_with("-NOPERM"));
+  EXPECT_GT(machine.state.session_count(), 50U) << "the entry must not do the whole work";
+
+  machine.apply_request(creation);
+  EXPECT_EQ(run_as_ann({"KV.ONCE", "99", "1", "INCR", "n"}), "1");
+  machine.advance_time(0);
+  EXPECT_EQ(machine.state.session_count(), 2U);
+  EXPECT_EQ(run_as_ann({"KV.ONCE", "99", "1", "INCR", "n"}), "1");
+  EXPECT_LT(machine.state.keyspace().sizes().sessions, own_bytes + 200);
+}
+
+TEST(Sessions, LowerTimeoutAppliesToExistingSessions) {
+  Machine machine;
+  machine.run({"KV.ONCE", "c", "1", "INCR", "a"});
+  machine.apply_request(encode_settings(std::array<BytesView, 2>{"session-timeout", "60"}).value());
+  EXPECT_EQ(machine.state.next_expiry(), kStartMs + 61'000);
+  machine.advance_time(61'000);
+  EXPECT_EQ(machine.state.keyspace().sizes().sessions, 0U);
+}
+
+TEST(Sessions, LargeFlushKeepsSessionsAndScriptsWithoutTouchingThem) {
+  Machine machine;
+  Words keys = {"MSET"};
+  for (int i = 0; i < 22'000; ++i) keys.push_back(std::to_string(i));
+  machine.run(keys);
+  const std::string sha1 =
+      machine.run({"SCRIPT", "LOAD", "return 7 --" + std::string(1U << 20U, 'x')}).substr(1, 40);
+  machine.run({"KV.ONCE", "c", "1", "INCR", "a"});
+  const std::uint64_t work = machine.state.work();
+  machine.run({"FLUSHALL"});
+  EXPECT_LT(machine.state.work() - work, 10'000U);
+  EXPECT_TRUE(machine.hash_is_consistent());
+  EXPECT_EQ(machine.state.keyspace().sizes().keys, 0U);
+  EXPECT_EQ(machine.run({"EVALSHA", sha1, "0"}), "7");
+  EXPECT_EQ(machine.run({"KV.ONCE", "c", "1", "DEL", "a"}), "1");
+  machine.advance_time(kSessionIdleMs + 1000);
+  EXPECT_EQ(machine.state.session_count(), 0U);
+}
+
+TEST(StoredScripts, EvalEvictsAndLoadFailsAtSizeLimit) {
+  Machine machine;
+  machine.apply_request(
+      encode_settings(std::array<BytesView, 2>{"max-script-bytes", "100000"}).value());
+  const auto source = [](int i) {
+    return fmt::format("return {} --{}", i, std::string(30'000, 'x'));
+  };
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(machine.run({"EVAL", source(i), "0"}), std::to_string(i));
+  EXPECT_LT(machine.state.keyspace().sizes().scripts, 100'000U);
+  for (int i = 10; i < 13; ++i) EXPECT_EQ(machine.run({"SCRIPT", "LOAD", source(i)}).size(), 42U);
+  EXPECT_TRUE(machine.run({"SCRIPT", "LOAD", source(13)}).contains("max-script-bytes (100000)"));
+  EXPECT_EQ(machine.run({"EVAL", source(14), "0"}), "14");
+  machine.run({"SCRIPT", "FLUSH"});
+  EXPECT_EQ(machine.state.keyspace().sizes().scripts, 0U);
 }
 
 TEST(Sessions, SurvivesRestore) {

@@ -1,7 +1,5 @@
 #include "node/quota.hpp"
 
-#include <gmock/gmock.h>
-
 namespace kvcluster::node {
 namespace {
 
@@ -14,7 +12,7 @@ class QuotaTest : public ::testing::Test {
   bool exceeded_with_free(std::uint64_t megabytes) {
     usage.free_bytes = megabytes * kMegabyte;
     quota.update(usage);
-    return quota.exceeded();
+    return quota.disk_full();
   }
 
   Quota quota{{.min_free_bytes = 80 * kMegabyte}};
@@ -26,9 +24,16 @@ TEST_F(QuotaTest, ReservesSpaceForCheckpointAndCompaction) {
   EXPECT_TRUE(exceeded_with_free(1779));
   EXPECT_TRUE(quota.disk_full());
   EXPECT_TRUE(quota.compaction_fits());
-  EXPECT_THAT(
-      quota.error(NodeId(2)),
-      ::testing::StartsWith("OOM disk full on node 2: 1779000000 bytes are free, and 1780000000"));
+}
+
+TEST_F(QuotaTest, LeavesMarginAboveLimit) {
+  usage.data_bytes = 500 * kMegabyte;
+  EXPECT_FALSE(exceeded_with_free(1980));
+  EXPECT_TRUE(exceeded_with_free(1979));
+  EXPECT_EQ(quota.disk_space().limit_bytes, 0U);
+  EXPECT_EQ(quota.disk_space().hard_limit_bytes / kMegabyte, 549U);
+  exceeded_with_free(1779);
+  EXPECT_EQ(quota.disk_space().hard_limit_bytes, usage.data_bytes);
 }
 
 TEST_F(QuotaTest, WritesResumeWithHysteresis) {
@@ -87,16 +92,6 @@ TEST_F(QuotaTest, MeasuresMoreOftenNearLimit) {
   EXPECT_FALSE(quota.is_stale(0, 0));
   EXPECT_TRUE(quota.is_stale(kMegabyte, 0));
   EXPECT_TRUE(quota.is_stale(0, kMegabyte));
-}
-
-TEST_F(QuotaTest, MaxDataBytesIncludesMemtable) {
-  quota = Quota({.max_data_bytes = 800 * kMegabyte});
-  EXPECT_FALSE(exceeded_with_free(100'000));
-  usage.memtable_bytes = 1;
-  EXPECT_TRUE(exceeded_with_free(100'000));
-  EXPECT_FALSE(quota.disk_full());
-  EXPECT_THAT(quota.error(NodeId(1)),
-              ::testing::HasSubstr("800000001 bytes, and max-data-bytes is 800000000"));
 }
 
 }  // namespace

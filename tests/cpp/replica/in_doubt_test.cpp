@@ -69,7 +69,7 @@ TEST_F(InDoubtTest, DeliveredWriteIsAppliedOnceAfterLinkReset) {
 
 TEST_F(InDoubtTest, WriteIsNotResentAfterLaterWriteIsApplied) {
   drop_replies();
-  cluster.at(leader).set_quota({.refusal = "OOM disk full"});
+  cluster.at(leader).set_disk_space({.limit_bytes = 0, .hard_limit_bytes = 0});
   const auto rejected = forward({"SET", "k", "v"});
   EXPECT_EQ(reply_to(forward({"DEL", "k"})), kv::Reply::integer(0));
   cluster.crash(leader);

@@ -9,6 +9,7 @@
 
 #include <string>
 
+#include "base/check.hpp"
 #include "base/codec.hpp"
 #include "base/integer.hpp"
 #include "kv/commands/scripting/sha1.hpp"
@@ -32,7 +33,11 @@ void add_to_ring(Keyspace& keyspace, BytesView sha1) {
     keyspace.named().erase(Space::kScript, script_flags_record(oldest));
     keyspace.named().erase(Space::kScript, script_source_record(oldest));
   }
-  keyspace.named().put(Space::kScript, record, sha1);
+  if (sha1.empty()) {
+    keyspace.named().erase(Space::kScript, record);
+  } else {
+    keyspace.named().put(Space::kScript, record, sha1);
+  }
   keyspace.named().put(Space::kScript, kNext, std::to_string((slot + 1) % kMaxUnpinnedScripts));
 }
 
@@ -48,9 +53,9 @@ std::optional<StoredScript> find_script(const Keyspace& keyspace, BytesView sha1
 }
 
 BytesView script_source(const Keyspace& keyspace, BytesView sha1) {
-  // The record is missing only if the table is corrupt. The placeholder does not compile, so it is
-  // never cached.
-  return keyspace.named().get(Space::kScript, script_source_record(sha1)).value_or("<damaged>");
+  const auto source = keyspace.named().get(Space::kScript, script_source_record(sha1));
+  KV_CHECK(source, "the source of a stored script must exist");
+  return *source;
 }
 
 Status make_room_for_script(Keyspace& keyspace, std::uint64_t bytes) {
