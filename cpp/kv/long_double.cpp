@@ -177,8 +177,7 @@ std::optional<int> parse_exponent(BytesView text) {
 }  // namespace
 
 std::optional<LongDouble> parse_long_double(BytesView text) {
-  constexpr std::size_t kMaxTextBytes = std::size_t{5} * 1024;  // as in Redis
-  if (text.size() >= kMaxTextBytes) return std::nullopt;
+  if (text.size() >= kMaxLongDoubleBytes) return std::nullopt;
   const bool negative = text.starts_with('-');
   if (negative || text.starts_with('+')) text.remove_prefix(1);
   if (is_option(text, "INF") || is_option(text, "INFINITY")) {

@@ -17,6 +17,9 @@ struct LongDouble {
   int exponent = 0;
 };
 
+// A valid number is shorter than this, as in Redis.
+inline constexpr std::size_t kMaxLongDoubleBytes = std::size_t{5} * 1024;
+
 // Accepts the syntax of strtold() in the C locale. Returns nullopt if `text` is empty, not a number
 // or out of range.
 [[nodiscard]] std::optional<LongDouble> parse_long_double(BytesView text);

@@ -92,7 +92,10 @@ class CountingTable final : public kv::Table {
 // Applies requests to a private copy of the large state.
 class EntryCost {
  public:
-  EntryCost() { KV_CHECK(state_.restore(large_state().meta), "the large state must load"); }
+  // `is_late` applies the requests after the fields of the hash "expiring" have expired.
+  explicit EntryCost(bool is_late = false) : now_(kNowMs + (is_late ? 100 : 0)) {
+    KV_CHECK(state_.restore(large_state().meta), "the large state must load");
+  }
 
   // Builds a command from its syntax. Its arguments mostly name what exists in the large state.
   static Words generate(const kv::Command& command, FuzzInput& input) {
@@ -116,7 +119,7 @@ class EntryCost {
     const auto max_growth = request.empty() ? std::nullopt : kv::max_direct_growth(request);
     if (!max_growth) return std::nullopt;
     Bytes payload;
-    kv::StateMachine::encode_entry(kNowMs, request, payload);
+    kv::StateMachine::encode_entry(now_, request, payload);
     const kv::DataSizes before = state_.keyspace().sizes();
     const std::uint64_t writes = state_.keyspace().writes();
     touched_bytes = 0;
@@ -128,7 +131,8 @@ class EntryCost {
 
     payload.clear();
     kv::StateMachine::encode_purge_entry(kNowMs, payload);
-    while (state_.keyspace().is_freeing()) apply(state_, payload);
+    // Garbage counts as removed. Expired fields do not, and a purge would free those first.
+    while (now_ == kNowMs && state_.keyspace().is_freeing()) apply(state_, payload);
     const kv::DataSizes& after = state_.keyspace().sizes();
     std::uint64_t removed = 0;
     for (const auto kind : {&kv::DataSizes::keys, &kv::DataSizes::pending_pops,
@@ -181,7 +185,7 @@ class EntryCost {
     } else if (argument.name.starts_with("num")) {
       words.emplace_back("1");
     } else if (argument.type == "string" || argument.type == "pattern") {
-      words.emplace_back(pick(kStrings));
+      words.emplace_back(input.flag() ? "m" : pick(kStrings));
     } else if (argument.type != "pure-token") {
       words.emplace_back(pick(kNumbers));
     }
@@ -209,6 +213,15 @@ class EntryCost {
       fill("m", text, "1");
       for (int i = 0; i < kManyItems; ++i) fill(std::to_string(i), Bytes(50, 'v'), "2");
       fill("z" + text, text, "3");
+      run({"XGROUP", "CREATE", "stream", "many", "0"});
+      for (int i = 0; i < kManyItems; ++i) {
+        const Bytes name = std::to_string(i) + Bytes(50, 'n');
+        run({"XGROUP", "CREATECONSUMER", "stream", "many", name});
+        run({"XGROUP", "CREATE", "stream", name, "0"});
+        run({"HSETEX", "expiring", "PX", "10", "FIELDS", "1", name, "v"});
+        run({"KV.ONCE", name, "1", "DEL", "missing"});
+      }
+      run({"HSET", "expiring", "m", "1"});
       run({"HEXPIRE", "hash", "1000", "FIELDS", "2", "m", "m" + text});
       run({"XGROUP", "CREATE", "stream", "g", "0"});
       run({"XREADGROUP", "GROUP", "g", "m", "COUNT", std::to_string(kManyItems), "STREAMS",
@@ -232,6 +245,7 @@ class EntryCost {
     return kState;
   }
 
+  WallMillis now_;
   CountingTable table_{large_state().table};
   kv::StateMachine state_{table_, SIZE_MAX};
 };

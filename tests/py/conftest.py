@@ -20,6 +20,12 @@ from shell_driver import ShellDriver
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
+        "--growth-seconds",
+        type=float,
+        default=15,
+        help="how long random commands try to fill small disks",
+    )
+    parser.addoption(
         "--power-cuts",
         type=int,
         default=4,

@@ -7,9 +7,11 @@ import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+import redis
 
 from conftest import StartCluster
 from kvcluster import KvError, LocalCluster, StorageError, Unavailable, admin
@@ -236,6 +238,108 @@ def test_max_data_bytes_rejects_growth_in_commands_and_scripts(small: SmallClust
     key, _ = small.stored.popitem()
     assert small.client.eval("return redis.call('DEL', KEYS[1])", 1, key) == 1
     small.delete_a_third()
+    small.assert_recovers()
+
+
+def test_quota_changes_at_run_time_for_whole_cluster(small: SmallCluster) -> None:
+    cluster = small.start(max_data_bytes=200_000)
+    leader = cluster.wait_for_leader()
+    with cluster.node_client(next(node for node in cluster.ids if node != leader)) as follower:
+        while small.write():
+            pass
+        follower.config_set("max-data-bytes", "1MiB")
+        assert follower.config_get("max-data-bytes") == {"max-data-bytes": "1048576"}
+        cluster.kill(leader)
+        cluster.wait_for(small.write, what="a write under the new quota", timeout=30)
+        follower.config_set("max-data-bytes", "")
+        assert not small.write()
+        sizes = follower.info("persistence")
+    assert sizes["max_data_bytes"] == 200_000
+    kinds = ("key", "pending_pop", "session", "script")
+    assert sizes["data_bytes"] == sum(sizes[f"{kind}_bytes"] for kind in kinds)
+
+
+def growing_command(draw: random.Random, kind: int) -> list[str | int]:
+    """Returns a command that adds records of some kind, or fills the log."""
+    new = draw.randbytes(draw.choice([4, 4, 300, 5000])).hex()
+    text = "x" * draw.choice([1, 100, 100, 3000, 3000, 100_000, 100_000, 1_500_000])
+    old, other = (f"key{draw.randrange(5)}" for _ in range(2))
+    grow = "for i = 1, 200 do redis.call('SADD', KEYS[1], ARGV[1] .. i) end"
+    function = f"redis.register_function('f{new}', function() end)"
+    commands: list[list[str | int]] = [
+        ["SET", new, text],
+        ["SET", old, text],
+        ["APPEND", old, text],
+        ["SETBIT", new, 250_000, 1],
+        ["PFADD", new, *range(3000)],
+        ["COPY", old, new],
+        ["RENAME", old, new],
+        ["EXPIRE", old, 10**6],
+        ["RPUSH", "list", text, new],
+        ["LMOVE", "list", new, "LEFT", "LEFT"],
+        ["LPOP", "list"],
+        ["SORT", "list", "ALPHA", "STORE", new],
+        ["SADD", "set", *range(draw.randrange(1, 3000))],
+        ["SMOVE", "set", new, draw.randrange(3000)],
+        ["SUNIONSTORE", new, "set"],
+        ["HSETEX", "hash", "EX", 10**6, "FIELDS", 1, new, text],
+        ["ZADD", "zset", 1, new],
+        ["XADD", "stream", "*", "field", text],
+        ["XGROUP", "CREATE", "stream", other, 0, "MKSTREAM"],
+        ["XREADGROUP", "GROUP", other, new, "COUNT", 5, "STREAMS", "stream", ">"],
+        ["XAUTOCLAIM", "stream", other, new, 0, 0, "JUSTID"],
+        ["PUBLISH", "news", text],
+        ["DEL", text],
+        ["EVAL", f"return '{new}' --{text}", 0],
+        ["SCRIPT", "LOAD", f"return '{new}' --{text}"],
+        ["EVAL", f"redis.call('DEL', 'none') {grow}", 1, new, new],
+        ["EVAL", f"#!lua flags=allow-oom\n{grow}", 1, new, new],
+        ["FUNCTION", "LOAD", f"#!lua name=l{new}\n{function} --{text}"],
+        ["KV.ONCE", new[:100], 1, "GET", old],
+        ["KV.ONCE", new[:100], 1, "ABORT"],
+        ["KV.ONCE", new[:100], 1, "EVAL", "return ('x'):rep(1e9)", 0],
+    ]
+    return commands[kind % len(commands)]
+
+
+@pytest.mark.timeout(0)  # The option sets the duration, and every call has a timeout.
+def test_random_growing_commands_never_stop_a_node(
+    small: SmallCluster, request: pytest.FixtureRequest
+) -> None:
+    cluster = small.start()
+    small.client.execute_command(
+        "ACL", "SETUSER", "app", "on", ">pw", "~*", "&*", "+@all", "-@admin"
+    )
+    deadline = time.monotonic() + request.config.getoption("--growth-seconds")
+
+    def attack(seed: int) -> int:
+        draw = random.Random(seed)
+        refused = 0
+        with cluster.node_client(cluster.ids[seed % 3]) as admin:
+            options = admin.get_connection_kwargs()
+        with redis.Redis(
+            options["host"], options["port"], username="app", password="pw", socket_timeout=60
+        ) as app:
+            while time.monotonic() < deadline and cluster.running == cluster.ids:
+                pipeline = app.pipeline(transaction=False)
+                pipeline.response_callbacks = {}
+                kinds = draw.sample(range(100), draw.choice([1, 3, 30]))
+                for _ in range(50):
+                    pipeline.execute_command(*growing_command(draw, draw.choice(kinds)))
+                replies = pipeline.execute(raise_on_error=False)
+                refused += sum(isinstance(reply, redis.OutOfMemoryError) for reply in replies)
+                if (
+                    draw.random() < 0.02
+                ):  # Start over, so that other kinds of records fill the disks.
+                    for flush in ("FLUSHALL", "SCRIPT FLUSH", "FUNCTION FLUSH"):
+                        app.execute_command(*flush.split())
+        return refused
+
+    with ThreadPoolExecutor(3) as pool:
+        assert sum(pool.map(attack, range(3))) > 100
+    assert cluster.running == cluster.ids
+    for command in ("ACL DELUSER app", "FLUSHALL", "SCRIPT FLUSH", "FUNCTION FLUSH"):
+        small.client.execute_command(*command.split())
     small.assert_recovers()
 
 

@@ -13,10 +13,17 @@
 namespace kvcluster::fuzz {
 namespace {
 
+Words generate(const kv::Command& command, Random& random) {
+  std::array<std::uint8_t, 64> choices{};
+  for (std::uint8_t& choice : choices) choice = static_cast<std::uint8_t>(random.next());
+  FuzzInput input(choices.data(), choices.size());
+  return EntryCost::generate(command, input);
+}
+
 class EntryCostTest : public testing::Test {
  protected:
   void check(BytesView request, const std::string& name, std::size_t commands = 1) {
-    EntryCost cost;
+    EntryCost cost(is_late);
     if (const auto violation = cost.check(request, commands))
       ADD_FAILURE() << name << ": " << *violation;
     succeeded.merge(cost.succeeded);
@@ -39,6 +46,7 @@ class EntryCostTest : public testing::Test {
     }
   }
 
+  bool is_late = false;
   std::set<Bytes> seen;
   std::set<kv::Operation> succeeded;
 };
@@ -47,22 +55,35 @@ TEST_F(EntryCostTest, EveryDirectWriteIsBounded) {
   Random random(1);
   for (const kv::DataCommand* command : kv::data_commands()) {
     const std::size_t before = seen.size();
-    for (int attempt = 0; attempt < 500 && seen.size() < before + 25; ++attempt) {
-      std::array<std::uint8_t, 64> choices{};
-      for (std::uint8_t& choice : choices) choice = static_cast<std::uint8_t>(random.next());
-      FuzzInput input(choices.data(), choices.size());
-      check_all_forms(EntryCost::generate(*command, input));
+    for (int attempt = 0; attempt < 1000 && seen.size() < before + 60; ++attempt) {
+      check_all_forms(generate(*command, random));
     }
   }
 
   // The syntax of these commands is too general to generate useful arguments.
-  for (const char* line :
-       {"XGROUP SETID stream g 0", "XGROUP CREATE stream new $", "XGROUP CREATE stream g 0",
-        "XGROUP DESTROY stream g", "XGROUP CREATECONSUMER stream g m",
-        "XGROUP CREATECONSUMER stream g new", "XACK stream g 1-1", "XDEL stream 1-1",
-        "XSETID stream 5-0", "XADD stream MAXLEN 10 * f v", "XADD stream MINID 1-2 * f v",
-        "SCRIPT FLUSH", "FUNCTION FLUSH", "KV.IMPORT FINISH", "HINCRBY hash new 1",
-        "HINCRBYFLOAT hash m 1", "INCRBYFLOAT number 1", "INCR number", "RPOPLPUSH list list"}) {
+  for (const char* line : {"XGROUP SETID stream g 0",
+                           "XGROUP CREATE stream new $",
+                           "XGROUP CREATE stream g 0",
+                           "XGROUP DESTROY stream g",
+                           "XGROUP DESTROY stream many",
+                           "XGROUP CREATECONSUMER stream many new",
+                           "XGROUP SETID stream many $",
+                           "XACK stream many 1-1",
+                           "XGROUP CREATECONSUMER stream g m",
+                           "XGROUP CREATECONSUMER stream g new",
+                           "XACK stream g 1-1",
+                           "XDEL stream 1-1",
+                           "XSETID stream 5-0",
+                           "XADD stream MAXLEN 10 * f v",
+                           "XADD stream MINID 1-2 * f v",
+                           "SCRIPT FLUSH",
+                           "FUNCTION FLUSH",
+                           "KV.IMPORT FINISH",
+                           "HINCRBY hash new 1",
+                           "HINCRBYFLOAT hash m 1",
+                           "INCRBYFLOAT number 1",
+                           "INCR number",
+                           "RPOPLPUSH list list"}) {
     std::istringstream in(line);
     check_all_forms({std::istream_iterator<Bytes>(in), {}});
   }
@@ -82,6 +103,19 @@ TEST_F(EntryCostTest, EveryDirectWriteIsBounded) {
     if (spec == nullptr || spec->write_path == kv::evaluated) continue;
     EXPECT_TRUE(succeeded.contains(spec->operation)) << "operation " << int{number} << " never ran";
   }
+}
+
+TEST_F(EntryCostTest, ExpiredFieldsAreNotScanned) {
+  is_late = true;
+  Random random(2);
+  for (const kv::DataCommand* command : kv::data_commands()) {
+    for (int attempt = 0; attempt < 30 && command->group == "hash"; ++attempt) {
+      Words words = generate(*command, random);
+      words[1] = "expiring";
+      check_all_forms(words);
+    }
+  }
+  EXPECT_TRUE(succeeded.contains(kv::Operation::kHashExpire));
 }
 
 }  // namespace

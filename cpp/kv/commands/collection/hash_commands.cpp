@@ -91,12 +91,11 @@ Status parse_hset(Call& call, Request& request) {
   return parse_verbatim(call, request);
 }
 
-// Returns the field's current value. HINCRBY avoids reading overflow pages: a value that long
-// cannot be an integer, and its empty inline part fails to parse in the same way.
-BytesView value_to_increment(const Sequence& fields, const Sequence::Position& place,
-                             const Request& request) {
-  return request.operation == Operation::kHashIncrement ? place.item.value
-                                                        : fields.load(place).value;
+// Returns the field's current value. A value that is too long for a number is not read: its empty
+// inline part fails to parse in the same way.
+BytesView value_to_increment(const Sequence& fields, const Sequence::Position& place) {
+  return place.entry().value_bytes() < kMaxLongDoubleBytes ? fields.load(place).value
+                                                           : place.item.value;
 }
 
 // Replaces a field's value with the output of `update`, and keeps its TTL. A missing field is
@@ -110,7 +109,7 @@ Reply update_field(const WriteContext& context, const Request& request, const Up
   const Sequence::Position place = fields.locate(request.args[1]);
   Bytes value;
   Reply reply =
-      update(place.found ? value_to_increment(fields.stored_fields(), place, request) : "0", value);
+      update(place.found ? value_to_increment(fields.stored_fields(), place) : "0", value);
   if (reply.is_error()) return reply;
   fields.set(request.args[1], value, place.item.expire_at_ms);
   fields.store(context, key);
