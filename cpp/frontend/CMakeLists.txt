@@ -58,6 +58,7 @@ kv_layer(frontend
     stats/info_text.cpp
     stats/latency_events.cpp
     stats/latency_histogram.cpp
+    stats/limit_hits.cpp
     stats/memory_report.cpp
     stats/metric_table.cpp
     stats/redacted_command.cpp

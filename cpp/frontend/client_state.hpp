@@ -8,6 +8,7 @@
 #include "base/ids.hpp"
 #include "base/time.hpp"
 #include "frontend/pubsub/subscriptions.hpp"
+#include "frontend/stats/limit_hits.hpp"
 #include "frontend/transaction.hpp"
 #include "kv/acl/users.hpp"
 #include "kv/commands/acl/user_permissions.hpp"
@@ -24,6 +25,10 @@ inline constexpr std::size_t kMaxLoggedNameBytes = 1024;
 
 struct ClientState {
   [[nodiscard]] bool is_paused() const { return paused_until != Instant{}; }
+  // Describes a limit that this connection has hit.
+  [[nodiscard]] LimitHit hit(BytesView limit, BytesView detail, BytesView command = {}) const {
+    return {limit, detail, address, authenticated ? BytesView(user) : BytesView(), command};
+  }
 
   std::uint64_t id = 0;
   std::string address;  // remote host:port

@@ -112,7 +112,9 @@ std::size_t CommandPipeline::feed(BytesView input) {
     used += parser_.consumed();
     if (outcome == wire::RespParser::Outcome::kNeedMore) break;
     if (outcome == wire::RespParser::Outcome::kTooLarge) {
-      client_.transaction.on_command(parser_.dropped_name());
+      const BytesView name = parser_.dropped_name();
+      const auto attribution = recorder_.attribute_errors_to({&name, 1});
+      client_.transaction.on_command(name);
       client_.transaction.mark_failed();
       replies_.send_error(kv::request_too_large(options_.limits));
     } else if (outcome == wire::RespParser::Outcome::kError) {
@@ -139,6 +141,7 @@ bool CommandPipeline::admit_and_record(Args args) {
   const kv::Command* command = local;
   if (command == nullptr) command = kv::find_data_command(args[0]);
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;
+  const auto attribution = recorder_.attribute_errors_to(args);
   recorder_.begin_command(command, args);
   if (admit(call, command, parts_.access, parts_.access_log)) {
     if (const auto id = user_scoped_session_id(client_.user, args)) {

@@ -93,7 +93,7 @@ class CommandPipeline {
   CatchUp catch_up_{parts_.view, replies_};
   Blocker blocker_{parts_.view, parts_.key_waits, parts_.stats, client_, replies_};
   Watcher watcher_{parts_.view, parts_.listeners.watches, parts_.registry, client_, queue_,
-                   blocker_};
+                   blocker_,    parts_.stats.limit_hits};
 };
 
 }  // namespace kvcluster::frontend

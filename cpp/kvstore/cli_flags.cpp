@@ -45,6 +45,7 @@ Exit codes:
   3  the data directory is unusable, or a disk error occurred
   4  the address or the data directory is in use by another process
   5  the disk is full; free some space and restart the node
+  6  a request could not be interrupted; restart the node
   A second SIGTERM or SIGINT stops the node immediately. Acknowledged writes remain durable.)";
 
 // Errors: kInvalidArgument.

@@ -17,6 +17,7 @@ enum class ExitCode : int {
   kStorage = 3,
   kCannotListen = 4,
   kDiskFull = 5,
+  kStuck = 6,
 };
 
 struct CliOptions {

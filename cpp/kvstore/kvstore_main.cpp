@@ -104,7 +104,8 @@ int main(int argc, char** argv) {
       [&running] {
         if (running != nullptr) running.load()->reload();
       });
-  const auto started = server::Server::start(options->node);
+  const auto started =
+      server::Server::start(options->node, [] { std::_Exit(static_cast<int>(ExitCode::kStuck)); });
   if (!started) return report_exit(started.error());
   server::Server& node = **started;
   running = &node;

@@ -25,8 +25,10 @@ namespace kvcluster::replica {
 namespace {
 
 // A replica that lags by more than this multiple of Options::apply_batch_entries catches up before
-// it handles other events.
+// it handles other events. It returns to the event loop after kMaxCatchUpTime, which is short
+// enough for heartbeats and health checks.
 constexpr std::size_t kMaxLagSlices = 8;
+constexpr auto kMaxCatchUpTime = std::chrono::milliseconds(20);
 
 constexpr const char* kDivergedError =
     "LOADING this node's state differs from the majority's; it is being repaired";
@@ -302,7 +304,8 @@ bool Replica::apply(Instant now) {
     self.compare_state_hashes();
     self.report_applied();  // may queue more entries
   } while (!self.applier.empty() && !self.applier.is_blocked() && self.state.users() == users &&
-           self.core.commit_index() > self.state.applied().plus(kMaxLagSlices * slice));
+           self.core.commit_index() > self.state.applied().plus(kMaxLagSlices * slice) &&
+           self.context.read_clock() - now < kMaxCatchUpTime);
   return true;
 }
 

@@ -23,6 +23,7 @@ kv_layer(server
     process_usage.cpp
     server.cpp
     wal_thread.cpp
+    watchdog.cpp
     workers.cpp
   DEPENDS frontend net node storage Threads::Threads
   PRIVATE_DEPENDS fmt::fmt OpenSSL::Crypto spdlog::spdlog_header_only nlohmann_json::nlohmann_json kvcluster::version)

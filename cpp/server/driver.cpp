@@ -18,6 +18,7 @@
 #include "server/logging/crash_reporter.hpp"
 #include "server/node_config.hpp"
 #include "server/password_file.hpp"
+#include "server/watchdog.hpp"
 
 namespace kvcluster::server {
 
@@ -173,8 +174,9 @@ void Driver::run_remaining_tasks() {
   io_.poll();
 }
 
-void Driver::run() {
+void Driver::run(std::function<void()> exit_process) {
   const CrashReporter crash_reporter(*log_);
+  const Watchdog watchdog(*log_, options_.min_watchdog_time, std::move(exit_process));
   while (node_.phase() != node::Phase::kStopped) {
     wait_and_drain();
     const Instant begin = monotonic_now();

@@ -39,8 +39,8 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   Driver(const Driver&) = delete;
   Driver& operator=(const Driver&) = delete;
 
-  // Runs the event loop until the node stops or fails.
-  void run();
+  // Runs the event loop until the node stops or fails. Server::start() describes `exit_process`.
+  void run(std::function<void()> exit_process);
   // Schedules `task` on the event loop. It does not run if the loop has exited. Thread-safe.
   void post(std::function<void()> task);
   // Runs the tasks that were still queued when run() returned.

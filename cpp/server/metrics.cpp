@@ -54,6 +54,10 @@ std::string metrics_text(const frontend::Parts& parts) {
     write_sample(metric.name, metric.labels,
                  std::visit([](auto sample) { return to_double(sample); }, value), out);
   }
+  write_metric_header("limit_hits_total", "Requests and connections that hit a limit.", "counter",
+                      out);
+  for (const auto& [limit, count] : parts.stats.limit_hits.counts())
+    write_sample("limit_hits_total", fmt::format("limit=\"{}\"", limit), to_double(count), out);
   for (const frontend::HistogramMetric& metric : frontend::histogram_metrics()) {
     write_metric_header(metric.name, metric.help, "histogram", out);
     write_histogram(metric.name, parts.stats.latencies.*metric.histogram, out);

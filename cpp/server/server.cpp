@@ -20,8 +20,8 @@ struct Server::Impl {
         peer_port(driver->peer_port()),
         http_port(driver->http_port()) {}
 
-  void run() {
-    driver->run();
+  void run(const std::function<void()>& exit_process) {
+    driver->run(exit_process);
     {
       const std::scoped_lock lock(mutex);
       stopped = true;
@@ -75,11 +75,13 @@ struct Server::Impl {
   std::thread thread;  // guarded by join_mutex
 };
 
-Result<std::unique_ptr<Server>> Server::start(settings::NodeOptions options) {
+Result<std::unique_ptr<Server>> Server::start(settings::NodeOptions options,
+                                              std::function<void()> exit_process) {
   auto driver = Driver::open(std::move(options));
   if (!driver) return std::unexpected(std::move(driver).error());
   auto impl = std::make_unique<Impl>(std::move(*driver));
-  impl->thread = std::thread([raw = impl.get()] { raw->run(); });
+  impl->thread =
+      std::thread([raw = impl.get(), on_stuck = std::move(exit_process)] { raw->run(on_stuck); });
   return std::unique_ptr<Server>(new Server(std::move(impl)));
 }
 

@@ -1,10 +1,11 @@
-// A cluster node that runs in this process. It owns a data directory, listeners and three threads
-// (reactor, WAL writer and checkpointer). There is no global state, so one process can run several
-// servers with different data directories.
+// A cluster node that runs in this process. It owns a data directory, listeners and threads
+// (reactor, WAL writer, checkpointer and watchdog). There is no global state, so one process can
+// run several servers with different data directories.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 
@@ -19,10 +20,12 @@ namespace kvcluster::server {
 class Server {
  public:
   // Opens and recovers the data directory, binds the listeners and starts the threads. The node
-  // then forms or joins its cluster in the background.
+  // then forms or joins its cluster in the background. If a request is stuck (watchdog.hpp), the
+  // node logs it and calls `exit_process`, unless that is empty. The function must not return.
   // Errors: kInvalidArgument (options), kBusy (data directory or port in use), kWrongIdentity,
   // kVersionMismatch, kCorruption, kDiskFull, kIo.
-  [[nodiscard]] static Result<std::unique_ptr<Server>> start(settings::NodeOptions options);
+  [[nodiscard]] static Result<std::unique_ptr<Server>> start(
+      settings::NodeOptions options, std::function<void()> exit_process = {});
 
   // Calls stop_now().
   ~Server();

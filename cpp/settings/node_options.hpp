@@ -104,6 +104,7 @@ struct NodeOptions {
   TlsUse tls = TlsUse::kRequired;
   Duration request_timeout = std::chrono::milliseconds(5000);
   Duration leader_wait = Duration::zero();  // 0 selects the default in effective_leader_wait()
+  Duration min_watchdog_time = std::chrono::seconds(30);
   kv::Limits limits = default_limits();
   ClientLimits client_limits;
 

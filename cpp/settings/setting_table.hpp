@@ -230,6 +230,11 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"leader-wait-ms", "MS",
       "Maximum time that a command waits for a leader; 0 means twice the maximum election timeout",
       Details{.max = kMaxMillis}}},
+    {&NodeOptions::min_watchdog_time,
+     {"min-watchdog-time-ms", "MS",
+      "Processor time after which a request that cannot be interrupted makes the node exit. The "
+      "node allows at least three times --max-execution-time-ms",
+      Details{.min = 100, .max = kMaxMillis}}},
     {&NodeOptions::limits, {"limits", kNoFlag, "Limits per request"}},
     {&NodeOptions::client_limits, {"client-limits", kNoFlag, "Limits on client connections"}},
 

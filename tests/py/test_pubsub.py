@@ -166,9 +166,7 @@ def test_slow_subscriber_is_disconnected_and_reported(
             break
     with pytest.raises(ConnectionResetError):
         idle.messages_before("never")
-    assert (
-        connect(cluster, 1, "HELLO 3").execute("KV.STATUS")["clients"]["slow_clients_closed"] == 1
-    )
+    assert cluster.info(1)["client_output_buffer_limit_disconnections"] == "1"
     wait_until_logged(cluster, 1, idle)
 
 

@@ -1,4 +1,6 @@
 // The methods of Clients that close connections to free memory or connection slots.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <tuple>
 
@@ -11,6 +13,11 @@ namespace {
 constexpr std::size_t kUnauthenticatedShare = 4;
 
 }  // namespace
+
+void Clients::close_at_limit(ConnectedClient& client, BytesView limit, BytesView detail) {
+  parts_.stats.limit_hits.add(client.pipeline.client().hit(limit, detail));
+  close(client);
+}
 
 // One authenticated client may exceed the shared client memory limit by up to
 // --max-request-memory-bytes. Otherwise a single request or reply larger than the shared limit
@@ -46,10 +53,10 @@ void Clients::evict_largest() {
                         client.second->memory_bytes());
     });
     ConnectedClient& client = *largest->second;
-    log_.closed_for_memory(view_.now(), client.pipeline.client().address, client.memory_bytes(),
-                           *memory_total(), limit);
-    ++parts_.stats.counters.clients_closed_for_memory;
-    close(client);
+    close_at_limit(
+        client, "client_memory",
+        fmt::format("closed the client, which used {} bytes. All clients used {} and may use {}",
+                    client.memory_bytes(), *memory_total(), limit));
   }
 }
 
@@ -65,15 +72,17 @@ ConnectedClient* Clients::oldest_unauthenticated() {
 // Evicts an unauthenticated client, or one whose address has more connections than `address`.
 bool Clients::evict_for(const std::string& address) {
   if (ConnectedClient* const oldest = oldest_unauthenticated()) {
-    ++parts_.stats.counters.connections_evicted;
-    close(*oldest);
+    close_at_limit(*oldest, "connection_share", "closed the client to admit one from " + address);
     return true;
   }
   const std::span<const std::uint64_t> candidates = slots_.eviction_candidates(address);
   if (candidates.empty()) {
     const std::string& top_address = clients_.empty() ? address : slots_.top_address();
-    ++parts_.stats.counters.connections_refused;
-    log_.refused(view_.now(), address, clients_.size(), top_address, slots_.count(top_address));
+    const std::string detail = fmt::format(
+        "refused the client at {} connections, {} of them from {}. The open file limit also "
+        "applies",
+        clients_.size(), slots_.count(top_address), top_address);
+    parts_.stats.limit_hits.add({.limit = "connections", .detail = detail, .address = address});
     return false;
   }
   // Prefer unauthenticated connections, then idle ones.
@@ -82,9 +91,9 @@ bool Clients::evict_for(const std::string& address) {
     return std::tuple(client.authenticated, is_waiting(id), client.last_used);
   };
   ConnectedClient& client = *find(*std::ranges::min_element(candidates, {}, eviction_rank));
-  ++parts_.stats.counters.connections_evicted;
-  log_.evicted(view_.now(), client.address, candidates.size(), address);
-  close(client);
+  close_at_limit(client, "connection_share",
+                 fmt::format("closed one of the {} clients from this address to admit one from {}",
+                             candidates.size(), address));
   return true;
 }
 
@@ -94,8 +103,7 @@ void Clients::close_expired_handshakes(Instant now) {
     ConnectedClient* const client = find(id);
     if (client == nullptr || client->pipeline.client().authenticated) return true;
     if (now - client->pipeline.client().connected_at < limit) return false;
-    ++parts_.stats.counters.auth_timeouts;
-    close(*client);
+    close_at_limit(*client, "handshake_time", "closed the client, which did not authenticate");
     return true;
   });
   next_handshake_check_ = unauthenticated_.empty() ? Instant::max() : now + kHandshakeCheckInterval;

@@ -5,6 +5,8 @@
 #include <chrono>
 #include <utility>
 
+#include "frontend/client_state.hpp"
+
 namespace kvcluster::frontend {
 namespace {
 
@@ -37,37 +39,22 @@ std::optional<std::uint64_t> LogRateLimiter::try_acquire(Instant now, std::strin
   return std::exchange(entry.suppressed, 0);
 }
 
-void ClientLog::refused(Instant now, std::string_view address, std::size_t connected,
-                        std::string_view top_address, std::size_t connections) {
-  const auto suppressed = refused_.try_acquire(now, {});
+void ClientLog::limit_hit(Instant now, const LimitHit& hit, std::string_view setting) {
+  const std::string_view user = hit.user.substr(0, kMaxLoggedNameBytes);
+  const auto suppressed =
+      limits_.try_acquire(now, fmt::format("{} {} {}", hit.limit, user, hit.command));
   if (!suppressed) return;
-  log_.warn(fmt::format("refused a client from {}: reached --max-connections or the open file "
-                        "limit with {} connections, {} of them from {}{}",
-                        address, connected, connections, top_address,
-                        suppressed_suffix(*suppressed, "were refused")),
-            {{"event", "client_refused"}, {"address", address}, {"clients", connected}});
-}
-
-void ClientLog::evicted(Instant now, std::string_view address, std::size_t connections,
-                        std::string_view new_address) {
-  const auto suppressed = evicted_.try_acquire(now, {});
-  if (!suppressed) return;
-  log_.warn(
-      fmt::format(
-          "evicted an idle client from {}, which has {} connections, to admit a client from {}{}",
-          address, connections, new_address, suppressed_suffix(*suppressed, "were evicted")),
-      {{"event", "client_gave_way"}, {"address", address}, {"places", connections}});
-}
-
-void ClientLog::closed_for_memory(Instant now, std::string_view client, std::size_t bytes,
-                                  std::size_t total_bytes, std::size_t limit) {
-  const auto suppressed = memory_.try_acquire(now, {});
-  if (!suppressed) return;
-  log_.warn(
-      fmt::format("closed client {}: it used {} bytes, and all clients together used {}, exceeding "
-                  "the limit of {} (the client share of --memory-bytes){}",
-                  client, bytes, total_bytes, limit, suppressed_suffix(*suppressed, "were closed")),
-      {{"event", "client_memory"}, {"address", client}, {"bytes", bytes}});
+  log_.warn(fmt::format("{}{} from {} hit the limit {} ({}){}{}: {}{}",
+                        user.empty() ? "a client" : "user ", user, hit.address, hit.limit,
+                        setting.empty() ? "fixed" : fmt::format("--{}", setting),
+                        hit.command.empty() ? "" : " with ", hit.command, hit.detail,
+                        suppressed_suffix(*suppressed, "hits")),
+            {{"event", "limit_hit"},
+             {"limit", hit.limit},
+             {"setting", setting},
+             {"user", user},
+             {"command", hit.command},
+             {"address", hit.address}});
 }
 
 void ClientLog::subscriber_closed(Instant now, std::string_view client, std::string_view name,

@@ -1,5 +1,5 @@
-// Logs rejected and evicted clients. Each kind of message is logged at most once per minute, with a
-// count of the suppressed messages.
+// Logs the clients that hit a limit, are denied access or are disconnected. Each kind of message is
+// logged at most once per minute, with a count of the suppressed messages.
 //
 // Thread-safety: not thread-safe.
 #pragma once
@@ -13,6 +13,7 @@
 
 #include "base/time.hpp"
 #include "frontend/acl/access_log.hpp"
+#include "frontend/stats/limit_hits.hpp"
 #include "node/event_log.hpp"
 
 namespace kvcluster::frontend {
@@ -39,14 +40,8 @@ class ClientLog {
   ClientLog(const ClientLog&) = delete;
   ClientLog& operator=(const ClientLog&) = delete;
 
-  // A client was rejected because no connection slot was free.
-  void refused(Instant now, std::string_view address, std::size_t connected,
-               std::string_view top_address, std::size_t connections);
-  // A client of the address with the most connections was evicted to free a slot.
-  void evicted(Instant now, std::string_view address, std::size_t connections,
-               std::string_view new_address);
-  void closed_for_memory(Instant now, std::string_view client, std::size_t bytes,
-                         std::size_t total_bytes, std::size_t limit);
+  // Rate-limited per combination of limit, user and command.
+  void limit_hit(Instant now, const LimitHit& hit, std::string_view setting);
   // `reason` is appended to the message, and each reason is rate-limited separately.
   void subscriber_closed(Instant now, std::string_view client, std::string_view name,
                          std::string_view reason);
@@ -57,9 +52,7 @@ class ClientLog {
   void wrong_password(Instant now, std::string_view address);
 
   node::EventLog& log_;
-  LogRateLimiter refused_;
-  LogRateLimiter evicted_;
-  LogRateLimiter memory_;
+  LogRateLimiter limits_;
   LogRateLimiter subscribers_;
   LogRateLimiter passwords_;
   LogRateLimiter denied_;

@@ -30,6 +30,9 @@ Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
                                        std::uint64_t connection) {
     log_.access_denied(now, find(connection)->address, denied);
   };
+  parts_.stats.limit_hits.on_hit = [this](const LimitHit& hit, BytesView setting) {
+    log_.limit_hit(view_.now(), hit, setting);
+  };
 }
 
 // --- sockets ---

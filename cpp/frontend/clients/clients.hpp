@@ -113,6 +113,7 @@ class Clients final : public node::Clients, ClientHost {
   void resume_paused(Instant now);
 
   // client_eviction.cpp
+  void close_at_limit(ConnectedClient& client, BytesView limit, BytesView detail);
   [[nodiscard]] bool is_over_memory_limit();
   void evict_largest();
   [[nodiscard]] ConnectedClient* oldest_unauthenticated();
@@ -123,7 +124,7 @@ class Clients final : public node::Clients, ClientHost {
   ClientLog log_;
   WaitingClients waiting_{*this, parts_};
   Subscribers subscribers_{
-      *this, view_, parts_.listeners, parts_.stats.counters, parts_.registry.memory(), log_};
+      *this, view_, parts_.listeners, parts_.stats.limit_hits, parts_.registry.memory(), log_};
 
   // Ordered, so that the simulator is deterministic.
   std::map<std::uint64_t, std::unique_ptr<ConnectedClient>> clients_;

@@ -63,7 +63,7 @@ void Subscribers::deliver(const node::AppliedEvents::Message& message) {
           if (after < message.index) delivery.connections.push_back(connection);
         }
       });
-  close(skipped, "matching the patterns exceeded --max-execution-time-ms");
+  close(skipped, "closed the subscriber, whose patterns took too long to match", "execution_time");
   if (!deliveries.empty()) send(deliveries, publication);
   if (added_bytes_ > kCheckIntervalBytes) enforce_output_limits();
 }
@@ -163,8 +163,8 @@ void Subscribers::enforce_output_limits() {
       host_.after_progress(*client);
       continue;
     }
-    ++counters_.slow_clients_closed;
-    close({id}, "unread messages exceed half of --max-output-bytes");
+    close({id}, "closed the client, whose unread messages exceed half of the limit",
+          "unread_messages");
   }
 }
 
@@ -201,12 +201,17 @@ Subscribers::ConnectionIds Subscribers::subscribed_before(Index index) const {
   return connections;
 }
 
-void Subscribers::close(const ConnectionIds& connections, std::string_view reason) {
+void Subscribers::close(const ConnectionIds& connections, std::string_view reason,
+                        BytesView limit) {
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
     const ClientState& state = client->pipeline.client();
-    log_.subscriber_closed(view_.now(), state.address, state.name, reason);
+    if (limit.empty()) {
+      log_.subscriber_closed(view_.now(), state.address, state.name, reason);
+    } else {
+      limit_hits_.add(state.hit(limit, reason));
+    }
     host_.close(*client);
   }
 }

@@ -22,12 +22,12 @@ namespace kvcluster::frontend {
 
 class Subscribers {
  public:
-  Subscribers(ClientHost& host, NodeView& view, Listeners& listeners, ClientCounters& counters,
+  Subscribers(ClientHost& host, NodeView& view, Listeners& listeners, LimitHits& limit_hits,
               const MemoryShare::Total& client_memory, ClientLog& log)
       : host_(host),
         view_(view),
         listeners_(listeners),
-        counters_(counters),
+        limit_hits_(limit_hits),
         client_memory_(client_memory),
         log_(log) {}
 
@@ -53,12 +53,13 @@ class Subscribers {
   void enforce_output_limits();
   void close_subscribed_before(Index index);
   [[nodiscard]] ConnectionIds subscribed_before(Index index) const;
-  void close(const ConnectionIds& connections, std::string_view reason);
+  // `limit` names the limit that the connections have hit, if any.
+  void close(const ConnectionIds& connections, std::string_view reason, BytesView limit = {});
 
   ClientHost& host_;
   NodeView& view_;
   Listeners& listeners_;
-  ClientCounters& counters_;
+  LimitHits& limit_hits_;
   const MemoryShare::Total& client_memory_;
   ClientLog& log_;
   std::optional<Instant> leaderless_since_;

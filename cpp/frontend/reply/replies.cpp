@@ -150,7 +150,7 @@ bool Replies::may_resend_burst(bool is_write) const {
 
 void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
                       const kv::Reply& reply) {
-  recorder_.count_errors(reply);
+  recorder_.count_errors(reply, id);
   if (waiting.pauses_input) is_paused_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
   if (memory_of(reply) >= kv::kLongWorkBytes) view_.progress().announce_busy();

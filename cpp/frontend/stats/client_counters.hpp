@@ -9,9 +9,7 @@ namespace kvcluster::frontend {
 struct ClientCounters {
   std::uint64_t connections_accepted = 0;
   std::uint64_t connections_open = 0;
-  std::uint64_t connections_refused = 0;  // at the connection limit
-  std::uint64_t connections_evicted = 0;  // to admit another at the connection limit
-  std::uint64_t commands = 0;             // excludes unknown and rejected commands
+  std::uint64_t commands = 0;  // excludes unknown and rejected commands
   std::uint64_t writes = 0;
   std::uint64_t reads = 0;  // linearizable
   std::uint64_t local_reads = 0;
@@ -19,12 +17,9 @@ struct ClientCounters {
   std::uint64_t uncertain = 0;  // errors that report an unknown outcome
   std::uint64_t protocol_errors = 0;
   std::uint64_t auth_failures = 0;
-  std::uint64_t auth_timeouts = 0;
   std::uint64_t commands_denied = 0;  // by the ACL, like the next two
   std::uint64_t keys_denied = 0;
   std::uint64_t channels_denied = 0;
-  std::uint64_t slow_clients_closed = 0;  // subscribers and monitors over the output limit
-  std::uint64_t clients_closed_for_memory = 0;
 };
 
 }  // namespace kvcluster::frontend

@@ -6,8 +6,10 @@
 #include <array>
 #include <utility>
 
+#include "frontend/commands/data_commands.hpp"
 #include "frontend/routing.hpp"
 #include "kv/codec/request_format.hpp"
+#include "kv/commands/scripting/sha1.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -19,26 +21,81 @@ bool is_slow(const settings::NodeOptions& options, Duration elapsed) {
   return options.slow_command_us >= 0 && elapsed.count() >= options.slow_command_us;
 }
 
+// Bounds the text that names a command in the log.
+constexpr std::size_t kMaxCommandTextBytes = 256;
+
+// A script can return millions of errors. Searching one takes about a microsecond.
+constexpr std::size_t kMaxSearchedErrors = 1024;
+
+template <typename Visitor>
+void visit_errors(const kv::Reply& reply, int depth, const Visitor& visit) {
+  if (const auto* const error = std::get_if<kv::ErrorReply>(&reply.value)) {
+    visit(error->text, depth);
+  } else if (const auto* const array = std::get_if<kv::Array>(&reply.value)) {
+    for (const kv::Reply& item : array->items) visit_errors(item, depth + 1, visit);
+  }
+}
+
+Args without_session(Args args) {
+  return args.size() > 3 && kv::equals_ignoring_case(args[0], "kv.once") ? args.subspan(3) : args;
+}
+
+// Returns the SHA-1 or the function name of the script that a command calls, or an empty string.
+Bytes called_script(Args args) {
+  if (args.size() < 2) return {};
+  const auto is = [&](BytesView prefix) {
+    return kv::equals_ignoring_case(args[0].substr(0, prefix.size()), prefix);
+  };
+  if (is("evalsha") || is("fcall")) return Bytes(args[1].substr(0, kMaxCommandTextBytes));
+  return is("eval") ? kv::sha1_hex(args[1]) : Bytes();
+}
+
+// Examples: "set", "fcall my_function". Other arguments are omitted, because they may be secret.
+Bytes command_text(Args args) {
+  args = without_session(args);
+  if (args.empty()) return {};
+  const Bytes name = kv::lower_case(args[0].substr(0, kMaxCommandTextBytes));
+  const Bytes script = called_script(args);
+  return script.empty() ? name : name + " " + script;
+}
+
 }  // namespace
 
 void CommandRecorder::begin_command(const kv::Command* command, Args args) {
   current_ = {.stats = command == nullptr ? nullptr : &stats_.command_stats.of(*command, args),
               .reply_number = queue_.next_number(),
               .was_in_transaction = client_.transaction.active()};
+  if (!current_.was_in_transaction) queued_scripts_.clear();
   client_.last_command = command == nullptr ? BytesView("unknown") : current_.stats->name;
 }
 
 void CommandRecorder::record_failure(BytesView error) {
   current_.failed = true;
   count_error(error);
+  count_limit_hit(error, std::nullopt);
 }
 
-void CommandRecorder::count_errors(const kv::Reply& reply) {
-  const auto* const array = std::get_if<kv::Array>(&reply.value);
-  for (const kv::Reply& item : array == nullptr ? std::span(&reply, 1) : std::span(array->items)) {
-    if (const auto* const error = std::get_if<kv::ErrorReply>(&item.value))
-      count_error(error->text);
-  }
+void CommandRecorder::count_errors(const kv::Reply& reply, std::optional<std::uint64_t> id) {
+  std::size_t errors = 0;
+  bool has_hit = false;  // a request counts once
+  visit_errors(reply, 0, [&](BytesView error, int depth) {
+    if (depth <= 1) count_error(error);
+    if (!has_hit && ++errors <= kMaxSearchedErrors) has_hit = count_limit_hit(error, id);
+  });
+}
+
+bool CommandRecorder::count_limit_hit(BytesView error, std::optional<std::uint64_t> id) {
+  const auto hit = find_limit_hit(error);
+  if (!hit) return false;
+  const Bytes command = id ? pending_command(*id) : command_text(args_);
+  stats_.limit_hits.add(client_.hit(hit->limit, hit->detail, command));
+  return true;
+}
+
+Bytes CommandRecorder::pending_command(std::uint64_t id) const {
+  const auto found = unsaved_commands_.find(queue_.full_number(id, kReplyNumberMask));
+  if (found != unsaved_commands_.end()) return found->second;
+  return command_text(decode_saved_command(queue_.saved_command(id, kReplyNumberMask)));
 }
 
 void CommandRecorder::count_error(BytesView text) {
@@ -61,12 +118,17 @@ void CommandRecorder::end_command(Args args) {
   if (ReplyQueue::PendingReply* const waiting = queue_.pending_at(current_.reply_number)) {
     waiting->stats = &stats;
     waiting->started_at = client_.last_used;
+    if (queue_.saved_command(current_.reply_number, kReplyNumberMask).empty())
+      unsaved_commands_[current_.reply_number] = command_text(args) + queued_scripts_;
     const std::int64_t slow_us = options_.slow_command_us;
     if (slow_us < 0 || (stats.is_fast && slow_us >= kKeepAllArgsThresholdUs)) return;
     const auto kept = kept_commands_.try_emplace(current_.reply_number, args, false).first;
     kept_command_bytes_ += kept->second.memory_bytes();
   } else if (current_.was_in_transaction && client_.transaction.active() && !is_error) {
     ++stats.counts.calls;  // queued; the time is attributed to EXEC
+    if (queued_scripts_.size() >= kMaxCommandTextBytes) return;
+    const Bytes script = called_script(args);
+    if (!script.empty() && !queued_scripts_.contains(script)) queued_scripts_ += " " + script;
   } else {
     const Duration elapsed = view_.now() - client_.last_used;
     stats.counts.add(elapsed, is_error);
@@ -83,7 +145,9 @@ void CommandRecorder::record_reply(std::uint64_t id, const ReplyQueue::PendingRe
     (waiting.is_write ? stats_.latencies.writes : stats_.latencies.reads).add(elapsed);
   }
   stats_.record_latency(view_, LatencyEvent::kCommand, elapsed);
-  const auto kept = kept_commands_.find(queue_.full_number(id, kReplyNumberMask));
+  const std::uint64_t number = queue_.full_number(id, kReplyNumberMask);
+  if (!unsaved_commands_.empty()) unsaved_commands_.erase(number);
+  const auto kept = kept_commands_.find(number);
   if (kept != kept_commands_.end()) {
     kept_command_bytes_ -= kept->second.memory_bytes();
     if (is_slow(options_, elapsed)) log_slow(std::move(kept->second), elapsed);

@@ -186,6 +186,8 @@ void kvcluster_section(const Parts& parts, const NodeStatus& status, std::string
       status.hashes.index.value(), parts.view.options().lease_reads ? 1 : 0,
       lease_left(parts.view, status).count(), parts.view.why());
   out += fmt::format("import_state:{}\r\n", import_state_name(parts));
+  for (const auto& [limit, count] : parts.stats.limit_hits.counts())
+    out += fmt::format("limit_hits_{}:{}\r\n", limit, count);
 }
 
 void keyspace_section(const Parts& parts, const NodeStatus&, std::string& out) {

@@ -50,6 +50,9 @@ template <auto Field>
 MetricValue clients(const Source& source) {
   return value(source.parts.stats.counters.*Field);
 }
+MetricValue hits(const Source& source, BytesView limit) {
+  return value(source.parts.stats.limit_hits.counts().at(limit));
+}
 template <auto Field>
 MetricValue memory(const Source& source) {
   return value(source.parts.view.process_usage().memory.*Field);
@@ -231,22 +234,16 @@ constexpr Metric kMetrics[] =
         {"connections_total", kCounter, "Client connections accepted.",
          clients<&ClientCounters::connections_accepted>,
          Alias{"stats", "total_connections_received"}, Alias{"clients", "connections_accepted"}},
-        {"refused_connections_total", kCounter,
-         "Client connections rejected because the connection limit was reached.",
-         clients<&ClientCounters::connections_refused>, Alias{"stats", "rejected_connections"},
-         Alias{"clients", "connections_refused"}},
-        {"evicted_connections_total", kCounter,
-         "Client connections closed to admit another at the connection limit.",
-         clients<&ClientCounters::connections_evicted>, Alias{"stats", "evicted_connections"},
-         Alias{"clients", "connections_evicted"}},
+        info_counter("rejected_connections",
+                     [](const Source& source) { return hits(source, "connections"); }),
+        info_counter("evicted_connections",
+                     [](const Source& source) { return hits(source, "connection_share"); }),
         {"client_memory_bytes", kGauge,
          "Memory used by the requests and pending replies of all clients.",
          [](const Source& source) { return value(std::uint64_t{*source.parts.registry.memory()}); },
          Alias{"clients", "clients_memory_bytes"}, Alias{"clients", "memory_bytes"}},
-        {"clients_closed_for_memory_total", kCounter,
-         "Clients evicted because total client memory exceeded its share of --memory-bytes.",
-         clients<&ClientCounters::clients_closed_for_memory>, Alias{"stats", "evicted_clients"},
-         Alias{"clients", "closed_for_memory"}},
+        info_counter("evicted_clients",
+                     [](const Source& source) { return hits(source, "client_memory"); }),
         {"watches", kGauge, "Prefixes that clients watch with KV.WATCH.",
          [](const Source& source) { return value(source.parts.listeners.watches.size()); },
          Alias{"clients", "watches"}, Alias{"clients", "watches"}},
@@ -301,20 +298,13 @@ constexpr Metric kMetrics[] =
         info_counter("acl_access_denied_key", clients<&ClientCounters::keys_denied>),
         info_counter("acl_access_denied_channel", clients<&ClientCounters::channels_denied>),
         info_counter("client_output_buffer_limit_disconnections",
-                     clients<&ClientCounters::slow_clients_closed>),
+                     [](const Source& source) { return hits(source, "unread_messages"); }),
         {"tls_certificate_days_left", kGauge,
          "Days until the --tls-cert-file certificate expires, or NaN if there is none.",
          node<&NodeStatus::tls_days_left>, Alias{}, Alias{"clients", "tls_certificate_days_left"}},
         {"tls_handshake_failures_total", kCounter, "Failed TLS handshakes with clients.",
          node<&NodeStatus::tls_failures>, Alias{"stats", "tls_handshake_failures"},
          Alias{"clients", "tls_handshake_failures"}},
-        {"slow_clients_closed_total", kCounter,
-         "Clients disconnected for reading too slowly or not authenticating in time.",
-         [](const Source& source) {
-           const ClientCounters& counters = source.parts.stats.counters;
-           return value(counters.slow_clients_closed + counters.auth_timeouts);
-         },
-         Alias{}, Alias{"clients", "slow_clients_closed"}},
 };
 
 constexpr HistogramMetric kHistogramMetrics[] = {

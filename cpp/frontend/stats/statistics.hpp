@@ -10,6 +10,7 @@
 #include "frontend/stats/client_counters.hpp"
 #include "frontend/stats/command_stats.hpp"
 #include "frontend/stats/latency_events.hpp"
+#include "frontend/stats/limit_hits.hpp"
 #include "frontend/stats/slow_log.hpp"
 #include "frontend/stats/stats_sampler.hpp"
 
@@ -26,6 +27,7 @@ struct Statistics {
   std::uint64_t startup_memory_bytes = 0;
   ClientCounters counters{};
   CommandStats command_stats{};
+  LimitHits limit_hits{};
   SlowLog slow_log{};
   LatencyEvents latency_events{};
   NodeLatencies latencies{};

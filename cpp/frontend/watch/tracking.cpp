@@ -72,6 +72,9 @@ bool evict_excess_keys(const PushRound& round, TrackedKeys& tracked) {
   if (tracked.replies.size() <= limit) return true;
   const std::vector<Bytes> keys = tracked.evict(
       std::min(tracked.replies.size() - limit, kBatchSize), round.queue.first_unsent());
+  if (!keys.empty())
+    round.limit_hits.add(
+        round.client.hit("tracked_keys", "invalidated keys that have not changed"));
   for (const Bytes& key : keys)
     send_invalidation(round, tracked, kv::Reply::array({kv::Reply::bulk(key)}));
   return keys.empty() || tracked.replies.size() <= limit;

@@ -26,6 +26,7 @@ struct PushRound {
   NodeView& view;
   KeyWatches& watches;
   const ClientRegistry& registry;
+  LimitHits& limit_hits;
   const ClientState& client;
   const ReplyQueue& queue;
   const replica::ChangeRing& ring;

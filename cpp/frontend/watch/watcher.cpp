@@ -140,7 +140,8 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
   if (client_.closing) watches.clear();
   Bytes& out = queue_.between_replies();
   const PushRound round{
-      view_, watches_, registry_, client_, queue_, ring, out, out.size() + max_bytes, budget};
+      view_, watches_, registry_, limit_hits_, client_, queue_, ring, out, out.size() + max_bytes,
+      budget};
   bool caught_up = true;
   // Serve the oldest cursor first, so that a busy prefix cannot starve the others.
   std::ranges::sort(watches, {}, [](const KeyWatch& watch) { return watch.cursor.next; });
@@ -154,6 +155,7 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
     }
     if (watch.cursor.next < ring.oldest()) {
       const std::string text = compacted_error(watch.cursor.next, ring.oldest());
+      limit_hits_.add(client_.hit("watch_history", text, "kv.watch"));
       append_unwatch(watch.prefix, ring.oldest(), text, out);
       return true;
     }

@@ -19,13 +19,15 @@ void run_kv_unwatch(const CommandCall& call, Listeners& listeners);
 class Watcher {
  public:
   Watcher(NodeView& view, KeyWatches& watches, const ClientRegistry& registry,
-          const ClientState& client, ReplyQueue& queue, const Blocker& blocker)
+          const ClientState& client, ReplyQueue& queue, const Blocker& blocker,
+          LimitHits& limit_hits)
       : view_(view),
         watches_(watches),
         registry_(registry),
         client_(client),
         queue_(queue),
-        blocker_(blocker) {}
+        blocker_(blocker),
+        limit_hits_(limit_hits) {}
 
   // Sends up to about `max_bytes` and subtracts the work from `budget`. `notify_progress` adds
   // progress notifications. Returns false if changes may remain.
@@ -43,6 +45,7 @@ class Watcher {
   const ClientState& client_;
   ReplyQueue& queue_;
   const Blocker& blocker_;
+  LimitHits& limit_hits_;
   Bytes scratch_;  // reused to avoid allocations
 };
 

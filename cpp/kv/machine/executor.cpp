@@ -14,6 +14,7 @@
 #include "kv/codec/script_trace.hpp"
 #include "kv/collection/hash.hpp"
 #include "kv/error_line.hpp"
+#include "kv/machine/running_request.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/state/effects.hpp"
 
@@ -123,6 +124,7 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
     return result;
   }
   try {
+    const RunningRequest::Scope running(entry.request, limits.max_execution_time);
     const Meter::Scope scope(keyspace_.meter(), limits);
     result.reply = dispatch(request, &result.request);
     // The original size was checked by the node that received the request.
@@ -277,6 +279,7 @@ bool Executor::watched_key_changed(const TransactionRequest& transaction) const 
 
 Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis now,
                      const Limits& limits, ScriptEngine* scripts) {
+  const BytesView with_user = encoded;
   bool passes = passes_acl_check(users_, encoded);
   if (mutated(Mutant::kReadWithOldPermissions)) passes = true;
   if (!passes) return Users::changed_error();
@@ -292,8 +295,10 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
                             .draws = read_draws_,
                             .state = is_transaction ? nullptr : &state};
   // KV.HASH updates the state hash, which must not be interrupted.
+  std::optional<RunningRequest::Scope> running;
   std::optional<Meter::Scope> scope;
   if (operation != Operation::kHash && operation != Operation::kFullHash) {
+    running.emplace(with_user, limits.max_execution_time);
     scope.emplace(keyspace_.meter(), limits);
   }
   try {

@@ -168,6 +168,15 @@ void NodeLog::write(LogLevel level, std::string_view message,
                                         : as_text(message));
 }
 
+void NodeLog::write_last(std::string_view message, std::initializer_list<LogField> fields) {
+  const CrashText time = crash_timestamp();
+  sink_->write_last(format_ == settings::LogFormat::kJson
+                        ? fmt::format("{{\"time\":\"{}\",\"level\":\"critical\",{}\n",
+                                      text_of(time), as_json(node_, message, fields))
+                        : fmt::format("{} critical node {}: {}\n", text_of(time), node_.value(),
+                                      as_text(message)));
+}
+
 void NodeLog::write_crash(std::string_view signal, Index index, std::string_view command,
                           std::string_view user) {
   const CrashText time = crash_timestamp();

@@ -46,8 +46,9 @@ class NodeLog final : public node::EventLog {
   [[nodiscard]] bool is_enabled(LogLevel level) const override;
   void write(LogLevel level, std::string_view message,
              std::initializer_list<LogField> fields) override;
-  // Writes the last line of the log synchronously, at any log level. Does not allocate, so a
-  // signal handler may call it.
+  // Writes the last line of the log synchronously, at any log level.
+  void write_last(std::string_view message, std::initializer_list<LogField> fields);
+  // Like write_last(), but does not allocate, so a signal handler may call it.
   void write_crash(std::string_view signal, Index index, std::string_view command,
                    std::string_view user);
 

@@ -108,6 +108,7 @@ class Node:
         heartbeat_ms: Heartbeat interval.
         request_timeout_ms: Maximum wait for a write to commit.
         leader_wait_ms: Maximum wait for a leader. Defaults to twice the maximum election timeout.
+        min_watchdog_time_ms: Minimum processor time after which the node logs a stuck request.
         seed: Seed for election timeouts. Random by default.
         limits: Per-command limits.
         client_limits: Per-client limits.
@@ -147,6 +148,7 @@ class Node:
         heartbeat_ms: int = 50,
         request_timeout_ms: int = 5000,
         leader_wait_ms: int | None = None,
+        min_watchdog_time_ms: int = 30_000,
         seed: int | None = None,
         limits: Limits | None = None,
         client_limits: ClientLimits | None = None,
@@ -181,6 +183,7 @@ class Node:
             limits=limits or Limits(),
             request_timeout_us=request_timeout_ms * _US_PER_MS,
             leader_wait_us=(leader_wait_ms or 0) * _US_PER_MS,
+            min_watchdog_time_us=min_watchdog_time_ms * _US_PER_MS,
             priority=priority,
             primary=primary,
             lease_reads=lease_reads,

@@ -140,7 +140,7 @@ TEST_F(ClientWatchTest, CancelsWatchOfSlowReader) {
     turn.flush();
   }
   EXPECT_TRUE(receive_until(client, "kv.unwatch"));
-  EXPECT_EQ(server->parts().stats.counters.slow_clients_closed, 0U)
+  EXPECT_EQ(server->parts().stats.limit_hits.counts().at("unread_messages"), 0U)
       << "the connection should stay open";
   send(client, "PING\r\n");
   EXPECT_TRUE(receive_until(client, "+PONG"));

@@ -137,7 +137,7 @@ TEST_F(ClientsTest, SlowReaderGetsAllReplies) {
   EXPECT_LT(request_count, 30U) << "reading should pause while replies are unsent";
   EXPECT_EQ(receive(client, 200 * (kReplyBytes + kFramingBytes)).size(),
             200 * (kReplyBytes + kFramingBytes));
-  EXPECT_EQ(server->parts().stats.counters.slow_clients_closed, 0U);
+  EXPECT_EQ(server->parts().stats.limit_hits.counts().at("unread_messages"), 0U);
 }
 
 TEST_F(ClientsTest, DeliversReplyAboveOutputLimit) {
@@ -168,8 +168,8 @@ TEST_F(ClientsTest, EnforcesTotalClientMemoryLimit) {
   }
   ASSERT_TRUE(run_until([&] { return request_count == kReadsPerClient * stalled.size(); }));
   EXPECT_LE(*parts.registry.memory(), view.node_options.budget().client_bytes + kReplyBytes);
-  EXPECT_GT(parts.stats.counters.clients_closed_for_memory, 0U);
-  EXPECT_LT(parts.stats.counters.clients_closed_for_memory, stalled.size());
+  EXPECT_GT(parts.stats.limit_hits.counts().at("client_memory"), 0U);
+  EXPECT_LT(parts.stats.limit_hits.counts().at("client_memory"), stalled.size());
   ASSERT_EQ(log.lines.size(), 1U) << "logging is limited to one line per minute";
   EXPECT_NE(log.lines[0].find("--memory-bytes"), std::string::npos) << log.lines[0];
   send(light_client, "PING\r\n");
@@ -198,8 +198,8 @@ TEST_F(ClientsTest, EvictsFromAddressWithMostConnections) {
     send(refused, "PING\r\n");
     EXPECT_EQ(receive_all(refused), "-ERR max number of clients reached\r\n");
   }
-  EXPECT_EQ(server->parts().stats.counters.connections_refused, 2U);
-  EXPECT_EQ(server->parts().stats.counters.connections_evicted, 2U);
+  EXPECT_EQ(server->parts().stats.limit_hits.counts().at("connections"), 2U);
+  EXPECT_EQ(server->parts().stats.limit_hits.counts().at("connection_share"), 2U);
   EXPECT_EQ(log.lines.size(), 2U) << "each kind of event is logged once per minute";
 }
 

@@ -87,7 +87,7 @@ TEST_F(FanOutTest, SharedMessagesCountTowardOutputLimit) {
     publish("c", large);
     expect_messages(0, false, {"message", "c", large});
   }
-  EXPECT_EQ(server->parts().stats.counters.slow_clients_closed, 1U);
+  EXPECT_EQ(server->parts().stats.limit_hits.counts().at("unread_messages"), 1U);
   EXPECT_LT(memory(), large.size());
 }
 
@@ -97,7 +97,7 @@ TEST_F(FanOutTest, MemoryLimitEvictsHoldersOfSharedMessages) {
   tcp::socket bystander = connect_and_ping();
   for (std::size_t i = 0; i < kSubscribers; ++i) add_subscriber(fmt::format("SUBSCRIBE {}", i / 2));
   for (std::size_t i = 0; i < kSubscribers / 2; ++i) publish(std::to_string(i), large);
-  EXPECT_GT(server->parts().stats.counters.clients_closed_for_memory, 0U);
+  EXPECT_GT(server->parts().stats.limit_hits.counts().at("client_memory"), 0U);
   EXPECT_LT(memory(), view.node_options.budget().client_bytes + 2 * large.size());
   send(bystander, "PING\r\n");
   EXPECT_EQ(receive(bystander, 7), "+PONG\r\n");
