@@ -16,7 +16,7 @@ namespace {
 // dry run.
 constexpr kv::Limits kNoLimits = {.max_request_bytes = kv::kMaxRequestLimit,
                                   .max_memory_bytes = SIZE_MAX,
-                                  .max_execution_time = Duration::max()};
+                                  .max_execution_time = std::chrono::hours(1)};
 
 // A batch closes after this much evaluation, so that its clients get their replies.
 constexpr Duration kMaxBatchTime = std::chrono::milliseconds(10);

@@ -118,6 +118,12 @@ def write_to_full_disk(target: Target) -> None:
     target.run(("SET", "k", "v"))
 
 
+def overfill_scripts(target: Target) -> None:
+    with target.cluster.client() as admin:
+        admin.config_set("max-script-bytes", 10)
+    target.run(("SCRIPT", "LOAD", "return 'a script of more than ten bytes'"))
+
+
 def ignore_messages(target: Target) -> None:
     subscriber = target.send(encode(LOGIN, ("SUBSCRIBE", "c")))
     with subscriber.makefile("rb") as replies:
@@ -179,6 +185,7 @@ CASES = [
            "local s = string.rep(string.rep('x', 2^20), 65) redis.call('SET', 'k', s) return s",
            options=LARGE | {"max-request-memory-bytes": 2048 * MIB}),
     Case("data_size", "max-data-bytes", "set", fill, options={"max-data-bytes": 4 * MIB}),
+    Case("stored_scripts", "max-script-bytes", "script|load", overfill_scripts, options=SMALL),
     Case("disk_space", "min-free-disk-bytes", "set", write_to_full_disk, options=SMALL),
     Case("string_size", "", "setrange", run(("KV.ONCE", "b", 1, "SETRANGE", "k", 512 * MIB, "x"))),
     Case("string_size", "", "exec", run(("MULTI",), ("SETRANGE", "k", 512 * MIB, "x"), ("EXEC",))),

@@ -10,7 +10,7 @@ namespace {
 
 struct Limit {
   BytesView name;
-  BytesView setting;  // empty if kvstore has no flag for the limit
+  BytesView setting;  // empty if the limit is fixed
   // The texts that identify the limit's error replies, separated by '|'. One '*' may stand for any
   // text. Empty if the limit never causes an error reply.
   BytesView errors = {};
@@ -24,6 +24,7 @@ constexpr Limit kLimits[] = {
     {"request_size", "max-request-bytes", "the request exceeded|invalid bulk length"},
     {"script_output", "max-request-bytes", "the script's writes or reply exceeded"},
     {"script_total", "", "the script's writes and reply together exceeded"},
+    {"stored_scripts", "max-script-bytes", "stored scripts exceeded"},
     {"data_size", "max-data-bytes", "OOM *max-data-bytes"},
     {"disk_space", "min-free-disk-bytes", "OOM *disk"},
     {"string_size", "", "string exceeds maximum allowed size"},

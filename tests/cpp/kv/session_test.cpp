@@ -1,4 +1,6 @@
 // KV.ONCE: exactly-once commands (dissertation, 6.3).
+#include <fmt/format.h>
+
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/machine_fixture.hpp"
