@@ -34,21 +34,17 @@ std::uint64_t days_until(sys_seconds end) {
 
 Certificates::Certificates(asio::io_context& io, const settings::NodeOptions& options,
                            node::EventLog& log)
-    : files_{options.tls_cert_file, options.tls_key_file, options.tls_ca_file},
+    : io_(io),
+      files_{options.tls_cert_file, options.tls_key_file, options.tls_ca_file},
       client_cert_optional_(options.tls_auth_clients == settings::TlsAuthClients::kOptional),
       log_(log),
-      handshakes_(std::make_shared<net::TlsHandshakes>(
-          io, worker_, net::TlsHandshakes::Options{},
-          [this](const std::string& remote, const std::string& reason) {
-            log_handshake_failure(remote, reason);
-          })),
       timer_(io),
       watcher_(io, {files_.certificate, files_.key, files_.ca},
                [this] { return [this, loaded = load()] { install(loaded); }; }) {}
 
 Certificates::~Certificates() {
   timer_.cancel();
-  handshakes_->close();
+  for (const auto& handshakes : handshakes_) handshakes->close();
   worker_.stop();
   worker_.join();
 }
@@ -61,10 +57,25 @@ Result<std::unique_ptr<Certificates>> Certificates::open(asio::io_context& io,
   LoadResult loaded = certificates->load();
   if (!loaded) return std::unexpected(std::move(loaded).error());
   certificates->current_ = std::move(*loaded);
-  certificates->handshakes_->set_context(certificates->current_);
   certificates->check_validity();
   certificates->arm_timer();
   return certificates;
+}
+
+std::shared_ptr<net::TlsHandshakes> Certificates::add_handshakes(
+    const net::TlsHandshakes::Options& options) {
+  handshakes_.push_back(std::make_shared<net::TlsHandshakes>(
+      io_, worker_, options, [this](const std::string& remote, const std::string& reason) {
+        log_handshake_failure(remote, reason);
+      }));
+  handshakes_.back()->set_context(current_);
+  return handshakes_.back();
+}
+
+std::uint64_t Certificates::handshake_failures() const {
+  std::uint64_t failures = 0;
+  for (const auto& handshakes : handshakes_) failures += handshakes->failures();
+  return failures;
 }
 
 Certificates::LoadResult Certificates::load() const {
@@ -93,7 +104,7 @@ void Certificates::install(const LoadResult& loaded) {
     return;
   }
   current_ = *loaded;
-  handshakes_->set_context(current_);
+  for (const auto& handshakes : handshakes_) handshakes->set_context(current_);
   log_.info(fmt::format("reloaded the TLS certificate: valid until {} ({} days left)",
                         format_date(current_->not_after()), days_left()),
             {{"event", "certificate_renewed"}, {"days_left", days_left()}});

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/result.hpp"
 #include "net/certificate_tls.hpp"
@@ -32,10 +33,10 @@ class Certificates {
   Certificates(const Certificates&) = delete;
   Certificates& operator=(const Certificates&) = delete;
 
-  // Shared by all listeners.
-  [[nodiscard]] const std::shared_ptr<net::TlsHandshakes>& handshakes() const {
-    return handshakes_;
-  }
+  // Returns a separate set of handshakes, so that one port cannot use up the limit of another.
+  [[nodiscard]] std::shared_ptr<net::TlsHandshakes> add_handshakes(
+      const net::TlsHandshakes::Options& options);
+  [[nodiscard]] std::uint64_t handshake_failures() const;
   void reload() { watcher_.reload(); }
 
   [[nodiscard]] std::uint64_t days_left() const;
@@ -51,11 +52,12 @@ class Certificates {
   void check_validity();
   void log_handshake_failure(const std::string& remote, const std::string& reason);
 
+  asio::io_context& io_;
   const net::CertificateFiles files_;
   const bool client_cert_optional_;
   node::EventLog& log_;
   asio::thread_pool worker_{1};
-  std::shared_ptr<net::TlsHandshakes> handshakes_;
+  std::vector<std::shared_ptr<net::TlsHandshakes>> handshakes_;
   std::shared_ptr<const net::ServerTls> current_;
   asio::steady_timer timer_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for handlers that outlive this

@@ -102,7 +102,8 @@ Status Driver::listen() {
   listen.tls = peer_tls_;
   listen.plain_peers = options_.plain_peers;
   if (certificates_) {
-    listen.client_tls = {certificates_->handshakes(), options_.tls == settings::TlsUse::kRequired};
+    listen.client_tls = {certificates_->add_handshakes({}),
+                         options_.tls == settings::TlsUse::kRequired};
   }
   if (listen.client_tls.required) listen.first_bytes_timeout = kTlsFirstByteTimeout;
   net::ListenerHandlers handlers;
@@ -127,6 +128,9 @@ Status Driver::listen() {
     peer_port_ = peer_listener_->address().port;
   }
   if (options_.http_port) {
+    if (certificates_) {
+      listen.client_tls.handshakes = certificates_->add_handshakes(HttpServer::kHandshakeOptions);
+    }
     auto http = HttpServer::open(
         http_io_, http_turn_, {options_.host, *options_.http_port},
         [this](BytesView path) { return serve_endpoint(path, clients_.parts()); },

@@ -15,7 +15,6 @@ namespace kvcluster::server {
 namespace {
 
 constexpr std::size_t kMaxHeadBytes = 8U << 10U;
-constexpr std::size_t kMaxConnections = 64;
 // Smaller than the client listener's reserve, so that HTTP still works when clients have used up
 // their descriptors.
 constexpr std::size_t kReservedDescriptors = 128;

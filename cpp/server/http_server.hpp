@@ -30,6 +30,11 @@ class HttpServer {
   // Returns the response for `path`, which excludes the query string. Runs on the reactor thread.
   using Handler = std::function<HttpResponse(BytesView path)>;
 
+  static constexpr std::size_t kMaxConnections = 64;
+  // Like a connection, a handshake at the limit evicts the oldest one.
+  static constexpr net::TlsHandshakes::Options kHandshakeOptions{.max_open = kMaxConnections,
+                                                                 .grace_period = {}};
+
   // Starts listening. Port 0 picks a free port. Responses are sent by turn.flush().
   // /healthz and /readyz also accept plaintext requests if TLS is required.
   // Requires: `io` and `turn` outlive the server.

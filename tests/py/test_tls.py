@@ -3,6 +3,7 @@
 import asyncio
 import json
 import re
+import resource
 import signal
 import socket
 import ssl
@@ -228,6 +229,48 @@ def test_metrics_over_https(tmp_path: Path, authority: Authority, certificate: C
         assert 29 <= int(days_left) <= 30
         with pytest.raises(URLError, match="400"):
             urlopen(f"http:{url}", timeout=30)
+
+
+def stall_handshakes(
+    stack: ExitStack, port: int, context: ssl.SSLContext, count: int
+) -> list[socket.socket]:
+    """Opens connections that stop after the node has answered their first handshake message."""
+    outgoing = ssl.MemoryBIO()
+    with pytest.raises(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="127.0.0.1").do_handshake()
+    hello = outgoing.read()
+    connections = []
+    for _ in range(count):
+        connections.append(stack.enter_context(socket.create_connection(("127.0.0.1", port))))
+        connections[-1].sendall(hello)
+    for connection in connections:
+        assert connection.recv(1)
+    return connections
+
+
+def test_stalled_handshakes_on_http_port_do_not_lock_out_clients(
+    tmp_path: Path, authority: Authority, certificate: Certificate
+) -> None:
+    """The client port allows 1,024 handshakes, and evicts none that is younger than a second."""
+    context = authority.context()
+    _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
+    with single_node(tmp_path, certificate) as node, ExitStack() as stack:
+        http_port = node.ports["http_port"]
+        [slow] = stall_handshakes(stack, node.ports["port"], context, 1)
+        for _ in range(22):
+            stall_handshakes(stack, http_port, context, 50)
+        with dial(node.ports["port"], context) as connection:
+            connection.sendall(b"PING\r\n")
+            assert connection.recv(7) == b"+PONG\r\n"
+        with pytest.raises(BlockingIOError):  # The connection is still open.
+            while slow.recv(65536, socket.MSG_DONTWAIT):
+                pass
+        with urlopen(f"https://127.0.0.1:{http_port}/metrics", timeout=30, context=context) as page:
+            [failures] = re.findall(
+                rb"^kvcluster_tls_handshake_failures_total (.*)$", page.read(), re.M
+            )
+        assert int(failures) > 1000
 
 
 def test_optional_tls_accepts_plaintext_clients(
