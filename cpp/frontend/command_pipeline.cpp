@@ -10,6 +10,7 @@
 #include "frontend/commands/data_commands.hpp"
 #include "frontend/commands/help_command.hpp"
 #include "frontend/commands/transaction_commands.hpp"
+#include "frontend/local_limits.hpp"
 #include "frontend/presence/client_queries.hpp"
 #include "frontend/pubsub/subscriber.hpp"
 #include "frontend/watch/tracking.hpp"
@@ -102,6 +103,7 @@ std::size_t CommandPipeline::feed(BytesView input) {
     parts_.view.progress().announce_busy();
   }
   client_.last_used = parts_.view.now();
+  pause_if_overloaded(input.size());
   std::size_t used = 0;
   while (!client_.closing && !blocked() && !replies_.is_window_full() &&
          queue_.output_bytes() <= output_limit()) {
@@ -128,6 +130,18 @@ std::size_t CommandPipeline::feed(BytesView input) {
   return used;
 }
 
+// Closing a connection does not free the requests that it has submitted. While these fill the
+// client memory, further large requests wait in their sockets.
+void CommandPipeline::pause_if_overloaded(std::size_t input_bytes) {
+  constexpr auto kPause = std::chrono::milliseconds(10);
+  const std::size_t abandoned = parts_.abandoned_request_bytes;
+  if (abandoned == 0 || abandoned <= options_.budget().client_bytes) return;
+  const std::size_t bytes =
+      input_bytes + client_.transaction.request_bytes() + replies_.request_bytes();
+  if (bytes <= Replies::kMinWindowBytes) return;
+  client_.paused_until = std::max(client_.paused_until, client_.last_used + kPause);
+}
+
 bool CommandPipeline::admit_and_record(Args args) {
   load_users();
   if (client_.closing || awaits_refusals()) return false;
@@ -140,7 +154,12 @@ bool CommandPipeline::admit_and_record(Args args) {
   if (command == nullptr) command = kv::find_data_command(args[0]);
   if (equals_ignoring_case(args[0].substr(0, 3), "kv.")) client_.understands_kv_errors = true;
   recorder_.begin_command(command, args);
-  if (admit(call, command, parts_.access, parts_.access_log)) {
+  const bool may_keep =
+      local != nullptr || (command != nullptr && command->has(kv::Command::kBlocking));
+  const Status charged = charge_arguments(parts_.view, args.size(), parser_.consumed(), may_keep);
+  if (!charged) {
+    reject(call, kv::Reply::error(charged.error().context));
+  } else if (admit(call, command, parts_.access, parts_.access_log)) {
     if (const auto id = user_scoped_session_id(client_.user, args)) {
       std::vector<BytesView> rewritten(args.begin(), args.end());
       rewritten[1] = *id;
@@ -330,12 +349,17 @@ std::size_t CommandPipeline::output_limit() const {
 }
 
 std::size_t CommandPipeline::memory_bytes() const {
+  return sizeof(*this) + replies_.request_bytes() + queue_.memory_bytes() + parser_.memory_bytes() +
+         client_.transaction.queued_bytes() + blocker_.memory_bytes() + recorder_.memory_bytes() +
+         retained_bytes();
+}
+
+std::size_t CommandPipeline::retained_bytes() const {
   const std::size_t watches =
       parts_.listeners.watches.empty() ? 0 : parts_.listeners.watches.memory_bytes(client_.id);
-  return sizeof(*this) + replies_.request_bytes() + queue_.memory_bytes() + parser_.memory_bytes() +
-         client_.transaction.memory_bytes() + watches + blocker_.memory_bytes() +
-         client_.subscribed.memory_bytes + recorder_.memory_bytes() + client_.name.size() +
-         client_.library_name.size() + client_.library_version.size();
+  return watches + client_.transaction.watched_bytes() + client_.subscribed.memory_bytes +
+         client_.name.capacity() + client_.library_name.capacity() +
+         client_.library_version.capacity();
 }
 
 // AUTH, RESET and CONFIG SET change the limits, starting with the next command.

@@ -48,6 +48,8 @@ class CommandPipeline {
   [[nodiscard]] std::string describe() const;
   // Excludes the socket's buffers.
   [[nodiscard]] std::size_t memory_bytes() const;
+  // The part of memory_bytes() that outlasts the commands: subscriptions, watches and names.
+  [[nodiscard]] std::size_t retained_bytes() const;
 
   [[nodiscard]] const ClientState& client() const { return client_; }
   [[nodiscard]] const ReplyQueue& queue() const { return queue_; }
@@ -71,6 +73,7 @@ class CommandPipeline {
   [[nodiscard]] bool awaits_refusals() const { return user_changed_ && queue_.pending_count() > 0; }
   void resubmit_refused();
   void consume_script_traces(replica::Completion& completion);
+  void pause_if_overloaded(std::size_t input_bytes);
   void revoke_login();
   void enforce_permissions();
   void update_parser_limits();

@@ -36,6 +36,7 @@ struct Parts {
   PopLedger pops{view, batch};
   Listeners listeners;
   Presence presence{view, listeners.subscriptions.counts(), registry};
+  std::size_t abandoned_request_bytes = 0;  // in flight for connections that have closed
 };
 
 struct CommandCall;

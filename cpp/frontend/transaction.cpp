@@ -12,6 +12,7 @@ void Transaction::mark_failed() {
   bytes_ = 0;
   encoded_.clear();
   local_replies_.clear();
+  keys_to_track_ = std::vector<Bytes>();
 }
 
 void Transaction::queue(Bytes encoded) {
@@ -24,6 +25,12 @@ void Transaction::queue_local(kv::Reply reply) {
   if (failed_) return;
   bytes_ += memory_of(reply);
   local_replies_.emplace_back(size(), std::move(reply));
+}
+
+void Transaction::track_at_exec(BytesView key) {
+  if (failed_) return;
+  bytes_ += sizeof(Bytes) + key.size();
+  keys_to_track_.emplace_back(key);
 }
 
 void Transaction::add_receiver_count(ReceiverCount count) {
@@ -61,7 +68,7 @@ void Transaction::watch(std::vector<kv::Watched> keys) {
 }
 
 void Transaction::unwatch() {
-  watched_.clear();
+  watched_ = std::vector<kv::Watched>();  // clear() would keep the memory
   watched_keys_.clear();
   watched_bytes_ = 0;
   incomplete_watches_ = 0;
@@ -72,10 +79,9 @@ bool Transaction::has_failed_watch() const {
   return incomplete_watches_ > 0;
 }
 
-std::size_t Transaction::memory_bytes() const {
+std::size_t Transaction::queued_bytes() const {
   return bytes_ + encoded_.capacity() * sizeof(Bytes) +
-         local_replies_.capacity() * sizeof(LocalReplies::value_type) + watched_bytes_ +
-         receiver_count_bytes_;
+         local_replies_.capacity() * sizeof(LocalReplies::value_type) + receiver_count_bytes_;
 }
 
 bool is_exec_in_session(std::span<const BytesView> args) {

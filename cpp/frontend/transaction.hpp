@@ -55,7 +55,7 @@ class Transaction {
   [[nodiscard]] std::vector<ReceiverCount> take_receiver_counts() {
     return std::move(receiver_counts_);
   }
-  // The size of the queued commands and local replies.
+  // The size of the queued commands, local replies and keys to track.
   [[nodiscard]] std::size_t request_bytes() const { return bytes_; }
 
   // Sets the database for subsequently queued commands.
@@ -74,7 +74,8 @@ class Transaction {
   [[nodiscard]] std::span<const kv::Watched> watched() const { return watched_; }
 
   // Keys that CLIENT TRACKING starts to track at EXEC.
-  [[nodiscard]] std::vector<Bytes>& keys_to_track() { return keys_to_track_; }
+  void track_at_exec(BytesView key);
+  [[nodiscard]] std::span<const Bytes> keys_to_track() const { return keys_to_track_; }
 
   // The number of queued commands.
   [[nodiscard]] std::size_t size() const { return encoded_.size() + local_replies_.size(); }
@@ -86,7 +87,9 @@ class Transaction {
   void encode_local_replies(BytesView user);
 
   // Memory used by the queued commands and watched keys.
-  [[nodiscard]] std::size_t memory_bytes() const;
+  [[nodiscard]] std::size_t memory_bytes() const { return queued_bytes() + watched_bytes_; }
+  [[nodiscard]] std::size_t queued_bytes() const;
+  [[nodiscard]] std::size_t watched_bytes() const { return watched_bytes_; }
 
  private:
   bool active_ = false;

@@ -141,7 +141,10 @@ bool Responder::reply_to_reads() {
   for (PendingReads::CompletedRead& completed : reads_.take_completed()) {
     context_.outbox.reply(completed.origin, std::move(completed.reply));
   }
-  return reads_.has_backlog() && reads_.process_backlog();
+  if (!reads_.has_backlog()) return false;
+  // The replies in the outbox use memory until the end of this turn.
+  if (context_.outbox.reply_bytes() >= context_.options.max_reply_bytes) return true;
+  return reads_.process_backlog();
 }
 
 void Responder::expire(bool is_applying) {

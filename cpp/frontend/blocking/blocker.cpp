@@ -6,7 +6,6 @@
 
 #include "base/mutant.hpp"
 #include "frontend/acl/access_text.hpp"
-#include "frontend/local_limits.hpp"
 #include "frontend/routing.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 #include "kv/commands/command_table.hpp"
@@ -199,7 +198,7 @@ bool Blocker::retry(bool may_take) {
     finish(kv::Reply::nil());  // the client repeats the command on another node
     return false;
   }
-  const kv::Reply found = state->read(blocked_->local_read, view_.wall());
+  const kv::Reply found = state->read(blocked_->local_read, view_.wall(), view_.options().limits);
   if (!blocked_->is_write) {
     if (!is_nil(found)) finish(found);
     return false;

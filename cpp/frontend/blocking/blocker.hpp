@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "frontend/blocking/replica_wait.hpp"
+#include "frontend/local_limits.hpp"
 #include "frontend/reply/replies.hpp"
 
 namespace kvcluster::frontend {
@@ -82,9 +83,10 @@ class Blocker {
     return blocked_ && blocked_->step == BlockedCommand::Step::kWriting;
   }
   [[nodiscard]] std::size_t memory_bytes() const {
+    if (!blocked_) return 0;
     // The keys are stored three times in the command and twice in KeyWaits.
-    constexpr std::size_t kWaitEntryBytes = 256;
-    return blocked_ ? 5 * blocked_->request.size() + kWaitEntryBytes * blocked_->args.size() : 0;
+    return kKeptArgumentCopies * blocked_->request.size() +
+           kKeptArgumentBytes * blocked_->args.size();
   }
 
  private:

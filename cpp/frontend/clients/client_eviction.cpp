@@ -14,14 +14,16 @@ constexpr std::size_t kUnauthenticatedShare = 4;
 
 // One authenticated client may exceed the shared client memory limit by up to
 // --max-request-memory-bytes. Otherwise a single request or reply larger than the shared limit
-// could never be served.
+// could never be served. Subscriptions and other retained state get no such allowance.
 bool Clients::is_over_memory_limit() {
   const std::size_t limit = parts_.view.options().budget().client_bytes;
   if (*memory_total() <= limit) return false;
   const std::size_t excess = *memory_total() - limit;
   if (excess > parts_.view.options().limits.max_memory_bytes) return true;
   const auto holds_excess = [excess](const auto& client) {
-    return client.second->authenticated && client.second->memory_bytes() >= excess;
+    const ConnectedClient& candidate = *client.second;
+    return candidate.authenticated &&
+           candidate.memory_bytes() >= excess + candidate.pipeline.retained_bytes();
   };
   auto holder = clients_.find(oversized_client_);
   if (holder == clients_.end() || !holds_excess(*holder)) {
@@ -51,6 +53,21 @@ void Clients::evict_largest() {
     ++parts_.stats.counters.clients_closed_for_memory;
     close(client);
   }
+}
+
+// Evicts clients before a large reply is encoded, because the reply then exists twice.
+void Clients::make_room_for(std::uint64_t id, const kv::Reply& reply) {
+  constexpr std::size_t kMinFramingBytes = 3;  // of any RESP value
+  const std::size_t bytes = size_of(reply, kMinFramingBytes);
+  ConnectedClient* const client = bytes < kv::kLongWorkBytes ? nullptr : find(id);
+  if (client == nullptr) return;
+  client->pipeline_memory.set(client->pipeline.memory_bytes() + bytes);
+  evict_largest();
+}
+
+void Clients::release_abandoned(AbandonedRequests::iterator requests) {
+  parts_.abandoned_request_bytes -= requests->second.bytes;
+  abandoned_.erase(requests);
 }
 
 ConnectedClient* Clients::oldest_unauthenticated() {

@@ -111,6 +111,11 @@ void Clients::close(ConnectedClient& client) {
   parts_.presence.connection_closed(id);
   if (client.pipeline.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
+  const std::size_t in_flight = client.pipeline.replies().request_bytes();
+  if (in_flight > 0 && !client.pipeline.blocker().is_parked()) {
+    abandoned_[id] = {in_flight, view_.now() + view_.options().request_timeout};
+    parts_.abandoned_request_bytes += in_flight;
+  }
   slots_.remove(id, client.address);
   by_id_.erase(id);
   clients_.erase(id);
@@ -135,6 +140,9 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   closed_before_poll_ = std::exchange(closed_since_poll_, {});
   parts_.stats.replies_at = now;
   if (now >= next_handshake_check_) close_expired_handshakes(now);
+  for (auto next = abandoned_.begin(); next != abandoned_.end();) {
+    if (const auto requests = next++; requests->second.deadline <= now) release_abandoned(requests);
+  }
   resume_paused(now);
   subscribers_.close_listeners_if_isolated(now);
   waiting_.poll(now);
@@ -192,9 +200,14 @@ void Clients::options_changed() {
 // --- node::Clients ---
 
 void Clients::complete(replica::Completion&& completion) {
-  if (connection_of(completion.id) == 0) return parts_.pops.on_own_completion(completion);
-  ConnectedClient* const client = find(connection_of(completion.id));
-  if (client == nullptr) return;
+  const std::uint64_t id = connection_of(completion.id);
+  if (id == 0) return parts_.pops.on_own_completion(completion);
+  make_room_for(id, completion.reply);
+  ConnectedClient* const client = find(id);
+  if (client == nullptr) {
+    if (const auto found = abandoned_.find(id); found != abandoned_.end()) release_abandoned(found);
+    return;
+  }
   client->socket->schedule_flush();
   client->pipeline.complete(std::move(completion));
   after_progress(*client);

@@ -104,6 +104,14 @@ class Clients final : public node::Clients, ClientHost {
     Instant deadline;  // see kDrainGrace
   };
 
+  // The requests that a closed connection had in flight. They count until the first of them
+  // completes, or until they must have timed out, because the node may discard them silently.
+  struct Abandoned {
+    std::size_t bytes = 0;
+    Instant deadline;
+  };
+  using AbandonedRequests = std::map<std::uint64_t, Abandoned>;  // by connection
+
   // ClientHost
   [[nodiscard]] ConnectedClient* find(std::uint64_t id) override;
   void after_progress(ConnectedClient& client) override;
@@ -115,6 +123,8 @@ class Clients final : public node::Clients, ClientHost {
   // client_eviction.cpp
   [[nodiscard]] bool is_over_memory_limit();
   void evict_largest();
+  void make_room_for(std::uint64_t id, const kv::Reply& reply);
+  void release_abandoned(AbandonedRequests::iterator requests);
   [[nodiscard]] ConnectedClient* oldest_unauthenticated();
   void close_expired_handshakes(Instant now);
 
@@ -129,6 +139,7 @@ class Clients final : public node::Clients, ClientHost {
   std::map<std::uint64_t, std::unique_ptr<ConnectedClient>> clients_;
   absl::flat_hash_map<std::uint64_t, ConnectedClient*> by_id_;  // a faster index of clients_
   ConnectionSlots slots_;
+  AbandonedRequests abandoned_;
   std::uint64_t lru_clock_ = 0;
   std::uint64_t oversized_client_ = 0;          // caches the search in is_over_memory_limit()
   std::vector<std::uint64_t> unauthenticated_;  // oldest first; may contain outdated IDs

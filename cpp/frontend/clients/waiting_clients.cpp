@@ -143,11 +143,12 @@ void WaitingClients::push_changes(bool notify_progress) {
                                                         notify_progress) &&
                 caught_up;
     host_.after_progress(*client);
-  }
-  for (const auto& [connection, keys] : parts_.listeners.watches.take_redirected()) {
-    for_each({connection}, [&](CommandPipeline& pipeline) {
-      push_redirected_invalidation(pipeline.client(), pipeline.replies().queue(), keys);
-    });
+    // Redirected invalidations are charged to no connection until they are delivered.
+    for (const auto& [connection, keys] : parts_.listeners.watches.take_redirected()) {
+      for_each({connection}, [&](CommandPipeline& pipeline) {
+        push_redirected_invalidation(pipeline.client(), pipeline.replies().queue(), keys);
+      });
+    }
   }
   if (!caught_up || budget == 0) schedule_push_changes();
 }

@@ -146,8 +146,10 @@ void run_watch(const CommandCall& call) {
   const std::uint16_t slot = redirect_slot(call.view, keys.front());
   if (const auto error = leader_error(call.view, slot)) return call.replies.send_error(*error);
   kv::encode_revisions(keys, call.replies.begin_request(), call.client.database);
-  const std::uint64_t id =
-      call.replies.submit(Mode::kRead, {.hash_slot = slot, .pauses_input = true});
+  const std::size_t copied_bytes =
+      keys.size() * sizeof(kv::Watched) + call.replies.batch().request_bytes();
+  const std::uint64_t id = call.replies.submit(
+      Mode::kRead, {.hash_slot = slot, .pauses_input = true, .request_bytes = copied_bytes});
   std::vector<kv::Watched> copies;
   copies.reserve(keys.size());
   for (const BytesView key : keys)

@@ -7,8 +7,8 @@
 namespace kvcluster::frontend {
 namespace {
 
-// Estimates three copies of the name plus five tree nodes.
-std::size_t subscription_bytes(BytesView name) { return 3 * name.size() + 416; }
+// A subscription keeps three copies of its name.
+std::size_t subscription_bytes(BytesView name) { return 3 * name.size() + kKeptArgumentBytes; }
 
 }  // namespace
 

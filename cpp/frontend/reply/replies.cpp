@@ -153,9 +153,12 @@ void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
   recorder_.count_errors(reply);
   if (waiting.pauses_input) is_paused_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
-  if (memory_of(reply) >= kv::kLongWorkBytes) view_.progress().announce_busy();
   Bytes& out = queue_.fill(id, kReplyNumberMask);
   const std::size_t before = out.size();
+  if (const std::size_t bytes = memory_of(reply); bytes >= kv::kLongWorkBytes) {
+    view_.progress().announce_busy();
+    out.reserve(before + bytes);  // a growing buffer would briefly hold the reply twice
+  }
   if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);
   request_bytes_ -= waiting.request_bytes;
   reserved_bytes_ -= waiting.bytes;

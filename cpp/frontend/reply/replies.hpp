@@ -26,6 +26,8 @@ class Replies {
   using Transform = std::function<kv::Reply(kv::Reply)>;
   // The initial estimate for the size of a value in a reply.
   static constexpr std::size_t kDefaultValueBytes = std::size_t{1} << 20U;
+  // A connection may have this many bytes of requests in flight, even if memory is short.
+  static constexpr std::size_t kMinWindowBytes = 16U << 10U;
 
   Replies(NodeView& view, replica::RequestBatch& batch, Statistics& stats, PopLedger& pops,
           const MemoryShare::Total& client_memory, const ClientState& client, ReplyQueue& queue,
@@ -94,7 +96,6 @@ class Replies {
   void check_loading(Bytes& error, bool is_write);
   [[nodiscard]] bool is_full() const {
     // Writers that outpace the log are throttled before they would be evicted for their memory.
-    constexpr std::size_t kMinWindowBytes = 16U << 10U;
     if (request_bytes_ > kMinWindowBytes && *client_memory_ > options_.budget().client_bytes / 4) {
       return true;
     }

@@ -159,7 +159,7 @@ std::size_t KeyWatches::memory_bytes(std::uint64_t connection) const {
                                 watch.tracked->own_revisions.size() +
                                 watch.tracked->tracking.prefixes.size();
     bytes += entries * TrackedKeys::kEntryBytes + watch.tracked->key_bytes +
-             watch.tracked->tracking.prefix_bytes;
+             watch.tracked->tracking.prefix_bytes + watch.tracked->last_evicted.capacity();
   }
   return bytes;
 }

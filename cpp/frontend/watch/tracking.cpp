@@ -86,7 +86,7 @@ void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners
   if (info.is_write || info.is_scripting) return;
   for (const BytesView key : extract_keys(command, call.args)) {
     if (call.client.transaction.active()) {
-      call.client.transaction.keys_to_track().emplace_back(key);
+      call.client.transaction.track_at_exec(key);
     } else {
       tracked->track(key, call.replies.queue().next_number(),
                      call.options.client_limits.max_tracked_keys);

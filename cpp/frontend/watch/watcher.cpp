@@ -6,7 +6,6 @@
 
 #include "base/integer.hpp"
 #include "base/mutant.hpp"
-#include "base/reused_buffer.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/reply/client_errors.hpp"
@@ -171,20 +170,21 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
 
 bool Watcher::push_prefix(const PushRound& round, KeyWatch& watch) {
   if (watch.cursor.next > round.ring.last()) return true;
+  Bytes changes;
   for (std::size_t i = 0; i < kMaxRevisionsPerRound; ++i) {
     if (round.is_exhausted()) return false;
     std::size_t count = 0;
     const auto revision = round.ring.read(watch.cursor, [&](const kv::Change& change) {
       charge(change, watch.prefix, round.budget);
       if (change.database != watch.database || !change.key.starts_with(watch.prefix)) return;
-      append_change(change, scratch_);
+      append_change(change, changes);
       ++count;
     });
     if (i == 0) round.budget -= std::min(round.budget, kSeekCost);
     if (!revision) return true;
     if (count == 0) continue;
-    append_push(watch.prefix, *revision, count, scratch_, round.out);
-    recycle(scratch_);
+    append_push(watch.prefix, *revision, count, changes, round.out);
+    changes.clear();
     watch.reported = *revision;
   }
   return false;

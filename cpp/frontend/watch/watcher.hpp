@@ -43,7 +43,6 @@ class Watcher {
   const ClientState& client_;
   ReplyQueue& queue_;
   const Blocker& blocker_;
-  Bytes scratch_;  // reused to avoid allocations
 };
 
 }  // namespace kvcluster::frontend
