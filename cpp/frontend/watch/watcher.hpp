@@ -46,7 +46,6 @@ class Watcher {
   ReplyQueue& queue_;
   const Blocker& blocker_;
   LimitHits& limit_hits_;
-  Bytes scratch_;  // reused to avoid allocations
 };
 
 }  // namespace kvcluster::frontend
