@@ -409,23 +409,42 @@ def test_follower_exits_on_enospc_during_catch_up(small: SmallCluster, by_snapsh
     assert not by_snapshot or "snapshot_installed" in small.events()
 
 
-def test_slow_backup_is_aborted_before_writes_are_refused(
+def test_slow_backup_is_aborted_when_its_space_is_needed(
     small: SmallCluster, tmp_path: Path
 ) -> None:
     cluster = small.start(snapshot_chunk_bytes=4096)
     target = tmp_path / "backups" / "slow"
     target.parent.mkdir()
 
-    def overwrite(*_: int) -> None:
+    def nodes_with(name: str) -> set[int | None]:
+        return {event.node for event in cluster.timeline() if event.name == name}
+
+    def overwrite() -> None:
         small.client.mset({f"key-{number}": random.randbytes(1000) for number in range(300)})
         for node in cluster.ids:
             with cluster.node_client(node) as client:
                 client.save()
 
+    def stall(*_: int) -> None:
+        """Writes until the backup holds an old file, and then takes the rest of the headroom."""
+        (source,) = cluster.wait_for(
+            lambda: nodes_with("backup_begin") - nodes_with("backup_end"),
+            what="a backup",
+            timeout=20,
+        )
+        assert source is not None
+        for _attempt in range(100):
+            if source in nodes_with("compacted"):
+                break
+            overwrite()
+        small.add_ballast(source, free_bytes=(8 << 20) + (600 << 10))
+        cluster.wait_for(lambda: source in nodes_with("backup_end"), what="the abort", timeout=20)
+        small.remove_ballast(source)
+
     overwrite()
     with pytest.raises(Unavailable, match=r"(running out of disk space.*){3}"):
-        admin.take_backup(small.client, target, progress=overwrite)
+        admin.take_backup(small.client, target, progress=stall)
     assert list(target.parent.iterdir()) == []
-    assert "readers_aborted" in small.events()
-    assert "quota_exceeded" not in small.events()
+    assert nodes_with("readers_aborted") == set(cluster.ids)
+    assert nodes_with("quota_exceeded") == set()
     assert admin.take_backup(small.client, target).keys == 300

@@ -72,6 +72,8 @@ void Checkpoints::request() {
 }
 
 Status Checkpoints::begin_if_due() {
+  // Several checkpoints can fit between two calls of maintain(), and they may need the space.
+  if (!held_files_.empty()) KV_TRY(release_held_files());
   const CheckpointPolicy::Load load = this->load();
   const Quota& quota = deps_.quota;
   const bool early = quota.needs_checkpoint(policy_.logged_since(load));
@@ -152,16 +154,11 @@ std::uint64_t Checkpoints::held_bytes() const {
 }
 
 Status Checkpoints::release_held_files() {
-  for (storage::OldLayers& file : std::exchange(held_files_, {})) {
-    if (file.base.use_count() > 1) {
-      held_files_.push_back(std::move(file));
-    } else {
-      KV_TRY(dispose(std::move(file)));
-    }
-  }
+  const auto is_read = [](const storage::OldLayers& file) { return file.base.use_count() > 1; };
   const Quota& quota = deps_.quota;
-  const bool needs_space = !compacting() && !held_files_.empty() && quota.needs_compaction();
-  if (needs_space && is_streaming()) {
+  const bool needs_space =
+      !compacting() && quota.needs_compaction() && std::ranges::any_of(held_files_, is_read);
+  if (needs_space) {
     deps_.ports.log.warn(
         fmt::format("aborting backups and snapshot transfers: they hold {} bytes of old data, and "
                     "only {} bytes are free. Add disk space",
@@ -171,7 +168,17 @@ Status Checkpoints::release_held_files() {
   }
   // Without space for a compaction, a backup cannot be separated from the file that it makes grow.
   const bool cannot_compact = !compacting() && quota.disk_full() && !quota.compaction_fits();
-  return backups_.expire(node_progress(), needs_space || cannot_compact);
+  KV_TRY(backups_.expire(node_progress(), needs_space || cannot_compact));
+  // The worker runs its jobs in order, so it frees these files before the next checkpoint.
+  for (storage::OldLayers& file : std::exchange(held_files_, {})) {
+    if (is_read(file) && !needs_space) {
+      held_files_.push_back(std::move(file));
+    } else {
+      disposed_bytes_ += file.file_bytes;
+      KV_TRY(deps_.ports.workers.submit_job(Dispose{std::move(file)}));
+    }
+  }
+  return {};
 }
 
 Status Checkpoints::maintain(Instant now) {
@@ -253,8 +260,10 @@ bool Checkpoints::compaction_due(Instant now) const {
   // but it ends the growth, because the reader stays on the old file.
   const bool is_busy = idle_time(now) < kIdleCheckpointAfter || is_streaming();
   const std::uint64_t tolerated = is_busy ? 2 * file.used_bytes : 0;
-  return file.file_bytes >= options_.min_compaction_bytes &&
-         file.unused_bytes() > file.used_bytes + tolerated;
+  // On a small disk, the growth must end long before it reaches the reserve.
+  const bool is_large = file.file_bytes >= options_.min_compaction_bytes ||
+                        (is_streaming() && file.unused_bytes() > quota.headroom_bytes());
+  return is_large && file.unused_bytes() > file.used_bytes + tolerated;
 }
 
 Status Checkpoints::begin_compaction(Instant now) {
