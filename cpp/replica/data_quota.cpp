@@ -8,9 +8,10 @@ namespace kvcluster::replica {
 
 namespace {
 
-// Clients need sessions and scripts to delete data. This covers about 500 new sessions. Writes that
-// free nothing may use only half of it.
-constexpr std::int64_t kMaxOverdraftBytes = 64 << 10;
+// Beyond the margin, clients still need sessions, scripts and pending pops to delete data. This
+// covers about 10,000 of them. Writes that free nothing may use only a small part.
+constexpr std::uint64_t kMaxOverdraftBytes = 1U << 20U;
+constexpr std::uint64_t kIdleOverdraftDivisor = 32;
 
 }  // namespace
 
@@ -47,6 +48,7 @@ void DataQuota::refresh() {
   if (const std::uint64_t bytes = max_data_bytes(); bytes != 0)
     lower_to(Cause::kSetting, bytes, bytes);
   if (quorum_full_at_) lower_to(Cause::kQuorum, 0, *quorum_full_at_);
+  if (data_bytes() < limit_.bytes) lowest_bytes_ = UINT64_MAX;
 }
 
 void DataQuota::reserve(std::size_t entries, std::uint64_t bytes) {
@@ -68,16 +70,16 @@ std::optional<std::string> DataQuota::check(std::uint64_t size, const kv::Evalua
     limit = std::min(limit_.hard_bytes, limit + limit / kQuotaMarginDivisor / 2);
   }
   if (size + added <= limit) {
-    if (size + added <= limit_.bytes) overdraft_bytes_ = 0;
+    lowest_bytes_ = UINT64_MAX;
     return std::nullopt;
   }
 
-  const std::int64_t overdraft = std::max<std::int64_t>(overdraft_bytes_ + write.growth, 0);
-  const bool is_covered =
-      write.key_growth <= 0 && overdraft <= kMaxOverdraftBytes / (write.key_growth < 0 ? 1 : 2);
-  if (added > 0 && !is_covered) return describe(limit_.cause, size, added);
-  overdraft_bytes_ = overdraft;
-  return std::nullopt;
+  lowest_bytes_ = std::min(lowest_bytes_, size);
+  const std::uint64_t overdraft = std::min(kMaxOverdraftBytes, disk_.max_entry_bytes) /
+                                  (write.key_growth < 0 ? 1 : kIdleOverdraftDivisor);
+  if (added == 0 || (write.key_growth <= 0 && size + added <= lowest_bytes_ + overdraft))
+    return std::nullopt;
+  return describe(limit_.cause, size, added);
 }
 
 std::optional<std::string> DataQuota::error() const {

@@ -5,7 +5,7 @@
 //
 //   - It does not grow the data, or the result is within the limit.
 //   - Redis would accept it above maxmemory, and the result is within a margin of 10 %.
-//   - It only grows a session or the script cache, and a small overdraft covers that.
+//   - It only grows sessions, scripts or pending pops, and a small overdraft covers that.
 //
 // A direct write skips the dry run that measures its growth, as long as the upper bound on that
 // growth fits within the limit.
@@ -69,7 +69,8 @@ class DataQuota {
   std::optional<std::uint64_t> quorum_full_at_;               // the size of the data at that time
   std::deque<std::pair<Index, std::uint64_t>> reservations_;  // by the index of their last entry
   std::uint64_t reserved_bytes_ = 0;
-  std::int64_t overdraft_bytes_ = 0;  // the net growth of the writes accepted beyond the margin
+  std::uint64_t lowest_bytes_ =
+      UINT64_MAX;  // since the data passed the margin; the overdraft starts here
 };
 
 }  // namespace kvcluster::replica

@@ -336,8 +336,10 @@ def test_random_growing_commands_never_stop_a_node(
         return refused
 
     with ThreadPoolExecutor(3) as pool:
-        assert sum(pool.map(attack, range(3))) > 100
-    assert cluster.running == cluster.ids
+        attacks = [pool.submit(attack, seed) for seed in range(3)]
+    for node in cluster.ids:
+        assert node in cluster.running, cluster.log(node).read_text()[-6000:]
+    assert sum(attack.result() for attack in attacks) > 100
     for command in ("ACL DELUSER app", "FLUSHALL", "SCRIPT FLUSH", "FUNCTION FLUSH"):
         small.client.execute_command(*command.split())
     small.assert_recovers()

@@ -148,8 +148,7 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
   end_entry(entry);
   const DataSizes& after = keyspace_.sizes();
   result.key_growth = static_cast<std::int64_t>(after.keys - before.keys);
-  result.growth = result.key_growth + static_cast<std::int64_t>(after.sessions + after.scripts -
-                                                                before.sessions - before.scripts);
+  result.growth = static_cast<std::int64_t>(after.total() - before.total());
   result.denies_oom = denies_oom_;
   return result;
 }

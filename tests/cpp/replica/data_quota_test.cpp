@@ -101,6 +101,22 @@ TEST_F(DataQuotaTest, SessionsAndScriptsAreBoundedOnFullDisk) {
   EXPECT_TRUE(accepts({"KV.ONCE", "operator", "1", "DEL", "a"}));
 }
 
+TEST_F(DataQuotaTest, PendingPopsAreBoundedOnFullDisk) {
+  const std::string key(100'000, 'k');
+  Words push(100, "element");
+  push[0] = "RPUSH";
+  push[1] = key;
+  ASSERT_TRUE(accepts(push));
+  cluster.at(leader).set_disk_space(kFullDisk);
+  Bytes pop;
+  ASSERT_TRUE(kv::encode_blocking_request(std::vector<BytesView>{"LPOP", key}, {}, pop,
+                                          {.node = NodeId(leader)}));
+  for (int i = 0; i < 50; ++i)
+    cluster.finish(leader, cluster.submit_encoded(leader, pop, RequestBatch::Mode::kWrite));
+  EXPECT_GT(size(), 1'000'000U);
+  EXPECT_LT(size(), 1'200'000U);
+}
+
 TEST_F(DataQuotaTest, EntryMustFitInLog) {
   cluster.at(leader).set_disk_space({.limit_bytes = 0, .max_entry_bytes = 500});
   EXPECT_FALSE(accepts({"PUBLISH", "news", kilobyte}));
