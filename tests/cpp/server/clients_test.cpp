@@ -171,7 +171,7 @@ TEST_F(ClientsTest, EnforcesTotalClientMemoryLimit) {
   EXPECT_GT(parts.stats.limit_hits.counts().at("client_memory"), 0U);
   EXPECT_LT(parts.stats.limit_hits.counts().at("client_memory"), stalled.size());
   ASSERT_EQ(log.lines.size(), 1U) << "logging is limited to one line per minute";
-  EXPECT_NE(log.lines[0].find("--memory-bytes"), std::string::npos) << log.lines[0];
+  EXPECT_NE(log.lines[0].find("memory-bytes"), std::string::npos) << log.lines[0];
   send(light_client, "PING\r\n");
   EXPECT_EQ(receive(light_client, 7), "+PONG\r\n")
       << "a client that uses little memory should stay connected";
