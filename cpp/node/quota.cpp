@@ -63,7 +63,9 @@ replica::DiskSpace Quota::disk_space() const {
   const std::uint64_t overshoot = options_.min_free_bytes / kSlackDivisor / usage_.nodes;
   const std::uint64_t limit =
       disk_full_ ? 0 : usage_.data_bytes + share_above(required_bytes_) + overshoot;
-  return {.state = {.full = disk_full_, .low_space = disk_low()},
+  return {.state = {.full = disk_full_,
+                    .low_space = disk_low(),
+                    .max_log_bytes = options_.min_free_bytes / kCopies},
           .free_bytes = free_bytes(),
           .required_bytes = required_bytes_,
           .limit_bytes = limit,

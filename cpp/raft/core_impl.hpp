@@ -138,6 +138,7 @@ struct Core::Impl {
   bool storage_full = false;  // as reported by the last StorageFull event
   bool storage_low = false;
   Instant storage_full_since{};
+  std::uint64_t max_log_bytes = UINT64_MAX;
 
   std::variant<Follower, Candidate, Leader> state;
   NodeId leader;

@@ -126,6 +126,8 @@ struct StorageFull {
   // True if the disk is full or nearly full. The core then retains no log entries for inactive
   // followers.
   bool low_space = false;
+  // While more of the log than this waits for a checkpoint, a follower withholds acknowledgements.
+  std::uint64_t max_log_bytes = UINT64_MAX;
 };
 
 using Event = std::variant<Tick, Receive, Propose, Persisted, ReadRequest, PeerConnected, PeerAlive,

@@ -186,6 +186,7 @@ void Core::Impl::on(StorageFull event) {
   if (event.full && !storage_full) storage_full_since = now;
   storage_full = event.full;
   storage_low = event.low_space;
+  max_log_bytes = event.max_log_bytes;
   if (storage_low) compact();
 }
 

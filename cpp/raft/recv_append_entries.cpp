@@ -55,6 +55,12 @@ void Core::Impl::receive(NodeId from, AppendEntries& request) {
   // Backpressure: the leader stops sending when its window of unacknowledged entries is full. A
   // later heartbeat acknowledges the rest.
   if (apply_is_backlogged()) ack_index = std::min(ack_index, applied);
+  // The leader may have more disk space. Only committed entries can be checkpointed and released.
+  if (const Index released = std::max(checkpointed, log.base().index);
+      storage_full && released < commit_index &&
+      log.bytes_between(released, log.last_index()) > max_log_bytes) {
+    ack_index = std::min(ack_index, released);
+  }
   const AppendReply reply{.success = true,
                           .index = ack_index,
                           .hint = {},
