@@ -54,11 +54,10 @@ namespace kvcluster {
   X(DryRunLeaks, "a dry run writes to the real state")                                        \
   /* per-connection ordering */                                                               \
   X(ReadSkipsOwnWrite, "a read does not wait for the write before it")                        \
-  X(FollowerReadOvertakes, "a follower's read does not wait for the write before it")         \
-  X(FollowerWriteOvertakes, "a write is forwarded before an earlier read is evaluated")       \
+  X(FollowerReadOvertakes, "a follower reads before it has applied the write before it")      \
+  X(FollowerWriteOvertakes, "a write that the leader answered overtakes an earlier read")     \
   X(ReadEvaluatedLate, "a read sees a later write from its connection")                       \
-  X(OvertakenReadRepeated, "a read is retried after a later write was applied")               \
-  X(WaitingWriteOvertaken, "a read overtakes a write that could not be appended yet")         \
+  X(ReadAfterUnknownWrite, "a read runs although a later write has an unknown outcome")       \
   X(ReturnedCommandOvertaken, "a declined command is retried after later commands")           \
   /* failover */                                                                              \
   X(UncertainTooSoon, "any lost connection makes forwarded writes uncertain")                 \
@@ -94,6 +93,7 @@ namespace kvcluster {
   X(OrphanedPopKept, "a restarted node does not return the pops of its last run")             \
   /* storage and snapshots */                                                                 \
   X(AppliedOutsideCheckpoint, "the applied index is stored separately from the data")         \
+  X(CheckpointBeforeSync, "a checkpoint contains entries that are not in the durable log")    \
   X(CheckpointUnhashed, "a checkpoint is taken before deferred hash updates are flushed")     \
   X(NoSync, "an append is reported durable without a sync")                                   \
   X(TornTailRefused, "a torn tail prevents the node from starting")                           \

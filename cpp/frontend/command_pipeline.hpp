@@ -42,8 +42,9 @@ class CommandPipeline {
   [[nodiscard]] bool blocked() const {
     return blocker_.active() || client_.is_paused() || replies_.blocks_input() || awaits_refusals();
   }
-  // Command processing pauses while the unsent output exceeds this many bytes.
+  // Commands and reads pause while the unsent output exceeds this many bytes.
   [[nodiscard]] std::size_t output_limit() const;
+  [[nodiscard]] bool has_unread_replies() const { return queue_.output_bytes() > output_limit(); }
   // Returns the line of CLIENT LIST.
   [[nodiscard]] std::string describe() const;
   // Excludes the socket's buffers.

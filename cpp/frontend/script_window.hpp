@@ -1,4 +1,4 @@
-// Limits the number of scripts and transactions that one connection has in flight.
+// Limits the number of scripts that one connection has in flight.
 //
 // Other clients wait behind these requests, and each script may run for the whole time limit. As in
 // TCP congestion control, the window grows while latency stays near its minimum, and each late

@@ -18,10 +18,13 @@ std::uint64_t bytes_after(Index checkpoint, const std::vector<raft::Entry>& entr
 }
 
 // `checkpoints` is not dereferenced here, so the object need not be constructed yet.
-replica::Options with_storage(replica::Options options, storage::Store& store,
-                              Checkpoints* checkpoints) {
+replica::Options connect_options(replica::Options options, storage::Store& store,
+                                 const Clients& clients, Checkpoints* checkpoints) {
   options.log_cache.reader = &store.wal().reader();
   options.apply_must_wait = [checkpoints] { return checkpoints->apply_must_wait(); };
+  options.has_unread_replies = [&clients](std::uint64_t id) {
+    return clients.has_unread_replies(id);
+  };
   return options;
 }
 
@@ -35,8 +38,8 @@ Engine::Engine(const Options& options, const Dependencies& deps,
       feed_(deps.changes, ports_.log),
       state_(std::move(state)),
       replay_bytes_(bytes_after(state_->applied(), restored.entries)),
-      replica_(with_storage(options.replica, store_, &checkpoints_), std::move(restored), *state_,
-               options.seed, now()),
+      replica_(connect_options(options.replica, store_, ports_.clients, &checkpoints_),
+               std::move(restored), *state_, options.seed, now()),
       checkpoints_(options.checkpoints,
                    {ports_, store_, log_, *state_, replica_, deps.changes, deps.quota},
                    replay_bytes_) {

@@ -64,6 +64,8 @@ class Clients {
   // Returns the requests received since the last turn (event loop iteration).
   [[nodiscard]] virtual replica::RequestBatch& batch() = 0;
   virtual void complete(replica::Completion&& completion) = 0;
+  // See replica::Options::has_unread_replies.
+  [[nodiscard]] virtual bool has_unread_replies(std::uint64_t connection) const = 0;
 
   // Notifies watchers that entries were applied.
   virtual void on_entries_applied() = 0;

@@ -36,7 +36,10 @@ void Applier::run_slice(std::size_t max_entries) {
     const raft::Entry& entry = slice[i];
     if (entry.index <= state.applied()) continue;  // a snapshot covered it
     const bool begins_term = entry.term > state.applied_term();
-    const bool needs_reply = responder_.awaits(entry.index) || router_.awaits(entry);
+    const Origin* writer = responder_.writer_of(entry);
+    if (writer == nullptr) writer = router_.writer_of(entry);
+    if (!sequencer_.before_apply(entry.index, writer)) break;
+    const bool needs_reply = writer != nullptr;
     kv::Reply result = measure_and_apply(entry, needs_reply);
     if (auto* observer = context_.options.observer)
       observer->on_applied(entry.id(), needs_reply ? &result : nullptr);

@@ -11,15 +11,17 @@
 #include "replica/purge_schedule.hpp"
 #include "replica/responder.hpp"
 #include "replica/router.hpp"
+#include "replica/sequencer.hpp"
 #include "replica/state_hash_check.hpp"
 
 namespace kvcluster::replica {
 
 class Applier {
  public:
-  Applier(const Context& context, Responder& responder, Router& router, StateHashCheck& hash_check,
-          PurgeSchedule& purges)
+  Applier(const Context& context, Sequencer& sequencer, Responder& responder, Router& router,
+          StateHashCheck& hash_check, PurgeSchedule& purges)
       : context_(context),
+        sequencer_(sequencer),
         responder_(responder),
         router_(router),
         hash_check_(hash_check),
@@ -29,8 +31,7 @@ class Applier {
   [[nodiscard]] bool empty() const { return queue_.empty(); }
   // True if replies must be sent, or a checkpoint must start, before the next entry is applied.
   [[nodiscard]] bool is_blocked() const {
-    return responder_.has_read_backlog() ||
-           context_.outbox.reply_bytes() >= context_.options.max_reply_bytes ||
+    return context_.outbox.reply_bytes() >= context_.options.max_reply_bytes ||
            context_.options.apply_must_wait();
   }
   // Applies up to `max_entries`. Stops early when blocked, after a change to the users, or after a
@@ -47,6 +48,7 @@ class Applier {
   void deliver_result(const raft::Entry& entry, kv::Reply result, bool begins_term);
 
   Context context_;
+  Sequencer& sequencer_;
   Responder& responder_;
   Router& router_;
   StateHashCheck& hash_check_;

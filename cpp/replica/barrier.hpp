@@ -3,12 +3,10 @@
 //
 // A dry run needs the state that its entries will be applied to, so it starts only when the whole
 // log is applied. Until then all writes wait here, because new entries would keep the log from ever
-// being fully applied. A read waits only behind a request of its own connection.
+// being fully applied.
 //
 // Invariant: writes leave in the order of arrival. Forwarder depends on this.
 #pragma once
-
-#include <absl/container/flat_hash_map.h>
 
 #include <cstddef>
 #include <cstdint>
@@ -24,7 +22,7 @@ namespace kvcluster::replica {
 
 class Barrier {
  public:
-  // Queues the requests that must wait, and returns the others.
+  // Returns the requests if none of them must wait. Otherwise queues them all.
   [[nodiscard]] std::vector<Request> admit(std::vector<Request> requests);
   // These two require !empty().
   [[nodiscard]] Request pop();
@@ -34,16 +32,12 @@ class Barrier {
   [[nodiscard]] Instant next_deadline() const {
     return empty() ? Instant::max() : queue_.front().origin.retry_deadline;
   }
-  [[nodiscard]] bool has_connection(const Origin& origin) const {
-    return queued_by_connection_.contains(origin.connection_key());
-  }
   [[nodiscard]] bool needs_dry_run() const { return dry_runs_ > 0; }
   [[nodiscard]] bool empty() const { return queue_.empty(); }
   [[nodiscard]] std::size_t size() const { return queue_.size(); }
 
  private:
   std::deque<Request> queue_;
-  absl::flat_hash_map<Origin::ConnectionKey, std::size_t> queued_by_connection_;
   std::size_t dry_runs_ = 0;  // number of queued requests that need a dry run
 };
 

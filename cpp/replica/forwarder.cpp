@@ -115,6 +115,11 @@ std::vector<Request> Forwarder::take_sent_to_others(const Leadership& leader) {
       [&](std::uint64_t, Sent& sent) { return sent.to != leader && !mark_in_doubt(sent); });
 }
 
+const Origin* Forwarder::find(Term term, std::uint64_t forward_id) const {
+  const auto it = sent_.find(forward_id);
+  return it == sent_.end() || it->second.to.term != term ? nullptr : &it->second.command.origin;
+}
+
 std::optional<Request> Forwarder::take_applied(Term term, std::uint64_t forward_id) {
   const auto it = sent_.find(forward_id);
   if (it == sent_.end() || it->second.to.term != term) return std::nullopt;

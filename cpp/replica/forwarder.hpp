@@ -56,9 +56,6 @@ class Forwarder {
 
   // Removes and returns the queued commands that peers forwarded.
   [[nodiscard]] std::vector<Request> take_peer_requests();
-  void discard_waiting_if(const auto& predicate) {
-    std::erase_if(waiting_, [&](const auto& item) { return predicate(item.second); });
-  }
 
   // Builds the message for `to`, and tracks the write until its reply or `deadline`.
   [[nodiscard]] Forward send(const Leadership& to, Request command, Instant deadline);
@@ -73,6 +70,8 @@ class Forwarder {
   // tagged write.
   [[nodiscard]] bool mark_in_doubt(NodeId from, std::uint64_t forward_id);
 
+  // Returns the client of a pending write, or nullptr.
+  [[nodiscard]] const Origin* find(Term term, std::uint64_t forward_id) const;
   // Removes and returns the write whose entry was applied, or nullopt if it is no longer pending.
   [[nodiscard]] std::optional<Request> take_applied(Term term, std::uint64_t forward_id);
   // Removes and returns, in order, the in-doubt writes sent before the write that was applied.

@@ -15,7 +15,7 @@ struct Origin {
   std::uint64_t connection = 0;             // 0 for a forwarded write
   std::uint64_t sequence = 0;               // order of arrival at this node
   Instant retry_deadline = Instant::max();  // the request is not retried after this time
-  bool in_run = false;                      // the Sequencer waits for its completion
+  bool is_sequenced = false;                // a write whose completion the Sequencer needs
 
   [[nodiscard]] bool is_local() const { return node == kNoNode; }
   // Identifies a local connection, or the link from a peer.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "replica/sequencer.hpp"
+
 namespace kvcluster::replica {
 
 void Outbox::add(raft::Effects& effects) {
@@ -30,16 +32,17 @@ void Outbox::send_all(std::vector<raft::Message>& messages) {
   for (raft::Message& message : messages) out_.messages.push_back({message.to, std::move(message)});
 }
 
-void Outbox::complete(const Origin& local, Outcome outcome, Index index, kv::Reply&& reply) {
+void Outbox::complete(const Origin& local, Outcome outcome, Index index, kv::Reply&& reply,
+                      std::size_t reply_bytes) {
   out_.completions.emplace_back(local.id, outcome, index, std::move(reply));
-  if (local.in_run) sequencer_.on_completed(local, outcome == Outcome::kReplied);
+  reply_bytes_ += reply_bytes;
+  if (local.is_sequenced) sequencer_.on_completed(local, outcome, index, reply_bytes);
 }
 
 void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
   const std::size_t bytes = memory_of(result);
   if (origin.is_local()) {
-    reply_bytes_ += bytes;
-    complete(origin, Outcome::kReplied, index, std::move(result));
+    complete(origin, Outcome::kReplied, index, std::move(result), bytes);
   } else if (bytes <= kMaxForwardedReplyBytes && !kv::Users::is_changed_error(result)) {
     // The follower takes the other replies from its own log. It has then applied the change to the
     // user, and can check the request again.

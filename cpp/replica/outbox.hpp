@@ -10,9 +10,10 @@
 
 #include "replica/origin.hpp"
 #include "replica/replica.hpp"
-#include "replica/sequencer.hpp"
 
 namespace kvcluster::replica {
+
+class Sequencer;
 
 using Outcome = Completion::Outcome;
 
@@ -46,7 +47,8 @@ class Outbox {
 
  private:
   void send_all(std::vector<raft::Message>& messages);
-  void complete(const Origin& local, Outcome outcome, Index index, kv::Reply&& reply);
+  void complete(const Origin& local, Outcome outcome, Index index, kv::Reply&& reply,
+                std::size_t reply_bytes = 0);
 
   Sequencer& sequencer_;
   Output out_;

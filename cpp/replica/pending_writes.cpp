@@ -4,6 +4,15 @@
 
 namespace kvcluster::replica {
 
+const Origin* PendingWrites::find(Index index, Term term) const {
+  if (!current_.empty() && current_.front().index == index && current_.front().term == term)
+    return &current_.front().origin;
+  for (auto [it, last] = sealed_.equal_range(index); it != last; ++it) {
+    if (it->second.term == term) return &it->second.origin;
+  }
+  return nullptr;
+}
+
 void PendingWrites::seal() {
   for (const Write& write : current_) sealed_.emplace(write.index, write);
   current_.clear();

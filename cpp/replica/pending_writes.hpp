@@ -32,10 +32,8 @@ class PendingWrites {
   // Must be called on stepping down, because a later term may reuse the same indices.
   void seal();
 
-  // Returns false if no write waits for the entry at `index`.
-  [[nodiscard]] bool awaits(Index index) const {
-    return (!current_.empty() && current_.front().index <= index) || sealed_.contains(index);
-  }
+  // Returns the client of the write with this index and term, or nullptr.
+  [[nodiscard]] const Origin* find(Index index, Term term) const;
   // Removes the writes that are waiting for `index`, which was applied with `term`. Calls
   // done(write, applied) for each.
   template <typename Done>

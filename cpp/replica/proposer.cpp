@@ -34,7 +34,6 @@ Proposal Proposer::admit(std::vector<Request> requests) {
   quota_.refresh();
   std::uint64_t size = quota_.projected_bytes();
   for (Request& request : requests) {
-    if (!request.is_write) continue;
     request.max_growth = request.is_fence() ? 0 : kv::max_direct_growth(request.encoded.view());
     request.needs_dry_run = !request.max_growth || !quota_.has_room(size, *request.max_growth);
     size += request.max_growth.value_or(0);
@@ -55,7 +54,7 @@ void Proposer::stamp_writes(Proposal& proposal) {
   static_assert(sizeof(time) == kv::StateMachine::kEntryTimeBytes);
   std::size_t copied_bytes = 0;
   for (const Request& request : proposal.requests) {
-    if (request.is_write && request.stamp == nullptr) {
+    if (request.stamp == nullptr) {
       copied_bytes += request.encoded.size() + kv::CommandEntry::kMaxHeaderBytes;
     }
   }
@@ -63,7 +62,6 @@ void Proposer::stamp_writes(Proposal& proposal) {
   copies->reserve(copied_bytes);  // must not reallocate, because slices point into it
   proposal.entries.reserve(proposal.requests.size());
   for (Request& request : proposal.requests) {
-    if (!request.is_write) continue;
     if (request.stamp != nullptr) {
       std::memcpy(request.stamp, &time, sizeof(time));
     } else {
@@ -94,40 +92,37 @@ bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
   Instant current_time = context_.read_clock();
   for (bool closed = false; !closed && !barrier_.empty();) {
     const std::optional<std::uint64_t> max_growth = barrier_.front().max_growth;
-    const bool is_measured =
-        barrier_.front().is_write && !(max_growth && quota_.has_room(size, *max_growth));
+    const bool is_measured = !max_growth || !quota_.has_room(size, *max_growth);
     if (is_measured && skipped_write) break;
     Request request = barrier_.pop();
-    if (request.is_write) {
-      kv::CommandEntry entry = entry_for(request, timekeeper_.time(current_time));
-      kv::Evaluation evaluation;
-      if (is_measured) {
-        evaluation = dry_run.evaluate(entry, max_growth ? kNoLimits : options.limits);
-        entry.request = evaluation.request;
-        // The dry run now holds changes that will not be logged, so it cannot continue.
-        if (auto error = quota_.check(size, evaluation, max_growth.has_value())) {
-          context_.outbox.refuse(request.origin, *std::move(error));
-          refused = true;
-          break;
-        }
-        if (options.observer != nullptr) {
-          const Index index = context_.core.last_index().plus(1 + batch.entries.size());
-          options.observer->on_evaluated({context_.core.term(), index}, dry_run, evaluation.reply);
-        }
-      } else if (barrier_.needs_dry_run()) {
-        dry_run.run_direct(entry);
-      } else {
-        skipped_write = true;
-        size += *max_growth;
+    kv::CommandEntry entry = entry_for(request, timekeeper_.time(current_time));
+    kv::Evaluation evaluation;
+    if (is_measured) {
+      evaluation = dry_run.evaluate(entry, max_growth ? kNoLimits : options.limits);
+      entry.request = evaluation.request;
+      // The dry run now holds changes that will not be logged, so it cannot continue.
+      if (auto error = quota_.check(size, evaluation, max_growth.has_value())) {
+        context_.outbox.refuse(request.origin, *std::move(error));
+        refused = true;
+        break;
       }
-      if (!skipped_write && !evaluation.aborted) size = dry_run.keyspace().sizes().total();
-      Bytes payload;
-      encode(entry, payload);
-      bytes += payload.size();
-      batch.entries.push_back({raft::EntryKind::kCommand, Slice::of(std::move(payload))});
-      current_time = context_.read_clock();
-      closed = evaluation.aborted || bytes >= max_bytes || current_time >= deadline;
+      if (options.observer != nullptr) {
+        const Index index = context_.core.last_index().plus(1 + batch.entries.size());
+        options.observer->on_evaluated({context_.core.term(), index}, dry_run, evaluation.reply);
+      }
+    } else if (barrier_.needs_dry_run()) {
+      dry_run.run_direct(entry);
+    } else {
+      skipped_write = true;
+      size += *max_growth;
     }
+    if (!skipped_write && !evaluation.aborted) size = dry_run.keyspace().sizes().total();
+    Bytes payload;
+    encode(entry, payload);
+    bytes += payload.size();
+    batch.entries.push_back({raft::EntryKind::kCommand, Slice::of(std::move(payload))});
+    current_time = context_.read_clock();
+    closed = evaluation.aborted || bytes >= max_bytes || current_time >= deadline;
     batch.requests.push_back(std::move(request));
   }
   quota_.reserve(batch.entries.size(), size - std::min(size, size_before));

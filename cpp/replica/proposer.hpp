@@ -17,7 +17,7 @@
 namespace kvcluster::replica {
 
 struct Proposal {
-  std::vector<Request> requests;  // reads and writes, in order
+  std::vector<Request> requests;  // in order
   // One entry per write. Empty unless Timekeeper::may_propose().
   std::vector<raft::Propose::Item> entries{};
 };

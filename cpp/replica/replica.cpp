@@ -64,8 +64,8 @@ struct Replica::Impl {
         now(start),
         core(options_in.raft, std::move(restored), seed, start, options_in.log_cache),
         state(machine),
-        follower_reads(context, first_message_id(seed, start)),
-        router(context, sequencer, follower_reads, first_message_id(seed, start)) {}
+        read_index(context, first_message_id(seed, start)),
+        router(context, first_message_id(seed, start)) {}
 
   Impl& at(Instant time) {
     now = time;
@@ -77,7 +77,7 @@ struct Replica::Impl {
     outbox.add(effects);
     if (effects.role_changed) on_role_changed();
     applier.enqueue(std::move(effects.committed));
-    responder.on_read_outcomes(effects.reads);
+    read_index.on_outcomes(effects.reads);
     return effects.proposed;
   }
 
@@ -85,13 +85,15 @@ struct Replica::Impl {
     const bool new_term = std::exchange(last_term, core.term()) != core.term();
     const bool is_leader = context.is_leader();
     router.on_role_changed();
+    read_index.on_role_changed();
+    sequencer.on_role_changed();
     if (was_leader && (!is_leader || new_term)) {
       router.on_stepped_down(proposer.take_unproposed());
       responder.on_stepped_down();
       hash_check.close();
     }
     if (is_leader && (!was_leader || new_term)) {
-      responder.on_elected();
+      read_index.on_elected();
       timekeeper.on_elected();
     }
     was_leader = is_leader;
@@ -111,13 +113,13 @@ struct Replica::Impl {
     const Index first = proposal.entries.empty() ? Index{} : core.last_index().next();
     const raft::Proposed proposed = append(std::move(proposal.entries));
     KV_CHECK(proposed.first == first, "a batch must be appended at the index it was evaluated for");
-    if (const auto round = responder.track(std::move(proposal.requests), proposed)) step(*round);
+    responder.track(std::move(proposal.requests), proposed);
   }
 
   void serve_requests() {
-    std::vector<Request> requests = router.route();
-    responder.read_locally(follower_reads.take_confirmed());
-    if (!requests.empty() || responder.has_index_requests()) {
+    if (const auto round = read_index.request_if_due()) step(*round);
+    for (Request& write : sequencer.advance()) router.add(std::move(write));
+    if (std::vector<Request> requests = router.route(); !requests.empty()) {
       propose(proposer.admit(std::move(requests)));
     }
     const bool can_evaluate = proposer.can_evaluate();
@@ -129,11 +131,9 @@ struct Replica::Impl {
     append(abandoned_pops.due_returns());
   }
 
-  PendingReads::Evaluated read(BytesView request) {
-    if (hash_check.status().diverged) return {kv::Reply::error(kDivergedError)};
-    const std::uint64_t before = state.work();
-    kv::Reply reply = state.read(request, timekeeper.time(now), options.limits, &scripts);
-    return {std::move(reply), state.work() - before};
+  kv::Reply read(BytesView request) {
+    if (hash_check.status().diverged) return kv::Reply::error(kDivergedError);
+    return state.read(request, timekeeper.time(now), options.limits, &scripts);
   }
 
   void compare_state_hashes() {
@@ -174,7 +174,7 @@ struct Replica::Impl {
     }
     const std::size_t bytes = forward.request.size();
     if (bytes > kMaxRequestBytes) return outbox.refuse(origin, too_large(bytes));
-    Request request{origin, true, std::move(forward.request), context.leader_deadline()};
+    Request request{origin, std::move(forward.request), context.leader_deadline()};
     const auto info = kv::inspect_request(request.encoded.view());
     if (!request.is_fence() && (!info || !info->is_write)) {
       return outbox.refuse(origin, "ERR malformed forwarded command");
@@ -201,23 +201,21 @@ struct Replica::Impl {
   Instant now;
   raft::Core core;
   kv::StateMachine& state;
-  Sequencer sequencer{options};
-  Outbox outbox{sequencer};
+  Outbox outbox{sequencer};  // only stores the reference
   Timeouts timeouts{options};
   Context context{options, now, core, state, outbox, timeouts};
 
   script::Engine scripts{options.script_cache_bytes, options.subscribers};
-  LastCommands last_writes{options.request_timeout + options.leader_wait};
   StateHashCheck hash_check{options.raft.self};
   ApplyLag lag;
   Timekeeper timekeeper{context};
   AbandonedPops abandoned_pops{context, timekeeper};
-  FollowerReads follower_reads;
+  ReadIndex read_index;
+  Sequencer sequencer{context, read_index, [this](BytesView request) { return read(request); }};
   Router router;
   Proposer proposer{context, timekeeper, scripts};
-  Responder responder{context, router, proposer.barrier(), last_writes,
-                      [this](BytesView request) { return read(request); }};
-  Applier applier{context, responder, router, hash_check, timekeeper.purges()};
+  Responder responder{context, router};
+  Applier applier{context, sequencer, responder, router, hash_check, timekeeper.purges()};
 
   Index core_applied = state.applied();  // last applied index reported to the core
   bool was_leader = false;               // at the last role change
@@ -245,17 +243,21 @@ void Replica::submit(Instant now, RequestBatch& batch) {
     Slice encoded(owner, all.substr(item.offset, item.size));
     if (self.hash_check.status().diverged) {
       self.outbox.refuse(origin, kDivergedError);
-    } else if (item.mode == RequestBatch::Mode::kLocalRead) {
-      self.responder.read_locally({{origin, std::move(encoded), item.min_index}});
     } else if (item.size > kMaxRequestBytes) {
       self.outbox.refuse(origin, too_large(item.size));
-    } else if (item.mode == RequestBatch::Mode::kRead) {
-      self.router.add({origin, false, std::move(encoded), self.context.leader_deadline()});
+    } else if (item.mode != RequestBatch::Mode::kWrite) {
+      const bool is_local = item.mode == RequestBatch::Mode::kLocalRead;
+      self.sequencer.add_read(origin, std::move(encoded),
+                              is_local ? std::optional(item.min_index) : std::nullopt);
     } else {
       const std::size_t stamp = item.offset - kStampBytes;
-      self.router.add({origin, true, std::move(encoded), self.context.leader_deadline(),
-                       Slice(owner, all.substr(stamp, kStampBytes + item.size)),
-                       owner->data() + stamp});
+      Request write{origin,
+                    std::move(encoded),
+                    self.context.leader_deadline(),
+                    Slice(owner, all.substr(stamp, kStampBytes + item.size)),
+                    owner->data() + stamp,
+                    item.has_short_reply};
+      if (self.sequencer.add_write(write)) self.router.add(std::move(write));
     }
   }
   batch.clear();
@@ -279,21 +281,20 @@ Output Replica::end_turn(Instant now, WallMillis wall) {
   self.router.expire();
   self.responder.expire(is_applying);
   self.proposer.expire();
-  self.last_writes.prune(now, self.core.commit_index());
-  const bool more_reads = self.responder.reply_to_reads();
 
   Output out = self.outbox.take();
   out.diverged = self.hash_check.status().diverged;
-  out.next_deadline = std::min(
-      {self.core.next_deadline(), self.router.next_deadline(), self.proposer.next_deadline(),
-       more_reads ? now : self.responder.next_deadline(is_applying),
-       self.proposer.barrier().empty() ? self.timekeeper.next_purge() : Instant::max()});
+  out.next_deadline =
+      std::min({self.core.next_deadline(), self.router.next_deadline(),
+                self.proposer.next_deadline(), self.sequencer.next_deadline(),
+                self.read_index.next_deadline(), self.responder.next_deadline(is_applying),
+                self.proposer.barrier().empty() ? self.timekeeper.next_purge() : Instant::max()});
   return out;
 }
 
 bool Replica::apply(Instant now) {
   Impl& self = impl_->at(now);
-  if (self.applier.empty() || self.responder.has_read_backlog() || self.options.apply_must_wait()) {
+  if (self.applier.empty() || self.options.apply_must_wait()) {
     return false;
   }
   const std::size_t slice = self.options.apply_batch_entries;
@@ -319,9 +320,9 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
   } else if (const auto* reply = std::get_if<ForwardReply>(&message)) {
     self.router.on_reply(from, *reply);
   } else if (const auto* request = std::get_if<ReadIndexRequest>(&message)) {
-    if (self.context.is_leader()) self.responder.on_index_request(from, *request);
+    if (self.context.is_leader()) self.read_index.on_request(from, *request);
   } else if (const auto* read_index = std::get_if<ReadIndexReply>(&message)) {
-    self.follower_reads.on_reply(*read_index);
+    self.read_index.on_reply(*read_index);
   } else if (const auto* report = std::get_if<StateHashReport>(&message)) {
     self.on_state_hash_report(from, *report);
   } else if (const auto* verdict = std::get_if<StateHashVerdict>(&message)) {
@@ -342,8 +343,7 @@ void Replica::forward_not_sent(Instant now, NodeId to, std::uint64_t id) {
 }
 
 void Replica::connection_closed(std::uint64_t connection) {
-  impl_->router.on_connection_closed(connection);
-  impl_->last_writes.connection_closed(connection);
+  impl_->sequencer.on_connection_closed(connection);
 }
 
 void Replica::persisted(Instant now, std::uint64_t sequence) {
@@ -407,6 +407,7 @@ void Replica::snapshot_stored(Instant now, const raft::SnapshotStored& stored) {
   if (stored.installed) {
     KV_CHECK(self.state.applied() == stored.last.index, "the state machine must be restored first");
     self.core_applied = stored.last.index;
+    self.sequencer.on_snapshot_installed();
     self.responder.on_snapshot_installed(stored.last.index);
     self.router.on_snapshot_installed();
   }
@@ -462,13 +463,11 @@ bool Replica::is_lagging() const {
   return impl_->lag.is_older_than(limit, state().applied());
 }
 
-DurableIndices Replica::durable_indices() const {
-  return impl_->context.is_leader() ? impl_->responder.durable_indices()
-                                    : impl_->follower_reads.durable();
-}
+DurableIndices Replica::durable_indices() const { return impl_->read_index.durable_indices(); }
 
 std::size_t Replica::pending_requests() const {
-  return impl_->router.size() + impl_->proposer.barrier().size() + impl_->responder.size();
+  return impl_->sequencer.size() + impl_->router.size() + impl_->proposer.barrier().size() +
+         impl_->responder.size();
 }
 
 std::optional<std::string> Replica::quota_error() const { return impl_->proposer.quota().error(); }

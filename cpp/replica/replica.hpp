@@ -6,9 +6,9 @@
 //   2. Calls end_turn(), and starts the disk writes and network sends that it returns.
 //   3. Calls apply() to apply committed entries.
 //
-// A write passes through these components. Router sends it to the leader, Proposer turns it into a
-// log entry, the Raft core replicates the entry, Applier applies it, and Responder puts the reply
-// in the Outbox.
+// A write passes through these components. Sequencer orders it among the reads of its connection,
+// Router sends it to the leader, Proposer turns it into a log entry, the Raft core replicates the
+// entry, Applier applies it, and Responder puts the reply in the Outbox.
 //
 // A replica uses no clock, I/O or threads, so the simulator runs the same code as the server. The
 // `now` arguments must never decrease.
@@ -69,9 +69,9 @@ struct Options {
   // Maximum total size of the writes appended in one turn. Further writes wait in order for later
   // turns. A single write that exceeds the limit is appended in a turn of its own.
   std::size_t max_turn_bytes = 32U << 20U;
-  // Soft limit on unsent reply bytes. Once it is reached, no more reads are evaluated until replies
-  // have been sent. No entries are applied either, because each waiting read must see the state at
-  // its own read index.
+  // Returns true if the reads of a connection must wait until its client has read earlier replies.
+  std::function<bool(std::uint64_t connection)> has_unread_replies = [](auto) { return false; };
+  // Soft limit on the replies in one Output. Once it is reached, reads and apply wait for the next.
   std::size_t max_reply_bytes = 64U << 20U;
   // Number of entries to apply between polls for new events. The default takes about 0.5 ms.
   std::size_t apply_batch_entries = 512;
@@ -90,15 +90,17 @@ class RequestBatch {
     std::uint64_t id = 0;          // chosen by the caller and returned in Completion
     std::uint64_t connection = 0;  // commands of one connection keep their order
     Mode mode = Mode::kRead;
-    Index min_index;         // a local read waits until this index is applied
-    std::size_t offset = 0;  // start of the encoded request in buffer()
+    Index min_index;               // a local read waits until this index is applied
+    bool has_short_reply = false;  // see kv::RequestInfo
+    std::size_t offset = 0;        // start of the encoded request in buffer()
     std::size_t size = 0;
   };
 
   // To add a request, call begin(), append to buffer() with kv::encode_request(), and then call
   // commit() or abandon(). begin() reserves space for the leader's timestamp.
   Bytes& begin();
-  void commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index = {});
+  void commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index = {},
+              bool has_short_reply = false);
   void abandon();
 
   [[nodiscard]] Bytes& buffer() { return buffer_; }
@@ -182,7 +184,7 @@ class Replica {
   // Output. The replica retries all of these commands.
   void forward_not_sent(Instant now, NodeId to, std::uint64_t id);
   void submit(Instant now, RequestBatch& batch);  // empties `batch`
-  // The connection's requests that have not started may be discarded without a completion.
+  // The connection's reads are discarded without a completion.
   void connection_closed(std::uint64_t connection);
   void persisted(Instant now, std::uint64_t sequence);
   void peer_connected(Instant now, const Hello& hello);

@@ -1,4 +1,4 @@
-// A client request that is waiting to be appended, evaluated or forwarded.
+// A write that is waiting to be appended, evaluated or forwarded.
 #pragma once
 
 #include <cstdint>
@@ -12,19 +12,19 @@ namespace kvcluster::replica {
 
 struct Request {
   Origin origin;
-  bool is_write = false;
   Slice encoded;
   Instant leader_deadline;  // when it stops waiting for a leader
   // Set for a local write: the entry's payload, and the space for the timestamp at its start.
   Slice payload{};
   char* stamp = nullptr;
+  bool has_short_reply = false;               // see kv::RequestInfo
   std::optional<std::uint64_t> max_growth{};  // see kv::max_direct_growth()
   bool needs_dry_run = false;
   bool is_tagged = false;  // a forwarded write that this node can recognize in its log
 
   // A fence is an empty write. Once it is applied, any earlier forwarded write that is still in
   // doubt is known to be lost.
-  [[nodiscard]] bool is_fence() const { return is_write && encoded.empty(); }
+  [[nodiscard]] bool is_fence() const { return encoded.empty(); }
 };
 
 }  // namespace kvcluster::replica

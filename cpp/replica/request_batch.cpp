@@ -15,8 +15,10 @@ Bytes& RequestBatch::begin() {
   return buffer_;
 }
 
-void RequestBatch::commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index) {
-  items_.push_back({id, connection, mode, min_index, request_offset_, request_bytes()});
+void RequestBatch::commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index,
+                          bool has_short_reply) {
+  items_.push_back(
+      {id, connection, mode, min_index, has_short_reply, request_offset_, request_bytes()});
 }
 
 void RequestBatch::abandon() {

@@ -15,11 +15,8 @@ constexpr Duration kDeclinedBackoff = std::chrono::milliseconds(20);
 
 }  // namespace
 
-Router::Router(const Context& context, Sequencer& sequencer, FollowerReads& reads,
-               std::uint64_t first_id)
+Router::Router(const Context& context, std::uint64_t first_id)
     : context_(context),
-      sequencer_(sequencer),
-      reads_(reads),
       executed_(context.options.request_timeout + context.options.leader_wait),
       forwarder_(first_id) {}
 
@@ -28,21 +25,16 @@ Leadership Router::leader() const {
           context_.core.term()};
 }
 
-// In every mode, a follower handles its own requests: the read with which it catches up, and the
-// write that settles its pops.
+// In every mode, a follower forwards the write that settles its own pops.
 bool Router::is_for_leader_only(const Request& request) const {
   if (context_.options.forward_to_leader || request.is_fence()) return false;
-  const auto operation = kv::peek_operation(request.encoded.view());
-  return operation != kv::Operation::kAppliedIndex && operation != kv::Operation::kSettlePops;
+  return kv::peek_operation(request.encoded.view()) != kv::Operation::kSettlePops;
 }
 
 std::vector<Request> Router::route() {
   if (context_.now >= former_leader_deadline_) {
     former_leader_deadline_ = Instant::max();
     handle_lost_replies(forwarder_.take_sent_to_others(leader()));
-  }
-  for (Request& request : sequencer_.take_ready(context_.now, context_.is_leader())) {
-    requeue(std::move(request));
   }
   if (context_.is_leader()) {
     std::vector<Request> requests = take_routable();
@@ -54,7 +46,6 @@ std::vector<Request> Router::route() {
   } else {
     for (Request& request : take_routable()) route_as_follower(std::move(request));
   }
-  reads_.request_index_if_due();
   send_fence_if_due();
   return {};
 }
@@ -91,24 +82,7 @@ std::vector<Request> Router::take_routable() {
   } else {
     std::ranges::move(std::exchange(arrived_, {}), std::back_inserter(requests));
   }
-  hold_out_of_turn(requests);
   return requests;
-}
-
-// Moves the requests that must wait for earlier ones of their connection to the sequencer.
-void Router::hold_out_of_turn(std::vector<Request>& requests) {
-  const bool is_leader = context_.is_leader();
-  if (!context_.options.forward_to_leader || (is_leader && sequencer_.is_idle())) return;
-  std::vector<Request> started;
-  started.reserve(requests.size());
-  for (Request& request : requests) {
-    if (sequencer_.try_start(request, is_leader)) {
-      started.push_back(std::move(request));
-    } else {
-      sequencer_.hold(std::move(request));
-    }
-  }
-  requests = std::move(started);
 }
 
 // The writes of one turn (event loop iteration) form one log batch of bounded size. Requests beyond
@@ -117,7 +91,7 @@ void Router::defer_excess(std::vector<Request>& requests) {
   std::size_t bytes = 0;
   const auto excess = std::ranges::find_if(requests, [&](const Request& request) {
     const bool first = bytes == 0;
-    if (request.is_write) bytes += request.encoded.size();
+    bytes += request.encoded.size();
     return bytes > context_.options.max_turn_bytes && !first;
   });
   std::move(excess, requests.end(), std::back_inserter(arrived_));
@@ -128,7 +102,6 @@ void Router::route_as_follower(Request request) {
   if (!request.origin.is_local() || is_for_leader_only(request)) {
     return context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   }
-  if (!request.is_write) return reads_.add(std::move(request));
   request.is_tagged = true;
   const Leadership to = leader();
   context_.outbox.send(to.node,
@@ -209,15 +182,23 @@ void Router::handle_declined(NodeId by, Request request) {
   retry(std::move(request));
 }
 
-bool Router::awaits(const raft::Entry& entry) const {
-  return forwarder_.has_sent() && entry.kind == raft::EntryKind::kCommand &&
-         kv::decode_command_entry(entry.payload.view())->sender == context_.options.raft.self;
+std::optional<std::uint64_t> Router::forward_id_of(const raft::Entry& entry) const {
+  if (!forwarder_.has_sent() || entry.kind != raft::EntryKind::kCommand) return std::nullopt;
+  const kv::CommandEntry logged = kv::decode_command_entry(entry.payload.view()).value();
+  if (logged.sender != context_.options.raft.self) return std::nullopt;
+  return logged.forward_id;
 }
 
-void Router::reply_from_log(const raft::Entry& entry, kv::Reply& result) {
-  const kv::CommandEntry logged = kv::decode_command_entry(entry.payload.view()).value();
-  handle_skipped(forwarder_.take_skipped(entry.term, logged.forward_id));
-  if (const auto request = forwarder_.take_applied(entry.term, logged.forward_id)) {
+const Origin* Router::writer_of(const raft::Entry& entry) const {
+  const auto id = forward_id_of(entry);
+  return id ? forwarder_.find(entry.term, *id) : nullptr;
+}
+
+void Router::on_applied(const raft::Entry& entry, kv::Reply& result) {
+  const auto id = forward_id_of(entry);
+  if (!id) return;
+  handle_skipped(forwarder_.take_skipped(entry.term, *id));
+  if (const auto request = forwarder_.take_applied(entry.term, *id)) {
     executed_.add(request->origin);
     context_.outbox.reply(request->origin, std::move(result), entry.index);
   }
@@ -247,22 +228,7 @@ void Router::handle_lost_replies(std::vector<Request> writes) {
   }
 }
 
-// Held writes could otherwise execute long after their client has reconnected. The requests behind
-// them are discarded too, so that the executed requests are a prefix of the pipeline.
-void Router::on_connection_closed(std::uint64_t connection) {
-  if (!sequencer_.discard_held(connection)) return;
-  const auto is_behind = [connection](const Request& request) {
-    return request.origin.connection == connection && !request.origin.in_run;
-  };
-  std::erase_if(arrived_, is_behind);
-  forwarder_.discard_waiting_if(is_behind);
-}
-
 void Router::on_role_changed() {
-  for (Request& read : reads_.take_unconfirmed()) {
-    read.leader_deadline = context_.leader_deadline();
-    requeue(std::move(read));
-  }
   backoff_until_ = {};
   const Duration grace = context_.options.raft.election_timeout_min;
   former_leader_deadline_ = leader().node == kNoNode ? Instant::max() : context_.now + grace;
@@ -292,20 +258,19 @@ void Router::expire() {
     context_.outbox.abandon(request.origin, Outcome::kNoLeader);
   }
   handle_lost_replies(forwarder_.take_expired_sent(cutoff));
-  reads_.expire();
   executed_.prune(context_.now);
 }
 
 Instant Router::next_deadline() const {
   const bool log_is_full = context_.is_leader() && !context_.core.may_propose();
-  if (sequencer_.has_ready() || (!arrived_.empty() && !log_is_full)) return context_.now;
+  if (!arrived_.empty() && !log_is_full) return context_.now;
   Instant queued = forwarder_.next_leader_deadline();
   if (context_.core.leader() != kNoNode) queued = context_.timeouts.extended(queued);
   if (forwarder_.has_waiting() && context_.now < backoff_until_) {
     queued = std::min(queued, backoff_until_);
   }
   const Instant sent = context_.timeouts.extended(forwarder_.next_reply_deadline());
-  return std::min({queued, sent, reads_.next_deadline(), former_leader_deadline_});
+  return std::min({queued, sent, former_leader_deadline_});
 }
 
 }  // namespace kvcluster::replica

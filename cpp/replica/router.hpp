@@ -1,8 +1,7 @@
-// Routes each request. A leader executes it. A follower forwards a write to the leader, and obtains
-// a read index for a read. Requests are queued while there is no leader, and retried if they were
-// definitely not applied (forwarder.hpp).
+// Routes each write. A leader executes it, and a follower forwards it to the leader. Writes are
+// queued while there is no leader, and retried if they were definitely not applied (forwarder.hpp).
 //
-// Invariant: the requests of a connection execute in order. A retry that would break the order is
+// Invariant: the writes of a connection execute in order. A retry that would break the order is
 // refused.
 #pragma once
 
@@ -12,19 +11,16 @@
 #include <vector>
 
 #include "replica/context.hpp"
-#include "replica/follower_reads.hpp"
 #include "replica/forwarder.hpp"
 #include "replica/last_commands.hpp"
 #include "replica/request.hpp"
-#include "replica/sequencer.hpp"
 
 namespace kvcluster::replica {
 
 class Router {
  public:
   // `first_id` is the ID of the first forwarded write.
-  Router(const Context& context, Sequencer& sequencer, FollowerReads& reads,
-         std::uint64_t first_id);
+  Router(const Context& context, std::uint64_t first_id);
 
   void reserve(std::size_t count) { arrived_.reserve(arrived_.size() + count); }
   void add(Request&& request) { arrived_.push_back(std::move(request)); }
@@ -33,14 +29,11 @@ class Router {
   [[nodiscard]] std::vector<Request> route();
   // Requires: the request was not appended to any log.
   void retry(Request request);
-  // Refuses a request whose retry would execute after a later request of its connection.
-  void refuse_overtaken(const Origin& origin);
 
   void on_reply(NodeId from, const ForwardReply& reply);
   void on_not_sent(NodeId to, std::uint64_t forward_id);
   void on_peer_lost(NodeId peer) { handle_lost_replies(forwarder_.take_sent_to(peer)); }
   void on_snapshot_installed() { handle_lost_replies(forwarder_.on_snapshot_installed()); }
-  void on_connection_closed(std::uint64_t connection);
   void on_role_changed();
   // `unproposed` holds the requests that this node had queued as leader but not yet appended
   // (barrier.hpp).
@@ -48,18 +41,13 @@ class Router {
   // The first entry of `term` was applied.
   void on_term_applied(Term term) { handle_skipped(forwarder_.take_sent_before(term)); }
   // If this node forwarded the write in `entry`, moves `result` into the reply to its client.
-  void on_applied(const raft::Entry& entry, kv::Reply& result) {
-    if (awaits(entry)) reply_from_log(entry, result);
-  }
-
-  // Returns false if on_applied() will not use the result of `entry`.
-  [[nodiscard]] bool awaits(const raft::Entry& entry) const;
+  void on_applied(const raft::Entry& entry, kv::Reply& result);
+  // Returns the client that waits for `entry`, or nullptr. Valid until the next change.
+  [[nodiscard]] const Origin* writer_of(const raft::Entry& entry) const;
 
   void expire();
   [[nodiscard]] Instant next_deadline() const;
-  [[nodiscard]] std::size_t size() const {
-    return arrived_.size() + sequencer_.held_count() + reads_.size() + forwarder_.size();
-  }
+  [[nodiscard]] std::size_t size() const { return arrived_.size() + forwarder_.size(); }
 
  private:
   [[nodiscard]] Leadership leader() const;
@@ -67,18 +55,17 @@ class Router {
   [[nodiscard]] Forwarder::Connections hold_connections();
   [[nodiscard]] std::vector<Request> take_routable();
   void defer_excess(std::vector<Request>& requests);
-  void hold_out_of_turn(std::vector<Request>& requests);
   void route_as_follower(Request request);
   void send_fence_if_due();
-  void reply_from_log(const raft::Entry& entry, kv::Reply& result);
+  // Returns the ID under which this node forwarded `entry`, if any writes are in flight.
+  [[nodiscard]] std::optional<std::uint64_t> forward_id_of(const raft::Entry& entry) const;
   void handle_declined(NodeId by, Request request);
   void handle_skipped(std::vector<Request> requests);
   void handle_lost_replies(std::vector<Request> writes);
+  void refuse_overtaken(const Origin& origin);
   void requeue(Request request);
 
   Context context_;
-  Sequencer& sequencer_;
-  FollowerReads& reads_;
   LastCommands executed_;  // forwarded writes that were or may have been executed
   Forwarder forwarder_;
   std::vector<Request> arrived_;  // not routed yet, in order of arrival

@@ -1,74 +1,297 @@
 #include "replica/sequencer.hpp"
 
+#include <absl/container/inlined_vector.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "base/mutant.hpp"
+#include "kv/codec/request_format.hpp"
 
 namespace kvcluster::replica {
 
-bool Sequencer::Connection::try_join_run(Request& request) {
-  bool may_join = running == 0 || request.is_write == is_writing;
-  if (mutated(Mutant::kFollowerReadOvertakes)) may_join |= !request.is_write;
-  if (mutated(Mutant::kFollowerWriteOvertakes)) may_join |= request.is_write;
-  if (!may_join) return false;
-  ++running;
-  is_writing = request.is_write;
-  request.origin.in_run = true;
-  return true;
+namespace {
+
+// The reads between two polls of the sockets may do this much work, which takes a few milliseconds.
+constexpr std::uint64_t kMaxReadWork = std::uint64_t{4} << 20U;
+constexpr std::size_t kPrefetchedReads = kv::StateMachine::kPrefetchBatchSize;
+
+}  // namespace
+
+Sequencer::Connection* Sequencer::find(const Origin& origin) {
+  const auto found = connections_.find(origin.connection);
+  return found == connections_.end() ? nullptr : &found->second;
 }
 
-bool Sequencer::try_start(Request& request, bool is_leader) {
-  const Origin& origin = request.origin;
-  if (origin.in_run || !origin.is_local()) return true;
-  if (is_leader) return !connections_.contains(origin.connection);
-  Connection& connection = connections_[origin.connection];
-  return connection.held.empty() && connection.try_join_run(request);
+// --- writes ---
+
+bool Sequencer::has_room(const Connection& connection, const Request& write) {
+  const std::size_t used = connection.long_replies + (write.has_short_reply ? 0 : 1);
+  if (used > connection.window) return false;
+  const std::size_t max_reads = connection.window - used;
+  return connection.reads.size() <= max_reads ||
+         connection.reads[max_reads].origin.sequence > write.origin.sequence;
 }
 
-void Sequencer::hold(Request request) {
-  Connection& connection = connections_.at(request.origin.connection);
-  connection.held.push_back(std::move(request));
-  ++held_count_;
+void Sequencer::start(Connection& connection, Request& write) {
+  write.origin.is_sequenced = true;
+  connection.writes.push_back({write.origin.sequence, write.has_short_reply});
+  if (!write.has_short_reply) ++connection.long_replies;
 }
 
-bool Sequencer::discard_held(std::uint64_t connection) {
-  const auto found = connections_.find(connection);
-  if (found == connections_.end() || found->second.held.empty()) return false;
-  held_count_ -= std::exchange(found->second.held, {}).size();
-  if (std::erase(ready_, connection) > 0) connections_.erase(found);
-  return true;
+bool Sequencer::add_write(Request& write) {
+  Connection& connection = connections_[write.origin.connection];
+  if (connection.held.empty() && has_room(connection, write)) {
+    start(connection, write);
+    return true;
+  }
+  activate(write.origin.connection, connection);
+  connection.held.push_back(std::move(write));
+  return false;
 }
 
-void Sequencer::on_completed(const Origin& origin, bool succeeded) {
-  Connection& connection = connections_.at(origin.connection);
-  connection.succeeded = succeeded;
-  if (--connection.running > 0) return;
-  if (connection.held.empty()) {
-    connections_.erase(origin.connection);
-  } else {
-    ready_.push_back(origin.connection);
+void Sequencer::start_held(std::uint64_t id, Connection& connection,
+                           std::vector<Request>& started) {
+  if (connection.held.empty() || context_.options.has_unread_replies(id)) return;
+  while (!connection.held.empty() && has_room(connection, connection.held.front())) {
+    Request& write = started.emplace_back(std::move(connection.held.front()));
+    connection.held.pop_front();
+    --waiting_;
+    start(connection, write);
+    // A long pipeline times out only if it makes no progress.
+    if (connection.has_failed) continue;
+    write.leader_deadline = context_.leader_deadline();
+    write.origin.retry_deadline = context_.request_deadline();
   }
 }
 
-std::vector<Request> Sequencer::take_ready(Instant now, bool is_leader) {
-  std::vector<Request> released;
-  for (const std::uint64_t id : std::exchange(ready_, {})) {
-    Connection& connection = connections_.at(id);
-    if (connection.succeeded) connection.last_progress = now;
-    std::list<Request>& held = connection.held;
-    for (; !held.empty() && (is_leader || connection.try_join_run(held.front()));
-         held.pop_front()) {
-      Request& request = released.emplace_back(std::move(held.front()));
-      request.leader_deadline =
-          std::max(request.leader_deadline, connection.last_progress + options_.leader_wait);
-      request.origin.retry_deadline = std::max(request.origin.retry_deadline,
-                                               connection.last_progress + options_.request_timeout);
+void Sequencer::resize_window(Connection& connection, std::size_t reply_bytes) const {
+  if (!connection.held.empty()) connection.window = std::min(connection.window + 1, kMaxWindow);
+  if (connection.window * reply_bytes <= context_.options.max_reply_bytes) return;
+  connection.window = std::max<std::size_t>(context_.options.max_reply_bytes / reply_bytes, 1);
+}
+
+void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
+                             std::size_t reply_bytes) {
+  Connection* const found = find(write);
+  if (found == nullptr) return;
+  Connection& connection = *found;
+  if (!find_write(connection, write).has_short_reply) {
+    --connection.long_replies;
+    resize_window(connection, reply_bytes);
+  }
+  connection.has_failed = outcome == Outcome::kNoLeader || outcome == Outcome::kUncertain;
+  if (connection.is_active) next_deadline_ = context_.now;
+
+  if (outcome == Outcome::kUncertain) {
+    fail_reads(connection, UINT64_MAX);
+  } else if (outcome == Outcome::kReplied && index > context_.state.applied() &&
+             !connection.reads.empty()) {
+    Origin& unapplied = unapplied_[index] = write;
+    unapplied.retry_deadline = context_.request_deadline();
+    return;
+  }
+  // A read that arrives from now on gets an index that covers this write.
+  finish(connection, write);
+}
+
+Sequencer::Write& Sequencer::find_write(Connection& connection, const Origin& write) {
+  // Writes usually complete in order.
+  if (connection.writes.front().sequence == write.sequence) return connection.writes.front();
+  return *std::ranges::lower_bound(connection.writes, write.sequence, {}, &Write::sequence);
+}
+
+void Sequencer::finish(Connection& connection, const Origin& write) {
+  find_write(connection, write).is_done = true;
+  std::deque<Write>& writes = connection.writes;
+  while (!writes.empty() && writes.front().is_done) writes.pop_front();
+}
+
+void Sequencer::finish_first_unapplied() {
+  const Origin write = unapplied_.extract(unapplied_.begin()).mapped();
+  if (Connection* const connection = find(write)) finish(*connection, write);
+}
+
+bool Sequencer::before_apply(Index index, const Origin* writer) {
+  const bool was_answered = !unapplied_.empty() && unapplied_.begin()->first == index;
+  if (was_answered) writer = &unapplied_.begin()->second;
+  bool has_reads = waiting_ > 0 && writer != nullptr && writer->is_sequenced;
+  if (mutated(Mutant::kReadEvaluatedLate)) has_reads &= was_answered;
+  if (mutated(Mutant::kFollowerWriteOvertakes)) has_reads &= !was_answered;
+
+  if (Connection* const found = has_reads ? find(*writer) : nullptr) {
+    // Any earlier write that is still incomplete will never be applied, because it would come late.
+    Connection& connection = *found;
+    const std::uint64_t work_before = context_.state.work();
+    while (!connection.reads.empty() &&
+           connection.reads.front().origin.sequence < writer->sequence) {
+      if (!has_budget(work_before)) return false;
+      run_first_read(connection);
     }
-    if (is_leader) connections_.erase(id);
   }
-  held_count_ -= released.size();
-  return released;
+  if (was_answered) finish_first_unapplied();
+  return true;
+}
+
+// The snapshot may contain any write that has started, and this node cannot tell its place.
+void Sequencer::on_snapshot_installed() {
+  for (const std::uint64_t id : active_) {
+    Connection& connection = connections_.at(id);
+    if (!connection.writes.empty()) fail_reads(connection, connection.writes.back().sequence);
+  }
+  while (!unapplied_.empty() && unapplied_.begin()->first <= context_.state.applied()) {
+    finish_first_unapplied();
+  }
+}
+
+// The writes start at once, so that none is applied long after its client has reconnected.
+void Sequencer::on_connection_closed(std::uint64_t id) {
+  auto closed = connections_.extract(id);
+  if (closed.empty() || !closed.mapped().is_active) return;
+  waiting_ -= closed.mapped().reads.size() + closed.mapped().held.size();
+  std::ranges::move(closed.mapped().held, std::back_inserter(released_));
+  std::erase(active_, id);
+}
+
+// --- reads ---
+
+void Sequencer::activate(std::uint64_t id, Connection& connection) {
+  ++waiting_;
+  if (!std::exchange(connection.is_active, true)) active_.push_back(id);
+}
+
+void Sequencer::add_read(const Origin& origin, Slice request, std::optional<Index> min_index) {
+  Connection& connection = connections_[origin.connection];
+  activate(origin.connection, connection);
+  connection.reads.push_back({origin, std::move(request), min_index});
+  if (!min_index) read_index_.on_read(origin.sequence);
+}
+
+Origin Sequencer::pop_read(Connection& connection) {
+  const Origin origin = connection.reads.front().origin;
+  connection.reads.pop_front();
+  --waiting_;
+  return origin;
+}
+
+bool Sequencer::is_confirmed(const Read& read, std::uint64_t confirmed) const {
+  return read.min_index ? *read.min_index <= context_.state.applied()
+                        : read.origin.sequence <= confirmed;
+}
+
+bool Sequencer::has_budget(std::uint64_t work_before) const {
+  return context_.state.work() - work_before < kMaxReadWork &&
+         context_.outbox.reply_bytes() < context_.options.max_reply_bytes;
+}
+
+void Sequencer::run_first_read(Connection& connection) {
+  const Read& read = connection.reads.front();
+  // In every follower mode, a follower serves the read with which it catches up.
+  if (!context_.options.forward_to_leader && !context_.is_leader() && !read.min_index &&
+      kv::peek_operation(read.request.view()) != kv::Operation::kAppliedIndex) {
+    return context_.outbox.abandon(pop_read(connection), Outcome::kNotLeader);
+  }
+  kv::Reply reply = evaluate_(read.request.view());
+  const std::size_t bytes_before = context_.outbox.reply_bytes();
+  context_.outbox.reply(pop_read(connection), std::move(reply));
+  resize_window(connection, context_.outbox.reply_bytes() - bytes_before);
+}
+
+bool Sequencer::run_reads(std::uint64_t id, Connection& connection, std::uint64_t work_before) {
+  std::uint64_t next_write =
+      connection.held.empty() ? UINT64_MAX : connection.held.front().origin.sequence;
+  bool awaits_write = !connection.writes.empty();
+  if (mutated(Mutant::kReadSkipsOwnWrite)) awaits_write = false;
+  if (mutated(Mutant::kFollowerReadOvertakes)) awaits_write &= unapplied_.empty();
+  if (awaits_write) next_write = connection.writes.front().sequence;
+  const std::uint64_t confirmed = read_index_.confirmed();
+  const auto is_due = [&](const Read& read) {
+    return read.origin.sequence < next_write && is_confirmed(read, confirmed);
+  };
+
+  std::deque<Read>& reads = connection.reads;
+  if (reads.empty() || !is_due(reads.front()) || context_.options.has_unread_replies(id))
+    return true;
+  for (std::size_t count = 0; !reads.empty() && is_due(reads.front()); ++count) {
+    if (!has_budget(work_before)) return false;
+    if (count % kPrefetchedReads == 0 && reads.size() > 1) {
+      absl::InlinedVector<BytesView, kPrefetchedReads> requests;
+      for (std::size_t i = 0; i < std::min(reads.size(), kPrefetchedReads); ++i)
+        requests.push_back(reads[i].request.view());
+      context_.state.prefetch_reads(requests);
+    }
+    run_first_read(connection);
+  }
+  return true;
+}
+
+// Only confirmation can time out. The writes that a read waits for have their own timeouts.
+void Sequencer::expire_reads(Connection& connection) {
+  const std::uint64_t confirmed = read_index_.confirmed();
+  while (!connection.reads.empty() && !is_confirmed(connection.reads.front(), confirmed)) {
+    const Read& read = connection.reads.front();
+    const bool has_index = read.min_index || read_index_.has_index(read.origin.sequence);
+    Instant deadline = context_.timeouts.extended(read.origin.retry_deadline);
+    if (!has_index && context_.core.leader() == kNoNode) {
+      const Instant arrival = read.origin.retry_deadline - context_.options.request_timeout;
+      deadline =
+          std::min(deadline, std::max(arrival + context_.options.leader_wait, leader_deadline_));
+    }
+    if (context_.now < deadline) {
+      next_deadline_ = std::min(next_deadline_, deadline);
+      return;
+    }
+    next_deadline_ = context_.now;  // the next read may be due
+    if (has_index) {
+      context_.outbox.refuse(pop_read(connection),
+                             "TRYAGAIN timed out waiting for this node to reach the read index");
+    } else {
+      context_.outbox.abandon(pop_read(connection), Outcome::kNoLeader);
+    }
+  }
+}
+
+// Fails the reads that arrived before the request with the sequence number `before`.
+void Sequencer::fail_reads(Connection& connection, std::uint64_t before) {
+  if (mutated(Mutant::kReadAfterUnknownWrite)) return;
+  while (!connection.reads.empty() && connection.reads.front().origin.sequence < before) {
+    context_.outbox.refuse(
+        pop_read(connection),
+        "TRYAGAIN this node cannot order this read among the writes of its connection");
+  }
+}
+
+std::vector<Request> Sequencer::advance() {
+  next_deadline_ = Instant::max();
+  while (!unapplied_.empty()) {
+    const Origin& write = unapplied_.begin()->second;
+    next_deadline_ = context_.timeouts.extended(write.retry_deadline);
+    if (context_.now < next_deadline_) break;
+    next_deadline_ = Instant::max();
+    if (Connection* const connection = find(write)) fail_reads(*connection, UINT64_MAX);
+    finish_first_unapplied();
+  }
+
+  std::vector<Request> started = std::exchange(released_, {});
+  const std::uint64_t work_before = context_.state.work();
+  std::size_t kept = 0;
+  std::optional<std::size_t> first_unserved;
+  for (const std::uint64_t id : active_) {
+    Connection& connection = connections_.at(id);
+    const std::size_t reads_before = connection.reads.size();
+    const bool is_served = run_reads(id, connection, work_before);
+    expire_reads(connection);
+    if (!is_served) next_deadline_ = context_.now;
+    if (!is_served && !first_unserved)
+      first_unserved = kept + (connection.reads.size() != reads_before ? 1 : 0);
+    start_held(id, connection, started);
+    connection.is_active = !connection.reads.empty() || !connection.held.empty();
+    if (connection.is_active) active_[kept++] = id;
+  }
+  active_.resize(kept);
+  std::ranges::rotate(active_,
+                      active_.begin() + static_cast<std::ptrdiff_t>(first_unserved.value_or(0)));
+  return started;
 }
 
 }  // namespace kvcluster::replica

@@ -1,61 +1,121 @@
-// Keeps a connection's reads and writes in order on a follower, which evaluates reads itself but
-// forwards writes to the leader.
+// Runs the reads of this node's clients, and keeps each connection's reads and writes in order. It
+// works in the same way on a leader and on a follower.
 //
-// A *run* is a sequence of consecutive reads, or of consecutive writes, of one connection. Only one
-// run per connection is in progress, and later requests wait here until it has completed. A read
-// therefore gets a read index that covers the writes before it, and never sees a later write.
+// A write starts at once, and the log orders it. A read waits here until the earlier writes of its
+// connection are applied on this node and the read is confirmed (read_index.hpp). At the latest, it
+// runs just before this node applies the connection's next write. That needs no confirmation,
+// because the write was logged after the read had arrived. A pipeline therefore takes a few round
+// trips, however it mixes reads and writes.
 //
-// A leader orders requests by log index instead (pending_reads.hpp). After an election, it only
-// waits for the runs that it started as a follower.
+// Reads pause while their client has unread replies. A read cannot pause once a later write has
+// started, and a write's reply cannot wait at all. A *window* limits the number of such requests.
+// It doubles with each round of small replies, and shrinks after a large one.
 #pragma once
 
-#include <absl/container/flat_hash_map.h>
+#include <absl/container/node_hash_map.h>
 
-#include <cstddef>
 #include <cstdint>
+#include <deque>
+#include <functional>
 #include <list>
+#include <map>
+#include <optional>
 #include <vector>
 
-#include "replica/replica.hpp"
+#include "replica/context.hpp"
+#include "replica/read_index.hpp"
 #include "replica/request.hpp"
 
 namespace kvcluster::replica {
 
+// The frontend's limits on pipeline depth and client memory bound the requests that wait here.
 class Sequencer {
  public:
-  explicit Sequencer(const Options& options) : options_(options) {}
+  static constexpr std::size_t kInitialWindow = 16;
+  static constexpr std::size_t kMaxWindow = 256;
+  using Evaluate = std::function<kv::Reply(BytesView request)>;
 
-  // Returns true if the request may proceed. Otherwise the caller must hold() it.
-  [[nodiscard]] bool try_start(Request& request, bool is_leader);
-  // The frontend's limits on pipeline depth and client memory bound the held requests.
-  void hold(Request request);
-  // Discards the held requests of a connection. Returns true if there were any.
-  [[nodiscard]] bool discard_held(std::uint64_t connection);
-  // Must be called once for each request that has Origin::in_run set.
-  void on_completed(const Origin& origin, bool succeeded);
-  // Returns the held requests that may now proceed. Their timeouts count from the connection's last
-  // successful run, so that a long pipeline times out only if it makes no progress.
-  [[nodiscard]] std::vector<Request> take_ready(Instant now, bool is_leader);
+  Sequencer(const Context& context, ReadIndex& read_index, Evaluate evaluate)
+      : context_(context), read_index_(read_index), evaluate_(std::move(evaluate)) {}
 
-  [[nodiscard]] bool has_ready() const { return !ready_.empty(); }
-  [[nodiscard]] bool is_idle() const { return connections_.empty(); }
-  [[nodiscard]] std::size_t held_count() const { return held_count_; }
+  // A read with `min_index` is not linearizable, and waits for that index instead.
+  void add_read(const Origin& origin, Slice request, std::optional<Index> min_index);
+  // Returns true if the write may start. Otherwise `write` is moved here, until advance() returns
+  // it.
+  [[nodiscard]] bool add_write(Request& write);
+
+  // Runs or fails the reads that are due, and returns the writes that may now start. The work of
+  // one call is bounded.
+  [[nodiscard]] std::vector<Request> advance();
+  [[nodiscard]] Instant next_deadline() const { return next_deadline_; }
+
+  // Runs the reads that must precede the entry at `index`. `writer` is the client that waits for
+  // the entry, if any. Returns false if reads remain, in which case the entry must not be applied
+  // yet.
+  [[nodiscard]] bool before_apply(Index index, const Origin* writer);
+  // Must be called once for each local write that has started.
+  void on_completed(const Origin& write, Outcome outcome, Index index, std::size_t reply_bytes);
+  void on_snapshot_installed();
+  void on_role_changed() { leader_deadline_ = context_.leader_deadline(); }
+  // Discards the connection's reads. The next advance() returns its remaining writes.
+  void on_connection_closed(std::uint64_t id);
+
+  [[nodiscard]] std::size_t size() const { return waiting_; }
 
  private:
+  struct Read {
+    Origin origin;
+    Slice request;
+    std::optional<Index> min_index;
+  };
+  // A write that has started, until it has failed or this node has applied it.
+  struct Write {
+    std::uint64_t sequence = 0;
+    bool has_short_reply = false;
+    bool is_done = false;
+  };
+  // Each queue is in order of arrival.
   struct Connection {
-    std::size_t running = 0;  // incomplete requests of the current run
-    bool is_writing = false;
-    bool succeeded = false;  // the outcome of the request that completed last
-    Instant last_progress{};
-    std::list<Request> held;
-
-    [[nodiscard]] bool try_join_run(Request& request);
+    std::deque<Read> reads;
+    std::deque<Write> writes;  // the first is never done
+    std::list<Request> held;   // writes that wait for the window
+    std::size_t window = kInitialWindow;
+    std::size_t long_replies = 0;  // incomplete writes without has_short_reply
+    bool has_failed = false;       // its last write found no leader, or timed out
+    bool is_active = false;        // is in active_
   };
 
-  const Options& options_;
-  absl::flat_hash_map<std::uint64_t, Connection> connections_;
-  std::vector<std::uint64_t> ready_;  // connections with held requests and no run
-  std::size_t held_count_ = 0;
+  // Returns nullptr if the connection has closed.
+  [[nodiscard]] Connection* find(const Origin& origin);
+  void activate(std::uint64_t id, Connection& connection);
+  [[nodiscard]] static bool has_room(const Connection& connection, const Request& write);
+  static void start(Connection& connection, Request& write);
+  [[nodiscard]] static Write& find_write(Connection& connection, const Origin& write);
+  static void finish(Connection& connection, const Origin& write);
+  void finish_first_unapplied();
+  void start_held(std::uint64_t id, Connection& connection, std::vector<Request>& started);
+  void resize_window(Connection& connection, std::size_t reply_bytes) const;
+
+  [[nodiscard]] bool is_confirmed(const Read& read, std::uint64_t confirmed) const;
+  [[nodiscard]] bool has_budget(std::uint64_t work_before) const;
+  // Returns false if a read that could run remains, because the budget is spent.
+  bool run_reads(std::uint64_t id, Connection& connection, std::uint64_t work_before);
+  void run_first_read(Connection& connection);
+  void expire_reads(Connection& connection);
+  [[nodiscard]] Origin pop_read(Connection& connection);
+  void fail_reads(Connection& connection, std::uint64_t before);
+
+  Context context_;
+  ReadIndex& read_index_;
+  Evaluate evaluate_;
+  absl::node_hash_map<std::uint64_t, Connection> connections_;  // never iterated
+  std::vector<std::uint64_t> active_;  // the connections with reads or held writes, in turn
+  // The writes that the leader has answered but this node has not applied, if reads depend on them.
+  std::map<Index, Origin> unapplied_;
+  std::vector<Request> released_;  // the writes of closed connections
+  std::size_t waiting_ = 0;        // reads and held writes
+  Instant leader_deadline_{};      // reads wait for a new leader at least until then
+  Instant next_deadline_ = Instant::max();
 };
 
 }  // namespace kvcluster::replica

@@ -78,8 +78,7 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
                                                       .hash_slot = redirect_slot(view_, info.key),
                                                       .is_write = info.is_write,
-                                                      .is_pop = info.is_pop,
-                                                      .expected_values = info.max_reply_values});
+                                                      .is_pop = info.is_pop});
   blocked_ = std::move(command);
 }
 

@@ -16,7 +16,9 @@ constexpr Duration kSettleInterval = std::chrono::milliseconds(20);
 
 }  // namespace
 
-void PopLedger::on_submitted(std::uint64_t id) { in_flight_.emplace(id, view_.state()->applied()); }
+void PopLedger::on_submitted(std::uint64_t id) {
+  in_flight_.emplace(id, InFlight{view_.state()->applied(), view_.now()});
+}
 
 void PopLedger::on_completed(std::uint64_t id, Index index) {
   in_flight_.erase(id);
@@ -92,6 +94,12 @@ void PopLedger::poll(Instant now, absl::FunctionRef<const Socket*(std::uint64_t)
   request_failed_ = false;
   const kv::StateMachine* const state = view_.state();
   if (state == nullptr || view_.changes() == nullptr) return;
+  // A pop can wait for ever behind replies that its client does not read. If it had been applied by
+  // the previous poll, it would have completed by now.
+  for (auto& [id, pop] : in_flight_) {
+    if (now - pop.submitted_at > view_.options().request_timeout) pop.applied = applied_at_poll_;
+  }
+  applied_at_poll_ = state->applied();
   if (!has_request_) adopt_orphans(*state);
   if (!has_request_) submit_settlement(*state);
 }
@@ -100,7 +108,7 @@ void PopLedger::poll(Instant now, absl::FunctionRef<const Socket*(std::uint64_t)
 // pop that this node does not know belongs to no request.
 void PopLedger::adopt_orphans(const kv::StateMachine& state) {
   Index end = state.applied();
-  for (const auto& [id, applied] : in_flight_) end = std::min(end, applied);
+  for (const auto& [id, pop] : in_flight_) end = std::min(end, pop.applied);
   if (mutated(Mutant::kPopInFlightReturned)) end = state.applied();
   if (mutated(Mutant::kOrphanedPopKept)) return;
   if (end <= adopted_to_) return;

@@ -90,7 +90,12 @@ class PopLedger {
 
   const NodeView& view_;
   replica::RequestBatch& batch_;
-  absl::flat_hash_map<std::uint64_t, Index> in_flight_;  // the applied index, by request ID
+  struct InFlight {
+    Index applied;  // the pop gets a higher index
+    Instant submitted_at;
+  };
+  absl::flat_hash_map<std::uint64_t, InFlight> in_flight_;  // by request ID
+  Index applied_at_poll_;
   absl::btree_map<Index, Pop> pops_;
   absl::flat_hash_map<std::uint64_t, Connection> connections_;
   Index adopted_to_;  // Invariant: pops_ has every pending pop of this node up to this index

@@ -17,9 +17,10 @@ Flow flow_of(ConnectedClient& client) {
   CommandPipeline& pipeline = client.pipeline;
   // A blocking command can wait forever, so its socket is read to detect a disconnect.
   if (pipeline.blocker().active()) return Flow::kReading;
-  if (pipeline.blocked() || pipeline.client().closing) return Flow::kPaused;
-  if (pipeline.queue().output_bytes() <= pipeline.output_limit()) return Flow::kReading;
-  return client.authenticated ? Flow::kBuffering : Flow::kPaused;
+  if (pipeline.client().closing || pipeline.client().is_paused()) return Flow::kPaused;
+  // Pending reads wait for the output to drain, so this takes precedence over a full pipeline.
+  if (pipeline.has_unread_replies()) return client.authenticated ? Flow::kBuffering : Flow::kPaused;
+  return pipeline.blocked() ? Flow::kPaused : Flow::kReading;
 }
 
 }  // namespace
@@ -216,6 +217,11 @@ void Clients::complete(replica::Completion&& completion) {
   after_progress(*client);
   waiting_.schedule_serve_blocked();
   subscribers_.feed_monitors();  // the commands of a script
+}
+
+bool Clients::has_unread_replies(std::uint64_t id) const {
+  const auto found = by_id_.find(id);
+  return found != by_id_.end() && found->second->pipeline.has_unread_replies();
 }
 
 void Clients::notify(const node::AppliedEvents& events) {

@@ -79,6 +79,7 @@ class Clients final : public node::Clients, ClientHost {
   // node::Clients. Completions for closed connections are dropped.
   [[nodiscard]] replica::RequestBatch& batch() override { return parts_.batch; }
   void complete(replica::Completion&& completion) override;
+  [[nodiscard]] bool has_unread_replies(std::uint64_t id) const override;
   void on_entries_applied() override { waiting_.on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override { return !parts_.key_waits.empty(); }
   void notify(const node::AppliedEvents& events) override;

@@ -26,22 +26,6 @@ Mode mode_of(const ClientState& client, const kv::RequestInfo& info) {
   return info.is_node_local || allows_stale ? Mode::kLocalRead : Mode::kRead;
 }
 
-// Refines the reply size estimate from the local state. Returns the expected number of values.
-std::size_t estimate_values(const CommandCall& call, const kv::RequestInfo& info) {
-  const kv::StateMachine* const state = call.view.state();
-  if (info.max_reply_values == 0 || state == nullptr) return info.max_reply_values;
-  const bool is_unbounded = info.max_reply_values == kv::RequestInfo::kUnboundedValues;
-  if (!is_unbounded && state->longest_value() <= Replies::kDefaultValueBytes)
-    return info.max_reply_values;
-  const std::vector<BytesView> keys = extract_keys(*kv::find_data_command(call.args[0]), call.args);
-  for (const BytesView key : keys) {
-    call.replies.expect_value(state->value_bytes(call.client.database, key));
-  }
-  return is_unbounded && state->are_inline_collections(call.client.database, keys)
-             ? 1
-             : info.max_reply_values;
-}
-
 // The filter captures the permissions, because AUTH may switch the user before the reply arrives.
 void filter_key_listing(const CommandCall& call, std::uint64_t id) {
   if (call.client.permissions == nullptr) return;
@@ -98,9 +82,9 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
              .hash_slot = slot,
              .database = call.client.database,
              .is_pop = info->is_pop,
+             .has_short_reply = info->has_short_reply,
              .in_window = info->is_scripting,
              .receivers = info->publishes ? count_receivers(call, args.last(3), listeners) : 0,
-             .expected_values = estimate_values(call, *info),
              .request_bytes = saved_bytes});
   filter_key_listing(call, id);
   if (saved_bytes == 0) return;

@@ -57,9 +57,9 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   const std::optional<kv::Database> selected = transaction.selected();
   const std::uint64_t id = call.replies.submit(info.is_write ? Mode::kWrite : Mode::kRead,
                                                {.hash_slot = redirect_slot(call.view, info.key),
-                                                .in_window = true,
+                                                .has_short_reply = info.has_short_reply,
+                                                .in_window = info.is_scripting,
                                                 .pauses_input = selected.has_value(),
-                                                .expected_values = info.max_reply_values,
                                                 .request_bytes = local_bytes});
   if (local_replies.empty() && counts.empty() && !selected) return;
   call.replies.transform(id, [&client = call.client, selected, receivers = std::move(counts),

@@ -9,11 +9,6 @@
 namespace kvcluster::frontend {
 namespace {
 
-// Each reply lowers the value size estimate by 1/16, down to a third of the default. The minimum
-// keeps unexpectedly large replies below the limit that closes a connection.
-constexpr std::size_t kEstimateDecay = 16;
-constexpr std::size_t kMinValueBytes = Replies::kDefaultValueBytes / 3;
-
 // The command that waited for CatchUp decides whether to send its error.
 bool is_visible(const ReplyQueue::PendingReply& waiting) {
   return !waiting.is_silent && waiting.kind != ReplyKind::kCatchUp;
@@ -51,15 +46,9 @@ std::uint64_t Replies::reserve(const ReplyQueue::PendingReply& waiting) {
 }
 
 std::uint64_t Replies::defer(ReplyQueue::PendingReply waiting) {
-  // All requests in a batch may complete before the client reads any reply.
-  const std::size_t expected = waiting.expected_values == kv::RequestInfo::kUnboundedValues
-                                   ? options_.client_limits.max_output_buffer
-                                   : waiting.expected_values * value_bytes_;
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
-  waiting.bytes = waiting.request_bytes + expected;
   request_bytes_ += waiting.request_bytes;
-  reserved_bytes_ += waiting.bytes;
   if (waiting.in_window) window_.on_request();
   return reserve(waiting);
 }
@@ -82,9 +71,8 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   waiting.request_bytes += batch_.request_bytes();
   const std::uint64_t id = defer(waiting);
   if (waiting.is_pop && mode == Mode::kWrite) pops_.on_submitted(id);
-  // A later command may read the value that this one writes.
-  expect_value(batch_.request_bytes());
-  batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{});
+  batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{},
+                waiting.has_short_reply);
   return id;
 }
 
@@ -154,18 +142,12 @@ void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
   if (waiting.pauses_input) is_paused_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
   Bytes& out = queue_.fill(id, kReplyNumberMask);
-  const std::size_t before = out.size();
   if (const std::size_t bytes = memory_of(reply); bytes >= kv::kLongWorkBytes) {
     view_.progress().announce_busy();
-    out.reserve(before + bytes);  // a growing buffer would briefly hold the reply twice
+    out.reserve(out.size() + bytes);  // a growing buffer would briefly hold the reply twice
   }
   if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);
   request_bytes_ -= waiting.request_bytes;
-  reserved_bytes_ -= waiting.bytes;
-  if (waiting.expected_values > 0 && waiting.expected_values != kv::RequestInfo::kUnboundedValues) {
-    value_bytes_ = std::max({(out.size() - before) / waiting.expected_values,
-                             value_bytes_ - value_bytes_ / kEstimateDecay, kMinValueBytes});
-  }
   queue_.flush_ready(
       [this](Index index, std::uint64_t end) { pops_.on_replied(client_.id, index, end); });
 }

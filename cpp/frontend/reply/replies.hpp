@@ -24,8 +24,6 @@ using Mode = replica::RequestBatch::Mode;
 class Replies {
  public:
   using Transform = std::function<kv::Reply(kv::Reply)>;
-  // The initial estimate for the size of a value in a reply.
-  static constexpr std::size_t kDefaultValueBytes = std::size_t{1} << 20U;
   // A connection may have this many bytes of requests in flight, even if memory is short.
   static constexpr std::size_t kMinWindowBytes = 16U << 10U;
 
@@ -51,7 +49,7 @@ class Replies {
   std::uint64_t defer(ReplyQueue::PendingReply waiting);
   // Opens a request in batch(), with the kv::AclCheck of the connection's user.
   [[nodiscard]] Bytes& begin_request();
-  // Adds the request that was just encoded to batch(), and reserves a slot and memory for
+  // Adds the request that was just encoded to batch(), and reserves a slot for
   // its reply. `waiting.request_bytes` is additional memory to account for until the reply arrives.
   // Returns the request id.
   std::uint64_t submit(Mode mode, ReplyQueue::PendingReply waiting);
@@ -66,7 +64,6 @@ class Replies {
   // Fills the slot of request `id` and releases its memory.
   void deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting, const kv::Reply& reply);
 
-  void expect_value(std::size_t bytes) { value_bytes_ = std::max(value_bytes_, bytes); }
   void begin_burst() {
     writes_in_burst_ = 0;
     loading_error_.reset();
@@ -101,7 +98,7 @@ class Replies {
     }
     const settings::ClientLimits& limits = options_.client_limits;
     return queue_.size() >= limits.max_pipeline_depth ||
-           std::max(queue_.held_bytes(), reserved_bytes_) > limits.max_output_buffer / 2;
+           std::max(queue_.held_bytes(), request_bytes_) > limits.max_output_buffer / 2;
   }
 
   NodeView& view_;
@@ -116,8 +113,6 @@ class Replies {
   ScriptWindow window_;
   std::map<std::uint64_t, Transform> transforms_;  // by request id
   std::size_t request_bytes_ = 0;                  // size of the requests in flight
-  std::size_t reserved_bytes_ = 0;                 // request_bytes_ plus estimated replies
-  std::size_t value_bytes_ = kDefaultValueBytes;   // decaying maximum of recent value sizes
   std::size_t writes_in_burst_ = 0;
   std::optional<std::string> loading_error_;
   bool is_throttled_ = false;

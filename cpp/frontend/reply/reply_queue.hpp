@@ -48,14 +48,13 @@ class ReplyQueue {
     kv::Database database = 0;  // of a saved command
     bool is_write = false;      // may change data, now or when it is unblocked
     bool is_linearizable = false;
-    bool is_pop = false;        // see PopLedger
-    bool in_window = false;     // counted by ScriptWindow
-    bool is_silent = false;     // CLIENT REPLY
-    bool pauses_input = false;  // the next command depends on this reply
+    bool is_pop = false;           // see PopLedger
+    bool has_short_reply = false;  // see kv::RequestInfo
+    bool in_window = false;        // counted by ScriptWindow
+    bool is_silent = false;        // CLIENT REPLY
+    bool pauses_input = false;     // the next command depends on this reply
     std::uint32_t receivers = 0;
-    std::size_t expected_values = 0;  // number of stored values that the reply may contain
     std::size_t request_bytes = 0;
-    std::size_t bytes = 0;               // request plus estimated reply
     Index popped_at{};                   // the log index of a pop that has returned elements
     CommandStatsEntry* stats = nullptr;  // nullptr for an internal request
     Instant started_at{};

@@ -70,8 +70,6 @@ struct OperationSpec {
   std::uint8_t allowed_flags = 0;  // bit mask
   // Optional additional validation.
   bool (*validate)(const Request&) = nullptr;
-  // Returns the maximum number of values in the reply, for RequestInfo. If null, the maximum is 0.
-  std::size_t (*max_reply_values)(const Request&) = nullptr;
   // A blocking write sets one of these two fields. `pop_type` is the type of collection that it
   // pops from. `is_ready` returns true if the write would return a non-nil reply.
   std::optional<RecordType> pop_type{};
@@ -80,12 +78,6 @@ struct OperationSpec {
 
 inline bool non_negative_number(const Request& request) { return request.numbers[0] >= 0; }
 inline bool positive_number(const Request& request) { return request.numbers[0] > 0; }
-
-inline std::size_t one_value(const Request& /*request*/) { return 1; }
-inline std::size_t one_value_per_arg(const Request& request) { return request.args.size(); }
-inline std::size_t unbounded_values(const Request& /*request*/) {
-  return RequestInfo::kUnboundedValues;
-}
 
 // Returns nullptr if no plain request has this number. Defined in commands/command_table.cpp.
 [[nodiscard]] const OperationSpec* find_operation(Operation operation);

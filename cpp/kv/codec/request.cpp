@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -24,18 +23,14 @@ Result<RequestInfo> inspect_plain(BytesView encoded) {
 // WATCH must see the writes in flight, such as that of a BLMOVE that was just unblocked. So a
 // transaction with watched keys goes through the log even if it only reads.
 RequestInfo transaction_info(std::size_t watched_keys) {
-  return {.is_write = watched_keys > 0, .key = {}};
+  return {.is_write = watched_keys > 0, .key = {}, .has_short_reply = true};
 }
 
 void add_command(RequestInfo& total_info, const RequestInfo& command_info) {
   total_info.is_write |= command_info.is_write;
   total_info.is_scripting |= command_info.is_scripting;
   if (total_info.key.empty()) total_info.key = command_info.key;
-  const bool unbounded = std::max(total_info.max_reply_values, command_info.max_reply_values) ==
-                         RequestInfo::kUnboundedValues;
-  total_info.max_reply_values = unbounded
-                                    ? RequestInfo::kUnboundedValues
-                                    : total_info.max_reply_values + command_info.max_reply_values;
+  total_info.has_short_reply &= command_info.has_short_reply;
 }
 
 bool has_operation(Operation operation, BytesView encoded) {
@@ -91,7 +86,6 @@ Result<RequestInfo> inspect_request(BytesView encoded) {
 
 RequestInfo in_session(RequestInfo info) {
   info.is_write = true;
-  info.max_reply_values = std::max<std::size_t>(info.max_reply_values, 1);
   return info;
 }
 

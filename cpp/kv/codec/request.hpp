@@ -37,9 +37,9 @@ struct RequestInfo {
   // The first key, used for the hash slot, or empty if there is none. Points into the arguments
   // passed to encode_request().
   BytesView key;
-  // Maximum number of values in the reply, or kUnboundedValues if only the reply size limits it.
-  std::size_t max_reply_values = 0;
-  static constexpr std::size_t kUnboundedValues = SIZE_MAX;
+  // The reply's size does not depend on the stored data. That follows from the cost of a direct
+  // write.
+  bool has_short_reply = false;
   // The blocking timeout, where 0 means no timeout. Set only by encode_blocking_request().
   std::optional<std::int64_t> block_ms{};
   // The pop is undone unless its delivery is confirmed (queue/redelivery.hpp).

@@ -77,8 +77,7 @@ RequestInfo info_of(const Request& request) {
   const bool has_key = operation.args.keys != KeyPositions::kNone;
   return {.is_write = is_write(request.operation),
           .key = has_key ? request.args.front() : BytesView(),
-          .max_reply_values =
-              operation.max_reply_values == nullptr ? 0 : operation.max_reply_values(request),
+          .has_short_reply = operation.write_path(request) == WritePath::kDirect,
           .is_scripting = operation.runs_lua || is_import_with_lua(request)};
 }
 

@@ -400,7 +400,7 @@ void encode_once_header(BytesView client, std::uint64_t sequence, Bytes& out, By
 [[nodiscard]] Status parse_once_header(BytesView client, BytesView sequence, Bytes& out,
                                        BytesView user = {});
 // Adjusts `info` for a request wrapped in KV.ONCE. Such a request is a write because it saves its
-// reply, and it may return the saved reply of a different command.
+// reply.
 [[nodiscard]] RequestInfo in_session(RequestInfo info);
 
 // Returns the first key of a single command without validating the request; empty if it has none.

@@ -364,7 +364,6 @@ MutableSequence::Children MutableSequence::build_level(const Children& children,
 
 template <typename Edit>
 Overflow MutableSequence::with_entry(const Position& pos, const Item& item, const Edit& change) {
-  keyspace_.update_longest_value(item.key.size() + item.value.size());
   if (!needs_overflow(item)) [[likely]] {
     change(pos, encode_plain_entry(item, keyspace_.pages().scratch()));
     return {};
@@ -412,7 +411,6 @@ bool MutableSequence::overwrite_value(const Position& pos, const Item& item) {
   if (entry.long_key || entry.item.key != item.key) return false;
   if (!entry.long_value || entry.long_value.bytes > kMaxOverwrittenBytes) return false;
   if (entry.long_value.bytes != item.value.size() || entry.item.expire_at_ms != item.expire_at_ms) {
-    keyspace_.update_longest_value(item.key.size() + item.value.size());
     entry.long_value.bytes = static_cast<std::uint32_t>(item.value.size());
     entry.item.expire_at_ms = item.expire_at_ms;
     update_entry(pos, entry);

@@ -39,7 +39,6 @@ void MutableSequence::assign_pages(std::span<const Item> items) {
     bytes = Page::kHeaderBytes;
   };
   for (const Item& item : items) {
-    keyspace_.update_longest_value(item.key.size() + item.value.size());
     Bytes entry = encode_leaf_entry(store_overflow(keyspace_, item));
     if (bytes + bytes_in_page(entry) > kPageBytes) add_leaf();
     bytes += bytes_in_page(entry);

@@ -64,8 +64,7 @@ Result<RequestInfo> encode_abort(Arguments args, const Caller& caller, Bytes& ou
   if (args.size() != 4) return wrong_arity("kv.once");
   KV_TRY(parse_once_header(args[1], args[2], out, caller.logged_user));
   Effects().encode(Reply::nil_array(), caller.logged_user, out);
-  return RequestInfo{
-      .is_write = true, .key = {}, .max_reply_values = RequestInfo::kUnboundedValues};
+  return RequestInfo{.is_write = true, .key = {}};
 }
 
 Result<RequestInfo> encode_once(Arguments args, const Limits& limits, const Caller& caller,

@@ -59,7 +59,6 @@ void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes
   encoder.u64(counts.sessions);
   encode_optional(meta.genesis, encoder);
   encode_optional(meta.configuration, encoder);
-  encoder.varint(counts.longest_value);
   counts.deletions.encode(encoder);
   encoder.bytes(meta.users);
   for (const auto size : kSizeFields) encoder.varint(counts.sizes.*size);
@@ -92,7 +91,6 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   counts.sessions = decoder.u64();
   meta.genesis = decode_optional(decoder);
   meta.configuration = decode_optional(decoder);
-  counts.longest_value = decoder.varint();
   counts.deletions = RecentDeletions::Block::decode(decoder);
   meta.users = decoder.bytes();
   for (const auto size : kSizeFields) counts.sizes.*size = decoder.varint();

@@ -7,7 +7,7 @@
 //           | varint hashes with field TTLs)
 //   | u64 sessions
 //   | u8 has genesis | bytes genesis | u8 has configuration | bytes configuration
-//   | varint longest value | current block of recent deletions (recent_deletions.hpp)
+//   | current block of recent deletions (recent_deletions.hpp)
 //   | bytes users | 4 x varint DataSizes
 // `bytes` is a varint length followed by the data. The history field is the intermediate Blake2b256
 // state after the last entry. The genesis is the payload of the log entry that created the cluster.

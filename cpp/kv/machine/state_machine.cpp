@@ -16,8 +16,6 @@
 #include "kv/acl/users.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
-#include "kv/collection/collection.hpp"
-#include "kv/collection/string_value.hpp"
 #include "kv/machine/dry_run.hpp"
 #include "kv/machine/executor.hpp"
 #include "kv/machine/meta.hpp"
@@ -225,22 +223,6 @@ std::optional<WallMillis> StateMachine::expiry_deadline(WallMillis now) const {
 std::uint64_t StateMachine::key_count() const { return impl_->keyspace.key_count(); }
 
 const Keyspace& StateMachine::keyspace() const { return impl_->keyspace; }
-
-std::uint64_t StateMachine::longest_value() const { return impl_->keyspace.longest_value(); }
-
-std::uint64_t StateMachine::value_bytes(Database database, BytesView key) const {
-  const Slot slot = impl_->keyspace.find(database, key, impl_->meta.time);
-  if (is_string(slot.record.type)) return StringValue(impl_->keyspace, slot.record).size();
-  return root_pages_of(slot.record).empty() ? slot.record.value.size() : longest_value();
-}
-
-bool StateMachine::are_inline_collections(Database database,
-                                          std::span<const BytesView> keys) const {
-  return !keys.empty() && std::ranges::all_of(keys, [&](BytesView key) {
-    const Slot slot = impl_->keyspace.find(database, key, impl_->meta.time);
-    return !slot.live || (is_collection(slot.record.type) && root_pages_of(slot.record).empty());
-  });
-}
 
 Keyspace::Counters StateMachine::counters() const { return impl_->keyspace.counters(); }
 

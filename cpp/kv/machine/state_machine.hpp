@@ -119,13 +119,6 @@ class StateMachine {
   [[nodiscard]] std::uint64_t work() const;
   // The part of work() that applying entries took, which a replay would repeat.
   [[nodiscard]] std::uint64_t apply_work() const;
-  // Upper bounds on the size of a value or collection item, across all keys and for one key.
-  // value_bytes() returns 0 for a missing key.
-  [[nodiscard]] std::uint64_t longest_value() const;
-  [[nodiscard]] std::uint64_t value_bytes(Database database, BytesView key) const;
-  // Returns true if `keys` is non-empty and each key is missing or holds an inline collection.
-  [[nodiscard]] bool are_inline_collections(Database database,
-                                            std::span<const BytesView> keys) const;
   // Local statistics, which are not part of the replicated state.
   [[nodiscard]] Keyspace::Counters counters() const;
 

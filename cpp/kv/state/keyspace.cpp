@@ -42,7 +42,6 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
       import_state_(base.import_state_, named_records_),
       deletions_(base.deletions_, records_),
       databases_(base.databases_),
-      longest_value_(base.longest_value_),
       base_counters_(&base.counters_) {}
 
 Slot Keyspace::find(Database database, BytesView key, WallMillis now) const {
@@ -114,7 +113,6 @@ void Keyspace::write(const Slot& slot, const Record& record, bool is_new_collect
     report_change(ChangeKind::kPut, slot, record.value);
   } else if (record.type == RecordType::kChunkedString) {
     report_change(ChangeKind::kPutChunked, slot);
-    update_longest_value(decode_chunked_string(record.value).size);
   } else if (!is_stream(record.type)) {
     report_change(ChangeKind::kCollection, slot, type_name(record.type));
   } else if (events_.has_observer()) {
@@ -131,7 +129,6 @@ void Keyspace::replace_record(const Slot& slot, const Record& record, bool is_ne
   if (database) databases_.expiring[*database].update(slot.record, record);
   const bool keeps_pages = may_have_pages(record.type) && !is_new_collection;
   const RootPages pages = keeps_pages ? RootPages() : root_pages(slot);
-  update_longest_value(record.value.size());
   begin_stored_value(slot.key, buffer_);
   encode(record, buffer_);
   const TableKey position(slot.partition, slot.key);

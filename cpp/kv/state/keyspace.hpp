@@ -61,7 +61,6 @@ struct Counts {
   KeyCounts keys{};
   ExpiryCounts expiring{};
   std::uint64_t sessions = 0;
-  std::uint64_t longest_value = 0;
   RecentDeletions::Block deletions{};
   DataSizes sizes{};
 };
@@ -163,12 +162,6 @@ class Keyspace {
   [[nodiscard]] std::uint64_t writes() const { return table_.writes(); }
   [[nodiscard]] std::uint64_t key_count() const { return total(databases_.keys); }
   [[nodiscard]] const DataSizes& sizes() const { return table_.sizes(); }
-  // An upper bound on the size of any value or collection item.
-  [[nodiscard]] std::uint64_t longest_value() const { return longest_value_; }
-  void update_longest_value(std::uint64_t bytes) {
-    longest_value_ = std::max(longest_value_, bytes);
-  }
-
   // Local to this node, and not part of the replicated state.
   struct Counters {
     std::uint64_t hits = 0;  // counted by look_up()
@@ -214,7 +207,6 @@ class Keyspace {
   RecentDeletions deletions_{records_};
   ChangeEvents events_;
   Databases databases_;
-  std::uint64_t longest_value_ = 0;
   mutable Counters counters_;
   Counters* base_counters_ = nullptr;
   Bytes buffer_;  // reused to avoid allocations

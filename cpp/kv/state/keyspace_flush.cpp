@@ -73,7 +73,6 @@ void Keyspace::flush_table(std::uint64_t revision) {
   events_.database_replaced();
   records_.clear();
   reload_components();
-  longest_value_ = 0;
   deletions_.restore({.earlier_revision = revision});  // any key may have existed
 }
 
@@ -96,8 +95,7 @@ void Keyspace::mark_replaced(Database database, std::uint64_t revision) {
 }
 
 Counts Keyspace::counts() const {
-  return {databases_.keys, databases_.expiring,  sessions_.size(),
-          longest_value_,  deletions_.current(), sizes()};
+  return {databases_.keys, databases_.expiring, sessions_.size(), deletions_.current(), sizes()};
 }
 
 void Keyspace::restore(const Counts& counts) {
@@ -107,7 +105,6 @@ void Keyspace::restore(const Counts& counts) {
   databases_.keys = counts.keys;
   databases_.expiring = counts.expiring;
   sessions_.restore(counts.sessions);
-  longest_value_ = counts.longest_value;
   deletions_.restore(counts.deletions);
   import_state_.reload();
   reconfigure();

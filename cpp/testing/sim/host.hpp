@@ -236,6 +236,9 @@ class Host final : public PeerHandler,
   // node::Clients, shared by the frontend and the clients that bypass it
   [[nodiscard]] replica::RequestBatch& batch() override { return frontend_->clients().batch(); }
   void complete(replica::Completion&& completion) override;
+  [[nodiscard]] bool has_unread_replies(std::uint64_t connection) const override {
+    return frontend_->clients().has_unread_replies(connection);
+  }
   void on_entries_applied() override { frontend_->clients().on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override {
     return frontend_->clients().has_blocked_clients();

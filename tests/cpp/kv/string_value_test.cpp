@@ -210,8 +210,7 @@ TEST_F(ChunkedStrings, ZerosTakeNoSpace) {
   EXPECT_LT(std::stoul(machine.run_line("MEMORY USAGE a")), 2 * kStringChunkBytes);
   machine.run_line("SETBIT a 4294967295 0");
   expect_all_freed();
-  EXPECT_EQ(machine.state.value_bytes(0, "a"), kMaxStringBytes);
-  EXPECT_EQ(machine.state.longest_value(), kMaxStringBytes);
+  EXPECT_EQ(machine.run_line("STRLEN a"), std::to_string(kMaxStringBytes));
 }
 
 TEST_F(ChunkedStrings, FreedLazily) {

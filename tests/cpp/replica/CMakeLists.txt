@@ -14,7 +14,7 @@ kv_test(replica
     last_commands_test.cpp
     log_frames_test.cpp
     order_test.cpp
-    pending_reads_test.cpp
+    sequencer_test.cpp
     pending_writes_test.cpp
     purge_schedule_test.cpp
     replica_test.cpp

@@ -44,7 +44,7 @@ TEST_F(BarrierTest, WritesWaitForCommitAndStayOrdered) {
   cluster.expect_equal_states();
 }
 
-TEST_F(BarrierTest, RejectedReadIsNotRetriedAfterLaterWrite) {
+TEST_F(BarrierTest, RejectedReadStillPrecedesLaterWrite) {
   cluster.max_pending_reads = 1;
   cluster.crash(leader);
   cluster.start(leader);
@@ -56,7 +56,7 @@ TEST_F(BarrierTest, RejectedReadIsNotRetriedAfterLaterWrite) {
   cluster.submit(leader, {"EVAL", kDouble, "0"});
   cluster.turn(leader);
   release_disks();
-  EXPECT_EQ(cluster.finish(leader, read).outcome, Completion::Outcome::kRefused);
+  EXPECT_EQ(cluster.finish(leader, read).reply, bulk("1"));
 }
 
 TEST_F(BarrierTest, AbortedWritesAreNotVisible) {

@@ -157,15 +157,13 @@ TEST_F(FollowerReadsTest, StalledFollowerDoesNotReviveExpiredKey) {
   EXPECT_EQ(cluster.call(follower, {"GET", "k"}).outcome, Completion::Outcome::kRefused);
 }
 
-TEST_F(FollowerReadsTest, WriteWaitsOnlyForReadsOfItsConnection) {
+TEST_F(FollowerReadsTest, ReadRunsJustBeforeNextWriteOfItsConnection) {
   intercept();
   const auto read = start({"GET", "k"});
-  const auto write = start({"DEL", "k"});
-  EXPECT_EQ(reply_to(start({"SET", "other", "1"}, 2)), kv::Reply::ok());
-  EXPECT_EQ(cluster.call(leader, {"GET", "k"}).reply, bulk("old"));
-  deliver_first_index();
-  EXPECT_EQ(reply_to(read), bulk("old"));
-  EXPECT_EQ(reply_to(write), kv::Reply::integer(1));
+  EXPECT_EQ(reply_to(start({"SET", "k", "other"}, 2)), kv::Reply::ok());
+  EXPECT_TRUE(is_pending(read));
+  EXPECT_EQ(reply_to(start({"DEL", "k"})), kv::Reply::integer(1));
+  EXPECT_EQ(reply_to(read), bulk("other"));
 }
 
 TEST_F(FollowerReadsTest, PipelineContinuesWhenFollowerBecomesLeader) {
@@ -179,21 +177,6 @@ TEST_F(FollowerReadsTest, PipelineContinuesWhenFollowerBecomesLeader) {
   EXPECT_EQ(cluster.at(follower).pending_requests(), 0U);
 }
 
-TEST_F(FollowerReadsTest, SlowPipelineDoesNotTimeOutWhileItProgresses) {
-  intercept();
-  std::uint64_t last = 0;
-  for (int i = 0; i < 4; ++i) {
-    start({"INCR", "n"});
-    last = start({"GET", "n"});
-  }
-  for (int i = 0; i < 4; ++i) {
-    intercepted.clear();
-    cluster.run_ms(3000);
-    deliver_first_index();
-  }
-  EXPECT_EQ(reply_to(last), bulk("4"));
-}
-
 TEST_F(FollowerReadsTest, PipelineWaitsForALeaderOnlyOnce) {
   cluster.isolate(follower);
   for (int i = 0; i < 20; ++i) {
@@ -202,17 +185,6 @@ TEST_F(FollowerReadsTest, PipelineWaitsForALeaderOnlyOnce) {
   }
   cluster.run_ms(1500);
   EXPECT_EQ(cluster.at(follower).pending_requests(), 0U);
-}
-
-TEST_F(FollowerReadsTest, ClosingConnectionDiscardsItsHeldWrites) {
-  intercept();
-  start({"GET", "k"});
-  start({"DEL", "k"});
-  cluster.at(follower).connection_closed(1);
-  deliver_first_index();
-  cluster.run_ms(100);
-  EXPECT_EQ(cluster.at(follower).pending_requests(), 0U);
-  EXPECT_EQ(cluster.call(leader, {"GET", "k"}).reply, bulk("old"));
 }
 
 TEST_F(FollowerReadsTest, ReportsLagBeforeReadsTimeOut) {

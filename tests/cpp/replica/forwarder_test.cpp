@@ -9,14 +9,14 @@
 namespace kvcluster::replica {
 namespace {
 
-Request command(std::uint64_t id, bool is_write, int leader_deadline_ms = 600) {
-  return {Origin{kNoNode, id, 7, id}, is_write, Slice::copy_of("x"), at(leader_deadline_ms)};
+Request command(std::uint64_t id, int leader_deadline_ms = 600) {
+  return {Origin{kNoNode, id, 7, id}, Slice::copy_of("x"), at(leader_deadline_ms)};
 }
 
 TEST(Forwarder, MatchesReplyToRequest) {
   Forwarder forwarder;
-  const Forward first = forwarder.send({NodeId(2)}, command(10, true), at(100));
-  const Forward second = forwarder.send({NodeId(2)}, command(11, true), at(100));
+  const Forward first = forwarder.send({NodeId(2)}, command(10), at(100));
+  const Forward second = forwarder.send({NodeId(2)}, command(11), at(100));
   EXPECT_NE(first.id, second.id);
   EXPECT_EQ(forwarder.take_replied(NodeId(2), second.id)->origin.id, 11U);
   EXPECT_EQ(forwarder.take_replied(NodeId(2), first.id)->origin.id, 10U);
@@ -25,32 +25,32 @@ TEST(Forwarder, MatchesReplyToRequest) {
 
 TEST(Forwarder, IgnoresReplyFromBeforeRestart) {
   Forwarder earlier(1000);
-  const Forward sent = earlier.send({NodeId(2)}, command(10, true), at(100));
+  const Forward sent = earlier.send({NodeId(2)}, command(10), at(100));
   Forwarder restarted(5'000'000);
-  (void)restarted.send({NodeId(2)}, command(10, true), at(100));
+  (void)restarted.send({NodeId(2)}, command(10), at(100));
   EXPECT_FALSE(restarted.take_replied(NodeId(2), sent.id));
   EXPECT_EQ(restarted.size(), 1U);
 }
 
 TEST(Forwarder, IgnoresReplyFromWrongNode) {
   Forwarder forwarder;
-  const Forward sent = forwarder.send({NodeId(2)}, command(10, true), at(100));
+  const Forward sent = forwarder.send({NodeId(2)}, command(10), at(100));
   EXPECT_FALSE(forwarder.take_replied(NodeId(3), sent.id));
   EXPECT_TRUE(forwarder.take_replied(NodeId(2), sent.id));
 }
 
 TEST(Forwarder, IgnoresDuplicateReply) {
   Forwarder forwarder;
-  const Forward sent = forwarder.send({NodeId(2)}, command(10, true), at(100));
+  const Forward sent = forwarder.send({NodeId(2)}, command(10), at(100));
   EXPECT_TRUE(forwarder.take_replied(NodeId(2), sent.id));
   EXPECT_FALSE(forwarder.take_replied(NodeId(2), sent.id));
 }
 
 TEST(Forwarder, ReturnsRequestsSentToOldLeaderInOrder) {
   Forwarder forwarder;
-  (void)forwarder.send({NodeId(2)}, command(10, true), at(100));
-  (void)forwarder.send({NodeId(3)}, command(11, true), at(100));
-  (void)forwarder.send({NodeId(2)}, command(12, true), at(100));
+  (void)forwarder.send({NodeId(2)}, command(10), at(100));
+  (void)forwarder.send({NodeId(3)}, command(11), at(100));
+  (void)forwarder.send({NodeId(2)}, command(12), at(100));
   const auto requests = forwarder.take_sent_to_others({NodeId(3)});
   ASSERT_EQ(requests.size(), 2U);
   EXPECT_EQ(requests[0].origin.id, 10U);
@@ -60,9 +60,9 @@ TEST(Forwarder, ReturnsRequestsSentToOldLeaderInOrder) {
 
 TEST(Forwarder, ReturnsRequestsOnLostLinkInOrder) {
   Forwarder forwarder;
-  (void)forwarder.send({NodeId(2)}, command(10, true), at(100));
-  (void)forwarder.send({NodeId(3)}, command(11, true), at(100));
-  (void)forwarder.send({NodeId(2)}, command(12, true), at(100));
+  (void)forwarder.send({NodeId(2)}, command(10), at(100));
+  (void)forwarder.send({NodeId(3)}, command(11), at(100));
+  (void)forwarder.send({NodeId(2)}, command(12), at(100));
   const auto lost = forwarder.take_sent_to(NodeId(2));
   ASSERT_EQ(lost.size(), 2U);
   EXPECT_EQ(lost[0].origin.id, 10U);
@@ -72,9 +72,9 @@ TEST(Forwarder, ReturnsRequestsOnLostLinkInOrder) {
 
 TEST(Forwarder, RequeuePreservesRequestOrder) {
   Forwarder forwarder;
-  forwarder.enqueue(command(20, true));
-  forwarder.enqueue(command(11, false));
-  forwarder.enqueue(command(10, false));
+  forwarder.enqueue(command(20));
+  forwarder.enqueue(command(11));
+  forwarder.enqueue(command(10));
   const auto waiting = forwarder.take_waiting({});
   ASSERT_EQ(waiting.size(), 3U);
   EXPECT_EQ(waiting[0].origin.id, 10U);
@@ -84,15 +84,15 @@ TEST(Forwarder, RequeuePreservesRequestOrder) {
 
 TEST(Forwarder, EarlierRequestExpiresWithLaterOne) {
   Forwarder forwarder;
-  forwarder.enqueue(command(20, true, 600));
-  forwarder.enqueue(command(10, false, 900));
+  forwarder.enqueue(command(20, 600));
+  forwarder.enqueue(command(10, 900));
   EXPECT_EQ(forwarder.take_expired_waiting(at(600)).size(), 2U);
 }
 
 TEST(Forwarder, BlocksConnectionAwaitingOldLeader) {
   Forwarder forwarder;
-  (void)forwarder.send({NodeId(2)}, command(10, true), at(100));
-  forwarder.enqueue(command(20, true));
+  (void)forwarder.send({NodeId(2)}, command(10), at(100));
+  forwarder.enqueue(command(20));
   const auto blocked = forwarder.blocked_connections({NodeId(3)});
   EXPECT_TRUE(blocked.contains(7));
   EXPECT_TRUE(forwarder.take_waiting(blocked).empty());
@@ -103,7 +103,7 @@ TEST(Forwarder, BlocksConnectionAwaitingOldLeader) {
 // Rejections that the node sent between its two terms as leader may still be in flight.
 TEST(Forwarder, ReelectedNodeCountsAsNewLeader) {
   Forwarder forwarder;
-  const Forward sent = forwarder.send({NodeId(2), Term(5)}, command(10, true), at(100));
+  const Forward sent = forwarder.send({NodeId(2), Term(5)}, command(10), at(100));
   EXPECT_EQ(sent.term, Term(5));
   EXPECT_TRUE(forwarder.blocked_connections({NodeId(2), Term(5)}).empty());
   EXPECT_EQ(forwarder.blocked_connections({NodeId(2), Term(7)}).size(), 1U);
@@ -111,8 +111,8 @@ TEST(Forwarder, ReelectedNodeCountsAsNewLeader) {
 
 TEST(Forwarder, WaitingRequestExpires) {
   Forwarder forwarder;
-  forwarder.enqueue(command(10, true, 600));
-  forwarder.enqueue(command(11, true, 700));
+  forwarder.enqueue(command(10, 600));
+  forwarder.enqueue(command(11, 700));
   EXPECT_EQ(forwarder.next_leader_deadline(), at(600));
   EXPECT_TRUE(forwarder.take_expired_waiting(at(599)).empty());
   EXPECT_EQ(forwarder.take_expired_waiting(at(600)).size(), 1U);
@@ -120,7 +120,7 @@ TEST(Forwarder, WaitingRequestExpires) {
 }
 
 Request tagged_write(std::uint64_t id) {
-  Request write = command(id, true);
+  Request write = command(id);
   write.is_tagged = true;
   return write;
 }
@@ -148,7 +148,7 @@ TEST(Forwarder, LogCannotResolveWritesAfterSnapshot) {
 
 TEST(Forwarder, SentRequestExpires) {
   Forwarder forwarder;
-  (void)forwarder.send({NodeId(2)}, command(10, true), at(100));
+  (void)forwarder.send({NodeId(2)}, command(10), at(100));
   EXPECT_TRUE(forwarder.take_expired_sent(at(99)).empty());
   EXPECT_EQ(forwarder.take_expired_sent(at(100)).size(), 1U);
   EXPECT_EQ(forwarder.next_reply_deadline(), Instant::max());

@@ -22,14 +22,5 @@ TEST(LastCommands, OutOfOrderAddKeepsLatestCommand) {
   EXPECT_FALSE(last.has_later_command(origin_with_sequence(3)));
 }
 
-TEST(LastCommands, PrunesOnlyCommittedWrites) {
-  LastCommands last(std::chrono::milliseconds(100));
-  last.add(origin_with_sequence(1), Term(2), Index(10));
-  for (const int ms : {0, 100, 200, 300}) last.prune(at(ms), Index(9));
-  EXPECT_EQ(last.appended_index(origin_with_sequence(2), Term(2)), Index(10));
-  for (const int ms : {400, 500}) last.prune(at(ms), Index(10));
-  EXPECT_EQ(last.appended_index(origin_with_sequence(2), Term(2)), Index{});
-}
-
 }  // namespace
 }  // namespace kvcluster::replica

@@ -105,7 +105,7 @@ class ReplicaCluster {
     EXPECT_TRUE(info) << info.error().context;
     const auto effective_mode =
         mode.value_or(info->is_write ? RequestBatch::Mode::kWrite : RequestBatch::Mode::kRead);
-    batch.commit(++last_request_, connection, effective_mode, min_index);
+    batch.commit(++last_request_, connection, effective_mode, min_index, info->has_short_reply);
     return last_request_;
   }
   std::uint64_t submit_encoded(std::uint64_t node, BytesView request, RequestBatch::Mode mode) {
@@ -126,6 +126,7 @@ class ReplicaCluster {
     return completions[id];
   }
   std::map<std::uint64_t, Completion> completions;
+  std::set<std::uint64_t> slow_clients;  // the connections that do not read their replies
 
   // --- Faults ---
   void crash(std::uint64_t id) {
@@ -147,6 +148,9 @@ class ReplicaCluster {
     options.raft.max_pending_reads = max_pending_reads;
     options.forward_to_leader = forward_;
     options.max_reply_bytes = max_reply_bytes_;
+    options.has_unread_replies = [this](std::uint64_t client) {
+      return slow_clients.contains(client);
+    };
     raft::Restored restored;
     restored.hard_state = node.hard_state;
     restored.entries = node.log;

@@ -35,12 +35,6 @@ bool is_valid_pop(const Request& request) {
   return request.numbers[0] >= 0 && (request.has(flag::kHasCount) || request.numbers[0] == 1);
 }
 
-std::size_t pop_reply_values(const Request& request) {
-  constexpr std::int64_t kLargePopCount = 100;
-  return request.numbers[0] > kLargePopCount ? RequestInfo::kUnboundedValues
-                                             : static_cast<std::size_t>(request.numbers[0]);
-}
-
 Status parse_timeout(BytesView text, Call& call) {
   const auto seconds = parse_score(text);
   if (!seconds) return invalid_argument("ERR timeout is not a float or out of range");

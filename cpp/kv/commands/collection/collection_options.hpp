@@ -17,8 +17,6 @@ namespace kvcluster::kv {
 // Parses "key [count]" and stores the count in numbers[0].
 [[nodiscard]] Status parse_pop(Call& call, Request& request);
 [[nodiscard]] bool is_valid_pop(const Request& request);
-// Computes RequestInfo::max_reply_values for a pop. A large pop delays the client's later requests.
-[[nodiscard]] std::size_t pop_reply_values(const Request& request);
 
 // Parses a blocking command's timeout in seconds and stores it in call.block_ms.
 [[nodiscard]] Status parse_timeout(BytesView text, Call& call);

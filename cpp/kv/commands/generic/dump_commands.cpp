@@ -91,7 +91,7 @@ Status parse_restore(Call& call, Request& request) {
 }
 
 constexpr OperationSpec kDumpOperations[] = {
-    {.operation = Operation::kDump, .read = dump_key, .max_reply_values = unbounded_values},
+    {.operation = Operation::kDump, .read = dump_key},
     {.operation = Operation::kRestore,
      .write = restore_key,
      .args = {3, 3, KeyPositions::kFirst},

@@ -139,8 +139,7 @@ constexpr OperationSpec kExpiryOperations[] = {
      .write = getex,
      .number_count = 1,
      .allowed_flags = kExpiryFlags | flag::kPersist,
-     .validate = is_valid_getex,
-     .max_reply_values = one_value_per_arg},
+     .validate = is_valid_getex},
 };
 
 constexpr DataCommand kExpiryCommandTable[] = {

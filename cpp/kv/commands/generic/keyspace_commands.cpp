@@ -99,12 +99,6 @@ Status parse_scan(Call& call, Request& request) {
 
 bool is_valid_scan(const Request& request) { return request.numbers[1] > 0; }
 
-// Computes RequestInfo::max_reply_values. A large batch delays the client's later requests.
-std::size_t scan_reply_values(const Request& request) {
-  constexpr std::int64_t kLargeBatchKeys = 100;
-  return request.numbers[1] > kLargeBatchKeys ? RequestInfo::kUnboundedValues : 0;
-}
-
 // Visits each live key once, starting at the position `from` and wrapping around.
 void scan_cyclically(const ReadContext& context, BytesView from, Keyspace::Visitor visitor) {
   bool wants_more = true;
@@ -190,16 +184,12 @@ constexpr OperationSpec kKeyspaceOperations[] = {
     {.operation = Operation::kExists, .read = exists, .args = kManyKeys},
     {.operation = Operation::kType, .read = type},
     {.operation = Operation::kDbsize, .read = dbsize, .args = kNoArgs},
-    {.operation = Operation::kKeys,
-     .read = keys,
-     .args = {1, 1, KeyPositions::kNone},
-     .max_reply_values = unbounded_values},
+    {.operation = Operation::kKeys, .read = keys, .args = {1, 1, KeyPositions::kNone}},
     {.operation = Operation::kScan,
      .read = scan,
      .args = {2, 2, KeyPositions::kNone},
      .number_count = 2,
-     .validate = is_valid_scan,
-     .max_reply_values = scan_reply_values},
+     .validate = is_valid_scan},
     {.operation = Operation::kRandomKey, .read = randomkey, .args = kNoArgs},
     {.operation = Operation::kDelete, .write = del, .write_path = direct, .args = kManyKeys},
     // FLUSHDB and SWAPDB are evaluated, because they search the pending pops of all databases.

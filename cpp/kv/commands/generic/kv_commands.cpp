@@ -174,9 +174,7 @@ Status parse_hash(Call& call, Request& request) {
 }
 
 constexpr OperationSpec kKvOperations[] = {
-    {.operation = Operation::kGetRevision,
-     .read = get_revision,
-     .max_reply_values = one_value_per_arg},
+    {.operation = Operation::kGetRevision, .read = get_revision},
     {.operation = Operation::kCompareAndSet,
      .write = compare_and_set,
      .write_path = direct,
@@ -195,8 +193,7 @@ constexpr OperationSpec kKvOperations[] = {
      .read = range,
      .args = {2, 2, KeyPositions::kNone},
      .number_count = 1,
-     .validate = positive_number,
-     .max_reply_values = unbounded_values},
+     .validate = positive_number},
     {.operation = Operation::kHash, .read = hash, .args = kNoArgs},
     {.operation = Operation::kFullHash, .read = full_hash, .args = kNoArgs},
     {.operation = Operation::kSetWallOffset,

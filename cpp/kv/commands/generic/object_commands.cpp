@@ -156,12 +156,6 @@ Reply memory_usage(const ReadContext& context, const Request& request) {
   return Reply::integer(static_cast<std::int64_t>(bytes));
 }
 
-// Computes RequestInfo::max_reply_values. A large sample delays the client's later requests.
-std::size_t memory_usage_reply_values(const Request& request) {
-  constexpr std::int64_t kLargeSampleCount = 100;
-  return request.numbers[0] > kLargeSampleCount ? RequestInfo::kUnboundedValues : 0;
-}
-
 Status parse_memory(Call& call, Request& request) {
   // The frontend handles STATS for clients.
   if (is_option(call.args[1], "STATS"))
@@ -190,8 +184,7 @@ constexpr OperationSpec kObjectOperations[] = {
     {.operation = Operation::kMemoryUsage,
      .read = memory_usage,
      .number_count = 1,
-     .validate = positive_number,
-     .max_reply_values = memory_usage_reply_values},
+     .validate = positive_number},
     {.operation = Operation::kRename,
      .write = rename,
      .write_path = direct,

@@ -198,13 +198,6 @@ Status parse_sort(Call& call, Request& request) {
 
 bool is_valid_sort(const Request& request) { return sort_options_of(request).has_value(); }
 
-// With GET, even a short list can produce a large reply. The frontend treats kUnboundedValues as a
-// single value when the list is short, so return a large estimate instead.
-std::size_t sort_reply_values(const Request& request) {
-  constexpr std::size_t kEstimatedValues = 10'000;
-  return sort_options_of(request)->get.empty() ? RequestInfo::kUnboundedValues : kEstimatedValues;
-}
-
 std::vector<KeyAccess> sort_source_key(Arguments args) { return {{args[1], access::kRead}}; }
 
 std::vector<KeyAccess> sort_keys(Arguments args) {
@@ -218,8 +211,7 @@ constexpr OperationSpec kSortOperations[] = {
     {.operation = Operation::kSort,
      .read = sort_ro,
      .args = kKeyAndAnyValues,
-     .validate = is_valid_sort,
-     .max_reply_values = sort_reply_values},
+     .validate = is_valid_sort},
     {.operation = Operation::kSortStore,
      .write = sort_store,
      .args = {2, kAnyCount, KeyPositions::kFirstTwo},

@@ -75,10 +75,7 @@ constexpr OperationSpec kHyperLogLogOperations[] = {
      .write = pfadd,
      .write_path = direct_outside_multi,
      .args = kKeyAndAnyValues},
-    {.operation = Operation::kHllCount,
-     .read = pfcount,
-     .args = kManyKeys,
-     .max_reply_values = one_value_per_arg},
+    {.operation = Operation::kHllCount, .read = pfcount, .args = kManyKeys},
     {.operation = Operation::kHllMerge, .write = pfmerge, .args = kManyKeys},
 };
 

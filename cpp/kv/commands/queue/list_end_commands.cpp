@@ -157,7 +157,6 @@ constexpr OperationSpec kListEndOperations[] = {
      .number_count = 1,
      .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kHasOwner,
      .validate = is_valid_pop,
-     .max_reply_values = pop_reply_values,
      .pop_type = RecordType::kList},
     {.operation = Operation::kListPopAny,
      .write = lmpop,
@@ -166,14 +165,12 @@ constexpr OperationSpec kListEndOperations[] = {
      .number_count = 1,
      .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kHasOwner,
      .validate = is_valid_pop_any,
-     .max_reply_values = pop_reply_values,
      .pop_type = RecordType::kList},
     {.operation = Operation::kListMove,
      .write = lmove,
      .write_path = direct_outside_multi,
      .args = kTwoKeys,
      .allowed_flags = flag::kAtEnd | flag::kToEnd,
-     .max_reply_values = one_value,
      .pop_type = RecordType::kList},
 };
 

@@ -218,13 +218,11 @@ constexpr OperationSpec kClaimOperations[] = {
     {.operation = Operation::kGroupClaim,
      .write = run_claim<parse_xclaim_options, &Claim::claim_ids>,
      .args = {5, kAnyCount, KeyPositions::kFirst},
-     .validate = has_valid_raw_args<parse_xclaim_options>,
-     .max_reply_values = unbounded_values},
+     .validate = has_valid_raw_args<parse_xclaim_options>},
     {.operation = Operation::kGroupAutoClaim,
      .write = run_claim<parse_xautoclaim_options, &Claim::auto_claim>,
      .args = {5, kAnyCount, KeyPositions::kFirst},
-     .validate = has_valid_raw_args<parse_xautoclaim_options>,
-     .max_reply_values = unbounded_values},
+     .validate = has_valid_raw_args<parse_xautoclaim_options>},
 };
 
 constexpr DataCommand kClaimCommandTable[] = {

@@ -143,7 +143,6 @@ constexpr OperationSpec kDeliveryOperations[] = {
      .number_count = 1,
      .allowed_flags = flag::kNoAck,
      .validate = is_valid_xreadgroup,
-     .max_reply_values = unbounded_values,
      .is_ready = group_read_is_ready},
     {.operation = Operation::kGroupAcknowledge,
      .write = xack,

@@ -249,28 +249,19 @@ Reply xpending(const ReadContext& context, const Request& request) {
   return Reply::array(std::move(rows));
 }
 
-std::size_t stream_info_reply_values(const Request& /*request*/) { return 2; }
-
 constexpr OperationSpec kStreamInfoOperations[] = {
-    {.operation = Operation::kStreamInfo,
-     .read = xinfo<describe_stream>,
-     .max_reply_values = stream_info_reply_values},
+    {.operation = Operation::kStreamInfo, .read = xinfo<describe_stream>},
     {.operation = Operation::kStreamFullInfo,
      .read = xinfo<describe_stream_full>,
-     .number_count = 1,
-     .max_reply_values = unbounded_values},
-    {.operation = Operation::kGroupInfo,
-     .read = xinfo<describe_groups>,
-     .max_reply_values = unbounded_values},
+     .number_count = 1},
+    {.operation = Operation::kGroupInfo, .read = xinfo<describe_groups>},
     {.operation = Operation::kConsumerInfo,
      .read = xinfo<describe_consumers>,
-     .args = kKeyAndValue,
-     .max_reply_values = unbounded_values},
+     .args = kKeyAndValue},
     {.operation = Operation::kGroupPending,
      .read = xpending,
      .args = kKeyAndValues,
-     .validate = has_valid_raw_args<parse_xpending_options>,
-     .max_reply_values = unbounded_values},
+     .validate = has_valid_raw_args<parse_xpending_options>},
 };
 
 constexpr DataCommand kStreamInfoCommandTable[] = {

@@ -97,15 +97,13 @@ constexpr OperationSpec kStreamReadOperations[] = {
      .args = {3, 3, KeyPositions::kFirst},
      .number_count = 1,
      .allowed_flags = flag::kReverse,
-     .validate = is_valid_xrange,
-     .max_reply_values = unbounded_values},
+     .validate = is_valid_xrange},
     {.operation = Operation::kStreamRead,
      .read = xread,
      .args = kPairs,
      .number_count = 1,
      .allowed_flags = flag::kReadPositions | flag::kResumed,
-     .validate = is_valid_xread,
-     .max_reply_values = unbounded_values},
+     .validate = is_valid_xread},
 };
 
 constexpr DataCommand kStreamReadCommandTable[] = {

@@ -115,8 +115,7 @@ constexpr OperationSpec kLcsOperations[] = {
      .read = lcs,
      .args = kTwoKeys,
      .number_count = 1,
-     .allowed_flags = kLcsLength | kLcsIndexes | kLcsMatchLengths,
-     .max_reply_values = unbounded_values},
+     .allowed_flags = kLcsLength | kLcsIndexes | kLcsMatchLengths},
 };
 
 constexpr DataCommand kLcsCommandTable[] = {

@@ -117,10 +117,6 @@ bool is_valid_set(const Request& request) {
          request.flags == (flag::kIntegerReply | flag::kIfMissing);
 }
 
-std::size_t set_reply_values(const Request& request) {
-  return request.has(flag::kReturnOld) ? 1 : 0;
-}
-
 // Parses the options of SET and MSETEX.
 Status parse_set_options(BytesView command, Arguments options, Request& request) {
   const bool is_set = request.operation == Operation::kSet;
@@ -304,24 +300,17 @@ WritePath write_path_for_set(const Request& request) {
 }
 
 constexpr OperationSpec kStringOperations[] = {
-    {.operation = Operation::kGet, .read = get, .max_reply_values = one_value_per_arg},
-    {.operation = Operation::kMget,
-     .read = mget,
-     .args = kManyKeys,
-     .max_reply_values = one_value_per_arg},
+    {.operation = Operation::kGet, .read = get},
+    {.operation = Operation::kMget, .read = mget, .args = kManyKeys},
     {.operation = Operation::kStrlen, .read = strlen_command},
-    {.operation = Operation::kGetRange,
-     .read = getrange,
-     .number_count = 2,
-     .max_reply_values = one_value_per_arg},
+    {.operation = Operation::kGetRange, .read = getrange, .number_count = 2},
     {.operation = Operation::kSet,
      .write = set,
      .write_path = write_path_for_set,
      .args = {2, 3, KeyPositions::kFirst},
      .number_count = 1,
      .allowed_flags = 0xFF & ~flag::kPersist,
-     .validate = is_valid_set,
-     .max_reply_values = set_reply_values},
+     .validate = is_valid_set},
     {.operation = Operation::kMset, .write = mset, .write_path = direct, .args = kPairs},
     {.operation = Operation::kMsetEx,
      .write = msetex,
@@ -335,7 +324,7 @@ constexpr OperationSpec kStringOperations[] = {
      .write_path = direct,
      .args = kKeyAndValue,
      .allowed_flags = flag::kNegated | flag::kDelexError},
-    {.operation = Operation::kGetDelete, .write = getdel, .max_reply_values = one_value_per_arg},
+    {.operation = Operation::kGetDelete, .write = getdel},
     {.operation = Operation::kIncrement, .write = incrby, .write_path = direct, .number_count = 1},
     {.operation = Operation::kIncrementFloat,
      .write = incrbyfloat,

@@ -1,0 +1,74 @@
+// Establishes when this node's state is recent enough for a linearizable read (dissertation, 6.4).
+//
+// The leader notes its commit index, and confirms its leadership with a round of heartbeats. A
+// follower asks the leader to do so. The read is *confirmed* once this node has applied that index,
+// and may then run on any later state.
+//
+// Reads are identified by Origin::sequence. One request covers all reads that arrived before it was
+// sent. That holds even if its reply is late, duplicated or from a former leader, so an unanswered
+// request is simply repeated.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+
+#include "replica/context.hpp"
+
+namespace kvcluster::replica {
+
+class ReadIndex {
+ public:
+  // `first_id` must differ after each restart, so that a reply to a previous process is ignored.
+  ReadIndex(const Context& context, std::uint64_t first_id)
+      : context_(context), first_id_(first_id) {}
+
+  void on_read(std::uint64_t sequence) { newest_ = sequence; }
+  // Requests an index for the reads that have none, if some are new or the last request may be
+  // lost. On a leader, returns the event that the caller must pass to the Raft core.
+  [[nodiscard]] std::optional<raft::ReadRequest> request_if_due();
+  [[nodiscard]] Instant next_deadline() const;
+
+  void on_outcomes(std::span<const raft::ReadOutcome> outcomes);
+  // Requires: this node is the leader. A follower's request supersedes its earlier ones.
+  void on_request(NodeId from, ReadIndexRequest request) { followers_[from] = request.id; }
+  void on_reply(const ReadIndexReply& reply);
+  void on_role_changed();
+  void on_elected() { noop_index_ = context_.core.last_index(); }
+
+  // Returns the sequence number up to which reads are confirmed.
+  [[nodiscard]] std::uint64_t confirmed();
+  [[nodiscard]] bool has_index(std::uint64_t sequence) const { return sequence <= indexed_; }
+  // On a follower, this is the leader's report in the latest reply.
+  [[nodiscard]] DurableIndices durable_indices() const;
+
+ private:
+  using Requests = std::map<NodeId, std::uint64_t>;  // request IDs by follower
+  struct Round {
+    Index index;
+    std::uint64_t sequence = 0;  // of the newest local read
+    Requests followers;
+  };
+
+  void set_index(std::uint64_t sequence, Index index);
+
+  Context context_;
+  std::uint64_t first_id_;
+  // Invariant: confirmed_ <= indexed_ <= requested_ <= newest_.
+  std::uint64_t newest_ = 0;
+  std::uint64_t requested_ = 0;
+  std::uint64_t indexed_ = 0;
+  std::uint64_t confirmed_ = 0;
+  Instant repeat_at_{};
+  std::multimap<Index, std::uint64_t> unapplied_;  // the reads that each index will confirm
+  DurableIndices durable_;
+
+  // These four are used by a leader.
+  Index noop_index_;    // the first entry of its term
+  Requests followers_;  // for the next round
+  std::map<std::uint64_t, Round> rounds_;
+  std::uint64_t last_round_ = 0;
+};
+
+}  // namespace kvcluster::replica
