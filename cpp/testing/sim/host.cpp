@@ -134,7 +134,7 @@ void Host::format_with_backup() {
 
 bool Host::has_backup_records() const {
   for (std::uint64_t i = 1; i <= kBackupKeys; ++i) {
-    if (state().value_bytes(0, fmt::format("backup.{}", i)) == 0) return false;
+    if (!state().keyspace().find(0, fmt::format("backup.{}", i), 0).live) return false;
   }
   return true;
 }

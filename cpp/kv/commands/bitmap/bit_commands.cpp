@@ -254,10 +254,7 @@ constexpr OperationSpec kBitOperations[] = {
     {.operation = Operation::kBitCount,
      .read = bitcount,
      .number_count = 2,
-     .allowed_flags = flag::kInBits,
-     // The reply is an integer, but BITCOUNT and BITPOS may scan the whole string. Counting the
-     // string as reply data limits how many of them a client can have in flight.
-     .max_reply_values = one_value_per_arg},
+     .allowed_flags = flag::kInBits},
     {.operation = Operation::kSetBit,
      .write = setbit_command,
      .write_path = direct_outside_multi,
