@@ -179,7 +179,8 @@ TEST_F(FollowerReadsTest, PipelineContinuesWhenFollowerBecomesLeader) {
 
 TEST_F(FollowerReadsTest, PipelineWaitsForALeaderOnlyOnce) {
   cluster.isolate(follower);
-  for (int i = 0; i < 20; ++i) {
+  cluster.run_ms(1000);  // writes that are forwarded before this wait for their outcome instead
+  for (int i = 0; i < 100; ++i) {
     start({"GET", "n"});
     start({"INCR", "n"});
   }

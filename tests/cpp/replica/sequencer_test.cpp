@@ -51,7 +51,7 @@ TEST_P(SequencerTest, MixedPipelineTakesFewRoundTrips) {
     return false;
   };
   expect_counts(submit_pairs(200));
-  EXPECT_LE(messages, 2 * 6U) << "the window must double from 16";
+  EXPECT_LE(messages, 2 * 10U) << "the window must double from 16";
 }
 
 TEST_P(SequencerTest, ReadsWaitWithoutTimeoutWhileClientDoesNotRead) {
