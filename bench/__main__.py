@@ -3,129 +3,116 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
 
 from rich.console import Console
 
-from bench.machine import describe_machine, is_in_memory
-from bench.page import page
-from bench.plots import can_plot, plot_throughput
-from bench.process import BenchError, file_system
-from bench.record import Record
-from bench.suite import Plan, run_suite
-from bench.tables import (
-    background_load_warning,
-    comparison_table,
-    experiment_tables,
-    goals_table,
-    show,
-)
+from bench.experiments import bullmq, failover, footprint, latency, pipelines, throughput
+from bench.machine import describe_run, is_in_memory
+from bench.options import Options
+from bench.page import PAGE_FILE, Section, update_page
+from bench.process import file_system
+from bench.readme import with_figures
 from kvcluster.testing.guard import Guard
 
 _ROOT = Path(__file__).resolve().parents[1]
-_CHART_FILE = "benchmarks.svg"
-_RECORD_FILE = "benchmarks.pickle"
+_RESULTS = _ROOT / "docs" / "results"
 _WIDTH = 140
+
+# The section title and the function of each benchmark, in page order.
+BENCHMARKS: dict[str, tuple[str, Callable[[Options], Section]]] = {
+    "throughput": (throughput.TITLE, throughput.run),
+    "pipelines": (pipelines.TITLE, pipelines.run),
+    "bullmq": (bullmq.TITLE, bullmq.run),
+    "failover": (failover.TITLE, failover.run),
+    "latency": (latency.TITLE, latency.run),
+    "footprint": (footprint.TITLE, footprint.run),
+}
+_DEFAULT = ("throughput", "pipelines", "bullmq", "failover")
 
 
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="./dev bench",
-        description="Compare kvcluster with Redis, etcd and PySyncObj on this machine.",
+        prog="./dev bench", description="Compare kvcluster with Redis and etcd on this machine."
     )
-    parser.add_argument("--quick", action="store_true", help="run a 15-minute subset")
-    parser.add_argument(
-        "--rounds", type=int, help="runs per workload and system [default: 5, or 3 with --quick]"
-    )
-    parser.add_argument(
-        "--only", metavar="NAME", action="append", help="run only this benchmark (repeatable)"
-    )
-    parser.add_argument("--list", action="store_true", help="list the benchmarks and exit")
-    parser.add_argument(
-        "--directory", type=Path, default=_ROOT / "build", help="directory for temporary data"
-    )
-    parser.add_argument(
+    add = parser.add_argument
+    add("--only", choices=BENCHMARKS, action="append", help="run this benchmark (repeatable)")
+    add("--filter", default="", metavar="REGEX", help="select workloads and pipeline shapes")
+    add("--loopback", action="store_true", help="omit the pipelines with a delay between nodes")
+    add("--quick", action="store_true", help="only check that the benchmarks work")
+    add("--rounds", type=int, help="runs per workload and system [default: 3, or 1 with --quick]")
+    add("--directory", type=Path, default=_ROOT / "build", help="directory for temporary data")
+    add(
         "--output",
         type=Path,
-        help="directory for benchmarks.md [default: docs/results, or none with --only or --quick]",
+        help=f"directory for {PAGE_FILE} [default: docs/results, or none for a partial run]",
     )
-    parser.add_argument(
-        "--no-report", action="store_true", help="print the results without writing benchmarks.md"
-    )
-    parser.add_argument(
-        "--report-only",
-        action="store_true",
-        help="write benchmarks.md from the saved results of the last full run",
-    )
+    add("--no-report", action="store_true", help="print the results without writing them")
     return parser.parse_args()
 
 
-def _measure(plan: Plan, directory: Path, console: Console) -> Record:
-    machine = describe_machine(directory)
-    start = time.monotonic()
-    scratch = Path(tempfile.mkdtemp(prefix="bench-", dir=directory))
-    with closing(Guard()) as guard:  # Cleans up even if this process is killed.
-        guard.remove(scratch)
-        suite = run_suite(plan, scratch, lambda line: console.print(line, highlight=False))
-    machine["duration"] = f"{(time.monotonic() - start) / 60:.1f} minutes"
-    return Record(suite, " ".join(["./dev bench", *sys.argv[1:]]), plan.rounds, machine)
-
-
-def _write_page(record: Record, output: Path) -> None:
-    output.mkdir(parents=True, exist_ok=True)
-    results = record.suite.results
-    chart = _CHART_FILE if can_plot() and results.samples else None
-    if chart is not None:
-        plot_throughput(results, output / chart)
-    (output / "benchmarks.md").write_text(page(record, chart))
+def run_benchmarks(
+    names: Sequence[str], options: Options, output: Path | None, provenance: str, console: Console
+) -> list[str]:
+    """Runs the benchmarks and writes their sections. Returns a message for each failure."""
+    titles = [title for title, _ in BENCHMARKS.values()]
+    failures = []
+    for name in names:
+        title, run = BENCHMARKS[name]
+        start = time.monotonic()
+        try:
+            section = run(options)
+        except Exception as error:  # The page keeps this section, and the other benchmarks run.
+            failures.append(f"{name}: {type(error).__name__}: {error}")
+            options.log(failures[-1])
+            continue
+        options.log(f"{title} ({time.monotonic() - start:.0f} s)")
+        for table in section.tables:
+            table.show(console)
+        failures += [f"{name}: {failure}" for failure in section.failures]
+        if output is not None:
+            update_page(output, titles, title, section, provenance)
+    return failures
 
 
 def main() -> int:
     arguments = _arguments()
     # Use a fixed width when the output is not a terminal.
-    console = Console(width=None if sys.stdout.isatty() else _WIDTH)
-    plan = Plan.quick() if arguments.quick else Plan.full()
-    if arguments.rounds is not None:
-        plan.rounds = max(1, arguments.rounds)
-    if arguments.list:
-        console.print("\n".join(plan.names()))
-        return 0
-    full = not arguments.only and not arguments.quick
-    record_file = arguments.directory / _RECORD_FILE
-    try:
-        plan.select(arguments.only)
-        arguments.directory.mkdir(parents=True, exist_ok=True)
-        if is_in_memory(arguments.directory):
-            raise BenchError(
-                f"{arguments.directory} is on an in-memory file system "
-                f"({file_system(arguments.directory)}), where syncs are free. Use --directory to "
-                "select a directory on a disk."
-            )
-        if arguments.report_only:
-            record = Record.load(record_file)
-        else:
-            record = _measure(plan, arguments.directory, console)
-            if full:
-                record.save(record_file)
-    except BenchError as error:
-        print(f"bench: {error}", file=sys.stderr)
+    console = Console(width=None if sys.stdout.isatty() else _WIDTH, highlight=False, markup=False)
+    directory = arguments.directory.resolve()
+    directory.mkdir(parents=True, exist_ok=True)
+    if is_in_memory(directory):
+        print(
+            f"bench: {directory} is on an in-memory file system ({file_system(directory)}), where "
+            "syncs are free. Use --directory to select a directory on a disk.",
+            file=sys.stderr,
+        )
         return 2
-    if not arguments.no_report and (arguments.output or full):
-        _write_page(record, arguments.output or _ROOT / "docs" / "results")
-    suite = record.suite
-    show(console, comparison_table(suite.results))
-    if warning := background_load_warning(suite.results):
-        console.print(warning, style="bold red")
-    for table in experiment_tables(suite.experiments):
-        show(console, table)
-    show(console, goals_table(suite.goals))
-    console.print(f"Duration: {record.machine['duration']}", highlight=False)
-    for failure in (failures := suite.failures()):
-        console.print(f"not measured: {failure}", style="bold red", highlight=False)
+    partial = arguments.quick or arguments.filter or arguments.loopback
+    output = None if arguments.no_report else arguments.output or (None if partial else _RESULTS)
+    provenance = describe_run(shlex.join(["./dev", "bench", *sys.argv[1:]]), directory)
+    options = Options(
+        scratch=Path(tempfile.mkdtemp(prefix="bench-", dir=directory)),
+        log=console.print,
+        rounds=max(1, arguments.rounds or (1 if arguments.quick else 3)),
+        quick=arguments.quick,
+        pattern=arguments.filter,
+        loopback=arguments.loopback,
+    )
+    with closing(Guard()) as guard:  # Cleans up even if this process is killed.
+        guard.remove(options.scratch)
+        failures = run_benchmarks(arguments.only or _DEFAULT, options, output, provenance, console)
+    if output is not None and output.resolve() == _RESULTS:
+        readme = _ROOT / "README.md"
+        readme.write_text(with_figures(readme.read_text(), (output / PAGE_FILE).read_text()))
+    for failure in failures:
+        console.print(f"failed: {failure}", style="bold red")
     return 1 if failures else 0
 
 

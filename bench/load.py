@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
@@ -17,12 +16,11 @@ from bench.process import (
     children_cpu_seconds,
     cpu_seconds,
     machine_busy_seconds,
-    peak_rss_bytes,
 )
 
 _FILL_CONNECTIONS = 10
 _FILL_DEPTH = 100
-_GENERATOR_SECONDS = 1800
+_PROGRAM_SECONDS = 600
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,13 +28,11 @@ class Load:
     """A workload.
 
     Attributes:
-        command: `set`, `get`, `mix`, `fill`, `hset`, `lpush-rpop`, `sadd`, `zadd`, `eval`, or
-            `ycsb-a` to `ycsb-f`.
+        command: `set`, `get`, `fill`, `hset`, `lpush-rpop`, `sadd`, `zadd` or `eval`.
         connections: number of connections.
         depth: commands in flight per connection.
         rate: total commands per second, or 0 for a closed loop.
         requests: number of requests, or 0 to run for `duration_s`.
-        target: `leader`, or `all` nodes in turn, or `followers`.
         prefill: whether to write all keys first.
     """
 
@@ -49,17 +45,11 @@ class Load:
     warmup_s: float = 1.0
     duration_s: float = 5.0
     requests: int = 0
-    target: str = "leader"
     prefill: bool = False
 
     def args(self) -> list[str]:
         """Returns the arguments of kv_bench, except for the addresses."""
-        command = (
-            ["--ycsb", self.command[-1]]
-            if self.command.startswith("ycsb-")
-            else ["--command", self.command]
-        )
-        args = [*command, "-c", str(self.connections), "-P", str(self.depth)]
+        args = ["--command", self.command, "-c", str(self.connections), "-P", str(self.depth)]
         args += ["--keys", str(self.keys), "--value-bytes", str(self.value_bytes)]
         args += ["--warmup", f"{self.warmup_s:g}", "--duration", f"{self.duration_s:g}"]
         if self.requests:
@@ -87,7 +77,6 @@ class Sample:
     Attributes:
         latency_us: by `p50`, `p90`, `p99`, `p99.9` and `max`.
         cpu_per_1000: CPU seconds of all server processes per 1000 operations.
-        rss_bytes: total peak memory of the server processes.
         background_cpu: fraction of the machine's CPU used by other processes, if known.
         fields: the generator's complete output.
     """
@@ -95,7 +84,6 @@ class Sample:
     operations_per_second: float
     latency_us: dict[str, float]
     cpu_per_1000: float
-    rss_bytes: int
     errors: int
     background_cpu: float | None = None
     fields: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
@@ -104,17 +92,18 @@ class Sample:
 GeneratorCommand = Callable[[Path], Sequence[str | Path]]
 
 
-def run_generator(command: Sequence[str | Path]) -> None:
-    """Runs a load generator to completion.
+def run_program(command: Sequence[str | Path]) -> str:
+    """Runs a program to completion and returns its output.
 
     Raises:
-        BenchError: the generator failed. The message includes the end of its output.
+        BenchError: the program failed. The message includes the end of its output.
     """
     args = [str(word) for word in command]
-    process = subprocess.run(args, capture_output=True, text=True, timeout=_GENERATOR_SECONDS)
+    process = subprocess.run(args, capture_output=True, text=True, timeout=_PROGRAM_SECONDS)
     if process.returncode != 0:
         output = (process.stdout + process.stderr).strip().splitlines()
         raise BenchError(f"{Path(args[0]).name}: {' / '.join(output[-4:]) or 'failed'}")
+    return process.stdout
 
 
 def measure(pids: Iterable[int], directory: Path, command: GeneratorCommand) -> Sample:
@@ -123,20 +112,20 @@ def measure(pids: Iterable[int], directory: Path, command: GeneratorCommand) -> 
     Raises:
         BenchError: the generator or a request failed.
     """
-    report_file = directory / f"load-{threading.get_ident()}.json"  # Loads can run concurrently.
+    report_file = directory / "load.json"
     watched = list(pids)
     before, busy, generator = cpu_seconds(watched), machine_busy_seconds(), children_cpu_seconds()
     start = time.monotonic()
-    run_generator(command(report_file))
+    run_program(command(report_file))
     elapsed = time.monotonic() - start
     used = cpu_seconds(watched) - before
     own = used + children_cpu_seconds() - generator
-    sample = parse_sample(json.loads(report_file.read_text()), used, peak_rss_bytes(watched))
+    sample = parse_sample(json.loads(report_file.read_text()), used)
     background_cpu = (machine_busy_seconds() - busy - own) / (elapsed * (os.cpu_count() or 1))
     return replace(sample, background_cpu=max(background_cpu, 0.0))
 
 
-def parse_sample(report: dict[str, Any], cpu: float, rss: int) -> Sample:
+def parse_sample(report: dict[str, Any], cpu: float) -> Sample:
     """Builds a sample from a load generator's JSON report.
 
     Raises:
@@ -148,7 +137,6 @@ def parse_sample(report: dict[str, Any], cpu: float, rss: int) -> Sample:
         operations_per_second=report["operations_per_second"],
         latency_us=report["latency_us"],
         cpu_per_1000=cpu / report["operations_in_all"] * 1000,
-        rss_bytes=rss,
         errors=report["errors"],
         fields=report,
     )

@@ -1,18 +1,16 @@
-"""Describes the benchmark machine."""
+"""Describes the machine and the build of a benchmark run."""
 
 from __future__ import annotations
 
-import hashlib
 import os
 import platform
+import re
 import subprocess
-import time
 from datetime import UTC, datetime
 from pathlib import Path
 
 from bench.process import file_system
-
-_HASHED_BYTES = 32 << 20
+from kvcluster.native.binaries import find_binary
 
 # Syncs are free on these file systems.
 _MEMORY_FILE_SYSTEMS = {"tmpfs", "ramfs"}
@@ -30,32 +28,34 @@ def _read_field(file: str, name: str) -> str:
     return "unknown"
 
 
-def _hash_bytes_per_second() -> float:
-    """Returns the BLAKE2b throughput of one core in bytes per second, best of five."""
-    data = bytes(_HASHED_BYTES)
-
-    def once() -> float:
-        start = time.perf_counter()
-        hashlib.blake2b(data)
-        return time.perf_counter() - start
-
-    return _HASHED_BYTES / min(once() for _ in range(5))
+def describe_build(directory: Path) -> str:
+    """Returns how the programs in `directory` were built, if it is a CMake build directory."""
+    cache = directory / "CMakeCache.txt"
+    if not cache.exists():
+        return "prebuilt programs"
+    settings = dict(re.findall(r"^(\w+):\w+=(.*)$", cache.read_text(), re.MULTILINE))
+    optimized = "with" if settings["KVCLUSTER_WHOLE_PROGRAM"] == "ON" else "without"
+    return f"{settings['CMAKE_BUILD_TYPE']} build {optimized} whole-program optimization"
 
 
-def describe_machine(directory: Path) -> dict[str, str]:
-    """Returns the machine properties that the report lists."""
-    kib = _read_field("/proc/meminfo", "MemTotal").split()[0]
-    source = Path(__file__).resolve().parents[1]
-    described = subprocess.run(
-        ["git", "-C", source, "describe", "--always", "--dirty"], capture_output=True, text=True
+def _commit() -> str:
+    def git(*args: str) -> str:
+        source = Path(__file__).resolve().parents[1]
+        return subprocess.run(["git", "-C", source, *args], capture_output=True, text=True).stdout
+
+    # An earlier run may have changed the page and the README.
+    modified = git("status", "--porcelain", "--untracked-files=no", ":!docs", ":!README.md")
+    commit = git("rev-parse", "--short", "HEAD").strip() or "unknown"
+    return f"{commit} with local changes" if modified else commit
+
+
+def describe_run(command: str, directory: Path) -> str:
+    """Returns when, where and with which programs a run with data in `directory` starts."""
+    memory_gib = int(_read_field("/proc/meminfo", "MemTotal").split()[0]) / 2**20
+    return (
+        f"Measured on {datetime.now(UTC):%Y-%m-%d} by `{command}` at commit {_commit()} "
+        f"({describe_build(find_binary('kvstore').parent)}). Machine: {os.cpu_count()} x "
+        f"{_read_field('/proc/cpuinfo', 'model name')}, {memory_gib:.0f} GiB, Linux "
+        f"{platform.release()}, {file_system(directory)}, load average "
+        f"{os.getloadavg()[0]:.1f} at the start."
     )
-    return {
-        "commit": described.stdout.strip() or "unknown",
-        "date": datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
-        "processors": f"{os.cpu_count()} x {_read_field('/proc/cpuinfo', 'model name')}",
-        "single-core speed": f"{_hash_bytes_per_second() / 1e6:.0f} MB/s of BLAKE2b",
-        "memory": f"{int(kib) / 2**20:.0f} GiB",
-        "kernel": platform.release(),
-        "file system": file_system(directory),
-        "load average at start": " ".join(f"{load:.1f}" for load in os.getloadavg()),
-    }

@@ -1,120 +1,71 @@
-"""Generates docs/results/benchmarks.md."""
+"""Updates docs/results/benchmarks.md. Each benchmark replaces only its own section."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+import textwrap
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
 
-from bench.bottlenecks import bottlenecks
-from bench.experiments import (
-    backups,
-    checkpoints,
-    digests,
-    footprint,
-    large_data,
-    many_keys,
-    open_loop,
-    outages,
-    recovery,
-    tls,
-)
-from bench.record import Record
-from bench.rounds import Results
-from bench.systems import System, all_systems
-from bench.tables import (
-    TableData,
-    background_load_warning,
-    comparison_table,
-    experiment_tables,
-    goals_table,
-    markdown,
-)
+from bench.tables import TableData
 
-_INTRODUCTION = """\
-This page compares a three-node cluster with Redis, etcd and PySyncObj. All nodes and the load
-generator share [one machine](#method). The [systems](#systems) differ in how durable a write is."""
-_LEGEND = """\
-`c` is the number of connections, and `P` is the pipeline depth. Results are shown as median
-(min-max). Keys have 16 bytes and values have 100 bytes unless noted."""
-_ROUNDS = """\
-Each round runs every workload once on every system, starting from empty data directories. The order
-of the systems rotates between rounds. Ratios are computed per round."""
+PAGE_FILE = "benchmarks.md"
+_CHART_FILE = "benchmarks.svg"
+_WIDTH = 100
+_HEAD = """\
+# Benchmarks
 
-# The method of each experiment.
-_METHODS = {
-    "Outages": outages.METHOD,
-    "Recovery": recovery.METHOD,
-    "Large data": large_data.METHOD,
-    "SET during a checkpoint": checkpoints.METHOD,
-    "Open loop": open_loop.METHOD,
-    "Many keys": many_keys.METHOD,
-    "Backups": backups.METHOD,
-    "Memory and restart": footprint.METHOD,
-    "Without digests": digests.METHOD,
-    "TLS": tls.METHOD,
-    "Python client": "bench/experiments/python_client.py",
-}
+This page compares a three-node cluster with Redis and etcd. All nodes and the load generator share
+one machine and one disk, so the ratios say more than the rates. Unless noted, Redis is one server
+with `appendfsync always`. A result with parentheses is a median (minimum-maximum).
+
+`./dev bench` writes this page. Each section ends with its method, date and build."""
 
 
-def _systems(results: Results, systems: Mapping[str, System]) -> str:
-    lines = []
-    for name, version in results.versions.items():
-        system = systems[name]
-        nodes = "1 node" if system.nodes == 1 else f"{system.nodes} nodes"
-        lines += [
-            f"- **{name}** {version}, {nodes}. An acknowledged write is {system.durability}.\n  "
-            f"`{system.method}`"
-        ]
-    lines += [f"- **{name}** was skipped: {reason}." for name, reason in results.skipped.items()]
-    return "\n".join(lines)
+@dataclass(frozen=True, slots=True)
+class Section:
+    """The results of one benchmark.
+
+    Attributes:
+        method: the paragraphs that describe the measurement.
+        chart: writes the chart to the given file.
+        failures: a message for each run that is missing from the tables.
+    """
+
+    tables: Sequence[TableData]
+    method: Sequence[str]
+    chart: Callable[[Path], None] | None = None
+    failures: Sequence[str] = ()
 
 
-def _commands(results: Results) -> str:
-    lines = []
-    for case in results.cases:
-        loads = [case.load.fill(), case.load] if case.load.prefill else [case.load]
-        line = " ; ".join(f"kv_bench {' '.join(load.args())}" for load in loads)
-        where = " --target all --nodes FOLLOWER,FOLLOWER"
-        lines.append(f"{case.title}:  {line}{where if case.load.target == 'followers' else ''}")
-    lines += [f"{name}:  {method}" for name, method in _METHODS.items()]
-    return "```\n" + "\n".join(lines) + "\n```"
+def split_sections(page: str) -> dict[str, str]:
+    """Returns the text of each section by title."""
+    _, *parts = re.split(r"^## (.*)\n", page, flags=re.MULTILINE)
+    return {title: text.strip() for title, text in zip(parts[::2], parts[1::2], strict=True)}
 
 
-def _table_with_note(table: TableData) -> list[str]:
-    return [markdown(table), table.note] if table.note else [markdown(table)]
+def _wrap(paragraph: str) -> str:
+    indent = "  " if paragraph.startswith("- ") else ""
+    return textwrap.fill(
+        paragraph, _WIDTH, subsequent_indent=indent, break_on_hyphens=False, break_long_words=False
+    )
 
 
-def page(record: Record, plot: str | None) -> str:
-    """Returns the report as Markdown. `plot` is the file name of the chart, if any."""
-    results, experiments, goals = record.suite.results, record.suite.experiments, record.suite.goals
-    reached = sum(goal.reached is True for goal in goals)
-    missed = sum(goal.reached is False for goal in goals)
-    parts = [
-        "# Benchmarks",
-        _INTRODUCTION,
-        *([f"**{warning}**"] if (warning := background_load_warning(results)) else []),
-        "## Comparison",
-        *([f"![Throughput of all systems]({plot})"] if plot else []),
-        _LEGEND,
-        *_table_with_note(comparison_table(results)),
-    ]
-    for table in experiment_tables(experiments):
-        parts += [f"## {table.title}", *_table_with_note(table)]
-    failed = [f"- {case}, {name}: {reason}" for case, name, reason in results.failed]
-    failed += [f"- {name}: {reason}" for name, reason in experiments.errors.items()]
-    if failed:
-        parts += ["## Failed runs", "\n".join(failed)]
-    parts += [
-        f"## Goals: {reached} reached, {missed} missed, {len(goals) - reached - missed} not "
-        "measured",
-        markdown(goals_table(goals)),
-        *bottlenecks(results, goals, experiments),
-        "## Method",
-        f"Generated by `{record.command}`. Rounds: {record.rounds}.",
-        _ROUNDS,
-        "\n".join(f"- {name}: {value}" for name, value in record.machine.items()),
-        "## Systems",
-        _systems(results, all_systems()),
-        "## Workloads",
-        _commands(results),
-    ]
-    return "\n\n".join(parts) + "\n"
+def update_page(
+    directory: Path, titles: Sequence[str], title: str, section: Section, provenance: str
+) -> None:
+    """Replaces or adds the section `title`. `titles` lists all sections in page order."""
+    directory.mkdir(parents=True, exist_ok=True)
+    blocks = []
+    if section.chart is not None:
+        section.chart(directory / _CHART_FILE)
+        blocks.append(f"![{title}]({_CHART_FILE})")
+    blocks += [table.markdown() for table in section.tables]
+    failures = (f"Failed run: {failure}" for failure in section.failures)
+    blocks += map(_wrap, [*failures, *section.method, provenance])
+    file = directory / PAGE_FILE
+    texts = split_sections(file.read_text()) if file.exists() else {}
+    texts[title] = "\n\n".join(blocks)
+    parts = [f"## {name}\n\n{texts[name]}" for name in titles if name in texts]
+    file.write_text("\n\n".join([_HEAD, *parts]) + "\n")

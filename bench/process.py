@@ -30,21 +30,19 @@ class Processes:
         self._processes: list[subprocess.Popen[bytes]] = []
         self._launchers: list[Callable[[], object]] = []
 
-    def start(
-        self, command: Sequence[str | Path], log: Path, *, piped: bool = False
-    ) -> subprocess.Popen[bytes]:
-        """Starts a process that logs to `log`. With `piped`, stdin and stdout are pipes."""
+    def start(self, command: Sequence[str | Path], log: Path) -> subprocess.Popen[bytes]:
+        """Starts a process that logs to `log`."""
         with log.open("ab") as output:
             process = subprocess.Popen(
                 [str(word) for word in command],
-                stdin=subprocess.PIPE if piped else subprocess.DEVNULL,
-                stdout=subprocess.PIPE if piped else output,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
                 stderr=output,
                 cwd=log.parent,
             )
         self._guard.watch(process.pid)
         self._processes.append(process)
-        self._launchers.append(lambda: self.start(command, log, piped=piped))
+        self._launchers.append(lambda: self.start(command, log))
         return process
 
     def restart(self) -> None:
@@ -64,9 +62,6 @@ class Processes:
             process.kill()
         for process in self._processes:
             process.wait(_STOP_SECONDS)
-            for stream in (process.stdin, process.stdout):
-                if stream is not None:
-                    stream.close()
         self._guard.close()
 
 
@@ -78,15 +73,6 @@ def cpu_seconds(pids: Iterable[int]) -> float:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
         ticks += int(fields[11]) + int(fields[12])
     return ticks / _TICKS_PER_SECOND
-
-
-def thread_seconds(pids: Iterable[int]) -> dict[int, float]:
-    """Returns the CPU time of each thread of the processes, by thread ID."""
-    used = {}
-    for pid in pids:
-        for thread in Path(f"/proc/{pid}/task").iterdir():
-            used[int(thread.name)] = int((thread / "schedstat").read_text().split()[0]) / 1e9
-    return used
 
 
 def machine_busy_seconds() -> float:
@@ -102,29 +88,10 @@ def children_cpu_seconds() -> float:
     return used.ru_utime + used.ru_stime
 
 
-def _status_bytes(pid: int, field: str) -> int:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(status.partition(f"{field}:")[2].split()[0]) * 1024
-
-
-def peak_rss_bytes(pids: Iterable[int]) -> int:
-    """Sum of the peak resident set sizes of the processes, mapped files included."""
-    return sum(_status_bytes(pid, "VmHWM") for pid in pids)
-
-
 def anonymous_bytes(pid: int) -> int:
     """Resident memory of the process that is not backed by a file."""
-    return _status_bytes(pid, "RssAnon")
-
-
-def written_bytes(pids: Iterable[int]) -> int:
-    """Returns the bytes that the processes have written to storage."""
-    total = 0
-    for pid in pids:
-        for line in Path(f"/proc/{pid}/io").read_text().splitlines():
-            if line.startswith("write_bytes:"):
-                total += int(line.split()[1])
-    return total
+    status = Path(f"/proc/{pid}/status").read_text()
+    return int(status.partition("RssAnon:")[2].split()[0]) * 1024
 
 
 def file_system(path: Path) -> str:

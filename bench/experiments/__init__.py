@@ -1,1 +1,1 @@
-"""Experiments on outages, recovery, large data, checkpoints and clients."""
+"""The benchmarks. Each one writes a section of the page."""

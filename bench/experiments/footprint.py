@@ -4,58 +4,44 @@ from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from pathlib import Path
 
 from bench.load import Load
+from bench.options import Options
+from bench.page import Section
 from bench.process import anonymous_bytes
-from bench.systems import ETCD, KVCLUSTER, REDIS_ALWAYS
+from bench.systems import ETCD, KVCLUSTER, REDIS
 from bench.systems.cluster import Kvcluster
 from bench.systems.etcd import Etcd
 from bench.systems.redis import Redis
+from bench.tables import TableData
+
+TITLE = "Memory and restart time"
 
 _SMALL_BUDGET_MIB = 256
-METHOD = (
-    "write each key once, in key order ; read RssAnon ; SIGKILL to all nodes ; start them and "
-    "retry one write until it succeeds. Redis rewrites its AOF as it does by default"
+_METHOD = (
+    "Each row is one run that writes 100-byte values in key order, and then kills and restarts all "
+    "nodes with a warm page cache. Anonymous memory (`RssAnon` of the largest node) excludes that "
+    "cache, which kvcluster and etcd use for their data files. Their three nodes restart together, "
+    "whereas Redis is a single process. Redis rewrites its append-only file as it does by default."
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Footprint:
-    """One system with one data set.
-
-    Attributes:
-        anonymous_bytes: RssAnon of the largest node after loading. Excludes the page cache.
-        restart_s: time from killing all nodes to the first acknowledged write.
-    """
-
-    system: str
-    keys: int
-    anonymous_bytes: int
-    restart_s: float
-
-
-def measure_footprints(sizes: Sequence[int], directory: Callable[[], Path]) -> Iterator[Footprint]:
-    """Measures each installed system once for each number of keys in `sizes`.
-
-    Raises:
-        BenchError: a system failed to load or restart.
-    """
+def run(options: Options) -> Section:
     systems: dict[str, Kvcluster | Redis | Etcd] = {
         KVCLUSTER: Kvcluster(),
         f"{KVCLUSTER}, {_SMALL_BUDGET_MIB} MiB budget": Kvcluster(
             {"memory-bytes": _SMALL_BUDGET_MIB << 20}
         ),
-        REDIS_ALWAYS: Redis(fsync=True, rewrite_aof=True),
+        REDIS: Redis(rewrite_aof=True),
         ETCD: Etcd(),
     }
-    for keys in sizes:
+    rows: list[tuple[str, ...]] = []
+    for keys in (1000,) if options.quick else (100_000, 1_000_000):
         for name, system in systems.items():
-            if system.skip_reason():
+            if reason := system.skip_reason():
+                options.log(f"skipping {name}: {reason}")
                 continue
-            data = directory()
+            data = options.directory()
             with system.running(data) as running:
                 running.fill(Load(keys=keys))
                 memory = max(anonymous_bytes(pid) for pid in running.pids)
@@ -63,4 +49,7 @@ def measure_footprints(sizes: Sequence[int], directory: Callable[[], Path]) -> I
                 running.crash_and_recover()
                 restart_s = time.monotonic() - start
             shutil.rmtree(data)
-            yield Footprint(name, keys, memory, restart_s)
+            label = f"{name} {system.version()}" if name in (REDIS, ETCD) else name
+            rows.append((f"{keys:,}", label, str(memory >> 20), f"{restart_s:.1f}"))
+    header = ("keys", "system", "anonymous memory per node, MiB", "first write after SIGKILL, s")
+    return Section([TableData(header, rows, labels=2)], [_METHOD])

@@ -30,13 +30,9 @@ class System(ABC):
     """A key-value store and its configuration.
 
     Attributes:
-        nodes: number of server processes.
-        durability: where an acknowledged write is stored, for the report.
-        method: the server and load generator commands, with placeholders.
+        method: the configuration and the durability of a write, for the page.
     """
 
-    nodes: int
-    durability: str
     method: str
 
     @abstractmethod

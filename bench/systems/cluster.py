@@ -1,11 +1,10 @@
-"""kvcluster: a three-node `LocalCluster` without fault injection."""
+"""kvcluster: a three-node `LocalCluster`."""
 
 from __future__ import annotations
 
 import os
 import shutil
 import subprocess
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -16,37 +15,12 @@ from bench.systems.base import RunningSystem, System
 from kvcluster import LocalCluster
 from kvcluster.errors import NodeFailed
 from kvcluster.native.binaries import find_binary
-from kvcluster.replies import mapping
 
-# Large enough to disable a size threshold.
-UNLIMITED_BYTES = 1 << 39
-# WAL usage of a 16-byte key with a 100-byte value.
-LOG_BYTES_PER_WRITE = 150
 # Number of spare WAL segments on a node that is idle after a load.
 _SPARE_SEGMENTS = 2
 # Writes about 15 MB of WAL to a single key.
 _WARMUP_LOAD = Load(keys=1, depth=64, warmup_s=0, requests=100_000)
 _SPARE_TIMEOUT_SECONDS = 10
-# Checkpointing counts as finished after this time without a new checkpoint.
-_IDLE_SECONDS = 10
-_CHECKPOINT_SECONDS = 1800
-
-
-@contextmanager
-def _preloaded(library: Path | None) -> Iterator[None]:
-    """Sets LD_PRELOAD for processes that start inside the block."""
-    if library is None:
-        yield
-        return
-    before = os.environ.get("LD_PRELOAD")
-    os.environ["LD_PRELOAD"] = str(library)
-    try:
-        yield
-    finally:
-        if before is None:
-            del os.environ["LD_PRELOAD"]
-        else:
-            os.environ["LD_PRELOAD"] = before
 
 
 def _wait_for_spare_segments(cluster: LocalCluster) -> None:
@@ -71,6 +45,11 @@ class RunningKvcluster(RunningSystem):
     def pids(self) -> list[int]:
         return [self.cluster.pid(node) for node in self.cluster.running]
 
+    @property
+    def port(self) -> int:
+        """The client port of the leader."""
+        return self.cluster.port(self.cluster.wait_for_leader())
+
     def fill(self, load: Load) -> None:
         """Writes every key of the load once."""
         self._run(load.fill())
@@ -87,38 +66,8 @@ class RunningKvcluster(RunningSystem):
             self.fill(load)
         return self._run(load)
 
-    def checkpoints(self) -> dict[int, int]:
-        """Returns the number of checkpoints of each node since it started."""
-        return {
-            node: int(mapping(status.fields["storage"])["checkpoints"])
-            for node, status in self.cluster.statuses().items()
-        }
-
-    def wait_for_checkpoints(self) -> None:
-        """Waits until checkpointing has finished."""
-        counts, since = self.checkpoints(), time.monotonic()
-
-        def is_idle() -> bool:
-            nonlocal counts, since
-            now = self.checkpoints()
-            if now != counts:
-                counts, since = now, time.monotonic()
-            return time.monotonic() - since >= _IDLE_SECONDS
-
-        wait_until(is_idle, "checkpoints to finish", _CHECKPOINT_SECONDS)
-
-    def addresses(self, target: str) -> list[str]:
-        """Returns the address arguments of kv_bench."""
-        nodes = self.cluster.nodes
-        if target == "followers":
-            leader = self.cluster.address(self.cluster.wait_for_leader())
-            nodes = [node for node in nodes if node != leader]
-        where = "leader" if target == "leader" else "all"
-        tls_args = ["--cacert", str(self.cluster.authority.file)] if self.cluster.tls else []
-        return ["--nodes", ",".join(nodes), "--target", where, *tls_args]
-
     def _run(self, load: Load) -> Sample:
-        args = [*self.addresses(load.target), *load.args()]
+        args = ["--nodes", ",".join(self.cluster.nodes), "--target", "leader", *load.args()]
         return measure(
             self.pids,
             self._directory,
@@ -127,28 +76,27 @@ class RunningKvcluster(RunningSystem):
 
 
 class Kvcluster(System):
-    """A cluster with default settings, except for `options`."""
+    """A cluster with default settings, except for the arguments.
 
-    nodes = 3
-    durability = "on disk on two of three nodes (fdatasync). Reads are linearizable"
+    Args:
+        round_trip_ms: the delay that a proxy adds to a round trip between two nodes.
+    """
+
     method = (
-        "kvstore --id 1 --port PORT --peers 2@127.0.0.1:PORT,3@127.0.0.1:PORT --data-dir DIR "
-        "(three nodes, warmed up until they have spare WAL segments) ; kv_bench --nodes "
-        "ADDRESS,ADDRESS,ADDRESS ..."
+        "Three nodes have default settings, and are warmed up until they have spare WAL segments. "
+        "An acknowledged write is on disk on two nodes. Reads are linearizable."
     )
 
     def __init__(
         self,
         options: Mapping[str, str | int] | None = None,
         *,
-        preload: Path | None = None,
-        tls: bool = False,
-        nodes: int = nodes,
+        round_trip_ms: float = 0,
+        election_timeout_ms: tuple[int, int] = (150, 300),
     ) -> None:
-        self.nodes = nodes
         self._options = dict(options or {})
-        self._preload = preload
-        self._tls = tls
+        self._round_trip_ms = round_trip_ms
+        self._election_timeout_ms = election_timeout_ms
 
     def skip_reason(self) -> str | None:
         try:
@@ -166,15 +114,13 @@ class Kvcluster(System):
     @contextmanager
     def running(self, directory: Path) -> Iterator[RunningKvcluster]:
         cluster = LocalCluster(
-            nodes=self.nodes,
             directory=directory,
-            faults=False,
-            tls=self._tls,
+            faults=self._round_trip_ms > 0,
+            election_timeout_ms=self._election_timeout_ms,
             options={"log-format": "json", **self._options},
         )
         os.sync()  # Dirty pages of earlier runs would slow down this one.
-        with _preloaded(self._preload):
-            cluster.start()
+        cluster.start()
         try:
             with closing(cluster):
                 cluster.wait_for_convergence()
@@ -183,6 +129,8 @@ class Kvcluster(System):
                 with cluster.client() as client:
                     client.flushall()  # A later workload may expect an integer at the warmup key.
                 _wait_for_spare_segments(cluster)
+                if self._round_trip_ms:
+                    cluster.delay(self._round_trip_ms / 2)
                 yield running
         finally:  # The next run needs the disk space.
             for node in cluster.ids:

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
-from bench.load import Load, Sample, measure, run_generator
+from bench.load import Load, Sample, measure, run_program
 from bench.process import BenchError, Processes
 from bench.systems.base import RunningSystem, System
 from kvcluster.testing.ports import ReservedPort
@@ -62,12 +62,12 @@ class RunningEtcd(RunningSystem):
 
     def fill(self, load: Load) -> None:
         """Writes every key of the load once."""
-        run_generator([_PROGRAM, "fill", *self._data_flags(load)])
+        run_program([_PROGRAM, "fill", *self._data_flags(load)])
 
     def crash_and_recover(self) -> None:
         """Kills and restarts all nodes. Returns when a write has been acknowledged."""
         self._processes.restart()
-        run_generator([_PROGRAM, "ready", "--endpoints", ",".join(self._endpoints)])
+        run_program([_PROGRAM, "ready", "--endpoints", ",".join(self._endpoints)])
         self.fill(Load(keys=1))
 
     def run_load(self, load: Load) -> Sample:
@@ -89,12 +89,9 @@ class RunningEtcd(RunningSystem):
 class Etcd(System):
     """A three-member etcd cluster with default settings."""
 
-    nodes = 3
-    durability = "on disk on two of three nodes (fdatasync). Reads are linearizable"
     method = (
-        "etcd --name 1 --data-dir DIR --listen-client-urls http://127.0.0.1:PORT "
-        "--initial-cluster 1=http://127.0.0.1:PORT,... --log-level error (three nodes) ; "
-        "bench/etcd: etcd load --endpoints ADDRESS,... --clients C"
+        "Three members have default settings. An acknowledged write is on disk on two members. "
+        "Reads are linearizable. The load comes from etcd's Go client (`bench/etcd/load.go`)."
     )
 
     def skip_reason(self) -> str | None:
@@ -124,7 +121,7 @@ class Etcd(System):
                 args += ["--log-level", "error"]
                 processes.start([_PROGRAM, *args], directory / f"etcd-{name}.log")
             endpoints = [url.removeprefix("http://") for url in client.values()]
-            run_generator([_PROGRAM, "ready", "--endpoints", ",".join(endpoints)])
+            run_program([_PROGRAM, "ready", "--endpoints", ",".join(endpoints)])
             yield RunningEtcd(processes, endpoints, directory)
         finally:
             processes.close()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -23,7 +22,7 @@ class RunningRedis(RunningSystem):
         self, processes: Processes, port: int, directory: Path, *, wait_replicas: int
     ) -> None:
         self._processes = processes
-        self._port = port
+        self.port = port
         self._directory = directory
         self._wait_replicas = wait_replicas
 
@@ -38,7 +37,7 @@ class RunningRedis(RunningSystem):
     def crash_and_recover(self) -> None:
         """Kills and restarts all nodes. Returns when a write has been acknowledged."""
         self._processes.restart()
-        wait_for_write([self._port])
+        wait_for_write([self.port])
 
     def run_load(self, load: Load) -> Sample:
         if load.prefill:
@@ -46,7 +45,7 @@ class RunningRedis(RunningSystem):
         return self._run(load)
 
     def _run(self, load: Load) -> Sample:
-        args = ["--port", str(self._port), *load.args()]
+        args = ["--port", str(self.port), *load.args()]
         if self._wait_replicas and load.command in ("set", "fill"):
             args += ["--wait", str(self._wait_replicas)]
         return measure(
@@ -57,31 +56,24 @@ class RunningRedis(RunningSystem):
 
 
 class Redis(System):
-    """Redis with `appendfsync always` or without persistence. RDB snapshots are disabled."""
+    """One Redis with `appendfsync always`, or a primary and replicas without persistence."""
 
-    def __init__(self, *, fsync: bool, replicas: int = 0, rewrite_aof: bool = False) -> None:
-        self._rewrite_aof = rewrite_aof
-        self.nodes = 1 + replicas
-        self._fsync = fsync
+    def __init__(self, *, replicas: int = 0, rewrite_aof: bool = False) -> None:
         self._replicas = replicas
-        self.durability = {
-            (True, 0): "on disk on one node (appendfsync always)",
-            (False, 0): "in memory on one node",
-        }.get(
-            (fsync, replicas), f"in memory on the primary and one of {replicas} replicas (WAIT 1)"
-        )
-        args = shlex.join(self._flags())
-        self.method = f"redis-server --port PORT {args} ; kv_bench --port PORT ..."
+        self._flags = ["--save", ""]
         if replicas:
-            self.method += " --wait 1"
-
-    def _flags(self) -> list[str]:
-        # Start the initial sync without waiting for more replicas.
-        replication = ["--repl-diskless-sync-delay", "0"] if self._replicas else []
-        durable = ["--appendonly", "yes", "--appendfsync", "always"]
-        if not self._rewrite_aof:  # A rewrite would distort a run of a few seconds.
-            durable += ["--auto-aof-rewrite-percentage", "0"]
-        return ["--save", "", *(durable if self._fsync else ["--appendonly", "no"]), *replication]
+            # Start the initial sync without waiting for more replicas.
+            self._flags += ["--appendonly", "no", "--repl-diskless-sync-delay", "0"]
+            self.method = (
+                "Persistence is off, and `WAIT 1` follows each batch. An acknowledged write is in "
+                "memory on the primary and one replica."
+            )
+            return
+        self._flags += ["--appendonly", "yes", "--appendfsync", "always"]
+        self.method = "One server has `appendfsync always`. An acknowledged write is on its disk."
+        if not rewrite_aof:  # A rewrite would distort a run of a few seconds.
+            self._flags += ["--auto-aof-rewrite-percentage", "0"]
+            self.method += " Snapshots and rewrites of the append-only file are off."
 
     def skip_reason(self) -> str | None:
         if shutil.which("redis-server") is None:
@@ -96,14 +88,14 @@ class Redis(System):
 
     @contextmanager
     def running(self, directory: Path) -> Iterator[RunningRedis]:
-        ports = [ReservedPort() for _ in range(self.nodes)]
+        ports = [ReservedPort() for _ in range(1 + self._replicas)]
         processes = Processes()
         try:
             for number, port in enumerate(ports):
                 data = directory / f"redis-{number}"
                 data.mkdir()
                 args = ["redis-server", "--port", str(port.number), "--bind", "127.0.0.1"]
-                args += ["--dir", str(data), *self._flags()]
+                args += ["--dir", str(data), *self._flags]
                 if number > 0:
                     args += ["--replicaof", "127.0.0.1", str(ports[0].number)]
                 processes.start(args, directory / f"redis-{number}.log")

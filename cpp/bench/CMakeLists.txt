@@ -8,13 +8,6 @@ kv_binary(kv_bench
   SOURCES kv_bench_main.cpp
   DEPENDS bench CLI11::CLI11 fmt::fmt)
 
-# Preloaded by `./dev bench`. Never installed or linked.
-add_library(kvcluster_no_digests MODULE EXCLUDE_FROM_ALL no_digests.cpp)
-target_link_libraries(kvcluster_no_digests PRIVATE kvcluster::dep_b2)
-set_target_properties(kvcluster_no_digests PROPERTIES
-  LIBRARY_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}")
-kv_warnings(kvcluster_no_digests)
-
 # The microbenchmarks require Google Benchmark (Debian: libbenchmark-dev). They are not built by
 # the `all` or `tests` targets.
 find_package(benchmark QUIET)

@@ -8,32 +8,35 @@ window. The fault is removed at the end of the window.
 from __future__ import annotations
 
 import json
-import math
 import signal
+import statistics
 import subprocess
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from bench.goals import Outage
+from bench.options import Options
+from bench.page import Section
 from bench.process import BenchError
+from bench.tables import TableData
 from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.timeline import Event
 
+TITLE = "Failover"
+
 # A request that was forwarded to the failed leader blocks its connection. Many mostly idle
 # connections keep such requests from hiding the recovery.
-RATE = 1000
-CONNECTIONS = 1000
+_RATE = 1000
+_CONNECTIONS = 1000
 _LOAD = (
-    f"--target all --command set -c {CONNECTIONS} -P 1 --rate {RATE} --keys 10000 --warmup 0 "
+    f"--target all --command set -c {_CONNECTIONS} -P 1 --rate {_RATE} --keys 10000 --warmup 0 "
     "--duration 86000 --gap-ms 4 --tolerant"
 )
-METHOD = f"kv_bench {_LOAD} ; the trials run sequentially under this load"
 _STEADY_SECONDS = 0.5
-WINDOW_SECONDS = 1.5
+_WINDOW_SECONDS = 1.5
 _CATCH_UP_TIMEOUT = 30.0
 _LAG_ENTRIES = 1000
 
@@ -72,21 +75,31 @@ def _no_fault(cluster: LocalCluster, node: int) -> None:
     """The control: a busy machine stalls writes occasionally even without a fault."""
 
 
-NO_FAULT = "nothing"
-FAULTS: dict[str, tuple[Fault, Fault]] = {
-    "SIGKILL": (_kill, _restart),
-    "SIGTERM": (_terminate, _restart),
-    "SIGSTOP": (_pause, _resume),
-    "cut link": (_isolate, _heal),
-    NO_FAULT: (_no_fault, _no_fault),
+CRASH, PARTITION, _NO_FAULT = "SIGKILL", "partition", "none"
+# How to inject each fault, how to remove it, and the number of trials.
+_FAULTS: dict[str, tuple[Fault, Fault, int]] = {
+    CRASH: (_kill, _restart, 11),
+    "SIGTERM": (_terminate, _restart, 7),
+    "SIGSTOP": (_pause, _resume, 7),
+    PARTITION: (_isolate, _heal, 7),
+    _NO_FAULT: (_no_fault, _no_fault, 5),
 }
-
-
-def nearest_rank(values: Sequence[float], percent: float) -> float:
-    """Returns a percentile by the nearest-rank method. Requires: values is not empty."""
-    ordered = sorted(values)
-    rank = math.ceil(percent / 100 * len(ordered) * (1 - 1e-12))
-    return ordered[min(max(rank, 1), len(ordered)) - 1]
+_HEADER = (
+    "fault",
+    "trials",
+    "median outage, ms",
+    "longest outage, ms",
+    "longest request, ms",
+    "failed requests",
+    "trials with an election",
+)
+_METHOD = (
+    f"`kv_bench` sends {_RATE} writes per second over {_CONNECTIONS} connections to all nodes. "
+    "Each trial injects one fault into the leader. The outage is the longest gap between "
+    "acknowledged writes, across all clients. A request that was already forwarded to the failed "
+    "leader waits for its outcome. A paused or partitioned leader returns after "
+    f"{_WINDOW_SECONDS:g} s, which bounds that wait."
+)
 
 
 def outages_ms(
@@ -99,45 +112,24 @@ def outages_ms(
     ]
 
 
-def _times(events: Sequence[Event], name: str) -> list[float]:
-    """Returns the times of the named events, in seconds of the monotonic clock."""
-    to_wall = time.time() - time.monotonic()
-    return [event.time - to_wall for event in events if event.name == name]
-
-
-def median_delay_ms(
-    name: str, events: Sequence[Event], windows_ns: Sequence[tuple[int, int]]
-) -> float | None:
-    """Returns the median delay from the start of a window to its first event called `name`.
-
-    Returns None if fewer than half of the windows have such an event.
-    """
-    timestamps = _times(events, name)
-    waits = [
-        min((at - first / 1e9 for at in timestamps if first / 1e9 < at <= last / 1e9), default=None)
-        for first, last in windows_ns
-    ]
-    known = [wait * 1000 for wait in waits if wait is not None]
-    return nearest_rank(known, 50) if 2 * len(known) >= len(waits) > 0 else None
-
-
 def count_elections(events: Sequence[Event], windows_ns: Sequence[tuple[int, int]]) -> int:
     """Returns the number of windows in which a node became leader."""
-    elections = _times(events, "became_leader")
+    to_wall = time.time() - time.monotonic()
+    elections = [event.time - to_wall for event in events if event.name == "became_leader"]
     return sum(
         any(first / 1e9 <= at <= last / 1e9 for at in elections) for first, last in windows_ns
     )
 
 
-def measure_outages(fault: str, trials: int, directory: Path) -> Outage:
-    """Injects the fault into the leader `trials` times.
+def _measure(fault: str, trials: int, directory: Path) -> tuple[str, ...]:
+    """Injects the fault into the leader `trials` times. Returns a row of the table.
 
     Raises:
         BenchError: the load generator failed, or the cluster did not stabilize.
     """
-    inject, undo = FAULTS[fault]
+    inject, undo, _ = _FAULTS[fault]
     # Link proxies add latency, so they are enabled only for partitions.
-    with LocalCluster(directory=directory, faults=fault == "cut link") as cluster:
+    with LocalCluster(directory=directory, faults=fault == PARTITION) as cluster:
         cluster.wait_for_convergence()
         report_file = directory / "gaps.json"
         args = [str(find_binary("kv_bench")), "--nodes", ",".join(cluster.nodes)]
@@ -155,24 +147,28 @@ def measure_outages(fault: str, trials: int, directory: Path) -> Outage:
                 output, _ = generator.communicate(timeout=60)
         if generator.returncode != 0:
             raise BenchError(f"kv_bench: {output.decode(errors='replace')}")
-        events = cluster.timeline()
-        elections = count_elections(events, windows)
-        if fault != NO_FAULT and elections < trials:
+        elections = count_elections(cluster.timeline(), windows)
+        if fault != _NO_FAULT and elections < trials:
             raise BenchError(f"only {elections} of {trials} trials caused an election")
         report = json.loads(report_file.read_text())
         gaps = [(gap["from_ns"], gap["to_ns"]) for gap in report["gaps"]]
     durations = outages_ms(windows, gaps)
-    return Outage(
-        p50=nearest_rank(durations, 50),
-        p99=nearest_rank(durations, 99),
-        max=max(durations),
-        trials=len(durations),
-        max_latency_ms=report["latency_us"]["max"] / 1000,
-        errors=report["errors"],
-        elections=elections,
-        detection_ms=median_delay_ms("leader_lost", events, windows),
-        election_ms=median_delay_ms("became_leader", events, windows),
+    times_ms = (statistics.median(durations), max(durations), report["latency_us"]["max"] / 1000)
+    return (
+        fault,
+        str(trials),
+        *(f"{ms:.0f}" for ms in times_ms),
+        str(report["errors"]),
+        str(elections),
     )
+
+
+def run(options: Options) -> Section:
+    rows = []
+    for fault, (_, _, trials) in _FAULTS.items():
+        options.log(f"fault: {fault}")
+        rows.append(_measure(fault, 1 if options.quick else trials, options.directory()))
+    return Section([TableData(_HEADER, rows)], [_METHOD])
 
 
 def _run_trial(cluster: LocalCluster, inject: Fault, undo: Fault) -> tuple[int, int]:
@@ -181,7 +177,7 @@ def _run_trial(cluster: LocalCluster, inject: Fault, undo: Fault) -> tuple[int, 
     leader = cluster.wait_for_leader()
     start = time.monotonic_ns()
     inject(cluster, leader)
-    time.sleep(WINDOW_SECONDS)
+    time.sleep(_WINDOW_SECONDS)
     end = time.monotonic_ns()
     undo(cluster, leader)
     return start, end
