@@ -5,7 +5,7 @@ from __future__ import annotations
 import select
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import hiredis
 
@@ -21,7 +21,8 @@ _CHUNK_BYTES = 1 << 18
 
 
 def encode(commands: Sequence[Command]) -> bytes:
-    return b"".join(hiredis.pack_command(tuple(command)) for command in commands)
+    pack: Callable[..., bytes] = hiredis.pack_command  # Its stub accepts only one word.
+    return b"".join(pack(tuple(command)) for command in commands)
 
 
 def _find_error(reply: object) -> object:

@@ -47,7 +47,7 @@ class Options:
 
     @property
     def duration_s(self) -> float:
-        return 0.3 if self.quick else 2.5
+        return 0.3 if self.quick else 2
 
     def directory(self) -> Path:
         """Creates an empty directory for the data of one system."""

@@ -39,7 +39,7 @@ def _comparison(text: str) -> TableData:
         for title, name in WORKLOADS.items()
         if (title, KVCLUSTER) in rates
     ]
-    versions = dict(re.findall(r"^- \*\*(.+?)\*\* (\d[\d.]*)", text, re.MULTILINE))
+    versions = dict(re.findall(r"^- \*\*(.+?)\*\* ([\d.]*\d)", text, re.MULTILINE))
     others = (f"Relative to {name} {versions.get(name, '')}".strip() for name in (REDIS, ETCD))
     return TableData(("Workload", "Operations/s", *others), rows)
 

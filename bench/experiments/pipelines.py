@@ -179,7 +179,9 @@ def run(options: Options) -> Section:
         "better. Large collections have 10,000 elements, and range reads return 10 of them. The "
         "client encodes the commands before it starts the clock, and checks the replies later.",
         f"Each time is the median of {count} pipelines, which alternate between the servers. A "
-        f"slow shape gets fewer pipelines, because it stops after {_SECONDS_PER_RESULT:g} s.",
+        f"slow shape gets fewer pipelines, because it stops after {_SECONDS_PER_RESULT:g} s. "
+        "Redis syncs after each read from the socket that contains a write, and thus several "
+        "times in a long pipeline.",
         f"In the columns with {_ROUND_TRIP_MS} ms, a proxy adds at least that much to each round "
         "trip between two nodes. The proxy also uses CPU time. Clients and Redis have no added "
         "delay. The election timeout is {}-{} ms.".format(*_ELECTION_TIMEOUT_MS),

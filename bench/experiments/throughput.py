@@ -16,7 +16,7 @@ from bench.tables import TableData
 TITLE = "Throughput"
 
 # The run with large values lasts this many times longer, so that it includes checkpoints.
-_LONG = 3
+_LONG = 4
 _PAIR = (KVCLUSTER, REDIS)
 CASES = (
     Case("SET c=1 P=1", Load(connections=1), (*_PAIR, ETCD)),

@@ -91,7 +91,8 @@ class Etcd(System):
 
     method = (
         "Three members have default settings. An acknowledged write is on disk on two members. "
-        "Reads are linearizable. The load comes from etcd's Go client (`bench/etcd/load.go`)."
+        "Reads are linearizable. The load comes from etcd's Go client (`bench/etcd/load.go`). Its "
+        "`c` clients share one gRPC connection, which costs less CPU time than one each."
     )
 
     def skip_reason(self) -> str | None:
