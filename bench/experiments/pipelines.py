@@ -60,7 +60,7 @@ class Store:
         self._loaded: set[Data] = set()
         self._runs = itertools.count()
         scripts = [("SCRIPT", "LOAD", script) for script in SCRIPTS.values()]
-        self._write([*scripts, ("FUNCTION", "LOAD", LIBRARY)])
+        self._write([*scripts, ("FUNCTION", "LOAD", "REPLACE", LIBRARY)])
 
     def _write(self, commands: Sequence[Command]) -> None:
         with closing(Connection(self._leader_port())) as connection:
