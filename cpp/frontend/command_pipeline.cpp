@@ -263,7 +263,7 @@ void CommandPipeline::deliver(replica::Completion&& completion) {
         client_.tracking_enabled ? parts_.listeners.watches.tracked(client_.id) : nullptr;
     if (tracked != nullptr && index != Index{}) tracked->record_own_write(index);
     // Any write in a session may return the saved reply of a script.
-    if (waiting.in_window || waiting.is_write) consume_script_traces(completion);
+    if (waiting.is_script || waiting.is_write) consume_script_traces(completion);
   } else if (completion.outcome == replica::Completion::Outcome::kUncertain) {
     ++parts_.stats.counters.uncertain;
     if (!client_.understands_kv_errors) {

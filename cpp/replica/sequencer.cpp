@@ -191,10 +191,13 @@ void Sequencer::run_first_read(Connection& connection) {
       kv::peek_operation(read.request.view()) != kv::Operation::kAppliedIndex) {
     return context_.outbox.abandon(pop_read(connection), Outcome::kNotLeader);
   }
+  const std::uint64_t work_before = context_.state.work();
   kv::Reply reply = evaluate_(read.request.view());
   const std::size_t bytes_before = context_.outbox.reply_bytes();
   context_.outbox.reply(pop_read(connection), std::move(reply));
-  resize_window(connection, context_.outbox.reply_bytes() - bytes_before);
+  // Slow reads shrink the window too, because apply waits for the reads in it.
+  resize_window(connection, std::max<std::size_t>(context_.outbox.reply_bytes() - bytes_before,
+                                                  context_.state.work() - work_before));
 }
 
 bool Sequencer::run_reads(std::uint64_t id, Connection& connection, std::uint64_t work_before) {

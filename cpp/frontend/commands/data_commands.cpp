@@ -83,7 +83,7 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
              .database = call.client.database,
              .is_pop = info->is_pop,
              .has_short_reply = info->has_short_reply,
-             .in_window = info->is_scripting,
+             .is_script = info->is_scripting,
              .receivers = info->publishes ? count_receivers(call, args.last(3), listeners) : 0,
              .request_bytes = saved_bytes});
   filter_key_listing(call, id);

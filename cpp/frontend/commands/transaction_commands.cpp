@@ -58,7 +58,7 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   const std::uint64_t id = call.replies.submit(info.is_write ? Mode::kWrite : Mode::kRead,
                                                {.hash_slot = redirect_slot(call.view, info.key),
                                                 .has_short_reply = info.has_short_reply,
-                                                .in_window = info.is_scripting,
+                                                .is_script = info.is_scripting,
                                                 .pauses_input = selected.has_value(),
                                                 .request_bytes = local_bytes});
   if (local_replies.empty() && counts.empty() && !selected) return;

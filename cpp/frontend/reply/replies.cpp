@@ -14,6 +14,11 @@ bool is_visible(const ReplyQueue::PendingReply& waiting) {
   return !waiting.is_silent && waiting.kind != ReplyKind::kCatchUp;
 }
 
+// Reads need no window, because the node runs those of different connections in turn.
+bool in_window(const ReplyQueue::PendingReply& waiting) {
+  return waiting.is_script && waiting.is_write;
+}
+
 }  // namespace
 
 void Replies::send(const kv::Reply& reply) {
@@ -49,7 +54,7 @@ std::uint64_t Replies::defer(ReplyQueue::PendingReply waiting) {
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
   request_bytes_ += waiting.request_bytes;
-  if (waiting.in_window) window_.on_request();
+  if (in_window(waiting)) window_.on_request();
   return reserve(waiting);
 }
 
@@ -85,9 +90,9 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
                            const ReplyQueue::PendingReply& waiting) {
   const std::uint64_t id = completion.id;
   const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
-  if (waiting.in_window && replied) {
-    window_.on_reply(waiting.is_write, stats_.replies_at - waiting.started_at);
-  } else if (waiting.in_window) {
+  if (in_window(waiting) && replied) {
+    window_.on_reply(stats_.replies_at - waiting.started_at);
+  } else if (in_window(waiting)) {
     window_.on_failure();
   }
   kv::Reply reply =

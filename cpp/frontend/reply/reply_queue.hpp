@@ -50,7 +50,7 @@ class ReplyQueue {
     bool is_linearizable = false;
     bool is_pop = false;           // see PopLedger
     bool has_short_reply = false;  // see kv::RequestInfo
-    bool in_window = false;        // counted by ScriptWindow
+    bool is_script = false;        // may run Lua
     bool is_silent = false;        // CLIENT REPLY
     bool pauses_input = false;     // the next command depends on this reply
     std::uint32_t receivers = 0;

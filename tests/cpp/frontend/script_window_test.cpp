@@ -10,17 +10,17 @@ using namespace std::chrono_literals;
 
 // Fills the window, then completes every request with the given latency. Returns the number of
 // requests.
-std::size_t round_trip(ScriptWindow& window, Duration latency, bool are_writes = true) {
+std::size_t round_trip(ScriptWindow& window, Duration latency) {
   std::size_t sent = 0;
   for (; !window.is_full(); ++sent) window.on_request();
-  for (std::size_t i = 0; i < sent; ++i) window.on_reply(are_writes, latency);
+  for (std::size_t i = 0; i < sent; ++i) window.on_reply(latency);
   return sent;
 }
 
 TEST(ScriptWindow, DoublesEachRoundTripAtAnyLatency) {
   for (const Duration latency : {Duration(1ms), Duration(300ms)}) {
     ScriptWindow window;
-    for (const std::size_t size : {4U, 8U, 16U, 32U, 64U, 64U}) {
+    for (const std::size_t size : {4U, 8U, 16U, 32U, 64U, 128U, 256U, 256U}) {
       EXPECT_EQ(round_trip(window, latency), size);
     }
   }
@@ -28,12 +28,12 @@ TEST(ScriptWindow, DoublesEachRoundTripAtAnyLatency) {
 
 TEST(ScriptWindow, StaysSmallWhileScriptsQueue) {
   ScriptWindow window;
-  for (int i = 0; i < 5; ++i) round_trip(window, 1ms);
+  for (int i = 0; i < 7; ++i) round_trip(window, 1ms);
   std::vector<std::size_t> sizes;
   for (int round = 0; round < 20; ++round) {
     int sent = 0;
     for (; !window.is_full(); ++sent) window.on_request();
-    for (int i = 1; i <= sent; ++i) window.on_reply(true, i * 60ms);
+    for (int i = 1; i <= sent; ++i) window.on_reply(i * 60ms);
     sizes.push_back(static_cast<std::size_t>(sent));
   }
   EXPECT_EQ(sizes.front(), ScriptWindow::kMaxSize);
@@ -42,33 +42,23 @@ TEST(ScriptWindow, StaysSmallWhileScriptsQueue) {
 
 TEST(ScriptWindow, RecoversAfterBaseLatencyRises) {
   ScriptWindow window;
-  for (int i = 0; i < 5; ++i) round_trip(window, 1ms);
-  for (const std::size_t size : {64U, 2U, 4U, 8U}) EXPECT_EQ(round_trip(window, 200ms), size);
-}
-
-TEST(ScriptWindow, TracksReadAndWriteLatencySeparately) {
-  ScriptWindow window;
-  EXPECT_EQ(round_trip(window, 1ms, /*are_writes=*/false), 4U);
-  EXPECT_EQ(round_trip(window, 200ms), 8U);
-  EXPECT_EQ(round_trip(window, 200ms), 16U);
+  for (int i = 0; i < 7; ++i) round_trip(window, 1ms);
+  for (const std::size_t size : {256U, 2U, 4U, 8U}) EXPECT_EQ(round_trip(window, 200ms), size);
 }
 
 TEST(ScriptWindow, DoesNotGrowWithoutPipelining) {
   ScriptWindow window;
   for (int i = 0; i < 100; ++i) {
     window.on_request();
-    window.on_reply(true, 1ms);
+    window.on_reply(1ms);
   }
   EXPECT_EQ(round_trip(window, 1ms), ScriptWindow::kInitialSize);
 }
 
-TEST_F(FrontendTest, WriteBehindFullScriptWindowSuppressesLoading) {
-  for (std::size_t i = 0; i < ScriptWindow::kInitialSize; ++i) send_bytes("EVAL_RO return 0\n");
-  EXPECT_FALSE(pipeline().blocked()) << "the socket should still be read";
-  send_bytes("INCR a\n");
-  fail(requests().at(0).id, Outcome::kNoLeader);
-  EXPECT_TRUE(received().starts_with("-TRYAGAIN "))
-      << "LOADING would make the client retry the INCR";
+TEST_F(FrontendTest, ReadOnlyScriptsNeedNoWindow) {
+  constexpr std::size_t kScripts = 2 * ScriptWindow::kMaxSize;
+  for (std::size_t i = 0; i < kScripts; ++i) send_bytes("EVAL_RO return 0\n");
+  EXPECT_EQ(requests().size(), kScripts);
 }
 
 class PipelineScriptWindowTest : public FrontendTest,
@@ -85,8 +75,8 @@ TEST_P(PipelineScriptWindowTest, PausesReadingUntilReply) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Commands, PipelineScriptWindowTest,
-                         testing::Values("EVAL return 0\n", "EVAL_RO return 0\n", "FCALL f 0\n",
-                                         "SCRIPT LOAD return\n", "KV.ONCE me 1 EVAL return 0\n",
+                         testing::Values("EVAL return 0\n", "FCALL f 0\n", "SCRIPT LOAD return\n",
+                                         "KV.ONCE me 1 EVAL return 0\n",
                                          "MULTI\nEVAL return 0\nEXEC\n"));
 
 }  // namespace
