@@ -190,3 +190,9 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   kvcluster::kv::run({data, size});
   return 0;
 }
+
+// Under the sanitizers, building the large state takes longer than one input may run.
+extern "C" int LLVMFuzzerInitialize(int* /*argc*/, char*** /*argv*/) {
+  const kvcluster::fuzz::EntryCost cost;
+  return 0;
+}
