@@ -4,7 +4,9 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 
+#include "base/digest.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
 #include "frontend/pubsub/subscriptions.hpp"
@@ -56,6 +58,8 @@ struct ClientState {
   bool readonly = false;          // READONLY: serve reads from local state
   Index min_index;                // KV.MININDEX: local reads wait for this index
   Index last_write;               // the log index that WAIT refers to
+
+  std::pair<Index, Digest> log_proof;  // KV.BACKUP LOG: a history hash that is yet to be sent
 
   // Set by the first KV.* command. See reply/client_errors.hpp.
   bool understands_kv_errors = false;

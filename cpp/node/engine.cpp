@@ -21,6 +21,7 @@ std::uint64_t bytes_after(Index checkpoint, const std::vector<raft::Entry>& entr
 replica::Options connect_options(replica::Options options, storage::Store& store,
                                  const Clients& clients, Checkpoints* checkpoints) {
   options.log_cache.reader = &store.wal().reader();
+  options.writes_must_wait = [checkpoints] { return checkpoints->writes_must_wait(); };
   options.apply_must_wait = [checkpoints] { return checkpoints->apply_must_wait(); };
   options.has_unread_replies = [&clients](std::uint64_t id) {
     return clients.has_unread_replies(id);
@@ -71,12 +72,13 @@ Result<bool> Engine::dispatch(replica::Output& out) {
 
   KV_TRY(checkpoints_.transfers().start(now(), out));
   if (out.log_compacted) KV_TRY(log_.compact(*out.log_compacted));
+  const bool was_stalled = checkpoints_.writes_must_wait();
   KV_TRY(checkpoints_.begin_if_due());
 
   if (!out.trace.empty()) ports_.observer.on_trace(out.trace, core);
   KV_TRY(checkpoints_.transfers().release_finished(out));
   if (out.role_changed) ports_.peers.maintain(now());
-  return returned;
+  return returned || (was_stalled && !checkpoints_.writes_must_wait());
 }
 
 bool Engine::send(std::vector<replica::Outgoing>& messages) {

@@ -62,6 +62,7 @@ Term Core::term() const { return impl_->term; }
 NodeId Core::leader() const { return impl_->leader; }
 Index Core::commit_index() const { return impl_->commit_index; }
 Index Core::last_index() const { return impl_->log.last_index(); }
+Index Core::durable_index() const { return impl_->tracker.durable_index(); }
 EntryId Core::committed() const {
   const Index index = impl_->commit_index;
   return {impl_->log.term_at(index).value_or(Term(0)), index};

@@ -32,9 +32,10 @@ struct Config {
   // Maximum random delay between losing the leader's connection and starting a pre-vote. It can be
   // short, because a tie-break resolves the common case of two simultaneous pre-candidates.
   Duration peer_lost_jitter_max = std::chrono::milliseconds(4);
-  // A leader steps down if its disk is stalled for this long, because its heartbeats would prevent
-  // the election of a working leader. A voter starts a pre-vote if it has uncommitted entries and
-  // the commit index does not advance for this long.
+  // A leader steps down if its disk is stalled for this long. It stops proposing once its unsynced
+  // entries reach max_uncommitted_bytes, and its heartbeats would prevent the election of a working
+  // leader. A voter starts a pre-vote if it has uncommitted entries and the commit index does not
+  // advance for this long.
   Duration disk_stall_timeout = std::chrono::milliseconds(2000);
   // How long the leader waits to piggyback a new commit index on another message before it sends an
   // empty AppendEntries.
@@ -152,6 +153,8 @@ class Core {
   [[nodiscard]] NodeId leader() const;
   [[nodiscard]] Index commit_index() const;
   [[nodiscard]] Index last_index() const;
+  // The last entry that is synced to the local disk. The commit index may be higher.
+  [[nodiscard]] Index durable_index() const;
   // The newest entry that is known to be committed.
   [[nodiscard]] EntryId committed() const;
   // Returns true if this node is the leader but lacks an entry that a peer in `peer_term` reports

@@ -209,6 +209,7 @@ struct Core::Impl {
   void on(TransferLeadership event);
   void on(StorageFull event);
 
+  void evict();
   // Discards checkpointed entries that need not be retained for followers.
   void compact();
   // Returns the lowest index after which a snapshot recipient resumes replication, or the last

@@ -97,8 +97,9 @@ struct SnapshotStore {
 struct Effects {
   std::optional<PersistBatch> persist;
   std::vector<Message> messages_now;
-  // Newly committed entries to apply, in order. Each is returned once. They are also durable
-  // locally, so a checkpoint of the state machine can never be ahead of the log.
+  // Newly committed entries to apply, in order. Each is returned once. They are durable on a
+  // quorum, but possibly not on this node. The caller must not write a checkpoint of the state
+  // machine until Core::durable_index() has reached its index.
   std::vector<Entry> committed;
   std::optional<Proposed> proposed;
   std::vector<ReadOutcome> reads;

@@ -19,7 +19,6 @@ void Core::Impl::check_invariants(const PreviousState& previous) const {
   KV_CHECK(log.base().index <= applied, "compacted an unapplied entry");
   KV_CHECK(applied <= emitted && emitted <= commit_index, "applied an uncommitted entry");
   KV_CHECK(commit_index <= log.last_index(), "commit index is past the end of the log");
-  KV_CHECK(emitted <= tracker.durable_index(), "emitted an entry that is not durable");
   KV_CHECK(tracker.durable_index() <= log.last_index(), "durable index is past the end of the log");
   KV_CHECK(log.last().term <= term, "last log term exceeds the current term");
   KV_CHECK(!configurations.empty(), "no configuration");

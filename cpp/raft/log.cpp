@@ -185,12 +185,12 @@ void Log::compact(Index index) {
   }
 }
 
-void Log::evict(Index applied) {
+void Log::evict(Index last) {
   if (cache_.reader == nullptr) return;
-  const std::uint64_t applied_bytes = bytes_through(applied);
+  const std::uint64_t through = bytes_through(last);
   for (; evicted_chunks_ < chunks_.size(); ++evicted_chunks_) {
     Chunk& chunk = chunks_[evicted_chunks_];
-    if (chunk.last > applied || applied_bytes - chunk.begin_bytes <= cache_.max_bytes) return;
+    if (chunk.last > last || through - chunk.begin_bytes <= cache_.max_bytes) return;
     chunk.buffer.reset();
     chunk.offsets = std::vector<std::uint32_t>();
   }

@@ -65,8 +65,9 @@ class Log {
   void truncate(Index from);
   // Removes the entries up to and including `index`. Requires: base <= index <= last.
   void compact(Index index);
-  // Evicts the oldest chunks until the entries through `applied` fit in the cache.
-  void evict(Index applied);
+  // Evicts the oldest chunks until the entries through `last` fit in the cache.
+  // Requires: the entries through `last` are applied and durable, and base <= last.
+  void evict(Index last);
   // Empties the log, which then starts after `base`.
   void reset(EntryId base);
 

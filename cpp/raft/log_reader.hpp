@@ -22,7 +22,7 @@ class LogReader {
 
 struct LogCacheOptions {
   LogReader* reader = nullptr;        // must outlive the log; nullptr disables eviction
-  std::size_t max_bytes = 8U << 20U;  // limit on applied entries in memory
+  std::size_t max_bytes = 8U << 20U;  // limit on applied and durable entries in memory
 };
 
 }  // namespace kvcluster::raft

@@ -92,6 +92,7 @@ bool Core::Impl::check_term(const Message& message) {
 
 void Core::Impl::on(Persisted event) {
   tracker.complete(event.sequence, now);
+  evict();
   maybe_clear_repair_floor();
   auto* const candidate = std::get_if<Candidate>(&state);
   if (candidate != nullptr && candidate->self_vote_sequence != 0 &&
@@ -194,11 +195,16 @@ void Core::Impl::on(Applied event) {
   if (event.index <= applied) return;
   KV_CHECK(event.index <= emitted, "applied an uncommitted entry");
   applied = event.index;
-  log.evict(applied);
+  evict();
   // An applied configuration cannot be rolled back, so its predecessors are no longer needed.
   while (configurations.size() > 1 && configurations[1].index <= applied) {
     configurations.erase(configurations.begin());
   }
+}
+
+// An evicted entry is read back from the WAL, so it must have been written.
+void Core::Impl::evict() {
+  log.evict(std::max(log.base().index, std::min(applied, tracker.durable_index())));
 }
 
 void Core::Impl::on(Compact event) {
@@ -256,7 +262,7 @@ Index Core::Impl::min_snapshot_resume_index() const {
 Index Core::Impl::max_appliable_index() const {
   // The caller is about to restore the state machine from a snapshot. Later entries must wait.
   if (incoming_snapshot && incoming_snapshot->is_last_chunk) return emitted;
-  return std::max(emitted, std::min(commit_index, tracker.durable_index()));
+  return commit_index;
 }
 
 void Core::Impl::collect_committed() {

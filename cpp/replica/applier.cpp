@@ -52,15 +52,16 @@ void Applier::run_slice(std::size_t max_entries) {
 }
 
 void Applier::report_write_stall() {
-  if (context_.core.leader() == kNoNode || !context_.options.apply_must_wait()) {
-    return next_stall_report_.reset();
-  }
+  const Options& options = context_.options;
+  const bool is_stalled =
+      context_.is_leader() ? options.writes_must_wait() : options.apply_must_wait();
+  if (context_.core.leader() == kNoNode || !is_stalled) return next_stall_report_.reset();
   if (next_stall_report_) {
     if (context_.now < *next_stall_report_) return;
     context_.timeouts.restart(context_.now);
     context_.broadcast(Busy{});
   }
-  next_stall_report_ = context_.now + context_.options.leader_wait / 2;
+  next_stall_report_ = context_.now + options.leader_wait / 2;
 }
 
 void Applier::prefetch(std::span<const raft::Entry> entries) const {

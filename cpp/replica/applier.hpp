@@ -29,7 +29,7 @@ class Applier {
 
   void enqueue(std::vector<raft::Entry> committed);
   [[nodiscard]] bool empty() const { return queue_.empty(); }
-  // True if replies must be sent, or a checkpoint must start, before the next entry is applied.
+  // True if replies must be sent, or a checkpoint must make room, before the next entry is applied.
   [[nodiscard]] bool is_blocked() const {
     return context_.outbox.reply_bytes() >= context_.options.max_reply_bytes ||
            context_.options.apply_must_wait();
@@ -37,7 +37,7 @@ class Applier {
   // Applies up to `max_entries`. Stops early when blocked, after a change to the users, or after a
   // few milliseconds of work.
   void run_slice(std::size_t max_entries);
-  // Extends the request timeouts while applying is blocked on a checkpoint. The wait is
+  // Extends the request timeouts while writes wait for a checkpoint. The wait is
   // backpressure, so it should not make requests fail.
   void report_write_stall();
 

@@ -4,8 +4,10 @@
 
 namespace kvcluster::replica {
 
-std::vector<Request> Barrier::admit(std::vector<Request> requests) {
-  if (empty() && std::ranges::none_of(requests, &Request::needs_dry_run)) return requests;
+std::vector<Request> Barrier::admit(std::vector<Request> requests, bool is_stalled) {
+  if (!is_stalled && empty() && std::ranges::none_of(requests, &Request::needs_dry_run)) {
+    return requests;
+  }
   for (Request& request : requests) {
     if (request.needs_dry_run) ++dry_runs_;
     queue_.push_back(std::move(request));

@@ -3,7 +3,7 @@
 //
 // A dry run needs the state that its entries will be applied to, so it starts only when the whole
 // log is applied. Until then all writes wait here, because new entries would keep the log from ever
-// being fully applied.
+// being fully applied. Writes also wait here during a write stall (Options::writes_must_wait).
 //
 // Invariant: writes leave in the order of arrival. Forwarder depends on this.
 #pragma once
@@ -23,7 +23,7 @@ namespace kvcluster::replica {
 class Barrier {
  public:
   // Returns the requests if none of them must wait. Otherwise queues them all.
-  [[nodiscard]] std::vector<Request> admit(std::vector<Request> requests);
+  [[nodiscard]] std::vector<Request> admit(std::vector<Request> requests, bool is_stalled);
   // These two require !empty().
   [[nodiscard]] Request pop();
   [[nodiscard]] const Request& front() const { return queue_.front(); }

@@ -39,7 +39,7 @@ Proposal Proposer::admit(std::vector<Request> requests) {
     size += request.max_growth.value_or(0);
   }
 
-  Proposal proposal{barrier_.admit(std::move(requests))};
+  Proposal proposal{barrier_.admit(std::move(requests), context_.options.writes_must_wait())};
   if (proposal.requests.empty() || !timekeeper_.may_propose()) return proposal;
   stamp_writes(proposal);
   std::uint64_t growth = 0;

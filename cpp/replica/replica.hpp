@@ -55,8 +55,11 @@ struct Options {
   std::uint64_t max_data_bytes = 0;  // the quota until CONFIG SET stores one; 0 means none
   std::size_t script_cache_bytes = 64U << 20U;
   const kv::SubscriberView* subscribers = nullptr;  // for scripts; must outlive the replica
-  // Called before each entry is applied. Returns true to pause applying, because the changes since
-  // the last checkpoint have used up their memory budget. The pause ends when a checkpoint starts.
+  // Returns true if a leader must hold new writes back until a checkpoint has made room for them.
+  // Logged entries are still applied, so reads continue.
+  std::function<bool()> writes_must_wait = [] { return false; };
+  // Called before each entry is applied. Returns true to pause applying, because the changes that
+  // are not in a checkpoint have used up their memory budget.
   std::function<bool()> apply_must_wait = [] { return false; };
   // If true, a follower serves reads and forwards writes (--follower-mode proxy). Otherwise both
   // complete with kNotLeader, except for kv::encode_applied_index().

@@ -19,7 +19,9 @@ class Timekeeper {
   // On a leader, this is the timestamp for a new entry.
   [[nodiscard]] WallMillis time(Instant at) const { return clock_.time(at, context_.core.term()); }
   // Returns true if the core accepts proposals and the log has the wall offset of this term.
-  [[nodiscard]] bool may_propose() const { return has_wall_offset_ && context_.core.may_propose(); }
+  [[nodiscard]] bool may_propose() const {
+    return has_wall_offset_ && context_.core.may_propose() && !context_.options.writes_must_wait();
+  }
 
   [[nodiscard]] ClockReport report(Term term) const;
   void on_report(NodeId from, const ClockReport& received);

@@ -13,20 +13,27 @@ constexpr std::size_t kReplyShare = 32;
 constexpr std::uint64_t kWorkPerCheckpoint = std::uint64_t{4} << 30U;
 constexpr auto kLogIdleAfter = std::chrono::milliseconds(500);
 
-// A checkpoint starts at half of each limit, so that writes can continue while it runs.
+// A checkpoint starts at a third of the limits for the log and the memtables. Writes use the second
+// third while it runs. The last third lets apply continue while the leader throttles writes, also
+// on a follower, whose checkpoint may have started up to a third earlier than the leader's.
 node::CheckpointPolicy::Options checkpoint_thresholds(const settings::NodeOptions& options) {
   const settings::MemoryBudget budget = options.budget();
-  node::CheckpointPolicy::Thresholds limit{
-      .log_bytes = std::max(budget.wal_bytes_per_checkpoint, 2 * options.wal_checkpoint_bytes),
-      .memtable_bytes = std::max(budget.memtable_bytes, 2 * options.memtable_bytes)};
+  const std::uint64_t log = std::max(budget.replay_bytes / 3, options.wal_checkpoint_bytes);
+  const std::uint64_t memtable = std::max(budget.memtable_bytes / 3, options.memtable_bytes);
+  node::CheckpointPolicy::Options policy{
+      .self = options.id,
+      .trigger = {.log_bytes = log, .memtable_bytes = memtable, .apply_work = kWorkPerCheckpoint},
+      .throttle = {.log_bytes = 2 * log, .memtable_bytes = 2 * memtable},
+      .limit = {.log_bytes = 3 * log, .memtable_bytes = 3 * memtable}};
+  if (options.wal_checkpoint_bytes != 0) policy.trigger.log_bytes = options.wal_checkpoint_bytes;
+  if (options.memtable_bytes != 0) policy.trigger.memtable_bytes = options.memtable_bytes;
+  // Only one checkpoint at a time has dirty pages, so each may use the whole share.
   if (budget.dirty_page_bytes < settings::MemoryBudget::kLmdbSpillBytes) {
-    limit.dirty_page_bytes = budget.dirty_page_bytes;
+    policy.trigger.dirty_page_bytes = budget.dirty_page_bytes / 2;
+    policy.throttle.dirty_page_bytes = budget.dirty_page_bytes / 4 * 3;
+    policy.limit.dirty_page_bytes = budget.dirty_page_bytes;
   }
-  node::CheckpointPolicy::Thresholds trigger{limit.log_bytes / 2, limit.memtable_bytes / 2,
-                                             limit.dirty_page_bytes / 2, kWorkPerCheckpoint};
-  if (options.wal_checkpoint_bytes != 0) trigger.log_bytes = options.wal_checkpoint_bytes;
-  if (options.memtable_bytes != 0) trigger.memtable_bytes = options.memtable_bytes;
-  return {options.id, trigger, limit};
+  return policy;
 }
 
 void set_buffer_sizes(const settings::NodeOptions& options, node::Options& node) {

@@ -19,8 +19,6 @@ struct MemoryBudget {
   // The pages that one checkpoint modifies. A random write dirties a whole page, so this share
   // determines the write amplification.
   std::size_t dirty_page_bytes = std::min(total_bytes / 2, kLmdbSpillBytes);
-  // Per memtable (active and frozen). The cap bounds the WAL replay at startup.
-  std::size_t memtable_bytes = std::min(total_bytes / 8, 192 * kMiB);
   // Applied log entries. Older ones are read from the WAL.
   std::size_t log_cache_bytes = std::min(total_bytes / 128, 8 * kMiB);
   // Applies separately to uncommitted entries and to committed entries that are not yet applied.
@@ -30,14 +28,20 @@ struct MemoryBudget {
   // Recent changes for watchers. Counted twice, because a checkpoint holds a copy.
   std::size_t watch_bytes = total_bytes / 128;
   std::size_t script_cache_bytes = total_bytes / 32;
-  // Buffered requests and replies.
-  std::size_t client_bytes = total_bytes - dirty_page_bytes - log_cache_bytes - script_cache_bytes -
-                             2 * (memtable_bytes + log_backlog_bytes + peer_bytes + watch_bytes);
 
-  // Startup reads all WAL segments written since the last checkpoint into memory. The shares for
-  // dirty pages and clients are still unused at that time, and these two limits ensure that the
-  // segments fit into them.
-  std::size_t wal_bytes_per_checkpoint = std::min(total_bytes / 4, 256 * kMiB);
+  // The memtables and the clients share the rest. The ratio leaves the clients an eighth of a small
+  // budget, half of which is for dirty pages.
+  std::size_t remaining_bytes = total_bytes - dirty_page_bytes - log_cache_bytes -
+                                script_cache_bytes -
+                                2 * (log_backlog_bytes + peer_bytes + watch_bytes);
+  // The active and the frozen memtable together.
+  std::size_t memtable_bytes = remaining_bytes / 8 * 5;
+  // Buffered requests and replies.
+  std::size_t client_bytes = remaining_bytes - memtable_bytes;
+
+  // The log after the newest durable checkpoint. Startup reads its WAL segments into memory, while
+  // the other shares are still unused. These two limits ensure that the segments fit.
+  std::size_t replay_bytes = total_bytes / 2;
   std::size_t wal_segment_bytes = total_bytes / 16;
 };
 

@@ -49,6 +49,17 @@ def test_restore_to_time_before_flushall(start_cluster: StartCluster, tmp_path: 
     assert restore_archive(archive, tmp_path / "all").keys == 1
 
 
+def test_step_waits_for_slow_leader_disk(cluster: LocalCluster, tmp_path: Path) -> None:
+    with cluster.client() as client:
+        archiver = Archiver(client, tmp_path / "archive")
+        archiver.step()
+        cluster.slow_disk(cluster.wait_for_leader(), 100)
+        for key in "abc":
+            client.put(key, "v")
+        archiver.step()
+    assert restore_archive(tmp_path / "archive", tmp_path / "all").keys == 3
+
+
 def test_resumed_archive_restores_to_any_index(start_cluster: StartCluster, tmp_path: Path) -> None:
     url = f"memory://{tmp_path}/archive"
     cluster = start_cluster(nodes=1, faults=False)

@@ -63,6 +63,35 @@ def test_slow_follower_does_not_slow_others(cluster: LocalCluster, client: Clien
     cluster.assert_hashes_equal(full=True)
 
 
+def test_slow_leader_disk_does_not_slow_clients(cluster: LocalCluster, client: Client) -> None:
+    leader = cluster.wait_for_leader()
+    cluster.slow_disk(leader, 100)
+    client.put("k", "the sync that reveals the slow disk")
+    syncs = cluster.disk_counters(leader).by_kind[Operation.SYNC]
+    with cluster.node_client(leader) as node:
+        for number in range(100):
+            node.set("k", number)
+            assert node.get("k") == b"%d" % number
+        # A client that waits for the leader's disk needs one sync per write.
+        assert cluster.disk_counters(leader).by_kind[Operation.SYNC] - syncs < 50
+        assert node.execute_command("WAITAOF", 1, 0, 0)[0] == 1
+
+
+def test_checkpoints_finish_under_load_on_slow_leader_disk(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options={"wal-checkpoint-bytes": 4096})
+    leader = cluster.wait_for_leader()
+    cluster.slow_disk(leader, 50)
+    count = 0
+    with cluster.client() as client:
+        while cluster.log(leader).read_text().count("checkpoint at index") < 3:
+            count = client.incr("n")
+        cluster.kill(leader)
+        cluster.heal_disk(leader)
+        cluster.restart(leader)
+        assert client.get("n") == b"%d" % count
+    cluster.assert_hashes_equal(full=True)
+
+
 def test_full_disk_rejects_writes_serves_reads_and_recovers(
     start_cluster: StartCluster,
 ) -> None:

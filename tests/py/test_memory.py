@@ -2,6 +2,7 @@
 
 import random
 import re
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import redis
@@ -115,3 +116,30 @@ def test_stalled_checkpoint_triggers_leadership_transfer(start_cluster: StartClu
     assert cluster.wait_for_leader() != leader
     cluster.heal_disk(leader)
     cluster.assert_hashes_equal()
+
+
+def test_write_stall_does_not_stop_reads(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options=OPTIONS, election_timeout_ms=(1000, 2000))
+    leader = cluster.wait_for_leader()
+    for node in cluster.ids:
+        cluster.disk(node).hang(Operation.RENAME)  # The last step of a checkpoint.
+
+    def write() -> None:
+        with connect(cluster) as client:
+            for number in range(100):
+                client.set(str(number), b"x" * 100_000)
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            cluster.wait_for(
+                lambda: int(cluster.info(leader)["write_stalls"]) > 0, what="a stall", timeout=30
+            )
+            for node in 10 * cluster.ids:
+                with redis.Redis(port=cluster.port(node), socket_timeout=5) as reader:
+                    assert reader.exists("0")
+            assert not writer.done()
+        finally:
+            cluster.heal()
+        writer.result()
+    assert cluster.assert_hashes_equal().keys == 100

@@ -8,6 +8,7 @@
 //   STORED               records on all nodes that a backup has reached its storage
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <string>
@@ -55,28 +56,32 @@ std::optional<node::BackupRequest> parse_backup_request(std::span<const BytesVie
   return request;
 }
 
-// Replies with the committed entries starting at `from`. If they reach the applied index, the
-// history hash is appended.
+// Replies with the entries starting at `from` that are applied and durable on this node. The
+// history hash is known only at the applied index. If the reply cannot reach that index, the
+// connection keeps the hash for a later reply.
 void send_log(const CommandCall& call, Index from) {
   const NodeView& view = call.view;
   const kv::StateMachine& state = *view.state();
+  const Index last = std::min(state.applied(), view.status().core.durable_index);
+  auto& [proof_index, proof] = call.client.log_proof;
+  if (proof_index < from || last == state.applied()) {
+    proof_index = state.applied();
+    proof = state.history();
+  }
   Bytes frames;
   Index next = from;
-  while (next <= state.applied() && frames.size() < kLogChunkBytes) {
+  for (; next <= last && frames.size() < kLogChunkBytes; next = next.next()) {
     const auto entry = view.committed_entry(next);
     if (!entry) break;
     replica::encode_frame(*entry, frames);
-    next = next.next();
+    if (next == proof_index) replica::encode_proof(proof_index, proof, frames);
   }
-  if (next == from && from <= state.applied()) {
+  if (next == from && from <= last) {
     return call.replies.send_error(
         kv::error_line("COMPACTED", {{"oldest", view.status().core.first_index.value()}},
                        fmt::format("entry {} has been compacted from this node's log. Take a new "
                                    "backup and resume from its index.",
                                    from.value())));
-  }
-  if (next != from && next == state.applied().next()) {
-    replica::encode_proof(state.applied(), state.history(), frames);
   }
   call.replies.send(kv::Reply::array(
       {kv::Reply::integer(static_cast<std::int64_t>(next.value())), kv::Reply::bulk(frames)}));

@@ -38,17 +38,27 @@ bool CheckpointPolicy::reaches(const Load& load, const Thresholds& thresholds,
 
 bool CheckpointPolicy::due(const Load& load, const raft::Configuration& configuration) const {
   if (in_progress_ || load.applied <= newest_) return false;
-  return requested_ || at_limit(load) ||
+  return requested_ || throttles(load) ||
          reaches(load, options_.trigger, 100 + delay_percent(configuration));
 }
 
-bool CheckpointPolicy::at_limit(const Load& load) const {
+bool CheckpointPolicy::must_wait(Load load, const Thresholds& thresholds) const {
+  load.logged_bytes += frozen_log_bytes_;
+  load.memtable_bytes += frozen_memtable_bytes_;
   return load.applied > in_progress_.value_or(newest_) &&
-         (load.at_disk_limit || reaches(load, options_.limit, 100));
+         (load.at_disk_limit || reaches(load, thresholds, 100));
 }
+
+bool CheckpointPolicy::throttles(const Load& load) const {
+  return must_wait(load, options_.throttle) || at_limit(load);
+}
+
+bool CheckpointPolicy::at_limit(const Load& load) const { return must_wait(load, options_.limit); }
 
 void CheckpointPolicy::on_started(const Load& load) {
   in_progress_ = load.applied;
+  frozen_log_bytes_ = logged_since(load);
+  frozen_memtable_bytes_ = load.memtable_bytes;
   requested_ = false;
   stagger_origin_.reset();
   logged_at_begin_ = load.logged_bytes;
@@ -57,6 +67,7 @@ void CheckpointPolicy::on_started(const Load& load) {
 
 void CheckpointPolicy::on_finished(Index index) {
   in_progress_.reset();
+  frozen_log_bytes_ = frozen_memtable_bytes_ = 0;
   newest_ = index;
 }
 

@@ -1,4 +1,5 @@
-// Decides when a checkpoint starts, and when applying log entries ("apply") must wait for one.
+// Decides when a checkpoint starts, and when new writes or the applying of log entries ("apply")
+// must wait for one.
 #pragma once
 
 #include <cstdint>
@@ -11,8 +12,7 @@ namespace kvcluster::node {
 
 class CheckpointPolicy {
  public:
-  // Thresholds on the changes accumulated since the last checkpoint started. Reaching any one of
-  // them is sufficient.
+  // Thresholds on accumulated changes. Reaching any one of them is sufficient.
   struct Thresholds {
     std::uint64_t log_bytes = UINT64_MAX;
     std::uint64_t memtable_bytes = UINT64_MAX;
@@ -21,8 +21,11 @@ class CheckpointPolicy {
   };
   struct Options {
     NodeId self;
-    Thresholds trigger{};  // the next checkpoint is due
-    Thresholds limit{};    // apply waits until the next checkpoint starts
+    // The next checkpoint is due. Counts the changes since the last checkpoint started.
+    Thresholds trigger{};
+    // These two also count the log and the memtable of the checkpoint in progress.
+    Thresholds throttle{};  // a leader admits no writes
+    Thresholds limit{};     // apply waits, and therefore reads wait too
   };
   struct Load {
     Index applied;
@@ -38,8 +41,10 @@ class CheckpointPolicy {
                    std::uint64_t replayed_bytes);
 
   [[nodiscard]] bool due(const Load& load, const raft::Configuration& configuration) const;
-  // Returns true if apply must wait, which implies that a checkpoint is due or in progress. At
+  // Returns true if new writes must wait, which implies that a checkpoint is due or in progress. At
   // least one entry is admitted per checkpoint, regardless of its size.
+  [[nodiscard]] bool throttles(const Load& load) const;
+  // Returns true if apply must wait, which implies throttles().
   [[nodiscard]] bool at_limit(const Load& load) const;
   // Returns the bytes logged since the last checkpoint started.
   [[nodiscard]] std::uint64_t logged_since(const Load& load) const {
@@ -59,12 +64,15 @@ class CheckpointPolicy {
  private:
   [[nodiscard]] bool reaches(const Load& load, const Thresholds& thresholds,
                              std::uint64_t percent) const;
+  [[nodiscard]] bool must_wait(Load load, const Thresholds& thresholds) const;
   // Returns how much to delay the next checkpoint, as a percentage of the normal interval.
   [[nodiscard]] std::uint64_t delay_percent(const raft::Configuration& configuration) const;
 
   Options options_;
   Index newest_;
   std::optional<Index> in_progress_;
+  std::uint64_t frozen_log_bytes_ = 0;  // of the checkpoint in progress
+  std::uint64_t frozen_memtable_bytes_ = 0;
   bool requested_ = false;
   std::uint64_t logged_at_begin_;
   std::uint64_t work_at_begin_ = 0;

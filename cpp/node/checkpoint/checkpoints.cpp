@@ -6,6 +6,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/mutant.hpp"
 #include "node/directory_state.hpp"
 
 namespace kvcluster::node {
@@ -26,8 +27,8 @@ constexpr auto kIdleCheckpointAfter = std::chrono::seconds(5);
 constexpr int kCompactionPauseFactor = 4;
 // On a full disk, the file is compacted again once a sixteenth of it has changed.
 constexpr std::uint64_t kChangedDivisor = 16;
-// A leader transfers leadership after apply has waited this long for one job.
-constexpr auto kMaxApplyStall = std::chrono::seconds(10);
+// A leader transfers leadership after writes have waited this long for one job.
+constexpr auto kMaxWriteStall = std::chrono::seconds(10);
 
 std::uint64_t millis(Duration duration) {
   return static_cast<std::uint64_t>(
@@ -74,7 +75,10 @@ void Checkpoints::request() {
 Status Checkpoints::begin_if_due() {
   // Several checkpoints can fit between two calls of maintain(), and they may need the space.
   if (!held_files_.empty()) KV_TRY(release_held_files());
+  KV_TRY(submit_if_log_durable());
   const CheckpointPolicy::Load load = this->load();
+  const bool throttled = policy_.throttles(load);
+  if (!std::exchange(was_throttled_, throttled) && throttled) ++counters_.write_stalls;
   const Quota& quota = deps_.quota;
   const bool early = quota.needs_checkpoint(policy_.logged_since(load));
   const auto needed_for_backup = backups_.process(node_progress());
@@ -96,12 +100,21 @@ Status Checkpoints::begin_if_due() {
        {"bytes", deps_.store.table().memory_bytes()}});
   in_progress_ = true;
   changed_bytes_ += deps_.store.table().next_checkpoint_bytes();
-  if (policy_.at_limit(load)) ++counters_.write_stalls;
   policy_.on_started(load);
   saves_.on_checkpoint_started(now);
-  storage::CheckpointJob job = deps_.store.begin_checkpoint(std::move(*meta));
-  if (!quota.disk_low()) job.changes = deps_.changes.save();
-  return deps_.ports.workers.submit_job(std::move(job));
+  waiting_job_ = deps_.store.begin_checkpoint(std::move(*meta));
+  if (!quota.disk_low()) waiting_job_->changes = deps_.changes.save();
+  return submit_if_log_durable();
+}
+
+// Recovery treats a checkpoint that is ahead of the log as a loss of WAL segments. Under load, the
+// applied index can stay ahead of the durable index, so the state is frozen before this wait.
+Status Checkpoints::submit_if_log_durable() {
+  if (!waiting_job_) return {};
+  bool is_durable = waiting_job_->meta.applied.index <= deps_.replica.core().durable_index();
+  if (mutated(Mutant::kCheckpointBeforeSync)) is_durable = true;
+  if (!is_durable) return {};
+  return deps_.ports.workers.submit_job(*std::exchange(waiting_job_, std::nullopt));
 }
 
 Status Checkpoints::handle_report(Instant now, CheckpointerReport report) {
@@ -209,16 +222,16 @@ Status Checkpoints::maintain(Instant now) {
 }
 
 void Checkpoints::transfer_leadership_if_stalled(Instant now) {
-  if (!apply_must_wait() || !uses_disk() || deps_.replica.core().role() != raft::Role::kLeader) {
+  if (!writes_must_wait() || !uses_disk() || deps_.replica.core().role() != raft::Role::kLeader) {
     return stalled_since_.reset();
   }
   if (!stalled_since_) stalled_since_ = now;
-  if (now - *stalled_since_ < kMaxApplyStall) return;
+  if (now - *stalled_since_ < kMaxWriteStall) return;
   stalled_since_.reset();
   deps_.ports.log.warn(
       fmt::format("writes have waited {} s for a checkpoint or compaction; trying to transfer "
                   "leadership. Check the disk, or raise --memory-bytes",
-                  kMaxApplyStall.count()),
+                  kMaxWriteStall.count()),
       {{"event", "apply_stalled"}});
   deps_.replica.transfer_leadership(now, kNoNode);
 }
@@ -255,7 +268,7 @@ bool Checkpoints::compaction_due(Instant now) const {
     // Scattered deletes leave pages half empty, which the page counts do not show.
     return changed_bytes_ >= file.used_bytes / kChangedDivisor;
   }
-  // Under load, the pages that the last two checkpoints replaced are about to be reused.
+  // Under load, the pages that recent checkpoints replaced are about to be reused.
   // While a snapshot or backup is being read, no page is reused. A compaction then frees nothing,
   // but it ends the growth, because the reader stays on the old file.
   const bool is_busy = idle_time(now) < kIdleCheckpointAfter || is_streaming();
@@ -338,6 +351,7 @@ Status Checkpoints::on_report(Instant now, const SnapshotChunkStored& stored) {
     const storage::InstalledSnapshot& snapshot = *stored.installed;
     KV_CHECK(snapshot.meta.applied.index > deps_.state.applied(),
              "a snapshot must be ahead of the applied index");
+    waiting_job_.reset();
     KV_TRY(dispose(deps_.store.adopt(snapshot)));
     KV_TRY(deps_.state.restore(snapshot.meta.state_machine));
     in_progress_ = false;

@@ -30,7 +30,7 @@ namespace kvcluster::node {
 struct CheckpointCounters {
   Index checkpoint_index;
   std::uint64_t checkpoints = 0;
-  std::uint64_t write_stalls = 0;  // checkpoints that apply had to wait for
+  std::uint64_t write_stalls = 0;  // times that writes had to wait for a checkpoint
   std::uint64_t snapshots_sent = 0;
   std::uint64_t snapshots_installed = 0;
   std::uint64_t scrubs = 0;  // completed passes
@@ -63,7 +63,8 @@ class Checkpoints {
   Checkpoints(const Options& options, const Dependencies& deps, std::uint64_t log_bytes);
 
   [[nodiscard]] Status begin_if_due();
-  // True while the memory budget is used up, until the next checkpoint starts.
+  // See replica::Options.
+  [[nodiscard]] bool writes_must_wait() const { return policy_.throttles(load()); }
   [[nodiscard]] bool apply_must_wait() const { return policy_.at_limit(load()); }
   // Requests a checkpoint regardless of the thresholds. Ignored while one is in progress.
   void request();
@@ -96,6 +97,7 @@ class Checkpoints {
   [[nodiscard]] Status on_report(Instant now, const SnapshotReadFailed& failed);
   [[nodiscard]] Status on_report(Instant now, const SnapshotChunkStored& stored);
   [[nodiscard]] Status on_report(Instant now, BackupChunkRead chunk);
+  [[nodiscard]] Status submit_if_log_durable();
   // Preallocates a spare segment once the log has become idle after a period of load.
   [[nodiscard]] Status preallocate_if_idle(Instant now);
   [[nodiscard]] Status scrub_if_due(Instant now);
@@ -105,8 +107,8 @@ class Checkpoints {
   // Compaction copies the live records to a new file, which releases free and half-empty pages.
   [[nodiscard]] bool compaction_due(Instant now) const;
   [[nodiscard]] Status begin_compaction(Instant now);
-  // Transfers leadership if a slow or hung worker blocks apply. Raft cannot detect that, because a
-  // backlogged leader appends nothing.
+  // Transfers leadership if a slow or hung worker blocks writes. Raft cannot detect that, because a
+  // throttled leader appends nothing.
   void transfer_leadership_if_stalled(Instant now);
   // Whether a snapshot or a backup is being read.
   [[nodiscard]] bool is_streaming() const {
@@ -123,13 +125,16 @@ class Checkpoints {
   Backups backups_;
   Saves saves_;
   SnapshotTransfers transfers_;
-  bool in_progress_ = false;  // a checkpoint is being written
+  // The checkpoint in progress, until the local log is durable through its index.
+  std::optional<storage::CheckpointJob> waiting_job_;
+  bool was_throttled_ = false;
+  bool in_progress_ = false;  // a checkpoint is waiting or being written
   Instant next_reclaim_{};    // earliest time of the next checkpoint on a full disk
   bool copying_ = false;      // a compaction is running, so no checkpoint may begin
   // Outgoing snapshots and backups have priority over the next checkpoint until this time. They get
   // as much of the worker's time as checkpoints do, so they finish under any write load.
   Instant yield_to_streams_until_ = Instant::min();
-  std::optional<Instant> stalled_since_;  // when apply began waiting for the current job
+  std::optional<Instant> stalled_since_;  // when writes began waiting for the current job
   bool checkpointed_while_full_ = false;  // the disk was still full after the last checkpoint
   Instant compaction_started_at_{};
   Instant next_compaction_{};

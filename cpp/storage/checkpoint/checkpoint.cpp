@@ -178,6 +178,11 @@ Status CheckpointStore::write(const CheckpointJob& job) {
   KV_TRY(transaction->put_meta(meta));
   KV_TRY(transaction->commit());
   meta_ = job.meta;
+  // LMDB reuses the pages that a commit has freed only after another commit. Without this empty
+  // one, the file would hold the replaced pages of two checkpoints instead of one.
+  transaction = WriteTransaction::begin(*environment_);
+  if (!transaction) return std::unexpected(std::move(transaction).error());
+  KV_TRY(transaction->commit());
   return write_current(disk_, {environment_->number(), job.meta.applied.index.value()});
 }
 

@@ -168,14 +168,16 @@ void Host::make_node() {
   frontend_.emplace(*this, options.replica);
   options.replica.subscribers = &frontend_->clients().parts().listeners.subscriptions.counts();
   options.store = store_options();
-  options.checkpoints = {.policy = {.self = self_,
-                                    .trigger = {.log_bytes = profile.checkpoint_bytes},
-                                    .limit = {.log_bytes = profile.checkpoint_limit_bytes}},
-                         .segment_bytes = profile.wal.segment_bytes,
-                         .idle = profile.log_idle,
-                         .min_compaction_bytes = profile.min_compaction_bytes,
-                         .scrub_interval = profile.scrub_interval,
-                         .scrub_step_bytes = profile.scrub_step_bytes};
+  options.checkpoints = {
+      .policy = {.self = self_,
+                 .trigger = {.log_bytes = profile.checkpoint_bytes},
+                 .throttle = {.log_bytes = profile.checkpoint_limit_bytes / 3 * 2},
+                 .limit = {.log_bytes = profile.checkpoint_limit_bytes}},
+      .segment_bytes = profile.wal.segment_bytes,
+      .idle = profile.log_idle,
+      .min_compaction_bytes = profile.min_compaction_bytes,
+      .scrub_interval = profile.scrub_interval,
+      .scrub_step_bytes = profile.scrub_step_bytes};
   options.quota.min_free_bytes = profile.min_free_disk_bytes;
   options.log = {.inline_sync = profile.inline_sync ? Duration::max() / 8 : Duration(-1),
                  .inline_entries = profile.reactor_entries,

@@ -209,6 +209,10 @@ void Host::write(node::LogLevel level, std::string_view message,
     repair_resumable_ = false;
   } else if (event == "checkpoint") {
     stored_hash_corrupt_ = state_hash_corrupt_;
+    if (checkpoint_index() > world_.invariants.synced(id_).index) {
+      world_.invariants.report(Check::kRecovery, id_,
+                               fmt::format("node {} has a checkpoint beyond its synced log", id_));
+    }
   } else if (event == "repair") {
     repairing_ = true;
     ++repairs_;

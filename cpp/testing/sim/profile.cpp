@@ -169,13 +169,13 @@ void randomize_leader_wait(Random random, Profile& profile) {
   profile.write_only_pipelines = random.chance(2, 3);
 }
 
-// A small memory budget: entries are read back from the WAL, and apply waits for checkpoints.
+// A small memory budget: entries are read back from the WAL, and writes wait for checkpoints.
 void randomize_memory(Random random, Profile& profile) {
   if (!random.chance(1, 3)) return;
   profile.replica.log_cache.max_bytes = pick<std::size_t>(random, {0, 4000});
   profile.replica.raft.max_unapplied_bytes = pick<std::size_t>(random, {2000, 50'000});
   profile.wal.retained_bytes = profile.replica.raft.retained_log_bytes;
-  profile.checkpoint_limit_bytes = 2 * profile.checkpoint_bytes;
+  profile.checkpoint_limit_bytes = 3 * profile.checkpoint_bytes;
 }
 
 // The default queue and batch limits are too large to reach in a simulation, so often lower them.

@@ -5,6 +5,7 @@ includes the hashes that the nodes computed, so a replay verifies the history.
 """
 
 import os
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -26,6 +27,9 @@ from kvcluster.native.backup import BackupInfo, backup_info, decompress, new_dir
 from kvcluster.replies import text
 
 _LOG_FILE_BYTES = 16 << 20
+# A node sends only entries that it has synced. A leader steps down if a sync takes this long.
+_SYNC_WAIT_SECONDS = 2.0
+_SYNC_POLL_SECONDS = 0.01
 _NO_LIMIT = 2**64 - 1
 
 
@@ -102,7 +106,7 @@ class Archiver:
             self._base = self._store_backup(began)
         first = self._next_index
         try:
-            while self.last_index < committed and self._store_log():
+            while self.last_index < committed and self._store_log(committed):
                 pass
         except CommandError as error:
             if error.code != "COMPACTED":
@@ -157,15 +161,18 @@ class Archiver:
             Catalog(self._target).prune(self._keep)
             self._is_prune_due = False
 
-    def _store_log(self) -> bool:
+    def _store_log(self, committed: int) -> bool:
         first = end = self._next_index
+        deadline = time.monotonic() + _SYNC_WAIT_SECONDS
         data = bytearray()
         while len(data) < _LOG_FILE_BYTES:
             next_index, entries = self._client.execute_command(
                 "KV.BACKUP", "LOG", end, **{NEVER_DECODE: True}
             )
             if not entries:
-                break
+                if end > committed or time.monotonic() >= deadline:
+                    break
+                time.sleep(_SYNC_POLL_SECONDS)
             end = next_index
             data += entries
         if not data:

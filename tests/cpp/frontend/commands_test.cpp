@@ -352,6 +352,7 @@ TEST_F(FrontendTest, BackupLogReturnsCommittedEntries) {
   kv::StateMachine state(table);
   view.machine = &state;
   view.node_status.core.first_index = Index(2);
+  view.node_status.core.durable_index = Index(3);
   for (std::uint64_t index = 1; index <= 3; ++index) {
     state.apply_empty({Index(index), Term(1)}, {}, false);
     if (index > 1) view.log.push_back({Term(1), Index(index), raft::EntryKind::kNoop, {}});
@@ -366,6 +367,25 @@ TEST_F(FrontendTest, BackupLogReturnsCommittedEntries) {
   EXPECT_TRUE(call_after_catch_up({"KV.BACKUP", "LOG", "1"})
                   .starts_with("-COMPACTED oldest=2 entry 1 has been compacted"));
   EXPECT_TRUE(call_after_catch_up({"KV.BACKUP", "LOG", "0"}).starts_with("-ERR "));
+}
+
+TEST_F(FrontendTest, BackupLogStopsAtDurableIndexAndStillSendsProofs) {
+  kv::MapTable table;
+  kv::StateMachine state(table);
+  view.machine = &state;
+  const auto apply = [&](std::uint64_t index) {
+    state.apply_empty({Index(index), Term(1)}, {}, false);
+    view.log.push_back({Term(1), Index(index), raft::EntryKind::kNoop, {}});
+  };
+  apply(1);
+  EXPECT_EQ(call_after_catch_up({"KV.BACKUP", "LOG", "1"}), "*2\r\n:1\r\n$0\r\n\r\n");
+  Bytes frames;
+  replica::encode_frame(view.log[0], frames);
+  replica::encode_proof(Index(1), state.history(), frames);
+  apply(2);
+  view.node_status.core.durable_index = Index(1);
+  EXPECT_EQ(call_after_catch_up({"KV.BACKUP", "LOG", "1"}),
+            "*2\r\n:2\r\n$" + std::to_string(frames.size()) + "\r\n" + frames + "\r\n");
 }
 
 TEST_F(FrontendTest, BackupErrors) {

@@ -16,7 +16,10 @@ raft::Configuration three_voters() {
 // pages.
 CheckpointPolicy policy_for(std::uint64_t id, Index restored = Index(5),
                             std::uint64_t replayed = 0) {
-  return {{.self = NodeId(id), .trigger = {1000, 100, 500}, .limit = {2000, 200, 1000}},
+  return {{.self = NodeId(id),
+           .trigger = {1000, 100, 500},
+           .throttle = {2000, 200, 750},
+           .limit = {3000, 300, 1000}},
           restored,
           0,
           replayed};
@@ -44,6 +47,19 @@ TEST(CheckpointPolicy, BlocksApplyOnlyIfCheckpointCanHelp) {
   EXPECT_TRUE(policy.at_limit({Index(10), 3000, 0, 0}));
   EXPECT_TRUE(policy.at_limit({Index(10), 1000, 200, 0}));
   EXPECT_TRUE(policy.at_limit({Index(10), 1000, 0, 1000}));
+}
+
+TEST(CheckpointPolicy, ThrottlesWritesBeforeApplyUntilCheckpointFinishes) {
+  for (const CheckpointPolicy::Load load :
+       {CheckpointPolicy::Load{Index(10), 2000, 0}, {Index(10), 1000, 100}}) {
+    CheckpointPolicy policy = policy_for(1);
+    policy.on_started({Index(9), 1000, 100});
+    EXPECT_FALSE(policy.throttles({Index(10), 1999, 99}));
+    EXPECT_TRUE(policy.throttles(load));
+    EXPECT_FALSE(policy.at_limit(load));
+    policy.on_finished(Index(9));
+    EXPECT_FALSE(policy.throttles(load));
+  }
 }
 
 TEST(CheckpointPolicy, CountsReplayedLog) {

@@ -103,6 +103,8 @@ bool Cluster::serve_snapshots(unsigned node) {
 void Cluster::checkpoint(unsigned node) {
   TestNode& self = at(node);
   ASSERT_FALSE(self.applied.empty());
+  // A checkpoint must not be ahead of the durable log.
+  while (self.core->durable_index() < self.applied.back().index) ASSERT_TRUE(persist_one(node));
   Configuration applied = self.disk.checkpoint.configuration;
   for (const Entry& entry : self.applied) {
     if (entry.kind == EntryKind::kConfiguration) {

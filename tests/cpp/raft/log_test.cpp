@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/random.hpp"
+#include "raft/core.hpp"
 
 namespace kvcluster::raft {
 namespace {
@@ -102,6 +103,24 @@ TEST(RaftLog, EvictsAppliedEntriesAndVerifiesTermOnReload) {
   std::vector<Entry> copied;
   log.copy(Index(1), Index(1000), copied);
   EXPECT_EQ(copied.size(), 6U);
+}
+
+TEST(RaftLog, CoreEvictsOnlyDurableEntries) {
+  VectorReader reader;
+  Config config;
+  config.self = NodeId(1);
+  Restored restored;
+  restored.configuration.members = {{NodeId(1), MemberRole::kVoter, {}, {}},
+                                    {NodeId(2), MemberRole::kVoter, {}, {}}};
+  Core core(config, std::move(restored), 1, {}, {.reader = &reader, .max_bytes = 0});
+  const AppendEntries request{
+      .prev = {}, .commit_index = Index(1), .read_round = 0, .entries = {entry(1, 1, 68)}};
+  const Effects effects = core.step({}, Receive{{NodeId(2), NodeId(1), Term(1), request}});
+  ASSERT_EQ(effects.committed.size(), 1U);
+  static_cast<void>(core.step({}, Applied{Index(1)}));
+  EXPECT_EQ(core.log_memory_bytes(), 100U);
+  static_cast<void>(core.step({}, Persisted{effects.persist->sequence}));
+  EXPECT_EQ(core.log_memory_bytes(), 0U);
 }
 
 TEST(RaftLog, LastOfEmptyLogIsBase) {

@@ -123,16 +123,12 @@ TEST(RaftReadIndex, ConfirmsAllReadsWaitingForNoop) {
   EXPECT_TRUE(cluster.reads.at(second));
 }
 
-// Entries committed before the read arrived must be applied before the read is confirmed.
-TEST(RaftReadIndex, WaitsForApply) {
+TEST(RaftReadIndex, DoesNotWaitForLeaderDisk) {
   Cluster cluster({});
   cluster.elect(1);
   cluster.hold_writes(1);
   cluster.write(1, "a");  // committed by the followers, not on the leader's disk
   const std::uint64_t id = cluster.read(1);
-  cluster.run_until_idle();
-  EXPECT_FALSE(cluster.reads.contains(id));
-  cluster.release_writes(1);
   cluster.run_until_idle();
   EXPECT_TRUE(cluster.reads.at(id));
   EXPECT_EQ(cluster.applied(1), "a");

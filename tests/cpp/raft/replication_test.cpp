@@ -59,10 +59,9 @@ TEST(RaftReplication, FollowerQuorumCommitsBeforeLeaderPersists) {
   cluster.hold_writes(1);
   const Proposed proposed = cluster.write(1, "a");
   EXPECT_EQ(cluster.core(1).commit_index(), proposed.first);
-  EXPECT_EQ(cluster.applied(1), "") << "an entry must be locally durable before it is applied";
-  EXPECT_EQ(cluster.applied(2), "a");
-  cluster.release_writes(1);
+  EXPECT_LT(cluster.core(1).durable_index(), proposed.first);
   EXPECT_EQ(cluster.applied(1), "a");
+  EXPECT_EQ(cluster.applied(2), "a");
 }
 
 // 3.5: a delayed rejection must not lower match_index or the commit index.

@@ -44,6 +44,23 @@ TEST_F(BarrierTest, WritesWaitForCommitAndStayOrdered) {
   cluster.expect_equal_states();
 }
 
+TEST_F(BarrierTest, WriteStallHoldsNewWritesButNotReads) {
+  block_log();
+  cluster.writes_must_wait = true;
+  const auto local = cluster.submit(leader, {"INCR", "n"}, 2);
+  cluster.turn(leader);
+  const auto forwarded = cluster.submit(follower, {"INCR", "n"}, 2);
+  cluster.turn(follower);
+  release_disks();
+  cluster.run_ms(20'000);  // several request timeouts
+  for (const std::uint64_t node : {leader, follower}) {
+    EXPECT_EQ(cluster.call(node, {"GET", "n"}).reply, bulk("1"));
+  }
+  cluster.writes_must_wait = false;
+  EXPECT_EQ(cluster.finish(leader, local).reply, kv::Reply::integer(2));
+  EXPECT_EQ(cluster.finish(follower, forwarded).reply, kv::Reply::integer(3));
+}
+
 TEST_F(BarrierTest, RejectedReadStillPrecedesLaterWrite) {
   cluster.max_pending_reads = 1;
   cluster.crash(leader);

@@ -140,18 +140,18 @@ TEST_F(FollowerReadsTest, ResendsUnansweredRequest) {
 }
 
 TEST_F(FollowerReadsTest, LaggingFollowerWaitsForTheIndex) {
-  cluster.hold_disk(follower);
+  cluster.hold_apply(follower);
   EXPECT_EQ(cluster.call(follower, {"SET", "k", "new"}).reply, kv::Reply::ok());
   const auto read = start({"GET", "k"});
   cluster.run_ms(100);
   EXPECT_TRUE(is_pending(read));
-  cluster.release_disk(follower);
+  cluster.release_apply(follower);
   EXPECT_EQ(reply_to(read), bulk("new"));
 }
 
 TEST_F(FollowerReadsTest, StalledFollowerDoesNotReviveExpiredKey) {
   cluster.call(leader, {"PEXPIRE", "k", "100"});
-  cluster.hold_disk(follower);
+  cluster.hold_apply(follower);
   cluster.run_ms(200);
   ASSERT_EQ(cluster.call(leader, {"GET", "k"}).reply, kv::Reply::nil());
   EXPECT_EQ(cluster.call(follower, {"GET", "k"}).outcome, Completion::Outcome::kRefused);
@@ -188,12 +188,12 @@ TEST_F(FollowerReadsTest, PipelineWaitsForALeaderOnlyOnce) {
 }
 
 TEST_F(FollowerReadsTest, ReportsLagBeforeReadsTimeOut) {
-  cluster.hold_disk(follower);
+  cluster.hold_apply(follower);
   cluster.call(leader, {"SET", "k", "new"});
   EXPECT_FALSE(cluster.at(follower).is_lagging());
   cluster.run_ms(3000);
   EXPECT_TRUE(cluster.at(follower).is_lagging());
-  cluster.release_disk(follower);
+  cluster.release_apply(follower);
   cluster.run_ms(100);
   EXPECT_FALSE(cluster.at(follower).is_lagging());
 }

@@ -148,6 +148,7 @@ class ReplicaCluster {
     options.raft.max_pending_reads = max_pending_reads;
     options.forward_to_leader = forward_;
     options.max_reply_bytes = max_reply_bytes_;
+    options.writes_must_wait = [this] { return writes_must_wait; };
     options.has_unread_replies = [this](std::uint64_t client) {
       return slow_clients.contains(client);
     };
@@ -184,6 +185,10 @@ class ReplicaCluster {
   // Stalls disk writes on `id` until release_disk() is called.
   void hold_disk(std::uint64_t id) { held_disks_.insert(id); }
   void release_disk(std::uint64_t id) { held_disks_.erase(id); }
+  // Keeps `id` from applying committed entries until release_apply() is called.
+  void hold_apply(std::uint64_t id) { held_applies_.insert(id); }
+  void release_apply(std::uint64_t id) { held_applies_.erase(id); }
+  bool writes_must_wait = false;  // on all nodes
 
   // Makes every attempt by `id` to send a forwarded command fail.
   void block_forwards(std::uint64_t id) { forwards_blocked_.insert(id); }
@@ -200,7 +205,7 @@ class ReplicaCluster {
     node.replica->submit(now_, node.batch);
     do {
       end_turn(id, node);
-    } while (node.replica->apply(now_));
+    } while (!held_applies_.contains(id) && node.replica->apply(now_));
   }
   // Delivers the messages in flight and runs one turn on each receiver.
   void deliver() {
@@ -336,6 +341,7 @@ class ReplicaCluster {
   std::deque<Packet> network_;
   std::set<std::uint64_t> isolated_;
   std::set<std::uint64_t> held_disks_;
+  std::set<std::uint64_t> held_applies_;
   std::set<std::uint64_t> forwards_blocked_;
   std::uint64_t last_request_ = 0;
   std::uint64_t starts_ = 0;

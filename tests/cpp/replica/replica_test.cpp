@@ -124,6 +124,21 @@ TEST(Replica, SlowFollowerDiskDoesNotDelayWrites) {
   EXPECT_EQ(cluster.completions[write].reply, kv::Reply::ok());
 }
 
+TEST(Replica, NodeWithSlowDiskServesWritesAndReads) {
+  for (const bool is_leader : {true, false}) {
+    ReplicaCluster cluster;
+    const auto leader = cluster.wait_for_leader();
+    const auto slow = is_leader ? leader : cluster.other_than(leader);
+    cluster.hold_disk(slow);
+    cluster.submit(slow, {"SET", "k", "v"});
+    const auto read = cluster.submit(slow, {"GET", "k"});
+    cluster.turn(slow);
+    cluster.run_ms(20);
+    ASSERT_TRUE(cluster.completions.contains(read));
+    EXPECT_EQ(cluster.completions[read].reply, bulk("v"));
+  }
+}
+
 TEST(Replica, WriteWaitsForDurableQuorum) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();

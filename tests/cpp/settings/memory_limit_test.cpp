@@ -42,8 +42,15 @@ TEST(MemoryBudget, LeavesClientsAtLeastAnEighth) {
     EXPECT_GE(MemoryBudget{total}.client_bytes, total / 8);
     EXPECT_LT(MemoryBudget{total}.client_bytes, total);
   }
-  EXPECT_EQ(MemoryBudget{256U << 20U}.client_bytes, 38U << 20U);
-  EXPECT_EQ(MemoryBudget{2048U << 20U}.client_bytes, 968U << 20U);
+  EXPECT_EQ(MemoryBudget{256U << 20U}.client_bytes >> 20U, 38U);
+  EXPECT_EQ(MemoryBudget{2048U << 20U}.client_bytes, 507U << 20U);
+}
+
+TEST(MemoryBudget, CheckpointsGrowWithMemory) {
+  for (std::size_t total = 8U << 20U; total <= std::size_t{1} << 40U; total *= 2) {
+    EXPECT_GE(MemoryBudget{2 * total}.memtable_bytes, 2 * MemoryBudget{total}.memtable_bytes);
+    EXPECT_GE(MemoryBudget{2 * total}.replay_bytes, 2 * MemoryBudget{total}.replay_bytes);
+  }
 }
 
 }  // namespace
