@@ -13,9 +13,9 @@ constexpr std::size_t kReplyShare = 32;
 constexpr std::uint64_t kWorkPerCheckpoint = std::uint64_t{4} << 30U;
 constexpr auto kLogIdleAfter = std::chrono::milliseconds(500);
 
-// A checkpoint starts at a third of the limits for the log and the memtables. Writes use the second
-// third while it runs. The last third lets apply continue while the leader throttles writes, also
-// on a follower, whose checkpoint may have started up to a third earlier than the leader's.
+// A checkpoint starts at a third of each limit, and writes use the second third while it runs. The
+// last third lets apply continue while the leader throttles writes. A follower needs that margin,
+// because its checkpoint may have started up to a third earlier than the leader's.
 node::CheckpointPolicy::Options checkpoint_thresholds(const settings::NodeOptions& options) {
   const settings::MemoryBudget budget = options.budget();
   const std::uint64_t log = std::max(budget.replay_bytes / 3, options.wal_checkpoint_bytes);
@@ -27,10 +27,9 @@ node::CheckpointPolicy::Options checkpoint_thresholds(const settings::NodeOption
       .limit = {.log_bytes = 3 * log, .memtable_bytes = 3 * memtable}};
   if (options.wal_checkpoint_bytes != 0) policy.trigger.log_bytes = options.wal_checkpoint_bytes;
   if (options.memtable_bytes != 0) policy.trigger.memtable_bytes = options.memtable_bytes;
-  // Only one checkpoint at a time has dirty pages, so each may use the whole share.
   if (budget.dirty_page_bytes < settings::MemoryBudget::kLmdbSpillBytes) {
-    policy.trigger.dirty_page_bytes = budget.dirty_page_bytes / 2;
-    policy.throttle.dirty_page_bytes = budget.dirty_page_bytes / 4 * 3;
+    policy.trigger.dirty_page_bytes = budget.dirty_page_bytes / 3;
+    policy.throttle.dirty_page_bytes = budget.dirty_page_bytes / 3 * 2;
     policy.limit.dirty_page_bytes = budget.dirty_page_bytes;
   }
   return policy;

@@ -126,8 +126,9 @@ def test_write_stall_does_not_stop_reads(start_cluster: StartCluster) -> None:
 
     def write() -> None:
         with connect(cluster) as client:
-            for number in range(100):
-                client.set(str(number), b"x" * 100_000)
+            # The keys are short, because a new WAL segment also needs a rename.
+            for batch in range(80):
+                client.mset({f"{batch}:{n}": "" for n in range(1000)})
 
     with ThreadPoolExecutor() as pool:
         writer = pool.submit(write)
@@ -137,9 +138,9 @@ def test_write_stall_does_not_stop_reads(start_cluster: StartCluster) -> None:
             )
             for node in 10 * cluster.ids:
                 with redis.Redis(port=cluster.port(node), socket_timeout=5) as reader:
-                    assert reader.exists("0")
+                    assert reader.exists("0:0")
             assert not writer.done()
         finally:
             cluster.heal()
         writer.result()
-    assert cluster.assert_hashes_equal().keys == 100
+    assert cluster.assert_hashes_equal().keys == 80_000

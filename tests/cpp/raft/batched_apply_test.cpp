@@ -42,5 +42,17 @@ TEST(BatchedApply, DeadlineIsImmediateWhileEntriesRemain) {
   EXPECT_GT(core.step(kStart, Tick{}).next_deadline, kStart);
 }
 
+TEST(BatchedApply, ReadWaitsUntilCommittedEntriesAreEmitted) {
+  Core core = restarted_single_node(10, 1);
+  const Instant now = kStart + std::chrono::seconds(1);
+  Effects effects = core.step(now, Tick{});
+  while (!core.ready()) effects = core.step(now, Persisted{effects.persist.value().sequence});
+  effects = core.step(now, ReadRequest{1});
+  while (effects.reads.empty() && !effects.committed.empty()) effects = core.step(now, Tick{});
+  ASSERT_EQ(effects.reads.size(), 1U);
+  ASSERT_EQ(effects.committed.size(), 1U);
+  EXPECT_EQ(effects.committed[0].index, core.commit_index());
+}
+
 }  // namespace
 }  // namespace kvcluster::raft

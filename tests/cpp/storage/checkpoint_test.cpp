@@ -175,5 +175,13 @@ TEST_F(CheckpointFilesTest, SigkillLeavesConsistentCheckpoint) {
   }
 }
 
+TEST_F(CheckpointTest, NextCheckpointReusesReplacedPages) {
+  for (std::uint64_t index = 1; index <= 6; ++index) {
+    for (int key = 0; key < 2000; ++key) put(std::to_string(key), Bytes(1000, 'v'));
+    checkpoint(meta_at(index));
+  }
+  EXPECT_LT(table->usage().file_bytes, table->usage().used_bytes * 5 / 2);
+}
+
 }  // namespace
 }  // namespace kvcluster::storage::testing
