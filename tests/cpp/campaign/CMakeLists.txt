@@ -14,7 +14,8 @@ add_test(NAME kv_sim_finds_classic_bugs
          COMMAND kv_sim_mutants --first 1 --seeds 40 --seconds 60 --jobs 2
                  AckBeforeSync BarrierSkipped CheckpointUnhashed CommitBeyondMessage StaleAppendTruncates
                  DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
-                 CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted)
+                 CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted
+                 CheckpointBeforeSync)
 add_test(NAME kv_sim_finds_frontend_bugs
          COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2
                  WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection

@@ -172,14 +172,24 @@ TEST(RaftLease, NoReadBeforeNoopCommits) {
 }
 
 TEST(RaftLease, ReadWaitsForApply) {
-  Cluster cluster(with_leases());
+  Cluster cluster({.configure = [](Config& config) {
+    config.lease_reads = true;
+    config.max_committed_per_step = 1;
+  }});
   cluster.elect(1);
-  cluster.hold_writes(1);
-  cluster.write(1, "a");  // committed by the followers, not on the leader's disk
+  const Propose::Item item{EntryKind::kCommand, Slice::copy_of("a")};
+  cluster.step(1, Propose{std::vector(10, item)});
+  // The followers commit all entries at once, but the leader emits only one per step.
+  for (const unsigned follower : {2U, 3U}) {
+    cluster.deliver_one(1, follower);
+    cluster.persist_one(follower);
+    cluster.deliver_one(follower, 1);
+  }
+  ASSERT_EQ(cluster.core(1).commit_index(), cluster.core(1).last_index());
   const std::uint64_t id = cluster.read(1);
   EXPECT_FALSE(cluster.reads.contains(id));
   cluster.isolate(1);
-  cluster.release_writes(1);
+  for (int i = 0; i < 10; ++i) cluster.step(1, Tick{});
   EXPECT_TRUE(cluster.reads.at(id)) << "the lease was valid when the read arrived";
 }
 
