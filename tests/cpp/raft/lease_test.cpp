@@ -177,6 +177,7 @@ TEST(RaftLease, ReadWaitsForApply) {
     config.max_committed_per_step = 1;
   }});
   cluster.elect(1);
+  cluster.at(1).hold_apply = true;
   const Propose::Item item{EntryKind::kCommand, Slice::copy_of("a")};
   cluster.step(1, Propose{std::vector(10, item)});
   // The followers commit all entries at once, but the leader emits only one per step.
