@@ -37,6 +37,7 @@ Reply call_handler(ReadContext context, const Request& request) {
   Meter& meter = context.meter();
   meter.tick(1 + request.args.size());
   const std::size_t charged = meter.charged();
+  const Pages::CacheScope cache(context.keyspace.pages());
   Reply reply = operation.read(context, request);
   meter.end_command(charged, reply);
   return reply;
@@ -53,6 +54,7 @@ Reply call_handler(WriteContext&& context, const Request& request) {
   const std::size_t charged = meter.charged();
   const std::uint64_t writes_before = context.keyspace.writes();
   const std::uint64_t draws_before = context.draws.writes;
+  const Pages::CacheScope cache(context.keyspace.pages());
   Reply reply = operation.write(context, request);
   context.keyspace.events().notify(&request);
   meter.end_command(charged, reply);

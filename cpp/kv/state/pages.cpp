@@ -12,8 +12,17 @@ constexpr std::uint64_t kPageCounter = 0;
 }  // namespace
 
 Page Pages::get(std::uint64_t number) const {
-  const auto stored = records_.table().get_with_note(Space::kPage, big_endian_bytes(number));
+  const MeteredTable& table = records_.table();
+  const std::uint64_t generation = scopes_ + table.writes();
+  CachedPage& cached = cache_[number % cache_.size()];
+  if (is_caching_ && cached.number == number && cached.generation == generation) {
+    table.meter().tick();
+    return Page(cached.bytes);
+  }
+  const auto stored = table.get_with_note(Space::kPage, big_endian_bytes(number));
   KV_CHECK(stored, "a referenced page must exist");
+  // A long overflow page is not cached, so that every read of it counts toward the time limit.
+  if (stored->value.size() <= Page::kMaxBytes) cached = {number, generation, stored->value};
   return Page(stored->value);
 }
 

@@ -146,13 +146,39 @@ std::optional<PendingEntry> Group::pending(StreamId id) const {
   return pos.found ? std::optional(decode_pending(pos.item)) : std::nullopt;
 }
 
-IdRange Group::pending_id_range() const {
+Group::PendingSummary Group::pending_summary() const {
+  // A search costs about as much as visiting this many items.
+  constexpr std::uint64_t kItemsPerSearch = 32;
   const Sequence items = stream_.groups();
   const RankRange all = ranks_of_ids(items, pending_prefix(), {});
+  if (all.count == 0) return {};
   const auto id_at = [&](std::uint64_t rank) {
     return StreamId::from_key(items.at(rank).item.key);
   };
-  return {.first = id_at(all.first), .last = id_at(all.first + all.count - 1)};
+  PendingSummary summary{
+      .count = all.count,
+      .ids = {.first = id_at(all.first), .last = id_at(all.first + all.count - 1)}};
+  auto& owners = summary.owners;
+  const std::size_t owner_offset = prefix().size() + 1;
+  ConsumerId owner = ConsumerId::kNone;
+  // The 'o' items directly precede the 'p' items, and are equally many.
+  for (std::uint64_t rank = all.first - all.count; rank < all.first;) {
+    visit_ranks(items, {.first = rank, .count = all.first - rank}, [&](const Item& item) {
+      const ConsumerId id{Decoder(item.key.substr(owner_offset)).varint()};
+      if (std::exchange(owner, id) != id)
+        metered_push(stream_.meter(), owners, {consumer_name(id), 0});
+      ++rank;
+      return ++owners.back().second < kItemsPerSearch;
+    });
+    if (rank == all.first) break;
+    const RankRange owned = ranks_of_ids(items, numbered_key('o', owner), {});
+    owners.back().second = owned.count;
+    rank = owned.first + owned.count;
+  }
+  metered_sort(stream_.meter(), owners, [&](const auto& a, const auto& b) {
+    return metered_compare(stream_.meter(), a.first, b.first) < 0;
+  });
+  return summary;
 }
 
 void Group::visit_pending(Owner owner, IdRange range, const PendingVisitor& visitor) const {
@@ -216,9 +242,9 @@ ConsumerId MutableGroup::touch_consumer(BytesView consumer, ConsumerTimes times)
   return id;
 }
 
-void MutableGroup::remove_consumer(BytesView consumer) {
+std::uint64_t MutableGroup::remove_consumer(BytesView consumer) {
   const ConsumerId owner = find_consumer(consumer);
-  if (owner == ConsumerId::kNone) return;
+  if (owner == ConsumerId::kNone) return 0;
   const RankRange owned = ranks_of_ids(stream_.groups(), numbered_key('o', owner), {});
   std::vector<StreamId> ids;
   visit_ranks(stream_.groups(), owned, [&](const Item& item) {
@@ -229,6 +255,7 @@ void MutableGroup::remove_consumer(BytesView consumer) {
   for (const StreamId id : ids) mutable_stream_.erase_group_item(pending_prefix() + id.key());
   mutable_stream_.erase_group_item(consumer_key(consumer));
   mutable_stream_.erase_group_item(numbered_key('n', owner));
+  return owned.count;
 }
 
 void MutableGroup::set_pending(const PendingEntry& entry) {

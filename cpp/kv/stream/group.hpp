@@ -18,6 +18,8 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "kv/stream/stream.hpp"
 
@@ -72,8 +74,14 @@ class Group {
   using Owner = std::optional<BytesView>;
   [[nodiscard]] std::uint64_t pending_count(Owner owner = {}) const;
   [[nodiscard]] std::optional<PendingEntry> pending(StreamId id) const;
-  // Returns the lowest and highest pending IDs. Requires: pending_count() > 0.
-  [[nodiscard]] IdRange pending_id_range() const;
+  struct PendingSummary {
+    std::uint64_t count = 0;
+    IdRange ids{};  // the lowest and the highest, if count > 0
+    // The consumers that have pending entries, with their number of entries, ordered by name.
+    std::vector<std::pair<BytesView, std::uint64_t>> owners{};
+  };
+  // The cost does not depend on the number of consumers without pending entries.
+  [[nodiscard]] PendingSummary pending_summary() const;
   using PendingVisitor = std::function<bool(const PendingEntry&)>;
   void visit_pending(Owner owner, IdRange range, const PendingVisitor& visitor) const;
 
@@ -102,8 +110,8 @@ class MutableGroup : public Group {
 
   // Creates the consumer if it does not exist. Keeps its active time if `times` has none.
   ConsumerId touch_consumer(BytesView consumer, ConsumerTimes times);
-  // Also removes the consumer's pending entries, one at a time.
-  void remove_consumer(BytesView consumer);
+  // Also removes the consumer's pending entries, one at a time, and returns their number.
+  std::uint64_t remove_consumer(BytesView consumer);
 
   // Adds or updates a pending entry, transferring it from its previous owner if necessary.
   void set_pending(const PendingEntry& entry);

@@ -5,6 +5,7 @@ kv_test(kv
     change_observer_test.cpp
     collection_commands_test.cpp
     command_syntax_test.cpp
+    command_work_test.cpp
     command_table_test.cpp
     corrupt_records_test.cpp
     databases_test.cpp

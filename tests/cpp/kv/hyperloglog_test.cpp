@@ -21,6 +21,7 @@ TEST(HyperLogLog, SparseAndDenseRoundTrip) {
     EXPECT_NEAR(static_cast<double>(sketch.estimate()), count, count * 0.03);
     EXPECT_EQ(sketch.encode().size() == HyperLogLog::kDenseBytes, count > 2000);
     EXPECT_EQ(HyperLogLog::decode(sketch.encode()).value().estimate(), sketch.estimate());
+    EXPECT_EQ(HyperLogLog::estimate(sketch.encode()).value(), sketch.estimate());
   }
 }
 
@@ -28,8 +29,10 @@ TEST(HyperLogLog, RejectsWrongRegisterCount) {
   const Bytes bytes = sketch_of_numbers(20).encode();
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     EXPECT_FALSE(HyperLogLog::decode(bytes.substr(0, size))) << size;
+    EXPECT_FALSE(HyperLogLog::estimate(bytes.substr(0, size))) << size;
   }
   EXPECT_FALSE(HyperLogLog::decode(bytes + '\x80'));
+  EXPECT_FALSE(HyperLogLog::decode(bytes + '\x40'));
   EXPECT_FALSE(HyperLogLog::decode(bytes.substr(0, HyperLogLog::kHeaderBytes) + "\x7f\xfe\x83"));
 }
 

@@ -61,8 +61,13 @@ Status set_ranks(Arguments texts, Request& request) {
 }
 
 // Returns the rank of the first member >= `member`. As in Redis, scores may differ as long as the
-// members are in lexicographic order.
+// members are in lexicographic order. That case needs a binary search. Requires: set.size() > 0.
 std::uint64_t rank_of_member(const SortedSet& set, BytesView member) {
+  const auto score_at = [&](std::uint64_t rank) {
+    return decode_score(set.order().locate_rank(rank).item.key);
+  };
+  if (const double score = score_at(0); score == score_at(set.size() - 1))
+    return set.order().rank_of(score_key(score).append(member));
   std::uint64_t low = 0;
   for (std::uint64_t high = set.size(); low < high;) {
     const std::uint64_t middle = (low + high) / 2;

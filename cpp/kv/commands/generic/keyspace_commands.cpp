@@ -65,13 +65,17 @@ Reply scan(const ReadContext& context, const Request& request) {
   const BytesView pattern = request.args[0];
   const BytesView type_filter = request.args[1];
   const ScanMarks& marks = context.keyspace.marks();
-  const ScanCursor cursor(static_cast<std::uint64_t>(request.numbers[0]), context.index.value());
-  const Bytes from = marks.position_of(context.partition(), cursor.mark()).value_or(Bytes());
+  const auto given = static_cast<std::uint64_t>(request.numbers[0]);
+  const std::uint64_t revision = context.index.value();
+  const auto from =
+      given == 0 ? std::nullopt
+                 : marks.position_of(context.partition(), ScanCursor(given, revision).mark());
+  const ScanCursor cursor(from ? given : 0, revision);
   std::int64_t examined = 0;
   std::size_t extra_bytes = 0;
   std::uint64_t next = 0;
   std::vector<Reply> replies;
-  scan_candidates(context, pattern, from, [&](const ScannedKey& entry) {
+  scan_candidates(context, pattern, from.value_or(Bytes()), [&](const ScannedKey& entry) {
     if (++examined > request.numbers[1]) {
       const auto mark = marks.at(context.partition(), entry.position);
       if (mark && (!cursor.started_before(mark->created) || extra_bytes > kMaxExtraBytes)) {
@@ -114,10 +118,11 @@ void scan_cyclically(const ReadContext& context, BytesView from, Keyspace::Visit
 }
 
 // Chooses uniformly from a window of keys that starts at a random mark. The result is uniform if
-// the window covers the database. Otherwise each key is in about 64 windows, so the probabilities
-// have a relative standard deviation of sqrt(2 / 64) = 18%.
+// the window covers the database. Otherwise each key is in about 16 windows, so the probabilities
+// have a relative standard deviation of sqrt(2 / 16) = 35%. A larger window would be more
+// uniform, but the command reads half of the window on average.
 Reply randomkey(const ReadContext& context, const Request& /*request*/) {
-  constexpr std::uint64_t kMaxWindowKeys = 64 * ScanMarks::kKeysPerMark;
+  constexpr std::uint64_t kMaxWindowKeys = 16 * ScanMarks::kKeysPerMark;
   const Keyspace& keyspace = context.keyspace;
   Random random = make_random(context);
   const auto number = static_cast<std::uint32_t>(random.next());

@@ -4,6 +4,7 @@
 #include <array>
 #include <bit>
 #include <cmath>
+#include <cstring>
 
 #include "base/codec.hpp"
 #include "kv/big_endian.hpp"
@@ -90,19 +91,113 @@ double ertl_tau(double x) {
   return sum / 3;
 }
 
+// What the estimator needs to know about a set of registers. Unlike a histogram, it can be summed
+// without writing to memory.
+struct RegisterSum {
+  static constexpr std::uint64_t kOneFull = std::uint64_t{1} << 32U;
+
+  static constexpr RegisterSum of(std::size_t value) {
+    if (value == 0) return {.extremes = 1};
+    if (value <= kRankBits) return {.weight = std::uint64_t{1} << (kRankBits - value)};
+    return {.extremes = value == kRankBits + 1 ? kOneFull : 0};
+  }
+
+  constexpr void add(const RegisterSum& other, std::uint64_t times = 1) {
+    weight += other.weight * times;
+    extremes += other.extremes * times;
+  }
+
+  // Requires: the sum covers all registers.
+  [[nodiscard]] std::int64_t estimate() const {
+    constexpr double kAlpha = 0.721347520444481703680;  // 1 / (2 ln 2)
+    constexpr double kRegisterCount = HyperLogLog::kRegisters;
+    const auto empty = static_cast<std::uint32_t>(extremes);
+    const auto full = static_cast<std::uint32_t>(extremes / kOneFull);
+    if (empty == HyperLogLog::kRegisters) return 0;
+    double sum = kRegisterCount * ertl_tau(1 - full / kRegisterCount) + static_cast<double>(weight);
+    sum /= std::uint64_t{1} << kRankBits;
+    sum += kRegisterCount * ertl_sigma(empty / kRegisterCount);
+    // Only a crafted string can overflow 63 bits.
+    constexpr double kScale = kAlpha * kRegisterCount * kRegisterCount;
+    return sum > kScale / 0x1p63 ? std::llround(kScale / sum) : INT64_MAX;
+  }
+
+  // The sum of 2^(kRankBits - value) over the registers that are neither empty nor full. It is at
+  // most 2^63.
+  std::uint64_t weight = 0;
+  // The number of empty registers, plus kOneFull for each full one.
+  std::uint64_t extremes = 0;
+};
+
+// Looks up two registers at a time in a table.
+RegisterSum sum_of_dense(BytesView registers) {
+  constexpr std::size_t kPairBits = 2 * HyperLogLog::kRegisterBits;
+  static constexpr auto kPairs = [] {
+    std::array<RegisterSum, std::size_t{1} << kPairBits> pairs{};
+    for (std::size_t pair = 0; pair < pairs.size(); ++pair) {
+      pairs[pair] = RegisterSum::of(pair & kRegisterMask);
+      pairs[pair].add(RegisterSum::of(pair >> HyperLogLog::kRegisterBits));
+    }
+    return pairs;
+  }();
+  RegisterSum sum;
+  for (std::size_t pos = 0; pos < HyperLogLog::kRegisterBytes; pos += 6) {
+    // Two overlapping little-endian loads, each of which contains two pairs.
+    std::uint32_t low = 0;
+    std::uint32_t high = 0;
+    std::memcpy(&low, &registers[pos], sizeof(low));
+    std::memcpy(&high, &registers[pos + 2], sizeof(high));
+    sum.add(kPairs[low % kPairs.size()]);
+    sum.add(kPairs[(low >> kPairBits) % kPairs.size()]);
+    sum.add(kPairs[(high >> 8U) % kPairs.size()]);
+    sum.add(kPairs[high >> (8U + kPairBits)]);
+  }
+  return sum;
+}
+
+bool is_dense_sketch(BytesView stored) {
+  return stored.starts_with(kDenseMagic) && stored.size() == HyperLogLog::kDenseBytes;
+}
+
+// Calls visitor(first register, length, value) for each nonzero run of a sparse string. Fails
+// unless the runs cover exactly all registers.
+Status visit_value_runs(BytesView stored, const auto& visitor) {
+  if (!stored.starts_with(kSparseMagic) || stored.size() < HyperLogLog::kHeaderBytes) {
+    return fail(ErrorCode::kInvalidArgument,
+                "WRONGTYPE Key is not a valid HyperLogLog string value.");
+  }
+  std::size_t index = 0;
+  std::size_t pos = HyperLogLog::kHeaderBytes;
+  for (; pos < stored.size(); ++pos) {
+    const unsigned code = static_cast<std::uint8_t>(stored[pos]);
+    if (code >= kValueRun) {
+      const std::size_t length = code % kMaxValueRun + 1;
+      if (index + length > HyperLogLog::kRegisters) break;
+      visitor(index, length, ((code - kValueRun) >> 2U) + 1);
+      index += length;
+    } else if (code >= kLongZeroRun) {
+      if (pos + 1 == stored.size()) break;
+      index += ((code - kLongZeroRun) << 8U) + static_cast<std::uint8_t>(stored[++pos]) + 1;
+    } else {
+      index += code + 1;
+    }
+  }
+  if (pos == stored.size() && index == HyperLogLog::kRegisters) return {};
+  return fail(ErrorCode::kInvalidArgument, "INVALIDOBJ Corrupted HLL object detected");
+}
+
 }  // namespace
 
 Result<HyperLogLog> HyperLogLog::decode(BytesView stored) {
   HyperLogLog sketch;
-  if (stored.starts_with(kDenseMagic) && stored.size() == kDenseBytes) {
+  if (is_dense_sketch(stored)) {
     stored.copy(sketch.registers_.data(), kRegisterBytes, kHeaderBytes);
     sketch.dense_ = true;
-  } else if (!stored.starts_with(kSparseMagic) || stored.size() < kHeaderBytes) {
-    return fail(ErrorCode::kInvalidArgument,
-                "WRONGTYPE Key is not a valid HyperLogLog string value.");
-  } else if (!sketch.decode_runs(stored.substr(kHeaderBytes))) {
-    return fail(ErrorCode::kInvalidArgument, "INVALIDOBJ Corrupted HLL object detected");
+    return sketch;
   }
+  KV_TRY(visit_value_runs(stored, [&](std::size_t first, std::size_t length, unsigned value) {
+    for (std::size_t index = first; index < first + length; ++index) sketch.raise(index, value);
+  }));
   return sketch;
 }
 
@@ -133,18 +228,18 @@ void HyperLogLog::merge(const HyperLogLog& other) {
   }
 }
 
-std::int64_t HyperLogLog::estimate() const {
-  constexpr double kAlpha = 0.721347520444481703680;  // 1 / (2 ln 2)
-  constexpr double kRegisterCount = kRegisters;
-  std::array<unsigned, kRegisterMask + 1> histogram{};
-  for (std::size_t index = 0; index < kRegisters; ++index) ++histogram[get(index)];
-  if (histogram[0] == kRegisters) return 0;
-  double sum = kRegisterCount * ertl_tau(1 - histogram[kRankBits + 1] / kRegisterCount);
-  for (std::size_t rank = kRankBits; rank > 0; --rank) sum = (sum + histogram[rank]) / 2;
-  sum += kRegisterCount * ertl_sigma(histogram[0] / kRegisterCount);
-  // Only a crafted string can overflow 63 bits.
-  constexpr double kScale = kAlpha * kRegisterCount * kRegisterCount;
-  return sum > kScale / 0x1p63 ? std::llround(kScale / sum) : INT64_MAX;
+std::int64_t HyperLogLog::estimate() const { return sum_of_dense(registers_).estimate(); }
+
+Result<std::int64_t> HyperLogLog::estimate(BytesView stored) {
+  if (is_dense_sketch(stored)) return sum_of_dense(stored.substr(kHeaderBytes)).estimate();
+  RegisterSum sum;
+  std::size_t zeros = kRegisters;
+  KV_TRY(visit_value_runs(stored, [&](std::size_t /*first*/, std::size_t length, unsigned value) {
+    sum.add(RegisterSum::of(value), length);
+    zeros -= length;
+  }));
+  sum.add(RegisterSum::of(0), zeros);
+  return sum.estimate();
 }
 
 unsigned HyperLogLog::get(std::size_t index) const {
@@ -171,24 +266,6 @@ std::size_t HyperLogLog::next_nonzero(std::size_t index) const {
     index = std::max(index + 1, byte * 8 / kRegisterBits);
   }
   return index;
-}
-
-bool HyperLogLog::decode_runs(BytesView runs) {
-  Decoder in(runs);
-  std::size_t index = 0;
-  while (in.ok() && index < kRegisters) {
-    const unsigned code = in.u8();
-    if (code >= kValueRun) {
-      const std::size_t end = index + code % kMaxValueRun + 1;
-      if (end > kRegisters) return false;
-      for (; index < end; ++index) raise(index, ((code - kValueRun) >> 2U) + 1);
-    } else if (code >= kLongZeroRun) {
-      index += ((code - kLongZeroRun) << 8U) + in.u8() + 1;
-    } else {
-      index += code + 1;
-    }
-  }
-  return in.finished() && index == kRegisters;
 }
 
 bool HyperLogLog::encode_runs(Bytes& out) const {

@@ -32,6 +32,8 @@ class HyperLogLog {
   bool add(BytesView element);
   void merge(const HyperLogLog& other);
   [[nodiscard]] std::int64_t estimate() const;
+  // Like decode() followed by estimate(), but does not expand a sparse string.
+  [[nodiscard]] static Result<std::int64_t> estimate(BytesView stored);
 
  private:
   [[nodiscard]] unsigned get(std::size_t index) const;
@@ -39,8 +41,6 @@ class HyperLogLog {
   bool raise(std::size_t index, unsigned value);
   // Returns the first nonzero register at or after `index`, or kRegisters if there is none.
   [[nodiscard]] std::size_t next_nonzero(std::size_t index) const;
-  // Returns false unless the runs cover exactly kRegisters registers.
-  [[nodiscard]] bool decode_runs(BytesView runs);
   // Returns false if the registers do not fit the sparse encoding.
   [[nodiscard]] bool encode_runs(Bytes& out) const;
 

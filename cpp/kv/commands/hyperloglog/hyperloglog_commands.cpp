@@ -13,15 +13,22 @@ namespace {
 
 using enum Command::Flag;
 
-std::expected<HyperLogLog, Reply> load_sketch(const Keyspace& keyspace, const Slot& slot) {
-  keyspace.meter().tick_bytes(HyperLogLog::kRegisterBytes);
-  if (!slot.live) return HyperLogLog();
+// Passes the string in `slot` to `decode`. A missing key yields a default-constructed result.
+template <typename T>
+std::expected<T, Reply> read_sketch(const Keyspace& keyspace, const Slot& slot,
+                                    Result<T> (*decode)(BytesView)) {
+  if (!slot.live) return T();
   if (is_wrong_type(slot)) return std::unexpected(wrong_type());
   const Bytes stored = StringValue(keyspace, slot).read(0, HyperLogLog::kMaxValidBytes + 1);
-  auto sketch = HyperLogLog::decode(stored);
+  auto result = decode(stored);
   keyspace.meter().release(stored.size());
-  if (!sketch) return std::unexpected(Reply::error(sketch.error().context));
-  return *std::move(sketch);
+  if (!result) return std::unexpected(Reply::error(result.error().context));
+  return *std::move(result);
+}
+
+std::expected<HyperLogLog, Reply> load_sketch(const Keyspace& keyspace, const Slot& slot) {
+  keyspace.meter().tick_bytes(HyperLogLog::kRegisterBytes);
+  return read_sketch(keyspace, slot, HyperLogLog::decode);
 }
 
 void put_sketch(const WriteContext& context, const Slot& slot, const HyperLogLog& sketch) {
@@ -53,6 +60,11 @@ Reply pfadd(const WriteContext& context, const Request& request) {
 }
 
 Reply pfcount(const ReadContext& context, const Request& request) {
+  if (request.args.size() == 1) {
+    const auto count = read_sketch<std::int64_t>(context.keyspace, context.find(request.args[0]),
+                                                 HyperLogLog::estimate);
+    return count ? Reply::integer(*count) : count.error();
+  }
   const auto merged = union_of_sketches(context, request.args);
   return merged ? Reply::integer(merged->estimate()) : merged.error();
 }

@@ -97,9 +97,7 @@ Reply create_consumer(const WriteContext& context, Arguments args, MutableGroup&
 
 Reply delete_consumer(const WriteContext& /*context*/, Arguments args, MutableGroup& group) {
   if (!group.exists()) return no_such_group(args[0], args[1]);
-  const std::uint64_t pending = group.pending_count(args[2]);
-  group.remove_consumer(args[2]);
-  return counter_reply(pending);
+  return counter_reply(group.remove_consumer(args[2]));
 }
 
 bool is_valid_xgroup(const Request& request) { return parse_group_start(request).has_value(); }

@@ -210,19 +210,15 @@ Result<PendingQuery> parse_xpending_options(Arguments args) {
 }
 
 Reply pending_summary(const ReadContext& context, const Group& group) {
-  const std::uint64_t total = group.pending_count();
+  const auto [total, bounds, owners] = group.pending_summary();
   if (total == 0) {
     return Reply::array({Reply::integer(0), Reply::nil(), Reply::nil(), Reply::nil_array()});
   }
   std::vector<Reply> rows;
-  group.visit_consumers([&](BytesView consumer, const ConsumerTimes& /*times*/) {
-    const std::uint64_t owned = group.pending_count(consumer);
-    if (owned == 0) return true;
+  for (const auto& [consumer, owned] : owners) {
     rows.push_back(charged(context.meter(),
                            array_of(Reply::bulk(consumer), Reply::bulk(std::to_string(owned)))));
-    return true;
-  });
-  const IdRange bounds = group.pending_id_range();
+  }
   return array_of(counter_reply(total), id_reply(bounds.first), id_reply(bounds.last),
                   Reply::array(std::move(rows)));
 }
