@@ -31,10 +31,12 @@ class CommandWork : public testing::Test {
   std::string reply;
 };
 
-TEST_F(CommandWork, PfcountDoesNotExpandSparseSketch) {
+TEST_F(CommandWork, SparseSketchIsNotExpanded) {
   repeat(10, "PFADD p {0}");
   EXPECT_LT(pages_for("PFCOUNT p"), 2U);
   EXPECT_EQ(reply, "10");
+  EXPECT_LT(pages_for("PFADD p new"), 4U);
+  EXPECT_EQ(reply, "1");
 }
 
 TEST_F(CommandWork, PendingSummaryIgnoresIdleConsumers) {

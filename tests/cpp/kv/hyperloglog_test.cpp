@@ -25,6 +25,18 @@ TEST(HyperLogLog, SparseAndDenseRoundTrip) {
   }
 }
 
+TEST(HyperLogLog, PfaddStoresTheCanonicalEncoding) {
+  Machine machine;
+  HyperLogLog sketch;
+  for (int i = 0; i < 4000; ++i) {
+    const std::string element = std::to_string(i % 3 == 2 ? i / 2 : i);
+    ASSERT_EQ(machine.run({"PFADD", "p", element}), sketch.add(element) ? "1" : "0") << i;
+    ASSERT_EQ(machine.run({"GET", "p"}), '"' + sketch.encode() + '"') << i;
+    sketch = HyperLogLog::decode(sketch.encode()).value();
+  }
+  EXPECT_EQ(sketch.encode().size(), HyperLogLog::kDenseBytes);
+}
+
 TEST(HyperLogLog, RejectsWrongRegisterCount) {
   const Bytes bytes = sketch_of_numbers(20).encode();
   for (std::size_t size = 0; size < bytes.size(); ++size) {

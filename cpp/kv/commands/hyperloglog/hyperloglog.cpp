@@ -5,6 +5,7 @@
 #include <bit>
 #include <cmath>
 #include <cstring>
+#include <utility>
 
 #include "base/codec.hpp"
 #include "kv/big_endian.hpp"
@@ -93,7 +94,7 @@ double ertl_tau(double x) {
 
 // What the estimator needs to know about a set of registers. Unlike a histogram, it can be summed
 // without writing to memory.
-struct RegisterSum {
+struct alignas(16) RegisterSum {
   static constexpr std::uint64_t kOneFull = std::uint64_t{1} << 32U;
 
   static constexpr RegisterSum of(std::size_t value) {
@@ -140,26 +141,50 @@ RegisterSum sum_of_dense(BytesView registers) {
     }
     return pairs;
   }();
-  RegisterSum sum;
+  // A vector adds both fields of a sum in one instruction.
+  using Vector [[gnu::vector_size(sizeof(RegisterSum))]] = std::uint64_t;
+  const auto pair_at = [](std::uint32_t bits) {
+    return std::bit_cast<Vector>(kPairs[bits % kPairs.size()]);
+  };
+  Vector low_sum{};
+  Vector high_sum{};
   for (std::size_t pos = 0; pos < HyperLogLog::kRegisterBytes; pos += 6) {
     // Two overlapping little-endian loads, each of which contains two pairs.
     std::uint32_t low = 0;
     std::uint32_t high = 0;
     std::memcpy(&low, &registers[pos], sizeof(low));
     std::memcpy(&high, &registers[pos + 2], sizeof(high));
-    sum.add(kPairs[low % kPairs.size()]);
-    sum.add(kPairs[(low >> kPairBits) % kPairs.size()]);
-    sum.add(kPairs[(high >> 8U) % kPairs.size()]);
-    sum.add(kPairs[high >> (8U + kPairBits)]);
+    low_sum += pair_at(low) + pair_at(low >> kPairBits);
+    high_sum += pair_at(high >> 8U) + pair_at(high >> (8U + kPairBits));
   }
-  return sum;
+  return std::bit_cast<RegisterSum>(low_sum + high_sum);
 }
 
 bool is_dense_sketch(BytesView stored) {
   return stored.starts_with(kDenseMagic) && stored.size() == HyperLogLog::kDenseBytes;
 }
 
-// Calls visitor(first register, length, value) for each nonzero run of a sparse string. Fails
+// A run of equal nonzero registers in a sparse string.
+struct ValueRun {
+  std::size_t first = 0;
+  std::size_t length = 0;
+  unsigned value = 0;
+  std::size_t offset = 0;  // of its byte in the string
+};
+
+// Returns the register that `element` selects, and the value to which it raises that register.
+std::pair<std::size_t, unsigned> register_for(BytesView element) {
+  const std::uint64_t hash = murmur_hash(element);
+  const int zeros =
+      std::countr_zero((hash >> HyperLogLog::kIndexBits) | (std::uint64_t{1} << kRankBits));
+  return {hash % HyperLogLog::kRegisters, static_cast<unsigned>(zeros) + 1};
+}
+
+void append_value_run(unsigned value, std::size_t length, Bytes& out) {
+  append_big_endian(kValueRun | ((value - 1) << 2U) | (length - 1), 1, out);
+}
+
+// Visits each nonzero run of a sparse string. Fails
 // unless the runs cover exactly all registers.
 Status visit_value_runs(BytesView stored, const auto& visitor) {
   if (!stored.starts_with(kSparseMagic) || stored.size() < HyperLogLog::kHeaderBytes) {
@@ -173,7 +198,7 @@ Status visit_value_runs(BytesView stored, const auto& visitor) {
     if (code >= kValueRun) {
       const std::size_t length = code % kMaxValueRun + 1;
       if (index + length > HyperLogLog::kRegisters) break;
-      visitor(index, length, ((code - kValueRun) >> 2U) + 1);
+      visitor(ValueRun{index, length, ((code - kValueRun) >> 2U) + 1, pos});
       index += length;
     } else if (code >= kLongZeroRun) {
       if (pos + 1 == stored.size()) break;
@@ -195,8 +220,8 @@ Result<HyperLogLog> HyperLogLog::decode(BytesView stored) {
     sketch.dense_ = true;
     return sketch;
   }
-  KV_TRY(visit_value_runs(stored, [&](std::size_t first, std::size_t length, unsigned value) {
-    for (std::size_t index = first; index < first + length; ++index) sketch.raise(index, value);
+  KV_TRY(visit_value_runs(stored, [&](const ValueRun& run) {
+    for (std::size_t i = 0; i < run.length; ++i) sketch.raise(run.first + i, run.value);
   }));
   return sketch;
 }
@@ -207,9 +232,36 @@ Bytes HyperLogLog::encode() const {
 }
 
 bool HyperLogLog::add(BytesView element) {
-  const std::uint64_t hash = murmur_hash(element);
-  const int zeros = std::countr_zero((hash >> kIndexBits) | (std::uint64_t{1} << kRankBits));
-  return raise(hash % kRegisters, static_cast<unsigned>(zeros) + 1);
+  const auto [index, value] = register_for(element);
+  return raise(index, value);
+}
+
+std::optional<bool> HyperLogLog::add_to_sparse(Bytes& stored, BytesView element) {
+  constexpr std::size_t kMaxGrowthBytes = 5;  // two runs of zeros and a run of values
+  const auto [index, value] = register_for(element);
+  ValueRun before{.offset = kHeaderBytes - 1};  // the last run that starts at or before `index`
+  ValueRun after{.first = kRegisters, .offset = stored.size()};
+  const Status valid = visit_value_runs(stored, [&, target = index](const ValueRun& run) {
+    if (run.first <= target) {
+      before = run;
+    } else if (run.first < after.first) {
+      after = run;
+    }
+  });
+  if (!valid) return std::nullopt;
+  const std::size_t zeros_from = before.first + before.length;
+  if (index < zeros_from) return value <= before.value ? std::optional(false) : std::nullopt;
+  const bool joins_run = (index == zeros_from && value == before.value) ||
+                         (index + 1 == after.first && value == after.value);
+  if (joins_run || value > kMaxSparseValue || stored.size() + kMaxGrowthBytes > kMaxSparseBytes)
+    return std::nullopt;
+  Bytes runs;
+  append_zero_run(index - zeros_from, runs);
+  append_value_run(value, 1, runs);
+  append_zero_run(after.first - index - 1, runs);
+  stored.replace(before.offset + 1, after.offset - before.offset - 1, runs);
+  stored.replace(0, kHeaderBytes, sketch_header(kSparseMagic));
+  return true;
 }
 
 void HyperLogLog::merge(const HyperLogLog& other) {
@@ -234,9 +286,9 @@ Result<std::int64_t> HyperLogLog::estimate(BytesView stored) {
   if (is_dense_sketch(stored)) return sum_of_dense(stored.substr(kHeaderBytes)).estimate();
   RegisterSum sum;
   std::size_t zeros = kRegisters;
-  KV_TRY(visit_value_runs(stored, [&](std::size_t /*first*/, std::size_t length, unsigned value) {
-    sum.add(RegisterSum::of(value), length);
-    zeros -= length;
+  KV_TRY(visit_value_runs(stored, [&](const ValueRun& run) {
+    sum.add(RegisterSum::of(run.value), run.length);
+    zeros -= run.length;
   }));
   sum.add(RegisterSum::of(0), zeros);
   return sum.estimate();
@@ -276,7 +328,7 @@ bool HyperLogLog::encode_runs(Bytes& out) const {
     append_zero_run(first - end, out);
     end = first + 1;
     while (end < std::min(first + kMaxValueRun, kRegisters) && get(end) == value) ++end;
-    append_big_endian(kValueRun | ((value - 1) << 2U) | (end - first - 1), 1, out);
+    append_value_run(value, end - first, out);
   }
   append_zero_run(kRegisters - end, out);
   return out.size() <= kMaxSparseBytes;

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
@@ -30,6 +31,10 @@ class HyperLogLog {
 
   // Returns true if the sketch changed.
   bool add(BytesView element);
+  // Like decode(), add() and encode(), but edits the sparse string `stored` without expanding it.
+  // Returns nullopt, and changes nothing, unless the element is a no-op or only splits a run of
+  // zeros.
+  [[nodiscard]] static std::optional<bool> add_to_sparse(Bytes& stored, BytesView element);
   void merge(const HyperLogLog& other);
   [[nodiscard]] std::int64_t estimate() const;
   // Like decode() followed by estimate(), but does not expand a sparse string.

@@ -19,9 +19,11 @@ std::expected<T, Reply> read_sketch(const Keyspace& keyspace, const Slot& slot,
                                     Result<T> (*decode)(BytesView)) {
   if (!slot.live) return T();
   if (is_wrong_type(slot)) return std::unexpected(wrong_type());
-  const Bytes stored = StringValue(keyspace, slot).read(0, HyperLogLog::kMaxValidBytes + 1);
-  auto result = decode(stored);
-  keyspace.meter().release(stored.size());
+  const StringValue string(keyspace, slot);
+  const auto in_record = string.inline_bytes();
+  const Bytes copy = in_record ? Bytes() : string.read(0, HyperLogLog::kMaxValidBytes + 1);
+  auto result = decode(in_record.value_or(copy));
+  keyspace.meter().release(copy.size());
   if (!result) return std::unexpected(Reply::error(result.error().context));
   return *std::move(result);
 }
@@ -46,12 +48,35 @@ std::expected<HyperLogLog, Reply> union_of_sketches(const ReadContext& context, 
   return merged;
 }
 
+// Returns nullopt, and changes nothing, if the sketch must be expanded.
+std::optional<bool> add_without_expanding(const WriteContext& context, const Slot& slot,
+                                          Arguments elements) {
+  // Each element takes one pass over the string. Expanding it costs about this many passes.
+  constexpr std::size_t kMaxElements = 8;
+  if (!slot.live || slot.record.type != RecordType::kString || elements.empty() ||
+      elements.size() > kMaxElements || slot.record.value.size() >= HyperLogLog::kDenseBytes)
+    return std::nullopt;
+  Bytes stored(slot.record.value);
+  bool changed = false;
+  for (const BytesView element : elements) {
+    context.meter().tick_bytes(element.size());
+    const auto added = HyperLogLog::add_to_sparse(stored, element);
+    if (!added) return std::nullopt;
+    changed |= *added;
+  }
+  if (changed) put_string(context, slot, stored, slot.record.expire_at_ms);
+  return changed;
+}
+
 Reply pfadd(const WriteContext& context, const Request& request) {
   const Slot slot = context.find(request.args[0]);
+  const Arguments elements = std::span(request.args).subspan(1);
+  if (const auto added = add_without_expanding(context, slot, elements))
+    return Reply::integer(*added ? 1 : 0);
   auto sketch = load_sketch(context.keyspace, slot);
   if (!sketch) return sketch.error();
   bool changed = !slot.live;
-  for (const BytesView element : std::span(request.args).subspan(1)) {
+  for (const BytesView element : elements) {
     context.meter().tick_bytes(element.size());
     changed |= sketch->add(element);
   }
