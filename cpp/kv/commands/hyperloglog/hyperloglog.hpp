@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
@@ -30,8 +31,14 @@ class HyperLogLog {
 
   // Returns true if the sketch changed.
   bool add(BytesView element);
+  // Like decode(), add() and encode(), but edits the sparse string `stored` without expanding it.
+  // Returns nullopt, and changes nothing, unless the element is a no-op or only splits a run of
+  // zeros.
+  [[nodiscard]] static std::optional<bool> add_to_sparse(Bytes& stored, BytesView element);
   void merge(const HyperLogLog& other);
   [[nodiscard]] std::int64_t estimate() const;
+  // Like decode() followed by estimate(), but does not expand a sparse string.
+  [[nodiscard]] static Result<std::int64_t> estimate(BytesView stored);
 
  private:
   [[nodiscard]] unsigned get(std::size_t index) const;
@@ -39,8 +46,6 @@ class HyperLogLog {
   bool raise(std::size_t index, unsigned value);
   // Returns the first nonzero register at or after `index`, or kRegisters if there is none.
   [[nodiscard]] std::size_t next_nonzero(std::size_t index) const;
-  // Returns false unless the runs cover exactly kRegisters registers.
-  [[nodiscard]] bool decode_runs(BytesView runs);
   // Returns false if the registers do not fit the sparse encoding.
   [[nodiscard]] bool encode_runs(Bytes& out) const;
 
