@@ -138,7 +138,7 @@ Result<bool> InboundLink::process_frame() {
   try {
     handler_->on_messages(*this, std::move(*messages));
   } catch (const kv::CorruptRecord&) {
-    // The link outlives the repair, so it must go on reading.
+    // The link outlives the repair, so it must continue reading.
     asio::post(stream_.get_executor(), [self = shared_from_this()] { self->deliver(); });
     throw;
   }

@@ -29,7 +29,7 @@ class Applier {
 
   void enqueue(std::vector<raft::Entry> committed);
   [[nodiscard]] bool empty() const { return queue_.empty(); }
-  // True if replies must be sent, or a checkpoint must make room, before the next entry is applied.
+  // True if replies must be sent, or a checkpoint must finish, before the next entry is applied.
   [[nodiscard]] bool is_blocked() const {
     return context_.outbox.reply_bytes() >= context_.options.max_reply_bytes ||
            context_.options.apply_must_wait();

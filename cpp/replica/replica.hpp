@@ -55,7 +55,7 @@ struct Options {
   std::uint64_t max_data_bytes = 0;  // the quota until CONFIG SET stores one; 0 means none
   std::size_t script_cache_bytes = 64U << 20U;
   const kv::SubscriberView* subscribers = nullptr;  // for scripts; must outlive the replica
-  // Returns true if a leader must hold new writes back until a checkpoint has made room for them.
+  // Returns true if a leader must hold new writes back until a checkpoint has finished.
   // Logged entries are still applied, so reads continue.
   std::function<bool()> writes_must_wait = [] { return false; };
   // Called before each entry is applied. Returns true to pause applying, because the changes that
@@ -187,7 +187,7 @@ class Replica {
   // Output. The replica retries all of these commands.
   void forward_not_sent(Instant now, NodeId to, std::uint64_t id);
   void submit(Instant now, RequestBatch& batch);  // empties `batch`
-  // The connection's reads are discarded without a completion.
+  // The connection's reads and unstarted writes are discarded without a completion.
   void connection_closed(std::uint64_t connection);
   void persisted(Instant now, std::uint64_t sequence);
   void peer_connected(Instant now, const Hello& hello);

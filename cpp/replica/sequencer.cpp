@@ -133,7 +133,7 @@ bool Sequencer::before_apply(Index index, const Origin* writer) {
   return true;
 }
 
-// The snapshot may contain any write that has started, and this node cannot tell its place.
+// The snapshot may contain any write that has started, and its log index is unknown here.
 void Sequencer::on_snapshot_installed() {
   for (const std::uint64_t id : active_) {
     Connection& connection = connections_.at(id);
@@ -144,12 +144,11 @@ void Sequencer::on_snapshot_installed() {
   }
 }
 
-// The writes start at once, so that none is applied long after its client has reconnected.
+// The held writes are the last of their pipeline, so the executed writes still form a prefix.
 void Sequencer::on_connection_closed(std::uint64_t id) {
   auto closed = connections_.extract(id);
   if (closed.empty() || !closed.mapped().is_active) return;
   waiting_ -= closed.mapped().reads.size() + closed.mapped().held.size();
-  std::ranges::move(closed.mapped().held, std::back_inserter(released_));
   std::erase(active_, id);
 }
 
@@ -275,7 +274,7 @@ std::vector<Request> Sequencer::advance() {
     finish_first_unapplied();
   }
 
-  std::vector<Request> started = std::exchange(released_, {});
+  std::vector<Request> started;
   const std::uint64_t work_before = context_.state.work();
   std::size_t kept = 0;
   std::optional<std::size_t> first_unserved;

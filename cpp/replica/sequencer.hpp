@@ -57,7 +57,7 @@ class Sequencer {
   void on_completed(const Origin& write, Outcome outcome, Index index, std::size_t reply_bytes);
   void on_snapshot_installed();
   void on_role_changed() { leader_deadline_ = context_.leader_deadline(); }
-  // Discards the connection's reads. The next advance() returns its remaining writes.
+  // Discards the connection's reads, and its writes that have not started.
   void on_connection_closed(std::uint64_t id);
 
   [[nodiscard]] std::size_t size() const { return waiting_; }
@@ -112,9 +112,8 @@ class Sequencer {
   std::vector<std::uint64_t> active_;  // the connections with reads or held writes, in turn
   // The writes that the leader has answered but this node has not applied, if reads depend on them.
   std::map<Index, Origin> unapplied_;
-  std::vector<Request> released_;  // the writes of closed connections
-  std::size_t waiting_ = 0;        // reads and held writes
-  Instant leader_deadline_{};      // reads wait for a new leader at least until then
+  std::size_t waiting_ = 0;    // reads and held writes
+  Instant leader_deadline_{};  // reads wait for a new leader at least until then
   Instant next_deadline_ = Instant::max();
 };
 

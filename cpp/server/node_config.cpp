@@ -39,7 +39,7 @@ void set_buffer_sizes(const settings::NodeOptions& options, node::Options& node)
   const settings::MemoryBudget budget = options.budget();
   node.replica.raft.max_uncommitted_bytes = budget.log_backlog_bytes;
   node.replica.raft.max_unapplied_bytes = budget.log_backlog_bytes;
-  // A follower whose disk has become full must still have room for the entries in flight.
+  // A follower whose disk has become full must still have space for the entries in flight.
   node.replica.raft.max_inflight_bytes = std::min(
       budget.peer_bytes, std::max(options.min_free_disk_bytes / 4, settings::MemoryBudget::kMiB));
   node.replica.max_turn_bytes = budget.log_backlog_bytes / 2;

@@ -44,7 +44,7 @@ def count_until_marker(connection: socket.socket) -> int:
 @pytest.mark.parametrize("last", [[], [["SET", "k", "v"]]])
 def test_steady_reader_of_large_replies_stays_connected(port: int, last: list[list[str]]) -> None:
     with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
-        # Small replies first, so that the node cannot tell what follows.
+        # Small replies first, so that the node cannot predict what follows.
         connection.sendall(pack([["GET", "short"]] * 2000 + [["PING", "marker"]]))
         count_until_marker(connection)
         connection.sendall(pack([["GET", "long"]] * 1000 + last + [["PING", "marker"]]))

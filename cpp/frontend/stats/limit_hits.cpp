@@ -11,7 +11,7 @@ namespace {
 struct Limit {
   BytesView name;
   BytesView setting;  // empty if the limit is fixed
-  // The texts that identify the limit's error replies, separated by '|'. One '*' may stand for any
+  // The texts that identify the limit's error replies, separated by '|'. One '*' matches any
   // text. Empty if the limit never causes an error reply.
   BytesView errors = {};
 };

@@ -69,7 +69,7 @@ class StateMachine {
   // Applies a command entry produced by encode_entry(). Payloads are validated before they are
   // proposed, so a decoding failure is fatal. Requires: position.index == applied().next().
   // Unless `needs_reply`, the result may be incomplete, so that a short entry never copies a long
-  // stored value for nobody.
+  // stored value that no client receives.
   Reply apply(LogPosition position, BytesView payload, bool needs_reply = true);
 
   // Prefetches the records that these command entries will access. Affects only performance.

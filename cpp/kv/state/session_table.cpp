@@ -22,7 +22,7 @@ Bytes reply_key(std::uint64_t revision, BytesView key) {
 
 // The time of use is rounded up, so that a busy session rarely moves in the index.
 constexpr WallMillis kUseStepMs = 1000;
-// An index entry at this time, which no session has, stands for all sessions of a deleted user.
+// An index entry at this time, which no session has, represents all sessions of a deleted user.
 constexpr WallMillis kAbandonedMs = 1;
 
 struct ReplyUsage {

@@ -280,6 +280,23 @@ TEST(Scan, UnknownCursorRestartsScan) {
   EXPECT_EQ(machine.run({"SCAN", "-1"}), "-ERR invalid cursor");
 }
 
+TEST(Scan, SmallCollectionIgnoresCount) {
+  for (const auto& [add, command] :
+       {std::pair{"SADD", "SSCAN"}, std::pair{"HSET", "HSCAN"}, std::pair{"ZADD", "ZSCAN"}}) {
+    const auto ends_at_once = [&](int members, std::size_t name_bytes) {
+      Machine machine;
+      for (int i = 0; i < members; ++i) {
+        const std::string name = fmt::format("{:0{}}", i, name_bytes);
+        machine.run({add, "k", command[0] == 'Z' ? "1" : name, name});
+      }
+      return machine.run({command, "k", "0", "COUNT", "5"}).starts_with(R"(["0" )");
+    };
+    EXPECT_TRUE(ends_at_once(128, 64)) << command;
+    EXPECT_FALSE(ends_at_once(129, 64)) << command;
+    EXPECT_FALSE(ends_at_once(128, 65)) << command;
+  }
+}
+
 TEST(Scan, MatchPrefixLimitsRange) {
   Random random(13);
   Machine machine;

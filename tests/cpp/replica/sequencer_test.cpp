@@ -89,14 +89,14 @@ TEST_P(SequencerTest, LargeRepliesOfWritesShrinkWindow) {
   EXPECT_EQ(from_other_client({"LLEN", "list"}), kv::Reply::integer(36));
 }
 
-TEST_P(SequencerTest, ClosingConnectionDropsReadsAndStartsWrites) {
+TEST_P(SequencerTest, ClosingConnectionDropsReadsAndHeldWrites) {
   cluster.slow_clients = {1};
   submit_pairs(100);
   cluster.at(node).connection_closed(1);
   cluster.turn(node);
   cluster.run_ms(100);
   EXPECT_EQ(cluster.at(node).pending_requests(), 0U);
-  EXPECT_EQ(from_other_client({"GET", "n"}), bulk("100"));
+  EXPECT_EQ(from_other_client({"GET", "n"}), bulk(std::to_string(Sequencer::kInitialWindow)));
 }
 
 TEST_P(SequencerTest, ReadFailsIfAdjacentWriteHasUnknownOutcome) {

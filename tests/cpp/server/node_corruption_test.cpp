@@ -248,7 +248,7 @@ TEST_F(NodeCheckpointCorruption, LeaderNeverServesCorruptRecord) {
 }
 
 // The frontend reads the key of a blocking command itself, before the node's turn. A script must
-// not be able to catch the failure and go on to write.
+// not be able to catch the failure and then write.
 TEST_F(NodeCheckpointCorruption, EveryKindOfReaderTriggersRepair) {
   start_all();
   ASSERT_EQ(testing::RespClient(port(leader())).text({"RPUSH", "list", kSentinel}), "1");

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <tuple>
 
 #include "base/integer.hpp"
 #include "kv/collection/collection.hpp"
@@ -109,6 +110,19 @@ class KeyedCollection {
 
 // --- HSCAN, SSCAN, ZSCAN ---
 
+// Redis ignores COUNT for a collection that it stores as a listpack, and some clients rely on that.
+std::uint64_t batch_size(const KeyedCollection& items, std::uint64_t count) {
+  constexpr std::uint64_t kMaxListpackEntries = 128;
+  constexpr std::size_t kMaxListpackValueBytes = 64;
+  const std::uint64_t size = items.stored_size();
+  if (size <= count || size > kMaxListpackEntries) return count;
+  bool are_short = true;
+  std::ignore = items.scan(0, size, [&](const KeyedItem& entry) {
+    return are_short &= std::max(entry.name.size(), entry.value.size()) <= kMaxListpackValueBytes;
+  });
+  return are_short ? size : count;
+}
+
 Reply item_scan(const ReadContext& context, const Request& request) {
   const RecordType type = requested_type(request);
   const BytesView pattern = request.args[1];
@@ -117,17 +131,17 @@ Reply item_scan(const ReadContext& context, const Request& request) {
   const KeyedCollection items(context, type, collection_value(slot));
   std::vector<Reply> replies;
   Meter& meter = context.meter();
-  const std::uint64_t next =
-      items.scan(static_cast<std::uint64_t>(request.numbers[1]),
-                 static_cast<std::uint64_t>(request.numbers[2]), [&](const KeyedItem& entry) {
-                   if (entry.is_expired || !glob_matches(pattern, entry.name, meter)) return true;
-                   replies.push_back(meter.bulk(entry.name));
-                   if (type == RecordType::kHash && !request.has(flag::kNoValues))
-                     replies.push_back(meter.bulk(entry.value));
-                   if (type == RecordType::kSortedSet)
-                     replies.push_back(meter.bulk(format_score(entry.score)));
-                   return true;
-                 });
+  const std::uint64_t count = batch_size(items, static_cast<std::uint64_t>(request.numbers[2]));
+  const std::uint64_t next = items.scan(
+      static_cast<std::uint64_t>(request.numbers[1]), count, [&](const KeyedItem& entry) {
+        if (entry.is_expired || !glob_matches(pattern, entry.name, meter)) return true;
+        replies.push_back(meter.bulk(entry.name));
+        if (type == RecordType::kHash && !request.has(flag::kNoValues))
+          replies.push_back(meter.bulk(entry.value));
+        if (type == RecordType::kSortedSet)
+          replies.push_back(meter.bulk(format_score(entry.score)));
+        return true;
+      });
   return array_of(Reply::bulk(std::to_string(next)), Reply::array(std::move(replies)));
 }
 
