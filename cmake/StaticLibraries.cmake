@@ -57,7 +57,8 @@ function(kv_shared_libraries out target)
   set(${out} ${found} PARENT_SCOPE)
 endfunction()
 
-foreach(target IN ITEMS absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector)
+foreach(target IN ITEMS absl::btree absl::flat_hash_map absl::flat_hash_set absl::inlined_vector
+                        absl::node_hash_map)
   set(kv_libraries "")
   kv_shared_libraries(kv_libraries ${target})
   kv_link_by_type(${target} ${kv_libraries})

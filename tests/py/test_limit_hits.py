@@ -185,7 +185,7 @@ CASES = [
            "local s = string.rep(string.rep('x', 2^20), 65) redis.call('SET', 'k', s) return s",
            options=LARGE | {"max-request-memory-bytes": 2048 * MIB}),
     Case("data_size", "max-data-bytes", "set", fill, options={"max-data-bytes": 4 * MIB}),
-    Case("stored_scripts", "max-script-bytes", "script|load", overfill_scripts, options=SMALL),
+    Case("stored_scripts", "max-script-bytes", "script", overfill_scripts, options=SMALL),
     Case("disk_space", "min-free-disk-bytes", "set", write_to_full_disk, options=SMALL),
     Case("string_size", "", "setrange", run(("KV.ONCE", "b", 1, "SETRANGE", "k", 512 * MIB, "x"))),
     Case("string_size", "", "exec", run(("MULTI",), ("SETRANGE", "k", 512 * MIB, "x"), ("EXEC",))),

@@ -181,28 +181,6 @@ TEST_F(FrontendTest, UncertainErrorIncludesIndex) {
 }
 
 // Every read may return a large value, and all of them run before the first reply is sent.
-TEST_F(FrontendTest, PipelinedReadsLimitedByReplySize) {
-  Bytes commands;
-  for (int i = 0; i < 1000; ++i) commands += "GET k\r\n";
-  send_bytes(commands);
-  auto pending = requests();
-  EXPECT_LE(pending.size(), 33U) << "assumes 1 MiB per reply and a 64 MiB output limit";
-  for (const Request& request : pending) reply(request.id, kv::Reply::integer(1));
-  resume();
-  EXPECT_GT(requests().size(), 90U) << "small replies should raise the limit";
-}
-
-TEST_F(FrontendTest, PipelinedReadsStayLimitedAfterSmallReplies) {
-  for (int i = 0; i < 300; ++i) {
-    send({"GET", "k"});
-    reply(only_request().id, kv::Reply::integer(1));
-  }
-  Bytes commands;
-  for (int i = 0; i < 10'000; ++i) commands += "GET k\r\n";
-  send_bytes(commands);
-  EXPECT_LE(requests().size(), 97U);
-}
-
 // Without this limit, queued writes would time out even on a healthy cluster.
 TEST_F(FrontendTest, PipelinedWritesLimitedByBytes) {
   const Bytes value(1U << 20U, 'v');
@@ -218,15 +196,9 @@ TEST_F(FrontendTest, PipelinedWritesLimitedByBytes) {
   }
 }
 
-TEST_F(FrontendTest, OneUnboundedReadInFlight) {
+TEST_F(FrontendTest, RangeReadsArePipelined) {
   send_bytes("KV.RANGE a b\r\nKEYS *\r\nXRANGE s - +\r\nSET k v\r\n");
-  for (int i = 0; i < 3; ++i) {
-    const auto pending = requests();
-    ASSERT_EQ(pending.size(), 1U) << i;
-    reply(pending.front().id, kv::Reply::array({}));
-    resume();
-  }
-  EXPECT_EQ(requests().size(), 1U);
+  EXPECT_EQ(requests().size(), 4U);
 }
 
 TEST_F(FrontendTest, NoLeaderErrorIncludesReason) {

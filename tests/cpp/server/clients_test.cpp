@@ -130,11 +130,13 @@ TEST_F(ClientsTest, SlowReaderGetsAllReplies) {
   open();
   auto client = connect();
   Bytes commands;
-  for (int i = 0; i < 200; ++i) commands += "GET k\r\n";
-  send(client, commands);
-  int turns = 0;
-  ASSERT_TRUE(run_until([&] { return ++turns > 30; }));
-  EXPECT_LT(request_count, 30U) << "reading should pause while replies are unsent";
+  for (int i = 0; i < 100; ++i) commands += "GET k\r\n";
+  for (int burst = 0; burst < 2; ++burst) {
+    send(client, commands);
+    int turns = 0;
+    ASSERT_TRUE(run_until([&] { return ++turns > 30; }));
+  }
+  EXPECT_EQ(request_count, 100U) << "reading should pause while replies are unsent";
   EXPECT_EQ(receive(client, 200 * (kReplyBytes + kFramingBytes)).size(),
             200 * (kReplyBytes + kFramingBytes));
   EXPECT_EQ(server->parts().stats.limit_hits.counts().at("unread_messages"), 0U);

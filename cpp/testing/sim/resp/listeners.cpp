@@ -108,12 +108,16 @@ Task RespWorkloads::cache(RespClient& client) {
     std::optional<std::int64_t> cached;
     bool is_reading = false;
     for (LagCheck lag; client.is_open() && now() < end;) {
-      if (!cached && !std::exchange(is_reading, true)) client.send("GET", kCounter);
+      if (!cached && !std::exchange(is_reading, true)) {
+        // SUBSCRIBE waits for the other nodes, so the value can change while its reply is queued.
+        if (random.chance(1, 4)) client.send("SUBSCRIBE", "unused");
+        client.send("GET", kCounter);
+      }
       response = co_await client.listen(kSampleInterval);
       check_has_leader(client, start);
       if (!response.reply) {
         lag.sample(client, cached.value_or(INT64_MAX));
-      } else if (!response.items().empty()) {  // an invalidation
+      } else if (!response.items().empty()) {  // an invalidation, or the reply to SUBSCRIBE
         cached.reset();
       } else if (response.ok()) {
         cached = to_number(*response.reply);
