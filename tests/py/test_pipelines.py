@@ -52,7 +52,7 @@ def test_steady_reader_of_large_replies_stays_connected(port: int, last: list[li
 
 
 def test_client_may_send_whole_pipeline_before_it_reads(port: int) -> None:
-    """The paused reads fill the pipeline, and the commands behind them exceed the socket buffers."""
+    """The paused reads fill the pipeline, and the later commands exceed the socket buffers."""
     commands = [["GET", "long"]] * 100 + [["EXISTS", "x" * 500]] * 40_000
     with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
         connection.sendall(pack([*commands, ["PING", "marker"]]))

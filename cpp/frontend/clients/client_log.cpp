@@ -46,9 +46,8 @@ void ClientLog::limit_hit(Instant now, const LimitHit& hit, std::string_view set
   if (!suppressed) return;
   log_.warn(fmt::format("{}{} from {} hit the limit {} ({}){}{}: {}{}",
                         user.empty() ? "a client" : "user ", user, hit.address, hit.limit,
-                        setting.empty() ? "fixed" : setting,
-                        hit.command.empty() ? "" : " with ", hit.command, hit.detail,
-                        suppressed_suffix(*suppressed, "hits")),
+                        setting.empty() ? "fixed" : setting, hit.command.empty() ? "" : " with ",
+                        hit.command, hit.detail, suppressed_suffix(*suppressed, "hits")),
             {{"event", "limit_hit"},
              {"limit", hit.limit},
              {"setting", setting},
