@@ -171,7 +171,8 @@ def test_heal_clears_all_disk_faults(cluster: LocalCluster, client: Client) -> N
         cluster.fill_disk(node, free_bytes=10 << 20)
     cluster.heal()
     cluster.wait_for_leader()
-    client.put("k", "v")
+    # A node polls its free space, so it may still report the full disk.
+    cluster.wait_for(lambda: accepts_writes(client), what="writes to resume", timeout=15)
     cluster.assert_hashes_equal()
 
 

@@ -215,6 +215,7 @@ Reply pending_summary(const ReadContext& context, const Group& group) {
     return Reply::array({Reply::integer(0), Reply::nil(), Reply::nil(), Reply::nil_array()});
   }
   std::vector<Reply> rows;
+  rows.reserve(owners.size());
   for (const auto& [consumer, owned] : owners) {
     rows.push_back(charged(context.meter(),
                            array_of(Reply::bulk(consumer), Reply::bulk(std::to_string(owned)))));
