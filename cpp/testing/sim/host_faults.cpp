@@ -67,7 +67,9 @@ void Host::corrupt_checkpoint(std::uint64_t position) {
 // The node's view of the simulated checkpoint is a copy, which a flipped bit does not reach. This
 // function therefore replaces the read, in a dry run, while applying, or while replying.
 void Host::maybe_read_corrupt_record() {
-  if (reads_until_corruption_ == 0 || --reads_until_corruption_ > 0 || !disk_corrupt_) return;
+  if (reads_until_corruption_ == 0) return;
+  --reads_until_corruption_;
+  if (reads_until_corruption_ > 0 || !disk_corrupt_) return;
   world_.coverage.hit(Path::kCorruptRecordRead);
   throw kv::CorruptRecord("record checksum mismatch");
 }
