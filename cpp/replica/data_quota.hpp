@@ -37,7 +37,7 @@ class DataQuota {
   // An upper bound on the size of the data once the whole log is applied.
   [[nodiscard]] std::uint64_t projected_bytes() const { return data_bytes() + reserved_bytes_; }
   // Returns true if data of `size` bytes can take a direct write without a dry run.
-  [[nodiscard]] bool has_room(std::uint64_t size, std::uint64_t max_growth) const {
+  [[nodiscard]] bool fits(std::uint64_t size, std::uint64_t max_growth) const {
     return max_growth == 0 || size + max_growth <= limit_.bytes;
   }
   // Notes that the next `entries` entries of the log add up to `bytes`.
@@ -69,8 +69,8 @@ class DataQuota {
   std::optional<std::uint64_t> quorum_full_at_;               // the size of the data at that time
   std::deque<std::pair<Index, std::uint64_t>> reservations_;  // by the index of their last entry
   std::uint64_t reserved_bytes_ = 0;
-  std::uint64_t lowest_bytes_ =
-      UINT64_MAX;  // since the data passed the margin; the overdraft starts here
+  // The lowest size since the data passed the margin. The overdraft is counted from here.
+  std::uint64_t lowest_bytes_ = UINT64_MAX;
 };
 
 }  // namespace kvcluster::replica

@@ -35,7 +35,7 @@ Proposal Proposer::admit(std::vector<Request> requests) {
   std::uint64_t size = quota_.projected_bytes();
   for (Request& request : requests) {
     request.max_growth = request.is_fence() ? 0 : kv::max_direct_growth(request.encoded.view());
-    request.needs_dry_run = !request.max_growth || !quota_.has_room(size, *request.max_growth);
+    request.needs_dry_run = !request.max_growth || !quota_.fits(size, *request.max_growth);
     size += request.max_growth.value_or(0);
   }
 
@@ -92,7 +92,7 @@ bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
   Instant current_time = context_.read_clock();
   for (bool closed = false; !closed && !barrier_.empty();) {
     const std::optional<std::uint64_t> max_growth = barrier_.front().max_growth;
-    const bool is_measured = !max_growth || !quota_.has_room(size, *max_growth);
+    const bool is_measured = !max_growth || !quota_.fits(size, *max_growth);
     if (is_measured && skipped_write) break;
     Request request = barrier_.pop();
     kv::CommandEntry entry = entry_for(request, timekeeper_.time(current_time));

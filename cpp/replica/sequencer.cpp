@@ -25,7 +25,7 @@ Sequencer::Connection* Sequencer::find(const Origin& origin) {
 
 // --- writes ---
 
-bool Sequencer::has_room(const Connection& connection, const Request& write) {
+bool Sequencer::fits_window(const Connection& connection, const Request& write) {
   const std::size_t used = connection.long_replies + (write.has_short_reply ? 0 : 1);
   if (used > connection.window) return false;
   const std::size_t max_reads = connection.window - used;
@@ -41,7 +41,7 @@ void Sequencer::start(Connection& connection, Request& write) {
 
 bool Sequencer::add_write(Request& write) {
   Connection& connection = connections_[write.origin.connection];
-  if (connection.held.empty() && has_room(connection, write)) {
+  if (connection.held.empty() && fits_window(connection, write)) {
     start(connection, write);
     return true;
   }
@@ -53,7 +53,7 @@ bool Sequencer::add_write(Request& write) {
 void Sequencer::start_held(std::uint64_t id, Connection& connection,
                            std::vector<Request>& started) {
   if (connection.held.empty() || context_.options.has_unread_replies(id)) return;
-  while (!connection.held.empty() && has_room(connection, connection.held.front())) {
+  while (!connection.held.empty() && fits_window(connection, connection.held.front())) {
     Request& write = started.emplace_back(std::move(connection.held.front()));
     connection.held.pop_front();
     --waiting_;

@@ -88,7 +88,7 @@ class Sequencer {
   // Returns nullptr if the connection has closed.
   [[nodiscard]] Connection* find(const Origin& origin);
   void activate(std::uint64_t id, Connection& connection);
-  [[nodiscard]] static bool has_room(const Connection& connection, const Request& write);
+  [[nodiscard]] static bool fits_window(const Connection& connection, const Request& write);
   static void start(Connection& connection, Request& write);
   [[nodiscard]] static Write& find_write(Connection& connection, const Origin& write);
   static void finish(Connection& connection, const Origin& write);

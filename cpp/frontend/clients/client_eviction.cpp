@@ -63,7 +63,7 @@ void Clients::evict_largest() {
 }
 
 // Evicts clients before a large reply is encoded, because the reply then exists twice.
-void Clients::make_room_for(std::uint64_t id, const kv::Reply& reply) {
+void Clients::evict_to_fit(std::uint64_t id, const kv::Reply& reply) {
   constexpr std::size_t kMinFramingBytes = 3;  // of any RESP value
   const std::size_t bytes = size_of(reply, kMinFramingBytes);
   ConnectedClient* const client = bytes < kv::kLongWorkBytes ? nullptr : find(id);

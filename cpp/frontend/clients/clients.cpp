@@ -206,7 +206,7 @@ void Clients::options_changed() {
 void Clients::complete(replica::Completion&& completion) {
   const std::uint64_t id = connection_of(completion.id);
   if (id == 0) return parts_.pops.on_own_completion(completion);
-  make_room_for(id, completion.reply);
+  evict_to_fit(id, completion.reply);
   ConnectedClient* const client = find(id);
   if (client == nullptr) {
     if (const auto found = abandoned_.find(id); found != abandoned_.end()) release_abandoned(found);

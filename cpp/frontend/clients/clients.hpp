@@ -125,7 +125,7 @@ class Clients final : public node::Clients, ClientHost {
   void close_at_limit(ConnectedClient& client, BytesView limit, BytesView detail);
   [[nodiscard]] bool is_over_memory_limit();
   void evict_largest();
-  void make_room_for(std::uint64_t id, const kv::Reply& reply);
+  void evict_to_fit(std::uint64_t id, const kv::Reply& reply);
   void release_abandoned(AbandonedRequests::iterator requests);
   [[nodiscard]] ConnectedClient* oldest_unauthenticated();
   void close_expired_handshakes(Instant now);

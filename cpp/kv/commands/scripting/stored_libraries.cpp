@@ -122,7 +122,7 @@ Status store_libraries(Keyspace& keyspace, const Libraries& added, LoadPolicy po
     for (const LibraryFunction& function : library.functions)
       bytes += name.size() + function.name.size();
   }
-  KV_TRY(make_room_for_script(keyspace, bytes));
+  KV_TRY(evict_scripts_to_fit(keyspace, bytes));
   if (policy == LoadPolicy::kFlush) erase_libraries(keyspace);
   // Two passes, because a function may move from one library to another.
   for (const auto& [name, library] : added) erase_library(keyspace, name);

@@ -58,7 +58,7 @@ BytesView script_source(const Keyspace& keyspace, BytesView sha1) {
   return *source;
 }
 
-Status make_room_for_script(Keyspace& keyspace, std::uint64_t bytes) {
+Status evict_scripts_to_fit(Keyspace& keyspace, std::uint64_t bytes) {
   const std::uint64_t limit = setting_count(keyspace, kMaxScriptSetting);
   const auto fits = [&] { return keyspace.sizes().scripts + bytes <= limit; };
   for (std::size_t i = 0; i < kMaxUnpinnedScripts && bytes <= limit && !fits(); ++i)
@@ -72,7 +72,7 @@ Status make_room_for_script(Keyspace& keyspace, std::uint64_t bytes) {
 
 Status store_script(Keyspace& keyspace, BytesView source, StoredScript script) {
   const Bytes sha1 = sha1_hex(source);
-  if (!find_script(keyspace, sha1)) KV_TRY(make_room_for_script(keyspace, source.size()));
+  if (!find_script(keyspace, sha1)) KV_TRY(evict_scripts_to_fit(keyspace, source.size()));
   if (!script.is_pinned) add_to_ring(keyspace, sha1);
   Bytes flags;
   Encoder out(flags);

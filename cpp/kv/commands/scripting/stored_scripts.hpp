@@ -27,7 +27,7 @@ struct StoredScript {
 
 // Evicts scripts that EVAL stored, until `bytes` more fit within max-script-bytes.
 // Errors: kLimitExceeded, with the error reply as its context.
-[[nodiscard]] Status make_room_for_script(Keyspace& keyspace, std::uint64_t bytes);
+[[nodiscard]] Status evict_scripts_to_fit(Keyspace& keyspace, std::uint64_t bytes);
 // Errors: as above.
 [[nodiscard]] Status store_script(Keyspace& keyspace, BytesView source, StoredScript script);
 void erase_scripts(Keyspace& keyspace);
