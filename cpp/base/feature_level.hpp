@@ -4,8 +4,8 @@
 // Until then, old and new releases can run together, and a node can be downgraded.
 //
 // Levels belong to releases. The first such change after a release adds a level, and later
-// changes share it until the next release. A released level never changes. Version 0.3.0 has
-// level 1. See docs/runbooks/upgrades.md and tests/data/golden/README.md.
+// changes share it until the next release. A released level never changes. See
+// docs/runbooks/upgrades.md and tests/data/golden/README.md.
 #pragma once
 
 #include <cstdint>
@@ -30,9 +30,8 @@ struct FeatureLevels {
   friend bool operator==(const FeatureLevels&, const FeatureLevels&) = default;
 };
 
-inline constexpr FeatureLevel kFirstLevel = 1;
-inline constexpr FeatureLevels kSupportedLevels{.oldest = kFirstLevel, .newest = kFirstLevel};
-// A level without features. Tests announce it to exercise an upgrade.
-inline constexpr FeatureLevel kTestLevel = kSupportedLevels.newest + 1;
+inline constexpr FeatureLevel kFirstLevel = 1;   // version 0.3.0
+inline constexpr FeatureLevel kSecondLevel = 2;  // docs/internals/format.md lists its changes
+inline constexpr FeatureLevels kSupportedLevels{.oldest = kFirstLevel, .newest = kSecondLevel};
 
 }  // namespace kvcluster

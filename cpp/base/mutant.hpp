@@ -27,6 +27,7 @@ namespace kvcluster {
   X(IgnoreBackupOrigin, "an empty member may lead a restored cluster without the backup")     \
   X(TrustShortLog, "a follower's match index includes entries that it has lost")              \
   X(AdmitClone, "a clone of a member repeatedly takes over its connections")                  \
+  X(SecondClusterServes, "a node that lost its disk goes on as a cluster of its own")         \
   X(CommitBeyondMessage, "a follower commits past the last entry of an AppendEntries")        \
   /* membership changes */                                                                    \
   X(JointMajorityOfOne, "a joint quorum requires only a majority of the old voters")          \
@@ -67,6 +68,11 @@ namespace kvcluster {
   X(LateClockReportAdopted, "a delayed report moves the clock of a follower backwards")       \
   X(WinnerTakesHighestClock, "a new leader jumps to the highest clock of its voters")         \
   X(WallOffsetNotLogged, "a term accepts writes before it has logged its wall offset")        \
+  X(ReadFindsDueKey, "a read does not wait for the expiry of a key that is due")              \
+  X(ReadIndexWithoutTime, "a follower ignores the leader's time in a read index")             \
+  X(PipelinedReadOnOldTime, "a read before a write ignores that write's timestamp")           \
+  X(StallStopsTime, "the leader logs no time during a write stall")                           \
+  X(ClockJumpIgnored, "a single voter ignores a forward jump of its wall clock")              \
   /* transactions */                                                                          \
   X(UnrelatedDeletionAborts, "the deletion of an unrelated key aborts EXEC")                  \
   X(DeletionForgotten, "EXEC commits although a watched key was created and deleted")         \
@@ -76,8 +82,11 @@ namespace kvcluster {
   X(ReadWithOldPermissions, "a read is not checked again at its read index")                  \
   X(WriteWithOldPermissions, "a write is not checked again when it takes effect")             \
   X(LoginWithOldUsers, "AUTH uses the users of a node that has not caught up")                \
+  X(GrantFailsRequests, "granting a permission fails the requests in flight")                 \
   /* connections */                                                                           \
   X(ListenersStay, "a node without a leader keeps its listeners")                             \
+  X(HangUpDropsInput, "a failed write to a client drops its unparsed input")                  \
+  X(NilWithoutTimeout, "a stopping node answers a blocked client with nil")                   \
   X(SubscribeBeforeCatchUp, "a follower confirms a subscription before it catches up")        \
   X(LoadingBeforeWrite, "a command fails with LOADING, and the next one is applied")          \
   X(LoadingAfterWrite, "a command fails with LOADING after an earlier one was applied")       \
@@ -91,6 +100,10 @@ namespace kvcluster {
   X(PopInFlightReturned, "a pop is returned while its request is still in flight")            \
   X(LiveOwnerPopsReturned, "the leader returns the pops of an owner that it hears")           \
   X(OrphanedPopKept, "a restarted node does not return the pops of its last run")             \
+  X(PopNeverConfirmed, "the pop of an idle connection stays pending")                         \
+  X(WriteOvertakesConfirmation, "a connection's next write precedes its confirmation")        \
+  X(PopSentAfterHangUp, "an element is sent to a client that has hung up")                    \
+  X(NonBlockingPopReturned, "a non-blocking pop is redelivered")                              \
   /* eviction */                                                                              \
   X(ChangedKeyEvicted, "a key is evicted although it was written after it had been sampled")  \
   /* storage and snapshots */                                                                 \

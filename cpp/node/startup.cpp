@@ -218,6 +218,7 @@ Status write_genesis_after_backup(const replica::Genesis& genesis, BytesView bac
     replica::encode(genesis, payload);
     meta.applied = genesis.entry();
     state.apply_genesis({meta.applied.index, meta.applied.term}, genesis.hash_key, payload);
+    state.set_level(genesis.configuration.level);
     state.encode_meta(meta.state_machine);
   }
   meta.configuration = genesis.configuration;

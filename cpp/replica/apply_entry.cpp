@@ -28,13 +28,18 @@ kv::Reply dispatch_by_kind(kv::StateMachine& state, const raft::Entry& entry, bo
     case raft::EntryKind::kNoop:
       state.apply_empty(position, entry.payload.view(), /*is_configuration=*/false);
       break;
-    case raft::EntryKind::kConfiguration:
+    case raft::EntryKind::kConfiguration: {
+      const auto configuration = raft::decode_configuration(entry.payload.view());
+      KV_CHECK(configuration.has_value(), "malformed configuration entry");
       state.apply_empty(position, entry.payload.view(), /*is_configuration=*/true);
+      state.set_level(configuration->level);
       break;
+    }
     case raft::EntryKind::kGenesis: {
       const auto genesis = decode_genesis(entry.payload.view());
       KV_CHECK(genesis.has_value(), "malformed genesis entry");
       state.apply_genesis(position, genesis->hash_key, entry.payload.view());
+      state.set_level(genesis->configuration.level);
       break;
     }
   }

@@ -446,11 +446,7 @@ Result<raft::Configuration> Replica::change_members(Instant now, const raft::Mem
 }
 
 FeatureLevel Replica::feature_level() const {
-  if (const auto changed = raft::decode_configuration(state().configuration_payload())) {
-    return changed->level;
-  }
-  const auto genesis = decode_genesis(state().genesis_payload());
-  return genesis ? genesis->configuration.level : kFirstLevel;
+  return state().genesis_payload().empty() ? kFirstLevel : state().level();
 }
 
 const raft::Core& Replica::core() const { return impl_->core; }

@@ -277,7 +277,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"newest-feature-level", "LEVEL",
       "Highest feature level (version of the replicated commands and formats) to announce to "
       "peers. Only for testing upgrades; 0 means the highest supported level",
-      Details{.max = kTestLevel}}},
+      Details{.max = kSupportedLevels.newest}}},
 
     {&NodeOptions::memory_bytes,
      {"memory-bytes", "BYTES",

@@ -62,6 +62,7 @@ void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes
   counts.deletions.encode(encoder);
   encoder.bytes(meta.users);
   for (const auto size : kSizeFields) encoder.varint(counts.sizes.*size);
+  if (meta.genesis && counts.level > kFirstLevel) encoder.u8(counts.level);
 }
 
 Result<RestoredMeta> decode_meta(BytesView in) {
@@ -94,6 +95,7 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   counts.deletions = RecentDeletions::Block::decode(decoder);
   meta.users = decoder.bytes();
   for (const auto size : kSizeFields) counts.sizes.*size = decoder.varint();
+  if (meta.genesis) counts.level = decoder.finished() ? kFirstLevel : decoder.u8();
   if (!decoder.finished() || !history || meta.time > kMaxTimeMs ||
       !is_valid_wall_offset(meta.wall_offset)) {
     return fail(ErrorCode::kCorruption, "the saved state machine metadata is malformed");

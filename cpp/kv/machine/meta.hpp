@@ -9,6 +9,7 @@
 //   | u8 has genesis | bytes genesis | u8 has configuration | bytes configuration
 //   | current block of recent deletions (recent_deletions.hpp)
 //   | bytes users | 4 x varint DataSizes
+//   | u8 feature level, only if there is a genesis and the level is above 1
 // `bytes` is a varint length followed by the data. The history field is the intermediate Blake2b256
 // state after the last entry. The genesis is the payload of the log entry that created the cluster.
 #pragma once

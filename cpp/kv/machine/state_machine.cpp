@@ -145,6 +145,8 @@ void StateMachine::apply_empty(LogPosition position, BytesView payload, bool is_
                 payload);
 }
 
+void StateMachine::set_level(FeatureLevel level) { impl_->keyspace.set_level(level); }
+
 Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_reply) {
   impl_->begin(position);
   const auto entry = decode_command_entry(payload);
@@ -212,6 +214,8 @@ std::optional<Instant> StateMachine::report_progress() const {
 Index StateMachine::applied() const { return impl_->meta.index; }
 
 Term StateMachine::applied_term() const { return impl_->meta.term; }
+
+FeatureLevel StateMachine::level() const { return impl_->keyspace.level(); }
 
 WallMillis StateMachine::cluster_time() const { return impl_->meta.time; }
 

@@ -69,6 +69,8 @@ class StateMachine {
   // Applies a no-op or configuration entry, which advances the index and history. A configuration
   // also replaces the previous one in the state hash.
   void apply_empty(LogPosition position, BytesView payload, bool is_configuration);
+  // Sets the feature level of the following entries. Called after a genesis or configuration entry.
+  void set_level(FeatureLevel level);
   // Applies a command entry produced by encode_entry(). Payloads are validated before they are
   // proposed, so a decoding failure is fatal. Requires: position.index == applied().next().
   // Unless `needs_reply`, the result may be incomplete, so that a short entry never copies a long
@@ -103,6 +105,7 @@ class StateMachine {
 
   [[nodiscard]] Index applied() const;
   [[nodiscard]] Term applied_term() const;
+  [[nodiscard]] FeatureLevel level() const;
   // The maximum timestamp of all applied entries.
   [[nodiscard]] WallMillis cluster_time() const;
   // Wall clock time minus cluster time, in milliseconds. Used by EXPIREAT and EXPIRETIME.

@@ -42,6 +42,7 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
       import_state_(base.import_state_, named_records_),
       deletions_(base.deletions_, records_),
       databases_(base.databases_),
+      level_(base.level_),
       base_counters_(&base.counters_) {}
 
 KeyLookup Keyspace::find(Database database, BytesView key, WallMillis now) const {

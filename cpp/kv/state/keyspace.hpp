@@ -14,6 +14,7 @@
 #include <optional>
 
 #include "base/bytes.hpp"
+#include "base/feature_level.hpp"
 #include "base/time.hpp"
 #include "kv/record/record.hpp"
 #include "kv/state/databases.hpp"
@@ -62,6 +63,7 @@ struct Counts {
   std::uint64_t sessions = 0;
   RecentDeletions::Block deletions{};
   DataSizes sizes{};
+  FeatureLevel level = kSupportedLevels.newest;
 };
 
 class Keyspace {
@@ -83,6 +85,9 @@ class Keyspace {
   [[nodiscard]] Counts counts() const;
   // Called after a cluster setting changed.
   void reconfigure();
+  // The feature level at which entries are applied. It is the newest one until a genesis sets it.
+  [[nodiscard]] FeatureLevel level() const { return level_; }
+  void set_level(FeatureLevel level) { level_ = level; }
 
   // --- keys ---
 
@@ -210,6 +215,7 @@ class Keyspace {
   RecentDeletions deletions_{records_};
   ChangeEvents events_;
   Databases databases_;
+  FeatureLevel level_ = kSupportedLevels.newest;
   mutable Counters counters_;
   Counters* base_counters_ = nullptr;
   Bytes buffer_;  // reused to avoid allocations

@@ -94,12 +94,14 @@ void Keyspace::mark_replaced(Database database, std::uint64_t revision) {
 }
 
 Counts Keyspace::counts() const {
-  return {databases_.keys, databases_.expiring, sessions_.size(), deletions_.current(), sizes()};
+  return {databases_.keys,      databases_.expiring, sessions_.size(),
+          deletions_.current(), sizes(),             level_};
 }
 
 void Keyspace::restore(const Counts& counts) {
   records_.discard_deferred();
   reload_components();
+  level_ = counts.level;
   table_.restore(counts.sizes);
   databases_.keys = counts.keys;
   databases_.expiring = counts.expiring;

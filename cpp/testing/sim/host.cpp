@@ -117,6 +117,7 @@ void Host::format_with_backup() {
   {
     kv::StateMachine state(opened->store->table());
     state.apply_genesis({Index(1), Term(1)}, genesis.hash_key, payload);
+    state.set_level(genesis.configuration.level);
     for (std::uint64_t i = 1; i <= kBackupKeys; ++i) {
       Bytes entry;
       kv::StateMachine::encode_entry(

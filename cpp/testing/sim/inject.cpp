@@ -107,7 +107,7 @@ bool Cluster::upgrade(const Fault& fault) {
   if (fault.amount == 0) {
     if (scheduler_.now() - last_downgrade_ < kDetectionDelay) return false;
     for (std::uint8_t id = 1; id <= profile_.nodes; ++id) {
-      if (node(id).is_leader()) node(id).change_members(raft::RaiseLevel{kTestLevel});
+      if (node(id).is_leader()) node(id).change_members(raft::RaiseLevel{kSecondLevel});
     }
     return true;
   }
@@ -121,7 +121,7 @@ bool Cluster::upgrade(const Fault& fault) {
   }
   resume(fault.node);
   victim.crash(Host::CrashKind::kKilled);
-  victim.set_max_level(downgrade ? kFirstLevel : kTestLevel);
+  victim.set_max_level(downgrade ? kFirstLevel : kSecondLevel);
   schedule_start(fault.node, fault.duration);
   return true;
 }

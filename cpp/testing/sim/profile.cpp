@@ -115,9 +115,8 @@ void randomize_upgrades(Random random, Profile& profile) {
   profile.upgrade_interval = milliseconds(pick<std::uint64_t>(random, {1500, 5000}));
 }
 
-// The old version used in upgrade runs does not support these types.
 void randomize_types(Random random, Profile& profile) {
-  if (profile.upgrade_interval > Duration{} || !random.chance(1, 3)) return;
+  if (!random.chance(1, 3)) return;
   profile.typed_percent = static_cast<std::uint32_t>(random.between(20, 70));
   profile.typed_database = pick<std::uint8_t>(random, {0, 0, 3, 15});
   // Collections are large values. See randomize_limits().
@@ -141,8 +140,6 @@ void randomize_resp_clients(Random random, Profile& profile) {
     profile.follower_mode = pick(random, {kRedirect, kReject});
   if (random.chance(1, 6)) profile.client_limits.max_pipeline_depth = 3;
   if (random.chance(1, 6)) profile.client_limits.max_output_buffer = 200;
-  // The old version used in upgrade runs supports only the commands of the pipelines.
-  if (profile.upgrade_interval > Duration{}) return;
   for (bool* const workload : {&profile.locks, &profile.transactions, &profile.queues,
                                &profile.listeners, &profile.revocations}) {
     *workload = random.chance(1, 5);
@@ -152,10 +149,7 @@ void randomize_resp_clients(Random random, Profile& profile) {
 
 // The quota must exceed the data of the other workloads, so their values are kept small.
 void randomize_eviction(Random random, Profile& profile) {
-  if (profile.upgrade_interval > Duration{} || profile.value_bytes > 0 ||
-      profile.typed_percent > 0 || !random.chance(1, 3)) {
-    return;
-  }
+  if (profile.value_bytes > 0 || profile.typed_percent > 0 || !random.chance(1, 3)) return;
   profile.eviction = true;
   profile.replica.max_data_bytes = 128U << 10U;
   profile.replica.eviction = {"volatile-lru", std::to_string(kCacheDatabase)};

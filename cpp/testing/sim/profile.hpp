@@ -41,6 +41,9 @@ struct Profile {
   [[nodiscard]] bool has_resp_clients() const {
     return pipelines > 0 || locks || transactions || queues || listeners || revocations || eviction;
   }
+  [[nodiscard]] FeatureLevel initial_level() const {
+    return upgrade_interval > Duration{} ? kFirstLevel : kSupportedLevels.newest;
+  }
 
   std::uint8_t nodes = 3;            // includes spare nodes
   std::uint8_t initial_members = 3;  // the remaining nodes may join later

@@ -43,9 +43,8 @@ bool is_multi_page_read(const Action& action) {
 
 void Clients::encode(ClientCall& request, std::vector<Bytes> words, kv::Database database) {
   Client& client = clients_[request.client];
-  // Sometimes wrap the write in a script. The old version used in upgrade runs has no scripting.
-  const bool supports_scripts = profile_.upgrade_interval == Duration{};
-  if (request.mode == Mode::kWrite && supports_scripts && is_allowed_in_script(words.front()) &&
+  // Sometimes wrap the write in a script.
+  if (request.mode == Mode::kWrite && is_allowed_in_script(words.front()) &&
       client.random.chance(1, 8)) {
     words.insert(words.begin(), {"EVAL", "return redis.pcall(unpack(ARGV))", "0"});
     coverage_.hit(Path::kScriptRun);
