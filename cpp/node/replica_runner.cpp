@@ -1,5 +1,8 @@
 #include "node/replica_runner.hpp"
 
+#include <fmt/format.h>
+
+#include <chrono>
 #include <set>
 #include <utility>
 #include <variant>
@@ -50,12 +53,20 @@ ReplicaRunner::ReplicaRunner(const Options& options, const Dependencies& deps,
 }
 
 replica::Output ReplicaRunner::propose() {
+  // The wall clock is read first. A pause between the two readings would otherwise look like a
+  // forward jump, which expires keys.
+  const WallMillis wall = ports_.machine.wall();
   // Both calls get the same time. submit() may evaluate long reads, and no timer may expire before
   // the peers' messages have been read.
   const Instant begin = now();
-  const WallMillis wall = ports_.machine.wall();
   if (!ports_.clients.batch().empty()) replica_.submit(begin, ports_.clients.batch());
   replica::Output out = replica_.end_iteration(begin, wall);
+  if (out.clock_jump > Duration{}) {
+    ports_.log.warn(fmt::format("the wall clock jumped forward, so all TTLs have advanced by {} s. "
+                                "If this machine was not suspended, check its time source",
+                                out.clock_jump / std::chrono::seconds(1)),
+                    {{"event", "clock_jumped"}});
+  }
   ports_.observer.on_iteration(replica_);
   return out;
 }

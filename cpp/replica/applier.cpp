@@ -38,7 +38,7 @@ void Applier::apply_batch(std::size_t max_entries) {
     const bool begins_term = entry.term > state.applied_term();
     const Origin* writer = responder_.writer_of(entry);
     if (writer == nullptr) writer = router_.writer_of(entry);
-    if (!sequencer_.before_apply(entry.index, writer)) break;
+    if (!sequencer_.before_apply(entry, writer)) break;
     const bool needs_reply = writer != nullptr;
     kv::Reply result = measure_and_apply(entry, needs_reply);
     if (auto* observer = context_.options.observer)

@@ -93,8 +93,11 @@ struct ReadIndexReply {
   std::uint64_t id = 0;
   Index index;
   DurableIndices durable{};
+  WallMillis time = 0;  // the leader's cluster time after the request arrived
   friend bool operator==(const ReadIndexReply&, const ReadIndexReply&) = default;
 };
+// The form at the first feature level, in which `time` is not sent.
+struct UntimedReadIndexReply : ReadIndexReply {};
 
 // The sender's history hash and state hash at an applied index. The leader sends its report first,
 // and each follower replies with a report for the same index.
@@ -170,9 +173,10 @@ struct PresenceReply {
   friend bool operator==(const PresenceReply&, const PresenceReply&) = default;
 };
 
-using PeerMessage = std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest,
-                                 ReadIndexReply, StateHashReport, StateHashVerdict, GenesisOffer,
-                                 ClockReport, JoinRequest, Busy, PresenceRequest, PresenceReply>;
+using PeerMessage =
+    std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
+                 StateHashReport, StateHashVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
+                 PresenceRequest, PresenceReply, UntimedReadIndexReply>;
 
 struct Outgoing {
   NodeId to;

@@ -22,7 +22,8 @@ std::optional<raft::ReadRequest> ReadIndex::request_if_due() {
   }
   Index index = std::max(context_.core.commit_index(), noop_index_);
   if (mutated(Mutant::kReadBeforeNoop)) index = context_.core.commit_index();
-  rounds_[++last_round_] = {index, newest_, std::exchange(followers_, {})};
+  rounds_[++last_round_] = {
+      index, {newest_, timekeeper_.time(context_.now)}, std::exchange(followers_, {})};
   return raft::ReadRequest{last_round_};
 }
 
@@ -32,9 +33,16 @@ void ReadIndex::on_outcomes(std::span<const raft::ReadOutcome> outcomes) {
     const auto found = rounds_.extract(outcome.id);
     if (found.empty() || !outcome.confirmed) continue;
     const Round& round = found.mapped();
-    set_index(round.sequence, round.index);
+    set_index(round.local, round.index);
     for (const auto& [follower, id] : round.followers) {
-      context_.outbox.send(follower, ReadIndexReply{id, round.index, durable_indices()});
+      ReadIndexReply reply{id, round.index, durable_indices()};
+      if (context_.core.configuration().level == kFirstLevel) {
+        context_.outbox.send(follower, UntimedReadIndexReply{std::move(reply)});
+        continue;
+      }
+      reply.time = round.local.time;
+      if (mutated(Mutant::kReadIndexWithoutTime)) reply.time = 0;
+      context_.outbox.send(follower, std::move(reply));
     }
   }
 }
@@ -44,13 +52,13 @@ void ReadIndex::on_reply(const ReadIndexReply& reply) {
   durable_ = reply.durable;
   Index index = reply.index;
   if (mutated(Mutant::kFollowerReadsTooEarly)) index = context_.state.applied();
-  set_index(reply.id - first_id_, index);
+  set_index({reply.id - first_id_, reply.time}, index);
 }
 
-void ReadIndex::set_index(std::uint64_t sequence, Index index) {
-  if (sequence <= indexed_) return;
-  indexed_ = sequence;
-  unapplied_.emplace(index, sequence);
+void ReadIndex::set_index(Reads reads, Index index) {
+  if (reads.sequence <= indexed_) return;
+  indexed_ = reads.sequence;
+  unapplied_.emplace(index, reads);
 }
 
 void ReadIndex::on_role_changed() {
@@ -58,9 +66,9 @@ void ReadIndex::on_role_changed() {
   repeat_at_ = context_.now;
 }
 
-std::uint64_t ReadIndex::confirmed() {
+ReadIndex::Reads ReadIndex::confirmed() {
   while (!unapplied_.empty() && unapplied_.begin()->first <= context_.state.applied()) {
-    confirmed_ = std::max(confirmed_, unapplied_.begin()->second);
+    confirmed_ = std::ranges::max(confirmed_, unapplied_.begin()->second, {}, &Reads::sequence);
     unapplied_.erase(unapplied_.begin());
   }
   return confirmed_;

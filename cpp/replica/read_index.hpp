@@ -2,7 +2,8 @@
 //
 // The leader records its commit index, and confirms its leadership with a round of heartbeats. A
 // follower asks the leader to do so. The read is *confirmed* once this node has applied that index,
-// and may then run on any later state.
+// and may then run on any later state. The leader also records its clock, by which the read decides
+// whether a key is due (kv/state/read_time.hpp).
 //
 // Reads are identified by Origin::sequence. One request covers all reads that arrived before it was
 // sent. That holds even if its reply is late, duplicated or from a former leader, so an unanswered
@@ -14,15 +15,22 @@
 #include <optional>
 #include <span>
 
+#include "replica/clock/timekeeper.hpp"
 #include "replica/context.hpp"
 
 namespace kvcluster::replica {
 
 class ReadIndex {
  public:
+  // The reads up to `sequence`. They all arrived before the leader's clock showed `time`.
+  struct Reads {
+    std::uint64_t sequence = 0;
+    WallMillis time = 0;  // 0 if unknown
+  };
+
   // `first_id` must differ after each restart, so that a reply to a previous process is ignored.
-  ReadIndex(const Context& context, std::uint64_t first_id)
-      : context_(context), first_id_(first_id) {}
+  ReadIndex(const Context& context, const Timekeeper& timekeeper, std::uint64_t first_id)
+      : context_(context), timekeeper_(timekeeper), first_id_(first_id) {}
 
   void on_read(std::uint64_t sequence) { newest_ = sequence; }
   // Requests an index for the reads that have none, if some are new or the last request may be
@@ -37,8 +45,7 @@ class ReadIndex {
   void on_role_changed();
   void on_elected() { noop_index_ = context_.core.last_index(); }
 
-  // Returns the sequence number up to which reads are confirmed.
-  [[nodiscard]] std::uint64_t confirmed();
+  [[nodiscard]] Reads confirmed();
   [[nodiscard]] bool has_index(std::uint64_t sequence) const { return sequence <= indexed_; }
   // On a follower, this is the leader's report in the latest reply.
   [[nodiscard]] DurableIndices durable_indices() const;
@@ -47,21 +54,22 @@ class ReadIndex {
   using Requests = std::map<NodeId, std::uint64_t>;  // request IDs by follower
   struct Round {
     Index index;
-    std::uint64_t sequence = 0;  // of the newest local read
+    Reads local;
     Requests followers;
   };
 
-  void set_index(std::uint64_t sequence, Index index);
+  void set_index(Reads reads, Index index);
 
   Context context_;
+  const Timekeeper& timekeeper_;
   std::uint64_t first_id_;
-  // Invariant: confirmed_ <= indexed_ <= requested_ <= newest_.
+  // Invariant: confirmed_.sequence <= indexed_ <= requested_ <= newest_.
   std::uint64_t newest_ = 0;
   std::uint64_t requested_ = 0;
   std::uint64_t indexed_ = 0;
-  std::uint64_t confirmed_ = 0;
+  Reads confirmed_;
   Instant repeat_at_{};
-  std::multimap<Index, std::uint64_t> unapplied_;  // the reads that each index will confirm
+  std::multimap<Index, Reads> unapplied_;  // the reads that each index will confirm
   DurableIndices durable_;
 
   // These four are used by a leader.

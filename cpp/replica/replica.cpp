@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <functional>
 #include <utility>
 #include <variant>
 
@@ -64,7 +65,7 @@ struct Replica::Impl {
         now(start),
         core(options_in.raft, std::move(restored), seed, start, options_in.log_cache),
         state(machine),
-        read_index(context, first_message_id(seed, start)),
+        read_index(context, timekeeper, first_message_id(seed, start)),
         router(context, first_message_id(seed, start)) {}
 
   Impl& at(Instant time) {
@@ -124,17 +125,19 @@ struct Replica::Impl {
     }
     const bool can_evaluate = proposer.can_evaluate();
     if (can_evaluate) propose(proposer.evaluate_batch());
-    // The leader appends no entry of its own while requests wait for the log to be fully applied
-    // (writes/dry_run_queue.hpp). It can append one directly after a batch of those requests.
+    append(timekeeper.due_time_in_stall());
+    // The leader appends no other entry of its own while requests wait for the log to be fully
+    // applied (writes/dry_run_queue.hpp). It can append one directly after a batch of those
+    // requests.
     if (!can_evaluate && !proposer.dry_run_queue().empty()) return;
     append(proposer.due_evictions());
     append(timekeeper.due_purges());
     append(abandoned_pops.due_redeliveries());
   }
 
-  kv::Reply read(BytesView request) {
+  std::optional<kv::Reply> read(BytesView request, const kv::ReadTime& time) {
     if (hash_check.status().diverged) return kv::Reply::error(kDivergedError);
-    return state.read(request, timekeeper.time(now), options.limits, &scripts);
+    return state.try_read(request, time, options.limits, &scripts);
   }
 
   void compare_state_hashes() {
@@ -212,7 +215,7 @@ struct Replica::Impl {
   Timekeeper timekeeper{context};
   AbandonedPops abandoned_pops{context, timekeeper};
   ReadIndex read_index;
-  Sequencer sequencer{context, read_index, [this](BytesView request) { return read(request); }};
+  Sequencer sequencer{context, timekeeper, read_index, std::bind_front(&Impl::read, this)};
   Router router;
   Proposer proposer{context, timekeeper, scripts};
   Responder responder{context, router};
@@ -272,6 +275,7 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
     self.step(raft::Tick{});
     self.timekeeper.synchronize();  // shares a frame with the heartbeat
   }
+  const Duration clock_jump = self.timekeeper.follow_wall_clock();
   self.append(self.timekeeper.due_wall_offset());
   self.serve_requests();
   self.compare_state_hashes();
@@ -284,12 +288,12 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
   self.proposer.expire();
 
   Output out = self.outbox.take();
+  out.clock_jump = clock_jump;
   out.diverged = self.hash_check.status().diverged;
   out.next_deadline = std::min(
       {self.core.next_deadline(), self.router.next_deadline(), self.proposer.next_deadline(),
        self.sequencer.next_deadline(), self.read_index.next_deadline(),
-       self.responder.next_deadline(is_applying),
-       self.proposer.dry_run_queue().empty() ? self.timekeeper.next_purge() : Instant::max()});
+       self.responder.next_deadline(is_applying), self.timekeeper.next_purge()});
   return out;
 }
 
@@ -325,6 +329,8 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     if (self.context.is_leader()) self.read_index.on_request(from, *request);
   } else if (const auto* read_index = std::get_if<ReadIndexReply>(&message)) {
     self.read_index.on_reply(*read_index);
+  } else if (const auto* untimed = std::get_if<UntimedReadIndexReply>(&message)) {
+    self.read_index.on_reply(*untimed);
   } else if (const auto* report = std::get_if<StateHashReport>(&message)) {
     self.on_state_hash_report(from, *report);
   } else if (const auto* verdict = std::get_if<StateHashVerdict>(&message)) {

@@ -153,6 +153,7 @@ struct Output {
   // True if this node's state differs from the majority's. It must stop serving and be repaired
   // from a snapshot.
   bool diverged = false;
+  Duration clock_jump{};  // by which the cluster time has followed the wall clock forward
   Instant next_deadline;
 };
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/mutant.hpp"
+#include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
 
 namespace kvcluster::replica {
@@ -112,8 +113,8 @@ void Sequencer::finish_first_unapplied() {
   if (Connection* const connection = find(write)) finish(*connection, write);
 }
 
-bool Sequencer::before_apply(Index index, const Origin* writer) {
-  const bool was_answered = !unapplied_.empty() && unapplied_.begin()->first == index;
+bool Sequencer::before_apply(const raft::Entry& entry, const Origin* writer) {
+  const bool was_answered = !unapplied_.empty() && unapplied_.begin()->first == entry.index;
   if (was_answered) writer = &unapplied_.begin()->second;
   bool has_reads = waiting_ > 0 && writer != nullptr && writer->is_sequenced;
   if (mutated(Mutant::kReadEvaluatedLate)) has_reads &= was_answered;
@@ -123,11 +124,14 @@ bool Sequencer::before_apply(Index index, const Origin* writer) {
     // The writes of a connection are applied in order, so an earlier write that is still incomplete
     // will never be applied. The reads need not wait for it.
     Connection& connection = *found;
+    WallMillis time =
+        kv::decode_command_entry(entry.payload.view()).value_or(kv::CommandEntry{}).time;
+    if (mutated(Mutant::kPipelinedReadOnOldTime)) time = 0;
     const std::uint64_t work_before = context_.state.work();
     while (!connection.reads.empty() &&
            connection.reads.front().origin.sequence < writer->sequence) {
       if (!has_budget(work_before)) return false;
-      run_first_read(connection);
+      run_first_read(connection, time);
     }
   }
   if (was_answered) finish_first_unapplied();
@@ -174,9 +178,11 @@ Origin Sequencer::pop_read(Connection& connection) {
   return origin;
 }
 
-bool Sequencer::is_confirmed(const Read& read, std::uint64_t confirmed) const {
+bool Sequencer::can_run_first_read(const Connection& connection) const {
+  const Read& read = connection.reads.front();
+  if (read.awaits_expiry) return !context_.state.may_have_due_keys(connection.delayed.time);
   return read.min_index ? *read.min_index <= context_.state.applied()
-                        : read.origin.sequence <= confirmed;
+                        : read.origin.sequence <= read_index_.confirmed().sequence;
 }
 
 bool Sequencer::has_budget(std::uint64_t work_before) const {
@@ -184,17 +190,35 @@ bool Sequencer::has_budget(std::uint64_t work_before) const {
          context_.outbox.reply_bytes() < context_.options.max_reply_bytes;
 }
 
-void Sequencer::run_first_read(Connection& connection) {
-  const Read& read = connection.reads.front();
+void Sequencer::run_first_read(Connection& connection, std::optional<WallMillis> next_entry_time) {
+  Read& read = connection.reads.front();
   // A follower that does not proxy still serves kAppliedIndex, which it needs to catch up.
   if (!context_.options.forward_to_leader && !context_.is_leader() && !read.min_index &&
       kv::peek_operation(read.request.view()) != kv::Operation::kAppliedIndex) {
     return context_.outbox.abandon(pop_read(connection), Outcome::kNotLeader);
   }
+  const bool is_delayed = read.origin.sequence <= connection.delayed.sequence;
+  const ReadIndex::Reads confirmed = is_delayed ? connection.delayed : read_index_.confirmed();
+  kv::ReadTime time{.estimate = timekeeper_.estimate()};
+  if (next_entry_time) {
+    time.expired_by = *next_entry_time;
+  } else if (read.min_index) {
+    time.expired_by = time.estimate;  // like a Redis replica
+  } else {
+    time.due_by = confirmed.time;
+  }
+  if (mutated(Mutant::kReadFindsDueKey)) time.due_by = 0;
+
   const std::uint64_t work_before = context_.state.work();
-  kv::Reply reply = evaluate_(read.request.view());
+  std::optional<kv::Reply> reply = evaluate_(read.request.view(), time);
+  if (!reply) {
+    read.awaits_expiry = true;
+    connection.delayed = confirmed;
+    if (!is_delayed) connection.delayed_until = context_.request_deadline();
+    return;
+  }
   const std::size_t bytes_before = context_.outbox.reply_bytes();
-  context_.outbox.reply(pop_read(connection), std::move(reply));
+  context_.outbox.reply(pop_read(connection), *std::move(reply));
   // Slow reads shrink the window too, because apply waits for the reads in it.
   resize_window(connection, std::max<std::size_t>(context_.outbox.reply_bytes() - bytes_before,
                                                   context_.state.work() - work_before));
@@ -207,15 +231,14 @@ bool Sequencer::run_reads(std::uint64_t id, Connection& connection, std::uint64_
   if (mutated(Mutant::kReadSkipsOwnWrite)) awaits_write = false;
   if (mutated(Mutant::kFollowerReadOvertakes)) awaits_write &= unapplied_.empty();
   if (awaits_write) next_write = connection.writes.front().sequence;
-  const std::uint64_t confirmed = read_index_.confirmed();
-  const auto is_due = [&](const Read& read) {
-    return read.origin.sequence < next_write && is_confirmed(read, confirmed);
+  std::deque<Read>& reads = connection.reads;
+  const auto can_run = [&] {
+    return !reads.empty() && reads.front().origin.sequence < next_write &&
+           can_run_first_read(connection);
   };
 
-  std::deque<Read>& reads = connection.reads;
-  if (reads.empty() || !is_due(reads.front()) || context_.options.has_unread_replies(id))
-    return true;
-  for (std::size_t count = 0; !reads.empty() && is_due(reads.front()); ++count) {
+  if (!can_run() || context_.options.has_unread_replies(id)) return true;
+  for (std::size_t count = 0; can_run(); ++count) {
     if (!has_budget(work_before)) return false;
     if (count % kPrefetchedReads == 0 && reads.size() > 1) {
       absl::InlinedVector<BytesView, kPrefetchedReads> requests;
@@ -223,18 +246,18 @@ bool Sequencer::run_reads(std::uint64_t id, Connection& connection, std::uint64_
         requests.push_back(reads[i].request.view());
       context_.state.prefetch_reads(requests);
     }
-    run_first_read(connection);
+    run_first_read(connection, std::nullopt);
   }
   return true;
 }
 
-// Only confirmation can time out. The writes that a read waits for have their own timeouts.
+// A read does not time out while it waits for writes, which have their own timeouts.
 void Sequencer::expire_reads(Connection& connection) {
-  const std::uint64_t confirmed = read_index_.confirmed();
-  while (!connection.reads.empty() && !is_confirmed(connection.reads.front(), confirmed)) {
+  while (!connection.reads.empty() && !can_run_first_read(connection)) {
     const Read& read = connection.reads.front();
     const bool has_index = read.min_index || read_index_.has_index(read.origin.sequence);
-    Instant deadline = context_.timeouts.extended(read.origin.retry_deadline);
+    Instant deadline = context_.timeouts.extended(read.awaits_expiry ? connection.delayed_until
+                                                                     : read.origin.retry_deadline);
     if (!has_index && context_.core.leader() == kNoNode) {
       const Instant arrival = read.origin.retry_deadline - context_.options.request_timeout;
       deadline =
@@ -244,8 +267,12 @@ void Sequencer::expire_reads(Connection& connection) {
       next_deadline_ = std::min(next_deadline_, deadline);
       return;
     }
-    next_deadline_ = context_.now;  // the next read may be due
-    if (has_index) {
+    next_deadline_ = context_.now;  // the next read may be able to run
+    if (read.awaits_expiry) {
+      context_.outbox.refuse(
+          pop_read(connection),
+          "TRYAGAIN timed out waiting for the leader to log the expiry of a key");
+    } else if (has_index) {
       context_.outbox.refuse(pop_read(connection),
                              "TRYAGAIN timed out waiting for this node to reach the read index");
     } else {

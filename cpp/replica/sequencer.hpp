@@ -7,6 +7,10 @@
 // because the write was logged after the read had arrived. A pipeline therefore takes a few round
 // trips, however it mixes reads and writes.
 //
+// A read that meets a key that is due (kv/state/read_time.hpp) keeps its place, and runs again once
+// the log has caught up with the leader's clock. A read just before a write cannot wait. It uses
+// the timestamp of that write, which is committed and was taken after the read had arrived.
+//
 // Reads pause while their client has unread replies. A read cannot pause once a later write has
 // started, and a write's reply cannot wait at all. A *window* limits the number of such requests.
 // While writes wait for the window, it grows by one per reply. It shrinks after a large reply.
@@ -33,10 +37,15 @@ class Sequencer {
  public:
   static constexpr std::size_t kInitialWindow = 16;
   static constexpr std::size_t kMaxWindow = 256;
-  using Evaluate = std::function<kv::Reply(BytesView request)>;
+  // See kv::StateMachine::try_read().
+  using Evaluate = std::function<std::optional<kv::Reply>(BytesView request, const kv::ReadTime&)>;
 
-  Sequencer(const Context& context, ReadIndex& read_index, Evaluate evaluate)
-      : context_(context), read_index_(read_index), evaluate_(std::move(evaluate)) {}
+  Sequencer(const Context& context, const Timekeeper& timekeeper, ReadIndex& read_index,
+            Evaluate evaluate)
+      : context_(context),
+        timekeeper_(timekeeper),
+        read_index_(read_index),
+        evaluate_(std::move(evaluate)) {}
 
   // A read with `min_index` is not linearizable, and waits for that index instead.
   void add_read(const Origin& origin, Slice request, std::optional<Index> min_index);
@@ -44,15 +53,15 @@ class Sequencer {
   // it.
   [[nodiscard]] bool add_write(QueuedWrite& write);
 
-  // Runs or fails the reads that are due, and returns the writes that may now start. The work of
-  // one call is bounded.
+  // Runs or fails the reads whose wait is over, and returns the writes that may now start. The work
+  // of one call is bounded.
   [[nodiscard]] std::vector<QueuedWrite> advance();
   [[nodiscard]] Instant next_deadline() const { return next_deadline_; }
 
-  // Runs the reads that must precede the entry at `index`. `writer` is the client that waits for
+  // Runs the reads that must precede `entry`. `writer` is the client that waits for
   // the entry, if any. Returns false if reads remain, in which case the entry must not be applied
   // yet.
-  [[nodiscard]] bool before_apply(Index index, const Origin* writer);
+  [[nodiscard]] bool before_apply(const raft::Entry& entry, const Origin* writer);
   // Must be called once for each local write that has started.
   void on_completed(const Origin& write, Outcome outcome, Index index, std::size_t reply_bytes);
   void on_snapshot_installed();
@@ -67,6 +76,7 @@ class Sequencer {
     Origin origin;
     Slice request;
     std::optional<Index> min_index;
+    bool awaits_expiry = false;  // it has met a key that is due
   };
   // A write that has started, until it has failed or this node has applied it.
   struct Write {
@@ -79,6 +89,10 @@ class Sequencer {
     std::deque<Read> reads;
     std::deque<Write> writes;     // the first is never done
     std::list<QueuedWrite> held;  // writes that wait for the window
+    // The reads that were confirmed when one of them met a due key. They keep their time, or keys
+    // that expire continually would make them wait again and again.
+    ReadIndex::Reads delayed;
+    Instant delayed_until{};  // when they time out
     std::size_t window = kInitialWindow;
     std::size_t long_replies = 0;  // incomplete writes without has_short_reply
     bool has_failed = false;       // its last write found no leader, or timed out
@@ -96,16 +110,19 @@ class Sequencer {
   void start_held(std::uint64_t id, Connection& connection, std::vector<QueuedWrite>& started);
   void resize_window(Connection& connection, std::size_t reply_bytes) const;
 
-  [[nodiscard]] bool is_confirmed(const Read& read, std::uint64_t confirmed) const;
+  // Returns true unless the first read waits for its index or for an expiry.
+  [[nodiscard]] bool can_run_first_read(const Connection& connection) const;
   [[nodiscard]] bool has_budget(std::uint64_t work_before) const;
   // Returns false if a read that could run remains, because the budget is spent.
   bool run_reads(std::uint64_t id, Connection& connection, std::uint64_t work_before);
-  void run_first_read(Connection& connection);
+  // `next_entry_time` is set if the read must run before an entry, and is that entry's timestamp.
+  void run_first_read(Connection& connection, std::optional<WallMillis> next_entry_time);
   void expire_reads(Connection& connection);
   [[nodiscard]] Origin pop_read(Connection& connection);
   void fail_reads(Connection& connection, std::uint64_t before);
 
   Context context_;
+  const Timekeeper& timekeeper_;
   ReadIndex& read_index_;
   Evaluate evaluate_;
   absl::node_hash_map<std::uint64_t, Connection> connections_;  // never iterated

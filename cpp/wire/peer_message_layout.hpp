@@ -48,6 +48,9 @@ auto layout(Is<replica::ForwardReply> auto& m) {
 }
 auto layout(Is<replica::ReadIndexRequest> auto& m) { return Layout(30, m.id); }
 auto layout(Is<replica::ReadIndexReply> auto& m) {
+  return Layout(32, m.id, m.index, m.durable.leader, m.durable.followers, m.time);
+}
+auto layout(Is<replica::UntimedReadIndexReply> auto& m) {
   return Layout(31, m.id, m.index, m.durable.leader, m.durable.followers);
 }
 auto layout(Is<replica::StateHashReport> auto& m) {

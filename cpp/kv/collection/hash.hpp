@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <span>
+#include <tuple>
 
 #include "kv/big_endian.hpp"
 #include "kv/collection/dictionary.hpp"
@@ -31,7 +32,7 @@ class BasicHash {
   // See locate_name() and find_name().
   [[nodiscard]] Sequence::Position locate(BytesView name) const {
     Sequence::Position pos = locate_name(fields_, name);
-    if (pos.item.is_expired(now_)) {
+    if (has_expired(pos.item.expire_at_ms)) {
       pos.found = false;
       pos.item = {};
     }
@@ -45,7 +46,7 @@ class BasicHash {
   // Calls `action` with an Item for each field. Its key is the field name.
   void for_each(const auto& action) const {
     fields_.visit(Direction::kForward, 0, [&](const Item& item) {
-      if (!item.is_expired(now_))
+      if (!has_expired(item.expire_at_ms))
         action(Item{name_of(fields_, item), item.value, item.expire_at_ms});
       return true;
     });
@@ -55,13 +56,19 @@ class BasicHash {
     const std::uint64_t expired = expired_count();
     return expired < deadlines_.size() ? deadline_at(expired) : 0;
   }
+  [[nodiscard]] bool has_expired(WallMillis deadline) const {
+    return fields_.keyspace().has_expired(deadline, now_);
+  }
   // Includes the expired fields.
   [[nodiscard]] const Sequence& stored_fields() const { return fields_; }
 
  protected:
   [[nodiscard]] std::uint64_t expired_count() const {
     if (deadlines_.size() == 0) return 0;
-    return deadlines_.rank_of(big_endian_bytes(now_ + 1));
+    const std::uint64_t count = deadlines_.rank_of(big_endian_bytes(now_ + 1));
+    // The count also depends on the first live field, so the keyspace must see its deadline.
+    if (count < deadlines_.size()) std::ignore = has_expired(deadline_at(count));
+    return count;
   }
   [[nodiscard]] WallMillis deadline_at(std::uint64_t rank) const {
     return read_big_endian(deadlines_.locate_rank(rank).item.key.substr(0, sizeof(WallMillis)));

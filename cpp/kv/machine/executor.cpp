@@ -301,7 +301,7 @@ bool Executor::watched_key_changed(const TransactionRequest& transaction) const 
   return keyspace_.deletions().may_have_existed(missing);
 }
 
-Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis now,
+Reply Executor::read(const StateMachine& state, BytesView encoded, const ReadTime& time,
                      const Limits& limits, ScriptEngine* scripts) {
   const BytesView with_user = encoded;
   bool passes = passes_acl_check(users_, encoded);
@@ -309,10 +309,11 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
   if (!passes) return Users::changed_error();
   const auto operation = peek_operation(encoded);
   const bool is_transaction = operation == Operation::kTransaction;
+  const WallMillis now = std::clamp(time.expired_by, time_, kMaxTimeMs);
   const ReadContext context{.keyspace = keyspace_,
                             .index = state.applied(),
-                            .now = time_,
-                            .ttl_now = std::max(time_, now),
+                            .now = now,
+                            .ttl_now = std::max({now, time.due_by, time.estimate}),
                             .wall_offset = wall_offset_,
                             .users = users_,
                             .scripts = scripts,

@@ -8,6 +8,7 @@
 
 #include "kv/codec/command_entry.hpp"
 #include "kv/state/operation.hpp"
+#include "kv/state/read_time.hpp"
 
 namespace kvcluster::kv {
 
@@ -48,8 +49,8 @@ class Executor {
   // Requires: the keyspace is the throwaway copy of a DryRun.
   Evaluation evaluate_entry(Index index, const CommandEntry& entry, const Limits& limits);
   // Runs a read or a read-only transaction under `limits`. See StateMachine::read().
-  Reply read(const StateMachine& state, BytesView encoded, WallMillis now, const Limits& limits,
-             ScriptEngine* scripts);
+  Reply read(const StateMachine& state, BytesView encoded, const ReadTime& time,
+             const Limits& limits, ScriptEngine* scripts);
 
  private:
   void begin_entry(Index index, const CommandEntry& entry);

@@ -198,7 +198,21 @@ std::optional<std::int64_t> StateMachine::decode_wall_offset_entry(BytesView pay
 
 Reply StateMachine::read(BytesView encoded_request, WallMillis now, const Limits& limits,
                          ScriptEngine* scripts) const {
-  return impl_->executor.read(*this, encoded_request, now, limits, scripts);
+  return impl_->executor.read(*this, encoded_request, {.estimate = now}, limits, scripts);
+}
+
+std::optional<Reply> StateMachine::try_read(BytesView encoded_request, const ReadTime& time,
+                                            const Limits& limits, ScriptEngine* scripts) const {
+  std::optional<Reply> reply;
+  const auto run = [&] {
+    reply = impl_->executor.read(*this, encoded_request, time, limits, scripts);
+  };
+  if (!impl_->keyspace.try_read(time.due_by, run)) reply.reset();
+  return reply;
+}
+
+bool StateMachine::may_have_due_keys(WallMillis time) const {
+  return cluster_time() < time && impl_->keyspace.expiry_index().deadline(time) <= time;
 }
 
 DryRun StateMachine::dry_run(ScriptEngine* scripts) const {

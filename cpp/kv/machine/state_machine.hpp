@@ -19,6 +19,7 @@
 #include "kv/reply.hpp"
 #include "kv/state/events/change.hpp"
 #include "kv/state/keyspace.hpp"
+#include "kv/state/read_time.hpp"
 #include "kv/table/table.hpp"
 
 namespace kvcluster::kv {
@@ -99,6 +100,12 @@ class StateMachine {
   // Requires: `encoded_request` is not a write, and `scripts` is set if it runs Lua.
   [[nodiscard]] Reply read(BytesView encoded_request, WallMillis now = 0, const Limits& limits = {},
                            ScriptEngine* scripts = nullptr) const;
+  // Like read(), but returns nullopt if the read meets a key or field that is due.
+  [[nodiscard]] std::optional<Reply> try_read(BytesView encoded_request, const ReadTime& time,
+                                              const Limits& limits = {},
+                                              ScriptEngine* scripts = nullptr) const;
+  // Returns false if no read can meet a key or field that is due by `time`.
+  [[nodiscard]] bool may_have_due_keys(WallMillis time) const;
   // Starts a dry run of the entries after applied(). It must end before the next non-const call.
   // Requires: `scripts` is set if any request runs Lua.
   [[nodiscard]] DryRun dry_run(ScriptEngine* scripts = nullptr) const;

@@ -16,8 +16,6 @@ struct Item {
   BytesView key;
   BytesView value;
   WallMillis expire_at_ms = 0;  // hash fields only; 0 means no expiry
-
-  [[nodiscard]] bool is_expired(WallMillis now) const { return has_passed(expire_at_ms, now); }
 };
 
 // A longer key is stored in an overflow page.

@@ -54,7 +54,7 @@ KeyLookup Keyspace::find(Database database, BytesView key, WallMillis now) const
                    .partition = partition};
   if (lookup.stored) {
     lookup.record = decode_record(extract_value(key, lookup.stored->value));
-    lookup.live = !lookup.record.is_expired(now);
+    lookup.live = !has_expired(lookup.record, now);
   }
   return lookup;
 }
@@ -63,6 +63,15 @@ KeyLookup Keyspace::look_up(Database database, BytesView key, WallMillis now) co
   KeyLookup lookup = find(database, key, now);
   ++(lookup.live ? counters_.hits : counters_.misses);
   return lookup;
+}
+
+bool Keyspace::try_read(WallMillis due_by, absl::FunctionRef<void()> read) {
+  const Counters before = counters_;
+  due_by_ = due_by;
+  met_due_deadline_ = false;
+  read();
+  if (met_due_deadline_) counters_ = before;
+  return !met_due_deadline_;
 }
 
 void Keyspace::report_lookups_since(const Counters& before) const {

@@ -106,6 +106,19 @@ class Keyspace {
   // for WATCH. Returns 0 if there is no such entry.
   [[nodiscard]] std::uint64_t last_revision(const KeyLookup& lookup) const;
 
+  // Like has_passed(), and notes a deadline that is due (read_time.hpp). A read must decide with
+  // this function whether a key or field exists.
+  [[nodiscard]] bool has_expired(WallMillis deadline, WallMillis now) const {
+    if (now < deadline && deadline <= due_by_) met_due_deadline_ = true;
+    return has_passed(deadline, now);
+  }
+  [[nodiscard]] bool has_expired(const Record& record, WallMillis now) const {
+    return has_expired(record.final_expiry(), now);
+  }
+  // Calls `read`. If it meets a deadline that is due by `due_by`, returns false and does not count
+  // its hits and misses.
+  [[nodiscard]] bool try_read(WallMillis due_by, absl::FunctionRef<void()> read);
+
   // Replaces the record in `lookup`. The new value may be a view into the old one. The old record's
   // pages become garbage, unless `record` is a new version of the same collection.
   void write(const KeyLookup& lookup, const Record& record, bool is_new_collection = false);
@@ -216,6 +229,8 @@ class Keyspace {
   ChangeEvents events_;
   Databases databases_;
   FeatureLevel level_ = kSupportedLevels.newest;
+  WallMillis due_by_ = 0;  // of the last try_read()
+  mutable bool met_due_deadline_ = false;
   mutable Counters counters_;
   Counters* base_counters_ = nullptr;
   Bytes buffer_;  // reused to avoid allocations

@@ -94,8 +94,8 @@ void Keyspace::mark_replaced(Database database, std::uint64_t revision) {
 }
 
 Counts Keyspace::counts() const {
-  return {databases_.keys,      databases_.expiring, sessions_.size(),
-          deletions_.current(), sizes(),             level_};
+  return {databases_.keys, databases_.expiring, sessions_.size(), deletions_.current(), sizes(),
+          level_};
 }
 
 void Keyspace::restore(const Counts& counts) {

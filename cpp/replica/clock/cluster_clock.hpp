@@ -61,6 +61,8 @@ class ClusterClock {
   // Starts the clock of `term` on its leader.
   void on_elected(Instant now, Term term, WallMillis wall, const LoggedTime& logged,
                   std::size_t quorum);
+  // Moves the clock of `term` forward on its leader.
+  void advance(Term term, Duration jump) { terms_.at(term).epoch += jump; }
   // Returns the offset closest to `current` that is consistent with a quorum of the wall clocks, or
   // nullopt if too few voters have replied in this term. `own` is the leader's report.
   [[nodiscard]] std::optional<std::int64_t> agreed_wall_offset(Instant now, const ClockReport& own,

@@ -14,6 +14,8 @@ namespace kvcluster::replica {
 namespace {
 
 constexpr std::int64_t kMinLoggedDriftMs = 100;
+// Time synchronization makes smaller steps, which must not expire keys.
+constexpr std::int64_t kMinFollowedJumpMs = 60'000;
 constexpr WallMillis kPurgeRetryMs = 10;
 constexpr WallMillis kMaxPurgeWaitMs = 60'000;  // keeps a distant expiry from overflowing Instant
 
@@ -31,6 +33,12 @@ void Timekeeper::set_wall(WallMillis wall) {
 WallMillis Timekeeper::wall() const {
   const auto elapsed_ms = (context_.now - wall_read_at_) / std::chrono::milliseconds(1);
   return wall_ + static_cast<WallMillis>(elapsed_ms);
+}
+
+WallMillis Timekeeper::estimate() const {
+  if (const WallMillis known = time(context_.now); known != 0) return known;
+  const std::int64_t derived = static_cast<std::int64_t>(wall()) - context_.state.wall_offset();
+  return static_cast<WallMillis>(std::max<std::int64_t>(derived, 0));
 }
 
 ClockReport Timekeeper::report(Term term) const {
@@ -94,6 +102,21 @@ void Timekeeper::synchronize() {
   wall_offset_is_due_ = true;
 }
 
+// Several voters do not follow their wall clocks, or one bad time server would release every lock.
+Duration Timekeeper::follow_wall_clock() {
+  if (!context_.is_leader() || context_.core.configuration().voter_count() != 1) return {};
+  if (mutated(Mutant::kClockJumpIgnored)) return {};
+  const auto offset = static_cast<std::int64_t>(wall() - time(context_.now));
+  // A wall clock that was behind, as after a boot in 1970, first has to make up for that.
+  const std::int64_t jump_ms = offset - std::max<std::int64_t>(wall_offset_, 0);
+  if (offset - wall_offset_ <= kMinFollowedJumpMs || jump_ms < kMinLoggedDriftMs) return {};
+  const std::chrono::milliseconds jump(jump_ms);
+  clock_.advance(context_.core.term(), jump);
+  next_report_ = context_.now;
+  synchronize();
+  return jump;
+}
+
 std::vector<raft::Propose::Item> Timekeeper::due_wall_offset() {
   if (!wall_offset_is_due_ || !context_.core.may_propose()) return {};
   const raft::Configuration& members = context_.core.configuration();
@@ -105,9 +128,27 @@ std::vector<raft::Propose::Item> Timekeeper::due_wall_offset() {
   has_wall_offset_ = true;
   if (std::abs(*agreed - wall_offset_) < kMinLoggedDriftMs) return {};
   wall_offset_ = *agreed;
+  return {wall_offset_entry()};
+}
+
+raft::Propose::Item Timekeeper::wall_offset_entry() const {
   Bytes payload;
-  kv::StateMachine::encode_wall_offset_entry(own.time, wall_offset_, payload);
-  return {{raft::EntryKind::kCommand, Slice::of(std::move(payload))}};
+  kv::StateMachine::encode_wall_offset_entry(time(context_.now), wall_offset_, payload);
+  return {raft::EntryKind::kCommand, Slice::of(std::move(payload))};
+}
+
+// The entry repeats the wall offset, because a purge entry would use up the remaining memory
+// budget. An entry that cannot be applied would put every read index out of reach.
+std::vector<raft::Propose::Item> Timekeeper::due_time_in_stall() {
+  if (!has_wall_offset_ || !context_.core.may_propose()) return {};
+  if (mutated(Mutant::kStallStopsTime)) return {};
+  const kv::StateMachine& state = context_.state;
+  const WallMillis stamp = time(context_.now);
+  if (state.applied() != context_.core.last_index() ||
+      stamp < state.cluster_time() + kPurgeRetryMs || !state.may_have_due_keys(stamp))
+    return {};
+  if (!context_.options.writes_must_wait() || context_.options.apply_must_wait()) return {};
+  return {wall_offset_entry()};
 }
 
 std::vector<raft::Propose::Item> Timekeeper::due_purges() {

@@ -18,6 +18,8 @@ class Timekeeper {
   void set_wall(WallMillis wall);
   // On a leader, this is the timestamp for a new entry.
   [[nodiscard]] WallMillis time(Instant at) const { return clock_.time(at, context_.core.term()); }
+  // The present cluster time. A node that has heard no leader derives it from its wall clock.
+  [[nodiscard]] WallMillis estimate() const;
   // Returns true if the core accepts proposals and the log has the wall offset of this term.
   [[nodiscard]] bool may_propose() const {
     return has_wall_offset_ && context_.core.may_propose() && !context_.options.writes_must_wait();
@@ -29,16 +31,23 @@ class Timekeeper {
 
   // Sends the leader's time to the peers, once a second.
   void synchronize();
+  // Advances the cluster time if this node is the only voter and its wall clock has jumped forward,
+  // as after its machine was suspended. Returns by how much. Must precede due_wall_offset().
+  [[nodiscard]] Duration follow_wall_clock();
   // Returns an entry that the caller must propose, if the logged wall offset is out of date.
   [[nodiscard]] std::vector<raft::Propose::Item> due_wall_offset();
   // Returns purge entries that the caller must propose.
   [[nodiscard]] std::vector<raft::Propose::Item> due_purges();
+  // Purges pause during a write stall. Returns an entry that only advances the time, so that reads
+  // of due keys need not wait for the end of the stall. The caller must propose it.
+  [[nodiscard]] std::vector<raft::Propose::Item> due_time_in_stall();
   [[nodiscard]] Instant next_purge() const;
   [[nodiscard]] PurgeSchedule& purges() { return purges_; }
 
  private:
   [[nodiscard]] WallMillis wall() const;
   [[nodiscard]] LoggedTime logged_time() const;
+  [[nodiscard]] raft::Propose::Item wall_offset_entry() const;
 
   Context context_;
   ClusterClock clock_;

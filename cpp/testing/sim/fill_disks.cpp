@@ -47,7 +47,8 @@ void Cluster::fill_disks_phase(Duration timeout) {
   heal_quorum();
   clients_.prefer(quorum_);
   const Duration limit = 20 * timeout + std::chrono::seconds(8);
-  if (!try_write({"SET", "before", "v"}, limit)) return;
+  if (!try_write({"SET", "before", "v"}, limit))
+    return invariants_.report(Check::kLiveness, 0, "the healed quorum acknowledged no write");
   coverage_.hit(Path::kDisksFilled);
   run_until(scheduler_.now() + kQuotaRefreshDelay, [] { return false; });
   // All disks get the same size, because a minority with smaller disks cannot stop the writes.

@@ -180,6 +180,7 @@ class Host final : public PeerHandler,
   // True if the process has exited and needs manual recovery.
   [[nodiscard]] bool is_dead() const { return dead_; }
   [[nodiscard]] const node::Quota& quota() const { return node_->quota(); }
+  [[nodiscard]] bool is_apply_blocked() const { return node_->checkpoints()->apply_must_wait(); }
   [[nodiscard]] bool paused() const { return paused_; }
   // Returns how long the process has run without a pause since `start`.
   [[nodiscard]] Duration running_since(Instant start) const {

@@ -32,7 +32,8 @@ constexpr EventPath kEventPaths[] = {
 }  // namespace
 
 WallMillis Host::wall() const {
-  const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(now() - kOrigin);
+  const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(
+      world_.invariants.time_check().true_time(now() - kOrigin));
   const auto origin_ms = static_cast<std::int64_t>(kWallOrigin);
   return static_cast<WallMillis>(
       std::max<std::int64_t>(origin_ms + ms.count() + clock_skew_ms_, 0));

@@ -49,6 +49,13 @@ bool Cluster::may_impair(std::uint8_t id) const {
 
 // Every quorum must contain a correct clock. If the jump would break that, resets the clock.
 void Cluster::jump_clock(std::uint8_t id, std::int64_t delta_ms) {
+  // The clock of a single node jumps because its machine was suspended. The number of jumps is
+  // limited, because some workloads use a TTL of an hour for keys that must not expire.
+  if (TimeCheck& clocks = invariants_.time_check(); profile_.nodes == 1) {
+    if (clocks.true_time({}) < std::chrono::minutes(30))
+      clocks.on_suspended(std::chrono::seconds(70));
+    return;
+  }
   std::size_t skewed = 1;
   for (std::uint8_t other = 1; other <= profile_.nodes; ++other) {
     if (other != id && node(other).clock_skew_ms() != 0) ++skewed;

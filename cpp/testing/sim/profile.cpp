@@ -145,6 +145,7 @@ void randomize_resp_clients(Random random, Profile& profile) {
     *workload = random.chance(1, 5);
   }
   profile.redelivery = random.chance(2, 3);
+  profile.expiry = random.chance(1, 4);
 }
 
 // The quota must exceed the data of the other workloads, so their values are kept small.
@@ -302,6 +303,7 @@ std::string describe(const Profile& profile) {
   std::string workloads;
   const std::pair<bool, const char*> features[] = {
       {profile.locks, ", locks"},
+      {profile.expiry, ", expiry"},
       {profile.transactions, ", transactions"},
       {profile.queues, profile.redelivery ? ", queues" : ", queues without redelivery"},
       {profile.listeners, ", listeners"},

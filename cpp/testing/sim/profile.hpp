@@ -39,7 +39,8 @@ inline constexpr int kCacheDatabase = 9;
 
 struct Profile {
   [[nodiscard]] bool has_resp_clients() const {
-    return pipelines > 0 || locks || transactions || queues || listeners || revocations || eviction;
+    return pipelines > 0 || locks || expiry || transactions || queues || listeners || revocations ||
+           eviction;
   }
   [[nodiscard]] FeatureLevel initial_level() const {
     return upgrade_interval > Duration{} ? kFirstLevel : kSupportedLevels.newest;
@@ -110,6 +111,7 @@ struct Profile {
   settings::FollowerMode follower_mode = settings::FollowerMode::kProxy;
   settings::ClientLimits client_limits;
   bool locks = false;
+  bool expiry = false;
   bool transactions = false;
   bool queues = false;
   bool redelivery = true;  // the setting redeliver-pops

@@ -12,7 +12,7 @@ kv_test(kv
     deferred_hashing_test.cpp
     dictionary_test.cpp
     digests_test.cpp
-    dry_run_test.cpp
+    dry_run_test.cpp due_keys_test.cpp
     commands/dump_commands_test.cpp
     encode_request_test.cpp
     error_line_test.cpp

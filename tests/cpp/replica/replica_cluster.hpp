@@ -33,6 +33,7 @@ class ReplicaCluster {
     Genesis genesis;
     genesis.cluster_id.fill(1);
     genesis.hash_key.fill(7);
+    genesis.configuration.level = kSupportedLevels.newest;
     for (std::uint64_t id = 1; id <= size; ++id) {
       raft::Incarnation incarnation{};
       if (id != unbound) incarnation.fill(static_cast<std::uint8_t>(id));
@@ -149,6 +150,7 @@ class ReplicaCluster {
     options.forward_to_leader = forward_;
     options.max_reply_bytes = max_reply_bytes_;
     options.writes_must_wait = [this] { return writes_must_wait; };
+    options.apply_must_wait = [this] { return apply_must_wait; };
     options.has_unread_replies = [this](std::uint64_t client) {
       return slow_clients.contains(client);
     };
@@ -189,6 +191,7 @@ class ReplicaCluster {
   void hold_apply(std::uint64_t id) { held_applies_.insert(id); }
   void release_apply(std::uint64_t id) { held_applies_.erase(id); }
   bool writes_must_wait = false;  // on all nodes
+  bool apply_must_wait = false;
 
   // Makes every attempt by `id` to send a forwarded command fail.
   void block_forwards(std::uint64_t id) { forwards_blocked_.insert(id); }

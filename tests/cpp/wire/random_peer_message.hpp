@@ -11,7 +11,7 @@
 
 namespace kvcluster::wire {
 
-inline constexpr std::uint64_t kMessageKinds = 19;
+inline constexpr std::uint64_t kMessageKinds = 20;
 
 class RandomPeerMessage {
  public:
@@ -68,8 +68,12 @@ class RandomPeerMessage {
       case 16:
         return replica::ReadIndexRequest{number()};
       case 17:
-        return replica::ReadIndexReply{
-            number(), Index(number()), {Index(number()), {Index(number()), Index(number())}}};
+        return replica::ReadIndexReply{number(),
+                                       Index(number()),
+                                       {Index(number()), {Index(number()), Index(number())}},
+                                       number() >> 12U};
+      case 18:
+        return replica::UntimedReadIndexReply{{number(), Index(number()), {Index(number()), {}}}};
       default:
         return replica::GenesisOffer{genesis(), entry_id(), configuration()};
     }

@@ -57,6 +57,4 @@ def test_ttls_continue_from_the_restored_time(
         new.wait_for(lambda: not client.exists("short"), what="the new expiry", timeout=10)
     new.assert_hashes_equal(full=True)
     with start_cluster(directory=tmp_path / "plain", nodes=1, faults=False).client() as client:
-        # Keys expire by the timestamps in the log, and a read can precede the first purge entry.
-        client.set("any", 1)
         assert client.exists("short", "long") == 1

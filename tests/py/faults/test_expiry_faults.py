@@ -1,4 +1,4 @@
-"""A key does not expire early, even if the nodes disagree about the cluster time."""
+"""A key expires neither early nor late, even if the nodes disagree about the cluster time."""
 
 import time
 
@@ -8,6 +8,19 @@ import redis
 from tests.py.support.clusters import StartCluster
 
 TTL_MS = 600_000
+
+
+def test_read_just_after_deadline_finds_nothing(start_cluster: StartCluster) -> None:
+    cluster = start_cluster()
+    for node in cluster.ids:
+        with cluster.node_client(node) as client:
+            for attempt in range(60):
+                client.set("token", "v", px=10)
+                time.sleep(0.012)  # The TTL and its rounding.
+                pipeline = client.pipeline(transaction=False).get("token")
+                if attempt % 2:
+                    pipeline.set("other", attempt)
+                assert pipeline.execute()[0] is None
 
 
 def test_lock_keeps_its_ttl_when_an_earlier_leader_returns(start_cluster: StartCluster) -> None:

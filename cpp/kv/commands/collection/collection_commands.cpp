@@ -56,9 +56,9 @@ class KeyedCollection {
  public:
   KeyedCollection(const ReadContext& context, RecordType type, BytesView stored)
       : type_(type),
-        now_(context.now),
         set_(context.keyspace, type == RecordType::kSortedSet ? stored : BytesView()),
-        items_(context.keyspace, type == RecordType::kSortedSet ? BytesView() : stored, now_) {}
+        items_(context.keyspace, type == RecordType::kSortedSet ? BytesView() : stored,
+               context.now) {}
 
   [[nodiscard]] std::uint64_t size() const { return is_sorted_set() ? set_.size() : items_.size(); }
   // Includes expired fields, as do at() and scan().
@@ -99,11 +99,10 @@ class KeyedCollection {
   [[nodiscard]] KeyedItem from_named_item(const Item& item) const {
     return {.name = name_of(items_.stored_fields(), item),
             .value = item.value,
-            .is_expired = item.is_expired(now_)};
+            .is_expired = items_.has_expired(item.expire_at_ms)};
   }
 
   RecordType type_;
-  WallMillis now_;
   SortedSet set_;
   Hash items_;  // a set is stored like a hash with empty values
 };

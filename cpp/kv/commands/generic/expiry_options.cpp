@@ -88,8 +88,7 @@ std::int64_t reported_expiry_ms(const Request& request, const ReadContext& conte
   if (request.has(flag::kTtlAbsolute))
     return saturated_add(static_cast<std::int64_t>(expiry), context.wall_offset);
   // A key or field that has expired by the local clock but not by log time has a TTL of 0.
-  return static_cast<std::int64_t>(expiry -
-                                   std::min(expiry, std::max(context.now, context.ttl_now)));
+  return static_cast<std::int64_t>(expiry - std::min(expiry, context.ttl_now));
 }
 
 std::uint8_t expiry_condition_of(BytesView option) {

@@ -42,7 +42,8 @@ void scan_candidates(const ReadContext& context, BytesView pattern, BytesView fr
 }
 
 bool is_live_match(const ReadContext& context, BytesView pattern, const ScannedKey& entry) {
-  return !entry.record.is_expired(context.now) && glob_matches(pattern, entry.key, context.meter());
+  return glob_matches(pattern, entry.key, context.meter()) &&
+         !context.keyspace.has_expired(entry.record, context.now);
 }
 
 Reply keys(const ReadContext& context, const Request& request) {
@@ -107,7 +108,7 @@ bool is_valid_scan(const Request& request) { return request.numbers[1] > 0; }
 void scan_cyclically(const ReadContext& context, BytesView from, Keyspace::Visitor visitor) {
   bool wants_more = true;
   const auto visit = [&](const ScannedKey& entry) {
-    wants_more = entry.record.is_expired(context.now) || visitor(entry);
+    wants_more = context.keyspace.has_expired(entry.record, context.now) || visitor(entry);
     return wants_more;
   };
   context.keyspace.scan(context.partition(), from, visit);

@@ -124,7 +124,9 @@ Reply range(const ReadContext& context, const Request& request) {
     if (replies.size() == limit) return false;
     if (!end.empty() && entry.key >= end) return sort_prefix(entry.key) < end;
     const Record& record = entry.record;
-    if (entry.key < start || record.is_expired(context.now) || !is_string(record.type)) return true;
+    if (entry.key < start || !is_string(record.type) ||
+        context.keyspace.has_expired(record, context.now))
+      return true;
     if (!is_long_key(entry.key)) {
       replies.push_back(range_row(context, entry.key, record));
       return true;

@@ -74,6 +74,8 @@ std::string_view to_string(Check check) {
       return "resource release";
     case Check::kTime:
       return "time";
+    case Check::kExpiry:
+      return "expiry";
     case Check::kFalseAlarm:
       return "false alarm";
     case Check::kRepair:

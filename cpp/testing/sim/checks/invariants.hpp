@@ -61,6 +61,7 @@ enum class Check : std::uint8_t {
   kStableTerm,          // a healed quorum holds no unnecessary elections
   kResourceRelease,     // log space and memory are released, and checkpoints complete
   kTime,                // keys never expire early (time_check.hpp)
+  kExpiry,              // a read finds a key until its deadline, and never after it
   kFalseAlarm,          // no node reports a fault that did not occur
   kRepair,              // corrupt nodes are repaired in bounded time once faults stop
   kUniqueProcess,       // only one process participates per member, even if it is cloned

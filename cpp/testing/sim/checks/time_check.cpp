@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ranges>
 #include <utility>
 
 #include "kv/codec/command_entry.hpp"
@@ -35,12 +36,27 @@ std::optional<Duration> timestamp_of(const raft::Entry& entry) {
 
 Duration TimeCheck::drift(Duration elapsed) const { return elapsed * max_drift_ppm_ / 1'000'000; }
 
-Duration TimeCheck::expiry_allowance(Duration sent_at, Duration now) const {
-  Duration allowance = kRounding + drift(now - sent_at);
+Duration TimeCheck::expiry_allowance(Duration sent_at, Duration read_at) const {
+  Duration allowance = kRounding + drift(read_at - sent_at);
   for (const auto& [term, leadership] : terms_) {
     if (leadership.elected_at >= sent_at) allowance += leadership.allowed_jump;
   }
   return allowance;
+}
+
+std::optional<Duration> TimeCheck::max_expiry_delay(Duration sent_at, Duration read_at) const {
+  Duration min_lag = Duration::max();
+  Duration max_lag = Duration::min();
+  int leaders = 0;
+  for (const auto& [term, leadership] : terms_ | std::views::reverse) {
+    if (leadership.elected_at > read_at) continue;
+    if (leadership.max_lag < leadership.min_lag) return std::nullopt;
+    min_lag = std::min(min_lag, leadership.min_lag);
+    max_lag = std::max(max_lag, leadership.max_lag);
+    ++leaders;
+    if (leadership.elected_at < sent_at) break;
+  }
+  return kRounding + drift(read_at - sent_at) + (leaders > 1 ? max_lag - min_lag : Duration{});
 }
 
 void TimeCheck::on_clock_skew(std::int64_t skew_ms) {
@@ -48,7 +64,7 @@ void TimeCheck::on_clock_skew(std::int64_t skew_ms) {
 }
 
 void TimeCheck::on_leader_time(std::uint8_t node, Term term, WallMillis time, Duration now) {
-  const Duration reported = from_millis(time) - min_progress(now);
+  const Duration reported = from_millis(time) - min_progress(true_time(now));
   Duration& known = nodes_[node].clocks.try_emplace(term, reported).first->second;
   known = std::max(known, reported);
 }
@@ -73,15 +89,19 @@ void TimeCheck::on_elected(NodeRecord& node, const raft::Core& core, const kv::S
 std::optional<std::string> TimeCheck::observe(std::uint8_t id, const raft::Core& core,
                                               const kv::StateMachine& state, Duration now) {
   if (core.role() != raft::Role::kLeader) return std::nullopt;
+  now = true_time(now);
   NodeRecord& node = nodes_[id];
   if (!terms_.contains(core.term())) on_elected(node, core, state, now);
   const Duration known = node.clocks[core.term()] + min_progress(node.iteration_began_at);
-  for (Index& index = terms_[core.term()].observed; index < core.last_index();) {
+  Leadership& leadership = terms_[core.term()];
+  for (Index& index = leadership.observed; index < core.last_index();) {
     index = index.next();
     const std::optional<raft::Entry> entry = core.entry(index);
     const std::optional<Duration> stamp = entry ? timestamp_of(*entry) : std::nullopt;
     if (!stamp) continue;
-    stamped_[entry->id()] = {node.iteration_began_at, now};
+    stamped_[entry->id()] = {node.iteration_began_at, now, suspended_};
+    leadership.min_lag = std::min(leadership.min_lag, node.iteration_began_at - *stamp);
+    leadership.max_lag = std::max(leadership.max_lag, now - *stamp);
     if (*stamp + kRounding >= known) continue;
     return fmt::format("leader {} is {} ms behind the time that was reported to it", id,
                        to_millis(known - *stamp));
@@ -104,7 +124,10 @@ std::optional<std::string> TimeCheck::on_committed(const raft::Entry& entry) {
   }
   const auto stamped = stamped_.extract(entry.id());
   if (stamped.empty()) return std::nullopt;
-  const auto [earliest, latest] = stamped.mapped();
+  const auto [earliest, latest, suspended] = stamped.mapped();
+  // The wall clock measures a suspension, as it does a restart.
+  if (std::exchange(last_suspended_, suspended) != suspended && max_lead_)
+    *max_lead_ += kWallOffsetTolerance;
 
   const Duration lead = time_ - latest - drift(latest);
   // Even if a minority of the wall clocks is wrong, cluster time must not outrun all correct ones.

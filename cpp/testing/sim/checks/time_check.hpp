@@ -7,7 +7,7 @@
 //     deadlines and the estimate after a full restart depend on this.
 //   - A new leader does not lose time that the previous leader has reported to it.
 //
-// All `now` arguments are the true time since the start of the run. Not thread-safe.
+// All `now` arguments are the scheduler's time since the start of the run. Not thread-safe.
 #pragma once
 
 #include <cstddef>
@@ -32,15 +32,22 @@ class TimeCheck {
   TimeCheck(std::size_t nodes, std::int64_t max_drift_ppm)
       : max_drift_ppm_(max_drift_ppm), nodes_(nodes + 1) {}
 
-  // Returns by how much `now - sent_at` may be less than the TTL of a key that is seen expired at
-  // `now`, if the request that set the TTL was sent at `sent_at`.
-  [[nodiscard]] Duration expiry_allowance(Duration sent_at, Duration now) const;
+  // The true clock and the wall clocks also count the time for which all machines were suspended.
+  [[nodiscard]] Duration true_time(Duration now) const { return now + suspended_; }
+  void on_suspended(Duration length) { suspended_ += length; }
+
+  // Returns how early a key may expire, if its TTL was sent at `sent_at` and it was read by
+  // `read_at`. Both are true times.
+  [[nodiscard]] Duration expiry_allowance(Duration sent_at, Duration read_at) const;
+  // Returns how late that key may expire: by the drift of the clocks, and by the time that was lost
+  // in failovers. Returns nullopt while a leader of that period has logged no time.
+  [[nodiscard]] std::optional<Duration> max_expiry_delay(Duration sent_at, Duration read_at) const;
 
   void on_start(std::uint8_t node) { nodes_[node].clocks.clear(); }
   void on_clock_skew(std::int64_t skew_ms);
   // Called before the node's event loop runs. Its requests were all sent by `now`.
   void on_iteration_begin(std::uint8_t node, Duration now) {
-    nodes_[node].iteration_began_at = now;
+    nodes_[node].iteration_began_at = true_time(now);
   }
   // Called when the node receives the time of the leader of `term`.
   void on_leader_time(std::uint8_t node, Term term, WallMillis time, Duration now);
@@ -63,11 +70,15 @@ class TimeCheck {
     Duration elected_at{};
     Duration allowed_jump{};  // by how much its clock may be ahead of the previous term's
     Index observed;           // its last entry that was observed
+    // The range by which its timestamps were behind the true clock.
+    Duration min_lag = Duration::max();
+    Duration max_lag = Duration::min();
   };
   // The true time at which an entry got its timestamp lies in this interval.
   struct Interval {
     Duration earliest{};
     Duration latest{};
+    Duration suspended{};  // suspended_ at that time
   };
 
   [[nodiscard]] Duration drift(Duration elapsed) const;
@@ -77,6 +88,7 @@ class TimeCheck {
 
   std::int64_t max_drift_ppm_;
   Duration max_skew_{};
+  Duration suspended_{};
   std::vector<NodeRecord> nodes_;  // indexed by node id
   std::map<Term, Leadership> terms_;
   std::map<raft::EntryId, Interval> stamped_;
@@ -85,6 +97,7 @@ class TimeCheck {
   Term term_;
   Duration time_{};  // cluster time
   Duration wall_offset_{};
+  Duration last_suspended_{};
   std::optional<Duration> first_time_;
   std::optional<Duration> max_lead_;  // how far cluster time may lead the fastest possible clock
 };

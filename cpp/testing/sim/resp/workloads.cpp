@@ -15,6 +15,10 @@ void RespWorkloads::begin() {
   const Profile& profile = world_.profile;
   start(profile.pipelines, &RespWorkloads::send_pipelines);
   if (profile.locks) start(3, &RespWorkloads::take_locks);
+  if (profile.expiry) {
+    start(1, &RespWorkloads::issue_expiring);
+    start(3, &RespWorkloads::read_expiring);
+  }
   if (profile.transactions) {
     start(1, &RespWorkloads::change_keys);
     start(2, &RespWorkloads::watch_keys);

@@ -41,6 +41,9 @@ class RespWorkloads {
   };
 
   [[nodiscard]] Instant now() const { return world_.scheduler.now(); }
+  [[nodiscard]] Duration true_time() const {
+    return world_.invariants.time_check().true_time(now() - kOrigin);
+  }
   // Returns a key that changes every few seconds (see key_epoch()).
   [[nodiscard]] Bytes current_key(BytesView name) const;
   [[nodiscard]] Bytes unique_value() { return fmt::format("r{}", ++last_value_); }
@@ -56,6 +59,9 @@ class RespWorkloads {
   void check_pipeline(RespClient& client, std::span<Step> steps, bool is_resent);
   // locks.cpp
   Task take_locks(RespClient& client);
+  // expiry.cpp
+  Task issue_expiring(RespClient& client);
+  Task read_expiring(RespClient& client);
   // transactions.cpp
   Task change_keys(RespClient& client);
   Task watch_keys(RespClient& client);
@@ -92,11 +98,21 @@ class RespWorkloads {
   };
   std::map<Bytes, Job> jobs_;                        // by value
   std::set<std::pair<Bytes, Bytes>> group_entries_;  // the streams and IDs that the group received
-  struct Grant {
-    Instant sent;
-    Instant received;
-    Instant held_until;
+  // The times of these two are results of true_time().
+  struct Expiring {
+    static constexpr Duration kUnknown = Duration::max();
+    std::vector<Bytes> read;  // the command
+    Duration issued;
+    Duration earliest_deadline;
+    Duration latest_deadline;
+    bool is_gone = false;  // a client has seen it expire
   };
+  struct Grant {
+    Duration sent;
+    Duration received;
+    Duration held_until;
+  };
+  std::deque<Expiring> expiring_;
   std::vector<Grant> grants_;                      // of the lock
   std::map<Bytes, std::deque<Interval>> changes_;  // of each watched key
   std::int64_t announced_ = 0;                     // the highest acknowledged value of the counter

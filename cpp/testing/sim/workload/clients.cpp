@@ -284,8 +284,13 @@ void Clients::on_reply(std::uint64_t request_id, const replica::Completion& comp
   ClientCall& request = requests_[request_id];
   Client& client = clients_[request.client];
   if (!handle_reply(request, completion.reply, completion.index)) {
-    // For example, the session has moved on to a later sequence number, or the value is not an
-    // integer.
+    // Redis would run every command of the history. The other commands may be invalid on purpose.
+    if (request.calls.empty() && (request.recorded || request.stream)) {
+      const auto* error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+      invariants_.report(Check::kReplies, request.node,
+                         fmt::format("a valid command received {}",
+                                     error != nullptr ? error->text : "a reply of the wrong type"));
+    }
     return finish(request_id,
                   request.maybe_applied ? check::Outcome::kUnknown : check::Outcome::kFailed);
   }

@@ -211,7 +211,7 @@ bool Clients::handle_reply(ClientCall& request, const kv::Reply& reply, Index in
   std::vector<Action>& actions = request.record.actions;
   if (actions.size() > 1) {
     const auto* array = std::get_if<kv::Array>(&reply.value);
-    if (reply.is_error()) return false;  // the session has moved on to a later sequence number
+    if (reply.is_error()) return false;
     for (std::size_t i = 0; array != nullptr && i < actions.size(); ++i) {
       if (!record_reply(actions[i], array->items.at(i))) return false;
     }
