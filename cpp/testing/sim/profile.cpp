@@ -182,6 +182,10 @@ void randomize_memory(Random random, Profile& profile) {
   profile.replica.log_cache.max_bytes = pick<std::size_t>(random, {0, 4000});
   profile.replica.raft.max_unapplied_bytes = pick<std::size_t>(random, {2000, 50'000});
   profile.wal.retained_bytes = profile.replica.raft.retained_log_bytes;
+  if (profile.expiry) {  // frequent stalls, so that keys expire during some of them
+    profile.checkpoint_bytes = 600;
+    profile.checkpoint_time = milliseconds(600);
+  }
   profile.checkpoint_limit_bytes = 3 * profile.checkpoint_bytes;
 }
 

@@ -285,7 +285,8 @@ void Clients::on_reply(std::uint64_t request_id, const replica::Completion& comp
   Client& client = clients_[request.client];
   if (!handle_reply(request, completion.reply, completion.index)) {
     // Redis would run every command of the history. The other commands may be invalid on purpose.
-    if (request.calls.empty() && (request.recorded || request.stream)) {
+    if (request.calls.empty() && !request.may_lack_library &&
+        (request.recorded || request.stream)) {
       const auto* error = std::get_if<kv::ErrorReply>(&completion.reply.value);
       invariants_.report(Check::kReplies, request.node,
                          fmt::format("a valid command received {}",
@@ -296,6 +297,7 @@ void Clients::on_reply(std::uint64_t request_id, const replica::Completion& comp
   }
   if (request.mode == replica::RequestBatch::Mode::kWrite) {
     last_write_acked_ = scheduler_.now();
+    has_library_ |= request.loads_library;
     client.max_seen_index = std::max(client.max_seen_index, completion.index);
   }
   finish(request_id, check::Outcome::kOk);

@@ -86,6 +86,8 @@ class Clients final : public CompletionSink {
     bool recorded = true;  // recorded in the history
     bool is_pending = true;
     bool maybe_applied = false;
+    bool loads_library = false;
+    bool may_lack_library = false;  // an FCALL that was sent before a load had been acknowledged
     bool delivered = false;
     std::uint32_t attempt = 0;
     std::uint8_t node = 0;
@@ -153,6 +155,7 @@ class Clients final : public CompletionSink {
   std::uint64_t load_factor_ = 1;
   bool stopped_ = false;
   Instant last_write_acked_{};
+  bool has_library_ = false;
   ClientCounters counters_;
 };
 

@@ -177,6 +177,8 @@ void Clients::make_stream_call(ClientCall& request, Client& client, const Bytes&
 void Clients::make_typed_call(ClientCall& request, Client& client, const Bytes& suffix) {
   TypedCall call = random_typed_call(client.random, suffix, fmt::format("e{}", requests_.size()));
   request.recorded = call.action.has_value();
+  request.loads_library = call.words.front() == "FUNCTION";
+  request.may_lack_library = call.words.front().starts_with("FCALL") && !has_library_;
   if (call.action) request.record.actions.push_back(*call.action);
   if (call.action && check::is_read(call.action->kind)) {
     request.mode = Mode::kRead;
