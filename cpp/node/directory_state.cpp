@@ -75,6 +75,7 @@ Result<storage::CheckpointMeta> checkpoint_meta(const kv::StateMachine& state) {
 Result<std::unique_ptr<DirectoryState>> DirectoryState::open(const std::string& path) {
   const auto identity = load_identity(path);
   if (!identity) return std::unexpected(identity.error());
+  KV_TRY(kSupportedLevels.check(identity->level, path));
   std::unique_ptr<DirectoryState> result(new DirectoryState());
   auto directory = storage::DataDirectory::open(path, identity->node);
   if (!directory) return std::unexpected(std::move(directory).error());

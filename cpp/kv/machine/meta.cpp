@@ -10,7 +10,8 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 10;
+constexpr std::uint8_t kVersionWithoutLevel = 10;  // the only one that version 0.3.0 reads
+constexpr std::uint8_t kVersion = 11;
 constexpr std::array kSizeFields = {&DataSizes::keys, &DataSizes::pending_pops,
                                     &DataSizes::sessions, &DataSizes::scripts};
 
@@ -39,7 +40,9 @@ StateParts parts_of(const Meta& meta) {
 
 void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes& out) {
   Encoder encoder(out);
-  encoder.u8(kVersion);
+  const bool has_level = meta.genesis && counts.level > kFirstLevel;
+  encoder.u8(has_level ? kVersion : kVersionWithoutLevel);
+  if (has_level) encoder.u8(counts.level);
   encoder.u64(meta.index.value());
   encoder.u64(meta.term.value());
   encoder.u64(meta.time);
@@ -62,17 +65,18 @@ void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes
   counts.deletions.encode(encoder);
   encoder.bytes(meta.users);
   for (const auto size : kSizeFields) encoder.varint(counts.sizes.*size);
-  if (meta.genesis && counts.level > kFirstLevel) encoder.u8(counts.level);
 }
 
 Result<RestoredMeta> decode_meta(BytesView in) {
   Decoder decoder(in);
   const std::uint8_t version = decoder.u8();
-  if (decoder.ok() && version != kVersion) {
+  if (decoder.ok() && version != kVersion && version != kVersionWithoutLevel) {
     return fail(
         ErrorCode::kVersionMismatch,
         fmt::format("unsupported state format version {} (expected {})", version, kVersion));
   }
+  const FeatureLevel level = version == kVersion ? decoder.u8() : kFirstLevel;
+  if (decoder.ok()) KV_TRY(kSupportedLevels.check(level, "the saved state"));
   Meta meta;
   meta.index = Index(decoder.u64());
   meta.term = Term(decoder.u64());
@@ -95,7 +99,7 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   counts.deletions = RecentDeletions::Block::decode(decoder);
   meta.users = decoder.bytes();
   for (const auto size : kSizeFields) counts.sizes.*size = decoder.varint();
-  if (meta.genesis) counts.level = decoder.finished() ? kFirstLevel : decoder.u8();
+  if (meta.genesis) counts.level = level;
   if (!decoder.finished() || !history || meta.time > kMaxTimeMs ||
       !is_valid_wall_offset(meta.wall_offset)) {
     return fail(ErrorCode::kCorruption, "the saved state machine metadata is malformed");

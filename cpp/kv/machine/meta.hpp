@@ -1,6 +1,6 @@
 // State machine metadata that is not stored in the table. It is saved with each checkpoint.
 //
-//   u8 version (10) | u64 index | u64 term | u64 time_ms | u64 wall_offset
+//   u8 version (11) | u8 feature level | u64 index | u64 term | u64 time_ms | u64 wall_offset
 //   | bytes history | hash key (32)
 //   | sums of the state hash (144) | 16 x varint keys
 //   | 16 x (varint keys with a TTL | sum of their expiry times: varint high, varint low
@@ -9,7 +9,7 @@
 //   | u8 has genesis | bytes genesis | u8 has configuration | bytes configuration
 //   | current block of recent deletions (recent_deletions.hpp)
 //   | bytes users | 4 x varint DataSizes
-//   | u8 feature level, only if there is a genesis and the level is above 1
+// At level 1, and before the genesis, the version is 10 and the level is omitted.
 // `bytes` is a varint length followed by the data. The history field is the intermediate Blake2b256
 // state after the last entry. The genesis is the payload of the log entry that created the cluster.
 #pragma once

@@ -167,6 +167,23 @@ TEST(Meta, RejectsTruncatedInput) {
   EXPECT_EQ(machine.state.digests(), before);
 }
 
+TEST(Meta, RestoresOnlySupportedFeatureLevels) {
+  for (FeatureLevel level = kFirstLevel; level <= kSupportedLevels.newest + 1; ++level) {
+    Machine machine;
+    machine.state.set_level(level);
+    Bytes meta;
+    machine.state.encode_meta(meta);
+    StateMachine restored(machine.table);
+    const Status status = restored.restore(meta);
+    ASSERT_EQ(status.has_value(), kSupportedLevels.contains(level));
+    if (status) {
+      EXPECT_EQ(restored.level(), level);
+    } else {
+      EXPECT_EQ(status.error().code, ErrorCode::kVersionMismatch);
+    }
+  }
+}
+
 TEST(Meta, VersionMismatch) {
   Machine machine;
   Bytes meta;
