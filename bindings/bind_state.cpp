@@ -14,6 +14,7 @@
 #include "kv/machine/dry_run.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
+#include "replica/apply_entry.hpp"
 #include "replica/genesis.hpp"
 #include "script/lua_engine.hpp"
 #include "server/clock.hpp"
@@ -93,6 +94,18 @@ py::bytes encode_commands(const std::vector<std::pair<py::bytes, std::uint64_t>>
   return out;
 }
 
+void check_command(BytesView payload) {
+  const auto entry = kv::decode_command_entry(payload);
+  if (!entry) throw py::value_error("a command entry must start with an 8-byte timestamp");
+  if (!entry->request.empty() && value_or_throw(inspect_request(entry->request)).is_scripting) {
+    throw py::value_error("scripts are logged as their effects: use prepare_entry()");
+  }
+}
+
+void check_level(const raft::Configuration& configuration) {
+  value_or_throw(kSupportedLevels.check(configuration.level, "the entry"));
+}
+
 // A state machine and its backing table. Calls that would violate an invariant raise ValueError.
 class MemoryState final : kv::ProgressReporter {
  public:
@@ -100,22 +113,26 @@ class MemoryState final : kv::ProgressReporter {
 
   [[nodiscard]] const StateMachine& state() const { return state_; }
 
-  void apply_genesis(Term term, const HashKey& key, const py::bytes& payload) {
-    if (state_.applied() != Index(0)) throw py::value_error("the genesis must be the first entry");
-    state_.apply_genesis(next_position(term), key, view(payload));
-  }
-
-  void apply_empty(Term term, const py::bytes& payload, bool is_configuration) {
-    state_.apply_empty(next_position(term), view(payload), is_configuration);
+  py::object apply_entry(const raft::Entry& entry) {
+    if (entry.index != next_position(entry.term).index) {
+      throw py::value_error("entry " + std::to_string(entry.index.value()) + " does not follow " +
+                            std::to_string(state_.applied().value()));
+    }
+    const BytesView payload = entry.payload.view();
+    if (entry.kind == raft::EntryKind::kCommand) {
+      check_command(payload);
+    } else if (entry.kind == raft::EntryKind::kConfiguration) {
+      check_level(value_or_throw(raft::decode_configuration(payload)));
+    } else if (entry.kind == raft::EntryKind::kGenesis) {
+      if (entry.index != Index(1)) throw py::value_error("the genesis must be the first entry");
+      check_level(value_or_throw(replica::decode_genesis(payload)).configuration);
+    }
+    return to_python(replica::apply_entry(state_, entry));
   }
 
   py::object apply(Term term, const py::bytes& payload) {
     const BytesView bytes = view(payload);
-    const auto entry = kv::decode_command_entry(bytes);
-    if (!entry) throw py::value_error("a command entry must start with an 8-byte timestamp");
-    if (!entry->request.empty() && value_or_throw(inspect_request(entry->request)).is_scripting) {
-      throw py::value_error("scripts are logged as their effects: use prepare_entry()");
-    }
+    check_command(bytes);
     return to_python(state_.apply(next_position(term), bytes));
   }
 
@@ -229,11 +246,8 @@ void register_state(py::module_& module) {
                           "The replicated state machine, backed by an in-memory table. Entries are "
                           "applied at consecutive indexes, and terms must not decrease.")
       .def(py::init<>())
-      .def("apply_genesis", &MemoryState::apply_genesis, py::arg("term"), py::arg("key"),
-           py::arg("payload"),
-           "Applies entry 1, which sets the 32-byte hash key. Raises ValueError at other indexes.")
-      .def("apply_empty", &MemoryState::apply_empty, py::arg("term"), py::arg("payload"),
-           py::arg("is_configuration"), "Applies an entry that has no command.")
+      .def("apply_entry", &MemoryState::apply_entry, py::arg("entry"),
+           "Applies the next log entry as a node does, and returns a command's reply or None.")
       .def("apply", &MemoryState::apply, py::arg("term"), py::arg("payload"),
            "Applies a payload from encode_entry() and returns the reply. Raises ValueError or "
            "Corruption if the payload is malformed.")
@@ -246,6 +260,7 @@ void register_state(py::module_& module) {
       .def_property_readonly("applied", getter(&StateMachine::applied), "Last applied index.")
       .def_property_readonly("applied_term", getter(&StateMachine::applied_term),
                              "Last applied term.")
+      .def_property_readonly("level", getter(&StateMachine::level), "Feature level.")
       .def_property_readonly("cluster_time_ms", getter(&StateMachine::cluster_time),
                              "Latest timestamp in the log, since the Unix epoch.")
       .def_property_readonly("next_expiry_ms", getter(&StateMachine::next_expiry),

@@ -70,7 +70,7 @@ def upgrade_status(client: Client) -> UpgradeStatus:
         Unavailable: No node is reachable.
 
     >>> upgrade_status(client)  # doctest: +SKIP
-    UpgradeStatus(level=1, next=1, missing=())
+    UpgradeStatus(level=2, next=2, missing=())
     """
     fields = mapping(client.execute_command("KV.UPGRADE", "STATUS"))
     return UpgradeStatus(fields["level"], fields["next"], tuple(map(text, fields["missing"])))

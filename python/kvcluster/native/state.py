@@ -27,7 +27,7 @@ from kvcluster._core.state import (
     is_write,
 )
 from kvcluster.errors import CommandError
-from kvcluster.native.raft import Entry, EntryKind
+from kvcluster.native.raft import Entry
 
 Word: TypeAlias = str | bytes | int
 Reply: TypeAlias = Any
@@ -97,18 +97,9 @@ class StateMachine:
         Raises:
             ValueError: The entry does not have the next index.
             Corruption: The payload is malformed.
+            StorageError: The entry sets a feature level that this version does not support.
         """
-        if entry.index != self.applied + 1:
-            raise ValueError(f"entry {entry.index} does not follow {self.applied}")
-        if entry.kind is EntryKind.COMMAND:
-            return self._native.apply(entry.term, entry.payload)
-        if entry.kind is EntryKind.GENESIS:
-            key = Genesis.decode(entry.payload).hash_key
-            self._native.apply_genesis(entry.term, key, entry.payload)
-        else:
-            is_configuration = entry.kind is EntryKind.CONFIGURATION
-            self._native.apply_empty(entry.term, entry.payload, is_configuration)
-        return None
+        return self._native.apply_entry(entry)
 
     def advance_time(self, time_ms: int, *, term: int | None = None) -> None:
         """Applies an empty entry that advances cluster time and expires keys."""
@@ -132,6 +123,11 @@ class StateMachine:
     def term(self) -> int:
         """The term of the last applied entry."""
         return self._native.applied_term
+
+    @property
+    def level(self) -> int:
+        """The feature level. It is the newest one until a genesis or a configuration sets it."""
+        return self._native.level
 
     @property
     def cluster_time_ms(self) -> int:

@@ -4,9 +4,9 @@ import struct
 
 import pytest
 
-from kvcluster.errors import CommandError, Corruption
+from kvcluster.errors import CommandError, Corruption, StorageError
 from kvcluster.native import digest
-from kvcluster.native.raft import Bench, Entry, EntryKind, voters
+from kvcluster.native.raft import Bench, Configuration, Entry, EntryKind, voters
 from kvcluster.native.state import (
     Genesis,
     Limits,
@@ -172,6 +172,32 @@ def test_genesis_sets_hash_key() -> None:
     plain.apply_entry(Entry(1, 1, EntryKind.NOOP))
     assert keyed.digests().state != plain.digests().state
     assert Genesis.decode(GENESIS.encode()) == GENESIS
+
+
+def level_entry(index: int, level: int) -> Entry:
+    configuration = Configuration(GENESIS.configuration.members, level)
+    return Entry(1, index, EntryKind.CONFIGURATION, configuration.encode())
+
+
+def test_feature_level_follows_the_log() -> None:
+    state = StateMachine()
+    state.apply_entry(Entry(1, 1, EntryKind.GENESIS, GENESIS.encode()))
+    before = state.level
+    state.apply_entry(level_entry(2, level=2))
+    assert (before, state.level) == (1, 2)
+
+
+def test_unsupported_feature_level_is_rejected() -> None:
+    state = StateMachine()
+    with pytest.raises(StorageError, match="Run a newer release"):
+        state.apply_entry(level_entry(1, level=state.level + 1))
+    assert state.applied == 0
+
+
+@pytest.mark.parametrize("kind", [EntryKind.GENESIS, EntryKind.CONFIGURATION])
+def test_malformed_membership_is_rejected(kind: EntryKind) -> None:
+    with pytest.raises(Corruption):
+        StateMachine().apply_entry(Entry(1, 1, kind, b"\x01"))
 
 
 def test_genesis_must_be_first_entry() -> None:
