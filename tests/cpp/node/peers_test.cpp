@@ -185,6 +185,7 @@ TEST_F(PeersTest, BootstrapsFromBackup) {
   connect(hello(2, replica::kNoCluster));
   connect(hello(3, replica::kNoCluster));
   ASSERT_NE(peers->formation().genesis(), nullptr);
+  EXPECT_EQ(peers->formation().genesis()->configuration.level, kSupportedLevels.newest);
   EXPECT_EQ(peers->formation().genesis()->hash_key, HashKey{5});
   EXPECT_EQ(peers->formation().genesis()->entry(), (raft::EntryId{Term(5), Index(71)}));
 }
@@ -469,12 +470,12 @@ TEST_F(PeersTest, RecordsSenderOfRemovalNotice) {
 
 TEST_F(PeersTest, UpgradeRequiresAllMembers) {
   join();
-  EXPECT_EQ(plan_upgrade(*peers).next, kFirstLevel);
+  EXPECT_EQ(plan_upgrade(*peers).next, kSupportedLevels.newest);
   replica::Hello newer = hello(2, make_id(1));
   newer.levels.newest = 200;
   connect(newer);
   const Upgrade upgrade = plan_upgrade(*peers);
-  EXPECT_EQ(upgrade.level, kFirstLevel);
+  EXPECT_EQ(upgrade.level, cluster.at(1).feature_level());
   EXPECT_EQ(upgrade.next, 200);
   EXPECT_THAT(upgrade.missing, ElementsAre(HasSubstr("node 1 runs an older version"),
                                            HasSubstr("node 3 is not connected")));
@@ -483,10 +484,11 @@ TEST_F(PeersTest, UpgradeRequiresAllMembers) {
 TEST_F(PeersTest, RejectsIncompatibleFeatureLevel) {
   join();
   replica::Hello incompatible = hello(2, make_id(1));
-  incompatible.levels = {kFirstLevel + 1, kFirstLevel + 1};
+  incompatible.levels = {kSupportedLevels.newest + 1, kSupportedLevels.newest + 1};
   const Status status = peers->inbound_up(now(), incompatible);
   ASSERT_FALSE(status);
-  EXPECT_THAT(status.error().context, HasSubstr("the cluster is at feature level 1"));
+  EXPECT_THAT(status.error().context, HasSubstr("the cluster is at feature level " +
+                                                std::to_string(cluster.at(1).feature_level())));
   EXPECT_THAT(status.error().context, HasSubstr("an older version there"));
 }
 

@@ -1,17 +1,20 @@
 """Tests rolling upgrades under load, and rollback before an upgrade is finalized.
 
-Only one real feature level exists, so `--newest-feature-level 2` simulates the new version.
+`--newest-feature-level 1` stands in for version 0.3.0. ./dev upgrade-test runs the real one.
 """
 
 from __future__ import annotations
 
 import itertools
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from kvcluster import CommandError, LocalCluster, admin
+from kvcluster.admin.archive import restore_archive
+from kvcluster.admin.archiver import Archiver
 from tests.py.support.clusters import background_writes
 
 LEVEL = "newest-feature-level"
@@ -72,9 +75,9 @@ def test_rolling_upgrade(order: tuple[int, ...]) -> None:
 
 
 def test_old_version_rejects_upgraded_data_directory() -> None:
-    with LocalCluster(nodes=3, faults=False, **NEW) as cluster, cluster.client() as client:
+    with LocalCluster(nodes=3, faults=False) as cluster, cluster.client() as client:
         status = admin.upgrade_status(client)
-        assert status.level == status.next, "a new cluster starts at the highest supported level"
+        assert status.level == status.next == 2, "a new cluster starts at the newest level"
         client.put("k", "v")
         node = next(member.id for member in admin.members(client) if not member.is_leader)
         cluster.kill(node)
@@ -84,3 +87,37 @@ def test_old_version_rejects_upgraded_data_directory() -> None:
         cluster.restart(node, options={LEVEL: status.level})
         wait_for_rejoin(cluster, node)
         cluster.assert_hashes_equal(full=True)
+
+
+def test_new_cluster_starts_at_the_level_of_its_oldest_member() -> None:
+    with (
+        LocalCluster(faults=False, node_options={3: {LEVEL: 1}}) as cluster,
+        cluster.client() as client,
+    ):
+        cluster.wait_for_convergence()
+        assert admin.upgrade_status(client).level == 1
+
+
+def test_offline_tools_replay_a_log_with_both_levels(tmp_path: Path) -> None:
+    with LocalCluster(nodes=1, faults=False, **OLD) as cluster, cluster.client() as client:
+
+        def write(name: str) -> None:
+            client.execute_command("ACL", "SETUSER", name, "on", "nopass", "+get")
+            # The effect of a grant depends on the level.
+            client.execute_command("ACL", "SETUSER", name, "+set")
+
+        archiver = Archiver(client, tmp_path / "archive")
+        archiver.step()
+        write("before")
+        cluster.restart(1, **NEW)
+        cluster.wait_for_leader()
+        admin.finish_upgrade(client)
+        write("after")
+        archiver.step()
+        expected = cluster.hash(1)
+        cluster.kill(1)
+        for info in (
+            restore_archive(tmp_path / "archive", tmp_path / "restored"),
+            admin.backup_directory(cluster.data_dir(1), tmp_path / "backup"),
+        ):
+            assert (info.index, info.state) == (expected.index, expected.state)

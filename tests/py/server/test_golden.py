@@ -9,13 +9,15 @@ import pyrage
 import pytest
 import zstandard
 
-from kvcluster import Corruption, KvError, LocalCluster, admin
+from kvcluster import Corruption, KvError, LocalCluster, StorageError, admin
 from kvcluster.admin.archive import restore_archive
+from kvcluster.native.state import StateMachine
 from tests.campaigns.golden.__main__ import generate
 from tests.campaigns.golden.contents import GOLDEN, hashes, read_contents, wait_for_held_pops
 
 RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
 DIRECTORIES = ("crashed", "restored")
+NEWEST_LEVEL = StateMachine().level
 
 
 @dataclass(frozen=True)
@@ -113,6 +115,36 @@ def test_node_serves_golden_data(golden: Golden, name: str) -> None:
         assert read_contents(cluster, golden.contents) == golden.contents
         # A backup recomputes the state hash and compares it with the node's.
         admin.take_backup(client, golden.files / "new.kvbackup")
+
+
+@pytest.mark.parametrize("name", [*DIRECTORIES, "plain.kvbackup", "archive"])
+def test_first_release_reaches_the_newest_level(tmp_path: Path, name: str) -> None:
+    """A directory keeps its level until the upgrade is finished. A restore makes a new cluster."""
+    golden = unpack(GOLDEN / "0.3.0", tmp_path)
+    golden.install(name)
+    with (
+        LocalCluster(nodes=1, directory=golden.files, faults=False) as cluster,
+        cluster.client() as client,
+    ):
+        wait_for_held_pops(cluster)
+        if name in DIRECTORIES:
+            assert admin.upgrade_status(client).level == 1
+            admin.finish_upgrade(client)
+        client.save()
+        cluster.restart(1)
+        cluster.wait_for_leader()
+        assert admin.upgrade_status(client).level == NEWEST_LEVEL
+        assert read_contents(cluster, golden.contents) == golden.contents
+        admin.take_backup(client, golden.files / "new.kvbackup")
+
+
+def test_directory_of_a_newer_level_is_refused(golden: Golden) -> None:
+    file = golden.files / "crashed" / "identity"
+    fields = bytearray(file.read_bytes()[8:])
+    fields[2] = NEWEST_LEVEL + 1
+    file.write_bytes(b"KVID" + crc32c(bytes(fields)) + fields)
+    with pytest.raises(StorageError, match="Run a newer release"):
+        golden.install("crashed")
 
 
 @pytest.mark.parametrize(
