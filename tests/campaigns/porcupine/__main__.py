@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import json
 import random
 import shutil
-import subprocess
 import sys
 import time
-from collections import Counter
-from dataclasses import asdict
 from functools import partial
-from pathlib import Path
 
 from kvcluster import LocalCluster
 from kvcluster.cli.polling import poll
@@ -22,11 +17,10 @@ from kvcluster.testing.chaos.faults import Injector
 from kvcluster.testing.chaos.run import NODE_OPTIONS
 from kvcluster.testing.chaos.verdict import Check
 from tests.campaigns.harness import BUILD
-from tests.campaigns.harness.packages import tool
 from tests.campaigns.harness.processes import in_background
+from tests.campaigns.porcupine.checker import build_checker, check_history, read_all_keys, report
 from tests.campaigns.porcupine.workload import FORMS, Client, History
 
-_SOURCES = Path(__file__).resolve().parent
 _OUTPUT = BUILD / "porcupine"
 _CLIENTS_PER_NODE = 3
 _STEP_SECONDS = 0.02
@@ -63,34 +57,14 @@ def _run(cluster: LocalCluster, history: History, arguments: argparse.Namespace)
             injector.step()
     injector.heal_all()
     cluster.wait_for_convergence(timeout=_RECOVERY_TIMEOUT_SECONDS)
-    for call in history.final_reads():
-        read = partial(clients[0].perform, call)
-        cluster.wait_for(read, what=f"reading {call.group}", timeout=_RECOVERY_TIMEOUT_SECONDS)
-    clients[0].close()
+    read_all_keys(cluster, history, clients[0], _RECOVERY_TIMEOUT_SECONDS)
     return injector
-
-
-def _check_history(history: History) -> list[Check]:
-    text = "".join(json.dumps(asdict(call)) + "\n" for call in history.calls)
-    (_OUTPUT / "history.jsonl").write_text(text)
-    argv = [_OUTPUT / "check", _OUTPUT / "violation.html"]
-    output = subprocess.check_output(argv, input=text, text=True)
-    verdicts = dict(line.split() for line in output.splitlines())
-    checks = []
-    for name, prefix in (("registers", "register-"), ("lists", "lists-")):
-        groups = {call.group for call in history.calls if call.group.startswith(prefix)}
-        counts = Counter(verdicts[group] for group in groups)
-        detail = f"{counts['Ok']} groups ok, {counts['Illegal']} illegal, "
-        detail += f"{counts['Unknown']} timed out"
-        checks.append(Check(f"{name} are linearizable", set(counts) == {"Ok"}, detail))
-    return checks
 
 
 def main() -> int:
     arguments = _parse_arguments()
     shutil.rmtree(_OUTPUT, ignore_errors=True)
-    tool("go", "test", ".", cwd=_SOURCES)
-    tool("go", "build", "-o", _OUTPUT / "check", ".", cwd=_SOURCES)
+    build_checker(_OUTPUT)
     print(f"seed {arguments.seed}, output in {_OUTPUT}", flush=True)
     history = History()
     with LocalCluster(seed=arguments.seed, options=NODE_OPTIONS, keep_logs=_OUTPUT) as cluster:
@@ -104,7 +78,7 @@ def main() -> int:
     completed, anomalies = history.completed(), injector.anomalies + history.errors
     fewest = min(completed[node, form] for node in cluster.ids for form in FORMS)
     checks = [
-        *_check_history(history),
+        *check_history(history, _OUTPUT),
         enough("calls of each form on each node", fewest, _MIN_CALLS_PER_MINUTE),
         enough("unknown outcomes", len(history.calls) - completed.total(), _MIN_UNKNOWN_PER_MINUTE),
         enough("faults", len(injector.injected), _MIN_FAULTS_PER_MINUTE),
@@ -112,9 +86,7 @@ def main() -> int:
         Check("no unexpected exits or replies", not anomalies, "; ".join(anomalies[:5]) or "none"),
     ]
     print(f"{len(history.calls):,} calls")
-    for check in checks:
-        print(f"{'ok' if check.passed else 'FAILED':6}  {check.name}: {check.detail}")
-    return 0 if all(check.passed for check in checks) else 1
+    return report(checks)
 
 
 if __name__ == "__main__":

@@ -59,6 +59,12 @@ func apply(value string, s step) (string, string) {
 	case "append":
 		list := strings.TrimLeft(value+" "+s.Value, " ")
 		return list, strconv.Itoa(strings.Count(list, " ") + 1)
+	case "lpop":
+		first, rest, _ := strings.Cut(value, " ")
+		return rest, first
+	case "rpop":
+		last := strings.LastIndex(value, " ") + 1
+		return strings.TrimRight(value[:last], " "), value[last:]
 	}
 	panic("unknown command " + s.Command)
 }

@@ -12,6 +12,10 @@ func TestModel(t *testing.T) {
 	acknowledged := call{Steps: appendToBoth, Results: []string{"1", "1"}}
 	unknown := call{Steps: appendToBoth}
 	read := func(lists ...string) call { return call{Steps: readBoth, Results: lists} }
+	appendB := call{Steps: []step{{Command: "append", Value: "b"}}, Results: []string{"2"}}
+	pop := func(command string, results ...string) call {
+		return call{Steps: []step{{Command: command}}, Results: results}
+	}
 	for _, test := range []struct {
 		name  string
 		legal bool
@@ -25,6 +29,11 @@ func TestModel(t *testing.T) {
 		{"unknown write takes effect twice", false, []call{unknown, read("a a", "a a")}},
 		{"unknown write takes effect partly", false, []call{unknown, read("a", "")}},
 		{"unknown write is undone", false, []call{unknown, read("a", "a"), read("", "")}},
+		{"lpop takes the first", true, []call{acknowledged, appendB, pop("lpop", "a"), read("b", "a")}},
+		{"rpop takes the last", true, []call{acknowledged, appendB, pop("rpop", "b"), read("a", "a")}},
+		{"pops find an empty list", true, []call{pop("lpop", ""), pop("rpop", "")}},
+		{"popped element returns", false, []call{acknowledged, pop("lpop", "a"), read("a", "a")}},
+		{"unknown pop loses its element", true, []call{acknowledged, pop("rpop"), read("", "a")}},
 	} {
 		var history []porcupine.Operation
 		for i, c := range test.calls {

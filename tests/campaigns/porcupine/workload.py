@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import json
 import random
 import threading
 import time
@@ -14,7 +15,7 @@ import hiredis
 
 from tests.campaigns.harness.resp import Connection
 
-FORMS = ("register", "transaction", "script")
+FORMS = ("register", "pop", "transaction", "script")
 # The search is exponential in the unknown outcomes of a group, so a group has few calls.
 _CALLS_PER_GROUP = 200
 _MAX_PAUSE_SECONDS = 0.01
@@ -22,16 +23,13 @@ _PAUSE_AFTER_FAILURE_SECONDS = 0.05
 _TIMEOUT_SECONDS = 2.0
 # docs/reference/protocol.md promises that these errors mean "not applied". The call is left out of
 # the history, so a read of its value is a violation.
-_NOT_APPLIED = {"CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "TRYAGAIN"}
+NOT_APPLIED = {"CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "TRYAGAIN"}
 _READS = {"get", "range"}
+_POPS = ("lpop", "rpop")
 _SCRIPT = """
 local replies = {}
-for i, key in ipairs(KEYS) do
-  if ARGV[i] == '' then
-    replies[i] = redis.call('LRANGE', key, 0, -1)
-  else
-    replies[i] = redis.call('RPUSH', key, ARGV[i])
-  end
+for i, command in ipairs(ARGV) do
+  replies[i] = redis.call(unpack(cjson.decode(command)))
 end
 return replies
 """
@@ -58,6 +56,8 @@ class Step:
             ),
             "range": ("LRANGE", key, "0", "-1"),
             "append": ("RPUSH", key, self.value),
+            "lpop": ("LPOP", key),
+            "rpop": ("RPOP", key),
         }[self.command]
 
 
@@ -79,8 +79,8 @@ class Call:
     def commands(self) -> list[tuple[str, ...]]:
         commands = [step.words(self.group) for step in self.steps]
         if self.form == "script":
-            keys, values = [words[1] for words in commands], [step.value for step in self.steps]
-            return [("EVAL" if self.writes else "EVAL_RO", _SCRIPT, str(len(keys)), *keys, *values)]
+            keys, args = [words[1] for words in commands], map(json.dumps, commands)
+            return [("EVAL" if self.writes else "EVAL_RO", _SCRIPT, str(len(keys)), *keys, *args)]
         return [("MULTI",), *commands, ("EXEC",)] if self.form == "transaction" else commands
 
 
@@ -88,6 +88,7 @@ class Call:
 class History:
     """The state that the clients share."""
 
+    forms: tuple[str, ...] = FORMS
     calls: list[Call] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)  # Unexpected error replies.
     numbers: itertools.count[int] = field(default_factory=itertools.count)
@@ -145,8 +146,9 @@ class Client:
         else:
             call.end = time.monotonic_ns()
             if not isinstance(reply, hiredis.ReplyError):
-                call.results = list(map(_text, [reply] if call.form == "register" else reply))
-            elif (code := str(reply).split()[0]) in _NOT_APPLIED:
+                replies = [reply] if call.form in ("register", "pop") else reply
+                call.results = list(map(_text, replies))
+            elif (code := str(reply).split()[0]) in NOT_APPLIED:
                 return False
             elif code != "UNCERTAIN":
                 self._history.errors.append(f"node {self._node}: {reply}")
@@ -158,15 +160,17 @@ class Client:
 
     def _random_call(self, rng: random.Random) -> Call:
         number = next(self._history.numbers)
-        generation, form = number // _CALLS_PER_GROUP, rng.choice(FORMS)
+        generation, form = number // _CALLS_PER_GROUP, rng.choice(self._history.forms)
         if form == "register":
             command = rng.choice(("get", "get", "set", "swap", "cas"))
             step = Step(command, 0, "" if command == "get" else str(number), self._last_value)
             return Call(f"register-{generation}", form, [step])
+        if form == "pop":
+            return Call(f"lists-{generation}", form, [Step(rng.choice(_POPS), rng.randrange(2))])
         steps = [
             Step("append", key, f"{number}.{position}")
             if rng.random() < 0.5
-            else Step("range", key)
+            else Step(rng.choice(_POPS) if rng.random() < 0.2 else "range", key)
             for position, key in enumerate(rng.choices((0, 1), k=rng.randint(1, 4)))
         ]
         return Call(f"lists-{generation}", form, steps)
