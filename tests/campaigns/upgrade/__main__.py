@@ -1,0 +1,65 @@
+"""Upgrades three nodes from the previous release to this build, under load and with faults."""
+
+import argparse
+import random
+import shutil
+import sys
+
+from tests.campaigns.harness import BUILD, HarnessError
+from tests.campaigns.porcupine.checker import build_checker, check_history, read_all_keys, report
+from tests.campaigns.upgrade import old_release
+from tests.campaigns.upgrade.load import TIMEOUT_SECONDS, Load
+from tests.campaigns.upgrade.steps import Steps, make_cluster
+
+_OUTPUT = BUILD / "upgrade"
+
+
+def _upgrade(steps: Steps) -> None:
+    steps.upgrade(1)
+    steps.lead_and_crash(2)
+    steps.lead_and_crash(1)
+    steps.send_snapshot(1)  # Both possible senders are old.
+
+    steps.upgrade(2, crash=True)
+    steps.lead_and_crash(3)
+    steps.lead_and_crash(2)
+    steps.send_snapshot(3)  # Both possible senders are new.
+    steps.finish_too_early()
+
+    steps.downgrade(1)
+    steps.lead_and_crash(1)
+    steps.upgrade(3)
+    steps.upgrade(1)
+
+    steps.finish()
+    steps.downgrade_too_late(2)  # The node then replays a log with entries of both levels.
+    steps.lead_and_crash(2)
+    steps.send_snapshot(3)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./dev upgrade-test", description=__doc__)
+    parser.add_argument("--seed", type=int, default=random.randrange(2**31), help="random seed")
+    seed = parser.parse_args().seed
+    old_bin_dir = old_release.build()
+    shutil.rmtree(_OUTPUT, ignore_errors=True)
+    build_checker(_OUTPUT)
+    print(f"seed {seed}, output in {_OUTPUT}", flush=True)
+    with make_cluster(_OUTPUT, old_bin_dir) as cluster:
+        load = Load(cluster, seed)
+        steps = Steps(cluster, load, old_bin_dir)
+        steps.restore_backup(_OUTPUT)
+        _upgrade(steps)
+        read_all_keys(cluster, load.history, load.clients[0], TIMEOUT_SECONDS)
+        steps.join_too_late()
+    print(
+        f"{len(load.history.calls):,} calls, {load.rounds.total():,} rounds of the other workloads"
+    )
+    return report(check_history(load.history, _OUTPUT))
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except HarnessError as error:
+        sys.exit(str(error))

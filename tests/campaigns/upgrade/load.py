@@ -1,0 +1,196 @@
+"""Clients that use the features whose entries or peer messages differ between feature levels.
+
+Each workload checks what both versions guarantee. It also leaves its results in keys of its own, so
+that the state hashes differ for good if two versions apply an entry differently.
+"""
+
+import itertools
+import random
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import Any
+
+from hiredis import ReplyError
+
+from kvcluster import LocalCluster
+from kvcluster.cli.polling import poll
+from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.processes import in_background
+from tests.campaigns.harness.resp import Command, Connection
+from tests.campaigns.porcupine.workload import NOT_APPLIED, Client, History
+
+TIMEOUT_SECONDS = 60
+HOUR_MS = 3_600_000
+_PAUSE_SECONDS = 0.05
+_ROUNDS_PER_WAIT = 3  # Of each workload on each node.
+_LIST_POPS = ("LPOP {}", "RPOP {} 1", "LMPOP 1 {} LEFT", "BRPOP {} 0.05", "BLMPOP 0.05 1 {} LEFT")
+_ZSET_POPS = ("ZPOPMIN {}", "ZMPOP 1 {} MAX", "BZPOPMIN {} 0.05", "BZMPOP 0.05 1 {} MAX")
+
+
+class _OutageError(ConnectionError):
+    """A request failed in a way that a fault explains."""
+
+
+def _replies(connection: Connection, *commands: str | Command) -> list[Any]:
+    """Runs a pipeline. A string is split at spaces."""
+    replies = connection.pipeline([c.split() if isinstance(c, str) else c for c in commands])
+    if any(_error_code(reply) in {*NOT_APPLIED, "UNCERTAIN"} for reply in replies):
+        raise _OutageError
+    return replies
+
+
+def _run(connection: Connection, *commands: str | Command) -> list[Any]:
+    """Runs a pipeline of valid commands."""
+    replies = _replies(connection, *commands)
+    assert not any(map(_error_code, replies)), f"{commands} returned {replies}"
+    return replies
+
+
+def _error_code(reply: Any) -> str:
+    return str(reply).split()[0] if isinstance(reply, ReplyError) else ""
+
+
+def expiry(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
+    """A key or a field expires, not before its deadline, and then stays expired on every node."""
+    ttl_ms, started_at = rng.randint(5, 80), time.monotonic()
+    write, read = rng.choice(
+        [
+            (f"SET {key} v PX {ttl_ms}", f"GET {key}"),
+            (f"HSETEX {key} PX {ttl_ms} FIELDS 1 f v", f"HGET {key} f"),
+        ]
+    )
+    pipeline = rng.choice([[read], [read, f"COPY {key} {key}:copy", f"PERSIST {key}:copy"]])
+    _run(other, write)
+    expired = any(_run(here, *pipeline)[0] is None for _ in poll(TIMEOUT_SECONDS, 0.005))
+    assert expired, f"{key} does not expire"
+    elapsed_ms = 1000 * (time.monotonic() - started_at)
+    assert elapsed_ms >= ttl_ms - 1, f"{write} expired after {elapsed_ms:.1f} ms"
+    assert _run(other, read) == [None], f"{key} came back after it had expired"
+
+
+def pops(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
+    """Each kind of pop finds its element, unless the key expires. The last client hangs up."""
+    push, commands = rng.choice([("RPUSH {} job", _LIST_POPS), ("ZADD {} 1 job", _ZSET_POPS)])
+    ttl_ms = rng.choice([0, 20, HOUR_MS])
+    fill = [push.format(key), f"PEXPIRE {key} {ttl_ms}" if ttl_ms else f"PERSIST {key}"]
+    for pop in commands:
+        _run(other, *fill)
+        [popped] = _run(here, pop.format(key))
+        # A blocking pop may time out during an election.
+        may_be_empty = 0 < ttl_ms < HOUR_MS or pop.startswith("B")
+        assert may_be_empty or "job" in str(popped), f"{pop.format(key)} returned {popped}"
+    _run(other, *fill)
+    here.send([rng.choice(commands).format(key).split()])
+
+
+def users(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
+    """A grant or a revocation meets requests in flight, and governs those that are sent later."""
+    user, write = key, ("INCR", key)
+    script = ("EVAL", "return redis.call('INCR', KEYS[1])", 1, key)
+    _run(other, f"ACL SETUSER {user} on >secret ~{key} +incr +exists +eval +@transaction")
+    _run(here, f"AUTH {user} secret")
+    for rule in (
+        ">second",
+        "-incr",
+        "+incr",
+        rng.choice(["+get", "~more:*", "&news", "(+set ~more:*)"]),
+    ):
+        requests: list[Command] = [write, script, ["MULTI"], write, ["EXEC"]]
+        other.send([("ACL", "SETUSER", user, rule)])
+        here.pipeline(requests)  # At level 1, even a grant may fail them.
+        if other.receive() != "OK":
+            raise _OutageError
+        if rule != "-incr":  # A node may refuse commands until it has applied the grant.
+            _replies(here, f"EXISTS {key}")
+        [reply] = _replies(here, write)
+        expected = "NOPERM" if rule == "-incr" else ""
+        assert _error_code(reply) == expected, f"INCR returned {reply!r} after {rule}"
+    if rng.random() < 0.9:  # Every change rewrites all users, so most of them are deleted.
+        _run(other, f"ACL DELUSER {user}")
+
+
+def limits(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
+    """A request above a limit fails. Its session saves the error, and repeats it on any node."""
+    write = "redis.call('INCR', KEYS[1])"
+    commands: list[Command] = [
+        ("SETRANGE", key, 512 << 20, "x"),
+        ("EVAL", f"{write} return unpack({{}}, 1, 10000)", 1, key),
+        ("EVAL", f"{write} return string.rep('x', 2^30)", 1, key),
+        ("EVAL", f"{write} return cjson.decode(string.rep('[', 2000))", 1, key),
+        ("EVAL", f"{write} return redis.call('SETRANGE', KEYS[1], 2^29, 'x')", 1, key),
+    ]
+    command = rng.choice(commands)
+    once = ("KV.ONCE", key, 1, *command)
+    plain, first, *_, executed = _replies(here, command, once, "MULTI", command, "EXEC")
+    errors = [plain, first, executed[0] if isinstance(executed, list) else executed]
+    errors += _replies(here, ("ACL", "SETUSER", key, *(f">{n}" for n in range(1001))))
+    assert all(map(_error_code, errors)), f"{command} and ACL SETUSER returned {errors}"
+    [repeated] = _replies(other, once)
+    assert str(repeated) == str(first), f"{once} returned {first!r}, and then {repeated!r}"
+
+
+Workload = Callable[[Connection, Connection, str, random.Random], None]
+_WORKLOADS: tuple[Workload, ...] = (expiry, pops, users, limits)
+
+
+class Load:
+    """Runs every workload on every node, beside clients that record a history for Porcupine."""
+
+    def __init__(self, cluster: LocalCluster, seed: int) -> None:
+        # Version 0.3.0 redelivers a pop unless it is part of a transaction or a script.
+        self.history = History(forms=("register", "transaction", "script"))
+        self.clients = [
+            Client(number, node, cluster.port(node), self.history, readonly=False)
+            for number, node in enumerate(cluster.ids)
+        ]
+        self.rounds = Counter({(n, load.__name__): 0 for n in cluster.ids for load in _WORKLOADS})
+        self._cluster, self._seed, self._numbers = cluster, seed, itertools.count()
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Runs the load during the block. All of it must make progress before and afterwards."""
+        tasks = [partial(client.run, self._seed + next(self._numbers)) for client in self.clients]
+        tasks += [partial(self._repeat, n, load) for n in self._cluster.ids for load in _WORKLOADS]
+        with in_background(*tasks):
+            self._wait_for_progress()
+            yield
+            self._wait_for_progress()
+        self._raise_errors()
+
+    def _wait_for_progress(self) -> None:
+        forms = itertools.product(self._cluster.ids, self.history.forms)
+        goal = self._completed() + Counter(dict.fromkeys([*self.rounds, *forms], _ROUNDS_PER_WAIT))
+        for _ in poll(TIMEOUT_SECONDS, 0.2):
+            self._raise_errors()
+            if not (missing := goal - self._completed()):
+                return
+        raise HarnessError(f"no progress of these nodes and workloads: {sorted(missing)}")
+
+    def _completed(self) -> Counter[tuple[int, str]]:
+        return self.rounds + self.history.completed()
+
+    def _raise_errors(self) -> None:
+        if self.history.errors:
+            raise HarnessError("; ".join(self.history.errors[:5]))
+
+    def _repeat(self, node: int, workload: Workload, stop: threading.Event) -> None:
+        while not stop.wait(_PAUSE_SECONDS):
+            key = f"{workload.__name__}:{next(self._numbers)}"
+            rng = random.Random(f"{self._seed}/{key}")
+            try:
+                with (
+                    suppress(OSError),
+                    self._connect(node) as here,
+                    self._connect(rng.choice(self._cluster.ids)) as other,
+                ):
+                    workload(here, other, key, rng)
+                    self.rounds[node, workload.__name__] += 1
+            except Exception as error:
+                self.history.errors.append(f"{key} on node {node}: {error!r}")
+
+    def _connect(self, node: int) -> Connection:
+        return Connection(self._cluster.port(node), encoding="utf-8")
