@@ -146,8 +146,7 @@ void CommandPipeline::pause_if_overloaded(std::size_t input_bytes) {
 
 bool CommandPipeline::admit_and_record(Args args) {
   load_users();
-  if (client_.closing || awaits_refusals()) return false;
-  user_changed_ = false;
+  if (client_.closing) return false;
   const CommandCall call{args, client_, parts_.view, options_, replies_, catch_up_};
   if (parts_.registry.pause() && delay_if_paused(call, parts_.registry, parts_.listeners))
     return false;
@@ -216,40 +215,7 @@ void CommandPipeline::complete(replica::Completion&& completion) {
   if (found->kind == ReplyKind::kCatchUp) load_users();
   if (saw_current_users && number >= client_.first_reply) client_.login_confirmed = true;
   load_users();
-  if (user_changed_ && replied && kv::Users::is_changed_error(completion.reply)) {
-    refused_.push_back(id);
-  } else {
-    deliver(std::move(completion));
-  }
-  if (!refused_.empty()) resubmit_refused();
-}
-
-// Once a request is refused, so are all later ones that were admitted for the same user. Waiting
-// for all of them therefore keeps the order. A parked command has no request in flight.
-void CommandPipeline::resubmit_refused() {
-  if (refused_.size() + (blocker_.is_parked() ? 1 : 0) < queue_.pending_count()) return;
-  user_changed_ = false;
-  const auto number_of = [this](std::uint64_t id) {
-    return queue_.full_number(id, kReplyNumberMask);
-  };
-  std::ranges::sort(refused_, {}, number_of);
-  for (const std::uint64_t id : std::exchange(refused_, {})) {
-    const bool same_login = number_of(id) >= client_.first_reply;
-    if (same_login && queue_.find(id, kReplyNumberMask)->kind == ReplyKind::kBlocking) {
-      blocker_.resubmit();
-      continue;
-    }
-    kv::Reply error = kv::Users::changed_error();
-    const auto args = decode_saved_command(queue_.saved_command(id, kReplyNumberMask));
-    if (same_login && !args.empty()) {
-      const auto denial =
-          resubmit_data_command({args, client_, parts_.view, options_, replies_, catch_up_}, id,
-                                parts_.access_log, parts_.listeners);
-      if (!denial) continue;
-      error = kv::Reply::error(*denial);
-    }
-    deliver({.id = id, .index = {}, .reply = std::move(error)});
-  }
+  deliver(std::move(completion));
 }
 
 void CommandPipeline::deliver(replica::Completion&& completion) {
@@ -308,8 +274,8 @@ void CommandPipeline::on_users_changed() {
       (!client_.login_confirmed && user->credentials_changed_at > client_.user_revision)) {
     return revoke_login();
   }
-  if (std::exchange(client_.user_revision, user->revision()) != user->revision())
-    user_changed_ = true;
+  if (user->selectors_changed_at > client_.user_revision) client_.transaction.mark_revoked();
+  client_.user_revision = user->revision();
   const auto previous = std::exchange(client_.permissions, access.permissions_for(client_.user));
   if (client_.permissions != previous) enforce_permissions();
 }

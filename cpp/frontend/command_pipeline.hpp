@@ -8,7 +8,6 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include "frontend/blocking/blocker.hpp"
 #include "frontend/catch_up.hpp"
@@ -40,7 +39,7 @@ class CommandPipeline {
 
   // Whether input must wait for a completion, a key or resume_input().
   [[nodiscard]] bool blocked() const {
-    return blocker_.active() || client_.is_paused() || replies_.blocks_input() || awaits_refusals();
+    return blocker_.active() || client_.is_paused() || replies_.blocks_input();
   }
   // Commands and reads pause while the unsent output exceeds this many bytes.
   [[nodiscard]] std::size_t output_limit() const;
@@ -69,10 +68,6 @@ class CommandPipeline {
   void deliver(replica::Completion&& completion);
   // Calls on_users_changed() if this node has applied a change since the last call.
   void load_users();
-  // Whether requests in flight may be refused because their user has changed. New commands wait, so
-  // that they cannot overtake a command that is submitted again.
-  [[nodiscard]] bool awaits_refusals() const { return user_changed_ && queue_.pending_count() > 0; }
-  void resubmit_refused();
   void consume_script_traces(replica::Completion& completion);
   void pause_if_overloaded(std::size_t input_bytes);
   void revoke_login();
@@ -86,8 +81,6 @@ class CommandPipeline {
   std::size_t parser_limit_ = 0;  // the parser's max_request_bytes, or 0 before AUTH
   bool has_input_left_ = false;
   std::uint64_t users_generation_ = 0;  // AccessControl::generation() as of on_users_changed()
-  bool user_changed_ = false;           // since the requests in flight were admitted
-  std::vector<std::uint64_t> refused_;  // request ids
 
   // Each component depends only on those declared before it.
   ReplyQueue queue_;

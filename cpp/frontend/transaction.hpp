@@ -11,7 +11,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <span>
 #include <utility>
@@ -19,7 +18,6 @@
 
 #include "base/bytes.hpp"
 #include "kv/codec/request.hpp"
-#include "kv/commands/acl/user_permissions.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::frontend {
@@ -39,12 +37,10 @@ class Transaction {
  public:
   [[nodiscard]] bool active() const { return active_; }
   [[nodiscard]] bool failed() const { return failed_; }
-  void begin(std::shared_ptr<const kv::UserPermissions> permissions) {
-    active_ = true;
-    permissions_ = std::move(permissions);
-  }
-  // The user's permissions at the time of MULTI.
-  [[nodiscard]] const kv::UserPermissions* permissions() const { return permissions_.get(); }
+  void begin() { active_ = true; }
+  // Whether the user may have lost a permission since MULTI.
+  [[nodiscard]] bool revoked() const { return revoked_; }
+  void mark_revoked() { revoked_ = active_; }
   // Makes EXEC fail and discards the queued commands. Has no effect outside MULTI.
   void mark_failed();
 
@@ -94,8 +90,8 @@ class Transaction {
  private:
   bool active_ = false;
   bool failed_ = false;
+  bool revoked_ = false;
   std::optional<kv::Database> selected_;
-  std::shared_ptr<const kv::UserPermissions> permissions_;
   std::vector<Bytes> keys_to_track_;
   std::size_t bytes_ = 0;
   std::vector<Bytes> encoded_;

@@ -45,8 +45,8 @@ void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
     complete(origin, Outcome::kReplied, index, std::move(result), bytes);
   } else if (bytes <= kMaxForwardedReplyBytes && !kv::Users::is_changed_error(result)) {
     // The follower computes a large reply itself when it applies the entry. The same holds for the
-    // error that the ACL user has changed, because the follower must apply that change before it
-    // can check the request again.
+    // error that the ACL user has changed, because the follower must apply that change before
+    // the client repeats the request.
     Bytes encoded;
     kv::encode(result, encoded);
     send(origin.node,

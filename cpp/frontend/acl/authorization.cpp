@@ -77,12 +77,6 @@ AccessResult check_access(const CommandCall& call, const kv::Command& command,
   return denial;
 }
 
-std::optional<std::string> error_for(const CommandCall& call, const AccessResult& result,
-                                     bool in_transaction, AccessLog& access_log) {
-  if (!result) return result.error().context;
-  return *result ? std::optional(deny(call, **result, in_transaction, access_log)) : std::nullopt;
-}
-
 }  // namespace
 
 void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user) {
@@ -99,11 +93,6 @@ void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQu
   client.authenticated = access.allows_anonymous();
 }
 
-std::optional<std::string> permission_error(const CommandCall& call, const kv::Command& command,
-                                            bool in_transaction, AccessLog& access_log) {
-  return error_for(call, check_access(call, command, in_transaction), in_transaction, access_log);
-}
-
 bool authorize(const CommandCall& call, const kv::Command& command, AccessControl& access,
                AccessLog& access_log) {
   if (!command.accepts_arity(call.args.size())) return true;
@@ -116,7 +105,7 @@ bool authorize(const CommandCall& call, const kv::Command& command, AccessContro
   // A follower may not have applied a grant that the leader has already acknowledged.
   const bool is_follower = !call.view.is_leader() && call.view.leader() != kNoNode;
   if (result && is_follower && call.catch_up.start()) return false;
-  call.replies.send_error(*error_for(call, result, transaction.active(), access_log));
+  call.replies.send(result ? kv::Reply::error(deny(call, **result, transaction.active(), access_log)) : kv::Reply::error(result.error().context));
   if (!transaction.active()) return false;
   // A rejected command makes the open transaction fail at EXEC. A rejected EXEC discards it.
   transaction.mark_failed();

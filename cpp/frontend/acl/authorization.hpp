@@ -1,14 +1,11 @@
 // Checks a connection's commands against this node's copy of the users, which may be out of date.
 // A revocation nevertheless holds as soon as it is acknowledged:
 //
-// - A request carries a kv::AclCheck, so the state machine refuses it if its user has changed.
-//   CommandPipeline then checks the command against the changed user, and submits it again.
+// - A request carries a kv::AclCheck, so the state machine refuses it if its user may have
+//   lost a permission since. The client receives that error.
 // - A command that grants access without a request, such as AUTH or SUBSCRIBE, first waits for
 //   CatchUp. It is checked again when it is parsed again.
 #pragma once
-
-#include <optional>
-#include <string>
 
 #include "frontend/commands/local_commands.hpp"
 
@@ -22,13 +19,6 @@ void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQu
 // Returns false if the command was rejected or waits for CatchUp.
 [[nodiscard]] bool authorize(const CommandCall& call, const kv::Command& command,
                              AccessControl& access, AccessLog& access_log);
-
-// Returns the error if the user may not run the command, and records it in the ACL log.
-// Requires: command.accepts_arity(call.args.size()).
-[[nodiscard]] std::optional<std::string> permission_error(const CommandCall& call,
-                                                          const kv::Command& command,
-                                                          bool in_transaction,
-                                                          AccessLog& access_log);
 
 // Removes the keys that the user may not see from a reply to KEYS or SCAN.
 [[nodiscard]] kv::Reply filter_keys(NodeView& view, const kv::UserPermissions& permissions,

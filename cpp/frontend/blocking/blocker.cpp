@@ -112,14 +112,6 @@ void Blocker::submit_step() {
                           blocked_->is_local ? client_.min_index : Index{});
 }
 
-void Blocker::resubmit() {
-  replies_.pops().on_completed(blocked_->id, Index{});  // the last attempt was not applied
-  const std::optional<kv::Reply> reason = blocked_->unblock_reply;
-  if (reason && reason->is_error()) return complete(*reason, Index{});
-  if (client_.closing) return complete(kv::Users::changed_error(), Index{});
-  submit_step();
-}
-
 void Blocker::on_deadline() {
   const bool polls = blocked_ && blocked_->replica_wait && blocked_->step == Step::kParked;
   if (!polls) return unblock(kv::Reply::nil());

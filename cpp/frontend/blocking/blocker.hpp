@@ -63,8 +63,6 @@ class Blocker {
   void on_deadline();
   // Handles the result of the request in flight.
   void complete(const kv::Reply& reply, Index index);
-  // Repeats the request in flight, which was refused because the user had changed.
-  void resubmit();
   // Called when an awaited key has changed. `may_take` allows this client to consume an element.
   // Returns true if the client has claimed one. See KeyWaits::serve().
   bool retry(bool may_take = true);

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "base/codec.hpp"
 #include "frontend/acl/authorization.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/routing.hpp"
@@ -13,9 +12,6 @@
 
 namespace kvcluster::frontend {
 namespace {
-
-// Saving a request for resubmit_data_command() doubles its memory, so larger ones are not saved.
-constexpr std::size_t kMaxSavedRequestBytes = std::size_t{64} << 10U;
 
 Mode mode_of(const ClientState& client, const kv::RequestInfo& info) {
   if (info.is_write) return Mode::kWrite;
@@ -73,55 +69,14 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
     call.replies.batch().abandon();
     return blocker.start(args, std::move(request), *info, mode);
   }
-  std::size_t saved_bytes = 0;
-  for (const BytesView arg : args) saved_bytes += 1 + arg.size();
-  if (saved_bytes > kMaxSavedRequestBytes) saved_bytes = 0;
   const std::uint64_t id = call.replies.submit(
       mode, {.kind = info->publishes ? ReplyKind::kPublish : ReplyKind::kPlain,
              .hash_slot = slot,
-             .database = call.client.database,
              .is_pop = info->is_pop,
              .has_short_reply = info->has_short_reply,
              .is_script = info->is_scripting,
-             .receivers = info->publishes ? count_receivers(call, args.last(3), listeners) : 0,
-             .request_bytes = saved_bytes});
+             .receivers = info->publishes ? count_receivers(call, args.last(3), listeners) : 0});
   filter_key_listing(call, id);
-  if (saved_bytes == 0) return;
-  append_at_most(call.replies.queue().saved_command(id, kReplyNumberMask),
-                 saved_bytes + args.size() * kMaxVarintBytes, [args](auto encoder) {
-                   for (const BytesView arg : args) encoder.bytes(arg);
-                 });
-}
-
-std::vector<BytesView> decode_saved_command(BytesView saved) {
-  std::vector<BytesView> args;
-  for (Decoder in(saved); in.remaining() > 0;) args.push_back(in.bytes());
-  return args;
-}
-
-std::optional<std::string> resubmit_data_command(const CommandCall& call, std::uint64_t id,
-                                                 AccessLog& access_log, Listeners& listeners) {
-  const kv::Command& command = *kv::find_data_command(call.args[0]);
-  if (auto error = permission_error(call, command, /*in_transaction=*/false, access_log))
-    return error;
-  const ReplyQueue::PendingReply& waiting = *call.replies.queue().find(id, kReplyNumberMask);
-  kv::Caller caller = caller_of(call.view, listeners, call.client);
-  caller.database = waiting.database;
-  caller.tracks_reads = call.client.tracking_enabled;  // CLIENT CACHING has expired by now
-  replica::RequestBatch& batch = call.replies.batch();
-  const auto info = kv::encode_blocking_request(call.args, call.options.limits,
-                                                call.replies.begin_request(), caller);
-  if (!info) {
-    batch.abandon();
-    return info.error().context;
-  }
-  if (waiting.is_linearizable) {
-    batch.commit(id, call.client.id, info->is_write ? Mode::kWrite : Mode::kRead);
-  } else {
-    batch.commit(id, call.client.id, Mode::kLocalRead, call.client.min_index);
-  }
-  filter_key_listing(call, id);
-  return std::nullopt;
 }
 
 void submit_log_request(const CommandCall& call, const LogRequest& request) {

@@ -1,10 +1,6 @@
 // Turns commands into requests for the replica.
 #pragma once
 
-#include <optional>
-#include <string>
-#include <vector>
-
 #include "frontend/blocking/blocker.hpp"
 #include "frontend/commands/local_commands.hpp"
 
@@ -12,15 +8,6 @@ namespace kvcluster::frontend {
 
 // Validates a data command, encodes it into the current request batch, and reserves its reply.
 void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& listeners);
-// Returns the arguments that submit_data_command() saved in ReplyQueue::saved_command(). The result
-// is empty if the command was too large to save.
-[[nodiscard]] std::vector<BytesView> decode_saved_command(BytesView saved);
-// Checks a saved command against the current user, and submits it again under the same request id.
-// Returns the error if the command is no longer allowed.
-[[nodiscard]] std::optional<std::string> resubmit_data_command(const CommandCall& call,
-                                                               std::uint64_t id,
-                                                               AccessLog& access_log,
-                                                               Listeners& listeners);
 // Submits a change to users or settings. This node enforces its own copy of them, so the reply and
 // the connection's next command wait until it has applied the change.
 void submit_log_request(const CommandCall& call, const LogRequest& request);

@@ -75,7 +75,7 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
 void run_multi(const CommandCall& call) {
   if (call.client.transaction.active())
     return call.replies.send_error("ERR MULTI calls can not be nested");
-  call.client.transaction.begin(call.client.permissions);
+  call.client.transaction.begin();
   call.replies.send(kv::Reply::ok());
 }
 
@@ -98,7 +98,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
         "EXECABORT Transaction discarded because an earlier WATCH failed. Retry from WATCH.");
   }
   if (call.client.permissions != nullptr &&
-      call.client.permissions.get() != transaction.permissions()) {
+      transaction.revoked()) {
     return call.replies.send_error(
         "EXECABORT Transaction discarded because of: NOPERM the user's permissions changed after "
         "MULTI. Retry the transaction.");

@@ -78,7 +78,6 @@ Bytes& ReplyQueue::fill(std::uint64_t number, std::uint64_t mask) {
   Entry& found = entry_at(full);
   KV_CHECK(!found.ready, "the reply queue entry is already filled");
   found.ready = true;
-  found.reply.clear();
   --pending_count_;
   if (full == head_ && full < discard_from_) return out_.tail();
   open_ = &found;

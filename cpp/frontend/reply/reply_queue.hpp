@@ -14,7 +14,6 @@
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
-#include "kv/database.hpp"
 #include "wire/output_buffer.hpp"
 #include "wire/resp_encoder.hpp"
 
@@ -45,7 +44,6 @@ class ReplyQueue {
     // The protocol version when the command arrived. HELLO may change it before the reply.
     wire::RespVersion version = wire::RespVersion::kResp2;
     std::uint16_t hash_slot = 0;
-    kv::Database database = 0;  // of a saved command
     bool is_write = false;      // may change data, now or when it is unblocked
     bool is_linearizable = false;
     bool is_pop = false;           // see PopLedger
@@ -110,10 +108,6 @@ class ReplyQueue {
   [[nodiscard]] std::uint64_t full_number(std::uint64_t number, std::uint64_t mask) const {
     return head_ + ((number - head_) & mask);
   }
-  // Returns a buffer that lasts until the entry is filled. Requires: as for fill().
-  [[nodiscard]] Bytes& saved_command(std::uint64_t number, std::uint64_t mask) {
-    return entry_at(full_number(number, mask)).reply;
-  }
   // Returns the entry's buffer. Write the reply to it, then call flush_ready().
   // Requires: find() succeeds for the same arguments.
   [[nodiscard]] Bytes& fill(std::uint64_t number, std::uint64_t mask);
@@ -129,7 +123,7 @@ class ReplyQueue {
   struct Entry {
     PendingReply waiting;
     bool ready = false;
-    Bytes reply;                 // saved_command() while the entry is pending
+    Bytes reply;                 
     wire::SharedOutput message;  // instead of a reply
   };
   Entry& entry_at(std::uint64_t number) { return ring_[number & (ring_.size() - 1)]; }

@@ -6,7 +6,6 @@
 #include <array>
 #include <utility>
 
-#include "frontend/commands/data_commands.hpp"
 #include "frontend/routing.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/scripting/sha1.hpp"
@@ -93,9 +92,10 @@ bool CommandRecorder::count_limit_hit(BytesView error, std::optional<std::uint64
 }
 
 Bytes CommandRecorder::pending_command(std::uint64_t id) const {
-  const auto found = unsaved_commands_.find(queue_.full_number(id, kReplyNumberMask));
-  if (found != unsaved_commands_.end()) return found->second;
-  return command_text(decode_saved_command(queue_.saved_command(id, kReplyNumberMask)));
+  const auto found = command_texts_.find(queue_.full_number(id, kReplyNumberMask));
+  if (found != command_texts_.end()) return found->second;
+  const CommandStatsEntry* const stats = queue_.find(id, kReplyNumberMask)->stats;
+  return stats == nullptr ? Bytes() : Bytes(stats->name.substr(0, stats->name.find('|')));
 }
 
 void CommandRecorder::count_error(BytesView text) {
@@ -118,8 +118,8 @@ void CommandRecorder::end_command(Args args) {
   if (ReplyQueue::PendingReply* const waiting = queue_.pending_at(current_.reply_number)) {
     waiting->stats = &stats;
     waiting->started_at = client_.last_used;
-    if (queue_.saved_command(current_.reply_number, kReplyNumberMask).empty())
-      unsaved_commands_[current_.reply_number] = command_text(args) + queued_scripts_;
+    if (waiting->is_script || without_session(args).size() < args.size())
+      command_texts_[current_.reply_number] = command_text(args) + queued_scripts_;
     const std::int64_t slow_us = options_.slow_command_us;
     if (slow_us < 0 || (stats.is_fast && slow_us >= kKeepAllArgsThresholdUs)) return;
     const auto kept = kept_commands_.try_emplace(current_.reply_number, args, false).first;
@@ -146,7 +146,7 @@ void CommandRecorder::record_reply(std::uint64_t id, const ReplyQueue::PendingRe
   }
   stats_.record_latency(view_, LatencyEvent::kCommand, elapsed);
   const std::uint64_t number = queue_.full_number(id, kReplyNumberMask);
-  if (!unsaved_commands_.empty()) unsaved_commands_.erase(number);
+  if (!command_texts_.empty()) command_texts_.erase(number);
   const auto kept = kept_commands_.find(number);
   if (kept != kept_commands_.end()) {
     kept_command_bytes_ -= kept->second.memory_bytes();

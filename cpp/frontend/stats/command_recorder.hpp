@@ -71,8 +71,8 @@ class CommandRecorder {
   CurrentCommand current_;
   Args args_;
   Bytes queued_scripts_;  // the scripts in the open transaction
-  // The names of pending commands that have no ReplyQueue::saved_command(), by reply number.
-  absl::flat_hash_map<std::uint64_t, Bytes> unsaved_commands_;
+  // The names of pending commands that use a session or a script, by reply number.
+  absl::flat_hash_map<std::uint64_t, Bytes> command_texts_;
   absl::flat_hash_map<std::uint64_t, RedactedCommand>
       kept_commands_;  // for SLOWLOG, by reply number
   std::size_t kept_command_bytes_ = 0;

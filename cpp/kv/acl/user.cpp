@@ -203,7 +203,73 @@ RuleError apply_rule_without_limit(BytesView rule, User& user) {
   return {};
 }
 
+// --- comparisons ---
+
+// Whether the command rule `wide` matches every command that `narrow` matches.
+bool includes_rule(BytesView wide, BytesView narrow) {
+  wide.remove_prefix(1);
+  narrow.remove_prefix(1);
+  return wide == "@all" || wide == narrow || wide == narrow.substr(0, narrow.find('|'));
+}
+
+// The last matching rule wins. Each old grant must therefore be included in a new grant that is
+// followed only by denials that followed the old grant too.
+bool keeps_commands(const std::vector<Bytes>& before, const std::vector<Bytes>& after) {
+  if (before == after) return true;
+  std::vector<std::size_t> old_positions;  // 0 for a new rule, which followed no old one
+  old_positions.reserve(after.size());
+  for (const Bytes& rule : after) {
+    const auto old = std::ranges::find(before, rule);
+    old_positions.push_back(old == before.end() ? 0 : static_cast<std::size_t>(old - before.begin()));
+  }
+  const auto is_kept = [&](std::size_t grant) {
+    for (std::size_t i = after.size(); i-- > 0;) {
+      if (after[i].front() == '+' && includes_rule(after[i], before[grant])) return true;
+      if (after[i].front() == '-' && old_positions[i] <= grant) return false;
+    }
+    return false;
+  };
+  for (std::size_t i = 0; i < before.size(); ++i) {
+    if (before[i].front() == '+' && !is_kept(i)) return false;
+  }
+  return true;
+}
+
+bool keeps_keys(const Selector& before, const Selector& after) {
+  if (before.all_keys || after.all_keys) return after.all_keys;
+  return std::ranges::all_of(before.keys, [&](const KeyPattern& old) {
+    const auto found = after.key_positions.find(old.pattern);
+    return found != after.key_positions.end() &&
+           (after.keys[found->second].access & old.access) == old.access;
+  });
+}
+
+bool keeps_channels(const Selector& before, const Selector& after) {
+  if (before.all_channels || after.all_channels) return after.all_channels;
+  return std::ranges::all_of(before.channels,
+                             [&](const Bytes& old) { return after.channel_positions.contains(old); });
+}
+
+bool keeps_selector(const Selector& before, const Selector& after) {
+  return keeps_commands(before.commands, after.commands) && keeps_keys(before, after) &&
+         keeps_channels(before, after);
+}
+
 }  // namespace
+
+bool keeps_permissions(const User& before, const User& after) {
+  return std::ranges::mismatch(before.selectors, after.selectors, keeps_selector).in1 ==
+         before.selectors.end();
+}
+
+bool keeps_logins(const User& before, const User& after) {
+  if (!before.enabled) return true;
+  if (!after.enabled || (before.any_password && !after.any_password)) return false;
+  // "nopass" does not replace a password, because a node's own password can override it.
+  return std::ranges::all_of(before.passwords, [&](const Bytes& old) {
+    return std::ranges::find(after.passwords, old) != after.passwords.end();
+  });
+}
 
 User default_user() {
   User user{.name = Bytes(kDefaultUser), .enabled = true, .any_password = true, .passwords = {}};

@@ -53,7 +53,8 @@ struct User {
   std::vector<Bytes> passwords;  // SHA-256, as 64 hexadecimal digits
   // The root selector, followed by those given in parentheses.
   std::vector<Selector> selectors = {Selector{}};
-  // The log indexes of the user's creation and latest changes, or 0 for none.
+  // The log indexes of the user's creation and latest changes, or 0 for none. From feature level 2,
+  // a change counts only if it may have removed a permission or a way to log in.
   Index created_at{};
   Index selectors_changed_at{};
   Index credentials_changed_at{};  // `enabled`, `any_password` or `passwords`
@@ -79,6 +80,12 @@ inline constexpr std::size_t kMaxUserRules = 1000;
 // Accepts only SHA-256 password hashes (# and !), so plaintext passwords must already be hashed.
 // Does not check that command names exist.
 [[nodiscard]] std::optional<BytesView> apply_rule(BytesView rule, User& user);
+
+// Returns true only if `after` allows every command that `before` allows. The result does not depend
+// on the command table, which differs between releases, so it can be false for equivalent rules.
+[[nodiscard]] bool keeps_permissions(const User& before, const User& after);
+// Returns true only if every login that is valid for `before` is valid for `after`.
+[[nodiscard]] bool keeps_logins(const User& before, const User& after);
 
 // Joins the words of each selector, such as "(+get" and "~a:*)", into a single rule.
 // Errors: kInvalidArgument, with the error reply as its message.

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/integer.hpp"
+#include "base/mutant.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -59,7 +60,7 @@ bool Users::is_unchanged(BytesView name, Index revision, bool with_credentials) 
   return std::max(user.created_at, user.selectors_changed_at) <= revision;
 }
 
-Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> rules) {
+Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> rules, FeatureLevel level) {
   const auto existing = all_->find(name);
   const User old = existing == all_->end()
                        ? User{.name = Bytes(name), .passwords = {}, .created_at = index}
@@ -73,9 +74,13 @@ Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> ru
   const bool same_credentials = user.enabled == old.enabled &&
                                 user.any_password == old.any_password &&
                                 user.passwords == old.passwords;
+  bool ignores_grants = level >= kSecondLevel;
+  if (mutated(Mutant::kGrantFailsRequests)) ignores_grants = false;
+  const bool permissions_kept = ignores_grants ? keeps_permissions(old, user) : user.selectors == old.selectors;
+  const bool logins_kept = ignores_grants ? keeps_logins(old, user) : same_credentials;
   user.created_at = old.created_at;  // the rule "reset" clears the indexes
-  user.selectors_changed_at = user.selectors == old.selectors ? old.selectors_changed_at : index;
-  user.credentials_changed_at = same_credentials ? old.credentials_changed_at : index;
+  user.selectors_changed_at = permissions_kept ? old.selectors_changed_at : index;
+  user.credentials_changed_at = logins_kept ? old.credentials_changed_at : index;
   UserMap users = *all_;
   users.insert_or_assign(Bytes(name), std::move(user));
   if (replace(std::move(users))) return Reply::ok();

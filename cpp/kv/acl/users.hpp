@@ -14,6 +14,7 @@
 #include "kv/acl/user.hpp"
 #include "kv/reply.hpp"
 #include "kv/state/state_hash.hpp"
+#include "base/feature_level.hpp"
 
 namespace kvcluster::kv {
 
@@ -36,13 +37,13 @@ class Users {
   // Returns an immutable snapshot. Every change creates a new map.
   [[nodiscard]] const std::shared_ptr<const UserMap>& all() const { return all_; }
 
-  // Returns true if the user exists and has the selectors that it had at `revision`. If
+  // Returns true if the user exists and still has the permissions that it had at `revision`. If
   // `with_credentials` is set, the same must hold for its credentials.
   [[nodiscard]] bool is_unchanged(BytesView name, Index revision, bool with_credentials) const;
 
   // Implements ACL SETUSER in the log entry `index`. Applies all rules, or returns an error and
   // applies none.
-  [[nodiscard]] Reply set_user(Index index, BytesView name, std::span<const BytesView> rules);
+  [[nodiscard]] Reply set_user(Index index, BytesView name, std::span<const BytesView> rules, FeatureLevel level);
   // Implements ACL DELUSER. Returns the number of users deleted.
   [[nodiscard]] Reply remove(std::span<const BytesView> names);
 

@@ -6,13 +6,17 @@
 #include "kv/commands/command_syntax.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/rdb/payload.hpp"
+#include "base/random.hpp"
 
 namespace kvcluster::frontend {
 namespace {
 
 class StaleUsers : public FrontendUsers {
  protected:
-  StaleUsers() { view.set_leader(2); }
+  StaleUsers() {
+ view.set_leader(2);
+ state.set_level(kSecondLevel);
+}
 
   // Applies ACL SETUSER without notifying the connection.
   void apply_rules(BytesView name, const std::vector<Bytes>& rules) {
@@ -33,6 +37,7 @@ class StaleUsers : public FrontendUsers {
     return received();
   }
 
+  const Bytes refusal = "-" + std::get<kv::ErrorReply>(kv::Users::changed_error().value).text + "\r\n";
   const Bytes password_rule = "#" + password_hash("secret");
 };
 
@@ -83,8 +88,80 @@ TEST_F(StaleUsers, EveryDataCommandFailsAfterRevocation) {
       EXPECT_EQ(call({words.begin(), words.end()}), "") << command->name;
       apply_rules(user, {"-@all"});
       const std::uint64_t writes = state.keyspace().writes();
-      EXPECT_TRUE(execute_pending().starts_with(kCommandDenied)) << user << " " << command->name;
+      EXPECT_EQ(execute_pending(), refusal) << user << " " << command->name;
       EXPECT_EQ(state.keyspace().writes(), writes) << user << " " << command->name;
+    }
+  }
+}
+
+TEST_F(StaleUsers, NoDataCommandFailsAfterGrant) {
+  for (const kv::Command* command : kv::data_commands()) {
+    log_in_with({"+@all", "-echo", "~*", "&*"});
+    const std::vector<Bytes> words = valid_invocation(*command);
+    EXPECT_EQ(call({words.begin(), words.end()}), "") << command->name;
+    apply_rules("bob", {"+echo"});
+    Bytes reply = execute_pending();
+    pipeline().blocker().unblock(kv::Reply::nil());
+    reply += execute_pending();
+    EXPECT_FALSE(reply.empty() || reply.contains("NOPERM")) << command->name << reply;
+  }
+}
+
+TEST_F(StaleUsers, GrantsFailNeitherOpenNorSubmittedTransaction) {
+  const std::vector<std::vector<Bytes>> grants = {
+      {"~b"}, {"%W~r"}, {"allkeys"}, {"&d"}, {"allchannels"}, {"+del"}, {"+client"}, {"+@admin"},
+      {"+@all"}, {"(+get ~c)"}, {"#" + password_hash("other")}, {"nopass"},
+      {"reset", "on", password_rule, "+@all", "-del", "~b", "~r", "~a", "&c"}};
+  for (const std::vector<Bytes>& grant : grants) {
+    log_in_with({"+@all", "-del", "-@admin", "+client|kill", "~a", "%R~r", "&c"});
+    Bytes replies = execute_before_change("MULTI\r\nSET a 1\r\nEXEC\r\nMULTI\r\nSET a 1\r\n", "bob", grant);
+    replies += execute({"EXEC"});
+    EXPECT_EQ(replies, "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n") << grant[0];
+  }
+}
+
+TEST_F(StaleUsers, AddedPasswordKeepsUnconfirmedLogin) {
+  apply_rules("default", {password_rule});
+  const Index revision = state.users()->at("default").revision();
+  apply_rules("default", {"#" + password_hash("other")});
+  EXPECT_EQ(state.users()->at("default").revision(), revision);
+  apply_rules("default", {"!" + password_hash("secret")});
+  EXPECT_GT(state.users()->at("default").revision(), revision);
+}
+
+TEST_F(StaleUsers, GrantRefusesRequestsAtFirstLevel) {
+  state.set_level(kFirstLevel);
+  log_in_with({"+@all", "~a"});
+  EXPECT_EQ(execute_before_change("INCR a\r\n", "bob", {"~b"}), refusal);
+  EXPECT_EQ(execute({"INCR", "a"}), ":1\r\n");
+}
+
+TEST(UserChanges, GrantsAreRecognizedAndRevocationsAreNeverMissed) {
+  const Argv grants = {"+@all", "+@read", "+@write", "+get", "+set", "+get|a", "+publish", "~a", "%R~b", "%W~b", "~*", "&a", "&*", "(+get ~a)", "(+set ~b)"};
+  const Argv others = {"-@all", "-@read", "-@string", "-get", "-set", "-get|a", "resetkeys", "resetchannels", "clearselectors", "reset"};
+  const std::vector<Argv> requests = {{"get", "a"}, {"get", "b"}, {"get", "c"}, {"set", "a", "1"}, {"set", "b", "1"}, {"publish", "a", "1"}, {"publish", "b", "1"}};
+  const kv::Command* const commands[] = {kv::find_data_command("get"), kv::find_data_command("set"), kv::find_data_command("publish")};
+  Random random(1);
+  kv::Meter meter;
+  kv::User user = kv::default_user();
+  for (int i = 0; i < 20'000; ++i) {
+    const kv::User old = user;
+    bool only_grants = true;
+    for (std::uint64_t count = random.between(1, 4); count > 0; --count) {
+      const Argv& rules = random.chance(2, 3) ? grants : others;
+      only_grants = only_grants && &rules == &grants;
+      std::ignore = kv::apply_rule(rules[random.below(rules.size())], user);
+    }
+    SCOPED_TRACE(kv::describe(old) + " -> " + kv::describe(user));
+    if (!kv::keeps_permissions(old, user)) {
+      ASSERT_FALSE(only_grants);
+      continue;
+    }
+    const kv::UserPermissions before(old.selectors, commands);
+    const kv::UserPermissions after(user.selectors, commands);
+    for (const Argv& args : requests) {
+      const kv::Command& command = *kv::find_data_command(args[0]);
+      ASSERT_TRUE(before.check(command, args, meter) || !after.check(command, args, meter));
     }
   }
 }
@@ -131,17 +208,12 @@ TEST_F(StaleUsers, EveryLocalCommandFailsAfterRevocationOrIsListed) {
   EXPECT_FALSE(view.stop_requested);
 }
 
-TEST_F(StaleUsers, PipelineIsCheckedAgainAndKeepsItsOrder) {
+TEST_F(StaleUsers, RevocationRefusesOnlyRequestsInFlight) {
   log_in_with({"+@all", "~*"});
-  send_bytes("APPEND a 1\r\nAPPEND b 1\r\nGET a\r\nSELECT 1\r\nAPPEND a 22\r\nSELECT 0\r\n");
-  const std::vector<Submitted> admitted = requests();
+  send_bytes("APPEND a 1\r\nAPPEND b 1\r\n");
   set_user("bob", {"resetkeys", "~a"});
   send_bytes("APPEND a 3\r\nGET a\r\n");
-  EXPECT_TRUE(requests().empty()) << "new commands would overtake the refused ones";
-  for (const std::size_t i : {1U, 3U, 0U, 2U}) run_and_reply(admitted.at(i));
-  EXPECT_EQ(execute_pending(),
-            ":1\r\n" + Bytes(kKeyDenied) + "$1\r\n1\r\n+OK\r\n:2\r\n+OK\r\n:2\r\n$2\r\n13\r\n");
-  EXPECT_EQ(counters().keys_denied, 1U);
+  EXPECT_EQ(execute_pending(), refusal + refusal + ":1\r\n$1\r\n3\r\n");
 }
 
 TEST_F(StaleUsers, UnrelatedChangesRefuseNothing) {
@@ -165,7 +237,8 @@ TEST_F(StaleUsers, TransactionIsRefusedAsAWhole) {
 TEST_F(StaleUsers, ScriptOfDefaultUserRunsWithNewPermissions) {
   const Bytes reply = execute_before_change("EVAL \"return redis.call('set','k',1)\" 0\r\n",
                                             "default", {"resetkeys"});
-  EXPECT_TRUE(has_substr(reply, "can't access")) << reply;
+  EXPECT_EQ(reply, refusal);
+  EXPECT_TRUE(has_substr(execute({"EVAL", "return redis.call('set','k',1)", "0"}), "can't access"));
 }
 
 TEST_F(StaleUsers, ScriptCannotForgeRefusal) {
@@ -177,21 +250,24 @@ TEST_F(StaleUsers, ScriptCannotForgeRefusal) {
 
 TEST_F(StaleUsers, SessionNeitherSavesRefusalNorRevealsReply) {
   log_in_with({"+@all", "~*"});
-  EXPECT_EQ(execute_before_change("KV.ONCE c 1 INCR n\r\n", "bob", {"-del"}), ":1\r\n");
-  EXPECT_EQ(execute_before_change("KV.ONCE c 1 INCR n\r\n", "bob", {"resetkeys"}), kKeyDenied);
+  EXPECT_EQ(execute_before_change("KV.ONCE c 1 INCR n\r\n", "bob", {"-del"}), refusal);
+  EXPECT_EQ(execute({"KV.ONCE", "c", "1", "INCR", "n"}), ":1\r\n");
+  EXPECT_EQ(execute_before_change("KV.ONCE c 1 INCR n\r\n", "bob", {"resetkeys"}), refusal);
 }
 
 TEST_F(StaleUsers, KeyListingIsFilteredWithNewPatterns) {
   execute({"MSET", "a", "1", "b", "1"});
-  EXPECT_EQ(execute_before_change("KEYS *\r\n", "default", {"resetkeys", "~a"}),
+  EXPECT_EQ(execute_before_change("KEYS *\r\n", "default", {"resetkeys", "~a"}), refusal);
+ EXPECT_EQ(execute({"KEYS", "*"}),
             "*1\r\n$1\r\na\r\n");
 }
 
 TEST_F(StaleUsers, BlockingPopThatIsStillAllowedContinues) {
-  log_in_with({"+@all", "~*"});
-  EXPECT_EQ(execute_before_change("RPUSH q x\r\nBLPOP q 0\r\n", "bob", {"-del"}), ":1\r\n");
+  log_in_with({"+@all", "~q"});
+  EXPECT_EQ(execute_before_change("RPUSH q x\r\nBLPOP q 0\r\n", "bob", {"~r"}), ":1\r\n");
+  set_user("bob", {"-del"});
   EXPECT_TRUE(pipeline().blocker().retry());
-  apply_rules("bob", {"-set"});
+  apply_rules("bob", {"~s"});
   EXPECT_EQ(execute_pending(), "*2\r\n$1\r\nq\r\n$1\r\nx\r\n");
 }
 
@@ -302,7 +378,8 @@ TEST_F(StaleUsers, ConfirmedLoginSurvivesNewPasswordAsInRedis) {
   apply_rules("default", {password_rule});
   reply(admitted.at(0).id, first);
   run_and_reply(admitted.at(1));
-  EXPECT_EQ(execute_pending(), ":1\r\n:2\r\n");
+  EXPECT_EQ(execute_pending(), ":1\r\n" + refusal);
+  EXPECT_EQ(execute({"INCR", "n"}), ":2\r\n");
 }
 
 }  // namespace

@@ -10,7 +10,7 @@ namespace {
 
 Reply acl_setuser(const WriteContext& context, const Request& request) {
   return context.users.set_user(context.index, request.args.front(),
-                                std::span(request.args).subspan(1));
+                                std::span(request.args).subspan(1), context.keyspace.level());
 }
 
 Reply acl_deluser(const WriteContext& context, const Request& request) {

@@ -52,7 +52,7 @@ enum class Check : std::uint8_t {
   kLocks,               // two clients never hold one lock within its TTL
   kWatch,               // EXEC aborts if and only if a watched key changed
   kConnectionState,     // a transaction leaves its connection in the state that Redis would
-  kPermissions,         // a command that is sent after a revocation fails
+  kPermissions,         // a command fails after a revocation, and never because of a grant
   kResend,              // a pipeline that receives LOADING can be resent without repeating a write
   kRecovery,            // a node can restart after any crash
   kWipedNodeRejected,   // a member with a wiped disk does not participate

@@ -1,6 +1,7 @@
-// An administrator that creates a user and then revokes its rights, while the user is connected to
-// any node.
+// An administrator that creates a user and then extends and revokes its rights, while the user is
+// connected to any node.
 //
+// No request fails because of a grant, unless the cluster is still at feature level 1.
 // A read, write, AUTH or SUBSCRIBE that is sent after the revocation was acknowledged fails.
 #include "testing/sim/resp/workloads.hpp"
 
@@ -15,18 +16,38 @@ Task RespWorkloads::revoke(RespClient& admin, RespClient& user) {
       {"WATCH", "secret"},
       {"PUBLISH", "secret", "text"},
       {"SUBSCRIBE", "secret"}};
+  const std::vector<Bytes> grants = {"~other", "&other", "+del", ">other", "(+get ~more)"};
   Random& random = admin.random();
   for (;;) {
     co_await admin.sleep_up_to(std::chrono::milliseconds(500));
     admin.maybe_reconnect();
     const Bytes name = unique_value();
     Response response =
-        co_await admin.call("ACL", "SETUSER", name, "on", ">pw", "~*", "&*", "+@all");
+        co_await admin.call("ACL", "SETUSER", name, "on", ">pw", "~secret*", "&secret", "+@all", "-del");
     if (!response.ok()) continue;
     co_await admin.sleep_up_to(std::chrono::milliseconds(300));
     user.connect(/*any_node=*/true);
     response = co_await user.call("AUTH", name, "pw");
     if (!response.ok()) continue;
+
+    if (user.host().is_serving() && user.host().state().level() >= kSecondLevel) {
+      const auto send_request = [&] { user.send(attempts[random.below(attempts.size() - 1)]); };
+      admin.send("ACL", "SETUSER", name, grants[random.below(grants.size())]);
+      admin.flush();
+      send_request();  // any but SUBSCRIBE
+      user.send("MULTI");
+      user.send("INCR", "secret");
+      co_await user.sleep_up_to(4 * (world_.profile.latency_max + world_.profile.sync_max));
+      user.send("EXEC");
+      send_request();
+      for (int replies = 0; replies < 5; ++replies) {
+        response = co_await user.receive();
+        if (response.reply && to_text(*response.reply).contains("NOPERM"))
+          user.report(Check::kPermissions, "a grant caused " + to_text(*response.reply));
+      }
+      response = co_await admin.receive();
+      if (response.ok()) world_.coverage.hit(Path::kPermissionGranted);
+    }
 
     std::vector<Bytes> revocation = {"ACL", "SETUSER", name};
     std::vector<Bytes> attempt = attempts[random.below(attempts.size())];
