@@ -28,7 +28,7 @@ inline constexpr std::size_t kMaxLoggedNameBytes = 1024;
 struct ClientState {
   [[nodiscard]] bool is_paused() const { return paused_until != Instant{}; }
   // Describes a limit that this connection has hit.
-  [[nodiscard]] LimitHit hit(BytesView limit, BytesView detail, BytesView command = {}) const {
+  [[nodiscard]] LimitHit hit(LimitKind limit, BytesView detail, BytesView command = {}) const {
     return {limit, detail, address, authenticated ? BytesView(user) : BytesView(), command};
   }
 

@@ -117,10 +117,10 @@ std::size_t CommandPipeline::feed(BytesView input) {
       const auto attribution = recorder_.attribute_errors_to({&name, 1});
       client_.transaction.on_command(name);
       client_.transaction.mark_failed();
-      replies_.send_error(kv::request_too_large(options_.limits));
+      replies_.send_error(kv::request_too_large(options_.limits), LimitKind::kRequestSize);
     } else if (outcome == wire::RespParser::Outcome::kError) {
       ++parts_.stats.counters.protocol_errors;
-      replies_.send_error(parser_.error());
+      replies_.send_error(parser_.error(), parser_.exceeded_limit());
       client_.closing = true;
     }
     // Only commands that submit no request are timed. The pipeline depth limits the others.
@@ -160,7 +160,7 @@ bool CommandPipeline::admit_and_record(Args args) {
       local != nullptr || (command != nullptr && command->has(kv::Command::kBlocking));
   const Status charged = charge_arguments(parts_.view, args.size(), parser_.consumed(), may_keep);
   if (!charged) {
-    reject(call, kv::Reply::error(charged.error().context));
+    reject(call, kv::Reply::error(charged.error()));
   } else if (admit(call, command, parts_.access, parts_.access_log)) {
     route(call, local);
   }

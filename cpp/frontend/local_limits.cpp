@@ -17,7 +17,7 @@ Status run_limited(NodeView& view, absl::FunctionRef<void(kv::Meter&)> work) {
     work(meter);
     return {};
   } catch (const kv::LimitExceeded& exceeded) {
-    return fail(ErrorCode::kLimitExceeded, std::string("ERR ") + exceeded.what());
+    return fail(ErrorCode::kLimitExceeded, std::string("ERR ") + exceeded.what(), exceeded.kind());
   }
 }
 
@@ -33,7 +33,7 @@ Status charge_arguments(NodeView& view, std::size_t count, std::size_t bytes, bo
 kv::Reply limited_reply(NodeView& view, absl::FunctionRef<kv::Reply(kv::Meter&)> work) {
   kv::Reply reply;
   const Status status = run_limited(view, [&](kv::Meter& meter) { reply = work(meter); });
-  if (!status) return kv::Reply::error(status.error().context);
+  if (!status) return kv::Reply::error(status.error());
   return reply;
 }
 

@@ -160,4 +160,9 @@ class NodeView {
   NodeView& operator=(const NodeView&) = default;
 };
 
+// Returns a feature level that all members support.
+[[nodiscard]] inline FeatureLevel applied_level(const NodeView& view) {
+  return view.state() == nullptr ? kFirstLevel : view.state()->level();
+}
+
 }  // namespace kvcluster::frontend

@@ -40,11 +40,11 @@ void Transaction::add_receiver_count(ReceiverCount count) {
   receiver_counts_.push_back(std::move(count));
 }
 
-void Transaction::encode_local_replies(BytesView user) {
+void Transaction::encode_local_replies(BytesView user, FeatureLevel level) {
   if (local_replies_.empty()) return;
   std::vector<Bytes> merged(size());
   for (const auto& [position, reply] : local_replies_) {
-    kv::ScriptEffects().encode(reply, user, merged[position]);
+    kv::ScriptEffects().encode(reply, user, merged[position], level);
   }
   for (auto next = encoded_.begin(); Bytes & command : merged) {
     if (command.empty()) command = std::move(*next++);

@@ -80,7 +80,7 @@ class Transaction {
   // Replaces each local reply with an encoded command that returns the same reply. The state
   // machine then produces the complete EXEC reply and saves it in the client's session, so that
   // KV.ONCE ABORT can return it on another connection.
-  void encode_local_replies(BytesView user);
+  void encode_local_replies(BytesView user, FeatureLevel level);
 
   // Memory used by the queued commands and watched keys.
   [[nodiscard]] std::size_t memory_bytes() const { return queued_bytes() + watched_bytes_; }

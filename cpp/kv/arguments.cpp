@@ -43,14 +43,10 @@ std::unexpected<Error> invalid_argument(Bytes text) {
   return fail(ErrorCode::kInvalidArgument, std::move(text));
 }
 
-std::unexpected<Error> limit_exceeded(Bytes text) {
-  return fail(ErrorCode::kLimitExceeded, std::move(text));
-}
-
 std::unexpected<Error> syntax_error() { return invalid_argument("ERR syntax error"); }
 
 std::unexpected<Error> no_such_database() {
-  return invalid_argument("ERR DB index is out of range");
+  return fail(ErrorCode::kInvalidArgument, "ERR DB index is out of range", LimitKind::kDatabases);
 }
 
 std::unexpected<Error> no_such_command(Bytes text) {

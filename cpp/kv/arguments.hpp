@@ -48,7 +48,6 @@ template <typename Enum>
 }
 
 [[nodiscard]] std::unexpected<Error> invalid_argument(Bytes text);
-[[nodiscard]] std::unexpected<Error> limit_exceeded(Bytes text);
 [[nodiscard]] std::unexpected<Error> syntax_error();
 [[nodiscard]] std::unexpected<Error> no_such_database();
 // These two return kNotFound, which aborts an enclosing transaction, as in Redis.

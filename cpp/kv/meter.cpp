@@ -7,8 +7,8 @@
 namespace kvcluster::kv {
 namespace {
 
-[[noreturn]] void throw_limit(std::string_view subject, std::string_view setting, auto value) {
-  throw LimitExceeded(
+[[noreturn]] void throw_limit(LimitKind kind, std::string_view subject, std::string_view setting, auto value) {
+  throw LimitExceeded(kind,
       fmt::format("{} exceeded {} ({}). Nothing was changed. Split the request or raise the limit.",
                   subject, setting, value));
 }
@@ -25,18 +25,18 @@ void Meter::check_time() {
   if (!request_.started) request_.started = now;
   const auto limit = request_.limits->max_execution_time;
   if (now - *request_.started > limit) {
-    throw_limit("the execution time", "max-execution-time-ms",
+    throw_limit(LimitKind::kExecutionTime, "the execution time", "max-execution-time-ms",
                 limit / std::chrono::milliseconds(1));
   }
 }
 
 void Meter::check_logged_size(std::size_t bytes) const {
   const std::size_t limit = request_.limits->max_request_bytes;
-  if (bytes > limit) throw_limit("the script's writes or reply", "max-request-bytes", limit);
+  if (bytes > limit) throw_limit(LimitKind::kScriptOutput, "the script's writes or reply", "max-request-bytes", limit);
 }
 
 void Meter::throw_out_of_memory() const {
-  throw_limit("the working memory", "max-request-memory-bytes", request_.limits->max_memory_bytes);
+  throw_limit(LimitKind::kRequestMemory, "the working memory", "max-request-memory-bytes", request_.limits->max_memory_bytes);
 }
 
 }  // namespace kvcluster::kv

@@ -24,7 +24,11 @@ namespace kvcluster::kv {
 // catches it.
 class LimitExceeded : public std::runtime_error {
  public:
-  using std::runtime_error::runtime_error;
+  LimitExceeded(LimitKind kind, const std::string& text) : std::runtime_error(text), kind_(kind) {}
+  [[nodiscard]] LimitKind kind() const { return kind_; }
+
+ private:
+  LimitKind kind_;
 };
 
 // Processing this many bytes in one step can take as long as a heartbeat interval.

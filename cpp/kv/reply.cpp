@@ -25,6 +25,7 @@ enum class Tag : std::uint8_t {
   kSet = 12,
   kPairs = 13,
   kTraced = 14,
+  kLimitError = 15,  // from feature level 2
 };
 
 // Caps preallocation, because the item count comes from a peer and is not trusted.
@@ -34,7 +35,15 @@ void put_tag(Encoder& out, Tag tag) { out.u8(static_cast<std::uint8_t>(tag)); }
 
 struct EncodeValue {
   Encoder& out;
+  FeatureLevel level;
 
+  void put(const Reply& reply) {
+    if (reply.limit == LimitKind::kNone || !reply.is_error() || level < kSecondLevel)
+      return std::visit(*this, reply.value);
+    put_tag(out, Tag::kLimitError);
+    out.u8(std::to_underlying(reply.limit));
+    out.bytes(std::get<ErrorReply>(reply.value).text);
+  }
   void operator()(const Nil& nil) { put_tag(out, nil.is_array ? Tag::kNilArray : Tag::kNil); }
   void operator()(const SimpleString& simple) {
     put_tag(out, Tag::kSimple);
@@ -61,14 +70,14 @@ struct EncodeValue {
     constexpr Tag kTagsByKind[] = {Tag::kArray, Tag::kSet, Tag::kPairs, Tag::kTraced};
     put_tag(out, kTagsByKind[std::to_underlying(array.kind)]);
     out.varint(array.items.size());
-    for (const Reply& item : array.items) std::visit(*this, item.value);
+    for (const Reply& item : array.items) put(item);
   }
   void operator()(const Map& map) {
     put_tag(out, map.as_pairs ? Tag::kMapOfPairs : Tag::kMap);
     out.varint(map.items.size());
     for (const auto& [key, value] : map.items) {
-      std::visit(*this, key.value);
-      std::visit(*this, value.value);
+      put(key);
+      put(value);
     }
   }
 };
@@ -121,6 +130,11 @@ Reply decode_item(Decoder& in, std::size_t depth) {
       return Reply::simple(Bytes(in.bytes()));
     case Tag::kError:
       return Reply::error(Bytes(in.bytes()));
+    case Tag::kLimitError: {
+      const auto limit = static_cast<LimitKind>(in.u8());
+      if (limit == LimitKind::kNone || limit > kLastLimitKind) in.mark_bad();
+      return Reply::error(Bytes(in.bytes()), limit);
+    }
     case Tag::kInteger:
       return Reply::integer(static_cast<std::int64_t>(in.u64()));
     case Tag::kFalse:
@@ -172,9 +186,9 @@ std::size_t size_of(const Reply& reply, std::size_t item_bytes) {
 
 std::size_t memory_of(const Reply& reply) { return size_of(reply, kItemBytes); }
 
-void encode(const Reply& reply, Bytes& out) {
+void encode(const Reply& reply, Bytes& out, FeatureLevel level) {
   Encoder encoder(out);
-  std::visit(EncodeValue{encoder}, reply.value);
+  EncodeValue{encoder, level}.put(reply);
 }
 
 Result<Reply> decode_reply(BytesView in) {

@@ -9,6 +9,7 @@
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
+#include "base/feature_level.hpp"
 
 namespace kvcluster::kv {
 
@@ -50,13 +51,16 @@ struct Map {
 struct Reply {
   using Value = std::variant<Nil, SimpleString, ErrorReply, std::int64_t, bool, double, BulkString,
                              Array, Map>;
-  Value value;
+  [[no_unique_address]] Value value;  // `limit` uses the variant's padding
+  // The limit that caused an error. Clients do not see it, and comparisons ignore it.
+  LimitKind limit = LimitKind::kNone;
 
   static Reply nil() { return {Nil{}}; }
   static Reply nil_array() { return {Nil{.is_array = true}}; }
   static Reply ok() { return {SimpleString{"OK"}}; }
   static Reply simple(std::string text) { return {SimpleString{std::move(text)}}; }
-  static Reply error(std::string text) { return {ErrorReply{std::move(text)}}; }
+  static Reply error(std::string text, LimitKind limit = LimitKind::kNone) { return {ErrorReply{std::move(text)}, limit}; }
+  static Reply error(const Error& cause) { return error(cause.context, cause.limit); }
   static Reply integer(std::int64_t number) { return {number}; }
   static Reply bulk(BytesView bytes) { return {BulkString{Bytes(bytes)}}; }
   static Reply array(std::vector<Reply> items) { return {Array{std::move(items)}}; }
@@ -77,7 +81,7 @@ struct Reply {
     const auto* const parts = std::get_if<Array>(&value);
     return parts != nullptr && parts->kind == Array::Kind::kTraced && parts->items.size() == 2;
   }
-  friend bool operator==(const Reply&, const Reply&) = default;
+  friend bool operator==(const Reply& a, const Reply& b) { return a.value == b.value; }
 };
 
 inline bool operator==(const Map& a, const Map& b) {
@@ -90,7 +94,8 @@ inline bool operator==(const Map& a, const Map& b) {
 [[nodiscard]] std::size_t memory_of(const Reply& reply);
 
 // Appends a compact binary encoding, used for forwarded replies, sessions and the log.
-void encode(const Reply& reply, Bytes& out);
+// The first feature level omits Reply::limit.
+void encode(const Reply& reply, Bytes& out, FeatureLevel level = kFirstLevel);
 // Errors: kCorruption. Nesting is bounded by kMaxReplyDepth.
 [[nodiscard]] Result<Reply> decode_reply(BytesView in);
 

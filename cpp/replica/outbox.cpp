@@ -48,7 +48,7 @@ void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
     // error that the ACL user has changed, because the follower must apply that change before
     // the client repeats the request.
     Bytes encoded;
-    kv::encode(result, encoded);
+    kv::encode(result, encoded, state_.level());
     send(origin.node,
          ForwardReply{origin.id, ForwardOutcome::kReplied, index, Slice::of(std::move(encoded))});
   }
@@ -57,7 +57,7 @@ void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
 void Outbox::refuse(const Origin& origin, kv::Reply error) {
   if (origin.is_local()) return complete(origin, Outcome::kRefused, {}, std::move(error));
   Bytes encoded;
-  kv::encode(error, encoded);
+  kv::encode(error, encoded, state_.level());
   send(origin.node,
        ForwardReply{origin.id, ForwardOutcome::kRefused, {}, Slice::of(std::move(encoded))});
 }

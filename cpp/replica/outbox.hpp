@@ -19,7 +19,7 @@ using Outcome = Completion::Outcome;
 
 class Outbox {
  public:
-  explicit Outbox(Sequencer& sequencer) : sequencer_(sequencer) {}
+  Outbox(Sequencer& sequencer, const kv::StateMachine& state) : sequencer_(sequencer), state_(state) {}
 
   // Takes the messages, the storage work and the trace out of `effects`.
   void add(raft::Effects& effects);
@@ -51,6 +51,7 @@ class Outbox {
                 std::size_t reply_bytes = 0);
 
   Sequencer& sequencer_;
+  const kv::StateMachine& state_;
   Output out_;
   std::size_t reply_bytes_ = 0;
   std::vector<std::pair<std::uint64_t, std::vector<raft::Message>>> held_;  // by batch sequence

@@ -202,7 +202,7 @@ struct Replica::Impl {
   Instant now;
   raft::Core core;
   kv::StateMachine& state;
-  Outbox outbox{sequencer};  // only stores the reference
+  Outbox outbox{sequencer, state};  // only stores the references
   Timeouts timeouts{options};
   Context context{options, now, core, state, outbox, timeouts};
 

@@ -71,6 +71,15 @@ class StringBuilder {
 [[nodiscard]] BytesView string_at(lua_State* lua, int index);
 void push_string(lua_State* lua, BytesView bytes);
 
+// Like luaL_error and luaL_checkstack, but they also record the hit of LimitKind::kLuaStack.
+int raise_stack_limit(lua_State* lua, const char* format, auto... values) {
+  Sandbox::of(lua).record_limit(LimitKind::kLuaStack);
+  return luaL_error(lua, format, values...);
+}
+inline void reserve_stack(lua_State* lua, int slots, const char* purpose) {
+  if (lua_checkstack(lua, slots) == 0) raise_stack_limit(lua, "stack overflow (%s)", purpose);
+}
+
 struct LuaFunction {
   const char* name;
   lua_CFunction function;  // nullptr: removes the field

@@ -39,8 +39,20 @@ void to_error_text(lua_State* lua) {
   lua_replace(lua, error);
 }
 
+// An error handler that leaves the error unchanged. Lua has no code for a stack overflow, but a script
+// cannot forge the message: it can raise an error of its own only by calling a C function.
+int detect_stack_overflow(lua_State* lua) {
+  lua_Debug frame{};
+  if (lua_type(lua, 1) != LUA_TSTRING || lua_getstack(lua, 1, &frame) == 0) return 1;
+  lua_getinfo(lua, "S", &frame);
+  if (BytesView(frame.what) != "C" && string_at(lua, 1).ends_with("stack overflow"))
+    Sandbox::of(lua).record_limit(LimitKind::kLuaStack);
+  return 1;
+}
+
 // The error handler: appends the script's name and the line.
 int describe_error(lua_State* lua) {
+  detect_stack_overflow(lua);
   to_error_text(lua);
   lua_pushliteral(lua, " script: ");
   push_string(lua, ScriptContext::of(lua).call->name);
@@ -114,10 +126,13 @@ Result<std::vector<kv::LibraryFunction>> Interpreter::load_library(BytesView sou
     swap_globals(lua);
     lua_insert(lua, -2);
     context_->limit_instructions(kMaxLoadInstructions, "FUNCTION LOAD timeout");
-    if (lua_pcall(lua, 0, 0, 0) != 0) {
+    lua_pushcfunction(lua, detect_stack_overflow);
+ lua_insert(lua, -2);
+    if (lua_pcall(lua, 0, 0, -2) != 0) {
       to_error_text(lua);
       luaL_error(lua, "ERR Error registering functions: %s", lua_tostring(lua, -1));
     }
+ lua_pop(lua, 1);
     swap_globals(lua);
   });
   context_->registered = nullptr;
@@ -141,7 +156,7 @@ Reply Interpreter::run(const ScriptCall& call, ScriptHost& host, Meter& meter) {
     }
     reply = reply_at(lua, -1);
   });
-  if (!status) return Reply::error("ERR " + status.error().context);
+  if (!status) return Reply::error("ERR " + status.error().context, status.error().limit);
   return reply;
 }
 

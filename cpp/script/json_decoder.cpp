@@ -45,10 +45,10 @@ class JsonDecoder {
 
   void push_table(int depth) {
     if (depth > ScriptContext::of(lua_).json.decode_depth) {
-      luaL_error(lua_, "Found too many nested data structures (%d) at character %d", depth,
+      raise_stack_limit(lua_, "Found too many nested data structures (%d) at character %d", depth,
                  offset());
     }
-    luaL_checkstack(lua_, 4, "JSON");
+    reserve_stack(lua_, 4, "JSON");
     lua_createtable(lua_, 0, 0);
   }
 

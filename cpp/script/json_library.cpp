@@ -98,9 +98,9 @@ void append_json(lua_State* lua, int index, int depth, StringBuilder& out) {
       luaL_error(lua, "Cannot serialise %s: type not supported", luaL_typename(lua, index));
   }
   if (depth == ScriptContext::of(lua).json.encode_depth) {
-    luaL_error(lua, "Cannot serialise, excessive depth (%d)", depth + 1);
+    raise_stack_limit(lua, "Cannot serialise, excessive depth (%d)", depth + 1);
   }
-  luaL_checkstack(lua, 4, "JSON");
+  reserve_stack(lua, 4, "JSON");
   const TableShape shape = shape_of(lua, index);
   if (!shape.is_array || shape.max_index == 0)
     return append_json_object(lua, index, depth + 1, out);

@@ -104,7 +104,7 @@ class CommandRunner final : public ScriptHost {
     kv::Call parse_call{.name = command.name, .args = args, .caller = caller_};
     kv::Request request;
     const Status parsed = parse_request(command, parse_call, request);
-    if (!parsed) return Reply::error(parsed.error().context);
+    if (!parsed) return Reply::error(parsed.error());
 
     const kv::OperationSpec& operation = *find_operation(request.operation);
     if (operation.write != nullptr && writing_ == nullptr) {
@@ -131,7 +131,7 @@ class CommandRunner final : public ScriptHost {
   // The selection lasts until the script ends.
   Reply select(BytesView index) {
     const auto database = kv::parse_database(index);
-    if (!database) return Reply::error(database.error().context);
+    if (!database) return Reply::error(database.error());
     caller_.database = *database;
     return Reply::ok();
   }

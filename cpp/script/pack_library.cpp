@@ -87,7 +87,7 @@ void append_packed(lua_State* lua, int index, int depth, StringBuilder& out) {
     return append_tagged(lua_toboolean(lua, index) != 0 ? 0xC3 : 0xC2, 0, 0, out);
   }
   if (type != LUA_TTABLE || depth == kMaxPackDepth) return append_tagged(0xC0, 0, 0, out);
-  luaL_checkstack(lua, 4, "MessagePack");
+  reserve_stack(lua, 4, "MessagePack");
   const TableShape shape = shape_of(lua, index);
   if (shape.is_array && shape.max_index == shape.count) {
     append_length_header(kArrayTags, shape.count, out);
@@ -127,7 +127,7 @@ class Unpacker {
   void push_next(int depth = 0) {
     tick(lua_);
     if (depth > kMaxNesting) luaL_error(lua_, "Bad data format in input.");
-    luaL_checkstack(lua_, 4, "MessagePack");
+    reserve_stack(lua_, 4, "MessagePack");
     const auto tag = static_cast<std::uint8_t>(read_uint(1));
     if (tag < 0x80) return lua_pushnumber(lua_, tag);
     if (tag >= 0xE0) return lua_pushnumber(lua_, static_cast<std::int8_t>(tag));
@@ -425,7 +425,7 @@ int unpack_struct(lua_State* lua) {
   std::size_t offset = static_cast<std::size_t>(start) - 1;
   const int stack_base = lua_gettop(lua);
   while (const auto item = format.next(offset)) {
-    luaL_checkstack(lua, 2, "too many results");
+    reserve_stack(lua, 2, "too many results");
     offset += item->padding;
     std::size_t size = item->size;
     if (item->kind == 'c' && size == 0) {  // the previous value is the length

@@ -57,7 +57,7 @@ std::optional<std::size_t> Pattern::match(std::size_t start) {
 }
 
 Pattern::MatchEnd Pattern::match(std::size_t pos, std::size_t item) {
-  if (depth_ == kMaxDepth) luaL_error(lua_, "pattern too complex");
+  if (depth_ == kMaxDepth) raise_stack_limit(lua_, "pattern too complex");
   ++depth_;
   const auto leave = [this](MatchEnd end) {
     --depth_;
@@ -119,7 +119,7 @@ Pattern::MatchEnd Pattern::match(std::size_t pos, std::size_t item) {
 }
 
 Pattern::MatchEnd Pattern::open_capture(std::size_t pos, std::size_t item, std::ptrdiff_t length) {
-  if (capture_count_ == kMaxCaptures) luaL_error(lua_, "too many captures");
+  if (capture_count_ == kMaxCaptures) raise_stack_limit(lua_, "too many captures");
   captures_.at(static_cast<std::size_t>(capture_count_)) = {.start = pos, .length = length};
   ++capture_count_;
   const MatchEnd end = match(pos, item);
@@ -264,7 +264,7 @@ void Pattern::push_capture(int number, std::size_t start, std::size_t end) const
 
 int Pattern::push_captures(std::size_t start, std::size_t end) const {
   const int count = std::max(capture_count_, 1);
-  luaL_checkstack(lua_, count, "too many captures");
+  reserve_stack(lua_, count, "too many captures");
   for (int i = 0; i < count; ++i) push_capture(i, start, end);
   return count;
 }

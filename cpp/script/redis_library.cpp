@@ -47,6 +47,7 @@ Reply call_host(lua_State* lua, Reply (ScriptHost::*method)(std::span<const Byte
   Reply reply;
   context.guard([&] { reply = (context.host->*method)(args); });
   meter.release(meter.charged() - before);
+  if (reply.limit != LimitKind::kNone) context.record_limit(reply.limit);
   return reply;
 }
 

@@ -42,6 +42,11 @@ class Sandbox {
 
   [[nodiscard]] std::size_t heap_bytes() const { return heap_bytes_; }
 
+  // Records that this run has hit a limit whose error the script can catch. If the script then fails,
+  // its error is attributed to that limit.
+  void record_limit(LimitKind limit) { limit_hit_ = limit; }
+  [[nodiscard]] LimitKind limit_hit() const { return limit_hit_; }
+
   // --- only inside run(); failures are raised as Lua errors ---
 
   // Calls `work`, which must not use Lua. An exception aborts the sandbox.
@@ -99,6 +104,7 @@ class Sandbox {
   lua_State* previous_ = nullptr;  // running_ before the last switch
   kv::Meter* meter_ = nullptr;     // only during run()
   std::exception_ptr abort_;
+  LimitKind limit_hit_ = LimitKind::kNone;
   std::size_t heap_bytes_ = 0;
   std::size_t live_bytes_ = 0;     // the smallest heap since the last full collection
   std::size_t largest_block_ = 0;  // upper bound on the size of any one allocation

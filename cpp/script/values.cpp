@@ -57,11 +57,11 @@ Bytes copy_string(lua_State* lua, int index) {
 }
 
 Reply table_to_reply(lua_State* lua, int index, int depth) {
-  if (depth == kMaxTableDepth) return Reply::error("ERR reached lua stack limit");
-  luaL_checkstack(lua, 4, "a reply");
+  if (depth == kMaxTableDepth) return Reply::error("ERR reached lua stack limit", LimitKind::kLuaStack);
+  reserve_stack(lua, 4, "a reply");
   Reply reply;
   if (push_field(lua, index, "err", LUA_TSTRING)) {
-    reply = Reply::error(copy_string(lua, -1));
+    reply = Reply::error(copy_string(lua, -1), Sandbox::of(lua).limit_hit());
   } else if (push_field(lua, index, "ok", LUA_TSTRING)) {
     reply = Reply::simple(copy_string(lua, -1));
   } else if (push_field(lua, index, "double", LUA_TNUMBER)) {
@@ -110,7 +110,7 @@ struct ReplyPusher {
 
   void push(const Reply& reply) const {
     tick(lua);
-    luaL_checkstack(lua, 4, "a reply");
+    reserve_stack(lua, 4, "a reply");
     std::visit(*this, reply.value);
   }
   void operator()(const kv::Nil& /*nil*/) const {

@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/limit_kind.hpp"
 
 namespace kvcluster::wire {
 
@@ -67,6 +68,8 @@ class RespParser {
   [[nodiscard]] BytesView dropped_name() const { return dropped_name_; }
   // After kError: "ERR Protocol error: ...", without the leading '-'.
   [[nodiscard]] const std::string& error() const { return error_; }
+  // After kError: the limit that the input exceeded, or kNone if it was malformed.
+  [[nodiscard]] LimitKind exceeded_limit() const { return exceeded_limit_; }
   // After kNeedMore: the minimum size of unconsumed input needed to make progress, as a hint for
   // sizing the buffer. Never exceeds max_query_buffer.
   [[nodiscard]] std::size_t bytes_wanted() const { return wanted_; }
@@ -106,7 +109,7 @@ class RespParser {
   bool split_inline(BytesView line);
   Step skip_command();
   Step fail_too_large();
-  Step fail(std::string reason);
+  Step fail(std::string reason, LimitKind limit = LimitKind::kNone);
 
   RespLimits limits_;
   State state_ = State::kStart;
@@ -123,6 +126,7 @@ class RespParser {
   Bytes unquoted_;  // an inline command's arguments
   Bytes dropped_name_;
   std::string error_;
+  LimitKind exceeded_limit_ = LimitKind::kNone;
 };
 
 }  // namespace kvcluster::wire

@@ -14,7 +14,7 @@ constexpr std::size_t kUnauthenticatedShare = 4;
 
 }  // namespace
 
-void Clients::close_at_limit(ConnectedClient& client, BytesView limit, BytesView detail) {
+void Clients::close_at_limit(ConnectedClient& client, LimitKind limit, BytesView detail) {
   parts_.stats.limit_hits.add(client.pipeline.client().hit(limit, detail));
   close(client);
 }
@@ -56,7 +56,7 @@ void Clients::evict_largest() {
     });
     ConnectedClient& client = *largest->second;
     close_at_limit(
-        client, "client_memory",
+        client, LimitKind::kClientMemory,
         fmt::format("closed the client, which used {} bytes. All clients used {} and may use {}",
                     client.memory_bytes(), *memory_total(), limit));
   }
@@ -89,7 +89,7 @@ ConnectedClient* Clients::oldest_unauthenticated() {
 // Evicts an unauthenticated client, or one whose address has more connections than `address`.
 bool Clients::evict_for(const std::string& address) {
   if (ConnectedClient* const oldest = oldest_unauthenticated()) {
-    close_at_limit(*oldest, "connection_share", "closed the client to admit one from " + address);
+    close_at_limit(*oldest, LimitKind::kConnectionShare, "closed the client to admit one from " + address);
     return true;
   }
   const std::span<const std::uint64_t> candidates = by_address_.eviction_candidates(address);
@@ -99,7 +99,7 @@ bool Clients::evict_for(const std::string& address) {
         "refused the client at {} connections, {} of them from {}. The open file limit also "
         "applies",
         clients_.size(), by_address_.count(top_address), top_address);
-    parts_.stats.limit_hits.add({.limit = "connections", .detail = detail, .address = address});
+    parts_.stats.limit_hits.add({.limit = LimitKind::kConnections, .detail = detail, .address = address});
     return false;
   }
   // Prefer unauthenticated connections, then idle ones.
@@ -108,7 +108,7 @@ bool Clients::evict_for(const std::string& address) {
     return std::tuple(client.authenticated, is_waiting(id), client.last_used);
   };
   ConnectedClient& client = *find(*std::ranges::min_element(candidates, {}, eviction_rank));
-  close_at_limit(client, "connection_share",
+  close_at_limit(client, LimitKind::kConnectionShare,
                  fmt::format("closed one of the {} clients from this address to admit one from {}",
                              candidates.size(), address));
   return true;
@@ -120,7 +120,7 @@ void Clients::close_expired_handshakes(Instant now) {
     ConnectedClient* const client = find(id);
     if (client == nullptr || client->pipeline.client().authenticated) return true;
     if (now - client->pipeline.client().connected_at < limit) return false;
-    close_at_limit(*client, "handshake_time", "closed the client, which did not authenticate");
+    close_at_limit(*client, LimitKind::kHandshakeTime, "closed the client, which did not authenticate");
     return true;
   });
   next_handshake_check_ = unauthenticated_.empty() ? Instant::max() : now + kHandshakeCheckInterval;

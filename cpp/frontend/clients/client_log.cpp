@@ -42,14 +42,14 @@ std::optional<std::uint64_t> LogRateLimiter::try_acquire(Instant now, std::strin
 void ClientLog::limit_hit(Instant now, const LimitHit& hit, std::string_view setting) {
   const std::string_view user = hit.user.substr(0, kMaxLoggedNameBytes);
   const auto suppressed =
-      limits_.try_acquire(now, fmt::format("{} {} {}", hit.limit, user, hit.command));
+      limits_.try_acquire(now, fmt::format("{} {} {}", hit.name(), user, hit.command));
   if (!suppressed) return;
   log_.warn(fmt::format("{}{} from {} hit the limit {} ({}){}{}: {}{}",
-                        user.empty() ? "a client" : "user ", user, hit.address, hit.limit,
+                        user.empty() ? "a client" : "user ", user, hit.address, hit.name(),
                         setting.empty() ? "fixed" : setting, hit.command.empty() ? "" : " with ",
                         hit.command, hit.detail, suppressed_suffix(*suppressed, "hits")),
             {{"event", "limit_hit"},
-             {"limit", hit.limit},
+             {"limit", hit.name()},
              {"setting", setting},
              {"user", user},
              {"command", hit.command},

@@ -32,7 +32,7 @@ Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
     log_.access_denied(now, find(connection)->address, denied);
   };
   parts_.stats.limit_hits.on_hit = [this](const LimitHit& hit, BytesView setting) {
-    parts_.stats.last_limit_hits[Bytes(hit.limit)] = view_.now();
+    parts_.stats.last_limit_hits[Bytes(hit.name())] = view_.now();
     log_.limit_hit(view_.now(), hit, setting);
   };
 }

@@ -127,7 +127,7 @@ class Clients final : public node::Clients, ClientHost {
   void resume_paused(Instant now);
 
   // client_eviction.cpp
-  void close_at_limit(ConnectedClient& client, BytesView limit, BytesView detail);
+  void close_at_limit(ConnectedClient& client, LimitKind limit, BytesView detail);
   [[nodiscard]] bool is_over_memory_limit();
   void evict_largest();
   void evict_to_fit(std::uint64_t id, const kv::Reply& reply);

@@ -63,7 +63,7 @@ void Subscribers::deliver(const node::AppliedEvents::Message& message) {
           if (after < message.index) delivery.connections.push_back(connection);
         }
       });
-  close(skipped, "closed the subscriber, whose patterns took too long to match", "execution_time");
+  close(skipped, "closed the subscriber, whose patterns took too long to match", LimitKind::kExecutionTime);
   if (!deliveries.empty()) send(deliveries, publication);
   if (added_bytes_ > kCheckIntervalBytes) enforce_output_limits();
 }
@@ -164,7 +164,7 @@ void Subscribers::enforce_output_limits() {
       continue;
     }
     close({id}, "closed the client, whose unread messages exceed half of the limit",
-          "unread_messages");
+          LimitKind::kUnreadMessages);
   }
 }
 
@@ -202,12 +202,12 @@ Subscribers::ConnectionIds Subscribers::subscribed_before(Index index) const {
 }
 
 void Subscribers::close(const ConnectionIds& connections, std::string_view reason,
-                        BytesView limit) {
+                        LimitKind limit) {
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
     const ClientState& state = client->pipeline.client();
-    if (limit.empty()) {
+    if (limit == LimitKind::kNone) {
       log_.subscriber_closed(view_.now(), state.address, state.name, reason);
     } else {
       limit_hits_.add(state.hit(limit, reason));

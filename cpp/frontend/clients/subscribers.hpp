@@ -54,7 +54,7 @@ class Subscribers {
   void close_subscribed_before(Index index);
   [[nodiscard]] ConnectionIds subscribed_before(Index index) const;
   // `limit` names the limit that the connections have hit, if any.
-  void close(const ConnectionIds& connections, std::string_view reason, BytesView limit = {});
+  void close(const ConnectionIds& connections, std::string_view reason, LimitKind limit = LimitKind::kNone);
 
   ClientHost& host_;
   NodeView& view_;

@@ -141,7 +141,7 @@ HandlerResult acl_setuser(const CommandCall& call, AccessControl& access) {
   for (const BytesView word : call.args.subspan(2)) bytes += word.size() + 1;
   if (bytes > kv::Users::kMaxBytes) return kv::Users::too_large_error();
   auto rules = kv::join_selectors(call.args.subspan(3));
-  if (!rules) return Reply::error(rules.error().context);
+  if (!rules) return Reply::error(rules.error());
   const kv::UserMap& users = *access.users();
   const auto existing = users.find(name);
   kv::User user =
@@ -157,7 +157,7 @@ HandlerResult acl_setuser(const CommandCall& call, AccessControl& access) {
     }
     if (error.empty()) error = kv::apply_rule(hashed, user).value_or(BytesView());
     if (!error.empty()) {
-      return Reply::error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, error));
+      return kv::Users::rule_error(user, rule, error);
     }
     rule = std::move(hashed);
   }

@@ -31,7 +31,7 @@ Reply client_unblock(const CommandCall& call, ClientRegistry& registry, KeyWaits
   const auto id = parse_integer(call.args[2]);
   if (!id) return Reply::error("ERR value is not an integer or out of range");
   const auto connection = registry.ids().local_connection(*id);
-  if (!connection) return Reply::error(connection.error().context);
+  if (!connection) return Reply::error(connection.error());
   if (!key_waits.contains(*connection)) return Reply::integer(0);
   key_waits.request_unblock(
       *connection,

@@ -180,7 +180,7 @@ HandlerResult config_set(const CommandCall& call) {
     if (const auto size = settings::parse_size(words[i + 1])) words[i + 1] = std::to_string(*size);
   }
   auto encoded = kv::encode_settings(std::vector<BytesView>(words.begin(), words.end()));
-  if (!encoded) return Reply::error(encoded.error().context);
+  if (!encoded) return Reply::error(encoded.error());
   return LogRequest{*std::move(encoded)};
 }
 

@@ -50,7 +50,7 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
     call.replies.batch().abandon();
     call.client.closing = looks_like_http(args[0]);
     if (info.error().code == ErrorCode::kInvalidArgument) call.replies.recorder().mark_executed();
-    return call.replies.send_error(info.error().context);
+    return call.replies.send(kv::Reply::error(info.error()));
   }
   if (info->is_pop && call.replies.pops().is_stopping()) {
     call.replies.batch().abandon();

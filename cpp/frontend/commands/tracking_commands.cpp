@@ -113,7 +113,7 @@ Reply client_tracking(const CommandCall& call, ClientRegistry& registry, Listene
   if (!on) {
     listeners.watches.stop_tracking(call.client.id);
   } else if (const Status started = start_tracking(call, registry, listeners); !started) {
-    return Reply::error(started.error().context);
+    return Reply::error(started.error());
   }
   call.client.tracking_enabled = on;
   return Reply::ok();

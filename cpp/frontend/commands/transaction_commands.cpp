@@ -18,7 +18,7 @@ namespace {
 kv::Reply queued_status(Transaction& transaction, const kv::Limits& limits) {
   if (transaction.request_bytes() <= limits.max_request_bytes) return kv::Reply::simple("QUEUED");
   transaction.mark_failed();
-  return kv::Reply::error(kv::request_too_large(limits));
+  return kv::Reply::error(kv::request_too_large(limits), LimitKind::kRequestSize);
 }
 
 void confirm_queued(const CommandCall& call) {
@@ -106,7 +106,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
   const bool in_session = is_exec_in_session(call.args);
   const BytesView user = caller_of(call.view, listeners, call.client).logged_user;
   if (in_session) {
-    transaction.encode_local_replies(user);
+    transaction.encode_local_replies(user, applied_level(call.view));
   } else if (transaction.encoded_commands().empty() && transaction.watched().empty()) {
     call.client.database = transaction.selected().value_or(call.client.database);
     return call.replies.send(merge_replies(kv::Reply::array({}), transaction.take_local_replies()));
@@ -124,7 +124,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
     call.replies.batch().abandon();
     const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
     return call.replies.send_error(
-        (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context);
+        (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context, info.error().limit);
   }
   submit_transaction(call, transaction, *info, listeners);
 }
@@ -132,7 +132,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
 void run_select(const CommandCall& call) {
   auto database = kv::parse_database(call.args[1]);
   if (database && *database >= call.options.databases) database = kv::no_such_database();
-  const kv::Reply result = database ? kv::Reply::ok() : kv::Reply::error(database.error().context);
+  const kv::Reply result = database ? kv::Reply::ok() : kv::Reply::error(database.error());
   if (call.client.transaction.active()) {
     if (database) call.client.transaction.select(*database);
     return queue_reply(call, result);
@@ -176,7 +176,7 @@ void queue_data_command(const CommandCall& call, Listeners& listeners) {
   const auto info = kv::encode_request(call.args, call.options.limits, encoded,
                                        caller_of(call.view, listeners, call.client));
   if (!info) {
-    const kv::Reply error = kv::Reply::error(info.error().context);
+    const kv::Reply error = kv::Reply::error(info.error());
     // EXEC reports an invalid argument in its reply and still applies the other commands.
     if (info.error().code == ErrorCode::kInvalidArgument) return queue_reply(call, error);
     return reject(call, error);

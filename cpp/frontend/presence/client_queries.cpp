@@ -156,7 +156,7 @@ Reply kill_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& 
 Reply query_local_clients(NodeView& view, ClientRegistry& registry, BytesView body,
                           std::uint64_t caller) {
   const auto query = decode_client_query(body);
-  if (!query) return Reply::error(query.error().context);
+  if (!query) return Reply::error(query.error());
   return query->kills ? kill_clients(view, registry, *query, caller)
                       : list_clients(view, registry, *query);
 }
@@ -179,7 +179,7 @@ HandlerResult run_client_query(const CommandCall& call, AccessControl& access,
                                ClientRegistry& registry, Presence& presence) {
   const Args args = call.args.subspan(1);
   const auto query = parse_client_query(args);
-  if (!query) return Reply::error(query.error().context);
+  if (!query) return Reply::error(query.error());
   if (query->user && access.find(*query->user) == nullptr)
     return Reply::error(fmt::format("ERR No such user '{}'", query->user->substr(0, 128)));
   Bytes encoded;
@@ -209,7 +209,7 @@ Reply answer_client_query(NodeView& view, ClientRegistry& registry, BytesView bo
   if (memory_of(answer) <= kv::kMaxRequestLimit) return answer;
   return Reply::error(
       fmt::format("ERR the client list of node {} exceeds {} bytes. Filter it by TYPE or ID",
-                  view.options().id.value(), kv::kMaxRequestLimit));
+                  view.options().id.value(), kv::kMaxRequestLimit), LimitKind::kClientList);
 }
 
 }  // namespace kvcluster::frontend

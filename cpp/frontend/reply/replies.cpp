@@ -22,15 +22,15 @@ bool in_window(const ReplyQueue::PendingReply& waiting) {
 }  // namespace
 
 void Replies::send(const kv::Reply& reply) {
-  if (const auto* error = std::get_if<kv::ErrorReply>(&reply.value)) return send_error(error->text);
+  if (const auto* error = std::get_if<kv::ErrorReply>(&reply.value)) return send_error(error->text, reply.limit);
   recorder_.count_errors(reply);
   if (!is_silent()) wire::encode_reply(reply, client_.version, queue_.add_ready());
 }
 
-void Replies::send_error(BytesView text) {
+void Replies::send_error(BytesView text, LimitKind limit) {
   Bytes error(text);
   if (!is_silent()) check_loading(error, /*is_write=*/false);
-  recorder_.record_failure(error);
+  recorder_.record_failure(error, limit);
   if (!is_silent()) wire::encode_error(error, queue_.add_ready());
 }
 

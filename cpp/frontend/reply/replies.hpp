@@ -41,7 +41,7 @@ class Replies {
 
   // Queues a completed reply after all pending ones.
   void send(const kv::Reply& reply);
-  void send_error(BytesView text);
+  void send_error(BytesView text, LimitKind limit = LimitKind::kNone);
 
   // Reserves an entry in the queue and returns its request id.
   std::uint64_t reserve(const ReplyQueue::PendingReply& waiting);

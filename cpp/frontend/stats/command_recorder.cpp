@@ -23,13 +23,10 @@ bool is_slow(const settings::NodeOptions& options, Duration elapsed) {
 // Bounds the text that names a command in the log.
 constexpr std::size_t kMaxCommandTextBytes = 256;
 
-// A script can return millions of errors. Searching one takes about a microsecond.
-constexpr std::size_t kMaxSearchedErrors = 1024;
-
 template <typename Visitor>
 void visit_errors(const kv::Reply& reply, int depth, const Visitor& visit) {
   if (const auto* const error = std::get_if<kv::ErrorReply>(&reply.value)) {
-    visit(error->text, depth);
+    visit(error->text, reply.limit, depth);
   } else if (const auto* const array = std::get_if<kv::Array>(&reply.value)) {
     for (const kv::Reply& item : array->items) visit_errors(item, depth + 1, visit);
   }
@@ -68,27 +65,23 @@ void CommandRecorder::begin_command(const kv::Command* command, Args args) {
   client_.last_command = command == nullptr ? BytesView("unknown") : current_.stats->name;
 }
 
-void CommandRecorder::record_failure(BytesView error) {
+void CommandRecorder::record_failure(BytesView error, LimitKind limit) {
   current_.failed = true;
   count_error(error);
-  count_limit_hit(error, std::nullopt);
+  if (limit != LimitKind::kNone) count_limit_hit(limit, error, std::nullopt);
 }
 
 void CommandRecorder::count_errors(const kv::Reply& reply, std::optional<std::uint64_t> id) {
-  std::size_t errors = 0;
   bool has_hit = false;  // a request counts once
-  visit_errors(reply, 0, [&](BytesView error, int depth) {
+  visit_errors(reply, 0, [&](BytesView error, LimitKind limit, int depth) {
     if (depth <= 1) count_error(error);
-    if (!has_hit && ++errors <= kMaxSearchedErrors) has_hit = count_limit_hit(error, id);
+    if (limit != LimitKind::kNone && !std::exchange(has_hit, true)) count_limit_hit(limit, error, id);
   });
 }
 
-bool CommandRecorder::count_limit_hit(BytesView error, std::optional<std::uint64_t> id) {
-  const auto hit = find_limit_hit(error);
-  if (!hit) return false;
+void CommandRecorder::count_limit_hit(LimitKind limit, BytesView error, std::optional<std::uint64_t> id) {
   const Bytes command = id ? pending_command(*id) : command_text(args_);
-  stats_.limit_hits.add(client_.hit(hit->limit, hit->detail, command));
-  return true;
+  stats_.limit_hits.add(client_.hit(limit, error, command));
 }
 
 Bytes CommandRecorder::pending_command(std::uint64_t id) const {

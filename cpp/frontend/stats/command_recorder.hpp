@@ -36,7 +36,7 @@ class CommandRecorder {
   // After this call, an error counts as a failed call instead of a rejected one.
   void mark_executed() { current_.executed = true; }
   // Counts an error that is the immediate reply to the current command.
-  void record_failure(BytesView error);
+  void record_failure(BytesView error, LimitKind limit);
   // Counts `reply` if it is an error, or else the errors among its elements, as in an EXEC reply.
   // `id` is the request of a pending reply, or nullopt for an immediate one.
   void count_errors(const kv::Reply& reply, std::optional<std::uint64_t> id = {});
@@ -57,8 +57,7 @@ class CommandRecorder {
   };
   void append_monitor_line(kv::Database database, BytesView source, Args args);
   void count_error(BytesView text);
-  // Returns false if `error` reports no limit.
-  bool count_limit_hit(BytesView error, std::optional<std::uint64_t> id);
+  void count_limit_hit(LimitKind limit, BytesView error, std::optional<std::uint64_t> id);
   [[nodiscard]] Bytes pending_command(std::uint64_t id) const;
   void log_slow(RedactedCommand command, Duration elapsed);
 

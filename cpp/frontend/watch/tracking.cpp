@@ -74,7 +74,7 @@ bool evict_excess_keys(const PushBatch& batch, TrackedKeys& tracked) {
       std::min(tracked.replies.size() - limit, kBatchSize), batch.queue.first_unsent());
   if (!keys.empty())
     batch.limit_hits.add(
-        batch.client.hit("tracked_keys", "invalidated keys that have not changed"));
+        batch.client.hit(LimitKind::kTrackedKeys, "invalidated keys that have not changed"));
   for (const Bytes& key : keys)
     send_invalidation(batch, tracked, kv::Reply::array({kv::Reply::bulk(key)}));
   return keys.empty() || tracked.replies.size() <= limit;

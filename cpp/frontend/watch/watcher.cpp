@@ -107,13 +107,13 @@ void run_kv_watch(const CommandCall& call, Listeners& listeners) {
   }
   if (watches.of(call.client.id).size() >= KeyWatches::kMaxPerConnection) {
     return call.replies.send_error(fmt::format("ERR a connection can watch at most {} prefixes",
-                                               KeyWatches::kMaxPerConnection));
+                                               KeyWatches::kMaxPerConnection), LimitKind::kWatches);
   }
   if (call.catch_up.start()) return;
   if (call.catch_up.failed()) return call.replies.send(call.catch_up.error());
   const Index from =
       requested ? Index(static_cast<std::uint64_t>(*requested)) : ring->last().next();
-  if (from < ring->oldest()) return call.replies.send_error(compacted_error(from, ring->oldest()));
+  if (from < ring->oldest()) return call.replies.send_error(compacted_error(from, ring->oldest()), LimitKind::kWatchHistory);
   if (from > ring->last().next()) {
     return call.replies.send_error(
         fmt::format("ERR revision {} is in the future: the cluster is at {}. Read the keys again, "
@@ -154,7 +154,7 @@ bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_byte
     }
     if (watch.cursor.next < ring.oldest()) {
       const std::string text = compacted_error(watch.cursor.next, ring.oldest());
-      limit_hits_.add(client_.hit("watch_history", text, "kv.watch"));
+      limit_hits_.add(client_.hit(LimitKind::kWatchHistory, text, "kv.watch"));
       append_unwatch(watch.prefix, ring.oldest(), text, out);
       return true;
     }

@@ -284,10 +284,12 @@ bool is_user_name(BytesView name) {
   });
 }
 
+bool has_too_many_rules(const User& user) { return count_rules(user) > kMaxUserRules; }
+
 std::optional<BytesView> apply_rule(BytesView rule, User& user) {
   if (rule.empty()) return {};
   if (auto error = apply_rule_without_limit(rule, user)) return error;
-  return count_rules(user) > kMaxUserRules ? RuleError(kTooManyRules) : RuleError();
+  return has_too_many_rules(user) ? RuleError(kTooManyRules) : RuleError();
 }
 
 Result<std::vector<Bytes>> join_selectors(std::span<const BytesView> words) {

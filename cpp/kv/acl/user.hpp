@@ -72,6 +72,7 @@ inline constexpr BytesView kDefaultUser = "default";
 // Maximum total number of passwords and command rules per user. Each selector has at least one
 // rule, and each rule is expanded against all commands.
 inline constexpr std::size_t kMaxUserRules = 1000;
+[[nodiscard]] bool has_too_many_rules(const User& user);
 
 // Returns true if `name` is non-empty and contains no spaces or control characters.
 [[nodiscard]] bool is_user_name(BytesView name);

@@ -68,7 +68,7 @@ Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> ru
   User user = old;
   for (const BytesView rule : rules) {
     if (const auto error = apply_rule(rule, user)) {
-      return Reply::error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, *error));
+      return rule_error(user, rule, *error);
     }
   }
   const bool same_credentials = user.enabled == old.enabled &&
@@ -89,7 +89,11 @@ Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> ru
 
 Reply Users::too_large_error() {
   return Reply::error(
-      fmt::format("ERR the total size of all ACL users would exceed {} bytes", kMaxBytes));
+      fmt::format("ERR the total size of all ACL users would exceed {} bytes", kMaxBytes), LimitKind::kAclSize);
+}
+
+Reply Users::rule_error(const User& user, BytesView rule, BytesView reason) {
+  return Reply::error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, reason), has_too_many_rules(user) ? LimitKind::kAclSize : LimitKind::kNone);
 }
 
 Reply Users::changed_error() { return Reply::error(Bytes(kUserChanged)); }

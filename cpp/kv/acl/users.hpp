@@ -26,6 +26,8 @@ class Users {
   // Maximum size of the serialized users, which are written with every checkpoint.
   static constexpr std::size_t kMaxBytes = std::size_t{1} << 20U;
   [[nodiscard]] static Reply too_large_error();
+  // The reply to an ACL SETUSER that failed at `rule`. `user` is the result of the rules so far.
+  [[nodiscard]] static Reply rule_error(const User& user, BytesView rule, BytesView reason);
   // The reply to a request whose user has changed since admission. The request had no effect.
   [[nodiscard]] static Reply changed_error();
   [[nodiscard]] static bool is_changed_error(const Reply& reply);

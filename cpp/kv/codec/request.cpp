@@ -117,7 +117,7 @@ Result<RequestInfo> encode_transaction(std::span<const Watched> watched,
   }
   if (out.size() - old_size <= limits.max_request_bytes) return info;
   out.resize(old_size);
-  return fail(ErrorCode::kLimitExceeded, request_too_large(limits));
+  return fail(ErrorCode::kLimitExceeded, request_too_large(limits), LimitKind::kRequestSize);
 }
 
 Result<RequestInfo> encode_transaction_once(BytesView client, BytesView sequence,

@@ -46,7 +46,7 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
   encode(request, out);
   if (out.size() - original_size > limits.max_request_bytes) {
     out.resize(original_size);
-    return limit_exceeded(request_too_large(limits));
+    return fail(ErrorCode::kLimitExceeded, request_too_large(limits), LimitKind::kRequestSize);
   }
   RequestInfo info = info_of(request);
   info.is_pop = is_pop;

@@ -28,26 +28,26 @@ T value_or_die(Result<T> decoded) {
 }
 
 // Logs only the reply, for a request that changed nothing.
-Reply log_reply(Reply reply, Bytes* logged) {
-  if (logged != nullptr) ScriptEffects().encode(reply, {}, *logged);
+Reply log_reply(Reply reply, Bytes* logged, FeatureLevel level = kFirstLevel) {
+  if (logged != nullptr) ScriptEffects().encode(reply, {}, *logged, level);
   return reply;
 }
 
-Reply abort_error(BytesView request, BytesView cause) {
+Reply abort_error(BytesView request, BytesView cause, LimitKind limit) {
   const bool is_transaction = peek_operation(request) == Operation::kTransaction;
   return Reply::error(fmt::format(
-      "{} {}", is_transaction ? "EXECABORT Transaction discarded because" : "ERR", cause));
+      "{} {}", is_transaction ? "EXECABORT Transaction discarded because" : "ERR", cause), limit);
 }
 
 // The session records the error, so that a delayed duplicate cannot succeed later.
-Evaluation aborted(BytesView request, BytesView cause) {
+Evaluation aborted(BytesView request, BytesView cause, LimitKind limit, FeatureLevel level) {
   Bytes logged;
   const auto once = decode_once(request);
   if (once) {
     encode_once_header(once->client, once->sequence, logged, once->user);
     request = once->request;
   }
-  Reply error = log_reply(abort_error(request, cause), &logged);
+  Reply error = log_reply(abort_error(request, cause, limit), &logged, level);
   // The session has a record and an index entry, and neither is longer than the logged request.
   const auto growth =
       static_cast<std::int64_t>(once ? 2 * (DataSizes::kRecordOverhead + logged.size()) : 0);
@@ -139,11 +139,11 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
     // The original size was checked by the node that received the request.
     if (result.request.size() > request.size()) check_size(result.request);
   } catch (const LimitExceeded& limit) {
-    return aborted(request, limit.what());
+    return aborted(request, limit.what(), limit.kind(), keyspace_.level());
   }
   // A bug in a command's parser must not put an entry into the log that no node can apply.
   if (result.request != request && !inspect_request(result.request)) {
-    return aborted(request, "the script's writes or reply cannot be replicated.");
+    return aborted(request, "the script's writes or reply cannot be replicated.", LimitKind::kNone, keyspace_.level());
   }
   end_entry(entry);
   const DataSizes& after = keyspace_.sizes();
@@ -157,7 +157,7 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
 void Executor::check_size(BytesView logged) const {
   keyspace_.meter().check_logged_size(logged.size() - logged_reply_bytes_);
   if (logged.size() <= kMaxRequestLimit) return;
-  throw LimitExceeded(
+  throw LimitExceeded(LimitKind::kScriptTotal,
       fmt::format("the script's writes and reply together exceeded the upper bound of "
                   "max-request-bytes ({}). Nothing was changed. Split the request.",
                   kMaxRequestLimit));
@@ -277,7 +277,7 @@ Reply Executor::run_command(BytesView encoded, Bytes* logged) {
     const std::size_t reply_bytes = size_of(reply, 1);  // a lower bound that needs no copy
     keyspace_.meter().check_logged_size(reply_bytes - trace_size(reply));
     logged_reply_bytes_ += reply_bytes;
-    effects.encode(reply, request->user, *logged);
+    effects.encode(reply, request->user, *logged, keyspace_.level());
   } else {
     logged->append(encoded);
   }
@@ -331,7 +331,7 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, WallMillis no
     if (!request) return Reply::error("ERR " + request.error().context);
     return call_handler(context, *request);
   } catch (const LimitExceeded& limit) {
-    return abort_error(encoded, limit.what());
+    return abort_error(encoded, limit.what(), limit.kind());
   }
 }
 

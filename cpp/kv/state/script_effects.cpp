@@ -17,9 +17,9 @@ void ScriptEffects::add(const Request& write, Meter& meter) {
     denies_oom_ = is_deny_oom(write.operation);
 }
 
-void ScriptEffects::encode(const Reply& reply, BytesView user, Bytes& out) const {
+void ScriptEffects::encode(const Reply& reply, BytesView user, Bytes& out, FeatureLevel level) const {
   Bytes encoded_reply;
-  kv::encode(reply, encoded_reply);
+  kv::encode(reply, encoded_reply, level);
   Request request{.operation = Operation::kEffects, .args = {encoded_reply}, .user = user};
   for (std::size_t begin = 0; const std::size_t end : ends_) {
     request.args.push_back(BytesView(writes_).substr(begin, end - begin));

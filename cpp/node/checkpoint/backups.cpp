@@ -28,8 +28,8 @@ void Backups::reply(std::uint64_t id, kv::Reply reply) {
                      .reply = std::move(reply)});
 }
 
-void Backups::reject(std::uint64_t id, const std::string& reason) {
-  reply(id, kv::Reply::error(kv::error_line("TRYAGAIN", {{"reason", "backup"}}, reason)));
+void Backups::reject(std::uint64_t id, const std::string& reason, LimitKind limit) {
+  reply(id, kv::Reply::error(kv::error_line("TRYAGAIN", {{"reason", "backup"}}, reason), limit));
 }
 
 Result<bool> Backups::process(const NodeProgress& progress) {
@@ -56,7 +56,7 @@ Status Backups::handle_request(const BackupRequest& request, const NodeProgress&
           request.reply_id,
           fmt::format(
               "too many backups in progress on this node (limit {}). End one, or retry in a minute",
-              kMaxBackups));
+              kMaxBackups), LimitKind::kBackups);
       return {};
     }
     pending_.push_back(

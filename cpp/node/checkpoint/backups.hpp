@@ -77,7 +77,7 @@ class Backups {
   [[nodiscard]] Status handle_request(const BackupRequest& request, const NodeProgress& progress);
   [[nodiscard]] Status end(std::uint64_t backup);
   void reply(std::uint64_t id, kv::Reply reply);
-  void reject(std::uint64_t id, const std::string& reason);
+  void reject(std::uint64_t id, const std::string& reason, LimitKind limit = LimitKind::kNone);
 
   Workers& workers_;
   Clients& clients_;

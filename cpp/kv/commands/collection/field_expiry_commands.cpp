@@ -87,7 +87,7 @@ Reply change_field_expiries(const WriteContext& context, const Request& request,
   const KeyLookup lookup = context.find(key);
   if (is_other_type(lookup, RecordType::kHash)) return wrong_type();
   const auto expiry = resolve_field_expiry(context, request, command);
-  if (!expiry) return Reply::error(expiry.error().context);
+  if (!expiry) return Reply::error(expiry.error());
   MutableHash fields(context.keyspace, collection_value(lookup), context.now);
   std::vector<Reply> replies = metered_reserve(context.meter(), request.args.size() - 1);
   bool changed = false;
@@ -143,7 +143,7 @@ Reply hsetex(const WriteContext& context, const Request& request) {
   const KeyLookup lookup = find_for_write(context, key);
   if (is_other_type(lookup, RecordType::kHash)) return wrong_type();
   const auto expiry = resolve_field_expiry(context, request, "hsetex");
-  if (!expiry) return Reply::error(expiry.error().context);
+  if (!expiry) return Reply::error(expiry.error());
   MutableHash fields(context.keyspace, collection_value(lookup), context.now);
   if (!may_set_fields(fields, request)) return Reply::integer(0);
   for (std::size_t i = 1; i < request.args.size(); i += 2) {

@@ -48,9 +48,9 @@ Reply restore_key(const WriteContext& context, const Request& request) {
     return Reply::error("BUSYKEY Target key name already exists.");
   }
   const auto expiry = restored_expiry(context, request);
-  if (!expiry) return Reply::error(expiry.error().context);
+  if (!expiry) return Reply::error(expiry.error());
   const auto restored = rdb::restore_value(context, request.args[2]);
-  if (!restored) return Reply::error(restored.error().context);
+  if (!restored) return Reply::error(restored.error());
   if (is_string(restored->type)) {
     put_string(context, context.find(key), restored->value, *expiry);
   } else {

@@ -24,7 +24,7 @@ std::expected<T, Reply> read_sketch(const Keyspace& keyspace, const KeyLookup& l
   const Bytes copy = in_record ? Bytes() : string.read(0, HyperLogLog::kMaxValidBytes + 1);
   auto result = decode(in_record.value_or(copy));
   keyspace.meter().release(copy.size());
-  if (!result) return std::unexpected(Reply::error(result.error().context));
+  if (!result) return std::unexpected(Reply::error(result.error()));
   return *std::move(result);
 }
 

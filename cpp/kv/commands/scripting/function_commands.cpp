@@ -46,7 +46,7 @@ Reply call_function(const ReadContext& context, const WriteContext* write_contex
                         .source = source};
   auto reply =
       context.scripts->run(program, call, context, apply_flags(function->flags, write_context));
-  return reply ? *std::move(reply) : Reply::error(reply.error().context);
+  return reply ? *std::move(reply) : Reply::error(reply.error());
 }
 
 Reply fcall(const WriteContext& context, const Request& request) {
@@ -105,7 +105,7 @@ Reply function_load(const WriteContext& context, const Request& request) {
   EncodedLibraries libraries;
   const Status compiled = is_source ? compile_library(context, request.args[0], appends, libraries)
                                     : compile_payload(context, request.args[0], libraries);
-  if (!compiled) return Reply::error(compiled.error().context);
+  if (!compiled) return Reply::error(compiled.error());
   Request store{.operation = Operation::kStoreLibraries, .numbers = request.numbers};
   for (const auto& [name, encoded] : libraries) store.args.push_back(encoded);
   Reply reply = call_handler(WriteContext(context), store);
@@ -122,7 +122,7 @@ Reply apply_store_libraries(const WriteContext& context, const Request& request)
     libraries.emplace(library->name, *library);
   }
   const Status stored = store_libraries(context.keyspace, libraries, load_policy(request));
-  return stored ? Reply::ok() : Reply::error(stored.error().context);
+  return stored ? Reply::ok() : Reply::error(stored.error());
 }
 
 Reply function_delete(const WriteContext& context, const Request& request) {

@@ -33,14 +33,14 @@ Reply run_script(const ReadContext& context, const WriteContext* write_context,
   const auto stored = find_script(context.keyspace, sha1);
   if (!stored && by_sha) return Reply::error(Bytes(kNoScript));
   const auto shebang = stored ? stored->flags : parse_shebang(call.script);
-  if (!shebang) return Reply::error(shebang.error().context);
+  if (!shebang) return Reply::error(shebang.error());
 
   const auto source = [&]() -> Result<BytesView> {
     return stored ? script_source(context.keyspace, sha1) : call.script;
   };
   const Program program{.kind = Program::Kind::kScript, .id = sha1, .name = sha1, .source = source};
   auto reply = context.scripts->run(program, call, context, apply_flags(*shebang, write_context));
-  if (!reply) return Reply::error(reply.error().context);
+  if (!reply) return Reply::error(reply.error());
   // EVAL succeeds even if the script does not fit into the cache.
   if (!stored && write_context != nullptr) replicate_script(*write_context, call.script, 0);
   return *std::move(reply);
@@ -59,12 +59,12 @@ Reply eval_ro(const ReadContext& context, const Request& request) {
 Reply script_load(const WriteContext& context, const Request& request) {
   const BytesView text = request.args[0];
   const auto shebang = parse_shebang(text);
-  if (!shebang) return Reply::error(shebang.error().context);
+  if (!shebang) return Reply::error(shebang.error());
   const Bytes sha1 = sha1_hex(text);
   const auto stored = find_script(context.keyspace, sha1);
   if (!stored) {
     const Status compiled = context.scripts->check_script(text, context.meter());
-    if (!compiled) return Reply::error(compiled.error().context);
+    if (!compiled) return Reply::error(compiled.error());
   }
   if (stored && stored->is_pinned) return Reply::bulk(sha1);
   const Reply reply = replicate_script(context, text, flag::kPinned);
@@ -76,7 +76,7 @@ Reply apply_store_script(const WriteContext& context, const Request& request) {
   const Status stored =
       store_script(context.keyspace, source,
                    {.is_pinned = request.has(flag::kPinned), .flags = *parse_shebang(source)});
-  return stored ? Reply::ok() : Reply::error(stored.error().context);
+  return stored ? Reply::ok() : Reply::error(stored.error());
 }
 
 bool is_valid_stored_script(const Request& request) {

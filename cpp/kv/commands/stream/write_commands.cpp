@@ -122,7 +122,7 @@ Reply xadd(const WriteContext& context, const Request& request) {
   if (!lookup.live && !options.creates_stream) return Reply::nil();
   MutableStream stream(context, lookup);
   const auto id = next_entry_id(context, stream.record(), options);
-  if (!id) return Reply::error(id.error().context);
+  if (!id) return Reply::error(id.error());
   Bytes fields;
   Encoder encoder(fields);
   for (const BytesView arg : options.fields) encoder.bytes(arg);
