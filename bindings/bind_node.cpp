@@ -23,6 +23,7 @@ void register_status_types(py::module_& module) {
       .value("BOOTSTRAPPING", Phase::kBootstrapping)
       .value("SERVING", Phase::kServing)
       .value("REPAIRING", Phase::kRepairing)
+      .value("FENCED", Phase::kFenced)
       .value("TRANSFERRING", Phase::kTransferring)
       .value("DRAINING", Phase::kDraining)
       .value("STOPPING", Phase::kStopping)

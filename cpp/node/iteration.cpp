@@ -48,6 +48,7 @@ Instant Node::next_iteration() const {
 
 // Replicates, unless the node must first join its cluster or reopen its store.
 Result<bool> Node::process_batch() {
+  KV_TRY(record_fence());
   if (repair_.needs_reopen()) {
     if (shutdown_) {
       stop_now();

@@ -8,6 +8,7 @@
 #include "node/peers/admission.hpp"
 #include "node/peers/upgrade.hpp"
 #include "node/startup.hpp"
+#include <fmt/format.h>
 
 namespace kvcluster::node {
 
@@ -30,12 +31,16 @@ Node::~Node() { close_store(); }
 Phase Node::phase() const {
   if (stopped_) return Phase::kStopped;
   if (shutdown_) return shutdown_->phase();
+  if (ports_.peers.local().fenced_by()) return Phase::kFenced;
   if (repair_.marker() || repair_.needs_reopen()) return Phase::kRepairing;
   return runner_ ? Phase::kServing : Phase::kBootstrapping;
 }
 
 replica::Health Node::diagnose() const {
   if (failure_) return {false, "the node has failed: " + failure_->message()};
+  if (const auto& peer = ports_.peers.local().fenced_by()) {
+    return {false, fmt::format("this node formed a cluster of its own, but the node at {0} counts it as a member of another cluster. If this node lost its disk, move its data directory away and start it with --join {0}. Otherwise remove it from that cluster, delete the file {1} in its data directory, and restart it", *peer, storage::Store::kFenceFile)};
+  }
   if (!runner_) return {false, ports_.peers.formation().explain()};
   const std::string lost = explain_lost_quorum(ports_.peers.local(), ports_.peers.table());
   auto health = lost.empty() ? replica()->diagnose(now()) : replica::Health{false, lost};
@@ -65,6 +70,9 @@ Status Node::open() {
   }
   KV_TRY(start_runner(std::move(restored), opened->state_machine_meta));
   KV_TRY(check_configured_members(options_.store, ports_.peers.local(), repair_.marker()));
+  const auto fenced_by = store_->fenced_by();
+  KV_TRY(fenced_by);
+  if (*fenced_by) ports_.peers.local().fence(**fenced_by);
   if (opened->changes) changes_.load(*opened->changes);
   return {};
 }
@@ -189,6 +197,7 @@ void Node::transfer_leadership(NodeId to) {
 
 Result<raft::Configuration> Node::change_members(const raft::MemberChange& change, bool dry_run) {
   if (!runner_) return kvcluster::fail(ErrorCode::kUnavailable, "this node has no cluster yet");
+  if (phase() == Phase::kFenced) return kvcluster::fail(ErrorCode::kUnavailable, diagnose().message);
   if (const auto* const raise = std::get_if<raft::RaiseLevel>(&change)) {
     KV_TRY(check_upgrade(ports_.peers, raise->level));
   }
@@ -233,6 +242,14 @@ void Node::guard(absl::FunctionRef<void()> work) {
 void Node::leave_service() {
   if (shutdown_) return stop_now();  // the fault is found again after the restart
   transfer_leadership(kNoNode);
+}
+
+Status Node::record_fence() {
+  const auto& peer = ports_.peers.local().fenced_by();
+  if (!peer || std::exchange(fence_recorded_, true)) return {};
+  ports_.log.error("not serving: " + diagnose().message, {{"event", "fenced"}});
+  ports_.clients.close_all();
+  return store_->fence(*peer);
 }
 
 void Node::on_diverged() {

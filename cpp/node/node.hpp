@@ -96,6 +96,8 @@ class Node {
   // progress.
   void leave_service();
   void on_diverged();
+  // Makes Phase::kFenced outlast a restart, and disconnects the clients.
+  [[nodiscard]] Status record_fence();
   [[nodiscard]] Status begin_repair(storage::RepairMarker initial_marker);
   [[nodiscard]] Status advance_repair();
 
@@ -126,6 +128,7 @@ class Node {
 
   bool over_quota_ = false;  // as last logged
   std::string overrides_;    // as last logged
+  bool fence_recorded_ = false;
   bool stopped_ = false;
   std::optional<Error> failure_;
   bool busy_ = false;  // the next iteration is due immediately

@@ -10,6 +10,8 @@ std::string_view to_string(Phase phase) {
       return "serving";
     case Phase::kRepairing:
       return "repairing";
+    case Phase::kFenced:
+      return "fenced";
     case Phase::kTransferring:
     case Phase::kDraining:
     case Phase::kStopping:

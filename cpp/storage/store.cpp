@@ -152,6 +152,17 @@ Result<std::optional<WallMillis>> Store::resume_time() const {
   return read_resume_time(directory_->disk());
 }
 
+Status Store::fence(const std::string& peer) {
+  return replace_file(directory_->disk(), kFenceFile, peer);
+}
+
+Result<std::optional<std::string>> Store::fenced_by() const {
+  auto peer = read_file(directory_->disk(), kFenceFile, raft::kMaxAddressBytes);
+  if (!peer && peer.error().code == ErrorCode::kNotFound) return std::nullopt;
+  KV_TRY(peer);
+  return *std::move(peer);
+}
+
 Status Store::set_cluster(const ClusterId& cluster) {
   Identity identity = this->identity();
   if (identity.cluster == cluster) return {};

@@ -73,6 +73,12 @@ class Store {
   // Errors: kVersionMismatch if this binary does not support `level`.
   [[nodiscard]] Status set_level(FeatureLevel level);
 
+  // Durably records that the member at address `peer` counts this node as part of another cluster.
+  [[nodiscard]] Status fence(const std::string& peer);
+  // Returns the argument of fence(), unless an operator has deleted the file.
+  [[nodiscard]] Result<std::optional<std::string>> fenced_by() const;
+  static constexpr const char* kFenceFile = "FENCED";
+
   // Durably records what this node has acknowledged. The next open() discards the log and the
   // state.
   [[nodiscard]] Status begin_repair(const RepairMarker& marker);

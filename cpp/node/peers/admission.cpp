@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <vector>
+#include "base/mutant.hpp"
 
 namespace kvcluster::node {
 
@@ -74,6 +75,19 @@ bool has_lost_disk(const LocalMember& local, const replica::Hello& hello) {
   const raft::Configuration& members = local.replica()->core().configuration();
   return replica::admit(hello, local.id(), local.cluster_id(), members).verdict ==
          replica::Admission::Verdict::kReplace;
+}
+
+bool is_second_cluster(const LocalMember& local, const replica::Hello& hello) {
+  if (mutated(Mutant::kSecondClusterServes)) return false;
+  const raft::Configuration* const initial = local.initial_members();
+  // A restored cluster replaces its predecessor on purpose, and old members may still dial it.
+  if (initial == nullptr || local.is_restored()) return false;
+  const auto is_alone = [&](const raft::Configuration& configuration) {
+    return configuration.members.size() == 1 && configuration.members.front().id == local.id();
+  };
+  return is_alone(*initial) && is_alone(local.replica()->core().configuration()) &&
+         hello.to == local.id() && hello.bound && hello.cluster_id != replica::kNoCluster &&
+         hello.cluster_id != local.cluster_id();
 }
 
 std::string explain_lost_quorum(const LocalMember& local, const PeerTable& peers) {

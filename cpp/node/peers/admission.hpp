@@ -25,6 +25,9 @@ namespace kvcluster::node {
 [[nodiscard]] bool claims_membership(const LocalMember& local, const replica::Hello& hello);
 // Whether the peer is a member that has returned with an empty data directory.
 [[nodiscard]] bool has_lost_disk(const LocalMember& local, const replica::Hello& hello);
+// Whether this node has formed a cluster alone, although the peer's cluster counts it as a member.
+// That happens if the first node of a grown cluster loses its disk and starts without --join.
+[[nodiscard]] bool is_second_cluster(const LocalMember& local, const replica::Hello& hello);
 // Returns an explanation if too many members have lost their disks to elect a leader, or ""
 // otherwise.
 [[nodiscard]] std::string explain_lost_quorum(const LocalMember& local, const PeerTable& peers);

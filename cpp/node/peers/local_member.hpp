@@ -75,6 +75,10 @@ class LocalMember {
   [[nodiscard]] const raft::Configuration* initial_members() const {
     return genesis_ ? &genesis_->configuration : nullptr;
   }
+  [[nodiscard]] bool is_restored() const { return genesis_ && genesis_->predecessor; }
+  // The address of a peer that has shown this node to be a second cluster (admission.hpp).
+  [[nodiscard]] const std::optional<std::string>& fenced_by() const { return fenced_by_; }
+  void fence(const std::string& peer) { if (!fenced_by_) fenced_by_ = peer; }
 
  private:
   [[nodiscard]] raft::Configuration committed_configuration() const;
@@ -86,6 +90,7 @@ class LocalMember {
   std::optional<replica::Genesis> genesis_;
   replica::Replica* replica_ = nullptr;
   Instant joined_at_;
+  std::optional<std::string> fenced_by_;
 };
 
 }  // namespace kvcluster::node

@@ -34,6 +34,7 @@ class Cluster {
   void safety_phase();
   [[nodiscard]] bool is_fault_enabled(std::uint64_t number) const;
   [[nodiscard]] Host& node(std::uint8_t id) {
+    if (id == 1 && second_cluster_ != nullptr) return *second_cluster_;
     return id <= profile_.nodes ? *nodes_[id] : clones_.node(id);
   }
 
@@ -56,6 +57,8 @@ class Cluster {
   void check_pops_settled(Duration timeout);
   void check_resources_released();
   void repair_phase(Duration timeout);
+  // second_cluster.cpp
+  void second_cluster_phase(Duration timeout);
   // fill_disks.cpp
   void fill_disks_phase(Duration timeout);
   [[nodiscard]] bool try_write(const std::vector<Bytes>& words, Duration limit);
@@ -98,6 +101,7 @@ class Cluster {
   World world_;
   std::vector<std::unique_ptr<Host>> nodes_;  // indexed by node id, excludes clones
   Clones clones_;
+  Host* second_cluster_ = nullptr;  // replaces node 1 during second_cluster_phase()
   RespWorkloads resp_{world_, nodes_};
   std::array<std::vector<Event>, 8> backlog_;  // events deferred while a node is paused
   std::array<std::uint64_t, 8> full_disks_{};  // number of active kFullDisk faults per node

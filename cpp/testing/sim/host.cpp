@@ -153,6 +153,7 @@ void Host::make_peers() {
   // Each node proposes a distinct cluster id, so separately bootstrapped clusters reject each
   // other.
   options.new_cluster_id.fill(static_cast<std::uint8_t>(0xE0 + id_));
+  options.new_cluster_id.back() = static_cast<std::uint8_t>(world_.seed);
   node::PeersHandler& handler = *this;
   peers_.emplace(std::move(options), handler);
 }

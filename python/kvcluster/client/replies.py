@@ -75,7 +75,7 @@ class NodeStatus:
 
     Attributes:
         id: The node id.
-        phase: `serving`, `bootstrapping`, `repairing`, `stopping` or `ended`.
+        phase: `serving`, `bootstrapping`, `repairing`, `fenced`, `stopping` or `ended`.
         role: `leader`, `pre-candidate`, `candidate` or `follower`.
         ready: Whether it is serving, has a leader and is caught up.
         is_leader: Whether it is the leader and has committed an entry of its term.

@@ -311,6 +311,7 @@ void Cluster::liveness_phase() {
   if (!invariants_.violation()) check_resources_released();
   if (!invariants_.violation()) repair_phase(timeout);
   if (options_.fill_disks && !invariants_.violation()) fill_disks_phase(timeout);
+  if (!invariants_.violation()) second_cluster_phase(timeout);
 }
 
 // Checks that pending pops are settled after the clients have stopped. A healed node settles its
