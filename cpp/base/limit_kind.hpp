@@ -1,5 +1,5 @@
-// The limits that a request or a connection can hit. The code that enforces a limit attaches its kind
-// to the error, and the client's node logs and counts it (frontend/stats/limit_hits.hpp).
+// The limits that a request or a connection can hit. The code that enforces a limit attaches its
+// kind to the error, and the client's node logs and counts it (frontend/stats/limit_hits.hpp).
 #pragma once
 
 #include <cstdint>

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+
 #include "base/limit_kind.hpp"
 
 namespace kvcluster {
@@ -29,7 +30,7 @@ enum class ErrorCode : std::uint8_t {
 
 struct Error {
   ErrorCode code;
-  std::string context;  // one line that describes the failure and how to fix it
+  std::string context;                 // one line that describes the failure and how to fix it
   LimitKind limit = LimitKind::kNone;  // the limit that a client has hit
 
   // Returns the code and the context, e.g. "corruption: wal-0000000003.seg: ...".
@@ -40,7 +41,8 @@ template <typename T>
 using Result = std::expected<T, Error>;
 using Status = Result<void>;
 
-[[nodiscard]] inline std::unexpected<Error> fail(ErrorCode code, std::string context, LimitKind limit = LimitKind::kNone) {
+[[nodiscard]] inline std::unexpected<Error> fail(ErrorCode code, std::string context,
+                                                 LimitKind limit = LimitKind::kNone) {
   return std::unexpected(Error{code, std::move(context), limit});
 }
 

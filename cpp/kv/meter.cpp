@@ -7,8 +7,10 @@
 namespace kvcluster::kv {
 namespace {
 
-[[noreturn]] void throw_limit(LimitKind kind, std::string_view subject, std::string_view setting, auto value) {
-  throw LimitExceeded(kind,
+[[noreturn]] void throw_limit(LimitKind kind, std::string_view subject, std::string_view setting,
+                              auto value) {
+  throw LimitExceeded(
+      kind,
       fmt::format("{} exceeded {} ({}). Nothing was changed. Split the request or raise the limit.",
                   subject, setting, value));
 }
@@ -32,11 +34,14 @@ void Meter::check_time() {
 
 void Meter::check_logged_size(std::size_t bytes) const {
   const std::size_t limit = request_.limits->max_request_bytes;
-  if (bytes > limit) throw_limit(LimitKind::kScriptOutput, "the script's writes or reply", "max-request-bytes", limit);
+  if (bytes > limit)
+    throw_limit(LimitKind::kScriptOutput, "the script's writes or reply", "max-request-bytes",
+                limit);
 }
 
 void Meter::throw_out_of_memory() const {
-  throw_limit(LimitKind::kRequestMemory, "the working memory", "max-request-memory-bytes", request_.limits->max_memory_bytes);
+  throw_limit(LimitKind::kRequestMemory, "the working memory", "max-request-memory-bytes",
+              request_.limits->max_memory_bytes);
 }
 
 }  // namespace kvcluster::kv

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "base/result.hpp"
 #include "base/feature_level.hpp"
+#include "base/result.hpp"
 
 namespace kvcluster::kv {
 
@@ -59,7 +59,9 @@ struct Reply {
   static Reply nil_array() { return {Nil{.is_array = true}}; }
   static Reply ok() { return {SimpleString{"OK"}}; }
   static Reply simple(std::string text) { return {SimpleString{std::move(text)}}; }
-  static Reply error(std::string text, LimitKind limit = LimitKind::kNone) { return {ErrorReply{std::move(text)}, limit}; }
+  static Reply error(std::string text, LimitKind limit = LimitKind::kNone) {
+    return {ErrorReply{std::move(text)}, limit};
+  }
   static Reply error(const Error& cause) { return error(cause.context, cause.limit); }
   static Reply integer(std::int64_t number) { return {number}; }
   static Reply bulk(BytesView bytes) { return {BulkString{Bytes(bytes)}}; }

@@ -1,5 +1,7 @@
 #include "node/node.hpp"
 
+#include <fmt/format.h>
+
 #include <string>
 #include <utility>
 #include <variant>
@@ -8,7 +10,6 @@
 #include "node/peers/admission.hpp"
 #include "node/peers/upgrade.hpp"
 #include "node/startup.hpp"
-#include <fmt/format.h>
 
 namespace kvcluster::node {
 
@@ -39,7 +40,12 @@ Phase Node::phase() const {
 replica::Health Node::diagnose() const {
   if (failure_) return {false, "the node has failed: " + failure_->message()};
   if (const auto& peer = ports_.peers.local().fenced_by()) {
-    return {false, fmt::format("this node formed a cluster of its own, but the node at {0} counts it as a member of another cluster. If this node lost its disk, move its data directory away and start it with --join {0}. Otherwise remove it from that cluster, delete the file {1} in its data directory, and restart it", *peer, storage::Store::kFenceFile)};
+    return {false,
+            fmt::format("this node formed a cluster of its own, but the node at {0} counts it as a "
+                        "member of another cluster. If this node lost its disk, move its data "
+                        "directory away and start it with --join {0}. Otherwise remove it from "
+                        "that cluster, delete the file {1} in its data directory, and restart it",
+                        *peer, storage::Store::kFenceFile)};
   }
   if (!runner_) return {false, ports_.peers.formation().explain()};
   const std::string lost = explain_lost_quorum(ports_.peers.local(), ports_.peers.table());
@@ -197,7 +203,8 @@ void Node::transfer_leadership(NodeId to) {
 
 Result<raft::Configuration> Node::change_members(const raft::MemberChange& change, bool dry_run) {
   if (!runner_) return kvcluster::fail(ErrorCode::kUnavailable, "this node has no cluster yet");
-  if (phase() == Phase::kFenced) return kvcluster::fail(ErrorCode::kUnavailable, diagnose().message);
+  if (phase() == Phase::kFenced)
+    return kvcluster::fail(ErrorCode::kUnavailable, diagnose().message);
   if (const auto* const raise = std::get_if<raft::RaiseLevel>(&change)) {
     KV_TRY(check_upgrade(ports_.peers, raise->level));
   }

@@ -19,7 +19,8 @@ using Outcome = Completion::Outcome;
 
 class Outbox {
  public:
-  Outbox(Sequencer& sequencer, const kv::StateMachine& state) : sequencer_(sequencer), state_(state) {}
+  Outbox(Sequencer& sequencer, const kv::StateMachine& state)
+      : sequencer_(sequencer), state_(state) {}
 
   // Takes the messages, the storage work and the trace out of `effects`.
   void add(raft::Effects& effects);

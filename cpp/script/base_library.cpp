@@ -74,7 +74,8 @@ int unpack_items(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   const std::int64_t first = luaL_optint(lua, 2, 1);
   const std::int64_t last = luaL_optint(lua, 3, static_cast<lua_Integer>(lua_objlen(lua, 1)));
-  if (last >= first && last - first + lua_gettop(lua) >= LUAI_MAXCSTACK) return raise_stack_limit(lua, "too many results to unpack");
+  if (last >= first && last - first + lua_gettop(lua) >= LUAI_MAXCSTACK)
+    return raise_stack_limit(lua, "too many results to unpack");
   return call_wrapped(lua);
 }
 

@@ -39,8 +39,8 @@ void to_error_text(lua_State* lua) {
   lua_replace(lua, error);
 }
 
-// An error handler that leaves the error unchanged. Lua has no code for a stack overflow, but a script
-// cannot forge the message: it can raise an error of its own only by calling a C function.
+// An error handler that leaves the error unchanged. Lua has no code for a stack overflow, but a
+// script cannot forge the message: it can raise an error of its own only by calling a C function.
 int detect_stack_overflow(lua_State* lua) {
   lua_Debug frame{};
   if (lua_type(lua, 1) != LUA_TSTRING || lua_getstack(lua, 1, &frame) == 0) return 1;
@@ -127,12 +127,12 @@ Result<std::vector<kv::LibraryFunction>> Interpreter::load_library(BytesView sou
     lua_insert(lua, -2);
     context_->limit_instructions(kMaxLoadInstructions, "FUNCTION LOAD timeout");
     lua_pushcfunction(lua, detect_stack_overflow);
- lua_insert(lua, -2);
+    lua_insert(lua, -2);
     if (lua_pcall(lua, 0, 0, -2) != 0) {
       to_error_text(lua);
       luaL_error(lua, "ERR Error registering functions: %s", lua_tostring(lua, -1));
     }
- lua_pop(lua, 1);
+    lua_pop(lua, 1);
     swap_globals(lua);
   });
   context_->registered = nullptr;

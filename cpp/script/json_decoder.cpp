@@ -46,7 +46,7 @@ class JsonDecoder {
   void push_table(int depth) {
     if (depth > ScriptContext::of(lua_).json.decode_depth) {
       raise_stack_limit(lua_, "Found too many nested data structures (%d) at character %d", depth,
-                 offset());
+                        offset());
     }
     reserve_stack(lua_, 4, "JSON");
     lua_createtable(lua_, 0, 0);

@@ -51,8 +51,8 @@ Status Sandbox::run(kv::Meter& meter, Body body) {
   Status status;
   if (abort_ == nullptr && lua_cpcall(main_, call_body, &body) != 0) {
     const bool has_text = lua_type(main_, -1) == LUA_TSTRING;
-    status =
-        fail(ErrorCode::kInvalidArgument, has_text ? lua_tostring(main_, -1) : "unknown error", limit_hit_);
+    status = fail(ErrorCode::kInvalidArgument, has_text ? lua_tostring(main_, -1) : "unknown error",
+                  limit_hit_);
     lua_pop(main_, 1);
   }
   if (abort_ != nullptr) close();  // while the meter can still report progress
@@ -112,7 +112,8 @@ void* Sandbox::grow(void* block, std::size_t size, std::size_t added) {
     meter_->tick_bytes(size);
     grown = std::realloc(block, size);
     if (grown != nullptr) return;
-    throw kv::LimitExceeded(LimitKind::kRequestMemory,
+    throw kv::LimitExceeded(
+        LimitKind::kRequestMemory,
         "the node ran out of memory. Nothing was changed. Lower max-request-memory-bytes.");
   };
   if (abort_ != nullptr || !run_catching(reallocate)) return nullptr;
@@ -164,7 +165,7 @@ void Sandbox::on_instructions(lua_State* lua, lua_Debug* /*position*/) {
   self.check_time();
   self.instructions_left_ -= lua_gethookcount(lua);
   if (self.instructions_left_ < 0) {
- self.record_limit(LimitKind::kLibraryLoad);
+    self.record_limit(LimitKind::kLibraryLoad);
     lua_pushstring(lua, self.instructions_error_);
     lua_error(lua);
   }
@@ -191,7 +192,7 @@ bool Sandbox::compile(BytesView source, const char* name) {
     return false;
   }
   if (source.size() > kv::kMaxSourceBytes) {
- record_limit(LimitKind::kLuaSource);
+    record_limit(LimitKind::kLuaSource);
     lua_pushfstring(running_, "source code is longer than %d bytes",
                     static_cast<int>(kv::kMaxSourceBytes));
     return false;
@@ -211,7 +212,8 @@ bool Sandbox::compile(BytesView source, const char* name) {
   if (abort_ != nullptr) raise_abort();
   lua_gc(running_, LUA_GCRESTART, 0);
   // The parser has no code for this error. A message that quotes the source ends with a quote.
-  if (status == LUA_ERRSYNTAX && BytesView(lua_tostring(running_, -1)).ends_with("too many syntax levels")) {
+  if (status == LUA_ERRSYNTAX &&
+      BytesView(lua_tostring(running_, -1)).ends_with("too many syntax levels")) {
     record_limit(LimitKind::kLuaStack);
   }
   return status == 0;

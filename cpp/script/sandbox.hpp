@@ -42,8 +42,8 @@ class Sandbox {
 
   [[nodiscard]] std::size_t heap_bytes() const { return heap_bytes_; }
 
-  // Records that this run has hit a limit whose error the script can catch. If the script then fails,
-  // its error is attributed to that limit.
+  // Records that this run has hit a limit whose error the script can catch. If the script then
+  // fails, its error is attributed to that limit.
   void record_limit(LimitKind limit) { limit_hit_ = limit; }
   [[nodiscard]] LimitKind limit_hit() const { return limit_hit_; }
 

@@ -57,7 +57,8 @@ Bytes copy_string(lua_State* lua, int index) {
 }
 
 Reply table_to_reply(lua_State* lua, int index, int depth) {
-  if (depth == kMaxTableDepth) return Reply::error("ERR reached lua stack limit", LimitKind::kLuaStack);
+  if (depth == kMaxTableDepth)
+    return Reply::error("ERR reached lua stack limit", LimitKind::kLuaStack);
   reserve_stack(lua, 4, "a reply");
   Reply reply;
   if (push_field(lua, index, "err", LUA_TSTRING)) {

@@ -148,7 +148,10 @@ RespParser::Step RespParser::find_line(BytesView input, BytesView too_big_error,
   const std::size_t end =
       found == nullptr ? input.size()
                        : static_cast<std::size_t>(static_cast<const char*>(found) - input.data());
-  if (end - pos_ > limits_.max_inline_bytes) { return fail(std::string(too_big_error), limits_.authenticated ? LimitKind::kInlineSize : LimitKind::kUnauthenticatedSize); }
+  if (end - pos_ > limits_.max_inline_bytes) {
+    return fail(std::string(too_big_error),
+                limits_.authenticated ? LimitKind::kInlineSize : LimitKind::kUnauthenticatedSize);
+  }
   if (found == nullptr) {
     scanned_ = input.size();
     wanted_ = input.size() + 1;
@@ -181,7 +184,7 @@ RespParser::Step RespParser::read_count(BytesView input) {
   if (count <= 0) return skip_command();
   if (static_cast<std::uint64_t>(count) > limits_.max_args) {
     if (limits_.authenticated) return fail(std::string(kInvalid));
- return fail("unauthenticated multibulk length", LimitKind::kUnauthenticatedArgs);
+    return fail("unauthenticated multibulk length", LimitKind::kUnauthenticatedArgs);
   }
   args_left_ = static_cast<std::size_t>(count);
   state_ = State::kBulkLength;
@@ -202,7 +205,8 @@ RespParser::Step RespParser::read_bulk_length(BytesView input) {
   if (size < 0) return fail(std::string(kInvalid));
   bulk_size_ = static_cast<std::size_t>(size);
   const bool bulk_too_long = bulk_size_ > limits_.max_bulk_bytes;
-  if (bulk_too_long && !limits_.authenticated) return fail("unauthenticated bulk length", LimitKind::kUnauthenticatedSize);
+  if (bulk_too_long && !limits_.authenticated)
+    return fail("unauthenticated bulk length", LimitKind::kUnauthenticatedSize);
   if (bulk_size_ > std::max(limits_.max_bulk_bytes, limits_.max_dropped_bytes)) {
     return fail(std::string(kInvalid), LimitKind::kRequestSize);
   }
@@ -270,7 +274,8 @@ RespParser::Step RespParser::read_inline(BytesView input) {
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (!split_inline_command(line, unquoted_, args_)) return fail("unbalanced quotes in request");
   if (args_.empty()) return skip_command();
-  if (args_.size() > limits_.max_args) return fail("too many arguments in inline request", LimitKind::kUnauthenticatedArgs);
+  if (args_.size() > limits_.max_args)
+    return fail("too many arguments in inline request", LimitKind::kUnauthenticatedArgs);
   start_ = pos_;
   state_ = State::kStart;
   return Step::kCommand;
@@ -283,11 +288,12 @@ RespParser::Step RespParser::skip_command() {
 }
 
 RespParser::Step RespParser::fail_too_large() {
-  return fail(fmt::format("command exceeds the limit of {} bytes", limits_.max_query_buffer), limits_.authenticated ? LimitKind::kRequestSize : LimitKind::kUnauthenticatedSize);
+  return fail(fmt::format("command exceeds the limit of {} bytes", limits_.max_query_buffer),
+              limits_.authenticated ? LimitKind::kRequestSize : LimitKind::kUnauthenticatedSize);
 }
 
 RespParser::Step RespParser::fail(std::string reason, LimitKind limit) {
- exceeded_limit_ = limit;
+  exceeded_limit_ = limit;
   error_ = "ERR Protocol error: " + std::move(reason);
   state_ = State::kFailed;
   args_.clear();

@@ -105,7 +105,9 @@ bool authorize(const CommandCall& call, const kv::Command& command, AccessContro
   // A follower may not have applied a grant that the leader has already acknowledged.
   const bool is_follower = !call.view.is_leader() && call.view.leader() != kNoNode;
   if (result && is_follower && call.catch_up.start()) return false;
-  call.replies.send(result ? kv::Reply::error(deny(call, **result, transaction.active(), access_log)) : kv::Reply::error(result.error()));
+  call.replies.send(result
+                        ? kv::Reply::error(deny(call, **result, transaction.active(), access_log))
+                        : kv::Reply::error(result.error()));
   if (!transaction.active()) return false;
   // A rejected command makes the open transaction fail at EXEC. A rejected EXEC discards it.
   transaction.mark_failed();

@@ -89,7 +89,8 @@ ConnectedClient* Clients::oldest_unauthenticated() {
 // Evicts an unauthenticated client, or one whose address has more connections than `address`.
 bool Clients::evict_for(const std::string& address) {
   if (ConnectedClient* const oldest = oldest_unauthenticated()) {
-    close_at_limit(*oldest, LimitKind::kConnectionShare, "closed the client to admit one from " + address);
+    close_at_limit(*oldest, LimitKind::kConnectionShare,
+                   "closed the client to admit one from " + address);
     return true;
   }
   const std::span<const std::uint64_t> candidates = by_address_.eviction_candidates(address);
@@ -99,7 +100,8 @@ bool Clients::evict_for(const std::string& address) {
         "refused the client at {} connections, {} of them from {}. The open file limit also "
         "applies",
         clients_.size(), by_address_.count(top_address), top_address);
-    parts_.stats.limit_hits.add({.limit = LimitKind::kConnections, .detail = detail, .address = address});
+    parts_.stats.limit_hits.add(
+        {.limit = LimitKind::kConnections, .detail = detail, .address = address});
     return false;
   }
   // Prefer unauthenticated connections, then idle ones.
@@ -120,7 +122,8 @@ void Clients::close_expired_handshakes(Instant now) {
     ConnectedClient* const client = find(id);
     if (client == nullptr || client->pipeline.client().authenticated) return true;
     if (now - client->pipeline.client().connected_at < limit) return false;
-    close_at_limit(*client, LimitKind::kHandshakeTime, "closed the client, which did not authenticate");
+    close_at_limit(*client, LimitKind::kHandshakeTime,
+                   "closed the client, which did not authenticate");
     return true;
   });
   next_handshake_check_ = unauthenticated_.empty() ? Instant::max() : now + kHandshakeCheckInterval;

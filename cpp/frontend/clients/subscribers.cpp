@@ -63,7 +63,8 @@ void Subscribers::deliver(const node::AppliedEvents::Message& message) {
           if (after < message.index) delivery.connections.push_back(connection);
         }
       });
-  close(skipped, "closed the subscriber, whose patterns took too long to match", LimitKind::kExecutionTime);
+  close(skipped, "closed the subscriber, whose patterns took too long to match",
+        LimitKind::kExecutionTime);
   if (!deliveries.empty()) send(deliveries, publication);
   if (added_bytes_ > kCheckIntervalBytes) enforce_output_limits();
 }

@@ -54,7 +54,8 @@ class Subscribers {
   void close_subscribed_before(Index index);
   [[nodiscard]] ConnectionIds subscribed_before(Index index) const;
   // `limit` names the limit that the connections have hit, if any.
-  void close(const ConnectionIds& connections, std::string_view reason, LimitKind limit = LimitKind::kNone);
+  void close(const ConnectionIds& connections, std::string_view reason,
+             LimitKind limit = LimitKind::kNone);
 
   ClientHost& host_;
   NodeView& view_;

@@ -21,13 +21,17 @@ Mode mode_of(const ClientState& client, const kv::RequestInfo& info) {
   return info.is_node_local || allows_stale ? Mode::kLocalRead : Mode::kRead;
 }
 
-// The filter captures the permissions, because AUTH may switch the user before the reply arrives.
+// The filter uses the permissions at the time of the reply, which include every grant that preceded
+// the command. If the connection has logged in again by then, it uses those at admission.
 void filter_key_listing(const CommandCall& call, std::uint64_t id) {
   if (call.client.permissions == nullptr) return;
   if (!equals_ignoring_case(call.args[0], "keys") && !equals_ignoring_case(call.args[0], "scan"))
     return;
   call.replies.transform(
-      id, [&view = call.view, permissions = call.client.permissions](kv::Reply reply) {
+      id, [&view = call.view, &client = call.client, login = call.client.first_reply,
+           admitted = call.client.permissions](kv::Reply reply) {
+        const auto& permissions = client.first_reply == login ? client.permissions : admitted;
+        if (permissions == nullptr) return reply;
         return filter_keys(view, *permissions, std::move(reply));
       });
 }

@@ -97,8 +97,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
     return call.replies.send_error(
         "EXECABORT Transaction discarded because an earlier WATCH failed. Retry from WATCH.");
   }
-  if (call.client.permissions != nullptr &&
-      transaction.revoked()) {
+  if (call.client.permissions != nullptr && transaction.revoked()) {
     return call.replies.send_error(
         "EXECABORT Transaction discarded because of: NOPERM the user's permissions changed after "
         "MULTI. Retry the transaction.");
@@ -124,7 +123,8 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
     call.replies.batch().abandon();
     const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
     return call.replies.send_error(
-        (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context, info.error().limit);
+        (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context,
+        info.error().limit);
   }
   submit_transaction(call, transaction, *info, listeners);
 }

@@ -209,7 +209,8 @@ Reply answer_client_query(NodeView& view, ClientRegistry& registry, BytesView bo
   if (memory_of(answer) <= kv::kMaxRequestLimit) return answer;
   return Reply::error(
       fmt::format("ERR the client list of node {} exceeds {} bytes. Filter it by TYPE or ID",
-                  view.options().id.value(), kv::kMaxRequestLimit), LimitKind::kClientList);
+                  view.options().id.value(), kv::kMaxRequestLimit),
+      LimitKind::kClientList);
 }
 
 }  // namespace kvcluster::frontend

@@ -22,7 +22,8 @@ bool in_window(const ReplyQueue::PendingReply& waiting) {
 }  // namespace
 
 void Replies::send(const kv::Reply& reply) {
-  if (const auto* error = std::get_if<kv::ErrorReply>(&reply.value)) return send_error(error->text, reply.limit);
+  if (const auto* error = std::get_if<kv::ErrorReply>(&reply.value))
+    return send_error(error->text, reply.limit);
   recorder_.count_errors(reply);
   if (!is_silent()) wire::encode_reply(reply, client_.version, queue_.add_ready());
 }

@@ -44,7 +44,7 @@ class ReplyQueue {
     // The protocol version when the command arrived. HELLO may change it before the reply.
     wire::RespVersion version = wire::RespVersion::kResp2;
     std::uint16_t hash_slot = 0;
-    bool is_write = false;      // may change data, now or when it is unblocked
+    bool is_write = false;  // may change data, now or when it is unblocked
     bool is_linearizable = false;
     bool is_pop = false;           // see PopLedger
     bool has_short_reply = false;  // see kv::RequestInfo
@@ -123,7 +123,7 @@ class ReplyQueue {
   struct Entry {
     PendingReply waiting;
     bool ready = false;
-    Bytes reply;                 
+    Bytes reply;
     wire::SharedOutput message;  // instead of a reply
   };
   Entry& entry_at(std::uint64_t number) { return ring_[number & (ring_.size() - 1)]; }

@@ -75,11 +75,13 @@ void CommandRecorder::count_errors(const kv::Reply& reply, std::optional<std::ui
   bool has_hit = false;  // a request counts once
   visit_errors(reply, 0, [&](BytesView error, LimitKind limit, int depth) {
     if (depth <= 1) count_error(error);
-    if (limit != LimitKind::kNone && !std::exchange(has_hit, true)) count_limit_hit(limit, error, id);
+    if (limit != LimitKind::kNone && !std::exchange(has_hit, true))
+      count_limit_hit(limit, error, id);
   });
 }
 
-void CommandRecorder::count_limit_hit(LimitKind limit, BytesView error, std::optional<std::uint64_t> id) {
+void CommandRecorder::count_limit_hit(LimitKind limit, BytesView error,
+                                      std::optional<std::uint64_t> id) {
   const Bytes command = id ? pending_command(*id) : command_text(args_);
   stats_.limit_hits.add(client_.hit(limit, error, command));
 }

@@ -107,13 +107,15 @@ void run_kv_watch(const CommandCall& call, Listeners& listeners) {
   }
   if (watches.of(call.client.id).size() >= KeyWatches::kMaxPerConnection) {
     return call.replies.send_error(fmt::format("ERR a connection can watch at most {} prefixes",
-                                               KeyWatches::kMaxPerConnection), LimitKind::kWatches);
+                                               KeyWatches::kMaxPerConnection),
+                                   LimitKind::kWatches);
   }
   if (call.catch_up.start()) return;
   if (call.catch_up.failed()) return call.replies.send(call.catch_up.error());
   const Index from =
       requested ? Index(static_cast<std::uint64_t>(*requested)) : ring->last().next();
-  if (from < ring->oldest()) return call.replies.send_error(compacted_error(from, ring->oldest()), LimitKind::kWatchHistory);
+  if (from < ring->oldest())
+    return call.replies.send_error(compacted_error(from, ring->oldest()), LimitKind::kWatchHistory);
   if (from > ring->last().next()) {
     return call.replies.send_error(
         fmt::format("ERR revision {} is in the future: the cluster is at {}. Read the keys again, "

@@ -220,7 +220,8 @@ bool keeps_commands(const std::vector<Bytes>& before, const std::vector<Bytes>& 
   old_positions.reserve(after.size());
   for (const Bytes& rule : after) {
     const auto old = std::ranges::find(before, rule);
-    old_positions.push_back(old == before.end() ? 0 : static_cast<std::size_t>(old - before.begin()));
+    old_positions.push_back(old == before.end() ? 0
+                                                : static_cast<std::size_t>(old - before.begin()));
   }
   const auto is_kept = [&](std::size_t grant) {
     for (std::size_t i = after.size(); i-- > 0;) {
@@ -246,8 +247,8 @@ bool keeps_keys(const Selector& before, const Selector& after) {
 
 bool keeps_channels(const Selector& before, const Selector& after) {
   if (before.all_channels || after.all_channels) return after.all_channels;
-  return std::ranges::all_of(before.channels,
-                             [&](const Bytes& old) { return after.channel_positions.contains(old); });
+  return std::ranges::all_of(
+      before.channels, [&](const Bytes& old) { return after.channel_positions.contains(old); });
 }
 
 bool keeps_selector(const Selector& before, const Selector& after) {

@@ -82,8 +82,9 @@ inline constexpr std::size_t kMaxUserRules = 1000;
 // Does not check that command names exist.
 [[nodiscard]] std::optional<BytesView> apply_rule(BytesView rule, User& user);
 
-// Returns true only if `after` allows every command that `before` allows. The result does not depend
-// on the command table, which differs between releases, so it can be false for equivalent rules.
+// Returns true only if `after` allows every command that `before` allows. The result does not
+// depend on the command table, which differs between releases, so it can be false for equivalent
+// rules.
 [[nodiscard]] bool keeps_permissions(const User& before, const User& after);
 // Returns true only if every login that is valid for `before` is valid for `after`.
 [[nodiscard]] bool keeps_logins(const User& before, const User& after);

@@ -60,7 +60,8 @@ bool Users::is_unchanged(BytesView name, Index revision, bool with_credentials) 
   return std::max(user.created_at, user.selectors_changed_at) <= revision;
 }
 
-Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> rules, FeatureLevel level) {
+Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> rules,
+                      FeatureLevel level) {
   const auto existing = all_->find(name);
   const User old = existing == all_->end()
                        ? User{.name = Bytes(name), .passwords = {}, .created_at = index}
@@ -76,7 +77,8 @@ Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> ru
                                 user.passwords == old.passwords;
   bool ignores_grants = level >= kSecondLevel;
   if (mutated(Mutant::kGrantFailsRequests)) ignores_grants = false;
-  const bool permissions_kept = ignores_grants ? keeps_permissions(old, user) : user.selectors == old.selectors;
+  const bool permissions_kept =
+      ignores_grants ? keeps_permissions(old, user) : user.selectors == old.selectors;
   const bool logins_kept = ignores_grants ? keeps_logins(old, user) : same_credentials;
   user.created_at = old.created_at;  // the rule "reset" clears the indexes
   user.selectors_changed_at = permissions_kept ? old.selectors_changed_at : index;
@@ -89,11 +91,13 @@ Reply Users::set_user(Index index, BytesView name, std::span<const BytesView> ru
 
 Reply Users::too_large_error() {
   return Reply::error(
-      fmt::format("ERR the total size of all ACL users would exceed {} bytes", kMaxBytes), LimitKind::kAclSize);
+      fmt::format("ERR the total size of all ACL users would exceed {} bytes", kMaxBytes),
+      LimitKind::kAclSize);
 }
 
 Reply Users::rule_error(const User& user, BytesView rule, BytesView reason) {
-  return Reply::error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, reason), has_too_many_rules(user) ? LimitKind::kAclSize : LimitKind::kNone);
+  return Reply::error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, reason),
+                      has_too_many_rules(user) ? LimitKind::kAclSize : LimitKind::kNone);
 }
 
 Reply Users::changed_error() { return Reply::error(Bytes(kUserChanged)); }

@@ -10,11 +10,11 @@
 #include <span>
 
 #include "base/bytes.hpp"
+#include "base/feature_level.hpp"
 #include "base/result.hpp"
 #include "kv/acl/user.hpp"
 #include "kv/reply.hpp"
 #include "kv/state/state_hash.hpp"
-#include "base/feature_level.hpp"
 
 namespace kvcluster::kv {
 
@@ -45,7 +45,8 @@ class Users {
 
   // Implements ACL SETUSER in the log entry `index`. Applies all rules, or returns an error and
   // applies none.
-  [[nodiscard]] Reply set_user(Index index, BytesView name, std::span<const BytesView> rules, FeatureLevel level);
+  [[nodiscard]] Reply set_user(Index index, BytesView name, std::span<const BytesView> rules,
+                               FeatureLevel level);
   // Implements ACL DELUSER. Returns the number of users deleted.
   [[nodiscard]] Reply remove(std::span<const BytesView> names);
 

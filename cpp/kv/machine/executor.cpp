@@ -35,8 +35,10 @@ Reply log_reply(Reply reply, Bytes* logged, FeatureLevel level = kFirstLevel) {
 
 Reply abort_error(BytesView request, BytesView cause, LimitKind limit) {
   const bool is_transaction = peek_operation(request) == Operation::kTransaction;
-  return Reply::error(fmt::format(
-      "{} {}", is_transaction ? "EXECABORT Transaction discarded because" : "ERR", cause), limit);
+  return Reply::error(
+      fmt::format("{} {}", is_transaction ? "EXECABORT Transaction discarded because" : "ERR",
+                  cause),
+      limit);
 }
 
 // The session records the error, so that a delayed duplicate cannot succeed later.
@@ -143,7 +145,8 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
   }
   // A bug in a command's parser must not put an entry into the log that no node can apply.
   if (result.request != request && !inspect_request(result.request)) {
-    return aborted(request, "the script's writes or reply cannot be replicated.", LimitKind::kNone, keyspace_.level());
+    return aborted(request, "the script's writes or reply cannot be replicated.", LimitKind::kNone,
+                   keyspace_.level());
   }
   end_entry(entry);
   const DataSizes& after = keyspace_.sizes();
@@ -157,7 +160,8 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
 void Executor::check_size(BytesView logged) const {
   keyspace_.meter().check_logged_size(logged.size() - logged_reply_bytes_);
   if (logged.size() <= kMaxRequestLimit) return;
-  throw LimitExceeded(LimitKind::kScriptTotal,
+  throw LimitExceeded(
+      LimitKind::kScriptTotal,
       fmt::format("the script's writes and reply together exceeded the upper bound of "
                   "max-request-bytes ({}). Nothing was changed. Split the request.",
                   kMaxRequestLimit));

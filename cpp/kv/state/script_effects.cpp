@@ -17,7 +17,8 @@ void ScriptEffects::add(const Request& write, Meter& meter) {
     denies_oom_ = is_deny_oom(write.operation);
 }
 
-void ScriptEffects::encode(const Reply& reply, BytesView user, Bytes& out, FeatureLevel level) const {
+void ScriptEffects::encode(const Reply& reply, BytesView user, Bytes& out,
+                           FeatureLevel level) const {
   Bytes encoded_reply;
   kv::encode(reply, encoded_reply, level);
   Request request{.operation = Operation::kEffects, .args = {encoded_reply}, .user = user};

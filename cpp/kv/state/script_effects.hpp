@@ -24,7 +24,8 @@ class ScriptEffects {
   // Throws LimitExceeded if the writes exceed the request size limit or the memory limit.
   void add(const Request& write, Meter& meter);
   // Appends the encoded form to `out`.
-  void encode(const Reply& reply, BytesView user, Bytes& out, FeatureLevel level = kFirstLevel) const;
+  void encode(const Reply& reply, BytesView user, Bytes& out,
+              FeatureLevel level = kFirstLevel) const;
 
   // Whether a write changed data or published a message.
   [[nodiscard]] bool visible() const { return visible_; }

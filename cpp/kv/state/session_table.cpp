@@ -86,7 +86,8 @@ Reply SessionTable::saved_reply(BytesView key, const Session& session) const {
     const auto stored = records_.table().get(Space::kReply, reply_key(session.revision, key));
     if (!stored) {
       return Reply::error(error_line("APPLIED", {{"index", session.revision}},
-                                     "the command was applied, but its reply is no longer stored"), LimitKind::kSavedReply);
+                                     "the command was applied, but its reply is no longer stored"),
+                          LimitKind::kSavedReply);
     }
     encoded = *stored;
   }

@@ -56,7 +56,8 @@ Status Backups::handle_request(const BackupRequest& request, const NodeProgress&
           request.reply_id,
           fmt::format(
               "too many backups in progress on this node (limit {}). End one, or retry in a minute",
-              kMaxBackups), LimitKind::kBackups);
+              kMaxBackups),
+          LimitKind::kBackups);
       return {};
     }
     pending_.push_back(

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <vector>
+
 #include "base/mutant.hpp"
 
 namespace kvcluster::node {

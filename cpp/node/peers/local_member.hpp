@@ -78,7 +78,9 @@ class LocalMember {
   [[nodiscard]] bool is_restored() const { return genesis_ && genesis_->predecessor; }
   // The address of a peer that has shown this node to be a second cluster (admission.hpp).
   [[nodiscard]] const std::optional<std::string>& fenced_by() const { return fenced_by_; }
-  void fence(const std::string& peer) { if (!fenced_by_) fenced_by_ = peer; }
+  void fence(const std::string& peer) {
+    if (!fenced_by_) fenced_by_ = peer;
+  }
 
  private:
   [[nodiscard]] raft::Configuration committed_configuration() const;

@@ -148,10 +148,13 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
 }
 
 Status Peers::inbound_up(Instant now, const replica::Hello& hello) {
-  if (local_.replica() != nullptr && is_second_cluster(local_, hello)) local_.fence(hello.peer_address);
+  if (local_.replica() != nullptr && is_second_cluster(local_, hello))
+    local_.fence(hello.peer_address);
   if (local_.fenced_by()) {
     return fail(ErrorCode::kWrongIdentity,
-                fmt::format("node {} has formed a second cluster and stopped serving. Start it with --join and an empty data directory", local_.id().value()));
+                fmt::format("node {} has formed a second cluster and stopped serving. Start it "
+                            "with --join and an empty data directory",
+                            local_.id().value()));
   }
   if (hello.to == kNoNode) {
     if (local_.replica() != nullptr) KV_TRY(check_level(local_, hello));

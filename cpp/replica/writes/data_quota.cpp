@@ -58,9 +58,10 @@ void DataQuota::reserve(std::size_t entries, std::uint64_t bytes) {
 }
 
 std::optional<kv::Reply> DataQuota::check(std::uint64_t size, const kv::Evaluation& write,
-                                            bool is_direct) {
+                                          bool is_direct) {
   if (write.request.size() > disk_.max_entry_bytes)
-    return kv::Reply::error(describe(Cause::kDisk, size, write.request.size()), LimitKind::kDiskSpace);
+    return kv::Reply::error(describe(Cause::kDisk, size, write.request.size()),
+                            LimitKind::kDiskSpace);
 
   const auto added = static_cast<std::uint64_t>(std::max<std::int64_t>(write.growth, 0));
   std::uint64_t limit = write.denies_oom ? limit_.bytes : limit_.hard_bytes;
@@ -79,7 +80,9 @@ std::optional<kv::Reply> DataQuota::check(std::uint64_t size, const kv::Evaluati
                                   (write.key_growth < 0 ? 1 : kIdleOverdraftDivisor);
   if (added == 0 || (write.key_growth <= 0 && size + added <= lowest_bytes_ + overdraft))
     return std::nullopt;
-  return kv::Reply::error(describe(limit_.cause, size, added), limit_.cause == Cause::kSetting ? LimitKind::kDataSize : LimitKind::kDiskSpace);
+  return kv::Reply::error(describe(limit_.cause, size, added), limit_.cause == Cause::kSetting
+                                                                   ? LimitKind::kDataSize
+                                                                   : LimitKind::kDiskSpace);
 }
 
 std::optional<std::string> DataQuota::error() const {

@@ -53,7 +53,7 @@ class DataQuota {
   // Returns the error for a write that was evaluated on data of `size` bytes, or nullopt if the
   // write is accepted.
   [[nodiscard]] std::optional<kv::Reply> check(std::uint64_t size, const kv::Evaluation& write,
-                                                 bool is_direct);
+                                               bool is_direct);
   // Returns the error for writes that grow the data, if the data has reached the limit.
   [[nodiscard]] std::optional<std::string> error() const;
 

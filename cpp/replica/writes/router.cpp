@@ -128,7 +128,9 @@ void Router::retry(QueuedWrite request) {
   if (!context_.is_leader() && (!request.origin.is_local() || redirects)) {
     context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   } else if (forwarder_.size() >= context_.options.max_pending_requests) {
-    context_.outbox.refuse(request.origin, kv::Reply::error("TRYAGAIN too many commands are waiting for a leader", LimitKind::kWaitingRequests));
+    context_.outbox.refuse(request.origin,
+                           kv::Reply::error("TRYAGAIN too many commands are waiting for a leader",
+                                            LimitKind::kWaitingRequests));
   } else {
     requeue(std::move(request));
   }

@@ -90,9 +90,9 @@ namespace kvcluster::sim {
   X(ListenerClosed, "a node without a leader closed a listener")             \
   X(LockExpired, "a lock expired and was granted again")                     \
   X(WatchFailed, "EXEC followed a WATCH that had failed")                    \
-  X(PermissionGranted, "a user gained a permission during its requests") \
+  X(PermissionGranted, "a user gained a permission during its requests")     \
   X(CommandRevoked, "a command failed after a revocation")                   \
-  X(SecondCluster, "a member started alone on an empty disk") \
+  X(SecondCluster, "a member started alone on an empty disk")                \
   X(KeyEvicted, "a key was evicted to stay below the quota")                 \
   X(JobRepeated, "a job was delivered twice after an outage")                \
   X(LearnerPromoted, "a learner that had caught up became a voter")          \

@@ -204,7 +204,7 @@ void Host::write(node::LogLevel level, std::string_view message,
     world_.invariants.report(Check::kWipedNodeRejected, id_,
                              fmt::format("node {} rejoined with a wiped disk and no repair", id_));
   } else if (event == "fenced") {
- world_.invariants.report(Check::kFalseAlarm, id_, std::string(message));
+    world_.invariants.report(Check::kFalseAlarm, id_, std::string(message));
   } else if (event == "diverged") {
     world_.invariants.on_divergence(id_);
   } else if (event == "outdated") {

@@ -1,8 +1,8 @@
-// The last phase of some runs. Node 1 loses its disk, and starts with the settings of a single node,
-// like the first node of a cluster that has grown.
+// The last phase of some runs. Node 1 loses its disk, and starts with the settings of a single
+// node, like the first node of a cluster that has grown.
 //
-// Once the other members have had time to reach it, it answers no read or write. The same holds after
-// a restart while they are down.
+// Once the other members have had time to reach it, it answers no read or write. The same holds
+// after a restart while they are down.
 #include <absl/cleanup/cleanup.h>
 
 #include <algorithm>
@@ -34,7 +34,9 @@ Task expect_no_service(RespClient& client, Invariants& invariants) {
 void Cluster::second_cluster_phase(Duration timeout) {
   if (quorum_.size() < 2 || std::ranges::count(quorum_, 1) == 0) return;
   if (!random_stream(options_.seed, Stream::kFaults, 60).chance(1, 4)) return;
-  const auto run_for = [this](Duration time) { run_until(scheduler_.now() + time, [] { return false; }); };
+  const auto run_for = [this](Duration time) {
+    run_until(scheduler_.now() + time, [] { return false; });
+  };
   heal_quorum();
   node(1).kill_permanently();
   run_for(kRedialTime);  // the events of the old process must not reach the new one

@@ -2,21 +2,18 @@
 #include <map>
 #include <set>
 
+#include "base/random.hpp"
 #include "frontend/users_fixture.hpp"
 #include "kv/commands/command_syntax.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/rdb/payload.hpp"
-#include "base/random.hpp"
 
 namespace kvcluster::frontend {
 namespace {
 
 class StaleUsers : public FrontendUsers {
  protected:
-  StaleUsers() {
- view.set_leader(2);
- state.set_level(kSecondLevel);
-}
+  StaleUsers() { view.set_leader(2); }
 
   // Applies ACL SETUSER without notifying the connection.
   void apply_rules(BytesView name, const std::vector<Bytes>& rules) {
@@ -37,7 +34,8 @@ class StaleUsers : public FrontendUsers {
     return received();
   }
 
-  const Bytes refusal = "-" + std::get<kv::ErrorReply>(kv::Users::changed_error().value).text + "\r\n";
+  const Bytes refusal =
+      "-" + std::get<kv::ErrorReply>(kv::Users::changed_error().value).text + "\r\n";
   const Bytes password_rule = "#" + password_hash("secret");
 };
 
@@ -109,14 +107,26 @@ TEST_F(StaleUsers, NoDataCommandFailsAfterGrant) {
 
 TEST_F(StaleUsers, GrantsFailNeitherOpenNorSubmittedTransaction) {
   const std::vector<std::vector<Bytes>> grants = {
-      {"~b"}, {"%W~r"}, {"allkeys"}, {"&d"}, {"allchannels"}, {"+del"}, {"+client"}, {"+@admin"},
-      {"+@all"}, {"(+get ~c)"}, {"#" + password_hash("other")}, {"nopass"},
+      {"~b"},
+      {"%W~r"},
+      {"allkeys"},
+      {"&d"},
+      {"allchannels"},
+      {"+del"},
+      {"+client"},
+      {"+@admin"},
+      {"+@all"},
+      {"(+get ~c)"},
+      {"#" + password_hash("other")},
+      {"nopass"},
       {"reset", "on", password_rule, "+@all", "-del", "~b", "~r", "~a", "&c"}};
   for (const std::vector<Bytes>& grant : grants) {
     log_in_with({"+@all", "-del", "-@admin", "+client|kill", "~a", "%R~r", "&c"});
-    Bytes replies = execute_before_change("MULTI\r\nSET a 1\r\nEXEC\r\nMULTI\r\nSET a 1\r\n", "bob", grant);
+    Bytes replies =
+        execute_before_change("MULTI\r\nSET a 1\r\nEXEC\r\nMULTI\r\nSET a 1\r\n", "bob", grant);
     replies += execute({"EXEC"});
-    EXPECT_EQ(replies, "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n") << grant[0];
+    EXPECT_EQ(replies, "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n")
+        << grant[0];
   }
 }
 
@@ -137,10 +147,15 @@ TEST_F(StaleUsers, GrantRefusesRequestsAtFirstLevel) {
 }
 
 TEST(UserChanges, GrantsAreRecognizedAndRevocationsAreNeverMissed) {
-  const Argv grants = {"+@all", "+@read", "+@write", "+get", "+set", "+get|a", "+publish", "~a", "%R~b", "%W~b", "~*", "&a", "&*", "(+get ~a)", "(+set ~b)"};
-  const Argv others = {"-@all", "-@read", "-@string", "-get", "-set", "-get|a", "resetkeys", "resetchannels", "clearselectors", "reset"};
-  const std::vector<Argv> requests = {{"get", "a"}, {"get", "b"}, {"get", "c"}, {"set", "a", "1"}, {"set", "b", "1"}, {"publish", "a", "1"}, {"publish", "b", "1"}};
-  const kv::Command* const commands[] = {kv::find_data_command("get"), kv::find_data_command("set"), kv::find_data_command("publish")};
+  const Argv grants = {"+@all", "+@read", "+@write", "+get", "+set", "+get|a",    "+publish", "~a",
+                       "%R~b",  "%W~b",   "~*",      "&a",   "&*",   "(+get ~a)", "(+set ~b)"};
+  const Argv others = {"-@all",  "-@read",    "-@string",      "-get",           "-set",
+                       "-get|a", "resetkeys", "resetchannels", "clearselectors", "reset"};
+  const std::vector<Argv> requests = {
+      {"get", "a"},      {"get", "b"},          {"get", "c"},         {"set", "a", "1"},
+      {"set", "b", "1"}, {"publish", "a", "1"}, {"publish", "b", "1"}};
+  const kv::Command* const commands[] = {kv::find_data_command("get"), kv::find_data_command("set"),
+                                         kv::find_data_command("publish")};
   Random random(1);
   kv::Meter meter;
   kv::User user = kv::default_user();
@@ -258,8 +273,8 @@ TEST_F(StaleUsers, SessionNeitherSavesRefusalNorRevealsReply) {
 TEST_F(StaleUsers, KeyListingIsFilteredWithNewPatterns) {
   execute({"MSET", "a", "1", "b", "1"});
   EXPECT_EQ(execute_before_change("KEYS *\r\n", "default", {"resetkeys", "~a"}), refusal);
- EXPECT_EQ(execute({"KEYS", "*"}),
-            "*1\r\n$1\r\na\r\n");
+  EXPECT_EQ(execute({"KEYS", "*"}), "*1\r\n$1\r\na\r\n");
+  EXPECT_EQ(execute_before_change("KEYS b\r\n", "default", {"~b"}), "*1\r\n$1\r\nb\r\n");
 }
 
 TEST_F(StaleUsers, BlockingPopThatIsStillAllowedContinues) {

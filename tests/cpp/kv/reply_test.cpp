@@ -35,6 +35,16 @@ TEST(ReplyCodec, RejectsTruncatedInput) {
   }
 }
 
+TEST(ReplyCodec, KeepsLimitOnlyFromSecondLevel) {
+  const Reply reply = Reply::error("ERR", LimitKind::kStringSize);
+  EXPECT_EQ(encoded(reply), encoded(Reply::error("ERR")));
+  Bytes bytes;
+  encode(reply, bytes, kSecondLevel);
+  EXPECT_EQ(decode_reply(bytes).value().limit, LimitKind::kStringSize);
+  bytes[1] = '\x7f';
+  EXPECT_FALSE(decode_reply(bytes));
+}
+
 TEST(ReplyCodec, RejectsTrailingBytes) { EXPECT_FALSE(decode_reply(encoded(Reply::ok()) + "x")); }
 
 TEST(ReplyCodec, RejectsUnknownType) { EXPECT_FALSE(decode_reply("\x0a")); }

@@ -122,6 +122,38 @@ TEST_F(PeersTest, ConnectedRequiresBothLinks) {
   EXPECT_THAT(peers->take_lost(), IsEmpty());
 }
 
+TEST_F(PeersTest, SingleNodeIsFencedOnlyByMemberThatDialsItAsItsPeer) {
+  replica::ReplicaCluster single{1};
+  join(single, replica::Genesis{});
+  replica::Hello member = hello(2, make_id(7));
+  member.bound = true;
+  std::vector<replica::Hello> others(4, member);
+  others[0].bound = false;
+  others[1].to = NodeId(3);
+  others[2].cluster_id = replica::kNoCluster;
+  others[3].cluster_id = make_id(1);
+  for (const replica::Hello& other : others) std::ignore = peers->inbound_up(now(), other);
+  EXPECT_FALSE(peers->local().fenced_by());
+  EXPECT_FALSE(peers->inbound_up(now(), member));
+  EXPECT_TRUE(peers->local().fenced_by());
+}
+
+TEST_F(PeersTest, RestoredGrownAndShrunkClustersAreNotFenced) {
+  replica::ReplicaCluster single{1};
+  replica::Hello member = hello(2, make_id(7));
+  member.bound = true;
+  const auto is_fenced = [&](const replica::Genesis& genesis, replica::ReplicaCluster& current) {
+    std::ignore = peers->joined(now(), make_id(1), genesis, current.at(1), false);
+    EXPECT_FALSE(peers->inbound_up(now(), member));
+    return peers->local().fenced_by().has_value();
+  };
+  replica::Genesis alone{.configuration = single.at(1).core().configuration()};
+  EXPECT_FALSE(is_fenced(alone, cluster));
+  EXPECT_FALSE(is_fenced({.configuration = cluster.at(1).core().configuration()}, single));
+  alone.predecessor = {make_id(7), {Term(4), Index(70)}};
+  EXPECT_FALSE(is_fenced(alone, single));
+}
+
 TEST_F(PeersTest, NewInboundLinkReplacesOld) {
   join();
   connect(hello(2, make_id(1)));

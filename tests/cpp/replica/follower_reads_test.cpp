@@ -58,7 +58,7 @@ TEST(FollowerCatchUp, WorksWithoutForwarding) {
   EXPECT_EQ(cluster.call(follower, {"GET", "k"}).outcome, Completion::Outcome::kNotLeader);
 }
 
-// The follower must have the changed user by the time that it checks the command again.
+// The follower must have the changed user by the time that its client repeats the command.
 TEST_F(FollowerReadsTest, RefusedWriteIsAnsweredOnlyAfterFollowerAppliesIt) {
   Bytes request;
   kv::encode(kv::AclCheck{.user = "nobody", .revision = Index(1)}, request);

@@ -4,6 +4,9 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
+import redis
+
 from kvcluster import LocalCluster
 from tests.py.support.clusters import StartCluster, phase
 
@@ -45,6 +48,49 @@ def test_member_rejoins_after_disk_loss(start_cluster: StartCluster) -> None:
             timeout=10,
         )
         client.put("after", "w")
+
+
+def test_first_node_does_not_become_a_second_cluster(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, faults=False, options=FAST_REPLACEMENT)
+    with cluster.client() as client:
+        client.set("lock", "alice")
+    others = [cluster.add_node(), cluster.add_node()]
+    cluster.wait_for_convergence()
+
+    def wait_for_phase(expected: str) -> None:
+        cluster.wait_for(lambda: phase(cluster, 1) == expected, what=expected, timeout=30)
+
+    def assert_fenced() -> None:
+        wait_for_phase("fenced")
+        assert not cluster.status(1).ready
+        with cluster.node_client(1) as alone, pytest.raises(redis.BusyLoadingError, match="--join"):
+            alone.set("lock", "bob", nx=True)
+
+    cluster.kill(1)
+    shutil.rmtree(cluster.data_dir(1))
+    cluster.restart(1)
+    marker = cluster.data_dir(1) / "FENCED"
+    cluster.wait_for(marker.exists, what="the marker", timeout=30)
+    assert_fenced()
+
+    # It stays out of service when no member can tell it again, until an operator decides.
+    cluster.kill_all()
+    cluster.restart(1)
+    assert_fenced()
+    assert cluster.stop(1) == 0
+    member = marker.read_text()
+    marker.unlink()
+    cluster.restart(1)
+    wait_for_phase("serving")
+
+    cluster.kill(1)
+    shutil.rmtree(cluster.data_dir(1))
+    for node in others:
+        cluster.restart(node)
+    cluster.restart(1, options={"join": member})
+    wait_for_phase("serving")
+    with cluster.node_client(1) as rejoined:
+        assert rejoined.get("lock") == b"alice"
 
 
 def test_copied_data_directory_is_rejected(start_cluster: StartCluster, tmp_path: Path) -> None:

@@ -189,6 +189,10 @@ CASES = [
     Case("disk_space", "min-free-disk-bytes", "set", write_to_full_disk, options=SMALL),
     Case("string_size", "", "setrange", run(("KV.ONCE", "b", 1, "SETRANGE", "k", 512 * MIB, "x"))),
     Case("string_size", "", "exec", run(("MULTI",), ("SETRANGE", "k", 512 * MIB, "x"), ("EXEC",))),
+    script("string_size", "", "redis.call('SETRANGE', 'k', 2^29, 'x')"),
+    script("databases", "", "return {redis.pcall('SELECT', 16)}"),
+    Case("databases", "", "exec", run(("MULTI",), ("SELECT", 16), ("KV.ONCE", "d", 1, "EXEC"))),
+    Case("lua_stack", "", "function", run(("FUNCTION", "LOAD", "#!lua name=r\n" + RECURSION))),
     Case("inline_size", "", "",
          lambda target: target.send(encode(LOGIN) + b"x" * 70_000)),
     Case("databases", "", "select", run(("SELECT", 16))),
@@ -304,4 +308,33 @@ def test_repeated_hits_are_counted_but_logged_once(follower: Target) -> None:
 def test_other_errors_are_not_counted(follower: Target) -> None:
     before = follower.metrics()
     follower.run(("NOSUCH",), SET, ("INCR", "k"), ("EVAL", "error('disk')", 0))
+    assert follower.metrics() == before
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "user_script:1: stack overflow",
+        "chunk has too many syntax levels",
+        "ERR DB index is out of range",
+        "OOM disk full on node 1",
+        "ERR the execution time exceeded max-execution-time-ms (50).",
+    ],
+)
+def test_text_of_a_limit_is_not_counted(follower: Target, text: str) -> None:
+    sources = [
+        "error(ARGV[1], 0)",
+        "return error(ARGV[1], 0)",
+        "assert(false, ARGV[1])",
+        "return redis.error_reply(ARGV[1])",
+        "return {{err = ARGV[1]}}",
+        "return _G[ARGV[1]]",
+        "coroutine.wrap(function() error(ARGV[1], 0) end)()",
+        "assert(loadstring('(', '=' .. ARGV[1]))",
+        f"({{}})['{text}']()",
+        f"return 1 '{text}",
+    ]
+    before = follower.metrics()
+    follower.run(("NOSUCH", text), ("CLIENT", text), ("ACL", "SETUSER", "u", text))
+    follower.run(*[(name, source, 0, text) for source in sources for name in ("EVAL", "EVAL_RO")])
     assert follower.metrics() == before

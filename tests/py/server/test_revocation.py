@@ -129,22 +129,24 @@ def test_subscriber_receives_nothing_after_revocation(lagging: Lagging) -> None:
         subscriber.read_response()
 
 
-def test_allowed_pipeline_survives_changes_to_its_user(cluster: LocalCluster) -> None:
+def test_grants_fail_no_request(cluster: LocalCluster) -> None:
     def count(node: int, done: Event) -> None:
         with cluster.node_client(node, username="app", password="secret") as user:
             total = 0
             while total == 0 or not done.is_set():
-                pipeline = user.pipeline(transaction=False)
+                pipeline = user.pipeline(transaction=total % 20 == 0)
                 for _ in range(10):
                     pipeline.incr(f"n{node}").get(f"n{node}")
                 expected = [total + 1 + i // 2 for i in range(20)]
                 assert [int(reply) for reply in pipeline.execute()] == expected
                 total += 10
+                assert user.eval("return redis.call('RPUSH', KEYS[1], 1)", 1, f"n{node}q") == 1
+                assert user.blpop([f"n{node}q"])
 
     with cluster.node_client(cluster.wait_for_leader()) as admin:
-        admin.execute_command("ACL", "SETUSER", "app", *ALL_RULES)
+        admin.execute_command("ACL", "SETUSER", "app", "on", ">secret", "~n*", "+@all")
         with in_background(*(partial(count, node) for node in cluster.ids)):
-            for rule in 100 * ("-del", "+del"):
+            for rule in (f"{kind}more{n}" for n in range(70) for kind in "~&>"):
                 admin.execute_command("ACL", "SETUSER", "app", rule)
     cluster.assert_hashes_equal()
 

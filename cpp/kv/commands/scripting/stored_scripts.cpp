@@ -67,7 +67,8 @@ Status evict_scripts_to_fit(Keyspace& keyspace, std::uint64_t bytes) {
   return fail(ErrorCode::kLimitExceeded,
               fmt::format("OOM stored scripts exceeded {} ({}). Run SCRIPT FLUSH or FUNCTION "
                           "DELETE, or raise the limit with CONFIG SET.",
-                          kMaxScriptSetting, limit), LimitKind::kStoredScripts);
+                          kMaxScriptSetting, limit),
+              LimitKind::kStoredScripts);
 }
 
 Status store_script(Keyspace& keyspace, BytesView source, StoredScript script) {

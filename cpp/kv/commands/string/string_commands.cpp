@@ -15,7 +15,8 @@ namespace {
 using enum Command::Flag;
 
 Reply string_too_long() {
-  return Reply::error("ERR string exceeds maximum allowed size (proto-max-bulk-len)", LimitKind::kStringSize);
+  return Reply::error("ERR string exceeds maximum allowed size (proto-max-bulk-len)",
+                      LimitKind::kStringSize);
 }
 
 // Returns the text for INCR and INCRBYFLOAT to parse. A chunked string is too long to be a number.

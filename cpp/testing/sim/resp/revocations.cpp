@@ -22,8 +22,8 @@ Task RespWorkloads::revoke(RespClient& admin, RespClient& user) {
     co_await admin.sleep_up_to(std::chrono::milliseconds(500));
     admin.maybe_reconnect();
     const Bytes name = unique_value();
-    Response response =
-        co_await admin.call("ACL", "SETUSER", name, "on", ">pw", "~secret*", "&secret", "+@all", "-del");
+    Response response = co_await admin.call("ACL", "SETUSER", name, "on", ">pw", "~secret*",
+                                            "&secret", "+@all", "-del");
     if (!response.ok()) continue;
     co_await admin.sleep_up_to(std::chrono::milliseconds(300));
     user.connect(/*any_node=*/true);
