@@ -212,8 +212,12 @@ bool includes_rule(BytesView wide, BytesView narrow) {
   return wide == "@all" || wide == narrow || wide == narrow.substr(0, narrow.find('|'));
 }
 
+bool may_overlap(BytesView a, BytesView b) {
+  return a[1] == '@' || b[1] == '@' || includes_rule(a, b) || includes_rule(b, a);
+}
+
 // The last matching rule wins. Each old grant must therefore be included in a new grant that is
-// followed only by denials that followed the old grant too.
+// followed only by denials that followed the old grant too, or that name other commands.
 bool keeps_commands(const std::vector<Bytes>& before, const std::vector<Bytes>& after) {
   if (before == after) return true;
   std::vector<std::size_t> old_positions;  // 0 for a new rule, which followed no old one
@@ -226,7 +230,9 @@ bool keeps_commands(const std::vector<Bytes>& before, const std::vector<Bytes>& 
   const auto is_kept = [&](std::size_t grant) {
     for (std::size_t i = after.size(); i-- > 0;) {
       if (after[i].front() == '+' && includes_rule(after[i], before[grant])) return true;
-      if (after[i].front() == '-' && old_positions[i] <= grant) return false;
+      if (after[i].front() == '-' && old_positions[i] <= grant &&
+          may_overlap(after[i], before[grant]))
+        return false;
     }
     return false;
   };

@@ -87,7 +87,7 @@ bool is_second_cluster(const LocalMember& local, const replica::Hello& hello) {
     return configuration.members.size() == 1 && configuration.members.front().id == local.id();
   };
   return is_alone(*initial) && is_alone(local.replica()->core().configuration()) &&
-         hello.to == local.id() && hello.bound && hello.cluster_id != replica::kNoCluster &&
+         hello.to == local.id() && hello.cluster_id != replica::kNoCluster &&
          hello.cluster_id != local.cluster_id();
 }
 

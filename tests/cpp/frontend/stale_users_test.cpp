@@ -146,12 +146,12 @@ TEST_F(StaleUsers, GrantRefusesRequestsAtFirstLevel) {
   EXPECT_EQ(execute({"INCR", "a"}), ":1\r\n");
 }
 
-TEST(UserChanges, GrantsAreRecognizedAndRevocationsAreNeverMissed) {
+TEST_F(StaleUsers, GrantsAreRecognizedAndRevocationsAreNeverMissed) {
   const Argv grants = {"+@all", "+@read", "+@write", "+get", "+set", "+get|a",    "+publish", "~a",
                        "%R~b",  "%W~b",   "~*",      "&a",   "&*",   "(+get ~a)", "(+set ~b)"};
   const Argv others = {"-@all",  "-@read",    "-@string",      "-get",           "-set",
                        "-get|a", "resetkeys", "resetchannels", "clearselectors", "reset"};
-  const std::vector<Argv> requests = {
+  const std::vector<Argv> attempts = {
       {"get", "a"},      {"get", "b"},          {"get", "c"},         {"set", "a", "1"},
       {"set", "b", "1"}, {"publish", "a", "1"}, {"publish", "b", "1"}};
   const kv::Command* const commands[] = {kv::find_data_command("get"), kv::find_data_command("set"),
@@ -174,7 +174,7 @@ TEST(UserChanges, GrantsAreRecognizedAndRevocationsAreNeverMissed) {
     }
     const kv::UserPermissions before(old.selectors, commands);
     const kv::UserPermissions after(user.selectors, commands);
-    for (const Argv& args : requests) {
+    for (const Argv& args : attempts) {
       const kv::Command& command = *kv::find_data_command(args[0]);
       ASSERT_TRUE(before.check(command, args, meter) || !after.check(command, args, meter));
     }

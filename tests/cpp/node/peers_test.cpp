@@ -127,11 +127,10 @@ TEST_F(PeersTest, SingleNodeIsFencedOnlyByMemberThatDialsItAsItsPeer) {
   join(single, replica::Genesis{});
   replica::Hello member = hello(2, make_id(7));
   member.bound = true;
-  std::vector<replica::Hello> others(4, member);
-  others[0].bound = false;
+  std::vector<replica::Hello> others(3, member);
+  others[0].cluster_id = make_id(1);
   others[1].to = NodeId(3);
   others[2].cluster_id = replica::kNoCluster;
-  others[3].cluster_id = make_id(1);
   for (const replica::Hello& other : others) std::ignore = peers->inbound_up(now(), other);
   EXPECT_FALSE(peers->local().fenced_by());
   EXPECT_FALSE(peers->inbound_up(now(), member));

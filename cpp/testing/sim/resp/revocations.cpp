@@ -31,10 +31,14 @@ Task RespWorkloads::revoke(RespClient& admin, RespClient& user) {
     if (!response.ok()) continue;
 
     if (user.host().is_serving() && user.host().state().level() >= kSecondLevel) {
-      const auto send_request = [&] { user.send(attempts[random.below(attempts.size() - 1)]); };
+      const auto send_request = [&] {
+        std::vector<Bytes> request = attempts[random.below(attempts.size() - 1)];  // not SUBSCRIBE
+        if (request.front() == "PUBLISH") request.back() = unique_value();
+        user.send(request);
+      };
       admin.send("ACL", "SETUSER", name, grants[random.below(grants.size())]);
       admin.flush();
-      send_request();  // any but SUBSCRIBE
+      send_request();
       user.send("MULTI");
       user.send("INCR", "secret");
       co_await user.sleep_up_to(4 * (world_.profile.latency_max + world_.profile.sync_max));
