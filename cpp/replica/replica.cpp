@@ -205,7 +205,7 @@ struct Replica::Impl {
   Instant now;
   raft::Core core;
   kv::StateMachine& state;
-  Outbox outbox{sequencer};  // only stores the reference
+  Outbox outbox{sequencer, state};  // only stores the references
   Timeouts timeouts{options};
   Context context{options, now, core, state, outbox, timeouts};
 
@@ -449,10 +449,6 @@ Result<raft::Configuration> Replica::change_members(Instant now, const raft::Mem
     return fail(ErrorCode::kUnavailable, "the leader is not accepting proposals; try again");
   }
   return next;
-}
-
-FeatureLevel Replica::feature_level() const {
-  return state().genesis_payload().empty() ? kFirstLevel : state().level();
 }
 
 const raft::Core& Replica::core() const { return impl_->core; }

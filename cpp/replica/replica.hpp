@@ -232,9 +232,6 @@ class Replica {
   // must not see later entries. Returns true if the driver must run another iteration immediately.
   [[nodiscard]] bool apply(Instant now);
 
-  // Returns the cluster's feature level (base/feature_level.hpp) as of the last applied entry.
-  [[nodiscard]] FeatureLevel feature_level() const;
-
   [[nodiscard]] const raft::Core& core() const;
   [[nodiscard]] const kv::StateMachine& state() const;
   [[nodiscard]] StateHashStatus state_hash_status() const;

@@ -6,7 +6,6 @@
 #include <array>
 #include <utility>
 
-#include "frontend/commands/data_commands.hpp"
 #include "frontend/routing.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/scripting/sha1.hpp"
@@ -24,13 +23,10 @@ bool is_slow(const settings::NodeOptions& options, Duration elapsed) {
 // Bounds the text that names a command in the log.
 constexpr std::size_t kMaxCommandTextBytes = 256;
 
-// A script can return millions of errors. Searching one takes about a microsecond.
-constexpr std::size_t kMaxSearchedErrors = 1024;
-
 template <typename Visitor>
 void visit_errors(const kv::Reply& reply, int depth, const Visitor& visit) {
   if (const auto* const error = std::get_if<kv::ErrorReply>(&reply.value)) {
-    visit(error->text, depth);
+    visit(error->text, reply.limit, depth);
   } else if (const auto* const array = std::get_if<kv::Array>(&reply.value)) {
     for (const kv::Reply& item : array->items) visit_errors(item, depth + 1, visit);
   }
@@ -69,33 +65,32 @@ void CommandRecorder::begin_command(const kv::Command* command, Args args) {
   client_.last_command = command == nullptr ? BytesView("unknown") : current_.stats->name;
 }
 
-void CommandRecorder::record_failure(BytesView error) {
+void CommandRecorder::record_failure(BytesView error, LimitKind limit) {
   current_.failed = true;
   count_error(error);
-  count_limit_hit(error, std::nullopt);
+  if (limit != LimitKind::kNone) count_limit_hit(limit, error, std::nullopt);
 }
 
 void CommandRecorder::count_errors(const kv::Reply& reply, std::optional<std::uint64_t> id) {
-  std::size_t errors = 0;
   bool has_hit = false;  // a request counts once
-  visit_errors(reply, 0, [&](BytesView error, int depth) {
+  visit_errors(reply, 0, [&](BytesView error, LimitKind limit, int depth) {
     if (depth <= 1) count_error(error);
-    if (!has_hit && ++errors <= kMaxSearchedErrors) has_hit = count_limit_hit(error, id);
+    if (limit != LimitKind::kNone && !std::exchange(has_hit, true))
+      count_limit_hit(limit, error, id);
   });
 }
 
-bool CommandRecorder::count_limit_hit(BytesView error, std::optional<std::uint64_t> id) {
-  const auto hit = find_limit_hit(error);
-  if (!hit) return false;
+void CommandRecorder::count_limit_hit(LimitKind limit, BytesView error,
+                                      std::optional<std::uint64_t> id) {
   const Bytes command = id ? pending_command(*id) : command_text(args_);
-  stats_.limit_hits.add(client_.hit(hit->limit, hit->detail, command));
-  return true;
+  stats_.limit_hits.add(client_.hit(limit, error, command));
 }
 
 Bytes CommandRecorder::pending_command(std::uint64_t id) const {
-  const auto found = unsaved_commands_.find(queue_.full_number(id, kReplyNumberMask));
-  if (found != unsaved_commands_.end()) return found->second;
-  return command_text(decode_saved_command(queue_.saved_command(id, kReplyNumberMask)));
+  const auto found = command_texts_.find(queue_.full_number(id, kReplyNumberMask));
+  if (found != command_texts_.end()) return found->second;
+  const CommandStatsEntry* const stats = queue_.find(id, kReplyNumberMask)->stats;
+  return stats == nullptr ? Bytes() : Bytes(stats->name.substr(0, stats->name.find('|')));
 }
 
 void CommandRecorder::count_error(BytesView text) {
@@ -118,8 +113,8 @@ void CommandRecorder::end_command(Args args) {
   if (ReplyQueue::PendingReply* const waiting = queue_.pending_at(current_.reply_number)) {
     waiting->stats = &stats;
     waiting->started_at = client_.last_used;
-    if (queue_.saved_command(current_.reply_number, kReplyNumberMask).empty())
-      unsaved_commands_[current_.reply_number] = command_text(args) + queued_scripts_;
+    if (waiting->is_script || without_session(args).size() < args.size())
+      command_texts_[current_.reply_number] = command_text(args) + queued_scripts_;
     const std::int64_t slow_us = options_.slow_command_us;
     if (slow_us < 0 || (stats.is_fast && slow_us >= kKeepAllArgsThresholdUs)) return;
     const auto kept = kept_commands_.try_emplace(current_.reply_number, args, false).first;
@@ -146,7 +141,7 @@ void CommandRecorder::record_reply(std::uint64_t id, const ReplyQueue::PendingRe
   }
   stats_.record_latency(view_, LatencyEvent::kCommand, elapsed);
   const std::uint64_t number = queue_.full_number(id, kReplyNumberMask);
-  if (!unsaved_commands_.empty()) unsaved_commands_.erase(number);
+  if (!command_texts_.empty()) command_texts_.erase(number);
   const auto kept = kept_commands_.find(number);
   if (kept != kept_commands_.end()) {
     kept_command_bytes_ -= kept->second.memory_bytes();

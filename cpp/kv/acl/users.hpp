@@ -10,6 +10,7 @@
 #include <span>
 
 #include "base/bytes.hpp"
+#include "base/feature_level.hpp"
 #include "base/result.hpp"
 #include "kv/acl/user.hpp"
 #include "kv/reply.hpp"
@@ -25,6 +26,8 @@ class Users {
   // Maximum size of the serialized users, which are written with every checkpoint.
   static constexpr std::size_t kMaxBytes = std::size_t{1} << 20U;
   [[nodiscard]] static Reply too_large_error();
+  // The reply to an ACL SETUSER that failed at `rule`. `user` is the result of the rules so far.
+  [[nodiscard]] static Reply rule_error(const User& user, BytesView rule, BytesView reason);
   // The reply to a request whose user has changed since admission. The request had no effect.
   [[nodiscard]] static Reply changed_error();
   [[nodiscard]] static bool is_changed_error(const Reply& reply);
@@ -36,13 +39,14 @@ class Users {
   // Returns an immutable snapshot. Every change creates a new map.
   [[nodiscard]] const std::shared_ptr<const UserMap>& all() const { return all_; }
 
-  // Returns true if the user exists and has the selectors that it had at `revision`. If
+  // Returns true if the user exists and still has the permissions that it had at `revision`. If
   // `with_credentials` is set, the same must hold for its credentials.
   [[nodiscard]] bool is_unchanged(BytesView name, Index revision, bool with_credentials) const;
 
   // Implements ACL SETUSER in the log entry `index`. Applies all rules, or returns an error and
   // applies none.
-  [[nodiscard]] Reply set_user(Index index, BytesView name, std::span<const BytesView> rules);
+  [[nodiscard]] Reply set_user(Index index, BytesView name, std::span<const BytesView> rules,
+                               FeatureLevel level);
   // Implements ACL DELUSER. Returns the number of users deleted.
   [[nodiscard]] Reply remove(std::span<const BytesView> names);
 

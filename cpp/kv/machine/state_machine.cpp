@@ -229,7 +229,9 @@ Index StateMachine::applied() const { return impl_->meta.index; }
 
 Term StateMachine::applied_term() const { return impl_->meta.term; }
 
-FeatureLevel StateMachine::level() const { return impl_->keyspace.level(); }
+FeatureLevel StateMachine::level() const {
+  return impl_->meta.genesis ? impl_->keyspace.level() : kFirstLevel;
+}
 
 WallMillis StateMachine::cluster_time() const { return impl_->meta.time; }
 

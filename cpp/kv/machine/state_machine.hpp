@@ -112,6 +112,7 @@ class StateMachine {
 
   [[nodiscard]] Index applied() const;
   [[nodiscard]] Term applied_term() const;
+  // The feature level as of the last applied entry, or the first level before the genesis.
   [[nodiscard]] FeatureLevel level() const;
   // The maximum timestamp of all applied entries.
   [[nodiscard]] WallMillis cluster_time() const;
