@@ -6,6 +6,7 @@ kv_layer(frontend
     acl/authorization.cpp
     blocking/blocker.cpp
     blocking/key_waits.cpp
+    blocking/pop_delivery.cpp
     blocking/pop_ledger.cpp
     catch_up.cpp
     client_info.cpp

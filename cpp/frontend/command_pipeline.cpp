@@ -98,14 +98,14 @@ std::size_t CommandPipeline::feed(BytesView input) {
       queue_.empty() && queue_.output_bytes() == 0) {
     replies_.begin_pipeline();
   }
-  if (!has_input_left_ && !input.empty()) parts_.pops.on_input(client_.id, queue_.written_bytes());
+  pops_.on_output();
   if (input.size() + client_.transaction.request_bytes() >= kv::kLongWorkBytes) {
     parts_.view.progress().announce_busy();
   }
   client_.last_used = parts_.view.now();
   pause_if_overloaded(input.size());
   std::size_t used = 0;
-  while (!client_.closing && !blocked() && !replies_.is_window_full() && !has_unread_replies()) {
+  while (!client_.closing && !blocked() && !replies_.is_window_full() && !awaits_output()) {
     const std::size_t submitted = replies_.request_bytes();
     update_parser_limits();
     const auto outcome = parser_.parse(input.substr(used));
@@ -211,7 +211,9 @@ void CommandPipeline::complete(replica::Completion&& completion) {
   if (connection_of(id) != client_.id || found == nullptr) return;
   const std::uint64_t number = queue_.full_number(id, kReplyNumberMask);
   const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
-  const bool saw_current_users = replied && found->is_linearizable && !completion.reply.is_error();
+  // A read may have been skipped if the output is closed.
+  const bool saw_current_users = replied && found->is_linearizable &&
+                                 !completion.reply.is_error() && !queue_.is_output_closed();
   // A catch-up does not check the credentials, so apply user changes before confirming the login.
   if (found->kind == ReplyKind::kCatchUp) load_users();
   if (saw_current_users && number >= client_.first_reply) client_.login_confirmed = true;
@@ -255,8 +257,16 @@ void CommandPipeline::resubmit_refused() {
 void CommandPipeline::deliver(replica::Completion&& completion) {
   const std::uint64_t id = completion.id;
   const ReplyQueue::PendingReply waiting = *queue_.find(id, kReplyNumberMask);
+  using enum replica::Completion::Outcome;
+  // A successful write tells the client that its last pop is final, but the confirmation has
+  // failed.
+  if (completion.outcome == kReplied && pops_.is_unconfirmed_at(completion.index))
+    completion.outcome = kUncertain;
+  // The rest of the input could otherwise run long after the client has gone.
+  if (queue_.is_output_closed() && completion.outcome != kReplied && completion.outcome != kRefused)
+    stop();
   Index index;
-  if (completion.outcome == replica::Completion::Outcome::kReplied) {
+  if (completion.outcome == kReplied) {
     index = completion.index;
     client_.last_write = std::max(client_.last_write, index);
     // Invalidations are sent after this reply, so the write is recorded in time for NOLOOP.
@@ -265,7 +275,7 @@ void CommandPipeline::deliver(replica::Completion&& completion) {
     if (tracked != nullptr && index != Index{}) tracked->record_own_write(index);
     // Any write in a session may return the saved reply of a script.
     if (waiting.is_script || waiting.is_write) consume_script_traces(completion);
-  } else if (completion.outcome == replica::Completion::Outcome::kUncertain) {
+  } else if (completion.outcome == kUncertain) {
     ++parts_.stats.counters.uncertain;
     if (!client_.understands_kv_errors) {
       queue_.discard_from(id, kReplyNumberMask);
@@ -273,12 +283,6 @@ void CommandPipeline::deliver(replica::Completion&& completion) {
     }
   }
   kv::Reply reply = replies_.resolve(std::move(completion), waiting);
-  if (waiting.is_pop && (waiting.kind != ReplyKind::kBlocking || blocker_.is_writing())) {
-    const bool is_empty = reply.is_error() || std::holds_alternative<kv::Nil>(reply.value);
-    const Index popped_at = is_empty ? Index{} : index;
-    queue_.pending_at(queue_.full_number(id, kReplyNumberMask))->popped_at = popped_at;
-    parts_.pops.on_completed(id, popped_at);
-  }
   if (waiting.kind == ReplyKind::kBlocking) return blocker_.complete(reply, index);
   if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, std::move(reply));
   replies_.deliver(id, waiting, reply);

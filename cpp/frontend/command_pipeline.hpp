@@ -35,7 +35,7 @@ class CommandPipeline {
   void resume_input() { client_.paused_until = Instant{}; }
   // Applies an ACL change. Cancels the waits, watches and subscriptions that it forbids.
   void on_users_changed();
-  // Stops accepting commands and ends any wait. Pending replies are still sent.
+  // Stops accepting commands and ends any wait without a reply. Earlier replies are still sent.
   void stop();
 
   // Whether input must wait for a completion, a key or resume_input().
@@ -45,6 +45,8 @@ class CommandPipeline {
   // Commands and reads pause while the unsent output exceeds this many bytes.
   [[nodiscard]] std::size_t output_limit() const;
   [[nodiscard]] bool has_unread_replies() const { return queue_.output_bytes() > output_limit(); }
+  // Whether input must wait until output has been written.
+  [[nodiscard]] bool awaits_output() const { return has_unread_replies() || pops_.is_sending(); }
   // Returns the line of CLIENT LIST.
   [[nodiscard]] std::string describe() const;
   // Excludes the socket's buffers.
@@ -55,6 +57,7 @@ class CommandPipeline {
   [[nodiscard]] const ClientState& client() const { return client_; }
   [[nodiscard]] const ReplyQueue& queue() const { return queue_; }
   [[nodiscard]] Replies& replies() { return replies_; }
+  [[nodiscard]] PopDelivery& pops() { return pops_; }
   [[nodiscard]] Blocker& blocker() { return blocker_; }
   [[nodiscard]] Watcher& watcher() { return watcher_; }
 
@@ -92,7 +95,8 @@ class CommandPipeline {
   // Each component depends only on those declared before it.
   ReplyQueue queue_;
   CommandRecorder recorder_{parts_.view, parts_.stats, parts_.listeners, client_, queue_};
-  Replies replies_{parts_.view, parts_.batch, parts_.stats, parts_.pops, parts_.registry.memory(),
+  PopDelivery pops_{parts_.pops, client_, queue_};
+  Replies replies_{parts_.view, parts_.batch, parts_.stats, pops_, parts_.registry.memory(),
                    client_,     queue_,       recorder_};
   CatchUp catch_up_{parts_.view, replies_};
   Blocker blocker_{parts_.view, parts_.key_waits, parts_.stats, client_, replies_};

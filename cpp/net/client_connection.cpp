@@ -6,7 +6,6 @@
 #include <asio/buffer.hpp>
 #include <asio/error.hpp>
 #include <asio/post.hpp>
-#include <cerrno>
 #include <utility>
 
 #include "net/tcp.hpp"
@@ -94,9 +93,12 @@ void ClientConnection::read() {
       [self = shared_from_this()](const std::error_code& error, std::size_t size) {
         self->reading_ = false;
         if (self->closed_) return;
-        if (error == asio::error::eof) return self->on_end_of_input();
-        if (error) return self->fail_with("reading", error);
-        self->on_read(size);
+        if (!error) return self->on_read(size);
+        if (error != asio::error::eof) {
+          self->output_.close();
+          self->schedule_flush();
+        }
+        self->on_end_of_input();
       });
 }
 
@@ -113,9 +115,7 @@ void ClientConnection::on_end_of_input() {
   if (eof_deferred_) return;
   eof_received_ = true;
   if (!lingering_ && (closing_ || handler_->on_end_of_input(*this))) return;
-  if (output_bytes() > 0) return fail("closed by the client");
-  closing_ = lingering_ = true;
-  close_when_acknowledged(options_.close_timeout);
+  fail("closed by the client");
 }
 
 void ClientConnection::deliver() {
@@ -134,6 +134,7 @@ void ClientConnection::deliver() {
 void ClientConnection::flush() {
   if (closed_) return;
   wire::OutputBuffer::Scratch scratch;
+  if (output_.is_closed()) output_.close();
   while (!write_pending_ && output_.size() > 0) {
     std::error_code error;
     const std::size_t written = stream_.write_some(asio::buffer(output_.front(scratch)), error);
@@ -141,13 +142,16 @@ void ClientConnection::flush() {
       flush_when_writable();
       break;
     }
-    if (error) return fail_with("writing", error);
+    if (error) {
+      output_.close();
+      break;
+    }
     output_.consume(written);
     flush_queue().client_traffic.out.add(written);
     active_ = true;
   }
   update_memory_usage();
-  if (write_pending_) return;
+  if (output_.size() > 0) return;
   if (closing_) return linger();
   if (flow_ != Flow::kReading) handler_->on_drained(*this);
 }
@@ -157,7 +161,7 @@ void ClientConnection::flush_when_writable() {
   stream_.socket().async_wait(Stream::Socket::wait_write,
                               [self = shared_from_this()](const std::error_code& error) {
                                 self->write_pending_ = false;
-                                if (error) return self->fail_with("writing", error);
+                                if (error) self->output_.close();
                                 self->flush();
                               });
 }
@@ -176,9 +180,7 @@ void ClientConnection::arm_close_timer() {
   timer_.expires_after(options_.close_timeout);
   timer_.async_wait([self = shared_from_this()](const std::error_code& error) {
     if (error || self->closed_) return;
-    if (self->undelivered_bytes() < self->last_undelivered_ ||
-        self->handler_->awaits_delivery(*self))
-      return self->arm_close_timer();
+    if (self->undelivered_bytes() < self->last_undelivered_) return self->arm_close_timer();
     self->fail("timed out sending the final replies");
   });
 }
@@ -192,39 +194,15 @@ std::size_t ClientConnection::undelivered_bytes() const {
 void ClientConnection::linger() {
   if (lingering_) return;
   lingering_ = true;
-  if (eof_received_) return close_when_acknowledged(options_.close_timeout);
-  const std::size_t queued = undelivered_bytes();
+  if (eof_received_ || output_.is_closed()) return fail("closed by the client");
   stream_.shutdown_send();
-  shutdown_bytes_ = std::max(undelivered_bytes(), queued) - queued;
   input_.consume(input_.view().size());
   read();
 }
 
-// The end of the input does not show whether the client still reads. A client that does will
-// acknowledge the output, and one that does not will reset the connection. Neither causes an event.
-void ClientConnection::close_when_acknowledged(Duration remaining) {
-  constexpr Duration kPollInterval = std::chrono::milliseconds(10);
-  const std::size_t undelivered = undelivered_bytes();
-  if (undelivered < std::exchange(last_undelivered_, undelivered) ||
-      handler_->awaits_delivery(*this))
-    remaining = options_.close_timeout;
-  if (undelivered == 0 || remaining <= Duration::zero() || take_socket_error(stream_.socket()))
-    return fail("closed by the client");
-  timer_.expires_after(kPollInterval);
-  timer_.async_wait(
-      [self = shared_from_this(), left = remaining - kPollInterval](const std::error_code& error) {
-        if (!error && !self->closed_) self->close_when_acknowledged(left);
-      });
-}
-
-// The kernel's queues also hold TLS framing, which only makes the result lower.
-wire::OutputProgress ClientConnection::output_progress() const {
-  if (closed_) return final_progress_;
-  const auto before = [this, written = output_.consumed()](std::uint64_t queued) {
-    return written - std::min(written, queued - std::min(queued, shutdown_bytes_));
-  };
-  return {before(untransmitted_bytes(stream_.socket())),
-          before(unacknowledged_bytes(stream_.socket()))};
+bool ClientConnection::has_hung_up() const {
+  return eof_received_ || eof_deferred_ || output_.is_closed() ||
+         net::has_hung_up(stream_.socket());
 }
 
 void ClientConnection::set_idle_timeout(Duration timeout) {
@@ -241,31 +219,19 @@ void ClientConnection::arm_idle_timer() {
         const auto self = weak.lock();
         if (error || !self || self->closed_ || self->closing_) return;
         if (timeout != self->options_.idle_timeout) return;
-        ClientHandler& handler = *self->handler_;
-        if (!self->active_ && !handler.is_waiting(*self) && !handler.awaits_delivery(*self))
-          return self->fail("idle timeout");
+        if (!self->active_ && !self->handler_->is_waiting(*self)) return self->fail("idle timeout");
         self->arm_idle_timer();
       });
 }
 
 void ClientConnection::close() {
   if (closed_) return;
-  final_progress_ = output_progress();
   closed_ = true;
   timer_.cancel();
   stream_.close();
-  output_.clear();
+  output_.close();
   memory_.set(0);
   permit_ = ConnectionPermit();
-}
-
-void ClientConnection::fail_with(const char* action, const std::error_code& error) {
-  if (closed_) return;
-  const auto self = shared_from_this();
-  close();
-  // Linux reports a reset that follows the client's FIN as EPIPE.
-  if (error.value() == ECONNRESET) final_progress_.acknowledged = final_progress_.transmitted;
-  handler_->on_closed(*this, fmt::format("{} failed: {}", action, error.message()));
 }
 
 // May destroy this object, so callers must return immediately.

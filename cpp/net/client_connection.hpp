@@ -4,6 +4,9 @@
 // The class is protocol-agnostic and serves both RESP and HTTP. One read into the connection's
 // buffer is always pending, so neither reads nor requests allocate.
 //
+// A failed write only discards the output, and a failed read also ends the input. The handler thus
+// receives all input that has arrived, even if the client has hung up.
+//
 // Thread-safety: use only on the io_context thread.
 #pragma once
 
@@ -33,16 +36,13 @@ class ClientHandler {
   // Called once when the connection closes, unless the owner called close(). The owner should
   // release the connection.
   virtual void on_closed(ClientConnection& connection, const std::string& reason) = 0;
-  // Called when the client half-closes the connection. Return true if replies are pending and the
+  // Called when the input has ended. Return true if replies are pending and the
   // owner will call close_after_flush(), or false to close immediately.
   virtual bool on_end_of_input(ClientConnection& /*connection*/) { return false; }
-  // Called when all output has been written after pause_reading() or buffer_input().
+  // Called when all output has been written or discarded after pause_reading() or buffer_input().
   virtual void on_drained(ClientConnection& /*connection*/) {}
   // Returns true if the client is waiting for the server, which exempts it from the idle timeout.
   virtual bool is_waiting(ClientConnection& /*connection*/) { return false; }
-  // Returning true suspends the idle and close timeouts. The kernel keeps sending after a close, so
-  // the owner would never learn whether the output arrived.
-  virtual bool awaits_delivery(ClientConnection& /*connection*/) { return false; }
 
  protected:
   ~ClientHandler() = default;
@@ -87,10 +87,8 @@ class ClientConnection final : public Flushable,
   [[nodiscard]] wire::OutputBuffer& output_buffer() { return output_; }
   // Returns the number of bytes not yet written to the socket.
   [[nodiscard]] std::size_t output_bytes() const { return output_.size(); }
-  // Asks the kernel how much output was transmitted and acknowledged. Once the connection is
-  // closed, returns the last result. A client that resets its connection omits its last
-  // acknowledgement, so everything that was transmitted then counts as acknowledged.
-  [[nodiscard]] wire::OutputProgress output_progress() const;
+  // Returns true if the client has closed, half-closed or reset the connection.
+  [[nodiscard]] bool has_hung_up() const;
 
   // Returns the memory usage that is charged to ClientOptions::memory_total. Shared output counts
   // in full here, but only once in the total.
@@ -133,8 +131,6 @@ class ClientConnection final : public Flushable,
   void deliver();
   void flush_when_writable();
   void linger();
-  void close_when_acknowledged(Duration remaining);
-  void fail_with(const char* action, const std::error_code& error);
   void arm_idle_timer();
   void arm_close_timer();
   void fail(const std::string& reason);
@@ -161,8 +157,6 @@ class ClientConnection final : public Flushable,
   bool closing_ = false;    // input is discarded; closes once all output is written
   bool lingering_ = false;  // all output is written; waiting for the client to close
   bool closed_ = false;
-  std::uint64_t shutdown_bytes_ = 0;  // queued after the output: the FIN and TLS's close_notify
-  wire::OutputProgress final_progress_;
 };
 
 }  // namespace kvcluster::net

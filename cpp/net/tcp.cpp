@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <linux/sockios.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -155,27 +156,17 @@ int descriptor_of(const tcp::socket& socket) {
   return const_cast<tcp::socket&>(socket).native_handle();
 }
 
-std::size_t queued_bytes(const tcp::socket& socket, unsigned long request) {
-  int bytes = 0;
-  const bool is_known = ::ioctl(descriptor_of(socket), request, &bytes) == 0 && bytes > 0;
-  return is_known ? static_cast<std::size_t>(bytes) : 0;
-}
-
 }  // namespace
 
 std::size_t unacknowledged_bytes(const tcp::socket& socket) {
-  return queued_bytes(socket, SIOCOUTQ);
+  int bytes = 0;
+  const bool is_known = ::ioctl(descriptor_of(socket), SIOCOUTQ, &bytes) == 0 && bytes > 0;
+  return is_known ? static_cast<std::size_t>(bytes) : 0;
 }
 
-std::size_t untransmitted_bytes(const tcp::socket& socket) {
-  return queued_bytes(socket, SIOCOUTQNSD);
-}
-
-bool take_socket_error(const tcp::socket& socket) {
-  int error = 0;
-  ::socklen_t size = sizeof(error);
-  return ::getsockopt(descriptor_of(socket), SOL_SOCKET, SO_ERROR, &error, &size) != 0 ||
-         error != 0;
+bool has_hung_up(const tcp::socket& socket) {
+  ::pollfd request{.fd = descriptor_of(socket), .events = POLLRDHUP, .revents = 0};
+  return ::poll(&request, 1, 0) > 0;  // POLLHUP and POLLERR are always reported
 }
 
 std::string remote_address(const tcp::socket& socket) {

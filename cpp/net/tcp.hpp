@@ -37,10 +37,8 @@ void set_close_on_exec(int descriptor);
 
 // Returns the number of written bytes that the remote end has not acknowledged.
 [[nodiscard]] std::size_t unacknowledged_bytes(const asio::ip::tcp::socket& socket);
-// Returns the part of unacknowledged_bytes() that has not been transmitted.
-[[nodiscard]] std::size_t untransmitted_bytes(const asio::ip::tcp::socket& socket);
-// Returns true if the connection was reset or has timed out, and clears that error.
-[[nodiscard]] bool take_socket_error(const asio::ip::tcp::socket& socket);
+// Returns true if the remote end has closed, half-closed or reset the connection.
+[[nodiscard]] bool has_hung_up(const asio::ip::tcp::socket& socket);
 
 // Returns the remote address, such as "127.0.0.1:41234", or "" if the connection is closed.
 [[nodiscard]] std::string remote_address(const asio::ip::tcp::socket& socket);

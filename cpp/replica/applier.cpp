@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "kv/codec/command_entry.hpp"
+#include "kv/codec/request_format.hpp"
 #include "replica/apply_entry.hpp"
 
 namespace kvcluster::replica {
@@ -15,6 +16,15 @@ namespace {
 
 constexpr std::uint64_t kMaxBatchWork = std::uint64_t{4} << 20U;  // in bytes processed
 constexpr std::size_t kPrefetchGroup = kv::StateMachine::kPrefetchBatchSize;
+
+// A short request can replay a saved reply of many megabytes. The node of the client builds that
+// reply itself, and only for a client that is still there.
+bool needs_full_reply(const Options& options, const raft::Entry& entry, const Origin& writer) {
+  BytesView request = kv::decode_command_entry(entry.payload.view()).value().request;
+  kv::take_acl_check(request);
+  const bool in_session = kv::peek_operation(request) == kv::Operation::kOnce;
+  return writer.is_local() ? options.wants_reply(writer.id, in_session) : !in_session;
+}
 
 }  // namespace
 
@@ -39,7 +49,8 @@ void Applier::apply_batch(std::size_t max_entries) {
     const Origin* writer = responder_.writer_of(entry);
     if (writer == nullptr) writer = router_.writer_of(entry);
     if (!sequencer_.before_apply(entry.index, writer)) break;
-    const bool needs_reply = writer != nullptr;
+    const bool needs_reply =
+        writer != nullptr && needs_full_reply(context_.options, entry, *writer);
     kv::Reply result = measure_and_apply(entry, needs_reply);
     if (auto* observer = context_.options.observer)
       observer->on_applied(entry.id(), needs_reply ? &result : nullptr);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "kv/machine/omitted_reply.hpp"
 #include "replica/sequencer.hpp"
 
 namespace kvcluster::replica {
@@ -40,6 +41,7 @@ void Outbox::complete(const Origin& local, Outcome outcome, Index index, kv::Rep
 }
 
 void Outbox::reply(const Origin& origin, kv::Reply result, Index index) {
+  if (!origin.is_local() && kv::is_omitted(result)) return;  // like a large reply, see below
   const std::size_t bytes = memory_of(result);
   if (origin.is_local()) {
     complete(origin, Outcome::kReplied, index, std::move(result), bytes);

@@ -76,6 +76,12 @@ struct Options {
   std::size_t max_iteration_bytes = 32U << 20U;
   // Returns true if the reads of a connection must wait until its client has read earlier replies.
   std::function<bool(std::uint64_t connection)> has_unread_replies = [](auto) { return false; };
+  // Returns false if nobody needs the reply to a local request. A read is then skipped, and the
+  // reply to a write may be incomplete. The saved reply of a session is optional, because an error
+  // can replace it.
+  std::function<bool(std::uint64_t id, bool is_optional)> wants_reply = [](auto, auto) {
+    return true;
+  };
   // Soft limit on the replies in one Output. Further reads and entries wait for the next Output.
   std::size_t max_reply_bytes = 64U << 20U;
   // Number of entries to apply between polls for new events. The default takes about 0.5 ms.
@@ -107,6 +113,8 @@ class RequestBatch {
   void commit(std::uint64_t id, std::uint64_t connection, Mode mode, Index min_index = {},
               bool has_short_reply = false);
   void abandon();
+  // Requires: the batch has at least two requests.
+  void swap_last_two() { std::swap(items_.back(), items_[items_.size() - 2]); }
 
   [[nodiscard]] Bytes& buffer() { return buffer_; }
   // The number of bytes appended since begin().

@@ -186,6 +186,8 @@ bool Sequencer::has_budget(std::uint64_t work_before) const {
 
 void Sequencer::run_first_read(Connection& connection) {
   const Read& read = connection.reads.front();
+  if (!context_.options.wants_reply(read.origin.id, /*is_optional=*/false))
+    return context_.outbox.reply(pop_read(connection), kv::Reply::nil());
   // A follower that does not proxy still serves kAppliedIndex, which it needs to catch up.
   if (!context_.options.forward_to_leader && !context_.is_leader() && !read.min_index &&
       kv::peek_operation(read.request.view()) != kv::Operation::kAppliedIndex) {

@@ -25,9 +25,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   [[nodiscard]] std::string source() const override { return net::source_address(remote()); }
   [[nodiscard]] wire::OutputBuffer& output() override { return connection_->output_buffer(); }
   void schedule_flush() override { std::ignore = connection_->output(); }
-  [[nodiscard]] wire::OutputProgress output_progress() const override {
-    return connection_->output_progress();
-  }
+  [[nodiscard]] bool has_hung_up() const override { return connection_->has_hung_up(); }
   void close_after_flush() override { connection_->close_after_flush(); }
   void set_flow(frontend::Flow flow) override {
     switch (flow) {
@@ -60,9 +58,6 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   }
   void on_drained(Connection& /*connection*/) override { clients_.on_drained(id_); }
   bool is_waiting(Connection& /*connection*/) override { return clients_.is_waiting(id_); }
-  bool awaits_delivery(Connection& /*connection*/) override {
-    return clients_.awaits_delivery(id_);
-  }
 
   frontend::Clients& clients_;
   std::shared_ptr<Connection> connection_;

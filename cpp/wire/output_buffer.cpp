@@ -93,6 +93,13 @@ void OutputBuffer::consume(std::size_t count) {
   if (tail_.capacity() > kRetainedOutputCapacity) tail_.shrink_to_fit();
 }
 
+void OutputBuffer::close() {
+  const std::uint64_t sent = consumed_;
+  consume(size());
+  consumed_ = sent;
+  is_closed_ = true;
+}
+
 std::size_t OutputBuffer::private_bytes() const {
   return resident_bytes(tail_) + ranges_.size() * sizeof(SharedOutput);
 }

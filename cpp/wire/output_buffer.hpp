@@ -42,12 +42,6 @@ class SharedOutput {
   std::size_t size_ = 0;
 };
 
-// How many bytes of a connection's output have reached each stage. Both are lower bounds.
-struct OutputProgress {
-  std::uint64_t transmitted = 0;
-  std::uint64_t acknowledged = 0;  // by the TCP of the other end
-};
-
 class OutputBuffer {
  public:
   using Scratch = std::array<char, 16U << 10U>;  // one TLS record
@@ -64,7 +58,10 @@ class OutputBuffer {
   [[nodiscard]] BytesView front(Scratch& scratch) const;
   // Removes sent bytes. Requires: count <= size().
   void consume(std::size_t count);
-  void clear() { consume(size()); }
+  // Discards the output, because it can never be sent. It does not count as consumed(). The owner
+  // repeats the call to discard later output.
+  void close();
+  [[nodiscard]] bool is_closed() const { return is_closed_; }
 
   [[nodiscard]] std::size_t size() const { return range_bytes_ - front_sent_ + tail_.size(); }
   // The total of all bytes that were passed to consume().
@@ -84,6 +81,7 @@ class OutputBuffer {
   std::size_t range_bytes_ = 0;
   std::size_t front_sent_ = 0;  // bytes of the first range
   Bytes tail_;
+  bool is_closed_ = false;
 };
 
 }  // namespace kvcluster::wire

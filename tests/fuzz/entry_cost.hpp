@@ -235,7 +235,7 @@ class EntryCost {
       run({"SCRIPT", "LOAD", "return 1 --" + text});
       run({"KV.ONCE", "m", "1", "GET", "string"});
       run({"RPUSH", "popped", text});
-      run({"LPOP", "popped"});
+      run({"BLPOP", "popped", "0"});
       state.encode_meta(meta);
     }
     kv::MapTable table;

@@ -59,14 +59,16 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   BlockedCommand command{.args = {args.begin(), args.end()},
                          .request = std::move(request),
                          .is_write = info.is_write,
+                         .is_pop = info.is_pop,
                          .is_local = mode == Mode::kLocalRead,
                          .submitted_at = client_.last_used};
   if (info.is_write) {
     kv::encode_probe(command.request, command.local_read);
     const kv::StateMachine* const state = view_.state();
-    const bool has_spare = std::ranges::any_of(keys, [&](const kv::AwaitedKey& key) {
-      return available_elements(state, key) > key_waits_.queue_length(key);
-    });
+    const bool may_start = !info.is_pop || !replies_.pops().is_stopping();
+    const bool has_spare = may_start && std::ranges::any_of(keys, [&](const kv::AwaitedKey& key) {
+                             return available_elements(state, key) > key_waits_.queue_length(key);
+                           });
     // XREADGROUP creates its consumer and resets the idle time even if it has to wait.
     const bool is_group_read = keys.front().type == kv::RecordType::kStream;
     if (is_group_read || (has_spare && should_propose(state->read(command.local_read)))) {
@@ -77,8 +79,7 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   key_waits_.add(client_.id, std::move(keys), command.deadline);
   command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
                                                       .hash_slot = redirect_slot(view_, info.key),
-                                                      .is_write = info.is_write,
-                                                      .is_pop = info.is_pop});
+                                                      .is_write = info.is_write});
   blocked_ = std::move(command);
 }
 
@@ -106,14 +107,12 @@ Mode Blocker::encode_step(const BlockedCommand& command) {
 void Blocker::submit_step() {
   blocked_->submitted_at = view_.now();
   const Mode mode = encode_step(*blocked_);
-  if (is_writing() && replies_.queue().find(blocked_->id, kReplyNumberMask)->is_pop)
-    replies_.pops().on_submitted(blocked_->id);
   replies_.batch().commit(blocked_->id, client_.id, mode,
                           blocked_->is_local ? client_.min_index : Index{});
+  if (mode == Mode::kWrite) replies_.pops().on_write();
 }
 
 void Blocker::resubmit() {
-  replies_.pops().on_completed(blocked_->id, Index{});  // the last attempt was not applied
   const std::optional<kv::Reply> reason = blocked_->unblock_reply;
   if (reason && reason->is_error()) return complete(*reason, Index{});
   if (client_.closing) return complete(kv::Users::changed_error(), Index{});
@@ -161,6 +160,8 @@ void Blocker::complete(const kv::Reply& reply, Index index) {
   if (mutated(Mutant::kClaimNotReleased)) had_claim = false;
   if (had_claim) key_waits_.mark_ready(client_.id, index);
   if (std::exchange(command.step, Step::kParked) == Step::kWriting) {
+    if (command.is_pop && index != Index{} && std::holds_alternative<kv::Array>(reply.value))
+      replies_.pops().on_popped(command.id, index);
     if (!is_nil(reply)) return finish(reply);
     command.empty_at = index;
   } else if (!std::holds_alternative<kv::Array>(reply.value)) {
@@ -193,8 +194,8 @@ bool Blocker::retry(bool may_take) {
   const kv::StateMachine* const state = view_.state();
   if (state == nullptr || state->applied() < blocked_->empty_at.value_or(Index{})) return false;
   if (blocked_->is_write && !may_take) return false;
-  if (blocked_->is_write && blocked_->empty_at && replies_.pops().is_stopping()) {
-    finish(kv::Reply::nil());  // the client repeats the command on another node
+  if (blocked_->is_pop && replies_.pops().is_stopping()) {
+    abandon();  // the client repeats the command on another node
     return false;
   }
   const kv::Reply found = state->read(blocked_->local_read, view_.wall(), view_.options().limits);
@@ -217,12 +218,23 @@ void Blocker::unblock(const kv::Reply& reply) {
   if (!blocked_->unblock_reply || !blocked_->unblock_reply->is_error())
     blocked_->unblock_reply = reply;
   if (blocked_->step != Step::kParked) return;
-  if (is_nil(reply) && blocked_->replica_wait) {
-    return finish(blocked_->replica_wait->reply(copies()));
-  }
+  if (!is_nil(reply)) return finish(reply);
+  const std::optional<ReplicaWait>& wait = blocked_->replica_wait;
+  if (client_.closing && !(wait && wait->is_satisfied_by(copies()))) return abandon();
+  if (wait) return finish(wait->reply(copies()));
   // A nil reply requires that the keys were observed empty at some point during the wait.
-  if (is_nil(reply) && !blocked_->empty_at && !client_.closing) return propose();
+  if (!blocked_->empty_at) return propose();
   finish(reply);
+}
+
+// The error tells kvcluster's own clients that they can safely repeat the command.
+void Blocker::abandon() {
+  client_.closing = true;
+  if (mutated(Mutant::kNilWithoutTimeout)) return finish(kv::Reply::nil());
+  if (client_.understands_kv_errors && replies_.pops().is_stopping())
+    return finish(kv::Reply::error("LOADING this node is stopping; connect to another node"));
+  replies_.queue().discard_from(blocked_->id, kReplyNumberMask);
+  finish(kv::Reply::nil());
 }
 
 void Blocker::finish(const kv::Reply& reply) {

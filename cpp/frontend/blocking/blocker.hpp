@@ -32,6 +32,7 @@ struct BlockedCommand {
   std::vector<Bytes> args;  // kept for rechecking after an ACL change
   Bytes request;            // encoded
   bool is_write = false;
+  bool is_pop = false;    // see PopDelivery
   bool is_local = false;  // READONLY
   std::uint64_t id = 0;   // request id
   Instant deadline{};     // Instant::max() if there is no timeout
@@ -53,7 +54,7 @@ struct BlockedCommand {
 
 class Blocker {
  public:
-  Blocker(NodeView& view, KeyWaits& key_waits, Statistics& stats, const ClientState& client,
+  Blocker(NodeView& view, KeyWaits& key_waits, Statistics& stats, ClientState& client,
           Replies& replies)
       : view_(view), key_waits_(key_waits), stats_(stats), client_(client), replies_(replies) {}
 
@@ -69,6 +70,7 @@ class Blocker {
   // Returns true if the client has claimed one. See KeyWaits::serve().
   bool retry(bool may_take = true);
   // Ends any wait as soon as no request is in flight. `reply` is an error, or nil for a timeout.
+  // A closing connection does not receive that nil, because its wait was cut short.
   void unblock(const kv::Reply& reply);
   // Ends the wait if the user may no longer run the command. Requires: a restricted user.
   void enforce_permissions();
@@ -82,6 +84,7 @@ class Blocker {
   [[nodiscard]] bool is_writing() const {
     return blocked_ && blocked_->step == BlockedCommand::Step::kWriting;
   }
+  [[nodiscard]] bool is_popping() const { return is_writing() && blocked_->is_pop; }
   [[nodiscard]] std::size_t memory_bytes() const {
     if (!blocked_) return 0;
     // The keys are stored three times in the command and twice in KeyWaits.
@@ -96,12 +99,14 @@ class Blocker {
   // Opens the request of the current step in the batch, and returns its mode.
   [[nodiscard]] Mode encode_step(const BlockedCommand& command);
   void submit_step();
+  // Ends a parked command without a result, and closes the connection.
+  void abandon();
   void finish(const kv::Reply& reply);
 
   NodeView& view_;
   KeyWaits& key_waits_;
   Statistics& stats_;
-  const ClientState& client_;
+  ClientState& client_;
   Replies& replies_;
   std::optional<BlockedCommand> blocked_;
 };

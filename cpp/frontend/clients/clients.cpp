@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 
+#include "base/mutant.hpp"
+
 namespace kvcluster::frontend {
 namespace {
 
@@ -11,7 +13,7 @@ constexpr std::size_t kDrainSteps = 100;
 constexpr std::size_t kMinDrainBatch = 5;
 // Time allowed on shutdown for pops to be confirmed and pipelines to finish. Clients resend an
 // interrupted pipeline in full.
-constexpr Duration kDrainGrace = PopLedger::kConfirmDelay * 3 / 2;
+constexpr Duration kDrainGrace = std::chrono::milliseconds(1500);
 
 Flow flow_of(ConnectedClient& client) {
   CommandPipeline& pipeline = client.pipeline;
@@ -19,7 +21,7 @@ Flow flow_of(ConnectedClient& client) {
   if (pipeline.blocker().active()) return Flow::kReading;
   if (pipeline.client().closing || pipeline.client().is_paused()) return Flow::kPaused;
   // Pending reads wait for the output to drain, so this takes precedence over a full pipeline.
-  if (pipeline.has_unread_replies()) return client.authenticated ? Flow::kBuffering : Flow::kPaused;
+  if (pipeline.awaits_output()) return client.authenticated ? Flow::kBuffering : Flow::kPaused;
   return pipeline.blocked() ? Flow::kPaused : Flow::kReading;
 }
 
@@ -91,6 +93,10 @@ ConnectedClient* Clients::find(std::uint64_t id) {
 // Enforces the memory limit, applies backpressure, and closes a finished connection.
 void Clients::after_progress(ConnectedClient& client) {
   const ClientState& state = client.pipeline.client();
+  client.pipeline.pops().on_output();
+  if (mutated(Mutant::kHangUpDropsInput)) {
+    if (client.pipeline.queue().is_output_closed()) client.pipeline.stop();
+  }
   client.pipeline_memory.set(client.pipeline.memory_bytes());
   client.socket->update_memory_usage();
   if (is_over_memory_limit()) {
@@ -102,7 +108,8 @@ void Clients::after_progress(ConnectedClient& client) {
     client.set_limits(parts_.view.options());
   if (state.is_paused() && !std::exchange(client.resume_scheduled, true))
     paused_.emplace(state.paused_until, state.id);
-  if (state.closing && client.pipeline.queue().empty()) return client.socket->close_after_flush();
+  if (state.closing && client.pipeline.queue().empty() && !client.pipeline.pops().is_sending())
+    return client.socket->close_after_flush();
   waiting_.schedule_wait_check();
   const bool is_blocked = client.pipeline.blocker().active();
   const bool wait_ended = std::exchange(client.was_blocked, is_blocked) && !is_blocked;
@@ -112,7 +119,7 @@ void Clients::after_progress(ConnectedClient& client) {
 
 void Clients::close(ConnectedClient& client) {
   const std::uint64_t id = client.pipeline.client().id;
-  parts_.pops.on_closed(id, *client.socket);
+  client.pipeline.pops().on_closed();
   parts_.presence.connection_closed(id);
   if (client.pipeline.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
@@ -151,10 +158,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   resume_paused(now);
   subscribers_.close_listeners_if_isolated(now);
   waiting_.poll(now);
-  parts_.pops.poll(now, [this](std::uint64_t id) -> const Socket* {
-    const ConnectedClient* const client = find(id);
-    return client == nullptr ? nullptr : client->socket.get();
-  });
+  parts_.pops.poll(now);
   if (now < parts_.presence.next_poll()) return {};
   close_killed();  // by a peer's query
   Presence::Output output = parts_.presence.poll(now);
@@ -206,7 +210,7 @@ void Clients::options_changed() {
 
 void Clients::complete(replica::Completion&& completion) {
   const std::uint64_t id = connection_of(completion.id);
-  if (id == 0) return parts_.pops.on_own_completion(completion);
+  if (id == 0) return parts_.pops.complete(completion);
   evict_to_fit(id, completion.reply);
   ConnectedClient* const client = find(id);
   if (client == nullptr) {
@@ -223,6 +227,20 @@ void Clients::complete(replica::Completion&& completion) {
 bool Clients::has_unread_replies(std::uint64_t id) const {
   const auto found = by_id_.find(id);
   return found != by_id_.end() && found->second->pipeline.has_unread_replies();
+}
+
+bool Clients::wants_reply(std::uint64_t request, bool is_optional) const {
+  const auto found = by_id_.find(connection_of(request));
+  if (found == by_id_.end()) return connection_of(request) == 0;
+  CommandPipeline& pipeline = found->second->pipeline;
+  if (pipeline.queue().is_output_closed()) {
+    // Later commands can depend on the other kinds of replies, as EXEC does on that of WATCH.
+    const auto* const waiting = pipeline.queue().find(request, kReplyNumberMask);
+    return !is_optional && waiting != nullptr && waiting->kind != ReplyKind::kPlain;
+  }
+  // A connection that is being read reports its end by itself, which saves the system call.
+  const bool is_read = found->second->flow == Flow::kReading;
+  return !is_optional || is_read || !found->second->socket->has_hung_up();
 }
 
 void Clients::notify(const node::AppliedEvents& events) {
@@ -243,7 +261,11 @@ bool Clients::stop_reading() {
   std::vector<std::uint64_t>& remaining = drain_->remaining;
   const bool in_grace = accepts_commands(view_.phase()) && view_.now() < drain_->deadline;
   // A worker that has just received a job may need any of its connections to record that job.
-  if (in_grace && parts_.pops.size() > 0) return true;
+  const auto is_popping = [](const auto& each) {
+    return each.second->pipeline.blocker().is_popping();
+  };
+  if (in_grace && (parts_.pops.size() > 0 || std::ranges::any_of(clients_, is_popping)))
+    return true;
   std::vector<std::uint64_t> deferred;
   for (std::size_t count = std::min(drain_->batch_size, remaining.size()); count > 0; --count) {
     ConnectedClient* const client = find(remaining.back());
@@ -253,6 +275,7 @@ bool Clients::stop_reading() {
       deferred.push_back(client->pipeline.client().id);
       continue;
     }
+    client->socket->schedule_flush();
     client->pipeline.stop();
     after_progress(*client);
   }

@@ -49,18 +49,14 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] bool evict_for(const std::string& address);
   // Receives all unconsumed input, and returns the number of bytes consumed.
   [[nodiscard]] std::size_t on_input(std::uint64_t id, BytesView bytes);
-  // Called when the client has half-closed the connection and no input awaits another on_input().
+  // Called when the client has hung up and no input awaits another on_input().
   // Returns false if no replies remain, in which case the socket must close.
   [[nodiscard]] bool on_end_of_input(std::uint64_t id);
-  // Called when all output has been sent while the flow is not kReading.
+  // Called when all output has been sent or discarded while the flow is not kReading.
   void on_drained(std::uint64_t id);
   void on_closed(std::uint64_t id) { close(*find(id)); }
   // Returns true if the client is waiting for a reply, messages or key changes.
   [[nodiscard]] bool is_waiting(std::uint64_t id);
-  // Returns true if the client has yet to receive popped elements. The socket must not time out.
-  [[nodiscard]] bool awaits_delivery(std::uint64_t id) const {
-    return parts_.pops.awaits_delivery(id);
-  }
 
   // --- The event loop.
 
@@ -80,6 +76,7 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] replica::RequestBatch& batch() override { return parts_.batch; }
   void complete(replica::Completion&& completion) override;
   [[nodiscard]] bool has_unread_replies(std::uint64_t id) const override;
+  [[nodiscard]] bool wants_reply(std::uint64_t request, bool is_optional) const override;
   void on_entries_applied() override { waiting_.on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override { return !parts_.key_waits.empty(); }
   void notify(const node::AppliedEvents& events) override;

@@ -10,6 +10,7 @@ ConnectedClient::ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accep
       address(socket->source()),
       pipeline_memory(parts.registry.memory()),
       authenticated(pipeline.client().authenticated) {
+  pipeline.pops().has_hung_up = [this] { return socket->has_hung_up(); };
   pipeline_memory.set(pipeline.memory_bytes());
   set_limits(parts.view.options());
 }

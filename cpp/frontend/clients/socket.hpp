@@ -32,12 +32,13 @@ class Socket {
   // The client's IPv4 address or IPv6 network. Limits apply to all connections of one source.
   [[nodiscard]] virtual std::string source() const = 0;
 
+  // A failed read or write closes this buffer. The input that has arrived is still delivered.
   [[nodiscard]] virtual wire::OutputBuffer& output() = 0;
   // Sends the output at the end of this event loop iteration.
   virtual void schedule_flush() = 0;
-  // Makes system calls. After the client has reset the connection, all output that was transmitted
-  // counts as acknowledged.
-  [[nodiscard]] virtual wire::OutputProgress output_progress() const = 0;
+  // Returns true if the client has closed, half-closed or reset the connection, even if input is
+  // still unread. Makes a system call.
+  [[nodiscard]] virtual bool has_hung_up() const = 0;
   // Discards further input, sends the output and then calls Clients::on_closed().
   virtual void close_after_flush() = 0;
 

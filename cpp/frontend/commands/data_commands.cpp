@@ -56,11 +56,6 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
     if (info.error().code == ErrorCode::kInvalidArgument) call.replies.recorder().mark_executed();
     return call.replies.send_error(info.error().context);
   }
-  if (info->is_pop && call.replies.pops().is_stopping()) {
-    call.replies.batch().abandon();
-    call.client.closing = true;  // the client repeats the pop on another node
-    return;
-  }
   const Mode mode = mode_of(call.client, *info);
   const std::uint16_t slot = redirect_slot(call.view, info->key);
   if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view, slot)) {
@@ -80,7 +75,6 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
       mode, {.kind = info->publishes ? ReplyKind::kPublish : ReplyKind::kPlain,
              .hash_slot = slot,
              .database = call.client.database,
-             .is_pop = info->is_pop,
              .has_short_reply = info->has_short_reply,
              .is_script = info->is_scripting,
              .receivers = info->publishes ? count_receivers(call, args.last(3), listeners) : 0,

@@ -75,9 +75,9 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   waiting.is_linearizable = mode != Mode::kLocalRead;
   waiting.request_bytes += batch_.request_bytes();
   const std::uint64_t id = defer(waiting);
-  if (waiting.is_pop && mode == Mode::kWrite) pops_.on_submitted(id);
   batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{},
                 waiting.has_short_reply);
+  if (mode == Mode::kWrite) pops_.on_write();
   return id;
 }
 
@@ -124,7 +124,6 @@ kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& 
 
 // Every error passes through here before it is sent.
 void Replies::check_loading(Bytes& error, bool is_write) {
-  pops_.on_error(error);
   constexpr BytesView kLoading = "LOADING ";
   if (!error.starts_with(kLoading)) return;
   if (!may_resend_pipeline(is_write)) {
@@ -146,15 +145,17 @@ void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
   recorder_.count_errors(reply, id);
   if (waiting.pauses_input) is_paused_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
+  pops_.before_reply();
   Bytes& out = queue_.fill(id, kReplyNumberMask);
-  if (const std::size_t bytes = memory_of(reply); bytes >= kv::kLongWorkBytes) {
+  const bool is_sent = !waiting.is_silent && !queue_.is_output_closed();
+  if (const std::size_t bytes = is_sent ? memory_of(reply) : 0; bytes >= kv::kLongWorkBytes) {
     view_.progress().announce_busy();
     out.reserve(out.size() + bytes);  // a growing buffer would briefly hold the reply twice
   }
-  if (!waiting.is_silent) wire::encode_reply(reply, waiting.version, out);
+  if (is_sent) wire::encode_reply(reply, waiting.version, out);
   request_bytes_ -= waiting.request_bytes;
-  queue_.flush_ready(
-      [this](Index index, std::uint64_t end) { pops_.on_replied(client_.id, index, end); });
+  pops_.after_reply();
+  queue_.flush_ready();
 }
 
 }  // namespace kvcluster::frontend

@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 
+#include "frontend/blocking/pop_delivery.hpp"
 #include "frontend/parts.hpp"
 #include "frontend/reply/reply_queue.hpp"
 #include "frontend/script_window.hpp"
@@ -27,7 +28,7 @@ class Replies {
   // A connection may have this many bytes of requests in flight, even if memory is short.
   static constexpr std::size_t kMinWindowBytes = 16U << 10U;
 
-  Replies(NodeView& view, replica::RequestBatch& batch, Statistics& stats, PopLedger& pops,
+  Replies(NodeView& view, replica::RequestBatch& batch, Statistics& stats, PopDelivery& pops,
           const MemoryShare::Total& client_memory, const ClientState& client, ReplyQueue& queue,
           CommandRecorder& recorder)
       : view_(view),
@@ -81,12 +82,14 @@ class Replies {
   [[nodiscard]] std::size_t request_bytes() const { return request_bytes_; }
   // The requests of all connections for the next event loop iteration.
   [[nodiscard]] replica::RequestBatch& batch() const { return batch_; }
-  [[nodiscard]] PopLedger& pops() const { return pops_; }
+  [[nodiscard]] PopDelivery& pops() const { return pops_; }
   [[nodiscard]] ReplyQueue& queue() const { return queue_; }
   [[nodiscard]] CommandRecorder& recorder() const { return recorder_; }
 
  private:
-  [[nodiscard]] bool is_silent() const { return client_.reply_mode != ReplyMode::kOn; }
+  [[nodiscard]] bool is_silent() const {
+    return client_.reply_mode != ReplyMode::kOn || queue_.is_output_closed();
+  }
   // `is_write` describes the command that failed.
   [[nodiscard]] bool may_resend_pipeline(bool is_write) const;
   void check_loading(Bytes& error, bool is_write);
@@ -103,7 +106,7 @@ class Replies {
   NodeView& view_;
   replica::RequestBatch& batch_;
   Statistics& stats_;
-  PopLedger& pops_;
+  PopDelivery& pops_;
   const MemoryShare::Total& client_memory_;
   const settings::NodeOptions& options_ = view_.options();
   const ClientState& client_;

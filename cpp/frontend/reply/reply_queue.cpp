@@ -85,14 +85,11 @@ Bytes& ReplyQueue::fill(std::uint64_t number, std::uint64_t mask) {
   return found.reply;
 }
 
-void ReplyQueue::flush_ready(absl::FunctionRef<void(Index, std::uint64_t)> on_pop) {
+void ReplyQueue::flush_ready(std::uint64_t last) {
   account_open_entry();
-  while (!empty() && entry_at(head_).ready) {
+  while (!empty() && head_ <= last && entry_at(head_).ready) {
     Entry& first = entry_at(head_);
     if (head_ < discard_from_) out_.tail().append(first.reply);
-    const Index popped_at = std::exchange(first.waiting.popped_at, {});
-    if (popped_at != Index{} && head_ < discard_from_)
-      on_pop(popped_at, out_.consumed() + out_.size());
     if (first.message.size() > 0) {
       if (head_ < discard_from_) out_.append(first.message);
       referenced_bytes_ -= std::exchange(first.message, {}).size();

@@ -4,8 +4,6 @@
 // Thread-safety: not thread-safe.
 #pragma once
 
-#include <absl/functional/function_ref.h>
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -48,14 +46,12 @@ class ReplyQueue {
     kv::Database database = 0;  // of a saved command
     bool is_write = false;      // may change data, now or when it is unblocked
     bool is_linearizable = false;
-    bool is_pop = false;           // see PopLedger
     bool has_short_reply = false;  // see kv::RequestInfo
     bool is_script = false;        // may run Lua
     bool is_silent = false;        // CLIENT REPLY
     bool pauses_input = false;     // the next command depends on this reply
     std::uint32_t receivers = 0;
     std::size_t request_bytes = 0;
-    Index popped_at{};                   // the log index of a pop that has returned elements
     CommandStatsEntry* stats = nullptr;  // nullptr for an internal request
     Instant started_at{};
   };
@@ -77,6 +73,8 @@ class ReplyQueue {
 
   [[nodiscard]] std::size_t output_bytes() const { return out_.size(); }
   [[nodiscard]] std::uint64_t written_bytes() const { return out_.consumed(); }
+  // Whether the client can no longer receive anything.
+  [[nodiscard]] bool is_output_closed() const { return out_.is_closed(); }
   // The part of held_bytes() that is shared with other connections.
   [[nodiscard]] std::size_t referenced_bytes() const { return referenced_bytes_; }
   // Excludes the output buffer and referenced_bytes().
@@ -117,9 +115,9 @@ class ReplyQueue {
   // Returns the entry's buffer. Write the reply to it, then call flush_ready().
   // Requires: find() succeeds for the same arguments.
   [[nodiscard]] Bytes& fill(std::uint64_t number, std::uint64_t mask);
-  // Moves the completed replies at the front of the queue to the output.
-  // Calls `on_pop` with the `popped_at` of each, if set, and the offset of its end in the output.
-  void flush_ready(absl::FunctionRef<void(Index, std::uint64_t)> on_pop = [](auto, auto) {});
+  // Moves the completed replies at the front of the queue to the output, up to the number `last`.
+  void flush_ready(std::uint64_t last = UINT64_MAX);
+  [[nodiscard]] bool is_discarded(std::uint64_t number) const { return number >= discard_from_; }
   // Discards the reply of this pending entry and all later replies.
   void discard_from(std::uint64_t number, std::uint64_t mask) {
     discard_from_ = std::min(discard_from_, full_number(number, mask));

@@ -4,6 +4,7 @@
 
 #include <iterator>
 
+#include "base/mutant.hpp"
 #include "kv/codec/request.hpp"
 #include "kv/codec/request_format.hpp"
 #include "kv/commands/command_table.hpp"
@@ -37,9 +38,12 @@ Result<RequestInfo> encode_plain(const DataCommand& command, Arguments args, con
   if (!blocking) call.block_ms.reset();
   if (call.block_ms && !is_write(request.operation)) request.flags |= flag::kReadPositions;
   const OperationSpec& operation = *find_operation(request.operation);
-  const bool is_pop = blocking && caller.node != kNoNode && operation.pop_type &&
-                      (operation.allowed_flags & flag::kHasOwner) != 0;
+  const bool may_have_owner = blocking && caller.node != kNoNode && operation.pop_type &&
+                              (operation.allowed_flags & flag::kHasOwner) != 0;
+  const bool is_pop = may_have_owner && call.block_ms;
   if (is_pop) request.flags |= flag::kHasOwner;
+  if (mutated(Mutant::kNonBlockingPopReturned))
+    request.flags |= may_have_owner ? flag::kHasOwner : std::uint8_t{0};
   request.owner = caller.node;
   request.user = caller.logged_user;
   const std::size_t original_size = out.size();

@@ -30,8 +30,8 @@ Index DryRun::next_index() {
   return index_ = index_.next();
 }
 
-Reply DryRun::run_direct(const CommandEntry& direct_write) {
-  return executor_.run_entry(next_index(), direct_write, /*needs_reply=*/true);
+void DryRun::run_direct(const CommandEntry& direct_write) {
+  executor_.run_entry(next_index(), direct_write, /*needs_reply=*/false);
 }
 
 Evaluation DryRun::evaluate(const CommandEntry& entry, const Limits& limits) {

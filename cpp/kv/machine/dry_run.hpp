@@ -28,7 +28,7 @@ class DryRun {
   DryRun& operator=(const DryRun&) = delete;
 
   // Each call simulates the next log entry. Requires: no request has been aborted.
-  Reply run_direct(const CommandEntry& direct_write);
+  void run_direct(const CommandEntry& direct_write);
   [[nodiscard]] Evaluation evaluate(const CommandEntry& entry, const Limits& limits);
 
   [[nodiscard]] bool aborted() const { return aborted_; }

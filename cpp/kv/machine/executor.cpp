@@ -14,6 +14,7 @@
 #include "kv/codec/script_trace.hpp"
 #include "kv/collection/hash.hpp"
 #include "kv/error_line.hpp"
+#include "kv/machine/omitted_reply.hpp"
 #include "kv/machine/running_request.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/state/script_effects.hpp"
@@ -121,7 +122,6 @@ Reply Executor::run_entry(Index index, const CommandEntry& entry, bool needs_rep
 Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, const Limits& limits) {
   begin_entry(index, entry);
   logged_reply_bytes_ = 0;
-  needs_reply_ = true;
   denies_oom_ = false;
   const DataSizes before = keyspace_.sizes();
   Evaluation result;
@@ -132,6 +132,8 @@ Evaluation Executor::evaluate_entry(Index index, const CommandEntry& entry, cons
     end_entry(entry);
     return result;
   }
+  // The client gets the reply of the applied entry, so a dry run need not copy a saved one.
+  needs_reply_ = peek_operation(request) != Operation::kOnce;
   try {
     const RunningRequest::Scope running(entry.request, limits.max_execution_time);
     const Meter::Scope scope(keyspace_.meter(), limits);
@@ -207,7 +209,8 @@ Reply Executor::run_once(BytesView encoded, Bytes* logged) {
           fmt::format("ERR KV.ONCE sequence {} is older than the last one used by this client ({})",
                       once.sequence, last->sequence));
     }
-    return needs_reply_ ? keyspace_.sessions().saved_reply(key, *last) : Reply::nil();
+    if (!needs_reply_ && last->reply.empty()) return omitted_reply(last->revision);
+    return keyspace_.sessions().saved_reply(key, *last);
   }
   in_session_ = true;
   Reply reply = dispatch(once.request, logged);

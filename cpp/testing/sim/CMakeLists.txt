@@ -6,6 +6,6 @@ kv_layer(sim
           checks/time_check.cpp workload/workload.cpp workload/workload_evaluated.cpp
           resp/client_stream.cpp resp/host_frontend.cpp resp/resp_client.cpp resp/workloads.cpp
           resp/eviction.cpp resp/listeners.cpp resp/locks.cpp resp/pipelines.cpp resp/queues.cpp resp/revocations.cpp
-          resp/transactions.cpp
+          resp/hang_ups.cpp resp/jobs.cpp resp/transactions.cpp
   DEPENDS base raft kv replica node wire storage settings frontend disk check
   PRIVATE_DEPENDS fmt::fmt)

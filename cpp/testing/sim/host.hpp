@@ -239,6 +239,9 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool has_unread_replies(std::uint64_t connection) const override {
     return frontend_->clients().has_unread_replies(connection);
   }
+  [[nodiscard]] bool wants_reply(std::uint64_t request, bool is_optional) const override {
+    return request >= kTypedClient || frontend_->clients().wants_reply(request, is_optional);
+  }
   void on_entries_applied() override { frontend_->clients().on_entries_applied(); }
   [[nodiscard]] bool has_blocked_clients() const override {
     return frontend_->clients().has_blocked_clients();

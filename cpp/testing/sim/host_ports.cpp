@@ -43,7 +43,7 @@ void Host::complete(replica::Completion&& completion) {
   if (completion.outcome == replica::Completion::Outcome::kReplied && completion.index > Index{}) {
     world_.invariants.on_write_acked(id_, completion.index);
   }
-  if (completion.id < kTypedClient) return frontend_->clients().complete(std::move(completion));
+  if (completion.id < kTypedClient) return frontend_->complete(std::move(completion));
   completion.id -= kTypedClient;
   --pending_replies_;
   world_.clients.completed(id_, std::move(completion));

@@ -21,5 +21,6 @@ add_test(NAME kv_sim_finds_frontend_bugs
                  WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection
                  ReadWithOldPermissions WriteWithOldPermissions SubscribeBeforeCatchUp LoadingAfterWrite
                  MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned
+                 HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
                  ChangedKeyEvicted)
 set_tests_properties(kv_sim_finds_classic_bugs kv_sim_finds_frontend_bugs PROPERTIES TIMEOUT 120)

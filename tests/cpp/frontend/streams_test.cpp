@@ -176,11 +176,11 @@ TEST_F(FrontendStreams, RepairUnblocksWithLoading) {
   EXPECT_TRUE(received().starts_with("-LOADING"));
 }
 
-TEST_F(FrontendStreams, StopUnblocks) {
+TEST_F(FrontendStreams, StopEndsWaitWithoutReply) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   reply_from_state();
   pipeline().stop();
-  EXPECT_EQ(received(), "*-1\r\n");
+  EXPECT_EQ(received(), "");
   EXPECT_TRUE(pipeline().queue().empty());
 }
 
@@ -188,7 +188,8 @@ TEST_F(FrontendStreams, StopDuringInitialReadPreventsBlocking) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   pipeline().stop();
   reply_from_state();
-  EXPECT_EQ(received(), "*-1\r\n");
+  EXPECT_EQ(received(), "");
+  EXPECT_TRUE(pipeline().queue().empty());
 }
 
 TEST_F(FrontendStreams, DoesNotBlockInTransaction) {

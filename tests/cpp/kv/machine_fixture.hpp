@@ -10,6 +10,7 @@
 
 #include "kv/commands/encode_request.hpp"
 #include "kv/machine/dry_run.hpp"
+#include "kv/machine/omitted_reply.hpp"
 #include "kv/machine/state_machine.hpp"
 #include "kv/table/map_table.hpp"
 #include "script/lua_engine.hpp"
@@ -93,6 +94,7 @@ class BasicMachine : ProgressReporter {
     const Evaluation evaluation =
         state.dry_run(&scripts).evaluate({.time = clock_ms, .request = encoded}, limits);
     Reply reply = apply_request(evaluation.request);
+    if (is_omitted(evaluation.reply)) return reply;
     EXPECT_EQ(reply_string(reply), reply_string(evaluation.reply))
         << "the applied entry and its dry run returned different replies";
     return reply;

@@ -37,6 +37,7 @@ class FakeClients final : public Clients {
   void complete(replica::Completion&& completion) override {
     replies[completion.id] = std::move(completion.reply);
   }
+  bool wants_reply(std::uint64_t /*request*/, bool /*is_optional*/) const override { return true; }
   bool has_unread_replies(std::uint64_t /*connection*/) const override { return false; }
   void on_entries_applied() override {}
   bool has_blocked_clients() const override { return false; }

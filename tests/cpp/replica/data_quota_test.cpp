@@ -109,7 +109,7 @@ TEST_F(DataQuotaTest, PendingPopsAreBoundedOnFullDisk) {
   ASSERT_TRUE(accepts(push));
   cluster.at(leader).set_disk_space(kFullDisk);
   Bytes pop;
-  ASSERT_TRUE(kv::encode_blocking_request(std::vector<BytesView>{"LPOP", key}, {}, pop,
+  ASSERT_TRUE(kv::encode_blocking_request(std::vector<BytesView>{"BLPOP", key, "0"}, {}, pop,
                                           {.node = NodeId(leader)}));
   for (int i = 0; i < 50; ++i)
     cluster.finish(leader, cluster.submit_encoded(leader, pop, RequestBatch::Mode::kWrite));

@@ -54,14 +54,14 @@ TEST_F(ClientsTest, ProlongedLeaderLossUnblocksClients) {
   EXPECT_TRUE(server->has_blocked_clients()) << "a READONLY read needs no leader";
 }
 
-TEST_F(ClientsTest, ShutdownUnblocksClients) {
+TEST_F(ClientsTest, ShutdownClosesBlockedClientsWithoutReply) {
   auto_reply = empty_xread_reply();
   open();
   auto client = connect();
   send(client, "XREAD BLOCK 0 STREAMS room 0\r\n");
   ASSERT_TRUE(run_until([&] { return server->has_blocked_clients(); }));
   EXPECT_FALSE(server->stop_reading());
-  EXPECT_EQ(receive_all(client), "*-1\r\n");
+  EXPECT_EQ(receive_all(client), "");
 }
 
 TEST_F(ClientsTest, MonitorSeesOtherClients) {

@@ -10,6 +10,7 @@
 #include <chrono>
 #include <functional>
 #include <initializer_list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -117,7 +118,7 @@ class ClientsTest : public ::testing::Test {
   void process_requests() {
     for (const auto& item : server->batch().items()) {
       pending.push_back(item);
-      last_request = server->batch().buffer().substr(item.offset, item.size);
+      requests[item.id] = server->batch().buffer().substr(item.offset, item.size);
     }
     request_count += server->batch().items().size();
     server->batch().clear();
@@ -151,7 +152,7 @@ class ClientsTest : public ::testing::Test {
   // The reply to every request. If unset, requests accumulate in `pending`.
   std::optional<kv::Reply> auto_reply = kv::Reply::ok();
   std::vector<replica::RequestBatch::Item> pending;
-  Bytes last_request;  // encoded
+  std::map<std::uint64_t, Bytes> requests;  // encoded, by ID
   std::size_t request_count = 0;
   int accepted_fd = -1;  // the most recently accepted socket
 

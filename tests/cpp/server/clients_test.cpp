@@ -90,6 +90,28 @@ TEST_F(ClientsTest, HalfClosedClientGetsReplies) {
   EXPECT_EQ(receive_all(client), "+PONG\r\n+OK\r\n");
 }
 
+TEST_F(ClientsTest, InputOfGoneClientRunsUntilRequestFindsNoLeader) {
+  view.node_options.client_limits.max_pipeline_depth = 1;
+  auto_reply.reset();
+  open();
+  auto client = connect_and_ping();
+  Bytes commands;
+  for (int i = 0; i < 10; ++i) commands += "INCR k\r\n";
+  send(client, commands);
+  client.close();
+  for (int i = 1; i <= 6; ++i) {
+    ASSERT_TRUE(run_until([&] { return pending.size() == 1; }));
+    const std::uint64_t id = std::exchange(pending, {})[0].id;
+    EXPECT_TRUE(i < 6 || !server->wants_reply(id, /*is_optional=*/false));
+    server->complete({.id = id,
+                      .outcome = i < 6 ? Outcome::kReplied : Outcome::kNoLeader,
+                      .index = {},
+                      .reply = {}});
+  }
+  ASSERT_TRUE(run_until([&] { return !view.closed.empty(); }));
+  EXPECT_EQ(request_count, 6U);
+}
+
 TEST_F(ClientsTest, QuitClosesAfterLastReply) {
   open();
   auto client = connect();

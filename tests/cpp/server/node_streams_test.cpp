@@ -80,7 +80,7 @@ TEST_F(NodeStreams, QuorumLossUnblocksReader) {
   EXPECT_TRUE(RespClient::format_reply(reader.receive()).starts_with("-LOADING no leader"));
 }
 
-TEST_F(NodeStreams, ShutdownUnblocksReader) {
+TEST_F(NodeStreams, ShutdownClosesBlockedReaderWithoutReply) {
   start(1, 1);
   ASSERT_EQ(leader(), 1U);
   RespClient reader(port(1));
@@ -88,7 +88,6 @@ TEST_F(NodeStreams, ShutdownUnblocksReader) {
   ASSERT_TRUE(reader.send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"}));
   EXPECT_TRUE(wait_for_blocked_client(1));
   stop(1);
-  EXPECT_EQ(RespClient::format_reply(reader.receive()), "(nil)");
   EXPECT_EQ(RespClient::format_reply(reader.receive()), "(closed)");
 }
 

@@ -5,6 +5,8 @@
 namespace kvcluster::server {
 namespace {
 
+constexpr BytesView kJobReply = "*2\r\n$4\r\njobs\r\n$3\r\njob\r\n";
+
 class PopLedgerTest : public ClientsTest {
  protected:
   PopLedgerTest() {
@@ -15,38 +17,36 @@ class PopLedgerTest : public ClientsTest {
     open();
   }
 
+  replica::RequestBatch::Item take_next() {
+    const auto next = pending.front();
+    pending.erase(pending.begin());
+    return next;
+  }
   // Applies the next request, and completes it with `outcome`.
   void apply_next(Outcome outcome = Outcome::kReplied) {
     ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
-    ASSERT_EQ(pending.size(), 1U);
-    kv::Reply reply =
-        machine.run_encoded(last_request, pending[0].mode == replica::RequestBatch::Mode::kWrite);
-    server->complete({.id = std::exchange(pending, {})[0].id,
+    const auto next = take_next();
+    const bool is_write = next.mode == replica::RequestBatch::Mode::kWrite;
+    kv::Reply reply = machine.run_encoded(requests.at(next.id), is_write);
+    server->complete({.id = next.id,
                       .outcome = outcome,
-                      .index = Index(machine.index()),
+                      .index = Index(is_write ? machine.index() : 0),
                       .reply = outcome == Outcome::kReplied ? std::move(reply) : kv::Reply::nil()});
   }
   void fail_next(Outcome outcome, const std::string& error = "ERR failed") {
     ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
-    server->complete({.id = std::exchange(pending, {})[0].id,
-                      .outcome = outcome,
-                      .index = {},
-                      .reply = kv::Reply::error(error)});
+    server->complete(
+        {.id = take_next().id, .outcome = outcome, .index = {}, .reply = kv::Reply::error(error)});
   }
   void run_for(std::chrono::milliseconds time) {
     EXPECT_TRUE(run_until([this, end = view.time + time] { return view.time >= end; }));
   }
   tcp::socket pop() {
     tcp::socket client = connect();
-    send(client, "LPOP jobs\r\n");
+    send(client, "BLPOP jobs 0\r\n");
     apply_next();
-    EXPECT_EQ(receive(client, 9), "$3\r\njob\r\n");
+    EXPECT_EQ(receive(client, kJobReply.size()), kJobReply);
     return client;
-  }
-  void fail_other_request(Outcome outcome, const std::string& error = "ERR failed") {
-    tcp::socket other = connect();
-    send(other, "SET running job\r\n");
-    fail_next(outcome, error);
   }
   static void reset(tcp::socket client) {
     client.set_option(asio::socket_base::linger(true, 0));
@@ -64,17 +64,42 @@ class PopLedgerTest : public ClientsTest {
   replica::ChangeRing ring{4096};
 };
 
-TEST_F(PopLedgerTest, NextCommandConfirms) {
-  auto client = pop();
-  const Instant popped_at = view.time;
-  send(client, "PING\r\n");
+TEST_F(PopLedgerTest, ConfirmationPrecedesNextWriteInOneBatch) {
+  tcp::socket client = connect();
+  send(client, "BLPOP jobs 0\r\nSET a 1\r\nSET b 1\r\n");
+  apply_next();
+  ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
+  ASSERT_EQ(pending.size(), 3U);
+  EXPECT_EQ(pending[0].connection, pending[1].connection);
   EXPECT_EQ(jobs_after_settlement(), "0");
-  EXPECT_LT(view.time - popped_at, std::chrono::seconds(1));
+  apply_next();
+  EXPECT_EQ(receive(client, kJobReply.size() + 5), Bytes(kJobReply) + "+OK\r\n");
 }
 
-TEST_F(PopLedgerTest, SilenceConfirmsAfterOneSecondAndSettlementIsRepeated) {
+TEST_F(PopLedgerTest, WriteDoesNotSucceedAfterFailedConfirmation) {
+  auto client = pop();
+  send(client, "SET k v\r\n");
+  fail_next(Outcome::kRefused);
+  apply_next();
+  EXPECT_EQ(receive_all(client), "");
+  EXPECT_EQ(jobs_after_settlement(), "0");
+}
+
+TEST_F(PopLedgerTest, RepeatedWriteRepeatsConfirmation) {
+  auto client = pop();
+  send(client, "SET k v\r\n");
+  fail_next(Outcome::kRefused);
+  fail_next(Outcome::kRefused);
+  EXPECT_EQ(receive(client, 1), "-ERR failed\r\n");
+  send(client, "SET k v\r\n");
+  EXPECT_EQ(jobs_after_settlement(), "0");
+  apply_next();
+  EXPECT_EQ(receive(client, 1), "+OK\r\n");
+}
+
+TEST_F(PopLedgerTest, SilenceConfirmsAfterDelayAndSettlementIsRepeated) {
   const auto client = pop();
-  run_for(std::chrono::milliseconds(900));
+  run_for(std::chrono::milliseconds(80));
   EXPECT_EQ(request_count, 1U);
   fail_next(Outcome::kUncertain);
   fail_next(Outcome::kNoLeader);
@@ -93,31 +118,31 @@ TEST_F(PopLedgerTest, ResetAfterReplyConfirms) {
   EXPECT_EQ(jobs_after_settlement(), "0");
 }
 
-TEST_F(PopLedgerTest, HalfClosedClientReceivesJobOnce) {
+TEST_F(PopLedgerTest, HalfClosedClientReceivesNothing) {
   tcp::socket client = connect();
-  send(client, "LPOP jobs\r\n");
+  send(client, "BLPOP jobs 0\r\n");
   client.shutdown(tcp::socket::shutdown_send);
   run_for(std::chrono::milliseconds(10));
   apply_next();
-  EXPECT_EQ(receive_all(client), "$3\r\njob\r\n");
-  EXPECT_EQ(jobs_after_settlement(), "0");
+  EXPECT_EQ(receive_all(client), "");
+  EXPECT_EQ(jobs_after_settlement(), "1");
 }
 
-TEST_F(PopLedgerTest, CloseBeforeReplyRedelivers) {
+TEST_F(PopLedgerTest, UnreadCloseBeforeReplyRedelivers) {
   tcp::socket client = connect();
-  send(client, "LPOP jobs\r\n");
+  send(client, "BLPOP jobs 0\r\n");
+  ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
   client.close();
-  run_for(std::chrono::milliseconds(10));
   apply_next();
   EXPECT_EQ(jobs_after_settlement(), "1");
 }
 
-TEST_F(PopLedgerTest, ReplyInSendBufferStaysPendingUntilReset) {
+TEST_F(PopLedgerTest, UnwrittenReplyStaysPendingAndDelaysNextWrite) {
   machine.run({"LSET", "jobs", "0", Bytes(20U << 20U, 'j')});
   tcp::socket client = connect();
-  send(client, "LPOP jobs\r\n");
+  send(client, "BLPOP jobs 0\r\n");
   apply_next();
-  send(client, "PING\r\n");
+  send(client, "SET k v\r\n");
   view.time += std::chrono::hours(1);
   run_for(std::chrono::milliseconds(100));
   EXPECT_EQ(request_count, 1U);
@@ -127,28 +152,30 @@ TEST_F(PopLedgerTest, ReplyInSendBufferStaysPendingUntilReset) {
 
 TEST_F(PopLedgerTest, UnknownOutcomeRedelivers) {
   tcp::socket client = connect();
-  send(client, "LPOP jobs\r\n");
+  send(client, "BLPOP jobs 0\r\n");
   apply_next(Outcome::kUncertain);
   apply_next();  // the read with which the node catches up
   EXPECT_EQ(jobs_after_settlement(), "1");
 }
 
-TEST_F(PopLedgerTest, FailedRequestRedelivers) {
-  const auto client = pop();
-  fail_other_request(Outcome::kNoLeader);
+TEST_F(PopLedgerTest, LateCompletionOfReturnedPopIsNotSent) {
+  tcp::socket client = connect();
+  send(client, "BLPOP jobs 0\r\n");
+  ASSERT_TRUE(run_until([&] { return !pending.empty(); }));
+  const std::uint64_t id = take_next().id;
+  kv::Reply reply = machine.run_encoded(requests.at(id), true);  // as if by a snapshot
+  const Index index(machine.index());
+  apply_next();  // the read with which the node catches up
   EXPECT_EQ(jobs_after_settlement(), "1");
+  server->complete({.id = id, .index = index, .reply = std::move(reply)});
+  EXPECT_EQ(receive_all(client), "");
 }
 
-TEST_F(PopLedgerTest, ReplacedRequestRedelivers) {
+TEST_F(PopLedgerTest, FailureOfAnotherClientDoesNotRedeliver) {
   const auto client = pop();
-  fail_other_request(Outcome::kRefused, "TRYAGAIN reason=replaced not applied");
-  EXPECT_EQ(jobs_after_settlement(), "1");
-}
-
-TEST_F(PopLedgerTest, FullStoreDoesNotRedeliver) {
-  auto client = pop();
-  fail_other_request(Outcome::kRefused, "OOM over the quota");
-  client.close();
+  tcp::socket other = connect();
+  send(other, "SET k v\r\n");
+  fail_next(Outcome::kNoLeader);
   EXPECT_EQ(jobs_after_settlement(), "0");
 }
 
@@ -156,7 +183,9 @@ TEST_F(PopLedgerTest, StoppingNodeServesWorkerUntilItsPopIsSettled) {
   auto client = pop();
   auto other = connect_and_ping();
   EXPECT_TRUE(server->stop_reading());
-  send(other, "LPOP jobs\r\n");
+  machine.run({"RPUSH", "more", "job"});
+  send(other, "BLPOP more 0\r\n");
+  apply_next();  // the probe
   EXPECT_EQ(receive_all(other), "") << "a stopping node starts no pop";
   send(client, "PING\r\n");
   EXPECT_EQ(receive(client, 7), "+PONG\r\n");

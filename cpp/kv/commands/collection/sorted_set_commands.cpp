@@ -202,7 +202,7 @@ Reply zpop(const WriteContext& context, const Request& request) {
       std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
   std::vector<Reply> popped = pop_members(set, request.has(flag::kAtEnd), pop_count);
   if (pop_count > 0) store(context, key, RecordType::kSortedSet, set);
-  keep_pending(context, request, key, popped);
+  keep_pending(context, request, key, lookup.record.expire_at_ms, popped);
   return request.has(flag::kHasCount) ? Reply::pairs(std::move(popped))
                                       : Reply::array(std::move(popped));
 }
@@ -217,7 +217,7 @@ Reply zmpop(const WriteContext& context, const Request& request) {
         std::min(static_cast<std::uint64_t>(request.numbers[0]), set.size());
     std::vector<Reply> popped = pop_members(set, request.has(flag::kAtEnd), pop_count);
     store(context, key, RecordType::kSortedSet, set);
-    keep_pending(context, request, key, popped);
+    keep_pending(context, request, key, lookup.record.expire_at_ms, popped);
     if (request.has(flag::kSingleItem)) {
       popped.insert(popped.begin(), Reply::bulk(key));
       return Reply::array(std::move(popped));

@@ -50,12 +50,12 @@ std::vector<Reply> pop_elements(MutableSequence& list, bool at_end, std::uint64_
 }
 
 // Pops elements and stores the list. If `single` is true, returns one element instead of an array.
-Reply pop(const WriteContext& context, const Request& request, BytesView key, MutableSequence& list,
-          std::uint64_t count, bool single) {
+Reply pop(const WriteContext& context, const Request& request, const KeyLookup& lookup,
+          MutableSequence& list, std::uint64_t count, bool single) {
   const bool at_end = request.has(flag::kAtEnd);
   Reply reply = single ? pop_one(list, at_end) : Reply::array(pop_elements(list, at_end, count));
-  store(context, key, RecordType::kList, list);
-  keep_pending(context, request, key,
+  store(context, lookup.key, RecordType::kList, list);
+  keep_pending(context, request, lookup.key, lookup.record.expire_at_ms,
                single ? std::span(&reply, 1) : std::get<Array>(reply.value).items);
   return reply;
 }
@@ -68,7 +68,7 @@ Reply list_pop(const WriteContext& context, const Request& request) {
   if (!lookup.live) return has_count ? Reply::nil_array() : Reply::nil();
   MutableSequence list(context.keyspace, collection_value(lookup));
   const std::uint64_t count = std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
-  return count == 0 ? Reply::array({}) : pop(context, request, key, list, count, !has_count);
+  return count == 0 ? Reply::array({}) : pop(context, request, lookup, list, count, !has_count);
 }
 
 Status parse_list_pop(Call& call, Request& request) {
@@ -83,7 +83,7 @@ Reply lmpop(const WriteContext& context, const Request& request) {
     MutableSequence list(context.keyspace, collection_value(lookup));
     const std::uint64_t count =
         std::min(static_cast<std::uint64_t>(request.numbers[0]), list.size());
-    Reply popped = pop(context, request, key, list, count, request.has(flag::kSingleItem));
+    Reply popped = pop(context, request, lookup, list, count, request.has(flag::kSingleItem));
     return array_of(Reply::bulk(key), std::move(popped));
   }
   return Reply::nil_array();

@@ -17,6 +17,32 @@ constexpr std::size_t kPopBytes = sizeof(std::uint64_t);
 // Bounds the time to apply one settlement to a few milliseconds.
 constexpr std::size_t kMaxSettledBytes = 1U << 20U;
 
+// From feature level 2, this tag and the key's deadline, if any, precede the push of a pending pop.
+constexpr char kDeadlineTag = 0;  // never the first byte of a request
+
+// Returns false if the elements are dropped, because the key has expired or has another type.
+bool undo_pop(const WriteContext& context, BytesView encoded) {
+  WallMillis deadline = 0;
+  if (encoded.starts_with(kDeadlineTag) && encoded.size() > sizeof(deadline)) {
+    deadline = read_big_endian(encoded.substr(1, sizeof(deadline)));
+    encoded.remove_prefix(1 + sizeof(deadline));
+  }
+  const auto push = decode_request(encoded);
+  if (!push) return false;
+  const auto find = [&] {
+    return context.keyspace.find(push->database, push->args[0], context.now);
+  };
+  if (deadline != 0 && find().live) deadline = 0;
+  if (has_passed(deadline, context.now) || call_handler(WriteContext(context), *push).is_error())
+    return false;
+  if (deadline == 0) return true;
+  const KeyLookup created = find();
+  Record record = created.record;
+  record.expire_at_ms = deadline;
+  context.keyspace.replace_record(created, record, /*is_new_collection=*/false);
+  return true;
+}
+
 Reply settle_pops(const WriteContext& context, const Request& request) {
   PendingPops& pending = context.keyspace.pending_pops();
   const NodeId owner(static_cast<std::uint64_t>(request.numbers[0]));
@@ -28,10 +54,7 @@ Reply settle_pops(const WriteContext& context, const Request& request) {
     const std::optional<Bytes> encoded = pending.take(owner, Index(pop / 2));
     if (!encoded) continue;
     bytes += encoded->size();
-    if (pop % 2 == 0) continue;
-    // The push fails, and the elements are dropped, if the key now has another type.
-    const auto push = decode_request(*encoded);
-    if (push && !call_handler(WriteContext(context), *push).is_error()) pending.count_returned();
+    if (pop % 2 == 1 && undo_pop(context, *encoded)) pending.count_returned();
   }
   return Reply::integer(static_cast<std::int64_t>(count));
 }
@@ -55,7 +78,7 @@ constexpr OperationSpec kRedeliveryOperations[] = {
 constinit const CommandFamily kRedeliveryCommands = {{}, kRedeliveryOperations};
 
 void keep_pending(const WriteContext& context, const Request& pop, BytesView key,
-                  std::span<const Reply> popped) {
+                  WallMillis deadline, std::span<const Reply> popped) {
   if (!pop.has(flag::kHasOwner) || popped.empty() || !context.keyspace.redelivers_pops()) return;
   // A member that was re-added in the meantime keeps its newer score.
   Request push{.operation = Operation::kZsetAdd,
@@ -77,6 +100,8 @@ void keep_pending(const WriteContext& context, const Request& pop, BytesView key
     }
   }
   Bytes encoded;
+  if (deadline != 0 && context.keyspace.level() >= kSecondLevel)
+    encoded = kDeadlineTag + big_endian_bytes(deadline);
   encode(push, encoded);
   context.keyspace.pending_pops().add(pop.owner, context.index, pop.database, encoded);
 }

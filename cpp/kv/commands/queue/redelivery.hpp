@@ -1,5 +1,6 @@
-// Redelivery (the setting redeliver-pops): a pop commits before its reply is sent, so the popped
-// elements stay in the replicated state as a *pending pop* until they have reached the client.
+// Redelivery (the setting redeliver-pops): a blocking pop commits before its reply is sent, so the
+// popped elements stay in the replicated state as a *pending pop* until the node has sent them.
+// Version 0.3.0 also logged non-blocking pops with an owner, and those entries keep their effect.
 //
 // A pending pop belongs to the client's node, and has no deadline. That node settles the pop
 // (frontend/blocking/pop_ledger.hpp). It either confirms the delivery or puts the elements back for
@@ -11,6 +12,7 @@
 
 #include "base/bytes.hpp"
 #include "base/ids.hpp"
+#include "base/time.hpp"
 #include "kv/reply.hpp"
 
 namespace kvcluster::kv {
@@ -20,9 +22,10 @@ struct Request;
 struct WriteContext;
 
 // Keeps `popped` as a pending pop, if the request has an owner and redelivery is on. `popped` holds
-// list elements, or alternating members and scores, in pop order.
+// list elements, or alternating members and scores, in pop order. `deadline` is the key's expiry
+// time before the pop, or 0.
 void keep_pending(const WriteContext& context, const Request& pop, BytesView key,
-                  std::span<const Reply> popped);
+                  WallMillis deadline, std::span<const Reply> popped);
 
 struct SettledPop {
   Index index;

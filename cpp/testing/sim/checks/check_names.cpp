@@ -50,6 +50,8 @@ std::string_view to_string(Check check) {
       return "listeners";
     case Check::kRedelivery:
       return "redelivery";
+    case Check::kHangUps:
+      return "hang-ups";
     case Check::kLocks:
       return "locks";
     case Check::kWatch:

@@ -48,7 +48,8 @@ enum class Check : std::uint8_t {
   kMessages,            // published messages arrive once, in the same order on all nodes
   kWakeUps,             // no client stays blocked on a list that has an element
   kListeners,           // a listener receives every change from its start on, or is closed
-  kRedelivery,          // no job is lost, and one is repeated only after an outage of its node
+  kRedelivery,          // no job is lost, and one is repeated only if its confirmation is lost
+  kHangUps,             // the commands of a client are run even if it hangs up
   kLocks,               // two clients never hold one lock within its TTL
   kWatch,               // EXEC aborts if and only if a watched key changed
   kConnectionState,     // a transaction leaves its connection in the state that Redis would

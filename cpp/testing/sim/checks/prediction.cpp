@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "kv/machine/omitted_reply.hpp"
+
 namespace kvcluster::sim {
 
 Prediction::Prediction(const kv::DryRun& dry_run, kv::Reply reply) : reply_(std::move(reply)) {
@@ -18,7 +20,7 @@ Prediction::Prediction(const kv::DryRun& dry_run, kv::Reply reply) : reply_(std:
 
 std::optional<std::string> Prediction::compare(const kv::Reply* reply, const kv::Keyspace& keyspace,
                                                const kv::Table& table) const {
-  if (reply != nullptr && *reply != reply_) return "the reply";
+  if (reply != nullptr && *reply != reply_ && !kv::is_omitted(reply_)) return "the reply";
   if (key_count_ && key_count_ != keyspace.key_count()) return "the number of keys";
   for (const auto& [space, key, value] : changes_) {
     if (table.get(space, key) != value) {

@@ -22,9 +22,7 @@ class ClientStream::NodeEnd final : public frontend::Socket {
     if (!std::exchange(stream_->flush_scheduled_, true))
       stream_->host_.frontend().schedule_flush(stream_);
   }
-  [[nodiscard]] wire::OutputProgress output_progress() const override {
-    return stream_->output_progress();
-  }
+  [[nodiscard]] bool has_hung_up() const override { return stream_->has_hung_up_; }
   void close_after_flush() override {
     if (!std::exchange(stream_->is_closing_, true)) schedule_flush();
   }
@@ -71,9 +69,9 @@ bool ClientStream::write(BytesView bytes) {
   return is_whole;
 }
 
-void ClientStream::reset() {
+void ClientStream::hang_up() {
   on_change_ = nullptr;
-  transmit({.kind = Segment::Kind::kReset}, {});
+  transmit({.kind = random_.chance(1, 2) ? Segment::Kind::kClose : Segment::Kind::kReset}, {});
 }
 
 void ClientStream::transmit(Segment segment, Duration delay) {
@@ -100,13 +98,11 @@ void ClientStream::arrive() {
   }
   if (!is_open_) return schedule_read();  // the client learns that the stream has ended
   input_ += segment.data;
-  fin_pending_ |= segment.kind == Segment::Kind::kFin;
-  if (segment.kind == Segment::Kind::kReset) {
-    progress_.acknowledged = progress_.transmitted;
-    host_.frontend().clients().on_closed(id_);
-  } else {
-    deliver();
-  }
+  if (segment.kind != Segment::Kind::kData) fin_pending_ |= !std::exchange(has_hung_up_, true);
+  is_client_gone_ = segment.kind == Segment::Kind::kClose;
+  is_reset_ = segment.kind == Segment::Kind::kReset || (is_client_gone_ && !send_buffer_.empty());
+  if (is_reset_) flush();
+  if (is_open_) deliver();
   // A busy node reads several sockets before its next event loop iteration.
   const Duration delay = random_.chance(1, 4) ? latency() : Duration{};
   world_.scheduler.call_at(world_.scheduler.now() + delay, host_.id(),
@@ -122,8 +118,7 @@ void ClientStream::deliver() {
       !input_.empty() && (flow_ != Flow::kReading || deliver_scheduled_);
   if (!is_open_ || is_closing_ || flow_ == Flow::kPaused || will_deliver_again) return;
   if (!std::exchange(fin_pending_, false) || clients.on_end_of_input(id_)) return;
-  is_closing_ = true;
-  linger();
+  clients.on_closed(id_);
 }
 
 // --- from the node to the client ---
@@ -132,29 +127,20 @@ void ClientStream::flush() {
   flush_scheduled_ = false;
   if (!is_open_) return;
   wire::OutputBuffer::Scratch scratch;
-  while (output_.size() > 0 && send_buffer_.size() < send_buffer_limit_) {
+  while (!is_reset_ && output_.size() > 0 && send_buffer_.size() < send_buffer_limit_) {
     const BytesView sent =
         output_.front(scratch).substr(0, send_buffer_limit_ - send_buffer_.size());
     send_buffer_ += sent;
+    if (!has_hung_up_) sent_in_time_ += sent;
+    is_reset_ = is_client_gone_;
     output_.consume(sent.size());
     schedule_read();
   }
+  if (is_reset_ && output_.size() > 0) output_.close();
   is_write_blocked_ = output_.size() > 0;
   if (is_write_blocked_) return world_.coverage.hit(Path::kSendBufferFull);
-  if (is_closing_) return linger();
+  if (is_closing_) return host_.frontend().clients().on_closed(id_);
   if (flow_ != Flow::kReading) host_.frontend().clients().on_drained(id_);
-}
-
-void ClientStream::linger() {
-  if (output_progress().acknowledged == output_.consumed())
-    return host_.frontend().clients().on_closed(id_);
-  run_on_node(world_.scheduler.now() + std::chrono::milliseconds(10), &ClientStream::linger);
-}
-
-// Like Linux, the client delays its acknowledgement by up to 40 ms.
-wire::OutputProgress ClientStream::output_progress() const {
-  const bool is_acknowledged = world_.scheduler.now() - last_read_ > std::chrono::milliseconds(40);
-  return {progress_.transmitted, is_acknowledged ? progress_.transmitted : progress_.acknowledged};
 }
 
 void ClientStream::schedule_read() {
@@ -173,11 +159,10 @@ void ClientStream::read() {
       is_partial ? random_.below(send_buffer_.size() + 1) : send_buffer_.size();
   received_.append(send_buffer_, 0, size);
   send_buffer_.erase(0, size);
-  progress_ = {progress_.transmitted + size, progress_.transmitted};
   last_read_ = world_.scheduler.now();
   if (!send_buffer_.empty()) schedule_read();
   if (std::exchange(is_write_blocked_, false)) run_on_node(last_read_, &ClientStream::flush);
-  const std::function<void()> on_change = on_change_;  // the client may reset the stream
+  const std::function<void()> on_change = on_change_;  // the client may hang up
   if (!is_open_ && send_buffer_.empty()) on_change_ = nullptr;
   on_change();
 }

@@ -27,7 +27,8 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   bool write(BytesView bytes);
   // Half-closes the connection.
   void shut_down() { transmit({.kind = Segment::Kind::kFin}, {}); }
-  void reset();
+  // Closes or resets the connection, after all that was written.
+  void hang_up();
   [[nodiscard]] Bytes& received() { return received_; }
   // Returns true if nothing more will be received.
   [[nodiscard]] bool has_ended() const { return !on_change_ || has_exited(); }
@@ -43,11 +44,16 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   // --- The node's end.
 
   void flush();
+  // The frontend's ID of the connection, or 0 if the node has not accepted it.
+  [[nodiscard]] std::uint64_t id() const { return id_; }
+  [[nodiscard]] bool is_served() const { return is_open_ || (!segments_.empty() && !has_exited()); }
+  // The output that the node wrote to the socket before it could know of a hang-up.
+  [[nodiscard]] const Bytes& sent_in_time() const { return sent_in_time_; }
 
  private:
   class NodeEnd;
   struct Segment {
-    enum class Kind : std::uint8_t { kData, kFin, kReset };
+    enum class Kind : std::uint8_t { kData, kFin, kClose, kReset };
     Kind kind = Kind::kData;
     Bytes data{};
   };
@@ -61,8 +67,6 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   void run_on_node(Instant time, void (ClientStream::*handler)());
   void arrive();
   void deliver();
-  void linger();
-  [[nodiscard]] wire::OutputProgress output_progress() const;
   void schedule_read();
   void read();
 
@@ -80,11 +84,14 @@ class ClientStream : public std::enable_shared_from_this<ClientStream> {
   bool read_scheduled_ = false;
   Instant last_read_{};
   Bytes received_;
-  wire::OutputProgress progress_;  // as of last_read_
+  Bytes sent_in_time_;
 
   std::uint64_t id_ = 0;  // 0 until the node accepts the connection
   bool is_open_ = false;
   bool is_closing_ = false;
+  bool has_hung_up_ = false;
+  bool is_client_gone_ = false;  // the next write causes a reset
+  bool is_reset_ = false;        // writes fail
   bool fin_pending_ = false;
   bool deliver_scheduled_ = false;
   bool flush_scheduled_ = false;

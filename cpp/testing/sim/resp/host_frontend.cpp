@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "frontend/routing.hpp"
 #include "testing/sim/host.hpp"
 #include "testing/sim/resp/client_stream.hpp"
 
@@ -39,15 +40,15 @@ std::vector<replica::Outgoing> HostFrontend::poll() {
   World& world = host_.world_;
   if (leader() != kNoNode) leader_seen_at_ = world.scheduler.now();
   if (is_leader()) world.outages.on_contact(host_.id(), world.scheduler.now());
-  // The workloads cause these errors themselves, and a full disk is not an outage.
-  constexpr BytesView kExpected[] = {"BUSYGROUP", "ERR", "EXECABORT", "NOGROUP", "NOPERM", "OOM"};
-  std::uint64_t failures = 0;
-  for (const auto& [code, count] : clients_.parts().stats.command_stats.errors()) {
-    if (std::ranges::count(kExpected, code) == 0) failures += count;
-  }
-  if (std::exchange(failures_, failures) != failures)
-    world.outages.on_failure(host_.id(), world.scheduler.now());
+  if (phase() != node::Phase::kServing || frontend::leader_error(*this))
+    refused_at_ = world.scheduler.now();
   return clients_.poll(now());
+}
+
+void HostFrontend::complete(replica::Completion&& completion) {
+  if (completion.outcome != replica::Completion::Outcome::kReplied || completion.reply.is_error())
+    failed_connections_.insert(frontend::connection_of(completion.id));
+  clients_.complete(std::move(completion));
 }
 
 void HostFrontend::flush() {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,13 @@ class HostFrontend final : frontend::LocalNode {
   [[nodiscard]] const std::string& client_address() const override { return address_; }
   // The simulator's time at which poll() last found that the node had a leader.
   [[nodiscard]] Instant leader_seen_at() const { return leader_seen_at_; }
+  // Returns true if a request of the connection has failed, or if the node has refused commands at
+  // or after `since`.
+  [[nodiscard]] bool has_refused(std::uint64_t connection, Instant since) const {
+    return failed_connections_.contains(connection) || refused_at_ >= since;
+  }
 
+  void complete(replica::Completion&& completion);
   // Runs before each iteration of the node's event loop. Returns the messages for the peers.
   [[nodiscard]] std::vector<replica::Outgoing> poll();
   void schedule_flush(std::shared_ptr<ClientStream> stream) {
@@ -53,7 +60,8 @@ class HostFrontend final : frontend::LocalNode {
   std::string address_;
   bool is_accepting_ = true;
   Instant leader_seen_at_;
-  std::uint64_t failures_ = 0;  // failed requests
+  Instant refused_at_{};
+  std::set<std::uint64_t> failed_connections_;
   std::vector<std::shared_ptr<ClientStream>> unflushed_;
   frontend::Clients clients_;
 };

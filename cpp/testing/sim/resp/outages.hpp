@@ -1,10 +1,12 @@
 // Records each node's outages, after which a popped element may be redelivered. A node has an
-// outage if it fails, loses the leader or fails a request. Uses the true clock. Not thread-safe.
+// outage if it fails or loses the leader. Uses the true clock. Not thread-safe.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <vector>
 
 #include "base/time.hpp"
 
@@ -12,23 +14,32 @@ namespace kvcluster::sim {
 
 class Outages {
  public:
-  void on_failure(std::uint8_t node, Instant now) { failed_at_[node] = now; }
+  void on_failure(std::uint8_t node, Instant now) { past_[node].push_back({now, now}); }
   // Called when the node is the leader, or a leader hears from it.
   void on_contact(std::uint8_t node, Instant now) {
-    if (is_silent(node, now)) on_failure(node, now);
+    if (silent_from(node) < now) past_[node].push_back({silent_from(node), now});
     heard_at_[node] = now;
   }
-  [[nodiscard]] bool had_outage(std::uint8_t node, Instant since, Instant now) const {
-    return failed_at_[node] >= since || is_silent(node, now);
+  // Requires: `end` is not in the future.
+  [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end) const {
+    return silent_from(node) < end ||
+           std::ranges::any_of(
+               past_[node],
+               [&](const Outage& outage) { return outage.begin <= end && outage.end >= begin; });
   }
 
  private:
+  struct Outage {
+    Instant begin;
+    Instant end;
+  };
+
   // The leader redelivers the pops of a node that is silent for 5 s. Its clock may run fast.
-  [[nodiscard]] bool is_silent(std::uint8_t node, Instant now) const {
-    return now - heard_at_[node] > std::chrono::milliseconds(4800);
+  [[nodiscard]] Instant silent_from(std::uint8_t node) const {
+    return heard_at_[node] + std::chrono::milliseconds(4800);
   }
 
-  std::array<Instant, 8> failed_at_{};
+  std::array<std::vector<Outage>, 8> past_;
   std::array<Instant, 8> heard_at_{};
 };
 

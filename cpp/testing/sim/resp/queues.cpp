@@ -1,8 +1,8 @@
-// A producer, and consumers that block on its list or its stream.
+// A producer, consumers of its lists and its stream, and clients that share a pool of tokens.
 //
-// With redelivery, each acknowledged job is received or still stored. It is received again only
-// after an outage of a node that delivered it. Without redelivery, the pushes and pops are part of
-// the history, so the linearizability checker finds jobs that are duplicated or reordered.
+// Jobs checks the elements of blocking pops. Non-blocking pops have a list of their own, which is
+// part of the history, so the linearizability checker finds elements that are duplicated or
+// reordered. Without redelivery, both kinds of pops use that list.
 //
 // A stream reader receives each entry once. A consumer group hands each entry to one consumer, and
 // keeps it as pending. No consumer stays blocked while its node has data for it and nothing else to
@@ -15,10 +15,10 @@
 namespace kvcluster::sim {
 namespace {
 
-// A pop that can be undone is not linearizable, so it has no place in the history.
-std::vector<check::Action> list_actions(const Profile& profile, const Bytes& key,
+// A pop that can be undone is not linearizable, so its list has no place in the history.
+std::vector<check::Action> list_actions(bool is_redelivered, const Bytes& key,
                                         const check::Words& command) {
-  if (profile.redelivery) return {};
+  if (is_redelivered) return {};
   return {{.kind = check::ActionKind::kWriteCollection,
            .key = key,
            .argument = check::pack_words(command)}};
@@ -89,61 +89,34 @@ Task RespWorkloads::produce(RespClient& client) {
   for (;;) {
     co_await client.sleep_up_to(std::chrono::milliseconds(600));
     client.maybe_reconnect();
-    const Bytes key = current_key("jobs");
-    std::vector<std::pair<Job*, check::Operation*>> pushes(client.random().between(1, 3));
-    for (auto& [job, push] : pushes) {
-      const Bytes value = make_value(client.random(), unique_value() + ":", 300);
+    const bool is_redelivered = world_.profile.redelivery && client.random().chance(2, 3);
+    const Bytes key = current_key(is_redelivered ? "jobs" : "tickets");
+    std::vector<std::pair<Bytes, check::Operation*>> pushes(client.random().between(1, 3));
+    for (auto& [value, push] : pushes) {
+      value = make_value(client.random(), unique_value() + ":", 300);
       client.send("RPUSH", key, value);
-      job = &(jobs_[value] = {key, now()});
-      push = &begin_operation(client, list_actions(world_.profile, key, {"RPUSH", value}));
+      if (is_redelivered) jobs_.on_push_sent(key, value);
+      push = &begin_operation(client, list_actions(is_redelivered, key, {"RPUSH", value}));
     }
     client.send("XGROUP", "CREATE", current_key("events"), "group", 0, "MKSTREAM");
     client.send("XADD", current_key("events"), "0-*", "field", "value");
     for (const auto& push : pushes) {
       const Response response = co_await client.receive();
-      push.first->is_acknowledged = response.ok();
+      if (is_redelivered && response.ok()) jobs_.on_push_acknowledged(push.first);
       finish_operation(*push.second, response);
     }
     for (int i = 0; i < 2; ++i) co_await client.receive();
   }
 }
 
-void RespWorkloads::receive_job(RespClient& client, const Bytes& value) {
-  if (!jobs_.contains(value))
-    return client.report(Check::kRedelivery, "received a job that was never pushed");
-  Job& job = jobs_.at(value);
-  job.received_from.push_back(client.host().id());
-  const auto outages = std::ranges::count_if(job.received_from, [&](std::uint8_t node) {
-    return world_.outages.had_outage(node, job.sent, now()) ||
-           world_.invariants.members().find(NodeId(node)) == nullptr;
-  });
-  if (job.received_from.size() > 1) world_.coverage.hit(Path::kJobRepeated);
-  // A clone does not know the connections of the original node, so it redelivers their pops.
-  if (std::ssize(job.received_from) > outages + 1 && world_.profile.clone_interval == Duration{})
-    client.report(Check::kRedelivery, fmt::format("received {} again without an outage", value));
-}
-
 void RespWorkloads::check_jobs(const Host& host) const {
-  const kv::PendingPops& pending = host.state().keyspace().pending_pops();
-  Bytes pending_pushes;
-  for (const auto& [owner, count] : pending.counts()) {
-    pending.scan(owner, Index{}, [&](Index /*index*/, BytesView push) {
-      pending_pushes += push;
-      return true;
-    });
-  }
-  const auto report = [&](const std::string& text) {
-    world_.invariants.report(Check::kRedelivery, host.id(), text);
-  };
-  for (const auto& [value, job] : jobs_) {
-    if (!world_.profile.redelivery || !job.is_acknowledged || !job.received_from.empty()) continue;
-    const kv::Reply position = host.state().read(encode_words({"LPOS", job.key, value}));
-    if (to_text(position).empty() && !pending_pushes.contains(value)) report(value + " was lost");
-  }
+  jobs_.check_stored(host);
   for (const auto& [key, id] : group_entries_) {
     const kv::Reply entry =
         host.state().read(encode_words({"XPENDING", key, "group", id, id, "1"}));
-    if (Response{entry}.items().empty()) report(fmt::format("{} of {} is not pending", id, key));
+    if (Response{entry}.items().empty())
+      world_.invariants.report(Check::kRedelivery, host.id(),
+                               fmt::format("{} of {} is not pending", id, key));
   }
 }
 
@@ -152,15 +125,17 @@ Task RespWorkloads::consume(RespClient& client) {
   for (;;) {
     co_await client.sleep_up_to(std::chrono::milliseconds(random.chance(1, 10) ? 3000 : 300));
     client.maybe_reconnect();
-    const Bytes key = current_key("jobs");
     const std::chrono::milliseconds timeout(random.chance(1, 4) ? 0 : random.between(100, 2000));
+    const bool is_redelivered = world_.profile.redelivery && timeout > Duration{};
+    const Bytes key = current_key(is_redelivered ? "jobs" : "tickets");
+    jobs_.on_pop_sent(client);
     if (timeout > Duration{}) {
       client.send("BLPOP", key, std::chrono::duration<double>(timeout).count());
     } else {
       client.send("LPOP", key);
-      if (random.chance(1, 3)) client.half_close();
     }
-    check::Operation& pop = begin_operation(client, list_actions(world_.profile, key, {"LPOP"}));
+    if (random.chance(1, timeout > Duration{} ? 20 : 3)) client.half_close();
+    check::Operation& pop = begin_operation(client, list_actions(is_redelivered, key, {"LPOP"}));
     Response response;
     if (random.chance(1, 20)) {  // the client gives up while the pop may be in flight
       response = co_await client.listen(random_duration(random, 10 * world_.profile.latency_max));
@@ -171,8 +146,45 @@ Task RespWorkloads::consume(RespClient& client) {
     if (!response.reply) response = co_await client.receive();
     if (!response.items().empty()) response.reply = kv::Reply(response.items().back());
     finish_operation(pop, response);
-    if (response.ok() && !response.is_nil()) receive_job(client, to_text(*response.reply));
+    if (response.ok() && timeout == Duration{}) jobs_.on_pop_final(client);
+    if (is_redelivered && response.ok() && !response.is_nil())
+      jobs_.on_received(client, to_text(*response.reply));
     if (random.chance(1, 10)) client.disconnect();
+  }
+}
+
+// A token gets a new value whenever it is released, so that a duplicate can be traced to its pop.
+// A client that finds the pool empty adds a token, because a failed release loses one.
+Task RespWorkloads::hold_tokens(RespClient& client, RespClient& neighbor) {
+  Random& random = client.random();
+  while (world_.profile.redelivery) {
+    co_await client.sleep_up_to(std::chrono::milliseconds(200));
+    client.maybe_reconnect();
+    jobs_.on_pop_sent(client);
+    client.send("BLPOP", "tokens", 1);
+    const Bytes released = unique_value() + ":";
+    jobs_.on_push_sent("tokens", released);
+    const bool is_pipelined = random.chance(1, 4);
+    if (is_pipelined) client.send("RPUSH", "tokens", released);
+    Response response = co_await client.listen(std::chrono::seconds(1));
+    if (!response.reply) response = co_await client.receive();
+    if (!response.items().empty()) jobs_.on_received(client, to_text(response.items().back()));
+    if (!is_pipelined && !response.ok()) continue;
+    if (!is_pipelined && random.chance(1, 6)) {
+      // The pop of an idle client is final once its node has served another client for a second.
+      neighbor.connect_to(client.host());
+      for (int i = 0; i < 10 && response.ok(); ++i) {
+        co_await neighbor.sleep(std::chrono::milliseconds(100));
+        response = co_await neighbor.call(i % 2 == 0 ? "INCR" : "GET", "token-uses");
+      }
+      if (response.ok()) jobs_.on_pop_final(client);
+      co_await client.sleep_up_to(std::chrono::seconds(2));
+    }
+    if (!is_pipelined) client.send("RPUSH", "tokens", released);
+    response = co_await client.receive();
+    if (!response.ok()) continue;
+    jobs_.on_push_acknowledged(released);
+    jobs_.on_pop_final(client);
   }
 }
 

@@ -61,7 +61,6 @@ std::int64_t to_number(const kv::Reply& reply) { return parse_integer(to_text(re
 // --- the connection ---
 
 void RespClient::connect(bool any_node) {
-  disconnect();
   const bool needs_leader = !any_node && !world_.profile.replica.forward_to_leader;
   const bool prefers_leader = random_.chance(needs_leader ? 4 : 1, 5);
   Host* chosen = hosts_[1].get();
@@ -71,7 +70,12 @@ void RespClient::connect(bool any_node) {
   for (const auto& host : std::span(hosts_).subspan(1)) {
     if (prefers_leader && host->is_leader()) chosen = host.get();
   }
-  stream_ = std::make_shared<ClientStream>(world_, *chosen, Random(random_.next()), [this] {
+  connect_to(*chosen);
+}
+
+void RespClient::connect_to(Host& host) {
+  disconnect();
+  stream_ = std::make_shared<ClientStream>(world_, host, Random(random_.next()), [this] {
     if (waiting_ && is_ready()) resume();
   });
   ++connections_;
@@ -85,7 +89,7 @@ void RespClient::maybe_reconnect() {
 }
 
 void RespClient::disconnect() {
-  if (is_open()) stream_->reset();
+  if (is_open()) stream_->hang_up();
   if (stream_) stream_->received().clear();
   unsent_.clear();
 }

@@ -78,6 +78,7 @@ class RespClient {
   // Opens a new connection to a random node. Unless `any_node` is set, a client prefers the leader
   // if followers do not forward.
   void connect(bool any_node = false);
+  void connect_to(Host& host);
   // Connects unless the connection is open and its last reply was not an error. Also reconnects at
   // random, so that each client visits all nodes.
   void maybe_reconnect();
@@ -117,6 +118,7 @@ class RespClient {
 
   // Requires: connect() was called.
   [[nodiscard]] Host& host() const { return stream_->host(); }
+  [[nodiscard]] std::shared_ptr<const ClientStream> stream() const { return stream_; }
   [[nodiscard]] std::uint64_t number() const { return number_; }
   // Identifies the current connection among those of all clients.
   [[nodiscard]] std::uint64_t connection() const { return number_ << 32U | connections_; }

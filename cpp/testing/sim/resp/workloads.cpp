@@ -23,6 +23,12 @@ void RespWorkloads::begin() {
     start(1, &RespWorkloads::produce);
     start(4, &RespWorkloads::consume);
     start(3, &RespWorkloads::read_stream);
+    start(1, &RespWorkloads::wait_without_timeout);
+    start(1, &RespWorkloads::send_and_hang_up);
+    for (int i = 0; i < 3; ++i) {
+      RespClient& holder = new_client();
+      tasks_.push_back(hold_tokens(holder, new_client()));
+    }
   }
   if (profile.listeners) {
     start(2, &RespWorkloads::announce);

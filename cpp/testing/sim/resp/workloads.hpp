@@ -9,6 +9,7 @@
 #include <set>
 #include <vector>
 
+#include "testing/sim/resp/jobs.hpp"
 #include "testing/sim/resp/resp_client.hpp"
 #include "testing/sim/workload/requests.hpp"
 
@@ -65,7 +66,10 @@ class RespWorkloads {
   Task produce(RespClient& client);
   Task consume(RespClient& client);
   Task read_stream(RespClient& client);
-  void receive_job(RespClient& client, const Bytes& value);
+  Task hold_tokens(RespClient& client, RespClient& neighbor);
+  // hang_ups.cpp
+  Task send_and_hang_up(RespClient& client);
+  Task wait_without_timeout(RespClient& client);
   // listeners.cpp
   Task announce(RespClient& client);
   Task subscribe(RespClient& client);
@@ -84,13 +88,7 @@ class RespWorkloads {
   std::uint64_t last_value_ = 0;
 
   std::set<Instant> busy_times_;
-  struct Job {
-    Bytes key;
-    Instant sent;
-    bool is_acknowledged = false;
-    std::vector<std::uint8_t> received_from{};  // node ids
-  };
-  std::map<Bytes, Job> jobs_;                        // by value
+  Jobs jobs_{world_};
   std::set<std::pair<Bytes, Bytes>> group_entries_;  // the streams and IDs that the group received
   struct Grant {
     Instant sent;

@@ -40,9 +40,9 @@ class Redelivery : public testing::Test {
 TEST_F(Redelivery, PopsAreReturnedInOrderAfterRestart) {
   machine.database = 3;
   machine.run({"RPUSH", "l", "a", "b", "c", "d", "e"});
-  EXPECT_EQ(pop({"LPOP", "l", "2"}), R"(["a" "b"])");
+  EXPECT_EQ(pop({"BLMPOP", "0", "1", "l", "LEFT", "COUNT", "2"}), R"(["l" ["a" "b"]])");
   EXPECT_EQ(pop({"BRPOP", "none", "l", "0"}), R"(["l" "e"])");
-  EXPECT_EQ(pop({"LPOP", "l"}), R"("c")");
+  EXPECT_EQ(pop({"BLPOP", "l", "0"}), R"(["l" "c"])");
   Bytes meta;
   machine.state.encode_meta(meta);
   ASSERT_TRUE(machine.state.restore(meta));
@@ -53,33 +53,91 @@ TEST_F(Redelivery, PopsAreReturnedInOrderAfterRestart) {
   EXPECT_EQ(pending().returned(), 3U);
 }
 
-TEST_F(Redelivery, EveryPopCommandCanBeReturned) {
+TEST_F(Redelivery, OnlyBlockingPopsAreReturned) {
   const std::vector<std::vector<BytesView>> commands = {
       {"LPOP", "l"},          {"RPOP", "l", "2"},          {"BLPOP", "l", "0"},
       {"BRPOP", "l", "0"},    {"LMPOP", "1", "l", "LEFT"}, {"BLMPOP", "0", "1", "l", "RIGHT"},
       {"ZPOPMIN", "z"},       {"ZPOPMAX", "z", "2"},       {"BZPOPMIN", "z", "0"},
       {"BZPOPMAX", "z", "0"}, {"ZMPOP", "1", "z", "MIN"},  {"BZMPOP", "0", "1", "z", "MAX"}};
-  machine.run({"RPUSH", "l", "a", "b"});
-  machine.run({"ZADD", "z", "1", "a", "2", "b"});
   const auto contents = [this] {
     return machine.run({"LRANGE", "l", "0", "-1"}) +
            machine.run({"ZRANGE", "z", "0", "-1", "WITHSCORES"});
   };
-  const std::string before = contents();
   for (const auto& command : commands) {
+    machine.run({"RPUSH", "l", "a", "b"});
+    machine.run({"ZADD", "z", "1", "a", "2", "b"});
+    const std::string before = contents();
     pop(command);
     EXPECT_NE(contents(), before) << command[0];
     return_all();
-    EXPECT_EQ(contents(), before) << command[0];
+    EXPECT_EQ(contents() == before, command[0].starts_with('B')) << command[0];
   }
+}
+
+TEST_F(Redelivery, LoggedNonBlockingPopWithOwnerIsStillReturned) {
+  machine.run({"RPUSH", "l", "a"});
+  Bytes encoded;
+  encode({.operation = Operation::kListPop,
+          .flags = flag::kHasOwner,
+          .numbers = {1},
+          .args = {"l"},
+          .owner = kOwner},
+         encoded);
+  machine.run_encoded(encoded, true);
+  EXPECT_EQ(return_all(), "1");
+  EXPECT_EQ(machine.run({"LLEN", "l"}), "1");
+}
+
+class RedeliveryWithTtl : public Redelivery {
+ protected:
+  void pop_last_elements() {
+    machine.database = 2;
+    machine.run({"RPUSH", "l", "a"});
+    machine.run({"ZADD", "z", "1", "a"});
+    for (const BytesView key : {"l", "z"}) machine.run({"PEXPIRE", key, "1000"});
+    pop({"BLPOP", "l", "0"});
+    pop({"BZPOPMIN", "z", "0"});
+  }
+};
+
+TEST_F(RedeliveryWithTtl, RecreatedKeyGetsItsOldDeadline) {
+  pop_last_elements();
+  machine.advance_time(400);
+  return_all();
+  for (const BytesView key : {"l", "z"}) EXPECT_EQ(machine.run({"PTTL", key}), "600");
+  machine.advance_time(600);
+  EXPECT_EQ(machine.run({"EXISTS", "l", "z"}), "0");
+}
+
+TEST_F(RedeliveryWithTtl, ElementIsDroppedAfterTheDeadline) {
+  pop_last_elements();
+  machine.advance_time(1000);
+  return_all();
+  EXPECT_EQ(machine.run({"DBSIZE"}), "0");
+  EXPECT_EQ(pending().returned(), 0U);
+}
+
+TEST_F(RedeliveryWithTtl, ExistingKeyKeepsItsOwnDeadline) {
+  pop_last_elements();
+  machine.run({"RPUSH", "l", "b"});
+  return_all();
+  EXPECT_EQ(machine.run({"LLEN", "l"}), "2");
+  EXPECT_EQ(machine.run({"PTTL", "l"}), "-1");
+}
+
+TEST_F(RedeliveryWithTtl, FirstLevelStoresNoDeadline) {
+  machine.state.set_level(kFirstLevel);
+  pop_last_elements();
+  return_all();
+  EXPECT_EQ(machine.run({"PTTL", "l"}), "-1");
 }
 
 TEST_F(Redelivery, SettlementIsIdempotentAndAffectsOnlyItsOwner) {
   machine.run({"RPUSH", "l", "confirmed", "returned", "other"});
   const Index first(machine.index() + 1);
-  pop({"LPOP", "l"});
-  pop({"LPOP", "l"});
-  pop({"LPOP", "l"}, NodeId(3));
+  pop({"BLPOP", "l", "0"});
+  pop({"BLPOP", "l", "0"});
+  pop({"BLPOP", "l", "0"}, NodeId(3));
   EXPECT_EQ(settle({{first.plus(2), true}, {first.plus(1), true}, {first, false}}), "3");
   EXPECT_EQ(settle({{first.plus(1), true}, {first, true}}), "2");
   EXPECT_EQ(machine.run({"LRANGE", "l", "0", "-1"}), R"(["returned"])");
@@ -88,7 +146,7 @@ TEST_F(Redelivery, SettlementIsIdempotentAndAffectsOnlyItsOwner) {
 
 TEST_F(Redelivery, SettlementIsBoundedInBytes) {
   for (const char name : {'a', 'b', 'c'}) machine.run({"RPUSH", "l", Bytes(600'000, name)});
-  for (int i = 0; i < 3; ++i) pop({"LPOP", "l"});
+  for (int i = 0; i < 3; ++i) pop({"BLPOP", "l", "0"});
   EXPECT_EQ(return_all(), "2");
   EXPECT_EQ(return_all(), "1");
   for (const char name : {'a', 'b', 'c'}) EXPECT_EQ(machine.run({"LPOP", "l"})[1], name);
@@ -96,7 +154,7 @@ TEST_F(Redelivery, SettlementIsBoundedInBytes) {
 
 TEST_F(Redelivery, MemberThatWasAddedAgainKeepsItsScore) {
   machine.run({"ZADD", "z", "1", "a", "2", "b"});
-  pop({"ZPOPMIN", "z", "2"});
+  pop({"BZMPOP", "0", "1", "z", "MIN", "COUNT", "2"});
   machine.run({"ZADD", "z", "3", "a"});
   return_all();
   EXPECT_EQ(machine.run({"ZMSCORE", "z", "a", "b"}), "[3.000000 2.000000]");
@@ -105,7 +163,7 @@ TEST_F(Redelivery, MemberThatWasAddedAgainKeepsItsScore) {
 TEST_F(Redelivery, FlushAndSwapDiscardOnlyThePopsOfTheirDatabases) {
   for (machine.database = 0; machine.database < 4; ++machine.database) {
     machine.run({"RPUSH", "l", "a"});
-    pop({"LPOP", "l"});
+    pop({"BLPOP", "l", "0"});
   }
   machine.database = 0;
   machine.run({"FLUSHDB"});
@@ -121,7 +179,7 @@ TEST_F(Redelivery, SettingTurnsItOff) {
   encode({.operation = Operation::kConfigure, .args = {kRedeliverSetting, "no"}}, encoded);
   machine.run_encoded(encoded, true);
   machine.run({"RPUSH", "l", "a"});
-  EXPECT_EQ(pop({"LPOP", "l"}), R"("a")");
+  EXPECT_EQ(pop({"BLPOP", "l", "0"}), R"(["l" "a"])");
   EXPECT_TRUE(pending().counts().empty());
 }
 

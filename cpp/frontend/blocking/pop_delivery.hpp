@@ -1,0 +1,52 @@
+// Follows the last blocking pop of one connection from its commit to its settlement.
+//
+// The element is returned if the client has hung up, or the reply cannot be written to the socket.
+// Otherwise the pop is confirmed at the connection's next write, at its close, or after
+// PopLedger::kConfirmDelay. The connection runs no command until the reply has been written.
+#pragma once
+
+#include <functional>
+
+#include "frontend/blocking/pop_ledger.hpp"
+#include "frontend/client_state.hpp"
+#include "frontend/reply/reply_queue.hpp"
+
+namespace kvcluster::frontend {
+
+class PopDelivery {
+ public:
+  PopDelivery(PopLedger& ledger, ClientState& client, ReplyQueue& queue)
+      : ledger_(ledger), client_(client), queue_(queue) {}
+
+  // Request `id` has popped elements at `index`, and its reply is about to be queued.
+  void on_popped(std::uint64_t id, Index index);
+  // These surround each ReplyQueue::fill(), which may move the pop's reply to the output.
+  void before_reply();
+  void after_reply();
+  // Called after output was written or discarded.
+  void on_output();
+  // Called after a write was added to the batch.
+  void on_write();
+  void on_closed();
+
+  [[nodiscard]] bool is_sending() const { return step_ == Step::kQueued || step_ == Step::kOutput; }
+  // Returns true if the write at `index` follows a pop whose element may still be returned.
+  [[nodiscard]] bool is_unconfirmed_at(Index index) const;
+  [[nodiscard]] bool is_stopping() const { return ledger_.is_stopping(); }
+
+  std::function<bool()> has_hung_up = [] { return false; };  // Socket::has_hung_up()
+
+ private:
+  enum class Step : std::uint8_t { kNone, kQueued, kOutput, kWritten };
+  void return_element();
+
+  PopLedger& ledger_;
+  ClientState& client_;
+  ReplyQueue& queue_;
+  Step step_ = Step::kNone;
+  Index index_;
+  std::uint64_t number_ = 0;  // of the reply in the queue
+  std::uint64_t end_ = 0;     // of the reply in the output
+};
+
+}  // namespace kvcluster::frontend
