@@ -15,7 +15,7 @@ from kvcluster.client.directory import Address
 from kvcluster.client.error_reply import ErrorReply
 from kvcluster.client.replies import Reply
 from kvcluster.client.request import Frame
-from kvcluster.client.retry import NO_REPLY, Outcome, Run
+from kvcluster.client.retry import NO_REPLY, Attempt, Outcome, Run
 from kvcluster.errors import KvError
 
 # Set while an attempt reads its replies. See `parse_error`.
@@ -45,6 +45,16 @@ def pack(connection: Any, frames: Iterable[Frame]) -> Iterable[bytes]:
     """Serializes frames into chunks."""
     data = b"".join(connection.pack_commands(frames))
     return (data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES))
+
+
+def introduction(attempt: Attempt) -> Attempt:
+    """Returns the attempt that precedes the first blocking write on a socket.
+
+    A stopping node closes a blocked connection, which leaves the outcome unknown. After any `KV.*`
+    command, even a forbidden one, it first reports that the write was not applied.
+    """
+    timeout = attempt.connect_timeout
+    return Attempt(attempt.address, [(b"KV.NODES",)], timeout, timeout, {0}, may_connect=False)
 
 
 def node_search(cluster: Cluster, lost_by_subscriber: Address | None) -> Run:

@@ -43,6 +43,7 @@ class FailoverConnection(redis.Connection):
     generation = 0
     retry: Any = takeover.RetryAttribute()
     _parser: Any
+    _introduced_generation = -1
     _state: Mapping[bytes, Frame] = {}
     _handshake_timeout: float
     _sock: Any
@@ -170,6 +171,10 @@ class FailoverConnection(redis.Connection):
                 return failure
             if (timeout := deadline - time.monotonic()) <= 0:
                 return Outcome(failure=NO_REPLY, sent=False)
+        if attempt.has_blocking_write and self._introduced_generation != self.generation:
+            if cause := self._attempt(attempts.introduction(attempt)).failure:
+                return Outcome(failure=cause, sent=False)
+            self._introduced_generation = self.generation
         replies: list[Reply] = []
         attempts.in_exchange.set(True)
         try:
