@@ -47,6 +47,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="number of restarts and of leader transfers under load (test_redelivery.py)",
     )
     parser.addoption(
+        "--token-kills",
+        type=int,
+        default=3,
+        help="number of kills of a random node under a pool of tokens (test_token_pool.py)",
+    )
+    parser.addoption(
         "--all-crash-points",
         action="store_true",
         help="crash a node at every disk operation instead of a sample (test_crash_points.py)",

@@ -32,7 +32,7 @@ def held_pop(cluster: LocalCluster, key: str) -> Iterator[None]:
     """Leaves one pop pending during the block, and returns its element afterwards."""
     with connect(cluster) as connection:
         run(connection, f"RPUSH {key} job")
-    with held_pops(cluster, 1, f"LPOP {key}"):
+    with held_pops(cluster, 1, f"BLPOP {key} 0"):
         yield
     wait_for_pending_pops(cluster, 1, 0)
 

@@ -2,13 +2,14 @@
 
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from kvcluster import LocalCluster
 from tests.campaigns.harness.resp import pack
 
 _RECEIVE_BUFFER_BYTES = 4096
-FILLER = bytes(64 * _RECEIVE_BUFFER_BYTES)
+# Twice Linux's default limit for a send buffer, so that the node cannot write the next reply.
+FILLER = bytes(8 << 20)
 
 
 def wait_for_pending_pops(cluster: LocalCluster, node: int, count: int) -> None:
@@ -32,8 +33,13 @@ def stalled_worker(cluster: LocalCluster, node: int, *commands: str) -> Iterator
 
 @contextmanager
 def held_pops(cluster: LocalCluster, node: int, *pops: str) -> Iterator[socket.socket]:
-    """Runs the pops, and keeps them as the only pending ones until the worker reads or closes."""
+    """Runs each blocking pop on a stalled worker, and yields the last worker.
+
+    These pops are the only pending ones, until their workers read or close.
+    """
     wait_for_pending_pops(cluster, node, 0)
-    with stalled_worker(cluster, node, *pops) as worker:
-        wait_for_pending_pops(cluster, node, len(pops))
+    with ExitStack() as stack:
+        for count, pop in enumerate(pops, 1):
+            worker = stack.enter_context(stalled_worker(cluster, node, pop))
+            wait_for_pending_pops(cluster, node, count)
         yield worker

@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+import hiredis
 import pytest
 import redis
 
@@ -48,12 +49,19 @@ def connect(cluster: LocalCluster, node: int) -> socket.socket:
     return context.wrap_socket(connection, server_hostname="127.0.0.1")
 
 
-def read_bulk_strings(connection: socket.socket, count: int) -> list[bytes]:
-    with connection.makefile("rb") as replies:
-        return [replies.read(int(replies.readline()[1:]) + 2)[:-2] for _ in range(count)]
+def read_replies(connection: socket.socket, count: int) -> list[Any]:
+    reader, replies = hiredis.Reader(), list[Any]()
+    while len(replies) < count:
+        if (reply := reader.gets()) is not False:
+            replies.append(reply)
+        else:
+            received = connection.recv(1 << 20)
+            assert received, "the node closed the connection"
+            reader.feed(received)
+    return replies
 
 
-# --- Replies that do not arrive ---
+# --- Replies that are not sent ---
 
 
 @pytest.mark.parametrize("role", ["leader", "follower"])
@@ -64,7 +72,14 @@ def test_jobs_return_in_order_after_their_node_crashes(
     run(cluster, "RPUSH", "jobs", *JOBS)
     run(cluster, "ZADD", "ranked", 1.5, "x")
     node = node_with_role(cluster, role)
-    with held_pops(cluster, node, "BLPOP jobs 0", "LPOP jobs 2", "RPOP jobs", "ZPOPMIN ranked"):
+    with held_pops(
+        cluster,
+        node,
+        "BLPOP jobs 0",
+        "BLMPOP 0 1 jobs LEFT COUNT 2",
+        "BRPOP jobs 0",
+        "BZPOPMIN ranked 0",
+    ):
         assert run(cluster, "EXISTS", "jobs", "ranked") == 0
         cluster.kill(node)
         if fate == "restarts":
@@ -83,7 +98,7 @@ def test_blocked_worker_does_not_delay_return_of_other_jobs(
     cluster = start_cluster()
     run(cluster, "RPUSH", "jobs", *JOBS)
     node = node_with_role(cluster, "follower")
-    with held_pops(cluster, node, "LPOP jobs 2"):
+    with held_pops(cluster, node, "BLMPOP 0 1 jobs LEFT COUNT 2"):
         cluster.kill(node)
     others = [other for other in cluster.ids if other != node]
     for other in others:  # The worker blocks before the node can return its pops.
@@ -102,7 +117,7 @@ def test_restored_cluster_returns_pending_jobs(
     cluster: LocalCluster, start_cluster: StartCluster, tmp_path: Path, owner: int
 ) -> None:
     run(cluster, "RPUSH", "jobs", *JOBS)
-    with held_pops(cluster, owner, "LPOP jobs", "LPOP jobs"), cluster.client() as client:
+    with held_pops(cluster, owner, "BLPOP jobs 0", "BLPOP jobs 0"), cluster.client() as client:
         admin.take_backup(client, tmp_path / "backup")
     assert settled_jobs(start_cluster(nodes=1, backup=tmp_path / "backup")) == JOBS
 
@@ -111,7 +126,7 @@ def test_export_includes_pending_jobs(cluster: LocalCluster, tmp_path: Path) -> 
     run(cluster, "RPUSH", "jobs", *JOBS)
     dump = tmp_path / "dump.rdb"
     with cluster.client() as client:
-        with held_pops(cluster, 1, "LPOP jobs 3", "LPOP jobs"):
+        with held_pops(cluster, 1, "BLMPOP 0 1 jobs LEFT COUNT 3", "BLPOP jobs 0"):
             report = admin.export_rdb(client, dump)
             client.flushall()
         assert (report.keys, report.warnings) == (1, ())
@@ -124,9 +139,45 @@ def test_job_returns_if_connection_closes_during_its_reply(start_cluster: StartC
     job = bytes(32 << 20)  # Exceeds the socket buffers.
     run(cluster, "RPUSH", "jobs", job)
     with connect(cluster, 1) as worker:
-        worker.sendall(b"LPOP jobs\r\n")
-        assert worker.recv(1) == b"$"
+        worker.sendall(b"BLPOP jobs 0\r\n")
+        assert worker.recv(1) == b"*"
     assert settled_jobs(cluster) == [job]
+
+
+@pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.parametrize("then", [b"", b"PING\r\n"])
+def test_worker_that_has_hung_up_receives_nothing(
+    cluster: LocalCluster, role: str, then: bytes
+) -> None:
+    """A proxy passes a hang-up on as a half-close, and would accept and drop a reply."""
+    run(cluster, "RPUSH", "jobs", *JOBS)
+    node = node_with_role(cluster, role)
+    cluster.wait_for_convergence()
+    cluster.pause(node)
+    with connect(cluster, node) as worker:
+        worker.sendall(b"BLPOP jobs 0\r\n" + then)
+        worker.shutdown(socket.SHUT_WR)
+        cluster.resume(node)
+        assert worker.recv(100) == b""
+    assert settled_jobs(cluster) == JOBS
+
+
+def test_returned_job_keeps_the_deadline_of_its_list(cluster: LocalCluster) -> None:
+    run(cluster, "RPUSH", "jobs", "job")
+    run(cluster, "EXPIRE", "jobs", 1000)
+    with held_pops(cluster, 1, "BLPOP jobs 0"):
+        cluster.restart(1)
+    assert settled_jobs(cluster) == [b"job"]
+    assert 900 < run(cluster, "TTL", "jobs") <= 1000
+    cluster.assert_hashes_equal(full=True)
+
+
+def test_non_blocking_pop_is_not_returned(cluster: LocalCluster) -> None:
+    run(cluster, "RPUSH", "jobs", *JOBS)
+    with stalled_worker(cluster, 1, "LPOP jobs"):
+        cluster.wait_for(lambda: run(cluster, "LLEN", "jobs") == 3, what="the pop", timeout=10)
+        cluster.restart(1)
+    assert settled_jobs(cluster) == JOBS[1:]
 
 
 @pytest.mark.parametrize("mode", ["proxy", "redirect", "reject"])
@@ -135,13 +186,13 @@ def test_former_leader_settles_its_pops(start_cluster: StartCluster, mode: str) 
     run(cluster, "RPUSH", "jobs", *JOBS)
     node = cluster.wait_for_leader()
     with (
-        held_pops(cluster, node, "LPOP jobs") as reader,
-        stalled_worker(cluster, node, "LPOP jobs"),
+        held_pops(cluster, node, "BLPOP jobs 0") as reader,
+        stalled_worker(cluster, node, "BLPOP jobs 0"),
     ):
         wait_for_pending_pops(cluster, node, 2)
         run(cluster, "KV.TRANSFER", node % 3 + 1)
         cluster.wait_for_leader(among=[node % 3 + 1])
-        assert read_bulk_strings(reader, 2) == [FILLER, b"a"]
+        assert read_replies(reader, 2) == [FILLER, [b"jobs", b"a"]]
         wait_for_pending_pops(cluster, node, 1)
     assert settled_jobs(cluster) == JOBS[1:]
 
@@ -154,8 +205,8 @@ def test_metrics_count_pending_and_redelivered_pops(cluster: LocalCluster) -> No
 
     run(cluster, "RPUSH", "jobs", *JOBS)
     with cluster.node_client(1) as worker:
-        assert worker.lpop("jobs") == b"a"
-    with held_pops(cluster, 1, "LPOP jobs 2", "LPOP jobs"):
+        assert worker.blpop(["jobs"])
+    with held_pops(cluster, 1, "BLMPOP 0 1 jobs LEFT COUNT 2", "BLPOP jobs 0"):
         assert counts() == {("2", "0")}
     assert settled_jobs(cluster) == JOBS[1:]
     assert counts() == {("0", "2")}
@@ -166,18 +217,18 @@ def test_redelivery_can_be_turned_off_for_all_nodes(cluster: LocalCluster) -> No
     with cluster.node_client(1) as first, cluster.node_client(2) as second:
         assert first.config_get("redeliver-pops") == {"redeliver-pops": "yes"}
         first.config_set("redeliver-pops", "no")
-        with stalled_worker(cluster, 2, "LPOP jobs"):
+        with stalled_worker(cluster, 2, "BLPOP jobs 0"):
             cluster.wait_for(lambda: second.llen("jobs") == 3, what="the pop", timeout=10)
             assert cluster.info(2)["pending_pops"] == "0"
             cluster.restart(2)
     assert settled_jobs(cluster) == JOBS[1:]
 
 
-# --- Replies that arrive ---
+# --- Replies that are sent ---
 
 
 @pytest.mark.parametrize("tls", [False, True])
-@pytest.mark.parametrize("ending", ["half-close", "close", "reset", "quit"])
+@pytest.mark.parametrize("ending", ["close", "reset", "quit"])
 def test_short_connections_receive_each_job_once(
     start_cluster: StartCluster, ending: str, tls: bool
 ) -> None:
@@ -186,39 +237,45 @@ def test_short_connections_receive_each_job_once(
     run(cluster, "RPUSH", "jobs", *jobs)
     for job, node in zip(jobs, itertools.cycle(cluster.ids)):
         with connect(cluster, node) as worker:
-            worker.sendall(b"LPOP jobs\r\n" + b"QUIT\r\n" * (ending == "quit"))
-            if ending == "half-close":
-                socket.socket.shutdown(worker, socket.SHUT_WR)  # SSLSocket's would end TLS.
-            elif ending == "reset":
+            worker.sendall(b"BLPOP jobs 0\r\n" + b"QUIT\r\n" * (ending == "quit"))
+            if ending == "reset":
                 worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            assert read_bulk_strings(worker, 1) == [job]
+            assert read_replies(worker, 1) == [[b"jobs", job]]
     assert settled_jobs(cluster) == []
 
 
-@pytest.mark.parametrize("ending", ["half-close", "quit", "idle"])
-def test_timeouts_spare_worker_that_has_yet_to_read_its_job(
+@pytest.mark.parametrize("ending", ["half-close", "quit"])
+def test_close_timeout_spares_worker_that_has_yet_to_read_its_job(
     start_cluster: StartCluster, ending: str
 ) -> None:
     cluster = start_cluster(nodes=1, faults=False)
     run(cluster, "RPUSH", "jobs", "job")
-    with held_pops(cluster, 1, "LPOP jobs") as worker:
+    with held_pops(cluster, 1, "BLPOP jobs 0") as worker:
         if ending == "half-close":
             worker.shutdown(socket.SHUT_WR)
-        elif ending == "quit":
-            worker.sendall(b"QUIT\r\n")
         else:
-            run(cluster, "CONFIG", "SET", "timeout", 1)
+            worker.sendall(b"QUIT\r\n")
         assert run(cluster, "BLPOP", "jobs", 4.5) is None  # Two close timeouts are 4 s.
-        assert read_bulk_strings(worker, 2) == [FILLER, b"job"]
+        assert read_replies(worker, 2) == [FILLER, [b"jobs", b"job"]]
     assert settled_jobs(cluster) == []
 
 
-def test_refused_admin_command_does_not_repeat_job(cluster: LocalCluster) -> None:
+def test_job_returns_if_idle_timeout_closes_stalled_worker(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(nodes=1, faults=False)
+    run(cluster, "RPUSH", "jobs", "job")
+    with held_pops(cluster, 1, "BLPOP jobs 0"):
+        run(cluster, "CONFIG", "SET", "timeout", 1)
+        assert settled_jobs(cluster) == [b"job"]
+
+
+def test_errors_of_other_clients_do_not_repeat_job(cluster: LocalCluster) -> None:
     run(cluster, "RPUSH", "jobs", "job")
     node = node_with_role(cluster, "follower")
     with connect(cluster, node) as worker, connect(cluster, node) as operator:
-        worker.sendall(b"LPOP jobs\r\n")
-        assert read_bulk_strings(worker, 1) == [b"job"]
+        worker.sendall(b"BLPOP jobs 0\r\n")
+        assert read_replies(worker, 1) == [[b"jobs", b"job"]]
+        operator.sendall(b"EVAL_RO \"return redis.error_reply('TRYAGAIN later')\" 0\r\n")
+        assert operator.recv(100).startswith(b"-TRYAGAIN")
         operator.sendall(b"KV.TRANSFER %d\r\n" % node)
         assert operator.recv(100).startswith(b"-READONLY")
         assert settled_jobs(cluster) == []
@@ -231,12 +288,12 @@ def test_slow_worker_keeps_its_jobs_until_its_node_crashes(
     jobs = [b"%04d" % number * 1000 for number in range(200)]
     run(cluster, "RPUSH", "jobs", *jobs)
     node = node_with_role(cluster, "follower")
-    with held_pops(cluster, node, *["LPOP jobs"] * len(jobs)) as worker:
+    with held_pops(cluster, node, f"BLMPOP 0 1 jobs LEFT COUNT {len(jobs)}") as worker:
         assert run(cluster, "BLPOP", "jobs", LONG_WAIT_SECONDS) is None
         if crashes:
             cluster.restart(node)
         else:
-            assert read_bulk_strings(worker, 1 + len(jobs)) == [FILLER, *jobs]
+            assert read_replies(worker, 2) == [FILLER, [b"jobs", jobs]]
         assert settled_jobs(cluster) == (jobs if crashes else [])
 
 
@@ -245,44 +302,13 @@ def test_busy_follower_keeps_its_pops(start_cluster: StartCluster) -> None:
     run(cluster, "RPUSH", "jobs", "job")
     node = node_with_role(cluster, "follower")
     with (
-        held_pops(cluster, node, "LPOP jobs") as worker,
+        held_pops(cluster, node, "BLPOP jobs 0") as worker,
         cluster.node_client(node, socket_timeout=30) as other,
     ):
         with pytest.raises(redis.ResponseError, match="max-execution-time-ms"):
             other.eval_ro("while true do end", 0)
-        assert read_bulk_strings(worker, 2) == [FILLER, b"job"]
+        assert read_replies(worker, 2) == [FILLER, [b"jobs", b"job"]]
         assert settled_jobs(cluster) == []
-
-
-# --- Failed requests. Celery drops a job if it cannot record it through another connection. ---
-
-
-def test_job_returns_if_partition_fails_next_write(cluster: LocalCluster) -> None:
-    leader = cluster.wait_for_leader()
-    run(cluster, "RPUSH", "jobs", "job")
-    with cluster.node_client(leader) as worker, connect(cluster, leader) as recorder:
-        assert worker.lpop("jobs") == b"job"
-        cluster.partition([leader])
-        cluster.wait_for(lambda: not cluster.status(leader).is_leader, what="step-down", timeout=10)
-        recorder.sendall(b"SET running job\r\n")
-        assert b"no leader" in recorder.recv(1000)
-        cluster.heal()
-        assert settled_jobs(cluster) == [b"job"]
-
-
-def test_job_returns_if_new_leader_discards_next_write(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(options={"request-timeout-ms": 30_000}, election_timeout_ms=(300, 500))
-    leader = cluster.wait_for_leader()
-    run(cluster, "RPUSH", "jobs", "job")
-    with cluster.node_client(leader) as worker, connect(cluster, leader) as recorder:
-        assert worker.lpop("jobs") == b"job"
-        others = [node for node in cluster.ids if node != leader]
-        cluster.partition([leader], others)
-        recorder.sendall(b"SET running job\r\n")
-        cluster.wait_for_leader(among=others)
-        cluster.heal()
-        assert recorder.recv(1000) != b"+OK\r\n"
-        assert settled_jobs(cluster) == [b"job"]
 
 
 # --- Planned maintenance ---
