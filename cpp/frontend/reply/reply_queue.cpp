@@ -60,7 +60,6 @@ void ReplyQueue::add_message(const wire::SharedOutput& message) {
 std::uint64_t ReplyQueue::add_pending(const PendingReply& waiting) {
   const std::uint64_t number = tail_;
   add().waiting = waiting;
-  ++pending_count_;
   return number;
 }
 
@@ -78,20 +77,16 @@ Bytes& ReplyQueue::fill(std::uint64_t number, std::uint64_t mask) {
   Entry& found = entry_at(full);
   KV_CHECK(!found.ready, "the reply queue entry is already filled");
   found.ready = true;
-  --pending_count_;
   if (full == head_ && full < discard_from_) return out_.tail();
   open_ = &found;
   return found.reply;
 }
 
-void ReplyQueue::flush_ready(absl::FunctionRef<void(Index, std::uint64_t)> on_pop) {
+void ReplyQueue::flush_ready(std::uint64_t last) {
   account_open_entry();
-  while (!empty() && entry_at(head_).ready) {
+  while (!empty() && head_ <= last && entry_at(head_).ready) {
     Entry& first = entry_at(head_);
     if (head_ < discard_from_) out_.tail().append(first.reply);
-    const Index popped_at = std::exchange(first.waiting.popped_at, {});
-    if (popped_at != Index{} && head_ < discard_from_)
-      on_pop(popped_at, out_.consumed() + out_.size());
     if (first.message.size() > 0) {
       if (head_ < discard_from_) out_.append(first.message);
       referenced_bytes_ -= std::exchange(first.message, {}).size();

@@ -14,7 +14,7 @@ Upgrade plan_upgrade(const Peers& peers) {
   const LocalMember& local = peers.local();
   Upgrade upgrade;
   if (local.replica() == nullptr) return upgrade;
-  upgrade.level = local.replica()->feature_level();
+  upgrade.level = local.replica()->state().level();
   upgrade.next = std::max(upgrade.level, local.options().levels.newest);
   const std::vector<raft::Member>& members = local.replica()->core().configuration().members;
   for (const raft::Member& member : members) {

@@ -506,7 +506,7 @@ TEST_F(PeersTest, UpgradeRequiresAllMembers) {
   newer.levels.newest = 200;
   connect(newer);
   const Upgrade upgrade = plan_upgrade(*peers);
-  EXPECT_EQ(upgrade.level, cluster.at(1).feature_level());
+  EXPECT_EQ(upgrade.level, cluster.at(1).state().level());
   EXPECT_EQ(upgrade.next, 200);
   EXPECT_THAT(upgrade.missing, ElementsAre(HasSubstr("node 1 runs an older version"),
                                            HasSubstr("node 3 is not connected")));
@@ -519,7 +519,7 @@ TEST_F(PeersTest, RejectsIncompatibleFeatureLevel) {
   const Status status = peers->inbound_up(now(), incompatible);
   ASSERT_FALSE(status);
   EXPECT_THAT(status.error().context, HasSubstr("the cluster is at feature level " +
-                                                std::to_string(cluster.at(1).feature_level())));
+                                                std::to_string(cluster.at(1).state().level())));
   EXPECT_THAT(status.error().context, HasSubstr("an older version there"));
 }
 

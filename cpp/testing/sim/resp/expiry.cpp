@@ -69,7 +69,7 @@ Task RespWorkloads::read_expiring(RespClient& client) {
     // At the first feature level, a follower does not learn the leader's time.
     const bool is_upgraded =
         world_.profile.initial_level() > kFirstLevel ||
-        (client.host().is_serving() && client.host().replica().feature_level() > kFirstLevel);
+        (client.host().is_serving() && client.host().state().level() > kFirstLevel);
     const bool was_gone = token.is_gone;
     const bool precedes_write = random.chance(1, 3);
     const Duration sent = true_time();
