@@ -94,7 +94,7 @@ class RedeliveryWithTtl : public Redelivery {
     machine.database = 2;
     machine.run({"RPUSH", "l", "a"});
     machine.run({"ZADD", "z", "1", "a"});
-    for (const BytesView key : {"l", "z"}) machine.run({"PEXPIRE", key, "1000"});
+    for (const char* key : {"l", "z"}) machine.run({"PEXPIRE", key, "1000"});
     pop({"BLPOP", "l", "0"});
     pop({"BZPOPMIN", "z", "0"});
   }
@@ -104,7 +104,7 @@ TEST_F(RedeliveryWithTtl, RecreatedKeyGetsItsOldDeadline) {
   pop_last_elements();
   machine.advance_time(400);
   return_all();
-  for (const BytesView key : {"l", "z"}) EXPECT_EQ(machine.run({"PTTL", key}), "600");
+  for (const char* key : {"l", "z"}) EXPECT_EQ(machine.run({"PTTL", key}), "600");
   machine.advance_time(600);
   EXPECT_EQ(machine.run({"EXISTS", "l", "z"}), "0");
 }
