@@ -285,9 +285,11 @@ void Clients::on_reply(std::uint64_t request_id, const replica::Completion& comp
   Client& client = clients_[request.client];
   if (!handle_reply(request, completion.reply, completion.index)) {
     // Redis would run every command of the history. The other commands may be invalid on purpose.
-    if (request.calls.empty() && !request.may_lack_library &&
-        (request.recorded || request.stream)) {
-      const auto* error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+    const bool is_valid =
+        request.calls.empty() && !request.may_lack_library && (request.recorded || request.stream);
+    // A node that differs from the majority replies LOADING (see Invariants::on_divergence()).
+    const auto* error = std::get_if<kv::ErrorReply>(&completion.reply.value);
+    if (is_valid && (error == nullptr || kv::error_code(error->text) != "LOADING")) {
       invariants_.report(Check::kReplies, request.node,
                          fmt::format("a valid command received {}",
                                      error != nullptr ? error->text : "a reply of the wrong type"));
