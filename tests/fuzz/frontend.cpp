@@ -85,7 +85,7 @@ class FuzzConnection {
       KV_CHECK(parser.parse(remaining) == wire::RespReplyParser::Outcome::kReply,
                "replies must be complete");
     }
-    output_.clear();
+    output_.consume(output_.size());
   }
 
   FakeNodeView view_;
