@@ -25,6 +25,9 @@ class LocalNode : public NodeView {
     const replica::Replica* const replica = node().replica();
     return replica == nullptr ? replica::DurableIndices{} : replica->durable_indices();
   }
+  [[nodiscard]] WallMillis estimated_time() const override {
+    return node().replica()->estimated_time();
+  }
   [[nodiscard]] bool is_lagging() const override {
     return node().replica() != nullptr && node().replica()->is_lagging();
   }

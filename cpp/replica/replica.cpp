@@ -463,6 +463,8 @@ bool Replica::is_lagging() const {
   return impl_->lag.is_older_than(limit, state().applied());
 }
 
+WallMillis Replica::estimated_time() const { return impl_->timekeeper.estimate(); }
+
 DurableIndices Replica::durable_indices() const { return impl_->read_index.durable_indices(); }
 
 std::size_t Replica::pending_requests() const {

@@ -245,6 +245,9 @@ class Replica {
   [[nodiscard]] StateHashStatus state_hash_status() const;
   // Returns true if this node's state is so far behind the leader's that reads may time out.
   [[nodiscard]] bool is_lagging() const;
+  // This node's estimate of the cluster time at its last event. The state's own time does not
+  // advance while the log is idle.
+  [[nodiscard]] WallMillis estimated_time() const;
   // On a follower, the result is as recent as its last linearizable read.
   [[nodiscard]] DurableIndices durable_indices() const;
   [[nodiscard]] std::size_t pending_requests() const;

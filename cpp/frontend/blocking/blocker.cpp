@@ -191,7 +191,9 @@ bool Blocker::retry(bool may_take) {
     abandon();  // the client repeats the command on another node
     return false;
   }
-  const kv::Reply found = state->read(blocked_->local_read, view_.wall(), view_.options().limits);
+  const kv::ReadTime time{.expired_by = blocked_->is_local ? view_.estimated_time() : 0};
+  const kv::Reply found =
+      state->try_read(blocked_->local_read, time, view_.options().limits).value();
   if (!blocked_->is_write) {
     if (!is_nil(found)) finish(found);
     return false;

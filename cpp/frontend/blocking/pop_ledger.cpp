@@ -55,7 +55,8 @@ void PopLedger::adopt_orphans(const kv::StateMachine& state) {
   if (end <= adopted_to_) return;
   std::vector<Index> orphans;
   const auto visit = [&](Index index, BytesView /*push*/) {
-    if (index <= end && !pops_.contains(index)) orphans.push_back(index);
+    if (index <= end && !pops_.contains(index) && !settled_.contains(index))
+      orphans.push_back(index);
     return index < end;
   };
   state.keyspace().pending_pops().scan(view_.options().id, adopted_to_.next(), visit);
@@ -68,6 +69,12 @@ void PopLedger::adopt_orphans(const kv::StateMachine& state) {
   }
   for (const Index index : orphans) pops_[index] = {.due = {}, .is_returned = true};
   adopted_to_ = end;
+  settled_.erase(settled_.begin(), settled_.upper_bound(end));
+}
+
+void PopLedger::on_settled(Index index) {
+  pops_.erase(index);
+  if (index > adopted_to_) settled_.insert(index);
 }
 
 void PopLedger::submit_settlement(Instant now) {
@@ -94,7 +101,7 @@ std::uint64_t PopLedger::commit_request(std::uint64_t connection,
 void PopLedger::complete(const replica::Completion& completion) {
   const auto* const result = std::get_if<std::int64_t>(&completion.reply.value);
   if (const auto sent = confirmations_.extract(completion.id)) {
-    if (result != nullptr) pops_.erase(sent.mapped());
+    if (result != nullptr) on_settled(sent.mapped());
     if (pops_.contains(sent.mapped())) pops_.at(sent.mapped()).is_confirming = false;
   }
   if (completion.id != request_) return;
@@ -104,7 +111,7 @@ void PopLedger::complete(const replica::Completion& completion) {
     is_caught_up_ = true;
     completed_to_ = Index(static_cast<std::uint64_t>(*result));
   }
-  for (const kv::SettledPop& pop : settling_ | std::views::take(*result)) pops_.erase(pop.index);
+  for (const kv::SettledPop& pop : settling_ | std::views::take(*result)) on_settled(pop.index);
   next_poll_ = {};
 }
 

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <absl/container/btree_map.h>
+#include <absl/container/btree_set.h>
 #include <absl/container/flat_hash_map.h>
 
 #include <chrono>
@@ -58,6 +59,7 @@ class PopLedger {
   };
 
   void adopt_orphans(const kv::StateMachine& state);
+  void on_settled(Index index);
   void submit_settlement(Instant now);
   std::uint64_t commit_request(std::uint64_t connection, replica::RequestBatch::Mode mode);
 
@@ -67,6 +69,9 @@ class PopLedger {
   absl::flat_hash_map<std::uint64_t, Index> confirmations_;  // of connections, by request ID
   Index completed_to_;  // the requests that were applied up to this index have completed
   Index adopted_to_;    // Invariant: pops_ has every pending pop of this node up to this index
+  // The settled pops after adopted_to_. A follower can learn of a settlement before it applies it,
+  // so its state may still list them as pending.
+  absl::btree_set<Index> settled_;
   bool is_caught_up_ = false;  // all pops from before a restart have been applied
   // The request of poll() that is in flight: a settlement, or else the read that catches up.
   std::optional<std::uint64_t> request_;

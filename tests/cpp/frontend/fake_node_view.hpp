@@ -45,6 +45,9 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
   [[nodiscard]] const kv::StateMachine* state() const override { return machine; }
   [[nodiscard]] const replica::ChangeRing* changes() const override { return ring; }
   [[nodiscard]] replica::DurableIndices durable_indices() const override { return durable; }
+  [[nodiscard]] WallMillis estimated_time() const override {
+    return wall() - static_cast<WallMillis>(machine->wall_offset());
+  }
   [[nodiscard]] bool is_lagging() const override { return lagging; }
   [[nodiscard]] Instant now() const override { return time += clock_step; }
   [[nodiscard]] WallMillis wall() const override { return 1'700'000'000'123; }

@@ -73,8 +73,8 @@ TEST(DueKeys, EveryReadThatDependsOnDueDataRunsAgain) {
       }
     }
   }
-  // DBSIZE counts expired keys until they are freed, as in Redis. EVALSHA_RO runs like EVAL_RO.
-  EXPECT_EQ(untested, (std::set<BytesView>{"dbsize", "evalsha_ro"}));
+  // DBSIZE and KV.HASH count expired keys until they are freed. EVALSHA_RO runs like EVAL_RO.
+  EXPECT_EQ(untested, (std::set<BytesView>{"dbsize", "evalsha_ro", "kv.hash"}));
 }
 
 TEST(DueKeys, ReadsOfOtherKeysAndFieldsDoNotRunAgain) {

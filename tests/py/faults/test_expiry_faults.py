@@ -5,7 +5,7 @@ import time
 import pytest
 import redis
 
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import StartCluster, follower_of
 
 TTL_MS = 600_000
 
@@ -21,6 +21,19 @@ def test_read_just_after_deadline_finds_nothing(start_cluster: StartCluster) -> 
                 if attempt % 2:
                     pipeline.set("other", attempt)
                 assert pipeline.execute()[0] is None
+
+
+def test_readonly_hides_expired_stream_without_majority(start_cluster: StartCluster) -> None:
+    cluster = start_cluster()
+    node = follower_of(cluster)
+    with cluster.node_client(node, single_connection_client=True) as client:
+        client.pipeline().xadd("events", {"f": "v"}).pexpire("events", 2000).execute()
+        assert client.exists("events")
+        client.readonly()
+        for other in set(cluster.ids) - {node}:
+            cluster.kill(other)
+        cluster.wait_for(lambda: not client.exists("events"), what="the expiry", timeout=10)
+        assert not client.xread({"events": 0}, block=10)
 
 
 def test_lock_keeps_its_ttl_when_an_earlier_leader_returns(start_cluster: StartCluster) -> None:

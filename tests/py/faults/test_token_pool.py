@@ -15,7 +15,7 @@ import pytest
 from kvcluster import LocalCluster
 from tests.campaigns.harness.pops import wait_for_pending_pops
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import StartCluster, follower_of
 
 TOKENS = 12
 HOLD_SECONDS = 2
@@ -43,6 +43,26 @@ def test_released_token_is_not_duplicated_by_crash(
         cluster.kill(1)
     cluster.restart(1)
     assert free_tokens(cluster) == [b"token"]
+
+
+def test_holders_on_healthy_follower_keep_their_connections(cluster: LocalCluster) -> None:
+    port, holders, rounds = cluster.port(follower_of(cluster)), 40, 50
+
+    def hold_tokens(seed: int) -> None:
+        draw = random.Random(seed)
+        with Connection(port) as holder:
+            for _ in range(rounds):
+                holder.call(["RPUSH", "pool", "token"])
+                holder.call(["BLPOP", "pool", "0"])
+                # Either the next write or the node's timer confirms the pop.
+                time.sleep(draw.choice([0, draw.uniform(0.1, 0.15)]))
+                holder.call(["INCR", "uses"])
+
+    with ThreadPoolExecutor(holders) as threads:
+        list(threads.map(hold_tokens, range(holders)))
+    with Connection(port) as reader:
+        assert reader.call(["INCRBY", "uses", "0"]) == holders * rounds
+    assert free_tokens(cluster) == []
 
 
 @dataclass
