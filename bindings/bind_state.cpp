@@ -260,7 +260,9 @@ void register_state(py::module_& module) {
       .def_property_readonly("applied", getter(&StateMachine::applied), "Last applied index.")
       .def_property_readonly("applied_term", getter(&StateMachine::applied_term),
                              "Last applied term.")
-      .def_property_readonly("level", getter(&StateMachine::level), "Feature level.")
+      .def_property_readonly(
+          "level", [](const MemoryState& self) { return self.state().keyspace().level(); },
+          "Feature level at which entries are applied.")
       .def_property_readonly("cluster_time_ms", getter(&StateMachine::cluster_time),
                              "Latest timestamp in the log, since the Unix epoch.")
       .def_property_readonly("next_expiry_ms", getter(&StateMachine::next_expiry),
