@@ -35,6 +35,13 @@ Cluster::Cluster(const SimulationOptions& options)
   clients_.attach(std::move(hosts));
 }
 
+void Cluster::schedule_start(std::uint8_t id, Duration delay) {
+  Event start;
+  start.kind = EventKind::kStart;
+  start.node = id;
+  scheduler_.after(delay, start);
+}
+
 void Cluster::start_nodes() {
   if (profile_.initial_state == InitialState::kFormed) return start_formed_cluster();
   Random random = random_stream(options_.seed, Stream::kNodes, 101);

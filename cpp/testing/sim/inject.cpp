@@ -133,13 +133,6 @@ bool Cluster::upgrade(const Fault& fault) {
   return true;
 }
 
-void Cluster::schedule_start(std::uint8_t id, Duration delay) {
-  Event start;
-  start.kind = EventKind::kStart;
-  start.node = id;
-  scheduler_.after(delay, start);
-}
-
 void Cluster::begin_fault(std::uint64_t number) {
   if (healing_) return;
   const Fault& fault = faults_[number];

@@ -11,16 +11,20 @@ TTL_MS = 600_000
 
 
 def test_read_just_after_deadline_finds_nothing(start_cluster: StartCluster) -> None:
-    cluster = start_cluster()
+    cluster = start_cluster(election_timeout_ms=(1100, 1400))  # A failover may delay expiry.
     for node in cluster.ids:
         with cluster.node_client(node) as client:
             for attempt in range(60):
                 client.set("token", "v", px=10)
-                time.sleep(0.012)  # The TTL and its rounding.
-                pipeline = client.pipeline(transaction=False).get("token")
-                if attempt % 2:
-                    pipeline.set("other", attempt)
-                assert pipeline.execute()[0] is None
+                deadline = time.monotonic() + 0.010
+                found = True
+                while found:
+                    pipeline = client.pipeline(transaction=False).get("token")
+                    if attempt % 2:
+                        pipeline.set("other", attempt)
+                    sent_at = time.monotonic()
+                    found = pipeline.execute()[0] is not None
+                    assert not found or sent_at < deadline
 
 
 def test_readonly_hides_expired_stream_without_majority(start_cluster: StartCluster) -> None:

@@ -54,8 +54,9 @@ def test_holders_on_healthy_follower_keep_their_connections(cluster: LocalCluste
             for _ in range(rounds):
                 holder.call(["RPUSH", "pool", "token"])
                 holder.call(["BLPOP", "pool", "0"])
-                # Either the next write or the node's timer confirms the pop.
-                time.sleep(draw.choice([0, draw.uniform(0.1, 0.15)]))
+                if draw.random() < 0.5:  # The node's timer confirms the pop during this read.
+                    wait_ms = str(draw.randint(100, 150))
+                    holder.call(["XREAD", "BLOCK", wait_ms, "STREAMS", "events", "$"])
                 holder.call(["INCR", "uses"])
 
     with ThreadPoolExecutor(holders) as threads:
