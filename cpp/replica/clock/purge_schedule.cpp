@@ -22,7 +22,8 @@ void PurgeSchedule::on_proposed(Instant now, std::size_t count) {
 void PurgeSchedule::on_applied(Duration cost, bool has_backlog) {
   if (in_flight_ > 0) --in_flight_;  // an earlier leader may have proposed it
   window_ = has_backlog ? kMaxInFlight : 1;
-  interval_ = std::clamp(kIntervalPerCost * cost, kMinInterval, kMaxInterval);
+  const Duration min_interval = has_backlog ? kMinInterval : kBatchInterval;
+  interval_ = std::clamp(kIntervalPerCost * cost, min_interval, kMaxInterval);
 }
 
 }  // namespace kvcluster::replica

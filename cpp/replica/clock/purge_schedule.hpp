@@ -30,6 +30,9 @@ class PurgeSchedule {
  private:
   static constexpr int kIntervalPerCost = 3;
   static constexpr Duration kMinInterval = std::chrono::milliseconds(1);
+  // Without a backlog, the keys that expire in this interval share a purge and its sync. A read of
+  // such a key waits for that purge.
+  static constexpr Duration kBatchInterval = std::chrono::milliseconds(10);
   static constexpr Duration kMaxInterval = std::chrono::seconds(1);
 
   std::size_t in_flight_ = 0;

@@ -21,6 +21,12 @@ TEST_F(PurgeScheduleTest, OnePurgeInFlightWithoutBacklog) {
   EXPECT_EQ(schedule.allowed(start + 1s), 1U);
 }
 
+TEST_F(PurgeScheduleTest, SteadyExpiriesShareAPurge) {
+  schedule.on_applied(0ms, false);
+  EXPECT_EQ(schedule.allowed(start + 9ms), 0U);
+  EXPECT_EQ(schedule.allowed(start + 10ms), 1U);
+}
+
 TEST_F(PurgeScheduleTest, BacklogUsesOneThirdOfTime) {
   schedule.on_applied(2ms, true);
   EXPECT_EQ(schedule.allowed(start + 5ms), 0U);
