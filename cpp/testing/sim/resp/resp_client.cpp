@@ -2,6 +2,7 @@
 
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <chrono>
 
 #include "base/integer.hpp"
@@ -153,7 +154,10 @@ void RespClient::arm_timer(Duration delay) {
 void RespClient::on_timer() {
   if (goal_ != Goal::kReply) return resume();
   if (is_open() && !host().paused()) {
-    const Duration silence = host().running_since(stream_->active_at());
+    // A write stall or a long request extends the timeouts by up to a minute.
+    const Instant active_at = stream_->active_at();
+    const Duration silence = host().running_since(
+        std::clamp<Instant>(host().peer_busy_at(), active_at, active_at + std::chrono::minutes(1)));
     if (silence < timeout_) return arm_timer(timeout_ - silence);
     report(Check::kReplies, fmt::format("no reply after {} ms", silence.count() / 1000));
   }
