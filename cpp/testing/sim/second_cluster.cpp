@@ -13,8 +13,9 @@
 namespace kvcluster::sim {
 namespace {
 
-// Exceeds the time in which a member notices a lost connection and dials again.
-constexpr std::chrono::seconds kRedialTime{3};
+// Exceeds the time in which a member notices a lost connection and dials again. After a power cut,
+// that can take a TCP keepalive interval of 5 s, a connect timeout and a backoff.
+constexpr std::chrono::seconds kRedialTime{7};
 
 struct NoTypedClients final : CompletionSink {
   void completed(std::uint8_t /*node*/, replica::Completion /*completion*/) override {}
@@ -39,7 +40,7 @@ void Cluster::second_cluster_phase(Duration timeout) {
   };
   heal_quorum();
   node(1).kill_permanently();
-  run_for(kRedialTime);  // the events of the old process must not reach the new one
+  run_for(std::chrono::seconds(3));  // the events of the old process must not reach the new one
 
   Profile profile = profile_;
   profile.initial_members = 1;
