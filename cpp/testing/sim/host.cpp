@@ -437,9 +437,6 @@ void Host::on_inbound_lost(std::uint8_t peer) {
 }
 
 bool Host::on_messages(std::uint8_t peer, std::vector<replica::PeerMessage> messages) {
-  for (const replica::PeerMessage& message : messages) {
-    if (std::holds_alternative<replica::Busy>(message)) peer_busy_at_ = world_.scheduler.now();
-  }
   const Status status = peers_->received(now(), NodeId(peer), std::move(messages));
   // Messages that the peer sent before its removal or disk replacement may still arrive. The error
   // is kBusy while the removal is uncommitted.

@@ -181,8 +181,6 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool is_dead() const { return dead_; }
   [[nodiscard]] const node::Quota& quota() const { return node_->quota(); }
   [[nodiscard]] bool is_apply_blocked() const { return node_->checkpoints()->apply_must_wait(); }
-  // When a peer last reported a write stall or a long request to this node.
-  [[nodiscard]] Instant peer_busy_at() const { return peer_busy_at_; }
   [[nodiscard]] bool paused() const { return paused_; }
   // Returns how long the process has run without a pause since `start`.
   [[nodiscard]] Duration running_since(Instant start) const {
@@ -333,7 +331,6 @@ class Host final : public PeerHandler,
   std::map<raft::EntryId, Prediction> predictions_;
   Instant wake_at_ = Instant::max();
   std::int64_t clock_skew_ms_ = 0;
-  Instant peer_busy_at_{};
 
   std::unique_ptr<storage::MemoryDisk> saved_disk_;
   std::pair<Term, NodeId> saved_vote_;

@@ -2,7 +2,6 @@
 
 #include <fmt/ranges.h>
 
-#include <algorithm>
 #include <chrono>
 
 #include "base/integer.hpp"
@@ -154,10 +153,7 @@ void RespClient::arm_timer(Duration delay) {
 void RespClient::on_timer() {
   if (goal_ != Goal::kReply) return resume();
   if (is_open() && !host().paused()) {
-    // A write stall or a long request extends the timeouts by up to a minute.
-    const Instant active_at = stream_->active_at();
-    const Duration silence = host().running_since(
-        std::clamp<Instant>(host().peer_busy_at(), active_at, active_at + std::chrono::minutes(1)));
+    const Duration silence = host().running_since(stream_->active_at());
     if (silence < timeout_) return arm_timer(timeout_ - silence);
     report(Check::kReplies, fmt::format("no reply after {} ms", silence.count() / 1000));
   }
