@@ -153,6 +153,7 @@ class Core {
   [[nodiscard]] NodeId leader() const;
   [[nodiscard]] Index commit_index() const;
   [[nodiscard]] Index last_index() const;
+  [[nodiscard]] bool is_receiving_snapshot() const;
   // The last entry that is synced to the local disk. The commit index may be higher.
   [[nodiscard]] Index durable_index() const;
   // The newest entry that is known to be committed.

@@ -103,4 +103,8 @@ void Core::Impl::install(EntryId last, Configuration snapshot_configuration) {
   trace(Trace::Kind::kSnapshotInstalled, leader, last.index.value());
 }
 
+bool Core::is_receiving_snapshot() const {
+  return impl_->incoming_snapshot && impl_->incoming_snapshot->last.index > commit_index();
+}
+
 }  // namespace kvcluster::raft

@@ -17,6 +17,12 @@ namespace {
 constexpr std::uint64_t kMaxReadWork = std::uint64_t{4} << 20U;
 constexpr std::size_t kPrefetchedReads = kv::StateMachine::kPrefetchBatchSize;
 
+// A node that is receiving a snapshot cannot serve reads however soon the cluster's long operations
+// end. Its reads fail on time, so that their clients can try another node.
+Instant read_deadline(const Context& context, Instant deadline) {
+  return context.core.is_receiving_snapshot() ? deadline : context.timeouts.extended(deadline);
+}
+
 }  // namespace
 
 Sequencer::Connection* Sequencer::find(const Origin& origin) {
@@ -258,8 +264,8 @@ void Sequencer::expire_reads(Connection& connection) {
   while (!connection.reads.empty() && !can_run_first_read(connection)) {
     const Read& read = connection.reads.front();
     const bool has_index = read.min_index || read_index_.has_index(read.origin.sequence);
-    Instant deadline = context_.timeouts.extended(read.awaits_expiry ? connection.delayed_until
-                                                                     : read.origin.retry_deadline);
+    Instant deadline = read_deadline(
+        context_, read.awaits_expiry ? connection.delayed_until : read.origin.retry_deadline);
     if (!has_index && context_.core.leader() == kNoNode) {
       const Instant arrival = read.origin.retry_deadline - context_.options.request_timeout;
       deadline =
@@ -297,7 +303,7 @@ std::vector<QueuedWrite> Sequencer::advance() {
   next_deadline_ = Instant::max();
   while (!unapplied_.empty()) {
     const Origin& write = unapplied_.begin()->second;
-    next_deadline_ = context_.timeouts.extended(write.retry_deadline);
+    next_deadline_ = read_deadline(context_, write.retry_deadline);
     if (context_.now < next_deadline_) break;
     next_deadline_ = Instant::max();
     if (Connection* const connection = find(write)) fail_reads(*connection, UINT64_MAX);

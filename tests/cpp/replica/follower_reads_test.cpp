@@ -218,5 +218,25 @@ TEST_F(FollowerReadsTest, ReadRefreshesDurableIndices) {
   EXPECT_EQ(std::ranges::count(durable.followers, write), 1);
 }
 
+TEST(LaggingFollower, WriteStallDoesNotExtendReadsDuringSnapshot) {
+  ReplicaCluster cluster;
+  const std::uint64_t leader = cluster.wait_for_leader();
+  const std::uint64_t follower = cluster.other_than(leader);
+  cluster.hold_apply(follower);
+  cluster.call(leader, {"SET", "k", "v"});
+  const Term term = cluster.at(leader).core().term();
+  raft::InstallSnapshot chunk;
+  chunk.last = {term, Index(100)};
+  ASSERT_TRUE(cluster.at(follower).receive(
+      cluster.now(), NodeId(leader), raft::Message{NodeId(leader), NodeId(follower), term, chunk}));
+
+  cluster.writes_must_wait = true;
+  const auto read = cluster.submit(follower, {"GET", "k"});
+  cluster.iterate(follower);
+  cluster.run_ms(Options{}.request_timeout / std::chrono::milliseconds(1) + 100);
+  ASSERT_TRUE(cluster.completions.contains(read));
+  EXPECT_EQ(cluster.completions.at(read).outcome, Completion::Outcome::kRefused);
+}
+
 }  // namespace
 }  // namespace kvcluster::replica
