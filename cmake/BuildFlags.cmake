@@ -59,7 +59,7 @@ if(KVCLUSTER_WHOLE_PROGRAM AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU"
   # fewer instructions. They have no effect as linker options.
   list(APPEND KVCLUSTER_LAYER_OPTIONS
        "$<$<CONFIG:Release>:--param=inline-unit-growth=150;--param=max-inline-insns-auto=40>")
-  # Each write calls memcpy, malloc and BLAKE2b many times.
+  # Each write calls memcpy and malloc many times.
   list(APPEND KVCLUSTER_LAYER_OPTIONS -fno-plt)
   # GCC 12 reports false positives for moved strings at this level of inlining.
   add_compile_options(-Wno-stringop-overflow -Wno-stringop-overread)

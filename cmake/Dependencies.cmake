@@ -70,6 +70,7 @@ kv_find_library(lua lua5.1/lua.hpp lua5.1-c++ liblua5.1-0-dev)
 kv_find_library(tcmalloc gperftools/tcmalloc.h tcmalloc_minimal libgoogle-perftools-dev)
 
 kv_find_library(asio asio.hpp "" libasio-dev)
+kv_find_library(xxhash xxhash.h "" libxxhash-dev)
 
 if(KVCLUSTER_BUILD_TESTS)
   kv_find_package(GTest libgmock-dev)

@@ -2,7 +2,6 @@
 
 #include <blake2.h>
 
-#include <algorithm>
 #include <cstring>
 #include <memory>
 
@@ -14,44 +13,8 @@ namespace {
 
 using ChainingValue = std::array<std::uint64_t, 8>;
 
-// Returns the chaining value of an unkeyed hash before any input.
-ChainingValue initial_value() {
-  blake2b_state state;
-  KV_CHECK(blake2b_init(&state, sizeof(Digest::bytes)) == 0, "blake2b_init failed");
-  ChainingValue value;
-  std::ranges::copy(state.h, value.begin());
-  return value;
-}
-
-// libb2 buffers a block until it knows that more input follows. Two dummy blocks force it to
-// compress the key block.
-ChainingValue chaining_value_after(const HashKey& key) {
-  constexpr std::array<std::uint8_t, std::size_t{2} * BLAKE2B_BLOCKBYTES> kZeros{};
-  blake2b_state state;
-  KV_CHECK(blake2b_init_key(&state, BLAKE2B_OUTBYTES, key.data(), key.size()) == 0,
-           "blake2b_init_key failed");
-  blake2b_update(&state, kZeros.data(), kZeros.size());
-  KV_CHECK(state.t[0] == BLAKE2B_BLOCKBYTES, "libb2 must have compressed exactly the key block");
-  ChainingValue value;
-  std::ranges::copy(state.h, value.begin());
-  return value;
-}
-
-// Sets `state` to resume from `value` after `hashed_bytes` of input. Unlike blake2b_init(), this
-// does not clear the buffer, which is larger than most inputs.
-void resume_state(blake2b_state& state, const ChainingValue& value, std::uint64_t hashed_bytes,
-                  std::size_t digest_bytes) {
-  std::memcpy(&state.h, &value, sizeof(value));
-  state.t[0] = hashed_bytes;
-  state.t[1] = state.f[0] = state.f[1] = 0;
-  state.buflen = 0;
-  state.outlen = static_cast<std::uint8_t>(digest_bytes);
-  state.last_node = 0;
-}
-
 void init_unkeyed(blake2b_state& state) {
-  static const ChainingValue kInitialValue = initial_value();
-  resume_state(state, kInitialValue, 0, sizeof(Digest::bytes));
+  KV_CHECK(blake2b_init(&state, sizeof(Digest::bytes)) == 0, "blake2b_init failed");
 }
 
 void update_state(blake2b_state& state, BytesView bytes) {
@@ -151,26 +114,19 @@ std::optional<Blake2b256> Blake2b256::decode(BytesView raw) {
     return std::nullopt;
   }
   Blake2b256 stream;
-  resume_state(state_of(stream.state_), value, hashed_bytes, sizeof(Digest::bytes));
+  blake2b_state& state = state_of(stream.state_);
+  std::memcpy(&state.h, &value, sizeof(value));
+  state.t[0] = hashed_bytes;
   stream.update(buffered);
   return stream;
 }
 
-MultisetHash::MultisetHash(const HashKey& key)
-    : key_(key), keyed_state_(chaining_value_after(key)) {}
-
 MultisetHash::ElementHash MultisetHash::hash_element(BytesView element) const {
   ElementHash sum;
   auto* const out = reinterpret_cast<std::uint8_t*>(sum.data());
-  if (element.empty()) {  // the key block must be hashed as the final block
-    KV_CHECK(blake2b(out, nullptr, key_.data(), sizeof(sum), 0, key_.size()) == 0,
-             "blake2b failed");
-    return sum;
-  }
-  blake2b_state state;
-  resume_state(state, keyed_state_, BLAKE2B_BLOCKBYTES, sizeof(sum));
-  update_state(state, element);
-  finalize_state(state, out, sizeof(sum));
+  const int result =
+      blake2b(out, element.data(), key_.data(), sizeof(sum), element.size(), key_.size());
+  KV_CHECK(result == 0, "blake2b failed");
   return sum;
 }
 

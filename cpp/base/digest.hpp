@@ -63,10 +63,11 @@ class MultisetHash {
  public:
   static constexpr std::size_t kEncodedSize = 64 + 8;
 
-  // An element's contribution to the sum: its keyed BLAKE2b-512, as little-endian limbs.
+  // An element's contribution to the sum, as little-endian limbs. hash_element() returns its keyed
+  // BLAKE2b-512. A caller that needs only a checksum may supply a cheaper hash.
   using ElementHash = std::array<std::uint64_t, 8>;
 
-  explicit MultisetHash(const HashKey& key);
+  explicit MultisetHash(const HashKey& key) : key_(key) {}
 
   [[nodiscard]] ElementHash hash_element(BytesView element) const;
   void add(const ElementHash& element_hash);
@@ -88,9 +89,6 @@ class MultisetHash {
 
  private:
   HashKey key_;
-  // The chaining value after the key block. Every hash resumes from this value, so a short element
-  // costs one compression instead of two.
-  ElementHash keyed_state_;
   ElementHash sum_{};
   std::uint64_t count_ = 0;
 };

@@ -109,7 +109,7 @@ namespace kvcluster {
   /* storage and snapshots */                                                                 \
   X(AppliedOutsideCheckpoint, "the applied index is stored separately from the data")         \
   X(CheckpointBeforeSync, "a checkpoint contains entries that are not in the durable log")    \
-  X(CheckpointUnhashed, "a checkpoint is taken before deferred hash updates are flushed")     \
+  X(RaiseKeepsOldSum, "the state checksum is not recomputed at a new feature level")          \
   X(NoSync, "an append is reported durable without a sync")                                   \
   X(TornTailRefused, "a torn tail prevents the node from starting")                           \
   X(TruncateCorruptLog, "corruption in the middle of the log is truncated like a torn tail")  \

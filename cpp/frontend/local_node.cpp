@@ -95,7 +95,7 @@ NodeStatus LocalNode::status() const {
   const replica::Replica* const replica = node().replica();
   if (replica == nullptr) return status;
   status.core = replica->core().status();
-  status.hashes = replica->state().recent_digests();
+  status.hashes = replica->state().digests();
   status.hash_status = replica->state_hash_status();
   status.cluster_time = replica->state().cluster_time();
   status.sessions = replica->state().session_count();

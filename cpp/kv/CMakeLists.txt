@@ -86,7 +86,8 @@ kv_layer(kv
     long_double.cpp
     machine/dry_run.cpp
     machine/executor.cpp
-    machine/meta.cpp
+    machine/history_checksum.cpp
+          machine/meta.cpp
     machine/state_machine.cpp
     meter.cpp
     rdb/crc64.cpp
@@ -127,7 +128,7 @@ kv_layer(kv
     state/recent_deletions.cpp
     state/scan_anchors.cpp
     state/session_table.cpp
-    state/state_hash.cpp
+    state/state_checksum.cpp
     state/pending_pops.cpp
     stream/group.cpp
     stream/references.cpp

@@ -4,9 +4,14 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <chrono>
+#include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
+#include <mutex>
+#include <stop_token>
 #include <string>
+#include <thread>
 #include <vector>
 
 #ifdef KVCLUSTER_TCMALLOC
@@ -69,16 +74,29 @@ Status report_ready(const server::Server& node, const kvstore::CliOptions& optio
   return {};
 }
 
+#ifdef KVCLUSTER_TCMALLOC
+// By default tcmalloc keeps freed pages, so the process would stay at its peak size. Releasing all
+// of them would make every batch fault its buffers in again.
+void release_free_memory(const std::stop_token& stop, std::size_t reserve_bytes) {
+  constexpr std::chrono::milliseconds kInterval{100};
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any stopped;
+  MallocExtension& allocator = *MallocExtension::instance();
+  while (!stopped.wait_for(lock, stop, kInterval, [&stop] { return stop.stop_requested(); })) {
+    std::size_t free_bytes = 0;
+    allocator.GetNumericProperty("tcmalloc.pageheap_free_bytes", &free_bytes);
+    if (free_bytes > reserve_bytes) allocator.ReleaseToSystem(free_bytes - reserve_bytes);
+  }
+}
+#endif
+
 }  // namespace
 
 int main(int argc, char** argv) {
   // Make new files accessible only to their owner.
   ::umask(0077);
   raise_open_file_limit();
-#ifdef KVCLUSTER_TCMALLOC
-  // By default tcmalloc keeps freed pages, so the process would stay at its peak size.
-  MallocExtension::instance()->SetNumericProperty("tcmalloc.aggressive_memory_decommit", 1);
-#endif
   const std::vector<std::string> arguments(argv + 1, argv + argc);
   const auto options = kvstore::parse_command_line(arguments, environment_variables());
   if (!options) return report_exit(options.error().code, options.error().text);
@@ -104,6 +122,9 @@ int main(int argc, char** argv) {
       [&running] {
         if (running != nullptr) running.load()->reload();
       });
+#ifdef KVCLUSTER_TCMALLOC
+  const std::jthread releaser(release_free_memory, options->node.budget().allocator_reserve_bytes);
+#endif
   const auto started =
       server::Server::start(options->node, [] { std::_Exit(static_cast<int>(ExitCode::kStuck)); });
   if (!started) return report_exit(started.error());

@@ -218,9 +218,9 @@ Result<bool> DirectoryState::replay(BytesView frames, const ReplayLimit& limit) 
 }
 
 Status DirectoryState::check_history(Index index, const Digest& history) const {
-  if (index != applied() || history == state_->history()) return {};
+  if (index != applied() || history == state_->digests().history) return {};
   return fail(ErrorCode::kCorruption,
-              fmt::format("the archive does not match the cluster's history hash at entry {}",
+              fmt::format("the archive does not match the cluster's history checksum at entry {}",
                           index.value()));
 }
 

@@ -52,7 +52,7 @@ class DirectoryState {
   // Applies archived entries (replica/log_frames.hpp), skipping those already applied. The input
   // may be split into chunks of any size. Returns false once `limit` is reached. Large replays
   // spill to the checkpoint, so the directory must be a scratch copy.
-  // Errors: kCorruption if an entry is corrupt or missing, or the history hash does not match;
+  // Errors: kCorruption if an entry is corrupt or missing, or the history checksum does not match;
   // kVersionMismatch for an unsupported feature level; kIo; kDiskFull.
   [[nodiscard]] Result<bool> replay(BytesView frames, const ReplayLimit& limit);
   [[nodiscard]] Index applied() const { return state_->applied(); }

@@ -131,7 +131,7 @@ Status Node::join_cluster(const Formation& formation) {
 
 // Requires: `restored` is not empty, or a repair is in progress.
 Status Node::start_runner(raft::Restored restored, BytesView state_machine_meta) {
-  auto state = std::make_unique<kv::StateMachine>(store_->table(), options_.max_deferred_bytes);
+  auto state = std::make_unique<kv::StateMachine>(store_->table());
   state->set_default_event_classes(options_.event_classes);
   if (!state_machine_meta.empty()) {
     if (const Status valid = restore_state(*state, state_machine_meta, *store_, ports_); !valid) {

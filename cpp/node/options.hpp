@@ -20,9 +20,8 @@ struct Options {
   Quota::Options quota;
   LogWriter::Options log;
   std::size_t watch_buffer_bytes = 0;  // size of the watch history; 0 disables it
-  std::size_t max_deferred_bytes = kv::StateMachine::kDefaultMaxDeferredBytes;
-  Bytes event_classes{};   // see kv::StateMachine::set_default_event_classes()
-  std::uint64_t seed = 0;  // for election timeouts
+  Bytes event_classes{};               // see kv::StateMachine::set_default_event_classes()
+  std::uint64_t seed = 0;              // for election timeouts
 };
 
 }  // namespace kvcluster::node

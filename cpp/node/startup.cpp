@@ -30,8 +30,8 @@ bool same_ids(const std::vector<raft::Member>& a, const std::vector<raft::Member
 
 // Returns the state machine metadata with which a restored cluster starts. Expiry times are in
 // cluster time, and the first leader derives the cluster time from its wall clock and the wall
-// offset. Raising that offset therefore postpones every expiry. The state hash covers neither the
-// time nor the offset.
+// offset. Raising that offset therefore postpones every expiry. The state checksum covers neither
+// the time nor the offset.
 Result<Bytes> with_resumed_ttls(BytesView backup, const storage::Store& store, WallMillis now) {
   const auto resume_time = store.resume_time();
   if (!resume_time) return std::unexpected(resume_time.error());
@@ -80,13 +80,14 @@ Status verify_state(const kv::StateMachine& state, storage::Store& store, const 
   }
   const Instant begin = ports.machine.now();
   const bool digest_matches = state.recompute_state_digest() == state.digests().state;
-  ports.log.info(fmt::format("checked the state hash in {} ms",
+  ports.log.info(fmt::format("checked the state checksum in {} ms",
                              (ports.machine.now() - begin) / std::chrono::milliseconds(1)),
                  {{"event", "verified"}, {"keys", state.key_count()}});
   if (digest_matches) return {};
-  return fail(ErrorCode::kCorruption,
-              fmt::format("the records of the checkpoint at entry {} do not match its state hash",
-                          state.applied().value()));
+  return fail(
+      ErrorCode::kCorruption,
+      fmt::format("the records of the checkpoint at entry {} do not match its state checksum",
+                  state.applied().value()));
 }
 
 }  // namespace
@@ -217,8 +218,8 @@ Status write_genesis_after_backup(const replica::Genesis& genesis, BytesView bac
     Bytes payload;
     replica::encode(genesis, payload);
     meta.applied = genesis.entry();
-    state.apply_genesis({meta.applied.index, meta.applied.term}, genesis.hash_key, payload);
-    state.set_level(genesis.configuration.level);
+    state.apply_genesis({meta.applied.index, meta.applied.term}, genesis.hash_key, payload,
+                        genesis.configuration.level);
     state.encode_meta(meta.state_machine);
   }
   meta.configuration = genesis.configuration;

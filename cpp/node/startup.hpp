@@ -16,8 +16,8 @@ namespace kvcluster::node {
 void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOptions& options,
                       EventLog& log);
 
-// Restores `state` from the checkpoint's `meta`. Verifying all records against the state hash is
-// slow and normally left to the background scrub. It is done here only if the LMDB pages of the
+// Restores `state` from the checkpoint's `meta`. Verifying all records against the state checksum
+// is slow and normally left to the background scrub. It is done here only if the LMDB pages of the
 // checkpoint file could not be checked, and for a restored backup, which no peer can repair.
 // Errors: kCorruption, kVersionMismatch.
 [[nodiscard]] Status restore_state(kv::StateMachine& state, BytesView meta, storage::Store& store,

@@ -8,8 +8,8 @@
 
 #include "replica/clock/purge_schedule.hpp"
 #include "replica/context.hpp"
+#include "replica/divergence_check.hpp"
 #include "replica/sequencer.hpp"
-#include "replica/state_hash_check.hpp"
 #include "replica/writes/responder.hpp"
 #include "replica/writes/router.hpp"
 
@@ -18,7 +18,7 @@ namespace kvcluster::replica {
 class Applier {
  public:
   Applier(const Context& context, Sequencer& sequencer, Responder& responder, Router& router,
-          StateHashCheck& hash_check, PurgeSchedule& purges)
+          DivergenceCheck& hash_check, PurgeSchedule& purges)
       : context_(context),
         sequencer_(sequencer),
         responder_(responder),
@@ -50,7 +50,7 @@ class Applier {
   Sequencer& sequencer_;
   Responder& responder_;
   Router& router_;
-  StateHashCheck& hash_check_;
+  DivergenceCheck& hash_check_;
   PurgeSchedule& purges_;
   std::vector<raft::Entry> queue_;
   std::size_t next_ = 0;  // position in queue_ of the first unapplied entry

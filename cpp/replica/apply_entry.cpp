@@ -38,8 +38,8 @@ kv::Reply dispatch_by_kind(kv::StateMachine& state, const raft::Entry& entry, bo
     case raft::EntryKind::kGenesis: {
       const auto genesis = decode_genesis(entry.payload.view());
       KV_CHECK(genesis.has_value(), "malformed genesis entry");
-      state.apply_genesis(position, genesis->hash_key, entry.payload.view());
-      state.set_level(genesis->configuration.level);
+      state.apply_genesis(position, genesis->hash_key, entry.payload.view(),
+                          genesis->configuration.level);
       break;
     }
   }

@@ -1,10 +1,10 @@
-// The encoding of committed entries in a log archive. The history hash covers exactly these bytes
-// (kv/machine/state_machine.cpp), so an archive can be verified against the cluster's history.
+// The encoding of committed entries in a log archive. The history checksum covers these fields
+// (kv/machine/history_checksum.hpp), so an archive can be verified against the cluster's history.
 //
 //   u64 term | u64 index | u8 kind | u32 size | payload       little-endian
 //
 // An entry may be followed by a proof frame, which has kind 0xFF, term 0 and the index of that
-// entry. Its payload is the history hash at that index.
+// entry. Its payload is the history checksum at that index.
 #pragma once
 
 #include <cstddef>

@@ -99,21 +99,21 @@ struct ReadIndexReply {
 // The form at the first feature level, in which `time` is not sent.
 struct UntimedReadIndexReply : ReadIndexReply {};
 
-// The sender's history hash and state hash at an applied index. The leader sends its report first,
-// and each follower replies with a report for the same index.
-struct StateHashReport {
+// The sender's history checksum and state checksum at an applied index. The leader sends its report
+// first, and each follower replies with a report for the same index.
+struct ChecksumReport {
   Index index;
   Digest history;
   Digest state;
-  friend bool operator==(const StateHashReport&, const StateHashReport&) = default;
+  friend bool operator==(const ChecksumReport&, const ChecksumReport&) = default;
 };
 
 // The hashes that a majority has at `index`. Sent to a member whose hashes differ.
-struct StateHashVerdict {
+struct ChecksumVerdict {
   Index index;
   Digest history;
   Digest state;
-  friend bool operator==(const StateHashVerdict&, const StateHashVerdict&) = default;
+  friend bool operator==(const ChecksumVerdict&, const ChecksumVerdict&) = default;
 };
 
 // The sender's clock readings (see ClusterClock). The leader sends them to distribute the cluster
@@ -175,7 +175,7 @@ struct PresenceReply {
 
 using PeerMessage =
     std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
-                 StateHashReport, StateHashVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
+                 ChecksumReport, ChecksumVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
                  PresenceRequest, PresenceReply, UntimedReadIndexReply>;
 
 struct Outgoing {

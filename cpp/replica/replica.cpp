@@ -16,7 +16,7 @@
 #include "replica/applier.hpp"
 #include "replica/apply_lag.hpp"
 #include "replica/clock/timekeeper.hpp"
-#include "replica/state_hash_check.hpp"
+#include "replica/divergence_check.hpp"
 #include "replica/writes/proposer.hpp"
 #include "replica/writes/responder.hpp"
 #include "replica/writes/router.hpp"
@@ -140,7 +140,7 @@ struct Replica::Impl {
     return state.try_read(request, time, options.limits, &scripts);
   }
 
-  void compare_state_hashes() {
+  void compare_checksums() {
     // Compare only when the leader has applied all committed entries. Otherwise a follower could
     // already be past the index to compare.
     if (!core.ready() || !applier.empty()) return;
@@ -186,7 +186,7 @@ struct Replica::Impl {
     router.add(std::move(request));
   }
 
-  void on_state_hash_report(NodeId from, const StateHashReport& report) {
+  void on_state_hash_report(NodeId from, const ChecksumReport& report) {
     if (context.is_leader()) {
       for (Outgoing& verdict : hash_check.on_follower_report(from, report, core.configuration())) {
         outbox.send(verdict.to, std::move(verdict.message));
@@ -210,7 +210,7 @@ struct Replica::Impl {
   Context context{options, now, core, state, outbox, timeouts};
 
   script::LuaEngine scripts{options.script_cache_bytes, options.subscribers};
-  StateHashCheck hash_check{options.raft.self};
+  DivergenceCheck hash_check{options.raft.self};
   ApplyLag lag;
   Timekeeper timekeeper{context};
   AbandonedPops abandoned_pops{context, timekeeper};
@@ -278,7 +278,7 @@ Output Replica::end_iteration(Instant now, WallMillis wall) {
   const Duration clock_jump = self.timekeeper.follow_wall_clock();
   self.append(self.timekeeper.due_wall_offset());
   self.serve_requests();
-  self.compare_state_hashes();
+  self.compare_checksums();
   self.report_applied();
 
   self.applier.report_write_stall();
@@ -305,10 +305,10 @@ bool Replica::apply(Instant now) {
   const std::size_t batch_entries = self.options.apply_batch_entries;
   const auto users = self.state.users();
   do {
-    // If a state hash comparison is due, try to apply all queued entries so that it can start.
+    // If a state checksum comparison is due, try to apply all queued entries so that it can start.
     self.applier.apply_batch(self.core.ready() && self.hash_check.is_due(now) ? SIZE_MAX
                                                                               : batch_entries);
-    self.compare_state_hashes();
+    self.compare_checksums();
     self.report_applied();  // may queue more entries
   } while (!self.applier.empty() && !self.applier.is_blocked() && self.state.users() == users &&
            self.core.commit_index() > self.state.applied().plus(kMaxLagBatches * batch_entries) &&
@@ -331,9 +331,9 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     self.read_index.on_reply(*read_index);
   } else if (const auto* untimed = std::get_if<UntimedReadIndexReply>(&message)) {
     self.read_index.on_reply(*untimed);
-  } else if (const auto* report = std::get_if<StateHashReport>(&message)) {
+  } else if (const auto* report = std::get_if<ChecksumReport>(&message)) {
     self.on_state_hash_report(from, *report);
-  } else if (const auto* verdict = std::get_if<StateHashVerdict>(&message)) {
+  } else if (const auto* verdict = std::get_if<ChecksumVerdict>(&message)) {
     if (from == self.core.leader()) self.hash_check.on_verdict(*verdict);
   } else if (const auto* clocks = std::get_if<ClockReport>(&message)) {
     self.timekeeper.on_report(from, *clocks);

@@ -176,7 +176,7 @@ struct StateHashStatus {
   std::uint64_t comparisons = 0;
   std::uint64_t mismatches = 0;
   bool diverged = false;  // this node's hashes differ from the majority's
-  // True if the history hash differs, which means that this node applied different entries.
+  // True if the history checksum differs, which means that this node applied different entries.
   bool history_diverged = false;
 };
 
@@ -234,7 +234,7 @@ class Replica {
   // the current wall clock time.
   [[nodiscard]] Output end_iteration(Instant now, WallMillis wall);
   // Applies committed entries, normally at most Options::apply_batch_entries. It applies more if
-  // this node is far behind the commit index or a state hash comparison is due. Call it after
+  // this node is far behind the commit index or a state checksum comparison is due. Call it after
   // starting the iteration's I/O, so that entries are applied while the disk and the peers are
   // working. It stops after a change to the users, so that the driver can disconnect listeners that
   // must not see later entries. Returns true if the driver must run another iteration immediately.

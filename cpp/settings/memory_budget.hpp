@@ -29,15 +29,17 @@ struct MemoryBudget {
   std::size_t watch_bytes = total_bytes / 128;
   std::size_t script_cache_bytes = total_bytes / 32;
 
-  // The memtables and the clients share the rest. The ratio leaves the clients an eighth of a small
-  // budget, half of which is for dirty pages.
+  // The allocator, the memtables and the clients share the rest. The ratio leaves the clients an
+  // eighth of a small budget, half of which is for dirty pages.
   std::size_t remaining_bytes = total_bytes - dirty_page_bytes - log_cache_bytes -
                                 script_cache_bytes -
                                 2 * (log_backlog_bytes + peer_bytes + watch_bytes);
+  // Freed memory that the allocator keeps for reuse. It holds the buffers of a few large batches.
+  std::size_t allocator_reserve_bytes = std::min(total_bytes / 32, 16 * kMiB);
   // The active and the frozen memtable together.
-  std::size_t memtable_bytes = remaining_bytes / 8 * 5;
+  std::size_t memtable_bytes = remaining_bytes / 8 * 5 - allocator_reserve_bytes;
   // Buffered requests and replies.
-  std::size_t client_bytes = remaining_bytes - memtable_bytes;
+  std::size_t client_bytes = remaining_bytes - memtable_bytes - allocator_reserve_bytes;
 
   // The log after the newest durable checkpoint. Startup reads its WAL segments into memory, while
   // the other shares are still unused. These two limits ensure that the segments fit.

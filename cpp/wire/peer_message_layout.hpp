@@ -53,10 +53,8 @@ auto layout(Is<replica::ReadIndexReply> auto& m) {
 auto layout(Is<replica::UntimedReadIndexReply> auto& m) {
   return Layout(31, m.id, m.index, m.durable.leader, m.durable.followers);
 }
-auto layout(Is<replica::StateHashReport> auto& m) {
-  return Layout(18, m.index, m.history, m.state);
-}
-auto layout(Is<replica::StateHashVerdict> auto& m) {
+auto layout(Is<replica::ChecksumReport> auto& m) { return Layout(18, m.index, m.history, m.state); }
+auto layout(Is<replica::ChecksumVerdict> auto& m) {
   return Layout(19, m.index, m.history, m.state);
 }
 auto layout(Is<replica::GenesisOffer> auto& m) {

@@ -29,7 +29,7 @@ ARG WHEEL_FROM=source
 RUN if [ "$WHEEL_FROM" != dist ]; then \
       apt-get update && apt-get install -y --no-install-recommends \
         g++ cmake ninja-build libabsl-dev libasio-dev libb2-dev libcli11-dev libfmt-dev \
-        libgoogle-perftools-dev liblmdb-dev liblua5.1-0-dev libspdlog-dev libssl-dev \
+        libgoogle-perftools-dev liblmdb-dev liblua5.1-0-dev libspdlog-dev libssl-dev libxxhash-dev \
         nlohmann-json3-dev python3-dev; \
     fi
 WORKDIR /source

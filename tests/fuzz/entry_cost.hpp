@@ -55,13 +55,8 @@ class CountingTable final : public kv::Table {
   explicit CountingTable(const kv::Table& base) : table_(base, meter_) {}
 
   [[nodiscard]] std::optional<BytesView> get(kv::Space space, BytesView key) const override {
-    const auto found = get_with_hash(space, key);
-    return found ? std::optional(found->value) : std::nullopt;
-  }
-  [[nodiscard]] std::optional<ValueWithHash> get_with_hash(kv::Space space,
-                                                           BytesView key) const override {
-    const auto found = table_.get_with_hash(space, key);
-    touched_bytes += key.size() + (found ? found->value.size() : 0);
+    const auto found = table_.get(space, key);
+    touched_bytes += key.size() + (found ? found->size() : 0);
     return found;
   }
   void scan(kv::Space space, BytesView from, const Visitor& visitor) const override {
@@ -73,12 +68,6 @@ class CountingTable final : public kv::Table {
   void put(kv::Space space, BytesView key, BytesView value) override {
     table_.put(space, key, value);
   }
-  void put_with_hash(kv::Space space, BytesView key, BytesView value,
-                     const CachedHash& /*cached_hash*/) override {
-    put(space, key, value);
-  }
-  void cache_hash(kv::Space /*space*/, BytesView /*key*/,
-                  const CachedHash& /*cached_hash*/) override {}
   [[nodiscard]] bool edit(kv::Space space, BytesView key, const Edit& edit) override {
     return table_.edit(space, key, edit);
   }

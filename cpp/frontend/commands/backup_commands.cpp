@@ -68,7 +68,7 @@ void send_log(const CommandCall& call, Index from) {
   auto& [proof_index, proof] = call.client.log_proof;
   if (proof_index < from || last == state.applied()) {
     proof_index = state.applied();
-    proof = state.history();
+    proof = state.digests().history;
   }
   Bytes frames;
   Index next = from;

@@ -1,5 +1,5 @@
 // The ACL user table. It is part of the replicated state, so it survives failover and reaches new
-// members. Every change updates the state hash.
+// members. Every change updates the state checksum.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -14,7 +14,7 @@
 #include "base/result.hpp"
 #include "kv/acl/user.hpp"
 #include "kv/reply.hpp"
-#include "kv/state/state_hash.hpp"
+#include "kv/state/state_checksum.hpp"
 
 namespace kvcluster::kv {
 
@@ -34,7 +34,7 @@ class Users {
 
   // `text` holds the serialized users, one line each (docs/internals/format.md), sorted by name. It
   // is empty until the first change. Both arguments must outlive this object.
-  Users(StateHash& hash, Bytes& text) : hash_(hash), text_(text) {}
+  Users(StateChecksum& hash, Bytes& text) : hash_(hash), text_(text) {}
 
   // Returns an immutable snapshot. Every change creates a new map.
   [[nodiscard]] const std::shared_ptr<const UserMap>& all() const { return all_; }
@@ -50,7 +50,7 @@ class Users {
   // Implements ACL DELUSER. Returns the number of users deleted.
   [[nodiscard]] Reply remove(std::span<const BytesView> names);
 
-  // These two load the users from a checkpoint, whose state hash already includes them.
+  // These two load the users from a checkpoint, whose state checksum already includes them.
   // Errors: kCorruption.
   [[nodiscard]] static Result<std::shared_ptr<const UserMap>> parse(BytesView text);
   void restore(std::shared_ptr<const UserMap> users) { all_ = std::move(users); }
@@ -58,7 +58,7 @@ class Users {
  private:
   [[nodiscard]] bool replace(UserMap users);
 
-  StateHash& hash_;
+  StateChecksum& hash_;
   Bytes& text_;
   std::shared_ptr<const UserMap> all_ =
       std::make_shared<const UserMap>(UserMap{{Bytes(kDefaultUser), default_user()}});

@@ -15,7 +15,7 @@
 
 namespace kvcluster::kv {
 
-// Returns hash | name. The hash is the low 6 bytes of SipHash-1-3 under StateHash::name_key().
+// Returns hash | name. The hash is the low 6 bytes of SipHash-1-3 under StateChecksum::name_key().
 [[nodiscard]] Bytes hashed_name(const Keyspace& keyspace, BytesView name);
 
 // Returns the position of `name`, or its insertion point if it is absent.

@@ -8,7 +8,7 @@
 
 namespace kvcluster::kv {
 
-DryRun::DryRun(Table& table, const StateHash& hash, Keyspace& keyspace, const Users& users,
+DryRun::DryRun(Table& table, const StateChecksum& hash, Keyspace& keyspace, const Users& users,
                ScriptEngine* scripts, const Meta& meta)
     : overlay_(table, keyspace.meter()),
       hash_(hash.counting_copy()),

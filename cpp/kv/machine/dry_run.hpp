@@ -22,7 +22,7 @@ namespace kvcluster::kv {
 class DryRun {
  public:
   // Created by StateMachine::dry_run().
-  DryRun(Table& table, const StateHash& hash, Keyspace& keyspace, const Users& users,
+  DryRun(Table& table, const StateChecksum& hash, Keyspace& keyspace, const Users& users,
          ScriptEngine* scripts, const Meta& meta);
   DryRun(const DryRun&) = delete;
   DryRun& operator=(const DryRun&) = delete;
@@ -39,7 +39,7 @@ class DryRun {
   Index next_index();
 
   OverlayTable overlay_;
-  StateHash hash_;
+  StateChecksum hash_;
   Keyspace keyspace_;
   Bytes users_text_;
   Users users_{hash_, users_text_};

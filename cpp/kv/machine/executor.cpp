@@ -326,7 +326,7 @@ Reply Executor::read(const StateMachine& state, BytesView encoded, const ReadTim
                             .scripts = scripts,
                             .draws = read_draws_,
                             .state = is_transaction ? nullptr : &state};
-  // KV.HASH updates the state hash, which must not be interrupted.
+  // KV.HASH updates the state checksum, which must not be interrupted.
   std::optional<RunningRequest::Scope> running;
   std::optional<Meter::Scope> scope;
   if (operation != Operation::kHash && operation != Operation::kFullHash) {

@@ -11,7 +11,7 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr std::uint8_t kVersionWithoutLevel = 10;  // the only one that version 0.3.0 reads
-constexpr std::uint8_t kVersion = 11;
+constexpr std::uint8_t kVersion = 12;
 constexpr std::array kSizeFields = {&DataSizes::keys, &DataSizes::pending_pops,
                                     &DataSizes::sessions, &DataSizes::scripts};
 
@@ -38,11 +38,11 @@ StateParts parts_of(const Meta& meta) {
           .users = meta.users};
 }
 
-void encode(const Meta& meta, const Counts& counts, const StateHash& hash, Bytes& out) {
+void encode(const Meta& meta, const Counts& counts, const StateChecksum& hash, Bytes& out) {
   Encoder encoder(out);
-  const bool has_level = meta.genesis && counts.level > kFirstLevel;
+  const bool has_level = hash.level() > kFirstLevel;
   encoder.u8(has_level ? kVersion : kVersionWithoutLevel);
-  if (has_level) encoder.u8(counts.level);
+  if (has_level) encoder.u8(hash.level());
   encoder.u64(meta.index.value());
   encoder.u64(meta.term.value());
   encoder.u64(meta.time);
@@ -82,9 +82,9 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   meta.term = Term(decoder.u64());
   meta.time = decoder.u64();
   meta.wall_offset = static_cast<std::int64_t>(decoder.u64());
-  const auto history = Blake2b256::decode(decoder.bytes());
+  const auto history = HistoryChecksum::decode(decoder.bytes());
   const BytesView key = decoder.raw(sizeof(HashKey));
-  const BytesView sum = decoder.raw(StateHash::kEncodedSize);
+  const BytesView sum = decoder.raw(StateChecksum::kEncodedSize);
   Counts counts;
   for (std::uint64_t& keys : counts.keys) keys = decoder.varint();
   for (ExpiringKeys& expiring : counts.expiring) {
@@ -107,7 +107,7 @@ Result<RestoredMeta> decode_meta(BytesView in) {
   meta.history = *history;
   HashKey hash_key;
   std::ranges::copy(key, reinterpret_cast<char*>(hash_key.data()));
-  RestoredMeta restored{std::move(meta), counts, StateHash(hash_key)};
+  RestoredMeta restored{std::move(meta), counts, StateChecksum(hash_key, level)};
   restored.hash.decode(sum);
   return restored;
 }

@@ -1,6 +1,3 @@
-// The history hash is the BLAKE2b-256 of the concatenation of all applied entries, each encoded as
-//   u64 term | u64 index | u8 EntryType | u32 payload size | payload
-// Integers are little-endian.
 #include "kv/machine/state_machine.hpp"
 
 #include <absl/container/inlined_vector.h>
@@ -11,7 +8,6 @@
 #include <utility>
 
 #include "base/check.hpp"
-#include "base/codec.hpp"
 #include "base/mutant.hpp"
 #include "kv/acl/users.hpp"
 #include "kv/codec/command_entry.hpp"
@@ -21,23 +17,13 @@
 #include "kv/machine/meta.hpp"
 #include "kv/state/keyspace.hpp"
 #include "kv/state/operation.hpp"
-#include "kv/state/state_hash.hpp"
+#include "kv/state/state_checksum.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
-// Mirrors the log's entry types. The values are hashed into the history, so do not change or reuse
-// them.
-enum class EntryType : std::uint8_t {
-  kEmpty = 0,
-  kCommand = 1,
-  kConfiguration = 2,
-  kGenesis = 3,
-};
+using EntryType = HistoryChecksum::EntryType;
 
-constexpr std::size_t kEntryHeaderBytes = 21;  // see the format above
-constexpr std::size_t kShortPayloadBytes = 512;
-constexpr std::size_t kHashChunkBytes = 1U << 20U;  // hashed between progress reports
 constexpr WallMillis kInfiniteFuture = std::numeric_limits<WallMillis>::max();
 
 void prefetch(const Table& table, const Keyspace& keyspace, std::span<const BytesView> inputs,
@@ -64,22 +50,7 @@ struct StateMachine::Impl {
   }
 
   void finish(LogPosition position, EntryType type, BytesView payload) {
-    // Copying a short payload is cheaper than a second call to libb2.
-    const BytesView copied = payload.size() <= kShortPayloadBytes ? payload : BytesView();
-    entry_header.clear();
-    append_at_most(entry_header, kEntryHeaderBytes + copied.size(), [&](auto encoder) {
-      encoder.u64(position.term.value());
-      encoder.u64(position.index.value());
-      encoder.u8(static_cast<std::uint8_t>(type));
-      encoder.u32(static_cast<std::uint32_t>(payload.size()));
-      encoder.raw(copied);
-    });
-    meta.history.update(entry_header);
-    for (std::size_t done = copied.size(); done < payload.size(); done += kHashChunkBytes) {
-      const BytesView part = payload.substr(done, kHashChunkBytes);
-      meter.tick_bytes(part.size());
-      meta.history.update(part);
-    }
+    meta.history.add(position.term, position.index, type, payload, meter);
     meta.index = position.index;
     meta.term = position.term;
     if (observer != nullptr) observer->applied(position.index);
@@ -87,19 +58,16 @@ struct StateMachine::Impl {
 
   Table& table;
   Meta meta;
-  StateHash hash{HashKey{}};
+  StateChecksum hash{HashKey{}, kFirstLevel};
   Meter meter;
   Keyspace keyspace{table, hash, meter};
   Users users{hash, meta.users};
   Executor executor{keyspace, users, meta.time, meta.wall_offset};
   ChangeObserver* observer = nullptr;
-  std::optional<Digests> last_digests;
   std::uint64_t apply_work = 0;
-  Bytes entry_header;  // reused to avoid allocations
 };
 
-StateMachine::StateMachine(Table& table, std::size_t max_deferred_bytes)
-    : impl_(std::make_unique<Impl>(table)), max_deferred_bytes_(max_deferred_bytes) {}
+StateMachine::StateMachine(Table& table) : impl_(std::make_unique<Impl>(table)) {}
 
 StateMachine::~StateMachine() = default;
 
@@ -113,14 +81,15 @@ void StateMachine::set_observer(ChangeObserver* observer) {
   impl_->keyspace.events().set_observer(observer);
 }
 
-void StateMachine::apply_genesis(LogPosition position, const HashKey& key, BytesView payload) {
+void StateMachine::apply_genesis(LogPosition position, const HashKey& key, BytesView payload,
+                                 FeatureLevel level) {
   KV_CHECK(position.index > applied() && position.term >= applied_term(),
            "a genesis entry must follow the last applied entry");
-  StateHash& hash = impl_->hash;
+  StateChecksum& hash = impl_->hash;
   Meta& meta = impl_->meta;
   if (position.index == Index(1)) {
     KV_CHECK(hash.count() == 0, "the first genesis entry requires an empty state");
-    hash = StateHash(key);
+    hash = StateChecksum(key, kFirstLevel);
   } else {
     KV_CHECK(meta.genesis && hash.key() == key,
              "a later genesis entry requires an existing cluster with the same hash key");
@@ -131,6 +100,7 @@ void StateMachine::apply_genesis(LogPosition position, const HashKey& key, Bytes
   hash.add(StatePart::kGenesis, payload);
   meta.genesis = Bytes(payload);
   impl_->finish(position, EntryType::kGenesis, payload);
+  set_level(level);
 }
 
 void StateMachine::apply_empty(LogPosition position, BytesView payload, bool is_configuration) {
@@ -145,7 +115,22 @@ void StateMachine::apply_empty(LogPosition position, BytesView payload, bool is_
                 payload);
 }
 
-void StateMachine::set_level(FeatureLevel level) { impl_->keyspace.set_level(level); }
+void StateMachine::set_level(FeatureLevel level) {
+  impl_->keyspace.set_level(level);
+  StateChecksum& hash = impl_->hash;
+  if (level == hash.level()) return;
+  if (level >= kSecondLevel) impl_->meta.history.start_chain();
+  if (mutated(Mutant::kRaiseKeepsOldSum) && key_count() > 0) {
+    Bytes old_sum;
+    hash.encode(old_sum);
+    hash = StateChecksum(hash.key(), level);
+    return hash.decode(old_sum);
+  }
+  const std::uint64_t work_before = work();
+  hash = recompute_state_checksum(impl_->table, parts_of(impl_->meta), hash.key(), level,
+                                  impl_->meter);
+  impl_->apply_work += work() - work_before;
+}
 
 Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_reply) {
   impl_->begin(position);
@@ -154,8 +139,6 @@ Reply StateMachine::apply(LogPosition position, BytesView payload, bool needs_re
   const std::uint64_t work_before = work();
   Reply reply = impl_->executor.run_entry(position.index, *entry, needs_reply);
   impl_->apply_work += work() - work_before;
-  HashedTable& records = impl_->keyspace.records();
-  if (records.deferred_bytes() > max_deferred_bytes_) records.hash_deferred();
   impl_->finish(position, EntryType::kCommand, payload);
   return reply;
 }
@@ -229,9 +212,7 @@ Index StateMachine::applied() const { return impl_->meta.index; }
 
 Term StateMachine::applied_term() const { return impl_->meta.term; }
 
-FeatureLevel StateMachine::level() const {
-  return impl_->meta.genesis ? impl_->keyspace.level() : kFirstLevel;
-}
+FeatureLevel StateMachine::level() const { return impl_->hash.level(); }
 
 WallMillis StateMachine::cluster_time() const { return impl_->meta.time; }
 
@@ -258,47 +239,25 @@ const std::shared_ptr<const UserMap>& StateMachine::users() const { return impl_
 std::uint64_t StateMachine::work() const { return impl_->meter.work(); }
 std::uint64_t StateMachine::apply_work() const { return impl_->apply_work; }
 
-bool StateMachine::has_cheap_digests() const {
-  return impl_->keyspace.records().deferred_bytes() <= max_deferred_bytes_ / 8;
-}
-
 Digests StateMachine::digests() const {
-  impl_->keyspace.records().hash_deferred();
-  impl_->last_digests = peek_digests();
-  return *impl_->last_digests;
-}
-
-Digests StateMachine::peek_digests() const {
-  return {.index = impl_->meta.index,
-          .history = history(),
-          .state = impl_->keyspace.records().peek_hash().digest(impl_->meta.index.value()),
+  return {.index = applied(),
+          .history = impl_->meta.history.digest(),
+          .state = impl_->hash.digest(applied().value()),
           .keys = key_count()};
 }
 
-Digests StateMachine::recent_digests() const {
-  if (has_cheap_digests() || !impl_->last_digests) return digests();
-  Digests last = *impl_->last_digests;
-  last.keys = key_count();
-  return last;
-}
-
-Digest StateMachine::history() const { return impl_->meta.history.digest(); }
-
 Digest StateMachine::full_digest() const {
-  impl_->keyspace.records().hash_deferred();
   return canonical_digest(impl_->table, parts_of(impl_->meta), impl_->meter);
 }
 
 Digest StateMachine::recompute_state_digest() const {
-  impl_->keyspace.records().hash_deferred();
-  return recompute_state_hash(impl_->table, parts_of(impl_->meta), impl_->hash.key())
-      .digest(impl_->meta.index.value());
+  Meter meter;  // a check must not affect the node that it observes
+  return recompute_state_checksum(impl_->table, parts_of(impl_->meta), impl_->hash.key(), level(),
+                                  meter)
+      .digest(applied().value());
 }
 
 void StateMachine::encode_meta(Bytes& out) const {
-  bool hashes_first = true;
-  if (mutated(Mutant::kCheckpointUnhashed)) hashes_first = false;
-  if (hashes_first) impl_->keyspace.records().hash_deferred();
   encode(impl_->meta, impl_->keyspace.counts(), impl_->hash, out);
 }
 
@@ -311,7 +270,6 @@ Status StateMachine::restore(BytesView meta) {
   impl_->meta = std::move(restored->meta);
   impl_->hash = std::move(restored->hash);
   impl_->keyspace.restore(restored->counts);
-  impl_->last_digests.reset();
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};
 }

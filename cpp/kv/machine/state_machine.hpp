@@ -1,6 +1,6 @@
 // The replicated state machine. It applies encoded requests in log order, serves reads, and
-// maintains the history and state hashes. It is deterministic: the same entries produce the same
-// table contents, replies and hashes on every node.
+// maintains the history and state checksums. It is deterministic: the same entries produce the same
+// table contents, replies and checksums on every node.
 //
 // Thread-safety: none; one owner. Returned views are valid until the next non-const call.
 #pragma once
@@ -29,8 +29,8 @@ class ScriptEngine;
 
 struct Digests {
   Index index;
-  Digest history;  // history hash: BLAKE2b-256 of all entries up to `index`
-  Digest state;    // state hash at `index` (state_hash.hpp)
+  Digest history;  // checksum of all entries up to `index` (history_checksum.hpp)
+  Digest state;    // state checksum at `index` (state_checksum.hpp)
   std::uint64_t keys = 0;
   friend bool operator==(const Digests&, const Digests&) = default;
 };
@@ -38,10 +38,8 @@ struct Digests {
 class StateMachine {
  public:
   // Starts with an empty state. If `table` is not empty, call restore() with the metadata saved
-  // with it. `table` must outlive the state machine. `max_deferred_bytes` bounds deferred hashing
-  // (hashed_table.hpp) and affects only performance.
-  static constexpr std::size_t kDefaultMaxDeferredBytes = 8U << 20U;
-  explicit StateMachine(Table& table, std::size_t max_deferred_bytes = kDefaultMaxDeferredBytes);
+  // with it. `table` must outlive the state machine.
+  explicit StateMachine(Table& table);
   ~StateMachine();
   StateMachine(const StateMachine&) = delete;
   StateMachine& operator=(const StateMachine&) = delete;
@@ -66,11 +64,13 @@ class StateMachine {
   // Applies a genesis entry, the first log entry of a cluster. At index 1, it adds the hash key and
   // cluster ID to the state. At a later index, it starts a new cluster from the existing state,
   // keeping the hash key and discarding the old membership.
-  void apply_genesis(LogPosition position, const HashKey& key, BytesView payload);
+  void apply_genesis(LogPosition position, const HashKey& key, BytesView payload,
+                     FeatureLevel level = kSupportedLevels.newest);
   // Applies a no-op or configuration entry, which advances the index and history. A configuration
-  // also replaces the previous one in the state hash.
+  // also replaces the previous one in the state checksum.
   void apply_empty(LogPosition position, BytesView payload, bool is_configuration);
-  // Sets the feature level of the following entries. Called after a genesis or configuration entry.
+  // Sets the feature level of the following entries. Called after a configuration entry. A new
+  // level recomputes the state checksum, which is O(state) and reports progress.
   void set_level(FeatureLevel level);
   // Applies a command entry produced by encode_entry(). Payloads are validated before they are
   // proposed, so a decoding failure is fatal. Requires: position.index == applied().next().
@@ -136,20 +136,11 @@ class StateMachine {
   // Local statistics, which are not part of the replicated state.
   [[nodiscard]] Keyspace::Counters counters() const;
 
-  // Returns true if digests() would hash at most max_deferred_bytes / 8, which takes about 1 ms.
-  [[nodiscard]] bool has_cheap_digests() const;
+  // Returns the checksums, in constant time.
   [[nodiscard]] Digests digests() const;
-  // Like digests(), but does not store the result of deferred hashing (hashed_table.hpp). Invariant
-  // checkers use it so that they do not affect the run that they observe.
-  [[nodiscard]] Digests peek_digests() const;
-  // Returns digests() if that is cheap, and otherwise its previous result, with the older index.
-  // `keys` is always current.
-  [[nodiscard]] Digests recent_digests() const;
-  // Equal to digests().history, but always cheap.
-  [[nodiscard]] Digest history() const;
-  // The unkeyed canonical BLAKE2b-256 over the sorted records: O(state).
+  // Returns the state hash, which is the canonical BLAKE2b-256 of the sorted records. O(state).
   [[nodiscard]] Digest full_digest() const;
-  // Recomputes the incremental hash from the table. The result equals digests().state. O(state).
+  // Recomputes the state checksum from the table. The result equals digests().state. O(state).
   [[nodiscard]] Digest recompute_state_digest() const;
 
   // Encodes the state outside the table for a checkpoint: index, term, time, hashes, counts, hash
@@ -164,7 +155,6 @@ class StateMachine {
  private:
   struct Impl;
   std::unique_ptr<Impl> impl_;
-  std::size_t max_deferred_bytes_;
 };
 
 }  // namespace kvcluster::kv

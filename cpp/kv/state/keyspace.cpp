@@ -14,10 +14,6 @@
 namespace kvcluster::kv {
 namespace {
 
-// Hashing is deferred for a short record that was last changed within this many entries.
-constexpr std::uint64_t kHotEntries = 256;
-constexpr std::size_t kMaxHotBytes = 1024;
-
 // A deadline in the past, so that pending garbage is collected immediately.
 constexpr WallMillis kGarbageDeadline = 1;
 
@@ -31,7 +27,7 @@ RootPages root_pages(const KeyLookup& lookup) {
 
 }  // namespace
 
-Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
+Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateChecksum& hash)
     : table_(overlay, base.meter(), base.sizes()),
       records_(table_, hash),
       expiry_(base.expiry_, table_),
@@ -48,12 +44,12 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateHash& hash)
 KeyLookup Keyspace::find(Database database, BytesView key, WallMillis now) const {
   const Partition partition = databases_.partitions[database];
   KeyLookup lookup{.key = key,
-                   .stored = table_.get_with_hash(Space::kData, TableKey(partition, key).view()),
+                   .stored = table_.get(Space::kData, TableKey(partition, key).view()),
                    .record = {},
                    .live = false,
                    .partition = partition};
   if (lookup.stored) {
-    lookup.record = decode_record(extract_value(key, lookup.stored->value));
+    lookup.record = decode_record(extract_value(key, *lookup.stored));
     lookup.live = !has_expired(lookup.record, now);
   }
   return lookup;
@@ -143,10 +139,7 @@ void Keyspace::replace_record(const KeyLookup& lookup, const Record& record,
   begin_stored_value(lookup.key, buffer_);
   encode(record, buffer_);
   const TableKey position(lookup.partition, lookup.key);
-  const bool is_hot = lookup.stored && record.revision - lookup.record.revision <= kHotEntries &&
-                      buffer_.size() <= kMaxHotBytes;
-  records_.replace(Space::kData, position.view(), lookup.stored, buffer_,
-                   is_hot ? Hashing::kDeferred : Hashing::kImmediate);
+  records_.replace(Space::kData, position.view(), lookup.stored, buffer_);
   recycle(buffer_);
   expiry_.update(position.view(), old_expiry, new_expiry);
   if (!lookup.stored) {
@@ -178,9 +171,9 @@ bool Keyspace::erase(const KeyLookup& lookup, bool without_pages) {
 }
 
 KeyLookup Keyspace::find_at(BytesView position, Bytes& key) const {
-  const auto stored = table_.get_with_hash(Space::kData, position);
+  const auto stored = table_.get(Space::kData, position);
   KV_CHECK(stored, "an indexed key must exist");
-  const StoredPair pair = decode_pair(position, stored->value);
+  const StoredPair pair = decode_pair(position, *stored);
   key = pair.key;  // a long key is a view into the record, which is about to change
   return {.key = key,
           .stored = stored,
@@ -192,7 +185,7 @@ KeyLookup Keyspace::find_at(BytesView position, Bytes& key) const {
 std::size_t Keyspace::erase_at(BytesView position) {
   Bytes key;
   const KeyLookup lookup = find_at(position, key);
-  return erase(lookup) ? lookup.stored->value.size() : 0;
+  return erase(lookup) ? lookup.stored->size() : 0;
 }
 
 std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std::uint64_t budget,
@@ -205,7 +198,7 @@ std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std:
   if (is_flushed || lookup.record.is_expired(now)) {
     lookup.live = false;
     erase(lookup);
-    return lookup.stored->value.size();
+    return lookup.stored->size();
   }
   const PurgedFields purged = purger(*this, lookup.record.value, now, budget);
   lookup = find_at(due.key, key);  // page writes invalidated the lookup
@@ -213,7 +206,7 @@ std::size_t Keyspace::expire(const ExpiryIndex::Entry& due, WallMillis now, std:
   Record record = lookup.record;
   record.value = purged.value;
   replace_record(lookup, record, /*is_new_collection=*/false);
-  return lookup.stored->value.size() + purged.cost;
+  return lookup.stored->size() + purged.cost;
 }
 
 void Keyspace::scan(Partition partition, BytesView from, Visitor visitor) const {

@@ -1,8 +1,8 @@
 // Holds the keys of all databases, and owns the other state components that are stored in the
 // table.
 //
-// Every key modification goes through this class, which keeps the state hash, the expiry index, the
-// scan anchors, the recent deletions and the key counts consistent.
+// Every key modification goes through this class, which keeps the state checksum, the expiry index,
+// the scan anchors, the recent deletions and the key counts consistent.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -35,10 +35,10 @@ namespace kvcluster::kv {
 
 // The result of a key lookup. Valid until the next change of the keyspace.
 struct KeyLookup {
-  BytesView key;                               // borrowed from the caller
-  std::optional<Table::ValueWithHash> stored;  // also set if expired but not yet freed
-  Record record;                               // decoded from `stored`
-  bool live = false;                           // stored and not expired
+  BytesView key;                    // borrowed from the caller
+  std::optional<BytesView> stored;  // also set if expired but not yet freed
+  Record record;                    // decoded from `stored`
+  bool live = false;                // stored and not expired
   Partition partition{};
 };
 
@@ -72,11 +72,11 @@ class Keyspace {
   static constexpr std::size_t kSmallFlushRecords = 10'000;
   static constexpr std::uint64_t kSmallFlushBytes = 32U << 20U;
 
-  Keyspace(Table& table, StateHash& hash, Meter& meter)
+  Keyspace(Table& table, StateChecksum& hash, Meter& meter)
       : table_(table, meter), records_(table_, hash) {}
   // Forks `base` for a dry run (trial execution of a write). `overlay` must wrap the table of
   // `base`.
-  Keyspace(const Keyspace& base, Table& overlay, StateHash& hash);
+  Keyspace(const Keyspace& base, Table& overlay, StateChecksum& hash);
   Keyspace(const Keyspace&) = delete;
   Keyspace& operator=(const Keyspace&) = delete;
 

@@ -99,7 +99,6 @@ Counts Keyspace::counts() const {
 }
 
 void Keyspace::restore(const Counts& counts) {
-  records_.discard_deferred();
   reload_components();
   level_ = counts.level;
   table_.restore(counts.sizes);

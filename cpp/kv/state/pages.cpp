@@ -1,7 +1,10 @@
 #include "kv/state/pages.hpp"
 
+#include <algorithm>
+
 #include "base/check.hpp"
 #include "base/codec.hpp"
+#include "base/prefetch.hpp"
 #include "kv/big_endian.hpp"
 
 namespace kvcluster::kv {
@@ -19,11 +22,13 @@ Page Pages::get(std::uint64_t number) const {
     table.meter().tick();
     return Page(cached.bytes);
   }
-  const auto stored = table.get_with_hash(Space::kPage, big_endian_bytes(number));
+  const auto stored = table.get(Space::kPage, big_endian_bytes(number));
   KV_CHECK(stored, "a referenced page must exist");
+  // A binary search of the page would otherwise wait for one cache miss after another.
+  prefetch_bytes(stored->data(), std::min(stored->size(), Page::kMaxBytes));
   // A long overflow page is not cached, so that every read of it counts toward the time limit.
-  if (stored->value.size() <= Page::kMaxBytes) cached = {number, generation, stored->value};
-  return Page(stored->value);
+  if (stored->size() <= Page::kMaxBytes) cached = {number, generation, *stored};
+  return Page(*stored);
 }
 
 std::uint64_t Pages::add(BytesView page) {
@@ -37,7 +42,7 @@ std::uint64_t Pages::add(BytesView page) {
 }
 
 void Pages::write(std::uint64_t number, BytesView page) {
-  records_.put(Space::kPage, big_endian_bytes(number), page, Hashing::kDeferred);
+  records_.put(Space::kPage, big_endian_bytes(number), page);
 }
 
 void Pages::splice(std::uint64_t number, const Page& old, const Page::Splice& splice) {

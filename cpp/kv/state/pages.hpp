@@ -4,7 +4,7 @@
 // Space::kPage: u64 number, big-endian -> the page (page.hpp)
 // Number 0 holds the highest page number, as a varint.
 //
-// Pages change often, so they are edited in place and their hashing is deferred.
+// Pages change often, so they are edited in place.
 //
 // Thread-safety: none; one owner.
 #pragma once

@@ -162,9 +162,9 @@ void SessionTable::save_long_reply(const Update& update, BytesView reply) {
 
 std::size_t SessionTable::erase_long_reply(BytesView key) {
   ReplyUsage usage = reply_usage(records_);
-  const auto stored = records_.table().get_with_hash(Space::kReply, key);
+  const auto stored = records_.table().get(Space::kReply, key);
   if (!stored) return 0;
-  const std::size_t bytes = stored->value.size();
+  const std::size_t bytes = stored->size();
   records_.erase(Space::kReply, key, *stored);
   usage.bytes -= bytes;
   write_reply_usage(records_, usage);

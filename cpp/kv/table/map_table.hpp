@@ -16,27 +16,15 @@ class MapTable : public Table {
  public:
   [[nodiscard]] std::optional<BytesView> get(Space space, BytesView key) const override;
   void put(Space space, BytesView key, BytesView value) override;
-  void put_with_hash(Space space, BytesView key, BytesView value,
-                     const CachedHash& cached_hash) override;
-  void cache_hash(Space space, BytesView key, const CachedHash& cached_hash) override;
-  [[nodiscard]] std::optional<ValueWithHash> get_with_hash(Space space,
-                                                           BytesView key) const override;
   [[nodiscard]] bool edit(Space space, BytesView key, const Edit& edit) override;
   void erase(Space space, BytesView key) override;
   void scan(Space space, BytesView from, const Visitor& visitor) const override;
   void clear() override;
 
-  // Compares the keys and values of all spaces. Cached hashes are ignored.
   friend bool operator==(const MapTable& a, const MapTable& b) { return a.spaces_ == b.spaces_; }
 
  private:
-  struct Value {
-    Bytes bytes;
-    std::optional<CachedHash> cached_hash;
-    friend bool operator==(const Value& a, const Value& b) { return a.bytes == b.bytes; }
-  };
-  using Records = absl::btree_map<Bytes, Value, std::less<>>;
-  Value& find_or_insert(Space space, BytesView key);
+  using Records = absl::btree_map<Bytes, Bytes, std::less<>>;
 
   std::array<Records, kSpaceCount> spaces_;
 };

@@ -36,12 +36,8 @@ class MeteredTable {
 
   // These methods forward to the Table methods of the same name.
   [[nodiscard]] auto get(Space space, BytesView key) const {
-    meter_.tick();
-    return table_.get(space, key);
-  }
-  [[nodiscard]] auto get_with_hash(Space space, BytesView key) const {
-    auto found = table_.get_with_hash(space, key);
-    meter_.tick_bytes(found ? found->value.size() : 0);
+    const auto found = table_.get(space, key);
+    meter_.tick_bytes(found ? found->size() : 0);
     return found;
   }
   void scan(Space space, BytesView from, const Table::Visitor& visitor) const {
@@ -55,17 +51,9 @@ class MeteredTable {
     count_write(value.size());
     table_.put(space, key, value);
   }
-  void put_with_hash(Space space, BytesView key, BytesView value,
-                     const Table::CachedHash& cached_hash) {
-    count_write(value.size());
-    table_.put_with_hash(space, key, value, cached_hash);
-  }
   [[nodiscard]] bool edit(Space space, BytesView key, const Table::Edit& edit) {
     count_write(0);
     return table_.edit(space, key, edit);
-  }
-  void cache_hash(Space space, BytesView key, const Table::CachedHash& cached_hash) {
-    table_.cache_hash(space, key, cached_hash);
   }
   void erase(Space space, BytesView key) {
     count_write(0);

@@ -6,23 +6,15 @@
 namespace kvcluster::kv {
 namespace {
 
-constexpr Table::CachedHash kZeroHash{};
 constexpr std::size_t kMapEntryBytes = 128;
 
 }  // namespace
 
 std::optional<BytesView> OverlayTable::get(Space space, BytesView key) const {
-  const auto found = get_with_hash(space, key);
-  return found ? std::optional(found->value) : std::nullopt;
-}
-
-std::optional<Table::ValueWithHash> OverlayTable::get_with_hash(Space space, BytesView key) const {
   const Changes& changes = changes_[std::to_underlying(space)];
   const auto change = changes.find(key);
-  if (change == changes.end())
-    return hides_base(space) ? std::nullopt : base_.get_with_hash(space, key);
-  if (!change->second) return std::nullopt;
-  return ValueWithHash{*change->second, &kZeroHash};
+  if (change == changes.end()) return hides_base(space) ? std::nullopt : base_.get(space, key);
+  return change->second;
 }
 
 void OverlayTable::set(Space space, BytesView key, std::optional<BytesView> value) {

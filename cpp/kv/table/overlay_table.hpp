@@ -1,8 +1,6 @@
 // A Table that buffers all changes in memory and never writes to its base table. The buffered
 // changes count against the memory limit of the current request.
 //
-// A dry run does not hash, so the overlay stores no cached hashes and reports zero for its changes.
-//
 // Thread-safety: none; one owner.
 #pragma once
 
@@ -23,14 +21,7 @@ class OverlayTable final : public Table {
   OverlayTable(const Table& base, Meter& meter) : base_(base), meter_(meter) {}
 
   [[nodiscard]] std::optional<BytesView> get(Space space, BytesView key) const override;
-  [[nodiscard]] std::optional<ValueWithHash> get_with_hash(Space space,
-                                                           BytesView key) const override;
   void put(Space space, BytesView key, BytesView value) override { set(space, key, value); }
-  void put_with_hash(Space space, BytesView key, BytesView value,
-                     const CachedHash& /*cached_hash*/) override {
-    set(space, key, value);
-  }
-  void cache_hash(Space /*space*/, BytesView /*key*/, const CachedHash& /*cached_hash*/) override {}
   [[nodiscard]] bool edit(Space space, BytesView key, const Edit& edit) override;
   void erase(Space space, BytesView key) override { set(space, key, std::nullopt); }
   void scan(Space space, BytesView from, const Visitor& visitor) const override;

@@ -2,7 +2,7 @@
 // contents.
 //
 // To add a space, append an enumerator and an entry in kSpaces. That entry determines how
-// checkpoints, snapshots, the state hash, the quota and FLUSHALL treat the space.
+// checkpoints, snapshots, the state checksum, the quota and FLUSHALL treat the space.
 #pragma once
 
 #include <algorithm>

@@ -46,24 +46,8 @@ class Table {
   [[nodiscard]] virtual std::optional<BytesView> get(Space space, BytesView key) const = 0;
   virtual void put(Space space, BytesView key, BytesView value) = 0;
 
-  // The record's contribution to the state hash (hashed_table.hpp), opaque to the table. It is
-  // dropped with its value, and may also be dropped once the value has been checkpointed.
-  using CachedHash = std::array<std::uint64_t, 8>;
-  virtual void put_with_hash(Space space, BytesView key, BytesView value,
-                             const CachedHash& cached_hash) = 0;
-  // Attaches `cached_hash` to an existing value.
-  virtual void cache_hash(Space space, BytesView key, const CachedHash& cached_hash) = 0;
-  // Both members are valid until the next non-const call.
-  struct ValueWithHash {
-    BytesView value;
-    const CachedHash* cached_hash = nullptr;  // nullptr if never set or dropped
-  };
-  [[nodiscard]] virtual std::optional<ValueWithHash> get_with_hash(Space space,
-                                                                   BytesView key) const = 0;
-
   // An in-place update of a value.
   struct Edit {
-    const CachedHash& cached_hash;  // must equal the value's cached hash, which is preserved
     std::size_t new_size;
     std::size_t capacity;  // space to reserve for growth; at least the old and the new size
     absl::FunctionRef<void(char* value)> write;

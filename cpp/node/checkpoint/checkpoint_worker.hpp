@@ -30,7 +30,7 @@ struct Dispose {
 struct PreallocateSpare {};
 // Copies the live records to a new checkpoint file.
 struct CompactFile {};
-// Verifies the next part of the checkpoint against its state hash (the scrub). Starts from the
+// Verifies the next part of the checkpoint against its state checksum (the scrub). Starts from the
 // beginning if no scrub is in progress.
 struct ScrubStep {
   std::uint64_t bytes = 0;
@@ -131,7 +131,7 @@ class CheckpointWorker {
   [[nodiscard]] Result<raft::SnapshotChunk> read_chunk(const raft::SnapshotRead& read);
   [[nodiscard]] Result<SnapshotChunkStored> store_chunk(const raft::SnapshotStore& chunk);
 
-  // Outgoing snapshots are verified, because the state hash may have been corrupted in memory
+  // Outgoing snapshots are verified, because the state checksum may have been corrupted in memory
   // before the checkpoint was written. A receiver would adopt that hash and could help outvote the
   // correct replicas.
   struct OutgoingSnapshot {

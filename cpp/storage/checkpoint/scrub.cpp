@@ -16,7 +16,11 @@ Result<Scrub::StepResult> Scrub::step(std::uint64_t bytes) {
   if (!*meta) return StepResult{.done = true};
   const auto state = kv::decode_meta((*meta)->state_machine);
   if (!state) return std::unexpected(state.error());
-  if (!hash_) hash_.emplace(state->hash.key());
+  if (!hash_ || hash_->level() != state->hash.level()) {  // a new level restarts the pass
+    hash_.emplace(state->hash.key(), state->hash.level());
+    space_ = 0;
+    next_key_.clear();
+  }
 
   bytes += std::exchange(written_ahead_bytes_, 0);
   auto progress = kv::catch_corruption([&] { return scan(*view, bytes); });
@@ -25,7 +29,7 @@ Result<Scrub::StepResult> Scrub::step(std::uint64_t bytes) {
   hash_->add(kv::parts_of(state->meta));
   const std::uint64_t index = state->meta.index.value();
   if (hash_->digest(index) == state->hash.digest(index)) return progress;
-  return corruption(fmt::format("the records at index {} do not match the state hash", index));
+  return corruption(fmt::format("the records at index {} do not match the state checksum", index));
 }
 
 Result<Scrub::StepResult> Scrub::scan(const ReadTransaction& view, std::uint64_t bytes) {

@@ -1,9 +1,9 @@
-// One pass over the checkpoint that verifies every record's checksum and the state hash.
+// One pass over the checkpoint that verifies every record's checksum and the state checksum.
 //
 // A pass runs in short steps and holds no transaction between them, so it neither blocks
 // checkpoints nor keeps LMDB from reusing pages. A checkpoint may change a record that the pass has
-// already hashed. The state hash is a multiset hash, so the pass then subtracts the old record from
-// its running hash and adds the new one.
+// already hashed. The state checksum is a multiset hash, so the pass then subtracts the old record
+// from its running hash and adds the new one.
 //
 // Thread-safety: used only by the thread that writes checkpoints.
 #pragma once
@@ -15,7 +15,7 @@
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
-#include "kv/state/state_hash.hpp"
+#include "kv/state/state_checksum.hpp"
 #include "storage/checkpoint/checkpoint.hpp"
 
 namespace kvcluster::storage {
@@ -46,7 +46,7 @@ class Scrub {
 
   const CheckpointStore& store_;
   // Invariant: hash_ covers the records of the newest checkpoint before (space_, next_key_).
-  std::optional<kv::StateHash> hash_;
+  std::optional<kv::StateChecksum> hash_;
   std::size_t space_ = 0;
   Bytes next_key_;
   std::uint64_t written_ahead_bytes_ = 0;

@@ -21,7 +21,8 @@ Status SnapshotCheck::init_hash() {
   auto decoded = kv::decode_meta(parser_.header()->meta.state_machine);
   if (!decoded) return std::unexpected(std::move(decoded).error());
   expected_ = std::move(*decoded);
-  actual_hash_.emplace(expected_->hash.key());
+  actual_hash_.emplace(expected_->hash.key(), expected_->hash.level());
+  records_.emplace(expected_->hash.key(), kSecondLevel);
   return {};
 }
 
@@ -29,6 +30,7 @@ Status SnapshotCheck::add(const SnapshotRecord& record) {
   KV_TRY(init_hash());
   if (kv::spec_of(record.space).is_hashed) {
     actual_hash_->add(record.space, record.key, record.value);
+    records_->add(record.space, record.key, record.value);
   }
   return {};
 }
@@ -49,13 +51,13 @@ Result<SnapshotSummary> SnapshotCheck::finish() const {
   summary.bytes = bytes_;
   summary.history = state.history.digest();
   summary.state = expected_->hash.digest(state.index.value());
-  kv::StateHash hash = *actual_hash_;
-  summary.records = hash.digest(0);
+  summary.records = records_->digest(0);
+  kv::StateChecksum hash = *actual_hash_;
   hash.add(kv::parts_of(state));
   if (state.index != meta.applied.index || hash.digest(state.index.value()) != summary.state) {
-    return fail(
-        ErrorCode::kCorruption,
-        fmt::format("the records do not match the state hash at entry {}", state.index.value()));
+    return fail(ErrorCode::kCorruption,
+                fmt::format("the records do not match the state checksum at entry {}",
+                            state.index.value()));
   }
   return summary;
 }

@@ -1,5 +1,5 @@
-// Verifies a snapshot stream offline and summarizes it. The records must match the state hash that
-// the cluster agreed on at the last applied entry. Used to verify backups.
+// Verifies a snapshot stream offline and summarizes it. The records must match the state checksum
+// that the cluster agreed on at the last applied entry. Used to verify backups.
 //
 // Not thread-safe.
 #pragma once
@@ -25,9 +25,10 @@ struct SnapshotSummary {
   std::uint64_t keys = 0;
   std::uint64_t sessions = 0;
   std::uint64_t bytes = 0;  // stream size
-  Digest history;           // history hash of all entries through `applied`
-  Digest state;             // state hash at `applied`
-  // Hash of the records only. It excludes the membership, so a restore preserves it.
+  Digest history;           // history checksum of all entries through `applied`
+  Digest state;             // state checksum at `applied`
+  // Checksum of the records only. It depends on neither the membership nor the feature level, so a
+  // restore preserves it.
   Digest records;
 };
 
@@ -40,7 +41,7 @@ class SnapshotCheck {
 
   // Consumes the next chunk of the stream. Errors: see SnapshotParser::feed().
   [[nodiscard]] Status feed(BytesView data);
-  // Errors: kCorruption if the stream is incomplete or the records do not match the state hash.
+  // Errors: kCorruption if the stream is incomplete or the records do not match the state checksum.
   [[nodiscard]] Result<SnapshotSummary> finish() const;
 
   // Returns true once the trailer has been parsed.
@@ -52,7 +53,8 @@ class SnapshotCheck {
 
   SnapshotParser parser_;
   std::optional<kv::RestoredMeta> expected_;
-  std::optional<kv::StateHash> actual_hash_;  // hash of the records read so far
+  std::optional<kv::StateChecksum> actual_hash_;  // of the records read so far
+  std::optional<kv::StateChecksum> records_;      // the same, at a fixed level
   std::uint64_t bytes_ = 0;
 };
 

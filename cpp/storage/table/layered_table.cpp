@@ -50,33 +50,16 @@ bool LayeredTable::hides_base(kv::Space space) const {
 }
 
 std::optional<BytesView> LayeredTable::get(kv::Space space, BytesView key) const {
-  const auto found = get_with_hash(space, key);
-  return found ? std::optional(found->value) : std::nullopt;
-}
-
-std::optional<kv::Table::ValueWithHash> LayeredTable::get_with_hash(kv::Space space,
-                                                                    BytesView key) const {
   if (const MemtableEntry* const entry = find_entry(space, key)) {
     if (entry->is_tombstone()) return std::nullopt;
-    return ValueWithHash{.value = entry->value(), .cached_hash = entry->cached_hash()};
+    return entry->value();
   }
-  const auto value = hides_base(space) ? std::nullopt : base_.get(space, key);
-  return value ? std::optional(ValueWithHash{.value = *value}) : std::nullopt;
+  return hides_base(space) ? std::nullopt : base_.get(space, key);
 }
 
 void LayeredTable::put(kv::Space space, BytesView key, BytesView value) {
   empty_ranges_[std::to_underlying(space)].exclude(key);
   active_->put(space, key, value);
-}
-
-void LayeredTable::put_with_hash(kv::Space space, BytesView key, BytesView value,
-                                 const CachedHash& cached_hash) {
-  empty_ranges_[std::to_underlying(space)].exclude(key);
-  active_->put(space, key, value, cached_hash);
-}
-
-void LayeredTable::cache_hash(kv::Space space, BytesView key, const CachedHash& cached_hash) {
-  active_->cache_hash(space, key, cached_hash);
 }
 
 bool LayeredTable::edit(kv::Space space, BytesView key, const Edit& edit) {

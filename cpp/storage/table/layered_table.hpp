@@ -38,11 +38,6 @@ class LayeredTable final : public kv::Table {
 
   [[nodiscard]] std::optional<BytesView> get(kv::Space space, BytesView key) const override;
   void put(kv::Space space, BytesView key, BytesView value) override;
-  void put_with_hash(kv::Space space, BytesView key, BytesView value,
-                     const CachedHash& cached_hash) override;
-  void cache_hash(kv::Space space, BytesView key, const CachedHash& cached_hash) override;
-  [[nodiscard]] std::optional<ValueWithHash> get_with_hash(kv::Space space,
-                                                           BytesView key) const override;
   [[nodiscard]] bool edit(kv::Space space, BytesView key, const Edit& edit) override;
   void erase(kv::Space space, BytesView key) override;
   void scan(kv::Space space, BytesView from, const Visitor& visitor) const override;

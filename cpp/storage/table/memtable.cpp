@@ -18,8 +18,8 @@ constexpr std::size_t kEntryOverheadBytes = 80;
 // Spare capacity for the varint revision at the start of a record, which occasionally grows by a
 // byte.
 constexpr std::size_t kRevisionGrowth = 2;
-// Enough for a memtable entry's header, cached hash, key and a typical value.
-constexpr std::size_t kPrefetchedBytes = 256;
+// Enough for a memtable entry's header, key and a typical value.
+constexpr std::size_t kPrefetchedBytes = 192;
 
 // Returns the pointer to `entry` in the list that starts at `first`.
 MemtableEntry*& link_to(const MemtableEntry& entry, MemtableEntry*& first) {
@@ -59,25 +59,12 @@ void Memtable::put(kv::Space space, BytesView key, BytesView value) {
   entry_for(space, key, value.size()).assign(value);
 }
 
-void Memtable::put(kv::Space space, BytesView key, BytesView value,
-                   const kv::Table::CachedHash& cached_hash) {
-  entry_for(space, key, value.size()).assign(value, cached_hash);
-}
-
-void Memtable::cache_hash(kv::Space space, BytesView key,
-                          const kv::Table::CachedHash& cached_hash) {
-  MemtableEntry* const entry = lookup(space, key);
-  if (entry != nullptr && !entry->is_tombstone()) entry->set_cached_hash(cached_hash);
-}
-
 bool Memtable::edit(kv::Space space, BytesView key, const kv::Table::Edit& edit) {
   MemtableEntry* entry = lookup(space, key);
-  if (entry == nullptr || entry->cached_hash() == nullptr ||
-      *entry->cached_hash() != edit.cached_hash)
-    return false;
+  if (entry == nullptr || entry->is_tombstone()) return false;
   if (edit.new_size > entry->capacity()) {
     MemtableEntry::Ptr larger = MemtableEntry::make(key, edit.capacity);
-    larger->assign(entry->value(), edit.cached_hash);
+    larger->assign(entry->value());
     MemtableEntry& old = *std::exchange(entry, larger.get());
     relink(spaces_[static_cast<std::size_t>(space)], hash_(key), old, std::move(larger));
   }

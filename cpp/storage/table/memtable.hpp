@@ -33,10 +33,6 @@ class Memtable {
   // Returns the entry for `key`, which may be a tombstone, or null if there is none.
   [[nodiscard]] const MemtableEntry* find(kv::Space space, BytesView key) const;
   void put(kv::Space space, BytesView key, BytesView value);
-  void put(kv::Space space, BytesView key, BytesView value,
-           const kv::Table::CachedHash& cached_hash);
-  // Attaches `cached_hash` to the value of `key`. Does nothing if this memtable has no such value.
-  void cache_hash(kv::Space space, BytesView key, const kv::Table::CachedHash& cached_hash);
   [[nodiscard]] bool edit(kv::Space space, BytesView key, const kv::Table::Edit& edit);
   void erase(kv::Space space, BytesView key);
   // Removes the entry for `key` without leaving a tombstone.

@@ -50,17 +50,6 @@ char* MemtableEntry::resize(std::size_t value_bytes) {
 void MemtableEntry::assign(BytesView value) {
   value.copy(resize(value.size()), value.size());
   tombstone_ = false;
-  has_cached_hash_ = false;
-}
-
-void MemtableEntry::assign(BytesView value, const kv::Table::CachedHash& cached_hash) {
-  assign(value);
-  set_cached_hash(cached_hash);
-}
-
-void MemtableEntry::set_cached_hash(const kv::Table::CachedHash& cached_hash) {
-  cached_hash_ = cached_hash;
-  has_cached_hash_ = true;
 }
 
 void MemtableEntry::erase() {

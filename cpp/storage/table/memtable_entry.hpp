@@ -28,10 +28,6 @@ class MemtableEntry {
 
   [[nodiscard]] BytesView key() const { return {bytes(), key_bytes_}; }
   [[nodiscard]] BytesView value() const { return {bytes() + key_bytes_, value_bytes_}; }
-  // Returns null if the value was stored without a cached hash.
-  [[nodiscard]] const kv::Table::CachedHash* cached_hash() const {
-    return has_cached_hash_ ? &cached_hash_ : nullptr;
-  }
   // Returns true if the entry is a tombstone, which hides the key in lower layers.
   [[nodiscard]] bool is_tombstone() const { return tombstone_; }
 
@@ -41,10 +37,8 @@ class MemtableEntry {
   // Sets the value's size without changing its contents, and returns a pointer to the value.
   // Requires: value_bytes <= capacity().
   [[nodiscard]] char* resize(std::size_t value_bytes);
-  // Replaces the value and clears the cached hash. Requires: value.size() <= capacity().
+  // Replaces the value. Requires: value.size() <= capacity().
   void assign(BytesView value);
-  void assign(BytesView value, const kv::Table::CachedHash& cached_hash);
-  void set_cached_hash(const kv::Table::CachedHash& cached_hash);
   void erase();
 
   [[nodiscard]] std::size_t allocated_bytes() const;
@@ -61,8 +55,6 @@ class MemtableEntry {
   std::uint32_t value_bytes_ = 0;
   std::uint16_t key_bytes_;
   bool tombstone_ = false;
-  bool has_cached_hash_ = false;
-  kv::Table::CachedHash cached_hash_;  // valid only if has_cached_hash_
 };
 
 }  // namespace kvcluster::storage

@@ -116,7 +116,7 @@ namespace kvcluster::sim {
   X(Downgraded, "a node was downgraded")                                     \
   X(CloneRejected, "a clone of a member was rejected")                       \
   X(QuorumNotReady, "healing began with most voters starting or in repair")  \
-  X(StateHashesCompared, "state hashes were compared")
+  X(StateHashesCompared, "state checksums were compared")
 
 enum class Path : std::uint8_t {
 #define KVCLUSTER_SIM_ENUMERATOR(name, text) k##name,

@@ -43,7 +43,7 @@ enum class FaultKind : std::uint8_t {
   kDestroyLog,         // like kCorruptLog, but corrupts the entire log
   kLyingDisk,          // loses all writes since the fault began, even synced ones
   // Other
-  kMemory,           // corrupts the in-memory state hash
+  kMemory,           // corrupts the in-memory state checksum
   kClockJump,        // steps the wall clock by `amount` - kClockJumpBias milliseconds
   kTransfer,         // transfers leadership to `node`
   kLoadSpike,        // multiplies the client request rate by `amount`

@@ -116,8 +116,8 @@ void Host::format_with_backup() {
   storage::CheckpointMeta meta;
   {
     kv::StateMachine state(opened->store->table());
-    state.apply_genesis({Index(1), Term(1)}, genesis.hash_key, payload);
-    state.set_level(genesis.configuration.level);
+    state.apply_genesis({Index(1), Term(1)}, genesis.hash_key, payload,
+                        genesis.configuration.level);
     for (std::uint64_t i = 1; i <= kBackupKeys; ++i) {
       Bytes entry;
       kv::StateMachine::encode_entry(
@@ -185,7 +185,6 @@ void Host::make_node() {
                  .inline_entries = profile.reactor_entries,
                  .inline_bytes = profile.reactor_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;
-  options.max_deferred_bytes = profile.max_deferred_bytes;
   options.seed = random_.next();
   node_.emplace(std::move(options),
                 node::Ports{*this, workers_, *this, *this, *peers_, *this, *this});
@@ -203,8 +202,8 @@ void Host::start() {
   make_peers();
   make_node();
   // A checkpoint may have committed just before the crash, without being reported.
-  stored_hash_corrupt_ |= state_hash_corrupt_;
-  set_state_hash_corrupt(false);
+  stored_hash_corrupt_ |= checksum_corrupt_;
+  set_checksum_corrupt(false);
   // An unfinished repair is reported again, unless the start fails first.
   const bool was_repairing = std::exchange(repairing_, false);
   if (const Status opened = node_->open(); !opened) {
@@ -326,7 +325,7 @@ void Host::on_event(const Event& event) {
         const bool installed = stored != nullptr && stored->installed;
         if (installed) world_.invariants.on_snapshot_installed(id_);
         node_->on_checkpointer_report(std::move(*report));
-        // The snapshot's sender may have had a corrupt state hash.
+        // The snapshot's sender may have had a corrupt state checksum.
         if (installed && is_serving()) check_stored_hash();
       }
       break;

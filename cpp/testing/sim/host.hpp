@@ -127,7 +127,8 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool roll_back_disk();
   // Returns false if there is no synced data to corrupt.
   bool corrupt_log(FaultKind kind, std::uint64_t position);
-  // Corrupts the state hash but not the records. Returns false if there is no state hash yet.
+  // Corrupts the state checksum but not the records. Returns false if there is no state checksum
+  // yet.
   bool corrupt_state_hash();
   void set_clock_skew_ms(std::int64_t ms) {
     clock_skew_ms_ = ms;
@@ -153,7 +154,7 @@ class Host final : public PeerHandler,
   [[nodiscard]] bool impaired() const { return !intact() || repairing_ || !formed_; }
   // True if none of the node's data is lost or corrupt.
   [[nodiscard]] bool intact() const {
-    return !wiped_ && !dead_ && !disk_corrupt_ && !state_hash_corrupt_ && !last_lost_entry_;
+    return !wiped_ && !dead_ && !disk_corrupt_ && !checksum_corrupt_ && !last_lost_entry_;
   }
   // True if the node is not impaired and would not be after a restart.
   [[nodiscard]] bool has_valid_data() const { return !impaired() && !stored_hash_corrupt_; }
@@ -164,7 +165,7 @@ class Host final : public PeerHandler,
   }
   // Requires: running().
   [[nodiscard]] HostFrontend& frontend() { return *frontend_; }
-  [[nodiscard]] bool state_hash_corrupt() const { return state_hash_corrupt_; }
+  [[nodiscard]] bool checksum_corrupt() const { return checksum_corrupt_; }
   [[nodiscard]] bool disk_corrupt() const { return disk_corrupt_; }
   [[nodiscard]] bool wiped() const { return wiped_; }
   [[nodiscard]] bool repairing() const { return repairing_; }
@@ -287,8 +288,8 @@ class Host final : public PeerHandler,
   void on_applied(raft::EntryId entry, const kv::Reply* reply) override;
 
   // host_faults.cpp
-  void set_state_hash_corrupt(bool corrupt);
-  // Records whether the checkpoint that was just loaded has an incorrect state hash.
+  void set_checksum_corrupt(bool corrupt);
+  // Records whether the checkpoint that was just loaded has an incorrect state checksum.
   void check_stored_hash();
   void misdirect_write(const std::string& name, std::uint64_t size, std::uint64_t from,
                        std::uint64_t to);
@@ -308,7 +309,7 @@ class Host final : public PeerHandler,
   // Injected faults, which the node may not have detected yet.
   bool disk_corrupt_ = false;         // the log or checkpoint has unrepaired corruption
   int repairs_ = 0;                   // repairs since the process started
-  bool state_hash_corrupt_ = false;   // in memory
+  bool checksum_corrupt_ = false;     // in memory
   bool stored_hash_corrupt_ = false;  // in the checkpoint
 
   // Process state.

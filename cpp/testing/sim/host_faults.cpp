@@ -98,18 +98,18 @@ bool Host::corrupt_state_hash() {
   // Bypass const to simulate a hardware memory error.
   KV_CHECK(const_cast<kv::StateMachine&>(state()).restore(meta),
            "cannot restore the state machine metadata");
-  set_state_hash_corrupt(true);
+  set_checksum_corrupt(true);
   return true;
 }
 
 void Host::check_stored_hash() {
   stored_hash_corrupt_ = state().recompute_state_digest() != state().digests().state;
-  set_state_hash_corrupt(stored_hash_corrupt_);
+  set_checksum_corrupt(stored_hash_corrupt_);
 }
 
-void Host::set_state_hash_corrupt(bool corrupt) {
-  state_hash_corrupt_ = corrupt;
-  world_.invariants.set_state_hash_corrupt(id_, corrupt);
+void Host::set_checksum_corrupt(bool corrupt) {
+  checksum_corrupt_ = corrupt;
+  world_.invariants.set_checksum_corrupt(id_, corrupt);
 }
 
 // Corrupts only data that the log has marked as durable. Corruption past the last mark would be

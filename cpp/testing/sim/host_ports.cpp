@@ -164,7 +164,7 @@ void Host::on_message(NodeId from, const replica::PeerMessage& message) {
   const auto* const raft_message = std::get_if<raft::Message>(&message);
   if (raft_message != nullptr && is_leader() && raft_message->term == term())
     world_.outages.on_contact(static_cast<std::uint8_t>(from.value()), world_.scheduler.now());
-  if (std::holds_alternative<replica::StateHashReport>(message)) {
+  if (std::holds_alternative<replica::ChecksumReport>(message)) {
     world_.coverage.hit(Path::kStateHashesCompared);
   }
   const auto* const clock = std::get_if<replica::ClockReport>(&message);
@@ -193,7 +193,7 @@ void Host::write(node::LogLevel level, std::string_view message,
   if (event == "damaged") {
     world_.coverage.hit(Path::kCorruptionFound);
     repair_resumable_ = false;
-    if (!disk_corrupt_ && !state_hash_corrupt_ && !stored_hash_corrupt_) {
+    if (!disk_corrupt_ && !checksum_corrupt_ && !stored_hash_corrupt_) {
       world_.invariants.report(
           Check::kRecovery, id_,
           fmt::format("corruption was reported but none was injected: {}", message));
@@ -211,7 +211,7 @@ void Host::write(node::LogLevel level, std::string_view message,
   } else if (event == "outdated") {
     repair_resumable_ = false;
   } else if (event == "checkpoint") {
-    stored_hash_corrupt_ = state_hash_corrupt_;
+    stored_hash_corrupt_ = checksum_corrupt_;
     if (checkpoint_index() > world_.invariants.synced(id_).index) {
       world_.invariants.report(Check::kRecovery, id_,
                                fmt::format("node {} has a checkpoint beyond its synced log", id_));
@@ -219,7 +219,7 @@ void Host::write(node::LogLevel level, std::string_view message,
   } else if (event == "repair") {
     repairing_ = true;
     ++repairs_;
-    set_state_hash_corrupt(false);
+    set_checksum_corrupt(false);
     stored_hash_corrupt_ = false;
   } else if (event == "repaired") {
     repairing_ = false;
@@ -283,7 +283,7 @@ void Host::on_evaluated(raft::EntryId entry, const kv::DryRun& dry_run, const kv
   predictions_.try_emplace(entry, dry_run, reply);
 }
 
-// Only the node that evaluated the entry checks it. The state hash covers the other nodes.
+// Only the node that evaluated the entry checks it. The state checksum covers the other nodes.
 void Host::on_applied(raft::EntryId entry, const kv::Reply* reply) {
   maybe_read_corrupt_record();
   const auto predicted = predictions_.extract(entry);

@@ -157,12 +157,6 @@ void randomize_eviction(Random random, Profile& profile) {
   profile.chunk_bytes = std::max<std::size_t>(profile.chunk_bytes, 8U << 10U);
 }
 
-// Sometimes lowers the limit on deferred hashing, because simulated data never reaches the default.
-void randomize_deferred_hashing(Random random, Profile& profile) {
-  if (random.chance(1, 3))
-    profile.max_deferred_bytes = pick<std::size_t>(random, {8, 8, 24}) << 10U;
-}
-
 void randomize_initial_state(Random random, Profile& profile) {
   if (!random.chance(1, 6)) return;
   profile.initial_state = random.chance(1, 2) ? InitialState::kEmpty : InitialState::kRestored;
@@ -248,7 +242,6 @@ Profile generate_profile(std::uint64_t seed) {
   randomize_initial_state(random_stream(seed, Stream::kProfile, 13), profile);
   randomize_types(random_stream(seed, Stream::kProfile, 14), profile);
   randomize_evaluation(random_stream(seed, Stream::kProfile, 17), profile);
-  randomize_deferred_hashing(random_stream(seed, Stream::kProfile, 16), profile);
   // Small batches make the state machine lag behind the commit index.
   profile.replica.apply_batch_entries = pick<std::size_t>(random, {1, 3, 20, 512});
   profile.replica.raft.commit_notice_entries = pick<std::uint64_t>(random, {1, 3, 64});
@@ -294,9 +287,6 @@ std::string describe(const Profile& profile) {
   }
   if (profile.upgrade_interval > Duration{}) {
     kinds += fmt::format(", upgrade every {} ms", profile.upgrade_interval.count() / 1000);
-  }
-  if (profile.max_deferred_bytes != kv::StateMachine::kDefaultMaxDeferredBytes) {
-    kinds += fmt::format(", deferred hashing up to {} bytes", profile.max_deferred_bytes);
   }
   if (profile.clone_interval > Duration{}) {
     kinds += fmt::format(", clone every {} ms", profile.clone_interval.count() / 1000);

@@ -69,7 +69,6 @@ struct Profile {
   Duration log_idle = std::chrono::milliseconds(5);
   std::uint64_t checkpoint_limit_bytes = UINT64_MAX;  // log growth at which apply waits
   std::size_t watch_buffer_bytes = 4096;
-  std::size_t max_deferred_bytes = kv::StateMachine::kDefaultMaxDeferredBytes;
   std::uint64_t min_free_disk_bytes = 0;
   std::uint64_t min_compaction_bytes = 0;   // threshold for compacting the checkpoint file
   std::uint32_t bad_snapshot_permille = 0;  // rate of chunks corrupted in transit

@@ -12,7 +12,7 @@ add_dependencies(mutants_test kvstore kv_client election_test kv_sim kv_sim_muta
 # Runs the mutants that are detected within a few seeds. Use kv_sim --mutants to run all of them.
 add_test(NAME kv_sim_finds_classic_bugs
          COMMAND kv_sim_mutants --first 2 --seeds 40 --seconds 60 --jobs 2
-                 AckBeforeSync EarlyDryRun CheckpointUnhashed CommitBeyondMessage StaleAppendTruncates
+                 AckBeforeSync EarlyDryRun RaiseKeepsOldSum CommitBeyondMessage StaleAppendTruncates
                  DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
                  CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted
                  CheckpointBeforeSync)

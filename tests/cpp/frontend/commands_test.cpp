@@ -381,7 +381,7 @@ TEST_F(FrontendTest, BackupLogStopsAtDurableIndexAndStillSendsProofs) {
   EXPECT_EQ(call_after_catch_up({"KV.BACKUP", "LOG", "1"}), "*2\r\n:1\r\n$0\r\n\r\n");
   Bytes frames;
   replica::encode_frame(view.log[0], frames);
-  replica::encode_proof(Index(1), state.history(), frames);
+  replica::encode_proof(Index(1), state.digests().history, frames);
   apply(2);
   view.node_status.core.durable_index = Index(1);
   EXPECT_EQ(call_after_catch_up({"KV.BACKUP", "LOG", "1"}),

@@ -9,7 +9,7 @@ kv_test(kv
     commands/command_table_test.cpp
     corrupt_records_test.cpp
     commands/databases_test.cpp
-    deferred_hashing_test.cpp
+    checksum_levels_test.cpp
     dictionary_test.cpp
     digests_test.cpp
     dry_run_test.cpp due_keys_test.cpp

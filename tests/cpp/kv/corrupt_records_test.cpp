@@ -21,9 +21,8 @@ class CorruptTable : public MapTable {
   CorruptTable(const MapTable& checkpoint, std::size_t intact_records)
       : MapTable(checkpoint), intact_records_(intact_records) {}
 
-  [[nodiscard]] std::optional<ValueWithHash> get_with_hash(Space space,
-                                                           BytesView key) const override {
-    const auto found = MapTable::get_with_hash(space, key);
+  [[nodiscard]] std::optional<BytesView> get(Space space, BytesView key) const override {
+    const auto found = MapTable::get(space, key);
     if (found) verify(space, key);
     return found;
   }
@@ -36,11 +35,6 @@ class CorruptTable : public MapTable {
   void put(Space space, BytesView key, BytesView value) override {
     intact_.emplace(space, key);
     MapTable::put(space, key, value);
-  }
-  void put_with_hash(Space space, BytesView key, BytesView value,
-                     const CachedHash& cached_hash) override {
-    intact_.emplace(space, key);
-    MapTable::put_with_hash(space, key, value, cached_hash);
   }
   [[nodiscard]] bool has_thrown() const { return has_thrown_; }
   void arm() { armed_ = true; }

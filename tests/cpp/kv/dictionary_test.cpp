@@ -11,14 +11,14 @@ TEST(Dictionary, KeyIsHashPrefixPlusName) {
   const Machine machine;
   for (const Bytes& name : {Bytes(), Bytes("name"), Bytes(5000, 'n')}) {
     Bytes hash;
-    Encoder(hash).u64(siphash13(StateHash(test_key()).name_key(), name));
+    Encoder(hash).u64(siphash13(StateChecksum(test_key(), kSecondLevel).name_key(), name));
     EXPECT_EQ(hashed_name(machine.state.keyspace(), name), hash.substr(0, 6) + name);
   }
 }
 
 TEST(Dictionary, OrderDependsOnClusterKey) {
-  EXPECT_NE(siphash13(StateHash(test_key()).name_key(), "name"),
-            siphash13(StateHash(HashKey{}).name_key(), "name"));
+  EXPECT_NE(siphash13(StateChecksum(test_key(), kSecondLevel).name_key(), "name"),
+            siphash13(StateChecksum(HashKey{}, kSecondLevel).name_key(), "name"));
 }
 
 // Grows and shrinks two keys of each type. Long names cause splits and merges on all levels.

@@ -1,8 +1,9 @@
 // Tests for the history, state and canonical digests and for checkpoint metadata. The encodings are
 // spelled out by hand because an independent implementation must be able to reproduce them.
 #include "base/codec.hpp"
+#include "base/xxh3.hpp"
 #include "kv/machine_fixture.hpp"
-#include "kv/state/state_hash.hpp"
+#include "kv/state/state_checksum.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -23,7 +24,7 @@ TEST(Digests, HistoryDigestFormat) {
   const auto history = [&state] { return state.digests().history; };
   Bytes log;
   EXPECT_EQ(history(), blake2b_256(log));
-  state.apply_genesis({.index = Index(1), .term = Term(1)}, test_key(), "genesis");
+  state.apply_genesis({.index = Index(1), .term = Term(1)}, test_key(), "genesis", kFirstLevel);
   append_log_entry(log, 1, 1, 3, "genesis");
   EXPECT_EQ(history(), blake2b_256(log));
   state.apply_empty({.index = Index(2), .term = Term(2)}, "", false);
@@ -37,12 +38,25 @@ TEST(Digests, HistoryDigestFormat) {
   state.apply({.index = Index(4), .term = Term(2)}, payload);
   append_log_entry(log, 2, 4, 1, payload);
   EXPECT_EQ(history(), blake2b_256(log));
+
+  state.set_level(kSecondLevel);
+  state.apply({.index = Index(5), .term = Term(2)}, payload);
+  Bytes chain;
+  Encoder(chain).u64(xxh3_of_words({xxh3(blake2b_256(log).view()), 2, 5, 1, xxh3(payload)}));
+  EXPECT_EQ(history(), blake2b_256(chain));
+}
+
+// The expected values are from xxHash's shared library.
+TEST(Digests, Xxh3MatchesReference) {
+  EXPECT_EQ(xxh3(""), 0x2D06800538D394C2U);
+  EXPECT_EQ(xxh3(Bytes(2000, 'x')), 0xB500AD12968C7634U);
+  EXPECT_EQ(xxh3_of_words({0x6867666564636261}), xxh3("abcdefgh"));
 }
 
 TEST(Digests, StateDigestFormat) {
   MapTable table;
   StateMachine state(table);
-  state.apply_genesis({.index = Index(1), .term = Term(1)}, test_key(), "genesis");
+  state.apply_genesis({.index = Index(1), .term = Term(1)}, test_key(), "genesis", kFirstLevel);
   state.apply_empty({.index = Index(2), .term = Term(1)}, "old members", true);
   state.apply_empty({.index = Index(3), .term = Term(1)}, "members", true);
   Bytes encoded;
@@ -58,6 +72,16 @@ TEST(Digests, StateDigestFormat) {
   expected.add(std::string("\x00\x04\x00key\x00\x04\x00value", 14));
   EXPECT_EQ(state.digests().state, expected.digest(4));
   EXPECT_EQ(state.digests().keys, 1U);
+
+  state.set_level(kSecondLevel);
+  MultisetHash checksum(test_key());
+  const auto add = [&checksum](std::uint64_t tag, BytesView key, BytesView value) {
+    checksum.add(MultisetHash::ElementHash{xxh3_of_words({tag, xxh3(key), xxh3(value)})});
+  };
+  add(0xF0, "", "genesis");
+  add(0xF1, "", "members");
+  add(0, {"\x00key", 4}, {"\x00\x04\x00value", 8});
+  EXPECT_EQ(state.digests().state, checksum.digest(4));
 }
 
 TEST(Digests, CanonicalDigestFormat) {
@@ -80,8 +104,8 @@ TEST(Digests, CanonicalDigestFormat) {
 }
 
 TEST(Digests, IndependentOfWriteOrder) {
-  StateHash first(test_key());
-  StateHash second(test_key());
+  StateChecksum first(test_key(), kSecondLevel);
+  StateChecksum second(test_key(), kSecondLevel);
   first.add(Space::kData, "a", "1");
   first.add(Space::kData, "b", "2");
   second.add(Space::kData, "b", "2");
@@ -92,8 +116,8 @@ TEST(Digests, IndependentOfWriteOrder) {
 }
 
 TEST(Digests, KeyBoundaryAffectsHash) {
-  StateHash first(test_key());
-  StateHash second(test_key());
+  StateChecksum first(test_key(), kSecondLevel);
+  StateChecksum second(test_key(), kSecondLevel);
   first.add(Space::kData, "ab", "c");
   second.add(Space::kData, "a", "bc");
   EXPECT_NE(first.digest(1), second.digest(1));
@@ -169,8 +193,7 @@ TEST(Meta, RejectsTruncatedInput) {
 
 TEST(Meta, RestoresOnlySupportedFeatureLevels) {
   for (FeatureLevel level = kFirstLevel; level <= kSupportedLevels.newest + 1; ++level) {
-    Machine machine;
-    machine.state.set_level(level);
+    Machine machine(level);
     Bytes meta;
     machine.state.encode_meta(meta);
     StateMachine restored(machine.table);

@@ -73,9 +73,10 @@ template <typename TableType>
 class BasicMachine : ProgressReporter {
  public:
   virtual ~BasicMachine() = default;
-  BasicMachine() {
+  BasicMachine() : BasicMachine(kSupportedLevels.newest) {}
+  explicit BasicMachine(FeatureLevel level) {
     state.set_progress(this);
-    state.apply_genesis({.index = next_index(), .term = Term(1)}, test_key(), "genesis");
+    state.apply_genesis({.index = next_index(), .term = Term(1)}, test_key(), "genesis", level);
   }
 
   // Runs a command and returns the formatted reply. A write is applied as a log entry with

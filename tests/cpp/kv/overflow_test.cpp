@@ -15,16 +15,14 @@ namespace {
 
 // Counts the bytes that are read and written.
 struct TrafficTable : MapTable {
-  [[nodiscard]] std::optional<ValueWithHash> get_with_hash(Space space,
-                                                           BytesView key) const override {
-    const auto found = MapTable::get_with_hash(space, key);
-    if (found) traffic += found->value.size();
+  [[nodiscard]] std::optional<BytesView> get(Space space, BytesView key) const override {
+    const auto found = MapTable::get(space, key);
+    if (found) traffic += found->size();
     return found;
   }
-  void put_with_hash(Space space, BytesView key, BytesView value,
-                     const CachedHash& cached_hash) override {
+  void put(Space space, BytesView key, BytesView value) override {
     traffic += value.size();
-    MapTable::put_with_hash(space, key, value, cached_hash);
+    MapTable::put(space, key, value);
   }
 
   mutable std::size_t traffic = 0;

@@ -35,12 +35,12 @@ class SequenceTest : public ::testing::Test {
     EXPECT_EQ(keyspace.expiry_deadline(10), std::nullopt);
   }
   void expect_consistent_hash() {
-    keyspace.records().hash_deferred();
-    EXPECT_EQ(hash.digest(1), recompute_state_hash(table, {}, test_key()).digest(1));
+    EXPECT_EQ(hash.digest(1),
+              recompute_state_checksum(table, {}, test_key(), hash.level(), meter).digest(1));
   }
 
   MapTable table;
-  StateHash hash{test_key()};
+  StateChecksum hash{test_key(), kSecondLevel};
   Meter meter;
   Keyspace keyspace{table, hash, meter};
 };

@@ -83,7 +83,7 @@ TEST_F(CheckpointWorkerTest, SendFailsOnDigestMismatch) {
   const auto error = send();
   ASSERT_TRUE(error.has_value());
   EXPECT_EQ(error->code, ErrorCode::kCorruption);
-  EXPECT_THAT(error->context, HasSubstr("do not match the state hash"));
+  EXPECT_THAT(error->context, HasSubstr("do not match the state checksum"));
 }
 
 // A sender that resumed an interrupted transfer may have verified only the end of the stream.
@@ -103,7 +103,7 @@ TEST_F(CheckpointWorkerTest, InstallFailsOnDigestMismatch) {
   EXPECT_EQ(stored.stored.next_offset, 0U)
       << "the sender must restart from offset 0 and verify the stream";
   ASSERT_TRUE(stored.error.has_value());
-  EXPECT_THAT(stored.error->context, HasSubstr("do not match the state hash"));
+  EXPECT_THAT(stored.error->context, HasSubstr("do not match the state checksum"));
 }
 
 }  // namespace

@@ -19,5 +19,5 @@ kv_test(replica
     pending_writes_test.cpp
     purge_schedule_test.cpp
     replica_test.cpp
-    state_hash_check_test.cpp
+    divergence_check_test.cpp
   DEPENDS replica)

@@ -1,4 +1,4 @@
-// Under a load that changes many pages, state hashes are compared once a second.
+// Checksums are also compared under a load that changes many pages.
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {
@@ -34,11 +34,11 @@ class HashUnderLoadTest : public testing::Test {
   std::size_t written_ = 0;
 };
 
-TEST_F(HashUnderLoadTest, ComparesOncePerSecond) {
+TEST_F(HashUnderLoadTest, ComparesSeveralTimesPerSecond) {
   write_for(200ms);
   const std::uint64_t before = comparisons();
   write_for(2s);
-  EXPECT_EQ(comparisons() - before, 2U);
+  EXPECT_GE(comparisons() - before, 10U);
   EXPECT_EQ(cluster.at(leader).state_hash_status().mismatches, 0U);
 }
 

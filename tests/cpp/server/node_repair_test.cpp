@@ -67,7 +67,8 @@ TEST_F(NodeRepair, StartupScrubDetectsDigestMismatch) {
   stop(victim);
   change_value(victim, "key7", Digest::kUnchanged);
   start(victim);
-  EXPECT_TRUE(eventually([&] { return read_log(victim).contains("do not match the state hash"); }));
+  EXPECT_TRUE(
+      eventually([&] { return read_log(victim).contains("do not match the state checksum"); }));
   EXPECT_TRUE(eventually([&] { return read_log(victim).contains("repaired: "); }));
   EXPECT_TRUE(eventually([&] { return status(victim).phase == node::Phase::kServing; }));
   EXPECT_TRUE(eventually([&] { return converged(100); }));

@@ -27,7 +27,7 @@ inline CheckpointMeta meta_at(std::uint64_t index, std::uint64_t term = 1) {
   kv::Meta state;
   state.index = Index(index);
   state.genesis = "genesis";
-  kv::encode(state, {}, kv::StateHash(HashKey{}), meta.state_machine);
+  kv::encode(state, {}, kv::StateChecksum(HashKey{}, kFirstLevel), meta.state_machine);
   return meta;
 }
 

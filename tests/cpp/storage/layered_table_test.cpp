@@ -115,54 +115,28 @@ TEST_P(LayeredTableTest, ClearHidesLowerLayersAndPersists) {
   EXPECT_THAT(contents_of(*table), ElementsAre(Pair("c", "3")));
 }
 
-TEST_P(LayeredTableTest, CachedHashComesFromTopmostValue) {
-  const kv::Table::CachedHash cached_hash = {7, 7, 7, 7, 7, 7, 7, 7};
-  const auto has_cached_hash = [&](const char* key) {
-    const auto found = table->get_with_hash(kv::Space::kData, key);
-    return found && found->cached_hash != nullptr && *found->cached_hash == cached_hash;
-  };
-  table->put_with_hash(kv::Space::kData, "a", "1", cached_hash);
-  table->put_with_hash(kv::Space::kData, "b", "1", cached_hash);
-  table->put_with_hash(kv::Space::kData, "c", "1", cached_hash);
-  const auto frozen = table->freeze();
-  EXPECT_TRUE(has_cached_hash("a"));
-  put("b", "2");
-  erase("c");
-  EXPECT_FALSE(has_cached_hash("b"));
-  EXPECT_FALSE(has_cached_hash("c"));
-  EXPECT_FALSE(has_cached_hash("d"));
-  table->clear();
-  EXPECT_FALSE(has_cached_hash("a"));
-}
-
-TEST_P(LayeredTableTest, EditRequiresActiveValueWithMatchingCachedHash) {
-  const kv::Table::CachedHash cached_hash = {7, 7, 7, 7, 7, 7, 7, 7};
+TEST_P(LayeredTableTest, EditRequiresActiveValue) {
   const auto grow_value = [&](const char* key) {
     const auto write = [](char* value) { std::fill_n(value + 1, 499, 'x'); };
-    return table->edit(kv::Space::kData, key, {cached_hash, 500, 1000, write});
+    return table->edit(kv::Space::kData, key, {500, 1000, write});
   };
-  table->put_with_hash(kv::Space::kData, "frozen", "1", cached_hash);
+  put("frozen", "1");
+  put("erased", "1");
   const auto frozen = table->freeze();
-  table->put_with_hash(kv::Space::kData, "hashed", "1", cached_hash);
-  table->put_with_hash(kv::Space::kData, "otherwise", "1", {});
-  put("plain", "1");
+  put("active", "1");
+  erase("erased");
   const std::size_t memory = table->memory_bytes();
-  for (const char* key : {"frozen", "missing", "otherwise", "plain"}) {
-    EXPECT_FALSE(grow_value(key)) << key;
-  }
-  EXPECT_TRUE(grow_value("hashed"));
+  for (const char* key : {"frozen", "missing", "erased"}) EXPECT_FALSE(grow_value(key)) << key;
+  EXPECT_TRUE(grow_value("active"));
   EXPECT_THAT(contents_of(*table),
-              ElementsAre(Pair("frozen", "1"), Pair("hashed", "1" + Bytes(499, 'x')),
-                          Pair("otherwise", "1"), Pair("plain", "1")));
-  EXPECT_EQ(*table->get_with_hash(kv::Space::kData, "hashed")->cached_hash, cached_hash);
+              ElementsAre(Pair("active", "1" + Bytes(499, 'x')), Pair("frozen", "1")));
   EXPECT_GT(table->memory_bytes(), memory + 900);
 }
 
 TEST_P(LayeredTableTest, CheckpointReleasesMemtable) {
-  table->put_with_hash(kv::Space::kData, "a", "1", {7});
+  put("a", "1");
   EXPECT_GT(table->dirty_page_bytes(), 0U);
   checkpoint(meta_at(1));
-  EXPECT_EQ(table->get_with_hash(kv::Space::kData, "a")->cached_hash, nullptr);
   EXPECT_EQ(table->memory_bytes(), 0U);
   EXPECT_EQ(table->dirty_page_bytes(), 0U);
 }

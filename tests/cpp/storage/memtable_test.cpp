@@ -169,21 +169,6 @@ TEST(Memtable, ResizesErasesAndIteratesPendingEntries) {
   EXPECT_EQ(seen, decltype(seen)(model.begin(), model.end()));
 }
 
-TEST(Memtable, DropsCachedHashWhenValueChanges) {
-  Memtable table;
-  const kv::Table::CachedHash cached_hash = {1, 2, 3, 4, 5, 6, 7, 8};
-  const auto stored_hash = [&] { return table.find(Space::kData, "key")->cached_hash(); };
-  table.put(Space::kData, "key", "value", cached_hash);
-  ASSERT_NE(stored_hash(), nullptr);
-  EXPECT_EQ(*stored_hash(), cached_hash);
-  table.put(Space::kData, "key", "other");
-  EXPECT_EQ(stored_hash(), nullptr);
-  table.put(Space::kData, "key", std::string(5'000, 'x'), cached_hash);
-  ASSERT_NE(stored_hash(), nullptr);
-  table.erase(Space::kData, "key");
-  EXPECT_EQ(stored_hash(), nullptr);
-}
-
 TEST(Memtable, PrefetchAcceptsDuplicateAndMissingKeys) {
   Memtable table;
   table.put(Space::kData, "a", "one");

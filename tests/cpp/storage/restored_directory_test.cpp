@@ -92,7 +92,7 @@ TEST_F(BackupTest, DetectsStateDigestMismatch) {
   const auto result = verify(make_backup());
   ASSERT_FALSE(result.has_value());
   EXPECT_EQ(result.error().code, ErrorCode::kCorruption);
-  EXPECT_THAT(result.error().context, HasSubstr("do not match the state hash"));
+  EXPECT_THAT(result.error().context, HasSubstr("do not match the state checksum"));
 }
 
 TEST_F(BackupTest, DetectsTruncation) {

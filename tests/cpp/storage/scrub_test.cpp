@@ -20,11 +20,13 @@ class ScrubTest : public CheckpointTest {
   }
 
   // Returns a meta record with the table's current digest.
-  CheckpointMeta current_meta() {
+  CheckpointMeta current_meta(FeatureLevel level = kSecondLevel) {
+    kv::Meter meter;
     CheckpointMeta meta = meta_at(++index);
     const kv::Meta state = kv::decode_meta(meta.state_machine)->meta;
     meta.state_machine.clear();
-    kv::encode(state, {}, kv::recompute_state_hash(*table, kv::parts_of(state), {}),
+    kv::encode(state, {},
+               kv::recompute_state_checksum(*table, kv::parts_of(state), {}, level, meter),
                meta.state_machine);
     return meta;
   }
@@ -67,6 +69,14 @@ TEST_F(ScrubTest, ToleratesCheckpointsBetweenSteps) {
   EXPECT_GT(passes, 2);
 }
 
+TEST_F(ScrubTest, ToleratesNewFeatureLevel) {
+  write(current_meta(kFirstLevel));
+  ASSERT_FALSE(scrub->step(1000).value().done);
+  put("key0", "changed");
+  write(current_meta(kSecondLevel));
+  EXPECT_TRUE(scrub->step(1U << 20U).value().done);
+}
+
 TEST_F(ScrubTest, FinishesWhenAppendsOutpaceScan) {
   for (int steps = 0; !scrub->step(1000).value().done; ++steps) {
     ASSERT_LT(steps, 12);
@@ -88,7 +98,7 @@ TEST_F(ScrubTest, DetectsBadRecordWrittenBehindCursor) {
   const CheckpointMeta meta = current_meta();
   put("key0", "not in the digest");
   write(meta);
-  expect_corruption("do not match the state hash");
+  expect_corruption("do not match the state checksum");
 }
 
 TEST_F(ScrubTest, DetectsChecksumMismatch) {

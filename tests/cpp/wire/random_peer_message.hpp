@@ -47,9 +47,9 @@ class RandomPeerMessage {
                                      static_cast<replica::ForwardOutcome>(random_.below(4)),
                                      Index(number()), slice()};
       case 9:
-        return replica::StateHashReport{Index(number()), digest(), digest()};
+        return replica::ChecksumReport{Index(number()), digest(), digest()};
       case 10:
-        return replica::StateHashVerdict{Index(number()), digest(), digest()};
+        return replica::ChecksumVerdict{Index(number()), digest(), digest()};
       case 11:
         return replica::ClockReport{Term(number()),  number() >> 12U, number() >> 12U,
                                     number() >> 12U, flag(),          flag()};

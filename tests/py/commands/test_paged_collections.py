@@ -72,7 +72,7 @@ def test_lagging_node_receives_collections_in_snapshot(start_cluster: StartClust
     }
 
 
-def test_checkpoints_and_hash_checks_progress_with_hashing_backlog(
+def test_checkpoints_and_hash_checks_progress_under_page_writes(
     start_cluster: StartCluster,
 ) -> None:
     cluster = start_cluster(options={"wal-checkpoint-bytes": 4 << 20})

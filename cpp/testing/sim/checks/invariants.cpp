@@ -248,8 +248,8 @@ void Invariants::observe(std::uint8_t id, const raft::Core& core, const kv::Stat
     if (const auto entry = core.entry(index)) check_applied_entry(id, *entry);
   }
   node.applied = applied;
-  if (node.state_hash_corrupt) return;
-  const kv::Digests actual = state.peek_digests();
+  if (node.checksum_corrupt) return;
+  const kv::Digests actual = state.digests();
   KnownHashes& known = hashes_[applied];
   if (known.first_node == 0) {
     known = {id, actual.history, actual.state};
@@ -315,9 +315,9 @@ void Invariants::check_match_indexes(std::uint8_t id, const raft::Core& core) {
   }
 }
 
-// A corrupt state hash can spread by snapshot and leave a correct node in the minority.
+// A corrupt state checksum can spread by snapshot and leave a correct node in the minority.
 void Invariants::on_divergence(std::uint8_t id) {
-  if (std::ranges::any_of(nodes_, &NodeRecord::state_hash_corrupt)) return;
+  if (std::ranges::any_of(nodes_, &NodeRecord::checksum_corrupt)) return;
   report(Check::kFalseAlarm, id,
          fmt::format("node {} reported divergence, but no state is corrupt", id));
 }

@@ -30,7 +30,7 @@ enum class Check : std::uint8_t {
   kLogMatching,         // entries with the same id have the same payload and predecessor
   kLeaderCompleteness,  // a new leader has all entries committed in earlier terms
   kStateMachineSafety,  // all nodes apply the same entry at each index
-  kStateHash,           // all nodes have the same state hash and history hash at each index
+  kStateHash,           // all nodes have the same state checksum and history checksum at each index
   kMonotonicIndexes,    // commit and applied indexes never decrease within a process
   kIndexOrder,          // applied <= commit <= last
   kDurableAck,          // an acknowledged write is synced on a quorum
@@ -130,9 +130,9 @@ class Invariants {
   [[nodiscard]] bool is_fully_replicated(std::uint8_t node) const;
   // Returns true if the node's disk has ever lost synced data.
   [[nodiscard]] bool has_lost_data(NodeId node) const { return nodes_[node.value()].lost_data; }
-  // A node whose state hash was deliberately corrupted is exempt from the state hash check.
-  void set_state_hash_corrupt(std::uint8_t node, bool corrupt) {
-    nodes_[node].state_hash_corrupt = corrupt;
+  // A node whose state checksum was deliberately corrupted is exempt from the state checksum check.
+  void set_checksum_corrupt(std::uint8_t node, bool corrupt) {
+    nodes_[node].checksum_corrupt = corrupt;
   }
   // Called when the node concludes that its state differs from the majority's.
   void on_divergence(std::uint8_t node);
@@ -194,7 +194,7 @@ class Invariants {
     Index truncated_from;  // lowest index affected by an unsynced truncation
     bool reset_unsynced = false;
     std::uint64_t last_truncation = 0;  // sequence of the last batch with a truncation or reset
-    bool state_hash_corrupt = false;
+    bool checksum_corrupt = false;
     bool lost_data = false;
     raft::Incarnation incarnation{};
     Index max_synced;  // highest index that this incarnation had before losing synced data

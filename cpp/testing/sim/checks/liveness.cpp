@@ -270,10 +270,10 @@ void Cluster::liveness_phase() {
   Term term;
   for (const std::uint8_t id : quorum_) term = std::max(term, node(id).term());
   // Latent faults may still depose the leader. A hung disk is detected only on a write, a corrupt
-  // state hash on a comparison with peers, and a corrupt checkpoint on a read.
+  // state checksum on a comparison with peers, and a corrupt checkpoint on a read.
   Host& newest_leader = node(invariants_.newest_leader());
   const bool has_latent_fault = newest_leader.workers().hung() ||
-                                newest_leader.state_hash_corrupt() || newest_leader.disk_corrupt();
+                                newest_leader.checksum_corrupt() || newest_leader.disk_corrupt();
   const std::vector<std::uint64_t> takeovers = clones_.takeovers(quorum_);
   run_until(scheduler_.now() + 10 * timeout, [] { return false; });
   // Each displaced connection may briefly cost the leader its quorum.
@@ -300,11 +300,11 @@ void Cluster::liveness_phase() {
       invariants_.report(Check::kDurability, id,
                          fmt::format("node {} is missing records restored from the backup", id));
     }
-    if (node(id).state_hash_corrupt()) continue;
+    if (node(id).checksum_corrupt()) continue;
     if (node(id).state().recompute_state_digest() != node(id).state().digests().state) {
       invariants_.report(
           Check::kStateHash, id,
-          fmt::format("node {}: incremental and recomputed state hashes differ", id));
+          fmt::format("node {}: incremental and recomputed state checksums differ", id));
     }
   }
   if (!invariants_.violation()) check_pops_settled(timeout);

@@ -108,7 +108,8 @@ constexpr auto kRoundTrips = std::to_array<BytesView>({
     "redis.call('RESTORE', KEYS[1], 0, redis.call('DUMP', KEYS[1]), 'REPLACE')",
 });
 
-// Each version writes its own name, so a node that runs a stale version has a different state hash.
+// Each version writes its own name, so a node that runs a stale version has a different state
+// checksum.
 constexpr BytesView kLibrary =
     "#!lua name=queues\n"
     "redis.register_function('push', function(keys, args) "

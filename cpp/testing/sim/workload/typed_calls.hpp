@@ -2,7 +2,7 @@
 //
 // Most calls operate on hashes, lists, sets and sorted sets and are checked for linearizability.
 // The rest use commands that the checker does not model, and write only to separate keys. They
-// verify that all nodes reach the same state hash, including after log replay or a snapshot.
+// verify that all nodes reach the same state checksum, including after log replay or a snapshot.
 #pragma once
 
 #include <optional>

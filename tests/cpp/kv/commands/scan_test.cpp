@@ -242,9 +242,9 @@ TEST(ScanAnchors, EvictsOldestTombstones) {
 // Records which keys are read.
 class ReadTrackingTable final : public MapTable {
  public:
-  std::optional<ValueWithHash> get_with_hash(Space space, BytesView key) const override {
+  std::optional<BytesView> get(Space space, BytesView key) const override {
     if (space == Space::kData) keys_read.emplace(key);
-    return MapTable::get_with_hash(space, key);
+    return MapTable::get(space, key);
   }
 
   mutable std::set<Bytes> keys_read;

@@ -1,87 +1,87 @@
-#include "kv/state/state_hash.hpp"
+#include "kv/state/state_checksum.hpp"
+
+#include <utility>
 
 #include "base/codec.hpp"
-#include "base/reused_buffer.hpp"
+#include "base/xxh3.hpp"
 
 namespace kvcluster::kv {
 
-StateHash::StateHash(const HashKey& key) : key_(key), sum_(key), survivors_(key) {
+StateChecksum::StateChecksum(const HashKey& key, FeatureLevel level)
+    : key_(key), level_(level), sum_(key), survivors_(key) {
   const Digest derived = blake2b_256_keyed(key, "names");
   Decoder in(derived.view());
   for (std::uint64_t& half : name_key_) half = in.u64();
 }
 
-StateHash::StateHash(const StateHash& base, bool counts_only)
-    : key_(base.key_),
-      name_key_(base.name_key_),
-      sum_(base.sum_),
-      survivors_(base.survivors_),
-      counts_only_(counts_only) {}
-
-StateHash StateHash::counting_copy() const { return {*this, /*counts_only=*/true}; }
-
-MultisetHash::ElementHash StateHash::hash_of(Space space, BytesView key, BytesView stored) {
-  if (counts_only_) return {};
-  append_at_most(element_, 1 + kMaxVarintBytes + key.size() + stored.size(), [&](auto encoder) {
-    encoder.u8(static_cast<std::uint8_t>(space));
-    encoder.bytes(key);
-    encoder.raw(stored);
-  });
-  const MultisetHash::ElementHash element_hash = sum_.hash_element(element_);
-  recycle(element_);
-  return element_hash;
+StateChecksum StateChecksum::counting_copy() const {
+  StateChecksum copy = *this;
+  copy.counts_only_ = true;
+  return copy;
 }
 
-MultisetHash::ElementHash StateHash::hash_of(StatePart part, BytesView payload) const {
+MultisetHash::ElementHash StateChecksum::hash_of(Space space, BytesView key,
+                                                 BytesView stored) const {
+  if (counts_only_) return {};
+  if (level_ >= kSecondLevel)
+    return {xxh3_of_words({std::to_underlying(space), xxh3(key), xxh3(stored)})};
+  Bytes element(1, static_cast<char>(space));
+  Encoder(element).bytes(key);
+  return sum_.hash_element(element.append(stored));
+}
+
+MultisetHash::ElementHash StateChecksum::hash_of(StatePart part, BytesView payload) const {
+  if (level_ >= kSecondLevel)
+    return {xxh3_of_words({std::to_underlying(part), xxh3(""), xxh3(payload)})};
   return sum_.hash_element(Bytes(1, static_cast<char>(part)).append(payload));
 }
 
-MultisetHash::ElementHash StateHash::add(Space space, BytesView key, BytesView stored) {
+void StateChecksum::add(Space space, BytesView key, BytesView stored) {
   const MultisetHash::ElementHash element_hash = hash_of(space, key, stored);
   sum_.add(element_hash);
   if (spec_of(space).survives_flush) survivors_.add(element_hash);
-  return element_hash;
 }
 
-void StateHash::remove(Space space, BytesView key, const Table::ValueWithHash& stored) {
-  const MultisetHash::ElementHash element_hash =
-      stored.cached_hash != nullptr ? *stored.cached_hash : hash_of(space, key, stored.value);
+void StateChecksum::remove(Space space, BytesView key, BytesView stored) {
+  const MultisetHash::ElementHash element_hash = hash_of(space, key, stored);
   sum_.remove(element_hash);
   if (spec_of(space).survives_flush) survivors_.remove(element_hash);
 }
 
-void StateHash::add(StatePart part, BytesView payload) {
+void StateChecksum::add(StatePart part, BytesView payload) {
   const MultisetHash::ElementHash element_hash = hash_of(part, payload);
   sum_.add(element_hash);
   survivors_.add(element_hash);
 }
 
-void StateHash::remove(StatePart part, BytesView payload) {
+void StateChecksum::remove(StatePart part, BytesView payload) {
   const MultisetHash::ElementHash element_hash = hash_of(part, payload);
   sum_.remove(element_hash);
   survivors_.remove(element_hash);
 }
 
-void StateHash::add(const StateParts& parts) {
+void StateChecksum::add(const StateParts& parts) {
   if (parts.has_genesis) add(StatePart::kGenesis, parts.genesis);
   if (parts.has_membership) add(StatePart::kMembership, parts.membership);
   if (parts.has_users) add(StatePart::kUsers, parts.users);
 }
 
-void StateHash::encode(Bytes& out) const {
+void StateChecksum::encode(Bytes& out) const {
   sum_.encode(out);
   survivors_.encode(out);
 }
 
-void StateHash::decode(BytesView raw) {
+void StateChecksum::decode(BytesView raw) {
   sum_.decode(raw.substr(0, MultisetHash::kEncodedSize));
   survivors_.decode(raw.substr(MultisetHash::kEncodedSize));
 }
 
-StateHash recompute_state_hash(const Table& table, const StateParts& parts, const HashKey& key) {
-  StateHash hash(key);
+StateChecksum recompute_state_checksum(const Table& table, const StateParts& parts,
+                                       const HashKey& key, FeatureLevel level, Meter& meter) {
+  StateChecksum hash(key, level);
   for (const Space space : kHashedSpaces) {
     table.scan(space, {}, [&](BytesView record_key, BytesView stored) {
+      meter.tick_bytes(stored.size());
       hash.add(space, record_key, stored);
       return true;
     });

@@ -1,13 +1,16 @@
-// Defines the two hashes of the replicated state.
+// Defines the checksum and the cryptographic hash of the replicated state.
 //
-// The state hash is an incrementally updated multiset hash. Each element is tagged with its kind:
+// The state checksum is a sum of element hashes, which every write updates. The elements are:
 //   record     u8 space | varint key length | key | stored value, for each of kHashedSpaces
 //   genesis    u8 0xF0 | payload of the log entry that created the cluster
 //   membership u8 0xF1 | payload of the latest configuration entry
 //   users      u8 0xF2 | one ACL LIST line per user (absent until the first ACL change)
+// From feature level 2, an element's hash is the XXH3 of three u64s: its first byte, the XXH3 of
+// its key (empty unless it is a record), and the XXH3 of its value or payload. At level 1 it is the
+// keyed BLAKE2b-512 of the element.
 //
-// The canonical digest is an unkeyed BLAKE2b-256 of the same data in a fixed order. Records come
-// first, ordered by kHashedSpaces and then by key:
+// The state hash, or canonical digest, is computed on request. It is an unkeyed BLAKE2b-256 of the
+// same data in a fixed order. Records come first, ordered by kHashedSpaces and then by key:
 //   u8 space | varint key length | key | varint value length | stored value
 // Genesis, membership and users follow, if present:
 //   u8 0xF0, 0xF1 or 0xF2 | varint length | payload
@@ -19,6 +22,7 @@
 
 #include "base/bytes.hpp"
 #include "base/digest.hpp"
+#include "base/feature_level.hpp"
 #include "base/siphash.hpp"
 #include "kv/meter.hpp"
 #include "kv/table/table.hpp"
@@ -38,31 +42,24 @@ struct StateParts {
   BytesView users;
 };
 
-// The incremental hash. Thread-safety: none; one owner.
-class StateHash {
+// Thread-safety: none; one owner.
+class StateChecksum {
  public:
-  explicit StateHash(const HashKey& key);
+  StateChecksum(const HashKey& key, FeatureLevel level);
   // Returns a copy for a dry run (trial execution of a write), which maintains count() but does not
   // hash records.
-  [[nodiscard]] StateHash counting_copy() const;
+  [[nodiscard]] StateChecksum counting_copy() const;
 
-  // Returns the record's contribution to the sum. The caller may cache it and pass it to remove().
-  MultisetHash::ElementHash add(Space space, BytesView key, BytesView stored);
+  void add(Space space, BytesView key, BytesView stored);
   // Requires: the record was added with exactly these bytes.
-  void remove(Space space, BytesView key, BytesView stored) {
-    remove(space, key, Table::ValueWithHash{stored});
-  }
-  // Uses the record's cached hash if it has one, and otherwise hashes the record again.
-  void remove(Space space, BytesView key, const Table::ValueWithHash& stored);
-  // These two require that the record does not survive a flush.
-  void add(const MultisetHash::ElementHash& hash) { sum_.add(hash); }
-  void remove(const MultisetHash::ElementHash& hash) { sum_.remove(hash); }
+  void remove(Space space, BytesView key, BytesView stored);
   void add(StatePart part, BytesView payload);
   void remove(StatePart part, BytesView payload);
   void add(const StateParts& parts);
   // Removes the records that do not survive a flush, in constant time.
   void clear() { sum_ = survivors_; }
 
+  [[nodiscard]] FeatureLevel level() const { return level_; }
   [[nodiscard]] const HashKey& key() const { return key_; }
   // The key that orders names in collections. It is the first half of the BLAKE2b-256 of "names",
   // keyed with key().
@@ -75,21 +72,22 @@ class StateHash {
   void decode(BytesView raw);
 
  private:
-  StateHash(const StateHash& base, bool counts_only);
-  [[nodiscard]] MultisetHash::ElementHash hash_of(Space space, BytesView key, BytesView stored);
+  [[nodiscard]] MultisetHash::ElementHash hash_of(Space space, BytesView key,
+                                                  BytesView stored) const;
   [[nodiscard]] MultisetHash::ElementHash hash_of(StatePart part, BytesView payload) const;
 
   HashKey key_;
+  FeatureLevel level_;
   SipKey name_key_{};
   MultisetHash sum_;
   MultisetHash survivors_;  // the elements of sum_ that survive a flush
   bool counts_only_ = false;
-  Bytes element_;  // reused to avoid allocations; empty between calls
 };
 
-// Recomputes the incremental hash from scratch. O(state).
-[[nodiscard]] StateHash recompute_state_hash(const Table& table, const StateParts& parts,
-                                             const HashKey& key);
+// Recomputes the checksum from scratch. O(state).
+[[nodiscard]] StateChecksum recompute_state_checksum(const Table& table, const StateParts& parts,
+                                                     const HashKey& key, FeatureLevel level,
+                                                     Meter& meter);
 // Computes the canonical digest. O(state).
 [[nodiscard]] Digest canonical_digest(const Table& table, const StateParts& parts, Meter& meter);
 

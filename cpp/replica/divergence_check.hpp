@@ -1,8 +1,8 @@
-// Detects divergence by comparing the replicas' hashes at the same log index. The state hash covers
-// the data, and the history hash covers the entries applied so far.
+// Detects divergence by comparing the replicas' checksums at the same log index. The state checksum
+// covers the data, and the history checksum covers the entries applied so far.
 //
-// The leader sends its hashes at an applied index. Each follower replies with its own when it
-// reaches that index. The hashes that a majority shares are authoritative, and the leader sends
+// The leader sends its checksums at an applied index. Each follower replies with its own when it
+// reaches that index. The checksums that a majority shares are authoritative, and the leader sends
 // them as a *verdict* to any member that differs. An incomplete comparison does not count as a
 // success.
 #pragma once
@@ -20,23 +20,22 @@
 
 namespace kvcluster::replica {
 
-class StateHashCheck {
+class DivergenceCheck {
  public:
-  using Hashes = StateHashReport;  // both hashes at an index
+  using Checksums = ChecksumReport;  // both checksums at an index
 
-  explicit StateHashCheck(NodeId self) : self_(self) {}
+  explicit DivergenceCheck(NodeId self) : self_(self) {}
 
   // Leader: starts a comparison at the current index and returns the report to broadcast. Returns
   // nullopt if that index was already compared.
-  [[nodiscard]] std::optional<StateHashReport> open(const kv::Digests& own);
-  // Leader: starts a comparison every `interval`, or once a second while the hashes are expensive
-  // to compute.
-  [[nodiscard]] std::optional<StateHashReport> open_if_due(Instant now, Duration interval,
-                                                           const kv::StateMachine& state);
+  [[nodiscard]] std::optional<ChecksumReport> open(const kv::Digests& own);
+  // Leader: starts a comparison every `interval`.
+  [[nodiscard]] std::optional<ChecksumReport> open_if_due(Instant now, Duration interval,
+                                                          const kv::StateMachine& state);
   [[nodiscard]] bool is_due(Instant now) const { return now >= next_attempt_; }
   // Leader: handles a follower's report and returns the verdicts to send. Learners are checked too,
   // but do not count toward the quorum.
-  [[nodiscard]] std::vector<Outgoing> on_follower_report(NodeId from, const StateHashReport& report,
+  [[nodiscard]] std::vector<Outgoing> on_follower_report(NodeId from, const ChecksumReport& report,
                                                          const raft::Configuration& members);
   // Abandons the comparison when this node steps down.
   void close() { comparison_.reset(); }
@@ -44,36 +43,35 @@ class StateHashCheck {
   // Follower: handles the leader's report. Returns the reply if the state is at that index. If the
   // state is behind, on_applied() replies later. If it is ahead, there is no reply.
   [[nodiscard]] std::optional<Outgoing> on_leader_report(NodeId leader,
-                                                         const StateHashReport& report,
+                                                         const ChecksumReport& report,
                                                          const kv::StateMachine& state);
   // Follower: must be called for every applied index.
   [[nodiscard]] std::optional<Outgoing> on_applied(const kv::StateMachine& state) {
-    if (!query_ || state.applied() < query_->hashes.index) return std::nullopt;
+    if (!query_ || state.applied() < query_->checksums.index) return std::nullopt;
     return reply_to_query(state);
   }
   // Follower: handles a verdict from the leader.
-  void on_verdict(const StateHashVerdict& verdict);
+  void on_verdict(const ChecksumVerdict& verdict);
 
   [[nodiscard]] const StateHashStatus& status() const { return status_; }
 
  private:
   struct Comparison {
-    Hashes own;
-    std::map<NodeId, Hashes> others;
+    Checksums own;
+    std::map<NodeId, Checksums> others;
   };
   struct Query {
     NodeId leader;
-    Hashes hashes;
+    Checksums checksums;
   };
-  void mark_diverged(const Hashes& own, const StateHashVerdict& verdict);
+  void mark_diverged(const Checksums& own, const ChecksumVerdict& verdict);
   [[nodiscard]] std::optional<Outgoing> reply_to_query(const kv::StateMachine& state);
 
   NodeId self_;
   Instant next_attempt_;
-  Instant last_opened_;
   std::optional<Comparison> comparison_;
   std::optional<Query> query_;
-  std::optional<Hashes> last_report_;  // the last report sent, for comparison with a verdict
+  std::optional<Checksums> last_report_;  // the last report sent, for comparison with a verdict
   StateHashStatus status_;
 };
 

@@ -1,4 +1,4 @@
-#include "replica/state_hash_check.hpp"
+#include "replica/divergence_check.hpp"
 
 #include <gtest/gtest.h>
 
@@ -18,7 +18,7 @@ kv::Digests digests(std::uint64_t index, std::uint8_t number) {
   return {Index(index), digest(number), digest(number), 0};
 }
 
-StateHashReport report(std::uint64_t index, std::uint8_t number) {
+ChecksumReport report(std::uint64_t index, std::uint8_t number) {
   return {Index(index), digest(number), digest(number)};
 }
 
@@ -33,8 +33,8 @@ raft::Configuration three_voters() {
 }
 
 // A learner must be checked too, or it could be promoted with a diverged state.
-TEST(StateHashCheck, LearnersReceiveVerdictsButDoNotCount) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, LearnersReceiveVerdictsButDoNotCount) {
+  DivergenceCheck check(NodeId(1));
   ASSERT_TRUE(check.open(digests(10, 5)));
   EXPECT_TRUE(check.on_follower_report(NodeId(4), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(5), report(10, 6), three_voters()).empty());
@@ -42,39 +42,39 @@ TEST(StateHashCheck, LearnersReceiveVerdictsButDoNotCount) {
   EXPECT_FALSE(check.status().diverged);
 }
 
-TEST(StateHashCheck, MatchingQuorumVerifiesIndex) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, MatchingQuorumVerifiesIndex) {
+  DivergenceCheck check(NodeId(1));
   ASSERT_TRUE(check.open(digests(10, 5)));
   EXPECT_EQ(check.status().verified, Index(0));
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 5), three_voters()).empty());
   EXPECT_EQ(check.status().verified, Index(10));
 }
 
-TEST(StateHashCheck, MinorityReceivesMajorityRoot) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, MinorityReceivesMajorityRoot) {
+  DivergenceCheck check(NodeId(1));
   ASSERT_TRUE(check.open(digests(10, 5)));
   EXPECT_TRUE(check.on_follower_report(NodeId(3), report(10, 6), three_voters()).empty());
   const auto verdicts = check.on_follower_report(NodeId(2), report(10, 5), three_voters());
   ASSERT_EQ(verdicts.size(), 1U);
   EXPECT_EQ(verdicts[0].to, NodeId(3));
-  EXPECT_EQ(std::get<StateHashVerdict>(verdicts[0].message).state, digest(5));
+  EXPECT_EQ(std::get<ChecksumVerdict>(verdicts[0].message).state, digest(5));
   EXPECT_FALSE(check.status().diverged);
   EXPECT_EQ(check.status().mismatches, 1U);
 }
 
-TEST(StateHashCheck, OutvotedLeaderIsDiverged) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, OutvotedLeaderIsDiverged) {
+  DivergenceCheck check(NodeId(1));
   ASSERT_TRUE(check.open(digests(10, 5)));
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(3), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.status().diverged);
 }
 
-TEST(StateHashCheck, DistinguishesHistoryFromStateDivergence) {
+TEST(DivergenceCheck, DistinguishesHistoryFromStateDivergence) {
   for (const bool history_differs : {false, true}) {
-    StateHashCheck check(NodeId(1));
+    DivergenceCheck check(NodeId(1));
     ASSERT_TRUE(check.open(digests(10, 5)));
-    StateHashReport follower_report = report(10, 6);
+    ChecksumReport follower_report = report(10, 6);
     if (!history_differs) follower_report.history = digest(5);
     EXPECT_TRUE(check.on_follower_report(NodeId(2), follower_report, three_voters()).empty());
     EXPECT_TRUE(check.on_follower_report(NodeId(3), follower_report, three_voters()).empty());
@@ -83,8 +83,8 @@ TEST(StateHashCheck, DistinguishesHistoryFromStateDivergence) {
   }
 }
 
-TEST(StateHashCheck, TieIsInconclusive) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, TieIsInconclusive) {
+  DivergenceCheck check(NodeId(1));
   ASSERT_TRUE(check.open(digests(10, 5)));
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_EQ(check.status().verified, Index(0));
@@ -92,23 +92,23 @@ TEST(StateHashCheck, TieIsInconclusive) {
   EXPECT_EQ(check.status().mismatches, 1U);
 }
 
-TEST(StateHashCheck, IgnoresReportForDifferentIndex) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, IgnoresReportForDifferentIndex) {
+  DivergenceCheck check(NodeId(1));
   ASSERT_TRUE(check.open(digests(10, 5)));
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(9, 6), three_voters()).empty());
   EXPECT_EQ(check.status().comparisons, 0U);
 }
 
-TEST(StateHashCheck, IgnoresDuplicateReport) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, IgnoresDuplicateReport) {
+  DivergenceCheck check(NodeId(1));
   ASSERT_TRUE(check.open(digests(10, 5)));
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_TRUE(check.on_follower_report(NodeId(2), report(10, 6), three_voters()).empty());
   EXPECT_FALSE(check.status().diverged);
 }
 
-TEST(StateHashCheck, OneComparisonPerIndex) {
-  StateHashCheck check(NodeId(1));
+TEST(DivergenceCheck, OneComparisonPerIndex) {
+  DivergenceCheck check(NodeId(1));
   EXPECT_TRUE(check.open(digests(10, 5)));
   EXPECT_FALSE(check.open(digests(10, 5)));
   EXPECT_TRUE(check.open(digests(11, 5)));
@@ -119,7 +119,7 @@ class FollowerRootCheck : public testing::Test {
   void apply_one() { state.apply_empty({state.applied().next(), Term(1)}, "", false); }
   kv::MapTable table;
   kv::StateMachine state{table};
-  StateHashCheck check{NodeId(2)};
+  DivergenceCheck check{NodeId(2)};
 };
 
 TEST_F(FollowerRootCheck, RepliesWhenIndexIsApplied) {
@@ -130,7 +130,7 @@ TEST_F(FollowerRootCheck, RepliesWhenIndexIsApplied) {
   const auto reply = check.on_applied(state);
   ASSERT_TRUE(reply);
   EXPECT_EQ(reply->to, NodeId(1));
-  EXPECT_EQ(std::get<StateHashReport>(reply->message).index, Index(2));
+  EXPECT_EQ(std::get<ChecksumReport>(reply->message).index, Index(2));
   EXPECT_FALSE(check.on_applied(state));
 }
 
