@@ -13,11 +13,10 @@ from pathlib import Path
 
 from rich.console import Console
 
-from bench.experiments import bullmq, failover, footprint, latency, pipelines, throughput
-from bench.machine import describe_run, is_in_memory
+from bench.experiments import failover, footprint, pipelines, throughput
+from bench.machine import describe_run, file_system, is_in_memory
 from bench.options import Options
 from bench.page import PAGE_FILE, Section, update_page
-from bench.process import file_system
 from bench.readme import with_figures
 from kvcluster.testing.guard import Guard
 
@@ -29,12 +28,9 @@ _WIDTH = 140
 BENCHMARKS: dict[str, tuple[str, Callable[[Options], Section]]] = {
     "throughput": (throughput.TITLE, throughput.run),
     "pipelines": (pipelines.TITLE, pipelines.run),
-    "bullmq": (bullmq.TITLE, bullmq.run),
     "failover": (failover.TITLE, failover.run),
-    "latency": (latency.TITLE, latency.run),
     "footprint": (footprint.TITLE, footprint.run),
 }
-_DEFAULT = ("throughput", "pipelines", "bullmq", "failover")
 
 
 def _arguments() -> argparse.Namespace:
@@ -69,13 +65,12 @@ def run_benchmarks(
         try:
             section = run(options)
         except Exception as error:  # The page keeps this section, and the other benchmarks run.
-            failures.append(f"{name}: {type(error).__name__}: {error}")
+            failures.append(f"{name}: {error!r}")
             options.log(failures[-1])
             continue
         options.log(f"{title} ({time.monotonic() - start:.0f} s)")
         for table in section.tables:
             table.show(console)
-        failures += [f"{name}: {failure}" for failure in section.failures]
         if output is not None:
             update_page(output, titles, title, section, provenance)
     return failures
@@ -107,7 +102,8 @@ def main() -> int:
     )
     with closing(Guard()) as guard:  # Cleans up even if this process is killed.
         guard.remove(options.scratch)
-        failures = run_benchmarks(arguments.only or _DEFAULT, options, output, provenance, console)
+        names = arguments.only or list(BENCHMARKS)
+        failures = run_benchmarks(names, options, output, provenance, console)
     if output is not None and output.resolve() == _RESULTS:
         readme = _ROOT / "README.md"
         readme.write_text(with_figures(readme.read_text(), (output / PAGE_FILE).read_text()))

@@ -9,11 +9,15 @@ import subprocess
 from datetime import UTC, datetime
 from pathlib import Path
 
-from bench.process import file_system
 from kvcluster.native.binaries import find_binary
+from tests.campaigns.harness.commands import run
 
 # Syncs are free on these file systems.
 _MEMORY_FILE_SYSTEMS = {"tmpfs", "ramfs"}
+
+
+def file_system(directory: Path) -> str:
+    return run("df", "--output=fstype", directory).split()[-1]
 
 
 def is_in_memory(directory: Path) -> bool:
@@ -32,10 +36,15 @@ def describe_build(directory: Path) -> str:
     """Returns how the programs in `directory` were built, if it is a CMake build directory."""
     cache = directory / "CMakeCache.txt"
     if not cache.exists():
-        return "prebuilt programs"
+        return "prebuilt server with unknown build settings"
     settings = dict(re.findall(r"^(\w+):\w+=(.*)$", cache.read_text(), re.MULTILINE))
-    optimized = "with" if settings["KVCLUSTER_WHOLE_PROGRAM"] == "ON" else "without"
-    return f"{settings['CMAKE_BUILD_TYPE']} build {optimized} whole-program optimization"
+    if settings["KVCLUSTER_WHOLE_PROGRAM"] != "ON":
+        return "build without link-time or profile-guided optimization"
+    # cmake/ProfileGuided.cmake continues without a profile if the training fails.
+    trained = (directory / "counting" / "trained").exists()
+    if settings.get("KVCLUSTER_PROFILE_GUIDED") == "ON" and trained:
+        return "release build with link-time and profile-guided optimization"
+    return "build with link-time optimization, but without a profile"
 
 
 def _commit() -> str:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import re
 import tempfile
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, TypeVar
@@ -41,17 +43,12 @@ class Options:
     pattern: str = ""
     loopback: bool = False
 
-    @property
-    def warmup_s(self) -> float:
-        return 0.1 if self.quick else 0.5
-
-    @property
-    def duration_s(self) -> float:
-        return 0.3 if self.quick else 2
-
-    def directory(self) -> Path:
-        """Creates an empty directory for the data of one system."""
-        return Path(tempfile.mkdtemp(dir=self.scratch))
+    @contextmanager
+    def directory(self) -> Iterator[Path]:
+        """Provides an empty directory for the data of one system."""
+        os.sync()  # Dirty pages of the previous run would slow down this one.
+        with tempfile.TemporaryDirectory(dir=self.scratch) as directory:
+            yield Path(directory)
 
     def select(self, items: Iterable[T]) -> list[T]:
         """Returns the items whose title matches the pattern.

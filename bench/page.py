@@ -30,13 +30,11 @@ class Section:
     Attributes:
         method: the paragraphs that describe the measurement.
         chart: writes the chart to the given file.
-        failures: a message for each run that is missing from the tables.
     """
 
     tables: Sequence[TableData]
     method: Sequence[str]
     chart: Callable[[Path], None] | None = None
-    failures: Sequence[str] = ()
 
 
 def split_sections(page: str) -> dict[str, str]:
@@ -62,8 +60,7 @@ def update_page(
         section.chart(directory / _CHART_FILE)
         blocks.append(f"![{title}]({_CHART_FILE})")
     blocks += [table.markdown() for table in section.tables]
-    failures = (f"Failed run: {failure}" for failure in section.failures)
-    blocks += map(_wrap, [*failures, *section.method, provenance])
+    blocks += map(_wrap, [*section.method, provenance])
     file = directory / PAGE_FILE
     texts = split_sections(file.read_text()) if file.exists() else {}
     texts[title] = "\n\n".join(blocks)

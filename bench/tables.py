@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from statistics import median
 
 from rich.console import Console
 from rich.table import Table
@@ -40,3 +42,8 @@ def parse_rows(text: str) -> list[list[str]]:
 def rounded(value: float) -> str:
     """Formats a rate with three significant digits."""
     return f"{float(f'{value:.3g}'):,.0f}"
+
+
+def spread(values: Sequence[float], show: Callable[[float], str] = "{:.2f}".format) -> str:
+    """Formats the median and the range."""
+    return f"{show(median(values))} ({show(min(values))}-{show(max(values))})"

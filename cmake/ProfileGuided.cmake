@@ -37,6 +37,11 @@ if(KVCLUSTER_COUNT_BRANCHES)
   list(APPEND KVCLUSTER_LAYER_OPTIONS -w -fprofile-generate -fno-lto)
   add_link_options(-fprofile-generate)
 elseif(KVCLUSTER_PROFILE_GUIDED)
+  find_program(KVCLUSTER_REDIS_BENCHMARK redis-benchmark NO_CACHE)
+  if(NOT KVCLUSTER_REDIS_BENCHMARK)
+    message(FATAL_ERROR "Profile-guided optimization needs redis-benchmark. Install it with:\n"
+                        "  sudo apt-get install redis-tools")
+  endif()
   # Optimize untrained code normally, and tolerate inexact counters from concurrent threads.
   list(APPEND KVCLUSTER_LAYER_OPTIONS -w -fprofile-use -fprofile-correction -fprofile-partial-training)
   add_link_options(-w)
@@ -62,7 +67,7 @@ elseif(KVCLUSTER_PROFILE_GUIDED)
     COMMAND "${CMAKE_COMMAND}" -S "${PROJECT_SOURCE_DIR}" -B "${kv_training_dir}"
             --log-level=WARNING -G "${CMAKE_GENERATOR}" -C "${kv_training_dir}/settings.cmake"
             -DKVCLUSTER_COUNT_BRANCHES=ON
-    COMMAND "${CMAKE_COMMAND}" --build "${kv_training_dir}" --target kvstore kv_bench
+    COMMAND "${CMAKE_COMMAND}" --build "${kv_training_dir}" --target kvstore
     COMMAND "${CMAKE_COMMAND}" "-DTRAINING_DIR=${kv_training_dir}"
             "-DBINARY_DIR=${CMAKE_BINARY_DIR}" -P "${CMAKE_CURRENT_LIST_FILE}"
     BYPRODUCTS "${CMAKE_BINARY_DIR}/profiled.hpp"

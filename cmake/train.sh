@@ -2,10 +2,11 @@
 # Runs the training workload for profile-guided optimization (ProfileGuided.cmake) on three nodes.
 #
 # usage: train.sh BIN_DIR [REQUESTS]
-#   BIN_DIR   directory that contains kvstore and kv_bench
+#   BIN_DIR   directory that contains kvstore
 #   REQUESTS  requests per pipelined workload (default: 200000)
 #
-# Uses 127.0.0.1 and about 600 MB in the working directory. Removes its files on exit.
+# Needs redis-benchmark. Uses 127.0.0.1 and about 600 MB in the working directory. Removes its files
+# on exit.
 set -eu
 
 bin_dir=$1
@@ -24,38 +25,59 @@ stop_nodes() {
 trap stop_nodes EXIT
 trap 'exit 1' HUP INT TERM
 
-# start ID [OPTION...]: starts a node and sets `address`. The election timeout is long because the
+# start ID [OPTION...]: starts a node and sets `port`. The election timeout is long because the
 # machine may be busy compiling.
 start() {
   mkfifo "$scratch/ready-$1"
   "$bin_dir/kvstore" --port 0 --data-dir "$scratch/node-$1" --log-level error --ready-fd 3 \
-    --election-timeout-ms 1000-2000 --wal-segment-bytes 8388608 --wal-checkpoint-bytes 67108864 \
+    --election-timeout-ms 3000-6000 --wal-segment-bytes 8388608 --wal-checkpoint-bytes 67108864 \
     --id "$@" 3>"$scratch/ready-$1" >/dev/null &
   nodes="$nodes $!"
   port=$(sed -n 's/.*"port": *\([0-9]*\).*/\1/p' "$scratch/ready-$1")
-  address=127.0.0.1:${port:?node $1 did not start}
+  : "${port:?node $1 did not start}"
 }
 
-# load REQUESTS OPTION...: runs kv_bench and discards the profile of kv_bench itself.
+# load PORT REQUESTS DEPTH COMMAND...: sends a command over 50 connections. Fails on an error reply.
 load() {
-  GCOV_PREFIX=$scratch "$bin_dir/kv_bench" --nodes "$all" --warmup 0 --tolerant --requests "$@" \
-    >/dev/null
+  target=$1 count=$2 depth=$3
+  shift 3
+  redis-benchmark -p "$target" -n "$count" -P "$depth" -r $((requests / 2)) "$@" >/dev/null
+}
+
+# pipelined COMMAND...
+pipelined() {
+  load "$leader" "$requests" 16 "$@"
+}
+
+# mixed PORT REQUESTS DEPTH VALUE: reads and writes at the same time.
+mixed() {
+  load "$1" "$2" "$3" GET key:$random &
+  load "$1" "$2" "$3" SET key:$random "$4"
+  wait $!
 }
 
 start 1
-first=$address
-all=$first
-for id in 2 3; do
-  start $id --join "$first"
-  all=$all,$address
-done
+leader=$port
+start 2 --join "127.0.0.1:$leader"
+start 3 --join "127.0.0.1:$leader"
+follower=$port
 
-# Run eval first: its script increments keys that later workloads fill with other values.
-for command in eval set get mix hset lpush-rpop sadd zadd; do
-  load "$requests" --depth 16 --command $command --keys $((requests / 2))
-done
-# Requests through followers, unpipelined requests, large values and range scans.
-load $((requests / 2)) --depth 16 --command mix --target all
-load $((requests / 5)) --command mix
-load $((requests / 20)) --depth 4 --command mix --value-bytes 4096
-load $((requests / 50)) --ycsb e
+# redis-benchmark replaces this with 12 random digits.
+random=__rand_int__
+value=$random$(printf %088d 0)
+
+pipelined SET key:$random "$value"
+pipelined GET key:$random
+pipelined HSET hash field:$random "$value"
+pipelined LPUSH list "$value"
+pipelined RPOP list
+pipelined SADD set member:$random
+pipelined ZADD zset $random member:$random
+pipelined EVAL "return redis.call('INCR', KEYS[1])" 1 counter:$random
+mixed "$leader" $((requests / 2)) 16 "$value"
+# Requests through a follower, unpipelined requests, large values, streams and range reads.
+mixed "$follower" $((requests / 4)) 16 "$value"
+mixed "$leader" $((requests / 10)) 1 "$value"
+mixed "$leader" $((requests / 40)) 4 "$random$(printf %04084d 0)"
+load "$leader" $((requests / 4)) 16 XADD stream MAXLEN '~' 10000 '*' field "$value"
+load "$leader" $((requests / 50)) 1 ZRANGE zset $random +inf BYSCORE LIMIT 0 50

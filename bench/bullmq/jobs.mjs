@@ -1,8 +1,8 @@
-// Usage: node jobs.mjs PORT JOBS CONCURRENCY
+// Usage: node jobs.mjs PORT WARMUP_JOBS JOBS CONCURRENCY
 // Adds and processes jobs concurrently, and prints the completed jobs per second.
 import { Queue, Worker } from "bullmq";
 
-const [port, jobs, concurrency] = process.argv.slice(2).map(Number);
+const [port, warmupJobs, jobs, concurrency] = process.argv.slice(2).map(Number);
 const connection = { host: "127.0.0.1", port };
 const data = { value: "v".repeat(100) };
 
@@ -31,5 +31,5 @@ async function jobsPerSecond(name, count) {
   return count / seconds;
 }
 
-await jobsPerSecond("warmup", Math.ceil(jobs / 4));
+await jobsPerSecond("warmup", warmupJobs);
 console.log(await jobsPerSecond("jobs", jobs));

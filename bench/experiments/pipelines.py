@@ -14,23 +14,20 @@ from bench.connection import Command, Connection
 from bench.options import Options
 from bench.page import Section
 from bench.shapes import LIBRARY, SCRIPTS, SHAPES, Data, Shape
-from bench.systems import REDIS
-from bench.systems.cluster import Kvcluster
-from bench.systems.redis import Redis
+from bench.systems import ELECTION_TIMEOUT_MS, REDIS, redis, warm_cluster
 from bench.tables import TableData
 from kvcluster import LocalCluster
 from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.servers import redis_version
 
 TITLE = "Pipelines on one connection"
 
 _ROUND_TRIP_MS = 2
 # A pipeline takes milliseconds, so it needs more rounds than the other benchmarks.
-_PIPELINES_PER_ROUND = 3
+_PIPELINES_PER_ROUND = 2
 # Bounds the duration of the benchmark when many shapes are slow.
 _SECONDS_PER_RESULT = 0.5
 _LOAD_BATCH = 5000
-# The link proxy runs in this process, and pauses while the benchmark encodes and checks commands.
-_ELECTION_TIMEOUT_MS = (1000, 2000)
 _FIELDS = {
     "value": "v" * 100,
     **{name: hashlib.sha1(script.encode()).hexdigest() for name, script in SCRIPTS.items()},
@@ -102,13 +99,14 @@ def _follower_port(cluster: LocalCluster) -> int:
 def _targets(options: Options) -> Iterator[dict[str, Callable[[Shape], float]]]:
     """Starts the servers. Yields a function for each target that times one pipeline."""
     with ExitStack() as stack:
-        redis = stack.enter_context(Redis().running(options.directory()))
+        [server] = stack.enter_context(redis(options)).nodes()
         targets: dict[str, Callable[[Shape], float]] = {
-            REDIS: partial(Store(lambda: redis.port).time, port=lambda: redis.port)
+            REDIS: partial(Store(lambda: server.port).time, port=lambda: server.port)
         }
         for trip_ms in (0,) if options.loopback else (0, _ROUND_TRIP_MS):
-            system = Kvcluster(round_trip_ms=trip_ms, election_timeout_ms=_ELECTION_TIMEOUT_MS)
-            cluster = stack.enter_context(system.running(options.directory())).cluster
+            cluster = stack.enter_context(warm_cluster(options, faults=trip_ms > 0))
+            if trip_ms:
+                cluster.delay(trip_ms / 2)
             store = Store(partial(_leader_port, cluster))
             suffix = f", {trip_ms} ms" if trip_ms else ""
             for role, port in (("leader", _leader_port), ("follower", _follower_port)):
@@ -175,7 +173,7 @@ def run(options: Options) -> Section:
             options.log(f"{shape.title}: {ratios} times Redis")
     method = [
         "Each shape repeats a few commands in one pipeline (`bench/shapes.py`). The columns for "
-        f"the nodes show its time divided by the time on Redis {Redis().version()}, so lower is "
+        f"the nodes show its time divided by the time on Redis {redis_version()}, so lower is "
         "better. Large collections have 10,000 elements, and range reads return 10 of them. The "
         "client encodes the commands before it starts the clock, and checks the replies later.",
         f"Each time is the median of {count} pipelines, which alternate between the servers. A "
@@ -184,6 +182,6 @@ def run(options: Options) -> Section:
         "times in a long pipeline.",
         f"In the columns with {_ROUND_TRIP_MS} ms, a proxy adds at least that much to each round "
         "trip between two nodes. The proxy also uses CPU time. Clients and Redis have no added "
-        "delay. The election timeout is {}-{} ms.".format(*_ELECTION_TIMEOUT_MS),
+        "delay. The election timeout is {}-{} ms.".format(*ELECTION_TIMEOUT_MS),
     ]
     return Section(tables(results, single_write), method)

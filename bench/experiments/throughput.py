@@ -1,115 +1,258 @@
-"""The throughput of kvcluster, Redis and etcd under single commands from many connections."""
+"""The throughput and CPU time of kvcluster, Redis and etcd."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+import base64
+import shlex
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
+from statistics import median
 
-from bench.load import Load
+from bench import systems
+from bench.connection import Connection
+from bench.generators import Report, bullmq, bullmq_version, etcd_benchmark, redis_benchmark
 from bench.options import Options
 from bench.page import Section
 from bench.plots import plot_ratios
-from bench.rounds import Case, Results, cpu, latency_ms, rate, run_rounds
-from bench.systems import ETCD, KVCLUSTER, REDIS, REDIS_WAIT, all_systems
-from bench.tables import TableData
+from bench.systems import ETCD, KVCLUSTER, REDIS, VALUE_BYTES, Node
+from bench.tables import TableData, rounded, spread
+from tests.campaigns.harness import HarnessError
+from tests.campaigns.harness.servers import redis_version
 
 TITLE = "Throughput"
 
-# The run with large values lasts this many times longer, so that it includes checkpoints.
-_LONG = 4
-_PAIR = (KVCLUSTER, REDIS)
-CASES = (
-    Case("SET c=1 P=1", Load(connections=1), (*_PAIR, ETCD)),
-    Case("SET c=50 P=1", Load(), (*_PAIR, ETCD)),
-    Case("SET c=50 P=16", Load(depth=16), (*_PAIR, REDIS_WAIT)),
-    Case("SET c=50 P=64", Load(depth=64), _PAIR),
-    Case("SET c=50 P=16, 1 kB", Load(depth=16, value_bytes=1024), _PAIR, duration_factor=_LONG),
-    Case("GET c=50 P=1", Load("get", keys=10_000, prefill=True), (*_PAIR, ETCD)),
-    Case("GET c=50 P=16", Load("get", depth=16, prefill=True), _PAIR),
-    Case("HSET c=50 P=16", Load("hset", depth=16), _PAIR),
-    Case("LPUSH/RPOP c=50 P=16", Load("lpush-rpop", depth=16, keys=10_000), _PAIR),
-    # Nearly every member is new: Redis neither logs nor syncs an SADD that adds nothing.
-    Case("SADD c=50 P=16", Load("sadd", depth=16, keys=1_000_000_000), _PAIR),
-    Case("ZADD c=50 P=16", Load("zadd", depth=16), _PAIR),
-    Case("EVAL c=50 P=16", Load("eval", depth=16), _PAIR),
+_KEYS = 100_000
+_QUICK_DIVISOR = 50
+_STORAGE_THREADS = ("wal-writer", "checkpointer")
+# redis-benchmark replaces this with 12 random digits. A value contains it, so that it changes.
+_RANDOM = "__rand_int__"
+_VALUE = _RANDOM.ljust(VALUE_BYTES, "v")
+_SET, _GET = f"SET key:{_RANDOM} {_VALUE}", f"GET key:{_RANDOM}"
+_RATE_LIMITER = (
+    "local n = redis.call('INCR', KEYS[1]) "
+    "if n == 1 then redis.call('PEXPIRE', KEYS[1], 600000) end return n"
 )
 
-# Background CPU includes kernel threads that work for the measured processes.
-_MAX_BACKGROUND_CPU = 0.1
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """A row of the results.
+
+    Attributes:
+        command: the command for redis-benchmark, or None for BullMQ.
+        requests: enough for one or two seconds on two cores.
+        etcd_requests: the same for etcd, or 0 if etcd has no equivalent.
+        flags: the nodes' settings.
+    """
+
+    title: str
+    command: str | None
+    requests: int
+    clients: int = 50
+    depth: int = 16
+    etcd_requests: int = 0
+    flags: Mapping[str, int] = field(default_factory=dict)
 
 
-def _row(results: Results, title: str, name: str) -> tuple[str, ...]:
-    throughput, used = results.spread(title, name, rate), results.spread(title, name, cpu)
-    if throughput is None or used is None:
-        return (name, "not measured", "", "", "", "0")
-    ratio = results.ratio(title, KVCLUSTER, name, rate) if name != KVCLUSTER else None
-    latency = (results.spread(title, name, latency_ms(key)) for key in ("p50", "p99", "p99.9"))
-    return (
-        name,
-        throughput.as_rate(),
-        str(ratio or ""),
-        " / ".join(f"{item.median:.2f}" for item in latency if item is not None),
-        f"{used.median * 1000:.1f}",
-        str(len(results.samples[title, name])),
-    )
+WORKLOADS = (
+    Workload("SET c=1 P=1", _SET, 4000, clients=1, depth=1, etcd_requests=1500),
+    Workload("SET c=50 P=1", _SET, 60_000, depth=1, etcd_requests=10_000),
+    Workload("SET c=50 P=16", _SET, 320_000),
+    Workload("SET c=50 P=16, 1 kB", f"SET key:{_RANDOM} {_RANDOM.ljust(1000, 'v')}", 120_000),
+    Workload("GET c=50 P=1", _GET, 120_000, depth=1, etcd_requests=20_000),
+    Workload("GET c=50 P=1, --lease-reads", _GET, 120_000, depth=1, flags={"lease-reads": True}),
+    Workload("GET c=50 P=16", _GET, 800_000),
+    Workload("HSET c=50 P=16", f"HSET hash field:{_RANDOM} {_VALUE}", 200_000),
+    Workload("LPUSH c=50 P=16", f"LPUSH list {_VALUE}", 200_000),
+    Workload("ZADD c=50 P=16", f"ZADD zset {_RANDOM} member:{_RANDOM}", 160_000),
+    Workload("EVAL c=50 P=16", f'EVAL "{_RATE_LIMITER}" 1 key:{_RANDOM}', 160_000),
+    Workload("BullMQ jobs", None, 8000),
+)
 
 
-def comparison_table(results: Results) -> TableData:
-    """Returns the throughput, latency and CPU time of each workload and system."""
-    header = ("workload", "system", "operations/s", "kvcluster / system", "p50 / p99 / p99.9, ms")
-    rows: list[tuple[str, ...]] = [
-        ("" if number else case.title, *_row(results, case.title, name))
-        for case in results.cases
-        for number, name in enumerate(case.systems)
-    ]
-    return TableData((*header, "server CPU, us/operation", "runs"), rows, labels=2)
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """One run. The CPU times are per operation."""
+
+    report: Report
+    loop_us: float
+    leader_us: float
+    all_nodes_us: float
 
 
-def background_load_warning(results: Results) -> str | None:
-    """Returns a warning if other processes used the machine, or else None."""
-    fractions = results.background_cpu()
-    if fractions is None or fractions.median < _MAX_BACKGROUND_CPU:
-        return None
-    return (
-        f"The results may be unreliable: other processes used {fractions.median:.0%} of the CPU "
-        f"in the median run, and up to {fractions.max:.0%}."
-    )
+def _thread_times_ns(pid: int) -> Counter[tuple[str, str]]:
+    """Returns the CPU time of each thread, by its ID and name."""
+    times: Counter[tuple[str, str]] = Counter()
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        name = (task / "comm").read_text().strip()
+        times[task.name, name] = int((task / "schedstat").read_text().split()[0])
+    return times
 
 
-def report(results: Results, options: Options) -> Section:
-    """Returns the section for these results."""
-    systems = all_systems()
-    warning = background_load_warning(results)
+def _measure(
+    nodes: Sequence[Node], load: Callable[[], Report], settle: Callable[[], None] = lambda: None
+) -> Sample:
+    """Runs the load. `settle` completes the work that the nodes have postponed."""
+    settle()
+    before = [_thread_times_ns(node.pid) for node in nodes]
+    report = load()
+    settle()
+    used = [_thread_times_ns(node.pid) - then for node, then in zip(nodes, before, strict=True)]
+    loop = max(ns for (_, name), ns in used[0].items() if name not in _STORAGE_THREADS)
+    times_ns = loop, used[0].total(), sum(node.total() for node in used)
+    return Sample(report, *(ns / 1000 / report.operations for ns in times_ns))
+
+
+def _warm_up(workload: Workload, port: int, options: Options) -> Callable[[], Report]:
+    """Prepares the data of a RESP server, and returns the load to measure."""
+    divisor = _QUICK_DIVISOR if options.quick else 1
+    requests, keys = workload.requests // divisor, _KEYS // divisor
+    if workload.command is None:
+        return partial(bullmq, port, requests, workload.clients)
+    arguments = "-c", workload.clients, "-P", workload.depth, "-r", keys
+    command = shlex.split(workload.command)
+    if workload.command == _GET:
+        systems.fill(port, keys)
+    else:
+        redis_benchmark(port, requests // 2, *arguments, *command)
+    return partial(redis_benchmark, port, requests, *arguments, *command)
+
+
+def _run_kvcluster(workload: Workload, options: Options) -> Sample:
+    with systems.kvcluster(options, workload.flags) as servers:
+        nodes = servers.nodes()
+
+        def checkpoint() -> None:
+            for node in nodes:
+                with closing(Connection(node.port)) as connection:
+                    connection.run([("EXISTS", "key")])  # Waits until all writes are applied.
+                    connection.run([("SAVE",)])
+
+        sample = _measure(nodes, _warm_up(workload, nodes[0].port, options), checkpoint)
+        if servers.nodes() != nodes:
+            raise HarnessError(f"the leader changed during {workload.title}")
+        return sample
+
+
+def _run_redis(workload: Workload, options: Options) -> Sample:
+    with systems.redis(options) as servers:
+        nodes = servers.nodes()
+        return _measure(nodes, _warm_up(workload, nodes[0].port, options))
+
+
+def _run_etcd(workload: Workload, options: Options) -> Sample:
+    requests = workload.etcd_requests // (_QUICK_DIVISOR if options.quick else 1)
+    with systems.etcd(options) as servers:
+        nodes = servers.nodes()
+        port = nodes[0].port
+        if workload.command == _GET:
+            key, value = (base64.b64encode(text.encode()).decode() for text in ("key", _VALUE))
+            systems.etcd_call(port, "kv/put", key=key, value=value)
+            arguments = ["range", "key"]
+        else:
+            arguments = ["put", f"--key-space-size={_KEYS}", f"--val-size={VALUE_BYTES}"]
+        arguments.append(f"--clients={workload.clients}")
+        etcd_benchmark(port, requests // 2, *arguments)
+        return _measure(nodes, partial(etcd_benchmark, port, requests, *arguments))
+
+
+_RUNNERS = {KVCLUSTER: _run_kvcluster, REDIS: _run_redis, ETCD: _run_etcd}
+# The samples of one workload, by system and round.
+Samples = dict[str, list[Sample]]
+
+
+def _relative_rates(samples: Samples, system: str) -> list[float]:
+    pairs = zip(samples[KVCLUSTER], samples[system], strict=True)
+    return [ours.report.per_second / other.report.per_second for ours, other in pairs]
+
+
+def _summary(results: Mapping[str, Samples]) -> TableData:
+    rows: list[tuple[str, ...]] = []
+    for title, samples in results.items():
+        pairs = zip(samples[KVCLUSTER], samples[REDIS], strict=True)
+        rows.append(
+            (
+                title,
+                rounded(median(sample.report.per_second for sample in samples[KVCLUSTER])),
+                spread(_relative_rates(samples, REDIS)),
+                spread([ours.loop_us / redis.leader_us for ours, redis in pairs]),
+                spread(_relative_rates(samples, ETCD)) if ETCD in samples else "",
+            )
+        )
+    header = ("workload", "operations/s", "relative to Redis", "loop/Redis", "relative to etcd")
+    return TableData(header, rows)
+
+
+def _details(results: Mapping[str, Samples]) -> TableData:
+    rows: list[tuple[str, ...]] = []
+    for title, samples in results.items():
+        for system, runs in samples.items():
+            latencies = zip(*(run.report.latency_ms for run in runs), strict=True)
+            rows.append(
+                (
+                    title if system == KVCLUSTER else "",
+                    system,
+                    spread([run.report.per_second for run in runs], rounded),
+                    " / ".join(f"{median(values):.2f}" for values in latencies),
+                    f"{median(run.loop_us for run in runs):.1f}" if system == KVCLUSTER else "",
+                    f"{median(run.leader_us for run in runs):.1f}",
+                    f"{median(run.all_nodes_us for run in runs):.1f}",
+                )
+            )
+    header = ("workload", "system", "operations/s", "p50 / p99 / max, ms")
+    return TableData((*header, "loop, us", "leader, us", "all nodes, us"), rows, labels=2)
+
+
+def _method(workloads: Sequence[Workload], options: Options) -> list[str]:
     method = [
-        *([f"**{warning}**"] if warning else []),
-        "`c` is the number of connections, and `P` is the pipeline depth. `kv_bench` sends all "
-        "requests to the leader. It picks among 100,000 keys or elements at random, and values "
-        "have 100 bytes. `GET` with P=1 and `LPUSH` use 10,000 instead, and `SADD` uses a billion.",
-        f"A run measures {options.duration_s:g} s after a warmup of {options.warmup_s:g} s, or "
-        f"{options.duration_s * _LONG:g} s with 1 kB values. Each round runs every workload once "
-        "on every system, with new data directories and in rotating order. Ratios are computed "
-        f"per round. Rounds: {options.rounds}.",
-        *(f"- **{name}** {v}. {systems[name].method}" for name, v in results.versions.items()),
-        *(f"- **{name}** was skipped: {reason}." for name, reason in results.skipped.items()),
+        "**loop/Redis** is the CPU time that the leader's event loop spends on an operation, "
+        "divided by Redis's CPU time. Lower is better. With a machine for each node, that loop "
+        "limits throughput. The second table has the CPU time per operation of the loop, of all "
+        "the leader's threads, and of all nodes.",
+        "`redis-benchmark` sends all requests to the leader, over `c` connections with a pipeline "
+        f"depth of `P`. It picks among {_KEYS:,} keys or elements at random. Values have "
+        f"{VALUE_BYTES} bytes. `EVAL` runs a rate limiter.",
+        "A run sends a fixed number of requests, which takes a few seconds at most "
+        "(`bench/experiments/throughput.py`). Writes follow a warmup of half that number. Each "
+        "round runs every workload on every system, with new data directories and in rotating "
+        f"order. Ratios are computed per round. Rounds: {options.rounds}.",
+        "- **kvcluster** has three nodes with spare WAL segments, and an election timeout of "
+        "{}-{} ms. An acknowledged write is on disk on two nodes. Reads are linearizable. Each "
+        "node writes a checkpoint before and after a run. The second one counts toward the CPU "
+        "time, but not toward the rate.".format(*systems.ELECTION_TIMEOUT_MS),
+        f"- **Redis** {redis_version()} is one server. An acknowledged write is on its disk. "
+        "Snapshots and rewrites of the append-only file are off.",
     ]
-    ratios = {
-        case.title: ratio
-        for case in results.cases
-        if (ratio := results.ratio(case.title, KVCLUSTER, REDIS, rate))
-    }
-    return Section(
-        [comparison_table(results)], method, partial(plot_ratios, ratios), results.failed
-    )
+    if any(workload.etcd_requests for workload in workloads):
+        method.append(
+            f"- **etcd** {systems.etcd_version()} has three members with default settings. An "
+            "acknowledged write is on disk on two members. Reads are linearizable. The load comes "
+            "from etcd's `benchmark` tool, whose clients share one connection and read one key."
+        )
+    if any(workload.command is None for workload in workloads):
+        method.append(
+            f"- **BullMQ** {bullmq_version()} adds and completes empty jobs in one Node.js "
+            "process, with 50 producers and a worker concurrency of 50 (`bench/bullmq/jobs.mjs`)."
+        )
+    return method
 
 
 def run(options: Options) -> Section:
-    def timed(case: Case) -> Case:
-        duration_s = options.duration_s * case.duration_factor
-        return replace(
-            case, load=replace(case.load, warmup_s=options.warmup_s, duration_s=duration_s)
-        )
-
-    results = run_rounds([timed(case) for case in options.select(CASES)], all_systems(), options)
-    if warning := background_load_warning(results):
-        options.log(warning)
-    return report(results, options)
+    workloads = options.select(WORKLOADS)
+    method = _method(workloads, options)  # Also installs etcd and BullMQ before the first run.
+    results: dict[str, Samples] = {workload.title: {} for workload in workloads}
+    for number in range(options.rounds):
+        for workload in workloads:
+            names = [name for name in _RUNNERS if name != ETCD or workload.etcd_requests]
+            first = number % len(names)
+            for name in names[first:] + names[:first]:
+                sample = _RUNNERS[name](workload, options)
+                results[workload.title].setdefault(name, []).append(sample)
+                rate = rounded(sample.report.per_second)
+                options.log(f"round {number + 1}: {workload.title}: {name}: {rate}/s")
+    ratios = {title: _relative_rates(samples, REDIS) for title, samples in results.items()}
+    return Section([_summary(results), _details(results)], method, partial(plot_ratios, ratios))

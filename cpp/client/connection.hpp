@@ -36,13 +36,6 @@ class Connection {
   Connection(Connection&& other) noexcept;
   Connection& operator=(Connection&& other) noexcept;
 
-  // The result of release(). The caller takes ownership of the socket and must close it.
-  struct Parts {
-    int socket;
-    std::unique_ptr<net::TlsChannel> tls;  // null without TLS
-  };
-  [[nodiscard]] Parts release() && { return {std::exchange(socket_, -1), std::move(tls_)}; }
-
   // Sends one command and waits for its reply. Errors:
   //   kUnavailable: nothing was sent, or the server is not a RESP server.
   //   kTimeout: the node may have received the command, so the outcome is unknown.

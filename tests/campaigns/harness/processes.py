@@ -144,6 +144,12 @@ def free_port() -> Iterator[int]:
         port.release()
 
 
+def anonymous_bytes(pid: int) -> int:
+    """Returns the resident memory of the process that is not backed by a file."""
+    status = Path(f"/proc/{pid}/status").read_text()
+    return int(status.partition("RssAnon:")[2].split()[0]) * 1024
+
+
 def wait_until(
     condition: Callable[[], T | None],
     what: str,

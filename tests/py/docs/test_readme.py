@@ -1,4 +1,4 @@
-"""Runs the examples in README.md."""
+"""Runs the examples in README.md, and checks its figures."""
 
 import re
 from pathlib import Path
@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from bench.readme import with_figures
 from kvcluster.cli.app import app
 from tests.campaigns.harness.commands import capture
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
@@ -59,3 +60,8 @@ def test_the_tour(blocks: list[str], sandbox: Sandbox) -> None:
 
 def test_the_python_program(blocks: list[str], sandbox: Sandbox) -> None:
     assert sandbox.python(block(blocks, PYTHON)) == "b'2'\n"
+
+
+def test_figures_agree_with_the_benchmark_results(repository: Path) -> None:
+    readme = (repository / "README.md").read_text()
+    assert readme == with_figures(readme, (repository / "docs/results/benchmarks.md").read_text())

@@ -1,5 +1,6 @@
 """The configure step of `pip install .`: what it will build, and how it reports missing tools."""
 
+import json
 import os
 import re
 import subprocess
@@ -52,6 +53,16 @@ def test_only_release_is_compiled_twice(build: Build) -> None:
     assert not re.search(r"-fprofile|-flto|COUNT_BRANCHES|tests/cpp|MUTANTS", default)
     assert "-fprofile-use" in build.commands("-DKVCLUSTER_WHOLE_PROGRAM=ON")
     assert build.commands() == default
+
+
+def test_benchmarked_server_has_the_settings_of_the_release(repository: Path) -> None:
+    presets = json.loads((repository / "CMakePresets.json").read_text())["configurePresets"]
+    [settings] = [preset["cacheVariables"] for preset in presets if preset["name"] == "optimized"]
+    project = tomllib.loads((repository / "pyproject.toml").read_text())
+    wheel = project["tool"]["scikit-build"]["cmake"]
+    del wheel["define"]["KVCLUSTER_BUILD_PYTHON"]
+    overrides = {"CMAKE_BUILD_TYPE": wheel["build-type"], "KVCLUSTER_WHOLE_PROGRAM": "ON"}
+    assert settings == wheel["define"] | overrides
 
 
 def test_only_missing_packages_are_listed(build: Build, tmp_path: Path) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 from pathlib import Path
+
+import pytest
 
 from kvcluster.native.binaries import find_binary
 
@@ -28,10 +31,14 @@ def test_startup_failure_is_reported(repository: Path, tmp_path: Path) -> None:
     assert not list(tmp_path.iterdir())
 
 
-def test_node_crash_fails_training(repository: Path, tmp_path: Path) -> None:
+def test_node_crash_fails_training(
+    repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     programs = {
         "kvstore": f'echo $$ >pid; exec "{find_binary("kvstore")}" "$@"',
-        "kv_bench": 'kill -KILL "$(cat pid)"; : >"$0"',  # Truncates itself to run only once.
+        # Truncates itself to run only once.
+        "redis-benchmark": 'kill -KILL "$(cat pid)"; : >"$0"',
     }
     for name, line in programs.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")

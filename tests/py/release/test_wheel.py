@@ -31,7 +31,7 @@ MANYLINUX_LIBRARIES = {
 SYSTEM_PACKAGES = {"glibc", "libxcrypt", "linux"}
 # ./dev sets this variable, so that the tests reuse its build directory.
 BUILD = os.environ.get("SKBUILD_BUILD_DIR", "build/wheel")
-PROGRAMS = {"kvstore", "kv_client", "kv_bench", "kv_sim", "election_test"}
+PROGRAMS = {"kvstore", "kv_client", "kv_sim", "election_test"}
 
 SMOKE_TEST = """
 from pathlib import Path
@@ -203,7 +203,7 @@ def test_release_wheel_has_manylinux_tag(artifacts: Path) -> None:
 def test_tarball_ignores_libraries_in_current_directory(artifacts: Path, tmp_path: Path) -> None:
     run("tar", "--strip-components=1", "-xf", *artifacts.glob("*.tar.gz"), cwd=tmp_path)
     (tmp_path / "libstdc++.so.6").write_text("not a library")
-    for program in ("kvstore", "kv_client", "kv_bench"):
+    for program in ("kvstore", "kv_client"):
         assert run(tmp_path / "bin" / program, "--help", cwd=tmp_path)
 
 

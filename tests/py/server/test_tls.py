@@ -169,28 +169,29 @@ def test_kvcluster_clients_over_tls(tls_cluster: LocalCluster) -> None:
         (["kvcluster", "put", "cli", "1"], "", "OK"),
         (["kvcluster", "repl"], "SET repl 1\nGET repl\n", "1"),
         (["kvcluster", "chat"], "Hello\n", "Hello"),
-        (
-            ["kv_bench", "--requests", "1000", "-c", "3", "--value-bytes", "40000"],
-            "",
-            "every request succeeded",
-        ),
     ],
 )
 def test_command_line_tools_over_tls(
     tls_cluster: LocalCluster, args: list[str], stdin: str, expected: str
 ) -> None:
-    name, *rest = args
-    program = [sys.executable, "-m", name] if name == "kvcluster" else [str(find_binary(name))]
     connect_args = [
         "--nodes",
         ",".join(tls_cluster.nodes),
         "--cacert",
         str(tls_cluster.authority.file),
     ]
-    command = [*program, *rest, *connect_args]
+    command = [sys.executable, "-m", *args, *connect_args]
     result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=60)
     assert result.returncode == 0, result.stderr
     assert expected in result.stdout
+
+
+def test_redis_benchmark_writes_large_values_over_tls(tls_cluster: LocalCluster) -> None:
+    connect_args = "-p", tls_cluster.port(1), "--tls", "--cacert", tls_cluster.authority.file
+    load = "-t", "set", "-n", 1000, "-c", 3, "-d", 40_000
+    result = capture("redis-benchmark", *connect_args, *load, timeout=60)
+    assert result.returncode == 0, result.stderr
+    assert "1000 requests completed" in result.stdout
 
 
 def test_fan_out_larger_than_client_memory(start_cluster: StartCluster) -> None:

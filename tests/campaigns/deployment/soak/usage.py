@@ -9,8 +9,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.process import anonymous_bytes
-from tests.campaigns.harness.processes import Process, in_background
+from tests.campaigns.harness.processes import Process, anonymous_bytes, in_background
 
 RESOURCES = ("memory (KiB)", "disk (KiB)", "file descriptors")
 _INTERVAL_SECONDS = 0.5

@@ -1,0 +1,175 @@
+"""Starts the systems under test, each on an empty directory."""
+
+from __future__ import annotations
+
+import json
+import urllib.request
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from bench.connection import Connection
+from bench.options import Options
+from kvcluster import LocalCluster
+from tests.campaigns.harness import BUILD, ROOT
+from tests.campaigns.harness.commands import run
+from tests.campaigns.harness.packages import tool
+from tests.campaigns.harness.processes import Process, free_port, wait_until
+from tests.campaigns.harness.servers import redis_server
+
+KVCLUSTER, REDIS, ETCD = "kvcluster", "Redis", "etcd"
+VALUE_BYTES = 100
+# The timeout that `kvcluster init` sets. An election would spoil a measurement.
+ELECTION_TIMEOUT_MS = (1000, 2000)
+
+_SPARE_SEGMENTS = 2  # A node keeps this many when it is idle after a load.
+_FILL_BATCH = 5000
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    port: int
+    pid: int
+
+
+@dataclass(frozen=True, slots=True)
+class Servers:
+    """The nodes of a running system.
+
+    Attributes:
+        nodes: waits for a leader, and returns all nodes with the leader first.
+        crash: kills all nodes and starts them again.
+    """
+
+    nodes: Callable[[], list[Node]]
+    crash: Callable[[], None]
+
+
+def _crash(processes: Sequence[Process]) -> None:
+    for process in processes:
+        process.kill()
+    for process in processes:
+        process.ensure_running()
+
+
+def fill(port: int, keys: int) -> None:
+    """Writes every key that redis-benchmark can derive from `key:__rand_int__`."""
+    with closing(Connection(port)) as connection:
+        for first in range(0, keys, _FILL_BATCH):
+            numbers = range(first, min(first + _FILL_BATCH, keys))
+            connection.run([("SET", f"key:{n:012}", "v" * VALUE_BYTES) for n in numbers])
+
+
+@contextmanager
+def warm_cluster(
+    options: Options,
+    flags: Mapping[str, int] | None = None,
+    *,
+    election_timeout_ms: tuple[int, int] = ELECTION_TIMEOUT_MS,
+    faults: bool = False,
+) -> Iterator[LocalCluster]:
+    """Runs three nodes that have spare WAL segments, like a cluster that is in use."""
+    with (
+        options.directory() as data,
+        LocalCluster(
+            directory=data, options=flags, election_timeout_ms=election_timeout_ms, faults=faults
+        ) as cluster,
+    ):
+        port = cluster.port(cluster.wait_for_leader())
+
+        def spares(node: int) -> int:
+            return len(list(cluster.data_dir(node).glob("wal/spare-made-*")))
+
+        # Only sustained writes make a node allocate the segments.
+        run("redis-benchmark", "-p", port, "-P", 16, "-n", 15_000, "SET", "warmup", "v" * 1000)
+        wait_until(lambda: min(map(spares, cluster.ids)) >= _SPARE_SEGMENTS, "spare WAL segments")
+        yield cluster
+
+
+@contextmanager
+def kvcluster(
+    options: Options,
+    flags: Mapping[str, int] | None = None,
+    election_timeout_ms: tuple[int, int] = ELECTION_TIMEOUT_MS,
+) -> Iterator[Servers]:
+    with warm_cluster(options, flags, election_timeout_ms=election_timeout_ms) as cluster:
+
+        def nodes() -> list[Node]:
+            leader = cluster.wait_for_leader(timeout=60)
+            ids = sorted(cluster.ids, key=lambda node: node != leader)
+            return [Node(cluster.port(node), cluster.pid(node)) for node in ids]
+
+        def crash() -> None:
+            cluster.kill_all()
+            for node in cluster.ids:
+                cluster.restart(node)
+
+        yield Servers(nodes, crash)
+
+
+@contextmanager
+def redis(options: Options, *, rewrite_aof: bool = False) -> Iterator[Servers]:
+    flags = ["--appendonly", "yes", "--appendfsync", "always"]
+    if not rewrite_aof:  # A rewrite would distort a run of a few seconds.
+        flags += ["--auto-aof-rewrite-percentage", "0"]
+    with options.directory() as data, redis_server(options=["--dir", str(data), *flags]) as server:
+        yield Servers(
+            lambda: [Node(server.port, server.process.child.pid)], lambda: _crash([server.process])
+        )
+
+
+@cache
+def etcd_programs() -> Path:
+    """Builds etcd's `server` and its load generator `benchmark`. Returns their directory."""
+    directory = BUILD / "bench-etcd"
+    build = "go", "build", "-trimpath", "-o", f"{directory}/", "tool"
+    tool("env", "CGO_ENABLED=0", *build, cwd=ROOT / "bench" / "etcd")
+    return directory
+
+
+def etcd_version() -> str:
+    return run(etcd_programs() / "server", "--version").split()[2]
+
+
+def etcd_call(port: int, path: str, **request: str) -> Any:
+    """Sends a request to etcd's JSON gateway."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    url = f"http://127.0.0.1:{port}/v3/{path}"
+    with opener.open(url, json.dumps(request).encode(), timeout=30) as response:
+        return json.load(response)
+
+
+@contextmanager
+def etcd(options: Options) -> Iterator[Servers]:
+    with options.directory() as data, ExitStack() as stack:
+        # A member's name is its client port.
+        ports = [stack.enter_context(free_port()) for _ in range(3)]
+        peers = {port: f"http://127.0.0.1:{stack.enter_context(free_port())}" for port in ports}
+        members: dict[int, Process] = {}
+        for port, peer in peers.items():
+            client = f"http://127.0.0.1:{port}"
+            member = Process(
+                *(etcd_programs() / "server", "--name", port, "--log-level", "error"),
+                *("--listen-client-urls", client, "--advertise-client-urls", client),
+                *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
+                *("--initial-cluster", ",".join(f"{name}={url}" for name, url in peers.items())),
+                cwd=data,
+                log=data / f"{port}.log",
+            )
+            members[port] = stack.enter_context(member)
+
+        def leads(port: int) -> bool:
+            status = etcd_call(port, "maintenance/status")
+            return bool(status.get("leader") == status["header"]["member_id"])
+
+        def nodes() -> list[Node]:
+            leader = wait_until(
+                lambda: next(filter(leads, ports), 0), "etcd's leader", 60, retry_on=(OSError,)
+            )
+            ordered = sorted(ports, key=lambda port: port != leader)
+            return [Node(port, members[port].child.pid) for port in ordered]
+
+        yield Servers(nodes, lambda: _crash(list(members.values())))
