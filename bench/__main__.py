@@ -31,6 +31,7 @@ BENCHMARKS: dict[str, tuple[str, Callable[[Options], Section]]] = {
     "failover": (failover.TITLE, failover.run),
     "footprint": (footprint.TITLE, footprint.run),
 }
+_DEFAULT = ("throughput", "pipelines", "failover")
 
 
 def _arguments() -> argparse.Namespace:
@@ -102,8 +103,7 @@ def main() -> int:
     )
     with closing(Guard()) as guard:  # Cleans up even if this process is killed.
         guard.remove(options.scratch)
-        names = arguments.only or list(BENCHMARKS)
-        failures = run_benchmarks(names, options, output, provenance, console)
+        failures = run_benchmarks(arguments.only or _DEFAULT, options, output, provenance, console)
     if output is not None and output.resolve() == _RESULTS:
         readme = _ROOT / "README.md"
         readme.write_text(with_figures(readme.read_text(), (output / PAGE_FILE).read_text()))
