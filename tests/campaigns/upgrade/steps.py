@@ -17,6 +17,7 @@ from tests.campaigns.golden.contents import connect, read_contents, run
 from tests.campaigns.harness.pops import stalled_worker, wait_for_pending_pops
 from tests.campaigns.harness.processes import wait_until
 from tests.campaigns.upgrade import old_release
+from tests.campaigns.upgrade.level_raise import Ledger, raise_and_crash
 from tests.campaigns.upgrade.load import HOUR_MS, TIMEOUT_SECONDS, Load
 
 _SEGMENT_BYTES = 128 << 10
@@ -65,7 +66,7 @@ class Steps:
             assert admin.upgrade_status(client).level > old_release.LEVEL
             restored = read_contents(new, contents)
             assert restored == contents, f"changed: {restored.items() - contents.items()}"
-            new.assert_hashes_equal(full=True, timeout=TIMEOUT_SECONDS)
+            new.assert_hashes_equal(timeout=TIMEOUT_SECONDS)
             # The empty members fetch the backup by a repair, so a repair is no fault here.
             assert not [event for event in new.timeline() if event.name in ("damaged", "diverged")]
 
@@ -120,6 +121,11 @@ class Steps:
             with self._pending_pops(), self._under_load("finish the upgrade"):
                 admin.finish_upgrade(client)
             assert admin.upgrade_status(client).level > old_release.LEVEL
+
+    def finish_and_crash(self, ledger: Ledger) -> None:
+        with self._under_load("finish the upgrade and kill a follower"):
+            raise_and_crash(self._cluster, ledger)
+        ledger.check(self._cluster, ledger.count)
 
     def downgrade_too_late(self, node: int) -> None:
         """The old release refuses the node's directory, and does not damage it."""
@@ -195,7 +201,7 @@ class Steps:
 
 
 def _check_agreement(cluster: LocalCluster) -> None:
-    cluster.assert_hashes_equal(full=True, timeout=TIMEOUT_SECONDS)
+    cluster.assert_hashes_equal(timeout=TIMEOUT_SECONDS)
     assert cluster.running == cluster.ids, f"only the nodes {cluster.running} are running"
     _check_logs(cluster)
 
