@@ -104,10 +104,10 @@ void register_backup(py::module_& module) {
       required("keys", &SnapshotSummary::keys, "Number of keys."),
       required("sessions", &SnapshotSummary::sessions, "Number of client sessions."),
       required("size", &SnapshotSummary::bytes, "Length of the stream in bytes."),
-      required("history", &SnapshotSummary::history, "BLAKE2b-256 of all entries so far."),
-      required("state", &SnapshotSummary::state, "State digest recorded by the cluster."),
+      required("history", &SnapshotSummary::history, "Checksum of all entries so far."),
+      required("state", &SnapshotSummary::state, "State checksum recorded by the cluster."),
       required("records", &SnapshotSummary::records,
-               "Digest of the records only. A restore preserves it."));
+               "Checksum of the records only. A restore to the same feature level preserves it."));
   record_class(
       module, "ExportSummary", "What an RDB file contains and what it omits.",
       required("keys", &ExportSummary::keys, "Keys written."),
@@ -128,7 +128,7 @@ void register_backup(py::module_& module) {
       .def(
           "finish", [](const SnapshotCheck& self) { return value_or_throw(self.finish()); },
           "Returns the summary. Raises Corruption if the stream is truncated or the records do not "
-          "match the state digest.");
+          "match the state checksum.");
   py::class_<DirectoryState>(
       module, "Directory",
       "Read-only view of a stopped node's data directory, including its entire log.")

@@ -39,9 +39,9 @@ void register_status_types(py::module_& module) {
       required("priority", &MemberStatus::priority, "Leader priority."),
       required("connected", &MemberStatus::connected, "True if connected in both directions."));
   record_class(
-      module, "StateHashStatus", "Results of comparing state hashes with the other members.",
+      module, "StateHashStatus", "Results of comparing checksums with the other members.",
       required("verified", &StateHashStatus::verified,
-               "Highest index at which a majority had the same hash."),
+               "Highest index at which a majority had the same checksums."),
       required("comparisons", &StateHashStatus::comparisons, "Number of comparisons."),
       required("mismatches", &StateHashStatus::mismatches, "Number of mismatches."),
       required("diverged", &StateHashStatus::diverged,
@@ -94,9 +94,8 @@ void register_node_status(py::module_& module) {
       required("uptime_us", &NodeStatus::uptime, "Time since startup."),
       required("members", &NodeStatus::members, "All members including this node, sorted by ID."),
       required("core", &NodeStatus::core, "Status of the Raft core."),
-      required("hashes", &NodeStatus::hashes,
-               "State hash and history hash. They may lag under load."),
-      required("hash_status", &NodeStatus::hash_status, "Results of state hash comparisons."),
+      required("hashes", &NodeStatus::hashes, "State and history checksums."),
+      required("hash_status", &NodeStatus::hash_status, "Results of checksum comparisons."),
       required("cluster_time_ms", &NodeStatus::cluster_time,
                "Latest timestamp in the log, since the Unix epoch."),
       required("sessions", &NodeStatus::sessions, "Number of client sessions."),

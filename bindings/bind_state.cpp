@@ -174,7 +174,7 @@ void register_genesis(py::module_& module) {
   value_class(module, "Genesis",
               "The first log entry, which identifies the cluster and its members.",
               required("cluster_id", &Genesis::cluster_id, "16 random bytes."),
-              required("hash_key", &Genesis::hash_key, "32 random bytes, for the state hash."),
+              required("hash_key", &Genesis::hash_key, "32 random bytes, for the state checksum."),
               required("configuration", &Genesis::configuration, "Initial membership."),
               optional("predecessor", &Genesis::predecessor,
                        "Source of the restored backup, or None if the cluster started empty."))
@@ -233,12 +233,11 @@ void register_encoding(py::module_& module) {
 void register_state(py::module_& module) {
   register_genesis(module);
   register_encoding(module);
-  record_class(
-      module, "Digests", "History and state digests at a log index.",
-      required("index", &Digests::index, "Last applied index."),
-      required("history", &Digests::history, "BLAKE2b-256 of all entries so far, 32 bytes."),
-      required("state", &Digests::state, "The root of the multiset hash, 32 bytes."),
-      required("keys", &Digests::keys, "Number of keys."));
+  record_class(module, "Digests", "History and state checksums at a log index.",
+               required("index", &Digests::index, "Last applied index."),
+               required("history", &Digests::history, "Checksum of all entries so far, 32 bytes."),
+               required("state", &Digests::state, "Checksum of all records, 32 bytes."),
+               required("keys", &Digests::keys, "Number of keys."));
   const auto getter = [](auto member) {
     return [member](const MemoryState& self) { return (self.state().*member)(); };
   };
@@ -270,9 +269,9 @@ void register_state(py::module_& module) {
       .def_property_readonly("key_count", getter(&StateMachine::key_count), "Number of keys.")
       .def_property_readonly("session_count", getter(&StateMachine::session_count),
                              "Number of client sessions.")
-      .def("digests", getter(&StateMachine::digests), "Returns the digests at the applied index.")
+      .def("digests", getter(&StateMachine::digests), "Returns the checksums at the applied index.")
       .def("full_digest", getter(&StateMachine::full_digest),
-           "Returns the unkeyed canonical BLAKE2b-256 of the sorted records. O(state).")
+           "Returns the state hash, the BLAKE2b-256 of the sorted records. O(state).")
       .def("recompute_state_digest", getter(&StateMachine::recompute_state_digest),
            "Recomputes digests().state from scratch. O(state).");
 }

@@ -13,7 +13,7 @@
 namespace kvcluster::client {
 namespace {
 
-constexpr std::size_t kShortHashLength = 12;
+constexpr std::size_t kShortChecksumLength = 12;
 
 // Returns a field of a map reply, or nil if it is missing.
 const kv::Reply& field(const kv::Reply& reply, std::string_view name) {
@@ -91,10 +91,10 @@ std::string status_text(const kv::Reply& status) {
   line("commit_index", text(raft, "commit_index"));
   line("applied_index", text(raft, "applied_index"));
   line("keys", text(state, "keys"));
-  const std::string hash_index = text(state, "index");  // may lag the applied index under load
-  const bool is_earlier = !hash_index.empty() && hash_index != text(raft, "applied_index");
-  line("state_hash",
-       text(state, "state").substr(0, kShortHashLength) + (is_earlier ? " at " + hash_index : ""));
+  const std::string index = text(state, "index");  // may lag the applied index in version 0.3.0
+  const bool is_earlier = !index.empty() && index != text(raft, "applied_index");
+  line("checksum",
+       text(state, "state").substr(0, kShortChecksumLength) + (is_earlier ? " at " + index : ""));
   std::vector<Row> rows{{"member", "state", "log", "address"}};
   if (const auto* members = std::get_if<kv::Array>(&field(status, "members").value)) {
     for (const kv::Reply& member : members->items) rows.push_back(member_row(member, status));

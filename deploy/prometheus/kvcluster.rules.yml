@@ -61,7 +61,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The state hashes of the members of {{ $labels.job }} did not match.
+          summary: The checksums of the members of {{ $labels.job }} did not match.
           description: >-
             Search the logs for critical messages. A node with a corrupted state repairs itself from
             its peers. Check its memory and disk.

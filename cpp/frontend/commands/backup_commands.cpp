@@ -59,8 +59,8 @@ std::optional<node::BackupRequest> parse_backup_request(std::span<const BytesVie
 }
 
 // Replies with the entries starting at `from` that are applied and durable on this node. The
-// history hash is known only at the applied index. If the reply cannot reach that index, the
-// connection keeps the hash for a later reply.
+// history checksum is known only at the applied index. If the reply cannot reach that index, the
+// connection keeps the checksum for a later reply.
 void send_log(const CommandCall& call, Index from) {
   const NodeView& view = call.view;
   const kv::StateMachine& state = *view.state();

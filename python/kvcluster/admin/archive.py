@@ -1,7 +1,7 @@
 """Point-in-time restore.
 
 An archive is a directory of base backups and the log between them (see `archive_catalog`). The log
-includes the hashes that the nodes computed, so a replay verifies the history.
+includes the checksums that the nodes computed, so a replay verifies the history.
 """
 
 import os

@@ -42,7 +42,7 @@ class BackupWriter:
 def verify_backup(
     source: Location, *, identities: Sequence[str] = (), progress: Progress = lambda *_: None
 ) -> BackupInfo:
-    """Reads a backup and recomputes its hashes. Needs no cluster.
+    """Reads a backup and recomputes its checksums. Needs no cluster.
 
     Args:
         source: A file, `-` for standard input, or a URL such as `s3://bucket/key`. A directory

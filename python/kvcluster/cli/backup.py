@@ -197,7 +197,7 @@ def keygen(
 
 @app.command(cls=PlainUsage)
 def verify(file: File, identity: Identity = None) -> None:
-    """Recompute the hashes of a backup. Exit with 1 if it is corrupt or truncated."""
+    """Recompute the checksums of a backup. Exit with 1 if it is corrupt or truncated."""
     if is_archive(file):
         raise ValueError(f"{file} is an archive. To verify it, restore it into a new directory")
     with ProgressDisplay() as progress:

@@ -12,7 +12,7 @@ from kvcluster.cli.escaping import printable
 from kvcluster.client.replies import NodeStatus, mapping, text
 
 _WIDTH_WITHOUT_TERMINAL = 120
-_HASH_DIGITS = 8  # Keeps a row within 80 columns, even with millions of keys.
+_CHECKSUM_DIGITS = 8  # Keeps a row within 80 columns, even with millions of keys.
 
 
 class SafeConsole(Console):
@@ -80,13 +80,13 @@ def node_table(
     nodes: Iterable[tuple[str, str, NodeStatus | str]], title: str | None = None
 ) -> Table:
     """Builds a table from each node's ID, address, and status or failure reason."""
-    rows = table("node", "address", "role", "term", "applied", "keys", "hash", title=title)
+    rows = table("node", "address", "role", "term", "applied", "keys", "checksum", title=title)
     for name, address, status in nodes:
         if isinstance(status, str):
             rows.add_row(name, address, status, style="red")
             continue
         state = mapping(status.fields["state"])
-        state_hash = text(state["state"])[:_HASH_DIGITS]
+        checksum = text(state["state"])[:_CHECKSUM_DIGITS]
         rows.add_row(
             name,
             address,
@@ -94,10 +94,10 @@ def node_table(
             str(status.term),
             str(status.applied_index),
             str(status.keys),
-            # Under load the hash may be that of an earlier index.
-            state_hash
+            # Version 0.3.0 may report the checksum of an earlier index.
+            checksum
             if state["index"] == status.applied_index
-            else f"{state_hash} at {state['index']}",
+            else f"{checksum} at {state['index']}",
             style="bold green" if status.is_leader else "",
         )
     return rows

@@ -27,7 +27,7 @@ Read = Callable[[int], bytes]
 
 @dataclass(frozen=True, slots=True)
 class BackupInfo:
-    """Summary of a verified backup. IDs and hashes are hexadecimal.
+    """Summary of a verified backup. IDs and checksums are hexadecimal.
 
     Attributes:
         cluster: ID of the source cluster.
@@ -37,9 +37,9 @@ class BackupInfo:
         keys: Number of keys.
         sessions: Number of exactly-once client sessions.
         size: Uncompressed size in bytes.
-        history: History hash of all entries, as in `StateHash.history`.
-        state: State hash, as in `StateHash.state`.
-        records: Hash of the records alone, which a restore preserves.
+        history: Checksum of all entries, as in `Checksums.history`.
+        state: Checksum of the state, as in `Checksums.state`.
+        records: Checksum of the records alone. A restore to the same feature level preserves it.
     """
 
     cluster: str
@@ -76,7 +76,7 @@ def unix_millis(time: datetime) -> int:
 
 
 def verify(read: Read, sink: Callable[[bytes], object] = lambda data: None) -> BackupInfo:
-    """Reads a backup, recomputes its hashes and passes the decompressed stream to `sink`.
+    """Reads a backup, recomputes its checksums and passes the decompressed stream to `sink`.
 
     Raises:
         Corruption: The input is corrupt, truncated or not a backup.

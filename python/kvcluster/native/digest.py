@@ -1,7 +1,8 @@
-"""The hashes used to compare replicas. Digests and keys are 32 bytes.
+"""BLAKE2b and a multiset hash that is built on it. Digests and keys are 32 bytes.
 
-`blake2b_256` (RFC 7693) hashes the log. `MultisetHash` hashes the records incrementally and in any
-order (MSet-Add-Hash; Clarke, Devadas, van Dijk, Gassend and Suh, ASIACRYPT 2003).
+The state hash is a `blake2b_256` (RFC 7693) of all records. `MultisetHash` hashes records
+incrementally and in any order (MSet-Add-Hash; Clarke, Devadas, van Dijk, Gassend and Suh, ASIACRYPT
+2003). It is the state checksum of feature level 1. Later levels sum the faster XXH3 instead.
 
 >>> len(blake2b_256(b"hello"))
 32

@@ -150,11 +150,11 @@ class StateMachine:
         return self._native.session_count
 
     def digests(self) -> Digests:
-        """The history hash and state hash, 32 bytes each, at the applied index. O(1)."""
+        """The history and state checksums, 32 bytes each, at the applied index. O(1)."""
         return self._native.digests()
 
     def full_digest(self) -> bytes:
-        """Returns the canonical, unkeyed BLAKE2b-256 of all records. O(state)."""
+        """Returns the state hash, the unkeyed BLAKE2b-256 of all records. O(state)."""
         return self._native.full_digest()
 
     def recompute_state_digest(self) -> bytes:

@@ -64,18 +64,18 @@ TEST(StatusText, PrintsHealthFieldsAndMembers) {
   EXPECT_THAT(split_lines(text),
               ElementsAre("all is well: this node is the leader in term 7", "",  //
                           "id: 1", "role: leader", "leader: 1", "term: 7", "commit_index: 53",
-                          "applied_index: 52", "keys: 3", "state_hash: 0123456789ab", "",
+                          "applied_index: 52", "keys: 3", "checksum: 0123456789ab", "",
                           "member  state          log  address",
                           "1       leader         54   127.0.0.1:9001",
                           "2       follower       52   127.0.0.1:9002",
                           "3       not connected  53   127.0.0.1:9003"));
 }
 
-TEST(StatusText, StaleHashShowsItsIndex) {
+TEST(StatusText, StaleChecksumShowsItsIndex) {
   const Reply state = map({{"index", Reply::integer(40)}, {"state", Reply::bulk("0123")}});
   const Reply raft = map({{"applied_index", Reply::integer(52)}});
   EXPECT_THAT(status_text(map({{"raft", raft}, {"state", state}})),
-              HasSubstr("state_hash: 0123 at 40\n"));
+              HasSubstr("checksum: 0123 at 40\n"));
 }
 
 TEST(StatusText, SevenMembersFitOnScreen) {

@@ -48,10 +48,10 @@ class Lab:
         )
         return found
 
-    def wait_for_equal_hashes(self, nodes: int = 3) -> dict[str, Any]:
+    def wait_for_equal_checksums(self, nodes: int = 3) -> dict[str, Any]:
         return self.wait(
             lambda state: state["verdict"]["text"].startswith(f"all {nodes} nodes have the same"),
-            f"equal hashes on {nodes} nodes",
+            f"equal checksums on {nodes} nodes",
         )
 
 
@@ -109,10 +109,10 @@ def test_invalid_actions_are_rejected_and_change_nothing(lab: Lab) -> None:
         code, result = lab.post(action, **arguments)
         assert code == 400, (action, arguments, result)
         assert message in result["error"]
-    assert {node["condition"] for node in lab.wait_for_equal_hashes()["nodes"]} == {"running"}
+    assert {node["condition"] for node in lab.wait_for_equal_checksums()["nodes"]} == {"running"}
 
 
-def test_write_kill_restart_and_equal_hashes(lab: Lab) -> None:
+def test_write_kill_restart_and_equal_checksums(lab: Lab) -> None:
     assert lab.perform("write", key="greeting", value="hello").startswith("greeting stored")
     old = lab.wait(lambda state: state["leader"], "a leader")["leader"]
     assert lab.perform("kill", node="leader") == f"node {old} killed"
@@ -122,7 +122,7 @@ def test_write_kill_restart_and_equal_hashes(lab: Lab) -> None:
     assert lab.perform("read", key="greeting") == "greeting = hello"
     assert lab.perform("read", key="nothing") == "nothing not found"
     lab.perform("restart", node=old)
-    state = lab.wait_for_equal_hashes()
+    state = lab.wait_for_equal_checksums()
     assert len({node["hash"] for node in state["nodes"]}) == 1
     assert {node["keys"] for node in state["nodes"]} == {1}
     result = [event["text"] for event in state["events"]]
@@ -134,13 +134,13 @@ def test_write_kill_restart_and_equal_hashes(lab: Lab) -> None:
 def test_nodes_join_and_leave(lab: Lab) -> None:
     lab.perform("write", key="greeting", value="hello")
     assert lab.perform("add") == "node 4 joined the cluster"
-    assert [node["id"] for node in lab.wait_for_equal_hashes(nodes=4)["nodes"]] == [1, 2, 3, 4]
+    assert [node["id"] for node in lab.wait_for_equal_checksums(nodes=4)["nodes"]] == [1, 2, 3, 4]
     assert lab.perform("partition", groups=[[4], [1, 2, 3]]).startswith("partitioned: ")
     lab.wait(lambda state: state["leader"] not in (0, 4), "a leader on the larger side")
     lab.perform("heal")
     leader = lab.wait(lambda state: state["leader"], "a leader")["leader"]
     assert lab.perform("remove", node=leader) == f"node {leader} left the cluster"
-    state = lab.wait_for_equal_hashes()
+    state = lab.wait_for_equal_checksums()
     assert len(state["nodes"]) == 3
     assert leader not in {node["id"] for node in state["nodes"]}
     assert lab.perform("read", key="greeting") == "greeting = hello"
@@ -152,7 +152,7 @@ def test_a_paused_leader_is_replaced_and_resumes_as_a_follower(lab: Lab) -> None
     state = lab.wait(lambda state: state["leader"] not in (0, old), "another leader")
     assert [node["condition"] for node in state["nodes"] if node["id"] == old] == ["paused"]
     lab.perform("resume", node=old)
-    state = lab.wait_for_equal_hashes()
+    state = lab.wait_for_equal_checksums()
     assert {node["condition"] for node in state["nodes"]} == {"running"}
 
 
@@ -165,7 +165,7 @@ def test_a_partitioned_leader_is_replaced_and_the_network_heals(lab: Lab) -> Non
         sorted([old, other]) for other in others
     )
     lab.perform("heal")
-    state = lab.wait_for_equal_hashes()
+    state = lab.wait_for_equal_checksums()
     assert not any(link["cut"] for link in state["links"])
 
 
@@ -189,9 +189,9 @@ def test_an_isolated_leader_shows_its_uncommitted_entries(lab: Lab) -> None:
     assert uncommitted(partitioned)
     lab.perform("load", rate=0)
     lab.perform("heal")
-    # Stale statuses from before the partition can also have equal hashes.
+    # Stale statuses from before the partition can also have equal checksums.
     lab.wait(lambda state: not uncommitted(state), "the old leader to truncate its log")
-    lab.wait_for_equal_hashes()
+    lab.wait_for_equal_checksums()
 
 
 def test_the_load_is_measured(lab: Lab) -> None:
@@ -202,4 +202,4 @@ def test_the_load_is_measured(lab: Lab) -> None:
     assert lab.perform("load", rate=0) == "load stopped"
     # The statuses are polled, so they can lag behind the writes.
     lab.wait(lambda state: max(node["commit"] for node in state["nodes"]) > 50, "fifty entries")
-    lab.wait_for_equal_hashes()
+    lab.wait_for_equal_checksums()

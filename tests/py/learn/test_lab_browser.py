@@ -19,7 +19,7 @@ from tests.campaigns.harness.processes import wait_until
 
 TIMEOUT_SECONDS = 40
 TIMEOUT_MS = TIMEOUT_SECONDS * 1000
-HASHES_EQUAL = re.compile("^all 3 nodes have the same state hash at index")
+CHECKSUMS_EQUAL = re.compile("^all 3 nodes have the same checksum at index")
 
 
 class LabProcess:
@@ -79,7 +79,7 @@ def page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
     )
     page.on("request", lambda request: requested_urls.append(request.url))
     page.goto(lab.address)
-    expect(page.locator("#verdict")).to_have_text(HASHES_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
     yield page
     assert errors == []
     assert all(url.startswith(lab.address) for url in requested_urls)
@@ -126,7 +126,7 @@ def test_write_survives_failover_and_partition(page: Page) -> None:
 
     page.get_by_role("button", name="Read", exact=True).click()
     expect(page.locator("#result")).to_have_text("person = Ada", timeout=TIMEOUT_MS)
-    expect(page.locator("#verdict")).to_have_text(HASHES_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
     hashes = page.locator('#nodes td[data-field="hash"]').all_inner_texts()
     assert all(re.fullmatch("[0-9a-f]{16}", digest) for digest in hashes)
     assert len(hashes) == 3
@@ -218,7 +218,7 @@ def test_partition_input_is_validated(page: Page) -> None:
     expect(page.locator("#result")).to_have_text("partitioned: 1 2 | 3", timeout=TIMEOUT_MS)
     expect(page.locator('.link[data-state="cut"]')).to_have_count(2, timeout=TIMEOUT_MS)
     page.get_by_role("button", name="Heal").click()
-    expect(page.locator("#verdict")).to_have_text(HASHES_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
 
 
 def test_keyboard_navigation(page: Page) -> None:
@@ -242,7 +242,7 @@ def test_keyboard_navigation(page: Page) -> None:
         "data-state", "paused", timeout=TIMEOUT_MS
     )
     page.get_by_role("button", name=f"Resume node {follower}").press("Enter")
-    expect(page.locator("#verdict")).to_have_text(HASHES_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
 
 
 def test_controls_and_graphics_have_accessible_names(page: Page) -> None:

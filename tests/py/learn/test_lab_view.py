@@ -12,7 +12,7 @@ from kvcluster.learn.lab.view import (
     LOG_COLUMNS,
     NodeView,
     advance_leader,
-    compare_hashes,
+    compare_checksums,
     leader_id,
     links,
     log_columns,
@@ -220,33 +220,33 @@ def test_paused_node_is_not_the_leader() -> None:
     assert leader_id([paused, node(2)]) == 0
 
 
-def test_equal_hashes_at_the_same_index() -> None:
-    result = compare_hashes([node(1), node(2), node(3)])
+def test_equal_checksums_at_the_same_index() -> None:
+    result = compare_checksums([node(1), node(2), node(3)])
     assert result["kind"] == "equal"
-    assert result["text"] == "all 3 nodes have the same state hash at index 5"
+    assert result["text"] == "all 3 nodes have the same checksum at index 5"
 
 
 def test_down_node_is_excluded_from_hash_comparison() -> None:
-    result = compare_hashes([node(1), node(2), NodeView(3, "127.0.0.1:3", "down")])
-    assert result["text"] == "2 of 3 nodes have the same state hash at index 5"
+    result = compare_checksums([node(1), node(2), NodeView(3, "127.0.0.1:3", "down")])
+    assert result["text"] == "2 of 3 nodes have the same checksum at index 5"
 
 
 def test_single_node_is_not_compared() -> None:
-    result = compare_hashes([node(1), NodeView(2, "127.0.0.1:2", "down")])
+    result = compare_checksums([node(1), NodeView(2, "127.0.0.1:2", "down")])
     assert (result["kind"], result["text"]) == ("none", "only node 1 is responding")
 
 
 def test_different_indices_are_reported_as_lag() -> None:
-    assert compare_hashes([node(1), node(2, commit=4, state="bb")])["kind"] == "lagging"
+    assert compare_checksums([node(1), node(2, commit=4, state="bb")])["kind"] == "lagging"
 
 
-def test_different_hashes_at_the_same_index() -> None:
-    result = compare_hashes([node(1), node(2, state="bb"), node(3, commit=4, state="cc")])
+def test_different_checksums_at_the_same_index() -> None:
+    result = compare_checksums([node(1), node(2, state="bb"), node(3, commit=4, state="cc")])
     assert result["kind"] == "differ"
 
 
 def test_no_comparison_when_all_nodes_are_down() -> None:
-    assert compare_hashes([NodeView(1, "127.0.0.1:1", "down")])["kind"] == "none"
+    assert compare_checksums([NodeView(1, "127.0.0.1:1", "down")])["kind"] == "none"
 
 
 # --- metrics ---

@@ -75,7 +75,7 @@ class Controller:
             "log_columns": columns,
             "leader": view.leader_id(nodes),
             "links": view.links(nodes, self._cut_links),
-            "verdict": view.compare_hashes(nodes),
+            "verdict": view.compare_checksums(nodes),
             "load": self._workload.json(),
             "events": list(self._events),
             "markers": list(self._markers),

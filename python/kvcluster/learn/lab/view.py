@@ -12,7 +12,7 @@ Json: TypeAlias = dict[str, Any]
 
 LOG_COLUMNS = 24
 _MIN_TAIL_COLUMNS = 8
-_HASH_DIGITS = 16
+_CHECKSUM_DIGITS = 16
 
 
 @dataclass(slots=True)
@@ -55,7 +55,7 @@ class NodeView:
             "last": status.last_index,
             "keys": status.keys,
             "hash_index": int(state["index"]),
-            "hash": text(state["state"])[:_HASH_DIGITS],
+            "hash": text(state["state"])[:_CHECKSUM_DIGITS],
             "why": status.message if self.condition == "running" else "",
             "log": [
                 {
@@ -162,8 +162,8 @@ def leader_id(nodes: Iterable[NodeView]) -> int:
     return max(leaders, key=lambda status: status.term).id if leaders else 0
 
 
-def compare_hashes(nodes: Sequence[NodeView]) -> Json:
-    """Compares the state hashes. The kind is `equal`, `lagging`, `differ` or `none`."""
+def compare_checksums(nodes: Sequence[NodeView]) -> Json:
+    """Compares the state checksums. The kind is `equal`, `lagging`, `differ` or `none`."""
     states = {status.id: mapping(status.fields["state"]) for status in _live_statuses(nodes)}
     digests = {node: (int(s["index"]), text(s["state"])) for node, s in states.items() if s}
     if not digests:
@@ -173,10 +173,8 @@ def compare_hashes(nodes: Sequence[NodeView]) -> Json:
     indices = {index for index, _ in digests.values()}
     if len(set(digests.values())) == 1:
         quantifier = "all" if len(digests) == len(nodes) else f"{len(digests)} of"
-        summary = (
-            f"{quantifier} {len(nodes)} nodes have the same state hash at index {indices.pop()}"
-        )
+        summary = f"{quantifier} {len(nodes)} nodes have the same checksum at index {indices.pop()}"
         return {"kind": "equal", "text": summary, "nodes": len(digests)}
     if len(indices) < len(set(digests.values())):
-        return {"kind": "differ", "text": "hashes differ at the same index: a replica is corrupt"}
+        return {"kind": "differ", "text": "checksums differ at the same index: a node is corrupt"}
     return {"kind": "lagging", "text": f"applied indices: {min(indices)} to {max(indices)}"}
