@@ -21,7 +21,7 @@ def main() -> None:
         cluster.wait_for_convergence()
         for node in cluster.ids:
             assert len(cluster.local_range(node)) == 100
-        print("state hash after the restart:", cluster.assert_hashes_equal(full=True).state)
+        print("state hash after the restart:", cluster.assert_hashes_equal().state)
 
         for event in cluster.timeline():
             if event.name in ("killed", "leader_lost", "candidate", "became_leader", "restarted"):

@@ -234,25 +234,46 @@ class Trial {
     return {};
   }
 
+  Result<std::string> state_hash(const TrialNode& node) {
+    const auto reply = execute(node, {"KV.HASH", "FULL"});
+    if (!reply) return std::unexpected(reply.error());
+    const auto* array = std::get_if<kv::Array>(&reply->value);
+    if (array == nullptr || array->items.size() != 3) {
+      return fail(ErrorCode::kUnavailable,
+                  fmt::format("unexpected reply to KV.HASH FULL from node {}: {}", node.id,
+                              to_text(*reply, Shape::kPlain)));
+    }
+    return to_text(array->items[1], Shape::kPlain);
+  }
+
   Status compare_hashes() {
-    std::vector<Fields> hashes;
+    std::vector<Fields> states;
     KV_TRY(wait_until(kCatchUpTimeout, "the nodes did not reach the same index", [&] {
-      hashes.clear();
-      for (const auto& node : nodes_) hashes.push_back(query_fields(node, "KV.HASH"));
-      return std::ranges::all_of(hashes, [&](Fields& hash) {
-        return !hash["index"].empty() && hash["index"] == hashes.front()["index"];
+      states.clear();
+      for (const auto& node : nodes_) states.push_back(query_fields(node, "KV.HASH"));
+      return std::ranges::all_of(states, [&](Fields& state) {
+        return !state["index"].empty() && state["index"] == states.front()["index"];
       });
     }));
-    for (std::size_t i = 1; i < hashes.size(); ++i) {
-      if (hashes[i] != hashes[0]) {
+    // Only an election can add an entry now, and that entry does not change the state hash.
+    for (std::size_t i = 0; i < nodes_.size(); ++i) {
+      const auto hash = state_hash(nodes_[i]);
+      if (!hash) return std::unexpected(hash.error());
+      states[i]["hash"] = *hash;
+      if (states[i] != states[0]) {
         return fail(ErrorCode::kCorruption,
-                    fmt::format("nodes 1 and {} differ at index {}: state {} and {}", i + 1,
-                                hashes[0]["index"], hashes[0]["state"], hashes[i]["state"]));
+                    fmt::format("nodes 1 and {} differ at index {}: {}, but {}", i + 1,
+                                states[0]["index"], describe(states[0]), describe(states[i])));
       }
     }
-    report(fmt::format("all three nodes are at index {} with state hash {}", hashes[0]["index"],
-                       hashes[0]["state"]));
+    report(fmt::format("all three nodes are at index {} with state hash {}", states[0]["index"],
+                       states[0]["hash"]));
     return {};
+  }
+
+  static std::string describe(Fields& state) {
+    return fmt::format("state hash {:.16} with checksums {:.16} and {:.16}", state["hash"],
+                       state["state"], state["history"]);
   }
 
   const TrialOptions& options_;

@@ -243,23 +243,22 @@ void add_streams(CLI::App& app, const ArgumentsPtr& parsed, ParsedCommand& reque
 }
 
 void add_node_commands(CLI::App& app, const ArgumentsPtr& parsed, ParsedCommand& request) {
-  const auto add = [&](const char* name, const char* help, const char* command, Shape shape) {
-    app.add_subcommand(name, help)->callback([command, shape, &request] {
-      request = read({command}, shape);
-    });
+  const auto add = [&](const char* name, const char* help, const char* command) {
+    app.add_subcommand(name, help)->callback([command, &request] { request = read({command}); });
   };
-  add("ping", "Check that the node responds", "PING", Shape::kPlain);
+  add("ping", "Check that the node responds", "PING");
   auto* status = app.add_subcommand(
       "status", "Print the leader, log indexes and member states, as seen by the node");
   status->add_flag("--all", parsed->all, "Print all fields instead of a summary, as --json does");
   status->callback([parsed, &request] {
     request = read({"KV.STATUS"}, parsed->all ? Shape::kPairs : Shape::kStatus);
   });
-  add("hash",
-      "Print a log index, the hash of all entries up to it (history) and the hash of the data "
-      "(state), for comparing nodes",
-      "KV.HASH", Shape::kPairs);
-  add("why", "Explain why there is no leader or why writes are stalled", "KV.WHY", Shape::kPlain);
+  auto* hash = app.add_subcommand(
+      "hash",
+      "Print the node's state hash (BLAKE2b of all data), for comparing nodes at the same log "
+      "index. Blocks the node while it reads the data");
+  hash->callback([&request] { request = read({"KV.HASH", "FULL"}, Shape::kHash); });
+  add("why", "Explain why there is no leader or why writes are stalled", "KV.WHY");
 
   auto* raw = app.add_subcommand("raw", "Send an arbitrary command, which is applied at most once");
   raw->add_option("words", parsed->list, "Command name and arguments")->required();

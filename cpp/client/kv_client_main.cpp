@@ -361,6 +361,8 @@ int main(int argc, char** argv) {
   options.nodes = std::move(*nodes);
   options.timeouts.call = std::chrono::milliseconds(settings.timeout_ms);
   options.timeouts.attempt = std::min(options.timeouts.attempt, options.timeouts.call);
+  // Hashing can take seconds. A retry would block the next node too.
+  if (request.shape == client::Shape::kHash) options.timeouts.attempt = options.timeouts.call;
   options.username = settings.user;
   options.password = std::move(*password);
   options.resp3 =

@@ -28,6 +28,15 @@ Pairs pairs_of(const std::vector<kv::Reply>& items) {
   return pairs;
 }
 
+// Returns any reply other than that of KV.HASH FULL unchanged.
+kv::Reply with_hash_names(const kv::Reply& reply) {
+  const auto* array = std::get_if<kv::Array>(&reply.value);
+  if (array == nullptr || array->items.size() != 3) return reply;
+  return kv::Reply::map({{kv::Reply::bulk("index"), array->items[0]},
+                         {kv::Reply::bulk("state"), array->items[1]},
+                         {kv::Reply::bulk("keys"), array->items[2]}});
+}
+
 bool is_container(const kv::Reply& reply) {
   return std::holds_alternative<kv::Array>(reply.value) ||
          std::holds_alternative<kv::Map>(reply.value);
@@ -145,12 +154,14 @@ Json json_of(const kv::Reply& reply, Shape shape) {
 
 std::string to_text(const kv::Reply& reply, Shape shape) {
   if (shape == Shape::kStatus) return status_text(reply);
+  if (shape == Shape::kHash) return to_text(with_hash_names(reply), Shape::kPairs);
   std::string out;
   write(reply, shape, "", out);
   return out;
 }
 
 std::string to_json(const kv::Reply& reply, Shape shape) {
+  if (shape == Shape::kHash) return to_json(with_hash_names(reply), Shape::kPairs);
   const Json line = {{"ok", true}, {"result", json_of(reply, shape)}};
   return line.dump(-1, ' ', false, Json::error_handler_t::replace);
 }

@@ -12,6 +12,7 @@ enum class Shape : std::uint8_t {
   kPlain,
   kPairs,   // a map, which RESP2 sends as a flat array
   kStatus,  // a RESP3 KV.STATUS reply; summarized in text (status_text.hpp), complete in JSON
+  kHash,    // a KV.HASH FULL reply, whose values are given names
 };
 
 // Formats one value per line, with nested values indented and pairs as "name: value". There is no

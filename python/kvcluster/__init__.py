@@ -16,7 +16,14 @@ if TYPE_CHECKING:
     from kvcluster import asyncio as asyncio
     from kvcluster import errors as errors
     from kvcluster.client.connection import ConnectionPool
-    from kvcluster.client.replies import Change, KeyValue, NodeStatus, StateHash, Versioned
+    from kvcluster.client.replies import (
+        Change,
+        Checksums,
+        KeyValue,
+        NodeStatus,
+        StateHash,
+        Versioned,
+    )
     from kvcluster.client.sync import Client, Pipeline
     from kvcluster.client.watch import Watch
     from kvcluster.errors import (
@@ -58,6 +65,7 @@ else:
             "kvcluster.native.node": ["Node"],
             "kvcluster.client.replies": [
                 "Change",
+                "Checksums",
                 "KeyValue",
                 "NodeStatus",
                 "StateHash",
@@ -71,6 +79,7 @@ else:
 
 __all__ = [
     "Change",
+    "Checksums",
     "Client",
     "CommandError",
     "Compacted",

@@ -13,7 +13,7 @@ from kvcluster.client import replies
 from kvcluster.client.calls import PARSER
 from kvcluster.client.cluster import Cluster
 from kvcluster.client.directory import DEFAULT_PORT, Address, parse_address
-from kvcluster.client.replies import Key, KeyValue, NodeStatus, Reply, StateHash, Value, Versioned
+from kvcluster.client.replies import Checksums, Key, KeyValue, NodeStatus, Reply, Value, Versioned
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -142,13 +142,13 @@ class Commands:
         return self._call(replies.node_status, "KV.STATUS")
 
     @_command
-    def hash(self) -> StateHash:
-        """Returns the connected node's state and history hashes. Not allowed in a transaction.
+    def hash(self) -> Checksums:
+        """Returns the connected node's checksums (`KV.HASH`). Not allowed in a transaction.
 
         >>> client.hash().keys  # doctest: +SKIP
         2
         """
-        return self._call(replies.state_hash, "KV.HASH")
+        return self._call(replies.checksums, "KV.HASH")
 
 
 class Topology:

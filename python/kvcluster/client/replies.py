@@ -53,18 +53,33 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
-class StateHash:
-    """A node's state hash and history hash. Nodes are comparable only at the same index.
+class Checksums:
+    """The checksums that a node updates with every write. Compare nodes only at the same index.
 
     Attributes:
         index: The index of the last applied entry.
-        history: The history hash (BLAKE2b-256) of all applied entries, in hex.
-        state: The state hash, in hex: BLAKE2b-256 of the incremental multiset hash of all records.
+        history: The checksum of all applied entries, in hex.
+        state: The checksum of all records, in hex.
         keys: The number of keys.
     """
 
     index: int
     history: str
+    state: str
+    keys: int
+
+
+@dataclass(frozen=True, slots=True)
+class StateHash:
+    """The cryptographic hash of a node's data, which the node computes on request.
+
+    Attributes:
+        index: The index of the last applied entry.
+        state: The BLAKE2b-256 of all records in key order, in hex.
+        keys: The number of keys.
+    """
+
+    index: int
     state: str
     keys: int
 
@@ -146,9 +161,15 @@ def mapping(reply: Reply) -> dict[str, Reply]:
 
 
 def state_hash(reply: Reply) -> StateHash:
+    """Parses the reply to KV.HASH FULL."""
+    index, state, keys = reply
+    return StateHash(index=int(index), state=text(state), keys=int(keys))
+
+
+def checksums(reply: Reply) -> Checksums:
     """Parses the reply to KV.HASH."""
     fields = mapping(reply)
-    return StateHash(
+    return Checksums(
         index=int(fields["index"]),
         history=text(fields["history"]),
         state=text(fields["state"]),

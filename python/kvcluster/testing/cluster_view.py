@@ -17,7 +17,7 @@ from redis.retry import Retry
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client import replies
 from kvcluster.client.error_reply import ErrorReply
-from kvcluster.client.replies import KeyValue, Member, NodeStatus, StateHash, text
+from kvcluster.client.replies import Checksums, KeyValue, Member, NodeStatus, StateHash, text
 from kvcluster.client.sync import Client
 from kvcluster.errors import Corruption, KvError, NodeFailed, Timeout, Unavailable, from_reply
 from kvcluster.process.node import NodeProcess, NodeSpec
@@ -42,6 +42,11 @@ def wait_until(condition: Callable[[], T | None], *, what: str, timeout: float) 
             raise Timeout(f"{what}: timed out after {timeout} s")
         time.sleep(_POLL_SECONDS)
     return value
+
+
+def _common_index(results: Iterable[Checksums | StateHash]) -> int | None:
+    indexes = {result.index for result in results}
+    return indexes.pop() if len(indexes) == 1 else None
 
 
 class ClusterView:
@@ -148,14 +153,14 @@ class ClusterView:
         lines = text(self._query(node, ["INFO"])).splitlines()
         return dict(line.split(":", 1) for line in lines if ":" in line)
 
-    def hash(self, node: int) -> StateHash:
-        """Returns the node's incrementally maintained state and history hashes."""
-        return replies.state_hash(self._query(node, ["KV.HASH"]))
+    def hash(self, node: int) -> Checksums:
+        """Returns the node's checksums (`KV.HASH`). The call is cheap enough to poll."""
+        return replies.checksums(self._query(node, ["KV.HASH"]))
 
-    def full_hash(self, node: int) -> tuple[int, str]:
-        """Hashes all of the node's records. Returns the applied index and the hex digest."""
+    def full_hash(self, node: int) -> StateHash:
+        """Returns the state hash (`KV.HASH FULL`). The node blocks while it reads all its data."""
         reply = self._query(node, ["KV.HASH", "FULL"], timeout=_FULL_HASH_TIMEOUT_SECONDS)
-        return int(reply[0]), text(reply[1])
+        return replies.state_hash(reply)
 
     def local_range(self, node: int, start: str = "", end: str = "") -> list[KeyValue]:
         """Reads a key range from the node's own state, which may lag behind the leader."""
@@ -211,48 +216,48 @@ class ClusterView:
 
         return self.wait_for(converged, what="waiting for convergence", timeout=timeout)
 
-    def assert_hashes_equal(self, *, full: bool = False, timeout: float = 15.0) -> StateHash:
-        """Waits until all running nodes are at one index and returns their common hashes.
+    def assert_hashes_equal(self, *, timeout: float = 15.0) -> StateHash:
+        """Waits until all running nodes are at one index and returns their common state hash.
 
-        Args:
-            full: Also recompute and compare the hash of all records.
+        Each node hashes all its data with BLAKE2b. This is repeated only if the data changes or a
+        node fails to respond during the comparison.
 
         Raises:
-            Corruption: Two nodes differ.
+            Corruption: Two nodes differ in their checksums or state hashes.
             Timeout: The nodes did not converge.
         """
         self.wait_for_convergence(timeout=timeout)
-        what = "waiting for hashes at one index"
-        hashes = self.wait_for(self._comparable_hashes, what=what, timeout=timeout)
-        first, *others = set(hashes.values())
-        if others:
-            short = {n: f"state {h.state:.16}, history {h.history:.16}" for n, h in hashes.items()}
-            raise Corruption(f"the nodes differ at index {first.index}: {by_node(short)}")
-        if full:
-            digests = self.wait_for(self._comparable_full_hashes, what=what, timeout=timeout)
-            if len(set(digests.values())) > 1:
-                short = {node: f"hash {digest:.16}" for node, digest in digests.items()}
-                raise Corruption(f"the nodes differ in their records: {by_node(short)}")
-        return first
+        what = "waiting for state hashes at one index"
+        return self.wait_for(self._common_hash, what=what, timeout=timeout)
 
     def timeline(self) -> list[Event]:
         """Returns the injected faults and the events of all current and former nodes, by time."""
         logged = [event for spec in self._specs.values() for event in read_log(spec.log)]
         return sorted(self._actions + logged)
 
-    def _comparable_hashes(self) -> dict[int, StateHash] | None:
-        try:
-            hashes = {node: self.hash(node) for node in self.running}
-        except Unavailable:  # A node is busy, exiting or finishing a repair.
+    def _common_hash(self) -> StateHash | None:
+        """Returns None if the nodes cannot be compared yet."""
+        sums = self._from_each(self.hash)
+        if (index := _common_index(sums.values())) is None:
             return None
-        return hashes if len({digest.index for digest in hashes.values()}) == 1 else None
-
-    def _comparable_full_hashes(self) -> dict[int, str] | None:
-        hashes = {node: self.full_hash(node) for node in self.running}
-        indexes = {index for index, _ in hashes.values()}
-        digests = {node: digest for node, (_, digest) in hashes.items()}
+        if len(set(sums.values())) > 1:
+            short = {n: f"state {s.state:.16}, history {s.history:.16}" for n, s in sums.items()}
+            raise Corruption(f"the checksums differ at index {index}: {by_node(short)}")
+        hashes = self._from_each(self.full_hash)
         # An election advances the index without changing a record.
-        return digests if len(indexes) == 1 or len(set(digests.values())) == 1 else None
+        if len({each.state for each in hashes.values()}) == 1:
+            return next(iter(hashes.values()))
+        if (index := _common_index(hashes.values())) is None:
+            return None
+        short = {node: f"hash {each.state:.16}" for node, each in hashes.items()}
+        raise Corruption(f"the state hashes differ at index {index}: {by_node(short)}")
+
+    def _from_each(self, query: Callable[[int], T]) -> dict[int, T]:
+        """Returns the result of every running node, or no results."""
+        try:
+            return {node: query(node) for node in self.running}
+        except Unavailable:  # A node is busy, exiting or finishing a repair.
+            return {}
 
     def _spec(self, node: int) -> NodeSpec:
         if node not in self.ids:

@@ -124,7 +124,7 @@ def test_architectures_have_equal_hashes(
 
     # The other architecture opens this node's checkpoint and replays its log.
     cluster.restart(LAGGING_NODE, bin_dir=bin_dirs[follower])
-    cluster.assert_hashes_equal(full=True, timeout=TIMEOUT_SECONDS)
+    cluster.assert_hashes_equal(timeout=TIMEOUT_SECONDS)
 
     # The node then installs a snapshot from the leader, whose architecture differs from its own.
     cluster.kill(LAGGING_NODE)
@@ -133,7 +133,7 @@ def test_architectures_have_equal_hashes(
         node.save()
     earlier = set(cluster.timeline())
     cluster.restart(LAGGING_NODE)
-    cluster.assert_hashes_equal(full=True, timeout=TIMEOUT_SECONDS)
+    cluster.assert_hashes_equal(timeout=TIMEOUT_SECONDS)
     events = cluster.timeline()
     assert (LAGGING_NODE, "snapshot_installed") in {(e.node, e.name) for e in {*events} - earlier}
 

@@ -86,7 +86,7 @@ def test_backup_under_load_restores_to_new_cluster(
         what="the data on all nodes",
         timeout=30,
     )
-    new.assert_hashes_equal(full=True)
+    new.assert_hashes_equal()
     clusters = [each.statuses()[1].fields["cluster_id"] for each in (old, new)]
     assert clusters[0] != clusters[1]
 

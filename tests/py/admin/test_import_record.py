@@ -26,7 +26,7 @@ def test_idle_cluster_hides_expired_keys_but_keeps_them_for_the_importer(
         node.execute_command("KV.IMPORT", "FINISH")
         assert (node.exists("b"), node.dbsize()) == (1, 1)
     cluster.restart(leader)
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_documented_permissions_suffice(shared_cluster: LocalCluster) -> None:

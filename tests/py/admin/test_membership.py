@@ -39,7 +39,7 @@ def test_rolling_replacement_under_writes() -> None:
         with cluster.client() as client:
             assert client.get("count") == str(acknowledged[0]).encode()
             assert [member.role for member in admin.members(client)] == ["voter"] * 3
-        cluster.assert_hashes_equal(full=True)
+        cluster.assert_hashes_equal()
 
 
 def test_membership_changes_with_leader_kills_are_linearizable() -> None:
@@ -57,7 +57,7 @@ def test_membership_changes_with_leader_kills_are_linearizable() -> None:
                 reconfigure_and_kill_leader(cluster, remove=old)
         finally:
             workload.stop()
-        cluster.assert_hashes_equal(full=True)
+        cluster.assert_hashes_equal()
         workload.nodes = cluster.nodes
         read, unread = workload.read_all_keys()
         assert read > 0

@@ -72,7 +72,7 @@ def test_cluster_works_at_max_first_revision(
         transaction.multi()
         transaction.incr("present")
         assert transaction.execute() == [2]
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
     port = json.loads(ports.read_text())["http_port"]
     with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as response:
         [applied] = re.findall(rb"\nkvcluster_applied_index (\d+)\n", response.read())

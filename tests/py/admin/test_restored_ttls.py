@@ -55,6 +55,6 @@ def test_ttls_continue_from_the_restored_time(
         new.wait_for_leader()
         assert abs(client.pexpiretime("long") - expiry_ms) < slack_ms, "a restart must not move it"
         new.wait_for(lambda: not client.exists("short"), what="the new expiry", timeout=10)
-    new.assert_hashes_equal(full=True)
+    new.assert_hashes_equal()
     with start_cluster(directory=tmp_path / "plain", nodes=1, faults=False).client() as client:
         assert client.exists("short", "long") == 1

@@ -71,7 +71,7 @@ def test_rolling_upgrade(order: tuple[int, ...]) -> None:
             )
         assert client.cad("lock", revision=revision)
         assert client.get("count") == str(acknowledged[0]).encode()
-        cluster.assert_hashes_equal(full=True)
+        cluster.assert_hashes_equal()
 
 
 def test_old_version_rejects_upgraded_data_directory() -> None:
@@ -86,7 +86,7 @@ def test_old_version_rejects_upgraded_data_directory() -> None:
         assert "Run a newer release" in cluster.log(node).read_text()
         cluster.restart(node, options={LEVEL: status.level})
         wait_for_rejoin(cluster, node)
-        cluster.assert_hashes_equal(full=True)
+        cluster.assert_hashes_equal()
 
 
 def test_new_cluster_starts_at_the_level_of_its_oldest_member() -> None:

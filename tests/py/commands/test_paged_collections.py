@@ -48,7 +48,7 @@ def assert_usable(cluster: LocalCluster) -> None:
         assert_contents(client, "kept:", ELEMENTS)
         assert_contents(client, "deleted:", ELEMENTS[:100])
     cluster.wait_for_convergence()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_lagging_node_receives_collections_in_snapshot(start_cluster: StartCluster) -> None:
@@ -104,7 +104,7 @@ def test_checkpoints_and_hash_checks_progress_under_page_writes(
     with cluster.client(timeout=30) as client:
         assert client.hgetall("hash") == fields
     cluster.wait_for_convergence()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_info_reports_pending_lazy_free(

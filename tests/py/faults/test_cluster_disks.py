@@ -23,7 +23,7 @@ def test_leader_exits_on_io_error_without_data_loss(
     cluster.wait_for_leader()
     cluster.restart(leader)
     cluster.wait_for_convergence()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
     assert client.get("k") == b"after"
 
 
@@ -34,7 +34,7 @@ def test_follower_exits_on_io_error_and_rejoins(cluster: LocalCluster, client: C
     assert cluster.wait_for_exit(follower) > 0
     cluster.restart(follower)
     cluster.wait_for_convergence()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_leader_whose_syncs_hang_is_replaced(cluster: LocalCluster, client: Client) -> None:
@@ -47,7 +47,7 @@ def test_leader_whose_syncs_hang_is_replaced(cluster: LocalCluster, client: Clie
     cluster.heal_disk(leader)
     cluster.wait_for_convergence()
     assert client.get("k") == b"after"
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_slow_follower_does_not_slow_others(cluster: LocalCluster, client: Client) -> None:
@@ -55,7 +55,7 @@ def test_slow_follower_does_not_slow_others(cluster: LocalCluster, client: Clien
     for number in range(100):
         client.put(f"k{number}", "v")
     cluster.heal()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_slow_leader_disk_does_not_slow_clients(cluster: LocalCluster, client: Client) -> None:
@@ -84,7 +84,7 @@ def test_checkpoints_finish_under_load_on_slow_leader_disk(start_cluster: StartC
         cluster.heal_disk(leader)
         cluster.restart(leader)
         assert client.get("n") == b"%d" % count
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_full_disk_rejects_writes_serves_reads_and_recovers(
@@ -120,7 +120,7 @@ def test_one_full_disk_does_not_block_writes(cluster: LocalCluster, client: Clie
         client.put(f"k{number}", b"x" * 10_000)
     cluster.free_disk(full)
     cluster.wait_for_convergence(timeout=30)
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_short_writes_are_retried(cluster: LocalCluster, client: Client) -> None:
@@ -128,7 +128,7 @@ def test_short_writes_are_retried(cluster: LocalCluster, client: Client) -> None
         cluster.shorten_writes(node, every=2)
     for number in range(50):
         client.put(f"k{number}", b"x" * 1000)
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
     assert all(cluster.disk_counters(node).injected > 0 for node in cluster.ids)
 
 
@@ -143,7 +143,7 @@ def test_short_write_of_checkpoint_stops_node_as_full_disk(
     assert cluster.wait_for_exit(1) == 5
     cluster.heal_disk(1)
     cluster.restart(1)
-    assert cluster.assert_hashes_equal(full=True).keys == 1
+    assert cluster.assert_hashes_equal().keys == 1
 
 
 @pytest.mark.parametrize("when", list(When))
@@ -157,7 +157,7 @@ def test_leader_crash_during_write_loses_no_data(
     assert cluster.wait_for_exit(leader) == -9
     cluster.restart(leader)
     cluster.wait_for_convergence()
-    assert cluster.assert_hashes_equal(full=True).keys == 20
+    assert cluster.assert_hashes_equal().keys == 20
 
 
 def test_heal_clears_all_disk_faults(cluster: LocalCluster, client: Client) -> None:

@@ -30,7 +30,7 @@ def wait_until_repaired(cluster: LocalCluster, node: int) -> None:
         return status is not None and status.phase == "serving"
 
     cluster.wait_for(is_serving, what="waiting for the repair", timeout=20)
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 @pytest.mark.parametrize("offset", [16, 600, 1500, 3000])

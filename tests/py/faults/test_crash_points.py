@@ -151,7 +151,7 @@ def test_crash_during_snapshot_install_is_recoverable(all_points: bool, kinds: O
             if cluster.exit_code(lagging) is not None:
                 cluster.restart(lagging)
             cluster.wait_for_convergence()
-            cluster.assert_hashes_equal(full=True)
+            cluster.assert_hashes_equal()
             written.check(records(cluster, lagging), f"operation {number}, {when.name}")
         events = {event.name for event in cluster.timeline()}
         assert "snapshot_installed" in events

@@ -142,7 +142,7 @@ class SmallCluster:
             self.cluster.wait_for(self.write, what="accepting writes", timeout=60)
         assert self.client.mget(list(self.stored)) == list(self.stored.values())
         assert self.cluster.running == self.cluster.ids
-        self.cluster.assert_hashes_equal(full=True)
+        self.cluster.assert_hashes_equal()
 
     def assert_stops_and_restarts(self, node: int) -> None:
         assert self.cluster.wait_for_exit(node, timeout=30) == EXIT_DISK_FULL

@@ -29,7 +29,7 @@ def test_writes_survive_leader_kill(cluster: LocalCluster, client: Client) -> No
     for node in cluster.ids:
         records = cluster.local_range(node)
         assert len(records) == 100, f"node {node}"
-    assert cluster.assert_hashes_equal(full=True).keys == 100
+    assert cluster.assert_hashes_equal().keys == 100
 
 
 def test_election_steps_are_logged(cluster: LocalCluster) -> None:
@@ -116,7 +116,7 @@ def test_data_survives_full_cluster_restart(cluster: LocalCluster, client: Clien
     for node in cluster.ids:
         cluster.restart(node)
     cluster.wait_for_leader()
-    after = cluster.assert_hashes_equal(full=True)
+    after = cluster.assert_hashes_equal()
     assert after.keys == before.keys == 200
     assert client.get("k199") == b"199"
 
@@ -128,7 +128,7 @@ def test_lagging_node_catches_up_from_log(cluster: LocalCluster, client: Client)
         client.put(f"k{number % 50}", str(number))
     cluster.restart(lagging)
     cluster.wait_for_convergence()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
     names = {event.name for event in cluster.timeline() if event.node == lagging}
     assert "snapshot_installed" not in names
 
@@ -153,7 +153,7 @@ def test_lagging_node_catches_up_from_snapshot(start_cluster: StartCluster) -> N
     )
     cluster.restart(lagging)
     cluster.wait_for_convergence()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
     names = {event.name for event in cluster.timeline() if event.node == lagging}
     assert "snapshot_installed" in names
 

@@ -28,7 +28,7 @@ def test_member_rejoins_after_disk_loss(start_cluster: StartCluster) -> None:
         cluster.data_dir(lost).rename(old_dir)
         cluster.restart(lost)
         cluster.wait_for(lambda: phase(cluster, lost) == "serving", what="the rejoin", timeout=30)
-        cluster.assert_hashes_equal(full=True)
+        cluster.assert_hashes_equal()
         # The member votes again: it forms a majority with the leader.
         third = next(node for node in cluster.ids if node not in (lost, cluster.wait_for_leader()))
         cluster.kill(third)

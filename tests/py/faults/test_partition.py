@@ -63,7 +63,7 @@ def test_minority_catches_up_after_heal(
             majority.put(f"k{number}", str(number))
     cluster.heal()
     cluster.wait_for_convergence()
-    assert cluster.assert_hashes_equal(full=True).keys == 100
+    assert cluster.assert_hashes_equal().keys == 100
 
 
 def test_rejoining_node_does_not_disrupt_leader(cluster: LocalCluster) -> None:

@@ -57,4 +57,4 @@ def test_no_acknowledged_write_is_lost(
         for writer in writers:
             stored = int(client.get(writer.name) or 0)
             assert writer.acknowledged <= stored <= writer.attempted, f"cut {cut}, {writer.name}"
-        cluster.assert_hashes_equal(full=True)
+        cluster.assert_hashes_equal()

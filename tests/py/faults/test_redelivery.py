@@ -88,7 +88,7 @@ def test_jobs_return_in_order_after_their_node_crashes(
             cluster.remove_node(node)
         assert settled_jobs(cluster) == JOBS
     assert run(cluster, "ZSCORE", "ranked", "x") == 1.5
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 @pytest.mark.parametrize("timeout", ["0", "0.01"])
@@ -169,7 +169,7 @@ def test_returned_job_keeps_the_deadline_of_its_list(cluster: LocalCluster) -> N
         cluster.restart(1)
     assert settled_jobs(cluster) == [b"job"]
     assert 900 < run(cluster, "TTL", "jobs") <= 1000
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_non_blocking_pop_is_not_returned(cluster: LocalCluster) -> None:

@@ -184,8 +184,8 @@ def test_log_plot_accepts_an_empty_log() -> None:
 
 
 def test_hash_plot_colors_cells_by_hash() -> None:
-    one = StateHash(3, "aa" * 32, "0102030405060708", 1)
-    other = StateHash(3, "aa" * 32, "f102030405060708", 1)
+    one = StateHash(3, "0102030405060708", 1)
+    other = StateHash(3, "f102030405060708", 1)
     assert hash_color(one) != hash_color(other)
     picture = plot_hashes({"first": {1: one, 2: one, 3: other}, "second": {1: one}})
     assert picture.svg.count(hash_color(one)) == 3

@@ -46,7 +46,7 @@ TYPED_PROGRAM = """
 from typing import assert_type
 
 import kvcluster.asyncio
-from kvcluster import Change, Client, KeyValue, NodeStatus, StateHash, Versioned, recipes
+from kvcluster import Change, Checksums, Client, KeyValue, NodeStatus, Versioned, recipes
 
 async def use(client: {module}.Client) -> None:
     assert_type({wait}client.put("k", "v", ttl=1), bool)
@@ -55,7 +55,7 @@ async def use(client: {module}.Client) -> None:
     assert_type({wait}client.cad("k", revision=1), bool)
     assert_type({wait}client.range(), list[KeyValue])
     assert_type({wait}client.status(), NodeStatus)
-    assert_type({wait}client.hash(), StateHash)
+    assert_type({wait}client.hash(), Checksums)
     assert_type({wait}client.watch_prefix().poll(1), Change | None)
     assert_type({wait}client.get("k"), bytes | str | None)
     assert_type(recipes.Lock(Client(), "name").acquire(), bool)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from kvcluster import Client, LocalCluster, Unavailable
+from kvcluster import Client, LocalCluster
 from tests.py.support.clusters import StartCluster
 
 MIB = 1 << 20
@@ -111,11 +111,6 @@ def test_large_flush_keeps_replicas_consistent(start_cluster: StartCluster) -> N
             "no checkpoint",
         )
 
-    def same_state() -> bool:
-        with suppress(Unavailable):  # The last node may still be starting.
-            return len({cluster.full_hash(node) for node in (1, 2, 3)}) == 1
-        return False
-
     with cluster.client() as client:
         fill(client, "old")
         client.flushall()
@@ -126,7 +121,8 @@ def test_large_flush_keeps_replicas_consistent(start_cluster: StartCluster) -> N
             cluster.restart(node)
         cluster.wait_for_leader()
         assert client.dbsize() == 25_000
-        wait(same_state, "the states differ")
+        cluster.assert_hashes_equal(timeout=60)
+        assert cluster.running == cluster.ids
 
 
 # --- fairness between clients ---

@@ -113,7 +113,7 @@ def test_node_serves_golden_data(golden: Golden, name: str) -> None:
         cluster.wait_for_leader()
         assert client.hdel("checkpoint:paged-hash", "new") == 1
         assert read_contents(cluster, golden.contents) == golden.contents
-        # A backup recomputes the state hash and compares it with the node's.
+        # A backup recomputes the state checksum and compares it with the node's.
         admin.take_backup(client, golden.files / "new.kvbackup")
 
 

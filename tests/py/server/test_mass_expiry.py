@@ -27,7 +27,7 @@ def test_expired_keys_are_freed_on_slow_network(
 
     cluster.wait_for(all_expired, what="the purge of all expired keys", timeout=10)
     cluster.heal()
-    assert cluster.assert_hashes_equal(full=True).keys == int(loaded)
+    assert cluster.assert_hashes_equal().keys == int(loaded)
 
 
 def test_expired_fields_are_freed_without_access(cluster: LocalCluster, client: Client) -> None:
@@ -41,4 +41,4 @@ def test_expired_fields_are_freed_without_access(cluster: LocalCluster, client: 
         timeout=30,
     )
     assert client.hlen("h") == 1
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()

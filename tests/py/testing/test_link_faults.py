@@ -147,7 +147,7 @@ def test_writes_succeed_despite_delay_and_jitter(cluster: LocalCluster, client: 
     cluster.delay(5, 20)
     write_keys(client, "k", 20)
     cluster.heal()
-    assert cluster.assert_hashes_equal(full=True).keys == 20
+    assert cluster.assert_hashes_equal().keys == 20
 
 
 def test_bit_flips_cause_no_data_loss_or_corruption(cluster: LocalCluster, client: Client) -> None:
@@ -155,7 +155,7 @@ def test_bit_flips_cause_no_data_loss_or_corruption(cluster: LocalCluster, clien
     write_keys(client, "k")
     cluster.heal()
     cluster.wait_for_leader()
-    assert cluster.assert_hashes_equal(full=True).keys == 50
+    assert cluster.assert_hashes_equal().keys == 50
     assert [client.get(f"k{number}") for number in range(50)] == [b"x" * 500] * 50
 
 
@@ -164,7 +164,7 @@ def test_connection_resets_cause_no_data_loss(cluster: LocalCluster, client: Cli
     write_keys(client, "k")
     cluster.heal()
     cluster.wait_for_leader()
-    assert cluster.assert_hashes_equal(full=True).keys == 50
+    assert cluster.assert_hashes_equal().keys == 50
 
 
 def test_link_records_arrival_times(cluster: LocalCluster, client: Client) -> None:
@@ -185,7 +185,7 @@ def test_large_value_replicates_over_slow_link(cluster: LocalCluster, client: Cl
     cluster.bandwidth(1_000_000)
     client.put("k", b"x" * 200_000)
     cluster.heal()
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()
 
 
 def test_large_values_on_slow_links_cause_no_election(
@@ -220,4 +220,4 @@ def test_ring_partition_converges_after_heal(start_cluster: StartCluster) -> Non
     cluster.wait_for_leader()
     with cluster.client() as client:
         client.put("k", "v")
-    cluster.assert_hashes_equal(full=True)
+    cluster.assert_hashes_equal()

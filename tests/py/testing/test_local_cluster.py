@@ -141,7 +141,7 @@ def test_single_node_cluster(start_cluster: StartCluster) -> None:
     assert cluster.leader() == 1
     with cluster.client() as client:
         client.put("k", "v")
-    assert cluster.assert_hashes_equal(full=True).keys == 1
+    assert cluster.assert_hashes_equal().keys == 1
 
 
 def test_timeline_includes_faults_and_log_events(cluster: LocalCluster) -> None:
@@ -207,8 +207,8 @@ def test_status_and_hash_query_only_given_node(cluster: LocalCluster, client: Cl
     cluster.partition([follower], [node for node in cluster.ids if node != follower])
     client.put("k", "w")
     behind, ahead = cluster.full_hash(follower), cluster.full_hash(leader)
-    assert behind[0] < ahead[0]
-    assert behind[1] != ahead[1]
+    assert behind.index < ahead.index
+    assert behind.state != ahead.state
     cluster.kill(follower)
     with pytest.raises(Unavailable):
         cluster.status(follower)

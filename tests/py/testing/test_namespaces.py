@@ -46,7 +46,7 @@ def test_partition_works_or_namespaces_are_unavailable() -> None:
             fresh.put("k", "new")
         cluster.heal()
         cluster.wait_for_convergence()
-        cluster.assert_hashes_equal(full=True)
+        cluster.assert_hashes_equal()
         assert client.get("k") == b"new"
         with pytest.raises(ValueError, match="proxy"):
             cluster.delay(10)

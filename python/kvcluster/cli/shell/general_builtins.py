@@ -12,7 +12,7 @@ from kvcluster.cli.shell.catalog import ALIASES
 from kvcluster.cli.shell.context import Builtin, Context
 from kvcluster.cli.shell.render import STATUS, format_change
 from kvcluster.client.directory import format_address, parse_address
-from kvcluster.client.replies import NodeStatus, StateHash
+from kvcluster.client.replies import Checksums, NodeStatus, StateHash
 from kvcluster.errors import KvError, Unavailable
 
 _CATCH_UP_SECONDS = 2.0
@@ -66,27 +66,34 @@ def show_status(shell: Context) -> None:
 
 def show_hashes(shell: Context) -> None:
     for _ in poll(_CATCH_UP_SECONDS):
-        results = shell.router.hashes()
-        hashes = [result for result in results.values() if isinstance(result, StateHash)]
-        if comparable := len({each.index for each in hashes}) <= 1:
+        polled = shell.router.checksums()
+        sums = {address: each for address, each in polled.items() if isinstance(each, Checksums)}
+        if len(indexes := {each.index for each in sums.values()}) <= 1:
             break
-    table = show.table("address", "index", "keys", "state", "history")
+    results = polled | (shell.router.state_hashes([*sums]) if len(indexes) == 1 else {})
+    table = show.table("address", "index", "keys", "state hash", "history checksum")
     for address, each in results.items():
         name = format_address(address)
         if isinstance(each, KvError):
             table.add_row(name, shell.describe_failure(address, each), style="red")
         else:
-            table.add_row(name, str(each.index), str(each.keys), each.state[:16], each.history[:16])
+            state = each.state[:16] if isinstance(each, StateHash) else ""
+            table.add_row(name, str(each.index), str(each.keys), state, sums[address].history[:16])
     shell.show(table)
-    if not hashes:
+    unreachable = sum(isinstance(each, KvError) for each in results.values())
+    if unreachable == len(results):
         raise Unavailable("no node is reachable")
-    unreachable = len(results) - len(hashes)
     note = f"; {unreachable} of {len(results)} did not respond" if unreachable else ""
-    if not comparable:
+    if len(indexes) == 1 and len(set(sums.values())) > 1:
+        raise ValueError(f"DIFFERENT checksums at index {indexes.pop()}{note}")
+    hashes = [each for each in results.values() if isinstance(each, StateHash)]
+    # An election advances the index without changing a record.
+    if len({each.state for each in hashes}) == 1:
+        shell.show(Text(f"equal at index {hashes[0].index}{note}", STATUS))
+    elif len({each.index for each in hashes}) == 1:
+        raise ValueError(f"DIFFERENT state hashes at index {hashes[0].index}{note}")
+    else:
         raise Unavailable(f"the nodes are at different indexes and cannot be compared{note}")
-    if len(set(hashes)) > 1:
-        raise ValueError(f"DIFFERENT at index {hashes[0].index}{note}")
-    shell.show(Text(f"equal at index {hashes[0].index}{note}", STATUS))
 
 
 def use(shell: Context, node: str) -> None:
@@ -139,9 +146,14 @@ def _targets(shell: Context) -> list[object]:
 BUILTINS = (
     Builtin("help", "[name]", "List builtins and commands, or describe one.", show_help, _topics),
     Builtin(
-        "status", "", "Show the role, term, applied index and hash of every node.", show_status
+        "status", "", "Show the role, term, applied index and checksum of every node.", show_status
     ),
-    Builtin("hash", "", "Compare the state and history hashes of all nodes.", show_hashes),
+    Builtin(
+        "hash",
+        "",
+        "Compare the state hashes. Blocks the nodes while they read all data.",
+        show_hashes,
+    ),
     Builtin(
         "use", "node|host:port|any", "Send commands to one node, or to the leader.", use, _targets
     ),

@@ -19,9 +19,11 @@ from kvcluster.client.directory import Address, parse_address
 from kvcluster.client.reading_commands import READING_COMMANDS
 from kvcluster.client.replies import (
     Change,
+    Checksums,
     NodeStatus,
     Reply,
     StateHash,
+    checksums,
     node_addresses,
     node_status,
     state_hash,
@@ -31,6 +33,7 @@ from kvcluster.errors import CommandError, ConnectionLost, KvError, Timeout, Una
 
 T = TypeVar("T")
 _COMPLETION_TIMEOUT_SECONDS = 0.5
+_HASH_TIMEOUT_SECONDS = 60.0  # A node hashes about a million small keys a second.
 _ENTERS = {"MULTI": "tx", "WATCH": "watching", "READONLY": "readonly", "KV.MININDEX": "minindex"}
 _LEAVES = {
     "EXEC": {"tx", "watching"},
@@ -91,8 +94,15 @@ class Router:
     def statuses(self) -> dict[Address, NodeStatus | KvError]:
         return self._on_each(self.discover(), lambda node: node_status(node.call("KV.STATUS")))
 
-    def hashes(self) -> dict[Address, StateHash | KvError]:
-        return self._on_each(self.discover(), lambda node: state_hash(node.call("KV.HASH")))
+    def checksums(self) -> dict[Address, Checksums | KvError]:
+        return self._on_each(self.discover(), lambda node: checksums(node.call("KV.HASH")))
+
+    def state_hashes(self, addresses: Sequence[Address]) -> dict[Address, StateHash | KvError]:
+        """Blocks these nodes while they read all their data."""
+        timeout = max(self._timeout, _HASH_TIMEOUT_SECONDS)
+        return self._on_each(
+            addresses, lambda node: state_hash(node.call("KV.HASH", "FULL", timeout=timeout))
+        )
 
     def best_node(self) -> Address:
         """Returns the leader, or else any reachable node."""

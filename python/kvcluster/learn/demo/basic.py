@@ -6,7 +6,7 @@ from typing import ClassVar
 from redis import ResponseError
 
 from kvcluster.client.error_reply import ErrorReply
-from kvcluster.learn.demo.script import Demo, compare_full_hashes, require, step
+from kvcluster.learn.demo.script import Demo, compare_state_hashes, require, step
 
 LEADER, REJECTING, FORWARDING = 1, 2, 3
 DOCUMENT = {"name": "Ada", "langs": ["C++", "Python"], "address": {"city": "London", "no": 12}}
@@ -76,7 +76,7 @@ class BasicDemo(Demo):
         read = self._send(FORWARDING, "GET", "forwarded")
         return require((write, read) == ("SET: OK", "GET: by node 3"), f"{write}; {read}")
 
-    compare = compare_full_hashes
+    compare = compare_state_hashes
 
     def _send(self, node: int, command: str, *arguments: str) -> str:
         """Sends a command to one node, without failover, and formats the reply."""

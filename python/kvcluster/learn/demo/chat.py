@@ -13,7 +13,7 @@ from redis import RedisError, ResponseError
 from kvcluster.learn.chat.load import Load, run_load
 from kvcluster.learn.chat.message import room_key
 from kvcluster.learn.demo.chat_process import ChatProcess
-from kvcluster.learn.demo.script import TIMEOUT_SECONDS, Demo, compare_full_hashes, require, step
+from kvcluster.learn.demo.script import TIMEOUT_SECONDS, Demo, compare_state_hashes, require, step
 from kvcluster.process.timeline import Event
 from kvcluster.testing.link_faults import LinkQuality
 from kvcluster.text.wording import format_count, format_list
@@ -177,7 +177,7 @@ class ChatDemo(Demo):
         violations = [violation for result in results for violation in result.violations]
         return require(not violations, "; ".join([*map(str, results), *violations]))
 
-    compare = compare_full_hashes
+    compare = compare_state_hashes
 
     def _connect(self, node: int, sender: str) -> ChatProcess:
         self._users.append(ChatProcess(self.cluster.address(node), sender, ROOM))

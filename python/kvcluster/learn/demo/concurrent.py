@@ -9,7 +9,7 @@ from typing import TypeVar
 from kvcluster.learn.demo.measure import elapsed_ms
 from kvcluster.learn.demo.script import (
     Demo,
-    compare_full_hashes,
+    compare_state_hashes,
     require,
     sample_values,
     start_nodes,
@@ -139,7 +139,7 @@ class ConcurrentDemo(Demo):
             require(verdict.finding is Finding.LINEARIZABLE, verdict.explanation)
         return f"linearizable: {len(operations)} calls from {CLIENTS} clients"
 
-    compare = compare_full_hashes
+    compare = compare_state_hashes
 
     def _race(self, key: str) -> int:
         won = run_concurrently(lambda client_id: self.client.set(key, client_id, nx=True))

@@ -12,7 +12,7 @@ from kvcluster.learn.demo.measure import (
 from kvcluster.learn.demo.report import report_text
 from kvcluster.learn.demo.script import (
     Demo,
-    compare_full_hashes,
+    compare_state_hashes,
     require,
     restart_old_leader,
     sample_values,
@@ -87,7 +87,7 @@ class FailoverDemo(Demo):
     def read_replicas(self) -> str:
         return self.check_replicas()
 
-    compare = compare_full_hashes
+    compare = compare_state_hashes
 
     def report(self) -> str:
         """Returns the one-page report in Markdown."""
@@ -100,7 +100,7 @@ class FailoverDemo(Demo):
             port = self.cluster.port(self.cluster.wait_for_leader())
             self.measurements.writes_per_second = write_throughput(port)
         (self.evidence / "report.md").write_text(self.report())
-        summary = {"passed": self.passed, "hashes": self.hashes, "full_hash": self.full_hash}
+        summary = {"passed": self.passed, "hashes": self.hashes}
         write_json(self.evidence / "run.json", summary | vars(self.measurements))
 
     def _write_keys(self, numbers: range) -> str:

@@ -6,7 +6,7 @@ from typing import ClassVar
 from kvcluster.learn.demo.script import (
     TIMEOUT_SECONDS,
     Demo,
-    compare_full_hashes,
+    compare_state_hashes,
     require,
     restart_old_leader,
     sample_values,
@@ -91,4 +91,4 @@ class RecoveryDemo(Demo):
         leader = self.cluster.wait_for_leader(timeout=TIMEOUT_SECONDS)
         return f"node {leader} is the leader; {self.check_replicas()}"
 
-    compare = compare_full_hashes
+    compare = compare_state_hashes

@@ -6,7 +6,7 @@ import time
 from kvcluster.learn.demo.measure import elapsed_ms
 from kvcluster.learn.demo.script import (
     Demo,
-    compare_full_hashes,
+    compare_state_hashes,
     require,
     sample_values,
     start_nodes,
@@ -92,7 +92,7 @@ class ReplicationDemo(Demo):
         start = time.perf_counter()
         return f"{self.check_replicas()} after {elapsed_ms(start):.1f} ms"
 
-    compare = compare_full_hashes
+    compare = compare_state_hashes
 
     def _term(self) -> int:
         return max(status.term for status in self.cluster.statuses().values())

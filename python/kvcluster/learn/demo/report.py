@@ -17,7 +17,7 @@ Result of the failover demonstration: **{verdict}**.
 
 ```
  client (RESP) --> server --> replica --> raft     consensus: elections, log, read index
-                      |          '------> kv       state machine: records, sessions, hashes
+                      |          '------> kv       state machine: records, sessions, checksums
                       +--> net                     frames between nodes
                       '--> storage                 WAL, LMDB checkpoints, snapshots
 ```
@@ -25,7 +25,7 @@ Result of the failover demonstration: **{verdict}**.
 Each node is one native process, and each write is one entry in a replicated log. The leader
 acknowledges a write once a majority has synced it to disk. Reads are linearizable, because the
 leader confirms its leadership before it replies. Consensus and the state machine are deterministic
-and perform no I/O. The nodes maintain hashes of the log and the state, and compare them.
+and perform no I/O. The nodes maintain checksums of the log and the state, and compare them.
 
 ## Measurements
 
@@ -49,12 +49,9 @@ def report_text(demo: Demo, measured: Measurements) -> str:
     """Formats the report of a run in Markdown."""
     steps = [(r.number, r.title, r.seen, "PASS" if r.passed else "**FAIL**") for r in demo.results]
     hashes = "The final hashes were not verified."
-    if demo.full_hash:
+    if demo.passed:
         final = demo.hashes[-1]
-        hashes = (
-            f"All nodes ended at index {final.index} with state hash `{final.state}` "
-            f"and full hash `{demo.full_hash}`."
-        )
+        hashes = f"All nodes ended at index {final.index} with state hash `{final.state}`."
     return _TEMPLATE.format(
         now=datetime.now(UTC),
         machine=measured.machine,

@@ -102,7 +102,6 @@ class Demo:
         self.notes: list[str] = []
         self.acknowledged: dict[bytes, bytes] = {}
         self.hashes: list[StateHash] = []
-        self.full_hash = ""
         self.seconds = 0.0
         self.cleanup = ExitStack()
 
@@ -195,16 +194,13 @@ class Demo:
             roles == expected and len(terms) == 1, f"{by_node(roles)}; term {format_list(terms)}"
         )
 
-    def check_hashes(self, *, full: bool = False) -> str:
-        """Requires equal hashes on the running nodes. `full` also recomputes them from scratch."""
+    def check_hashes(self) -> str:
+        """Requires equal state hashes on the running nodes."""
         running = self.cluster.running
-        common = self.cluster.assert_hashes_equal(full=full)
+        common = self.cluster.assert_hashes_equal()
         self.hashes.append(common)
-        self.notes += [f"state   {common.state}", f"history {common.history}"]
-        if full:
-            _, self.full_hash = self.cluster.full_hash(running[0])
-            self.notes.append(f"full    {self.full_hash}")
-        return f"{nodes(running)} at index {common.index}: state {common.state[:16]}..."
+        self.notes.append(f"BLAKE2b {common.state}")
+        return f"{nodes(running)} at index {common.index}: state hash {common.state[:16]}..."
 
 
 @step("Start three nodes", "one leader and two followers in the same term")
@@ -227,9 +223,9 @@ def restart_old_leader(demo: Demo) -> str:
     )
 
 
-@step("Compare the hashes of all three nodes", "equal hashes, both incremental and recomputed")
-def compare_full_hashes(demo: Demo) -> str:
-    return demo.check_hashes(full=True)
+@step("Compare the hashes of all three nodes", "the same BLAKE2b hash of all data")
+def compare_state_hashes(demo: Demo) -> str:
+    return demo.check_hashes()
 
 
 def sample_values(prefix: str, numbers: range) -> dict[bytes, bytes]:

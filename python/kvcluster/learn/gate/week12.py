@@ -52,7 +52,7 @@ class Week12(Gate):
         comparisons = self._steps(3, 7, 10)
         keys = self._demo.hashes[-1].keys
         require(keys >= 100, f"the final hash covers only {keys} keys")
-        return f"{comparisons}; recomputed: {self._demo.full_hash[:16]}..."
+        return comparisons
 
     def _report(self) -> str:
         report = (self.evidence / "report.md").read_text()

@@ -189,13 +189,13 @@ def _check_recovery(cluster: LocalCluster, injector: Injector, workload: Workloa
         ),
     ]
     try:
-        state_hash = cluster.assert_hashes_equal(full=True, timeout=_RECOVERY_TIMEOUT_SECONDS)
+        state_hash = cluster.assert_hashes_equal(timeout=_RECOVERY_TIMEOUT_SECONDS)
         _wait_for_all(cluster)  # A node that exited meanwhile was not compared.
-        detail = f"{state_hash.keys} keys, state {state_hash.state[:16]}"
-        checks.append(Check("incremental and full hashes match", True, detail))
+        detail = f"{state_hash.keys} keys, state hash {state_hash.state[:16]}"
+        checks.append(Check("checksums and state hashes match", True, detail))
         checks += [check_disk_usage(cluster), check_sync_order(cluster)]
     except KvError as error:
-        checks.append(Check("incremental and full hashes match", False, str(error)))
+        checks.append(Check("checksums and state hashes match", False, str(error)))
     return checks
 
 

@@ -116,10 +116,12 @@ def _check_no_mismatch(store: ClusterStore) -> None:
 
 def _comparable_hashes(store: ClusterStore) -> dict[int, str] | None:
     """Returns the hashes of each node, or None unless all belong to the same log index."""
+    checksums = {node: store.query(node, "KV.HASH") for node in store.hosts}
+    if len({each and each["index"] for each in checksums.values()}) > 1:
+        return None
     indexes, hashes = set(), {}
-    for node in store.hosts:
-        running, full = store.query(node, "KV.HASH"), store.query(node, "KV.HASH", "FULL")
-        if running is None or full is None:
+    for node, running in checksums.items():
+        if running is None or (full := store.query(node, "KV.HASH", "FULL")) is None:
             return None
         indexes |= {running["index"], full[0]}
         hashes[node] = (
