@@ -47,6 +47,7 @@ void set_buffer_sizes(const settings::NodeOptions& options, node::Options& node)
   node.replica.script_cache_bytes = budget.script_cache_bytes;
   node.store.wal.segment_bytes = std::min(options.wal_segment_bytes, budget.wal_segment_bytes);
   node.store.wal.retained_bytes = std::min(options.retained_log_bytes, budget.wal_segment_bytes);
+  node.store.max_dirty_bytes = budget.dirty_page_bytes;
   node.watch_buffer_bytes = budget.watch_bytes;
 }
 

@@ -4,6 +4,7 @@ kv_layer(storage
     checkpoint/current.cpp
     checkpoint/environment.cpp
     checkpoint/watch_history.cpp
+    checkpoint/lmdb_spill.cpp
     checkpoint/lmdb_tree.cpp
     checkpoint/page_check.cpp
     checkpoint/record_checksum.cpp

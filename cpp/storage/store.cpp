@@ -58,6 +58,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   store->directory_ = std::move(*directory);
 
   store->levels_ = options.levels;
+  store->max_dirty_bytes_ = options.max_dirty_bytes;
   if (const auto& identity = store->directory_->identity()) {
     KV_TRY(options.levels.check(identity->level, store->directory_->path()));
   }
@@ -187,7 +188,8 @@ Status Store::set_level(FeatureLevel level) {
 CheckpointJob Store::begin_checkpoint(CheckpointMeta meta) {
   return {.frozen = table_->freeze(),
           .meta = std::move(meta),
-          .environment = table_->environment_number()};
+          .environment = table_->environment_number(),
+          .max_dirty_bytes = max_dirty_bytes_};
 }
 
 Status Store::write_checkpoint(const CheckpointJob& job) { return checkpoints_->write(job); }

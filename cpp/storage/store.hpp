@@ -45,7 +45,8 @@ struct StoreOptions {
   // recovery skips check_has_peers().
   std::function<raft::Configuration(BytesView genesis)> members_of;
   WalOptions wal;
-  FeatureLevels levels = kSupportedLevels;  // supported by this binary
+  std::uint64_t max_dirty_bytes = UINT64_MAX;  // memory for the pages that a checkpoint modifies
+  FeatureLevels levels = kSupportedLevels;     // supported by this binary
 };
 
 struct OpenedStore;
@@ -120,6 +121,7 @@ class Store {
   // Replaces the current checkpoint with an empty one.
   [[nodiscard]] Status discard_checkpoint();
 
+  std::uint64_t max_dirty_bytes_ = 0;
   // Declaration order matters: later members depend on earlier ones and are destroyed first.
   FeatureLevels levels_;
   std::unique_ptr<DataDirectory> directory_;

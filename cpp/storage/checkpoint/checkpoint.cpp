@@ -160,6 +160,7 @@ Status CheckpointStore::write(const CheckpointJob& job) {
                      : remove_watch_history(disk_, directory));
   auto transaction = WriteTransaction::begin(*environment_);
   if (!transaction) return std::unexpected(std::move(transaction).error());
+  transaction->limit_memory(job.max_dirty_bytes);
   if (job.frozen->is_cleared()) KV_TRY(transaction->clear());
   for (std::size_t i = 0; i < kv::kSpaceCount; ++i) {
     const auto space = static_cast<kv::Space>(i);

@@ -47,6 +47,7 @@ struct CheckpointJob {
   CheckpointMeta meta;
   std::uint64_t environment = 0;  // the number of the table's base environment
   std::optional<kv::WatchHistory> changes = std::nullopt;  // up to meta.applied
+  std::uint64_t max_dirty_bytes = UINT64_MAX;              // memory for modified pages
 };
 
 // Thread-safety: must be used by one thread at a time, normally the checkpointer. The environment

@@ -88,6 +88,8 @@ class WriteTransaction {
  public:
   [[nodiscard]] static Result<WriteTransaction> begin(Environment& environment);
 
+  // See TreeWriter.
+  void limit_memory(std::uint64_t bytes) { writer_->limit_memory(bytes); }
   [[nodiscard]] Status put(kv::Space space, BytesView key, BytesView value);
   // Requires: `key` is greater than all keys in `space`.
   [[nodiscard]] Status append(kv::Space space, BytesView key, BytesView value);

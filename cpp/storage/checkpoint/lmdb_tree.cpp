@@ -17,6 +17,7 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "kv/table/table.hpp"
+#include "storage/checkpoint/lmdb_spill.hpp"
 #include "storage/checkpoint/page_check.hpp"
 #include "storage/checkpoint/read_ahead.hpp"
 #include "storage/checkpoint/record_checksum.hpp"
@@ -202,6 +203,9 @@ class LmdbWriter final : public TreeWriter {
   LmdbWriter& operator=(const LmdbWriter&) = delete;
 
   [[nodiscard]] Status begin() {
+    MDB_stat stat{};
+    KV_TRY(check(::mdb_env_stat(::mdb_txn_env(transaction_), &stat)));
+    page_bytes_ = stat.ms_psize;
     for (std::size_t i = 0; i < cursors_.size(); ++i) {
       KV_TRY(check(::mdb_cursor_open(transaction_, databases_[i], &cursors_[i])));
     }
@@ -218,7 +222,9 @@ class LmdbWriter final : public TreeWriter {
     return {};
   }
 
+  void limit_memory(std::uint64_t bytes) override { max_dirty_bytes_ = bytes; }
   Status put(std::uint8_t space, BytesView key, BytesView value, bool append) override {
+    KV_TRY(make_room(value.size()));
     MDB_val stored{};
     const auto reserve = [&](unsigned int flags) {
       MDB_val key_val = to_val(key);
@@ -241,6 +247,7 @@ class LmdbWriter final : public TreeWriter {
     return {};
   }
   Status erase(std::uint8_t space, BytesView key) override {
+    KV_TRY(make_room(0));
     const MDB_dbi database = databases_[database_index(space)];
     MDB_val key_val = to_val(key);
     MDB_val stored{};
@@ -268,6 +275,17 @@ class LmdbWriter final : public TreeWriter {
   }
 
  private:
+  // Must precede each change. Keys arrive in order, so a spilled page is rarely modified again, and
+  // an estimate that is too high costs little.
+  [[nodiscard]] Status make_room(std::size_t value_bytes) {
+    // A leaf, the sibling of a split or merge, and their parents. Changes share the higher levels.
+    constexpr std::uint64_t kPagesPerChange = 4;
+    const std::uint64_t bytes = value_bytes + kPagesPerChange * page_bytes_;
+    dirty_bytes_ += bytes;
+    if (dirty_bytes_ <= max_dirty_bytes_) return {};
+    dirty_bytes_ = bytes;
+    return check(run_write([&] { return spill_dirty_pages(transaction_); }));
+  }
   void add_to_sums(std::uint8_t space, std::uint64_t checksum) {
     checksum_sum_ += checksum;
     if (space != kMetaSpace && !kv::kSpaces[space].survives_flush) flushable_sum_ += checksum;
@@ -284,6 +302,9 @@ class LmdbWriter final : public TreeWriter {
   std::array<MDB_cursor*, kDatabaseNames.size()> cursors_{};
   std::uint64_t checksum_sum_ = 0;
   std::uint64_t flushable_sum_ = 0;  // the part of checksum_sum_ that clear() removes
+  std::uint64_t page_bytes_ = 0;
+  std::uint64_t dirty_bytes_ = 0;  // estimated, since the last spill
+  std::uint64_t max_dirty_bytes_ = UINT64_MAX;
 };
 
 class LmdbTree final : public Tree {
@@ -323,7 +344,7 @@ class LmdbTree final : public Tree {
     MDB_env* handle = nullptr;
     if (const int rc = ::mdb_env_create(&handle)) return rc;
     handle_.reset(handle);
-    ::mdb_env_set_maxdbs(handle, kDatabaseNames.size());
+    ::mdb_env_set_maxdbs(handle, kDatabaseNames.size() + 1);  // one for spill_dirty_pages()
     ::mdb_env_set_maxreaders(handle, kMaxReaders);
     ::mdb_env_set_mapsize(handle, map_bytes);
     return ::mdb_env_open(handle, directory_.c_str(), MDB_NOTLS | MDB_NORDAHEAD, kFileMode);

@@ -73,6 +73,9 @@ class TreeView {
 class TreeWriter {
  public:
   virtual ~TreeWriter() = default;
+  // Bounds the memory for modified pages to about `bytes` plus one record. Further pages are
+  // written to unused parts of the file before the commit.
+  virtual void limit_memory(std::uint64_t /*bytes*/) {}
   // Stores `value` followed by its record_checksum(). `append` promises that `key` is greater than
   // all keys of the space.
   [[nodiscard]] virtual Status put(std::uint8_t space, BytesView key, BytesView value,

@@ -19,6 +19,7 @@ kv_test(storage
   SOURCES
     checkpoint_crash_test.cpp
     checkpoint_corruption_test.cpp
+    checkpoint_memory_test.cpp
     checkpoint_test.cpp
     data_directory_test.cpp
     flat_tree_test.cpp

@@ -1,0 +1,17 @@
+// Releases the memory of an LMDB write transaction without committing it.
+//
+// LMDB keeps modified pages in anonymous memory. When it has 2^17 of them, it "spills" some to
+// their final places in the file. No commit refers to those places yet, so the transaction stays
+// atomic. The threshold is a compile-time constant of the library, and too high for a small
+// container.
+#pragma once
+
+struct MDB_txn;
+
+namespace kvcluster::storage {
+
+// Spills all modified pages except the roots and those under a cursor. Returns an LMDB error code.
+// Requires: the environment has an unused database handle.
+[[nodiscard]] int spill_dirty_pages(MDB_txn* transaction);
+
+}  // namespace kvcluster::storage
