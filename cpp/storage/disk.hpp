@@ -34,6 +34,8 @@ class File {
 
   // Reads up to out.size() bytes and returns the count. A short read means end of file.
   [[nodiscard]] virtual Result<std::size_t> read_at(std::uint64_t offset, std::span<char> out) = 0;
+  // Hints that reads should fetch only the bytes that they ask for.
+  virtual void disable_read_ahead() {}
   // Writes all of `bytes`, extending the file if necessary.
   [[nodiscard]] virtual Status write_at(std::uint64_t offset, BytesView bytes) = 0;
   // Makes the written data and the file size durable, like fdatasync().

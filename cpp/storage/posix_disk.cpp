@@ -67,6 +67,10 @@ class PosixFile final : public File {
     return done;
   }
 
+  void disable_read_ahead() override {
+    ::posix_fadvise(descriptor_.get(), 0, 0, POSIX_FADV_RANDOM);
+  }
+
   Status write_at(std::uint64_t offset, BytesView bytes) override {
     while (!bytes.empty()) {
       const ssize_t count =

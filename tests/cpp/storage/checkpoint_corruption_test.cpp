@@ -82,6 +82,17 @@ TEST_F(CheckpointCorruptionTest, IntactCheckpointPasses) {
   expect_intact();
 }
 
+TEST_F(CheckpointCorruptionTest, CheckReadsFileAboutOnceWithAnyMemory) {
+  fill(30);
+  const std::uint64_t records = check_pages(*disk, kDataPath).value().records;
+  for (const std::size_t queue_bytes : {std::size_t{0}, 3 * kPageBytes, kPageQueueBytes}) {
+    const auto check = check_pages(*disk, kDataPath, CheckScope::kAll, queue_bytes);
+    ASSERT_TRUE(check.has_value()) << check.error().message();
+    EXPECT_EQ(check->records, records);
+    EXPECT_LT(check->pages * kPageBytes, read_pages().size() * 6 / 5);
+  }
+}
+
 TEST_F(CheckpointCorruptionTest, EmptyCheckpointPasses) {
   close();
   EXPECT_TRUE(check_pages(*disk, kDataPath).has_value());
