@@ -152,7 +152,7 @@ void Node::advance_shutdown() {
   // Record the final durable offset in the WAL. Recovery uses it to distinguish corruption at the
   // end of the log from a torn write.
   if (const Status marked = log_->maintain(); !marked) return fail(marked.error());
-  stopped_ = true;
+  stopped_ = shutdown_completed_ = true;
 }
 
 }  // namespace kvcluster::node

@@ -57,6 +57,18 @@ replica::Health Node::diagnose() const {
 // --- startup ---
 
 Status Node::open() {
+  Status opened = kv::catch_corruption([this] { return try_open(); });
+  if (opened || opened.error().code != ErrorCode::kCorruption || !awaits_scrub()) return opened;
+  // The second attempt checks the whole checkpoint, and starts a repair if it is corrupt.
+  close_store();
+  return try_open();
+}
+
+bool Node::awaits_scrub() const {
+  return store_ && store_->checkpoints().environment()->awaits_scrub();
+}
+
+Status Node::try_open() {
   auto opened = open_store();
   if (!opened) return std::unexpected(std::move(opened).error());
   raft::Restored& restored = opened->restored;
@@ -89,6 +101,10 @@ Result<storage::OpenedStore> Node::open_store() {
   store_ = std::move(opened->store);
   repair_.on_store_opened(opened->marker);
   log_store_opened(*opened, options_.store, ports_.log);
+  if (awaits_scrub()) {
+    ports_.log.info("the checkpoint was closed cleanly, so its records are left to the scrub",
+                    {{"event", "clean_start"}});
+  }
   ports_.workers.attach_store(*store_);
   log_.emplace(store_->wal(), ports_.workers, ports_.machine, options_.log);
   return opened;
@@ -102,6 +118,14 @@ void Node::close_store() {
   }
   log_.reset();
   ports_.workers.detach_store();
+  // Without a scrub, only the check at startup finds corruption in records that no client reads.
+  const bool scrubs = options_.checkpoints.scrub_interval != Duration::zero();
+  if (store_ && shutdown_completed_ && !repair_.requested() && scrubs) {
+    if (const Status marked = store_->mark_closed(); !marked) {
+      ports_.log.warn("the next start will check the whole checkpoint: " + marked.error().message(),
+                      {{"event", "unclean_stop"}});
+    }
+  }
   store_.reset();
 }
 
@@ -135,7 +159,7 @@ Status Node::start_runner(raft::Restored restored, BytesView state_machine_meta)
   state->set_default_event_classes(options_.event_classes);
   if (!state_machine_meta.empty()) {
     if (const Status valid = restore_state(*state, state_machine_meta, *store_, ports_); !valid) {
-      if (valid.error().code != ErrorCode::kCorruption) return valid;
+      if (valid.error().code != ErrorCode::kCorruption || awaits_scrub()) return valid;
       repair_.on_corruption(valid.error().context);
       const Bytes genesis(state->genesis_payload());
       state.reset();  // it refers to the store, which the repair closes

@@ -86,6 +86,8 @@ class Node {
   [[nodiscard]] Instant now() const { return ports_.machine.now(); }
   void fail(Error error);
 
+  [[nodiscard]] Status try_open();
+  [[nodiscard]] bool awaits_scrub() const;
   [[nodiscard]] Result<storage::OpenedStore> open_store();
   void close_store();
   [[nodiscard]] Status reopen_store();
@@ -130,6 +132,7 @@ class Node {
   std::string overrides_;    // as last logged
   bool fence_recorded_ = false;
   bool stopped_ = false;
+  bool shutdown_completed_ = false;
   std::optional<Error> failure_;
   bool busy_ = false;  // the next iteration is due immediately
   Instant next_deadline_{};

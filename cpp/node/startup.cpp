@@ -72,7 +72,7 @@ void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOp
 namespace {
 
 Status verify_state(const kv::StateMachine& state, storage::Store& store, const Ports& ports) {
-  if (!store.checkpoints().environment()->tree().verified()) {
+  if (store.checkpoints().environment()->tree().check() == storage::TreeCheck::kNone) {
     ports.log.warn("skipped the page check of the checkpoint: unknown LMDB data version",
                    {{"event", "page_check_skipped"}});
   } else if (store.identity().cluster != replica::kNoCluster) {

@@ -1,6 +1,7 @@
 kv_layer(storage
   SOURCES
     checkpoint/checkpoint.cpp
+    checkpoint/closed_marker.cpp
     checkpoint/current.cpp
     checkpoint/environment.cpp
     checkpoint/watch_history.cpp

@@ -52,6 +52,9 @@ class File {
 enum class OpenMode : std::uint8_t {
   kExisting,   // fails with kNotFound if the file does not exist
   kCreateNew,  // truncates an existing file
+  // Like kExisting, but open_tree() does not read the records of a tree that is unchanged since
+  // Tree::mark_closed(). This mode removes the mark.
+  kTrustClosed,
 };
 
 class Disk {

@@ -100,7 +100,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
 // also depends on the log.
 Result<CheckpointState> Store::open_checkpoint() {
   CheckpointState state;
-  auto opened = CheckpointStore::open(directory_->disk());
+  auto opened = CheckpointStore::open(directory_->disk(), OpenMode::kTrustClosed);
   if (!opened) {
     if (opened.error().code != ErrorCode::kCorruption) return std::unexpected(opened.error());
     state.corruption = opened.error().context;
@@ -192,7 +192,15 @@ CheckpointJob Store::begin_checkpoint(CheckpointMeta meta) {
           .max_dirty_bytes = max_dirty_bytes_};
 }
 
-Status Store::write_checkpoint(const CheckpointJob& job) { return checkpoints_->write(job); }
+Status Store::write_checkpoint(const CheckpointJob& job) {
+  Status written = checkpoints_->write(job);
+  if (!written) checkpoint_failed_ = true;
+  return written;
+}
+
+Status Store::mark_closed() {
+  return checkpoint_failed_ ? Status() : checkpoints_->environment()->tree().mark_closed();
+}
 
 Status Store::end_checkpoint(const Status& written) {
   KV_TRY(written);

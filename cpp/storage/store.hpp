@@ -59,6 +59,9 @@ class Store {
   // cannot be repaired from its peers.
   [[nodiscard]] static Result<OpenedStore> open(const StoreOptions& options);
   ~Store();
+  // Lets the next open() skip the records of the checkpoint, unless a checkpoint has failed.
+  // Requires: the checkpointer has exited, and no corruption was found.
+  [[nodiscard]] Status mark_closed();
 
   [[nodiscard]] const Identity& identity() const { return *directory_->identity(); }
   // Returns the minimum revision that was set when this directory was restored from a backup, or 0.
@@ -122,6 +125,7 @@ class Store {
   [[nodiscard]] Status discard_checkpoint();
 
   std::uint64_t max_dirty_bytes_ = 0;
+  bool checkpoint_failed_ = false;
   // Declaration order matters: later members depend on earlier ones and are destroyed first.
   FeatureLevels levels_;
   std::unique_ptr<DataDirectory> directory_;

@@ -89,7 +89,7 @@ Status CheckpointStore::create(Disk& disk) {
   return write_current(disk, {.environment = (*first)->number()});
 }
 
-Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk) {
+Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk, OpenMode mode) {
   std::unique_ptr<CheckpointStore> store(new CheckpointStore(disk));
   const auto has_current = disk.exists(kCurrentFile);
   if (!has_current) return std::unexpected(has_current.error());
@@ -114,7 +114,7 @@ Result<std::unique_ptr<CheckpointStore>> CheckpointStore::open(Disk& disk) {
                             "docs/runbooks/members.md#a-dead-node",
                             kCurrentFile, name));
   }
-  auto environment = Environment::open(disk, current->environment, OpenMode::kExisting);
+  auto environment = Environment::open(disk, current->environment, mode);
   if (!environment) return std::unexpected(std::move(environment).error());
   store->environment_ = std::move(*environment);
   auto view = ReadTransaction::begin(store->environment_);

@@ -60,7 +60,8 @@ class CheckpointStore {
 
   // Opens the active environment and removes all others. `disk` must outlive the store.
   // Errors: kCorruption, kVersionMismatch, kIo, kDiskFull.
-  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> open(Disk& disk);
+  [[nodiscard]] static Result<std::unique_ptr<CheckpointStore>> open(
+      Disk& disk, OpenMode mode = OpenMode::kExisting);
 
   // Durably replaces a corrupt environment with an empty one. The old files are quarantined
   // (quarantine.hpp). Errors: kIo, kDiskFull.

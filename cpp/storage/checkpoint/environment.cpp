@@ -27,7 +27,8 @@ Environment::Environment(const Disk& disk, std::uint64_t number, std::unique_ptr
     : path_(fmt::format("{}{}{}/{}", disk.path(), disk.path().empty() ? "" : "/", name_of(number),
                         kDataFile)),
       number_(number),
-      tree_(std::move(tree)) {}
+      tree_(std::move(tree)),
+      awaits_scrub_(tree_->check() == TreeCheck::kRootsOnly) {}
 
 std::string Environment::name_of(std::uint64_t number) {
   return fmt::format("{}{}", kCheckpointPrefix, number);
@@ -88,8 +89,20 @@ std::optional<BytesView> ReadTransaction::find(std::uint8_t space, BytesView key
   BytesView stored;
   const LookupResult found = view_->find(space, key, stored);
   if (found == LookupResult::kCorrupt) throw_corrupt(kCorruptPages);
-  if (found != LookupResult::kFound) return std::nullopt;
-  return verify(space, key, stored);
+  if (found == LookupResult::kFound) return verify(space, key, stored);
+  verify_search(space, key, /*is_missing=*/true);
+  return std::nullopt;
+}
+
+void ReadTransaction::verify_search(std::uint8_t space, BytesView key, bool is_missing) const {
+  if (!environment_->awaits_scrub() || key.empty()) return;
+  const auto [before, after, corrupt] = view_->neighbors(space, key);
+  const bool misplaced = (before && before->key >= key) ||
+                         (after && (is_missing ? after->key <= key : after->key < key));
+  if (corrupt || misplaced) throw_corrupt(kCorruptPages);
+  for (const auto& record : {before, after}) {
+    if (record) static_cast<void>(verify(space, record->key, record->stored));
+  }
 }
 
 BytesView ReadTransaction::verify(std::uint8_t space, BytesView key, BytesView stored) const {
@@ -117,6 +130,11 @@ ReadCursor::ReadCursor(const ReadTransaction& transaction, kv::Space space)
     : transaction_(transaction),
       space_(space_id(space)),
       cursor_(transaction.view_->new_cursor(space_)) {}
+
+void ReadCursor::seek(BytesView from) {
+  transaction_.verify_search(space_, from, /*is_missing=*/false);
+  load_record(cursor_->seek(from, record_));
+}
 
 void ReadCursor::load_record(LookupResult found) {
   if (found == LookupResult::kCorrupt) transaction_.throw_corrupt(kCorruptPages);

@@ -8,6 +8,7 @@
 
 #include <absl/container/flat_hash_set.h>
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -48,6 +49,10 @@ class ReadTransaction {
   ReadTransaction(std::shared_ptr<Environment> environment, std::unique_ptr<TreeView> view);
   [[noreturn]] void throw_corrupt(std::string_view what) const;
   [[nodiscard]] std::optional<BytesView> find(std::uint8_t space, BytesView key) const;
+  // A corrupt key can mislead a search, which then misses a record without reading it. While the
+  // environment awaits its scrub, this checks that the search ends between the right, intact
+  // records.
+  void verify_search(std::uint8_t space, BytesView key, bool is_missing) const;
   // Verifies and strips the checksum.
   [[nodiscard]] BytesView verify(std::uint8_t space, BytesView key, BytesView stored) const;
 
@@ -65,7 +70,7 @@ class ReadCursor {
   ReadCursor(const ReadTransaction& transaction, kv::Space space);
 
   // Positions the cursor at the first key >= `from`.
-  void seek(BytesView from) { load_record(cursor_->seek(from, record_)); }
+  void seek(BytesView from);
   void next() { load_record(cursor_->next(record_)); }
   [[nodiscard]] bool valid() const { return valid_; }
   [[nodiscard]] BytesView key() const { return record_.key; }
@@ -121,12 +126,18 @@ class Environment {
   [[nodiscard]] const std::string& path() const { return path_; }
   [[nodiscard]] Tree& tree() const { return *tree_; }
 
+  // True if the records were not verified when the file was opened, and no scrub has finished
+  // since.
+  [[nodiscard]] bool awaits_scrub() const { return awaits_scrub_; }
+  void on_scrubbed() { awaits_scrub_ = false; }
+
  private:
   Environment(const Disk& disk, std::uint64_t number, std::unique_ptr<Tree> tree);
 
   std::string path_;
   std::uint64_t number_;
   std::unique_ptr<Tree> tree_;
+  std::atomic<bool> awaits_scrub_;
 };
 
 }  // namespace kvcluster::storage

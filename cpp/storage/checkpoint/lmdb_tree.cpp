@@ -17,6 +17,7 @@
 #include "base/check.hpp"
 #include "base/codec.hpp"
 #include "kv/table/table.hpp"
+#include "storage/checkpoint/closed_marker.hpp"
 #include "storage/checkpoint/lmdb_spill.hpp"
 #include "storage/checkpoint/page_check.hpp"
 #include "storage/checkpoint/read_ahead.hpp"
@@ -134,6 +135,17 @@ class LmdbCursor final : public TreeCursor {
     }
     return found;
   }
+  TreeNeighbors neighbors(BytesView key) {
+    TreeNeighbors result;
+    TreeRecord record;
+    LookupResult found = move(MDB_SET_RANGE, key, record);
+    if (found == LookupResult::kFound) result.at_or_after = record;
+    if (found != LookupResult::kCorrupt)
+      found = move(result.at_or_after ? MDB_PREV : MDB_LAST, {}, record);
+    if (found == LookupResult::kFound) result.before = record;
+    result.corrupt = found == LookupResult::kCorrupt;
+    return result;
+  }
 
  private:
   LookupResult move(MDB_cursor_op operation, BytesView from, TreeRecord& record) {
@@ -166,6 +178,9 @@ class LmdbView final : public TreeView {
   }
   std::unique_ptr<TreeCursor> new_cursor(std::uint8_t space) const override {
     return std::make_unique<LmdbCursor>(transaction_, databases_[database_index(space)]);
+  }
+  TreeNeighbors neighbors(std::uint8_t space, BytesView key) const override {
+    return LmdbCursor(transaction_, databases_[database_index(space)]).neighbors(key);
   }
   void prefetch(BytesView stored) const override { prefetch_range(stored.data(), stored.size()); }
   TreeUsage usage() const override {
@@ -309,8 +324,12 @@ class LmdbWriter final : public TreeWriter {
 
 class LmdbTree final : public Tree {
  public:
-  LmdbTree(const std::string& directory, bool verified)
-      : directory_(directory), path_(directory + "/" + kDataFile), verified_(verified) {}
+  LmdbTree(Disk& disk, const std::string& name, TreeCheck check)
+      : disk_(disk),
+        name_(name),
+        directory_(disk.path() + "/" + name),
+        path_(directory_ + "/" + kDataFile),
+        check_(check) {}
 
   [[nodiscard]] Status open() {
     int rc = ENOMEM;
@@ -337,7 +356,8 @@ class LmdbTree final : public Tree {
     KV_TRY(writer->begin());
     return writer;
   }
-  [[nodiscard]] bool verified() const override { return verified_; }
+  [[nodiscard]] TreeCheck check() const override { return check_; }
+  Status mark_closed() override { return write_closed_marker(disk_, name_); }
 
  private:
   [[nodiscard]] int open_environment(std::uint64_t map_bytes) {
@@ -362,29 +382,40 @@ class LmdbTree final : public Tree {
     return run_write([&] { return ::mdb_txn_commit(transaction); });
   }
 
+  Disk& disk_;
+  std::string name_;  // of the directory, relative to the disk
   std::string directory_;
   std::string path_;  // data file path, for error messages
-  bool verified_;
+  TreeCheck check_;
   std::unique_ptr<MDB_env, void (*)(MDB_env*)> handle_{nullptr, ::mdb_env_close};
   Databases databases_{};
 };
+
+Result<TreeCheck> check_tree(Disk& disk, const std::string& directory, OpenMode mode) {
+  if (mode == OpenMode::kCreateNew) return TreeCheck::kFull;
+  if (mode == OpenMode::kTrustClosed) {
+    const auto unchanged = take_closed_marker(disk, directory);
+    KV_TRY(unchanged);
+    if (*unchanged) return TreeCheck::kRootsOnly;
+  }
+  const auto check = check_pages(disk, directory + "/" + kDataFile);
+  KV_TRY(check);
+  return check->skipped ? TreeCheck::kNone : TreeCheck::kFull;
+}
 
 }  // namespace
 
 Result<std::unique_ptr<Tree>> open_lmdb_tree(Disk& disk, const std::string& directory,
                                              OpenMode mode) {
-  bool verified = true;
   if (mode == OpenMode::kCreateNew) {
     // LMDB would create a sparse file and write it through a map, raising SIGBUS on a full disk.
     const auto lock = disk.open(directory + "/lock.mdb", mode);
     if (!lock) return std::unexpected(lock.error());
     KV_TRY((*lock)->fill_zero(0, kLockFileBytes));
-  } else {
-    const auto check = check_pages(disk, directory + "/" + kDataFile);
-    if (!check) return std::unexpected(check.error());
-    verified = !check->skipped;
   }
-  auto tree = std::make_unique<LmdbTree>(disk.path() + "/" + directory, verified);
+  const auto check = check_tree(disk, directory, mode);
+  KV_TRY(check);
+  auto tree = std::make_unique<LmdbTree>(disk, directory, *check);
   KV_TRY(tree->open());
   return tree;
 }

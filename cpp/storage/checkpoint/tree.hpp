@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <optional>
 
 #include "base/bytes.hpp"
 #include "base/result.hpp"
@@ -45,6 +46,20 @@ enum class LookupResult : std::uint8_t {
   kCorrupt,  // the path to the record is corrupt
 };
 
+// The adjacent records at the place where a search for a key ends.
+struct TreeNeighbors {
+  std::optional<TreeRecord> before;
+  std::optional<TreeRecord> at_or_after;
+  bool corrupt = false;  // the path to one of them is corrupt
+};
+
+// How much of a file was verified when it was opened.
+enum class TreeCheck : std::uint8_t {
+  kFull,
+  kRootsOnly,  // the file is unchanged since Tree::mark_closed()
+  kNone,       // its data version is unknown
+};
+
 // Iterates over one tree in ascending key order. It must not outlive its view.
 class TreeCursor {
  public:
@@ -63,6 +78,11 @@ class TreeView {
   [[nodiscard]] virtual LookupResult find(std::uint8_t space, BytesView key,
                                           BytesView& stored) const = 0;
   [[nodiscard]] virtual std::unique_ptr<TreeCursor> new_cursor(std::uint8_t space) const = 0;
+  // Only a tree that reports TreeCheck::kRootsOnly must implement this. Requires: `key` is not
+  // empty.
+  [[nodiscard]] virtual TreeNeighbors neighbors(std::uint8_t /*space*/, BytesView /*key*/) const {
+    return {};
+  }
   // Hints that all of a large record is about to be read.
   virtual void prefetch(BytesView /*stored*/) const {}
   [[nodiscard]] virtual TreeUsage usage() const = 0;
@@ -92,8 +112,10 @@ class Tree {
   virtual ~Tree() = default;
   [[nodiscard]] virtual Result<std::unique_ptr<TreeView>> begin_read() = 0;
   [[nodiscard]] virtual Result<std::unique_ptr<TreeWriter>> begin_write() = 0;
-  // False if the file was opened without verification because its data version is unknown.
-  [[nodiscard]] virtual bool verified() const = 0;
+  [[nodiscard]] virtual TreeCheck check() const = 0;
+  // Allows OpenMode::kTrustClosed to skip the records. Requires: no write has failed or will
+  // follow.
+  [[nodiscard]] virtual Status mark_closed() { return {}; }
 };
 
 }  // namespace kvcluster::storage

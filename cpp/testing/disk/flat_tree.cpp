@@ -230,7 +230,7 @@ class FlatTree final : public Tree {
   Result<std::unique_ptr<TreeView>> begin_read() override;
   Result<std::unique_ptr<TreeWriter>> begin_write() override;
 
-  [[nodiscard]] bool verified() const override { return true; }
+  [[nodiscard]] TreeCheck check() const override { return TreeCheck::kFull; }
 
   [[nodiscard]] TreeUsage space() const {
     return {.file_bytes = file_->size().value_or(current_.end()),

@@ -215,7 +215,7 @@ void MemoryDisk::change(DirectoryChange change) {
 
 Result<std::unique_ptr<File>> MemoryDisk::open(const std::string& name, OpenMode mode) {
   auto found = live_.find(name);
-  if (mode == OpenMode::kExisting) {
+  if (mode != OpenMode::kCreateNew) {
     if (found == live_.end()) {
       return fail(ErrorCode::kNotFound, fmt::format("cannot open {}: no such file", name));
     }
