@@ -77,6 +77,14 @@ Status lmdb_status(int rc, const char* what, const std::string& path) {
   return std::unexpected(lmdb_error(what, path, rc));
 }
 
+// LMDB reports some damage, such as a zeroed leaf under a cursor, by a failed assertion. It would
+// abort the process if this function returned.
+[[noreturn]] void on_lmdb_assertion(MDB_env* handle, const char* message) {
+  const char* directory = "";
+  ::mdb_env_get_path(handle, &directory);
+  throw kv::CorruptRecord(fmt::format("{}/{}: {}", directory, kDataFile, message));
+}
+
 // Runs an LMDB call that may write pages. A full file system causes a short write, which LMDB
 // reports as EIO although errno is not set.
 template <typename Operation>
@@ -365,6 +373,7 @@ class LmdbTree final : public Tree {
     if (const int rc = ::mdb_env_create(&handle)) return rc;
     handle_.reset(handle);
     ::mdb_env_set_maxdbs(handle, kDatabaseNames.size() + 1);  // one for spill_dirty_pages()
+    ::mdb_env_set_assert(handle, on_lmdb_assertion);
     ::mdb_env_set_maxreaders(handle, kMaxReaders);
     ::mdb_env_set_mapsize(handle, map_bytes);
     return ::mdb_env_open(handle, directory_.c_str(), MDB_NOTLS | MDB_NORDAHEAD, kFileMode);
