@@ -2,9 +2,10 @@
 
 import random
 import re
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
+import pytest
 import redis
 
 from kvcluster import LocalCluster
@@ -40,6 +41,44 @@ def test_random_writes_stay_within_budget(start_cluster: StartCluster) -> None:
     cluster.restart(1)
     with connect(cluster) as client:
         assert client.dbsize() == 80_000
+    assert anonymous_bytes(cluster, 1) < limit
+
+
+DELETE_BY_PATTERN = """
+for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', key) end
+"""
+
+
+@pytest.mark.parametrize("kind", ["command", "script", "transaction"])
+def test_scattered_delete_stays_within_budget(start_cluster: StartCluster, kind: str) -> None:
+    cluster = start_cluster(nodes=1, faults=False, options=OPTIONS)
+    limit = anonymous_bytes(cluster, 1) + BUDGET
+    keys = [f"key:{number:05}" for number in range(75_000)]
+    scattered = keys[::5]  # One key from each of 15,000 pages, which are twice the budget.
+
+    def delete(client: redis.Redis) -> None:
+        if kind == "command":
+            client.delete(*scattered)
+        elif kind == "script":
+            client.eval(DELETE_BY_PATTERN, 0, "key:*[05]")
+        else:
+            with client.pipeline() as transaction:
+                for key in scattered:
+                    transaction.unlink(key)
+                transaction.execute()
+        client.save()
+
+    with connect(cluster) as client, ThreadPoolExecutor() as pool:
+        for first in range(0, len(keys), 500):
+            client.mset(dict.fromkeys(keys[first : first + 500], b"v" * 800))
+        client.save()
+        deletion = pool.submit(delete, client)
+        while wait([deletion], timeout=0.005).not_done:
+            assert anonymous_bytes(cluster, 1) < limit
+        deletion.result()
+    cluster.restart(1)
+    with connect(cluster) as client:
+        assert client.dbsize() == len(keys) - len(scattered)
     assert anonymous_bytes(cluster, 1) < limit
 
 
