@@ -59,7 +59,7 @@ struct ClientState {
   Index min_index;                // KV.MININDEX: local reads wait for this index
   Index last_write;               // the log index that WAIT refers to
 
-  std::pair<Index, Digest> log_proof;  // KV.BACKUP LOG: a history hash that is yet to be sent
+  std::pair<Index, Digest> log_proof;  // KV.BACKUP LOG: a checksum that is yet to be sent
 
   // Set by the first KV.* command. See reply/client_errors.hpp.
   bool understands_kv_errors = false;

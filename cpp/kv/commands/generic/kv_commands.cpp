@@ -218,8 +218,9 @@ constexpr DataCommand kKvCommandTable[] = {
     {"kv.get", "key", kReadonly | kFast | kString, "kvcluster",
      "Returns the value and revision of a key.", Operation::kGetRevision},
     {"kv.hash", "[FULL]", kReadonly | kNodeLocal | kMetadataOnly, "kvcluster",
-     "Returns this node's applied index, history hash, state hash and key count. FULL computes the "
-     "canonical digest.",
+     "Returns this node's applied index, history and state checksums and key count. FULL computes "
+     "the "
+     "BLAKE2b state hash.",
      Operation::kHash, parse_hash},
     {"kv.once", "client sequence command [argument [argument ...]]",
      kWrite | kDenyOom | kMovableKeys, "kvcluster",
