@@ -105,7 +105,7 @@ std::size_t CommandPipeline::feed(BytesView input) {
   client_.last_used = parts_.view.now();
   pause_if_overloaded(input.size());
   std::size_t used = 0;
-  while (!client_.closing && !blocked() && !replies_.is_window_full() && !awaits_output()) {
+  while (!client_.closing && !blocked() && !awaits_output()) {
     const std::size_t submitted = replies_.request_bytes();
     update_parser_limits();
     const auto outcome = parser_.parse(input.substr(used));

@@ -98,7 +98,7 @@ Result<bool> ReplicaRunner::dispatch(replica::Output& out) {
 bool ReplicaRunner::send(std::vector<replica::Outgoing>& messages) {
   bool returned = false;
   for (replica::Outgoing& outgoing : messages) {
-    const auto* const forward = std::get_if<replica::Forward>(&outgoing.message);
+    const auto* const forward = replica::as_forward(outgoing.message);
     const std::uint64_t forward_id = forward != nullptr ? forward->id : 0;
     // A small command must not overtake a large one that did not fit into the link's buffer.
     const bool blocked = forward != nullptr && returned;

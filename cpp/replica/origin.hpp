@@ -12,13 +12,13 @@ namespace kvcluster::replica {
 struct Origin {
   NodeId node;  // kNoNode for a local client
   std::uint64_t id = 0;
-  std::uint64_t connection = 0;             // 0 for a forwarded write
+  std::uint64_t connection = 0;             // on the client's node; 0 if unknown or none
   std::uint64_t sequence = 0;               // order of arrival at this node
   Instant retry_deadline = Instant::max();  // the request is not retried after this time
   bool is_sequenced = false;                // a write whose completion the Sequencer needs
 
   [[nodiscard]] bool is_local() const { return node == kNoNode; }
-  // Identifies a local connection, or the link from a peer.
+  // Identifies a connection within the cluster.
   using ConnectionKey = std::pair<std::uint64_t, std::uint64_t>;
   [[nodiscard]] ConnectionKey connection_key() const { return {node.value(), connection}; }
 };

@@ -59,6 +59,13 @@ struct Forward {
   friend bool operator==(const Forward&, const Forward&) = default;
 };
 
+// Replaces Forward for a client's write from feature level 2. The leader may reorder the writes of
+// different connections (writes/dry_run_queue.hpp).
+struct ConnectionForward : Forward {
+  std::uint64_t connection = 0;
+  friend bool operator==(const ConnectionForward&, const ConnectionForward&) = default;
+};
+
 // These values are part of the wire format. Never change or reuse them.
 enum class ForwardOutcome : std::uint8_t {
   kReplied = 0,    // `reply` is the result
@@ -176,7 +183,13 @@ struct PresenceReply {
 using PeerMessage =
     std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
                  ChecksumReport, ChecksumVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
-                 PresenceRequest, PresenceReply, UntimedReadIndexReply>;
+                 PresenceRequest, PresenceReply, UntimedReadIndexReply, ConnectionForward>;
+
+// Returns nullptr unless the message is a forwarded write of either type.
+[[nodiscard]] inline const Forward* as_forward(const PeerMessage& message) {
+  if (const auto* const forward = std::get_if<ConnectionForward>(&message)) return forward;
+  return std::get_if<Forward>(&message);
+}
 
 struct Outgoing {
   NodeId to;

@@ -171,8 +171,8 @@ struct Replica::Impl {
     return {};
   }
 
-  void on_forward(NodeId from, Forward forward) {
-    const Origin origin = next_origin(from, forward.id, /*connection=*/0);
+  void on_forward(NodeId from, Forward forward, std::uint64_t connection) {
+    const Origin origin = next_origin(from, forward.id, connection);
     if (!context.is_leader() || forward.term != core.term() || hash_check.status().diverged) {
       return outbox.abandon(origin, Outcome::kNotLeader);
     }
@@ -322,7 +322,9 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
     return self.on_raft_message(from, std::move(*raft_message));
   }
   if (auto* forward = std::get_if<Forward>(&message)) {
-    self.on_forward(from, std::move(*forward));
+    self.on_forward(from, std::move(*forward), /*connection=*/0);
+  } else if (const auto* write = std::get_if<ConnectionForward>(&message)) {
+    self.on_forward(from, {write->id, write->request, write->term}, write->connection);
   } else if (const auto* reply = std::get_if<ForwardReply>(&message)) {
     self.router.on_reply(from, *reply);
   } else if (const auto* request = std::get_if<ReadIndexRequest>(&message)) {

@@ -34,20 +34,23 @@ Sequencer::Connection* Sequencer::find(const Origin& origin) {
 
 bool Sequencer::fits_window(const Connection& connection, const QueuedWrite& write) {
   const std::size_t used = connection.long_replies + (write.has_short_reply ? 0 : 1);
-  if (used > connection.window) return false;
-  const std::size_t max_reads = connection.window - used;
+  const PipelineWindow& window = connection.window;
+  if (used > std::min(window.size(), window.max_writes())) return false;
+  const std::size_t max_reads = window.size() - used;
   return connection.reads.size() <= max_reads ||
          connection.reads[max_reads].origin.sequence > write.origin.sequence;
 }
 
-void Sequencer::start(Connection& connection, QueuedWrite& write) {
+void Sequencer::start(Connection& connection, QueuedWrite& write) const {
   write.origin.is_sequenced = true;
-  connection.writes.push_back({write.origin.sequence, write.has_short_reply});
+  connection.writes.push_back(
+      {write.origin.sequence, context_.now, connection.writes.size() + 1, write.has_short_reply});
   if (!write.has_short_reply) ++connection.long_replies;
 }
 
 bool Sequencer::add_write(QueuedWrite& write) {
   Connection& connection = connections_[write.origin.connection];
+  if (connection.held.empty() && connection.writes.empty()) connection.window.on_idle();
   if (connection.held.empty() && fits_window(connection, write)) {
     start(connection, write);
     return true;
@@ -73,9 +76,8 @@ void Sequencer::start_held(std::uint64_t id, Connection& connection,
 }
 
 void Sequencer::resize_window(Connection& connection, std::size_t reply_bytes) const {
-  if (!connection.held.empty()) connection.window = std::min(connection.window + 1, kMaxWindow);
-  if (connection.window * reply_bytes <= context_.options.max_reply_bytes) return;
-  connection.window = std::max<std::size_t>(context_.options.max_reply_bytes / reply_bytes, 1);
+  if (!connection.held.empty()) connection.window.grow();
+  connection.window.fit(reply_bytes, context_.options.max_reply_bytes);
 }
 
 void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
@@ -83,10 +85,14 @@ void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
   Connection* const found = find(write);
   if (found == nullptr) return;
   Connection& connection = *found;
-  if (!find_write(connection, write).has_short_reply) {
-    --connection.long_replies;
-    resize_window(connection, reply_bytes);
+  const Write& started = find_write(connection, write);
+  if (!started.has_short_reply) --connection.long_replies;
+  if (outcome == Outcome::kReplied) {
+    connection.window.on_latency(context_.now - started.started_at, started.position);
+  } else {
+    connection.window.on_failure();
   }
+  if (!started.has_short_reply) resize_window(connection, reply_bytes);
   connection.has_failed = outcome == Outcome::kNoLeader || outcome == Outcome::kUncertain;
   if (connection.is_active) next_deadline_ = context_.now;
 

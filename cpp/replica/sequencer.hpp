@@ -12,8 +12,8 @@
 // the timestamp of that write, which is committed and was taken after the read had arrived.
 //
 // Reads pause while their client has unread replies. A read cannot pause once a later write has
-// started, and a write's reply cannot wait at all. A *window* limits the number of such requests.
-// While writes wait for the window, it grows by one per reply. It shrinks after a large reply.
+// started, and a write's reply cannot wait at all. A *window* limits the number of such requests
+// (pipeline_window.hpp).
 #pragma once
 
 #include <absl/container/node_hash_map.h>
@@ -27,6 +27,7 @@
 #include <vector>
 
 #include "replica/context.hpp"
+#include "replica/pipeline_window.hpp"
 #include "replica/read_index.hpp"
 #include "replica/writes/queued_write.hpp"
 
@@ -35,8 +36,6 @@ namespace kvcluster::replica {
 // The frontend's limits on pipeline depth and client memory bound the requests that wait here.
 class Sequencer {
  public:
-  static constexpr std::size_t kInitialWindow = 16;
-  static constexpr std::size_t kMaxWindow = 256;
   // See kv::StateMachine::try_read().
   using Evaluate = std::function<std::optional<kv::Reply>(BytesView request, const kv::ReadTime&)>;
 
@@ -81,6 +80,8 @@ class Sequencer {
   // A write that has started, until it has failed or this node has applied it.
   struct Write {
     std::uint64_t sequence = 0;
+    Instant started_at{};
+    std::size_t position = 0;  // in Connection::writes at that time, counted from 1
     bool has_short_reply = false;
     bool is_done = false;
   };
@@ -93,7 +94,7 @@ class Sequencer {
     // that expire continually would make them wait again and again.
     ReadIndex::Reads delayed;
     Instant delayed_until{};  // when they time out
-    std::size_t window = kInitialWindow;
+    PipelineWindow window;
     std::size_t long_replies = 0;  // incomplete writes without has_short_reply
     bool has_failed = false;       // its last write found no leader, or timed out
     bool is_active = false;        // is in active_
@@ -103,7 +104,7 @@ class Sequencer {
   [[nodiscard]] Connection* find(const Origin& origin);
   void activate(std::uint64_t id, Connection& connection);
   [[nodiscard]] static bool fits_window(const Connection& connection, const QueuedWrite& write);
-  static void start(Connection& connection, QueuedWrite& write);
+  void start(Connection& connection, QueuedWrite& write) const;
   [[nodiscard]] static Write& find_write(Connection& connection, const Origin& write);
   static void finish(Connection& connection, const Origin& write);
   void finish_first_unapplied();

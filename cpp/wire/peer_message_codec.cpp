@@ -225,7 +225,7 @@ void encode_message(const replica::PeerMessage& message, Bytes& out) {
 }
 
 std::size_t payload_bytes(const replica::PeerMessage& message) {
-  if (const auto* forward = std::get_if<replica::Forward>(&message)) {
+  if (const auto* forward = replica::as_forward(message)) {
     return forward->request.size();
   }
   if (const auto* reply = std::get_if<replica::ForwardReply>(&message)) return reply->reply.size();

@@ -43,6 +43,9 @@ auto layout(Is<raft::SnapshotReply> auto& m) {
 auto layout(Is<raft::TimeoutNow> auto& /*m*/) { return Layout<>(7); }
 
 auto layout(Is<replica::Forward> auto& m) { return Layout(16, m.id, m.term, m.request); }
+auto layout(Is<replica::ConnectionForward> auto& m) {
+  return Layout(33, m.id, m.term, m.request, m.connection);
+}
 auto layout(Is<replica::ForwardReply> auto& m) {
   return Layout(17, m.id, m.outcome, m.index, m.reply);
 }

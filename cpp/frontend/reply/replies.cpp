@@ -14,11 +14,6 @@ bool is_visible(const ReplyQueue::PendingReply& waiting) {
   return !waiting.is_silent && waiting.kind != ReplyKind::kCatchUp;
 }
 
-// Read-only scripts need no ScriptWindow, because the node serves reads round-robin by connection.
-bool in_window(const ReplyQueue::PendingReply& waiting) {
-  return waiting.is_script && waiting.is_write;
-}
-
 }  // namespace
 
 void Replies::send(const kv::Reply& reply) {
@@ -55,7 +50,6 @@ std::uint64_t Replies::defer(ReplyQueue::PendingReply waiting) {
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
   request_bytes_ += waiting.request_bytes;
-  if (in_window(waiting)) window_.on_request();
   return reserve(waiting);
 }
 
@@ -91,11 +85,6 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
                            const ReplyQueue::PendingReply& waiting) {
   const std::uint64_t id = completion.id;
   const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
-  if (in_window(waiting) && replied) {
-    window_.on_reply(stats_.replies_at - waiting.started_at);
-  } else if (in_window(waiting)) {
-    window_.on_failure();
-  }
   kv::Reply reply =
       replied
           ? std::move(completion.reply)

@@ -15,7 +15,6 @@
 #include "frontend/blocking/pop_delivery.hpp"
 #include "frontend/parts.hpp"
 #include "frontend/reply/reply_queue.hpp"
-#include "frontend/script_window.hpp"
 #include "frontend/stats/command_recorder.hpp"
 
 namespace kvcluster::frontend {
@@ -70,15 +69,11 @@ class Replies {
   }
   // The LOADING error of this pipeline. The caller must send it instead of submitting a write.
   [[nodiscard]] const std::optional<std::string>& loading_error() const { return loading_error_; }
-  void end_input(bool has_more) { is_throttled_ = has_more && (is_full() || window_.is_full()); }
+  void end_input(bool has_more) { is_throttled_ = has_more && is_full(); }
   // Whether received commands are waiting for capacity.
   [[nodiscard]] bool is_throttled() const { return is_throttled_; }
-  [[nodiscard]] bool is_window_full() const { return window_.is_full(); }
-  // Returns true if reading from the socket should pause. A full ScriptWindow pauses it only once
-  // another command is waiting, so that this node can detect whether the pipeline continues.
-  [[nodiscard]] bool blocks_input() const {
-    return is_paused_ || is_full() || (is_throttled_ && window_.is_full());
-  }
+  // Returns true if reading from the socket should pause.
+  [[nodiscard]] bool blocks_input() const { return is_paused_ || is_full(); }
   [[nodiscard]] std::size_t request_bytes() const { return request_bytes_; }
   // The requests of all connections for the next event loop iteration.
   [[nodiscard]] replica::RequestBatch& batch() const { return batch_; }
@@ -112,7 +107,6 @@ class Replies {
   const ClientState& client_;
   ReplyQueue& queue_;
   CommandRecorder& recorder_;
-  ScriptWindow window_;
   std::map<std::uint64_t, Transform> transforms_;  // by request id
   std::size_t request_bytes_ = 0;                  // size of the requests in flight
   std::size_t writes_in_pipeline_ = 0;

@@ -5,12 +5,18 @@
 // log is applied. Until then all writes wait here, because new entries would keep the log from ever
 // being fully applied. Writes also wait here during a write stall (Options::writes_must_wait).
 //
-// Invariant: writes leave in the order of arrival. Forwarder depends on this.
+// Writes leave in the order of arrival, unless one batch cannot take them all. The connections that
+// had a dry run in that batch then move to the back. A write therefore waits for at most one batch
+// per other connection, however many slow scripts these have pipelined.
+//
+// Invariant: the writes of a connection keep their order, and a fence stays behind the earlier
+// writes of its node. Forwarder depends on this.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -22,6 +28,8 @@ namespace kvcluster::replica {
 
 class DryRunQueue {
  public:
+  using Connections = std::set<Origin::ConnectionKey>;
+
   // Returns the requests if none of them must wait. Otherwise queues them all.
   [[nodiscard]] std::vector<QueuedWrite> admit(std::vector<QueuedWrite> requests, bool is_stalled);
   // These three require !empty().
@@ -30,6 +38,9 @@ class DryRunQueue {
   [[nodiscard]] bool needs_dry_run_after_front() const {
     return dry_runs_ > (front().needs_dry_run ? 1U : 0U);
   }
+
+  // Moves the writes of these connections behind all others.
+  void move_to_back(const Connections& connections);
 
   // The growth of the first request if it waits for evictions (evictor.hpp), or else 0.
   [[nodiscard]] std::uint64_t needed_bytes() const { return needed_bytes_; }

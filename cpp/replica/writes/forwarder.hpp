@@ -7,7 +7,8 @@
 // the write, it has the reply. The write was lost if this node first applies either of these:
 //
 //   - An entry of a later term. A leader appends a write only in the term it was sent for.
-//   - A write that this node sent later. Links preserve order, and a new link closes the old one.
+//   - A fence that this node sent later. Links preserve order, a new link closes the old one, and
+//     the leader never lets a fence overtake a write.
 //
 // If any other write gets no reply, its outcome is unknown.
 #pragma once
@@ -74,7 +75,7 @@ class Forwarder {
   [[nodiscard]] const Origin* find(Term term, std::uint64_t forward_id) const;
   // Removes and returns the write whose entry was applied, or nullopt if it is no longer pending.
   [[nodiscard]] std::optional<QueuedWrite> take_applied(Term term, std::uint64_t forward_id);
-  // Removes and returns, in order, the in-doubt writes sent before the write that was applied.
+  // Removes and returns, in order, the in-doubt writes sent before the fence that was applied.
   [[nodiscard]] std::vector<QueuedWrite> take_skipped(Term term, std::uint64_t forward_id);
   // Removes and returns, in order, the commands sent for earlier terms. Call it when the first
   // entry of `term` is applied. Does nothing unless they include a tagged write, because the former

@@ -128,9 +128,11 @@ bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
     kv::CommandEntry entry = entry_for(dry_run_queue_.front(), timekeeper_.time(current_time));
     kv::Evaluation evaluation;
     if (is_measured) {
+      const Origin::ConnectionKey connection = dry_run_queue_.front().origin.connection_key();
       evaluation = dry_run.evaluate(entry, max_growth ? kNoLimits : options.limits);
       entry.request = evaluation.request;
       const Verdict verdict = check_quota(size, evaluation);
+      if (verdict != Verdict::kWaitsForEviction) served_.insert(connection);
       refused = verdict == Verdict::kRefused;
       // The dry run holds the changes of this write, so it cannot continue unless they are logged.
       if (verdict != Verdict::kAccepted) break;
@@ -160,13 +162,17 @@ bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
 Proposal Proposer::evaluate_batch() {
   quota_.refresh();
   evictor_.refresh();
+  // This happens only now, so that the writes that arrived during the last batch go first too.
+  dry_run_queue_.move_to_back(std::exchange(served_, {}));
   const Instant deadline = context_.read_clock() + kMaxBatchTime;
   Proposal batch;
   // An empty batch can continue after a refusal, with a new dry run.
   while (!waits_for_eviction() && !fill_batch(batch, deadline) && batch.entries.empty() &&
          context_.read_clock() < deadline) {
   }
-  if (!dry_run_queue_.empty()) {  // the queue is moving, so nothing in it should time out
+  if (dry_run_queue_.empty()) {
+    served_.clear();
+  } else {  // the queue is moving, so nothing in it should time out
     context_.timeouts.restart(context_.now);
     context_.broadcast(Busy{});
   }

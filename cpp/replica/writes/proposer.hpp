@@ -64,6 +64,8 @@ class Proposer {
   Timekeeper& timekeeper_;
   kv::ScriptEngine& scripts_;
   DryRunQueue dry_run_queue_;
+  // The connections that had a dry run in the last batch, if that batch left writes waiting.
+  DryRunQueue::Connections served_;
   DataQuota quota_{context_};
   Evictor evictor_{context_, quota_, timekeeper_};
 };

@@ -13,6 +13,11 @@ namespace {
 
 constexpr Duration kDeclinedBackoff = std::chrono::milliseconds(20);
 
+// Requires: `entry` is a forwarded write.
+bool is_fence(const raft::Entry& entry) {
+  return kv::decode_command_entry(entry.payload.view()).value().request.empty();
+}
+
 }  // namespace
 
 Router::Router(const Context& context, std::uint64_t first_id)
@@ -104,13 +109,15 @@ void Router::route_as_follower(QueuedWrite request) {
   }
   request.is_tagged = true;
   const Leadership to = leader();
-  context_.outbox.send(to.node,
-                       forwarder_.send(to, std::move(request), context_.request_deadline()));
+  const std::uint64_t connection = request.origin.connection;
+  Forward forward = forwarder_.send(to, std::move(request), context_.request_deadline());
+  if (context_.state.level() < kSecondLevel)
+    return context_.outbox.send(to.node, std::move(forward));
+  context_.outbox.send(to.node, ConnectionForward{std::move(forward), connection});
 }
 
-// The outcome of an in-doubt write becomes known when a later write or an entry of a later term is
-// applied (forwarder.hpp). If only the link was lost, neither may ever happen, so this sends an
-// empty write.
+// The outcome of an in-doubt write becomes known when a fence or an entry of a later term is
+// applied (forwarder.hpp). If only the link was lost, there is no later term.
 void Router::send_fence_if_due() {
   if (!forwarder_.has_in_doubt() || context_.now < next_fence_ || leader().node == kNoNode) {
     return;
@@ -199,7 +206,8 @@ const Origin* Router::writer_of(const raft::Entry& entry) const {
 void Router::on_applied(const raft::Entry& entry, kv::Reply& result) {
   const auto id = forward_id_of(entry);
   if (!id) return;
-  handle_skipped(forwarder_.take_skipped(entry.term, *id));
+  if (forwarder_.has_in_doubt() && is_fence(entry))
+    handle_skipped(forwarder_.take_skipped(entry.term, *id));
   if (const auto request = forwarder_.take_applied(entry.term, *id)) {
     executed_.add(request->origin);
     context_.outbox.reply(request->origin, std::move(result), entry.index);

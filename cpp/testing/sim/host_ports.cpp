@@ -65,7 +65,7 @@ void Host::close_all() {
 
 bool Host::send(NodeId to, replica::PeerMessage&& message) {
   const auto peer = static_cast<std::uint8_t>(to.value());
-  const bool forward = std::holds_alternative<replica::Forward>(message);
+  const bool forward = replica::as_forward(message) != nullptr;
   const bool queue_full = forward && random_.below(1000) < world_.profile.full_queue_permille;
   const bool sent = !queue_full && world_.network.link_up(id_, peer);
   if (forward) world_.coverage.hit(sent ? Path::kForwarded : Path::kForwardNotSent);

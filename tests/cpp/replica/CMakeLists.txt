@@ -17,6 +17,7 @@ kv_test(replica
     order_test.cpp
     sequencer_test.cpp
     pending_writes_test.cpp
+    pipelines_test.cpp
     purge_schedule_test.cpp
     replica_test.cpp
     divergence_check_test.cpp

@@ -1,4 +1,6 @@
 // Requests that need a dry run: batching, order, leader changes and timeouts.
+#include "replica/writes/dry_run_queue.hpp"
+
 #include "replica/replica_cluster.hpp"
 
 namespace kvcluster::replica {
@@ -158,6 +160,17 @@ TEST_F(DryRunQueueTest, LongRequestsDoNotStarveExpiryOrTimeouts) {
   }
   EXPECT_EQ(cluster.state(leader).key_count(), 0U);
   EXPECT_TRUE(cluster.completions.contains(read));
+}
+
+TEST(DryRunQueue, WritesOfUnknownConnectionsAreNotOvertakenByTheirNode) {
+  const auto write = [](std::uint64_t id, std::uint64_t node, std::uint64_t connection) {
+    return QueuedWrite{{NodeId(node), id, connection}, Slice::copy_of("write"), {}};
+  };
+  DryRunQueue queue;
+  EXPECT_TRUE(
+      queue.admit({write(1, 2, 0), write(2, 2, 7), write(3, 3, 7)}, /*is_stalled=*/true).empty());
+  queue.move_to_back({queue.front().origin.connection_key()});
+  for (const std::uint64_t id : {3U, 1U, 2U}) EXPECT_EQ(queue.pop().origin.id, id);
 }
 
 }  // namespace

@@ -138,7 +138,7 @@ class RejectedForwardTest : public testing::Test {
     cluster.run_ms(100);
     std::optional<std::uint64_t> id;
     cluster.should_drop = [&id](const PeerMessage& message) {
-      const auto* forward = std::get_if<Forward>(&message);
+      const auto* forward = as_forward(message);
       if (forward == nullptr || id) return false;
       id = forward->id;
       return true;
@@ -188,7 +188,7 @@ TEST_F(RejectedForwardTest, ResendsBothIfBothAreRejected) {
   std::vector<std::uint64_t> ids;
   cluster.run_ms(100);
   cluster.should_drop = [&ids](const PeerMessage& message) {
-    const auto* forward = std::get_if<Forward>(&message);
+    const auto* forward = as_forward(message);
     if (forward == nullptr || ids.size() == 2) return false;
     ids.push_back(forward->id);
     return true;

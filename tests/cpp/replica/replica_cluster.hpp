@@ -73,6 +73,17 @@ class ReplicaCluster {
       if (now_ >= end) return;
     }
   }
+  // Delivers the messages in flight after `delay`, but not the responses. Disks take no time.
+  void run_hop(Duration delay) {
+    now_ += delay;
+    deliver();
+    for (auto& [id, node] : nodes_) {
+      if (!node.replica) continue;
+      do {
+        iterate(id);
+      } while (complete_disk_writes(id, node));
+    }
+  }
   // Advances the clock without running any node.
   void advance_clock_ms(std::int64_t ms) { now_ += std::chrono::milliseconds(ms); }
   // Runs until a reachable leader is ready and returns its ID. Fails after 5 simulated seconds.
@@ -270,7 +281,7 @@ class ReplicaCluster {
     node.diverged = out.diverged;
     for (auto& batch : out.persist) node.in_flight.push_back(std::move(batch));
     for (Outgoing& outgoing : out.messages) {
-      const auto* forward = std::get_if<Forward>(&outgoing.message);
+      const auto* forward = as_forward(outgoing.message);
       if (forward != nullptr && forwards_blocked_.contains(id)) {
         node.replica->forward_not_sent(now_, outgoing.to, forward->id);
         node.deadline = now_;
@@ -313,17 +324,19 @@ class ReplicaCluster {
         active.insert(packet.to);
       }
       for (auto& [id, node] : nodes_) {
-        while (node.replica && !node.in_flight.empty() && !held_disks_.contains(id)) {
-          const std::uint64_t sequence = write(node, node.in_flight.front());
-          node.in_flight.pop_front();
-          node.replica->persisted(now_, sequence);
-          active.insert(id);
-        }
+        if (complete_disk_writes(id, node)) active.insert(id);
       }
       if (active.empty()) return;
       for (const std::uint64_t id : active) iterate(id);
     }
     ADD_FAILURE() << "the cluster did not become idle";
+  }
+  // Returns true if a write has completed.
+  bool complete_disk_writes(std::uint64_t id, Node& node) {
+    if (!node.replica || node.in_flight.empty() || held_disks_.contains(id)) return false;
+    for (const raft::PersistBatch& batch : std::exchange(node.in_flight, {}))
+      node.replica->persisted(now_, write(node, batch));
+    return true;
   }
   static std::uint64_t write(Node& node, const raft::PersistBatch& batch) {
     if (batch.hard_state) node.hard_state = *batch.hard_state;

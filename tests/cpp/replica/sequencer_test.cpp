@@ -51,7 +51,7 @@ TEST_P(SequencerTest, MixedPipelineTakesFewRoundTrips) {
     return false;
   };
   expect_counts(submit_pairs(200));
-  EXPECT_LE(messages, 2 * 10U) << "the window must double from 16";
+  EXPECT_LE(messages, 2 * 10U);
 }
 
 TEST_P(SequencerTest, ReadsWaitWithoutTimeoutWhileClientDoesNotRead) {
@@ -71,7 +71,7 @@ TEST_P(SequencerTest, OnlyOneWindowOfReadsIsForcedOnSlowClient) {
   cluster.slow_clients = {1};
   const auto reads = submit_pairs(100);
   cluster.run_ms(20'000);
-  EXPECT_EQ(from_other_client({"GET", "n"}), bulk(std::to_string(Sequencer::kInitialWindow)));
+  EXPECT_EQ(from_other_client({"GET", "n"}), bulk(std::to_string(PipelineWindow::kInitialSize)));
   cluster.slow_clients.clear();
   expect_counts(reads);
 }
@@ -96,7 +96,7 @@ TEST_P(SequencerTest, ClosingConnectionDropsReadsAndHeldWrites) {
   cluster.iterate(node);
   cluster.run_ms(100);
   EXPECT_EQ(cluster.at(node).pending_requests(), 0U);
-  EXPECT_EQ(from_other_client({"GET", "n"}), bulk(std::to_string(Sequencer::kInitialWindow)));
+  EXPECT_EQ(from_other_client({"GET", "n"}), bulk(std::to_string(PipelineWindow::kInitialSize)));
 }
 
 TEST_P(SequencerTest, ReadFailsIfAdjacentWriteHasUnknownOutcome) {

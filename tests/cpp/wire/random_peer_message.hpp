@@ -11,7 +11,7 @@
 
 namespace kvcluster::wire {
 
-inline constexpr std::uint64_t kMessageKinds = 20;
+inline constexpr std::uint64_t kMessageKinds = 21;
 
 class RandomPeerMessage {
  public:
@@ -74,6 +74,8 @@ class RandomPeerMessage {
                                        number() >> 12U};
       case 18:
         return replica::UntimedReadIndexReply{{number(), Index(number()), {Index(number()), {}}}};
+      case 19:
+        return replica::ConnectionForward{{number(), slice(), Term(number())}, number()};
       default:
         return replica::GenesisOffer{genesis(), entry_id(), configuration()};
     }

@@ -38,8 +38,9 @@ def test_infinite_loop_causes_no_election(
 
 @pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
 @pytest.mark.parametrize("on_leader", [True, False])
+@pytest.mark.parametrize("fast_scripts", [0, 1000])
 def test_slow_pipeline_does_not_starve_other_clients(
-    start_cluster: StartCluster, command: str, on_leader: bool
+    start_cluster: StartCluster, command: str, on_leader: bool, fast_scripts: int
 ) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
@@ -52,13 +53,17 @@ def test_slow_pipeline_does_not_starve_other_clients(
         def completed_scripts() -> int:
             return int(other.info("commandstats")[f"cmdstat_{command.lower()}"]["calls"])
 
-        looping.sendall(f'{command} "{INFINITE_LOOP}" 0\r\n'.encode() * 300)
-        assert TIME_LIMIT.encode() in looping.recv(1000)
+        scripts = ["return"] * fast_scripts + [INFINITE_LOOP] * 300
+        looping.sendall("".join(f'{command} "{script}" 0\r\n' for script in scripts).encode())
+        with looping.makefile("rb") as replies:
+            assert any(TIME_LIMIT.encode() in reply for reply in replies)
         for _ in range(3):
             before = completed_scripts()
             other.set("k", "v")
             assert completed_scripts() - before < 20
-        assert completed_scripts() < 100, "most of the pipeline must still be pending"
+        assert completed_scripts() < fast_scripts + 100, (
+            "most of the pipeline must still be pending"
+        )
 
 
 def test_graceful_shutdown_drains_script_pipeline(start_cluster: StartCluster) -> None:
