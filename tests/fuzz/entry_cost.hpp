@@ -237,7 +237,7 @@ class EntryCost {
 
   WallMillis now_;
   CountingTable table_{large_state().table};
-  kv::StateMachine state_{table_, SIZE_MAX};
+  kv::StateMachine state_{table_};
 };
 
 }  // namespace kvcluster::fuzz
