@@ -43,6 +43,9 @@ TEST(Dictionary, PageLayoutIsStable) {
     for (int i = 0; i < 32; ++i) machine.run(dictionary_command(random, batch));
   }
   EXPECT_EQ(machine.state.digests().state.hex(),
+            "7d3600b7e99b1ffbc016e972340efda0256571d7feeff43a354a478d2b85e59a");
+  machine.state.set_level(kFirstLevel);  // for the digest that version 0.3.0 computes
+  EXPECT_EQ(machine.state.digests().state.hex(),
             "368e857f3eb1a802b3e6ae2e10b9913606c82946a66ede30cc2bab5782a04d59");
 }
 

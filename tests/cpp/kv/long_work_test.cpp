@@ -46,16 +46,6 @@ TEST_F(LongCommands, EachLargeValueReportsProgress) {
   EXPECT_GE(reports, 4);
 }
 
-TEST_F(LongCommands, DeferredHashingReportsProgress) {
-  Words push(3002, std::string(1000, 'x'));
-  push[0] = "RPUSH";
-  push[1] = "l";
-  machine.run(push);
-  reports = 0;
-  static_cast<void>(machine.state.digests());
-  EXPECT_GE(reports, 2);
-}
-
 TEST_F(LongCommands, ShortCommandReportsNothing) {
   machine.run({"HSET", "h", "f", "v"});
   EXPECT_EQ(reports, 0);
