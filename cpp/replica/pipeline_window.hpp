@@ -19,7 +19,8 @@ namespace kvcluster::replica {
 class PipelineWindow {
  public:
   static constexpr std::size_t kInitialSize = 16;
-  // The window can reach kBaseSize on any network, and up to kMaxSize if round trips are long.
+  // The window can reach kBaseSize on any network, and up to kMaxSize if round trips are long
+  // and the node has enough memory.
   static constexpr std::size_t kBaseSize = 256;
   static constexpr std::size_t kMaxSize = 1024;
 
@@ -48,11 +49,12 @@ class PipelineWindow {
     step_ = 1;
   }
 
-  // Called for each reply while writes wait for the window.
-  void grow() {
+  // Called for each reply while writes wait for the window. `max_bytes` is as in fit().
+  void grow(std::size_t max_bytes) {
     const auto per_round_trip =
         static_cast<std::size_t>(min_latency_.value_or(Duration{}) / kRequestTime);
-    size_ = std::min(size_ + step_, std::clamp(per_round_trip, kBaseSize, kMaxSize));
+    const std::size_t limit = std::min(per_round_trip, max_bytes / kBytesPerRequest);
+    size_ = std::min(size_ + step_, std::clamp(limit, kBaseSize, kMaxSize));
   }
 
   // Ensures that a window of such replies fits into `max_bytes`. More large replies are likely, so
@@ -69,6 +71,9 @@ class PipelineWindow {
   // Less than the processor time of a small write. A window of one request per kRequestTime of the
   // round trip keeps the leader busy.
   static constexpr Duration kRequestTime = std::chrono::microseconds(2);
+  // `max_bytes` is 1/32 of the client memory. A window above kBaseSize therefore still fits into
+  // that memory if its replies turn out to have 256 KiB each.
+  static constexpr std::size_t kBytesPerRequest = 8U << 10U;
   // A write can time out once it has started, so slow writes start at most this far in advance.
   static constexpr Duration kMaxBacklog = std::chrono::seconds(1);
 

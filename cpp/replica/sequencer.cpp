@@ -76,7 +76,7 @@ void Sequencer::start_held(std::uint64_t id, Connection& connection,
 }
 
 void Sequencer::resize_window(Connection& connection, std::size_t reply_bytes) const {
-  if (!connection.held.empty()) connection.window.grow();
+  if (!connection.held.empty()) connection.window.grow(context_.options.max_reply_bytes);
   connection.window.fit(reply_bytes, context_.options.max_reply_bytes);
 }
 

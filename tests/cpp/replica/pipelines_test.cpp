@@ -13,7 +13,7 @@ namespace {
 class PipelinesTest : public testing::TestWithParam<bool> {
  protected:
   using Words = std::vector<std::string>;
-  static constexpr std::size_t kReplyBytes = 1U << 20U;
+  static constexpr std::size_t kReplyBytes = 8U << 20U;
   static constexpr const char* kFastScript = "EVAL return(redis.call('INCR','n')) 0";
   // Exceeds the limit below. It then uses up a batch of dry runs, like a script that runs long.
   static constexpr const char* kSlowScript = "EVAL return(string.rep('x',2e5)) 0";
@@ -103,7 +103,7 @@ class PipelinesTest : public testing::TestWithParam<bool> {
   // Returns the number of large replies that are built for a client that stops reading at the first
   // one. Many small replies precede them.
   std::size_t forced_replies(const std::string& small, const Words& large, bool in_one_pipeline) {
-    const std::string value(kReplyBytes / 64, 'x');
+    const std::string value(16U << 10U, 'x');
     cluster.call(leader, {"SET", "large", value});
     ++connection;
     const std::uint64_t last_small = submit({small}, 3000);
@@ -198,10 +198,17 @@ TEST(PipelineWindow, SlowWritesStartOneSecondInAdvance) {
   EXPECT_EQ(window.max_writes(), PipelineWindow::kInitialSize);
 }
 
+TEST(PipelineWindow, LittleMemoryKeepsWindowSmall) {
+  PipelineWindow window;
+  window.on_latency(std::chrono::milliseconds(10), /*position=*/1);
+  for (int i = 0; i < 1000; ++i) window.grow(/*max_bytes=*/1U << 20U);
+  EXPECT_EQ(window.size(), PipelineWindow::kBaseSize);
+}
+
 TEST(PipelineWindow, OccasionalLargeRepliesKeepWindowSmall) {
   PipelineWindow window;
   window.fit(/*reply_bytes=*/1000, /*max_bytes=*/1000);
-  for (int i = 0; i < 9; ++i) window.grow();
+  for (int i = 0; i < 9; ++i) window.grow(/*max_bytes=*/1000);
   EXPECT_EQ(window.size(), 10U);
 }
 

@@ -1,4 +1,4 @@
-"""A start after a clean stop does not read the records, and still serves no damaged data."""
+"""A start after a clean stop does not read the records, and still repairs damaged data."""
 
 import os
 import re
