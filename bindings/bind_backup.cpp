@@ -107,7 +107,7 @@ void register_backup(py::module_& module) {
       required("history", &SnapshotSummary::history, "Checksum of all entries so far."),
       required("state", &SnapshotSummary::state, "State checksum recorded by the cluster."),
       required("records", &SnapshotSummary::records,
-               "Checksum of the records only. A restore preserves it."));
+               "Checksum of the records only. A restore to the same feature level preserves it."));
   record_class(
       module, "ExportSummary", "What an RDB file contains and what it omits.",
       required("keys", &ExportSummary::keys, "Keys written."),

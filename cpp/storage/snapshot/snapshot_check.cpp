@@ -22,7 +22,6 @@ Status SnapshotCheck::init_hash() {
   if (!decoded) return std::unexpected(std::move(decoded).error());
   expected_ = std::move(*decoded);
   actual_hash_.emplace(expected_->hash.key(), expected_->hash.level());
-  records_.emplace(expected_->hash.key(), kSecondLevel);
   return {};
 }
 
@@ -30,7 +29,6 @@ Status SnapshotCheck::add(const SnapshotRecord& record) {
   KV_TRY(init_hash());
   if (kv::spec_of(record.space).is_hashed) {
     actual_hash_->add(record.space, record.key, record.value);
-    records_->add(record.space, record.key, record.value);
   }
   return {};
 }
@@ -51,8 +49,8 @@ Result<SnapshotSummary> SnapshotCheck::finish() const {
   summary.bytes = bytes_;
   summary.history = state.history.digest();
   summary.state = expected_->hash.digest(state.index.value());
-  summary.records = records_->digest(0);
   kv::StateChecksum hash = *actual_hash_;
+  summary.records = hash.digest(0);
   hash.add(kv::parts_of(state));
   if (state.index != meta.applied.index || hash.digest(state.index.value()) != summary.state) {
     return fail(ErrorCode::kCorruption,

@@ -27,8 +27,7 @@ struct SnapshotSummary {
   std::uint64_t bytes = 0;  // stream size
   Digest history;           // history checksum of all entries through `applied`
   Digest state;             // state checksum at `applied`
-  // Checksum of the records only. It depends on neither the membership nor the feature level, so a
-  // restore preserves it.
+  // Checksum of the records only. A restore to the same feature level preserves it.
   Digest records;
 };
 
@@ -54,7 +53,6 @@ class SnapshotCheck {
   SnapshotParser parser_;
   std::optional<kv::RestoredMeta> expected_;
   std::optional<kv::StateChecksum> actual_hash_;  // of the records read so far
-  std::optional<kv::StateChecksum> records_;      // the same, at a fixed level
   std::uint64_t bytes_ = 0;
 };
 

@@ -39,7 +39,7 @@ class BackupInfo:
         size: Uncompressed size in bytes.
         history: Checksum of all entries, as in `Checksums.history`.
         state: Checksum of the state, as in `Checksums.state`.
-        records: Checksum of the records alone. A restore preserves it.
+        records: Checksum of the records alone. A restore to the same feature level preserves it.
     """
 
     cluster: str
