@@ -5,8 +5,8 @@
 #   BIN_DIR   directory that contains kvstore
 #   REQUESTS  requests per pipelined workload (default: 200000)
 #
-# Needs redis-benchmark. Uses 127.0.0.1 and about 600 MB in the working directory. Removes its files
-# on exit.
+# Needs redis-benchmark and redis-cli. Uses 127.0.0.1 and about 600 MB in the working directory.
+# Removes its files on exit.
 set -eu
 
 bin_dir=$1
@@ -35,6 +35,12 @@ start() {
   nodes="$nodes $!"
   port=$(sed -n 's/.*"port": *\([0-9]*\).*/\1/p' "$scratch/ready-$1")
   : "${port:?node $1 did not start}"
+  # A joining node answers LOADING until it has caught up.
+  deadline=$(($(date +%s) + 120))
+  until reply=$(redis-cli -p "$port" DBSIZE) && [ "$reply" = 0 ]; do
+    [ "$(date +%s)" -lt $deadline ] || { echo "node $1 does not serve: $reply" >&2 && exit 1; }
+    sleep 0.1
+  done
 }
 
 # load PORT REQUESTS DEPTH COMMAND...: sends a command over 50 connections. Fails on an error reply.
