@@ -103,7 +103,7 @@ class PipelinesTest : public testing::TestWithParam<bool> {
   // Returns the number of large replies that are built for a client that stops reading at the first
   // one. Many small replies precede them.
   std::size_t forced_replies(const std::string& small, const Words& large, bool in_one_pipeline) {
-    const std::string value(16U << 10U, 'x');
+    const std::string value(kReplyBytes / 64, 'x');
     cluster.call(leader, {"SET", "large", value});
     ++connection;
     const std::uint64_t last_small = submit({small}, 3000);
