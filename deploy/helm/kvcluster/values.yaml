@@ -108,7 +108,7 @@ archive:
 
 # While `from` is set, a new release runs a restore job instead of its members.
 restore:
-  # A backup, a directory of backups or an archive. Either a URL or a path within `claim`.
+  # A backup, a directory of one cluster's backups or an archive. A URL or a path within `claim`.
   from: ""
   claim: ""
   # Whether `from` is the data directory of a stopped member, to recover from a lost quorum.

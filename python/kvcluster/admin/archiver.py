@@ -278,7 +278,11 @@ class Archiver:
         number = self._base.number + 1 if self._base else 1
         location = join(self._target, base_name(number))
         info = take_backup(
-            self._client, location, recipients=self._recipients, progress=check_cancelled
+            self._client,
+            location,
+            cluster=self._reader.cluster,
+            recipients=self._recipients,
+            progress=check_cancelled,
         )
         return Base(
             number=number,

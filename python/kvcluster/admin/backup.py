@@ -13,7 +13,7 @@ from typing import IO
 import zstandard
 
 from kvcluster import _core
-from kvcluster.admin.backup_series import list_backups
+from kvcluster.admin.backup_series import newest_backup
 from kvcluster.admin.encryption import Read, decrypting
 from kvcluster.admin.migration.snapshot import Progress
 from kvcluster.admin.storage import Location, is_directory, reading
@@ -51,7 +51,8 @@ def verify_backup(
         progress: Called with the phase, the bytes processed in it, and the total if it is known.
 
     Raises:
-        ValueError: No identity decrypts the backup.
+        ValueError: No identity decrypts the backup, or the backups in the directory may belong to
+            different clusters.
         Corruption: The file is corrupt, truncated or not a backup.
         StorageError: The file cannot be read, or a newer version wrote it.
 
@@ -89,7 +90,7 @@ def restore_backup(
         progress: As in `verify_backup`.
 
     Raises:
-        ValueError: `data_dir` is not empty, or no identity decrypts the backup.
+        ValueError: As in `verify_backup`, or `data_dir` is not empty.
         Corruption: As in `verify_backup`.
         StorageError: As in `verify_backup`, or the disk is full.
 
@@ -104,10 +105,7 @@ def restore_backup(
 @contextmanager
 def _open(source: Location, identities: Sequence[str], progress: Progress) -> Iterator[Read]:
     if is_directory(source):
-        backups = list_backups(source)
-        if not backups:
-            raise ValueError(f"{source} has no backup named <time>.kvbackup. Give a file name")
-        source = backups[-1].location
+        source = newest_backup(source, identities)
     with reading(source) as read_stored, decrypting(read_stored, identities) as read:
         total = Path(source).stat().st_size if Path(source).is_file() else None
         done = 0

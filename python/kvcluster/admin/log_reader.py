@@ -62,12 +62,13 @@ class LogReader:
         last: The entry after which to start. A new archive starts at the end of the log.
 
     Attributes:
+        cluster: The ID of the cluster. A new archive has it once `is_verified` is true.
         is_verified: Whether the ID of the cluster has been checked. It has before the first batch.
     """
 
     def __init__(self, client: Client, cluster: str | None, last: int) -> None:
         self._client = client
-        self._cluster = cluster
+        self.cluster = cluster
         self.is_verified = False
         self._is_at_gap = False
         self._first = self._next = last + 1
@@ -99,7 +100,7 @@ class LogReader:
         return batch
 
     def _start(self) -> None:
-        skips = self._is_at_gap or self._cluster is None
+        skips = self._is_at_gap or self.cluster is None
         position = self._position()
         if skips:
             self._first = self._next = position.last + 1
@@ -129,12 +130,12 @@ class LogReader:
         self._client.dbsize()  # Finds the leader, which has committed every acknowledged write.
         status = self._client.status()
         cluster = text(status.fields["cluster_id"])
-        if self._cluster not in (None, cluster):
+        if self.cluster not in (None, cluster):
             raise ValueError(
-                f"the target is the archive of another cluster, {self._cluster}. "
+                f"the target is the archive of another cluster, {self.cluster}. "
                 "Use a new directory, also for a restored cluster"
             )
-        self._cluster = cluster
+        self.cluster = cluster
         return Position(status.commit_index, now)
 
     def _fetch(self) -> bool:

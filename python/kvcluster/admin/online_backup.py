@@ -14,7 +14,7 @@ from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.storage import Location, is_stream, writing
 from kvcluster.client.directory import Address, format_address
 from kvcluster.client.error_reply import ErrorReply
-from kvcluster.client.replies import NodeStatus, Reply, mapping, node_status
+from kvcluster.client.replies import NodeStatus, Reply, mapping, node_status, text
 from kvcluster.client.sync import Client
 from kvcluster.errors import StorageError, Unavailable, from_reply
 from kvcluster.native.backup import BackupInfo
@@ -31,6 +31,7 @@ def take_backup(
     client: Client,
     target: Location,
     *,
+    cluster: str | None = None,
     recipients: Sequence[str] = (),
     progress: Callable[[int, int], object] | None = None,
 ) -> BackupInfo:
@@ -42,6 +43,7 @@ def take_backup(
         client: A client of the cluster.
         target: A file, `-` for standard output, or a URL such as `s3://bucket/key`. An existing
             file is replaced only when the backup is complete.
+        cluster: The ID that the cluster must have, in hex. Data of another cluster is not stored.
         recipients: The age public keys to encrypt to. The default is no encryption.
         progress: Called with the bytes received so far and the estimated total.
 
@@ -71,7 +73,10 @@ def take_backup(
                     received += len(chunk)
                     if progress is not None:
                         progress(received, max(total, received))
-                return writer.finish()
+                info = writer.finish()
+                if cluster not in (None, info.cluster):
+                    raise Unavailable(f"the node belongs to cluster {info.cluster}, not {cluster}")
+                return info
         except StorageError:
             raise
         except redis.RedisError as error:  # Includes Corruption.
@@ -81,6 +86,12 @@ def take_backup(
                     f"the backup on standard output is incomplete: {failures[-1]}"
                 ) from error
     raise Unavailable(f"no node could provide a backup: {'; '.join(failures)}")
+
+
+def cluster_id(client: Client) -> str:
+    """Returns the ID of a running cluster, in hex."""
+    client.dbsize()  # Waits until the cluster has formed.
+    return text(client.status().fields["cluster_id"])
 
 
 def record_backup(client: Client) -> None:

@@ -147,8 +147,12 @@ def replacing(path: Path) -> Iterator[IO[bytes]]:
 
 
 @contextmanager
-def reading(location: Location) -> Iterator[Callable[[int], bytes]]:
+def reading(
+    location: Location, *, readahead: int | None = None
+) -> Iterator[Callable[[int], bytes]]:
     """Opens a location and yields its `read` method. Errors in the block name the location.
+
+    `readahead` is the number of bytes to request from object storage in advance.
 
     Raises:
         StorageError: The location cannot be read.
@@ -159,7 +163,7 @@ def reading(location: Location) -> Iterator[Callable[[int], bytes]]:
                 yield sys.stdin.buffer.read
             elif is_remote(location):
                 filesystem, path = _remote(location)
-                with filesystem.open(path, "rb") as file:
+                with filesystem.open(path, "rb", block_size=readahead) as file:
                     yield file.read
             else:
                 with Path(location).open("rb") as file:

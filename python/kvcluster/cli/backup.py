@@ -7,6 +7,7 @@ import signal
 import sys
 import threading
 from contextlib import suppress
+from datetime import UTC, datetime
 from functools import partial
 from itertools import zip_longest
 from pathlib import Path
@@ -17,8 +18,9 @@ from rich import filesize
 
 from kvcluster import admin
 from kvcluster.admin.archive_catalog import Catalog, describe_gap, format_time, is_archive
-from kvcluster.admin.backup_series import list_backups, new_backup_location, prune_backups
+from kvcluster.admin.backup_series import NAME_FORMAT, backup_location, list_backups, prune_backups
 from kvcluster.admin.encryption import is_encrypted
+from kvcluster.admin.online_backup import cluster_id
 from kvcluster.admin.safe_path import private_directory
 from kvcluster.admin.storage import is_directory, is_stream, join, locked, make_directory, reading
 from kvcluster.cli import show
@@ -41,6 +43,7 @@ from kvcluster.cli.help_format import PlainGroup, PlainUsage, in_range
 from kvcluster.cli.progress import ProgressDisplay
 from kvcluster.cli.recover import MinRevision, Skip, StopBefore, loss_report
 from kvcluster.cli.units import duration_option
+from kvcluster.client.sync import Client
 from kvcluster.errors import KvError, StorageError
 from kvcluster.text.wording import format_count
 
@@ -102,23 +105,36 @@ def take(
     The backup of a cluster has every write that was acknowledged before it began. The data is read
     from a follower if possible, and the cluster keeps serving clients. FILE appears only when the
     backup is complete. If FILE is a directory or ends with a slash, the backup is stored in it
-    under the current time. --keep never deletes the three newest backups.
+    under the current time and the cluster's ID. --keep deletes only backups of this cluster, and
+    never the three newest.
     """
     connection.check_exclusive({"--data-dir": data_dir})
     if (skip or stop_before) and data_dir is None:
         raise ValueError("--skip and --stop-before need --data-dir")
     keys = public_keys(recipients)
-    target = _backup_location(file)
-    if keep is not None and target == file:
+    is_series = is_directory(file)
+    if is_series:
+        make_directory(file)
+        if not keys:
+            _check_unencrypted(file)
+    elif keep is not None:
         raise ValueError(f"--keep needs a directory, such as backups/, got {file}")
-    if target == file:
-        check_overwrite(file, force)
-    elif not keys:
-        _check_unencrypted(file)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the unfinished file.
-    if data_dir is None:
-        info = _backup_cluster(connection, target, keys)
+    elif is_stream(file) and sys.stdout.isatty():
+        raise ValueError("a backup is binary. Redirect standard output, or give a file name")
     else:
+        check_overwrite(file, force)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the unfinished file.
+    began = datetime.now(UTC).replace(microsecond=0)
+    target = file
+    if data_dir is None:
+        with connection.client() as client:
+            cluster = cluster_id(client)
+            if is_series:
+                target = backup_location(file, began, cluster)
+            info = _backup_cluster(client, cluster, target, keys)
+    else:
+        if is_series:
+            target = backup_location(file, began, admin.inspect_directory(data_dir).cluster)
         omit = admin.Omit(skip or (), stop_before)
         for line in loss_report(data_dir, omit):
             show.note(line)
@@ -126,17 +142,22 @@ def take(
     name = "standard output" if is_stream(target) else target
     show.note(f"{name}: {_describe(info)}{', encrypted' if keys else ''}")
     if keep is not None:
-        for expired in prune_backups(file, target, keep):
-            show.note(f"deleted {join(file, expired)}")
+        _prune(file, info.cluster, began, keep)
 
 
-def _backup_location(file: str) -> str:
-    if is_stream(file) and sys.stdout.isatty():
-        raise ValueError("a backup is binary. Redirect standard output, or give a file name")
-    if not is_directory(file):
-        return file
-    make_directory(file)
-    return new_backup_location(file)
+def _prune(directory: str, cluster: str, now: datetime, keep: float) -> None:
+    pruned = prune_backups(directory, cluster, now, keep)
+    for name in pruned.deleted:
+        show.note(f"deleted {join(directory, name)}")
+    for names, reason in (
+        (pruned.other_cluster, "of other clusters"),
+        (pruned.unknown_cluster, "whose cluster cannot be read (encrypted, corrupt or no access)"),
+    ):
+        if names:
+            show.note(
+                f"warning: kept {format_count(len(names), 'old backup')} {reason}, up to "
+                f"{join(directory, names[-1])}. Delete such files when you no longer need them"
+            )
 
 
 def _check_unencrypted(directory: str) -> None:
@@ -150,26 +171,25 @@ def _check_unencrypted(directory: str) -> None:
                     )
 
 
-def _backup_cluster(connection: ConnectionOptions, file: str, keys: list[str]) -> admin.BackupInfo:
-    with connection.client() as client:
-        with ProgressDisplay() as progress:
-            report = partial(progress, "Backing up")
-            info = admin.take_backup(client, file, recipients=keys, progress=report)
-        if not is_stream(file):  # The rest of a pipeline may still fail.
-            try:
-                admin.record_backup(client)
-            except KvError as error:
-                show.note(f"warning: the backup is stored, but its time was not recorded: {error}")
+def _backup_cluster(client: Client, cluster: str, file: str, keys: list[str]) -> admin.BackupInfo:
+    with ProgressDisplay() as progress:
+        report = partial(progress, "Backing up")
+        info = admin.take_backup(client, file, cluster=cluster, recipients=keys, progress=report)
+    if not is_stream(file):  # The rest of a pipeline may still fail.
+        try:
+            admin.record_backup(client)
+        except KvError as error:
+            show.note(f"warning: the backup is stored, but its time was not recorded: {error}")
     return info
 
 
 @app.command("list", cls=PlainUsage)
-def list_(target: Directory) -> None:
+def list_(target: Directory, identity: Identity = None) -> None:
     """List the backups in a directory, or the time ranges that an archive can restore."""
     catalog = Catalog(target)
     ranges, backups = catalog.ranges(), list_backups(target)
     if not ranges and not backups:
-        raise ValueError(f"{target} is not an archive, and has no backup named <time>.kvbackup")
+        raise ValueError(f"{target} is not an archive, and has no backup named {NAME_FORMAT}")
     for each, following in zip_longest(ranges, ranges[1:]):
         show.line(
             f"{format_time(each.start)} to {format_time(each.end)}  "
@@ -177,8 +197,10 @@ def list_(target: Directory) -> None:
         )
         if following or each.last_index < catalog.last_index:
             show.line(describe_gap(each, following))
+    keys = read_keys(identity)
     for backup in backups:
-        show.line(f"{backup.time:%FT%TZ}  {filesize.decimal(backup.size):>9}  {backup.location}")
+        size, cluster = filesize.decimal(backup.size), backup.cluster(keys) or "unknown"
+        show.line(f"{backup.time:%FT%TZ}  {size:>9}  cluster {cluster:8.8}  {backup.location}")
 
 
 @app.command(cls=PlainUsage)
@@ -281,7 +303,7 @@ def restore(
 
     Writes the data directory of one node, and never overwrites data. Start that node, and any
     number of others with empty directories. They copy the data from it. If FILE is a directory of
-    backups, the newest one is restored.
+    backups, the newest one is restored. They must all belong to one cluster.
     """
     if data_dir is not None and directory is not None:
         raise ValueError("--dir and --data-dir are mutually exclusive")

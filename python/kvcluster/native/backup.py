@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import secrets
+import struct
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -21,6 +22,8 @@ from kvcluster.errors import Corruption
 
 READ_BYTES = 1 << 20
 _MAGIC = zstandard.FRAME_HEADER
+# The magic number, the version and the cluster ID. See docs/internals/format.md.
+_SNAPSHOT_PREFIX = struct.Struct("<4sH2x16s")
 
 Read = Callable[[int], bytes]
 
@@ -91,6 +94,20 @@ def verify(read: Read, sink: Callable[[bytes], object] = lambda data: None) -> B
     return backup_info(check.finish())
 
 
+def read_cluster(read: Read) -> str:
+    """Returns the cluster ID in the header of a backup, without reading or verifying the rest.
+
+    Raises:
+        Corruption: The input does not begin like a backup of format 4.
+    """
+    prefix = next(decompress(read, _SNAPSHOT_PREFIX.size), b"")
+    if len(prefix) == _SNAPSHOT_PREFIX.size:
+        magic, version, cluster = _SNAPSHOT_PREFIX.unpack(prefix)
+        if (magic, version) == (b"KVSN", 4):
+            return bytes(cluster).hex()
+    raise Corruption("the file is not a kvcluster backup of format 4")
+
+
 def restore(
     read: Read,
     data_dir: str | os.PathLike[str],
@@ -123,7 +140,7 @@ def new_directory(
         restore.abandon()
 
 
-def decompress(read: Read) -> Iterator[bytes]:
+def decompress(read: Read, chunk_bytes: int = READ_BYTES) -> Iterator[bytes]:
     """Yields the contents of a Zstandard file in chunks. Raises `Corruption` if it is invalid."""
     header = b""
     while len(header) < len(_MAGIC) and (data := read(len(_MAGIC) - len(header))):
@@ -135,7 +152,7 @@ def decompress(read: Read) -> Iterator[bytes]:
     file = _TerminatedFile(header, read)
     stream = zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True)
     try:
-        while data := stream.read(READ_BYTES):
+        while data := stream.read(chunk_bytes):
             yield data
     except zstandard.ZstdError as error:
         problem = "truncated" if file.at_end else f"corrupt ({error})"

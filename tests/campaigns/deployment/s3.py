@@ -19,6 +19,7 @@ from typing import Any
 import fsspec
 
 from kvcluster import Client, LocalCluster, StorageError, admin
+from kvcluster.admin.online_backup import cluster_id
 from tests.campaigns.deployment.artifacts import argument_parser
 from tests.campaigns.harness.commands import KVCLUSTER, capture
 from tests.campaigns.harness.packages import fetch_conda_program
@@ -64,9 +65,10 @@ def seaweedfs(cluster: LocalCluster) -> Iterator[None]:
         server.child.wait()
 
 
-def check_backups(s3: Any) -> None:
-    for day in (1, 2, 3):
-        s3.pipe(f"bucket/nightly/2020010{day}T000000Z.kvbackup", b"old")
+def check_backups(s3: Any, client: Client) -> None:
+    admin.take_backup(client, "s3://bucket/nightly/20200101T000000Z.kvbackup")  # As in 0.3.0.
+    for day in (2, 3):
+        s3.pipe(f"bucket/nightly/2020010{day}T000000Z-{cluster_id(client)}.kvbackup", b"old")
     kvcluster("backup s3://bucket/nightly/ --keep 14d")
     _, _, stored = sorted(s3.ls("bucket/nightly"))
     assert s3.head(stored, 4) == b"age-"
@@ -115,7 +117,7 @@ def run(cluster: LocalCluster, client: Client) -> None:
             if number % 20 == 0:
                 archiver.step()
         archiver.step()
-        check_backups(s3)
+        check_backups(s3, client)
         check_interrupted_upload(s3, client)
         archiver.step()
         end = kvcluster(f"backup list {url}").split()[2]

@@ -10,6 +10,7 @@ import pytest
 
 from kvcluster import LocalCluster, admin
 from kvcluster.admin.backup_series import prune_backups
+from kvcluster.admin.online_backup import cluster_id
 from kvcluster.cli.backup_options import read_keys
 from kvcluster.client.replies import mapping
 from tests.py.support.clusters import StartCluster
@@ -86,19 +87,22 @@ def test_private_key_in_place_of_its_file_is_not_printed() -> None:
 def test_retention_keeps_the_period_and_three_backups(
     tmp_path: Path, days: int, deleted: int
 ) -> None:
-    names = [f"2020010{day}T000000Z.kvbackup" for day in range(1, 7)]
+    cluster, now = "a" * 32, datetime(2020, 1, 6, tzinfo=UTC)
+    names = [f"2020010{day}T000000Z-{cluster}.kvbackup" for day in range(1, 7)]
     for name in names:
         (tmp_path / name).touch()
-    assert prune_backups(tmp_path, names[-1], days * 86_400) == names[:deleted]
+    assert prune_backups(tmp_path, cluster, now, days * 86_400).deleted == names[:deleted]
 
 
 def test_retention_deletes_only_old_backups_and_only_after_success(
     shared_cluster: LocalCluster, tmp_path: Path
 ) -> None:
-    recent = f"{datetime.now(UTC) - timedelta(days=13):%Y%m%dT%H%M%SZ}.kvbackup"
-    third = "20210101T000000Z.kvbackup"
+    with shared_cluster.client() as client:
+        end = f"-{cluster_id(client)}.kvbackup"
+    recent = f"{datetime.now(UTC) - timedelta(days=13):%Y%m%dT%H%M%SZ}{end}"
+    third = f"20210101T000000Z{end}"
     kept = {tmp_path / third, tmp_path / recent, tmp_path / "monday.kvbackup"}
-    old = {tmp_path / "20200101T000000Z.kvbackup", tmp_path / ".20200102T000000Z.kvbackup.x.part"}
+    old = {tmp_path / f"20200101T000000Z{end}", tmp_path / f".20200102T000000Z{end}.x.part"}
     for file in kept | old:
         file.touch()
     backup = f"backup . --nodes {shared_cluster.address(1)}"
