@@ -120,11 +120,13 @@ void StateMachine::set_level(FeatureLevel level) {
   StateChecksum& hash = impl_->hash;
   if (level == hash.level()) return;
   if (level >= kSecondLevel) impl_->meta.history.start_chain();
-  if (mutated(Mutant::kRaiseKeepsOldSum) && key_count() > 0) {
-    Bytes old_sum;
-    hash.encode(old_sum);
-    hash = StateChecksum(hash.key(), level);
-    return hash.decode(old_sum);
+  if (mutated(Mutant::kRaiseKeepsOldSum)) {
+    if (key_count() > 0) {
+      Bytes old_sum;
+      hash.encode(old_sum);
+      hash = StateChecksum(hash.key(), level);
+      return hash.decode(old_sum);
+    }
   }
   const std::uint64_t work_before = work();
   hash = recompute_state_checksum(impl_->table, parts_of(impl_->meta), hash.key(), level,
