@@ -234,6 +234,7 @@ class LocalCluster(ClusterFaults):
             what=f"waiting for node {node} to become a voter",
             timeout=timeout,
         )
+        self._wait_for_commit(timeout)
         if replaces is not None:
             self.wait_for_removal(replaces, timeout=timeout)
         return node
@@ -265,7 +266,20 @@ class LocalCluster(ClusterFaults):
             what=f"waiting for the removal of node {node}",
             timeout=timeout,
         )
+        self._wait_for_commit(timeout)
         self.wait_for_removal(node, timeout=timeout)
+
+    def _wait_for_commit(self, timeout: float) -> None:
+        """A leader lists a configuration before it commits, and refuses changes until then."""
+        last = max((each.last_index for each in self.statuses().values()), default=0)
+        self.wait_for(
+            lambda: any(
+                each.is_leader and each.commit_index >= min(last, each.last_index)
+                for each in self.statuses().values()
+            ),
+            what="waiting for the membership change to commit",
+            timeout=timeout,
+        )
 
     def membership_changed(self, *, joined: int | None = None, left: int | None = None) -> bool:
         """Returns whether a leader lists `joined` as a voter and no longer lists `left`."""
