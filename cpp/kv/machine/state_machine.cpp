@@ -270,7 +270,7 @@ Status StateMachine::restore(BytesView meta) {
   if (!users) return std::unexpected(std::move(users).error());
   impl_->users.restore(*std::move(users));
   impl_->meta = std::move(restored->meta);
-  impl_->hash = std::move(restored->hash);
+  impl_->hash = restored->hash;
   impl_->keyspace.restore(restored->counts);
   if (impl_->observer != nullptr) impl_->observer->restored(impl_->meta.index);
   return {};
