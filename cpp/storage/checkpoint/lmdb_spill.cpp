@@ -7,7 +7,7 @@
 
 namespace kvcluster::storage {
 
-// LMDB has no call for this, but it spills before a write to make room for the whole write. This
+// LMDB has no call for this, but it spills before a write until the whole write fits. This
 // function therefore announces a huge array of items, whose first item is a duplicate. LMDB spills,
 // rejects that item and reads no others. The temporary database is never committed.
 //

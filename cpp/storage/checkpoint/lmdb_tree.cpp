@@ -247,7 +247,7 @@ class LmdbWriter final : public TreeWriter {
 
   void limit_memory(std::uint64_t bytes) override { max_dirty_bytes_ = bytes; }
   Status put(std::uint8_t space, BytesView key, BytesView value, bool append) override {
-    KV_TRY(make_room(value.size()));
+    KV_TRY(spill_if_needed(value.size()));
     MDB_val stored{};
     const auto reserve = [&](unsigned int flags) {
       MDB_val key_val = to_val(key);
@@ -270,7 +270,7 @@ class LmdbWriter final : public TreeWriter {
     return {};
   }
   Status erase(std::uint8_t space, BytesView key) override {
-    KV_TRY(make_room(0));
+    KV_TRY(spill_if_needed(0));
     const MDB_dbi database = databases_[database_index(space)];
     MDB_val key_val = to_val(key);
     MDB_val stored{};
@@ -300,7 +300,7 @@ class LmdbWriter final : public TreeWriter {
  private:
   // Must precede each change. Keys arrive in order, so a spilled page is rarely modified again, and
   // an estimate that is too high costs little.
-  [[nodiscard]] Status make_room(std::size_t value_bytes) {
+  [[nodiscard]] Status spill_if_needed(std::size_t value_bytes) {
     // A leaf, the sibling of a split or merge, and their parents. Changes share the higher levels.
     constexpr std::uint64_t kPagesPerChange = 4;
     const std::uint64_t bytes = value_bytes + kPagesPerChange * page_bytes_;
