@@ -105,6 +105,7 @@ namespace kvcluster {
   X(PopSentAfterHangUp, "an element is sent to a client that has hung up")                    \
   X(NonBlockingPopReturned, "a non-blocking pop is redelivered")                              \
   /* eviction */                                                                              \
+  X(FollowerReadsUnreported, "eviction ignores the reads on followers")                       \
   X(ChangedKeyEvicted, "a key is evicted although it was written after it had been sampled")  \
   /* storage and snapshots */                                                                 \
   X(AppliedOutsideCheckpoint, "the applied index is stored separately from the data")         \

@@ -65,7 +65,7 @@ struct ClientState {
   bool understands_kv_errors = false;
 
   bool no_evict = false;  // CLIENT NO-EVICT: evicted last under memory pressure
-  bool no_touch = false;  // CLIENT NO-TOUCH: no effect, since access times are not tracked
+  bool no_touch = false;  // CLIENT NO-TOUCH, which has no effect
 
   Transaction transaction;
   Instant paused_until;  // input is paused until this time

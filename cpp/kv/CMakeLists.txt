@@ -118,6 +118,7 @@ kv_layer(kv
     state/garbage.cpp
     state/hashed_table.cpp
     state/import_state.cpp
+    state/key_usage.cpp
     state/keyspace.cpp
     state/keyspace_flush.cpp
     state/named_records.cpp

@@ -88,6 +88,12 @@ struct ReadIndexRequest {
   friend bool operator==(const ReadIndexRequest&, const ReadIndexRequest&) = default;
 };
 
+// The keys that a follower's clients have read (usage_reporter.hpp). Sent from feature level 2.
+struct UsageReport {
+  Slice hashes;
+  friend bool operator==(const UsageReport&, const UsageReport&) = default;
+};
+
 // The last entry that the leader and each reachable follower have synced. Used by WAIT.
 struct DurableIndices {
   Index leader;
@@ -180,10 +186,10 @@ struct PresenceReply {
   friend bool operator==(const PresenceReply&, const PresenceReply&) = default;
 };
 
-using PeerMessage =
-    std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest, ReadIndexReply,
-                 ChecksumReport, ChecksumVerdict, GenesisOffer, ClockReport, JoinRequest, Busy,
-                 PresenceRequest, PresenceReply, UntimedReadIndexReply, ConnectionForward>;
+using PeerMessage = std::variant<raft::Message, Forward, ForwardReply, ReadIndexRequest,
+                                 ReadIndexReply, ChecksumReport, ChecksumVerdict, GenesisOffer,
+                                 ClockReport, JoinRequest, Busy, PresenceRequest, PresenceReply,
+                                 UntimedReadIndexReply, ConnectionForward, UsageReport>;
 
 // Returns nullptr unless the message is a forwarded write of either type.
 [[nodiscard]] inline const Forward* as_forward(const PeerMessage& message) {

@@ -17,6 +17,7 @@
 #include "replica/apply_lag.hpp"
 #include "replica/clock/timekeeper.hpp"
 #include "replica/divergence_check.hpp"
+#include "replica/usage_reporter.hpp"
 #include "replica/writes/proposer.hpp"
 #include "replica/writes/responder.hpp"
 #include "replica/writes/router.hpp"
@@ -118,6 +119,7 @@ struct Replica::Impl {
   }
 
   void serve_requests() {
+    usage_reporter.advance();
     if (const auto round = read_index.request_if_due()) step(*round);
     for (QueuedWrite& write : sequencer.advance()) router.add(std::move(write));
     if (std::vector<QueuedWrite> requests = router.route(); !requests.empty()) {
@@ -212,6 +214,7 @@ struct Replica::Impl {
   script::LuaEngine scripts{options.script_cache_bytes, options.subscribers};
   DivergenceCheck hash_check{options.raft.self};
   ApplyLag lag;
+  UsageReporter usage_reporter{context};
   Timekeeper timekeeper{context};
   AbandonedPops abandoned_pops{context, timekeeper};
   ReadIndex read_index;
@@ -340,6 +343,8 @@ Status Replica::receive(Instant now, NodeId from, PeerMessage message) {
   } else if (const auto* clocks = std::get_if<ClockReport>(&message)) {
     self.timekeeper.on_report(from, *clocks);
     if (clocks->is_receiving && from != self.core.leader()) self.step(raft::PeerAlive{from});
+  } else if (const auto* usage = std::get_if<UsageReport>(&message)) {
+    self.state.keyspace().usage().add_report(usage->hashes.view());
   } else if (const auto* busy = std::get_if<Busy>(&message)) {
     const Duration elapsed = std::chrono::milliseconds(busy->elapsed_ms);
     self.step(raft::PeerBusy{from, elapsed});

@@ -314,8 +314,8 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       Details{.redis = "maxmemory"}}},
     {&NodeOptions::maxmemory_policy,
      {"maxmemory-policy", kv::kEvictionPolicies,
-      "Keys to evict to stay below --max-data-bytes. The LRU and LFU policies go by the last "
-      "write. CONFIG SET overrides it for the whole cluster"}},
+      "Keys to evict to stay below --max-data-bytes. CONFIG SET overrides it for the whole "
+      "cluster"}},
     {&NodeOptions::eviction_databases,
      {"eviction-databases", "LIST",
       "Databases whose keys may be evicted, such as 1,2. CONFIG SET overrides it for the whole "

@@ -233,6 +233,8 @@ std::size_t payload_bytes(const replica::PeerMessage& message) {
     return request->body.size();
   if (const auto* reply = std::get_if<replica::PresenceReply>(&message))
     return reply->answer.size();
+  if (const auto* report = std::get_if<replica::UsageReport>(&message))
+    return report->hashes.size();
   const auto* raft_message = std::get_if<raft::Message>(&message);
   if (raft_message == nullptr) return 0;
   if (const auto* chunk = std::get_if<raft::InstallSnapshot>(&raft_message->body)) {

@@ -67,6 +67,7 @@ auto layout(Is<replica::ClockReport> auto& m) {
   return Layout(21, m.term, m.time, m.synchronized, m.wall, m.is_leader, m.is_receiving);
 }
 auto layout(Is<replica::JoinRequest> auto& m) { return Layout(22, m.member); }
+auto layout(Is<replica::UsageReport> auto& m) { return Layout(34, m.hashes); }
 auto layout(Is<replica::Busy> auto& m) { return Layout(23, m.elapsed_ms); }
 auto layout(Is<replica::PresenceRequest> auto& m) { return Layout(28, m.sequence, m.kind, m.body); }
 auto layout(Is<replica::PresenceReply> auto& m) {

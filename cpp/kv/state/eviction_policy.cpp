@@ -52,11 +52,16 @@ EvictionSettings eviction_settings(const Keyspace& keyspace, const EvictionSetti
 }
 
 EvictionPolicy::EvictionPolicy(const EvictionSettings& settings)
-    : needs_ttl(settings.policy.starts_with("volatile-")) {
+    : needs_ttl(settings.policy.starts_with("volatile-")), order(order_of(settings.policy)) {
   if (needs_ttl || settings.policy.starts_with("allkeys-"))
     databases = parse_database_list(settings.databases).value();
-  if (settings.policy.ends_with("-ttl")) order = Order::kEarliestExpiry;
-  if (settings.policy.ends_with("-random")) order = Order::kRandom;
+}
+
+EvictionPolicy::Order EvictionPolicy::order_of(BytesView policy) {
+  if (policy.ends_with("-lru")) return Order::kLru;
+  if (policy.ends_with("-lfu")) return Order::kLfu;
+  if (policy.ends_with("-ttl")) return Order::kEarliestExpiry;
+  return policy.ends_with("-random") ? Order::kRandom : Order::kNone;
 }
 
 bool EvictionPolicy::has_candidates(const Keyspace& keyspace, Database database) const {

@@ -34,8 +34,9 @@ struct EvictionSettings {
                                                  const EvictionSettings& defaults);
 
 struct EvictionPolicy {
-  // Reads are not replicated, so the LRU and LFU policies order keys by their last write.
-  enum class Order : std::uint8_t { kOldestWrite, kEarliestExpiry, kRandom };
+  enum class Order : std::uint8_t { kNone, kLru, kLfu, kEarliestExpiry, kRandom };
+  // `policy` is a value of maxmemory-policy.
+  [[nodiscard]] static Order order_of(BytesView policy);
 
   // Requires: the settings are valid.
   explicit EvictionPolicy(const EvictionSettings& settings);
@@ -48,7 +49,7 @@ struct EvictionPolicy {
 
   std::bitset<kDatabases> databases;  // none for noeviction
   bool needs_ttl = false;
-  Order order = Order::kOldestWrite;
+  Order order;
 };
 
 }  // namespace kvcluster::kv

@@ -39,7 +39,8 @@ Keyspace::Keyspace(const Keyspace& base, Table& overlay, StateChecksum& hash)
       deletions_(base.deletions_, records_),
       databases_(base.databases_),
       level_(base.level_),
-      base_counters_(&base.counters_) {}
+      base_counters_(&base.counters_),
+      usage_(base.usage_) {}
 
 KeyLookup Keyspace::find(Database database, BytesView key, WallMillis now) const {
   const Partition partition = databases_.partitions[database];
@@ -106,6 +107,7 @@ void Keyspace::report_expired_fields(const KeyLookup& lookup, std::uint64_t coun
 void Keyspace::reconfigure() {
   events_.configure(named().get(Space::kSetting, kNotifySetting));
   redelivers_pops_ = setting_text(*this, kRedeliverSetting) == "yes";
+  eviction_policy_ = setting_text(*this, kEvictionPolicySetting);
   max_data_bytes_.reset();
   if (!setting_text(*this, kMaxDataSetting).empty())
     max_data_bytes_ = setting_count(*this, kMaxDataSetting);

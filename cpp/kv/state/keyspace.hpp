@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <memory>
 #include <optional>
 
 #include "base/bytes.hpp"
@@ -23,6 +24,7 @@
 #include "kv/state/garbage.hpp"
 #include "kv/state/hashed_table.hpp"
 #include "kv/state/import_state.hpp"
+#include "kv/state/key_usage.hpp"
 #include "kv/state/named_records.hpp"
 #include "kv/state/pages.hpp"
 #include "kv/state/pending_pops.hpp"
@@ -176,6 +178,10 @@ class Keyspace {
   [[nodiscard]] bool redelivers_pops() const { return redelivers_pops_; }
   // The quota that CONFIG SET has stored, if any.
   [[nodiscard]] std::optional<std::uint64_t> max_data_bytes() const { return max_data_bytes_; }
+  // The maxmemory-policy that CONFIG SET has stored, or an empty string.
+  [[nodiscard]] BytesView eviction_policy() const { return eviction_policy_; }
+  // Not part of the replicated state. A fork shares it with its base.
+  [[nodiscard]] KeyUsage& usage() const { return *usage_; }
   [[nodiscard]] Meter& meter() const { return table_.meter(); }
 
   // --- statistics ---
@@ -220,9 +226,10 @@ class Keyspace {
   Pages pages_{records_};
   SessionTable sessions_{records_, table_};
   PendingPops pending_pops_{records_};
-  // Cached values of the cluster settings redeliver-pops and max-data-bytes.
+  // Cached values of the cluster settings redeliver-pops, max-data-bytes and maxmemory-policy.
   bool redelivers_pops_ = true;
   std::optional<std::uint64_t> max_data_bytes_;
+  Bytes eviction_policy_;
   NamedRecords named_records_{records_};
   ImportState import_state_{named_records_};
   RecentDeletions deletions_{records_};
@@ -233,6 +240,7 @@ class Keyspace {
   mutable bool met_due_deadline_ = false;
   mutable Counters counters_;
   Counters* base_counters_ = nullptr;
+  std::shared_ptr<KeyUsage> usage_ = std::make_shared<KeyUsage>();
   Bytes buffer_;  // reused to avoid allocations
 };
 

@@ -31,6 +31,10 @@ bool writes_user_data(const OperationSpec& spec) {
 
 Reply call_handler(ReadContext context, const Request& request) {
   context.database = request.database;
+  // As in Redis, a tool that inspects all keys must not make them look used.
+  context.uses_keys = request.operation != Operation::kTtl &&
+                      request.operation != Operation::kType &&
+                      request.operation != Operation::kObject;
   KV_CHECK(!is_write(request.operation), "a write must go through the log");
   const OperationSpec& operation = *find_operation(request.operation);
   KV_CHECK(!operation.runs_lua || context.scripts != nullptr, "a script requires a script engine");

@@ -39,9 +39,14 @@ struct ReadContext {
   // Null while an entry is being applied, because a partial state cannot be compared across nodes.
   const StateMachine* state;
   Database database = 0;
+  bool uses_keys = true;  // if false, lookups do not protect keys from eviction
 
   [[nodiscard]] Meter& meter() const { return keyspace.meter(); }
-  [[nodiscard]] KeyLookup find(BytesView key) const { return keyspace.look_up(database, key, now); }
+  [[nodiscard]] KeyLookup find(BytesView key) const {
+    KeyLookup lookup = keyspace.look_up(database, key, now);
+    if (lookup.live && uses_keys) keyspace.usage().on_read(lookup.partition, key);
+    return lookup;
+  }
   [[nodiscard]] Partition partition() const { return keyspace.databases().partitions[database]; }
 };
 
@@ -63,7 +68,11 @@ struct WriteContext {
   // Returns the cluster time, for timestamps and relative TTLs.
   [[nodiscard]] WallMillis time() const { return import_time.value_or(now); }
   [[nodiscard]] Meter& meter() const { return keyspace.meter(); }
-  [[nodiscard]] KeyLookup find(BytesView key) const { return keyspace.find(database, key, now); }
+  [[nodiscard]] KeyLookup find(BytesView key) const {
+    KeyLookup lookup = keyspace.find(database, key, now);
+    if (lookup.live) keyspace.usage().on_write(lookup.partition, key);
+    return lookup;
+  }
   [[nodiscard]] ReadContext read_context() const {
     return {keyspace, index, now, time(), wall_offset, users, scripts, draws, nullptr, database};
   }

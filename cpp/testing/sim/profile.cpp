@@ -152,8 +152,10 @@ void randomize_resp_clients(Random random, Profile& profile) {
 void randomize_eviction(Random random, Profile& profile) {
   if (profile.value_bytes > 0 || profile.typed_percent > 0 || !random.chance(1, 3)) return;
   profile.eviction = true;
+  profile.cache_reads = random.chance(1, 3);
   profile.replica.max_data_bytes = 128U << 10U;
   profile.replica.eviction = {"volatile-lru", std::to_string(kCacheDatabase)};
+  if (profile.cache_reads && random.chance(1, 2)) profile.replica.eviction.policy = "volatile-lfu";
   profile.chunk_bytes = std::max<std::size_t>(profile.chunk_bytes, 8U << 10U);
 }
 

@@ -117,6 +117,7 @@ struct Profile {
   bool listeners = false;
   bool revocations = false;
   bool eviction = false;
+  bool cache_reads = false;           // with `eviction`, checks which keys are evicted first
   std::uint8_t pipelines = 0;         // number of pipelining connections
   std::uint64_t pipeline_depth = 2;   // maximum commands per batch
   bool write_only_pipelines = false;  // no read interrupts the writes that a follower forwards

@@ -22,5 +22,6 @@ add_test(NAME kv_sim_finds_frontend_bugs
                  ReadWithOldPermissions WriteWithOldPermissions SubscribeBeforeCatchUp LoadingAfterWrite
                  MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned
                  HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
-                 ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes)
+                 ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
+                 FollowerReadsUnreported)
 set_tests_properties(kv_sim_finds_classic_bugs kv_sim_finds_frontend_bugs PROPERTIES TIMEOUT 120)

@@ -74,6 +74,70 @@ TEST_F(EvictionTest, LruKeepsTheNewestWritesAndAllNodesAgree) {
     EXPECT_EQ(cluster.state(id).counters().evicted, 5000 - keyspace().key_count());
 }
 
+TEST_F(EvictionTest, KeysInUseSurviveOnEveryNode) {
+  const auto uses_of = [](const std::string& key) {
+    return std::vector<Words>{{"GET", key + "0"},
+                              {"TOUCH", key + "1"},
+                              {"SETNX", key + "2", "v"},
+                              {"EVAL", "return redis.call('GET', KEYS[1])", "1", key + "3"},
+                              {"TTL", "inspected0"},
+                              {"TYPE", "inspected0"},
+                              {"OBJECT", "ENCODING", "inspected0"},
+                              {"MEMORY", "USAGE", "inspected0"}};
+  };
+  for (const char* policy : {"allkeys-lru", "allkeys-lfu", "volatile-lru", "volatile-lfu"}) {
+    call({"FLUSHALL"});
+    evict_with(policy);
+    for (const char* prefix : {"leader", "follower", "inspected"}) fill(prefix, 4, true);
+    for (int step = 0; step < 30; ++step) {
+      for (const Words& words : uses_of("leader")) call(words);
+      for (const Words& words : uses_of("follower"))
+        cluster.call(cluster.other_than(leader), words);
+      fill(std::to_string(step) + "page", 100, true);
+    }
+    EXPECT_EQ(existing("leader", 0, 4), 4) << policy;
+    EXPECT_EQ(existing("follower", 0, 4), 4) << policy;
+    EXPECT_EQ(existing("inspected", 0, 4), 0) << policy;
+  }
+}
+
+TEST_F(EvictionTest, OnlyLfuKeepsKeysThatWerePopularBeforeAScan) {
+  for (const BytesView policy : {"allkeys-lru", "allkeys-lfu"}) {
+    call({"FLUSHALL"});
+    evict_with(policy);
+    fill("popular", 1);
+    for (int i = 0; i < 20; ++i) call({"GET", "popular0"});
+    fill("page", 4000);
+    EXPECT_EQ(existing("popular", 0, 1), policy.ends_with("lfu") ? 1 : 0) << policy;
+  }
+}
+
+TEST_F(EvictionTest, SmallDatabaseLosesKeysInProportion) {
+  evict_with("allkeys-random");
+  for (int i = 0; i < 100; ++i) call_in(1, {"SET", std::to_string(i), std::string(200, 'v')});
+  fill("page", 1900);  // evicts about a quarter of all keys
+  EXPECT_GT(keyspace().counters().evicted, 300U);
+  EXPECT_GT(keyspace().databases().keys[1], 60U);
+}
+
+TEST(KeyUsage, KeepsRanksWhenItGrowsAndWhenTheIndexExceeds32Bits) {
+  constexpr auto kLru = kv::EvictionPolicy::Order::kLru;
+  kv::KeyUsage usage;
+  usage.update(kLru, Index(UINT32_MAX), 1);
+  usage.on_read({}, "read");
+  usage.update(kLru, Index(UINT32_MAX).plus(10), 1'000'000);
+  EXPECT_EQ(usage.rank({}, "read", 5).first, UINT32_MAX);
+  EXPECT_EQ(usage.rank({}, "other", 5).first, 5U);
+}
+
+TEST(KeyUsage, FormerPopularityFades) {
+  kv::KeyUsage usage;
+  usage.update(kv::EvictionPolicy::Order::kLfu, Index(1), 10'000);
+  for (int i = 0; i < 1000; ++i) usage.on_read({}, "former");
+  for (int i = 0; i < 1'000'000; ++i) usage.on_read({}, std::to_string(i % 10'000));
+  EXPECT_LT(usage.rank({}, "former", 1), usage.rank({}, "1", 2));
+}
+
 TEST_F(EvictionTest, TtlPolicyEvictsWhatExpiresFirst) {
   fill("k", 1500, /*has_ttl=*/true);
   evict_with("volatile-ttl");

@@ -11,7 +11,7 @@
 
 namespace kvcluster::wire {
 
-inline constexpr std::uint64_t kMessageKinds = 21;
+inline constexpr std::uint64_t kMessageKinds = 22;
 
 class RandomPeerMessage {
  public:
@@ -74,6 +74,8 @@ class RandomPeerMessage {
                                        number() >> 12U};
       case 18:
         return replica::UntimedReadIndexReply{{number(), Index(number()), {Index(number()), {}}}};
+      case 20:
+        return replica::UsageReport{slice()};
       case 19:
         return replica::ConnectionForward{{number(), slice(), Term(number())}, number()};
       default:

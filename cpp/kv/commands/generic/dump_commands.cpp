@@ -62,7 +62,7 @@ Reply restore_key(const WriteContext& context, const Request& request) {
 
 // --- RESTORE: parsing ---
 
-// IDLETIME and FREQ have no effect, because eviction goes by the last write.
+// IDLETIME and FREQ have no effect, because the usage of keys is not replicated.
 Status check_eviction_hint(BytesView hint, BytesView text) {
   const auto number = parse_number(text);
   if (!number) return std::unexpected(number.error());

@@ -65,12 +65,13 @@ constinit const CommandFamily kEvictionCommands = {{}, kEvictionOperations};
 class EvictionSampler::Sample {
  public:
   Sample(const Keyspace& state, const EvictionPolicy& rules, Index applied, std::uint64_t bytes)
-      : keyspace(state), policy(rules), random_(applied.value()), wanted_bytes_(bytes) {}
+      : keyspace(state), policy(rules), random(applied.value()), wanted_bytes_(bytes) {}
 
   // Returns true if the sample can take more keys.
-  bool examine(Database database, BytesView position, const Record& record) {
-    if (policy.allows(database, record) && ranks_.try_emplace(Bytes(position), rank(record)).second)
-      bytes_ += record_bytes(position, record);
+  bool examine(Database database, const ScannedKey& entry) {
+    if (policy.allows(database, entry.record) &&
+        ranks_.try_emplace(Bytes(entry.position), rank(database, entry)).second)
+      bytes_ += record_bytes(entry.position, entry.record);
     return ++examined_ < kMaxExaminedKeys;
   }
   [[nodiscard]] bool is_small() const { return ranks_.size() < kMinSampleKeys; }
@@ -82,7 +83,7 @@ class EvictionSampler::Sample {
   // Returns the positions of the keys to evict. They are views into the sample.
   [[nodiscard]] std::vector<BytesView> victims() const {
     constexpr std::uint64_t kSampledItems = 16;
-    std::vector<std::pair<std::uint64_t, BytesView>> ranked;
+    std::vector<std::pair<KeyUsage::Rank, BytesView>> ranked;
     ranked.reserve(ranks_.size());
     for (const auto& [position, rank] : ranks_) ranked.emplace_back(rank, position);
     std::ranges::sort(ranked);
@@ -104,46 +105,56 @@ class EvictionSampler::Sample {
 
   const Keyspace& keyspace;
   const EvictionPolicy& policy;
+  Random random;
 
  private:
   static std::uint64_t record_bytes(BytesView position, const Record& record) {
     const std::uint64_t copies = record.first_expiry() == 0 ? 1 : 2;  // with the expiry index
     return copies * (DataSizes::kRecordOverhead + position.size()) + record.value.size();
   }
-  // The key with the lowest rank is evicted first.
-  std::uint64_t rank(const Record& record) {
-    if (policy.order == EvictionPolicy::Order::kRandom) return random_.next();
-    return policy.order == EvictionPolicy::Order::kOldestWrite ? record.revision
-                                                               : record.expire_at_ms;
+  KeyUsage::Rank rank(Database database, const ScannedKey& entry) {
+    if (policy.order == EvictionPolicy::Order::kRandom) return {random.next(), 0};
+    if (policy.order == EvictionPolicy::Order::kEarliestExpiry)
+      return {entry.record.expire_at_ms, 0};
+    return keyspace.usage().rank(keyspace.databases().partitions[database], entry.key,
+                                 entry.record.revision);
   }
 
-  Random random_;
   std::uint64_t wanted_bytes_;
-  std::map<Bytes, std::uint64_t> ranks_;  // by position
+  std::map<Bytes, KeyUsage::Rank> ranks_;  // by position
   std::uint64_t bytes_ = 0;
   std::size_t examined_ = 0;
 };
 
-// Takes one range from each database in turn.
+// Chooses the database of each range in proportion to its size, so that every key has the same
+// chance to be examined.
 void EvictionSampler::sample_ranges(Sample& sample) {
   const Keyspace& keyspace = sample.keyspace;
   const ScanAnchors& anchors = keyspace.anchors();
   std::set<std::pair<Database, Bytes>> visited;
-  for (bool has_more = true; has_more && !sample.is_complete();) {
-    has_more = false;
-    for (Database database = 0; database < kDatabases; ++database) {
-      if (!sample.policy.has_candidates(keyspace, database)) continue;
-      const Partition partition = keyspace.databases().partitions[database];
-      // The keys before the first anchor form the last range, which has an empty start.
-      const Bytes start = anchors.first_from(partition, next_anchor_[database]).value_or(Bytes());
-      if (!visited.emplace(database, start).second) continue;
-      has_more = true;
-      next_anchor_[database] = start.empty() ? 0 : anchors.at(partition, start).value().number + 1;
-      keyspace.scan(partition, start, [&](const ScannedKey& entry) {
-        if (entry.position != start && anchors.at(partition, entry.position)) return false;
-        return sample.examine(database, entry.position, entry.record);
-      });
+  std::array<std::uint64_t, kDatabases> ranges{};
+  std::uint64_t all_ranges = 0;
+  for (Database database = 0; database < kDatabases; ++database) {
+    if (!sample.policy.has_candidates(keyspace, database)) continue;
+    ranges[database] = 1 + keyspace.databases().keys[database] / ScanAnchors::kKeysPerAnchor;
+    all_ranges += ranges[database];
+  }
+  while (all_ranges > 0 && !sample.is_complete()) {
+    Database database = 0;
+    for (std::uint64_t draw = sample.random.below(all_ranges); draw >= ranges[database]; ++database)
+      draw -= ranges[database];
+    const Partition partition = keyspace.databases().partitions[database];
+    // The keys before the first anchor form the last range, which has an empty start.
+    const Bytes start = anchors.first_from(partition, next_anchor_[database]).value_or(Bytes());
+    if (!visited.emplace(database, start).second) {
+      all_ranges -= std::exchange(ranges[database], 0);
+      continue;
     }
+    next_anchor_[database] = start.empty() ? 0 : anchors.at(partition, start).value().number + 1;
+    keyspace.scan(partition, start, [&](const ScannedKey& entry) {
+      if (entry.position != start && anchors.at(partition, entry.position)) return false;
+      return sample.examine(database, entry);
+    });
   }
 }
 
@@ -155,7 +166,7 @@ void EvictionSampler::sample_expiry_index(Sample& sample) {
   next_expiry_entry_ = keyspace.expiry_index().scan(next_expiry_entry_, [&](BytesView position) {
     const KeyLookup lookup = keyspace.find_at(position, key);
     if (const auto database = keyspace.databases().owner_of(lookup.partition))
-      sample.examine(*database, position, lookup.record);
+      sample.examine(*database, {position, key, lookup.record});
     return --remaining > 0 && sample.is_small();
   });
 }

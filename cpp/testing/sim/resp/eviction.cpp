@@ -54,4 +54,40 @@ Task RespWorkloads::fill_cache(RespClient& client) {
   }
 }
 
+// Under a stable leader, a key that is read constantly on any node outlives a key that is not read,
+// even if that key was written a little later.
+Task RespWorkloads::read_cache(RespClient& client) {
+  constexpr int kReadsBeforeCheck = 6;  // the network may lose the reports of a few reads
+  const replica::Options& options = world_.profile.replica;
+  const Bytes value(options.max_data_bytes / 16, 'c');
+  for (;;) {
+    co_await client.sleep_up_to(std::chrono::milliseconds(100));
+    client.connect();
+    Response response = co_await client.call("SELECT", kCacheDatabase);
+    if (response.ok()) response = co_await client.call("FLUSHDB");
+    if (!response.ok() || !client.is_idle() || client.host().state().level() < kSecondLevel)
+      continue;
+    const Term term = client.host().term();
+    const Bytes used = fmt::format("used.{}", ++last_value_);
+    const Bytes unused = "un" + used;
+    response = co_await client.call("SET", used, value, "EX", 3600);
+    if (response.ok()) response = co_await client.call("SET", unused, value, "EX", 3600);
+
+    for (int reads = 0; response.ok(); ++reads) {
+      response = co_await client.call("STRLEN", used);
+      if (!response.ok()) break;
+      const bool is_evicted = to_number(*response.reply) == 0;
+      response = co_await client.call("TTL", unused);
+      if (!response.ok() || to_number(*response.reply) < 0) break;
+      if (is_evicted) {
+        if (reads > kReadsBeforeCheck && client.is_idle() && client.host().term() == term)
+          client.report(Check::kEviction, fmt::format("{} was evicted before {}", used, unused));
+        break;
+      }
+      co_await client.sleep(options.raft.heartbeat_interval);
+      response = co_await client.call("SET", ++last_value_, value, "EX", 3600);
+    }
+  }
+}
+
 }  // namespace kvcluster::sim

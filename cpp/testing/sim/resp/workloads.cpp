@@ -39,7 +39,8 @@ void RespWorkloads::begin() {
     start(3, &RespWorkloads::subscribe);
     start(1, &RespWorkloads::cache);
   }
-  if (profile.eviction) start(1, &RespWorkloads::fill_cache);
+  if (profile.eviction)
+    start(1, profile.cache_reads ? &RespWorkloads::read_cache : &RespWorkloads::fill_cache);
   if (profile.revocations) {
     RespClient& admin = new_client();
     tasks_.push_back(revoke(admin, new_client()));

@@ -83,6 +83,7 @@ class RespWorkloads {
   void check_has_leader(RespClient& client, Instant since) const;
   // eviction.cpp
   Task fill_cache(RespClient& client);
+  Task read_cache(RespClient& client);
   // revocations.cpp
   Task revoke(RespClient& admin, RespClient& user);
 
