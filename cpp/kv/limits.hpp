@@ -21,4 +21,8 @@ struct Limits {
 // Upper bound for Limits::max_request_bytes. Peer frames and the WAL are sized for it.
 inline constexpr std::size_t kMaxRequestLimit = 128U << 20U;
 
+// Applications recognize a full store by these words of Redis. The cause and the advice follow.
+inline constexpr const char* kOomPrefix =
+    "OOM command not allowed when used memory > 'maxmemory'. Cause: ";
+
 }  // namespace kvcluster::kv

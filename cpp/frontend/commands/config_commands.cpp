@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/stats/info_text.hpp"
@@ -41,6 +42,10 @@ constexpr std::pair<BytesView, BytesView> kRedisLogLevels[] = {{"debug", "trace"
                                                                {"notice", "info"},
                                                                {"warning", "warn"},
                                                                {"nothing", "off"}};
+
+// After this time Redis answers other clients with BUSY, but never aborts the script. Setting it
+// must therefore not change max-execution-time-ms. It is accepted, and has no effect.
+constexpr BytesView kBusyThresholdNames[] = {"busy-reply-threshold", "lua-time-limit"};
 
 // An empty cluster setting normally means "unset", but a stored notify-keyspace-events means "off".
 bool turns_notifications_off(const kv::StateMachine* state, const kv::ClusterSetting& setting) {
@@ -80,6 +85,10 @@ NamesAndValues list_settings(const NodeView& view) {
   for (const auto& [redis, own] : kRedisLogLevels) {
     if (own == view.options().log_level) result.emplace_back("loglevel", redis);
   }
+  const auto time_limit_ms =
+      view.options().limits.max_execution_time / std::chrono::milliseconds(1);
+  for (const BytesView name : kBusyThresholdNames)
+    result.emplace_back(name, std::to_string(time_limit_ms));
   // Report the bound port, which differs from the setting with --port 0.
   const std::string& address = view.client_address();
   for (auto& [name, value] : result) {
@@ -136,7 +145,9 @@ std::vector<BytesView> requested_changes(const NodeView& view, Args pairs) {
   for (std::size_t i = 0; i < pairs.size(); i += 2) {
     BytesView name = pairs[i];
     BytesView value = pairs[i + 1];
-    if (equals_ignoring_case(name, "loglevel")) {
+    const auto is_name = [name](BytesView other) { return equals_ignoring_case(name, other); };
+    if (std::ranges::any_of(kBusyThresholdNames, is_name) && parse_integer(value) >= 0) continue;
+    if (is_name("loglevel")) {
       name = "log-level";
       for (const auto& [redis, own] : kRedisLogLevels) {
         if (equals_ignoring_case(pairs[i + 1], redis)) value = own;

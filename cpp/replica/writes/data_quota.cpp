@@ -60,7 +60,7 @@ void DataQuota::reserve(std::size_t entries, std::uint64_t bytes) {
 std::optional<kv::Reply> DataQuota::check(std::uint64_t size, const kv::Evaluation& write,
                                           bool is_direct) {
   if (write.request.size() > disk_.max_entry_bytes)
-    return kv::Reply::error(describe(Cause::kDisk, size, write.request.size()),
+    return kv::Reply::error(kv::kOomPrefix + describe(Cause::kDisk, size, write.request.size()),
                             LimitKind::kDiskSpace);
 
   const auto added = static_cast<std::uint64_t>(std::max<std::int64_t>(write.growth, 0));
@@ -80,9 +80,9 @@ std::optional<kv::Reply> DataQuota::check(std::uint64_t size, const kv::Evaluati
                                   (write.key_growth < 0 ? 1 : kIdleOverdraftDivisor);
   if (added == 0 || (write.key_growth <= 0 && size + added <= lowest_bytes_ + overdraft))
     return std::nullopt;
-  return kv::Reply::error(describe(limit_.cause, size, added), limit_.cause == Cause::kSetting
-                                                                   ? LimitKind::kDataSize
-                                                                   : LimitKind::kDiskSpace);
+  return kv::Reply::error(
+      kv::kOomPrefix + describe(limit_.cause, size, added),
+      limit_.cause == Cause::kSetting ? LimitKind::kDataSize : LimitKind::kDiskSpace);
 }
 
 std::optional<std::string> DataQuota::error() const {
@@ -94,22 +94,22 @@ std::string DataQuota::describe(Cause cause, std::uint64_t size, std::uint64_t a
   const std::uint64_t self = context_.options.raft.self.value();
   if (cause == Cause::kSetting) {
     return fmt::format(
-        "OOM the data {} {} bytes, and max-data-bytes is {}. Delete data (INFO persistence shows "
+        "the data {} {} bytes, and max-data-bytes is {}. Delete data (INFO persistence shows "
         "the size of each kind), or raise the limit with CONFIG SET maxmemory.",
         added == 0 ? "takes" : "would take", size + added, max_data_bytes());
   }
   if (cause == Cause::kQuorum) {
-    return "OOM disk full on too many nodes to form a quorum (KV.WHY on a follower shows its free "
+    return "disk full on too many nodes to form a quorum (KV.WHY on a follower shows its free "
            "space). Delete keys or add disk space.";
   }
   if (disk_.state.full) {
     return fmt::format(
-        "OOM disk full on node {}: {} bytes are free, and {} are needed for checkpoints and "
+        "disk full on node {}: {} bytes are free, and {} are needed for checkpoints and "
         "compaction. Delete keys or add disk space.",
         self, disk_.free_bytes, disk_.required_bytes);
   }
   return fmt::format(
-      "OOM disk almost full on node {}: {} bytes are free, which is too little for a write of {} "
+      "disk almost full on node {}: {} bytes are free, which is too little for a write of {} "
       "bytes and its copies. Write less at once, delete keys or add disk space.",
       self, disk_.free_bytes, added);
 }

@@ -32,6 +32,15 @@ TEST_F(ConfigSet, RedisLogLevelIsTranslated) {
   EXPECT_THAT(call({"CONFIG", "GET", "loglevel"}), HasSubstr("warning"));
 }
 
+TEST_F(ConfigSet, BusyThresholdIsAcceptedAndAbortsNoScript) {
+  const Duration limit = view.node_options.limits.max_execution_time;
+  for (const char* name : {"lua-time-limit", "Busy-Reply-Threshold"}) {
+    EXPECT_EQ(call({"CONFIG", "SET", name, "10"}), "+OK\r\n");
+    EXPECT_THAT(call({"CONFIG", "SET", name, "soon"}), HasSubstr("-ERR"));
+  }
+  EXPECT_EQ(view.node_options.limits.max_execution_time, limit);
+}
+
 TEST_F(ConfigSet, RedisTimeoutAliasUsesSeconds) {
   const Duration& timeout = view.node_options.client_limits.idle_timeout;
   call({"CONFIG", "SET", "timeout", "70"});

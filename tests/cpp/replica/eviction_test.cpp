@@ -57,7 +57,9 @@ class EvictionTest : public testing::Test {
 TEST_F(EvictionTest, NothingIsEvictedByDefault) {
   fill("k", 2000);
   configure("maxmemory", std::to_string(kQuota));
-  EXPECT_TRUE(call({"SET", "more", "v"}).is_error());
+  const std::string error = std::get<kv::ErrorReply>(call({"SET", "more", "v"}).value).text;
+  EXPECT_TRUE(error.starts_with("OOM command not allowed when used memory > 'maxmemory'."))
+      << error;
   EXPECT_EQ(keyspace().key_count(), 2000U);
 }
 

@@ -64,10 +64,12 @@ Status evict_scripts_to_fit(Keyspace& keyspace, std::uint64_t bytes) {
   for (std::size_t i = 0; i < kMaxUnpinnedScripts && bytes <= limit && !fits(); ++i)
     add_to_ring(keyspace, {});
   if (fits()) return {};
+  // A session can save this reply, so its text is part of the state.
+  const char* const prefix = keyspace.level() < kSecondLevel ? "OOM " : kOomPrefix;
   return fail(ErrorCode::kLimitExceeded,
-              fmt::format("OOM stored scripts exceeded {} ({}). Run SCRIPT FLUSH or FUNCTION "
+              fmt::format("{}stored scripts exceeded {} ({}). Run SCRIPT FLUSH or FUNCTION "
                           "DELETE, or raise the limit with CONFIG SET.",
-                          kMaxScriptSetting, limit),
+                          prefix, kMaxScriptSetting, limit),
               LimitKind::kStoredScripts);
 }
 
