@@ -14,7 +14,6 @@ from typing import NamedTuple
 from kvcluster.admin.encryption import decrypting
 from kvcluster.admin.storage import Location, delete, final_name, join, list_directory, reading
 from kvcluster.errors import Corruption, StorageError
-from kvcluster.native.backup import read_cluster
 
 NAME_FORMAT = "<time>-<cluster>.kvbackup"
 _NAME = re.compile(r"(?P<time>\d{8}T\d{6}Z)(-(?P<cluster>[0-9a-f]{32}))?\.kvbackup")
@@ -42,6 +41,9 @@ class StoredBackup:
         """Returns the ID of the source cluster, or None if it cannot be read."""
         if self.named_cluster:
             return self.named_cluster
+        # Every command imports this module, and some work without the native module.
+        from kvcluster.native.backup import read_cluster
+
         try:
             with (
                 reading(self.location, readahead=_HEADER_READAHEAD_BYTES) as read_stored,

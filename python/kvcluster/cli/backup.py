@@ -20,7 +20,6 @@ from kvcluster import admin
 from kvcluster.admin.archive_catalog import Catalog, describe_gap, format_time, is_archive
 from kvcluster.admin.backup_series import NAME_FORMAT, backup_location, list_backups, prune_backups
 from kvcluster.admin.encryption import is_encrypted
-from kvcluster.admin.online_backup import cluster_id
 from kvcluster.admin.safe_path import private_directory
 from kvcluster.admin.storage import is_directory, is_stream, join, locked, make_directory, reading
 from kvcluster.cli import show
@@ -128,6 +127,8 @@ def take(
     target = file
     if data_dir is None:
         with connection.client() as client:
+            from kvcluster.admin.online_backup import cluster_id  # Needs the native module.
+
             cluster = cluster_id(client)
             if is_series:
                 target = backup_location(file, began, cluster)
