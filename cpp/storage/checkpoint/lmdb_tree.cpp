@@ -38,14 +38,25 @@ constexpr auto kDatabaseNames = [] {
   names.back() = "meta";
   return names;
 }();
-// The map reserves address space only, so it has a fixed size. It is halved where address space is
-// scarce, as on ARM kernels with 39-bit addresses.
 constexpr std::uint64_t kMinMapBytes = 16ULL << 30U;
 #ifdef __SANITIZE_THREAD__
 constexpr std::uint64_t kMapBytes = kMinMapBytes;
 #else
 constexpr std::uint64_t kMapBytes = kMaxTreeBytes;
 #endif
+
+// A map reserves address space only, so it has a fixed size. That space is scarce on ARM kernels
+// with 39-bit addresses, and a process opens several trees to install or restore a snapshot.
+std::uint64_t largest_map_bytes() {
+  constexpr std::uint64_t kTrees = 4;
+  for (std::uint64_t bytes = kMapBytes; bytes > kMinMapBytes; bytes /= 2) {
+    void* range = ::mmap(nullptr, kTrees * bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (range == MAP_FAILED) continue;
+    ::munmap(range, kTrees * bytes);
+    return bytes;
+  }
+  return kMinMapBytes;
+}
 
 constexpr std::size_t database_index(std::uint8_t space) {
   return space == kMetaSpace ? kv::kSpaceCount : space;
@@ -340,10 +351,13 @@ class LmdbTree final : public Tree {
         check_(check) {}
 
   [[nodiscard]] Status open() {
+    static const std::uint64_t kLargest = largest_map_bytes();
+    struct stat file {};
+    if (::stat(path_.c_str(), &file) != 0) file.st_size = 0;
+    const std::uint64_t with_growth = std::bit_ceil(2 * static_cast<std::uint64_t>(file.st_size));
+    std::uint64_t bytes = std::clamp(with_growth, kLargest, kMaxTreeBytes);
     int rc = ENOMEM;
-    for (std::uint64_t bytes = kMapBytes; rc == ENOMEM && bytes >= kMinMapBytes; bytes /= 2) {
-      rc = open_environment(bytes);
-    }
+    for (; rc == ENOMEM && bytes >= kMinMapBytes; bytes /= 2) rc = open_environment(bytes);
     if (rc == 0) rc = open_databases();
     // The previous process may have been killed while its last commit was being synced.
     if (rc == 0) rc = ::mdb_env_sync(handle_.get(), 1);

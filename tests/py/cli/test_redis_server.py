@@ -285,6 +285,15 @@ def test_files_of_redis_are_loaded_at_the_first_start(machine: Machine) -> None:
     assert (machine.directory / "imported/old.rdb").exists()
 
 
+def test_first_load_fits_39_address_bits(machine: Machine, repository: Path) -> None:
+    dump = (repository / "tests/fuzz/corpus/rdb_file/redis-7.4").read_bytes()
+    (machine.directory / "dump.rdb").write_bytes(dump)
+    # Programs and libraries divide the 512 GiB, so little more than half may be contiguous.
+    machine.spawn(["prlimit", f"--as={260 << 30}", *COMMAND])
+    machine.await_log(" ready: ")
+    assert int(machine.cli("dbsize")) > 0
+
+
 def test_root_takes_over_only_the_data_and_only_on_request(machine: Machine) -> None:
     node = machine.start()
     assert machine.cli("set k v") == "OK"
