@@ -46,6 +46,7 @@ nav:
       - Rotating secrets: runbooks/rotating-secrets.md
       - Backup and restore: runbooks/backup.md
       - Lost quorum: runbooks/lost-quorum.md
+      - A damaged single node: runbooks/damaged-node.md
       - Upgrades: runbooks/upgrades.md
       - Monitoring: runbooks/monitoring.md
       - Troubleshooting: runbooks/troubleshooting.md

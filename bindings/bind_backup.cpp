@@ -132,13 +132,21 @@ void register_backup(py::module_& module) {
   py::class_<DirectoryState>(
       module, "Directory",
       "Read-only view of a stopped node's data directory, including its entire log.")
-      .def(py::init([](const std::string& path) {
+      .def(py::init([](const std::string& path, bool salvage) {
              const py::gil_scoped_release unlocked;
-             return value_or_throw(DirectoryState::open(path));
+             return value_or_throw(salvage ? DirectoryState::salvage(path)
+                                           : DirectoryState::open(path));
            }),
-           py::arg("path"),
+           py::arg("path"), py::arg("salvage") = false,
            "Raises StorageError if the directory does not exist, Unavailable if its node is "
-           "running, and Corruption if it is corrupt.")
+           "running, and Corruption if it is corrupt. With `salvage`, only the checkpoint must be "
+           "intact, and the log ends before the first lost entry.")
+      .def_property_readonly(
+          "corruption", [](const DirectoryState& self) { return self.summary().corruption; },
+          "The corruption that `salvage` has tolerated, or an empty string.")
+      .def_property_readonly(
+          "written", [](const DirectoryState& self) { return self.summary().written; },
+          "Index of the last entry that the node wrote, or None if it is unknown.")
       .def_property_readonly(
           "node", [](const DirectoryState& self) { return self.summary().identity.node; },
           "Node ID.")

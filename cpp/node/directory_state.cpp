@@ -9,14 +9,16 @@
 #include "kv/commands/describe_entry.hpp"
 #include "replica/apply_entry.hpp"
 #include "replica/genesis.hpp"
+#include "storage/checkpoint/current.hpp"
 #include "storage/directory/repair_marker.hpp"
 #include "storage/posix_disk.hpp"
+#include "storage/wal/damaged_log.hpp"
 #include "storage/wal/wal_recovery.hpp"
 
 namespace kvcluster::node {
 namespace {
 
-Result<storage::Identity> load_identity(const std::string& path) {
+Result<storage::Identity> read_identity_file(const std::string& path) {
   const auto disk = storage::open_posix_disk(path);
   if (!disk) return std::unexpected(disk.error());
   const auto raw = storage::read_file(**disk, "identity", storage::kIdentityBytes);
@@ -25,6 +27,18 @@ Result<storage::Identity> load_identity(const std::string& path) {
   }
   if (!raw) return std::unexpected(raw.error());
   return storage::decode_identity(*raw);
+}
+
+// Finds the checkpoint without the file CURRENT. A newer one may be unfinished.
+Result<std::shared_ptr<storage::Environment>> open_oldest_checkpoint(storage::Disk& disk) {
+  const auto names = disk.list("");
+  if (!names) return std::unexpected(names.error());
+  std::vector<std::uint64_t> numbers;
+  for (const std::string& name : *names) {
+    if (const auto number = storage::Environment::number_of(name)) numbers.push_back(*number);
+  }
+  if (numbers.empty()) return fail(ErrorCode::kCorruption, "the checkpoint is missing");
+  return storage::Environment::open(disk, std::ranges::min(numbers), storage::OpenMode::kExisting);
 }
 
 // Returns the last configuration in `entries`, or `members` if there is none.
@@ -73,15 +87,26 @@ Result<storage::CheckpointMeta> checkpoint_meta(const kv::StateMachine& state) {
 }
 
 Result<std::unique_ptr<DirectoryState>> DirectoryState::open(const std::string& path) {
-  const auto identity = load_identity(path);
-  if (!identity) return std::unexpected(identity.error());
-  KV_TRY(kSupportedLevels.check(identity->level, path));
-  std::unique_ptr<DirectoryState> result(new DirectoryState());
-  auto directory = storage::DataDirectory::open(path, identity->node);
-  if (!directory) return std::unexpected(std::move(directory).error());
-  result->directory_ = std::move(*directory);
-  storage::Disk& disk = result->directory_->disk();
-  const auto marker = storage::read_repair_marker(disk);
+  std::unique_ptr<DirectoryState> result(new DirectoryState(/*salvaging=*/false));
+  KV_TRY(result->load(path));
+  return result;
+}
+
+Result<std::unique_ptr<DirectoryState>> DirectoryState::salvage(const std::string& path) {
+  std::unique_ptr<DirectoryState> result(new DirectoryState(/*salvaging=*/true));
+  KV_TRY(result->load(path));
+  return result;
+}
+
+Status DirectoryState::tolerate(const Error& error) {
+  if (!salvaging_ || error.code != ErrorCode::kCorruption) return std::unexpected(error);
+  summary_.corruption += (summary_.corruption.empty() ? "" : "; ") + error.context;
+  return {};
+}
+
+Status DirectoryState::load(const std::string& path) {
+  KV_TRY(load_identity(path));
+  const auto marker = storage::read_repair_marker(directory_->disk());
   if (!marker) return std::unexpected(marker.error());
   if (*marker) {
     return fail(
@@ -90,44 +115,109 @@ Result<std::unique_ptr<DirectoryState>> DirectoryState::open(const std::string& 
             "{}: the node was being repaired from its peers, so its data is incomplete ({})", path,
             (*marker)->cause));
   }
-  auto log = storage::scan_log(disk, {identity->node, identity->incarnation});
-  if (!log) return std::unexpected(std::move(log).error());
+  const auto meta = load_checkpoint();
+  if (!meta) return std::unexpected(meta.error());
+  KV_TRY(load_log(*meta));
+  state_ = std::make_unique<kv::StateMachine>(*table_);
+  if (!meta->state_machine.empty()) KV_TRY(state_->restore(meta->state_machine));
+  if (summary_.corruption.empty()) return {};
+
+  if (summary_.last.index == Index{}) {
+    return fail(ErrorCode::kCorruption,
+                summary_.corruption + ". The first entry is lost, and there is no checkpoint");
+  }
+  // The identity file may be lost, and with it the cluster ID and the feature level.
+  const auto genesis = replica::decode_genesis(
+      meta->state_machine.empty() ? entries_.front().payload.view() : state_->genesis_payload());
+  if (!genesis) return std::unexpected(genesis.error());
+  summary_.identity.cluster = genesis->cluster_id;
+  return kSupportedLevels.check(summary_.members.level, path);
+}
+
+Status DirectoryState::load_identity(const std::string& path) {
+  const auto identity = read_identity_file(path);
+  KV_TRY(identity ? kSupportedLevels.check(identity->level, path) : tolerate(identity.error()));
+  auto directory = storage::DataDirectory::lock(path);
+  if (!directory) return std::unexpected(directory.error());
+  directory_ = std::move(*directory);
+  if (identity) {
+    summary_.identity = *identity;
+    return {};
+  }
+  const auto owner = storage::read_log_owner(directory_->disk());
+  if (!owner) return std::unexpected(owner.error());
+  summary_.identity = {owner->node, owner->incarnation, {}};
+  return {};
+}
+
+Result<storage::CheckpointMeta> DirectoryState::load_checkpoint() {
+  storage::Disk& disk = directory_->disk();
   auto checkpoints = storage::CheckpointStore::open(disk);
-  if (!checkpoints) return std::unexpected(std::move(checkpoints).error());
-  result->checkpoints_ = std::move(*checkpoints);
-  const storage::CheckpointMeta meta =
-      result->checkpoints_->meta().value_or(storage::CheckpointMeta());
-
-  Summary& info = result->summary_;
-  info.identity = *identity;
-  info.term = std::max(log->hard_state.current_term, meta.applied.term);
-  // If the node stopped right after installing a snapshot, the log may end before the snapshot or
-  // conflict with it. Such a log is obsolete.
-  const auto it = std::ranges::find(log->entries, meta.applied.index, &raft::Entry::index);
-  const bool log_matches = log->base == meta.applied || meta.applied.index == Index{} ||
-                           (it != log->entries.end() && it->term == meta.applied.term);
-  if (!log_matches) log->entries.clear();
-  info.last = log->entries.empty() ? meta.applied : log->entries.back().id();
-  info.committed = std::max(log->hard_state.commit_index, meta.applied.index);
-  if (log->base.index > meta.applied.index) {
-    return fail(
-        ErrorCode::kCorruption,
-        fmt::format("{}: the checkpoint ends at entry {}, but the log begins after entry {}", path,
-                    meta.applied.index.value(), log->base.index.value()));
+  if (checkpoints) {
+    checkpoints_ = std::move(*checkpoints);
+  } else if (storage::read_current(disk)) {
+    return std::unexpected(std::move(checkpoints).error());
+  } else {
+    KV_TRY(tolerate(checkpoints.error()));
   }
-  for (raft::Entry& entry : log->entries) {
-    if (entry.index > meta.applied.index) result->entries_.push_back(std::move(entry));
-  }
-  auto members = latest_configuration(meta.configuration, result->entries_);
-  if (!members) return std::unexpected(std::move(members).error());
-  info.members = std::move(*members);
+  const auto environment =
+      checkpoints_ ? checkpoints_->environment() : open_oldest_checkpoint(disk);
+  if (!environment) return std::unexpected(environment.error());
+  const auto view = storage::ReadTransaction::begin(*environment);
+  if (!view) return std::unexpected(view.error());
+  const auto meta = storage::read_checkpoint_meta(*view);
+  if (!meta) return std::unexpected(meta.error());
+  auto table = storage::LayeredTable::open(*environment);
+  if (!table) return std::unexpected(table.error());
+  table_ = std::move(*table);
+  return meta->value_or(storage::CheckpointMeta());
+}
 
-  auto table = storage::LayeredTable::open(result->checkpoints_->environment());
-  if (!table) return std::unexpected(std::move(table).error());
-  result->table_ = std::move(*table);
-  result->state_ = std::make_unique<kv::StateMachine>(*result->table_);
-  if (!meta.state_machine.empty()) KV_TRY(result->state_->restore(meta.state_machine));
-  return result;
+Status DirectoryState::load_log(const storage::CheckpointMeta& meta) {
+  storage::Disk& disk = directory_->disk();
+  const Index checkpointed = meta.applied.index;
+  storage::DamagedLog log;
+  auto scanned = storage::scan_log(disk, {summary_.identity.node, summary_.identity.incarnation},
+                                   {.checkpointed = checkpointed});
+  if (scanned) {
+    log.base = scanned->base;
+    log.entries = std::move(scanned->entries);
+    log.end = log.last();
+    log.hard_state = scanned->hard_state;
+  } else {
+    KV_TRY(tolerate(scanned.error()));
+    auto damaged = storage::read_damaged_log(disk, checkpointed);
+    if (!damaged) return std::unexpected(damaged.error());
+    log = std::move(*damaged);
+  }
+  if (log.base.index > checkpointed) {
+    KV_TRY(tolerate(
+        {ErrorCode::kCorruption,
+         fmt::format("{}: the checkpoint ends at entry {}, but the log begins after entry {}",
+                     directory_->path(), checkpointed.value(), log.base.index.value())}));
+  } else if (log.base == meta.applied) {
+    entries_ = std::move(log.entries);
+  } else if (scanned && meta.installed) {
+    // The node stopped right after installing a snapshot, so the log is obsolete.
+    log.end = meta.applied;
+  } else if (scanned && salvaging_) {
+    KV_TRY(tolerate(
+        {ErrorCode::kCorruption,
+         fmt::format("{}: the log ends at entry {}, but the checkpoint is at entry {}",
+                     directory_->path(), log.last().index.value(), checkpointed.value())}));
+  }
+  summary_.term = std::max(log.hard_state.current_term, meta.applied.term);
+  summary_.last = entries_.empty() ? meta.applied : entries_.back().id();
+  summary_.committed = std::clamp(log.hard_state.commit_index, checkpointed, summary_.last.index);
+  if (log.end && (*log.end == summary_.last || log.end->index > summary_.last.index))
+    summary_.written = log.end->index;
+  auto members = latest_configuration(meta.configuration, entries_);
+  // Members that joined after the damage may still be running.
+  if (members && log.later_configuration && log.later_configuration->index > checkpointed)
+    members = raft::decode_configuration(log.later_configuration->payload.view());
+  if (!members) return std::unexpected(members.error());
+  summary_.members = std::move(*members);
+  return {};
 }
 
 Result<std::size_t> DirectoryState::position_of(Index index) const {
@@ -185,6 +275,8 @@ WallMillis DirectoryState::wall_time_of(const raft::Entry& entry) const {
 }
 
 Result<bool> DirectoryState::replay(BytesView frames, const ReplayLimit& limit) {
+  if (salvaging_)
+    return fail(ErrorCode::kInvalidArgument, "cannot replay into a salvaged directory");
   KV_TRY(apply_log());
   unparsed_.append(frames);
   BytesView in = unparsed_;

@@ -9,6 +9,7 @@
 
 #include <limits>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -37,11 +38,17 @@ class DirectoryState {
     // A lower bound on the commit index.
     Index committed;
     raft::Configuration members;  // latest known configuration
+    std::string corruption;       // what salvage() has found, if anything
+    // The last entry that the node wrote, if that is known. The entries after `last` are lost.
+    std::optional<Index> written;
   };
 
   // Errors: kNotFound if `path` is not a data directory; kBusy if a node is using it; kCorruption
   // if it is corrupt or under repair; kIo.
   [[nodiscard]] static Result<std::unique_ptr<DirectoryState>> open(const std::string& path);
+  // Like open(), but tolerates corruption outside the checkpoint. The log ends before the first
+  // lost entry. The result does not support replay().
+  [[nodiscard]] static Result<std::unique_ptr<DirectoryState>> salvage(const std::string& path);
 
   [[nodiscard]] const Summary& summary() const { return summary_; }
   // A replay stops before the first entry that exceeds either limit.
@@ -79,7 +86,13 @@ class DirectoryState {
   [[nodiscard]] Status write_to(const storage::SnapshotSink& sink);
 
  private:
-  DirectoryState() = default;
+  explicit DirectoryState(bool salvaging) : salvaging_(salvaging) {}
+  [[nodiscard]] Status load(const std::string& path);
+  [[nodiscard]] Status load_identity(const std::string& path);
+  [[nodiscard]] Result<storage::CheckpointMeta> load_checkpoint();
+  [[nodiscard]] Status load_log(const storage::CheckpointMeta& meta);
+  // Returns `error`, unless it is corruption that salvage() works around.
+  [[nodiscard]] Status tolerate(const Error& error);
   // The position of an entry in entries_.
   [[nodiscard]] Result<std::size_t> position_of(Index index) const;
   [[nodiscard]] Status apply(const raft::Entry& entry);
@@ -87,6 +100,7 @@ class DirectoryState {
   [[nodiscard]] Status spill_if_needed();
   [[nodiscard]] WallMillis wall_time_of(const raft::Entry& entry) const;
 
+  bool salvaging_;
   Summary summary_;
   // Declaration order matters: later members depend on earlier ones and are destroyed first.
   std::unique_ptr<storage::DataDirectory> directory_;

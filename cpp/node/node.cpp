@@ -58,10 +58,18 @@ replica::Health Node::diagnose() const {
 
 Status Node::open() {
   Status opened = kv::catch_corruption([this] { return try_open(); });
-  if (opened || opened.error().code != ErrorCode::kCorruption || !awaits_scrub()) return opened;
-  // The second attempt checks the whole checkpoint, and starts a repair if it is corrupt.
-  close_store();
-  return try_open();
+  const auto is_corrupt = [&] { return !opened && opened.error().code == ErrorCode::kCorruption; };
+  if (is_corrupt() && awaits_scrub()) {
+    // The second attempt checks the whole checkpoint, and starts a repair if it is corrupt.
+    close_store();
+    opened = try_open();
+  }
+  if (is_corrupt() && options_.store.configured_members.members.size() <= 1) {
+    opened.error().context +=
+        fmt::format(". For a single node, `kvcluster recover {}` shows which data can be saved",
+                    options_.store.path);
+  }
+  return opened;
 }
 
 bool Node::awaits_scrub() const {

@@ -29,6 +29,7 @@ kv_layer(storage
     table/empty_ranges.cpp
     table/layered_table.cpp
     table/memtable.cpp
+    wal/damaged_log.cpp
     wal/persist_order.cpp
     wal/spare_segments.cpp
     wal/wal.cpp

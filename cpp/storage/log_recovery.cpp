@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "storage/checkpoint/current.hpp"
+#include "storage/wal/damaged_log.hpp"
 #include "storage/wal/wal_salvage.hpp"
 
 namespace kvcluster::storage {
@@ -88,8 +90,8 @@ Status reconcile(const CheckpointState& state, WalRecovered& log) {
 
 // Sets the genesis and configuration of `marker` to the newest found in the MEMBERS file, the
 // checkpoint and the log.
-void fill_in_membership(Disk& disk, const OpenedLog& log, const CheckpointState& state,
-                        RepairMarker& marker) {
+void fill_in_membership(Disk& disk, const std::vector<raft::Entry>& entries,
+                        const CheckpointState& state, RepairMarker& marker) {
   if (const auto saved = read_repair_marker(disk, kMembersFile); saved && *saved) {
     marker.genesis = (*saved)->genesis;
     marker.configuration = (*saved)->configuration;
@@ -98,7 +100,7 @@ void fill_in_membership(Disk& disk, const OpenedLog& log, const CheckpointState&
     marker.genesis = state.genesis;
     marker.configuration = state.configuration;
   }
-  for (const raft::Entry& entry : log.entries()) {
+  for (const raft::Entry& entry : entries) {
     if (!state.genesis.empty() && entry.index <= state.applied.index) continue;
     if (entry.kind == raft::EntryKind::kGenesis) marker.genesis = Bytes(entry.payload.view());
     if (entry.kind != raft::EntryKind::kConfiguration) continue;
@@ -136,7 +138,7 @@ Result<RepairMarker> build_repair_marker(Disk& disk, const WalIdentity& identity
   // The floor must cover everything that was acknowledged, including a checkpoint that is ahead of
   // the log and entries appended since the old marker was written.
   if (recovery.discarded) marker.floor = std::max({marker.floor, log.last(), state.applied});
-  if (!old_marker) fill_in_membership(disk, log, state, marker);
+  if (!old_marker) fill_in_membership(disk, log.entries(), state, marker);
   use_configured_members(state, identity, marker);
   if (!old_marker) KV_TRY(check_members(state, identity, marker, recovery.corruption));
   if (!recovery.corruption.empty()) marker.cause = recovery.corruption.substr(0, kMaxCauseBytes);
@@ -149,13 +151,58 @@ bool is_blank(const OpenedLog& log, const CheckpointState& state) {
          state.applied == raft::EntryId{};
 }
 
+bool is_only_voter(Disk& disk, NodeId self, const std::vector<raft::Entry>& entries,
+                   const CheckpointState& state) {
+  RepairMarker found;
+  fill_in_membership(disk, entries, state, found);
+  if (!state.members_of || found.genesis.empty()) return false;
+  const raft::Configuration members =
+      found.configuration.members.empty() ? state.members_of(found.genesis) : found.configuration;
+  return members.voter_count() == 1 && members.is_voter(self);
+}
+
+// Returns true if replaying `log` on an empty state restores everything that the checkpoint held.
+bool can_replace_checkpoint(Disk& disk, const WalRecovered& log) {
+  const auto current = read_current(disk);
+  return log.log_base.index == Index{} && !log.entries.empty() &&
+         (!current || current->min_index <= log.wal->last().index.value());
+}
+
+// Repairs the only voter of a cluster from its own files, if that loses nothing. Returns false if
+// it has changed nothing. Other nodes are repaired from their peers.
+Result<bool> repair_locally(Disk& disk, const WalOptions& options, const WalIdentity& identity,
+                            const CheckpointState& state, OpenedLog& log, LogRecovery& recovery) {
+  if (!state.corruption.empty()) {
+    if (!log.recovered || !can_replace_checkpoint(disk, *log.recovered) ||
+        !is_only_voter(disk, identity.node, log.entries(), state))
+      return false;
+    recovery.corruption += ". No data is lost: the checkpoint is rebuilt from the log";
+    recovery.discarded = true;
+    return true;
+  }
+  if (log.recovered) return false;
+  auto damaged = read_damaged_log(disk, state.applied.index, options.retained_bytes);
+  if (!damaged) return std::unexpected(damaged.error());
+  if (!damaged->completes(state.applied) ||
+      !is_only_voter(disk, identity.node, damaged->entries, state))
+    return false;
+  KV_TRY(rewrite_log(disk, identity, *damaged));
+  damaged->entries.clear();  // frees the old segments before the new one is read
+  log.salvage.intact.clear();
+  auto opened = Wal::open(disk, options, identity, state.applied.index);
+  if (!opened) return std::unexpected(opened.error());
+  log.recovered = std::make_unique<WalRecovered>(std::move(*opened));
+  recovery.corruption += ". No data is lost: the log was rewritten without the damaged part";
+  return true;
+}
+
 }  // namespace
 
 Status check_has_peers(const raft::Configuration& members, NodeId self, bool members_known,
                        const std::string& corruption) {
   if (members.members.size() > 1 || members.find(self) == nullptr) return {};
   return fail(ErrorCode::kCorruption,
-              fmt::format("{}. {} restore the data directory from a copy", corruption,
+              fmt::format("{}. {} see docs/runbooks/damaged-node.md", corruption,
                           members_known ? "The node has no peer that could repair it, so"
                                         : "The member list is also lost. Specify the peers with "
                                           "--peers. If the node has no peers,"));
@@ -178,8 +225,13 @@ Result<LogRecovery> recover_log(Disk& disk, const WalOptions& options, const Wal
   const bool discard_pending = *old_marker && !*refetching;
   if (recovery.corruption.empty() && !discard_pending)
     recovery.corruption = describe_gap(state, *log->recovered);
-  recovery.discarded = discard_pending || !recovery.corruption.empty();
-  if (*old_marker || (recovery.discarded && !is_blank(*log, state))) {
+  const auto repaired = *old_marker
+                            ? Result<bool>(false)
+                            : repair_locally(disk, options, identity, state, *log, recovery);
+  if (!repaired) return std::unexpected(repaired.error());
+  const bool needs_peers = discard_pending || (!recovery.corruption.empty() && !*repaired);
+  recovery.discarded |= needs_peers;
+  if (*old_marker || (needs_peers && !is_blank(*log, state))) {
     auto marker = build_repair_marker(disk, identity, *old_marker, *log, state, recovery);
     if (!marker) return std::unexpected(std::move(marker).error());
     recovery.marker = std::move(*marker);

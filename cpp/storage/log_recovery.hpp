@@ -5,6 +5,8 @@
 // - If both are intact, the log is replayed from the applied index.
 // - If either is corrupt, or the REPAIR file exists, both are discarded and refetched from the
 //   peers. The term, the vote and the repair floor (repair_marker.hpp) are preserved.
+// - A cluster's only voter repairs itself if that loses nothing. It rewrites a corrupt log
+//   (wal/damaged_log.hpp), or rebuilds a corrupt checkpoint from a log that begins at entry 1.
 // - If the REFETCHING file exists as well, an interrupted repair resumes with the current log and
 //   repair floor.
 // - If the term and vote or the end of the log are lost, or no peer can repair the node, startup
@@ -50,9 +52,9 @@ struct CheckpointState {
 
 struct LogRecovery {
   std::unique_ptr<Wal> wal;
-  // The initial state of the Raft core. If `discarded`, only the hard state, the configuration and
-  // the repair floor are set. Otherwise the applied index and the configuration come from the
-  // checkpoint.
+  // The initial state of the Raft core. If a repair from the peers begins, only the hard state, the
+  // configuration and the repair floor are set. Otherwise the applied index and the configuration
+  // come from the checkpoint.
   raft::Restored restored;
   // Set if the node is under repair. It must not serve requests until it has caught up, and then
   // calls remove_repair_marker().

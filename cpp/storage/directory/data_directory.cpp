@@ -134,8 +134,13 @@ DataDirectory::~DataDirectory() {
   ::close(lock_fd_);
 }
 
-Result<std::unique_ptr<DataDirectory>> DataDirectory::open(const std::string& raw_path,
-                                                           NodeId node) {
+Result<std::unique_ptr<DataDirectory>> DataDirectory::open(const std::string& path, NodeId node) {
+  auto directory = lock(path);
+  if (directory) KV_TRY((*directory)->read_identity(node));
+  return directory;
+}
+
+Result<std::unique_ptr<DataDirectory>> DataDirectory::lock(const std::string& raw_path) {
   const std::string path = without_trailing_slashes(raw_path);
   KV_TRY(create_path(path));
   auto disk = open_posix_disk(path);
@@ -147,7 +152,6 @@ Result<std::unique_ptr<DataDirectory>> DataDirectory::open(const std::string& ra
   if (::chmod(path.c_str(), kDirectoryMode) != 0) {
     return std::unexpected(errno_status("cannot restrict access to " + path).error());
   }
-  KV_TRY(directory->read_identity(node));
   return directory;
 }
 

@@ -33,6 +33,8 @@ class DataDirectory {
   // if it belongs to another node; kVersionMismatch; kCorruption; kIo.
   [[nodiscard]] static Result<std::unique_ptr<DataDirectory>> open(const std::string& path,
                                                                    NodeId node);
+  // Like open(), but does not read the identity.
+  [[nodiscard]] static Result<std::unique_ptr<DataDirectory>> lock(const std::string& path);
   // Opens `disk` without locking. The disk must not be shared and must outlive this object.
   [[nodiscard]] static Result<std::unique_ptr<DataDirectory>> open(Disk& disk, NodeId node);
   ~DataDirectory();

@@ -137,9 +137,7 @@ Bytes encode_segment_header(const SegmentHeader& header) {
 Result<SegmentHeader> decode_segment_header(BytesView in, const std::string& name) {
   const auto corruption = [&] {
     return fail(ErrorCode::kCorruption,
-                fmt::format("{}: the segment header (offset 0) is corrupt, so the log cannot be "
-                            "trusted. See docs/runbooks/members.md#a-dead-node",
-                            name));
+                fmt::format("{}: the segment header (offset 0) is corrupt", name));
   };
   if (in.size() < kSegmentHeaderBytes) return corruption();
   in = in.substr(0, kSegmentHeaderBytes);

@@ -43,7 +43,7 @@ class Scanner {
     for (std::size_t i = 0; i < headers_.size(); ++i) {
       const bool newest = headers.has_value() && i + 1 == headers_.size();
       KV_TRY(read_segment(headers_[i], i == 0, newest));
-      drop_checkpointed();
+      drop_checkpointed(options_.checkpointed, options_.retained_bytes, log_.base, log_.entries);
     }
     return headers;
   }
@@ -191,21 +191,6 @@ class Scanner {
     return {};
   }
 
-  // Runs after each segment, because a leader may have kept gigabytes of log for a follower.
-  void drop_checkpointed() {
-    std::vector<raft::Entry>& entries = log_.entries;
-    auto first_retained =
-        std::ranges::upper_bound(entries, options_.checkpointed, {}, &raft::Entry::index);
-    for (std::uint64_t bytes = 0;
-         first_retained != entries.begin() && bytes < options_.retained_bytes;) {
-      --first_retained;
-      bytes += kRecordHeaderBytes + first_retained->payload.size();
-    }
-    if (first_retained == entries.begin()) return;
-    log_.base = std::prev(first_retained)->id();
-    entries.erase(entries.begin(), first_retained);
-  }
-
   bool replay_entry(const WalRecord& record, const std::shared_ptr<const Bytes>& owner) {
     const raft::EntryId last = log_.terms.last();
     if (record.index != last.index.next() || record.term < last.term) return false;
@@ -318,6 +303,18 @@ Status remove_log(Disk& disk) {
     KV_TRY(disk.remove(fmt::format("{}/{}", kWalDirectory, name)));
   }
   return disk.sync_directory(kWalDirectory);
+}
+
+void drop_checkpointed(Index checkpointed, std::uint64_t retained_bytes, raft::EntryId& base,
+                       std::vector<raft::Entry>& entries) {
+  auto first_retained = std::ranges::upper_bound(entries, checkpointed, {}, &raft::Entry::index);
+  for (std::uint64_t bytes = 0; first_retained != entries.begin() && bytes < retained_bytes;) {
+    --first_retained;
+    bytes += kRecordHeaderBytes + first_retained->payload.size();
+  }
+  if (first_retained == entries.begin()) return;
+  base = std::prev(first_retained)->id();
+  entries.erase(entries.begin(), first_retained);
 }
 
 Result<ScannedLog> scan_log(Disk& disk, const WalIdentity& identity, const ScanOptions& options) {

@@ -65,6 +65,11 @@ struct ScanOptions {
 [[nodiscard]] Result<ScannedLog> scan_log(Disk& disk, const WalIdentity& identity,
                                           const ScanOptions& options = {});
 
+// Keeps only the last `retained_bytes` of the entries through `checkpointed`, and advances `base`.
+// Call it after each segment, because a leader may have kept gigabytes of log for a follower.
+void drop_checkpointed(Index checkpointed, std::uint64_t retained_bytes, raft::EntryId& base,
+                       std::vector<raft::Entry>& entries);
+
 // Returns the sequence numbers of all segments in ascending order.
 [[nodiscard]] Result<std::vector<std::uint64_t>> list_segments(Disk& disk);
 // Reads an entire segment file.

@@ -18,7 +18,7 @@ from kvcluster.admin.member_probe import Finding, MemberProbe, Presence
 from kvcluster.admin.safe_path import check_no_links
 from kvcluster.admin.storage import Location, writing
 from kvcluster.client.directory import Address, parse_address
-from kvcluster.errors import KvError
+from kvcluster.errors import Corruption, KvError
 from kvcluster.native.backup import BackupInfo, new_directory
 from kvcluster.text import wording
 
@@ -35,6 +35,8 @@ class DirectoryInfo:
         last_term: The term of the last log entry.
         committed: The highest index known to be committed. Later entries may be committed too.
         members: The peer address of each voter, by ID.
+        corruption: What is corrupt, or an empty string. The log ends before the first lost entry.
+        lost_entries: The number of entries that are lost after `last_index`, or None if unknown.
     """
 
     path: Path
@@ -44,6 +46,8 @@ class DirectoryInfo:
     last_term: int
     committed: int
     members: Mapping[int, Address]
+    corruption: str = ""
+    lost_entries: int | None = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,13 +96,19 @@ def inspect_directory(path: str | os.PathLike[str]) -> DirectoryInfo:
     Raises:
         StorageError: `path` is not a data directory.
         Unavailable: The node is running.
-        Corruption: The directory is corrupt.
+        Corruption: The directory is too corrupt for a recovery.
         PermissionError: The directory contains links.
 
     >>> inspect_directory("data/cluster/node-3").last_index  # doctest: +SKIP
     81319
     """
-    found = _open(path)
+    try:
+        found = _open(path, salvage=True)
+    except Corruption as error:
+        raise Corruption(
+            f"cannot recover from {path}: {error}. If its node does not start either, use the "
+            "directories of other members, or restore a backup"
+        ) from error
     return DirectoryInfo(
         path=Path(path),
         node=found.node,
@@ -111,6 +121,8 @@ def inspect_directory(path: str | os.PathLike[str]) -> DirectoryInfo:
             for each in found.members.members
             if each.role is not MemberRole.LEARNER
         },
+        corruption=found.corruption,
+        lost_entries=None if found.written is None else found.written - found.last.index,
     )
 
 
@@ -128,9 +140,10 @@ def newest_of(directories: Sequence[DirectoryInfo]) -> DirectoryInfo:
 
 
 def may_lack_writes(directories: Sequence[DirectoryInfo]) -> bool:
-    """Returns whether acknowledged writes may be lost, because the directories are a minority."""
+    """Returns whether acknowledged writes may be lost, because complete logs are a minority."""
     members = newest_of(directories).members
-    return len({each.node for each in directories} & members.keys()) <= len(members) // 2
+    complete = {each.node for each in directories if each.lost_entries == 0}
+    return len(complete & members.keys()) <= len(members) // 2
 
 
 def losses(path: str | os.PathLike[str], omit: Omit) -> list[Loss]:
@@ -139,7 +152,7 @@ def losses(path: str | os.PathLike[str], omit: Omit) -> list[Loss]:
     Raises:
         ValueError: An index is beyond the log, or already part of the checkpoint.
     """
-    source = _open(path)
+    source = _open(path, salvage=True)
     groups: defaultdict[tuple[str, bytes], list[int]] = defaultdict(list)
     for index in omit.indexes(source.last.index):
         groups[source.describe(index)].append(index)
@@ -211,7 +224,7 @@ def recover(
     """
     newest = newest_of(directories)
     check_quorum_lost(directories, probe)
-    source = _replay(newest.path, omit)
+    source = _replay(_open(newest.path, salvage=bool(newest.corruption)), omit)
     with new_directory(data_dir, newest.node if node is None else node, min_revision) as restore:
         source.write_to(restore.feed)
         restore.finish()
@@ -242,21 +255,20 @@ def backup_directory(
 
     >>> backup_directory("data/cluster/node-3", "monday.kvbackup")  # doctest: +SKIP
     """
-    source = _replay(path, omit)
+    source = _replay(_open(path), omit)
     with writing(target) as stored, encrypting(stored, recipients) as file:
         writer = BackupWriter(file)
         source.write_to(writer.write)
         return writer.finish()
 
 
-def _open(path: str | os.PathLike[str]) -> _core.backup.Directory:
+def _open(path: str | os.PathLike[str], *, salvage: bool = False) -> _core.backup.Directory:
     check_no_links(Path(path).resolve())  # Opening the directory writes its lock files.
-    return _core.backup.Directory(os.fspath(path))
+    return _core.backup.Directory(os.fspath(path), salvage)
 
 
-def _replay(path: str | os.PathLike[str], omit: Omit | None) -> _core.backup.Directory:
+def _replay(source: _core.backup.Directory, omit: Omit | None) -> _core.backup.Directory:
     """Applies the log. Call this before creating any output, because an entry may crash."""
-    source = _open(path)
     for index in (omit or Omit()).indexes(source.last.index):
         source.skip(index)
     source.apply_log()

@@ -80,7 +80,8 @@ def recover(
 ) -> None:
     """Rebuild a cluster from its remaining data directories.
 
-    Use this if a majority of the nodes are permanently lost, or if a log entry crashes the nodes.
+    Use this if a majority of the nodes are permanently lost, if a log entry crashes the nodes, or
+    if a single node does not start because its files are damaged.
 
     Without --yes, only prints the last log entry in each DIR and which writes may be lost. With
     --yes, uses the most up-to-date DIR to create the data directory for the first node of a new
@@ -96,11 +97,18 @@ def recover(
     _show_directories(survivors, newest)
     count = len(newest.members)
     present = len({each.node for each in survivors} & newest.members.keys())
-    if recovery.may_lack_writes(survivors):
+    for each in survivors:
+        _show_corruption(each)
+    if present <= count // 2:
         show.prose(
             f"These are {present} of {count} members, a minority. Writes that were "
             f"acknowledged after entry {newest.committed} may be missing."
         )
+    elif recovery.may_lack_writes(survivors):
+        if count > 1:  # The loss of a single node is known exactly.
+            show.prose(
+                f"Writes that were acknowledged after entry {newest.committed} may be missing."
+            )
     else:
         show.prose(
             f"These are {present} of {count} members, a majority. The newest has every "
@@ -122,6 +130,12 @@ def recover(
     recovery.recover(
         survivors, target, node=node, omit=omit, min_revision=min_revision, probe=probe
     )
+    if count == 1:
+        show.line(
+            f"next: start node {node or newest.node} on {target}, or move that directory to the "
+            f"place of {newest.path}"
+        )
+        return
     show.line(
         f"next: start node {node or newest.node} on {target}, and the other members of the new "
         "cluster with empty data directories, all with their --peers"
@@ -138,6 +152,15 @@ def loss_report(data_dir: Path, omit: Omit) -> Iterator[str]:
             ("command", "user", "entries", "first", "last"),
             ((loss.command, loss.user, loss.count, loss.first, loss.last) for loss in losses),
         )
+
+
+def _show_corruption(found: DirectoryInfo) -> None:
+    if found.corruption:
+        show.line(f"{found.path} is damaged: {found.corruption}")
+    last, lost = found.last_index, found.lost_entries
+    if lost != 0:
+        entries = f"Entries {last + 1} to {last + lost}" if lost else f"Any entries after {last}"
+        show.line(f"{entries} of {found.path} are lost, even if their writes were acknowledged.")
 
 
 def _show_directories(survivors: Sequence[DirectoryInfo], newest: DirectoryInfo) -> None:

@@ -1,6 +1,7 @@
 kv_test(storage_wal
   SOURCES
     watch_history_test.cpp
+    damaged_log_test.cpp
     log_terms_test.cpp
     memory_disk_test.cpp
     persist_order_test.cpp

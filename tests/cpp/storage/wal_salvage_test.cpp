@@ -224,7 +224,7 @@ TEST_F(WalSalvageTest, SingleNodeFailsWithoutModifyingLog) {
   create_and_open();
   run_workload(10, 9);
   wal.reset();
-  disk.flip_bit(segment(1), kSegmentStartBytes + 9, 2);
+  disk.flip_bit(segment(1), disk.contents(segment(1)).find("aaaa"), 2);
   const Bytes corrupt = disk.contents(segment(1));
   CheckpointState state;
   state.genesis = "genesis";
