@@ -84,10 +84,14 @@ def test_node_that_found_damage_checks_file_at_next_start(start_cluster: StartCl
     cluster = start_cluster(nodes=1)
     fill_and_stop(cluster, 1)
     damage_silently(data_file(cluster, 1), change_value)
-    for _ in range(2):
-        cluster.restart(1)
-        assert cluster.wait_for_exit(1) > 0
-        assert cluster.log(1).read_text().count(SKIPPED_CHECK) == 1
+    cluster.restart(1)
+    assert cluster.wait_for_exit(1) > 0
+    cluster.restart(1)
+    cluster.wait_for_leader()
+    assert cluster.log(1).read_text().count(SKIPPED_CHECK) == 1
+    assert "the checkpoint is rebuilt from the log" in cluster.log(1).read_text()
+    with connect(cluster, 1) as client:
+        assert client.mget(list(DATA)) == list(DATA.values())
 
 
 def test_node_without_scrub_checks_file_at_every_start(start_cluster: StartCluster) -> None:

@@ -54,6 +54,7 @@ def damage_write(data_dir: Path, number: int) -> None:
         file.write_bytes(file.read_bytes().replace(value(number), value(number).upper()))
 
 
+@pytest.mark.timeout(300)  # Starts a node for each block.
 @pytest.mark.parametrize("compacted", [False, True])
 def test_every_block_of_every_file(
     start_cluster: StartCluster, tmp_path: Path, compacted: bool
