@@ -70,10 +70,11 @@ void write_directory(DirectoryState& self, const py::function& sink) {
 }
 
 ExportSummary write_directory_rdb(const DirectoryState& self, WallMillis wall_ms,
-                                  bool new_listpacks, const py::function& sink, bool field_ttls) {
+                                  bool new_listpacks, const py::function& sink,
+                                  bool drop_field_ttls) {
   const py::gil_scoped_release unlocked;
-  return migrate::export_rdb(*value_or_throw(self.state()), {wall_ms, new_listpacks, field_ttls},
-                             [&sink](BytesView chunk) {
+  return migrate::export_rdb(*value_or_throw(self.state()),
+                             {wall_ms, new_listpacks, drop_field_ttls}, [&sink](BytesView chunk) {
                                const py::gil_scoped_acquire locked;
                                sink(py::bytes(chunk.data(), chunk.size()));
                              });
@@ -116,7 +117,7 @@ void register_backup(py::module_& module) {
       required("unportable_stream", &ExportSummary::unportable_stream,
                "A stream whose encoding depends on `new_listpacks`."),
       required("expired_keys", &ExportSummary::expired_keys, "Keys expired since the snapshot."),
-      required("field_ttls", &ExportSummary::field_ttls, "Fields written without their TTL."),
+      required("field_ttls", &ExportSummary::field_ttls, "Fields with a TTL, kept or dropped."),
       required("hashes", &ExportSummary::hashes, "Hashes with such fields."),
       required("first_hashes", &ExportSummary::first_hashes, "(database, key) of the first ten."),
       required("users", &ExportSummary::users, "ACL users omitted."));
@@ -190,7 +191,7 @@ void register_backup(py::module_& module) {
       .def("apply_log", &apply_directory_log, py::call_guard<py::gil_scoped_release>(),
            "Applies the log in memory. If an entry causes a crash, it is reported on stderr.")
       .def("write_rdb", &write_directory_rdb, py::arg("wall_ms"), py::arg("new_listpacks"),
-           py::arg("sink"), py::arg("field_ttls") = false,
+           py::arg("sink"), py::arg("drop_field_ttls") = false,
            "Encodes the applied state as an RDB file, without the data that has expired by "
            "`wall_ms`. Calls `sink` with each chunk.")
       .def("write_to", &write_directory, py::arg("sink"),

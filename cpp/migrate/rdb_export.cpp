@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 
 #include "base/integer.hpp"
 #include "kv/collection/hash.hpp"
@@ -24,6 +25,32 @@ kv::rdb::KeyspaceView view_at(const kv::StateMachine& state, const kv::Keyspace&
   return {keyspace, static_cast<WallMillis>(now), state.wall_offset()};
 }
 
+std::uint64_t live_field_ttls(const kv::rdb::KeyspaceView& view, const kv::Record& record) {
+  if (!record.has_expiring_fields() || record.is_expired(view.now)) return 0;
+  std::uint64_t count = 0;
+  kv::Hash(view.keyspace, record.value, view.now).for_each([&](const kv::Item& field) {
+    if (field.expire_at_ms != 0) ++count;
+  });
+  return count;
+}
+
+// The version precedes the keys in the file, so it is derived from the counts of the databases.
+// These include the TTLs that have passed, which are at the start of the expiry index.
+bool has_live_field_ttls(const kv::rdb::KeyspaceView& view) {
+  const kv::Databases& databases = view.keyspace.databases();
+  std::uint64_t hashes = 0;
+  for (const kv::ExpiringKeys& expiring : databases.expiring) hashes += expiring.hashes;
+  if (hashes == 0) return false;
+  Bytes key;
+  std::ignore = view.keyspace.expiry_index().scan({}, [&](BytesView position) {
+    const kv::KeyLookup found = view.keyspace.find_at(position, key);
+    if (found.record.first_expiry() > view.now) return false;
+    if (!found.record.has_expiring_fields() || !databases.owner_of(found.partition)) return true;
+    return live_field_ttls(view, found.record) == 0 && --hashes > 0;
+  });
+  return hashes > 0;
+}
+
 class Exporter final : private kv::rdb::Output {
  public:
   Exporter(const kv::StateMachine& state, const kv::Keyspace& keyspace,
@@ -31,7 +58,7 @@ class Exporter final : private kv::rdb::Output {
       : state_(state),
         view_(view_at(state, keyspace, options.wall_ms)),
         new_listpacks_(options.new_listpacks),
-        field_ttls_(options.field_ttls),
+        field_ttls_(!options.drop_field_ttls && has_live_field_ttls(view_)),
         sink_(sink) {}
 
   ExportSummary run() && {
@@ -91,8 +118,7 @@ class Exporter final : private kv::rdb::Output {
     view_.keyspace.scan(databases.partitions[database], {}, [&](const kv::ScannedKey& scanned) {
       if (!scanned.record.is_expired(view_.now)) {
         write_key(scanned.key, scanned.record);
-        if (!field_ttls_ && scanned.record.has_expiring_fields())
-          count_field_ttls(database, scanned);
+        count_field_ttls(database, scanned);
       } else if (!scanned.record.is_expired(state_.cluster_time())) {
         ++summary_.expired_keys;
       }
@@ -118,10 +144,7 @@ class Exporter final : private kv::rdb::Output {
   }
 
   void count_field_ttls(kv::Database database, const kv::ScannedKey& hash) {
-    std::uint64_t count = 0;
-    kv::Hash(view_.keyspace, hash.record.value, view_.now).for_each([&](const kv::Item& field) {
-      if (field.expire_at_ms != 0) ++count;
-    });
+    const std::uint64_t count = live_field_ttls(view_, hash.record);
     if (count == 0) return;
     summary_.field_ttls += count;
     if (++summary_.hashes <= ExportSummary::kMaxListedHashes)

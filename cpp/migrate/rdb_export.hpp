@@ -1,4 +1,5 @@
-// Writes the state machine as an RDB file of version 10, which Redis 7.0 and later and Valkey load.
+// Writes the state machine as an RDB file of the oldest version that can hold the data. Redis 7.0
+// and later and Valkey load version 10. The TTLs of hash fields need version 12 and Redis 7.4.
 // Memory use depends only on the largest element of a collection.
 #pragma once
 
@@ -16,11 +17,10 @@
 namespace kvcluster::migrate {
 
 struct ExportOptions {
-  // Keys and fields that have expired by this Unix time are omitted. The expired fields of an old
-  // backup would otherwise become permanent.
+  // Keys and fields that have expired by this Unix time are omitted.
   WallMillis wall_ms = 0;
-  bool new_listpacks = false;  // see kv::rdb::ListpackWriter
-  bool field_ttls = false;     // keeps the TTLs of hash fields, in the format of Redis 7.4
+  bool new_listpacks = false;    // see kv::rdb::ListpackWriter
+  bool drop_field_ttls = false;  // makes the fields permanent, so that version 10 suffices
 };
 
 struct ExportSummary {
@@ -31,13 +31,13 @@ struct ExportSummary {
   std::vector<Bytes> valkey_libraries;  // names of those that use Valkey's `server` object
   // The key of a stream whose encoding depends on `new_listpacks`.
   std::optional<Slice> unportable_stream;
+  std::uint64_t field_ttls = 0;  // whether they were kept or dropped
+  std::uint64_t hashes = 0;      // the hashes that have such fields
+  std::vector<std::pair<kv::Database, Slice>> first_hashes;
 
   // The remaining members describe what the file omits.
   std::uint64_t expired_keys = 0;  // expired after the last applied entry
-  std::uint64_t field_ttls = 0;    // the fields themselves are written
-  std::uint64_t hashes = 0;        // the hashes that have such fields
-  std::vector<std::pair<kv::Database, Slice>> first_hashes;
-  std::uint64_t users = 0;  // other than an unmodified default user
+  std::uint64_t users = 0;         // other than an unmodified default user
 };
 
 // Receives the next chunk of at most 1 MiB. It may throw.

@@ -72,6 +72,6 @@ class Directory:
         wall_ms: int,
         new_listpacks: bool,
         sink: Callable[[bytes], object],
-        field_ttls: bool = False,
+        drop_field_ttls: bool = False,
     ) -> ExportSummary: ...
     def write_to(self, sink: Callable[[bytes], object]) -> None: ...

@@ -43,12 +43,20 @@ def export(
             "data needs this option.",
         ),
     ] = False,
+    drop_field_ttls: Annotated[
+        bool,
+        typer.Option(
+            "--drop-field-ttls",
+            help="Make hash fields permanent. Valkey and Redis before 7.4 reject a file that has "
+            "their TTLs.",
+        ),
+    ] = False,
 ) -> None:
-    """Write an RDB file that Redis 7.0 and later and Valkey load.
+    """Write an RDB file for Redis 7.0 and later or Valkey.
 
     The file is a consistent snapshot of all databases and functions, and the cluster keeps serving
-    clients. Data that the file cannot hold, such as the TTLs of hash fields, is reported. The
-    directory of FILE needs space for a temporary copy of the data.
+    clients. Data that the file cannot hold, such as users, is reported. The directory of FILE needs
+    space for a temporary copy of the data.
     """
     connection.check_exclusive({"--backup": backup})
     if file == "-" and sys.stdout.isatty():
@@ -61,6 +69,7 @@ def export(
             source,
             file,
             new_listpacks=new_listpacks,
+            drop_field_ttls=drop_field_ttls,
             recipients=public_keys(recipients),
             identities=read_keys(identity),
             progress=progress,

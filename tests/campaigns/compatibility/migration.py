@@ -91,7 +91,8 @@ class _Migration:
         return _run("diff", self.source_url, f"redis://{self._nodes}")
 
     def export(self) -> str:
-        output = _run("export", str(self.cluster.directory / "dump.rdb"), "--nodes", self._nodes)
+        options = ["--nodes", self._nodes, *(["--drop-field-ttls"] if self._is_valkey else [])]
+        output = _run("export", str(self.cluster.directory / "dump.rdb"), *options)
         if has_field_ttls(self.source) and "TTL" not in output:
             raise CheckError(f"the export did not report field TTLs: {output}")
         return output
@@ -99,7 +100,11 @@ class _Migration:
     def go_back(self) -> str:
         with redis_server(self.program, options=["--dir", str(self.cluster.directory)]) as server:
             urls = f"redis://{self._nodes}", f"redis://127.0.0.1:{server.port}"
-            return _run("diff", *urls, "--ignore", "field-ttl")
+            return _run("diff", *urls, *(["--ignore", "field-ttl"] if self._is_valkey else []))
+
+    @property
+    def _is_valkey(self) -> bool:
+        return "valkey_version" in self.source.info("server")
 
     @property
     def _nodes(self) -> str:

@@ -122,13 +122,49 @@ def test_writes_during_the_export_are_excluded(client: Client, dump: Path) -> No
         assert target.get("counter") == b"0"
 
 
-def test_command_reports_field_ttls(
+def test_field_ttls_are_kept(client: Client, dump: Path) -> None:
+    client.hset("hash", mapping={"a": 1, "b": 2})
+    client.hexpire("hash", 1000, "a")
+    [warning] = admin.export_rdb(client, dump).warnings
+    assert "needs Redis 7.4" in warning
+    assert dump.read_bytes().startswith(b"REDIS0012")
+    client.flushall()
+    admin.import_file(client, dump)
+    assert client.httl("hash", "a", "b") == [pytest.approx(1000, abs=100), -1]
+
+
+@pytest.mark.parametrize(
+    ("command", "version"),
+    [
+        ("HEXPIRE hash 3000 FIELDS 1 b", b"0012"),
+        ("HEXPIRE other 3000 FIELDS 1 b", b"0012"),
+        ("EXPIRE other 3000", b"0010"),
+        ("HPERSIST hash FIELDS 1 a", b"0010"),
+        ("FLUSHDB", b"0010"),
+    ],
+)
+def test_only_remaining_field_ttls_raise_the_version(
+    client: Client, dump: Path, monkeypatch: pytest.MonkeyPatch, command: str, version: bytes
+) -> None:
+    for key in ("hash", "other"):
+        client.hset(key, mapping={"a": 1, "b": 2})
+    client.hexpire("hash", 1000, "a")
+    client.execute_command(*command.split())
+    admin.take_backup(client, dump.with_name("backup"))
+    later = time.time() + 2000
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "time", lambda: later)
+        admin.export_rdb(dump.with_name("backup"), dump)
+    assert dump.read_bytes().startswith(b"REDIS" + version)
+
+
+def test_command_reports_dropped_field_ttls(
     shared_cluster: LocalCluster, client: Client, dump: Path
 ) -> None:
     for number in range(12):
         client.hset(f"hash-{number}", mapping={"a": 1, "b": 2, "c": 3})
         client.hexpire(f"hash-{number}", 1000, "a", "b")
-    command = [*EXPORT, "-", "--port", str(shared_cluster.port(1))]
+    command = [*EXPORT, "-", "--drop-field-ttls", "--port", str(shared_cluster.port(1))]
     result = subprocess.run(command, capture_output=True, check=True, timeout=60)
     for part in (b"12 keys", b"omitted 24 field TTLs", b"database 0: 'hash-0'", b"and 2 more"):
         assert part in result.stderr

@@ -33,8 +33,8 @@ class ExportReport:
         snapshot: The state that was exported.
         keys: Number of keys in the file.
         libraries: Number of function libraries in the file.
-        field_ttls: Number of hash fields that were written without their TTL.
-        warnings: One message for each kind of data that the target will not receive.
+        field_ttls: Number of hash fields that have a TTL, whether it was kept or dropped.
+        warnings: One message for each kind of data that the target will not receive or may reject.
     """
 
     snapshot: BackupInfo
@@ -49,12 +49,14 @@ def export_rdb(
     target: Location,
     *,
     new_listpacks: bool = False,
+    drop_field_ttls: bool = False,
     recipients: Sequence[str] = (),
     identities: Sequence[str] = (),
     progress: Progress = lambda *_: None,
 ) -> ExportReport:
-    """Writes a consistent snapshot as an RDB file that Redis 7.0 and later and Valkey load.
+    """Writes a consistent snapshot as an RDB file of the oldest version that can hold the data.
 
+    Redis 7.0 and later and Valkey load the file. If a hash field has a TTL, it needs Redis 7.4.
     A temporary copy of the data is kept beside a local `target`, and otherwise in `TMPDIR`.
 
     Args:
@@ -64,6 +66,7 @@ def export_rdb(
             file is replaced only when the export is complete.
         new_listpacks: Encode streams for Redis 8.8 and Valkey 9.1 instead of older servers. This
             affects only strings of three exact lengths, and a warning reports them.
+        drop_field_ttls: Make hash fields permanent, for Valkey and for Redis before 7.4.
         recipients: The age public keys to encrypt the file to. The temporary copy is unencrypted.
         identities: The age private keys to try if the backup is encrypted.
         progress: Called with the phase, the bytes processed in it, and the total if it is known.
@@ -102,8 +105,12 @@ def export_rdb(
             progress("Writing", written, None)
 
         now_ms = int(time.time() * 1000)
-        summary = _core.backup.Directory(data_dir).write_rdb(now_ms, new_listpacks, write)
-    warnings = tuple(_warnings(summary, new_listpacks=new_listpacks))
+        summary = _core.backup.Directory(data_dir).write_rdb(
+            now_ms, new_listpacks, write, drop_field_ttls
+        )
+    warnings = tuple(
+        _warnings(summary, new_listpacks=new_listpacks, drop_field_ttls=drop_field_ttls)
+    )
     return ExportReport(snapshot, summary.keys, summary.libraries, summary.field_ttls, warnings)
 
 
@@ -111,7 +118,9 @@ def _local_path(location: Location) -> Path | None:
     return None if is_stream(location) or is_remote(location) else Path(location).resolve()
 
 
-def _warnings(summary: _core.backup.ExportSummary, *, new_listpacks: bool) -> Iterator[str]:
+def _warnings(
+    summary: _core.backup.ExportSummary, *, new_listpacks: bool, drop_field_ttls: bool
+) -> Iterator[str]:
     if summary.unportable_stream is not None and not new_listpacks:
         yield (
             f"stream {quote(summary.unportable_stream)} has a string whose encoding changed in "
@@ -122,11 +131,14 @@ def _warnings(summary: _core.backup.ExportSummary, *, new_listpacks: bool) -> It
         hashes = [f"database {number}: {quote(key)}" for number, key in summary.first_hashes]
         if unlisted := summary.hashes - len(hashes):
             hashes.append(f"and {unlisted} more")
+        ttls = format_count(summary.field_ttls, "field TTL")
         problem = (
-            f"omitted {format_count(summary.field_ttls, 'field TTL')}, which the format of "
-            "Redis 7.0 cannot hold. The fields are in the file, but will not expire. Affected keys:"
+            f"omitted {ttls}. The fields are in the file, but will not expire"
+            if drop_field_ttls
+            else f"the file has {ttls}, so it needs Redis 7.4 or later. For an older Redis or "
+            "Valkey, export again with --drop-field-ttls"
         )
-        yield "\n  ".join([problem, *hashes])
+        yield "\n  ".join([f"{problem}. Affected keys:", *hashes])
     if summary.expired_keys:
         yield (
             f"omitted {format_count(summary.expired_keys, 'key')} that expired since the snapshot. "

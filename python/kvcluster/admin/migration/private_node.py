@@ -67,7 +67,7 @@ def write_snapshot(
             )
         now_ms = time.time_ns() // 1_000_000
         sink = _counted(output.write, progress)
-        _state(Path(scratch)).write_rdb(now_ms, False, sink, field_ttls=True)
+        _state(Path(scratch)).write_rdb(now_ms, False, sink)
     return report
 
 
