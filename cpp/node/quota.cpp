@@ -81,6 +81,11 @@ bool Quota::needs_checkpoint(std::uint64_t log_bytes) const {
          usage_.nodes * (log_bytes + usage_.checkpoint_bytes) > options_.min_free_bytes / kCopies;
 }
 
+bool Quota::needs_throttling(std::uint64_t pending_bytes) const {
+  return !disk_full_ && pending_bytes > std::max(headroom_bytes() / kCopies,
+                                                 options_.min_free_bytes / kSlackDivisor);
+}
+
 bool Quota::needs_compaction() const {
   const std::uint64_t live = usage_.live_bytes;
   const std::uint64_t min_gain = std::max(live, options_.min_free_bytes) / kSlackDivisor;

@@ -53,6 +53,9 @@ class Quota {
   // Whether to checkpoint early. That releases the `log_bytes` written since the last checkpoint,
   // and replaces the estimates by real sizes.
   [[nodiscard]] bool needs_checkpoint(std::uint64_t log_bytes) const;
+  // Whether writes should wait for the next checkpoint. Its `pending_bytes` of log and pages would
+  // otherwise use up the headroom, and the disk would count as full although the data fits.
+  [[nodiscard]] bool needs_throttling(std::uint64_t pending_bytes) const;
   // Whether to compact now, because the copy might not fit after another checkpoint.
   [[nodiscard]] bool needs_compaction() const;
   [[nodiscard]] bool compaction_fits() const;

@@ -51,6 +51,7 @@ bool CheckpointPolicy::must_wait(Load load, const Thresholds& thresholds) const 
 }
 
 bool CheckpointPolicy::throttles(const Load& load) const {
+  if (load.near_disk_limit && load.applied > in_progress_.value_or(newest_)) return true;
   return must_wait(load, options_.throttle) || at_limit(load);
 }
 

@@ -34,6 +34,7 @@ class CheckpointPolicy {
     std::uint64_t dirty_page_bytes = 0;
     bool at_disk_limit = false;    // a larger checkpoint might not fit on the disk
     std::uint64_t apply_work = 0;  // since the state machine was created
+    bool near_disk_limit = false;  // more changes would make the disk count as full
   };
 
   // `restored` is the index of the newest checkpoint. `replayed_bytes` is the size of the log after

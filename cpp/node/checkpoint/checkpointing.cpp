@@ -28,12 +28,17 @@ Checkpointing::Checkpointing(const JobContext& node, CheckpointCounters& counter
 
 Checkpointing::Load Checkpointing::load() const {
   const std::uint64_t dirty_bytes = node_.store.table().dirty_page_bytes();
-  return {node_.state.applied(),
-          node_.log.counters().logged_bytes,
-          node_.store.table().active_bytes(),
-          dirty_bytes,
-          dirty_bytes >= Quota::kMaxReplacedBytes / 2 && node_.quota.disk_low(),
-          node_.state.apply_work()};
+  Load load{node_.state.applied(),
+            node_.log.counters().logged_bytes,
+            node_.store.table().active_bytes(),
+            dirty_bytes,
+            dirty_bytes >= Quota::kMaxReplacedBytes / 2 && node_.quota.disk_low(),
+            node_.state.apply_work()};
+  // Only data that has a quota is expected to fit. Other data would fill the disk despite the wait.
+  load.near_disk_limit = node_.replica.max_data_bytes() != 0 &&
+                         node_.quota.needs_throttling(policy_.logged_since(load) +
+                                                      node_.store.table().next_checkpoint_bytes());
+  return load;
 }
 
 void Checkpointing::count_write_stall(const Load& load) {

@@ -36,6 +36,16 @@ TEST_F(QuotaTest, LeavesMarginAboveLimit) {
   EXPECT_EQ(quota.disk_space().hard_limit_bytes, usage.data_bytes);
 }
 
+TEST_F(QuotaTest, ThrottlesWritesBeforeTheirCheckpointFillsTheDisk) {
+  EXPECT_FALSE(exceeded_with_free(2180));
+  EXPECT_FALSE(quota.needs_throttling(100 * kMegabyte));
+  EXPECT_TRUE(quota.needs_throttling(101 * kMegabyte));
+  EXPECT_FALSE(exceeded_with_free(1780));
+  EXPECT_FALSE(quota.needs_throttling(kMegabyte));
+  EXPECT_TRUE(exceeded_with_free(1779));
+  EXPECT_FALSE(quota.needs_throttling(101 * kMegabyte));
+}
+
 TEST_F(QuotaTest, WritesResumeWithHysteresis) {
   EXPECT_TRUE(exceeded_with_free(1779));
   EXPECT_TRUE(exceeded_with_free(1789));
