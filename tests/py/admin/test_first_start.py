@@ -223,6 +223,36 @@ def test_files_beside_existing_data_warn_or_stop(tmp_path: Path) -> None:
     assert names(tmp_path) == ["away", "imported", "imported-2", "node"]
 
 
+def list_dumps(directory: Path, *dumps: bytes) -> None:
+    (directory / "node/dumps").write_text("".join(f"{len(d)} {d[-8:].hex()}\n" for d in dumps))
+
+
+@pytest.mark.parametrize("listed", [[DUMP], [DUMP, EMPTY_RDB], [EMPTY_RDB, DUMP]])
+def test_the_own_dump_is_left_alone(tmp_path: Path, listed: list[bytes]) -> None:
+    with started(tmp_path) as client:
+        client.set("source", "ours")
+    list_dumps(tmp_path, *listed)
+    assert load(tmp_path) == ""  # A backup job has moved the dump away.
+    write_dump(tmp_path, age=-100)
+    assert "warn" not in load(tmp_path) + load(tmp_path, in_cluster=True)
+    assert (names(tmp_path), loaded_source(tmp_path)) == (["dump.rdb", "node"], b"ours")
+    write_aof(tmp_path, age=-100)  # Redis has run since.
+    with pytest.raises(LoadFailed, match="appendonlydir with newer data"):
+        load(tmp_path)
+
+
+@pytest.mark.parametrize("other", [b"", EMPTY_RDB, DUMP[:-1] + b"x"])
+def test_a_replaced_dump_stops_a_single_node(tmp_path: Path, other: bytes) -> None:
+    with started(tmp_path) as client:
+        client.set("source", "ours")
+    list_dumps(tmp_path, DUMP)
+    write_dump(tmp_path, other)
+    with pytest.raises(LoadFailed, match="To restore it, move"):
+        load(tmp_path)
+    assert "member of a cluster" in load(tmp_path, in_cluster=True)
+    assert (tmp_path / "dump.rdb").read_bytes() == other
+
+
 def test_a_new_member_loads_nothing(tmp_path: Path) -> None:
     write_dump(tmp_path)
     assert "member of a cluster" in load(tmp_path, in_cluster=True)

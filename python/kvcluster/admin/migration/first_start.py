@@ -5,6 +5,9 @@ directory contains a record of the files that were loaded. These files then move
 the record is deleted. A crash before the rename therefore starts over, and a crash after it only
 repeats the move.
 
+The node later writes dumps under the same name as Redis. It lists them in its data directory, so
+that a start can tell them from a dump that somebody wants to restore.
+
 Every start imports this module, so it imports the slow modules only if there are files to load.
 """
 
@@ -24,6 +27,8 @@ Log: TypeAlias = Callable[[Literal["info", "warn"], str], object]
 """Receives a level and a message."""
 
 _RECORD = "IMPORTED"
+_OWN_DUMPS = "dumps"  # See docs/internals/format.md.
+_CHECKSUM_BYTES = 8
 _PROGRESS_SECONDS = 5.0
 # Redis saves its dump last when it shuts down, so a dump that is this much newer is normal.
 _SHUTDOWN_SAVE_SECONDS = 10.0
@@ -71,6 +76,9 @@ def load_redis_files(
     candidates = [directory / name for name in (dbfilename, appendfilename, appenddirname) if name]
     scratch = data_dir.with_name(f"{data_dir.name}.loading")
     try:
+        if dbfilename and is_own_dump(dump, data_dir):
+            candidates.remove(dump)
+            log("info", f"Not loading {dump}, because this node wrote it from {data_dir}")
         if not (_present(candidates) or scratch.exists() or (data_dir / _RECORD).exists()):
             return
         with _locked(directory):
@@ -79,7 +87,7 @@ def load_redis_files(
             if not (found := _present(candidates)) or (data_dir / _RECORD).exists():
                 return
             if in_cluster or (data_dir / "identity").exists():
-                _report_unused(found, data_dir, log, in_cluster=in_cluster)
+                _report_unused(found, dump, data_dir, log, in_cluster=in_cluster)
                 return
             if _present([data_dir]):
                 raise LoadFailed(
@@ -116,6 +124,17 @@ def load_redis_files(
             f"cannot load Redis's files: {error.filename or directory}: {error.strerror}. Nothing "
             f"was deleted. User {os.geteuid()} must be able to read the files and write {directory}"
         ) from error
+
+
+def is_own_dump(dump: Path, data_dir: Path) -> bool:
+    """Returns whether `dump` is the current dump of the node that uses `data_dir`."""
+    try:
+        listed = (data_dir / _OWN_DUMPS).read_bytes().splitlines()
+        with dump.open("rb") as file:
+            size = file.seek(-_CHECKSUM_BYTES, os.SEEK_END) + _CHECKSUM_BYTES
+            return f"{size} {file.read().hex()}".encode() in listed
+    except OSError:  # The node can read its own dump, which is longer than a checksum.
+        return False
 
 
 def _present(paths: list[Path]) -> list[Path]:
@@ -168,8 +187,10 @@ def _choose(dump: Path, aof: Path, log: Log, *, appendonly: bool | None) -> Path
     return aof
 
 
-def _report_unused(found: list[Path], data_dir: Path, log: Log, *, in_cluster: bool) -> None:
-    """Stops a single node if Redis has run since its last write. Warns in all other cases."""
+def _report_unused(
+    found: list[Path], dump: Path, data_dir: Path, log: Log, *, in_cluster: bool
+) -> None:
+    """Stops a single node if its dump was replaced, or if Redis has run since. Otherwise warns."""
     if in_cluster or _has_peers(data_dir):
         log(
             "warn",
@@ -177,6 +198,11 @@ def _report_unused(found: list[Path], data_dir: Path, log: Log, *, in_cluster: b
             "`kvcluster import` to load the data, or move the files away",
         )
         return
+    if dump in found and (data_dir / _OWN_DUMPS).exists():
+        raise LoadFailed(
+            f"{dump} is not the dump that this node wrote last. To restore it, move {data_dir} "
+            f"away. To keep this node's data, move {dump} away"
+        )
     advice = (
         f"To load Redis's files instead, move {data_dir} away. To keep this node's data, move "
         "Redis's files away"
@@ -271,7 +297,7 @@ def _move_loaded_files(directory: Path, data_dir: Path, log: Log) -> None:
         "warn",
         f"Moved Redis's files to {target}. They do not receive new writes. To go back to Redis "
         f"with the old data, stop this node and move them to {directory}. To go back with the "
-        "current data, use `kvcluster export`",
+        "current data, run SAVE, and start Redis once with `--appendonly no`",
     )
 
 
