@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import shlex
 import subprocess
 import sys
 import tempfile
@@ -16,77 +15,7 @@ import pytest
 from kvcluster.cli.polling import poll
 from kvcluster.cli.redis_server.settings import TRANSLATED
 from kvcluster.native.binaries import find_binary
-
-COMMAND = [sys.executable, "-m", "kvcluster", "redis-server"]
-REMOTE = "192.0.2.1"  # An address of the namespace that is not a loopback address.
-IS_ROOT = os.geteuid() == 0
-
-
-class Machine:
-    """A network namespace and a directory."""
-
-    def __init__(self, directory: Path, cleanup: ExitStack) -> None:
-        self.directory, self._cleanup = directory, cleanup
-        script = f"ip link set lo up && ip address add {REMOTE}/24 dev lo && echo && exec cat"
-        user = [] if IS_ROOT else ["--user", "--map-root-user"]
-        argv = ["unshare", "--net", *user, "sh", "-c", script]
-        holder = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        cleanup.enter_context(holder)
-        assert holder.stdout is not None
-        assert holder.stdout.readline(), "cannot create a network namespace"
-        user = [] if IS_ROOT else ["--user", "--preserve-credentials"]
-        self._enter = ["nsenter", f"--target={holder.pid}", "--net", *user]
-
-    def spawn(self, command: list[str], stdin: str = "", **env: str) -> subprocess.Popen[bytes]:
-        (self.directory / "stdin").write_text(stdin)
-        with (self.directory / "log").open("a") as log, (self.directory / "stdin").open() as file:
-            node = subprocess.Popen(
-                [*self._enter, *command],
-                cwd=self.directory,
-                env=os.environ | env,
-                stdin=file,
-                stdout=log,
-                stderr=log,
-            )
-        self._cleanup.enter_context(node)
-        self._cleanup.callback(node.kill)
-        return node
-
-    def start(self, arguments: str = "", stdin: str = "", **env: str) -> subprocess.Popen[bytes]:
-        started = self.log().count(" ready: ")
-        node = self.spawn([*COMMAND, *shlex.split(arguments)], stdin, **env)
-        for _ in poll(30):
-            assert node.poll() is None, self.log()
-            if self.log().count(" ready: ") > started:
-                return node
-        raise TimeoutError(self.log())
-
-    def log(self) -> str:
-        file = self.directory / "log"
-        return file.read_text() if file.exists() else ""
-
-    def await_log(self, text: str) -> None:
-        assert any(text in self.log() for _ in poll(30)), self.log()
-
-    def run(self, *argv: str, stdin: str = "") -> str:
-        return subprocess.run(
-            [*self._enter, *argv],
-            input=stdin,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=30,
-            check=False,
-        ).stdout.strip()
-
-    def cli(self, command: str, stdin: str = "") -> str:
-        return self.run("redis-cli", "--no-auth-warning", *shlex.split(command), stdin=stdin)
-
-    def secret(self, name: str, mode: int) -> str:
-        file = self.directory / name
-        file.write_text(name * 8)
-        file.chmod(mode)
-        return str(file)
+from tests.py.support.machine import COMMAND, IS_ROOT, REMOTE, Machine, stop
 
 
 @pytest.fixture
@@ -94,11 +23,6 @@ def machine() -> Iterator[Machine]:
     with ExitStack() as cleanup:
         # Unlike tmp_path, this directory has no private parent that would lock out another user.
         yield Machine(Path(cleanup.enter_context(tempfile.TemporaryDirectory())), cleanup)
-
-
-def stop(node: subprocess.Popen[bytes]) -> None:
-    node.terminate()
-    assert node.wait(30) == 0
 
 
 def test_defaults_are_those_of_the_redis_image(machine: Machine) -> None:
@@ -143,7 +67,7 @@ def test_every_setting_reaches_the_node(machine: Machine) -> None:
         "bind": REMOTE,
         "protected-mode": "yes",
         "loglevel": "warning",
-        "maxmemory": "268435456",
+        "maxmemory": "16777216",
         "maxmemory-policy": "allkeys-lru",
         "eviction-databases": "1,2",
         "maxclients": "50",
@@ -151,7 +75,7 @@ def test_every_setting_reaches_the_node(machine: Machine) -> None:
         "notify-keyspace-events": "xE",
         "databases": "4",
     }
-    assert {*given, "dir", "requirepass"} == set(TRANSLATED)
+    assert {*given, "dir", "dbfilename", "save", "requirepass"} == set(TRANSLATED)
     machine.start("--requirepass x " + " ".join(f"--{name} {given[name]}" for name in given))
     login = f"-h {REMOTE} -p 7000 -a x"
     assert json.loads(machine.cli(f"{login} --json config get {' '.join(given)}")) == given
@@ -200,7 +124,7 @@ def test_stock_file_starts_in_protected_mode(machine: Machine) -> None:
         'notify-keyspace-events ""\nreplica-read-only yes\nsave 900 1\nsave 60 5\ntls-port 0\n'
     )
     machine.start("redis.conf")
-    assert "settings: daemonize, logfile, replica-read-only, save, tls-port\n" in machine.log()
+    assert "settings: daemonize, logfile, replica-read-only, tls-port\n" in machine.log()
     assert machine.cli("ping") == "PONG"
     assert machine.cli(f"-h {REMOTE} ping").startswith("DENIED")
     assert machine.cli("config set protected-mode no") == "OK"

@@ -61,6 +61,12 @@ def _file_name(text: str) -> str:
     return text
 
 
+def _save_points(text: str) -> str:
+    if not re.fullmatch(r"([0-9]+ [0-9]+( |$))*", text):
+        raise ValueError('must be pairs of seconds and changes, or ""')
+    return text
+
+
 _switch = _choice({"yes": "yes", "no": "no"})
 
 
@@ -73,6 +79,8 @@ TRANSLATED = {
     "port": Translation(_integer(1, 65535, advice=". Clients can connect only over TCP"), "port"),
     "bind": Translation(str),
     "dir": Translation(str),
+    "dbfilename": Translation(lambda text: text and _file_name(text)),
+    "save": Translation(_save_points),
     "requirepass": Translation(_password),
     "protected-mode": Translation(_switch, "protected-mode"),
     "loglevel": Translation(_choice(_LOG_LEVELS), "log-level"),
@@ -87,7 +95,6 @@ TRANSLATED = {
 # These are ignored, except that they select the files to load at the first start.
 FOR_LOADING = {
     "appendonly": Translation(_switch),
-    "dbfilename": Translation(lambda text: text and _file_name(text)),
     "appendfilename": Translation(_file_name),
     "appenddirname": Translation(_file_name),
     "aof-load-truncated": Translation(_switch),
@@ -119,7 +126,8 @@ REFUSED = {
 ALIASES = {"slaveof": "replicaof", "min-slaves-to-write": "min-replicas-to-write"}
 # Messages of kvstore recommend these flags. Ignoring one could leave a node open or alone.
 _KVSTORE_FLAGS = ("requirepass-file", "peer-secret-file", "advertise", "id", "join", "peers")
-_LISTS = {"bind": " ", "eviction-databases": ","}  # Settings with several values, and a separator.
+# Settings with several values, and a separator.
+_LISTS = {"bind": " ", "save": " ", "eviction-databases": ","}
 
 
 class Settings(NamedTuple):

@@ -11,9 +11,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import kvcluster
-from kvcluster.admin.migration.first_start import LoadFailed, load_redis_files
+from kvcluster.admin.migration.first_start import LoadFailed, is_own_dump, load_redis_files
 from kvcluster.cli.escaping import printable
-from kvcluster.cli.redis_server import addresses
+from kvcluster.cli.redis_server import addresses, volume
 from kvcluster.cli.redis_server.privileges import drop_privileges
 from kvcluster.cli.redis_server.settings import TRANSLATED, interpret
 from kvcluster.cli.redis_server.syntax import Directive, parse_file, parse_options
@@ -88,14 +88,21 @@ def _start(arguments: Sequence[str]) -> None:
     directory = Path(values.get("dir", ".")).resolve(strict=True)
     data_dir = directory / _DATA_DIRECTORY
     files = {name: values.get(name, default) for name, default in _FILE_NAMES.items()}
-    own = [_DATA_DIRECTORY, f"{_DATA_DIRECTORY}.loading", "imported", *filter(None, files.values())]
-    drop_privileges(directory, own, lambda message: _log("warn", message))
+    dump = directory / files["dbfilename"]
+    temporary = [f"{_DATA_DIRECTORY}.loading"]
+    if files["dbfilename"]:
+        temporary.append(f"{dump.name}.tmp")
+    own = [_DATA_DIRECTORY, "imported", *temporary, *filter(None, files.values())]
+    drop_privileges(directory, own, _warn)
     if not os.access(data_dir if os.access(data_dir, os.F_OK) else directory, os.W_OK | os.X_OK):
         raise ValueError(
             f"user {os.geteuid()} cannot write to {directory}. Mount a writable volume there, or "
             f"run: chown -R {os.geteuid()} {directory}"
         )
     os.umask(0o077)
+    # Any other dump is moved aside and keeps its space.
+    reusable = [*temporary, dump.name] if is_own_dump(dump, data_dir) else temporary
+    flags |= _cache_flags(values, data_dir, [directory / name for name in reusable])
     load_redis_files(
         directory,
         data_dir,
@@ -105,7 +112,7 @@ def _start(arguments: Sequence[str]) -> None:
         appendfilename=files["appendfilename"],
         appenddirname=files["appenddirname"],
         aof_load_truncated=values.get("aof-load-truncated") != "no",
-        maxmemory=int(values.get("maxmemory", 0)),
+        maxmemory=int(flags.get("max-data-bytes", 0)),
         node=int(_variable("ID") or 1),
         in_cluster=_has_peers(),
     )
@@ -157,6 +164,15 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
             raise ValueError("set KVSTORE_ADVERTISE to the name at which peers reach this node")
         flags["advertise"] = socket.gethostname()
     return flags
+
+
+def _cache_flags(values: dict[str, str], data_dir: Path, files: list[Path]) -> dict[str, str]:
+    policy = values.get("maxmemory-policy") or _variable("MAXMEMORY_POLICY").lower()
+    if policy in ("", "noeviction") or ("maxmemory" not in values and _variable("MAX_DATA_BYTES")):
+        return {}
+    usable = volume.usable_bytes(data_dir, files)
+    quota = volume.fit_quota(int(values.get("maxmemory", 0)), usable, data_dir.parent, _warn)
+    return {"max-data-bytes": str(quota)}
 
 
 def _secret_flags(password: str | None, host: str) -> dict[str, str]:
@@ -212,6 +228,10 @@ def _variable(name: str) -> str:
 
 def _has_peers() -> bool:
     return bool(_variable("PEERS") or _variable("JOIN"))
+
+
+def _warn(message: str) -> None:
+    _log("warn", message)
 
 
 def _log(level: str, message: str) -> None:

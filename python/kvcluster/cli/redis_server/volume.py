@@ -1,0 +1,41 @@
+"""Fits the quota of a cache to its volume, so that the node evicts before its disk is full."""
+
+import os
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+_MIB = 2**20
+# The defaults of --min-free-disk-bytes and --wal-segment-bytes.
+_RESERVED_BYTES = (64 + 64) * _MIB
+# Evictions leave pages half empty, so the checkpoint file takes up to 2.5 times the data. The disk
+# budget (cpp/node/quota.cpp) needs 3.125 times that file, which makes 8. A dump and its successor
+# take 2 more. The remaining 2 are for the checkpoints in progress and the margin above the quota.
+_DISK_BYTES_PER_DATA_BYTE = 12
+
+
+def usable_bytes(data_dir: Path, other_files: Iterable[Path]) -> int:
+    """Returns the free space plus that of the node's files. It does not depend on the data size."""
+    volume = os.statvfs(data_dir if data_dir.exists() else data_dir.parent)
+    roots = [path for path in (data_dir, *other_files) if path.exists()]
+    files = [file for root in roots for file in (root, *root.rglob("*"))]
+    return volume.f_bavail * volume.f_frsize + sum(file.lstat().st_blocks * 512 for file in files)
+
+
+def fit_quota(maxmemory: int, usable: int, directory: Path, warn: Callable[[str], None]) -> int:
+    """Returns the quota for an evicting policy. Raises ValueError if no data fits."""
+    fitting_mib = (usable - _RESERVED_BYTES) // _DISK_BYTES_PER_DATA_BYTE // _MIB
+    space = f"{directory} has {usable // _MIB:,} MiB for this node"
+    if maxmemory == 0:  # Redis evicts nothing either, so the keys may not be expendable.
+        advice = f"set maxmemory to at most {fitting_mib}mb" if fitting_mib > 0 else "add space"
+        warn(f"maxmemory is not set, so no key is evicted. {space}. For a cache, {advice}")
+        return 0
+    if maxmemory <= fitting_mib * _MIB:
+        return maxmemory
+    needed_mib = _RESERVED_BYTES // _MIB + _DISK_BYTES_PER_DATA_BYTE * -(-maxmemory // _MIB)
+    problem = f"{space}, but maxmemory needs {needed_mib:,} MiB. Free space or enlarge the volume"
+    if fitting_mib <= 0:
+        raise ValueError(f"the volume is too small for a cache. {problem}")
+    warn(
+        f"maxmemory is reduced to {fitting_mib}mb, unless CONFIG SET has stored a value. {problem}"
+    )
+    return fitting_mib * _MIB

@@ -1,0 +1,87 @@
+"""Runs `kvcluster redis-server` with private ports and mounts."""
+
+import os
+import shlex
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+
+from kvcluster.cli.polling import poll
+
+COMMAND = [sys.executable, "-m", "kvcluster", "redis-server"]
+REMOTE = "192.0.2.1"  # An address of the namespace that is not a loopback address.
+IS_ROOT = os.geteuid() == 0
+
+
+class Machine:
+    """A network namespace, a mount namespace and a directory."""
+
+    def __init__(self, directory: Path, cleanup: ExitStack) -> None:
+        self.directory, self._cleanup = directory, cleanup
+        script = f"ip link set lo up && ip address add {REMOTE}/24 dev lo && echo && exec cat"
+        user = [] if IS_ROOT else ["--user", "--map-root-user"]
+        argv = ["unshare", "--net", "--mount", *user, "sh", "-c", script]
+        holder = subprocess.Popen(
+            argv, cwd=directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
+        cleanup.enter_context(holder)
+        assert holder.stdout is not None
+        assert holder.stdout.readline(), "cannot create a network namespace"
+        user = [] if IS_ROOT else ["--user", "--preserve-credentials"]
+        self._enter = ["nsenter", f"--target={holder.pid}", "--net", "--mount", "--wd", *user]
+
+    def spawn(self, command: list[str], stdin: str = "", **env: str) -> subprocess.Popen[bytes]:
+        (self.directory / "stdin").write_text(stdin)
+        with (self.directory / "log").open("a") as log, (self.directory / "stdin").open() as file:
+            node = subprocess.Popen(
+                [*self._enter, *command],
+                env=os.environ | env,
+                stdin=file,
+                stdout=log,
+                stderr=log,
+            )
+        self._cleanup.enter_context(node)
+        self._cleanup.callback(node.kill)
+        return node
+
+    def start(self, arguments: str = "", stdin: str = "", **env: str) -> subprocess.Popen[bytes]:
+        started = self.log().count(" ready: ")
+        node = self.spawn([*COMMAND, *shlex.split(arguments)], stdin, **env)
+        for _ in poll(30):
+            assert node.poll() is None, self.log()
+            if self.log().count(" ready: ") > started:
+                return node
+        raise TimeoutError(self.log())
+
+    def log(self) -> str:
+        file = self.directory / "log"
+        return file.read_text() if file.exists() else ""
+
+    def await_log(self, text: str) -> None:
+        assert any(text in self.log() for _ in poll(30)), self.log()
+
+    def run(self, *argv: str, stdin: str = "") -> str:
+        return subprocess.run(
+            [*self._enter, *argv],
+            input=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=30,
+            check=False,
+        ).stdout.strip()
+
+    def cli(self, command: str, stdin: str = "") -> str:
+        return self.run("redis-cli", "--no-auth-warning", *shlex.split(command), stdin=stdin)
+
+    def secret(self, name: str, mode: int) -> str:
+        file = self.directory / name
+        file.write_text(name * 8)
+        file.chmod(mode)
+        return str(file)
+
+
+def stop(node: subprocess.Popen[bytes]) -> None:
+    node.terminate()
+    assert node.wait(30) == 0
