@@ -218,19 +218,57 @@ def test_first_load_fits_39_address_bits(machine: Machine, repository: Path) -> 
     assert int(machine.cli("dbsize")) > 0
 
 
+def test_dump_is_restored_only_in_place_of_the_data(machine: Machine) -> None:
+    dump = machine.directory / "dump.rdb"
+    node = machine.start()
+    assert machine.cli("", "set k first\nsave").split() == ["OK"] * 2
+    backup = dump.read_bytes()
+    assert machine.cli("", "set k second\nsave\nset k third").split() == ["OK"] * 3
+    stop(node)
+    node = machine.start()
+    assert machine.cli("get k") == "third"
+    stop(node)
+    dump.write_bytes(backup)
+    assert machine.spawn(COMMAND).wait(30) == 3
+    (machine.directory / "kvcluster").rename(machine.directory / "away")
+    machine.start()
+    assert machine.cli("get k") == "first"
+
+
+def test_redis_takes_over_after_save(machine: Machine) -> None:
+    node = machine.start("--dbfilename my.rdb --save ''")
+    assert "--dump-interval-ms=0" in Path(f"/proc/{node.pid}/cmdline").read_text()
+    assert machine.cli("", "set k v\nsave").split() == ["OK"] * 2
+    stop(node)
+    machine.spawn(["redis-server", "--dbfilename", "my.rdb", "--appendonly", "no"])
+    assert any(machine.cli("get k") == "v" for _ in poll(30))
+
+
+def test_empty_dbfilename_turns_the_dump_off(machine: Machine) -> None:
+    machine.start("--dbfilename ''", KVSTORE_DUMP_FILE="other.rdb")
+    assert machine.cli("save") == "OK"
+    assert {path.name for path in machine.directory.iterdir()} == {"kvcluster", "log", "stdin"}
+
+
 def test_root_takes_over_only_the_data_and_only_on_request(machine: Machine) -> None:
     node = machine.start()
-    assert machine.cli("set k v") == "OK"
+    assert machine.cli("", "set k v\nsave").split() == ["OK"] * 2
     stop(node)
+    (machine.directory / "dump.rdb.tmp").touch(0o600)
     assert {path.stat().st_uid for path in machine.directory.rglob("*")} == {os.geteuid()}
     # A user namespace maps only the user who created it, who is root inside.
     user, owner = (999, 999) if IS_ROOT else (0, os.geteuid())
     (machine.directory / "imported").symlink_to("log")
     node = machine.start("--requirepass x", KVCLUSTER_RUN_AS=str(user))
     assert machine.cli("-a x get k") == "v"
+    assert machine.cli("-a x save") == "OK"
     status = Path(f"/proc/{node.pid}/status").read_text()
     assert re.findall(r"[UG]id:\t(.+)", status)[0].split() == [str(owner)] * 4
-    data = [machine.directory, *machine.directory.glob("kvcluster/**/*")]
+    data = [
+        machine.directory,
+        machine.directory / "dump.rdb",
+        *machine.directory.glob("kvcluster/**/*"),
+    ]
     assert {path.stat().st_uid for path in data} == {owner}
     assert (machine.directory / "log").stat().st_uid == os.geteuid()
 

@@ -79,6 +79,8 @@ def _start(arguments: Sequence[str]) -> None:
         _log("info", f"ignoring these Redis settings: {', '.join(ignored)}")
     if _variable("DATA_DIR"):
         _log("warn", "ignoring KVSTORE_DATA_DIR. Set the directory with --dir")
+    if os.environ.pop("KVSTORE_DUMP_FILE", ""):
+        _log("warn", "ignoring KVSTORE_DUMP_FILE. Set the file with --dir and --dbfilename")
     flags = _flags(values)
     try:
         program = find_binary("kvstore")
@@ -118,6 +120,8 @@ def _start(arguments: Sequence[str]) -> None:
     )
 
     flags |= {"data-dir": str(data_dir)} | _secret_flags(values.get("requirepass"), flags["host"])
+    if files["dbfilename"]:
+        flags["dump-file"] = str(dump)
     # A signal stays pending until kvstore waits for it.
     signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
     words = [word for flag, value in flags.items() for word in _flag_words(flag, value)]
@@ -149,6 +153,8 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
     flags = {
         flag: values[name] for name, (_, flag) in TRANSLATED.items() if flag and name in values
     }
+    if values.get("save") == "":
+        flags["dump-interval-ms"] = "0"
     flags.setdefault("port", _variable("PORT") or "6379")
     if int(flags.get("max-connections", 0)) > _MAX_CONNECTIONS:
         _log("warn", f"maxclients is reduced to the limit of {_MAX_CONNECTIONS}")

@@ -90,11 +90,7 @@ def replace_redis(shell: Terminal, appendonly: str) -> None:
 def go_back(shell: Terminal) -> None:
     """Returns to Redis with a write that only the node has, and then to the node."""
     shell(f"{CLI} set newer write; podman exec copy redis-cli set newer write")
-    shell(
-        "compose exec -T --user redis redis sh -c "
-        "'printenv REDISCLI_AUTH | kvcluster export /data/dump.rdb --port 6379 "
-        "--password-file /dev/stdin'"
-    )
+    shell(f"{CLI} save; compose stop redis")
     use(shell, "compose.yaml", REDIS_IMAGE, "no")
     start(shell)
     assert "kvcluster" not in shell(f"{CLI} info server")
