@@ -17,6 +17,7 @@ kv_layer(frontend
     clients/clients.cpp
     clients/connected_client.cpp
     clients/connections_by_address.cpp
+    clients/rdb_transfers.cpp
     clients/subscribers.cpp
     clients/waiting_clients.cpp
     command_pipeline.cpp

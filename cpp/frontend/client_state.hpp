@@ -15,6 +15,7 @@
 #include "kv/acl/users.hpp"
 #include "kv/commands/acl/user_permissions.hpp"
 #include "kv/state/databases.hpp"
+#include "node/checkpoint/exports.hpp"
 #include "wire/resp_encoder.hpp"
 
 namespace kvcluster::frontend {
@@ -24,6 +25,14 @@ enum class ReplyMode : std::uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 
 // SLOWLOG and ACL LOG entries outlive the connection, so client-supplied names are truncated.
 inline constexpr std::size_t kMaxLoggedNameBytes = 1024;
+
+// The state of `redis-cli --rdb`. See clients/rdb_transfers.hpp.
+struct RdbRequest {
+  bool accepts_delimiter = false;        // REPLCONF CAPA EOF
+  bool is_rdb_only = false;              // REPLCONF RDB-ONLY 1
+  std::shared_ptr<node::Export> source;  // set by SYNC
+  std::uint64_t reply_id = 0;            // of SYNC
+};
 
 struct ClientState {
   [[nodiscard]] bool is_paused() const { return paused_until != Instant{}; }
@@ -60,6 +69,7 @@ struct ClientState {
   Index last_write;               // the log index that WAIT refers to
 
   std::pair<Index, Digest> log_proof;  // KV.BACKUP LOG: a checksum that is yet to be sent
+  RdbRequest rdb;
 
   // Set by the first KV.* command. See reply/client_errors.hpp.
   bool understands_kv_errors = false;

@@ -37,6 +37,9 @@ class LocalNode : public NodeView {
   void save(std::optional<std::uint64_t> reply_id) override {
     node().checkpoints()->saves().request(state()->applied(), reply_id);
   }
+  [[nodiscard]] std::shared_ptr<node::Export> begin_export() override {
+    return node().checkpoints()->exports().begin(node::ExportTarget::kClient);
+  }
   void back_up(const node::BackupRequest& request) override {
     node().checkpoints()->backups().submit(request);
   }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -13,6 +14,7 @@
 #include "kv/machine/state_machine.hpp"
 #include "kv/meter.hpp"
 #include "node/checkpoint/backups.hpp"
+#include "node/checkpoint/exports.hpp"
 #include "node/checkpoint/saves.hpp"
 #include "node/peers/upgrade.hpp"
 #include "node/phase.hpp"
@@ -137,8 +139,10 @@ class NodeView {
   // Returns nullopt if the entry is not known to be committed or has been compacted.
   [[nodiscard]] virtual std::optional<raft::Entry> committed_entry(Index index) const = 0;
 
-  // Requests a checkpoint. See node::Saves::request(). Requires: the node is serving.
+  // Requests a checkpoint or a dump. See node::Saves::request(). Requires: the node is serving.
   virtual void save(std::optional<std::uint64_t> reply_id) = 0;
+  // Begins an RDB export for a client. Requires: the node is serving.
+  [[nodiscard]] virtual std::shared_ptr<node::Export> begin_export() = 0;
   // Begins, reads or ends a backup. The completion arrives in a later event loop iteration, with
   // `request.reply` as its id. Requires: the node is serving.
   virtual void back_up(const node::BackupRequest& request) = 0;

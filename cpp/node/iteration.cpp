@@ -141,6 +141,9 @@ Status Node::housekeeping(Instant now) {
   update_quota();
   if (!runner_) return {};
   KV_TRY(advance_repair());
+  // The partial state of a repair must not replace a complete dump.
+  if (auto& dumps = checkpoints()->dumps(); dumps && phase() == Phase::kServing)
+    dumps->request_if_due(now, options_.dump_interval);
   return runner_->checkpoints().maintain(now);
 }
 

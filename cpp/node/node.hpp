@@ -52,6 +52,7 @@ class Node {
   // kNoNode selects the best follower. Does nothing unless this node is the leader.
   void transfer_leadership(NodeId to);
   void set_limits(const kv::Limits& limits);
+  void set_dump_interval(Duration interval) { options_.dump_interval = interval; }
   // See replica::Replica. Errors: also kUnavailable if this node is not a member.
   [[nodiscard]] Result<raft::Configuration> change_members(const raft::MemberChange& change,
                                                            bool dry_run);

@@ -21,6 +21,7 @@ struct Options {
   LogWriter::Options log;
   std::size_t watch_buffer_bytes = 0;  // size of the watch history; 0 disables it
   Bytes event_classes{};               // see kv::StateMachine::set_default_event_classes()
+  Duration dump_interval{};            // see Dumps::request_if_due()
   std::uint64_t seed = 0;              // for election timeouts
 };
 

@@ -6,6 +6,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -13,6 +15,7 @@
 #include "base/time.hpp"
 #include "node/applied_events.hpp"
 #include "node/checkpoint/checkpoint_worker.hpp"
+#include "node/checkpoint/export_job.hpp"
 #include "node/event_log.hpp"
 #include "node/peers/peers.hpp"
 #include "replica/replica.hpp"
@@ -47,6 +50,14 @@ class Workers {
   [[nodiscard]] virtual Status write_log(storage::WriterJob job) = 0;
   // Queues a job for the checkpointer. The result is delivered to Node::on_checkpointer_report().
   [[nodiscard]] virtual Status submit_job(CheckpointerJob job) = 0;
+  // Starts an additional worker, which must be destroyed before detach_store(). An error fails only
+  // the export.
+  [[nodiscard]] virtual Result<std::unique_ptr<ExportWorker>> start_export(
+      const ExportJob& /*job*/) {
+    return fail(ErrorCode::kUnavailable, "a node without threads cannot export its data");
+  }
+  // Returns the time of the dump file, if it exists and this node wrote it.
+  [[nodiscard]] virtual std::optional<WallMillis> dump_time() const { return std::nullopt; }
 
   // Called before `batches` are written. Interrupts the preallocation of a spare segment.
   virtual void before_log_write(const std::vector<raft::PersistBatch>& batches) = 0;

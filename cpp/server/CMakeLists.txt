@@ -6,6 +6,8 @@ kv_layer(server
     clock.cpp
     driver.cpp
     driver_status.cpp
+    export/dump_file.cpp
+    export/export_thread.cpp
     file_watcher.cpp
     http_endpoints.cpp
     http_server.cpp
@@ -25,7 +27,7 @@ kv_layer(server
     wal_thread.cpp
     watchdog.cpp
     workers.cpp
-  DEPENDS frontend net node storage Threads::Threads
+  DEPENDS frontend migrate net node storage Threads::Threads
   PRIVATE_DEPENDS fmt::fmt OpenSSL::Crypto spdlog::spdlog_header_only nlohmann_json::nlohmann_json kvcluster::version)
 
 # The status page is compiled into the server as a string.

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <chrono>
 #include <cstring>
+#include <filesystem>
 #include <utility>
 
 #include "base/check.hpp"
@@ -53,7 +54,7 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
       clients_(*this, *log_, frontend::ClientIds(random.run_id)),
       membership_(io_, flush_queue_, options_, random, peer_tls_, *log_, clients_.presence()),
       workers_(
-          io_, options_.snapshot_chunk_bytes,
+          io_, options_.snapshot_chunk_bytes, {options_.dump_file, options_.data_dir},
           [this](const node::LogWritten& written) {
             node_.on_log_written(written);
             record_sync_latency();
@@ -74,6 +75,15 @@ Driver::~Driver() = default;
 Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   KV_TRY(check(options));
   options.notify_keyspace_events = *kv::normalize_event_classes(options.notify_keyspace_events);
+  if (!options.dump_file.empty()) {
+    std::error_code error;
+    const auto path = std::filesystem::absolute(options.dump_file, error);
+    if (error || !path.has_filename()) {
+      return fail(ErrorCode::kInvalidArgument,
+                  "--dump-file must name a file, but is " + options.dump_file);
+    }
+    options.dump_file = path;
+  }
   auto log = NodeLog::open(options);
   if (!log) return std::unexpected(std::move(log).error());
   const auto incarnation = random_id();
@@ -184,6 +194,7 @@ void Driver::change_options(const settings::NodeOptions& options) {
   KV_CHECK(log_->set_level(options_.log_level).has_value(),
            "CONFIG SET accepted an invalid log level");
   node_.set_limits(options_.limits);
+  node_.set_dump_interval(options_.dump_interval);
   clients_.options_changed();
   if (client_listener_) client_listener_->set_max_clients(options_.client_limits.max_connections);
 }

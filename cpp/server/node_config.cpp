@@ -85,7 +85,9 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
   config.checkpoints = {.policy = checkpoint_thresholds(options),
                         .segment_bytes = config.store.wal.segment_bytes,
                         .idle = kLogIdleAfter,
-                        .scrub_interval = options.scrub_interval};
+                        .scrub_interval = options.scrub_interval,
+                        .has_dump_file = !options.dump_file.empty()};
+  config.dump_interval = options.dump_interval;
   config.quota = {.min_free_bytes = options.min_free_disk_bytes};
   config.event_classes = options.notify_keyspace_events;
   config.seed = seed;

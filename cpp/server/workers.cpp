@@ -3,16 +3,21 @@
 #include <asio/post.hpp>
 #include <utility>
 
+#include "server/export/export_thread.hpp"
+
 namespace kvcluster::server {
 
-Workers::Workers(asio::io_context& io, std::size_t chunk_bytes, LogCallback on_log,
+Workers::Workers(asio::io_context& io, std::size_t chunk_bytes, DumpFile dump, LogCallback on_log,
                  CheckpointCallback on_checkpointer)
     : io_(io),
       chunk_bytes_(chunk_bytes),
+      dump_(std::move(dump)),
       on_log_(std::move(on_log)),
       on_checkpointer_(std::move(on_checkpointer)) {}
 
 void Workers::attach_store(storage::Store& store) {
+  // The store is locked, so no other process of this node is writing a dump.
+  if (!dump_.path.empty()) dump_.remove_temporary();
   const std::uint64_t generation = ++generation_;
   wal_thread_ =
       std::make_unique<WalThread>(store.wal(), [this, generation](node::LogWritten report) {
@@ -40,6 +45,10 @@ void Workers::detach_store() {
 Status Workers::write_log(storage::WriterJob job) { return wal_thread_->push(std::move(job)); }
 Status Workers::submit_job(node::CheckpointerJob job) {
   return checkpointer_->push(std::move(job));
+}
+
+Result<std::unique_ptr<node::ExportWorker>> Workers::start_export(const node::ExportJob& job) {
+  return start_export_thread(job, dump_, [this] { asio::post(io_, [] {}); });
 }
 
 void Workers::deliver_checkpointer_report() {

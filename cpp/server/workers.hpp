@@ -13,6 +13,7 @@
 
 #include "node/ports.hpp"
 #include "server/checkpointer.hpp"
+#include "server/export/dump_file.hpp"
 #include "server/wal_thread.hpp"
 
 namespace kvcluster::server {
@@ -23,13 +24,16 @@ class Workers final : public node::Workers {
   using CheckpointCallback = std::function<void(node::CheckpointerReport)>;
 
   // The callbacks run on `io`, which must outlive this object.
-  Workers(asio::io_context& io, std::size_t chunk_bytes, LogCallback on_log,
+  Workers(asio::io_context& io, std::size_t chunk_bytes, DumpFile dump, LogCallback on_log,
           CheckpointCallback on_checkpointer);
 
   void attach_store(storage::Store& store) override;
   void detach_store() override;
   [[nodiscard]] Status write_log(storage::WriterJob job) override;
   [[nodiscard]] Status submit_job(node::CheckpointerJob job) override;
+  [[nodiscard]] Result<std::unique_ptr<node::ExportWorker>> start_export(
+      const node::ExportJob& job) override;
+  [[nodiscard]] std::optional<WallMillis> dump_time() const override { return dump_.written_at(); }
   void before_log_write(const std::vector<raft::PersistBatch>& /*batches*/) override {
     checkpointer_->cancel_preallocation();
   }
@@ -39,6 +43,7 @@ class Workers final : public node::Workers {
 
   asio::io_context& io_;
   std::size_t chunk_bytes_;
+  DumpFile dump_;  // its path is empty if the node writes no dumps
   LogCallback on_log_;
   CheckpointCallback on_checkpointer_;
   std::uint64_t generation_ = 0;  // used to ignore reports for a previous store

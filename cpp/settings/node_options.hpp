@@ -133,6 +133,8 @@ struct NodeOptions {
   std::size_t retained_log_bytes = 32U << 20U;
   std::size_t snapshot_chunk_bytes = 1U << 20U;
   Duration scrub_interval = std::chrono::hours(24);  // zero disables it
+  std::string dump_file;
+  Duration dump_interval = std::chrono::hours(1);  // zero: only on request
   std::uint64_t max_data_bytes = 0;
   std::string maxmemory_policy = kv::EvictionSettings{}.policy;
   std::string eviction_databases = kv::EvictionSettings{}.databases;

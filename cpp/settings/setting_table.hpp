@@ -307,6 +307,12 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"scrub-interval-seconds", "SECONDS",
       "Pause between background verifications of all stored data; 0 disables them",
       Details{.max = 31'536'000}}},
+    {&NodeOptions::dump_file,
+     {"dump-file", "FILE", "RDB file that SAVE and BGSAVE write. The node never loads it"}},
+    {&NodeOptions::dump_interval,
+     {"dump-interval-ms", "MS",
+      "Pause between automatic writes of --dump-file while the data changes; 0 disables them",
+      Details{.max = 31'536'000'000, .is_mutable = true}}},
     {&NodeOptions::max_data_bytes,
      {"max-data-bytes", "BYTES",
       "Data size quota. At the quota, keys are evicted or writes that add data fail with OOM; 0 "

@@ -19,7 +19,7 @@ bool needs_current_users(const kv::Command& command, Args args) {
   static constexpr BytesView kAdministrative[] = {
       "acl|deluser", "acl|dryrun",        "acl|getuser",   "acl|list",       "acl|setuser",
       "acl|users",   "kv.backup|begin",   "kv.backup|log", "kv.member|move", "kv.member|remove",
-      "kv.transfer", "kv.upgrade|finish", "monitor",       "shutdown"};
+      "kv.transfer", "kv.upgrade|finish", "monitor",       "shutdown",       "sync"};
   if (command.name == "auth" || command.name == "hello") {
     bool logs_in = std::ranges::any_of(
         args, [](BytesView word) { return equals_ignoring_case(word, "auth"); });

@@ -62,6 +62,8 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   const std::uint64_t watches = parts_.listeners.watches.added();
   const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.pipeline.feed(bytes);
   if (parts_.listeners.watches.added() != watches) waiting_.schedule_push_changes();
+  if (client.pipeline.client().rdb.source && !client.pipeline.queue().empty())
+    rdb_transfers_.add(id);
   after_progress(client);
   close_killed();
   waiting_.unblock();
@@ -159,6 +161,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   subscribers_.close_listeners_if_isolated(now);
   waiting_.poll(now);
   parts_.pops.poll(now);
+  rdb_transfers_.poll(now);
   if (now < parts_.presence.next_poll()) return {};
   close_killed();  // by a peer's query
   Presence::Output output = parts_.presence.poll(now);
@@ -170,7 +173,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
 Instant Clients::next_poll() const {
   if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
   return std::min({next_handshake_check_, waiting_.next_poll(), parts_.pops.next_poll(),
-                   parts_.presence.next_poll(),
+                   parts_.presence.next_poll(), rdb_transfers_.next_poll(),
                    paused_.empty() ? Instant::max() : paused_.begin()->first});
 }
 

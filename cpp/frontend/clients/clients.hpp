@@ -26,6 +26,7 @@
 
 #include "frontend/clients/client_log.hpp"
 #include "frontend/clients/connections_by_address.hpp"
+#include "frontend/clients/rdb_transfers.hpp"
 #include "frontend/clients/subscribers.hpp"
 #include "frontend/clients/waiting_clients.hpp"
 #include "frontend/presence/presence.hpp"
@@ -136,6 +137,7 @@ class Clients final : public node::Clients, ClientHost {
   Parts parts_;
   ClientLog log_;
   WaitingClients waiting_{*this, parts_};
+  RdbTransfers rdb_transfers_{*this, view_, parts_.stats.limit_hits};
   Subscribers subscribers_{
       *this, view_, parts_.listeners, parts_.stats.limit_hits, parts_.registry.memory(), log_};
 

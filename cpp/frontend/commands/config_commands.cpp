@@ -53,6 +53,13 @@ bool turns_notifications_off(const kv::StateMachine* state, const kv::ClusterSet
          state->keyspace().named().get(kv::Space::kSetting, setting.name).has_value();
 }
 
+// Returns the schedule of the dump file as Redis's "<seconds> <changes>".
+std::string save_rule(const settings::NodeOptions& options) {
+  if (options.dump_file.empty() || options.dump_interval == Duration::zero()) return {};
+  return fmt::format("{} 1",
+                     std::chrono::ceil<std::chrono::seconds>(options.dump_interval).count());
+}
+
 // Returns every setting under its own name and its Redis alias, plus the fixed values that Redis
 // tools expect.
 NamesAndValues list_settings(const NodeView& view) {
@@ -60,7 +67,7 @@ NamesAndValues list_settings(const NodeView& view) {
       {"appendfsync", "always"},
       {"appendonly", "yes"},
       {"maxmemory-clients", std::to_string(view.options().budget().client_bytes)},
-      {"save", ""}};
+      {"save", save_rule(view.options())}};
   const auto add = [&result](const settings::Setting& setting, const auto& value) {
     if (setting.unit != settings::kNoFlag)
       result.emplace_back(setting.name, text_of(setting, value));
@@ -93,6 +100,13 @@ NamesAndValues list_settings(const NodeView& view) {
   const std::string& address = view.client_address();
   for (auto& [name, value] : result) {
     if (name == "port") value = address.substr(address.rfind(':') + 1);
+  }
+  // Backup scripts copy <dir>/<dbfilename>. The path of the dump is absolute.
+  if (const std::string& dump = view.options().dump_file; !dump.empty()) {
+    const std::size_t slash = dump.rfind('/');
+    std::ranges::find(result, BytesView("dir"), &NamesAndValues::value_type::first)->second =
+        dump.substr(0, std::max<std::size_t>(slash, 1));
+    result.emplace_back("dbfilename", dump.substr(slash + 1));
   }
   std::ranges::sort(result);
   return result;
@@ -138,7 +152,8 @@ Reply set_node_settings(const CommandCall& call, Args pairs) {
   return Reply::ok();
 }
 
-// Translates `loglevel`, and omits the pairs that set an immutable setting to its current value.
+// Translates `loglevel` and `save`, and omits the pairs that set an immutable setting to its
+// current value.
 std::vector<BytesView> requested_changes(const NodeView& view, Args pairs) {
   const NamesAndValues current = list_settings(view);
   std::vector<BytesView> result;
@@ -152,6 +167,11 @@ std::vector<BytesView> requested_changes(const NodeView& view, Args pairs) {
       for (const auto& [redis, own] : kRedisLogLevels) {
         if (equals_ignoring_case(pairs[i + 1], redis)) value = own;
       }
+    }
+    if (is_name("save") && !view.options().dump_file.empty() &&
+        (value.empty() || value == "3600 1")) {
+      name = "dump-interval-ms";
+      value = value.empty() ? "0" : "3600000";
     }
     const auto is_current = [&](const auto& setting) {
       if (!equals_ignoring_case(name, setting.first)) return false;

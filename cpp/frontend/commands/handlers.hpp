@@ -64,8 +64,11 @@ void count_receivers(const CommandCall& call, std::span<ReceiverCount> messages,
 // save_commands.cpp
 void run_bgsave(const CommandCall& call);
 [[nodiscard]] kv::Reply run_lastsave(const CommandCall& call);
+[[nodiscard]] kv::Reply run_psync(const CommandCall& call);
+[[nodiscard]] kv::Reply run_replconf(const CommandCall& call);
 void run_save(const CommandCall& call);
 void run_shutdown(const CommandCall& call);
+void run_sync(const CommandCall& call, Listeners& listeners);
 
 // stats_commands.cpp
 [[nodiscard]] kv::Reply run_latency(const CommandCall& call, Statistics& stats);

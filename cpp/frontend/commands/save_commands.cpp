@@ -1,4 +1,5 @@
-// SAVE, BGSAVE, LASTSAVE and SHUTDOWN. A save is a checkpoint of this node's state.
+// SAVE, BGSAVE, LASTSAVE, SHUTDOWN, and the commands of `redis-cli --rdb`. A save is a checkpoint
+// of this node's state, followed by a dump if the node has a dump file.
 #include <algorithm>
 
 #include "frontend/commands/handlers.hpp"
@@ -7,9 +8,20 @@
 namespace kvcluster::frontend {
 namespace {
 
-// Returns false if an error was sent or the command waits for CatchUp. The checkpoint should
-// include all acknowledged writes, but a node that cannot reach the leader saves the state that it
-// has.
+constexpr const char* kNoReplicasError =
+    "ERR kvcluster does not serve Redis replicas. To add a node, start it with --join. To copy the "
+    "data once, use redis-cli --rdb (version 6.2 or later) or `kvcluster export`";
+
+// Returns true if this node has applied all writes that were acknowledged before the command.
+// Otherwise an error was sent, or the command waits for CatchUp. Requires: the node is serving.
+bool has_acknowledged_writes(const CommandCall& call) {
+  if (call.catch_up.start()) return false;
+  if (call.catch_up.failed()) call.replies.send(call.catch_up.error());
+  return !call.catch_up.failed();
+}
+
+// Returns false if an error was sent or the command waits for CatchUp. A node that cannot reach the
+// leader can write a checkpoint, but no dump, because its clients would take that for current.
 bool is_ready_to_save(const CommandCall& call) {
   if (const auto error = not_serving_error(call.view)) {
     call.replies.send_error(*error);
@@ -19,7 +31,23 @@ bool is_ready_to_save(const CommandCall& call) {
     call.replies.send_error("ERR Background save already in progress");
     return false;
   }
-  return !call.catch_up.start_if_stale();
+  return call.options.dump_file.empty() ? !call.catch_up.start_if_stale()
+                                        : has_acknowledged_writes(call);
+}
+
+// As in Redis, the node keeps running if the dump fails.
+void dump_and_stop(const CommandCall& call) {
+  if (!is_ready_to_save(call)) return;
+  const std::uint64_t id = call.replies.defer({.pauses_input = true});
+  call.replies.transform(id, [id, &client = call.client, &view = call.view,
+                              &queue = call.replies.queue()](kv::Reply reply) {
+    if (reply.is_error()) return reply;
+    queue.discard_from(id, kReplyNumberMask);
+    client.closing = true;
+    view.request_stop();
+    return reply;
+  });
+  call.view.save(id);
 }
 
 }  // namespace
@@ -39,7 +67,7 @@ void run_bgsave(const CommandCall& call) {
   call.replies.send(kv::Reply::simple("Background saving started"));
 }
 
-// The options have no effect, because every acknowledged write is already durable.
+// Only SAVE has an effect, because every acknowledged write is already durable.
 void run_shutdown(const CommandCall& call) {
   const Args options = call.args.subspan(1);
   const auto count = [options](BytesView option) {
@@ -57,6 +85,7 @@ void run_shutdown(const CommandCall& call) {
     return call.replies.send_error(
         "ERR SHUTDOWN works only on a single node. Stop a member of a cluster with SIGTERM");
   }
+  if (count("save") > 0 && !call.options.dump_file.empty()) return dump_and_stop(call);
   call.client.closing = true;  // as in Redis, success has no reply
   call.view.request_stop();
 }
@@ -64,6 +93,39 @@ void run_shutdown(const CommandCall& call) {
 kv::Reply run_lastsave(const CommandCall& call) {
   const WallMillis saved_at = call.view.activity().saves.completed_at;
   return kv::Reply::integer(static_cast<std::int64_t>(saved_at / 1000));
+}
+
+kv::Reply run_replconf(const CommandCall& call) {
+  if (call.args.size() % 2 == 0) return kv::Reply::error("ERR syntax error");
+  for (std::size_t i = 1; i < call.args.size(); i += 2) {
+    const BytesView option = call.args[i];
+    const BytesView value = call.args[i + 1];
+    if (equals_ignoring_case(option, "capa")) {
+      call.client.rdb.accepts_delimiter |= equals_ignoring_case(value, "eof");
+    } else if (equals_ignoring_case(option, "rdb-only")) {
+      call.client.rdb.is_rdb_only = value == "1";
+    } else if (equals_ignoring_case(option, "rdb-filter-only")) {
+      return kv::Reply::error("ERR RDB filters are not supported. Use FUNCTION DUMP");
+    } else {
+      return kv::Reply::error(kNoReplicasError);
+    }
+  }
+  return kv::Reply::ok();
+}
+
+kv::Reply run_psync(const CommandCall& /*call*/) { return kv::Reply::error(kNoReplicasError); }
+
+void run_sync(const CommandCall& call, Listeners& listeners) {
+  RdbRequest& request = call.client.rdb;
+  if (!request.is_rdb_only || !request.accepts_delimiter)
+    return call.replies.send_error(kNoReplicasError);
+  if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
+  if (!has_acknowledged_writes(call)) return;
+  // Other replies and messages would end up inside the file.
+  if (!call.replies.queue().empty() || listeners.contains(call.client))
+    return call.replies.send_error("ERR SYNC and PSYNC are invalid with pending output");
+  request.reply_id = call.replies.defer({.pauses_input = true});
+  request.source = call.view.begin_export();
 }
 
 }  // namespace kvcluster::frontend

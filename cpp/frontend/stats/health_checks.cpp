@@ -102,6 +102,12 @@ Problem backup_too_old(const MetricSource& source) {
   return fmt::format("The last backup was stored at {}.", time->text);
 }
 
+Problem dump_failed(const MetricSource& source) {
+  const std::string error = source.parts.view.activity().saves.dump_error;
+  if (error.empty()) return std::nullopt;
+  return fmt::format("The last dump of node {} failed: {}.", source.status.id.value(), error);
+}
+
 Problem archiver_stopped(const MetricSource& source) {
   const auto time = recorded_time(source, kv::kLastArchiveSetting);
   if (!time || time->age <= kMaxArchiverSilence) return std::nullopt;
@@ -156,6 +162,7 @@ constexpr HealthCheck kHealthChecks[] = {
     {"disk_nearly_full", disk_nearly_full, "Delete keys, or add disk space."},
     {"backup_too_old", backup_too_old,
      "Check the backup job. If backups were ended on purpose, run CONFIG SET last-backup-time 0."},
+    {"dump_failed", dump_failed, "Remove the cause, and run SAVE on that node."},
     {"archiver_stopped", archiver_stopped,
      "Check the log of `kvcluster archive`, and restart it. If it was stopped on purpose, run "
      "CONFIG SET last-archive-time 0."},

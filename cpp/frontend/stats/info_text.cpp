@@ -107,13 +107,15 @@ void cpu_section(const Parts& parts, const NodeStatus&, std::string& out) {
   add_times("_main_thread", process.reactor_cpu);
 }
 
-// The checkpoint corresponds to Redis's RDB file, and the WAL to its AOF.
+// The WAL corresponds to Redis's AOF. Without a dump file, the rdb_ fields describe checkpoints.
 void persistence_section(const Parts& parts, const NodeStatus& status, std::string& out) {
   const StorageStatus& storage = status.storage;
   const std::int64_t sync_us =
       storage.syncs == 0 ? 0 : storage.sync_time.count() / static_cast<std::int64_t>(storage.syncs);
   const node::SaveStatus saves = parts.view.activity().saves;
-  const Index saved = std::min(storage.checkpoint_index, status.core.applied);
+  const bool has_dump = !parts.view.options().dump_file.empty();
+  const Index saved =
+      std::min(has_dump ? saves.dumped_index : storage.checkpoint_index, status.core.applied);
   add_field(out, "loading", accepts_commands(status.phase) ? 0 : 1);
   add_field(out, "rdb_changes_since_last_save", status.core.applied.value() - saved.value());
   add_field(out, "rdb_bgsave_in_progress", saves.running_since || saves.pending > 0 ? 1 : 0);
@@ -121,13 +123,14 @@ void persistence_section(const Parts& parts, const NodeStatus& status, std::stri
   add_field(out, "rdb_last_bgsave_time_sec", to_info_seconds(saves.last_duration));
   add_field(out, "rdb_current_bgsave_time_sec",
             saves.running_since ? to_info_seconds(parts.view.now() - *saves.running_since) : -1);
-  add_field(out, "rdb_saves", storage.checkpoints);
+  add_field(out, "rdb_saves", has_dump ? saves.dumps : storage.checkpoints);
+  add_field(out, "rdb_last_bgsave_status", saves.dump_error.empty() ? "ok" : "err");
   add_field(out, "aof_current_size", storage.wal_bytes);
   add_field(out, "wal_sync_us_mean", sync_us);
   // The WAL is always enabled and is never rewritten. A failed disk write stops the node.
   out +=
       "aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0\r\n"
-      "aof_last_bgrewrite_status:ok\r\naof_last_write_status:ok\r\nrdb_last_bgsave_status:ok\r\n";
+      "aof_last_bgrewrite_status:ok\r\naof_last_write_status:ok\r\n";
 }
 
 void replication_section(const Parts& parts, const NodeStatus& status, std::string& out) {

@@ -33,7 +33,9 @@ CheckpointScheduler::CheckpointScheduler(const Options& options, const JobContex
       transfers_(node.ports, node.replica),
       backups_(node.ports.workers, node.ports.clients, node.ports.log),
       saves_(node.ports.clients, node.ports.machine.wall()),
-      last_busy_at_(node.ports.machine.now()) {}
+      last_busy_at_(node.ports.machine.now()) {
+  if (options.has_dump_file) dumps_.emplace(node_, exports_);
+}
 
 Status CheckpointScheduler::begin_if_due() {
   // Several checkpoints can run between two calls of maintain(), and they may need the disk space
@@ -47,6 +49,7 @@ Status CheckpointScheduler::begin_if_due() {
   if (!needed_for_backup) return std::unexpected(needed_for_backup.error());
   if (saves_.status().pending > 0) saves_.complete(policy().newest(), node_.ports.machine.wall());
   if (*needed_for_backup || saves_.status().pending > 0) request();
+  process_exports();
   if (compaction_.in_progress()) return {};
   if (needed_for_quota) request();
   if (!policy().due(load, node_.replica.core().configuration())) return {};
@@ -54,8 +57,15 @@ Status CheckpointScheduler::begin_if_due() {
   if (is_streaming() && now < yield_to_streams_until_) return {};
   if (compaction_due(now)) return compaction_.begin(now);
   compaction_.before_checkpoint();
-  saves_.on_checkpoint_started(now);
+  saves_.on_started(now);
   return checkpointing_.begin(load);
+}
+
+void CheckpointScheduler::process_exports() {
+  if (dumps_) dumps_->begin_if_requested();
+  exports_.process(policy().newest());
+  if (dumps_) dumps_->finish_if_done();
+  if (exports_.needs_checkpoint()) request();
 }
 
 Status CheckpointScheduler::maintain(Instant now) {
@@ -151,6 +161,7 @@ Status CheckpointScheduler::release_held_files() {
   // file. If the disk has no space for that compaction, only aborting the backup ends the growth.
   const bool cannot_compact = !compacting() && quota.disk_full() && !quota.compaction_fits();
   KV_TRY(backups_.expire(node_progress(), needs_space || cannot_compact));
+  if (needs_space || cannot_compact) exports_.abort_for_space();
   // The worker runs its jobs in order, so it frees these files before the next checkpoint.
   return disposal_.release_held(needs_space);
 }
@@ -173,7 +184,7 @@ void CheckpointScheduler::transfer_leadership_if_stalled(Instant now) {
 bool CheckpointScheduler::compaction_due(Instant now) const {
   return !uses_disk() &&
          compaction_.due(now, {.is_idle = idle_time(now) >= kIdleCheckpointAfter,
-                               .is_streaming = is_streaming(),
+                               .is_streaming = is_streaming() || exports_.any_active(),
                                .can_checkpoint = node_.state.applied() > policy().newest()});
 }
 

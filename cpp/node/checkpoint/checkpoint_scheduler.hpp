@@ -8,7 +8,8 @@
 //   SnapshotTransfers, Backups  stream a checkpoint between nodes or to a client
 //
 // Each class keeps the state of its own job. The scheduler decides which job goes first when they
-// compete for the worker or for disk space, and it routes the worker's reports.
+// compete for the worker or for disk space, and it routes the worker's reports. Exports have
+// their own threads, but compete for disk space too.
 //
 // All of these classes run on the event loop.
 // Errors: kCorruption starts a repair. All others are fatal for the node.
@@ -21,6 +22,8 @@
 #include "node/checkpoint/checkpointing.hpp"
 #include "node/checkpoint/compaction.hpp"
 #include "node/checkpoint/disposal.hpp"
+#include "node/checkpoint/dumps.hpp"
+#include "node/checkpoint/exports.hpp"
 #include "node/checkpoint/job_context.hpp"
 #include "node/checkpoint/preallocation.hpp"
 #include "node/checkpoint/saves.hpp"
@@ -38,6 +41,7 @@ class CheckpointScheduler {
     std::uint64_t min_compaction_bytes = 32U << 20U;  // see Compaction
     Duration scrub_interval{};                        // see Scrubbing
     std::uint64_t scrub_step_bytes = 2U << 20U;       // per call of maintain()
+    bool has_dump_file = false;
   };
 
   // `log_bytes` is the size of the recovered log after the newest checkpoint.
@@ -70,12 +74,15 @@ class CheckpointScheduler {
 
   [[nodiscard]] SnapshotTransfers& transfers() { return transfers_; }
   [[nodiscard]] Backups& backups() { return backups_; }
-  [[nodiscard]] Saves& saves() { return saves_; }
+  [[nodiscard]] Saves& saves() { return dumps_ ? dumps_->saves() : saves_; }
+  [[nodiscard]] Exports& exports() { return exports_; }
+  [[nodiscard]] std::optional<Dumps>& dumps() { return dumps_; }
   [[nodiscard]] const CheckpointCounters& counters() const { return counters_; }
 
  private:
   [[nodiscard]] Status on_checkpoint_written(Instant now, CheckpointWritten& written);
   [[nodiscard]] Status adopt(const storage::InstalledSnapshot& snapshot);
+  void process_exports();
   // Frees the files whose readers have finished, and aborts the readers if the disk is filling up.
   [[nodiscard]] Status release_held_files();
   // Transfers leadership if a slow or hung worker blocks writes. Raft cannot detect that, because a
@@ -101,6 +108,8 @@ class CheckpointScheduler {
   SnapshotTransfers transfers_;
   Backups backups_;
   Saves saves_;
+  Exports exports_{node_};
+  std::optional<Dumps> dumps_;
   // Outgoing snapshots and backups have priority over the next checkpoint until this time. They get
   // as much of the worker's time as checkpoints do, so they finish under any write load.
   Instant yield_to_streams_until_ = Instant::min();

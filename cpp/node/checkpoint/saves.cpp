@@ -12,16 +12,20 @@ void Saves::request(Index applied, std::optional<std::uint64_t> reply_id) {
 }
 
 void Saves::complete(Index checkpoint, WallMillis now) {
-  while (!pending_.empty() && pending_.front().index <= checkpoint) {
+  // Scripts poll LASTSAVE after BGSAVE, so it must advance even if nothing had to be written.
+  if (!pending_.empty() && pending_.front().index <= checkpoint) status_.completed_at = now;
+  reply_up_to(checkpoint, kv::Reply::ok());
+}
+
+void Saves::reply_up_to(Index index, const kv::Reply& reply) {
+  while (!pending_.empty() && pending_.front().index <= index) {
     const std::optional<std::uint64_t> reply_id = pending_.front().reply_id;
     pending_.pop_front();
-    // Scripts poll LASTSAVE after BGSAVE, so it must advance even if nothing had to be written.
-    status_.completed_at = now;
     if (!reply_id) continue;
     clients_.complete({.id = *reply_id,
                        .outcome = replica::Completion::Outcome::kReplied,
                        .index = {},
-                       .reply = kv::Reply::ok()});
+                       .reply = reply});
   }
   status_.pending = pending_.size();
 }
@@ -32,6 +36,23 @@ void Saves::on_checkpoint_finished(WallMillis now, std::optional<Duration> elaps
   if (pending_.empty()) status_.completed_at = now;
   status_.last_duration = elapsed;
   status_.running_since.reset();
+}
+
+void Saves::on_dumped(Index index, WallMillis now, Duration elapsed) {
+  status_.dumped_index = index;
+  ++status_.dumps;
+  status_.dump_error.clear();
+  reply_up_to(index, kv::Reply::ok());
+  // The file lacks the writes before a request that is still pending.
+  if (pending_.empty()) status_.completed_at = now;
+  status_.last_duration = elapsed;
+  status_.running_since.reset();
+}
+
+void Saves::on_dump_failed(Index index, const std::string& reason) {
+  status_.dump_error = reason;
+  status_.running_since.reset();
+  reply_up_to(index, kv::Reply::error("ERR the dump failed: " + reason));
 }
 
 }  // namespace kvcluster::node

@@ -71,6 +71,7 @@ class LayeredTable final : public kv::Table {
   // Like next_checkpoint_bytes(), but includes the checkpoint in progress.
   [[nodiscard]] std::uint64_t unwritten_checkpoint_bytes() const;
   [[nodiscard]] std::uint64_t environment_number() const;
+  [[nodiscard]] const ReadTransaction& base() const { return base_; }
 
  private:
   [[nodiscard]] static std::uint64_t max_write_bytes(const Memtable& changes,

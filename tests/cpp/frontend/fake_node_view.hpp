@@ -62,6 +62,9 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
     return found == log.end() ? std::nullopt : std::optional(*found);
   }
   void save(std::optional<std::uint64_t> reply_id) override { saves.push_back(reply_id); }
+  [[nodiscard]] std::shared_ptr<node::Export> begin_export() override {
+    return std::make_shared<node::Export>();
+  }
   void back_up(const node::BackupRequest& request) override { backups.push_back(request); }
   [[nodiscard]] Result<raft::Configuration> change_members(const raft::MemberChange& change,
                                                            bool dry_run) override {

@@ -189,7 +189,8 @@ TEST_F(StaleUsers, EveryLocalCommandFailsAfterRevocationOrIsListed) {
       "kv.unwatch", "kv.why",      "lastsave",     "latency",     "module",   "multi",
       "ping",       "pubsub",      "punsubscribe", "quit",        "readonly", "readwrite",
       "reset",      "role",        "select",       "sentinel",    "slowlog",  "sunsubscribe",
-      "time",       "unsubscribe", "unwatch",      "wait",        "waitaof"};
+      "time",       "unsubscribe", "unwatch",      "wait",        "waitaof",  "psync",
+      "replconf"};
   const std::vector<Argv> with_subcommands = {{"acl", "setuser", "bob", "+@all"},
                                               {"acl", "deluser", "eve"},
                                               {"acl", "dryrun", "bob", "get", "k"},

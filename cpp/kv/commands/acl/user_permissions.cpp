@@ -18,6 +18,8 @@ bool rule_matches(BytesView subject, const Command& command, BytesView first_arg
   if (subject.starts_with('@')) {
     return subject == "@all" || std::ranges::find(categories, subject) != categories.end();
   }
+  // `redis-cli --rdb` is another way to take a backup.
+  if (subject == "kv.backup" && (command.name == "sync" || command.name == "replconf")) return true;
   if (!subject.starts_with(command.name)) return false;
   subject.remove_prefix(command.name.size());
   return subject.empty() || (subject.front() == '|' && subject.substr(1) == first_arg);
@@ -115,8 +117,8 @@ bool covers_range(BytesView prefix, BytesView start, BytesView end) {
 bool allows_implicit_keys(const Selector& selector, const Command& command, Arguments args) {
   using enum Command::Flag;
   const bool has_key_args = command.layout.first_key > 0 || command.has(kMovableKeys);
-  const bool accesses_keys =
-      command.has(kWrite) || command.has(kReadonly) || command.name == "kv.backup";
+  const bool accesses_keys = command.has(kWrite) || command.has(kReadonly) ||
+                             command.name == "kv.backup" || command.name == "sync";
   if (has_key_args || !accesses_keys || command.has(kMetadataOnly)) return true;
   if (command.name == "keys" || command.name == "scan") return true;  // results are filtered
   if (command.name == "kv.range") {

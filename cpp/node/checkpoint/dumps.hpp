@@ -1,0 +1,37 @@
+// Decides when the dump file is written: for SAVE and BGSAVE, and periodically. One dump runs at a
+// time. A request that the running dump does not cover waits for the next one.
+#pragma once
+
+#include <memory>
+
+#include "node/checkpoint/exports.hpp"
+#include "node/checkpoint/saves.hpp"
+
+namespace kvcluster::node {
+
+class Dumps {
+ public:
+  // The references must outlive this object.
+  Dumps(const JobContext& node, Exports& exports);
+
+  // Begins a dump if one is requested. Call it before Exports::process().
+  void begin_if_requested();
+  // Completes the requests of a dump that has ended. Call it after Exports::process().
+  void finish_if_done();
+  // Requests a dump if `interval` has passed and entries were applied since the last dump. An
+  // interval of zero never passes.
+  void request_if_due(Instant now, Duration interval);
+
+  [[nodiscard]] Saves& saves() { return saves_; }
+
+ private:
+  const JobContext& node_;
+  Exports& exports_;
+  Instant last_attempt_;  // initially the time of startup
+  Saves saves_;
+  std::shared_ptr<Export> running_;
+  Index running_index_;  // the running dump includes at least this entry
+  Instant started_at_;
+};
+
+}  // namespace kvcluster::node

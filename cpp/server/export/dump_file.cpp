@@ -1,0 +1,134 @@
+#include "server/export/dump_file.hpp"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include <array>
+#include <fstream>
+#include <system_error>
+
+#include "storage/posix_disk.hpp"
+
+namespace kvcluster::server {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr const char* kDumpList = "dumps";
+// One large sync at the end would delay the syncs of the WAL. Redis uses the same step.
+constexpr std::uint64_t kDumpSyncBytes = 4U << 20U;
+
+fs::path temporary_path(const DumpFile& dump) { return dump.path.string() + ".tmp"; }
+
+// Returns the file's line for kDumpList, or an empty string if the file cannot be read.
+std::string size_and_checksum(const fs::path& path) {
+  std::error_code error;
+  const std::uintmax_t size = fs::file_size(path, error);
+  if (error) return {};
+  std::array<char, 8> checksum{};
+  std::ifstream file(path, std::ios::binary);
+  file.seekg(-std::ssize(checksum), std::ios::end);
+  if (!file.read(checksum.data(), std::ssize(checksum))) return {};
+  std::string line = fmt::format("{} ", size);
+  for (const char byte : checksum) line += fmt::format("{:02x}", static_cast<unsigned char>(byte));
+  return line + '\n';
+}
+
+// Returns the line of kDumpList that matches the current file, or an empty string.
+std::string listed_line(const DumpFile& dump) {
+  std::string current = size_and_checksum(dump.path);
+  std::ifstream list(dump.data_directory / kDumpList);
+  for (std::string line; std::getline(list, line);) {
+    if (line + '\n' == current) return current;
+  }
+  return {};
+}
+
+bool on_different_disks(const fs::path& first, const fs::path& second) {
+  struct stat one{};
+  struct stat other{};
+  return ::stat(first.c_str(), &one) == 0 && ::stat(second.c_str(), &other) == 0 &&
+         one.st_dev != other.st_dev;
+}
+
+}  // namespace
+
+std::optional<WallMillis> DumpFile::written_at() const {
+  struct stat info{};
+  if (listed_line(*this).empty() || ::stat(path.c_str(), &info) != 0) return std::nullopt;
+  return static_cast<WallMillis>(info.st_mtime) * 1000;
+}
+
+void DumpFile::remove_temporary() const {
+  std::error_code ignored;
+  fs::remove(temporary_path(*this), ignored);
+}
+
+Status DumpWriter::open() {
+  auto directory = storage::open_posix_disk(dump_.path.parent_path());
+  if (!directory) return std::unexpected(std::move(directory).error());
+  directory_ = std::move(*directory);
+  if (on_different_disks(dump_.path.parent_path(), dump_.data_directory)) min_free_bytes_ = 0;
+  dump_.remove_temporary();
+  auto file = directory_->open(temporary_path(dump_).filename(), storage::OpenMode::kCreateNew);
+  if (!file) return std::unexpected(std::move(file).error());
+  file_ = std::move(*file);
+  // A backup job that could read the previous dump must be able to read this one. Some file
+  // systems have no permissions.
+  std::error_code ignored;
+  if (const auto previous = fs::status(dump_.path, ignored); fs::is_regular_file(previous))
+    fs::permissions(temporary_path(dump_), previous.permissions() & fs::perms::all, ignored);
+  return {};
+}
+
+Status DumpWriter::append(BytesView chunk) {
+  struct statvfs disk{};
+  if (::statvfs(directory_->path().c_str(), &disk) == 0 &&
+      std::uint64_t{disk.f_bavail} * disk.f_frsize < min_free_bytes_ + chunk.size()) {
+    return fail(ErrorCode::kDiskFull, "the dump would take disk space that the node needs");
+  }
+  KV_TRY(file_->write_at(size_, chunk));
+  size_ += chunk.size();
+  if (size_ - synced_size_ < kDumpSyncBytes) return {};
+  synced_size_ = size_;
+  return file_->sync_data();
+}
+
+Result<std::string> DumpWriter::commit() {
+  KV_TRY(file_->sync_data());
+  const auto data = storage::open_posix_disk(dump_.data_directory);
+  if (!data) return std::unexpected(data.error());
+  const fs::path temporary = temporary_path(dump_);
+  const std::string new_line = size_and_checksum(temporary);
+  if (new_line.empty()) return fail(ErrorCode::kIo, "cannot read " + temporary.string());
+  const std::string old_line = listed_line(dump_);
+  // Once the list exists, a dump that it lacks stops the next start. That dump must go first.
+  Result<std::string> moved_to = old_line.empty() ? move_aside() : std::string();
+  if (!moved_to) return moved_to;
+  KV_TRY(storage::replace_file(**data, kDumpList, old_line + new_line));
+  KV_TRY(directory_->rename(temporary.filename(), dump_.path.filename()));
+  KV_TRY(directory_->sync_directory(""));
+  KV_TRY(storage::replace_file(**data, kDumpList, new_line));
+  return moved_to;
+}
+
+Result<std::string> DumpWriter::move_aside() {
+  const std::string name = dump_.path.filename();
+  std::error_code ignored;
+  if (fs::is_directory(dump_.path, ignored))
+    return fail(ErrorCode::kIo, dump_.path.string() + " is a directory");
+  std::string unused = name;
+  for (std::uint64_t number = 1;; ++number) {
+    const auto exists = directory_->exists(unused);
+    if (!exists) return std::unexpected(exists.error());
+    if (!*exists) break;
+    unused = fmt::format("{}.old-{}", name, number);
+  }
+  if (unused == name) return {};
+  KV_TRY(directory_->rename(name, unused));
+  KV_TRY(directory_->sync_directory(""));
+  return (dump_.path.parent_path() / unused).string();
+}
+
+}  // namespace kvcluster::server
