@@ -164,6 +164,8 @@ tests:
         values: 0x12 1 1 1 0x8
       - series: kvcluster_warning{job="kvcluster", instance="a", name="limits_hit"}
         values: 0x15 1 1 1 0x5
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="dump_failed"}
+        values: 0x18 1 1 1 0x2
     promql_expr_test:
       - expr: sum by (alertname) (ALERTS{alertstate="firing", severity="warning"})
         eval_time: 3m
@@ -183,8 +185,11 @@ tests:
       - expr: sum by (alertname) (ALERTS{alertstate="firing", severity="warning"})
         eval_time: 18m
         exp_samples: [{labels: '{alertname="KvclusterLimitsHit"}', value: 1}]
+      - expr: sum by (alertname) (ALERTS{alertstate="firing", severity="warning"})
+        eval_time: 21m
+        exp_samples: [{labels: '{alertname="KvclusterDumpFailed"}', value: 1}]
       - expr: ALERTS{severity="warning"}
-        eval_time: 20m
+        eval_time: 23m
         exp_samples: []
 
   - name: an import has an hour to finish

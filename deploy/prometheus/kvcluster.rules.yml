@@ -160,6 +160,14 @@ groups:
         annotations:
           summary: The last backup of {{ $labels.job }} is more than 26 hours old.
           description: Check the log of the backup job. See docs/runbooks/backup.md.
+      - alert: KvclusterDumpFailed
+        expr: kvcluster_warning{job="kvcluster", name="dump_failed"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The last dump of {{ $labels.instance }} failed.
+          description: Run `kvcluster status` for the cause. Remove it, and run SAVE on that node.
       - alert: KvclusterArchiverStopped
         expr: max by (job) (kvcluster_warning{job="kvcluster", name="archiver_stopped"}) == 1
         for: 1m

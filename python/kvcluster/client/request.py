@@ -59,7 +59,7 @@ _KINDS = {
     **_each(Kind(writes=True, has_session=True), "KV.ONCE"),
     **_each(Kind(is_local=True, any_node=True), "KV.HASH KV.STATUS KV.WHY"),
     **_each(Kind(is_local=True, sets_state=True), "AUTH CLIENT|SETNAME RESET SELECT"),
-    **_each(Kind(is_local=True), "BGSAVE LASTSAVE MEMORY|STATS MODULE SAVE"),
+    **_each(Kind(is_local=True), "BGSAVE LASTSAVE MEMORY|STATS MODULE PSYNC REPLCONF SAVE SYNC"),
     **_each(
         Kind(is_local=True),
         "ACL ASKING CLIENT CLUSTER COMMAND CONFIG DISCARD ECHO EXEC HELLO INFO KV.MEMBER|LIST "

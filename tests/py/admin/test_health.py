@@ -23,8 +23,9 @@ SECRET_KEY = "customer:secret"
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[LocalCluster]:
-    with LocalCluster(options={"http-port": 0}) as cluster:
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
+    dump = {"dump-file": str(tmp_path_factory.mktemp("dumps") / "missing/dump.rdb")}
+    with LocalCluster(options={"http-port": 0}, node_options={1: dump}) as cluster:
         yield cluster
 
 
@@ -104,6 +105,14 @@ def backup_too_old(_: LocalCluster, client: redis.Redis) -> Iterator[None]:
 
 
 @contextmanager
+def dump_failed(_: LocalCluster, client: redis.Redis) -> Iterator[None]:
+    client.bgsave()
+    yield
+    Path(str(client.config_get("dir")["dir"])).mkdir()
+    client.save()
+
+
+@contextmanager
 def archiver_stopped(_: LocalCluster, client: redis.Redis) -> Iterator[None]:
     with recorded_time(client, "last-archive-time", 310, "ARCHIVED"):
         yield
@@ -140,6 +149,7 @@ CAUSES = {
         quota_nearly_full,
         disk_nearly_full,
         backup_too_old,
+        dump_failed,
         archiver_stopped,
         archive_gap,
         import_unfinished,

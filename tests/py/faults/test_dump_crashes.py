@@ -1,0 +1,47 @@
+"""Kills a node of `kvcluster redis-server` at each disk operation of a dump."""
+
+import itertools
+import os
+import re
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from kvcluster.testing.disk_faults import DiskFaults, When
+from tests.py.support.machine import Machine
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("previous", ["own", "other"])
+def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> None:
+    volume = tmp_path / "volume"
+    volume.mkdir()
+    dump, copy = volume / "dump.rdb", tmp_path / "copy.rdb"
+    with ExitStack() as cleanup:
+        faults = cleanup.enter_context(closing(DiskFaults(volume, tmp_path / "control")))
+        machine = Machine(tmp_path, cleanup)
+        node = machine.start("--dir volume", **faults.environment)
+        assert machine.cli("save") == "OK"
+        other = dump.read_bytes()
+        for step in itertools.count(1):
+            if previous == "other":  # A node that has never written a dump tolerates an old one.
+                for file in (*volume.glob("dump.rdb*"), volume / "kvcluster/dumps"):
+                    file.unlink(missing_ok=True)
+                dump.write_bytes(other)
+                os.utime(dump, (0, 0))
+            assert machine.cli("incr writes") == str(step)
+            machine.cli(f"--rdb {copy.name}")  # It leaves no checkpoint for SAVE to write.
+            old, new = dump.read_bytes(), copy.read_bytes()
+            faults.kill_at(step, when=When.TORN)
+            if machine.cli("save") == "OK":
+                break
+            node.wait(30)
+            faults.heal()
+            node = machine.start("--dir volume", **faults.environment)
+            files = [file.read_bytes() for file in sorted(volume.glob("dump.rdb*"))]
+            assert files in ([old], [new] if previous == "own" else [new, old]), step
+        assert step > 10, "expected the writes, syncs and renames of the dump and of its list"
+        assert dump.read_bytes() == new
+        about_dumps = re.compile(r"dump.* (it|dump\S*)$|dump.*directory")
+        assert not list(filter(about_dumps.search, faults.sync_order_violations()))
