@@ -82,8 +82,9 @@ bool Quota::needs_checkpoint(std::uint64_t log_bytes) const {
 }
 
 bool Quota::needs_throttling(std::uint64_t pending_bytes) const {
-  return !disk_full_ && pending_bytes > std::max(headroom_bytes() / kCopies,
-                                                 options_.min_free_bytes / kSlackDivisor);
+  // The other half of the headroom is for a running checkpoint, which can exceed its estimate.
+  const std::uint64_t share = headroom_bytes() / 2 / kCopies;
+  return !disk_full_ && pending_bytes > std::max(share, options_.min_free_bytes / kSlackDivisor);
 }
 
 bool Quota::needs_compaction() const {

@@ -36,8 +36,7 @@ Checkpointing::Load Checkpointing::load() const {
             node_.state.apply_work()};
   // Only data that has a quota is expected to fit. Other data would fill the disk despite the wait.
   load.near_disk_limit = node_.replica.max_data_bytes() != 0 &&
-                         node_.quota.needs_throttling(policy_.logged_since(load) +
-                                                      node_.store.table().next_checkpoint_bytes());
+                         node_.quota.needs_throttling(policy_.logged_since(load) + dirty_bytes);
   return load;
 }
 

@@ -37,7 +37,7 @@ TEST_F(QuotaTest, LeavesMarginAboveLimit) {
 }
 
 TEST_F(QuotaTest, ThrottlesWritesBeforeTheirCheckpointFillsTheDisk) {
-  EXPECT_FALSE(exceeded_with_free(2180));
+  EXPECT_FALSE(exceeded_with_free(2580));
   EXPECT_FALSE(quota.needs_throttling(100 * kMegabyte));
   EXPECT_TRUE(quota.needs_throttling(101 * kMegabyte));
   EXPECT_FALSE(exceeded_with_free(1780));

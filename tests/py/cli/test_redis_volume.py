@@ -25,10 +25,13 @@ def mount(machine: Machine, size: str) -> None:
 
 
 def info(machine: Machine, name: str) -> int:
-    return int(re.findall(rf"(?m)^{name}:(\d+)", machine.cli("info"))[0])
+    """INFO follows a read, which waits until the node has applied its log."""
+    return int(re.findall(rf"(?m)^{name}:(\d+)", machine.cli("", "dbsize\ninfo"))[0])
 
 
-@pytest.mark.parametrize(("value_bytes", "pipeline"), [(100, 32), (2100, 32), (500_000, 1)])
+@pytest.mark.parametrize(
+    ("value_bytes", "pipeline"), [(100, 32), (1400, 128), (2100, 32), (500_000, 1)]
+)
 def test_cache_evicts_and_keeps_its_quota(
     machine: Machine, value_bytes: int, pipeline: int
 ) -> None:
@@ -36,10 +39,9 @@ def test_cache_evicts_and_keeps_its_quota(
     node = machine.start(CACHE)
     quota = info(machine, "maxmemory")
     assert f"maxmemory is reduced to {quota // MIB}mb" in machine.log()
-    load = (
-        f"-t set -r 1000000000 -c 8 -P {pipeline} -d {value_bytes} -n {quota // value_bytes // 2}"
-    )
-    for _ in range(4):
+    writes = quota // value_bytes * 3 // 2
+    load = f"-t set -r 1000000000 -c 8 -P {pipeline} -d {value_bytes} -n {writes}"
+    for _ in range(2):
         assert "Error" not in machine.run("redis-benchmark", "-q", *load.split())
         assert machine.cli("save") == "OK"
     assert info(machine, "evicted_keys") > 0

@@ -7,10 +7,10 @@ from pathlib import Path
 _MIB = 2**20
 # The defaults of --min-free-disk-bytes and --wal-segment-bytes.
 _RESERVED_BYTES = (64 + 64) * _MIB
-# Evictions leave pages half empty, so the checkpoint file takes up to 2.5 times the data. The disk
-# budget (cpp/node/quota.cpp) needs 3.125 times that file, which makes 8. A dump and its successor
-# take 2 more. The remaining 2 are for the checkpoints in progress and the margin above the quota.
-_DISK_BYTES_PER_DATA_BYTE = 12
+# A value of 1.4 kB can have a page to itself, so the checkpoint file takes up to 3 times the data.
+# The disk budget (cpp/node/quota.cpp) needs 3.125 times that file and a margin, which makes 10. A
+# dump and its successor take 2 more, and so do the checkpoints in progress.
+_DISK_BYTES_PER_DATA_BYTE = 14
 
 
 def usable_bytes(data_dir: Path, other_files: Iterable[Path]) -> int:
