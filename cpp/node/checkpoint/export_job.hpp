@@ -26,6 +26,7 @@ struct Exported {
   std::uint64_t keys = 0;
   std::uint64_t bytes = 0;
   std::string moved_to{};  // the new path of a dump that this node did not write
+  std::string warning{};   // set if some versions of Redis or Valkey cannot load the file
 };
 
 // The worker wakes the event loop when it has a chunk or a result. Only the destructor blocks.

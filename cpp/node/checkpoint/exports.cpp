@@ -58,6 +58,8 @@ bool Exports::advance(Job& job, Index checkpoint) {
   const auto& result = progress->result = job.worker->result();
   if (result && !*result && result->error().code == ErrorCode::kCorruption)
     throw kv::CorruptRecord(result->error().context);
+  if (result && *result && !(*result)->warning.empty())
+    node_.ports.log.warn((*result)->warning, {{"event", "rdb_not_portable"}});
   return result.has_value();
 }
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include <array>
 #include <fstream>
@@ -76,9 +77,11 @@ Status DumpWriter::open() {
   file_ = std::move(*file);
   // A backup job that could read the previous dump must be able to read this one. Some file
   // systems have no permissions.
-  std::error_code ignored;
-  if (const auto previous = fs::status(dump_.path, ignored); fs::is_regular_file(previous))
-    fs::permissions(temporary_path(dump_), previous.permissions() & fs::perms::all, ignored);
+  struct stat previous{};
+  if (::stat(dump_.path.c_str(), &previous) != 0 || !S_ISREG(previous.st_mode)) return {};
+  const fs::path temporary = temporary_path(dump_);
+  const bool has_group = ::lchown(temporary.c_str(), ::geteuid(), previous.st_gid) == 0;
+  ::chmod(temporary.c_str(), previous.st_mode & (has_group ? 0777U : 0707U));
   return {};
 }
 

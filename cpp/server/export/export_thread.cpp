@@ -20,6 +20,15 @@ namespace {
 // A sink can stop the exporter only by throwing.
 struct SinkFailed : std::exception {};
 
+std::string portability_warning(const migrate::ExportSummary& summary) {
+  std::string warning;
+  if (summary.unportable_stream) warning += "Redis 8.8 and Valkey 9.1 cannot read a stream in it. ";
+  if (summary.field_ttls > 0) warning += "Its TTLs of hash fields need Redis 7.4 or later. ";
+  if (!summary.valkey_libraries.empty()) warning += "Its functions need Valkey. ";
+  if (warning.empty()) return warning;
+  return fmt::format("the RDB file does not suit every server. {}See `kvcluster export`", warning);
+}
+
 // Releases the checkpoint before it returns.
 Result<node::Exported> export_checkpoint(node::ExportJob job,
                                          absl::FunctionRef<Status(BytesView)> sink) {
@@ -38,7 +47,8 @@ Result<node::Exported> export_checkpoint(node::ExportJob job,
       if (!written) throw SinkFailed();
       bytes += chunk.size();
     });
-    return node::Exported{.keys = summary.keys, .bytes = bytes};
+    return node::Exported{
+        .keys = summary.keys, .bytes = bytes, .warning = portability_warning(summary)};
   } catch (const SinkFailed&) {
     return std::unexpected(written.error());
   } catch (const kv::CorruptRecord& corrupt) {
@@ -83,7 +93,8 @@ class ExportThread final : public node::ExportWorker {
     // The storage layer advises a restart, which a failed dump does not need.
     if (is_dump && !exported && exported.error().code == ErrorCode::kDiskFull) {
       exported.error().context =
-          fmt::format("not enough disk space for {}. Add disk space", dump_.path.string());
+          fmt::format("not enough disk space for {}. Add disk space, or use redis-cli --rdb",
+                      dump_.path.string());
     }
     {
       const std::scoped_lock lock(mutex_);

@@ -209,6 +209,15 @@ def test_files_of_redis_are_loaded_at_the_first_start(machine: Machine) -> None:
     assert (machine.directory / "imported/old.rdb").exists()
 
 
+def test_transfer_to_standard_output_is_loaded(machine: Machine) -> None:
+    node = machine.start()
+    assert machine.cli("set k v") == "OK"
+    machine.run("sh", "-c", "mkdir new && redis-cli --rdb - | cat >new/dump.rdb")
+    stop(node)
+    machine.start("--dir new")
+    assert machine.cli("get k") == "v"
+
+
 def test_first_load_fits_39_address_bits(machine: Machine, repository: Path) -> None:
     dump = (repository / "tests/fuzz/corpus/rdb_file/redis-7.4").read_bytes()
     (machine.directory / "dump.rdb").write_bytes(dump)

@@ -71,6 +71,16 @@ def test_stored_quota_overrides_the_reduced_one(machine: Machine) -> None:
     assert info(machine, "maxmemory") == 60 * MIB
 
 
+def test_restart_on_a_crowded_volume_keeps_the_quota(machine: Machine) -> None:
+    mount(machine, "512m")
+    node = machine.start(CACHE)
+    quota = info(machine, "maxmemory")
+    stop(node)
+    assert machine.run("fallocate", "-l", "400M", "volume/other") == ""
+    machine.start(CACHE)
+    assert info(machine, "maxmemory") == quota
+
+
 def test_volume_that_other_files_fill_stops_the_start(machine: Machine) -> None:
     mount(machine, "160m")
     assert machine.run("fallocate", "-l", "60M", "volume/other") == ""

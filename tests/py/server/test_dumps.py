@@ -226,6 +226,26 @@ def test_other_dumps_are_moved_aside(single: LocalCluster, node: redis.Redis) ->
     assert dump.stat().st_mode & 0o777 == 0o640
 
 
+def test_dump_keeps_its_group(single: LocalCluster, node: redis.Redis) -> None:
+    group = 4321 if os.geteuid() == 0 else min([*os.getgroups(), os.getegid()])
+    node.save()
+    os.chown(dump_of(single), -1, group)
+    node.save()
+    assert dump_of(single).stat().st_gid == group
+
+
+def test_log_names_what_some_servers_cannot_load(single: LocalCluster, node: redis.Redis) -> None:
+    node.hset("hash", "field", "v")
+    node.save()
+    node.hexpire("hash", 1000, "field")
+    node.xadd("stream", {"field": "x" * 16_378})
+    node.save()
+    node.shutdown()
+    single.wait_for_exit(1)
+    [warning] = re.findall("does not suit every server.*", single.log(1).read_text())
+    assert re.search("cannot read a stream.*TTLs of hash fields", warning)
+
+
 def test_shutdown_save_stops_only_after_a_dump(single: LocalCluster, node: redis.Redis) -> None:
     node.set("last write", "v")
     dump_of(single).mkdir()
@@ -246,6 +266,7 @@ def test_transfer_needs_the_permissions_of_a_backup(
         "+@all ~app:*": False,
         "+@all -@admin ~*": False,
         "+@all -kv.backup ~*": False,
+        "+@all -kv.backup|begin ~*": False,
         "+kv.backup -sync ~*": False,
     }.items():
         node.execute_command("ACL", "SETUSER", "job", "reset", "on", ">p", *rules.split())

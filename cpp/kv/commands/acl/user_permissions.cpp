@@ -19,7 +19,9 @@ bool rule_matches(BytesView subject, const Command& command, BytesView first_arg
     return subject == "@all" || std::ranges::find(categories, subject) != categories.end();
   }
   // `redis-cli --rdb` is another way to take a backup.
-  if (subject == "kv.backup" && (command.name == "sync" || command.name == "replconf")) return true;
+  if ((command.name == "sync" || command.name == "replconf") &&
+      (subject == "kv.backup" || subject == "kv.backup|begin"))
+    return true;
   if (!subject.starts_with(command.name)) return false;
   subject.remove_prefix(command.name.size());
   return subject.empty() || (subject.front() == '|' && subject.substr(1) == first_arg);

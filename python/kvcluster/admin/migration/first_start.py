@@ -248,7 +248,7 @@ def _load(
     except KvError as error:
         raise LoadFailed(
             f"cannot load Redis's data: {str(error).rstrip('.')}. Redis's files are unchanged. You "
-            "can replace them with a good copy, go back to Redis, or move them away to start empty"
+            "can correct the cause, go back to Redis, or move them away to start empty"
         ) from error
     for warning in loaded.warnings:
         log("warn", warning)

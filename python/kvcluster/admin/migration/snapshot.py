@@ -1,6 +1,7 @@
 """Checks and loads an RDB snapshot. A first pass verifies all of it before anything is written."""
 
 import os
+import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -217,6 +218,9 @@ def _convert(
         now_ms=now_ms,
         databases=dict(databases),
     )
+    # `redis-cli --rdb -` cannot truncate its output, which ends with the transfer's delimiter.
+    file.seek(report.size)
+    has_delimiter = re.fullmatch(rb"[0-9a-f]{40}", file.read(41))
     return RdbReport(
         databases=report.keys_by_database,
         expired_keys=report.expired_keys,
@@ -224,5 +228,5 @@ def _convert(
         aux=report.aux_fields,
         unsupported=[Omission(*row) for row in report.unsupported],
         skipped_metadata=[Omission(*row) for row in report.skipped_metadata],
-        size=report.size,
+        size=size if has_delimiter else report.size,
     )

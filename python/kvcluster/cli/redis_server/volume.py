@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from pathlib import Path
 
 _MIB = 2**20
@@ -14,11 +15,26 @@ _DISK_BYTES_PER_DATA_BYTE = 14
 
 
 def usable_bytes(data_dir: Path, other_files: Iterable[Path]) -> int:
-    """Returns the free space plus that of the node's files. It does not depend on the data size."""
+    """Returns the free space plus that of the node's files. It does not depend on the data size.
+
+    A node keeps the largest result of its starts, unless the volume has become smaller than that.
+    Otherwise a restart while another program fills the volume would evict everything.
+    """
     volume = os.statvfs(data_dir if data_dir.exists() else data_dir.parent)
     roots = [path for path in (data_dir, *other_files) if path.exists()]
     files = [file for root in roots for file in (root, *root.rglob("*"))]
-    return volume.f_bavail * volume.f_frsize + sum(file.lstat().st_blocks * 512 for file in files)
+    usable = volume.f_bavail * volume.f_frsize + sum(file.lstat().st_blocks * 512 for file in files)
+    record = data_dir.with_suffix(".space")
+    with suppress(OSError, ValueError):
+        earlier = int(record.read_text())
+        if data_dir.exists() and usable <= earlier <= volume.f_blocks * volume.f_frsize:
+            return earlier
+    if usable >= _RESERVED_BYTES:
+        with suppress(OSError):
+            record.unlink(missing_ok=True)  # It may be a link, or belong to another user.
+            with record.open("x") as file:
+                print(usable, file=file)
+    return usable
 
 
 def fit_quota(maxmemory: int, usable: int, directory: Path, warn: Callable[[str], None]) -> int:
