@@ -1,5 +1,5 @@
 #!/bin/bash
-# Succeeds if the node in this container is alive, with or without a leader.
+# Succeeds if the node in this container is alive and belongs to a cluster. It needs no leader.
 
 # answers <host> <port> <request> <pattern of the first line of the reply>
 answers() {
@@ -13,14 +13,30 @@ flag() {
   for file in /proc/[0-9]*/cmdline; do
     mapfile -d '' words 2>/dev/null <"$file" || continue
     [[ ${words[0]##*/} == kvstore ]] || continue
+    # Containers may share their process IDs, but never their mounts.
+    [[ $(<"${file%/*}/mountinfo") == "$(</proc/self/mountinfo)" ]] || continue
     printf '%s\n' "${words[@]}" | sed -n "s/^--$1=//p"
     return
   done
 }
 
+fail_as_waiting() {
+  echo "The node waits to join or form a cluster. If there is none yet, start the first node" \
+    "once without KVSTORE_JOIN"
+  exit 1
+}
+
+# Prints the cluster ID of a data directory, which is zero at first (docs/internals/format.md).
+cluster_id() {
+  local read=(od -An -tx1 -j36 -N16 "$1/identity")
+  # Root cannot read the file if the container lacks CAP_DAC_OVERRIDE.
+  "${read[@]}" || setpriv --reuid="$(stat -c %u "$1")" "${read[@]}"
+} 2>/dev/null
+
 # redis-server opens no HTTP port by default, and passes its address to kvstore in flags.
 # An error such as NOAUTH also shows that the node is alive.
 if [[ -z $KVSTORE_HTTP_PORT ]] && port=$(flag port) && [[ -n $port ]]; then
+  [[ $(cluster_id "$(flag data-dir)") =~ ^[0\ ]+$ ]] && fail_as_waiting
   host=$(flag host)
   answers "${host:-127.0.0.1}" "$port" 'PING\r\n' '^[-+]' && exit 0
   echo "The node did not answer PING on port $port"
@@ -31,7 +47,10 @@ fi
 # The node may listen on only one of the container's addresses.
 port=${KVSTORE_HTTP_PORT:-9101}
 for host in 127.0.0.1 $(hostname --all-ip-addresses); do
-  answers "$host" "$port" 'GET /healthz HTTP/1.0\r\n\r\n' '^HTTP/1.. 200 ' && exit 0
+  answers "$host" "$port" 'GET /healthz HTTP/1.0\r\n\r\n' '^HTTP/1.. 200 ' || continue
+  { printf 'GET /readyz HTTP/1.0\r\n\r\n' >&0 && read -r -d '' -t 1 reason; } <>"/dev/tcp/$host/$port"
+  [[ $reason == *bootstrapping* ]] && fail_as_waiting
+  exit 0
 done
 echo "The node is starting, or /healthz did not return 200 on port $port (KVSTORE_HTTP_PORT)"
 exit 1

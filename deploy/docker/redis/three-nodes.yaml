@@ -1,10 +1,11 @@
 # compose.yaml, grown to three nodes that all answer to the host name `redis`.
-# The first node must already have its data. See docs/guides/replacing-redis.md.
+# Start compose.yaml first, also on new volumes. See docs/guides/replacing-redis.md.
 x-node: &node
   image: localhost/kvcluster:0.3.0
   command: [redis-server, --appendonly, "yes", --requirepass, "${REDIS_PASSWORD:?}"]
   restart: unless-stopped
   stop_grace_period: 15s
+  healthcheck: {start_period: 30s}  # After this time, a node that cannot join is unhealthy.
   secrets: [peer-secret]
 
 x-environment: &environment

@@ -65,7 +65,7 @@ def load_redis_files(
         log: Receives the progress and the warnings.
         appendonly: None if the setting is not given. The newer kind of file is then loaded.
         node: The ID of the node that will use `data_dir`.
-        in_cluster: Whether the node has peers or joins a cluster. It then loads nothing.
+        in_cluster: Whether the node has peers or joins a cluster. It cannot load files then.
 
     Raises:
         LoadFailed: The files cannot be loaded, or it is unclear which data is current.
@@ -86,9 +86,9 @@ def load_redis_files(
             _move_loaded_files(directory, data_dir, log)
             if not (found := _present(candidates)) or (data_dir / _RECORD).exists():
                 return
-            if in_cluster or (data_dir / "identity").exists():
-                _report_unused(found, dump, data_dir, log, in_cluster=in_cluster)
-                return
+            _check_loadable(found, data_dir, in_cluster=in_cluster)
+            if (data_dir / "identity").exists():  # The node has only waited for a cluster.
+                shutil.rmtree(data_dir.rename(scratch))
             if _present([data_dir]):
                 raise LoadFailed(
                     f"cannot load {_names(found)}, because {data_dir} contains other files. "
@@ -158,8 +158,8 @@ def _versions(directory: Path, paths: list[Path]) -> _Versions:
     }
 
 
-def _written_at(*paths: Path) -> float:
-    return max(file.stat().st_mtime for path in paths for file in _files(path))
+def _written_at(path: Path) -> float:
+    return max(file.stat().st_mtime for file in _files(path))
 
 
 def _choose(dump: Path, aof: Path, log: Log, *, appendonly: bool | None) -> Path:
@@ -187,41 +187,35 @@ def _choose(dump: Path, aof: Path, log: Log, *, appendonly: bool | None) -> Path
     return aof
 
 
-def _report_unused(
-    found: list[Path], dump: Path, data_dir: Path, log: Log, *, in_cluster: bool
-) -> None:
-    """Stops a single node if its dump was replaced, or if Redis has run since. Otherwise warns."""
-    if in_cluster or _has_peers(data_dir):
-        log(
-            "warn",
-            f"Not loading {_names(found)}, because this node is a member of a cluster. Use "
-            "`kvcluster import` to load the data, or move the files away",
-        )
-        return
-    if dump in found and (data_dir / _OWN_DUMPS).exists():
+def _check_loadable(found: list[Path], data_dir: Path, *, in_cluster: bool) -> None:
+    """Only the user knows which data is wanted. A file's age does not tell, as a restore shows."""
+    alone = "start this node once without KVSTORE_JOIN and KVSTORE_PEERS"
+    others = "Any other nodes must start with empty volumes"
+    if _has_log(data_dir):
         raise LoadFailed(
-            f"{dump} is not the dump that this node wrote last. To restore it, move {data_dir} "
-            f"away. To keep this node's data, move {dump} away"
+            f"found {_names(found)}, but this node has its own data in {data_dir}. To keep this "
+            f"node's data, move {_names(found)} away. To load Redis's files instead, move "
+            f"{data_dir} away" + (f", and {alone}. {others}" if in_cluster else "")
         )
-    advice = (
-        f"To load Redis's files instead, move {data_dir} away. To keep this node's data, move "
-        "Redis's files away"
-    )
-    if _written_at(*found) > _written_at(*_present([data_dir / "identity", data_dir / "wal"])):
+    if in_cluster:
         raise LoadFailed(
-            f"found {_names(found)} with newer data than this node has in {data_dir}. {advice}"
+            f"found {_names(found)}, but only a single node can load Redis's files. To load them, "
+            f"{alone}. {others}. To join an existing cluster instead, move the files away"
         )
-    log("warn", f"Not loading {_names(found)}, because this node has newer data. {advice}")
 
 
-def _has_peers(data_dir: Path) -> bool:
+def _has_log(data_dir: Path) -> bool:
+    """Returns whether the node has formed or joined a cluster, or holds a restored backup."""
+    if not (data_dir / "identity").exists():
+        return False
     from kvcluster.admin.recovery import inspect_directory
     from kvcluster.errors import KvError
 
     try:
-        return len(inspect_directory(data_dir).members) > 1
-    except KvError:  # kvstore reports or repairs what is wrong with the directory.
-        return False
+        found = inspect_directory(data_dir)
+    except (KvError, PermissionError):  # A directory that cannot be inspected may have data.
+        return True
+    return found.last_index > 0 or int(found.cluster, 16) != 0
 
 
 def _load(
