@@ -68,6 +68,7 @@ RUN cd /usr/local/bin \
  && install -d -m 1777 -o redis -g redis /data \
  && install -d -o redis -g redis /etc/kvcluster
 ENV PATH=/opt/kvcluster/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
+    KVCLUSTER_IN_IMAGE=1 \
     KVCLUSTER_RUN_AS=redis
 WORKDIR /data
 VOLUME /data

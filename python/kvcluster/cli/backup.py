@@ -41,6 +41,7 @@ from kvcluster.cli.connection import ConnectionOptions, connects
 from kvcluster.cli.help_format import PlainGroup, PlainUsage, in_range
 from kvcluster.cli.progress import ProgressDisplay
 from kvcluster.cli.recover import MinRevision, Skip, StopBefore, loss_report
+from kvcluster.cli.redis_server.container import in_image
 from kvcluster.cli.units import duration_option
 from kvcluster.client.sync import Client
 from kvcluster.errors import KvError, StorageError
@@ -310,6 +311,8 @@ def restore(
         raise ValueError("--dir and --data-dir are mutually exclusive")
     if data_dir is None and node != 1:
         raise ValueError("--id needs --data-dir")
+    if in_image() and data_dir is None and directory is None:  # The node would ignore the result.
+        raise ValueError("name the stopped node's directory, as in --data-dir /data/kvcluster")
     target = data_dir or _first_data_dir(directory or DEFAULT_DIRECTORY)
     from_archive = partial(admin.restore_archive, index=index, at=at)
     run = from_archive if at or index or is_archive(file) else admin.restore_backup
@@ -332,6 +335,8 @@ def restore(
         show.line(
             f"next: start node {node} on it and the others on empty directories, with --peers"
         )
+        if in_image():
+            show.line("With redis-server, start it without KVSTORE_JOIN, and then add the others")
     else:
         show.line(f"next: kvcluster up --dir {directory}" if directory else "next: kvcluster up")
 

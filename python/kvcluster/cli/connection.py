@@ -13,6 +13,7 @@ import typer
 from kvcluster.admin.tls_connection import TlsConnection
 from kvcluster.cli.background import DEFAULT_DIRECTORY, BackgroundCluster
 from kvcluster.cli.help_format import in_range
+from kvcluster.cli.redis_server import container
 from kvcluster.cli.units import duration_option
 from kvcluster.client.directory import DEFAULT_PORT, format_address, parse_address
 from kvcluster.client.sync import Client
@@ -234,6 +235,8 @@ def connects(command: Callable[..., None]) -> Callable[..., None]:
     fields = {group.name: inspect.signature(group.annotation).parameters for group in groups}
 
     def run(**arguments: Any) -> None:
+        if container.in_image():
+            container.default_to_local_node(has_other_cluster=os.access(DEFAULT_DIRECTORY, os.F_OK))
         for group in groups:
             values = {name: arguments.pop(f"{group.name}_{name}") for name in fields[group.name]}
             arguments[group.name] = group.annotation(**values).with_environment()

@@ -1,11 +1,13 @@
 """The entry point. Turns expected errors into one message and an exit code."""
 
+import os
 import sys
 
 import redis
 
 from kvcluster.cli import Exit
 from kvcluster.cli.escaping import printable
+from kvcluster.cli.redis_server.container import in_image
 from kvcluster.cli.tls_hints import tls_hints
 from kvcluster.errors import CommandError, NotLeader, StorageError, Timeout, Unavailable
 from kvcluster.native.binaries import pip_install
@@ -48,7 +50,8 @@ def _exit_code(error: Exception) -> Exit:
 
 def _message(error: Exception) -> str:
     if isinstance(error, CommandError) and error.code in _LOGIN_ERRORS:
-        return _LOGIN_ERRORS[error.code]
+        has_default = in_image() and os.environ.get("REDISCLI_AUTH")
+        return _LOGIN_ERRORS[error.code] + (", or REDISCLI_AUTH" if has_default else "")
     if isinstance(error, OSError) and error.filename is not None:
         return f"{error.filename}: {error.strerror}"
     if isinstance(error, ModuleNotFoundError) and error.name:

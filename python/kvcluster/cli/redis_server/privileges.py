@@ -31,15 +31,19 @@ def drop_privileges(directory: Path, names: Iterable[str], warn: Callable[[str],
     except OSError as error:  # The user may have access anyway, for example over NFS.
         warn(f"cannot give {error.filename} to {user}: {error.strerror}")
     try:
-        # Kubernetes grants access to volumes and secrets through supplementary groups.
-        os.setgroups([group for group in os.getgroups() if group != 0])
-        os.setgid(gid)
-        os.setuid(uid)
+        become(uid, gid)
     except OSError as error:
         raise ValueError(
             f"cannot change to the user {user}: {error.strerror}. To run as root, set "
             f"{USER_VARIABLE} to an empty value"
         ) from None
+
+
+def become(uid: int, gid: int) -> None:
+    # Kubernetes grants access to volumes and secrets through supplementary groups.
+    os.setgroups([group for group in os.getgroups() if group != 0])
+    os.setgid(gid)
+    os.setuid(uid)
 
 
 def _find_user(user: str) -> tuple[int, int]:

@@ -14,6 +14,7 @@ import kvcluster
 from kvcluster.admin.migration.first_start import LoadFailed, is_own_dump, load_redis_files
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.redis_server import addresses, volume
+from kvcluster.cli.redis_server.container import DATA_DIRECTORY, DEFAULT_PORT, memory_file
 from kvcluster.cli.redis_server.privileges import drop_privileges
 from kvcluster.cli.redis_server.settings import TRANSLATED, interpret
 from kvcluster.cli.redis_server.syntax import Directive, parse_file, parse_options
@@ -30,7 +31,6 @@ Examples:
   kvcluster redis-server --requirepass secret --maxmemory 1gb
   kvcluster redis-server /etc/redis/redis.conf --port 6380"""
 
-_DATA_DIRECTORY = "kvcluster"
 _REDIS_VERSION = "7.4.0"  # As in INFO.
 _MAX_CONNECTIONS = 1_000_000  # The limit of --max-connections.
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
@@ -88,13 +88,13 @@ def _start(arguments: Sequence[str]) -> None:
         raise ValueError(error) from None
 
     directory = Path(values.get("dir", ".")).resolve(strict=True)
-    data_dir = directory / _DATA_DIRECTORY
+    data_dir = directory / DATA_DIRECTORY
     files = {name: values.get(name, default) for name, default in _FILE_NAMES.items()}
     dump = directory / files["dbfilename"]
-    temporary = [f"{_DATA_DIRECTORY}.loading"]
+    temporary = [f"{DATA_DIRECTORY}.loading"]
     if files["dbfilename"]:
         temporary.append(f"{dump.name}.tmp")
-    own = [_DATA_DIRECTORY, "imported", *temporary, *filter(None, files.values())]
+    own = [DATA_DIRECTORY, "imported", *temporary, *filter(None, files.values())]
     drop_privileges(directory, own, _warn)
     if not os.access(data_dir if os.access(data_dir, os.F_OK) else directory, os.W_OK | os.X_OK):
         raise ValueError(
@@ -118,6 +118,11 @@ def _start(arguments: Sequence[str]) -> None:
         node=int(_variable("ID") or 1),
         in_cluster=_has_peers(),
     )
+    if _variable("JOIN") and _variable("ID") in ("", "1") and not data_dir.exists():
+        _warn(
+            "node 1 has no data, so it serves nothing until it has joined an existing cluster. If "
+            "there is none yet, start this node once without KVSTORE_JOIN"
+        )
 
     flags |= {"data-dir": str(data_dir)} | _secret_flags(values.get("requirepass"), flags["host"])
     if files["dbfilename"]:
@@ -155,7 +160,7 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
     }
     if values.get("save") == "":
         flags["dump-interval-ms"] = "0"
-    flags.setdefault("port", _variable("PORT") or "6379")
+    flags.setdefault("port", _variable("PORT") or DEFAULT_PORT)
     if int(flags.get("max-connections", 0)) > _MAX_CONNECTIONS:
         _log("warn", f"maxclients is reduced to the limit of {_MAX_CONNECTIONS}")
         flags["max-connections"] = str(_MAX_CONNECTIONS)
@@ -185,12 +190,12 @@ def _secret_flags(password: str | None, host: str) -> dict[str, str]:
     flags = {}
     has_password = bool(password or _variable("REQUIREPASS_FILE"))
     if password:
-        flags["requirepass-file"] = _memory_file(password)
+        flags["requirepass-file"] = memory_file(password)
     elif not has_password:
         flags["allow-no-password"] = "yes"
     if addresses.is_loopback(host) and not _variable("PEER_SECRET_FILE"):
         # On loopback, kvstore would admit peers without a secret. A random secret excludes them.
-        flags["peer-secret-file"] = _memory_file(os.urandom(32).hex())
+        flags["peer-secret-file"] = memory_file(os.urandom(32).hex())
     for name in _FOREIGN_VARIABLES:
         if os.environ.get(name) and not (has_password and "PASSWORD" in name):
             advice = (
@@ -207,14 +212,6 @@ def _flag_words(flag: str, value: str) -> list[str]:
         return [f"--{flag}={value}"]
     # kvstore accepts an empty value only for these flags, and only as a separate word.
     return [f"--{flag}", ""] if flag in ("log-file", "notify-keyspace-events") else []
-
-
-def _memory_file(secret: str) -> str:
-    """Returns a path at which `kvstore` can read `secret`. No disk or other user ever sees it."""
-    descriptor = os.memfd_create("secret", 0)
-    os.fchmod(descriptor, 0o600)
-    os.write(descriptor, os.fsencode(secret))
-    return f"/proc/self/fd/{descriptor}"
 
 
 def _hide_arguments() -> None:

@@ -1,0 +1,67 @@
+"""Lets the commands in a container find the node that `redis-server` has started there."""
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from kvcluster.cli.redis_server.privileges import become
+
+DATA_DIRECTORY = "kvcluster"
+DEFAULT_PORT = "6379"
+
+
+def in_image() -> bool:
+    return bool(os.environ.get("KVCLUSTER_IN_IMAGE"))
+
+
+def memory_file(secret: str) -> str:
+    """Returns a path with `secret` that survives exec. No disk or other user ever sees it."""
+    descriptor = os.memfd_create("secret", 0)
+    os.fchmod(descriptor, 0o600)
+    os.write(descriptor, os.fsencode(secret))
+    return f"/proc/self/fd/{descriptor}"
+
+
+def default_to_local_node(*, has_other_cluster: bool) -> None:
+    """Sets KVCLUSTER_NODES and KVCLUSTER_PASSWORD_FILE, unless the user has set them.
+
+    Root becomes the node's user. Root lacks the capability to read the node's password in a
+    container, and a later restore could not read a backup that root has written.
+    """
+    password_file = None
+    if "KVCLUSTER_NODES" not in os.environ:
+        flags = {"host": "127.0.0.1", "port": DEFAULT_PORT}  # The node may still be loading.
+        if found := _find_node():
+            process, flags = found
+            owner = process.stat()
+            if os.geteuid() == 0 and owner.st_uid != 0:
+                become(owner.st_uid, owner.st_gid)
+            file = flags.get("requirepass-file", os.environ.get("KVSTORE_REQUIREPASS_FILE", ""))
+            password_file = file.replace("/proc/self", str(process))
+        elif has_other_cluster:
+            return
+        host = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}.get(flags["host"], flags["host"])
+        os.environ["KVCLUSTER_NODES"] = f"{f'[{host}]' if ':' in host else host}:{flags['port']}"
+    if password := os.environ.get("REDISCLI_AUTH"):
+        password_file = memory_file(password)
+    if password_file:
+        os.environ.setdefault("KVCLUSTER_PASSWORD_FILE", password_file)
+
+
+def _find_node() -> tuple[Path, dict[str, str]] | None:
+    """Returns the node's directory in /proc, and the flags that `start` has given it."""
+    mounts = Path("/proc/self/mountinfo").read_bytes()
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # The process has exited.
+            program, *words = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
+            flags = dict(word.removeprefix("--").partition("=")[::2] for word in words)
+            if (
+                Path(program).name == "kvstore"
+                and Path(flags.get("data-dir", "")).name == DATA_DIRECTORY
+                and flags.get("host")
+                and flags.get("port")
+                # Containers may share their process IDs, but never their mounts.
+                and (process / "mountinfo").read_bytes() == mounts
+            ):
+                return process, flags
+    return None

@@ -1,0 +1,174 @@
+"""The steps after a swap. No slip lets a node serve empty or stale data without an error."""
+
+import os
+import shlex
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from kvcluster.cli.polling import poll
+from tests.py.support.machine import COMMAND, IS_ROOT, REMOTE, Machine, stop
+
+LOGIN = "--requirepass x"
+
+
+@pytest.fixture
+def machine(monkeypatch: pytest.MonkeyPatch) -> Iterator[Machine]:
+    monkeypatch.setenv("KVCLUSTER_IN_IMAGE", "1")
+    with ExitStack() as cleanup:
+        yield Machine(Path(cleanup.enter_context(tempfile.TemporaryDirectory())), cleanup)
+
+
+def kvcluster(machine: Machine, command: str, *variables: str) -> str:
+    """Runs a command like `docker exec`, whose root cannot inspect other users' processes."""
+    # The other capabilities survive the change of user, because Python may be in root's home.
+    limits = ["setpriv", "--bounding-set=-sys_ptrace", "--securebits=+no_setuid_fixup"]
+    return machine.run(*limits, "env", *variables, *COMMAND[:-1], *shlex.split(command))
+
+
+def member(machine: Machine, node: int) -> dict[str, str]:
+    """Returns the variables of a node in three-nodes.yaml."""
+    secret = machine.directory / "peer"
+    return {
+        "KVSTORE_ID": str(node),
+        "KVSTORE_ADVERTISE": REMOTE,
+        "KVSTORE_JOIN": ",".join(f"{REMOTE}:{6378 + n}" for n in (1, 2, 3) if n != node),
+        "KVSTORE_PEER_SECRET_FILE": str(secret)
+        if secret.exists()
+        else machine.secret("peer", 0o444),
+    }
+
+
+def start_others(machine: Machine) -> list[subprocess.Popen[bytes]]:
+    for node in "23":
+        (machine.directory / node).mkdir(exist_ok=True)
+    return [
+        machine.start(f"{LOGIN} --dir {n} --port {6378 + n}", **member(machine, n)) for n in (2, 3)
+    ]
+
+
+def start_alone_and_grow(machine: Machine) -> subprocess.Popen[bytes]:
+    alone = machine.start(LOGIN)
+    assert machine.cli("-a x dbsize").isdigit()
+    stop(alone)
+    first = machine.start(LOGIN, **member(machine, 1))
+    assert any(machine.cli("-a x kv.member list").split().count("voter") == 3 for _ in poll(30))
+    return first
+
+
+def write_with_redis(machine: Machine, value: str, *options: str) -> None:
+    server = machine.spawn(["redis-server", *options])
+    assert any(machine.cli(f"set k {value}") == "OK" for _ in poll(30))
+    stop(server)
+
+
+def refusal(machine: Machine, **variables: str) -> str:
+    before = len(machine.log())
+    assert machine.spawn([*COMMAND, *LOGIN.split()], **variables).wait(30) in (2, 3)
+    return machine.log()[before:]
+
+
+@pytest.mark.parametrize("options", ["", f"--port 7000 --bind {REMOTE} --requirepass 'a b'"])
+def test_commands_default_to_the_local_node(machine: Machine, options: str) -> None:
+    machine.start(options, KVCLUSTER_RUN_AS="999" if IS_ROOT else "", KVSTORE_ADVERTISE=REMOTE)
+    kvcluster(machine, "put k v")
+    assert kvcluster(machine, "get k", "REDISCLI_AUTH=a b") == "v"
+    assert "leader" in kvcluster(machine, "status").lower()
+    assert "voter" in kvcluster(machine, "member list")
+    assert "1 key" in kvcluster(machine, "backup my.kvbackup")
+    assert "1 key" in kvcluster(machine, "export my.rdb")
+    owners = {(machine.directory / name).stat().st_uid for name in ("kvcluster", "my.kvbackup")}
+    assert len(owners) == 1
+
+
+def test_explicit_password_overrides_that_of_the_node(machine: Machine) -> None:
+    assert "127.0.0.1:6379" in kvcluster(machine, "status")
+    file = machine.secret("password", 0o600)
+    machine.start(KVSTORE_REQUIREPASS_FILE=file, KVSTORE_ADVERTISE=REMOTE)
+    kvcluster(machine, "put k v", f"KVSTORE_REQUIREPASS_FILE={file}")
+    assert kvcluster(machine, "get k", f"REDISCLI_AUTH={'password' * 8}") == "v"
+    assert "REDISCLI_AUTH" in kvcluster(machine, "get k", "REDISCLI_AUTH=wrong")
+    assert kvcluster(machine, f"get k --password-file {file}", "REDISCLI_AUTH=wrong") == "v"
+    assert "kvcluster up" in kvcluster(machine, "get k", "KVCLUSTER_IN_IMAGE=")
+
+
+@pytest.mark.parametrize("http", [{}, {"KVSTORE_HTTP_PORT": "9101"}])
+def test_node_that_waits_to_join_is_neither_healthy_nor_newer_than_redis(
+    machine: Machine, repository: Path, http: dict[str, str]
+) -> None:
+    def is_healthy() -> bool:
+        check = [str(repository / "deploy/docker/healthcheck.sh")]
+        return machine.spawn(check, **http).wait(30) == 0
+
+    node = machine.start(LOGIN, **member(machine, 1), **http)
+    assert "start this node once without KVSTORE_JOIN" in machine.log()
+    assert not is_healthy()
+    assert "The node waits to join" in machine.log()
+    stop(node)
+    write_with_redis(machine, "v")
+    os.utime(machine.directory / "dump.rdb", (0, 0))
+    machine.start(LOGIN, **http)
+    assert machine.cli("-a x get k") == "v"
+    assert is_healthy()
+
+
+def test_three_nodes_first_stop_with_advice_that_works(machine: Machine) -> None:
+    write_with_redis(machine, "v")
+    start_others(machine)
+    assert "once without KVSTORE_JOIN" in refusal(machine, **member(machine, 1))
+    assert machine.cli("-p 6380 -a x get k").startswith("LOADING")
+    start_alone_and_grow(machine)
+    assert machine.cli("-p 6380 -a x get k") == "v"
+
+
+def test_node_never_returns_to_members_that_ran_beside_redis(machine: Machine) -> None:
+    start_others(machine)
+    first = start_alone_and_grow(machine)
+    assert machine.cli("-a x", "set k old\nsave").split() == ["OK"] * 2
+    stop(first)
+    write_with_redis(machine, "new")
+    assert "has its own data" in refusal(machine)
+    assert "must start with empty volumes" in refusal(machine, **member(machine, 1))
+    shutil.rmtree(machine.directory / "kvcluster")
+    assert "must start with empty volumes" in refusal(machine, **member(machine, 1))
+    machine.start(LOGIN)
+    assert machine.cli("-a x get k") == "new"
+
+
+@pytest.mark.parametrize("options", ["", "--appendonly yes --save ''"])
+def test_repeated_swap_does_not_serve_the_data_of_the_first(machine: Machine, options: str) -> None:
+    write_with_redis(machine, "old")
+    node = machine.start()
+    assert machine.cli("save") == "OK"
+    stop(node)
+    write_with_redis(machine, "new", *shlex.split(options))
+    assert "has its own data" in refusal(machine)
+    shutil.rmtree(machine.directory / "kvcluster")
+    machine.start(options)
+    assert machine.cli("get k") == "new"
+
+
+def test_restore_onto_a_used_volume_is_an_error(machine: Machine) -> None:
+    dump = machine.directory / "dump.rdb"
+    node = machine.start(KVSTORE_ADVERTISE=REMOTE)
+    assert machine.cli("set k wanted") == "OK"
+    assert "1 key" in kvcluster(machine, "backup my.kvbackup")
+    machine.cli("--rdb my.rdb")
+    assert machine.cli("set k unwanted") == "OK"
+    stop(node)
+    (machine.directory / "my.rdb").rename(dump)
+    assert "has its own data" in refusal(machine)
+    assert "--data-dir /data/kvcluster" in kvcluster(machine, "restore my.kvbackup")
+    assert "not empty" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
+    shutil.rmtree(machine.directory / "kvcluster")
+    assert "restored into" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
+    assert "has its own data" in refusal(machine)
+    dump.unlink()
+    assert "cannot join" in refusal(machine, **member(machine, 1))
+    machine.start()
+    assert machine.cli("get k") == "wanted"
