@@ -79,7 +79,7 @@ def test_commands_default_to_the_local_node(machine: Machine, options: str) -> N
     kvcluster(machine, "put k v")
     assert kvcluster(machine, "get k", "REDISCLI_AUTH=a b") == "v"
     assert "leader" in kvcluster(machine, "status").lower()
-    assert "voter" in kvcluster(machine, "member list")
+    assert REMOTE in kvcluster(machine, "member list")
     assert "1 key" in kvcluster(machine, "backup my.kvbackup")
     assert "1 key" in kvcluster(machine, "export my.rdb")
     owners = {(machine.directory / name).stat().st_uid for name in ("kvcluster", "my.kvbackup")}

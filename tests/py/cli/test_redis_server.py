@@ -26,7 +26,7 @@ def machine() -> Iterator[Machine]:
 
 
 def test_defaults_are_those_of_the_redis_image(machine: Machine) -> None:
-    node = machine.start(REDIS_PASSWORD="unused")
+    node = machine.start(REDIS_PASSWORD="unused", KVCLUSTER_IN_IMAGE="1")
     assert Path(f"/proc/{node.pid}/comm").read_text() == "kvstore\n"
     assert machine.cli(f"-h {REMOTE} set k v") == "OK"
     assert f"addr={REMOTE}:" in machine.cli(f"-h {REMOTE} client info")
@@ -35,6 +35,28 @@ def test_defaults_are_those_of_the_redis_image(machine: Machine) -> None:
     machine.await_log("no password is set, so every client that reaches this port")
     assert re.search("ignoring REDIS_PASSWORD.*NO PASSWORD IS SET", machine.log())
     assert "refuses membership changes" in machine.cli("kv.member move 1 elsewhere:1")
+
+
+def test_default_outside_the_image_is_protected_mode(machine: Machine) -> None:
+    node = machine.start()
+    assert machine.cli("ping") == "PONG"
+    assert machine.cli(f"-h {REMOTE} ping").startswith("DENIED")
+    stop(node)
+    machine.start(KVSTORE_PROTECTED_MODE="no")
+    assert machine.cli(f"-h {REMOTE} ping") == "PONG"
+
+
+@pytest.mark.parametrize("slip", ["--requirepas", "--save -requirepass", "--bind * requirepass"])
+def test_misspelled_password_stops_the_start(machine: Machine, slip: str) -> None:
+    assert machine.spawn([*COMMAND, *slip.split(), "hunter2"]).wait(30) == 2
+    assert "hunter2" not in machine.log()
+
+
+def test_settings_without_persistence_cause_a_warning(machine: Machine) -> None:
+    stop(machine.start("--save '' --appendonly yes"))
+    assert "writes all data to disk" not in machine.log()
+    machine.start("--save '' --appendonly no")
+    assert re.search("warning .* writes all data to disk", machine.log())
 
 
 def test_data_survives_another_address_port_and_password(machine: Machine) -> None:
@@ -280,6 +302,22 @@ def test_root_takes_over_only_the_data_and_only_on_request(machine: Machine) -> 
     ]
     assert {path.stat().st_uid for path in data} == {owner}
     assert (machine.directory / "log").stat().st_uid == os.geteuid()
+
+
+@pytest.mark.parametrize("directory", ["../outside", "link", "."])
+def test_root_changes_no_owner_outside_its_directory(machine: Machine, directory: str) -> None:
+    inside, outside = machine.directory / "inside", machine.directory / "outside"
+    inside.mkdir()
+    outside.mkdir(0o755)
+    files = [outside / "dump.rdb", outside / "other"]
+    for file in files:
+        file.touch()
+    for name in ("link", "kvcluster"):
+        (inside / name).symlink_to(outside)
+    (inside / "dump.rdb").hardlink_to(outside / "other")
+    command = ["env", "--chdir=inside", *COMMAND, "--dir", directory]
+    assert machine.spawn(command, KVCLUSTER_RUN_AS="999").wait(30) == 2
+    assert {path.stat().st_uid for path in (outside, *files)} == {os.geteuid()}
 
 
 def test_version_names_the_redis_version_of_the_node(machine: Machine) -> None:

@@ -14,7 +14,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from kvcluster.cli.polling import poll
-from kvcluster.cli.redis_server import settings
+from kvcluster.cli.redis_server import addresses, settings
 from kvcluster.cli.redis_server.addresses import choose_host
 from kvcluster.cli.redis_server.settings import ALIASES, FOR_LOADING, REFUSED, TRANSLATED
 from kvcluster.cli.redis_server.syntax import parse_file, parse_options
@@ -76,7 +76,15 @@ def settings_of_redis(directory: Path, command: str, file: str) -> dict[str, str
         ("", 'requirepass a"b c"'),
         ("", '"maxmemory" "2m"'),
         ("", "cluster-enabled yes\ncluster-enabled No\nreplicaof NO ONE\naclfile ''"),
+        ("--client-output-buffer-limit 'normal 0 0 0 pubsub 1mb 1mb 6' --masterauth --x", ""),
+        ("--oom-score-adj-values -1 0 1 --shutdown-on-sigint save now --syslog-ident 'a b'", ""),
         # Redis refuses these.
+        ("--requirepas x", ""),
+        ("--password x", ""),
+        ("--module.setting x", ""),
+        ("--appendfsync 'no requirepass x'", ""),
+        ("--hz -requirepas=x", ""),
+        ("--client-output-buffer-limit normal 0 0", ""),
         ("--requirepass", ""),
         ("--requirepass=x", ""),
         ("--requirepass --appendonly yes", ""),
@@ -137,6 +145,25 @@ def test_unsupported_feature_stops_the_start_unless_it_is_off(name: str) -> None
         assert interpret(f"--{name} '{harmless}'", f"{name} 1").ignored == [name]
 
 
+@pytest.mark.parametrize("slip", ["-requirepass x", "\u2013requirepass x", "requirepas x"])
+def test_every_setting_of_redis_is_known_and_swallows_no_option(tmp_path: Path, slip: str) -> None:
+    defaults = settings_of_redis(tmp_path, "", "")
+    assert defaults is not None
+    del defaults["bind"]  # Its check asks the resolver, so it runs in test_redis_server.py.
+    for name, value in (defaults | {"port": "1"}).items():
+        if ALIASES.get(name, name) in REFUSED:
+            continue
+        option = f"--{name} {shlex.quote(value)}"
+        interpret(option)
+        with pytest.raises(ValueError, match=name):
+            interpret(f"{option} {slip}")
+
+
+def test_misspelled_name_gets_a_suggestion() -> None:
+    with pytest.raises(ValueError, match=r"option 2 .* Did you mean requirepass\?"):
+        interpret("--port 1 --requirepas x")
+
+
 def test_flag_of_kvstore_is_not_ignored() -> None:
     with pytest.raises(ValueError, match="Set KVSTORE_REQUIREPASS_FILE"):
         interpret("--requirepass-file password")
@@ -168,9 +195,16 @@ def test_bind_selects_one_address(bind: str, host: str) -> None:
     assert choose_host(bind)[0] == host
 
 
-@pytest.mark.parametrize("bind", ["127.0.0.1 192.0.2.1", "-192.0.2.1", ""])
+@pytest.mark.parametrize("bind", ["127.0.0.1 192.0.2.1", "127.0.0.1 ::", "-192.0.2.1", ""])
 def test_bind_is_never_widened_to_all_interfaces(bind: str) -> None:
     with pytest.raises(ValueError, match="listens on exactly one"):
+        choose_host(bind)
+
+
+@pytest.mark.parametrize("bind", ["::", "::*", "::0", "localhost ::"])
+def test_bind_to_ipv6_admits_no_ipv4_client(bind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(addresses, "_has_dual_stack", lambda: True)
+    with pytest.raises(ValueError, match="excludes IPv4"):
         choose_host(bind)
 
 

@@ -10,11 +10,13 @@ ALL_INTERFACES = "* -::*"  # Redis's default. A leading dash marks an address as
 def choose_host(bind: str) -> tuple[str, list[str]]:
     """Returns the address to listen on, and the addresses of `bind` that it does not cover."""
     hosts: list[str] = []
-    for word in bind.split():
+    for number, word in enumerate(words := bind.split(), 1):
         host = _WILDCARDS.get(word.removeprefix("-"), word.removeprefix("-"))
+        if len(words) > 1 and not _is_address(host):  # It may be a misspelled option.
+            raise ValueError(f"value {number} of bind is neither an address nor a known host name")
         if host not in hosts and (not word.startswith("-") or _is_available(host)):
             hosts.append(host)
-    if "::" in hosts and (hosts == ["::"] or _has_dual_stack()):
+    if "::" in hosts and "0.0.0.0" in hosts and _has_dual_stack():
         return "::", []
     if "0.0.0.0" in hosts:
         return "0.0.0.0", [host for host in hosts if ":" in host]
@@ -24,6 +26,11 @@ def choose_host(bind: str) -> tuple[str, list[str]]:
         raise ValueError(
             f"bind {bind!r} names {len(needed)} usable addresses, but a node listens on exactly "
             "one. Choose one of them, or use 0.0.0.0 for all"
+        )
+    if _is_ipv6_wildcard(needed[0]) and _has_dual_stack():
+        raise ValueError(
+            f"bind {bind!r} excludes IPv4, but a node on :: also accepts IPv4 clients. Name one "
+            "address, or use 0.0.0.0 :: for all"
         )
     return needed[0], [host for host in hosts if host != needed[0]]
 
@@ -37,6 +44,17 @@ def is_loopback(host: str) -> bool:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
         return host == "localhost"
+
+
+def _is_ipv6_wildcard(host: str) -> bool:
+    return ":" in host and not host.strip(":0")
+
+
+def _is_address(host: str) -> bool:
+    try:
+        return bool(socket.getaddrinfo(host, None))
+    except (OSError, UnicodeError):
+        return False
 
 
 def _is_available(host: str) -> bool:

@@ -4,7 +4,8 @@ import os
 import pwd
 import re
 import stat
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 USER_VARIABLE = "KVCLUSTER_RUN_AS"
@@ -12,7 +13,10 @@ _CAP_SETGID_AND_SETUID = 0b11 << 6  # From capabilities(7).
 
 
 def drop_privileges(directory: Path, names: Iterable[str], warn: Callable[[str], None]) -> None:
-    """Takes over `directory` and its entries `names`, if root runs this and has named a user."""
+    """Takes over `directory` and its entries `names`, if root runs this and has named a user.
+
+    Owners change only below the working directory. `directory` must be a resolved path.
+    """
     user = os.environ.get(USER_VARIABLE)
     if not user or os.geteuid() != 0:
         return
@@ -23,11 +27,13 @@ def drop_privileges(directory: Path, names: Iterable[str], warn: Callable[[str],
         warn(f"running as root, because changing to {user} needs CAP_SETUID and CAP_SETGID")
         return
     try:
-        info = directory.stat()
-        if info.st_uid != uid and not info.st_mode & stat.S_IWOTH:  # /tmp stays as it is.
-            os.chown(directory, uid, gid)
-        for name in names:
-            _take_over(directory / name, uid, gid)
+        if directory.is_relative_to(Path.cwd()):
+            with _open_without_links(directory.relative_to(Path.cwd())) as parent:
+                info = os.fstat(parent)
+                if info.st_uid != uid and not info.st_mode & stat.S_IWOTH:  # /tmp stays as it is.
+                    os.chown(".", uid, gid, dir_fd=parent)
+                for name in names:
+                    _take_over(name, parent, uid, gid)
     except OSError as error:  # The user may have access anyway, for example over NFS.
         warn(f"cannot give {error.filename} to {user}: {error.strerror}")
     try:
@@ -63,18 +69,34 @@ def _can_change_user() -> bool:
     return int(effective, 16) & _CAP_SETGID_AND_SETUID == _CAP_SETGID_AND_SETUID
 
 
-def _take_over(path: Path, uid: int, gid: int) -> None:
-    """Follows no symbolic link, because the unprivileged user could point it anywhere."""
+@contextmanager
+def _open_without_links(relative: Path) -> Iterator[int]:
+    """The unprivileged user could replace any directory with a link at any time."""
+    flags = os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW
+    opened = [os.open(".", flags)]
+    try:
+        for name in relative.parts:
+            opened.append(os.open(name, flags, dir_fd=opened[-1]))
+        yield opened[-1]
+    finally:
+        for descriptor in opened:
+            os.close(descriptor)
 
-    def give(name: str | Path, parent: int | None = None) -> None:
-        if os.lstat(name, dir_fd=parent).st_uid != uid:
-            os.chown(name, uid, gid, dir_fd=parent, follow_symlinks=False)
 
-    if not os.path.lexists(path):
+def _take_over(name: str, parent: int, uid: int, gid: int) -> None:
+    if not os.access(name, os.F_OK, dir_fd=parent, follow_symlinks=False):
         return
+    is_directory = stat.S_ISDIR(os.lstat(name, dir_fd=parent).st_mode)
     # Without CAP_DAC_OVERRIDE, root cannot enter a private directory after giving it away.
-    if path.is_dir() and os.access(path, os.R_OK | os.X_OK):
-        for _, directories, files, parent in os.fwalk(path, topdown=False):
-            for name in (*directories, *files):
-                give(name, parent)
-    give(path)
+    if is_directory and os.access(name, os.R_OK | os.X_OK, dir_fd=parent):
+        for _, directories, files, inner in os.fwalk(name, topdown=False, dir_fd=parent):
+            for entry in (*directories, *files):
+                _give(entry, inner, uid, gid)
+    _give(name, parent, uid, gid)
+
+
+def _give(name: str, parent: int, uid: int, gid: int) -> None:
+    """Skips a file with several hard links, because one of them may be anywhere."""
+    info = os.lstat(name, dir_fd=parent)
+    if info.st_uid != uid and (stat.S_ISDIR(info.st_mode) or info.st_nlink == 1):
+        os.chown(name, uid, gid, dir_fd=parent, follow_symlinks=False)

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
+from kvcluster.cli.redis_server.ignored import IGNORED, IGNORED_LISTS
 from kvcluster.cli.redis_server.syntax import Directive, split_words
 
 _INT_MAX = 2**31 - 1
@@ -124,10 +125,14 @@ REFUSED = {
     "include": Refusal("Copy the included settings into one file"),
 }
 ALIASES = {"slaveof": "replicaof", "min-slaves-to-write": "min-replicas-to-write"}
-# Messages of kvstore recommend these flags. Ignoring one could leave a node open or alone.
+# Messages of kvstore recommend these flags.
 _KVSTORE_FLAGS = ("requirepass-file", "peer-secret-file", "advertise", "id", "join", "peers")
 # Settings with several values, and a separator.
 _LISTS = {"bind": " ", "save": " ", "eviction-databases": ","}
+_NAMES = {*TRANSLATED, *FOR_LOADING, *REFUSED, *ALIASES, *IGNORED}
+_PASSWORDS = ("requirepass", "masterauth", "primaryauth")
+# Word processors and web pages replace two hyphens with one of these dashes.
+_OPTION = re.compile(r"(?<!\S)([-\u2010-\u2015\u2212]+)([\w-]*)")
 
 
 class Settings(NamedTuple):
@@ -152,15 +157,17 @@ def interpret(directives: Iterable[Directive]) -> Settings:
             else:
                 refused.append(directive)
             continue
-        # An option that is taken for a value would be lost, and it may be the password.
-        has_option = any(word.startswith("--") for word in " ".join(directive.values).split())
-        if not directive.values or (has_option and name != "requirepass"):
+        if name not in _NAMES:
+            raise ValueError(_describe_unknown(directive))
+        if not directive.values or (_has_option(directive) and name not in _PASSWORDS):
             raise ValueError(
                 f"{directive.place}: {name} lacks a value, or has another option among its "
                 "values. Give each option a value, and pass it as a separate argument"
             )
         if translation := TRANSLATED.get(name) or FOR_LOADING.get(name):
             values[name] = _convert(directive, translation)
+        else:
+            _check_ignored(directive)
         if name not in TRANSLATED:
             ignored[name] = None
     if messages := [
@@ -172,6 +179,29 @@ def interpret(directives: Iterable[Directive]) -> Settings:
     return Settings(values, list(ignored))
 
 
+def _describe_unknown(directive: Directive) -> str:
+    """Omits the name, which may be a part of a password."""
+    from difflib import get_close_matches
+
+    similar = get_close_matches(directive.name, _NAMES, n=1, cutoff=0.75)
+    advice = f"Did you mean {similar[0]}?" if similar else "Correct its name, or remove it"
+    return f"{directive.place}: this is not a known setting of Redis or Valkey. {advice}"
+
+
+def _has_option(directive: Directive) -> bool:
+    """An option that is taken for a value would be lost, and it may be the password."""
+    found = _OPTION.findall(" ".join(directive.values))
+    return any(dashes.startswith("--") or name.lower() in _NAMES for dashes, name in found)
+
+
+def _check_ignored(directive: Directive) -> None:
+    name, words, place = directive
+    if name not in IGNORED_LISTS and len(words) != 1:
+        raise ValueError(f"{place}: {name} takes one value, but has {len(words)}")
+    if not re.fullmatch(IGNORED[name], " ".join(" ".join(words).lower().split())):
+        raise ValueError(f"{place}: {name} has an invalid value, or the wrong number of values")
+
+
 def _convert(directive: Directive, translation: Translation) -> str:
     name, words, place = directive
     if name in _LISTS:
@@ -181,7 +211,9 @@ def _convert(directive: Directive, translation: Translation) -> str:
             raise ValueError(f"takes one value, but has {len(words)}")
         return translation.convert(words[0])
     except ValueError as error:
-        shown = f", not {words[0]!r}" if len(words) == 1 and name != "requirepass" else ""
+        # A second word may be the password of a misspelled option.
+        is_safe = len(words) == 1 and " " not in words[0] and name != "requirepass"
+        shown = f", not {words[0]!r}" if is_safe else ""
         requirement, dot, advice = str(error).partition(". ")
         raise ValueError(f"{place}: {name} {requirement}{shown}{dot}{advice}") from None
 

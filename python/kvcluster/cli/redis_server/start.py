@@ -14,7 +14,7 @@ import kvcluster
 from kvcluster.admin.migration.first_start import LoadFailed, is_own_dump, load_redis_files
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.redis_server import addresses, volume
-from kvcluster.cli.redis_server.container import DATA_DIRECTORY, DEFAULT_PORT, memory_file
+from kvcluster.cli.redis_server.container import DATA_DIRECTORY, DEFAULT_PORT, in_image, memory_file
 from kvcluster.cli.redis_server.privileges import drop_privileges
 from kvcluster.cli.redis_server.settings import TRANSLATED, interpret
 from kvcluster.cli.redis_server.syntax import Directive, parse_file, parse_options
@@ -25,6 +25,7 @@ Usage: kvcluster redis-server [redis.conf] [-] [--name value ...]
 
 Run one node with Redis's settings. "-" reads them from standard input. Options override files.
 The node listens on port 6379 of all interfaces, and stores its data in ./kvcluster.
+Outside the container image, clients on other machines need --requirepass or --protected-mode no.
 KVSTORE_* variables set the other settings of the node (see kvstore --help).
 
 Examples:
@@ -77,6 +78,11 @@ def _start(arguments: Sequence[str]) -> None:
     values, ignored = interpret(_read_directives(arguments))
     if ignored:
         _log("info", f"ignoring these Redis settings: {', '.join(ignored)}")
+    if values.get("save") == "" and values.get("appendonly") != "yes":
+        _warn(
+            "these settings turn Redis's persistence off, but this node writes all data to disk "
+            "and keeps it across restarts. Deleted values stay in its files for a while"
+        )
     if _variable("DATA_DIR"):
         _log("warn", "ignoring KVSTORE_DATA_DIR. Set the directory with --dir")
     if os.environ.pop("KVSTORE_DUMP_FILE", ""):
@@ -164,8 +170,11 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
     if int(flags.get("max-connections", 0)) > _MAX_CONNECTIONS:
         _log("warn", f"maxclients is reduced to the limit of {_MAX_CONNECTIONS}")
         flags["max-connections"] = str(_MAX_CONNECTIONS)
-    bind = values.get("bind", _variable("HOST") or addresses.ALL_INTERFACES)
-    flags["host"], omitted = addresses.choose_host(bind)
+    if not in_image() and not _variable("PROTECTED_MODE"):  # Only Redis's image turns it off.
+        flags.setdefault("protected-mode", "yes")
+    flags["host"], omitted = _variable("HOST"), list[str]()
+    if "bind" in values or not flags["host"]:
+        flags["host"], omitted = addresses.choose_host(values.get("bind", addresses.ALL_INTERFACES))
     if omitted:
         _log("info", f"a node listens on one address, so bind omits {', '.join(omitted)}")
     if _has_peers() and not _variable("PEER_SECRET_FILE"):
