@@ -12,6 +12,8 @@ from pathlib import Path
 import redis
 
 from kvcluster import Client, LocalCluster
+from kvcluster.cli.redis_server.settings import ALIASES, REFUSED, interpret
+from kvcluster.cli.redis_server.syntax import Directive
 from tests.campaigns.compatibility.checks import CheckError
 from tests.campaigns.compatibility.comparison import REDIS, VALKEY
 from tests.campaigns.compatibility.migration_data import WriteLoad, fill, has_field_ttls
@@ -40,7 +42,13 @@ def run_migration(part: str, program: Path | None, scale: float, log: Log) -> Pa
     ):
         fill(source, scale)
         migration = _Migration(program, f"redis://127.0.0.1:{server.port}", source, cluster, target)
-        steps = [migration.follow, migration.verify, migration.export, migration.go_back]
+        steps = [
+            migration.settings,
+            migration.follow,
+            migration.verify,
+            migration.export,
+            migration.go_back,
+        ]
         for index, step in enumerate(steps):
             start_time = time.monotonic()
             try:
@@ -63,6 +71,15 @@ class _Migration:
     source: redis.Redis
     cluster: LocalCluster
     target: Client
+
+    def settings(self) -> str:
+        values = {str(name): str(value) for name, value in self.source.config_get("*").items()}
+        names = [name for name in values if ALIASES.get(name, name) not in REFUSED]
+        try:
+            interpret(Directive(name, [values[name]], name) for name in names)
+        except ValueError as error:
+            raise CheckError(str(error)) from error
+        return f"kvcluster redis-server accepts {len(names)} settings"
 
     def follow(self) -> str:
         keys = self.source.dbsize()
