@@ -52,7 +52,8 @@ def remove_member(client: Client, member: int, *, dry_run: bool = False) -> str:
 def move_member(client: Client, member: int, address: str, *, dry_run: bool = False) -> str:
     """Changes the peer address of a member, and returns a description of the change.
 
-    With `dry_run`, the change is only validated.
+    With `dry_run`, the change is only validated. Unlike `kvcluster member move`, this function does
+    not check that the member listens at the address.
 
     Raises:
         CommandError: There is no such member, or another member has the address.

@@ -8,11 +8,11 @@ from typing import Annotated
 import typer
 
 from kvcluster import admin
-from kvcluster.cli import Exit, show
+from kvcluster.cli import Exit, address_check, show
 from kvcluster.cli.connection import ConnectionOptions, Seconds, connects
 from kvcluster.cli.help_format import PlainGroup, PlainUsage
 from kvcluster.cli.polling import poll
-from kvcluster.client.directory import DEFAULT_PORT
+from kvcluster.client.directory import DEFAULT_PORT, parse_address
 from kvcluster.client.sync import Client
 from kvcluster.errors import CommandError, KvError, Timeout
 
@@ -104,9 +104,13 @@ def move(
     member: MemberId,
     address: Annotated[str, typer.Argument(metavar="HOST:PORT", help="New peer address.")],
     dry_run: DryRun = False,
+    force: Annotated[bool, typer.Option("--force", help="Do not check the new address.")] = False,
 ) -> None:
-    """Change the peer address of a member."""
+    """Change the peer address of a member, which must already listen at the new address."""
     with connection.client() as client:
+        if not force:
+            admin.move_member(client, member, address, dry_run=True)  # Validates the arguments.
+            _check_address(client, connection, member, address)
         show.line(admin.move_member(client, member, address, dry_run=dry_run))
 
 
@@ -136,6 +140,20 @@ def finish(connection: ConnectionOptions, dry_run: DryRun = False) -> None:
     """Enable the features of the new version. Nodes cannot be downgraded afterwards."""
     with connection.client() as client:
         show.line(admin.finish_upgrade(client, dry_run=dry_run))
+
+
+def _check_address(
+    client: Client, connection: ConnectionOptions, member: int, address: str
+) -> None:
+    members = {each.id: each for each in admin.members(client)}
+    problem = address_check.find_problem(
+        parse_address(address), members[member], client.status(), connection.redis_options()
+    )
+    if problem:
+        raise KvError(
+            f"node {member} was not moved to {address}: {problem}. Start the node at that address "
+            "first. If only the members can reach the address, add --force"
+        )
 
 
 def _join(

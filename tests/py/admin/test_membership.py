@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from kvcluster import Client, CommandError, LocalCluster, admin
+from kvcluster import Client, CommandError, KvError, LocalCluster, admin
 from kvcluster.cli.app import app
 from kvcluster.native.binaries import find_binary
 from kvcluster.native.history import Operation, Outcome
@@ -24,7 +24,7 @@ from kvcluster.testing.chaos.verdict import (
     is_write,
 )
 from kvcluster.testing.cluster_view import wait_until
-from tests.campaigns.harness.processes import killed_on_exit
+from tests.campaigns.harness.processes import free_port, killed_on_exit
 from tests.py.support.clusters import StartCluster, background_writes
 
 
@@ -202,6 +202,50 @@ def test_cli_replaces_and_removes_members(start_cluster: StartCluster, tmp_path:
         assert address not in run("member remove 4")
     assert cluster.address(2) in run("member list")
     assert "no member supports a higher one" in run("upgrade status")
+
+
+@pytest.mark.parametrize("flag", ["port", "peer-port"])
+def test_cli_moves_a_member_only_to_where_it_listens(
+    start_cluster: StartCluster, flag: str
+) -> None:
+    cluster, other = start_cluster(faults=False), start_cluster(faults=False)
+
+    def move(arguments: str) -> None:
+        command = f"member move 3 {arguments} --nodes {cluster.address(1)},{cluster.address(2)}"
+        assert CliRunner().invoke(app, command, catch_exceptions=False).exit_code == 0
+
+    with free_port() as port, cluster.client() as client, ExitStack() as stack:
+        new = f"127.0.0.1:{port}"
+        for address, reason in {
+            new: "cannot connect",
+            other.address(3): "another cluster",
+            cluster.address(2).replace("127.0.0.1", "localhost"): "node 2 listens there",
+        }.items():
+            with pytest.raises(KvError, match=reason):
+                move(address)
+        move(f"{new} --force --dry-run")
+        assert admin.members(client)[2].address == cluster.address(3)
+
+        cluster.stop(3)
+        command = [str(find_binary("kvstore")), "--id=3", f"--data-dir={cluster.data_dir(3)}"]
+        command += [f"--peers=1@{cluster.address(1)},2@{cluster.address(2)}"]
+        command += [f"--{name}={value}" for name, value in {"port": 0, flag: port}.items()]
+        node = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+        stack.enter_context(killed_on_exit(node))
+        wait_until(
+            lambda: admin.members(client)[2].client_address != cluster.address(3),
+            what="the node to start",
+            timeout=30,
+        )
+        if flag == "peer-port":
+            with pytest.raises(KvError, match=f"its peer port is {port}"):
+                move(admin.members(client)[2].client_address)
+        move(new)
+        wait_until(
+            lambda: any(m.connected and m.address == new for m in admin.members(client)),
+            what="the moved member",
+            timeout=30,
+        )
 
 
 def test_single_node_grows_at_its_current_address(tmp_path: Path) -> None:
