@@ -62,9 +62,11 @@ kv_layer(frontend
     stats/latency_events.cpp
     stats/latency_histogram.cpp
     stats/limit_hits.cpp
+    stats/member_report.cpp
     stats/memory_report.cpp
     stats/metric_table.cpp
     stats/redacted_command.cpp
+    stats/setting_checks.cpp
     stats/slow_log.cpp
     stats/stats_sampler.cpp
     stats/status_json.cpp

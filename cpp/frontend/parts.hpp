@@ -26,6 +26,9 @@ struct Parts {
   Parts(const Parts&) = delete;
   Parts& operator=(const Parts&) = delete;
 
+  // Returns the encoded MemberReport of this node (stats/member_report.hpp).
+  [[nodiscard]] Bytes member_report(const NodeStatus& status) const;
+
   NodeView& view;
   replica::RequestBatch batch;
   ClientRegistry registry;
@@ -35,7 +38,8 @@ struct Parts {
   KeyWaits key_waits;
   PopLedger pops{view, batch};
   Listeners listeners;
-  Presence presence{view, listeners.subscriptions.counts(), registry};
+  Presence presence{view, listeners.subscriptions.counts(), registry,
+                    [this](const NodeStatus& status) { return member_report(status); }};
   std::size_t abandoned_request_bytes = 0;  // in flight for connections that have closed
 };
 

@@ -236,8 +236,15 @@ void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& o
                "from the defaults, and exit")
       ->configurable(false);
   SettingFlags flags(app, peers);
-  settings::for_each_setting(
-      options.node, [&](const Setting& setting, auto& value) { flags.add(setting, value); });
+  settings::for_each_setting(options.node, [&](const Setting& setting, auto& value) {
+    flags.add(setting, value);
+    if (setting.unit == settings::kNoFlag) return;
+    app.get_option(std::string("--") + setting.name)
+        ->each([&given = options.node.given_settings, &setting](const std::string& /*text*/) {
+          std::erase(given, setting.name);  // a flag can be repeated
+          given.emplace_back(setting.name);
+        });
+  });
   app.get_option("--requirepass-file")->each([&options](const std::string& path) {
     options.node.password_file = path;
   });

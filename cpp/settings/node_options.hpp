@@ -148,6 +148,9 @@ struct NodeOptions {
   std::size_t slow_log_entries = 128;
   Duration latency_threshold = Duration::zero();  // zero disables LATENCY
 
+  // The names of the settings that kvstore read from a flag, a variable or its configuration file.
+  std::vector<std::string> given_settings;
+
   [[nodiscard]] MemoryBudget budget() const { return {memory_bytes}; }
   // Returns true if the node has no password and was explicitly allowed to run without one.
   [[nodiscard]] bool waives_password() const { return allow_no_password && password.empty(); }

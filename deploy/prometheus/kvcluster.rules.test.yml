@@ -207,6 +207,31 @@ tests:
         eval_time: 65m
         exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
 
+  - name: a change of settings has 15 minutes to finish, and an upgrade has a day
+    interval: 1m
+    input_series:
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="settings_differ"}
+        values: 1x1500
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="passwords_differ"}
+        values: 1x1500
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="setting_overridden"}
+        values: 1x1500
+      - series: kvcluster_warning{job="kvcluster", instance="a", name="upgrade_unfinished"}
+        values: 1x1500
+    promql_expr_test:
+      - expr: sum by (job) (ALERTS{alertname="KvclusterSettingsConflict", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: sum by (job) (ALERTS{alertname="KvclusterSettingsConflict", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="kvcluster"}', value: 3}]
+      - expr: sum by (job) (ALERTS{alertname="KvclusterUpgradeUnfinished", alertstate="firing"})
+        eval_time: 23h
+        exp_samples: []
+      - expr: sum by (job) (ALERTS{alertname="KvclusterUpgradeUnfinished", alertstate="firing"})
+        eval_time: 25h
+        exp_samples: [{labels: '{job="kvcluster"}', value: 1}]
+
   - name: an idle disk is not slow
     interval: 1m
     input_series:

@@ -192,6 +192,24 @@ groups:
         annotations:
           summary: An import into {{ $labels.job }} has not finished for an hour.
           description: Let `kvcluster import` finish, or run it again.
+      - alert: KvclusterSettingsConflict
+        expr: >-
+          max by (job, name) (kvcluster_warning{job="kvcluster",
+          name=~"settings_differ|passwords_differ|setting_overridden"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has conflicting settings ({{ $labels.name }})."
+          description: Run `kvcluster status` to see the members and their values.
+      - alert: KvclusterUpgradeUnfinished
+        expr: max by (job) (kvcluster_warning{job="kvcluster", name="upgrade_unfinished"}) == 1
+        for: 1d
+        labels:
+          severity: warning
+        annotations:
+          summary: An upgrade of {{ $labels.job }} has not been finished for a day.
+          description: Upgrade all members, and run `kvcluster upgrade finish`.
       - alert: KvclusterCertificateExpiring
         expr: kvcluster_warning{job="kvcluster", name="certificate_expiring"} == 1
         for: 1m

@@ -46,7 +46,10 @@ void Presence::on_request(NodeId from, Peer& peer, const replica::PresenceReques
     // A peer discards the messages that arrive before its side of the connection is complete.
     send(from, peer, Kind::kHeartbeat, heartbeat_body());
   } else if (request.kind == Kind::kHeartbeat) {
-    if (const auto durable = parse_integer(request.body.view()))
+    const BytesView body = request.body.view();
+    const std::size_t space = body.find(' ');
+    peer.report = space == BytesView::npos ? "" : body.substr(space + 1, kMaxReportBytes);
+    if (const auto durable = parse_integer(body.substr(0, space)))
       peer.log_position = LogPosition{Index(static_cast<std::uint64_t>(*durable)), view_.now()};
   } else if (request.kind == Kind::kUpdate && in_sync) {
     kv::Meter meter = unlimited_meter(view_);
@@ -94,6 +97,18 @@ std::optional<Presence::LogPosition> Presence::log_position(NodeId id) const {
   return found == peers_.end() ? std::nullopt : found->second.log_position;
 }
 
+Duration Presence::silence(NodeId id) const {
+  const auto position = log_position(id);
+  if (!position || peers_.at(id).is_reachable()) return {};
+  return view_.now() - position->received_at;
+}
+
+BytesView Presence::report(NodeId id) const {
+  const auto found = peers_.find(id);
+  if (found == peers_.end() || !found->second.is_reachable()) return {};
+  return found->second.report;
+}
+
 void Presence::await_counts(std::uint64_t request) {
   has_events_ = true;
   waits_.emplace(++last_ticket_, request);
@@ -133,7 +148,10 @@ std::uint64_t Presence::send(NodeId to, Peer& peer, Kind kind, Slice body) {
 }
 
 Slice Presence::heartbeat_body() const {
-  return Slice::of(std::to_string(view_.status().core.durable_index.value()));
+  const NodeStatus status = view_.status();
+  Bytes body = std::to_string(status.core.durable_index.value());
+  if (applied_level(view_) >= kSecondLevel) body += ' ' + reporter_(status);
+  return Slice::of(std::move(body));
 }
 
 void Presence::send_heartbeats() {

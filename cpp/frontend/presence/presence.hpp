@@ -15,8 +15,10 @@
 #include <chrono>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "frontend/client_registry.hpp"
@@ -33,6 +35,11 @@ class Presence {
   static constexpr int kMaxMissedHeartbeats = 4;
   // Limits the unacknowledged updates per peer, which would otherwise delay Raft's messages.
   static constexpr std::size_t kMaxInFlightBytes = 4 * SubscriberCounts::kMaxUpdateBytes;
+  // A report has a few hundred bytes, plus a sentence for each warning.
+  static constexpr std::size_t kMaxReportBytes = 64U << 10U;
+
+  // Returns the report that heartbeats carry from feature level 2 (stats/member_report.hpp).
+  using Reporter = std::function<Bytes(const NodeStatus&)>;
 
   struct Output {
     std::vector<replica::Outgoing> messages;
@@ -45,8 +52,8 @@ class Presence {
     Instant received_at{};
   };
 
-  Presence(NodeView& view, SubscriberCounts& counts, ClientRegistry& registry)
-      : view_(view), counts_(counts), registry_(registry) {}
+  Presence(NodeView& view, SubscriberCounts& counts, ClientRegistry& registry, Reporter reporter)
+      : view_(view), counts_(counts), registry_(registry), reporter_(std::move(reporter)) {}
 
   void peer_connected(NodeId id);
   void peer_lost(NodeId id);
@@ -55,6 +62,10 @@ class Presence {
 
   [[nodiscard]] bool has_reachable_peers() const;
   [[nodiscard]] std::optional<LogPosition> log_position(NodeId id) const;
+  // Returns the time since the last heartbeat of a connected peer that is unreachable, or zero.
+  [[nodiscard]] Duration silence(NodeId id) const;
+  // Returns the last report of a reachable peer, or an empty string. Valid until the next event.
+  [[nodiscard]] BytesView report(NodeId id) const;
   // Completes `request` once every reachable peer has the current subscriber counts.
   void await_counts(std::uint64_t request);
   // Runs answer_client_query() at most once on each reachable peer, and completes `request` with
@@ -90,6 +101,7 @@ class Presence {
 
     int missed_heartbeats = 0;
     std::optional<LogPosition> log_position;
+    Bytes report;
     std::uint64_t sent = 0;                 // the last sequence number sent
     std::optional<std::uint64_t> received;  // set while this node has the peer's counts
     std::optional<Transfer> transfer;       // if unset, a reachable peer needs all counts
@@ -116,6 +128,7 @@ class Presence {
   NodeView& view_;
   SubscriberCounts& counts_;
   ClientRegistry& registry_;
+  Reporter reporter_;
   std::map<NodeId, Peer> peers_;  // the connected peers
   std::uint64_t requests_sent_ = 0;
   Instant next_heartbeat_{};

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <vector>
 
+#include "frontend/stats/setting_checks.hpp"
 #include "frontend/stats/status_json.hpp"
 #include "kv/state/cluster_settings.hpp"
 #include "kv/state/eviction_policy.hpp"
@@ -14,7 +15,7 @@
 namespace kvcluster::frontend {
 namespace {
 
-using Problem = std::optional<std::string>;
+using CheckScope = HealthCheck::Scope;
 
 // A hung member stays connected, so silence counts as down. A busy member pauses for less time.
 constexpr std::chrono::seconds kMaxMemberSilence{3};
@@ -25,27 +26,26 @@ constexpr std::chrono::minutes kMaxArchiverSilence{5};  // the archiver reports 
 constexpr std::chrono::hours kArchiveGapWarningTime{24};
 constexpr std::chrono::minutes kLimitHitWarningTime{10};
 
-Problem node_not_ready(const MetricSource& source) {
+std::optional<Problem> node_not_ready(const MetricSource& source) {
   const auto reason = not_ready_reason(source.parts.view);
   if (!reason) return std::nullopt;
-  return fmt::format("Node {} does not serve clients ({}).", source.status.id.value(), *reason);
+  return Problem{
+      fmt::format("Node {} does not serve clients ({}).", source.status.id.value(), *reason),
+      source.parts.view.leader() == kNoNode || !node::accepts_commands(source.status.phase)};
 }
 
-Problem member_down(const MetricSource& source) {
+std::optional<Problem> member_down(const MetricSource& source) {
   std::vector<std::uint64_t> down;
   for (const MemberStatus& member : source.status.members) {
-    const raft::PeerStatus* const peer = peer_status(source.status, member.id);
-    const bool is_hung =
-        peer != nullptr && !peer->recently_active && peer->silence >= kMaxMemberSilence;
-    if (!member.connected || is_hung) down.push_back(member.id.value());
+    if (is_down(source, member)) down.push_back(member.id.value());
   }
   if (down.empty()) return std::nullopt;
-  return fmt::format("{} {} {} down or unreachable.", down.size() == 1 ? "Node" : "Nodes",
-                     fmt::join(down, ", "), down.size() == 1 ? "is" : "are");
+  return Problem{fmt::format("{} {} {} down or unreachable.", down.size() == 1 ? "Node" : "Nodes",
+                             fmt::join(down, ", "), down.size() == 1 ? "is" : "are")};
 }
 
 // A cache is meant to fill its quota, so the size is a problem only if nothing can be evicted.
-Problem quota_nearly_full(const MetricSource& source) {
+std::optional<Problem> quota_nearly_full(const MetricSource& source) {
   const StorageStatus& storage = source.status.storage;
   const std::uint64_t quota = storage.max_data_bytes;
   if (quota == 0 || storage.data_bytes < quota / 100 * kQuotaWarningPercent) return std::nullopt;
@@ -56,21 +56,26 @@ Problem quota_nearly_full(const MetricSource& source) {
   for (kv::Database database = 0; database < kv::kDatabases; ++database) {
     if (policy.has_candidates(keyspace, database) && !storage.quota_exceeded) return std::nullopt;
   }
-  return storage.data_bytes >= quota
-             ? "The data has reached max-data-bytes, so writes that add data fail."
-             : fmt::format("The data takes more than {} % of max-data-bytes.",
-                           kQuotaWarningPercent);
+  if (storage.data_bytes >= quota)
+    return Problem{"The data has reached max-data-bytes, so writes that add data fail.", true};
+  return Problem{
+      fmt::format("The data takes more than {} % of max-data-bytes.", kQuotaWarningPercent)};
 }
 
 // Each byte of new data takes two to three bytes of disk, so the data can still grow by a third.
-Problem disk_nearly_full(const MetricSource& source) {
+std::optional<Problem> disk_nearly_full(const MetricSource& source) {
   const StorageStatus& storage = source.status.storage;
   if (storage.required_disk_bytes == 0) return std::nullopt;  // not measured yet
   const std::uint64_t headroom =
       storage.free_disk_bytes - std::min(storage.free_disk_bytes, storage.required_disk_bytes);
   if (headroom >= std::max(storage.data_bytes, kMinDiskHeadroomBytes)) return std::nullopt;
-  return fmt::format("The disk of node {} has {} MiB left until writes that add data fail.",
-                     source.status.id.value(), headroom >> 20U);
+  if (headroom == 0) {
+    return Problem{fmt::format("The disk of node {} is too full for writes that add data.",
+                               source.status.id.value()),
+                   true};
+  }
+  return Problem{fmt::format("The disk of node {} has {} MiB left until writes that add data fail.",
+                             source.status.id.value(), headroom >> 20U)};
 }
 
 struct RecordedTime {
@@ -96,48 +101,50 @@ std::optional<RecordedTime> recorded_time(const MetricSource& source, BytesView 
            age}};
 }
 
-Problem backup_too_old(const MetricSource& source) {
+std::optional<Problem> backup_too_old(const MetricSource& source) {
   const auto time = recorded_time(source, kv::kLastBackupSetting);
   if (!time || time->age <= kMaxBackupAge) return std::nullopt;
-  return fmt::format("The last backup was stored at {}.", time->text);
+  return Problem{fmt::format("The last backup was stored at {}.", time->text)};
 }
 
-Problem dump_failed(const MetricSource& source) {
+std::optional<Problem> dump_failed(const MetricSource& source) {
   const std::string error = source.parts.view.activity().saves.dump_error;
   if (error.empty()) return std::nullopt;
-  return fmt::format("The last dump of node {} failed: {}.", source.status.id.value(), error);
+  return Problem{
+      fmt::format("The last dump of node {} failed: {}.", source.status.id.value(), error)};
 }
 
-Problem archiver_stopped(const MetricSource& source) {
+std::optional<Problem> archiver_stopped(const MetricSource& source) {
   const auto time = recorded_time(source, kv::kLastArchiveSetting);
   if (!time || time->age <= kMaxArchiverSilence) return std::nullopt;
-  return fmt::format("The archiver has stored nothing since {}.", time->text);
+  return Problem{fmt::format("The archiver has stored nothing since {}.", time->text)};
 }
 
-Problem archive_gap(const MetricSource& source) {
+std::optional<Problem> archive_gap(const MetricSource& source) {
   const auto time = recorded_time(source, kv::kArchiveGapSetting);
   if (!time || time->age > kArchiveGapWarningTime) return std::nullopt;
-  return fmt::format("The archive has a gap before {}, which cannot be restored.", time->text);
+  return Problem{
+      fmt::format("The archive has a gap before {}, which cannot be restored.", time->text)};
 }
 
-Problem certificate_expiring(const MetricSource& source) {
+std::optional<Problem> certificate_expiring(const MetricSource& source) {
   const NodeStatus& status = source.status;
   if (!status.tls_expires_soon) return std::nullopt;
-  return fmt::format("The TLS certificate of node {} has {} full days left.", status.id.value(),
-                     status.tls_days_left.value_or(0));
+  return Problem{fmt::format("The TLS certificate of node {} has {} full days left.",
+                             status.id.value(), status.tls_days_left.value_or(0))};
 }
 
-Problem import_unfinished(const MetricSource& source) {
+std::optional<Problem> import_unfinished(const MetricSource& source) {
   const kv::StateMachine* const state = source.parts.view.state();
   if (state == nullptr) return std::nullopt;
   const kv::ImportRecord* const record = state->keyspace().import_state().record();
   if (record == nullptr) return std::nullopt;
-  return fmt::format(
-      "An import has not finished, so the data may be incomplete. Its state is '{}'.",
-      record->state_name(state->cluster_time()));
+  return Problem{
+      fmt::format("An import has not finished, so the data may be incomplete. Its state is '{}'.",
+                  record->state_name(state->cluster_time()))};
 }
 
-Problem limits_hit(const MetricSource& source) {
+std::optional<Problem> limits_hit(const MetricSource& source) {
   std::vector<BytesView> limits;
   for (const auto& [limit, time] : source.parts.stats.last_limit_hits) {
     // Port scanners hit the limits that apply before authentication.
@@ -145,36 +152,55 @@ Problem limits_hit(const MetricSource& source) {
     if (source.parts.view.now() - time < kLimitHitWarningTime) limits.push_back(limit);
   }
   if (limits.empty()) return std::nullopt;
-  return fmt::format("Clients of node {} hit these limits in the last {} minutes: {}.",
-                     source.status.id.value(), kLimitHitWarningTime.count(),
-                     fmt::join(limits, ", "));
+  return Problem{fmt::format("Clients of node {} hit these limits in the last {} minutes: {}.",
+                             source.status.id.value(), kLimitHitWarningTime.count(),
+                             fmt::join(limits, ", "))};
+}
+
+std::optional<Problem> upgrade_unfinished(const MetricSource& source) {
+  const node::Upgrade upgrade = source.parts.view.upgrade();
+  // A node that is catching up may not have applied the entry that raised the level.
+  if (upgrade.next == upgrade.level || not_ready_reason(source.parts.view)) return std::nullopt;
+  return Problem{
+      fmt::format("An upgrade has not been finished. The cluster uses feature level {} of {}.",
+                  upgrade.level, upgrade.next)};
 }
 
 constexpr HealthCheck kHealthChecks[] = {
-    {"node_not_ready", node_not_ready,
+    {"node_not_ready", CheckScope::kNode, node_not_ready,
      "Wait if the node is joining or catching up. Otherwise start or reconnect a majority of the "
      "members."},
-    {"member_down", member_down,
+    {"member_down", CheckScope::kCluster, member_down,
      "Restart the node, or check its network. If a majority of the members is lost for good, see "
      "docs/runbooks/lost-quorum.md."},
-    {"quota_nearly_full", quota_nearly_full,
+    {"settings_differ", CheckScope::kCluster, settings_differ,
+     "Give all members the same values. A new leader applies its own, so it may evict keys or "
+     "refuse requests."},
+    {"passwords_differ", CheckScope::kCluster, passwords_differ,
+     "Give all members the same password. Otherwise clients cannot switch to another member."},
+    {"setting_overridden", CheckScope::kNode, setting_overridden,
+     "Restart the node with the stored value, or store the node's value with CONFIG SET."},
+    {"upgrade_unfinished", CheckScope::kCluster, upgrade_unfinished,
+     "Once all members run the new version, run `kvcluster upgrade finish`. You cannot downgrade "
+     "afterwards."},
+    {"quota_nearly_full", CheckScope::kCluster, quota_nearly_full,
      "Delete keys, or raise the quota with CONFIG SET maxmemory."},
-    {"disk_nearly_full", disk_nearly_full, "Delete keys, or add disk space."},
-    {"backup_too_old", backup_too_old,
+    {"disk_nearly_full", CheckScope::kNode, disk_nearly_full, "Delete keys, or add disk space."},
+    {"backup_too_old", CheckScope::kCluster, backup_too_old,
      "Check the backup job. If backups were ended on purpose, run CONFIG SET last-backup-time 0."},
-    {"dump_failed", dump_failed, "Remove the cause, and run SAVE on that node."},
-    {"archiver_stopped", archiver_stopped,
+    {"dump_failed", CheckScope::kNode, dump_failed, "Remove the cause, and run SAVE on that node."},
+    {"archiver_stopped", CheckScope::kCluster, archiver_stopped,
      "Check the log of `kvcluster archive`, and restart it. If it was stopped on purpose, run "
      "CONFIG SET last-archive-time 0."},
-    {"archive_gap", archive_gap,
+    {"archive_gap", CheckScope::kCluster, archive_gap,
      "Run `kvcluster backup list` to see what can be restored, and find the cause in the "
      "archiver's log. Then run CONFIG SET last-archive-gap-time 0."},
-    {"certificate_expiring", certificate_expiring,
+    {"certificate_expiring", CheckScope::kNode, certificate_expiring,
      "Replace the certificate and its key. The node reloads them without a restart."},
-    {"import_unfinished", import_unfinished,
+    {"import_unfinished", CheckScope::kCluster, import_unfinished,
      "Let `kvcluster import` finish, or run it again. To keep the data as it is, run "
      "`kvcluster import --finish`."},
-    {"limits_hit", limits_hit,
+    {"limits_hit", CheckScope::kNode, limits_hit,
      "The node's log names the user, the command and the setting. Change the request or raise the "
      "limit. CONFIG RESETSTAT on that node clears this warning."},
 };
@@ -182,5 +208,13 @@ constexpr HealthCheck kHealthChecks[] = {
 }  // namespace
 
 std::span<const HealthCheck> health_checks() { return kHealthChecks; }
+
+bool is_down(const MetricSource& source, const MemberStatus& member) {
+  if (!member.connected) return true;
+  // Only the leader has Raft's view of its peers.
+  if (const raft::PeerStatus* const peer = peer_status(source.status, member.id))
+    return !peer->recently_active && peer->silence >= kMaxMemberSilence;
+  return source.parts.presence.silence(member.id) >= kMaxMemberSilence;
+}
 
 }  // namespace kvcluster::frontend

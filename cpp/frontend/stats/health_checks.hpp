@@ -4,6 +4,7 @@
 // A warning never contains a key, a value or a secret, because the HTTP port has no login.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
@@ -13,13 +14,24 @@
 
 namespace kvcluster::frontend {
 
+struct Problem {
+  // Complete sentences. Nodes that see the same problem of the cluster use the same words.
+  std::string text;
+  bool is_critical = false;  // requests are failing now
+};
+
 struct HealthCheck {
+  // Any member can find a problem of the cluster. A node sends its own problems to its peers.
+  enum class Scope : std::uint8_t { kCluster, kNode };
+
   BytesView name;
-  // Returns a sentence that describes the problem, or nullopt if there is none. Nodes that see the
-  // same problem of the cluster use the same words.
-  std::optional<std::string> (*find_problem)(const MetricSource&);
+  Scope scope;
+  std::optional<Problem> (*find_problem)(const MetricSource&);
   BytesView next_step;
 };
 [[nodiscard]] std::span<const HealthCheck> health_checks();
+
+// Returns true if the member is disconnected or hung.
+[[nodiscard]] bool is_down(const MetricSource& source, const MemberStatus& member);
 
 }  // namespace kvcluster::frontend

@@ -7,6 +7,7 @@
 #include "frontend/commands/handlers.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "frontend/stats/health_checks.hpp"
+#include "frontend/stats/member_report.hpp"
 #include "frontend/stats/metric_table.hpp"
 #include "settings/setting_text.hpp"
 
@@ -19,7 +20,23 @@ std::int64_t milliseconds(Duration duration) {
   return std::chrono::duration_cast<std::chrono::milliseconds>(duration).count();
 }
 
-Json members_json(const NodeStatus& status) {
+Json warning_json(const HealthCheck& check, const Problem& problem) {
+  return {{"severity", problem.is_critical ? "critical" : "warning"},
+          {"problem", problem.text},
+          {"next_step", check.next_step}};
+}
+
+Json peer_warnings_json(const MemberReport& report) {
+  Json warnings = Json::object();
+  for (const HealthCheck& check : health_checks()) {
+    const auto found = report.problems.find(std::string(check.name));
+    if (found != report.problems.end()) warnings[check.name] = warning_json(check, found->second);
+  }
+  return warnings;
+}
+
+Json members_json(const MetricSource& source) {
+  const NodeStatus& status = source.status;
   Json members = Json::array();
   for (const MemberStatus& member : status.members) {
     Json entry{{"id", member.id.value()},
@@ -28,7 +45,10 @@ Json members_json(const NodeStatus& status) {
                {"client_address", member.client_address},
                {"priority", member.priority},
                {"connected", member.connected},
+               {"down", is_down(source, member)},
                {"leader", member.id == status.core.leader}};
+    if (const auto report = peer_report(source.parts, member.id))
+      entry["warnings"] = peer_warnings_json(*report);
     // Only the leader tracks replication progress.
     if (const raft::PeerStatus* peer = peer_status(status, member.id)) {
       entry["match_index"] = peer->match_index.value();
@@ -48,7 +68,7 @@ Json warnings_json(const MetricSource& source) {
   Json warnings = Json::object();
   for (const HealthCheck& check : health_checks()) {
     if (const auto problem = check.find_problem(source)) {
-      warnings[check.name] = Json{{"problem", *problem}, {"next_step", check.next_step}};
+      warnings[check.name] = warning_json(check, *problem);
     }
   }
   return warnings;
@@ -128,7 +148,7 @@ Json status_json(const Parts& parts) {
         {"history", status.hashes.history.hex()},
         {"state", status.hashes.state.hex()},
         {"cluster_time_ms", status.cluster_time}}},
-      {"members", members_json(status)},
+      {"members", members_json({parts, status})},
       {"storage",
        {{"inline_batches", status.storage.inline_batches},
         {"queued_batches", status.storage.queued_batches}}},

@@ -1,45 +1,68 @@
-"""Combines the health reports of the members, for `kvcluster status`."""
+"""Combines the health reports of the members, for `kvcluster status`.
 
+The units and the verdict match those of the status page (cpp/server/status_page.html).
+"""
+
+from datetime import UTC, datetime
 from typing import Any
 
 from rich.console import Group
-from rich.filesize import decimal
 from rich.text import Text
 
 from kvcluster.cli import show
 from kvcluster.cli.survey import NodeReport, Survey
 from kvcluster.client.replies import mapping, text
+from kvcluster.errors import AuthenticationError
+
+_SIZE_UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB")
 
 
 def warnings(survey: Survey) -> list[dict[str, str]]:
-    """Returns the name, problem and next step of each distinct warning."""
-    reported = (
-        {"name": name} | {field: text(value) for field, value in mapping(warning).items()}
+    """Returns the name, severity, problem and next step of each warning, critical ones first."""
+    reported = [
+        # Version 0.3.0 reports no severity.
+        {"name": name, "severity": "critical" if name == "node_not_ready" else "warning"}
+        | {field: text(value) for field, value in mapping(warning).items()}
         for node in survey.nodes
         if node.status
         for name, warning in mapping(node.status.fields["warnings"]).items()
-    )
-    return list({warning["problem"]: warning for warning in reported}.values())
+    ]
+    reported += [
+        {
+            "name": "password_refused",
+            "severity": "warning",
+            "problem": f"The member at {node.address} refuses a password that others accept.",
+            "next_step": "Check that member's password. During a rotation, use the other password.",
+        }
+        for node in survey.nodes
+        if isinstance(node.error, AuthenticationError)
+    ]
+    distinct: dict[str, dict[str, str]] = {}
+    for warning in sorted(reported, key=lambda warning: warning["severity"] != "critical"):
+        distinct.setdefault(warning["problem"], warning)
+    return list(distinct.values())
 
 
 def is_healthy(survey: Survey) -> bool:
     """A node without a report may have warnings that are unknown here."""
-    return not survey.problems and not warnings(survey)
+    return survey.leader is not None and not survey.problems and not warnings(survey)
 
 
 def figures(node: NodeReport, survey: Survey) -> dict[str, Any]:
-    """Returns a node's version, lag in log entries, sizes in bytes and number of clients."""
+    """Returns a node's version, lag in log entries, sizes in bytes, clients and backup times."""
     if node.status is None:
         return {}
     leader = survey.leader.status if survey.leader else None
     members = map(mapping, leader.fields["members"] if leader else [])
     storage = mapping(node.status.fields["storage"])
+    state = mapping(node.status.fields["state"])
     sizes = ("data_bytes", "max_data_bytes", "free_disk_bytes", "required_disk_bytes")
     return {
         "version": text(node.status.fields["version"]),
         "lag": next((member.get("lag", 0) for member in members if member["id"] == node.id), None),
         **{name: storage[name] for name in sizes},
         "clients": mapping(node.status.fields["clients"])["connections_open"],
+        **{name: state[name] for name in ("last_backup_time", "last_archive_time")},
     }
 
 
@@ -51,15 +74,50 @@ def render(survey: Survey) -> Group:
                 str(node.id),
                 row["version"],
                 "?" if row["lag"] is None else str(row["lag"]),
-                decimal(row["data_bytes"]),
-                decimal(row["max_data_bytes"]) if row["max_data_bytes"] else "none",
-                decimal(max(row["free_disk_bytes"] - row["required_disk_bytes"], 0)),
+                _size(row["data_bytes"]),
+                _size(row["max_data_bytes"]) if row["max_data_bytes"] else "none",
+                _size(max(row["free_disk_bytes"] - row["required_disk_bytes"], 0)),
                 str(row["clients"]),
             )
-    lines = [
-        Text.assemble((f"warning: {warning['problem']}", "yellow"), f"\n  {warning['next_step']}")
-        for warning in warnings(survey)
-    ]
+    lines = [_verdict(survey)]
+    for warning in warnings(survey):
+        color = "red" if warning["severity"] == "critical" else "yellow"
+        heading = f"{warning['severity']}: {warning['problem']}"
+        lines.append(Text.assemble((heading, color), f"\n  {warning['next_step']}"))
+    return Group(*([table, _backup_times(survey)] if table.row_count else []), *lines)
+
+
+def _verdict(survey: Survey) -> Text:
+    found = warnings(survey)
     if is_healthy(survey):
-        lines.append(Text("The cluster is healthy.", "green"))
-    return Group(*([table] if table.row_count else []), *lines)
+        return Text("The cluster is healthy.", "green")
+    if not any(node.status for node in survey.nodes):
+        return Text("No member responds.", "bold red")
+    if survey.leader is None:
+        return Text("Outage: the cluster has no leader.", "bold red")
+    if not found:
+        return Text("Serving, but not all members respond.", "bold yellow")
+    if found[0]["severity"] == "critical":
+        return Text("Critical: some requests fail.", "bold red")
+    return Text(f"Serving, with {len(found)} warning{'s' if found[1:] else ''}.", "bold yellow")
+
+
+def _backup_times(survey: Survey) -> Text:
+    backup, archive = (
+        _time(max(figures(node, survey).get(name, 0) for node in survey.nodes))
+        for name in ("last_backup_time", "last_archive_time")
+    )
+    return Text(f"Last backup: {backup}. Last archived: {archive}.")
+
+
+def _time(seconds: int) -> str:
+    try:
+        return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M} UTC" if seconds else "never"
+    except (OverflowError, OSError, ValueError):  # CONFIG SET accepts any number.
+        return str(seconds)
+
+
+def _size(size: int) -> str:
+    power = min(max(size.bit_length() - 1, 0) // 10, len(_SIZE_UNITS) - 1)
+    tenths = int(size * 10 / 1024**power + 0.5)  # Rounds a half up, as JavaScript does.
+    return f"{tenths / 10 if power else size} {_SIZE_UNITS[power]}"

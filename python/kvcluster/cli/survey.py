@@ -10,7 +10,15 @@ from kvcluster.cli.node_connection import NodeConnection
 from kvcluster.cli.polling import poll
 from kvcluster.client.directory import parse_address
 from kvcluster.client.replies import NodeStatus, mapping, node_status, text
-from kvcluster.errors import CommandError, ConnectionLost, KvError, NotLeader, Timeout, Unavailable
+from kvcluster.errors import (
+    AuthenticationError,
+    CommandError,
+    ConnectionLost,
+    KvError,
+    NotLeader,
+    Timeout,
+    Unavailable,
+)
 
 _MAX_THREADS = 32
 _TRANSFER_RETRY_SECONDS = 1.0
@@ -28,6 +36,8 @@ class NodeReport:
 
     @property
     def role(self) -> str:
+        if isinstance(self.error, AuthenticationError):
+            return "no login"
         if self.status is None:
             return "unreachable" if self.error else "down"
         if self.status.phase != "serving":

@@ -14,6 +14,7 @@ import pytest
 import redis
 from playwright.sync_api import Browser, expect
 
+from kvcluster import admin
 from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
 from tests.py.support.clusters import StartCluster
@@ -25,7 +26,9 @@ SECRET_KEY = "customer:secret"
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
     dump = {"dump-file": str(tmp_path_factory.mktemp("dumps") / "missing/dump.rdb")}
-    with LocalCluster(options={"http-port": 0}, node_options={1: dump}) as cluster:
+    with LocalCluster(
+        options={"http-port": 0, "eviction-databases": "all"}, node_options={1: dump}
+    ) as cluster:
         yield cluster
 
 
@@ -40,8 +43,8 @@ def url(cluster: LocalCluster, node: int = 1) -> str:
     return f"http://127.0.0.1:{port}/"
 
 
-def fetch(cluster: LocalCluster, path: str) -> str:
-    with urlopen(url(cluster) + path, timeout=30) as response:
+def fetch(cluster: LocalCluster, path: str, node: int = 1) -> str:
+    with urlopen(url(cluster, node) + path, timeout=30) as response:
         return str(response.read().decode())
 
 
@@ -141,6 +144,22 @@ def limits_hit(_: LocalCluster, client: redis.Redis) -> Iterator[None]:
     client.config_resetstat()
 
 
+@contextmanager
+def settings_differ(cluster: LocalCluster, _: redis.Redis) -> Iterator[None]:
+    with cluster.node_client(2) as other:
+        before = str(other.config_get("max-request-bytes")["max-request-bytes"])
+        other.config_set("max-request-bytes", "1mb")
+        yield
+        other.config_set("max-request-bytes", before)
+
+
+@contextmanager
+def setting_overridden(_: LocalCluster, client: redis.Redis) -> Iterator[None]:
+    client.config_set("eviction-databases", "1")  # The flag counts although it names the default.
+    yield
+    client.config_set("eviction-databases", "all")
+
+
 CAUSES = {
     cause.__name__: cause
     for cause in (
@@ -154,6 +173,8 @@ CAUSES = {
         archive_gap,
         import_unfinished,
         limits_hit,
+        settings_differ,
+        setting_overridden,
     )
 }
 
@@ -162,7 +183,7 @@ def test_every_warning_has_a_test_and_is_documented(
     cluster: LocalCluster, repository: Path
 ) -> None:
     names = set(re.findall(r'kvcluster_warning{name="(\w+)"}', fetch(cluster, "metrics")))
-    assert names == {*CAUSES, "certificate_expiring"}
+    assert names == {*CAUSES, "certificate_expiring", "passwords_differ", "upgrade_unfinished"}
     runbook = (repository / "docs/runbooks/monitoring.md").read_text()
     assert set(re.findall(r"^\| `(\w+_\w+)` \|", runbook, re.MULTILINE)) == names
 
@@ -184,6 +205,7 @@ def test_warning_appears_and_clears(cluster: LocalCluster, client: redis.Redis, 
         report = fetch(cluster, "status")
         assert SECRET_KEY not in report
         warning = json.loads(report)["warnings"][name]
+        assert warning["severity"] == ("warning" if has_leader else "critical")
         if has_leader:
             cluster.wait_for_leader()
         checked = status(cluster, "--check", "--json")
@@ -191,6 +213,7 @@ def test_warning_appears_and_clears(cluster: LocalCluster, client: redis.Redis, 
         assert name in {w["name"] for w in json.loads(checked.stdout)["warnings"]}
         plain = status(cluster)
         assert plain.returncode == (0 if has_leader else 1)
+        assert ("Serving, with" if has_leader else "Outage") in plain.stdout
         assert warning["next_step"] in " ".join(plain.stdout.split())
     wait_for_warnings(cluster)
 
@@ -208,13 +231,18 @@ def test_full_cache_is_not_a_warning(cluster: LocalCluster, client: redis.Redis)
         client.config_set("maxmemory-policy", "")
 
 
-def test_hung_member_is_a_warning_on_the_leader(cluster: LocalCluster) -> None:
+def test_hung_member_is_a_warning_on_every_node(cluster: LocalCluster) -> None:
     hung = max({2, 3} - {cluster.wait_for_leader()})
     cluster.pause(hung)
     try:
         cluster.wait_for(
             lambda: f"Node {hung} is down" in status(cluster, "--timeout", "500ms").stdout,
             what="a warning",
+            timeout=30,
+        )
+        cluster.wait_for(
+            lambda: all("member_down" in fetch(cluster, "status", n) for n in {1, 2, 3} - {hung}),
+            what="the follower's warning",
             timeout=30,
         )
     finally:
@@ -245,6 +273,101 @@ def test_certificate_warning_clears_after_renewal(tmp_path: Path) -> None:
         wait_for_warnings(cluster)
 
 
+def wait_for_report(cluster: LocalCluster, text: str) -> None:
+    cluster.wait_for(lambda: text in fetch(cluster, "status"), what=text, timeout=20)
+
+
+def test_every_differing_setting_is_named(start_cluster: StartCluster) -> None:
+    odd = {
+        "max-data-bytes": "1MiB",
+        "maxmemory-policy": "allkeys-lru",
+        "eviction-databases": "1",
+        "max-request-bytes": "1MiB",
+        "max-request-memory-bytes": "8MiB",
+        "max-execution-time-ms": "777",
+        "databases": "4",
+        "notify-keyspace-events": "AK",
+        "replace-lost-disk-seconds": "7",
+    }
+    cluster = start_cluster(options={"http-port": 0}, node_options={2: odd})
+    wait_for_report(cluster, "max-data-bytes is unlimited on nodes 1, 3 but 1 MiB on node 2.")
+    assert set(re.findall(r"\. ([a-z-]+) is ", fetch(cluster, "status"))) == set(odd)
+
+
+def test_quotas_may_differ_slightly_only_in_a_cache(start_cluster: StartCluster) -> None:
+    quotas = {node: {"max-data-bytes": f"{26 + node}MiB"} for node in (1, 2, 3)}
+    cluster = start_cluster(options={"http-port": 0}, node_options=quotas)
+    wait_for_warnings(cluster, "settings_differ")
+    with cluster.client() as client:
+        client.config_set("maxmemory-policy", "allkeys-lru")
+        wait_for_warnings(cluster)
+        cluster.restart(2, options={"max-data-bytes": "20MiB"})
+        wait_for_warnings(cluster, "settings_differ")
+        client.config_set("maxmemory", "27mb")
+    wait_for_warnings(cluster)
+    wait_for_report(cluster, "of node 2. max-data-bytes is 27 MiB instead of 20 MiB.")
+
+
+def test_different_password_is_a_warning_but_a_rotation_is_not(
+    start_cluster: StartCluster, tmp_path: Path
+) -> None:
+    common, own = tmp_path / "common", tmp_path / "own"
+    common.write_text("old-secret")
+    own.write_text("old-secret")
+    cluster = start_cluster(
+        faults=False,
+        options={"http-port": 0, "requirepass-file": str(common)},
+        node_options={3: {"requirepass-file": str(own)}},
+    )
+    own.write_text("new-secret")
+    wait_for_report(cluster, "The password differs between node 3 and nodes 1, 2.")
+    result = status(cluster, "--check", "--json", "--password-file", str(common))
+    names = [warning["name"] for warning in json.loads(result.stdout)["warnings"]]
+    assert (result.returncode, names) == (1, ["passwords_differ", "password_refused"])
+    own.write_text("new-secret\nold-secret")
+    wait_for_warnings(cluster)
+
+
+def test_upgrade_is_a_warning_until_it_is_finished(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(options={"http-port": 0, "newest-feature-level": 1})
+    for nodes in ([3], [2, 1]):
+        for node in nodes:
+            cluster.restart(node, options={"newest-feature-level": 0})
+        assert status(cluster, "--wait", "20s").returncode == 0
+        wait_for_warnings(cluster, "upgrade_unfinished")
+    # Version 0.3.0 cannot read a heartbeat that has a report.
+    assert not any("warnings" in each for each in json.loads(fetch(cluster, "status"))["members"])
+    with cluster.client() as client:
+        admin.finish_upgrade(client)
+    wait_for_warnings(cluster)
+
+
+def test_page_and_command_agree(start_cluster: StartCluster, chromium: Browser) -> None:
+    cluster = start_cluster(options={"http-port": 0, "max-data-bytes": "1280KiB"})
+    with chromium.new_context(viewport={"width": 360, "height": 740}) as context:
+        page = context.new_page()
+        page.goto(url(cluster))
+
+        def both_show(*texts: str) -> None:
+            for text in texts:
+                expect(page.locator("body")).to_contain_text(text, timeout=20_000)
+            output = " ".join(status(cluster).stdout.split())
+            assert [text for text in texts if text not in output] == []
+            assert page.evaluate("document.documentElement.scrollWidth") == 360
+
+        with cluster.node_client(2) as client:
+            with limits_hit(cluster, client):
+                both_show("Serving, with 1 warning", "warning: Clients of node 2", "1.3 MiB")
+            expect(page.locator("#bar")).to_have_class("good")
+            client.config_set("last-backup-time", 4102444800)
+            client.set("key", "x" * (1281 << 10))
+        both_show("Critical: some requests fail", "critical: The data", "2100-01-01 00:00 UTC")
+        expect(page.locator("#bar")).to_have_class("critical")
+        cluster.kill(2)
+        cluster.kill(3)
+        both_show("Outage: ")
+
+
 def test_page_follows_the_report(start_cluster: StartCluster, chromium: Browser) -> None:
     cluster = start_cluster(options={"http-port": 0, "max-data-bytes": "1GiB"})
     leader = cluster.wait_for_leader()
@@ -258,7 +381,7 @@ def test_page_follows_the_report(start_cluster: StartCluster, chromium: Browser)
         page.goto(url(cluster, leader))
         verdict = expect(page.get_by_role("status"))
         verdict.to_have_text("Healthy", timeout=20_000)
-        expect(page.locator("#facts")).to_contain_text("of 1.0 GiB")
+        expect(page.locator("#facts")).to_contain_text("1.0 GiB")
         expect(page.locator("#members tr")).to_have_count(3)
 
         cluster.kill(follower)

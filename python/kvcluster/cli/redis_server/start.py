@@ -192,7 +192,7 @@ def _cache_flags(values: dict[str, str], data_dir: Path, files: list[Path]) -> d
         return {}
     usable = volume.usable_bytes(data_dir, files)
     quota = volume.fit_quota(int(values.get("maxmemory", 0)), usable, data_dir.parent, _warn)
-    return {"max-data-bytes": str(quota)}
+    return {"max-data-bytes": str(quota)} if quota else {}
 
 
 def _secret_flags(password: str | None, host: str) -> dict[str, str]:
