@@ -84,7 +84,7 @@ def render(survey: Survey) -> Group:
         color = "red" if warning["severity"] == "critical" else "yellow"
         heading = f"{warning['severity']}: {warning['problem']}"
         lines.append(Text.assemble((heading, color), f"\n  {warning['next_step']}"))
-    return Group(*([table, _backup_times(survey)] if table.row_count else []), *lines)
+    return Group(table, _backup_times(survey), *lines) if table.row_count else Group(*lines)
 
 
 def _verdict(survey: Survey) -> Text:
