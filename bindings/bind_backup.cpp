@@ -167,6 +167,10 @@ void register_backup(py::module_& module) {
           "members", [](const DirectoryState& self) { return self.summary().members; },
           "Latest configuration seen by the node.")
       .def_property_readonly("applied", &DirectoryState::applied, "Last applied index.")
+      .def_property_readonly(
+          "key_count",
+          [](const DirectoryState& self) { return value_or_throw(self.state())->key_count(); },
+          "Number of keys at the applied index.")
       .def(
           "replay",
           [](DirectoryState& self, const py::bytes& frames, Index index, WallMillis wall_ms) {

@@ -168,7 +168,7 @@ struct Busy {
 // Shares subscriptions and connections outside the log. See frontend/presence/presence.hpp.
 struct PresenceRequest {
   enum class Kind : std::uint8_t {
-    kHeartbeat = 0,  // repeats the last sequence number; `body` has the durable index in decimal
+    kHeartbeat = 0,  // repeats the last sequence number; see docs/internals/format.md for `body`
     kReset = 1,      // discards the sender's subscriber counts
     kUpdate = 2,     // `body` has subscriber counts
     kQuery = 3,      // `body` has the arguments of CLIENT LIST or CLIENT KILL

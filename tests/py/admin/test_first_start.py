@@ -207,14 +207,16 @@ def test_an_interrupted_load_is_completed(tmp_path: Path, number: int, event: st
     assert loaded_source(tmp_path) == b"aof!"
 
 
-def test_files_beside_existing_data_stop_the_start_whatever_their_age(tmp_path: Path) -> None:
+def test_files_beside_existing_data_warn_or_stop(tmp_path: Path) -> None:
     write_dump(tmp_path)
     load(tmp_path)
     with started(tmp_path) as client:
         client.set("source", "ours")
-    for age in (100, 0):
-        write_dump(tmp_path, age=age)
-        with pytest.raises(LoadFailed, match="has its own data"):
+    write_dump(tmp_path)
+    assert "warn Not loading" in load(tmp_path)
+    write_dump(tmp_path, age=0)  # Redis has run since.
+    for _ in range(2):
+        with pytest.raises(LoadFailed, match="newer data than this node"):
             load(tmp_path)
     (tmp_path / "node").rename(tmp_path / "away")
     load(tmp_path)
@@ -235,20 +237,28 @@ def test_the_own_dump_is_left_alone(tmp_path: Path, listed: list[bytes]) -> None
     assert "warn" not in load(tmp_path) + load(tmp_path, in_cluster=True)
     assert (names(tmp_path), loaded_source(tmp_path)) == (["dump.rdb", "node"], b"ours")
     write_aof(tmp_path, age=-100)  # Redis has run since.
-    with pytest.raises(LoadFailed, match="appendonlydir, but this node has its own data"):
+    with pytest.raises(LoadFailed, match="appendonlydir with newer data"):
         load(tmp_path)
 
 
 @pytest.mark.parametrize("other", [b"", EMPTY_RDB, DUMP[:-1] + b"x"])
-def test_a_replaced_dump_stops_the_start(tmp_path: Path, other: bytes) -> None:
+def test_a_replaced_dump_stops_a_single_node(tmp_path: Path, other: bytes) -> None:
     with started(tmp_path) as client:
         client.set("source", "ours")
     list_dumps(tmp_path, DUMP)
     write_dump(tmp_path, other)
-    for in_cluster in (False, True):
-        with pytest.raises(LoadFailed, match="has its own data"):
-            load(tmp_path, in_cluster=in_cluster)
+    with pytest.raises(LoadFailed, match="not the dump that this node wrote last"):
+        load(tmp_path)
+    assert "warn Not loading" in load(tmp_path, in_cluster=True)
     assert (tmp_path / "dump.rdb").read_bytes() == other
+
+
+def test_a_node_without_writes_is_not_newer_than_any_file(tmp_path: Path) -> None:
+    with started(tmp_path) as client:
+        assert client.dbsize() == 0
+    write_dump(tmp_path)
+    with pytest.raises(LoadFailed, match="would serve no keys"):
+        load(tmp_path)
 
 
 def test_a_new_member_loads_nothing(tmp_path: Path) -> None:
@@ -275,5 +285,7 @@ def test_the_loaded_node_grows_to_three_and_then_loads_nothing(tmp_path: Path) -
         with Client([other.address], timeout=30) as survivor:
             assert survivor.get("source") == b"dump"
     write_dump(tmp_path, age=-100)
-    with pytest.raises(LoadFailed, match="has its own data"):
+    with pytest.raises(LoadFailed, match=r"newer data.*other nodes must start with empty"):
         load(tmp_path)
+    write_dump(tmp_path)
+    assert "warn Not loading" in load(tmp_path)

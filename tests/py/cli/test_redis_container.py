@@ -159,16 +159,14 @@ def test_restore_onto_a_used_volume_is_an_error(machine: Machine) -> None:
     assert machine.cli("set k wanted") == "OK"
     assert "1 key" in kvcluster(machine, "backup my.kvbackup")
     machine.cli("--rdb my.rdb")
-    assert machine.cli("set k unwanted") == "OK"
+    assert machine.cli("", "set k unwanted\nsave").split() == ["OK"] * 2
     stop(node)
-    (machine.directory / "my.rdb").rename(dump)
+    shutil.copyfile(machine.directory / "my.rdb", dump)
     assert "has its own data" in refusal(machine)
     assert "--data-dir /data/kvcluster" in kvcluster(machine, "restore my.kvbackup")
     assert "not empty" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
     shutil.rmtree(machine.directory / "kvcluster")
     assert "restored into" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
-    assert "has its own data" in refusal(machine)
-    dump.unlink()
     assert "cannot join" in refusal(machine, **member(machine, 1))
     machine.start()
     assert machine.cli("get k") == "wanted"

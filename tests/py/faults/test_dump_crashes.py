@@ -1,6 +1,7 @@
 """Kills a node of `kvcluster redis-server` at each disk operation of a dump."""
 
 import itertools
+import os
 import re
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -8,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kvcluster.testing.disk_faults import DiskFaults, When
-from tests.py.support.machine import COMMAND, Machine
+from tests.py.support.machine import Machine
 
 
 @pytest.mark.timeout(600)
@@ -24,10 +25,11 @@ def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> 
         assert machine.cli("save") == "OK"
         other = dump.read_bytes()
         for step in itertools.count(1):
-            if previous == "other":  # Somebody copies a dump beside the running node.
+            if previous == "other":  # A node that has never written a dump tolerates an old one.
                 for file in (*volume.glob("dump.rdb*"), volume / "kvcluster/dumps"):
                     file.unlink(missing_ok=True)
                 dump.write_bytes(other)
+                os.utime(dump, (0, 0))
             assert machine.cli("incr writes") == str(step)
             machine.cli(f"--rdb {copy.name}")  # It leaves no checkpoint for SAVE to write.
             old, new = dump.read_bytes(), copy.read_bytes()
@@ -36,9 +38,6 @@ def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> 
                 break
             node.wait(30)
             faults.heal()
-            if previous == "other" and dump.exists() and dump.read_bytes() == other:
-                assert machine.spawn([*COMMAND, "--dir", "volume"]).wait(30) == 3
-                dump.rename(volume / "dump.rdb.away")
             node = machine.start("--dir volume", **faults.environment)
             files = [file.read_bytes() for file in sorted(volume.glob("dump.rdb*"))]
             assert files in ([old], [new] if previous == "own" else [new, old]), step

@@ -21,7 +21,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal, NamedTuple, TypeAlias
 
 Log: TypeAlias = Callable[[Literal["info", "warn"], str], object]
 """Receives a level and a message."""
@@ -29,6 +29,10 @@ Log: TypeAlias = Callable[[Literal["info", "warn"], str], object]
 _RECORD = "IMPORTED"
 _OWN_DUMPS = "dumps"  # See docs/internals/format.md.
 _CHECKSUM_BYTES = 8
+_ALONE = (
+    "start this node once without KVSTORE_JOIN and KVSTORE_PEERS. Any other nodes must start with "
+    "empty volumes"
+)
 _PROGRESS_SECONDS = 5.0
 # Redis saves its dump last when it shuts down, so a dump that is this much newer is normal.
 _SHUTDOWN_SAVE_SECONDS = 10.0
@@ -86,7 +90,14 @@ def load_redis_files(
             _move_loaded_files(directory, data_dir, log)
             if not (found := _present(candidates)) or (data_dir / _RECORD).exists():
                 return
-            _check_loadable(found, data_dir, in_cluster=in_cluster)
+            if own := _own_data(data_dir):
+                _report_unused(found, dump, own, log, in_cluster=in_cluster)
+                return
+            if in_cluster:
+                raise LoadFailed(
+                    f"found {_names(found)}, but only a single node can load Redis's files. To "
+                    f"load them, {_ALONE}. To join an existing cluster instead, move the files away"
+                )
             if (data_dir / "identity").exists():  # The node has only waited for a cluster.
                 shutil.rmtree(data_dir.rename(scratch))
             if _present([data_dir]):
@@ -158,8 +169,8 @@ def _versions(directory: Path, paths: list[Path]) -> _Versions:
     }
 
 
-def _written_at(path: Path) -> float:
-    return max(file.stat().st_mtime for file in _files(path))
+def _written_at(*paths: Path) -> float:
+    return max(file.stat().st_mtime for path in paths for file in _files(path))
 
 
 def _choose(dump: Path, aof: Path, log: Log, *, appendonly: bool | None) -> Path:
@@ -187,35 +198,48 @@ def _choose(dump: Path, aof: Path, log: Log, *, appendonly: bool | None) -> Path
     return aof
 
 
-def _check_loadable(found: list[Path], data_dir: Path, *, in_cluster: bool) -> None:
-    """Only the user knows which data is wanted. A file's age does not tell, as a restore shows."""
-    alone = "start this node once without KVSTORE_JOIN and KVSTORE_PEERS"
-    others = "Any other nodes must start with empty volumes"
-    if _has_log(data_dir):
-        raise LoadFailed(
-            f"found {_names(found)}, but this node has its own data in {data_dir}. To keep this "
-            f"node's data, move {_names(found)} away. To load Redis's files instead, move "
-            f"{data_dir} away" + (f", and {alone}. {others}" if in_cluster else "")
-        )
-    if in_cluster:
-        raise LoadFailed(
-            f"found {_names(found)}, but only a single node can load Redis's files. To load them, "
-            f"{alone}. {others}. To join an existing cluster instead, move the files away"
-        )
+class _OwnData(NamedTuple):
+    path: Path
+    has_keys: bool
+    has_peers: bool
 
 
-def _has_log(data_dir: Path) -> bool:
-    """Returns whether the node has formed or joined a cluster, or holds a restored backup."""
+def _own_data(data_dir: Path) -> _OwnData | None:
+    """Returns None unless the node has formed or joined a cluster, or holds a restored backup."""
     if not (data_dir / "identity").exists():
-        return False
-    from kvcluster.admin.recovery import inspect_directory
+        return None
+    from kvcluster import _core
+    from kvcluster.admin.safe_path import check_no_links
     from kvcluster.errors import KvError
 
     try:
-        found = inspect_directory(data_dir)
-    except (KvError, PermissionError):  # A directory that cannot be inspected may have data.
-        return True
-    return found.last_index > 0 or int(found.cluster, 16) != 0
+        check_no_links(data_dir.resolve())  # Opening the directory writes its lock files.
+        state = _core.backup.Directory(str(data_dir))
+        if state.last.index == 0 and not any(state.cluster_id):
+            return None
+        if state.key_count == 0:
+            state.apply_log()
+        return _OwnData(data_dir, state.key_count > 0, len(state.members.members) > 1)
+    except KvError:  # kvstore reports or repairs what is wrong with the directory.
+        return _OwnData(data_dir, has_keys=True, has_peers=False)
+
+
+def _report_unused(
+    found: list[Path], dump: Path, own: _OwnData, log: Log, *, in_cluster: bool
+) -> None:
+    """Stops the start if the files may be the data that the user wants. Otherwise warns."""
+    is_member = in_cluster or own.has_peers
+    advice = (
+        f"This node has its own data in {own.path}. To keep it, move {_names(found)} away. To load "
+        f"Redis's files instead, move {own.path} away" + (f", and {_ALONE}" if is_member else "")
+    )
+    if dump in found and not is_member and (own.path / _OWN_DUMPS).exists():
+        raise LoadFailed(f"{dump} is not the dump that this node wrote last. {advice}")
+    if not own.has_keys:  # Every start writes to the log, so its age says nothing about the data.
+        raise LoadFailed(f"found {_names(found)}, but this node would serve no keys. {advice}")
+    if _written_at(*found) > _written_at(*_present([own.path / "identity", own.path / "wal"])):
+        raise LoadFailed(f"found {_names(found)} with newer data than this node has. {advice}")
+    log("warn", f"Not loading {_names(found)}, because the node's files are newer. {advice}")
 
 
 def _load(
