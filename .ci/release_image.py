@@ -9,22 +9,21 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.campaigns.deployment.podman import Podman, private_podman
+from tests.campaigns.deployment.docker import Docker, private_docker
 from tests.campaigns.harness import HarnessError
 
 ROOT = Path(__file__).resolve().parents[1]
 DIST = ROOT / "dist"
 
 
-def write_image(podman: Podman, tag: str, archive: Path, *options: str) -> None:
+def write_image(docker: Docker, tag: str, archive: Path, *options: str) -> None:
     dockerfile = ROOT / "deploy/docker/Dockerfile"
-    podman.build(tag, ROOT, f"--file={dockerfile}", "--build-arg=WHEEL_FROM=dist", *options)
+    docker.build(tag, ROOT, f"--file={dockerfile}", "--build-arg=WHEEL_FROM=dist", *options)
     archive.unlink(missing_ok=True)
-    # Podman 4.3 fails to load this archive if it is compressed with gzip.
-    podman("save", "--output", archive, tag)
-    podman("untag", tag)
-    podman("load", "--input", archive)
-    podman("run", "--rm", "--network=none", tag, "kvstore", "--version")
+    docker("save", "--output", archive, tag)
+    docker("rmi", "--no-prune", tag)
+    docker("load", "--input", archive)
+    docker("run", "--rm", "--network=none", tag, "kvstore", "--version")
     archive.chmod(0o644)
 
 
@@ -33,11 +32,11 @@ def write_images(scratch: Path, cache: Path) -> None:
     version, machine = wheel.name.split("-")[1], platform.machine()
     # With this prefix, a missing image is never pulled from a public registry.
     tag = f"localhost/kvcluster:{version}"
-    with private_podman(scratch, cache) as podman:
-        write_image(podman, tag, DIST / f"kvcluster-{version}-image-{machine}.tar")
+    with private_docker(scratch, cache) as docker:
+        write_image(docker, tag, DIST / f"kvcluster-{version}-image-{machine}.tar")
         archive = DIST / f"kvcluster-{version}-remote-{machine}.tar"
-        write_image(podman, f"{tag}-remote", archive, "--target=remote")
-        podman(
+        write_image(docker, f"{tag}-remote", archive, "--target=remote")
+        docker(
             "run", "--rm", "--network=none", f"{tag}-remote", "python", "-c", "import gcsfs, s3fs"
         )
 

@@ -97,7 +97,7 @@ jobs:
     # Release binaries must be built on the same distribution as the image's base.
     container:
       image: debian:12
-      # The release runs Podman.
+      # The release runs a Docker daemon.
       options: --init --privileged
     strategy:
       matrix:

@@ -24,6 +24,10 @@ FROM system AS build
 RUN apt-get update \
  && apt-get install -y --no-install-recommends binutils python3-venv \
  && python3 -m venv /opt/kvcluster
+# PEM certificates that pip needs for a proxy or a mirror. They do not become part of the image.
+ARG EXTRA_CA_CERTS
+ENV PIP_CERT=/etc/ssl/certs/ca-certificates.crt
+RUN echo "$EXTRA_CA_CERTS" >>"$PIP_CERT"
 # "source" compiles the wheel. "dist" uses the one that ./dev release wrote to dist/.
 ARG WHEEL_FROM=source
 RUN if [ "$WHEEL_FROM" != dist ]; then \
@@ -35,7 +39,7 @@ RUN if [ "$WHEEL_FROM" != dist ]; then \
 WORKDIR /source
 COPY . .
 RUN if [ "$WHEEL_FROM" != dist ]; then \
-      rm -rf dist && CMAKE_BUILD_PARALLEL_LEVEL=$(nproc) \
+      rm -rf dist && CMAKE_BUILD_PARALLEL_LEVEL=$(cmake/jobs.sh) \
         /opt/kvcluster/bin/pip wheel --verbose --no-deps --wheel-dir dist . && rm -rf build; \
     fi
 # The simulator, election_test and zstandard's backend for PyPy are left out. Bytecode is

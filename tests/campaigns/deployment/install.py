@@ -8,15 +8,14 @@ import tempfile
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
-from tests.campaigns.deployment.podman import BASE_IMAGE, Podman, private_podman
+from tests.campaigns.deployment.docker import BASE_IMAGE, WHEEL_DOCKERFILE, Docker, private_docker
+from tests.campaigns.harness.commands import run
 
 HOSTS = ("kv1", "kv2", "kv3")
 KEYS = 50_000
 ADMIN_DOCKERFILE = f"""
-FROM {BASE_IMAGE}
-RUN apt-get update && apt-get install -y --no-install-recommends python3-venv redis-server
-COPY *.whl /
-RUN python3 -m venv /opt/kvcluster && /opt/kvcluster/bin/pip install /*.whl
+{WHEEL_DOCKERFILE}
+RUN apt-get update && apt-get install -y --no-install-recommends redis-server
 ENV PATH=/opt/kvcluster/bin:/usr/bin:/bin
 """
 REDIS_DATA = f"""
@@ -34,16 +33,16 @@ XGROUP CREATE events workers 0
 class Site:
     """Containers that act as machines. Each has a home directory and an unprivileged user."""
 
-    def __init__(self, podman: Podman, directory: Path) -> None:
-        self.podman = podman
+    def __init__(self, docker: Docker, directory: Path) -> None:
+        self.docker = docker
         self.directory = directory
-        podman("network", "create", "--internal", "site")
+        docker("network", "create", "--internal", "site")
 
     def create(self, host: str, image: str, command: str) -> None:
         home = self.directory / host
         home.mkdir()
         shutil.chown(home, 1000, 1000)
-        self.podman(
+        self.docker(
             *("create", f"--name={host}", "--network=site", "--user=1000:1000"),
             *(f"--volume={home}:/home/user", "--workdir=/home/user"),
             *(image, "sh", "-c", command),
@@ -51,19 +50,19 @@ class Site:
 
     def copy(self, path: str, host: str) -> None:
         """Copies a path from the admin host, like scp."""
-        self.podman("cp", f"admin:/home/user/{path}", f"{host}:/home/user/")
+        run("cp", "--archive", self.directory / "admin" / path, self.directory / host)
 
     def shell(self, command: str, *, connected: bool = True, stdin: str = "") -> str:
         """Runs a command on the admin host, and prints it with its output."""
         print(f"$ {command}")
         setup = ". kvcluster-config/client/env.sh" if connected else ""
         script = f"exec 2>&1\n{setup}\n{command}"
-        output = self.podman("exec", "--interactive", "admin", "bash", "-ec", script, stdin=stdin)
+        output = self.docker("exec", "--interactive", "admin", "bash", "-ec", script, stdin=stdin)
         print(output, end="")
         return output.strip()
 
     def start(self, *hosts: str) -> None:
-        self.podman("start", *hosts)
+        self.docker("start", *hosts)
         self.shell("kvcluster status --wait 2m")
 
 
@@ -71,9 +70,9 @@ def install(site: Site, tarball: Path, wheel: Path) -> None:
     print("Installing the wheel")
     shutil.copy(wheel, site.directory)
     (site.directory / "Dockerfile").write_text(ADMIN_DOCKERFILE)
-    site.podman.build("admin", site.directory)
+    site.docker.build("admin", site.directory)
     site.create("admin", "admin", "exec redis-server --enable-debug-command local")
-    site.podman("start", "admin")
+    site.docker("start", "admin")
     site.shell(f"kvcluster init {' '.join(HOSTS)} --client-certs", connected=False)
     for node, host in enumerate(HOSTS, 1):
         start = f"kvcluster-*/bin/kvstore --config node-{node}/node.toml --data-dir data"
@@ -99,7 +98,7 @@ def import_from_redis(site: Site) -> None:
 def kill_leader(site: Site) -> None:
     leader = site.shell("kvcluster leader")
     host = HOSTS[int(leader.split()[0]) - 1]
-    site.podman("kill", host)
+    site.docker("kill", host)
     site.shell("kv_client --timeout-ms 30000 put failover done; redis-cli SET failover done")
     assert site.shell("kvcluster leader") != leader
     site.shell("kvcluster diff redis://localhost")
@@ -110,15 +109,15 @@ def back_up_and_restore(site: Site) -> None:
     site.shell("kvcluster backup keygen backup.key 2>/dev/null >backup.pub")
     site.shell("kvcluster backup backups/ --recipient backup.pub")
     site.shell("kv_client put after-backup lost")
-    site.podman("stop", *HOSTS)
-    exit_codes = site.podman("wait", *HOSTS).split()
+    site.docker("stop", *HOSTS)
+    exit_codes = site.docker("wait", *HOSTS).split()
     assert exit_codes == ["0"] * len(HOSTS), exit_codes
     for host in HOSTS:
         shutil.rmtree(site.directory / host / "data")
     site.shell("kvcluster restore backups/ --identity backup.key --data-dir data --id 1")
     site.copy("data", HOSTS[0])
     site.start(*HOSTS)
-    site.podman("kill", HOSTS[0])  # The other nodes must have received the data.
+    site.docker("kill", HOSTS[0])  # The other nodes must have received the data.
     site.shell("kv_client --timeout-ms 30000 put failover done")
     site.shell("kvcluster diff redis://localhost")
 
@@ -129,9 +128,9 @@ def main() -> None:
     wheel = find_artifact(options.artifacts, "kvcluster-*.whl")
     with (
         tempfile.TemporaryDirectory() as scratch,
-        private_podman(options.directory / "install", options.directory) as podman,
+        private_docker(options.directory / "install", options.directory) as docker,
     ):
-        site = Site(podman, Path(scratch))
+        site = Site(docker, Path(scratch))
         install(site, tarball, wheel)
         check_security(site)
         import_from_redis(site)

@@ -8,19 +8,18 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
-from tests.campaigns.deployment.podman import Podman, private_podman
+from tests.campaigns.deployment.docker import WHEEL_DOCKERFILE, Docker, private_docker
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.processes import wait_until
 
 HOST_IMAGE = "localhost/systemd-host"
-DOCKERFILE = """
-ARG BASE_IMAGE
-FROM $BASE_IMAGE
-RUN apt-get update && apt-get install -y --no-install-recommends python3-venv systemd
-RUN python3 -m venv /opt/kvcluster
-COPY *.whl /tmp/
-RUN /opt/kvcluster/bin/pip install /tmp/*.whl && ln -s /opt/kvcluster/bin/kvcluster /usr/local/bin/
-CMD ["/lib/systemd/systemd"]
+# Docker mounts the container's cgroups read-only, and systemd must write to them.
+DOCKERFILE = f"""
+{WHEEL_DOCKERFILE}
+RUN apt-get update && apt-get install -y --no-install-recommends systemd
+ENV container=docker
+STOPSIGNAL SIGRTMIN+3
+CMD umount -R /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && exec /lib/systemd/systemd
 """
 INSTALL_TARBALL = """
 tar -xzf /dist/kvcluster-*-linux-*.tar.gz
@@ -33,12 +32,12 @@ mkdir /etc/kvcluster
 
 @dataclass(frozen=True)
 class Host:
-    podman: Podman
+    docker: Docker
     name: str
 
     def __call__(self, script: str) -> str:
         """Runs a shell script as root and returns its output."""
-        return self.podman("exec", "--workdir=/root", self.name, "sh", "-ec", script).strip()
+        return self.docker("exec", "--workdir=/root", self.name, "sh", "-ec", script).strip()
 
     def client(self, script: str) -> str:
         return self(f". /shared/client/env.sh; {script}")
@@ -58,14 +57,15 @@ class Host:
         assert "hello" in self.client("kv_client get greeting")
 
 
-def boot(podman: Podman, name: str, artifacts: Path) -> Host:
-    podman(
+def boot(docker: Docker, name: str, artifacts: Path) -> Host:
+    docker(
         *("run", "--detach", f"--name={name}", f"--hostname={name}", "--network=hosts"),
         # systemd needs these capabilities to set up the unit's mount and user namespaces.
-        *("--systemd=always", "--cap-add=SYS_ADMIN,SYS_PTRACE"),
+        *("--cap-add=SYS_ADMIN", "--cap-add=SYS_PTRACE", "--security-opt=apparmor=unconfined"),
+        *("--cgroupns=private", "--tmpfs=/run"),
         *(f"--volume={artifacts}:/dist:ro", "--volume=shared:/shared", HOST_IMAGE),
     )
-    host = Host(podman, name)
+    host = Host(docker, name)
     host.wait_for_boot()
     return host
 
@@ -149,7 +149,7 @@ def upgrade_does_not_restart_node(host: Host) -> None:
 
 
 def node_starts_after_reboot(host: Host) -> None:
-    host.podman("restart", "--time=60", host.name)
+    host.docker("restart", "--time=60", host.name)
     host.wait_for_boot()
 
 
@@ -177,11 +177,11 @@ CHECKS = (
 def main() -> None:
     options = argument_parser(__doc__).parse_args()
     artifacts = find_artifact(options.artifacts, "kvcluster_*.deb").parent
-    with private_podman(options.directory / "systemd", options.directory) as podman:
+    with private_docker(options.directory / "systemd", options.directory) as docker:
         print("Building the host image")
-        podman.build(HOST_IMAGE, artifacts, "--file=-", stdin=DOCKERFILE)
-        podman("network", "create", "--internal", "hosts")
-        hosts = [boot(podman, name, artifacts) for name in ("kv1", "kv2", "kv3")]
+        docker.build(HOST_IMAGE, artifacts, "--file=-", stdin=DOCKERFILE)
+        docker("network", "create", "--internal", "hosts")
+        hosts = [boot(docker, name, artifacts) for name in ("kv1", "kv2", "kv3")]
         try:
             install(hosts)
             for check in CHECKS:

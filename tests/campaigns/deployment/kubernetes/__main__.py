@@ -13,7 +13,7 @@ from tests.campaigns.deployment.kubernetes.cluster import (
 )
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.deployment.kubernetes.steps import STEPS
-from tests.campaigns.deployment.podman import base_archive, private_podman
+from tests.campaigns.deployment.docker import base_archive, private_docker
 from tests.campaigns.deployment.s3 import PORT, SEAWEEDFS
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.packages import fetch_conda_program, install_conda, unpack_debian
@@ -36,11 +36,11 @@ def fetch_programs(cache: Path) -> Path:
     unpack_debian(programs, *DEBIAN_PACKAGES)
     with (
         tempfile.TemporaryDirectory(dir=cache) as scratch,
-        private_podman(Path(scratch), cache) as podman,
+        private_docker(Path(scratch), cache) as docker,
     ):
         command = 'CMD ["/bin/sleep", "infinity"]'
-        podman("import", "--change", command, base_archive(cache), PAUSE_IMAGE)
-        podman("save", "--output", programs / "pause.tar", PAUSE_IMAGE)
+        docker("import", "--change", command, base_archive(cache), PAUSE_IMAGE)
+        docker("save", "--output", programs / "pause.tar", PAUSE_IMAGE)
     return programs
 
 

@@ -4,15 +4,15 @@ import re
 import time
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.compose import Terminal
+from tests.campaigns.deployment.terminal import Terminal
 from tests.campaigns.harness.processes import wait_until
 
 REDIS_IMAGE = "localhost/redis:debian"
-PID = "$(podman inspect --format '{{.State.Pid}}' node)"
+PID = "$(docker inspect --format '{{.State.Pid}}' node)"
 PASSWORD = "--env REDISCLI_AUTH=x"
 CONFIG = "--volume $PWD/redis.conf:/etc/redis.conf:ro"
-LOCKED_DOWN = "--read-only --read-only-tmpfs=false --cap-drop ALL --security-opt no-new-privileges"
-# The options of `podman run`, the command, and the server's expected user ID and port.
+LOCKED_DOWN = "--read-only --cap-drop ALL --security-opt no-new-privileges"
+# The options of `docker run`, the command, and the server's expected user ID and port.
 STARTS = (
     ("", "", 999, 6379),
     (PASSWORD, "redis-server --appendonly yes --requirepass x", 999, 6379),
@@ -35,41 +35,41 @@ STARTS = (
 
 
 def check_starts(shell: Terminal) -> None:
-    config = shell(f"podman run --rm {REDIS_IMAGE} cat /tmp/redis.conf")
+    config = shell(f"docker run --rm {REDIS_IMAGE} cat /tmp/redis.conf")
     for name, value in (("bind", "0.0.0.0"), ("dir", "/data")):
         config, count = re.subn(rf"(?m)^{name} .*", f"{name} {value}", config)
         assert count == 1
     (shell.directory / "redis.conf").write_text(config)
     shell("chmod 644 redis.conf; install -d -o 568 -g 568 data")
     for options, command, user, port in STARTS:
-        cli = f"podman exec node redis-cli -p {port}"
-        shell(f"podman run --detach --name node {options} {IMAGE} {command}")
-        shell.wait_for("podman healthcheck run node")
+        cli = f"docker exec node redis-cli -p {port}"
+        shell(f"docker run --detach --name node --health-interval 1s {options} {IMAGE} {command}")
+        shell.wait_for_health("node")
         assert shell(f"{cli} ping") == "PONG"
-        assert shell(f"podman exec node valkey-cli -p {port} set key value") == "OK"
+        assert shell(f"docker exec node valkey-cli -p {port} set key value") == "OK"
         status = _process_status(shell)
         assert (status["Name"], status["Uid"]) == (["kvstore"], [str(user)] * 4), status
         shell(f"kill -STOP {PID}")
-        assert not shell.succeeds("podman healthcheck run node")
-        shell(f"kill -CONT {PID}; podman stop node")
-        assert shell("podman wait node") == "0"
-        shell("podman start node")
-        shell.wait_for("podman healthcheck run node")
+        assert not shell.succeeds("docker exec node healthcheck.sh")
+        shell(f"kill -CONT {PID}; docker stop node")
+        assert shell("docker wait node") == "0"
+        shell("docker start node")
+        shell.wait_for_health("node")
         assert shell(f"{cli} get key") == "value"
-        shell("podman rm --force --volumes node")
+        shell("docker rm --force --volumes node")
 
 
 def report_footprint(shell: Terminal) -> None:
     """Prints the image's size, and the start time, memory and disk space of an idle node."""
-    size = int(shell(f"podman image inspect --format '{{{{.Size}}}}' {IMAGE}"))
-    shell(f"podman create --name node --network host {IMAGE}")
+    size = int(shell(f"docker image inspect --format '{{{{.Size}}}}' {IMAGE}"))
+    shell(f"docker create --name node --network host {IMAGE}")
     started = time.monotonic()
-    shell("podman start node")
+    shell("docker start node")
     wait_until(lambda: shell.succeeds("redis-cli -e set key value"), what="a write", timeout=60)
     seconds = time.monotonic() - started
     memory_kib = int(_process_status(shell)["VmRSS"][0])
-    disk_kib = int(shell("podman exec node du -sk /data").split()[0])
-    shell("podman rm --force --volumes node")
+    disk_kib = int(shell("docker exec node du -sk /data").split()[0])
+    shell("docker rm --force --volumes node")
     print(
         f"Image {size / 1e6:.0f} MB, first write after {seconds:.2f} s, "
         f"memory {memory_kib / 1024:.1f} MiB, disk {disk_kib / 1024:.1f} MiB"
