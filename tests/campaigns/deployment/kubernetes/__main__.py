@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
+from tests.campaigns.deployment.docker import base_archive, private_docker
 from tests.campaigns.deployment.kubernetes.cluster import (
     NODE_ADDRESS,
     Kubernetes,
@@ -13,7 +14,6 @@ from tests.campaigns.deployment.kubernetes.cluster import (
 )
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.deployment.kubernetes.steps import STEPS
-from tests.campaigns.deployment.docker import base_archive, private_docker
 from tests.campaigns.deployment.s3 import PORT, SEAWEEDFS
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.packages import fetch_conda_program, install_conda, unpack_debian
