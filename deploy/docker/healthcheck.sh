@@ -39,6 +39,8 @@ if [[ -z $KVSTORE_HTTP_PORT ]] && port=$(flag port) && [[ -n $port ]]; then
   [[ $(cluster_id "$(flag data-dir)") =~ ^[0\ ]+$ ]] && fail_as_waiting
   host=$(flag host)
   answers "${host:-127.0.0.1}" "$port" 'PING\r\n' '^[-+]' && exit 0
+  # Docker may disable IPv6 in the container. A node on :: then has only IPv4 clients.
+  [[ $host == :: ]] && answers 127.0.0.1 "$port" 'PING\r\n' '^[-+]' && exit 0
   echo "The node did not answer PING on port $port"
   exit 1
 fi
