@@ -65,7 +65,8 @@ def upgrade(app: Project, nodes: int) -> None:
     image = f"{IMAGE}-next"
     app.shell(f"docker tag {IMAGE} {image}")
     app.use(ONE_NODE if nodes == 1 else THREE_NODES, image)
-    app.follow("Upgrade", *((2, 4) if nodes == 1 else (2, 3, 4)))
+    app.follow("Upgrade", *((2,) if nodes == 1 else (2, 3)))
+    assert "already at feature level" in app.shell(f"! {app.guide.block('Upgrade', 4)} 2>&1")
     assert app.shell("docker ps --format '{{.Image}}'").split().count(image) == nodes
     app.compare(servers=nodes)
 
@@ -148,8 +149,8 @@ def one_node(app: Project) -> None:
         app.write_to_discard()
         app.shell(f"{CLI} save")
         restore(app, variant)
-    app.shell("docker compose rm --stop --force; docker volume rm app_redis")
-    restore(app)
+        app.shell("docker compose rm --stop --force; docker volume rm app_redis")
+        restore(app, variant)
     upgrade(app, nodes=1)
     app.write()
     app.follow(GO_BACK, 1, variant=1)
