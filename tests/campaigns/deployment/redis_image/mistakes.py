@@ -32,7 +32,6 @@ def three_nodes_first(app: Project) -> None:
     app.follow(GROW, 1)
     app.use(THREE_NODES)
     _expect_refusal(app, "without KVSTORE_JOIN")
-    app.shell("docker compose stop")
     start_node(app)
     grow(app)
     app.compare(servers=3)
@@ -43,7 +42,8 @@ def three_nodes_first_on_new_volumes(app: Project) -> None:
     app.use(THREE_NODES)
     _expect_refusal(app, "without KVSTORE_JOIN")
     app.use(ONE_NODE)
-    app.shell(f"docker compose up --wait; {CLI} set key value")
+    app.follow(SWAP, 4, 5)
+    app.shell(f"{CLI} set key value")
     grow(app)
     assert app.shell("docker compose exec redis-3 redis-cli get key") == "value"
 

@@ -34,8 +34,8 @@ def start_node(app: Project, appendonly: str = "yes") -> None:
     assert app.guide.block(SWAP, 3) in (EXAMPLE / ONE_NODE).read_text()
     app.use(ONE_NODE, appendonly=appendonly)
     app.follow(SWAP, 4)
-    app.shell.wait_for_health(FIRST_NODE)
     print(app.follow(SWAP, 5))
+    app.shell.wait_for_health(FIRST_NODE)
     app.compare(servers=1)
 
 
