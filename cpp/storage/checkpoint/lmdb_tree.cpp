@@ -352,7 +352,7 @@ class LmdbTree final : public Tree {
 
   [[nodiscard]] Status open() {
     static const std::uint64_t kLargest = largest_map_bytes();
-    struct stat file {};
+    struct stat file{};
     if (::stat(path_.c_str(), &file) != 0) file.st_size = 0;
     const std::uint64_t with_growth = std::bit_ceil(2 * static_cast<std::uint64_t>(file.st_size));
     std::uint64_t bytes = std::clamp(with_growth, kLargest, kMaxTreeBytes);
