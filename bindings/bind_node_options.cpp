@@ -16,7 +16,6 @@ void register_node_options(py::module_& module) {
   py::native_enum<FollowerMode>(module, "FollowerMode", "enum.Enum",
                                 "How a follower handles data commands.")
       .value("PROXY", FollowerMode::kProxy)
-      .value("REDIRECT", FollowerMode::kRedirect)
       .value("REJECT", FollowerMode::kReject)
       .finalize();
   py::native_enum<TlsUse>(module, "TlsUse", "enum.Enum", "Whether clients must use TLS.")

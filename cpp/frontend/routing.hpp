@@ -11,20 +11,19 @@
 namespace kvcluster::frontend {
 
 // Returns an error if this node can neither serve nor forward a request that needs the leader.
-[[nodiscard]] inline std::optional<std::string> leader_error(const NodeView& view,
-                                                             std::uint16_t slot = 0) {
+[[nodiscard]] inline std::optional<std::string> leader_error(const NodeView& view) {
   if (!accepts_commands(view.phase())) return not_serving_error(view);
   if (view.options().follower_mode == settings::FollowerMode::kProxy) return std::nullopt;
   // Without a known leader the command waits for one inside the replica.
   if (view.is_leader() || view.leader() == view.options().id || view.leader() == kNoNode) {
     return std::nullopt;
   }
-  return not_leader_error(view, slot);
+  return follower_error(view);
 }
 
-// Hashes the key only if the node redirects, since only MOVED reports the slot.
+// Returns the slot for the MOVED error of a removed node. Only cluster clients use the number.
 [[nodiscard]] inline std::uint16_t redirect_slot(const NodeView& view, BytesView key) {
-  if (view.options().follower_mode != settings::FollowerMode::kRedirect || key.empty()) return 0;
+  if (!view.options().cluster_enabled || key.empty()) return 0;
   return hash_slot(key);
 }
 

@@ -248,6 +248,11 @@ void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& o
   app.get_option("--requirepass-file")->each([&options](const std::string& path) {
     options.node.password_file = path;
   });
+  app.get_option("--follower-mode")->transform([&options](const std::string& mode) {
+    if (mode != "redirect") return mode;
+    options.uses_redirect_alias = true;
+    return std::string("proxy");
+  });
   app.add_option("--ports-file", options.ports_file,
                  "Write the bound ports to this file as JSON once the node is listening")
       ->type_name("FILE")

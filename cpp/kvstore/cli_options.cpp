@@ -181,6 +181,7 @@ std::expected<CliOptions, CliExit> parse_command_line(std::span<const std::strin
   } catch (const CLI::ParseError& error) {
     return std::unexpected(usage_error(error.what(), environment));
   }
+  if (options.uses_redirect_alias) options.node.cluster_enabled = true;
   const std::vector<std::string>& configs = app.get_config_ptr()->results();
   const std::string config = configs.empty() ? "" : configs.back();
   if (const Status status = finalize_options(peers, config, options.node); !status) {

@@ -184,6 +184,11 @@ Status check(const NodeOptions& options) {
   KV_TRY(check_password(options));
   KV_TRY(check_tls(options));
   KV_TRY(check_eviction(options));
+  if (options.cluster_enabled && options.follower_mode == FollowerMode::kReject) {
+    return invalid_option(
+        "--cluster-enabled requires --follower-mode proxy, because cluster clients keep sending "
+        "commands to a former leader");
+  }
   if (const auto classes = kv::normalize_event_classes(options.notify_keyspace_events); !classes) {
     return invalid_option("--notify-keyspace-events: " + classes.error().context);
   }

@@ -25,11 +25,10 @@ namespace kvcluster::settings {
 
 // How a follower handles a data command. See docs/reference/protocol.md.
 enum class FollowerMode : std::uint8_t {
-  kProxy,     // serve a read, and forward a write to the leader
-  kRedirect,  // reply with -MOVED slot host:port
-  kReject,    // reply with an error that names the leader
+  kProxy,   // serve a read, and forward a write to the leader
+  kReject,  // reply with an error that names the leader
 };
-inline constexpr const char* kFollowerModes = "proxy|redirect|reject";
+inline constexpr const char* kFollowerModes = "proxy|reject";
 
 // A value of --join that makes the node wait for KV.MEMBER JOIN to supply the addresses.
 inline constexpr const char* kJoinLater = "later";
@@ -96,6 +95,7 @@ struct NodeOptions {
 
   // --- clients ---
   FollowerMode follower_mode = FollowerMode::kProxy;
+  bool cluster_enabled = false;
   std::string password;       // one or two lines; empty if AUTH is not required
   std::string password_file;  // the source of `password`, watched for changes; may be empty
   bool allow_no_password = false;

@@ -193,10 +193,12 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
 
     {&NodeOptions::follower_mode,
      {"follower-mode", kFollowerModes,
-      "How a follower handles data commands: serve reads and forward writes (proxy), reply with "
-      "MOVED "
-      "(redirect), or return an error (reject)",
+      "How a follower handles data commands: serve reads and forward writes (proxy), or return "
+      "an error (reject)",
       Details{.heading = "Clients"}}},
+    {&NodeOptions::cluster_enabled,
+     {"cluster-enabled", "",
+      "Accept Redis Cluster clients too. CLUSTER describes one shard whose primary is the leader"}},
     {&NodeOptions::password,
      {"requirepass-file", "FILE", "Password that clients must send with AUTH",
       Details{.argument_help = "The password is read from the first line of FILE. During a "

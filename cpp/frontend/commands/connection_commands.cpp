@@ -51,13 +51,12 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
 
 // Clients enable features by server name and version. INFO has kvcluster's own version.
 Reply hello_map(const CommandCall& call, ClientRegistry& registry) {
-  const bool redirects = call.options.follower_mode == settings::FollowerMode::kRedirect;
   return Reply::map({
       {Reply::bulk("server"), Reply::bulk("redis")},
       {Reply::bulk("version"), Reply::bulk(kv::kRedisVersion)},
       {Reply::bulk("proto"), Reply::integer(static_cast<int>(call.client.version))},
       {Reply::bulk("id"), Reply::integer(registry.ids().of(call.client.id))},
-      {Reply::bulk("mode"), Reply::bulk(redirects ? "cluster" : "standalone")},
+      {Reply::bulk("mode"), Reply::bulk(call.options.cluster_enabled ? "cluster" : "standalone")},
       {Reply::bulk("role"), Reply::bulk(is_primary(call.view) ? "master" : "replica")},
       {Reply::bulk("modules"), Reply::array({})},
   });

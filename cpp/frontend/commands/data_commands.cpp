@@ -58,7 +58,7 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
   }
   const Mode mode = mode_of(call.client, *info);
   const std::uint16_t slot = redirect_slot(call.view, info->key);
-  if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view, slot)) {
+  if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view)) {
     call.replies.batch().abandon();
     return call.replies.send_error(*error);
   }

@@ -222,14 +222,11 @@ Reply run_nodes(const CommandCall& call) {
 }
 
 Reply run_asking(const CommandCall& call) {
-  const bool is_cluster = call.options.follower_mode == settings::FollowerMode::kRedirect;
-  return is_cluster ? Reply::ok() : cluster_disabled();
+  return call.options.cluster_enabled ? Reply::ok() : cluster_disabled();
 }
 
 Reply run_cluster(const CommandCall& call) {
-  if (call.options.follower_mode != settings::FollowerMode::kRedirect) {
-    return cluster_disabled();
-  }
+  if (!call.options.cluster_enabled) return cluster_disabled();
   static constexpr Subcommand kSubcommands[] = {
       {"info", 2, cluster_info},
       {"keyslot", 3, [](const CommandCall& c) { return Reply::integer(hash_slot(c.args[2])); }},

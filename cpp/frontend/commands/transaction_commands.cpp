@@ -146,7 +146,7 @@ void run_watch(const CommandCall& call) {
     return call.replies.send_error("ERR WATCH inside MULTI is not allowed");
   const Args keys = call.args.subspan(1);
   const std::uint16_t slot = redirect_slot(call.view, keys.front());
-  if (const auto error = leader_error(call.view, slot)) return call.replies.send_error(*error);
+  if (const auto error = leader_error(call.view)) return call.replies.send_error(*error);
   kv::encode_revisions(keys, call.replies.begin_request(), call.client.database);
   const std::size_t copied_bytes =
       keys.size() * sizeof(kv::Watched) + call.replies.batch().request_bytes();
@@ -184,7 +184,7 @@ void queue_data_command(const CommandCall& call, Listeners& listeners) {
   if (info->is_node_local) {
     return reject(call, forbidden_in_transaction(kv::find_data_command(call.args[0])->name));
   }
-  if (const auto error = leader_error(call.view, redirect_slot(call.view, info->key))) {
+  if (const auto error = leader_error(call.view)) {
     return reject(call, kv::Reply::error(*error));
   }
   call.client.transaction.queue(std::move(encoded));

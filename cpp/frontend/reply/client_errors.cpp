@@ -56,19 +56,8 @@ std::optional<std::string> not_serving_error(const NodeView& view) {
 std::string not_leader_error(const NodeView& view, std::uint16_t hash_slot) {
   const NodeId leader = view.leader();
   if (leader == kNoNode) return isolated_node_error(view, hash_slot);
-  if (leader == view.options().id) return leader_changed_error();
-  switch (view.options().follower_mode) {
-    case settings::FollowerMode::kProxy:
-      return leader_changed_error();
-    case settings::FollowerMode::kRedirect: {
-      const std::string address = view.leader_client_address();
-      return address.empty() ? no_leader_error(view)
-                             : fmt::format("MOVED {} {}", hash_slot, address);
-    }
-    case settings::FollowerMode::kReject:
-      break;
-  }
-  return follower_error(view);
+  const bool forwards = view.options().follower_mode == settings::FollowerMode::kProxy;
+  return forwards || leader == view.options().id ? leader_changed_error() : follower_error(view);
 }
 
 kv::Reply completion_reply(const NodeView& view, replica::Completion completion,

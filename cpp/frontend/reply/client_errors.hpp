@@ -26,8 +26,8 @@ namespace kvcluster::frontend {
 // Requires: this node is not the leader.
 [[nodiscard]] std::string follower_error(const NodeView& view);
 
-// Returns MOVED, READONLY or TRYAGAIN depending on the follower mode, or CLUSTERDOWN if the leader
-// is unknown.
+// Returns READONLY or TRYAGAIN depending on the follower mode. If the leader is unknown, returns
+// CLUSTERDOWN, or MOVED on a node that was removed from the cluster.
 [[nodiscard]] std::string not_leader_error(const NodeView& view, std::uint16_t hash_slot);
 
 // Converts a completion with any outcome into a reply.

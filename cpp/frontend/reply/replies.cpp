@@ -102,10 +102,8 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
   return reply;
 }
 
-// Redirect mode keeps the original errors, because Redis Cluster clients understand them.
 kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) {
-  const bool redirects = options_.follower_mode == settings::FollowerMode::kRedirect;
-  if (!client_.understands_kv_errors && !redirects && may_resend_pipeline(waiting.is_write))
+  if (!client_.understands_kv_errors && may_resend_pipeline(waiting.is_write))
     error = as_loading(std::move(error));
   auto* const line = std::get_if<kv::ErrorReply>(&error.value);
   if (line != nullptr && is_visible(waiting)) check_loading(line->text, waiting.is_write);

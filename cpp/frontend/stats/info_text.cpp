@@ -32,12 +32,12 @@ void add_field(std::string& out, BytesView name, const auto& value) {
 }
 
 void server_section(const Parts& parts, const NodeStatus& status, std::string& out) {
-  const bool redirects = parts.view.options().follower_mode == settings::FollowerMode::kRedirect;
+  const bool is_cluster = parts.view.options().cluster_enabled;
   const ProcessUsage process = parts.view.process_usage();
   out += fmt::format(
       "redis_version:{}\r\nredis_mode:{}\r\nkvcluster_version:{}\r\nprocess_id:{}\r\nrun_id:{}\r\n"
       "tcp_port:{}\r\nuptime_in_days:{}\r\narch_bits:{}\r\nmultiplexing_api:epoll\r\n",
-      kv::kRedisVersion, redirects ? "cluster" : "standalone", KVCLUSTER_VERSION,
+      kv::kRedisVersion, is_cluster ? "cluster" : "standalone", KVCLUSTER_VERSION,
       process.process_id,
       blake2b_256(std::to_string(parts.view.activity().run_id)).hex().substr(0, 40),
       parts.view.client_address().substr(parts.view.client_address().rfind(':') + 1),
@@ -163,9 +163,7 @@ void replication_section(const Parts& parts, const NodeStatus& status, std::stri
 }
 
 void cluster_section(const Parts& parts, const NodeStatus&, std::string& out) {
-  out +=
-      fmt::format("cluster_enabled:{}\r\n",
-                  parts.view.options().follower_mode == settings::FollowerMode::kRedirect ? 1 : 0);
+  out += fmt::format("cluster_enabled:{}\r\n", parts.view.options().cluster_enabled ? 1 : 0);
 }
 
 // The state's own time does not advance while the log is idle.

@@ -135,9 +135,10 @@ void randomize_evaluation(Random random, Profile& profile) {
 }
 
 void randomize_resp_clients(Random random, Profile& profile) {
-  using enum settings::FollowerMode;
-  if (!profile.replica.forward_to_leader)
-    profile.follower_mode = pick(random, {kRedirect, kReject});
+  if (!profile.replica.forward_to_leader) {
+    profile.follower_mode = settings::FollowerMode::kReject;
+    (void)random.below(2);  // Recorded seeds depend on the position of the following draws.
+  }
   if (random.chance(1, 6)) profile.client_limits.max_pipeline_depth = 3;
   if (random.chance(1, 6)) profile.client_limits.max_output_buffer = 200;
   for (bool* const workload : {&profile.locks, &profile.transactions, &profile.queues,
@@ -305,7 +306,6 @@ std::string describe(const Profile& profile) {
       {profile.listeners, ", listeners"},
       {profile.revocations, ", revocations"},
       {profile.eviction, ", eviction"},
-      {profile.follower_mode == settings::FollowerMode::kRedirect, ", followers redirect"},
       {profile.follower_mode == settings::FollowerMode::kReject, ", followers reject"}};
   for (const auto& [is_enabled, text] : features) workloads += is_enabled ? text : "";
   return fmt::format(

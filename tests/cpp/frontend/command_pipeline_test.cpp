@@ -250,39 +250,26 @@ TEST_F(FrontendTest, ProxyReturnsTryagainOnLeaderChange) {
   EXPECT_TRUE(received().starts_with("-TRYAGAIN "));
 }
 
-class RedirectTest : public FrontendTest {
+class RejectTest : public FrontendTest {
  protected:
-  RedirectTest() { view.node_options.follower_mode = settings::FollowerMode::kRedirect; }
+  RejectTest() { view.node_options.follower_mode = settings::FollowerMode::kReject; }
 };
 
-TEST_F(RedirectTest, FollowerReturnsMoved) {
-  view.set_leader(2);
-  EXPECT_EQ(call({"SET", "foo", "v"}), "-MOVED 12182 127.0.0.1:9002\r\n");
-  EXPECT_EQ(call({"GET", "foo"}), "-MOVED 12182 127.0.0.1:9002\r\n");
-  EXPECT_TRUE(requests().empty());
-}
-
-TEST_F(RedirectTest, LeaderAcceptsCommand) {
+TEST_F(RejectTest, LeaderAcceptsCommand) {
   send({"SET", "foo", "v"});
   EXPECT_EQ(requests().size(), 1U);
 }
 
-TEST_F(RedirectTest, CommandWaitsForLeader) {
+TEST_F(RejectTest, CommandWaitsForLeader) {
   view.set_leader(0);
   send({"SET", "foo", "v"});
   const Submitted request = only_request();
   view.set_leader(3);
   fail(request.id, Outcome::kNotLeader);
-  EXPECT_EQ(received(), "-MOVED 12182 127.0.0.1:9003\r\n");
+  EXPECT_TRUE(received().starts_with("-READONLY leader=3 "));
 }
 
-TEST_F(RedirectTest, UnknownLeaderAddressReturnsClusterdown) {
-  view.set_leader(2);
-  view.node_status.members[1].client_address.clear();
-  EXPECT_TRUE(call({"GET", "foo"}).starts_with("-CLUSTERDOWN "));
-}
-
-TEST_F(RedirectTest, FollowerServesReadonlyReads) {
+TEST_F(RejectTest, FollowerServesReadonlyReads) {
   view.set_leader(2);
   EXPECT_EQ(call({"READONLY"}), "+OK\r\n");
   send({"GET", "foo"});
@@ -290,11 +277,10 @@ TEST_F(RedirectTest, FollowerServesReadonlyReads) {
   EXPECT_EQ(read.mode, Mode::kLocalRead);
   reply(read.id, Reply::bulk("v"));
   EXPECT_EQ(received(), "$1\r\nv\r\n");
-  EXPECT_EQ(call({"SET", "foo", "v"}), "-MOVED 12182 127.0.0.1:9002\r\n");
+  EXPECT_TRUE(call({"SET", "foo", "v"}).starts_with("-READONLY leader=2 "));
 }
 
-TEST_F(FrontendTest, RejectModeErrorIncludesLeader) {
-  view.node_options.follower_mode = settings::FollowerMode::kReject;
+TEST_F(RejectTest, ErrorIncludesLeader) {
   view.set_leader(2);
   EXPECT_EQ(call({"GET", "k"}),
             "-READONLY leader=2 address=127.0.0.1:9002 node 1 is a follower. Send the command to "

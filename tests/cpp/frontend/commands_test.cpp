@@ -173,7 +173,7 @@ TEST_F(FrontendTest, UnknownSubcommandListsSupportedOnes) {
             "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Supported CLIENT subcommands: caching, "
             "getname, getredir, id, info, kill, list, no-evict, no-touch, pause, reply, setinfo, "
             "setname, tracking, trackinginfo, unblock, unpause.\r\n");
-  view.node_options.follower_mode = settings::FollowerMode::kRedirect;
+  view.node_options.cluster_enabled = true;
   EXPECT_EQ(call({"CLUSTER", "MEET"}),
             "-ERR unknown subcommand 'MEET'. Supported CLUSTER subcommands: info, keyslot, myid, "
             "nodes, shards, slots.\r\n");

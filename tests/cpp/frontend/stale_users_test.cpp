@@ -308,7 +308,7 @@ TEST_F(StaleUsers, RecreatedUserIsAnotherUser) {
 
 TEST_F(StaleUsers, RevokedChannelCannotBeSubscribedInAnyMode) {
   using enum settings::FollowerMode;
-  for (const settings::FollowerMode mode : {kProxy, kRedirect, kReject}) {
+  for (const settings::FollowerMode mode : {kProxy, kReject}) {
     view.node_options.follower_mode = mode;
     log_in_with({"+@all", "&*"});
     EXPECT_TRUE(

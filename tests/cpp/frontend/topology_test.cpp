@@ -13,9 +13,9 @@ class TopologyTest : public FrontendTest {
   }
 };
 
-class RedirectTopologyTest : public TopologyTest {
+class ClusterTopologyTest : public TopologyTest {
  protected:
-  RedirectTopologyTest() { view.node_options.follower_mode = settings::FollowerMode::kRedirect; }
+  ClusterTopologyTest() { view.node_options.cluster_enabled = true; }
 };
 
 TEST_F(TopologyTest, ProxyIsPrimaryAsLeaderAsFollowerAndDuringElection) {
@@ -53,7 +53,7 @@ TEST_F(TopologyTest, OnlyLeaderIsPrimaryInRejectMode) {
   expect_primary(false);
 }
 
-TEST_F(TopologyTest, StandaloneModesRefuseClusterCommands) {
+TEST_F(TopologyTest, ClusterCommandsAreDisabledByDefault) {
   for (const auto mode : {settings::FollowerMode::kProxy, settings::FollowerMode::kReject}) {
     view.node_options.follower_mode = mode;
     EXPECT_EQ(call({"CLUSTER", "INFO"}), "-ERR This instance has cluster support disabled\r\n");
@@ -100,9 +100,34 @@ TEST_F(TopologyTest, NodesListsReachableMembersLeaderFirst) {
             "*2\r\n*2\r\n$9\r\n127.0.0.1\r\n:9003\r\n*2\r\n$9\r\n127.0.0.1\r\n:9001\r\n");
 }
 
-TEST_F(RedirectTopologyTest, AcceptsAsking) { EXPECT_EQ(call({"ASKING"}), "+OK\r\n"); }
+TEST_F(TopologyTest, ServerTypeFollowsClusterEnabled) {
+  for (const bool enabled : {false, true}) {
+    view.node_options.cluster_enabled = enabled;
+    EXPECT_EQ(call({"HELLO"}).contains("standalone"), !enabled);
+    EXPECT_EQ(call({"INFO", "server"}).contains("redis_mode:cluster"), enabled);
+    EXPECT_EQ(call({"INFO", "cluster"}).contains("cluster_enabled:1"), enabled);
+  }
+}
 
-TEST_F(RedirectTopologyTest, ClusterSlotsListsLeaderFirst) {
+TEST_F(ClusterTopologyTest, FollowerStillServesStandaloneClients) {
+  view.set_leader(2);
+  expect_primary(true);
+  send({"SET", "foo", "v"});
+  fail(only_request().id, replica::Completion::Outcome::kNoLeader);
+  EXPECT_TRUE(received().starts_with("-LOADING "));
+}
+
+TEST_F(ClusterTopologyTest, RemovedNodeReportsSlotOfKey) {
+  send({"SET", "foo", "v"});
+  view.set_leader(0);
+  view.removed_by = "10.0.0.3:9001";
+  fail(only_request().id, replica::Completion::Outcome::kNoLeader);
+  EXPECT_EQ(received(), "-MOVED 12182 10.0.0.3:9001\r\n");
+}
+
+TEST_F(ClusterTopologyTest, AcceptsAsking) { EXPECT_EQ(call({"ASKING"}), "+OK\r\n"); }
+
+TEST_F(ClusterTopologyTest, ClusterSlotsListsLeaderFirst) {
   view.set_leader(2);
   const Bytes slots = call({"CLUSTER", "SLOTS"});
   EXPECT_TRUE(
@@ -111,19 +136,19 @@ TEST_F(RedirectTopologyTest, ClusterSlotsListsLeaderFirst) {
       << slots;
 }
 
-TEST_F(RedirectTopologyTest, ClusterSlotsOmitsUnreachableNodes) {
+TEST_F(ClusterTopologyTest, ClusterSlotsOmitsUnreachableNodes) {
   view.node_status.members[2].connected = false;
   EXPECT_FALSE(call({"CLUSTER", "SLOTS"}).contains(":9003"));
 }
 
-TEST_F(RedirectTopologyTest, ClusterSlotsListsSelfFirstWithoutLeader) {
+TEST_F(ClusterTopologyTest, ClusterSlotsListsSelfFirstWithoutLeader) {
   view.set_leader(0);
   EXPECT_TRUE(call({"CLUSTER", "SLOTS"})
                   .starts_with("*1\r\n*5\r\n:0\r\n:16383\r\n*4\r\n$9\r\n127.0.0.1\r\n:9001\r\n"));
 }
 
 // If the node listed only itself, a cluster client would never try the other nodes again.
-TEST_F(RedirectTopologyTest, IsolatedNodeReportsNoTopology) {
+TEST_F(ClusterTopologyTest, IsolatedNodeReportsNoTopology) {
   view.set_leader(0);
   view.node_status.members[1].connected = view.node_status.members[2].connected = false;
   for (const char* subcommand : {"SLOTS", "SHARDS", "NODES"}) {
@@ -132,14 +157,14 @@ TEST_F(RedirectTopologyTest, IsolatedNodeReportsNoTopology) {
   }
 }
 
-TEST_F(RedirectTopologyTest, ClusterNodesShowsMasterAndSlots) {
+TEST_F(ClusterTopologyTest, ClusterNodesShowsMasterAndSlots) {
   view.set_leader(2);
   const Bytes nodes = call({"CLUSTER", "NODES"});
   EXPECT_TRUE(nodes.contains("0002 127.0.0.1:9002@9002 master - 0 0 0 connected 0-16383\n"));
   EXPECT_TRUE(nodes.contains("0001 127.0.0.1:9001@9001 myself,slave "));
 }
 
-TEST_F(RedirectTopologyTest, KeySlotsMatchRedis) {
+TEST_F(ClusterTopologyTest, KeySlotsMatchRedis) {
   EXPECT_EQ(call({"CLUSTER", "KEYSLOT", "foo"}), ":12182\r\n");
   EXPECT_EQ(call({"CLUSTER", "KEYSLOT", "{foo}bar"}), ":12182\r\n");
   EXPECT_EQ(call({"CLUSTER", "KEYSLOT", "123456789"}), ":12739\r\n");
@@ -157,8 +182,7 @@ TEST_F(TopologyTest, SentinelReturnsLeader) {
 }
 
 TEST_F(TopologyTest, RoleAgreesWithSentinelInEveryMode) {
-  for (const auto mode : {settings::FollowerMode::kProxy, settings::FollowerMode::kRedirect,
-                          settings::FollowerMode::kReject}) {
+  for (const auto mode : {settings::FollowerMode::kProxy, settings::FollowerMode::kReject}) {
     view.node_options.follower_mode = mode;
     for (const std::uint64_t leader : {1U, 2U, 0U}) {
       view.set_leader(leader);
@@ -170,15 +194,13 @@ TEST_F(TopologyTest, RoleAgreesWithSentinelInEveryMode) {
 
 TEST_F(TopologyTest, SentinelListsOnlyReplicasThatServeReads) {
   EXPECT_TRUE(call({"SENTINEL", "MASTER", "any"}).contains("num-slaves\r\n$1\r\n2\r\n"));
-  for (const auto mode : {settings::FollowerMode::kRedirect, settings::FollowerMode::kReject}) {
-    view.node_options.follower_mode = mode;
-    EXPECT_EQ(call({"SENTINEL", "REPLICAS", "any"}), "*0\r\n");
-    EXPECT_EQ(call({"SENTINEL", "SLAVES", "any"}), "*0\r\n");
-    EXPECT_TRUE(call({"SENTINEL", "MASTER", "any"}).contains("num-slaves\r\n$1\r\n0\r\n"));
-  }
+  view.node_options.follower_mode = settings::FollowerMode::kReject;
+  EXPECT_EQ(call({"SENTINEL", "REPLICAS", "any"}), "*0\r\n");
+  EXPECT_EQ(call({"SENTINEL", "SLAVES", "any"}), "*0\r\n");
+  EXPECT_TRUE(call({"SENTINEL", "MASTER", "any"}).contains("num-slaves\r\n$1\r\n0\r\n"));
 }
 
-TEST_F(RedirectTopologyTest, RoleMatchesRedis) {
+TEST_F(ClusterTopologyTest, RoleMatchesRedis) {
   EXPECT_TRUE(call({"ROLE"}).starts_with("*3\r\n$6\r\nmaster\r\n:0\r\n*2\r\n"));
   view.set_leader(2);
   EXPECT_EQ(call({"ROLE"}),

@@ -275,10 +275,10 @@ TEST_F(TransactionTest, FailedWatchOutlastsSuccessfulWatchAndQueuedUnwatch) {
   EXPECT_EQ(call({"EXEC"}), kFailedWatch);
 }
 
-TEST_F(TransactionTest, RedirectedWatchAborts) {
-  view.node_options.follower_mode = settings::FollowerMode::kRedirect;
+TEST_F(TransactionTest, RejectedWatchAborts) {
+  view.node_options.follower_mode = settings::FollowerMode::kReject;
   view.set_leader(2);
-  EXPECT_TRUE(call({"watch", "a"}).starts_with("-MOVED "));
+  EXPECT_TRUE(call({"watch", "a"}).starts_with("-READONLY "));
   call({"MULTI"});
   EXPECT_EQ(call({"EXEC"}), kFailedWatch);
 }
@@ -306,11 +306,11 @@ TEST_F(TransactionTest, ExecReportsUncertainOutcome) {
   EXPECT_TRUE(received().starts_with("-UNCERTAIN index=12 "));
 }
 
-TEST_F(TransactionTest, RedirectAborts) {
-  view.node_options.follower_mode = settings::FollowerMode::kRedirect;
+TEST_F(TransactionTest, RejectionByFollowerAborts) {
+  view.node_options.follower_mode = settings::FollowerMode::kReject;
   view.set_leader(2);
   call({"MULTI"});
-  EXPECT_EQ(call({"SET", "foo", "1"}), "-MOVED 12182 127.0.0.1:9002\r\n");
+  EXPECT_TRUE(call({"SET", "foo", "1"}).starts_with("-READONLY "));
   EXPECT_TRUE(call({"EXEC"}).starts_with("-EXECABORT "));
 }
 

@@ -97,7 +97,7 @@ TEST_F(FrontendWatches, FollowerStartsAfterAcknowledgedChangesInEveryMode) {
   hello();
   view.set_leader(2);
   using enum settings::FollowerMode;
-  for (const settings::FollowerMode mode : {kProxy, kRedirect, kReject}) {
+  for (const settings::FollowerMode mode : {kProxy, kReject}) {
     view.node_options.follower_mode = mode;
     EXPECT_EQ(call({"KV.WATCH", "k"}), "");
     apply({{kPut, "k", "before the watch"}});

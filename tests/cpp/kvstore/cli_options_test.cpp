@@ -252,8 +252,18 @@ TEST(CliOptions, RejectsInvalidPasswordFile) {
   EXPECT_TRUE(contains(parse_error("--requirepass-file /"), "regular file"));
 }
 
+TEST(CliOptions, RedirectMeansProxyWithClusterEnabled) {
+  for (const auto& node :
+       {parse_ok("--follower-mode redirect"), parse_ok("", {"KVSTORE_FOLLOWER_MODE=redirect"}),
+        parse_ok("", {"KVSTORE_CLUSTER_ENABLED=true"})}) {
+    EXPECT_EQ(node.follower_mode, settings::FollowerMode::kProxy);
+    EXPECT_TRUE(node.cluster_enabled);
+  }
+  EXPECT_FALSE(parse_ok("").cluster_enabled);
+  EXPECT_TRUE(contains(parse_error("--cluster-enabled --follower-mode reject"), "requires"));
+}
+
 TEST(CliOptions, ParsesEnumFlags) {
-  EXPECT_EQ(parse_ok("--follower-mode redirect").follower_mode, settings::FollowerMode::kRedirect);
   EXPECT_EQ(parse_ok("--follower-mode reject").follower_mode, settings::FollowerMode::kReject);
   EXPECT_EQ(parse_ok("").follower_mode, settings::FollowerMode::kProxy);
   EXPECT_TRUE(contains(parse_error("--follower-mode other"), "--follower-mode"));
