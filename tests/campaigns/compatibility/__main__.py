@@ -10,6 +10,7 @@ from pathlib import Path
 from kvcluster.text.tables import table
 from tests.campaigns.compatibility.checks import CheckFactory, run_checks
 from tests.campaigns.compatibility.client_differences import NOTE, REASONS
+from tests.campaigns.compatibility.cluster_clients import CLUSTER_CLIENTS, run_cluster_client
 from tests.campaigns.compatibility.comparison import comparison_checks
 from tests.campaigns.compatibility.comparison_commands import COMPARISONS
 from tests.campaigns.compatibility.job_libraries import LIBRARIES, library_checks
@@ -37,6 +38,7 @@ _OWN_SUITES = {
     "libraries": ("Job libraries at scale", list(LIBRARIES)),
     "haproxy": ("Applications behind HAProxy", list(APPLICATIONS)),
     "sentinel": ("Sentinel clients that read from replicas", list(SENTINEL_CLIENTS)),
+    "cluster": ("Redis Cluster clients", list(CLUSTER_CLIENTS)),
     "migration": ("Migration from Redis and back", list(SOURCES)),
 }
 
@@ -80,7 +82,7 @@ def _parse_arguments() -> argparse.Namespace:
         parser.error(f"--scale, --part and --on-redis need --only {'|'.join(_OWN_SUITES)}")
     if arguments.part and arguments.part not in (parts := _OWN_SUITES[arguments.only][1]):
         parser.error(f"--part must be one of {', '.join(parts)}")
-    if arguments.on_redis and arguments.only in ("migration", "sentinel"):
+    if arguments.on_redis and arguments.only in ("cluster", "migration", "sentinel"):
         parser.error(f"--on-redis does not apply to the {arguments.only} suite")
     return arguments
 
@@ -90,6 +92,8 @@ def _run_own_part(name: str, part: str, arguments: argparse.Namespace) -> PartRe
         return run_application(part, _WORK_DIR, _log, on_redis=arguments.on_redis)
     if name == "sentinel":
         return run_sentinel_client(part, _WORK_DIR, _log)
+    if name == "cluster":
+        return run_cluster_client(part, _WORK_DIR, _log)
     if name == "migration":
         program = fetch_conda_program(_WORK_DIR, package) if (package := SOURCES[part]) else None
         return run_migration(part, program, arguments.scale, _log)

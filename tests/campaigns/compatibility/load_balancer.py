@@ -107,8 +107,8 @@ def _haproxy(backends: Sequence[int]) -> Iterator[int]:
 
 
 @contextmanager
-def cluster_backends() -> Iterator[_Backends]:
-    with local_cluster() as cluster:
+def cluster_backends(options: dict[str, str | int] | None = None) -> Iterator[_Backends]:
+    with local_cluster(options) as cluster:
 
         def take_down(node: int | None) -> None:
             for stopped in set(cluster.ids) - set(cluster.running):

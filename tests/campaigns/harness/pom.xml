@@ -24,5 +24,10 @@
       <artifactId>lettuce-core</artifactId>
       <version>6.4.2.RELEASE</version>
     </dependency>
+    <dependency>
+      <groupId>redis.clients</groupId>
+      <artifactId>jedis</artifactId>
+      <version>6.0.0</version>
+    </dependency>
   </dependencies>
 </project>

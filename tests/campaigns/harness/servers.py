@@ -86,9 +86,12 @@ def wait_until_ready(server: Process, port: int) -> None:
 
 
 @contextmanager
-def local_cluster() -> Iterator[LocalCluster]:
-    """Runs three nodes with default settings."""
-    with _scratch() as directory, LocalCluster(directory=directory, faults=False) as cluster:
+def local_cluster(options: dict[str, str | int] | None = None) -> Iterator[LocalCluster]:
+    """Runs three nodes with default settings, apart from `options`."""
+    with (
+        _scratch() as directory,
+        LocalCluster(directory=directory, faults=False, options=options) as cluster,
+    ):
         yield cluster
 
 
