@@ -67,6 +67,7 @@ class BackgroundCluster:
         nodes: int | None = None,
         first_port: int | None = None,
         follower_mode: str | None = None,
+        cluster_enabled: bool | None = None,
         priority: Sequence[int] | None = None,
         primary: int | None = None,
         timeout: float = 20.0,
@@ -79,7 +80,8 @@ class BackgroundCluster:
         Args:
             nodes: The size of a new cluster, by default 3.
             first_port: The first port of a new cluster, by default 9001. 0 picks free ports.
-            follower_mode: `proxy` (the default), `redirect` or `reject`.
+            follower_mode: `proxy` (the default) or `reject`.
+            cluster_enabled: Whether the nodes accept Redis Cluster clients too.
             priority: One number per node. The healthy node with the highest one becomes leader.
             primary: The node to transfer leadership to. This is not saved.
             timeout: Seconds to wait for the leader.
@@ -96,6 +98,7 @@ class BackgroundCluster:
             settings = Settings(
                 follower_mode or saved.follower_mode,
                 tuple(priority or saved.priority or [0] * len(planned)),
+                saved.cluster_enabled if cluster_enabled is None else cluster_enabled,
             )
             settings.check(len(planned), primary)
             changed = [option for option in settings.options() if option not in saved.options()]
@@ -246,6 +249,7 @@ class BackgroundCluster:
             peers={peer.id: parse_address(peer.address) for peer in nodes.values() if peer != node},
             flags={
                 "follower-mode": settings.follower_mode,
+                **({"cluster-enabled": True} if settings.cluster_enabled else {}),
                 "priority": settings.priority[node.id - 1],
                 "log-format": "json",
             },

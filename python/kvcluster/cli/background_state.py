@@ -100,13 +100,15 @@ class Settings:
 
     follower_mode: str = "proxy"
     priority: tuple[int, ...] = ()
+    cluster_enabled: bool = False
 
     def check(self, nodes: int, primary: int | None) -> None:
         """Raises ValueError if the settings do not fit the cluster size or the requested leader."""
+        # kvstore translates the deprecated `redirect`, which an older version may have saved.
         if self.follower_mode not in ("proxy", "redirect", "reject"):
-            raise ValueError(
-                f"invalid follower mode {self.follower_mode!r}. Use proxy, redirect or reject"
-            )
+            raise ValueError(f"invalid follower mode {self.follower_mode!r}. Use proxy or reject")
+        if self.cluster_enabled and self.follower_mode == "reject":
+            raise ValueError("--cluster-enabled requires --follower-mode proxy")
         if len(self.priority) != nodes:
             raise ValueError(f"--priority has {len(self.priority)} numbers for {nodes} nodes")
         if primary is None:
@@ -122,7 +124,8 @@ class Settings:
     def options(self) -> list[str]:
         """Returns the equivalent options of `kvcluster up`."""
         priority = ",".join(map(str, self.priority))
-        return [f"--follower-mode {self.follower_mode}", f"--priority {priority}"]
+        cluster = "--cluster-enabled" if self.cluster_enabled else "--no-cluster-enabled"
+        return [f"--follower-mode {self.follower_mode}", f"--priority {priority}", cluster]
 
 
 def read_state(directory: Path) -> tuple[list[BackgroundNode], Settings]:
@@ -144,7 +147,7 @@ def read_state(directory: Path) -> tuple[list[BackgroundNode], Settings]:
             if node.id != expected_id or not 0 < node.port < 65536:
                 raise ValueError(f"invalid ID or port of node {expected_id}")
         priority = tuple(map(int, state["priority"]))
-        return nodes, Settings(state["follower_mode"], priority)
+        return nodes, Settings(state["follower_mode"], priority, bool(state.get("cluster_enabled")))
     except FileNotFoundError:
         return [], Settings()
     except (ValueError, TypeError, KeyError, OverflowError) as error:

@@ -40,8 +40,11 @@ def up(
         typer.Option(
             metavar="MODE",
             help="How followers handle commands that need the leader: "
-            "proxy, redirect or reject. [default: proxy]",
+            "proxy or reject. [default: proxy]",
         ),
+    ] = None,
+    cluster_enabled: Annotated[
+        bool | None, typer.Option(help="Accept Redis Cluster clients too. [default: no]")
     ] = None,
     priority: Annotated[
         str | None, typer.Option(metavar="N,N,...", help="Leader priorities. 3,1,1 prefers node 1.")
@@ -58,7 +61,7 @@ def up(
     """Start a cluster in the background, or restart its stopped nodes.
 
     The nodes run until `kvcluster down`. The number of nodes and their ports are set at the first
-    start and cannot be changed by a later `up`. Follower mode and priorities are saved, and
+    start and cannot be changed by a later `up`. The node settings are saved, and
     can be changed while the cluster is stopped.
     """
     if priority is not None and not re.fullmatch(r"[0-9]+(,[0-9]+)*", priority):
@@ -68,6 +71,7 @@ def up(
         nodes=nodes,
         first_port=port,
         follower_mode=follower_mode,
+        cluster_enabled=cluster_enabled,
         priority=[int(number) for number in priority.split(",")] if priority else None,
         primary=primary,
     )

@@ -91,6 +91,7 @@ class Node:
             for `KV.MEMBER JOIN`.
         replaces: Member to remove once this node has caught up.
         follower_mode: How a follower handles commands that need the leader.
+        cluster_enabled: Accept Redis Cluster clients too.
         password: Password of the default user.
         peer_secret: Random secret of at least 32 characters, shared by all nodes. A second line
             holds another accepted secret, for rotation.
@@ -132,7 +133,8 @@ class Node:
         bootstrap: bool = False,
         join: str = "",
         replaces: int | None = None,
-        follower_mode: Literal["proxy", "redirect", "reject"] = "proxy",
+        follower_mode: Literal["proxy", "reject"] = "proxy",
+        cluster_enabled: bool = False,
         password: str | None = None,
         peer_secret: str | None = None,
         plain_peers: bool = False,
@@ -171,6 +173,7 @@ class Node:
             join=join,
             replaces=replaces or 0,
             follower_mode=FollowerMode[follower_mode.upper()],
+            cluster_enabled=cluster_enabled,
             password=password or "",
             peer_secret=peer_secret or "",
             plain_peers=plain_peers,

@@ -52,7 +52,7 @@ class LocalCluster(ClusterFaults):
             kernel instead. It requires root and `ip`, sets a password, and cannot degrade links.
         tls: Require TLS from clients. The attribute `authority` is the CA.
         seed: Random seed for link faults.
-        follower_mode: `proxy`, `redirect` or `reject`.
+        follower_mode: `proxy` or `reject`.
         election_timeout_ms: Minimum and maximum election timeout.
         heartbeat_ms: Heartbeat interval.
         options: Extra flags for all nodes, such as `{"log-level": "debug"}`.

@@ -189,13 +189,22 @@ def test_leader_timeout_lists_running_nodes(shell: Shell) -> None:
     assert shell.run("down").stdout == "stopped nodes 1, 2 and 3\n"
 
 
+def test_cluster_enabled_persists_until_it_is_turned_off(shell: Shell) -> None:
+    for options, expected in (["--cluster-enabled"], 1), ([], 1), (["--no-cluster-enabled"], 0):
+        shell.up("--port", "0", "--nodes", "1", *options)
+        (node,) = BackgroundCluster(shell.folder / "data/cluster").nodes
+        with Client([node.address]) as client:
+            assert client.info("cluster")["cluster_enabled"] == expected
+        shell.run("down")
+
+
 def test_settings_persist_across_restarts(shell: Shell) -> None:
-    shell.up("--port", "0", "--nodes", "1", "--follower-mode", "redirect")
+    shell.up("--port", "0", "--nodes", "1", "--follower-mode", "reject")
     shell.run("down")
     shell.up()
     (node,) = BackgroundCluster(shell.folder / "data/cluster").nodes
     with Client([node.address]) as client:
-        assert client.status().fields["follower_mode"] == b"redirect"
+        assert client.status().fields["follower_mode"] == b"reject"
 
 
 @pytest.mark.parametrize(
@@ -264,7 +273,7 @@ def test_priorities_persist_and_constrain_primary(shell: Shell) -> None:
 def test_invalid_follower_mode_is_not_saved(shell: Shell) -> None:
     wrong = shell.run("up", "--port", "0", "--nodes", "1", "--follower-mode", "bogus")
     assert wrong.returncode == 2
-    assert "invalid follower mode 'bogus'. Use proxy, redirect or reject" in wrong.stderr
+    assert "invalid follower mode 'bogus'. Use proxy or reject" in wrong.stderr
     shell.up("--port", "0", "--nodes", "1")
     assert shell.run("put", "k", "v").returncode == 0
 

@@ -96,6 +96,7 @@ def test_every_setting_reaches_the_node(machine: Machine) -> None:
         "timeout": "604800",
         "notify-keyspace-events": "xE",
         "databases": "4",
+        "cluster-enabled": "yes",
     }
     assert {*given, "dir", "dbfilename", "save", "requirepass"} == set(TRANSLATED)
     machine.start("--requirepass x " + " ".join(f"--{name} {given[name]}" for name in given))
@@ -167,8 +168,8 @@ def test_shutdown_stops_a_single_node_and_keeps_its_data(machine: Machine) -> No
 
 
 def test_refused_setting_stops_the_start_before_any_file_is_written(machine: Machine) -> None:
-    assert machine.spawn([*COMMAND, "--cluster-enabled yes", "--include other.conf"]).wait(30) == 2
-    assert len(re.findall("(cluster-enabled|include) is not supported", machine.log())) == 2
+    assert machine.spawn([*COMMAND, "--loadmodule a.so", "--include other.conf"]).wait(30) == 2
+    assert len(re.findall("(loadmodule|include) is not supported", machine.log())) == 2
     assert not (machine.directory / "kvcluster").exists()
 
 

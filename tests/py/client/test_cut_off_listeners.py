@@ -100,7 +100,7 @@ def test_election_closes_no_listener(cluster: LocalCluster) -> None:
 
 
 @both_clients
-@pytest.mark.parametrize("mode", ["proxy", "redirect", "reject"])
+@pytest.mark.parametrize("mode", ["proxy", "reject"])
 async def test_subscriber_leaves_cut_off_leader(
     api: Any, mode: str, start_cluster: StartCluster
 ) -> None:

@@ -73,7 +73,7 @@ def test_stream_commands(shared_cluster: LocalCluster) -> None:
     assert (code, json.loads(line)["result"]) == (0, {"orders": [["0-2", ["n", "1"]]]})
 
 
-@pytest.mark.parametrize("mode", ["proxy", "redirect"])
+@pytest.mark.parametrize("mode", ["proxy", "reject"])
 def test_failed_script_reports_whether_it_wrote(start_cluster: StartCluster, mode: str) -> None:
     cluster = start_cluster(options={"follower-mode": mode})
     leader = cluster.wait_for_leader()

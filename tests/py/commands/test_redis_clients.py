@@ -20,6 +20,7 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 
 from kvcluster import LocalCluster
+from kvcluster.native.binaries import find_binary
 from tests.campaigns.harness.processes import in_background, killed_on_exit
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
@@ -253,7 +254,7 @@ def test_sentinel_client_follows_failover(start_cluster: StartCluster, mode: str
             connection.close()
 
 
-@pytest.mark.parametrize(("mode", "replicas"), [("proxy", 2), ("redirect", 0), ("reject", 0)])
+@pytest.mark.parametrize(("mode", "replicas"), [("proxy", 2), ("reject", 0)])
 def test_sentinel_lists_replicas_that_confirm_their_role_and_serve_reads(
     start_cluster: StartCluster, mode: str, replicas: int
 ) -> None:
@@ -270,7 +271,7 @@ def test_sentinel_lists_replicas_that_confirm_their_role_and_serve_reads(
 
 
 def test_redis_cluster_follows_failover(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(follower_mode="redirect", faults=False)
+    cluster = start_cluster(options={"cluster-enabled": True}, faults=False)
     nodes = [ClusterNode("127.0.0.1", cluster.port(node)) for node in cluster.ids]
     connection = RedisCluster(
         startup_nodes=nodes,
@@ -289,12 +290,21 @@ def test_redis_cluster_follows_failover(start_cluster: StartCluster) -> None:
         connection.close()
 
 
-def test_redis_cli_in_cluster_mode_follows_redirection(start_cluster: StartCluster) -> None:
+def test_deprecated_redirect_mode_serves_both_kinds_of_client(start_cluster: StartCluster) -> None:
     cluster = start_cluster(follower_mode="redirect", faults=False)
-    follower = next(node for node in cluster.ids if node != cluster.wait_for_leader())
-    port = str(cluster.port(follower))
-    assert "MOVED" in run_tool("redis-cli", "-p", port, "set", "k", "v").stdout
-    assert "OK" in run_tool("redis-cli", "-c", "-p", port, "set", "k", "v").stdout
+    leader = cluster.wait_for_leader()
+    port = cluster.port(next(node for node in cluster.ids if node != leader))
+    with redis.Redis(port=port) as plain:
+        assert plain.mset({"a": 1, "b": 2})  # The keys have different slots.
+        with RedisCluster("127.0.0.1", port) as client:
+            assert client.get("a") == b"1"
+
+
+def test_deprecated_redirect_mode_warns(tmp_path: Path) -> None:
+    options = "--check", "--data-dir", str(tmp_path), "--follower-mode"
+    kvstore = str(find_binary("kvstore"))
+    assert "Use --cluster-enabled" in run_tool(kvstore, *options, "redirect").stderr
+    assert "deprecated" not in run_tool(kvstore, *options, "proxy").stderr
 
 
 def test_reject_mode_reports_leader_address(start_cluster: StartCluster) -> None:

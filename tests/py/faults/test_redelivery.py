@@ -180,7 +180,7 @@ def test_non_blocking_pop_is_not_returned(cluster: LocalCluster) -> None:
     assert settled_jobs(cluster) == JOBS[1:]
 
 
-@pytest.mark.parametrize("mode", ["proxy", "redirect", "reject"])
+@pytest.mark.parametrize("mode", ["proxy", "reject"])
 def test_former_leader_settles_its_pops(start_cluster: StartCluster, mode: str) -> None:
     cluster = start_cluster(follower_mode=mode)
     run(cluster, "RPUSH", "jobs", *JOBS)

@@ -16,7 +16,7 @@ from tests.campaigns.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
 
 ALL_RULES = ("reset", "on", ">secret", "~*", "&*", "+@all")
-MODES = ("proxy", "redirect", "reject")
+MODES = ("proxy", "reject")
 
 
 class Lagging:

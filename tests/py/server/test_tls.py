@@ -208,8 +208,8 @@ def test_fan_out_larger_than_client_memory(start_cluster: StartCluster) -> None:
             assert [subscriber.get_message(timeout=30)["data"] for _ in messages] == messages
 
 
-def test_redirect_over_tls(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(tls=True, faults=False, follower_mode="redirect")
+def test_cluster_client_over_tls(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(tls=True, faults=False, options={"cluster-enabled": True})
     follower = next(node for node in cluster.ids if node != cluster.wait_for_leader())
     ca = str(cluster.authority.file)
     client = RedisCluster("127.0.0.1", cluster.port(follower), ssl=True, ssl_ca_certs=ca)

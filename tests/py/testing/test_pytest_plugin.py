@@ -62,10 +62,10 @@ def test_success_saves_no_artifacts(pytester: pytest.Pytester) -> None:
     import pytest
 
     @pytest.mark.kv_nodes(1)
-    @pytest.mark.kv_options(follower_mode="redirect")
+    @pytest.mark.kv_options(follower_mode="reject")
     def test_it_passes(kv_cluster):
         assert kv_cluster.ids == [1]
-        assert kv_cluster.status(1).fields["follower_mode"] == b"redirect"
+        assert kv_cluster.status(1).fields["follower_mode"] == b"reject"
     """
     run(pytester, source, "--kv-artifacts", "kept").assert_outcomes(passed=1)
     assert not (pytester.path / "kept").exists()

@@ -92,6 +92,7 @@ TRANSLATED = {
     "timeout": Translation(_integer(0, _INT_MAX, scale=1000), "idle-timeout-ms"),
     "notify-keyspace-events": Translation(str, "notify-keyspace-events"),
     "databases": Translation(_integer(1, 16), "databases"),
+    "cluster-enabled": Translation(_switch, "cluster-enabled"),
 }
 # These are ignored, except that they select the files to load at the first start.
 FOR_LOADING = {
@@ -113,7 +114,6 @@ REFUSED = {
     "replicaof": Refusal(f"{_REPLICATION}, or copy a Redis with `kvcluster import`", "no one"),
     "min-replicas-to-write": Refusal(f"{_REPLICATION}. Every write then reaches a majority", "0"),
     "sentinel": Refusal("A cluster elects its own leader, and every node answers SENTINEL"),
-    "cluster-enabled": Refusal("There is no sharding. Every node stores all keys", "no"),
     "loadmodule": Refusal("Modules cannot be loaded. Keep Redis if you need their commands"),
     "user": Refusal(_USERS),
     "aclfile": Refusal(_USERS, ""),
