@@ -77,6 +77,8 @@ else:
         },
     )
 
+__version__ = "0.3.0"
+
 __all__ = [
     "Change",
     "Checksums",

@@ -14,6 +14,7 @@ from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.storage import Location, is_stream, writing
 from kvcluster.client.directory import Address, format_address
 from kvcluster.client.error_reply import ErrorReply
+from kvcluster.client.redis_versions import read_response
 from kvcluster.client.replies import NodeStatus, Reply, mapping, node_status, text
 from kvcluster.client.sync import Client
 from kvcluster.errors import StorageError, Unavailable, from_reply
@@ -154,6 +155,6 @@ def _call(node: redis.Redis, *command: str | int, timeout: float = _READ_TIMEOUT
     connection = node.connection_pool.get_connection()
     try:
         connection.send_command(*command)
-        return connection.read_response(timeout=timeout)
+        return read_response(connection, timeout)
     finally:
         node.connection_pool.release(connection)

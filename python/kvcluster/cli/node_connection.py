@@ -8,6 +8,7 @@ import redis
 
 from kvcluster.client.directory import Address, format_address
 from kvcluster.client.error_reply import ErrorKind, ErrorReply
+from kvcluster.client.redis_versions import is_connected, read_response
 from kvcluster.client.replies import Reply
 from kvcluster.errors import ConnectionLost, Timeout, Unavailable, from_reply
 
@@ -52,7 +53,7 @@ class NodeConnection:
         """Runs a command. Raises ConnectionLost or Timeout if its outcome is unknown."""
         self.send(*words)
         with self._typed_errors():
-            return self._connection.read_response(timeout=timeout or self._timeout)
+            return read_response(self._connection, timeout or self._timeout)
 
     def send(self, *words: str | bytes) -> None:
         with self._typed_errors():
@@ -68,7 +69,7 @@ class NodeConnection:
     def is_closed(self) -> bool:
         """Checks an idle connection, and discards its pending push messages."""
         try:
-            while self._connection.is_connected:
+            while is_connected(self._connection):
                 if not self._connection.can_read():
                     return False
                 self._connection.read_response(push_request=True)

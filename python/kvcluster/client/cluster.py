@@ -18,7 +18,6 @@ from urllib.parse import urlsplit
 
 import redis.asyncio
 from redis.connection import to_bool
-from redis.maint_notifications import MaintNotificationsConfig
 
 from kvcluster.client.directory import (
     DEFAULT_PORT,
@@ -27,6 +26,7 @@ from kvcluster.client.directory import (
     StickyNodeDirectory,
     parse_address,
 )
+from kvcluster.client.redis_versions import connections, without_maintenance_notifications
 from kvcluster.client.request import Request
 from kvcluster.client.retry import Policy, Run
 
@@ -76,7 +76,9 @@ def _parse_nodes(nodes: Nodes, port: int) -> list[Address]:
     return [parse_address(node, port) for node in nodes]
 
 
-def split_options(**options: Any) -> tuple[dict[str, Any], dict[str, Any]]:
+def split_options(
+    *, is_asyncio: bool = False, **options: Any
+) -> tuple[dict[str, Any], dict[str, Any]]:
     """Returns the cluster options, and the redis-py options with this package's defaults."""
     names = ("nodes", "home", *(field.name for field in fields(Policy)))
     cluster_options = {
@@ -94,9 +96,8 @@ def split_options(**options: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         if cluster_options["nodes"]:
             options["host"], options["port"] = cluster_options["nodes"][0]
     options["max_connections"] = options.get("max_connections") or _UNLIMITED_CONNECTIONS
-    options.setdefault("maint_notifications_config", MaintNotificationsConfig(enabled=False))
     options.setdefault("retry", None)
-    return cluster_options, options
+    return cluster_options, without_maintenance_notifications(is_asyncio) | options
 
 
 def split_url(url: str) -> tuple[str, dict[str, str]]:
@@ -131,7 +132,7 @@ def enable_failover(pool: Any, failover_class: type, options: dict[str, Any]) ->
     policy = Policy(float(kwargs.get("socket_timeout") or Policy().timeout))
     cluster = Cluster([address], None, policy).replace(**options)
     pool.connection_class = _bound_class((failover_class, base), cluster)
-    for connection in (*pool._get_free_connections(), *pool._get_in_use_connections()):
+    for connection in connections(pool):
         connection.__class__ = pool.connection_class
     return cluster
 
@@ -151,5 +152,5 @@ def node_options(pool: Any, address: str | Address, timeout: float) -> dict[str,
         "decode_responses": False,
         "socket_timeout": timeout,
         "socket_connect_timeout": timeout,
-        "maint_notifications_config": MaintNotificationsConfig(enabled=False),
+        **without_maintenance_notifications(isinstance(pool, redis.asyncio.ConnectionPool)),
     }

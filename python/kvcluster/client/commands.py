@@ -7,7 +7,6 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overloa
 
 import redis.asyncio.client
 import redis.client
-from redis.typing import SyncClientProtocol
 
 from kvcluster.client import replies
 from kvcluster.client.calls import PARSER
@@ -28,7 +27,7 @@ class _Method(Protocol[P, T_co]):
         self, client: redis.client.Pipeline | redis.asyncio.client.Pipeline, owner: type
     ) -> Callable[P, Any]: ...
     @overload
-    def __get__(self, client: SyncClientProtocol, owner: type) -> Callable[P, T_co]: ...
+    def __get__(self, client: redis.Redis, owner: type) -> Callable[P, T_co]: ...
     @overload
     def __get__(
         self, client: redis.asyncio.Redis, owner: type

@@ -12,7 +12,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from kvcluster.client import attempts, takeover
+from kvcluster.client import attempts, redis_versions, takeover
 from kvcluster.client.cluster import (
     REDIS_PORT,
     Cluster,
@@ -52,6 +52,10 @@ class FailoverConnection(redis.Connection):
     def _connect_lock(self) -> threading.RLock:
         """A subscriber may read and subscribe concurrently, and both reconnect."""
         return threading.RLock()
+
+    @property
+    def is_connected(self) -> bool:
+        return redis_versions.is_connected(self)
 
     def execute(self, run: Run) -> list[Any]:
         """Performs the steps of a run, and returns its results."""

@@ -17,6 +17,7 @@ from redis.retry import Retry
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client import replies
 from kvcluster.client.error_reply import ErrorReply
+from kvcluster.client.redis_versions import read_response
 from kvcluster.client.replies import Checksums, KeyValue, Member, NodeStatus, StateHash, text
 from kvcluster.client.sync import Client
 from kvcluster.errors import Corruption, KvError, NodeFailed, Timeout, Unavailable, from_reply
@@ -292,7 +293,7 @@ class ClusterView:
             try:
                 for command in commands:
                     connection.send_command(*command)
-                    reply = connection.read_response(timeout=timeout)
+                    reply = read_response(connection, timeout)
             finally:
                 pool.release(connection)
         except redis.ResponseError as error:

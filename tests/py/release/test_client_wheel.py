@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kvcluster import LocalCluster
+from kvcluster import LocalCluster, __version__
 from tests.campaigns.harness.commands import run
 
 pytestmark = pytest.mark.timeout(300)
@@ -84,6 +84,7 @@ def test_metadata_agrees_with_the_full_package(repository: Path) -> None:
     client, full = project(repository / "python"), project(repository)
     # pip replaces one with the other only if the names are equal and the versions are not.
     assert (client["name"], client["version"]) == (full["name"], f"{full['version']}+client")
+    assert __version__ == full["version"]
     assert client["requires-python"] == full["requires-python"]
     assert client["dependencies"][0].replace("redis", "redis[hiredis]") in full["dependencies"]
 

@@ -47,7 +47,9 @@ class Client(Commands, Topology, redis.asyncio.Redis):  # type: ignore[misc]
         **options: Any,
     ) -> None:
         options.update(timeout=timeout, attempt_timeout=attempt_timeout, exactly_once=exactly_once)
-        cluster_options, options = split_options(nodes=nodes, port=port, home=home, **options)
+        cluster_options, options = split_options(
+            is_asyncio=True, nodes=nodes, port=port, home=home, **options
+        )
         super().__init__(db=db, password=password, **options)
         self._cluster = enable_failover(self.connection_pool, FailoverConnection, cluster_options)
         self._encoder = self.get_encoder()

@@ -95,7 +95,16 @@ class FailoverConnection(redis.asyncio.Connection):
         await self.connect()
 
     async def can_read(self) -> bool:
-        return bool(self.is_connected) and await super().can_read()
+        if self._reader is None:
+            return False
+        # Older versions of redis-py report a closed socket as readable, and miss a reset.
+        if self._reader.at_eof() or self._reader.exception():
+            raise redis.ConnectionError("connection closed")
+        if redis.VERSION < (8,):
+            return await super().can_read_destructive()
+        return await super().can_read()
+
+    can_read_destructive = can_read  # The name in redis-py 7.
 
     async def disconnect(self, nowait: bool = False, *args: Any, **kwargs: Any) -> None:
         """Closes the socket immediately. A graceful close would wait for an unresponsive node."""
@@ -230,7 +239,7 @@ class ConnectionPool(redis.asyncio.ConnectionPool):
     """
 
     def __init__(self, nodes: Nodes | None = None, **options: Any) -> None:
-        cluster_options, options = split_options(nodes=nodes, **options)
+        cluster_options, options = split_options(is_asyncio=True, nodes=nodes, **options)
         super().__init__(**options)
         enable_failover(self, FailoverConnection, cluster_options)
 
