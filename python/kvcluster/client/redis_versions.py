@@ -7,6 +7,9 @@ from typing import Any
 import redis
 from redis.maint_notifications import MaintNotificationsConfig
 
+# Omits CLIENT SETINFO from the handshake. `driver_info=None` does so only in redis-py 8.
+NO_DRIVER_INFO = redis.DriverInfo(name="", lib_version="")
+
 
 def without_maintenance_notifications(is_asyncio: bool) -> dict[str, Any]:
     """Returns the options that keep redis-py from asking for a feature of Redis Enterprise."""

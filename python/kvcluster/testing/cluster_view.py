@@ -17,7 +17,7 @@ from redis.retry import Retry
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client import replies
 from kvcluster.client.error_reply import ErrorReply
-from kvcluster.client.redis_versions import read_response
+from kvcluster.client.redis_versions import NO_DRIVER_INFO, read_response
 from kvcluster.client.replies import Checksums, KeyValue, Member, NodeStatus, StateHash, text
 from kvcluster.client.sync import Client
 from kvcluster.errors import Corruption, KvError, NodeFailed, Timeout, Unavailable, from_reply
@@ -278,7 +278,8 @@ class ClusterView:
             node,
             socket_timeout=_QUERY_TIMEOUT_SECONDS,
             socket_connect_timeout=_QUERY_TIMEOUT_SECONDS,
-            driver_info=None,
+            protocol=3,
+            driver_info=NO_DRIVER_INFO,
             maint_notifications_config=MaintNotificationsConfig(enabled=False),
         )
         return self._probes.setdefault(node, client)

@@ -20,6 +20,7 @@ from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.blocking import BLOCKING_COMMANDS
 from kvcluster.client.directory import parse_address
 from kvcluster.client.reading_commands import READING_COMMANDS
+from kvcluster.client.redis_versions import NO_DRIVER_INFO
 from kvcluster.client.replies import text
 from kvcluster.errors import AuthenticationError
 from kvcluster.process.ports import ReservedPort
@@ -301,7 +302,7 @@ def test_long_pipeline_keeps_its_order(kv: Client) -> None:
 async def test_blocked_send_times_out(api: Any) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         node = listener.getsockname()
-        without_handshake = {"protocol": 2, "driver_info": None, "home": node}
+        without_handshake = {"protocol": 2, "driver_info": NO_DRIVER_INFO, "home": node}
         async with using(api.Client([node], timeout=0.2, **without_handshake)) as client:
             with pytest.raises(Timeout, match="no reply"):
                 await maybe_await(client.set("k", bytes(32 << 20)))

@@ -5,20 +5,24 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 import pytest
-import redis
+import redis.asyncio
 from redis import exceptions
+from redis.connection import PythonRespSerializer
 
 from kvcluster import CommandError, KvError, LocalCluster
 from tests.py.support.both_clients import both_clients, maybe_await, using
 
 pytestmark = both_clients
 
+# redis-py 7 rejects a bytearray.
+BUFFER = bytearray(b"x") if redis.VERSION >= (8,) else b"x"
+
 CALLS: list[Callable[[Any], Any]] = [
     lambda r: r.flushall(),
     lambda r: r.set("k", memoryview(b"1")),
     lambda r: r.set("k", 1.5, get=True),
     lambda r: r.mget([]),
-    lambda r: r.hset("h", mapping={"f": "é", "g": bytearray(b"x")}),
+    lambda r: r.hset("h", mapping={"f": "é", "g": BUFFER}),
     lambda r: r.hgetall("h"),
     lambda r: r.zadd("z", {"a": 1.5, "b": 2}),
     lambda r: r.zpopmax("z"),
@@ -31,6 +35,17 @@ CALLS: list[Callable[[Any], Any]] = [
     lambda r: r.execute_command("GET", "k", NEVER_DECODE=True),
     lambda r: r.ping(),
 ]
+
+
+def plain_client(like: type, cluster: LocalCluster, **options: Any) -> Any:
+    """Returns redis-py's client of the same kind. In version 7, the two kinds' messages differ."""
+    if issubclass(like, redis.asyncio.Redis):
+        return redis.asyncio.Redis.from_url(f"redis://{cluster.address(1)}", **options)
+    client = cluster.node_client(1, **options)
+    # With hiredis, version 7 bypasses its own checks of the arguments.
+    packer = PythonRespSerializer(6000, client.get_encoder().encode)
+    client.connection_pool.connection_kwargs["command_packer"] = packer
+    return client
 
 
 @pytest.fixture
@@ -56,7 +71,7 @@ async def test_results_match_redis_py(
                 found += await maybe_await(pipeline.execute())
         return repr(found)  # Distinguishes 1, 1.0 and True.
 
-    expected = await results(shared_cluster.node_client(1, **options))
+    expected = await results(plain_client(api.Client, shared_cluster, **options))
     assert await results(api.Client(shared_cluster.nodes, **options)) == expected
 
 
@@ -85,8 +100,9 @@ async def test_errors_match_redis_py(
     with pytest.raises(KvError) as raised:
         await maybe_await(call(kv))
     assert await maybe_await(kv.exists("n")) == (outcome == "applied")
-    with shared_cluster.node_client(1) as plain, pytest.raises(redis.RedisError) as expected:
-        call(plain)
+    async with using(plain_client(type(kv), shared_cluster)) as plain:
+        with pytest.raises(redis.RedisError) as expected:
+            await maybe_await(call(plain))
     for error in raised.value, pickle.loads(pickle.dumps(raised.value)):
         assert (str(error), error.outcome) == (str(expected.value), outcome)
         assert isinstance(error, expected.type)

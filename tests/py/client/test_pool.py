@@ -4,6 +4,7 @@ import asyncio
 import gc
 import pickle
 import sys
+from contextlib import closing
 
 import pytest
 import redis
@@ -92,14 +93,14 @@ def test_pickled_connection_class_keeps_addresses(shared_cluster: LocalCluster) 
     with shared_cluster.client() as client:
         client.incr("copies")
         copied = pickle.loads(pickle.dumps(client.connection_pool.connection_class))
-        with redis.ConnectionPool(connection_class=copied) as pool:
+        with closing(redis.ConnectionPool(connection_class=copied)) as pool:
             rebuilt = Client(connection_pool=pool)
             assert rebuilt.nodes == client.nodes
             assert [rebuilt.incr("copies"), client.incr("copies")] == [2, 3]
 
 
 def test_short_lived_clients_reuse_session(shared_cluster: LocalCluster) -> None:
-    with ConnectionPool(shared_cluster.nodes) as pool:
+    with closing(ConnectionPool(shared_cluster.nodes)) as pool:
         counts = set()
         for _ in range(10):
             with Client(connection_pool=pool) as client:

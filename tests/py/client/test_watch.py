@@ -22,6 +22,7 @@ from kvcluster import (
 )
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.cluster import Cluster
+from kvcluster.client.redis_versions import NO_DRIVER_INFO
 from kvcluster.client.retry import Policy
 from kvcluster.client.watch_state import WatchState
 from kvcluster.errors import ConnectionLost
@@ -362,7 +363,7 @@ def test_slow_push_does_not_time_out() -> None:
             return node
 
         accepted = other.submit(handshake)
-        client = Client([server.getsockname()], attempt_timeout=0.4, driver_info=None)
+        client = Client([server.getsockname()], attempt_timeout=0.4, driver_info=NO_DRIVER_INFO)
         with client, client.watch_prefix("k") as watch, accepted.result() as node:
             for offset in range(len(push) - 1):
                 node.sendall(push[offset : offset + 1])

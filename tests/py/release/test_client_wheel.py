@@ -1,5 +1,6 @@
 """Installs only the client, with the oldest redis-py that it declares and without hiredis."""
 
+import os
 import re
 import subprocess
 import sys
@@ -42,6 +43,26 @@ with client, client.watch_prefix("n") as changes, Lock(client, "job", ttl=600):
     assert isinstance(error, Exception) and client.info()["redis_version"]
 """
 
+# Uses the tools that open connections of their own, and both clients with hiredis.
+FULL_PROGRAM = """
+import asyncio, subprocess, sys
+import kvcluster, redis
+from kvcluster.cli.node_connection import NodeConnection
+
+async def count():
+    async with cluster.async_client() as other:
+        return [await other.incr("n"), await other.incr("n")]
+
+assert redis.VERSION < (8,)
+with kvcluster.LocalCluster(nodes=1) as cluster, cluster.client() as client:
+    assert [client.incr("n"), *asyncio.run(count())] == [1, 2, 3]
+    with NodeConnection(client.nodes[0], timeout=20) as node:
+        assert node.call("GET", "n") == b"3" and not node.is_closed()
+    for command in ["status"], ["export", "dump.rdb"]:
+        nodes = "--nodes", cluster.address(1)
+        subprocess.run([sys.executable, "-m", "kvcluster", *command, *nodes], check=True)
+"""
+
 TYPED_PROGRAM = """
 from typing import assert_type
 
@@ -57,7 +78,6 @@ async def use(client: {module}.Client) -> None:
     assert_type({wait}client.status(), NodeStatus)
     assert_type({wait}client.hash(), Checksums)
     assert_type({wait}client.watch_prefix().poll(1), Change | None)
-    assert_type({wait}client.get("k"), bytes | str | None)
     assert_type(recipes.Lock(Client(), "name").acquire(), bool)
 """
 
@@ -117,10 +137,28 @@ def test_other_names_explain_how_to_install_them(python: Path) -> None:
     assert "only the client is installed" in error
 
 
+def test_full_package_works_with_the_oldest_redis_py(
+    python: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for path in python.parents[1].glob("lib/*/site-packages/redis*"):
+        (tmp_path / path.name).symlink_to(path)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    run(sys.executable, "-c", FULL_PROGRAM, cwd=tmp_path)
+
+
+def check_types(program: str, directory: Path, *checker: str | Path) -> None:
+    for name, module, wait in ("sync", "kvcluster", ""), ("aio", "kvcluster.asyncio", "await "):
+        (directory / f"{name}.py").write_text(program.format(module=module, wait=wait))
+    run(sys.executable, "-m", *checker, ".", cwd=directory)
+
+
 @pytest.mark.parametrize(
     "checker", [("mypy", "--strict", "--python-executable"), ("pyright", "--pythonpath")]
 )
 def test_methods_have_types(python: Path, checker: tuple[str, ...], tmp_path: Path) -> None:
-    for name, module, wait in ("sync", "kvcluster", ""), ("aio", "kvcluster.asyncio", "await "):
-        (tmp_path / f"{name}.py").write_text(TYPED_PROGRAM.format(module=module, wait=wait))
-    run(sys.executable, "-m", *checker, python, ".", cwd=tmp_path)
+    check_types(TYPED_PROGRAM, tmp_path, *checker, python)
+
+
+def test_inherited_methods_have_the_types_of_redis_py_8(tmp_path: Path) -> None:
+    program = TYPED_PROGRAM + '    assert_type({wait}client.get("k"), bytes | str | None)\n'
+    check_types(program, tmp_path, "pyright", "--pythonpath", sys.executable)
