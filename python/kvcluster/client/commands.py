@@ -27,11 +27,11 @@ class _Method(Protocol[P, T_co]):
         self, client: redis.client.Pipeline | redis.asyncio.client.Pipeline, owner: type
     ) -> Callable[P, Any]: ...
     @overload
-    def __get__(self, client: redis.Redis, owner: type) -> Callable[P, T_co]: ...
-    @overload
     def __get__(
         self, client: redis.asyncio.Redis, owner: type
     ) -> Callable[P, Coroutine[Any, Any, T_co]]: ...
+    @overload
+    def __get__(self, client: object, owner: type) -> Callable[P, T_co]: ...
 
 
 def _command(method: Callable[Concatenate[Any, P], T]) -> _Method[P, T]:

@@ -101,7 +101,7 @@ class FailoverConnection(redis.asyncio.Connection):
         if self._reader.at_eof() or self._reader.exception():
             raise redis.ConnectionError("connection closed")
         if redis.VERSION < (8,):
-            return await super().can_read_destructive()
+            return bool(await super().can_read_destructive())
         return await super().can_read()
 
     can_read_destructive = can_read  # The name in redis-py 7.
