@@ -33,10 +33,16 @@ cluster_id() {
   "${read[@]}" || setpriv --reuid="$(stat -c %u "$1")" "${read[@]}"
 } 2>/dev/null
 
+directory=$(flag data-dir)
+if [[ -e ${directory:-$KVSTORE_DATA_DIR}/FENCED ]]; then
+  echo "The node serves nothing, because another cluster counts it as a member. See its log"
+  exit 1
+fi
+
 # redis-server opens no HTTP port by default, and passes its address to kvstore in flags.
 # An error such as NOAUTH also shows that the node is alive.
 if [[ -z $KVSTORE_HTTP_PORT ]] && port=$(flag port) && [[ -n $port ]]; then
-  [[ $(cluster_id "$(flag data-dir)") =~ ^[0\ ]+$ ]] && fail_as_waiting
+  [[ $(cluster_id "$directory") =~ ^[0\ ]+$ ]] && fail_as_waiting
   host=$(flag host)
   answers "${host:-127.0.0.1}" "$port" 'PING\r\n' '^[-+]' && exit 0
   # Docker may disable IPv6 in the container. A node on :: then has only IPv4 clients.

@@ -68,7 +68,10 @@ std::optional<Problem> disk_nearly_full(const MetricSource& source) {
   if (storage.required_disk_bytes == 0) return std::nullopt;  // not measured yet
   const std::uint64_t headroom =
       storage.free_disk_bytes - std::min(storage.free_disk_bytes, storage.required_disk_bytes);
-  if (headroom >= std::max(storage.data_bytes, kMinDiskHeadroomBytes)) return std::nullopt;
+  // Data with a small quota cannot use the usual minimum.
+  const std::uint64_t quota = storage.max_data_bytes == 0 ? UINT64_MAX : storage.max_data_bytes;
+  if (headroom >= std::max(storage.data_bytes, std::min(quota, kMinDiskHeadroomBytes)))
+    return std::nullopt;
   if (headroom == 0) {
     return Problem{fmt::format("The disk of node {} is too full for writes that add data.",
                                source.status.id.value()),

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kvcluster.cli.node_connection import NodeConnection
+from kvcluster.cli.redis_server.addresses import is_loopback, is_wildcard
 from kvcluster.client.directory import Address, parse_address
 from kvcluster.client.replies import Member, NodeStatus, mapping, node_status, text
 from kvcluster.errors import KvError
@@ -18,6 +19,11 @@ def find_problem(
 ) -> str | None:
     """Returns None if `member` accepts peers at `address`. `options` are those of redis-py."""
     host, port = address
+    # These addresses would pass the following checks on the member's own host.
+    if is_wildcard(host) or (
+        is_loopback(host) and not is_loopback(parse_address(member.address)[0])
+    ):
+        return "other hosts cannot reach that address"
     try:
         socket.create_connection(address, _TIMEOUT_SECONDS).close()
     except OSError as error:

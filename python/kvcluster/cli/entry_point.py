@@ -52,6 +52,11 @@ def _message(error: Exception) -> str:
     if isinstance(error, CommandError) and error.code in _LOGIN_ERRORS:
         has_default = in_image() and os.environ.get("REDISCLI_AUTH")
         return _LOGIN_ERRORS[error.code] + (", or REDISCLI_AUTH" if has_default else "")
+    if isinstance(error, PermissionError) and error.filename is not None and in_image():
+        return (
+            f"{error.filename}: {error.strerror}. Give user {os.geteuid()} access, or use - for "
+            "standard input or output"
+        )
     if isinstance(error, OSError) and error.filename is not None:
         return f"{error.filename}: {error.strerror}"
     if isinstance(error, ModuleNotFoundError) and error.name:

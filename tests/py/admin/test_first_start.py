@@ -213,7 +213,11 @@ def test_files_beside_existing_data_warn_or_stop(tmp_path: Path) -> None:
     with started(tmp_path) as client:
         client.set("source", "ours")
     write_dump(tmp_path)
+    with pytest.raises(LoadFailed, match="appeared after the first load"):
+        load(tmp_path)
+    (tmp_path / "imported").rename(tmp_path / "hidden")
     assert "warn Not loading" in load(tmp_path)
+    (tmp_path / "hidden").rename(tmp_path / "imported")
     write_dump(tmp_path, age=0)  # Redis has run since.
     for _ in range(2):
         with pytest.raises(LoadFailed, match="newer data than this node"):

@@ -218,6 +218,7 @@ def test_cli_moves_a_member_only_to_where_it_listens(
         new = f"127.0.0.1:{port}"
         for address, reason in {
             new: "cannot connect",
+            f"0.0.0.0:{cluster.port(3)}": "other hosts cannot reach",
             other.address(3): "another cluster",
             cluster.address(2).replace("127.0.0.1", "localhost"): "node 2 listens there",
         }.items():

@@ -115,6 +115,8 @@ def test_node_that_waits_to_join_is_neither_healthy_nor_newer_than_redis(
     machine.start(LOGIN, **http)
     assert machine.cli("-a x get k") == "v"
     assert is_healthy()
+    (machine.directory / "kvcluster/FENCED").touch()
+    assert not is_healthy()
 
 
 def test_three_nodes_first_stop_with_advice_that_works(machine: Machine) -> None:

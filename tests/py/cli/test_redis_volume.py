@@ -62,6 +62,13 @@ def test_other_quotas_are_unchanged(machine: Machine, arguments: str, quota: int
     assert ("no key is evicted" in machine.log()) == (quota == 0)
 
 
+def test_cache_that_fits_is_healthy(machine: Machine) -> None:
+    mount(machine, "512m")
+    machine.start(f"{CACHE} --bind 127.0.0.1")
+    assert machine.cli("", "set k v\nsave").split() == ["OK"] * 2
+    assert "is healthy" in machine.run(*COMMAND[:-1], "status", "--nodes", "127.0.0.1:6379")
+
+
 def test_stored_quota_overrides_the_reduced_one(machine: Machine) -> None:
     mount(machine, "512m")
     node = machine.start(CACHE)

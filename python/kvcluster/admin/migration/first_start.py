@@ -239,6 +239,8 @@ def _report_unused(
         raise LoadFailed(f"found {_names(found)}, but this node would serve no keys. {advice}")
     if _written_at(*found) > _written_at(*_present([own.path / "identity", own.path / "wal"])):
         raise LoadFailed(f"found {_names(found)} with newer data than this node has. {advice}")
+    if not is_member and any(found[0].parent.glob("imported*")):  # `mv` keeps a file's age.
+        raise LoadFailed(f"{_names(found)} appeared after the first load. {advice}")
     log("warn", f"Not loading {_names(found)}, because the node's files are newer. {advice}")
 
 
