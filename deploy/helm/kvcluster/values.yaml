@@ -1,8 +1,14 @@
 # See docs/runbooks/kubernetes.md for the procedures.
 
 # Number of members: 3 tolerate one failure, and 5 tolerate two. Change it with `helm upgrade`.
-# A release with 1 member is for tests, and cannot be scaled.
+# A release with 1 member tolerates none. It can grow, but no release can shrink to 1.
 members: 3
+
+global:
+  # Replaces the registry in image.repository.
+  imageRegistry: ""
+  # Names of Secrets, in addition to image.pullSecrets.
+  imagePullSecrets: []
 
 image:
   # The repository to which you pushed the image.
@@ -23,9 +29,20 @@ settings:
   request-timeout-ms: 10s
   log-format: json
 
+# Whether clients in cluster mode can connect too. They connect to the pods' own addresses.
+clusterEnabled: false
+
+# By default, the password is generated. It is the key `password` of the Secret NAME-auth.
 auth:
-  # Secret with the keys `password` and `peer-secret`. By default, the chart generates one.
+  # A password of your choice. It becomes the key `password` of the Secret NAME-password.
+  password: ""
+  # A Secret with the password, which takes precedence. The name can be a template. If the Secret
+  # has the key `peer-secret`, the members use that instead of a generated peer secret.
   existingSecret: ""
+  existingSecretPasswordKey: password
+
+# Whether a job creates the missing Secrets. It needs a Role. Without it, supply all of them.
+createSecrets: true
 
 # TLS for clients and metrics. Traffic between members is always encrypted.
 tls:
@@ -56,7 +73,8 @@ spread:
 
 service:
   type: ClusterIP
-  port: 9001
+  # With 6379 or 9001, the Service has both ports.
+  port: 6379
   annotations: {}
 
 # The lists contain NetworkPolicy peers. The release's own pods can always connect.
@@ -121,7 +139,7 @@ restore:
   identitySecret: ""
   envSecret: ""
 
-# The archiver, and the jobs for backup, restore and scaling.
+# The archiver, and the jobs for backup, restore, scaling and Secrets.
 jobs:
   # An existing service account that replaces `serviceAccount`, to keep members out of a bucket.
   serviceAccountName: ""
@@ -129,7 +147,7 @@ jobs:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}
 
-# The service account of the pods. They do not use the Kubernetes API.
+# The service account of the pods, which get no API token. The job for Secrets has its own account.
 serviceAccount:
   create: false
   # Without `create`, an existing account. With `create`, it defaults to the prefix of all names.
@@ -159,5 +177,8 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 clusterDomain: cluster.local
-# Prefix of all resource names. Defaults to RELEASE-kvcluster, or RELEASE if it contains kvcluster.
+# Replaces `kvcluster` in names and labels. Neither override can change after installation.
+nameOverride: ""
+# NAME, the name of the Service and the prefix of all other names. Defaults to RELEASE-kvcluster, or
+# RELEASE if it contains kvcluster.
 fullnameOverride: ""

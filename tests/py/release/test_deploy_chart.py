@@ -3,13 +3,16 @@
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
+import redis
 import yaml
 
 from kvcluster import Client, admin
@@ -27,47 +30,71 @@ class Pods:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.ports = [ReservedPort() for _ in range(5)]
+        self.ports = [ReservedPort() for _ in range(10)]  # The last five are for HTTP.
         self.addresses = [f"127.0.0.1:{port.number}" for port in self.ports]
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         for name, content in {
             "password": PASSWORD,
             "peer-secret": "an oak, a harbor and eleven spoons",
-            "kvstore": '#!/bin/sh\nprintf "%s\\n" "$@"\n',  # Captures the script's arguments.
         }.items():
-            (folder / name).touch(mode=0o700)
+            (folder / name).touch(mode=0o600)
             (folder / name).write_text(content)
 
-    def start(self, pod: int, initial_members: int = 3) -> None:
+    def start(self, pod: int, members: int = 3) -> None:
         settings = yaml.safe_load((CHART / "values.yaml").read_text())["settings"]
         settings["replace-lost-disk-seconds"] = 1
         flags = [f"--{name}={value}" for name, value in settings.items()]
-        arguments = subprocess.check_output(
-            ["/bin/bash", CHART / "files" / "start.sh", *flags],
-            env={
-                "PATH": str(self.folder),
-                "POD_NAME": f"my-kv-{pod}",
-                "PEER_DOMAIN": "peers",
-                "INITIAL_MEMBERS": str(initial_members),
-            },
-            text=True,
-        )
-        local = {
-            **{f"my-kv-{n}.peers:9001": address for n, address in enumerate(self.addresses)},
-            f"my-kv-{pod}.peers": "127.0.0.1",
+        script = (CHART / "files" / "start.sh").read_text()
+        for old, new in {
+            "${POD_NAME%-*}-$other.$PEER_DOMAIN": "$other",
+            "${hosts[-1]}:9001": "127.0.0.1:${ports[other]}",
+            "$host/9101": "127.0.0.1/${ports[host + 5]}",
+            "$POD_NAME.$PEER_DOMAIN": "127.0.0.1",
             "0.0.0.0": "127.0.0.1",
-            "9001": str(self.ports[pod].number),
-            "9101": "0",
+            "9001": "${ports[ordinal]}",
+            "9101": "${ports[ordinal + 5]}",
             "/etc/kvcluster/auth": ".",
             "/var/lib/kvcluster": f"data-{pod}",
-        }
-        arguments = re.sub("|".join(map(re.escape, local)), lambda old: local[old[0]], arguments)
-        command = [str(find_binary("kvstore")), *arguments.splitlines()]
-        self.processes[pod] = subprocess.Popen(command, cwd=self.folder)
+        }.items():
+            assert old in script
+            script = script.replace(old, new)
+        ports = " ".join(str(port.number) for port in self.ports)
+        (self.folder / f"data-{pod}").mkdir(exist_ok=True)
+        self.processes[pod] = subprocess.Popen(
+            ["/bin/bash", "-c", f"ports=({ports})\n{script}", "start.sh", *flags],
+            env={
+                "PATH": f"{find_binary('kvstore').parent}:{os.defpath}",
+                "POD_NAME": f"my-kv-{pod}",
+                "MEMBERS": str(members),
+            },
+            cwd=self.folder,
+            process_group=0,
+        )
 
     def kill(self, pod: int) -> None:
-        self.processes[pod].kill()
+        with suppress(ProcessLookupError):
+            os.killpg(self.processes[pod].pid, signal.SIGKILL)
         self.processes[pod].wait()
+
+    def wait(self, condition: Callable[[], bool], what: str) -> None:
+        """Meanwhile restarts the pods that exit without an error, as the kubelet does."""
+
+        def holds() -> bool:
+            for pod, process in self.processes.items():
+                if process.poll() == 0:
+                    self.start(pod)
+            with suppress(redis.RedisError):
+                return condition()
+            return False
+
+        wait_until(holds, what=what, timeout=60)
+
+    def wait_for_voters(self, count: int) -> None:
+        self.wait(lambda: self.voters() == list(range(1, count + 1)), f"{count} voters")
+
+    def wait_for_data(self, pod: int) -> None:
+        with redis.Redis("127.0.0.1", self.ports[pod].number, password=PASSWORD) as client:
+            self.wait(lambda: client.get("deployed") == b"yes", f"the data on pod {pod}")
 
     def client(self, pod: int = 0) -> Client:
         return Client([self.addresses[pod]], timeout=90, password=PASSWORD)
@@ -119,33 +146,56 @@ def test_five_pods_form_cluster_and_shrink_to_three(pods: Pods) -> None:
         pods.start(pod)
     with pods.client() as client:
         client.put("deployed", "yes")
-    wait_until(lambda: pods.voters() == [1, 2, 3, 4, 5], what="five voters", timeout=60)
+    pods.wait_for_voters(5)
     for _ in range(2):  # Kubernetes may run a job twice.
         pods.run_scaling_hook(CURRENT_MEMBERS="5", MEMBERS="3")
     assert pods.voters() == [1, 2, 3]
     assert [pods.processes[pod].wait(60) for pod in (3, 4)] == [0, 0]
 
 
-def test_one_pod_forms_cluster(pods: Pods) -> None:
-    pods.start(0, initial_members=1)
+def start_alone(pods: Pods) -> None:
+    pods.start(0, members=1)
     with pods.client() as client:
         client.put("deployed", "yes")
     assert pods.voters() == [1]
 
 
-@pytest.mark.parametrize(("current", "wanted"), [("1", "3"), ("3", "1")])
-def test_scaling_from_or_to_one_member_is_refused(
-    pods: Pods, capfd: pytest.CaptureFixture[str], current: str, wanted: str
-) -> None:
+def test_one_pod_grows_to_three_and_rejoins_after_losing_its_volume(pods: Pods) -> None:
+    start_alone(pods)
+    for pod in (1, 2):
+        pods.start(pod)
+    pods.wait_for_voters(3)
+    with pods.client(1) as client:
+        client.put("grown", "yes")
+    pods.kill(0)
+    shutil.rmtree(pods.folder / "data-0")
+    pods.start(0)
+    pods.wait_for_data(0)
+
+
+def test_pods_that_are_added_while_the_only_member_is_down_join_it(pods: Pods) -> None:
+    start_alone(pods)
+    pods.kill(0)
+    for pod in (1, 2):
+        pods.start(pod)
+        wait_until((pods.folder / f"data-{pod}" / "node").exists, what="the new pod", timeout=60)
+    pods.start(0)
+    pods.wait_for_voters(3)
+    with pods.client(2) as client:
+        assert client.get("deployed") == b"yes"
+
+
+def test_shrinking_to_one_member_is_refused(pods: Pods, capfd: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(subprocess.CalledProcessError):
-        pods.run_scaling_hook(CURRENT_MEMBERS=current, MEMBERS=wanted)
-    assert f"Cannot scale from {current} to {wanted}" in capfd.readouterr().err
+        pods.run_scaling_hook(CURRENT_MEMBERS="3", MEMBERS="1")
+    assert "Cannot scale from 3 to 1" in capfd.readouterr().err
 
 
 def test_other_upgrades_need_no_running_cluster(pods: Pods) -> None:
     pods.run_scaling_hook(MEMBERS="1")
     pods.run_scaling_hook(MEMBERS="3")
     pods.run_scaling_hook(CURRENT_MEMBERS="1", MEMBERS="1")
+    pods.run_scaling_hook(CURRENT_MEMBERS="1", MEMBERS="3")
     pods.run_scaling_hook(CURRENT_MEMBERS="3", MEMBERS="3")
     pods.run_scaling_hook(CURRENT_MEMBERS="3", MEMBERS="5")
 
@@ -158,9 +208,7 @@ def test_pod_rejoins_after_losing_its_volume(pods: Pods) -> None:
     pods.kill(1)
     shutil.rmtree(pods.folder / "data-1")
     pods.start(1)
-    with pods.client(1) as wiped:
-        wait_until(lambda: wiped.status().phase == "serving", what="the empty pod", timeout=60)
-        assert wiped.get("deployed") == b"yes"
+    pods.wait_for_data(1)
     for process in pods.processes.values():
         process.terminate()
     assert [process.wait(60) for process in pods.processes.values()] == [0, 0, 0]

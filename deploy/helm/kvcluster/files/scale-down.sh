@@ -2,7 +2,7 @@
 # Shrinks the cluster from CURRENT_MEMBERS to MEMBERS. It is safe to repeat. Other upgrades do not
 # contact the cluster, so they also work while it is down.
 set -euo pipefail
-if (((${CURRENT_MEMBERS:-$MEMBERS} == 1) != (MEMBERS == 1))); then
+if ((${CURRENT_MEMBERS:-0} > 1 && MEMBERS == 1)); then
   echo "Cannot scale from $CURRENT_MEMBERS to $MEMBERS. Restore a backup into a new release." >&2
   exit 1
 fi

@@ -1,5 +1,16 @@
+{{/*
+After `helm upgrade --reuse-values`, the values that an older chart lacked are missing. The templates
+therefore repeat the defaults of values that are newer than version 0.3.0.
+*/}}
+
+{{/* This is not .Chart.Name, because an alias must not change the selectors of a release. */}}
+{{- define "kvcluster.appName" -}}
+{{ .Values.nameOverride | default "kvcluster" }}
+{{- end }}
+
 {{- define "kvcluster.name" -}}
-{{- $name := contains "kvcluster" .Release.Name | ternary .Release.Name (print .Release.Name "-kvcluster") -}}
+{{- $app := include "kvcluster.appName" . -}}
+{{- $name := contains $app .Release.Name | ternary .Release.Name (print .Release.Name "-" $app) -}}
 {{- $name = .Values.fullnameOverride | default $name -}}
 {{- /* The name of a CronJob or StatefulSet, with its suffix, is limited to 52 characters. */ -}}
 {{- if gt (len $name) 44 -}}
@@ -16,17 +27,32 @@
 {{ include "kvcluster.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* The number of pods that form the cluster. Any others join it. */}}
-{{- define "kvcluster.initialMembers" -}}
-{{ min 3 .Values.members }}
+{{/* The addresses of up to three pods. Unlike the Service, they respond without a quorum. */}}
+{{- define "kvcluster.nodes" -}}
+{{- range until (min 3 .Values.members | int) -}}
+{{ if . }},{{ end }}{{ include "kvcluster.name" $ }}-{{ . }}.{{ include "kvcluster.peerDomain" $ }}:9001
+{{- end -}}
 {{- end }}
 
 {{- define "kvcluster.serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (ternary (include "kvcluster.name" .) "" .Values.serviceAccount.create) }}
 {{- end }}
 
+{{- define "kvcluster.createsSecrets" -}}
+{{ if ne (toString .Values.createSecrets) "false" }}true{{ end }}
+{{- end }}
+
+{{/* The Secret with the password. */}}
 {{- define "kvcluster.authSecret" -}}
-{{ .Values.auth.existingSecret | default (print (include "kvcluster.name" .) "-auth") }}
+{{- with .Values.auth.existingSecret -}}
+{{ tpl . $ }}
+{{- else -}}
+{{ include "kvcluster.name" . }}-{{ if .Values.auth.password }}password{{ else }}auth{{ end }}
+{{- end -}}
+{{- end }}
+
+{{- define "kvcluster.passwordKey" -}}
+{{ and .Values.auth.existingSecret .Values.auth.existingSecretPasswordKey | default "password" }}
 {{- end }}
 
 {{- define "kvcluster.serverSecret" -}}
@@ -38,7 +64,7 @@
 {{- end }}
 
 {{- define "kvcluster.labels" -}}
-app.kubernetes.io/name: kvcluster
+app.kubernetes.io/name: {{ include "kvcluster.appName" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 

@@ -1,9 +1,13 @@
-{{/* Fields that all pods share. */}}
+{{/* Fields that all pods share. Only a pod with an `.apiAccount` gets a token. */}}
 {{- define "kvcluster.podSpec" -}}
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ not (empty .apiAccount) }}
 enableServiceLinks: false
 securityContext: {{ toJson .Values.podSecurityContext }}
-{{- with .Values.image.pullSecrets }}
+{{- $pullSecrets := list }}
+{{- range concat ((.Values.global).imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
+{{- $pullSecrets = append $pullSecrets (kindIs "string" . | ternary (dict "name" .) .) }}
+{{- end }}
+{{- with uniq $pullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
 {{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
@@ -33,7 +37,9 @@ spec:
   affinity: {{ toJson . }}
   {{- end }}
   restartPolicy: {{ .restartPolicy | default "Never" }}
-  {{- if not (and .hook .Values.serviceAccount.create) }}
+  {{- if .apiAccount }}
+  serviceAccountName: {{ .apiAccount }}
+  {{- else if not (and .hook .Values.serviceAccount.create) }}
   {{- with .Values.jobs.serviceAccountName | default (include "kvcluster.serviceAccount" .) }}
   serviceAccountName: {{ quote . }}
   {{- end }}
@@ -43,14 +49,18 @@ spec:
 {{/* A container that opens a `.location` with a URL needs the larger image. */}}
 {{- define "kvcluster.image" -}}
 {{- $image := .Values.image -}}
+{{- $repository := $image.repository -}}
+{{- with (.Values.global).imageRegistry -}}
+{{- $repository = print (trimSuffix "/" .) "/" (regexReplaceAll `^(localhost|[^/]*[.:][^/]*)/` $repository "") -}}
+{{- end -}}
 {{- $remote := contains "://" (.location | default "") -}}
 {{- $digest := ternary $image.remoteDigest $image.digest $remote -}}
 {{- if $digest -}}
-{{ $image.repository }}@{{ $digest }}
+{{ $repository }}@{{ $digest }}
 {{- else if $image.digest -}}
 {{- fail (printf "%s needs the -remote image. Since image.digest is set, also set image.remoteDigest." .location) -}}
 {{- else -}}
-{{ $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}{{ ternary "-remote" "" $remote }}
+{{ $repository }}:{{ $image.tag | default .Chart.AppVersion }}{{ ternary "-remote" "" $remote }}
 {{- end -}}
 {{- end }}
 
@@ -79,6 +89,7 @@ The rest of a container that connects to the cluster and writes to `.target`, wh
 {{- define "kvcluster.writer" -}}
     {{- include "kvcluster.container" (merge (dict "location" .target.url) (pick . "Values" "Chart")) | nindent 4 }}
     env:
+      - {name: KVCLUSTER_NODES, value: {{ include "kvcluster.nodes" . | quote }}}
       {{- include "kvcluster.clientEnv" . | nindent 6 }}
       {{- with .target.recipient }}
       - {name: KVCLUSTER_BACKUP_RECIPIENT, value: {{ quote . }}}
@@ -102,13 +113,8 @@ volumes:
   {{- include "kvcluster.items" .Values.extraVolumes | nindent 2 }}
 {{- end }}
 
-{{/* Connects kvcluster and kv_client to the pods. Unlike the Service, they respond without a quorum. */}}
+{{/* The credentials of kvcluster and kv_client. */}}
 {{- define "kvcluster.clientEnv" -}}
-{{- $nodes := list -}}
-{{- range until (include "kvcluster.initialMembers" . | int) -}}
-{{- $nodes = append $nodes (printf "%s-%d.%s:9001" (include "kvcluster.name" $) . (include "kvcluster.peerDomain" $)) -}}
-{{- end -}}
-- {name: KVCLUSTER_NODES, value: {{ join "," $nodes | quote }}}
 - {name: KVCLUSTER_PASSWORD_FILE, value: /etc/kvcluster/client/password}
 {{- if .Values.tls.enabled }}
 - {name: KVCLUSTER_CACERT, value: /etc/kvcluster/client/ca.crt}
@@ -119,7 +125,7 @@ volumes:
 {{- end }}
 {{- end }}
 
-{{/* The files for clientEnv. They are optional because a hook can run before the Secrets exist. */}}
+{{/* The files for clientEnv. Pods wait for the Secrets, but a `.hook` can run before they exist. */}}
 {{- define "kvcluster.clientVolume" -}}
 - name: client
   projected:
@@ -127,11 +133,11 @@ volumes:
     sources:
       - secret:
           name: {{ include "kvcluster.authSecret" . }}
-          items: [{key: password, path: password}]
-          optional: true
+          items: [{key: {{ include "kvcluster.passwordKey" . | quote }}, path: password}]
+          optional: {{ not (empty .hook) }}
       {{- if .Values.tls.enabled }}
       - secret:
           name: {{ include "kvcluster.clientSecret" . }}
-          optional: true
+          optional: {{ not (empty .hook) }}
       {{- end }}
 {{- end }}

@@ -4,7 +4,7 @@
 {{- end }}
 {{- end }}
 {{- $name := include "kvcluster.name" . }}
-{{- $root := pick . "Values" "Chart" "Release" }}
+{{- $root := pick . "Values" "Chart" "Release" "Template" }}
 
 {{- $backup := .Values.backup }}
 {{- if and (or $backup.url $backup.claim) (not .Values.restore.from) }}

@@ -1,6 +1,6 @@
 {{- $name := include "kvcluster.name" . }}
 {{- with (lookup "v1" "ConfigMap" .Release.Namespace $name).data }}
-{{- if ne (eq (int .members) 1) (eq (int $.Values.members) 1) }}
+{{- if and (gt (int .members) 1) (eq (int $.Values.members) 1) }}
 {{- fail (printf "Cannot scale from %s to %v. Restore a backup into a new release." .members $.Values.members) }}
 {{- end }}
 {{- range untilStep (int .members) (int $.Values.members) 1 }}
@@ -10,6 +10,7 @@
 {{- end }}
 {{- end }}
 {{- end }}
+# Members read the size from here when they start, so scaling restarts no pod.
 # The hook runs before this ConfigMap is updated, so it reads the previous size.
 apiVersion: v1
 kind: ConfigMap
@@ -18,35 +19,44 @@ metadata:
   {{- include "kvcluster.metadata" . | nindent 2 }}
 data:
   members: {{ quote .Values.members }}
+  nodes: {{ include "kvcluster.nodes" . | quote }}
 ---
+{{- $pod := include "kvcluster.scalePod" (merge (dict "component" "scale" "hook" true) (pick . "Values" "Chart" "Release" "Files" "Template")) }}
 # Removes members before their pods are deleted. They would otherwise still count toward the quorum.
+# `kubectl apply` treats a hook as an ordinary Job, which it cannot change. The hash avoids that.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-scale
+  name: {{ $name }}-scale-{{ sha256sum $pod | trunc 8 }}
   {{- include "kvcluster.metadata" . | nindent 2 }}
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 2
+  ttlSecondsAfterFinished: 86400
   template:
-    {{- include "kvcluster.jobPod" (merge (dict "component" "scale" "hook" true) (pick . "Values" "Release")) | nindent 4 }}
-      containers:
-        - name: scale
-          {{- include "kvcluster.container" . | nindent 10 }}
-          command:
-            - bash
-            - -c
-            - |
-              {{- .Files.Get "files/scale-down.sh" | trim | nindent 14 }}
-          env:
-            - {name: MEMBERS, value: {{ quote .Values.members }}}
-            - name: CURRENT_MEMBERS
-              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: members, optional: true}}
-            {{- include "kvcluster.clientEnv" . | nindent 12 }}
-          resources: {{ toJson .Values.jobs.resources }}
-          volumeMounts:
-            - {name: client, mountPath: /etc/kvcluster/client}
-      volumes:
-        {{- include "kvcluster.clientVolume" . | nindent 8 }}
+    {{- $pod | nindent 4 }}
+
+{{- define "kvcluster.scalePod" }}
+{{- include "kvcluster.jobPod" . }}
+  containers:
+    - name: scale
+      {{- include "kvcluster.container" . | nindent 6 }}
+      command:
+        - bash
+        - -c
+        - |
+          {{- .Files.Get "files/scale-down.sh" | trim | nindent 10 }}
+      env:
+        - {name: MEMBERS, value: {{ quote .Values.members }}}
+        - name: CURRENT_MEMBERS
+          valueFrom: {configMapKeyRef: {name: {{ include "kvcluster.name" . }}, key: members, optional: true}}
+        - {name: KVCLUSTER_NODES, value: {{ include "kvcluster.nodes" . | quote }}}
+        {{- include "kvcluster.clientEnv" . | nindent 8 }}
+      resources: {{ toJson .Values.jobs.resources }}
+      volumeMounts:
+        - {name: client, mountPath: /etc/kvcluster/client}
+  volumes:
+    {{- include "kvcluster.clientVolume" . | nindent 4 }}
+{{- end }}

@@ -64,8 +64,13 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: PEER_DOMAIN
               value: {{ include "kvcluster.peerDomain" . }}
-            - name: INITIAL_MEMBERS
-              value: {{ include "kvcluster.initialMembers" . | quote }}
+            - name: MEMBERS
+              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: members}}
+            - name: KVCLUSTER_NODES
+              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: nodes}}
+            {{- if .Values.clusterEnabled }}
+            - {name: KVSTORE_CLUSTER_ENABLED, value: "true"}
+            {{- end }}
             {{- include "kvcluster.clientEnv" . | nindent 12 }}
             {{- include "kvcluster.items" .Values.extraEnv | nindent 12 }}
           ports:
@@ -96,7 +101,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/kvcluster}
             - {name: tmp, mountPath: /tmp}
-            - {name: auth, mountPath: /etc/kvcluster/auth}
+            - {name: credentials, mountPath: /etc/kvcluster/auth}
             - {name: client, mountPath: /etc/kvcluster/client}
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /etc/kvcluster/tls}
@@ -104,8 +109,24 @@ spec:
             {{- include "kvcluster.items" .Values.extraVolumeMounts | nindent 12 }}
       volumes:
         - {name: tmp, emptyDir: {}}
-        - name: auth
-          secret: {secretName: {{ include "kvcluster.authSecret" . }}, defaultMode: 0440}
+        - name: credentials
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- $generated := include "kvcluster.createsSecrets" . }}
+              - secret:
+                  name: {{ include "kvcluster.authSecret" . }}
+                  items: [{key: {{ include "kvcluster.passwordKey" . | quote }}, path: password}]
+              {{- /* A peer secret next to the password takes precedence over the generated one. */}}
+              - secret:
+                  name: {{ include "kvcluster.authSecret" . }}
+                  items: [{key: peer-secret, path: peer-secret}]
+                  optional: {{ not (empty $generated) }}
+              {{- if $generated }}
+              - secret:
+                  name: {{ $name }}-auth
+                  items: [{key: peer-secret, path: generated-peer-secret}]
+              {{- end }}
         {{- include "kvcluster.clientVolume" . | nindent 8 }}
         {{- if .Values.tls.enabled }}
         - name: tls
