@@ -16,7 +16,13 @@ from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.deployment.kubernetes.steps import STEPS
 from tests.campaigns.deployment.s3 import PORT, SEAWEEDFS
 from tests.campaigns.harness import HarnessError
-from tests.campaigns.harness.packages import fetch_conda_program, install_conda, unpack_debian
+from tests.campaigns.harness.packages import (
+    fetch_conda_program,
+    install_conda,
+    install_python,
+    unpack_debian,
+)
+from tests.campaigns.upgrade import old_release
 
 CONDA_PACKAGES = (
     *(f"kubernetes-{part}=1.34" for part in ("client", "node", "server")),
@@ -71,6 +77,7 @@ def main() -> None:
     cache = options.directory.resolve()
     programs = fetch_programs(cache)
     weed = fetch_conda_program(cache, SEAWEEDFS, "weed")
+    old_server = old_release.build()
     with (
         tempfile.TemporaryDirectory(dir=cache) as directory,
         private_kubernetes(Path(directory), programs) as node,
@@ -78,14 +85,16 @@ def main() -> None:
         node.load_image(programs / "pause.tar", PAUSE_IMAGE)
         node.load_image(image, IMAGE)
         node.load_image(remote_image, f"{IMAGE}-remote")
-        node.add_volumes(25)
+        node.add_volumes(35)
+        node.add_claim("celery", install_python(cache / "celery", "celery[redis]>=5.7"))
+        node.add_claim("old-server", old_server)
         start_bucket(node, weed)
         try:
             for step in STEPS:
                 print(time.strftime("%T"), step.__name__.replace("_", " "))
                 step(Release(node, "kvcluster"))
         except (HarnessError, AssertionError):
-            logs = "kubectl logs --prefix --ignore-errors -l app.kubernetes.io/name=kvcluster"
+            logs = "kubectl logs --prefix --ignore-errors -l app.kubernetes.io/name"
             print(node.shell(f"kubectl get pods; kubectl events | tail -20; {logs}"))
             raise
 

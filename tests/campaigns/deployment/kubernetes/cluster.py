@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -49,20 +50,26 @@ class Kubernetes:
 
     def add_volumes(self, count: int) -> None:
         """Creates empty local volumes that belong to root, like newly formatted disks."""
-        linux = {"key": "kubernetes.io/os", "operator": "Exists"}
         for number in range(count):
             path = self.directory / f"volume-{number}"
-            path.mkdir()
-            (path / "lost+found").mkdir()
-            spec = {
-                "capacity": {"storage": "10Gi"},
-                "accessModes": ["ReadWriteOnce"],
-                "local": {"path": str(path)},
-                "nodeAffinity": {
-                    "required": {"nodeSelectorTerms": [{"matchExpressions": [linux]}]}
-                },
-            }
-            self.create("PersistentVolume", path.name, spec)
+            (path / "lost+found").mkdir(parents=True)
+            self._add_volume(path)
+
+    def add_claim(self, name: str, files: Path) -> None:
+        """Creates a claim whose volume has a copy of the directory `files`."""
+        self._add_volume(shutil.copytree(files, self.directory / name), storageClassName=name)
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        self.create("PersistentVolumeClaim", name, claim | {"storageClassName": name})
+
+    def _add_volume(self, path: Path, **fields: str) -> None:
+        linux = {"key": "kubernetes.io/os", "operator": "Exists"}
+        spec = {
+            "capacity": {"storage": "10Gi"},
+            "accessModes": ["ReadWriteOnce"],
+            "local": {"path": str(path)},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [linux]}]}},
+        }
+        self.create("PersistentVolume", path.name, spec | fields)
 
 
 @contextmanager

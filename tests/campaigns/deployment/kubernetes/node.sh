@@ -49,11 +49,12 @@ start_control_plane() {
   start etcd --data-dir /run/etcd
   start kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address $address \
     --cert-dir pki --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/24 \
+    --authorization-mode RBAC \
     --service-account-issuer test --service-account-key-file accounts.key \
     --service-account-signing-key-file accounts.key --kubelet-preferred-address-types InternalIP
   timeout 300 sh -c 'until kubectl get --raw /readyz; do sleep 2; done'
   start kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false \
-    --flex-volume-plugin-dir /run/volume-plugins
+    --root-ca-file pki/apiserver.crt --flex-volume-plugin-dir /run/volume-plugins
   start kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false
 }
 

@@ -24,13 +24,14 @@ def eventually(condition: Callable[[], object], what: str) -> None:
 
 
 class Release:
-    def __init__(self, node: Kubernetes, name: str) -> None:
+    def __init__(self, node: Kubernetes, name: str, chart: Path = CHART) -> None:
         self.node = node
+        self.chart = chart
         self.name = name
 
     def render(self, values: str, *options: str) -> str:
         settings = f"--set={SMALL_NODE},{values}"
-        return self.node.run("helm", "template", self.name, CHART, settings, *options)
+        return self.node.run("helm", "template", self.name, self.chart, settings, *options)
 
     def install(self, values: str, *options: str) -> None:
         self._helm("install", f"--set={SMALL_NODE},{values}", *options)
@@ -44,7 +45,7 @@ class Release:
 
     def _helm(self, verb: str, *options: str) -> None:
         wait = ("--wait", "--wait-for-jobs", "--timeout=10m")
-        self.node.run("helm", verb, self.name, CHART, *wait, *options)
+        self.node.run("helm", verb, self.name, self.chart, *wait, *options)
 
     def exec(self, command: str) -> str:
         return self.node.shell(f"kubectl exec {self.name}-0 -- {command}")
@@ -59,14 +60,14 @@ class Release:
         eventually(lambda: self.exec(listing).count("voter") == members, f"{members} voters")
 
     @contextmanager
-    def under_load(self) -> Iterator[None]:
+    def under_load(self, port: int = 6379) -> Iterator[None]:
         """Checks that the Service stays available during the block and loses no write."""
         program = Path(__file__).with_name("writer.py").read_text()
-        python = '"$(dirname "$(readlink -f "$(command -v kvcluster)")")/python" -uc "$0" "$1"'
+        python = '"$(dirname "$(readlink -f "$(command -v kvcluster)")")/python" -uc "$0" "$@"'
         container = {
             "name": "writer",
             "image": IMAGE,
-            "command": ["sh", "-c", python, program, self.name],
+            "command": ["sh", "-c", python, program, self.name, str(port)],
             "volumeMounts": [{"name": "secrets", "mountPath": "/secrets"}],
             "securityContext": {
                 "runAsNonRoot": True,

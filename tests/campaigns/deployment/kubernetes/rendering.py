@@ -41,10 +41,49 @@ def render_labels_and_affinity(release: Release) -> None:
             if pod := _pod_template(resource):
                 assert pod["metadata"]["labels"]["team"] == "storage", resource
                 assert "nodeAffinity" in pod["spec"]["affinity"], resource
-                is_hook = resource["metadata"]["name"].endswith("-scale")
+                is_hook = "-scale-" in resource["metadata"]["name"]
                 assert ("serviceAccountName" in pod["spec"]) != is_hook, resource
+                creates_secrets = "-secrets-" in resource["metadata"]["name"]
+                assert pod["spec"]["automountServiceAccountToken"] == creates_secrets, resource
         assert '"weight":7' in manifests
         assert '"weight":100' in manifests
+
+
+def render_twice(release: Release) -> None:
+    for values in ("members=3", "auth.password=a", "auth.existingSecret=a,tls.enabled=false"):
+        assert release.render(values) == release.render(values)
+        assert "kvcluster-secrets-" in release.render(values, "--no-hooks")
+
+
+def render_conventional_values(release: Release) -> None:
+    values = (
+        "backup.claim=b,archive.claim=b,nameOverride=queue,global.imageRegistry=mirror.example,"
+        "global.imagePullSecrets={a},image.pullSecrets[0].name=b"
+    )
+    for resource in yaml.safe_load_all(release.render(values)):
+        assert resource["metadata"]["name"].startswith("kvcluster-queue"), resource
+        if pod := _pod_template(resource):
+            assert pod["spec"]["imagePullSecrets"] == [{"name": "a"}, {"name": "b"}]
+            assert pod["spec"]["containers"][0]["image"].startswith("mirror.example/kvcluster:")
+    for repository in ("team/kv", "registry.example/team/kv", "registry:5000/team/kv"):
+        manifests = release.render(f"{values},image.repository={repository}")
+        assert '"mirror.example/team/kv:' in manifests
+    assert "KVSTORE_CLUSTER_ENABLED" not in release.render(values)
+    assert "KVSTORE_CLUSTER_ENABLED" in release.render("clusterEnabled=true")
+
+
+def render_two_copies(release: Release) -> None:
+    node = release.node
+    node.shell(f"mkdir -p two/charts; cp -r {CHART} two/charts")
+    copies = [{"name": "kvcluster", "version": "*", "alias": alias} for alias in "ab"]
+    chart = {"apiVersion": "v2", "name": "two", "version": "1.0.0", "dependencies": copies}
+    (node.directory / "two" / "Chart.yaml").write_text(yaml.safe_dump(chart))
+    with pytest.raises(CommandError, match="its own nameOverride"):
+        node.shell("helm template two --set b.fullnameOverride=cache")
+    resources = yaml.safe_load_all(node.shell("helm template two --set b.nameOverride=cache"))
+    first, second = (item for item in resources if item["kind"] == "StatefulSet")
+    assert first["metadata"]["name"] != second["metadata"]["name"]
+    assert first["spec"]["selector"] != second["spec"]["selector"]
 
 
 def _pod_template(resource: dict[str, Any]) -> Any:
@@ -54,6 +93,7 @@ def _pod_template(resource: dict[str, Any]) -> Any:
 def reject_mistakes(release: Release) -> None:
     for values, message in {
         "members=4": "members",
+        "createSecrets=false": "needs auth.existingSecret",
         "member=3": "member",
         "backup.url=s3://b,backup.claim=b": "not both",
         "archive.url=s3://b,archive.claim=b": "not both",

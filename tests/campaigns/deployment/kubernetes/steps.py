@@ -5,10 +5,12 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.campaigns.deployment.artifacts import IMAGE
-from tests.campaigns.deployment.kubernetes import rendering
+from tests.campaigns.deployment.kubernetes import application, rendering
 from tests.campaigns.deployment.kubernetes.cluster import NODE_ADDRESS
 from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release, eventually
-from tests.campaigns.harness import CommandError
+from tests.campaigns.harness import ROOT, CommandError
+from tests.campaigns.harness.commands import run
+from tests.campaigns.upgrade import old_release
 
 ARCHIVE = "s3://bucket/production/kvcluster-archive"
 
@@ -26,6 +28,45 @@ def install(release: Release) -> None:
     for missing in ("KVCLUSTER_CERT= KVCLUSTER_KEY=", "KVCLUSTER_PASSWORD_FILE="):
         with pytest.raises(CommandError):
             release.exec(f"env {missing} kv_client put intruder yes")
+
+
+def restrict_api_access(release: Release) -> None:
+    kubectl = f"kubectl --as system:serviceaccount:default:{release.name}-secrets"
+    release.node.shell(f"{kubectl} get secret {release.name}-auth")
+    for command in ("get secret bucket", "get secrets", "create secret generic other"):
+        with pytest.raises(CommandError, match="forbidden"):
+            release.node.shell(f"{kubectl} {command}")
+    release.exec("test ! -e /var/run/secrets/kubernetes.io")
+
+
+def upgrade_from_old_chart(release: Release) -> None:
+    """Starts with the last release's chart and server. A volume adds that server to the image."""
+    node, chart = release.node, CHART.relative_to(ROOT)
+    run("git", "archive", "-o", node.directory / "old.tar", old_release.COMMIT, chart, cwd=ROOT)
+    node.shell("tar -xf old.tar")
+    old, new = (Release(node, "kvcluster-old", path) for path in (node.directory / chart, CHART))
+    old.install(
+        "service.type=NodePort,extraVolumes[0].name=old,"
+        "extraVolumes[0].persistentVolumeClaim.claimName=old-server,"
+        "extraVolumeMounts[0].name=old,extraVolumeMounts[0].subPath=kvstore,"
+        "extraVolumeMounts[0].mountPath=/opt/kvcluster/bin/kvstore"
+    )
+    old.wait_until_healthy(3)
+    old.exec("kv_client put version old")
+    assert "no member supports a higher one" in old.exec("kvcluster upgrade status")
+    secrets_and_addresses = (
+        f"kubectl get secret {old.name}-{{auth,tls,client-tls}} -o jsonpath={{..data}};"
+        f"kubectl get service {old.name} -o jsonpath='{{..clusterIP}} {{..ports[?(@.port==9001)]}}'"
+    )
+    before = node.shell(secrets_and_addresses)
+    with new.under_load(port=9001):
+        new.upgrade("extraVolumeMounts[0].name=old,extraVolumeMounts[0].mountPath=/unused")
+        new.wait_until_healthy(3)
+    with new.under_load():
+        new.exec("kvcluster upgrade finish")
+    assert node.shell(secrets_and_addresses) == before
+    assert new.exec("kv_client get version") == "old"
+    new.uninstall()
 
 
 def import_from_redis(release: Release) -> None:
@@ -91,7 +132,7 @@ def replace_certificates(release: Release) -> None:
     names = "tls.extraNames={*.kvcluster-past-peers.default.svc.cluster.local,kv.example.com,::1}"
     with pytest.raises(CommandError, match="needs new certificates"):
         release.upgrade(names)
-    release.node.shell(f"kubectl delete secret {release.name}-tls")
+    release.node.shell(f"kubectl delete secret {release.name}-tls {release.name}-client-tls")
     release.upgrade(names)
     eventually(lambda: release.exec(read_authority) != old, "the new authority")
     release.wait_until_healthy(3)
@@ -118,7 +159,7 @@ def back_up(release: Release) -> None:
     (node.directory / "identity").write_text(release.exec("cat /tmp/key"))
     node.shell("kubectl create secret generic backup-key --from-file identity")
     release.upgrade(f"backup.claim=backups,backup.recipient={recipient},backup.schedule=* * * * *")
-    jobs = "kubectl get jobs -o jsonpath={..succeeded}"
+    jobs = "kubectl get jobs -l app.kubernetes.io/component=backup -o jsonpath={..succeeded}"
     eventually(lambda: node.shell(jobs), "a scheduled backup")
 
 
@@ -147,7 +188,7 @@ def restore_to_point_in_time(release: Release) -> None:
     release.exec("kvcluster status --check")
 
     values = (
-        f"members=1,auth.existingSecret={release.name}-auth,"
+        f"members=1,createSecrets=false,auth.existingSecret={release.name}-auth,"
         f"tls.existingSecret={release.name}-tls,tls.existingClientSecret={release.name}-client-tls,"
         f"image.digest={node.pin_image(IMAGE)},image.remoteDigest={node.pin_image(f'{IMAGE}-remote')}"
     )
@@ -196,11 +237,14 @@ def restore(release: Release) -> None:
 def recover_from_one_volume(release: Release) -> None:
     recovered = Release(release.node, "kvcluster-recovered")
     source = f"restore.claim=data-{release.name}-2,restore.from=node,restore.dataDirectory=true"
-    recovered.install(f"{source},tls.enabled=false,members=1")
+    recovered.install(f"{source},tls.enabled=false,members=1,auth.password=chosen")
     recovered.upgrade("restore.from=")
     assert recovered.exec("kv_client get key:9999") == "value:9999"
-    with pytest.raises(CommandError, match="Cannot scale from 1 to 3"):
-        recovered.upgrade("members=3")
+    assert recovered.exec("redis-cli -p 9001 -a chosen ping") == "PONG"
+    recovered.upgrade("members=3")
+    recovered.wait_until_healthy(3)
+    with pytest.raises(CommandError, match="Cannot scale from 3 to 1"):
+        recovered.upgrade("members=1")
     recovered.uninstall()
 
 
@@ -226,8 +270,14 @@ STEPS = (
     rendering.lint,
     rendering.render_images,
     rendering.render_labels_and_affinity,
+    rendering.render_twice,
+    rendering.render_conventional_values,
+    rendering.render_two_copies,
     rendering.reject_mistakes,
     install,
+    restrict_api_access,
+    application.serve_application,
+    upgrade_from_old_chart,
     import_from_redis,
     kill_leader,
     rolling_upgrade,

@@ -1,4 +1,4 @@
-"""An application pod. Writes to the Service at the given host until the key `stop` is set."""
+"""An application pod. Writes to the Service at the given address until the key `stop` is set."""
 
 import math
 import sys
@@ -10,10 +10,10 @@ import redis
 from kvcluster.cli.polling import poll
 
 
-def main(host: str) -> None:
+def main(host: str, port: int) -> None:
     client = redis.Redis(
         host,
-        9001,
+        port,
         password=Path("/secrets/password").read_text(),
         ssl=True,
         ssl_ca_certs="/secrets/ca.crt",
@@ -38,4 +38,4 @@ def main(host: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(sys.argv[1], int(sys.argv[2]))

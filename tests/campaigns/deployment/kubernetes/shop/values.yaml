@@ -1,0 +1,9 @@
+image: ""
+replicas: 1
+redis:
+  nameOverride: queue
+  members: 1
+  tls: {enabled: false}
+  auth:
+    existingSecret: "{{ .Release.Name }}"
+    existingSecretPasswordKey: redis-password
