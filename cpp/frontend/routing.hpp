@@ -21,7 +21,7 @@ namespace kvcluster::frontend {
   return follower_error(view);
 }
 
-// Returns the slot for the MOVED error of a removed node. Only cluster clients use the number.
+// Returns the slot for a MOVED error. Only cluster clients use the number.
 [[nodiscard]] inline std::uint16_t redirect_slot(const NodeView& view, BytesView key) {
   if (!view.options().cluster_enabled || key.empty()) return 0;
   return hash_slot(key);

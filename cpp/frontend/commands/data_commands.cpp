@@ -1,5 +1,7 @@
 #include "frontend/commands/data_commands.hpp"
 
+#include <fmt/format.h>
+
 #include <utility>
 
 #include "frontend/acl/authorization.hpp"
@@ -19,6 +21,14 @@ Mode mode_of(const ClientState& client, const kv::RequestInfo& info) {
   // WATCH, so it would not notice that the client had read an older value.
   const bool allows_stale = client.readonly && client.transaction.watched().empty();
   return info.is_node_local || allows_stale ? Mode::kLocalRead : Mode::kRead;
+}
+
+// Some cluster clients send READONLY to every node, because a primary ignores it. Unless a write
+// tells them that their primary has become a follower, they keep reading stale values from it.
+bool mistakes_follower_for_primary(const CommandCall& call, const kv::RequestInfo& info) {
+  return call.client.readonly && call.options.cluster_enabled && info.is_write &&
+         !info.key.empty() && !info.publishes && !call.view.is_leader() &&
+         !call.view.leader_client_address().empty();
 }
 
 // The filter uses the permissions at the time of the reply, which include every grant that preceded
@@ -61,6 +71,11 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
   if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view)) {
     call.replies.batch().abandon();
     return call.replies.send_error(*error);
+  }
+  if (mistakes_follower_for_primary(call, *info)) {
+    call.replies.batch().abandon();
+    return call.replies.send_error(
+        fmt::format("MOVED {} {}", slot, call.view.leader_client_address()));
   }
   if (call.client.tracking_enabled) track_reads(call, *info, listeners);
   if (info->block_ms) {

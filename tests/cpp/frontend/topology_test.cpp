@@ -117,6 +117,15 @@ TEST_F(ClusterTopologyTest, FollowerStillServesStandaloneClients) {
   EXPECT_TRUE(received().starts_with("-LOADING "));
 }
 
+TEST_F(ClusterTopologyTest, FollowerRedirectsWritesAfterReadonly) {
+  EXPECT_EQ(call({"READONLY"}), "+OK\r\n");
+  view.set_leader(2);
+  EXPECT_EQ(call({"SET", "foo", "v"}), "-MOVED 12182 127.0.0.1:9002\r\n");
+  view.node_options.cluster_enabled = false;
+  send({"SET", "foo", "v"});
+  EXPECT_EQ(only_request().mode, Mode::kWrite);
+}
+
 TEST_F(ClusterTopologyTest, RemovedNodeReportsSlotOfKey) {
   send({"SET", "foo", "v"});
   view.set_leader(0);

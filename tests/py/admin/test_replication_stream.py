@@ -135,12 +135,18 @@ def test_a_snapshot_ends_exactly_where_the_stream_starts(
             assert (start, b"".join(link.snapshot()[1]), link.receive()) == (START, b"data", b"*")
 
 
+def cluster_primary(slots: bytes) -> bytes:
+    nodes = b"id host:1@2 myself,master - 0 0 1 connected %b\n" % slots
+    return b"+PONG\r\n$17\r\ncluster_enabled:1\r\n$%d\r\n%b\r\n" % (len(nodes), nodes)
+
+
 @pytest.mark.parametrize(
     ("replies", "message"),
     [
         (HANDSHAKE + b"$999999999999\r\nREDIS", "at offset 5.*\nNothing was imported"),
         (b"HTTP/1.1 400 Bad Request\r\n", "not a Redis server"),
-        (b"+PONG\r\n$17\r\ncluster_enabled:1\r\n", "Redis Cluster.*--merge"),
+        (cluster_primary(b"0-8191"), "Redis Cluster.*--merge"),
+        (cluster_primary(b"0-16383") + b"+OK\r\n+OK\r\n-ERR no PSYNC\r\n", "no PSYNC"),
         (b"", "rediss://"),
     ],
 )

@@ -194,8 +194,12 @@ class Link:
         if reply.startswith(b"-DENIED") or (credentials and reply != b"+OK"):
             raise ImportFailed(f"{self.source} refused the login: {_text(reply)}")
 
+    def _has_all_slots(self) -> bool:
+        return bool(re.search(rb"myself,master .* 0-16383\b", self._call(b"CLUSTER", b"NODES")))
+
     def _request_stream(self, position: Position | None) -> Position:
-        if self.info(b"cluster").get(b"cluster_enabled") == b"1":
+        is_cluster = self.info(b"cluster").get(b"cluster_enabled") == b"1"
+        if is_cluster and not self._has_all_slots():
             raise ImportFailed(
                 f"{self.source} is a Redis Cluster node and holds only some of the keys. "
                 "Save an RDB file of each primary, and import the files with --merge"
