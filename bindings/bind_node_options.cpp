@@ -43,7 +43,9 @@ void register_node_options(py::module_& module) {
   // Read-only, because a file without its password would leave the node unauthenticated.
   py::class_<settings::NodeOptions>(py::type::of<settings::NodeOptions>())
       .def_readonly("password_file", &settings::NodeOptions::password_file,
-                    "File that kvstore reloads the password from. Empty for an in-process node.");
+                    "File that kvstore reloads the password from. Empty for an in-process node.")
+      .def_readonly("given_settings", &settings::NodeOptions::given_settings,
+                    "Names of the settings that kvstore was given. Empty for an in-process node.");
 }
 
 }  // namespace kvcluster::python

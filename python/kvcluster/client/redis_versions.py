@@ -31,7 +31,9 @@ def is_connected(connection: Any) -> bool:
 
 
 def read_response(connection: Any, timeout: float) -> Any:
-    """Reads the reply to a sent command with another timeout. redis-py 8 has an option for this."""
+    """Reads the reply to a sent command with another timeout."""
+    if redis.VERSION >= (8, 2):
+        return connection.read_response(timeout=timeout)
     connection._sock.settimeout(timeout)
     try:
         return connection.read_response()
