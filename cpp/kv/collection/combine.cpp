@@ -67,6 +67,7 @@ class SetCombiner {
   };
 
   bool find_sources() {
+    sources_.reserve(options_.keys.size());  // growing would take twice the charged memory
     for (const BytesView key : options_.keys) {
       const KeyLookup lookup = context_.find(key);
       if (is_other_type(lookup, options_.type) && lookup.record.type != RecordType::kSet)
@@ -142,6 +143,7 @@ class SetCombiner {
   void compute_difference() {
     MemberIndex excluded(meter_);
     std::vector<const Input*> larger;
+    larger.reserve(sources_.size());
     for (const Input& other : std::span(sources_).subspan(1)) {
       if (other.size >= sources_.front().size) {
         larger.push_back(&other);
