@@ -79,14 +79,20 @@ Status report_ready(const server::Server& node, const kvstore::CliOptions& optio
 // of them would make every batch fault its buffers in again.
 void release_free_memory(const std::stop_token& stop, std::size_t reserve_bytes) {
   constexpr std::chrono::milliseconds kInterval{100};
+  // A series of large requests can free more than a small budget within that interval.
+  constexpr std::chrono::milliseconds kShortInterval{5};
+  constexpr std::size_t kLargeExcessFactor = 4;
+  auto interval = kInterval;
   std::mutex mutex;
   std::unique_lock lock(mutex);
   std::condition_variable_any stopped;
   MallocExtension& allocator = *MallocExtension::instance();
-  while (!stopped.wait_for(lock, stop, kInterval, [&stop] { return stop.stop_requested(); })) {
+  while (!stopped.wait_for(lock, stop, interval, [&stop] { return stop.stop_requested(); })) {
     std::size_t free_bytes = 0;
     allocator.GetNumericProperty("tcmalloc.pageheap_free_bytes", &free_bytes);
     if (free_bytes > reserve_bytes) allocator.ReleaseToSystem(free_bytes - reserve_bytes);
+    const bool is_large = free_bytes > kLargeExcessFactor * reserve_bytes;
+    interval = is_large ? kShortInterval : std::min(interval + kShortInterval, kInterval);
   }
 }
 #endif
