@@ -47,8 +47,9 @@ std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
   const std::uint64_t size = quota_.data_bytes();
   if (limit == 0 || size + needed <= limit - headroom) return {};
   refresh();
-  if (in_flight_ || !context_.core.ready() || !timekeeper_.may_propose() || !can_free(needed))
-    return {};
+  // Unapplied entries of earlier terms may already have freed the space or raised the quota.
+  const bool is_current = context_.state.applied_term() == context_.core.term();
+  if (in_flight_ || !is_current || !timekeeper_.may_propose() || !can_free(needed)) return {};
 
   // Garbage counts as data until it is freed, so a purge comes before further evictions.
   const kv::Keyspace& keyspace = context_.state.keyspace();

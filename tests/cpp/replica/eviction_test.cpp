@@ -122,6 +122,28 @@ TEST_F(EvictionTest, SmallDatabaseLosesKeysInProportion) {
   EXPECT_GT(keyspace().databases().keys[1], 60U);
 }
 
+// A restarted single node is in the same situation, because it leads while it replays its log.
+TEST_F(EvictionTest, NewLeaderDoesNotEvictForAnOldState) {
+  evict_with("allkeys-random");
+  fill("k", 3000);
+  submit_setting("maxmemory", std::to_string(kQuota / 2));
+  cluster.iterate(leader);
+  cluster.writes_must_wait = true;
+  cluster.run_ms(100);
+  const std::uint64_t successor = cluster.other_than(leader);
+  ASSERT_EQ(cluster.state(successor).keyspace().max_data_bytes(), kQuota / 2);
+  cluster.hold_apply(successor);
+  cluster.writes_must_wait = false;
+  cluster.run_ms(100);
+  ASSERT_LE(size(), kQuota / 2);
+  const std::uint64_t keys = keyspace().key_count();
+
+  cluster.make_leader(successor);
+  cluster.release_apply(successor);
+  cluster.run_ms(200);
+  EXPECT_EQ(keyspace().key_count(), keys);
+}
+
 TEST(KeyUsage, KeepsRanksWhenItGrowsAndWhenTheIndexExceeds32Bits) {
   constexpr auto kLru = kv::EvictionPolicy::Order::kLru;
   kv::KeyUsage usage;
