@@ -133,7 +133,10 @@ Reply list_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& 
   Bytes lines;
   for (const auto& [id, client] : registry.all()) {
     meter.tick();
-    if (selects(query, view, registry, *client)) lines += registry.describe(id) + "\n";
+    if (!selects(query, view, registry, *client)) continue;
+    const std::string line = registry.describe(id);
+    meter.tick_bytes(line.size());  // a peer stops waiting unless this node reports progress
+    lines.append(line).push_back('\n');
   }
   return {kv::BulkString{std::move(lines)}};
 }

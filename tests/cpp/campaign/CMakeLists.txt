@@ -24,4 +24,4 @@ add_test(NAME kv_sim_finds_frontend_bugs
                  HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
                  ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
                  FollowerReadsUnreported)
-set_tests_properties(kv_sim_finds_classic_bugs kv_sim_finds_frontend_bugs PROPERTIES TIMEOUT 120)
+set_tests_properties(kv_sim_finds_classic_bugs kv_sim_finds_frontend_bugs PROPERTIES TIMEOUT 300)

@@ -1,8 +1,10 @@
 """Many or greedy clients cannot exhaust a node's memory, connection slots or CPU."""
 
+import select
 import socket
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -132,15 +134,22 @@ MAX_DELAY_SECONDS = 0.15  # About 50 ms of CPU time, plus a margin for slow mach
 LONG_KEY = "a" * 480
 
 
-def cpu_seconds(pid: int) -> float:
-    """Reads the CPU-time clock of a process."""
-    return time.clock_gettime(~pid << 3 | 2)
+def thread_cpu_ns(pid: int) -> Counter[str]:
+    """Returns the CPU time of a node's threads by ID, in nanoseconds, without storage threads."""
+    return Counter(
+        {
+            thread.name: int((thread / "schedstat").read_text().split()[0])
+            for thread in Path(f"/proc/{pid}/task").iterdir()
+            if (thread / "comm").read_text().strip() not in ("checkpointer", "wal-writer")
+        }
+    )
 
 
 class LatencyProbe(threading.Thread):
     """Sends PING repeatedly and records the longest delay.
 
-    The delay is measured in the node's CPU time, so other processes do not affect it.
+    The delay is the CPU time that the event loop uses while a PING is known to be unanswered.
+    Neither other processes nor pauses of this thread increase it.
     """
 
     def __init__(self, cluster: LocalCluster) -> None:
@@ -152,11 +161,15 @@ class LatencyProbe(threading.Thread):
 
     def run(self) -> None:
         with socket.create_connection(("127.0.0.1", self._port), timeout=60) as connection:
+            replies = select.poll()
+            replies.register(connection, select.POLLIN)
             while not self._stopping.wait(0.001):
-                before = cpu_seconds(self._pid)
                 connection.sendall(b"PING\r\n")
+                before = latest = thread_cpu_ns(self._pid)
+                while not replies.poll(2):
+                    self.max_delay = max(self.max_delay, (latest - before).total() / 1e9)
+                    latest = thread_cpu_ns(self._pid)
                 assert connection.recv(100) == b"+PONG\r\n"
-                self.max_delay = max(self.max_delay, cpu_seconds(self._pid) - before)
 
     def stop(self) -> float:
         self._stopping.set()
@@ -230,7 +243,7 @@ def test_time_limit_bounds_latency_of_other_clients(
     loaded_node: LocalCluster, command: Command, times: int, transaction: bool
 ) -> None:
     delays = []
-    for _ in range(3):  # The PING thread itself may have been descheduled.
+    for _ in range(3):  # Page faults on a virtual machine can inflate the CPU time of one run.
         probe = LatencyProbe(loaded_node)
         probe.start()
         run_pipeline(loaded_node.port(1), [command] * times, transaction=transaction)

@@ -139,10 +139,10 @@ def send_large_commands(target: Target) -> None:
 
 def list_long_names(target: Target) -> None:
     other = Target(target.cluster, target.node % 3 + 1, target.sockets)
-    for _ in range(3):
-        other.run(("CLIENT", "SETNAME", "n" * 45 * MIB))
+    for _ in range(135):
+        other.run(("CLIENT", "SETNAME", "n" * MIB))
 
-    # CLIENT LIST omits a node that is not connected yet or that answers slowly.
+    # CLIENT LIST omits a node that is not connected yet.
     def is_refused() -> bool:
         target.run(("CLIENT", "LIST"))
         return target.metrics()["client_list"] > 0

@@ -251,21 +251,23 @@ def stall_handshakes(
 def test_stalled_handshakes_on_http_port_do_not_lock_out_clients(
     tmp_path: Path, authority: Authority, certificate: Certificate
 ) -> None:
-    """The client port allows 1,024 handshakes, and evicts none that is younger than a second."""
+    """The HTTP port allows 64 handshakes, and the client port has 1,024 of its own."""
     context = authority.context()
     _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
     with single_node(tmp_path, certificate) as node, ExitStack() as stack:
         http_port = node.ports["http_port"]
-        [slow] = stall_handshakes(stack, node.ports["port"], context, 1)
-        for _ in range(22):
-            stall_handshakes(stack, http_port, context, 50)
-        with dial(node.ports["port"], context) as connection:
-            connection.sendall(b"PING\r\n")
-            assert connection.recv(7) == b"+PONG\r\n"
-        with pytest.raises(BlockingIOError):  # The connection is still open.
-            while slow.recv(65536, socket.MSG_DONTWAIT):
-                pass
+        # A handshake times out after 10 s, so a single slow client might not outlast the flood.
+        for _ in range(11):
+            [slow] = stall_handshakes(stack, node.ports["port"], context, 1)
+            for _ in range(2):
+                stall_handshakes(stack, http_port, context, 50)
+            with dial(node.ports["port"], context) as connection:
+                connection.sendall(b"PING\r\n")
+                assert connection.recv(7) == b"+PONG\r\n"
+            with pytest.raises(BlockingIOError):  # The connection is still open.
+                while slow.recv(65536, socket.MSG_DONTWAIT):
+                    pass
         with urlopen(f"https://127.0.0.1:{http_port}/metrics", timeout=30, context=context) as page:
             [failures] = re.findall(
                 rb"^kvcluster_tls_handshake_failures_total (.*)$", page.read(), re.M

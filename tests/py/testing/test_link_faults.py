@@ -6,6 +6,7 @@ import pytest
 
 from kvcluster import Client, LocalCluster
 from kvcluster.client.directory import Address
+from kvcluster.client.retry import NO_REPLY
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from tests.py.support.clusters import StartCluster
@@ -200,12 +201,16 @@ def test_large_values_on_slow_links_cause_no_election(
 
 
 def test_large_write_is_not_retried_after_attempt_timeout(
-    cluster: LocalCluster, client: Client
+    cluster: LocalCluster, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """The write takes 1.3 s. Retries would queue behind it until the call timed out."""
-    cluster.bandwidth(800_000)
-    client.put("k", b"x" * 1_000_000)
-    assert client.get("k") == b"x" * 1_000_000
+    """The write takes at least 1.5 s. A retry would only queue behind it."""
+    cluster.bandwidth(2_000_000)
+    with cluster.client(timeout=60, attempt_timeout=1) as client:
+        client.put("k", "v")
+        caplog.clear()
+        client.put("k", b"x" * 3_000_000)
+        assert NO_REPLY not in caplog.text
+        assert client.get("k") == b"x" * 3_000_000
 
 
 def test_ring_partition_converges_after_heal(start_cluster: StartCluster) -> None:
