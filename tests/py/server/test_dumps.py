@@ -214,6 +214,22 @@ def test_full_disk_keeps_the_previous_dump(
     assert node.info()["rdb_last_bgsave_status"] == "ok"
 
 
+def test_corrupt_record_fails_the_transfer_and_starts_a_repair(
+    cluster: LocalCluster, tmp_path: Path
+) -> None:
+    victim, dump = follower_of(cluster), tmp_path / "copy.rdb"
+    with cluster.node_client(victim, socket_timeout=60) as client:
+        client.set("k", "the intact value")
+        client.save()
+    [data_file] = cluster.data_dir(victim).glob("checkpoint-*/data.mdb")
+    with data_file.open("r+b") as file:
+        file.write(data_file.read_bytes().replace(b"intact", b"broken"))
+    assert download(cluster.port(victim), dump) != ""
+    cluster.wait_for(lambda: not download(cluster.port(victim), dump), what="a repair", timeout=60)
+    with loaded(dump) as target:
+        assert target.get("k") == b"the intact value"
+
+
 def test_other_dumps_are_moved_aside(single: LocalCluster, node: redis.Redis) -> None:
     dump = dump_of(single)
     others = [b"", b"REDIS0010 of another server"]

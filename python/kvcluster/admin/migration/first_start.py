@@ -6,7 +6,7 @@ the record is deleted. A crash before the rename therefore starts over, and a cr
 repeats the move.
 
 The node later writes dumps under the same name as Redis. It lists them in its data directory, so
-that a start can tell them from a dump that somebody wants to restore.
+that a start can distinguish them from a dump that somebody wants to restore.
 
 Every start imports this module, so it imports the slow modules only if there are files to load.
 """
