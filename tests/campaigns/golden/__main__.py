@@ -31,7 +31,7 @@ def checkpoint_index(data_dir: Path) -> int:
 def held_pop(cluster: LocalCluster, key: str) -> Iterator[None]:
     """Leaves one pop pending during the block, and returns its element afterwards."""
     with connect(cluster) as connection:
-        run(connection, f"RPUSH {key} job")
+        run(connection, f"RPUSH {key} job; EXPIRE {key} {workload.CENTURY_SECONDS}")
     with held_pops(cluster, 1, f"BLPOP {key} 0"):
         yield
     wait_for_pending_pops(cluster, 1, 0)
