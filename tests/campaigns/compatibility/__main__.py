@@ -14,6 +14,7 @@ from tests.campaigns.compatibility.cluster_clients import CLUSTER_CLIENTS, run_c
 from tests.campaigns.compatibility.comparison import comparison_checks
 from tests.campaigns.compatibility.comparison_commands import COMPARISONS
 from tests.campaigns.compatibility.job_libraries import LIBRARIES, library_checks
+from tests.campaigns.compatibility.juicefs import JUICEFS_MODES, JUICEFS_TITLE, run_juicefs
 from tests.campaigns.compatibility.load_balancer import APPLICATIONS, run_application
 from tests.campaigns.compatibility.migration import SOURCES, run_migration
 from tests.campaigns.compatibility.outcomes import PartResult
@@ -39,6 +40,7 @@ _OWN_SUITES = {
     "haproxy": ("Applications behind HAProxy", list(APPLICATIONS)),
     "sentinel": ("Sentinel clients that read from replicas", list(SENTINEL_CLIENTS)),
     "cluster": ("Redis Cluster clients", list(CLUSTER_CLIENTS)),
+    "juicefs": (JUICEFS_TITLE, list(JUICEFS_MODES)),
     "migration": ("Migration from Redis and back", list(SOURCES)),
 }
 
@@ -82,7 +84,7 @@ def _parse_arguments() -> argparse.Namespace:
         parser.error(f"--scale, --part and --on-redis need --only {'|'.join(_OWN_SUITES)}")
     if arguments.part and arguments.part not in (parts := _OWN_SUITES[arguments.only][1]):
         parser.error(f"--part must be one of {', '.join(parts)}")
-    if arguments.on_redis and arguments.only in ("cluster", "migration", "sentinel"):
+    if arguments.on_redis and arguments.only in ("cluster", "juicefs", "migration", "sentinel"):
         parser.error(f"--on-redis does not apply to the {arguments.only} suite")
     return arguments
 
@@ -94,6 +96,8 @@ def _run_own_part(name: str, part: str, arguments: argparse.Namespace) -> PartRe
         return run_sentinel_client(part, _WORK_DIR, _log)
     if name == "cluster":
         return run_cluster_client(part, _WORK_DIR, _log)
+    if name == "juicefs":
+        return run_juicefs(part, _WORK_DIR, arguments.scale, _log)
     if name == "migration":
         program = fetch_conda_program(_WORK_DIR, package) if (package := SOURCES[part]) else None
         return run_migration(part, program, arguments.scale, _log)

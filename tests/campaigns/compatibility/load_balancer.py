@@ -59,7 +59,7 @@ def run_application(name: str, work_dir: Path, log: Log, *, on_redis: bool) -> P
     """Runs an application on an empty cluster."""
     with (
         _redis_backends() if on_redis else cluster_backends() as (ports, take_down),
-        _haproxy(ports) as port,
+        haproxy(ports) as port,
     ):
         command = [*command_for(_PROGRAMS / APPLICATIONS[name]), str(port)]
         if name == "redis_exporter":
@@ -97,7 +97,7 @@ def _run_round(program: subprocess.Popen[bytes], number: int) -> str | None:
 
 
 @contextmanager
-def _haproxy(backends: Sequence[int]) -> Iterator[int]:
+def haproxy(backends: Sequence[int]) -> Iterator[int]:
     environment = {f"NODE{node}_PORT": str(each) for node, each in enumerate(backends, start=1)}
     with free_port() as port:
         environment["PORT"] = str(port)
