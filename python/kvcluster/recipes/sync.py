@@ -4,16 +4,11 @@ import threading
 from contextlib import suppress
 from typing import Self
 
-from redis.typing import EncodableT
-
 from kvcluster.client.sync import Client
 from kvcluster.recipes.adapter import adapt, run
-from kvcluster.recipes.asyncio.counter import Counter as AsyncCounter
 from kvcluster.recipes.asyncio.election import BaseElection, BaseLeadership, Leader
 from kvcluster.recipes.asyncio.lock import Lock as AsyncLock
 from kvcluster.recipes.asyncio.lock import NotHeld
-from kvcluster.recipes.asyncio.queue import Item
-from kvcluster.recipes.asyncio.queue import Queue as AsyncQueue
 
 
 class Lock:
@@ -175,102 +170,3 @@ class Election(BaseElection):
     def leader(self) -> Leader | None:
         """Returns the current leader, or None if there is none."""
         return run(self._read_leader())
-
-
-class Counter:
-    """A signed 64-bit counter that counts each `add` exactly once, even during a failover.
-
-    As long as the counter only increases, no two calls of `add` return the same value.
-
-    Args:
-        client: The client, which may be shared.
-        name: The name of the counter.
-
-    >>> Counter(client, "tickets").add()  # doctest: +SKIP
-    1
-    """
-
-    def __init__(self, client: Client, name: str) -> None:
-        self._counter = AsyncCounter(adapt(client), name)
-
-    def add(self, amount: int = 1) -> int:
-        """Adds `amount`, which may be negative, and returns the new value.
-
-        Raises:
-            CommandError: The value would overflow.
-            Timeout: The outcome is unknown. Calling `add` again may count twice.
-        """
-        return run(self._counter.add(amount))
-
-    def value(self) -> int:
-        """Returns the current value, which includes every `add` that has returned."""
-        return run(self._counter.value())
-
-    def reset(self) -> int:
-        """Atomically resets the counter to 0 and returns the previous value."""
-        return run(self._counter.reset())
-
-
-class Queue:
-    """A bounded FIFO work queue. Each item is delivered at least once and finished once.
-
-    When a consumer's lease expires, another consumer receives the item. The work may therefore run
-    twice. Make it idempotent, or pass `Item.fence` to the affected resource.
-
-    Args:
-        client: The client, which may be shared.
-        name: The name of the queue.
-        lease: Seconds that a consumer has to finish an item or call `extend`.
-        capacity: The `size` at which `put` fails. Concurrent calls can each exceed it by one item.
-
-    >>> queue = Queue(client, "thumbnails")  # doctest: +SKIP
-    >>> while item := queue.take(timeout=5.0):  # doctest: +SKIP
-    ...     resize(item.body)
-    ...     queue.finish(item)
-    """
-
-    def __init__(
-        self, client: Client, name: str, *, lease: float = 30.0, capacity: int = 10_000
-    ) -> None:
-        self._queue = AsyncQueue(adapt(client), name, lease=lease, capacity=capacity)
-
-    def put(self, body: EncodableT) -> int:
-        """Appends an item and returns its number.
-
-        Raises:
-            QueueFull: The queue is at its capacity.
-            Timeout: The outcome is unknown. The item may be added now or later.
-        """
-        return run(self._queue.put(body))
-
-    def take(self, timeout: float | None = None) -> Item | None:
-        """Claims the first unclaimed item. Returns None if `timeout` expires first.
-
-        Args:
-            timeout: Seconds to wait. 0 tries once, and None waits indefinitely.
-
-        Raises:
-            Corruption: An unfinished item was trimmed from the stream.
-            Timeout: An item may be unavailable for up to `lease` seconds.
-        """
-        return run(self._queue.take(timeout))
-
-    def extend(self, item: Item) -> bool:
-        """Restarts the item's lease. Returns False if it has expired or the item is finished."""
-        return run(self._queue.extend(item))
-
-    def finish(self, item: Item) -> bool:
-        """Marks the item as finished. Returns False if its lease has expired.
-
-        Raises:
-            Timeout: The outcome is unknown. Call `finish` again, which returns False if the first
-                call succeeded.
-        """
-        return run(self._queue.finish(item))
-
-    def size(self) -> int:
-        """Returns the number of items from the oldest unfinished item to the newest item."""
-        return run(self._queue.size())
-
-    def __len__(self) -> int:
-        return self.size()

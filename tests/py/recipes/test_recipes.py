@@ -8,9 +8,8 @@ from typing import Any
 
 import pytest
 
-from kvcluster import Client, CommandError, Corruption, LocalCluster, Timeout, Unavailable
-from kvcluster.client.replies import text
-from kvcluster.recipes import Item, Lock, NotHeld, Queue, QueueFull
+from kvcluster import Client, LocalCluster, Timeout, Unavailable
+from kvcluster.recipes import Lock, NotHeld
 from tests.py.support.clusters import StartCluster
 from tests.py.support.recipe_driver import Recipes, open_recipes
 
@@ -151,160 +150,6 @@ def test_leader_renews_its_lease_and_detects_its_loss(
     leadership.resign()
 
 
-def test_counter_add_reset_and_overflow(recipes: Recipes, name: str) -> None:
-    counter = recipes.Counter(name)
-    assert counter.value() == 0
-    assert [counter.add(), counter.add(4), counter.add(-2)] == [1, 5, 3]
-    assert counter.reset() == 3
-    assert (counter.value(), counter.reset(), counter.add()) == (0, 0, 1)
-    counter.add(2**63 - 2)
-    with pytest.raises(CommandError, match="overflow"):
-        counter.add()
-
-
-def test_items_are_taken_in_order(recipes: Recipes, kv: Client, name: str) -> None:
-    queue = recipes.Queue(name)
-    assert queue.take(0) is None
-    assert [queue.put(f"work {n}") for n in range(3)] == [1, 2, 3]
-    assert queue.size() == 3
-    items = [queue.take(0) for _ in range(3)]
-    assert [text(item.body) for item in items if item] == ["work 0", "work 1", "work 2"]
-    assert queue.take(0) is None, "all items are claimed"
-    assert [queue.finish(item) for item in reversed(items) if item] == [True] * 3
-    assert queue.size() == 0
-    assert kv.range(f"queue:{name}:claim:", f"queue:{name}:claim;") == [], "no claim is left"
-
-
-def test_item_is_finished_once(recipes: Recipes, name: str) -> None:
-    queue = recipes.Queue(name)
-    queue.put("work")
-    item = queue.take(0)
-    assert item is not None
-    assert queue.extend(item)
-    assert queue.finish(item)
-    assert not queue.finish(item)
-    assert not queue.extend(item)
-    assert queue.take(0) is None
-
-
-def test_expired_claim_is_redelivered(recipes: Recipes, name: str) -> None:
-    crashed, healthy = recipes.Queue(name, lease=SHORT_TTL), recipes.Queue(name)
-    crashed.put("work")
-    lost = crashed.take(TIMEOUT)
-    assert lost is not None
-    item = healthy.take(TIMEOUT)
-    assert item is not None
-    assert (item.number, item.body) == (lost.number, lost.body)
-    assert item.fence > lost.fence
-    assert not crashed.finish(lost)
-    assert healthy.finish(item)
-
-
-def test_consumer_waits_for_item(recipes: Recipes, name: str) -> None:
-    queue, taken = recipes.Queue(name), []
-    consumer = threading.Thread(target=lambda: taken.append(queue.take(TIMEOUT)))
-    consumer.start()
-    queue.put("late")
-    consumer.join(TIMEOUT)
-    assert [text(item.body) for item in taken if item] == ["late"]
-
-
-def test_full_queue_rejects_items(recipes: Recipes, kv: Client, name: str) -> None:
-    queue = recipes.Queue(name, capacity=2)
-    for round_trip in range(5):
-        queue.put(f"a {round_trip}")
-        queue.put(f"b {round_trip}")
-        with pytest.raises(QueueFull, match="capacity of 2 items"):
-            queue.put("too much")
-        for letter in ("a", "b"):
-            item = queue.take(0)
-            assert item is not None
-            assert text(item.body) == f"{letter} {round_trip}"
-            assert queue.finish(item)
-    assert kv.xlen(f"queue:{name}:items") <= 4
-
-
-def test_trimmed_item_is_reported(recipes: Recipes, kv: Client, name: str) -> None:
-    queue = recipes.Queue(name)
-    for n in range(3):
-        queue.put(f"work {n}")
-    kv.execute_command("XTRIM", f"queue:{name}:items", "MAXLEN", 1)
-    with pytest.raises(Corruption, match="item 1 is missing"):
-        queue.take(0)
-
-
-def test_markers_of_crashed_consumer_are_deleted(recipes: Recipes, kv: Client, name: str) -> None:
-    queue = recipes.Queue(name)
-    for n in range(3):
-        queue.put(f"work {n}")
-    items = [queue.take(0) for _ in range(3)]
-    first, second, third = (item for item in items if item is not None)
-    # The consumer crashed between writing the marker and advancing the watermark.
-    claim = f"queue:{name}:claim:{first.number:020}"
-    record = kv.get_versioned(claim)
-    assert record is not None
-    assert kv.cas(claim, "done", revision=record.revision)
-    assert queue.finish(second)
-    assert queue.size() == 1
-    # The consumer crashed between advancing the watermark and deleting the marker.
-    kv.put(claim, "done")
-    assert queue.finish(third)
-    assert queue.size() == 0
-    assert kv.range(f"queue:{name}:claim:", f"queue:{name}:claim;") == []
-
-
-def test_late_extend_keeps_item_finished(recipes: Recipes, kv: Client, name: str) -> None:
-    queue = recipes.Queue(name)
-    queue.put("long work")
-    queue.put("short work")
-    first, second = queue.take(0), queue.take(0)
-    assert first is not None and second is not None
-    assert queue.finish(second)
-    assert not queue.extend(second)
-    assert kv.ttl(f"queue:{name}:claim:{second.number:020}") == -1
-    assert queue.finish(first)
-    assert queue.size() == 0
-
-
-def test_full_queue_advances_stale_watermark(recipes: Recipes, kv: Client, name: str) -> None:
-    queue = recipes.Queue(name, capacity=1)
-    queue.put("work")
-    item = queue.take(0)
-    assert item is not None
-    # The consumer crashed between writing the marker and advancing the watermark.
-    claim = f"queue:{name}:claim:{item.number:020}"
-    record = kv.get_versioned(claim)
-    assert record is not None
-    assert kv.cas(claim, "done", revision=record.revision)
-    assert queue.put("more work") == 2
-
-
-@both_apis
-def test_large_items_are_taken_through_follower(
-    shared_cluster: LocalCluster, kv: Client, name: str, api: str
-) -> None:
-    count, body = 17, b"v" * 1_000_000
-    for _ in range(count):
-        Queue(kv, name).put(body)
-    follower = next(node for node in shared_cluster.ids if node != shared_cluster.wait_for_leader())
-    with open_recipes(shared_cluster, api, home=shared_cluster.address(follower)) as recipes:
-        items = [recipes.Queue(name).take(0) for _ in range(count)]
-    assert [item.number for item in items if item and item.body == body] == [*range(1, count + 1)]
-    kv.delete(f"queue:{name}:items")
-
-
-@both_apis
-def test_undecodable_item_does_not_block_queue(
-    shared_cluster: LocalCluster, name: str, api: str
-) -> None:
-    with open_recipes(shared_cluster, api, decode_responses=True) as recipes:
-        queue = recipes.Queue(name)
-        assert [queue.put(b"\xff"), queue.put("café")] == [1, 2]
-        with pytest.raises(UnicodeDecodeError):
-            queue.take(0)
-        assert queue.take(0).body == "café"
-
-
 def test_synchronous_recipe_rejects_asyncio_client(shared_cluster: LocalCluster) -> None:
     with (
         open_recipes(shared_cluster, "asyncio") as recipes,
@@ -313,50 +158,18 @@ def test_synchronous_recipe_rejects_asyncio_client(shared_cluster: LocalCluster)
         Lock(recipes.client, "lock")
 
 
-def test_slow_consumer_skips_trimmed_finished_items(
-    recipes: Recipes, kv: Client, name: str
-) -> None:
-    busy = Queue(kv, name, capacity=1)
-
-    def work() -> None:
-        for n in range(4):
-            busy.put(f"work {n}")
-            item = busy.take(0)
-            assert item is not None
-            assert busy.finish(item)
-        busy.put("last work")
-
-    recipes.before_next("XRANGE", work)
-    assert text(recipes.Queue(name, capacity=1).take(0).body) == "last work"
-
-
-def test_finish_survives_concurrent_extend(recipes: Recipes, kv: Client, name: str) -> None:
-    queue, other, extended = recipes.Queue(name), Queue(kv, name, lease=LONG_TTL), []
-    queue.put("work")
-    item = queue.take(0)
-    recipes.before_next("KV.CAS", lambda: extended.append(other.extend(item)))
-    assert queue.finish(item)
-    assert extended == [True]
-    assert len(other) == 0
-
-
 def test_failed_cleanup_does_not_fail_call(recipes: Recipes, kv: Client, name: str) -> None:
-    queue, lock = recipes.Queue(name), recipes.Lock(name, ttl=LONG_TTL)
-    queue.put("work")
-    item = queue.take(0)
+    lock = recipes.Lock(name, ttl=LONG_TTL)
     assert lock.acquire(0)
     sent: list[str] = []
 
     def fail_after_comparison(command: str, *_: object) -> None:
-        if "KV.CAS" in sent or "KV.CAD" in sent:
+        if "KV.CAD" in sent:
             raise Unavailable("no node is reachable")
         sent.append(command)
 
     recipes.before_commands(fail_after_comparison)
-    assert queue.finish(item)
-    sent.remove("KV.CAS")
     assert lock.release()
-    assert Queue(kv, name).take(0) is None
     assert Lock(kv, name).acquire(0)
 
 
@@ -374,16 +187,6 @@ def test_disconnected_leader_detects_its_loss_in_time(
         assert not leadership.holds
         cluster.restart(1)
         leadership.resign()
-
-
-def test_finish_scans_only_recent_claims(recipes: Recipes, kv: Client, name: str) -> None:
-    kv.put(f"queue:{name}:finished", 5000)
-    kv.put(f"queue:{name}:claim:{5001:020}", "mine", ttl=LONG_TTL)
-    sent: list[tuple[Any, ...]] = []
-    recipes.before_commands(lambda *args: sent.append(args))
-    assert recipes.Queue(name).finish(Item(5001, b"work", 1, "mine"))
-    starts = [args[1] for args in sent if args[0] == "KV.RANGE"]
-    assert min(starts) > f"queue:{name}:claim:{4000:020}"
 
 
 def wait_for_lease_expiry(kv: Client, name: str) -> None:
@@ -430,19 +233,8 @@ def test_lock_is_reusable_after_implicit_release_times_out(
             lock.acquire(TIMEOUT)
 
 
-def test_concurrent_producers_lose_no_item(kv: Client, name: str) -> None:
-    recipes, count = Recipes(kv), 5
-    queue = recipes.Queue(name, capacity=1)
-    for _ in range(count - 1):  # All producers pass the capacity check before any of them appends.
-        recipes.before_next("XADD", lambda: queue.put("work"))
-    assert queue.put("work") == count
-    assert [queue.take(0).number for _ in range(count)] == [*range(1, count + 1)]
-
-
 @pytest.mark.parametrize("error", [KeyboardInterrupt, Timeout])
-def test_failed_call_frees_its_lock_or_item(
-    kv: Client, name: str, error: type[BaseException]
-) -> None:
+def test_failed_call_frees_its_lock(kv: Client, name: str, error: type[BaseException]) -> None:
     def fail_once(method: str, *, applied: bool) -> None:
         def fail(*args: Any, **kwargs: Any) -> None:
             delattr(kv, method)
@@ -452,7 +244,7 @@ def test_failed_call_frees_its_lock_or_item(
 
         setattr(kv, method, fail)
 
-    lock, queue = Lock(kv, name, ttl=LONG_TTL), Queue(kv, name, lease=LONG_TTL)
+    lock = Lock(kv, name, ttl=LONG_TTL)
     fail_once("cas", applied=True)
     with pytest.raises(error):
         lock.acquire(0)
@@ -463,9 +255,3 @@ def test_failed_call_frees_its_lock_or_item(
     with pytest.raises(error):
         lock.release()
     assert kv.keys(f"lock:{name}:*") == []
-
-    queue.put("work")
-    fail_once("put", applied=True)
-    with pytest.raises(error):
-        queue.take(0)
-    assert queue.take(0) is not None

@@ -10,7 +10,7 @@ import pytest
 
 from kvcluster import LocalCluster, recipes
 from kvcluster.asyncio import Client
-from kvcluster.recipes.asyncio import Counter, Election, Lock, Queue
+from kvcluster.recipes.asyncio import Election, Lock
 from tests.py.support.clusters import StartCluster
 
 LONG_TTL = 600.0  # A lease that does not expire during a test.
@@ -117,42 +117,6 @@ async def test_cancelled_candidate_leaves_no_leader_and_no_task(kv: Client, name
         assert not [task for task in asyncio.all_tasks() if "leadership" in task.get_name()]
         async with asyncio.timeout(20):
             await lead()
-
-
-async def test_cancelled_take_leaves_item_available(
-    shared_cluster: LocalCluster, kv: Client, name: str
-) -> None:
-    with shared_cluster.client() as client:
-        other = recipes.Queue(client, name)
-        for step in itertools.count(1):
-            before_next_watch(kv, lambda: other.put("work"))
-            if not await cancelled_at(step, Queue(kv, name, lease=LONG_TTL).take()):
-                break
-            if other.size():
-                item = other.take(0)
-                assert item is not None, step
-                assert other.finish(item)
-
-
-async def test_cancelled_finish_can_be_repeated(kv: Client, name: str) -> None:
-    queue = Queue(kv, name, lease=LONG_TTL, capacity=1)
-    for step in itertools.count(1):
-        await queue.put("work")
-        item = await queue.take(0)
-        assert item is not None
-        assert item.number == step
-        if not await cancelled_at(step, queue.finish(item)):
-            break
-        await queue.finish(item)
-
-
-async def test_cancelled_add_counts_at_most_once(kv: Client, name: str) -> None:
-    counter = Counter(kv, name)
-    for step in itertools.count(1):
-        if not await cancelled_at(step, counter.add()):
-            break
-        assert await counter.add(1000) in (1000, 1001)
-        await counter.reset()
 
 
 async def test_failed_cleanup_does_not_hide_cancellation(start_cluster: StartCluster) -> None:

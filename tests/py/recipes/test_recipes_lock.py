@@ -38,10 +38,9 @@ def expire_lease(kv: Client, name: str) -> None:
     kv.pexpire(lease, 0)
 
 
-def test_resigned_leader_and_reset_counter_leave_no_key(recipes: Recipes, name: str) -> None:
-    with recipes.Election(name, "one", ttl=LONG_TTL).campaign():
-        recipes.Counter(name).add()
-    recipes.Counter(name).reset()
+def test_resigned_leader_leaves_no_key(recipes: Recipes, name: str) -> None:
+    with recipes.Election(name, "one", ttl=LONG_TTL).campaign() as leadership:
+        assert leadership.holds
 
 
 def test_overtaken_acquisition_gets_the_greater_fence(

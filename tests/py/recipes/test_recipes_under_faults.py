@@ -8,7 +8,6 @@ from typing import TypeVar
 import pytest
 
 from kvcluster import LocalCluster
-from kvcluster.recipes import Item
 from tests.py.support.recipe_driver import open_recipes
 
 T = TypeVar("T")
@@ -111,60 +110,3 @@ def test_leadership_survives_cluster_failover(cluster: LocalCluster, api: str) -
             assert current is not None
             assert (current.candidate, current.term) == ("one", leadership.term)
             assert leadership.holds
-
-
-def test_counter_is_exact_during_failover(cluster: LocalCluster, api: str) -> None:
-    per_worker = 60
-    killer = LeaderKiller(cluster, kill_at=30, restart_at=120)
-    with open_recipes(cluster, api) as recipes:
-        counter = recipes.Counter("tickets")
-
-        def work(_: int) -> list[int]:
-            tickets = []
-            for _ in range(per_worker):
-                tickets.append(counter.add())
-                killer.record_progress()
-            return tickets
-
-        tickets = [number for worker in run_workers(work) for number in worker]
-        assert counter.value() == WORKERS * per_worker
-    assert sorted(tickets) == list(range(1, WORKERS * per_worker + 1)), (
-        "missing or duplicate ticket"
-    )
-    assert killer.events == ["killed", "restarted"]
-
-
-def test_queue_delivers_exactly_once_during_failover(cluster: LocalCluster, api: str) -> None:
-    per_worker = 15
-    killer = LeaderKiller(cluster, kill_at=10, restart_at=60)
-    finished: list[Item] = []
-    with open_recipes(cluster, api) as recipes:
-        queue = recipes.Queue("work", lease=LONG_TTL)
-
-        def work(worker: int) -> None:
-            """Puts its items, then takes the same number from any producer."""
-            for number in range(per_worker):
-                queue.put(f"{worker}.{number}")
-                killer.record_progress()
-            for _ in range(per_worker):
-                item = queue.take(TIMEOUT)
-                assert item is not None
-                killer.record_progress()
-                assert queue.finish(item)
-                finished.append(item)
-
-        run_workers(work)
-        assert queue.take(0) is None
-        assert queue.size() == 0
-    bodies = sorted(item.body.decode() for item in finished)
-    assert bodies == sorted(f"{worker}.{n}" for worker in range(WORKERS) for n in range(per_worker))
-    for worker in range(WORKERS):
-        produced = sorted(
-            (item.number, int(item.body.decode().split(".")[1]))
-            for item in finished
-            if item.body.decode().startswith(f"{worker}.")
-        )
-        assert [number for _, number in produced] == list(range(per_worker)), (
-            "FIFO for each producer"
-        )
-    assert killer.events == ["killed", "restarted"]

@@ -1,4 +1,4 @@
-"""Waiting for a lock or an item, and cleaning up when the wait fails."""
+"""Waiting for a lock, and cleaning up when the wait fails."""
 
 import math
 import time
