@@ -9,7 +9,6 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from kvcluster.cli import Exit, show
-from kvcluster.cli.backup_options import Force, check_overwrite
 from kvcluster.cli.help_format import in_range
 from kvcluster.testing.chaos import ChaosOptions, run_chaos
 from kvcluster.testing.chaos import run as chaos_run
@@ -30,29 +29,22 @@ def chaos(
     nodes: Annotated[
         int, typer.Option(metavar="N", help="Number of nodes (3 to 9).", callback=in_range(3, 9))
     ] = 3,
-    html: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Write an HTML timeline to this file.")
-    ] = None,
     artifacts: Annotated[
         Path | None,
         typer.Option(metavar="DIR", help="Directory for logs, history, timeline and summary."),
     ] = None,
-    force: Force = False,
 ) -> None:
     """Inject faults under load, then check that no write was lost or repeated.
 
     Kills, pauses, partitions, bad links and disk failures occur about every 1.5 seconds. Exits
-    with 1 if a check fails. --html and --artifacts need the plots extra.
+    with 1 if a check fails.
     """
-    if html is not None:
-        check_overwrite(html, force)
     chosen = random.randrange(2**31) if seed is None else seed
     options = ChaosOptions(
         seed=chosen,
         seconds=minutes * 60,
         nodes=nodes,
         clients=clients,
-        html=html,
         artifacts=artifacts,
     )
     columns = (
@@ -72,8 +64,6 @@ def chaos(
 
         report = run_chaos(options, show_progress)
     show.line(report.text())
-    if html is not None:
-        show.line(f"timeline: {html}")
     if artifacts is not None:
         show.line(f"artifacts: {artifacts}")
     if not report.passed:

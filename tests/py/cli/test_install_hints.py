@@ -86,7 +86,3 @@ def test_only_lab_and_charts_need_extras(shared_cluster: LocalCluster, tmp_path:
     assert run("repl", "--nodes", shared_cluster.address(1)).stdout == "PONG\n"
     [message] = run("lab").stderr.splitlines()
     assert message.endswith(f"{sys.executable} -m pip install matplotlib starlette uvicorn")
-    for option in ("--html", "--artifacts"):
-        [message] = run("chaos", "--minutes", "60", option, "output").stderr.strip().splitlines()
-        assert message.endswith(f"{sys.executable} -m pip install matplotlib")
-    assert not (tmp_path / "output").exists()

@@ -155,9 +155,7 @@ def test_empty_variables_select_no_other_cluster_and_no_plaintext(
 
 
 @pytest.mark.usefixtures("connected")
-@pytest.mark.parametrize(
-    "command", ["backup", "backup take", "export", "report --output", "chaos --html"]
-)
+@pytest.mark.parametrize("command", ["backup", "backup take", "export", "report --output"])
 def test_existing_file_is_not_replaced(command: str) -> None:
     Path("monday.kvbackup").write_text("precious")
     refuse(f"{command} monday.kvbackup", "already exists")

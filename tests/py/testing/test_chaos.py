@@ -8,11 +8,9 @@ import typer
 from kvcluster.cli import chaos as command
 from kvcluster.client.replies import Versioned
 from kvcluster.native.history import Action, Operation, Outcome, cas_revision, get, incr, put
-from kvcluster.process.timeline import Event
 from kvcluster.testing.chaos import ChaosOptions, Fault, Kind, Report, generate_plan, run_chaos
 from kvcluster.testing.chaos.clients import Workload
 from kvcluster.testing.chaos.faults import InjectedFault, Injector
-from kvcluster.testing.chaos.html import render_html, role_spans
 from kvcluster.testing.chaos.verdict import check_counters, check_linearizability, check_progress
 from kvcluster.testing.local_cluster import LocalCluster
 
@@ -84,11 +82,6 @@ def sample_report() -> Report:
     report = Report(seed=1, seconds=10, nodes=3, started_at=0.0, wall_offset=1000.0)
     report.faults = [injected(Kind.KILL, 2, 6, 1), injected(Kind.PAUSE, 5, 8, 2)]
     report.calls = [completed(at, put("k", "v"), True) for at in (0, 1.5, 3, 4, 6.5, 7, 8, 9)]
-    report.timeline = [
-        Event(1000.5, 1, "became_leader", "", {"term": 2}),
-        Event(1002.0, 0, "killed", "", {"peer": 1}),
-        Event(1003.0, 2, "became_leader", "", {"term": 3}),
-    ]
     return report
 
 
@@ -106,38 +99,14 @@ def test_time_without_healthy_majority_is_not_counted() -> None:
     assert max(gap.seconds for gap in report.gaps() if gap.started_at >= 6) == 1.0
 
 
-def test_node_is_down_after_a_crash_point() -> None:
-    report = sample_report()
-    report.timeline = [
-        *report.timeline,
-        Event(1004.0, 0, "crash_planned", "", {"peer": 2}),
-        Event(1006.0, 0, "restarted", "", {"peer": 2}),
-        Event(1006.5, 2, "listening", "", {}),
-    ]
-    spans = [(span.start, span.role) for span in role_spans(report, 2)]
-    assert spans[1:] == [(3.0, "leader"), (4.0, "down"), (6.5, "follower")]
-
-
-def test_page_shows_roles_and_is_self_contained() -> None:
-    report = sample_report()
-    assert [(span.start, span.role) for span in role_spans(report, 1)] == [
-        (0.0, "down"),
-        (0.5, "leader"),
-        (2.0, "down"),
-    ]
-    text = render_html(report)
-    assert "<svg" in text
-    assert "http" not in text.replace('xmlns="http://www.w3.org/2000/svg"', "")
-
-
 def test_report_without_checks_has_not_passed() -> None:
     assert not sample_report().passed
 
 
-def test_unwritable_report_fails_before_run(tmp_path: Path) -> None:
+def test_unwritable_artifacts_fail_before_run(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(OSError, match="file"):
-        run_chaos(ChaosOptions(seed=1, seconds=600, html=tmp_path / "file" / "page.html"))
+        run_chaos(ChaosOptions(seed=1, seconds=600, artifacts=tmp_path / "file" / "kept"))
 
 
 def test_replay_command_includes_all_options(
@@ -183,4 +152,4 @@ def test_short_run_passes_all_checks(tmp_path: Path) -> None:
     kinds = {action.kind.value for call in succeeded for action in call.actions}
     assert {"read_collection", "write_collection"} <= kinds
     names = {file.name for file in (tmp_path / "kept").iterdir()}
-    assert {"summary.txt", "chaos.html", "timeline.txt", "history.jsonl", "node-1.log"} <= names
+    assert {"summary.txt", "timeline.txt", "history.jsonl", "node-1.log"} <= names

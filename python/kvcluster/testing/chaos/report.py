@@ -52,11 +52,6 @@ class Report:
     def passed(self) -> bool:
         return bool(self.checks) and all(check.passed for check in self.checks)
 
-    def members(self) -> list[int]:
-        """Returns the IDs of all current and former members."""
-        logged = {event.node for event in self.timeline} - {0}
-        return sorted(logged | set(range(1, self.nodes + 1)))
-
     def outcomes(self) -> Counter[str]:
         return Counter(call.outcome.value for call in self.calls)
 

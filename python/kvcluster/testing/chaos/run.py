@@ -7,12 +7,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kvcluster.charts import new_figure
 from kvcluster.errors import KvError
 from kvcluster.process.timeline import leaders_by_term, leaders_text, timeline_text
 from kvcluster.testing.chaos.clients import Workload
 from kvcluster.testing.chaos.faults import Injector
-from kvcluster.testing.chaos.html import render_html
 from kvcluster.testing.chaos.plan import Fault, Kind, generate_plan
 from kvcluster.testing.chaos.report import Report
 from kvcluster.testing.chaos.storage_checks import check_alarms, check_disk_usage, check_sync_order
@@ -49,7 +47,6 @@ class ChaosOptions:
         interval_seconds: Mean interval between faults.
         kinds: The fault types to inject.
         artifacts: Directory for the logs, history, timeline and summary.
-        html: Output file for the HTML report.
         bin_dir: Directory that contains `kvstore`. By default, `find_binary` locates it.
     """
 
@@ -60,7 +57,6 @@ class ChaosOptions:
     interval_seconds: float = 1.5
     kinds: Sequence[Kind] = tuple(Kind)
     artifacts: Path | None = None
-    html: Path | None = None
     bin_dir: Path | None = None
 
 
@@ -81,17 +77,12 @@ def run_chaos(
 
     Raises:
         KvError: The cluster did not start.
-        ImportError: The native module is missing, or `html` or `artifacts` needs the `plots` extra.
-        OSError: The artifacts or the HTML report cannot be written.
+        ImportError: The native module is missing.
+        OSError: The artifacts cannot be written.
     """
-    # Fail early if the output is not writable or matplotlib or the checker is missing.
-    if options.artifacts is not None or options.html is not None:
-        new_figure(1, 1)
+    # Fail early if the output is not writable or the checker is missing.
     if options.artifacts is not None:
         options.artifacts.mkdir(parents=True, exist_ok=True)
-    if options.html is not None:
-        options.html.parent.mkdir(parents=True, exist_ok=True)
-        options.html.touch()
     check_linearizability([])
     plan = generate_plan(
         options.seed,
@@ -132,8 +123,6 @@ def run_chaos(
         report.anomalies = [*injector.anomalies, *workload.anomalies]
         report.timeline = cluster.timeline()
     report.checks += _check_report(report)
-    if options.html is not None:
-        options.html.write_text(render_html(report))
     if options.artifacts is not None:
         _save_artifacts(report, options.artifacts)
         workload.history.save(options.artifacts / "history.jsonl")
@@ -228,6 +217,5 @@ def _check_report(report: Report) -> list[Check]:
 
 def _save_artifacts(report: Report, directory: Path) -> None:
     (directory / "summary.txt").write_text(report.text() + "\n")
-    (directory / "chaos.html").write_text(render_html(report))
     text = timeline_text(report.timeline, report.wall_offset + report.started_at)
     (directory / "timeline.txt").write_text(text)
