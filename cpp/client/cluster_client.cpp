@@ -38,16 +38,6 @@ std::vector<std::string> handshake_command(const Options& options) {
 ClusterClient::ClusterClient(Options options)
     : options_(std::move(options)), directory_(options_.nodes), random_(std::random_device{}()) {}
 
-Connection* ClusterClient::last_connection() {
-  const auto it = connections_.find(directory_.current());
-  return it == connections_.end() ? nullptr : &it->second;
-}
-
-void ClusterClient::switch_node() {
-  connections_.erase(directory_.current());
-  directory_.record_failure();
-}
-
 Result<kv::Reply> ClusterClient::open(Deadline deadline) {
   const Address& address = directory_.current();
   auto opened = Connection::open(address, deadline, options_.tls.get());
@@ -74,11 +64,11 @@ Status ClusterClient::connect() {
 
 Result<kv::Reply> ClusterClient::call_once(const std::vector<std::string>& args, Attempt attempt) {
   const Deadline begin = Clock::now();
-  if (last_connection() == nullptr) {
+  if (!connections_.contains(directory_.current())) {
     auto handshake = open(begin + attempt.connect_timeout);
     if (!handshake || handshake->is_error()) return handshake;
   }
-  auto reply = last_connection()->call(args, begin + attempt.total_timeout);
+  auto reply = connections_.at(directory_.current()).call(args, begin + attempt.total_timeout);
   // A node at its connection limit sends this error and then closes the connection.
   const bool is_full = reply == kv::Reply::error(std::string(kv::kTooManyClients));
   if (!reply || is_full) connections_.erase(directory_.current());

@@ -40,15 +40,6 @@ class ClusterClient {
   // Makes a single attempt to connect to the first node. Errors: kUnavailable.
   [[nodiscard]] Status connect();
 
-  // Returns the node that sent the last reply.
-  [[nodiscard]] const Address& last_node() const { return directory_.current(); }
-
-  // Returns the connection to last_node(), for receiving pushes, or nullptr if it was closed. The
-  // pointer is valid until the next call.
-  [[nodiscard]] Connection* last_connection();
-  // Closes last_connection(). The next call starts with a different node, if there is one.
-  void switch_node();
-
  private:
   // Errors: kUnavailable if nothing was sent. After any other error, the command may have arrived.
   [[nodiscard]] Result<kv::Reply> call_once(const std::vector<std::string>& args, Attempt attempt);

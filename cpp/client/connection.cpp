@@ -148,7 +148,6 @@ Connection::Connection(Connection&& other) noexcept
       tls_(std::move(other.tls_)),
       address_(std::move(other.address_)),
       input_(std::move(other.input_)),
-      received_bytes_(other.received_bytes_),
       has_replied_(other.has_replied_),
       parser_(std::move(other.parser_)) {}
 
@@ -159,7 +158,6 @@ Connection& Connection::operator=(Connection&& other) noexcept {
     tls_ = std::move(other.tls_);
     address_ = std::move(other.address_);
     input_ = std::move(other.input_);
-    received_bytes_ = other.received_bytes_;
     has_replied_ = other.has_replied_;
     parser_ = std::move(other.parser_);
   }
@@ -190,7 +188,7 @@ Status Connection::send(const std::vector<std::string>& args, Deadline deadline)
   return {};
 }
 
-Result<std::optional<kv::Reply>> Connection::receive(Deadline deadline) {
+Result<kv::Reply> Connection::receive(Deadline deadline) {
   using Outcome = wire::RespReplyParser::Outcome;
   std::array<char, kReadBytes> chunk;
   while (true) {
@@ -206,11 +204,13 @@ Result<std::optional<kv::Reply>> Connection::receive(Deadline deadline) {
                   fmt::format("{}: invalid RESP reply: {}", address_.text(), parser_.error()));
     }
     const bool has_more = tls_ && tls_->has_buffered_input();
-    if (!has_more && wait_for(socket_, POLLIN, deadline) == Ready::kDeadline) return std::nullopt;
+    if (!has_more && wait_for(socket_, POLLIN, deadline) == Ready::kDeadline) {
+      return fail(ErrorCode::kTimeout,
+                  fmt::format("{}: timed out waiting for the reply", address_.text()));
+    }
     std::error_code error;
     const std::size_t count = read_some(chunk.data(), chunk.size(), error);
     input_.append(chunk.data(), count);
-    received_bytes_ += count;
     if (count > 0 || would_block(error) || error == std::errc::interrupted) {
       continue;
     }
@@ -224,24 +224,9 @@ Result<std::optional<kv::Reply>> Connection::receive(Deadline deadline) {
   }
 }
 
-Result<std::optional<kv::Reply>> Connection::receive_until_idle(
-    std::chrono::milliseconds idle_timeout) {
-  while (true) {
-    const std::uint64_t before = received_bytes_;
-    auto reply = receive(Clock::now() + idle_timeout);
-    if (!reply || *reply || received_bytes_ == before) return reply;
-  }
-}
-
 Result<kv::Reply> Connection::call(const std::vector<std::string>& args, Deadline deadline) {
   KV_TRY(send(args, deadline));
-  auto reply = receive(deadline);
-  if (!reply) return std::unexpected(std::move(reply).error());
-  if (!*reply) {
-    return fail(ErrorCode::kTimeout,
-                fmt::format("{}: timed out waiting for the reply", address_.text()));
-  }
-  return std::move(**reply);
+  return receive(deadline);
 }
 
 }  // namespace kvcluster::client

@@ -5,9 +5,7 @@
 #pragma once
 
 #include <chrono>
-#include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -42,19 +40,12 @@ class Connection {
   //   kCorruption: a malformed reply followed valid ones. The outcome is unknown.
   [[nodiscard]] Result<kv::Reply> call(const std::vector<std::string>& args, Deadline deadline);
 
-  // The two halves of call(), for connections that receive pushes. The errors are the same, except
-  // that receive() returns nullopt at the deadline and the connection remains usable.
-  [[nodiscard]] Status send(const std::vector<std::string>& args, Deadline deadline);
-  [[nodiscard]] Result<std::optional<kv::Reply>> receive(Deadline deadline);
-  // Like receive(), but keeps waiting as long as some data arrives within each `idle_timeout`. A
-  // large push can take a long time on a slow link.
-  [[nodiscard]] Result<std::optional<kv::Reply>> receive_until_idle(
-      std::chrono::milliseconds idle_timeout);
-
  private:
   Connection(int socket, Address address) : socket_(socket), address_(std::move(address)) {}
 
   [[nodiscard]] Status start_tls(const net::ClientTls& tls, Deadline deadline);
+  [[nodiscard]] Status send(const std::vector<std::string>& args, Deadline deadline);
+  [[nodiscard]] Result<kv::Reply> receive(Deadline deadline);
   // Non-blocking I/O. A result of 0 without an error means that the node closed the connection.
   std::size_t write_some(BytesView bytes, std::error_code& error);
   std::size_t read_some(char* buffer, std::size_t size, std::error_code& error);
@@ -63,8 +54,7 @@ class Connection {
   int socket_;
   std::unique_ptr<net::TlsChannel> tls_;  // null without TLS
   Address address_;
-  Bytes input_;  // received and not yet parsed
-  std::uint64_t received_bytes_ = 0;
+  Bytes input_;               // received and not yet parsed
   bool has_replied_ = false;  // the server has sent a valid RESP reply
   wire::RespReplyParser parser_;
 };

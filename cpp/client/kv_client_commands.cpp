@@ -25,9 +25,7 @@ struct Arguments {
   std::string number;
   std::string increment = "1";
   std::string limit;
-  std::int64_t wait_ms = 0;
   bool with_revision = false;
-  bool reverse = false;
   bool all = false;
 };
 
@@ -40,13 +38,6 @@ CLI::Validator at_least(std::int64_t min) {
     return fmt::format("expected an integer of at least {}, got '{}'", min, text);
   };
   return {validate, ""};
-}
-
-// Throws CLI::ValidationError if the number of arguments is odd.
-void check_pairs(const std::vector<std::string>& parsed, const char* pair) {
-  if (parsed.size() % 2 == 0) return;
-  throw CLI::ValidationError(
-      fmt::format("missing argument after '{}': expected {} pairs", parsed.back(), pair));
 }
 
 ParsedCommand read(std::vector<std::string> args, Shape shape = Shape::kPlain) {
@@ -153,93 +144,6 @@ void add_reads(CLI::App& app, const ArgumentsPtr& parsed, ParsedCommand& request
     request = read({"KV.RANGE", parsed->key, parsed->end});
     append_option("LIMIT", parsed->limit, request);
   });
-
-  auto* watch = app.add_subcommand(
-      "watch", "Print `revision kind key value` for each change to a key that starts with PREFIX");
-  watch->add_option("prefix", parsed->key, "Key prefix, or \"\" for all keys")->required();
-  watch->add_option("--from", parsed->revision, "Start revision [default: the next revision]")
-      ->type_name("REVISION")
-      ->check(at_least(1));
-  watch->footer(
-      "The kind is put, delete, expire or stream (a stream changed; the value is its last "
-      "ID).\nThe watch runs until Ctrl-C (exit code 0).\nWith "
-      "--nodes, it survives a node failure without missing or repeating changes.\nCOMPACTED (exit "
-      "code 1) means that the next changes are no longer available.\nIn that case, read the keys "
-      "with `range` and start a new watch.");
-  watch->callback([parsed, &request] {
-    request = read({"KV.WATCH", parsed->key});
-    append_option("FROM", parsed->revision, request);
-    request.mode = RequestMode::kWatch;
-  });
-}
-
-void add_streams(CLI::App& app, const ArgumentsPtr& parsed, ParsedCommand& request) {
-  auto* add = app.add_subcommand("xadd", "Append an entry to the stream KEY and print its ID");
-  add->add_option("key", parsed->key, "Name of the stream")->required();
-  add->add_option("fields", parsed->list, "One or more FIELD VALUE pairs")->required();
-  add->add_option("--maxlen", parsed->limit,
-                  "Trim the stream to this many entries, keeping the newest")
-      ->type_name("N")
-      ->check(at_least(0));
-  add->add_option("--id", parsed->value,
-                  "Entry ID, or '*' for a time-based ID [default: sequential IDs, starting at 0-1]")
-      ->type_name("ID");
-  add->callback([parsed, &request] {
-    check_pairs(parsed->list, "FIELD VALUE");
-    request = write({"XADD", parsed->key});
-    append_option("MAXLEN", parsed->limit, request);
-    request.args.push_back(parsed->value.empty() ? "0-*" : parsed->value);
-    request.args.insert(request.args.end(), parsed->list.begin(), parsed->list.end());
-  });
-
-  auto* length = app.add_subcommand("xlen", "Print the number of entries in the stream KEY");
-  length->add_option("key", parsed->key, "Name of the stream")->required();
-  length->callback([parsed, &request] { request = read({"XLEN", parsed->key}); });
-
-  auto* range = app.add_subcommand(
-      "xrange", "Print `id field value ...` for each entry from START to END, in ID order");
-  range->add_option("key", parsed->key, "Name of the stream")->required();
-  range->add_option("start", parsed->value, "First ID [default: the oldest]");
-  range->add_option("end", parsed->end, "Last ID [default: the newest]");
-  range->add_option("--count", parsed->limit, "Maximum number of entries")
-      ->type_name("N")
-      ->check(at_least(1));
-  range->add_flag("--reverse", parsed->reverse, "Print the newest entry first");
-  range->callback([parsed, &request] {
-    const std::string start = parsed->value.empty() ? "-" : parsed->value;
-    const std::string end = parsed->end.empty() ? "+" : parsed->end;
-    request = parsed->reverse ? read({"XREVRANGE", parsed->key, end, start})
-                              : read({"XRANGE", parsed->key, start, end});
-    append_option("COUNT", parsed->limit, request);
-  });
-
-  auto* next =
-      app.add_subcommand("xread", "Print the entries after a given ID from one or more streams");
-  next->add_option("streams", parsed->list,
-                   "One or more KEY ID pairs. Use ID 0 for all entries, or $ for new entries only")
-      ->required();
-  next->add_option("--count", parsed->limit, "Maximum number of entries per stream")
-      ->type_name("N")
-      ->check(at_least(1));
-  auto* block =
-      next->add_option(
-              "--block", parsed->wait_ms,
-              "Milliseconds to wait for an entry; 0 waits forever. Exits with code 1 on timeout")
-          ->type_name("MS");
-  block->check(at_least(0));
-  next->callback([parsed, block, &request] {
-    check_pairs(parsed->list, "KEY ID");
-    request = read({"XREAD"}, Shape::kPairs);
-    append_option("COUNT", parsed->limit, request);
-    request.args.emplace_back("STREAMS");
-    for (const std::size_t first : {0U, 1U}) {  // all keys, then all ids
-      for (std::size_t i = first; i < parsed->list.size(); i += 2) {
-        request.args.push_back(parsed->list[i]);
-      }
-    }
-    if (block->count() > 0) request.mode = RequestMode::kWait;
-    request.wait = std::chrono::milliseconds(parsed->wait_ms);
-  });
 }
 
 void add_node_commands(CLI::App& app, const ArgumentsPtr& parsed, ParsedCommand& request) {
@@ -273,7 +177,6 @@ void add_commands(CLI::App& app, ParsedCommand& request) {
   auto parsed = std::make_shared<Arguments>();
   add_writes(app, parsed, request);
   add_reads(app, parsed, request);
-  add_streams(app, parsed, request);
   add_node_commands(app, parsed, request);
 }
 

@@ -1,7 +1,6 @@
 // The subcommands of kv_client. Each translates its arguments into one RESP command.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -16,20 +15,11 @@ class App;
 
 namespace kvcluster::client {
 
-// How a request is executed.
-enum class RequestMode : std::uint8_t {
-  kCall,   // one command, one reply
-  kWait,   // a blocking XREAD; see wait_for_stream_entries()
-  kWatch,  // an unbounded stream of replies to KV.WATCH; see KeyWatch
-};
-
 struct ParsedCommand {
   std::vector<std::string> args;  // the command name and its arguments
   CommandKind kind = CommandKind::kRead;
   Shape shape = Shape::kPlain;
   bool zero_is_not_found = false;  // for commands that return a count, such as DEL and EXISTS
-  RequestMode mode = RequestMode::kCall;
-  std::chrono::milliseconds wait{0};  // the timeout for kWait; zero waits forever
 
   [[nodiscard]] bool is_write() const { return kind != CommandKind::kRead; }
 };

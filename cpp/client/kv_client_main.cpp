@@ -6,7 +6,6 @@
 #include <CLI/CLI.hpp>
 #include <cerrno>
 #include <chrono>
-#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -19,10 +18,8 @@
 #include "client/address.hpp"
 #include "client/cluster_client.hpp"
 #include "client/error_kind.hpp"
-#include "client/key_watch.hpp"
 #include "client/kv_client_commands.hpp"
 #include "client/reply_text.hpp"
-#include "client/stream_wait.hpp"
 #include "kv/error_line.hpp"
 #include "net/certificate_tls.hpp"
 
@@ -45,11 +42,6 @@ constexpr const char* kFooter = R"(Examples:
       Increments once. A retry with the same --client-id and --seq returns the original reply.
   kv_client --nodes 127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003 put k v
       Fails over to another node if one is down.
-  kv_client --port 9001 xadd orders item tea quantity 2
-  kv_client --port 9001 xread orders 0 --block 60000
-      Prints the stream entries after ID 0, waiting up to a minute if there are none.
-  kv_client --port 9001 watch user: --from 17
-      Prints every change to keys with this prefix, from revision 17 until Ctrl-C.
 
 Environment:
   KVCLUSTER_NODES, KVCLUSTER_USER, KVCLUSTER_PASSWORD_FILE, KVCLUSTER_CACERT, KVCLUSTER_CERT and
@@ -57,7 +49,7 @@ Environment:
 
 Exit codes:
   0  success
-  1  not found, revision mismatch (cas), or revision already compacted (watch)
+  1  not found, or revision mismatch (cas)
   2  invalid usage or rejected command; nothing was changed
   3  not applied: no node accepted the command in time, or the result of a read could not be printed
   4  outcome unknown: the write may still be applied, so retry only with --client-id and --seq.
@@ -132,52 +124,12 @@ Result<std::shared_ptr<const net::ClientTls>> load_tls(const Settings& settings)
          std::fflush(stdout) == 0;
 }
 
-int report_output_error(ExitCode code) {
-  fmt::print(stderr, "kv_client: cannot write the output: {}\n", std::strerror(errno));
-  return code;
-}
-
 int report_error_reply(const Settings& settings, const std::string& text) {
   const client::ErrorKind kind = client::classify_error(text);
   if (kind == client::ErrorKind::kApplied) return report(settings, kUnknown, "applied", text);
   if (kv::error_code(text) == "SCRIPTFAILED") return report(settings, kUsage, "not applied", text);
   const bool is_command_error = kind == client::ErrorKind::kRefused;
   return report(settings, is_command_error ? kUsage : kNotApplied, "refused", text);
-}
-
-// Prints changes until SIGINT or an error.
-int watch(const Settings& settings, const client::ParsedCommand& request,
-          client::ClusterClient& cluster, std::chrono::milliseconds idle_timeout) {
-  // _exit() loses no output, because print() flushes every change.
-  std::signal(SIGINT, [](int) { _exit(kSuccess); });
-  client::KeyWatch changes(cluster, request.args, idle_timeout);
-  std::string last_notice;  // empty until the watch is established
-  const auto notify = [&last_notice](std::string notice) {
-    if (notice != last_notice) fmt::print(stderr, "kv_client: {}\n", notice);
-    last_notice = std::move(notice);
-  };
-  while (true) {
-    const auto next = changes.next();
-    if (!next) {
-      const std::string& reason = next.error().context;
-      if (last_notice.empty() || !reason.contains("CLUSTERDOWN")) {
-        return report(settings, kNotApplied, "read failed", reason);
-      }
-      notify("the node has no leader; the watch resumes when there is one");
-      continue;
-    }
-    if (const auto* error = std::get_if<kv::ErrorReply>(&next->value)) {
-      if (kv::error_code(error->text) != "COMPACTED")
-        return report_error_reply(settings, error->text);
-      return report(settings, kNotFound, "the watch has ended", error->text);
-    }
-    if (const auto* revision = std::get_if<std::int64_t>(&next->value)) {
-      notify(
-          fmt::format("watching at {} (from revision {})", cluster.last_node().text(), *revision));
-      continue;
-    }
-    if (!print(settings, *next, request.shape)) return report_output_error(kNotApplied);
-  }
 }
 
 // A node reports whether a failed script has written data only if the script runs in a session
@@ -198,8 +150,6 @@ Result<kv::Reply> call(client::ClusterClient& cluster, const client::ParsedComma
 }
 
 int run(const Settings& settings, const client::ParsedCommand& request, client::Options options) {
-  const auto attempt =
-      std::chrono::duration_cast<std::chrono::milliseconds>(options.timeouts.attempt);
   const bool is_only_node = options.nodes.size() == 1;
   client::ClusterClient cluster(std::move(options));
   // Fail fast if the only node is unreachable, because the port is probably mistyped.
@@ -207,13 +157,7 @@ int run(const Settings& settings, const client::ParsedCommand& request, client::
     return report(settings, kNotApplied, request.is_write() ? "not applied" : "read failed",
                   connected.error().context);
   }
-  if (request.mode == client::RequestMode::kWatch)
-    return watch(settings, request, cluster, attempt);
-  // Block for half of the attempt timeout, so that a waiting node is not mistaken for a hung one.
-  const auto reply =
-      request.mode == client::RequestMode::kWait
-          ? client::wait_for_stream_entries(cluster, request.args, request.wait, attempt / 2)
-          : call(cluster, request);
+  const auto reply = call(cluster, request);
   if (!reply) {
     if (reply.error().code == ErrorCode::kTimeout) {
       return report(settings, kUnknown, "outcome unknown", reply.error().context);
@@ -226,7 +170,8 @@ int run(const Settings& settings, const client::ParsedCommand& request, client::
   }
   // If printing fails after a write, the write was applied but its reply is lost.
   if (!print(settings, *reply, request.shape)) {
-    return report_output_error(request.is_write() ? kUnknown : kNotApplied);
+    fmt::print(stderr, "kv_client: cannot write the output: {}\n", std::strerror(errno));
+    return request.is_write() ? kUnknown : kNotApplied;
   }
   return client::is_not_found(request, *reply) ? kNotFound : kSuccess;
 }
@@ -365,7 +310,6 @@ int main(int argc, char** argv) {
   if (request.shape == client::Shape::kHash) options.timeouts.attempt = options.timeouts.call;
   options.username = settings.user;
   options.password = std::move(*password);
-  options.resp3 =
-      request.shape != client::Shape::kPlain || request.mode == client::RequestMode::kWatch;
+  options.resp3 = request.shape != client::Shape::kPlain;
   return run(settings, request, std::move(options));
 }

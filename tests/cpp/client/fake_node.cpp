@@ -28,17 +28,8 @@ bool wait_readable(int socket, int stop) {
 
 }  // namespace
 
-Options resp3_options_for(std::vector<Address> nodes) {
-  Options options;
-  options.nodes = std::move(nodes);
-  options.timeouts.call = std::chrono::seconds(20);
-  options.resp3 = true;
-  return options;
-}
-
-FakeNode::FakeNode(std::vector<std::string> script, std::chrono::milliseconds byte_delay)
-    : byte_delay_(byte_delay),
-      script_(std::make_move_iterator(script.begin()), std::make_move_iterator(script.end())) {
+FakeNode::FakeNode(std::vector<std::string> script)
+    : script_(std::make_move_iterator(script.begin()), std::make_move_iterator(script.end())) {
   listener_ = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   stop_fd_ = eventfd(0, EFD_CLOEXEC);
   sockaddr_in address{};
@@ -104,21 +95,10 @@ void FakeNode::serve_client(int socket) {
       const std::string line = next_line();
       if (line == kDisconnect) return;
       if (line == kNoReply) continue;
-      send_reply(socket, line);
+      const ssize_t sent = send(socket, line.data(), line.size(), MSG_NOSIGNAL);
+      KV_CHECK(sent == std::ssize(line), "fake node failed to send a reply");
     }
     input.erase(0, parser.consumed());
-  }
-}
-
-void FakeNode::send_reply(int socket, const std::string& line) const {
-  const std::size_t chunk_size = byte_delay_.count() == 0 ? line.size() : 1;
-  for (std::size_t offset = 0; offset < line.size(); offset += chunk_size) {
-    const ssize_t sent = send(socket, line.data() + offset, chunk_size, MSG_NOSIGNAL);
-    if (offset > 0 && sent < 0) return;  // the client disconnected mid-reply
-    KV_CHECK(sent == static_cast<ssize_t>(chunk_size), "fake node failed to send a reply");
-    pollfd stop{stop_fd_, POLLIN, 0};
-    if (byte_delay_.count() > 0 && poll(&stop, 1, static_cast<int>(byte_delay_.count())) > 0)
-      return;
   }
 }
 

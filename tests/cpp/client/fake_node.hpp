@@ -1,7 +1,6 @@
 // A server with scripted replies, for client tests.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <deque>
 #include <mutex>
@@ -10,14 +9,8 @@
 #include <vector>
 
 #include "client/address.hpp"
-#include "client/cluster_client.hpp"
 
 namespace kvcluster::client {
-
-// The minimal reply to HELLO 3 that clients accept.
-inline constexpr const char* kHelloReply = "%1\r\n+proto\r\n:3\r\n";
-
-[[nodiscard]] Options resp3_options_for(std::vector<Address> nodes);
 
 // Listens on an ephemeral port of 127.0.0.1. Each received command consumes the next line of the
 // script, which is a raw reply, kDisconnect or kNoReply. Once the script is exhausted, every
@@ -27,9 +20,7 @@ class FakeNode {
   static constexpr const char* kDisconnect = "(disconnect)";
   static constexpr const char* kNoReply = "(no reply)";
 
-  // A nonzero `byte_delay` simulates a slow link by pausing after each byte of a reply.
-  explicit FakeNode(std::vector<std::string> script = {},
-                    std::chrono::milliseconds byte_delay = {});
+  explicit FakeNode(std::vector<std::string> script = {});
   ~FakeNode();
   FakeNode(const FakeNode&) = delete;
   FakeNode& operator=(const FakeNode&) = delete;
@@ -42,10 +33,8 @@ class FakeNode {
  private:
   void serve();
   void serve_client(int socket);
-  void send_reply(int socket, const std::string& line) const;
   std::string next_line();
 
-  const std::chrono::milliseconds byte_delay_;
   int listener_ = -1;
   int stop_fd_ = -1;  // eventfd that signals the thread to exit
   std::uint16_t port_ = 0;

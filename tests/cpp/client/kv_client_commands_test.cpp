@@ -56,43 +56,6 @@ TEST(KvClientCommands, RangeEndIsOptional) {
   EXPECT_THAT(parse("range a b --limit 3").args, ElementsAre("KV.RANGE", "a", "b", "LIMIT", "3"));
 }
 
-TEST(KvClientCommands, XaddFieldsAndOptions) {
-  const ParsedCommand request = parse("xadd s item tea pieces 2 --maxlen 100");
-  EXPECT_THAT(request.args,
-              ElementsAre("XADD", "s", "MAXLEN", "100", "0-*", "item", "tea", "pieces", "2"));
-  EXPECT_TRUE(request.is_write());
-  EXPECT_THAT(parse("xadd s a b --id 5-1").args, ElementsAre("XADD", "s", "5-1", "a", "b"));
-  EXPECT_THROW(parse("xadd s item"), CLI::ParseError);
-  EXPECT_THROW(parse("xadd s item tea pieces"), CLI::ParseError);
-}
-
-TEST(KvClientCommands, XrangeDefaultsToWholeStream) {
-  EXPECT_THAT(parse("xrange s").args, ElementsAre("XRANGE", "s", "-", "+"));
-  EXPECT_THAT(parse("xrange s - 9 --count 3").args,
-              ElementsAre("XRANGE", "s", "-", "9", "COUNT", "3"));
-  EXPECT_THAT(parse("xrange s 2 9 --reverse").args, ElementsAre("XREVRANGE", "s", "9", "2"));
-}
-
-TEST(KvClientCommands, XreadRequiresIdPerStream) {
-  const ParsedCommand request = parse("xread s 0 t $ --count 5");
-  EXPECT_THAT(request.args, ElementsAre("XREAD", "COUNT", "5", "STREAMS", "s", "t", "0", "$"));
-  EXPECT_EQ(request.mode, RequestMode::kCall);
-  EXPECT_THROW(parse("xread s"), CLI::ParseError);
-}
-
-TEST(KvClientCommands, XreadWithBlock) {
-  EXPECT_EQ(parse("xread s 0 --block 0").mode, RequestMode::kWait);
-  EXPECT_EQ(parse("xread s 0 --block 300").wait, std::chrono::milliseconds(300));
-  EXPECT_THROW(parse("xread s 0 --block -1"), CLI::ParseError);
-}
-
-TEST(KvClientCommands, WatchFromRevision) {
-  EXPECT_THAT(parse("watch user:").args, ElementsAre("KV.WATCH", "user:"));
-  EXPECT_THAT(parse("watch user: --from 17").args, ElementsAre("KV.WATCH", "user:", "FROM", "17"));
-  EXPECT_EQ(parse("watch a").mode, RequestMode::kWatch);
-  EXPECT_THROW(parse("watch a --from 0"), CLI::ParseError);
-}
-
 TEST(KvClientCommands, StatusDefaultsToSummary) {
   EXPECT_THAT(parse("status").args, ElementsAre("KV.STATUS"));
   EXPECT_EQ(parse("status").shape, Shape::kStatus);

@@ -1,11 +1,8 @@
-"""`kv_client` on real nodes: outcomes, streams, and watches across failover."""
+"""`kv_client` on real nodes: outcomes, exit codes and status."""
 
 import json
 import re
-import signal
 import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -14,7 +11,6 @@ from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.node import NodeProcess, plan_node
 from kvcluster.process.ports import ReservedPort
-from tests.campaigns.harness.processes import killed_on_exit
 from tests.py.support.clusters import StartCluster
 
 TIMEOUT_S = 30
@@ -33,44 +29,6 @@ def run_client(*args: str) -> tuple[int, str]:
 
 def run(cluster: LocalCluster, *args: str) -> tuple[int, str]:
     return run_client("--nodes", ",".join(cluster.nodes), *args)
-
-
-@contextmanager
-def spawn(cluster: LocalCluster, *args: str) -> Iterator["subprocess.Popen[str]"]:
-    with killed_on_exit(
-        subprocess.Popen(
-            command(cluster, *args), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-        )
-    ) as client:
-        yield client
-
-
-def read_line(client: "subprocess.Popen[str]") -> str:
-    assert client.stdout is not None
-    return client.stdout.readline().rstrip("\n")
-
-
-def watched_node(client: "subprocess.Popen[str]") -> str:
-    """Returns the address of the node that a watch is connected to."""
-    assert client.stderr is not None
-    return client.stderr.readline().split(" at ")[1].split()[0]
-
-
-def test_stream_commands(shared_cluster: LocalCluster) -> None:
-    assert run(shared_cluster, "xadd", "orders", "item", "tea", "pieces", "2") == (0, "0-1\n")
-    assert (
-        run(shared_cluster, "--client-id", "app1", "--seq", "1", "xadd", "orders", "n", "1")[0] == 0
-    )
-    assert (
-        run(shared_cluster, "--client-id", "app1", "--seq", "1", "xadd", "orders", "n", "1")[0] == 0
-    )
-    assert run(shared_cluster, "xlen", "orders") == (0, "2\n")
-    assert run(shared_cluster, "xrange", "orders") == (0, "0-1 item tea pieces 2\n0-2 n 1\n")
-    assert run(shared_cluster, "xrange", "orders", "--reverse", "--count", "1") == (0, "0-2 n 1\n")
-    assert run(shared_cluster, "xread", "orders", "0-1") == (0, "orders:\n  0-2 n 1\n")
-    assert run(shared_cluster, "xread", "orders", "2") == (1, "(nil)\n")
-    code, line = run(shared_cluster, "--json", "xread", "orders", "0-1", "none", "0")
-    assert (code, json.loads(line)["result"]) == (0, {"orders": [["0-2", ["n", "1"]]]})
 
 
 @pytest.mark.parametrize("mode", ["proxy", "reject"])
@@ -143,25 +101,6 @@ def test_status_names_unresponsive_member(start_cluster: StartCluster) -> None:
     assert any(re.match(rf"{paused} +not responding", line) for line in lines())
 
 
-def test_watch_reports_once_that_its_node_has_no_leader(start_cluster: StartCluster) -> None:
-    cluster = start_cluster()
-    last, *others = cluster.ids
-    with subprocess.Popen(
-        [str(find_binary("kv_client")), "--nodes", cluster.address(last), "watch", "key"],
-        stderr=subprocess.PIPE,
-        text=True,
-    ) as watch:
-        try:
-            assert watch.stderr is not None
-            assert "watching at" in watch.stderr.readline()
-            for node in others:
-                cluster.kill(node)
-            assert "the node has no leader" in watch.stderr.readline()
-        finally:
-            watch.kill()
-        assert watch.stderr.read() == ""
-
-
 def test_write_before_bootstrap_is_not_applied(
     tmp_path: Path,
 ) -> None:
@@ -205,66 +144,6 @@ def test_output_error_is_reported(shared_cluster: LocalCluster) -> None:
             assert result.returncode == code
             assert "cannot write the output: No space left" in result.stderr
     assert run(shared_cluster, "get", "n") == (0, "1\n")
-
-
-def test_blocking_xread_survives_node_failure(cluster: LocalCluster) -> None:
-    assert run(cluster, "xread", "room", "0", "--block", "10") == (1, "(nil)\n")
-    run(cluster, "xadd", "room", "text", "old")
-    with spawn(cluster, "xread", "room", "$", "--block", "0") as reader:
-        first = str(cluster.port(1))  # The client tries the nodes in order.
-        clients = [str(find_binary("kv_client")), "--port", first, "raw", "INFO", "clients"]
-        cluster.wait_for(
-            lambda: b"blocked_clients:1" in subprocess.check_output(clients),
-            what="the reader",
-            timeout=TIMEOUT_S,
-        )
-        cluster.kill(1)
-        assert run(cluster, "xadd", "room", "text", "new") == (0, "0-2\n")
-        assert [read_line(reader), read_line(reader)] == ["room:", "  0-2 text new"]
-        assert reader.wait(TIMEOUT_S) == 0
-
-
-def test_watch_survives_node_failure_and_exits_on_sigint(cluster: LocalCluster) -> None:
-    with spawn(cluster, "watch", "user:") as watch:
-        first = watched_node(watch)
-        run(cluster, "put", "user:1", "Ada")
-        run(cluster, "put", "room:1", "unseen")
-        revision, *change = read_line(watch).split()
-        assert change == ["put", "user:1", "Ada"]
-        cluster.kill(next(node for node in cluster.ids if cluster.address(node) == first))
-        run(cluster, "del", "user:1")
-        run(cluster, "xadd", "user:stream", "n", "1")
-        assert watched_node(watch) != first
-        assert read_line(watch).split()[1:] == ["delete", "user:1"]
-        assert read_line(watch).split()[1:] == ["stream", "user:stream", "0-1"]
-        watch.send_signal(signal.SIGINT)
-        assert watch.communicate(timeout=TIMEOUT_S) == ("", "")
-        assert watch.returncode == 0
-    with spawn(cluster, "--json", "watch", "user:", "--from", revision) as resumed:
-        event = json.loads(read_line(resumed))
-        assert event == {"ok": True, "result": [[int(revision), "put", "user:1", "Ada"]]}
-
-
-def test_watch_reports_compaction(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(nodes=1, faults=False, options={"memory-bytes": 128 * 65536})
-    with cluster.client() as client:
-        for _ in range(30):
-            client.put("k", "v" * 10_000)
-    code, output = run(cluster, "watch", "", "--from", "1")
-    assert code == 1
-    assert output.startswith("kv_client: the watch has ended: COMPACTED ")
-    assert "Read the keys" in output
-    assert len(output.splitlines()) == 1
-
-
-def test_watch_exits_when_all_nodes_are_down(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(nodes=1, faults=False)
-    with spawn(cluster, "watch", "") as watch:
-        watched_node(watch)
-        cluster.kill(1)
-        _, output = watch.communicate(timeout=TIMEOUT_S)
-        assert watch.returncode == 3
-        assert "read failed" in output
 
 
 def test_hash_works_on_every_node(shared_cluster: LocalCluster) -> None:
