@@ -28,15 +28,20 @@ trap 'exit 1' HUP INT TERM
 # start ID [OPTION...]: starts a node and sets `port`. The election timeout is long because the
 # machine may be busy compiling.
 start() {
-  mkfifo "$scratch/ready-$1"
-  "$bin_dir/kvstore" --port 0 --data-dir "$scratch/node-$1" --log-level error --ready-fd 3 \
+  ports=$scratch/ports-$1.json
+  "$bin_dir/kvstore" --port 0 --data-dir "$scratch/node-$1" --log-level error --ports-file "$ports" \
     --election-timeout-ms 3000-6000 --wal-segment-bytes 8388608 --wal-checkpoint-bytes 67108864 \
-    --id "$@" 3>"$scratch/ready-$1" >/dev/null &
+    --id "$@" >/dev/null &
   nodes="$nodes $!"
-  port=$(sed -n 's/.*"port": *\([0-9]*\).*/\1/p' "$scratch/ready-$1")
-  : "${port:?node $1 did not start}"
-  # A joining node answers LOADING until it has caught up.
   deadline=$(($(date +%s) + 120))
+  until [ -f "$ports" ]; do
+    if ! kill -0 $! 2>/dev/null || [ "$(date +%s)" -ge $deadline ]; then
+      echo "node $1 did not start" >&2 && exit 1
+    fi
+    sleep 0.1
+  done
+  port=$(sed -n 's/.*"port": *\([0-9]*\).*/\1/p' "$ports")
+  # A joining node answers LOADING until it has caught up.
   until reply=$(redis-cli -p "$port" DBSIZE) && [ "$reply" = 0 ]; do
     [ "$(date +%s)" -lt $deadline ] || { echo "node $1 does not serve: $reply" >&2 && exit 1; }
     sleep 0.1

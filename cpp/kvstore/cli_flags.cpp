@@ -123,7 +123,8 @@ class SettingFlags {
     if (setting.details.cli_default != nullptr && option->get_default_str().empty()) {
       help += fmt::format(" [default: {}]", setting.details.cli_default);
     }
-    option->description(help)->group(heading_);
+    // CLI11 hides the options of the empty group.
+    option->description(help)->group(setting.details.is_for_tests ? "" : heading_);
     if (*setting.unit != '\0') option->type_name(setting.unit);
   }
 
@@ -257,12 +258,6 @@ void declare_flags(CLI::App& app, std::vector<std::string>& peers, CliOptions& o
                  "Write the bound ports to this file as JSON once the node is listening")
       ->type_name("FILE")
       ->group("Logging and monitoring");
-  app.add_option("--ready-fd", options.ready_fd,
-                 "Write the bound ports to this file descriptor as JSON once the node is "
-                 "listening, then close it")
-      ->type_name("FD")
-      ->group("Logging and monitoring")
-      ->check(CLI::Range(0, 1 << 20).description(""));
 }
 
 }  // namespace kvcluster::kvstore

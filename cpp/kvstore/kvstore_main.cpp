@@ -68,9 +68,6 @@ Status report_ready(const server::Server& node, const kvstore::CliOptions& optio
   std::printf("%s\n", kvstore::ready_line(node).c_str());
   std::fflush(stdout);
   kvstore::notify_systemd();
-  if (options.ready_fd >= 0) {
-    KV_TRY(kvstore::write_and_close(options.ready_fd, kvstore::ready_json(node)));
-  }
   return {};
 }
 

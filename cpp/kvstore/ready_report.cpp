@@ -23,6 +23,22 @@ auto io_error(const std::string& context) {
   return fail(ErrorCode::kIo, fmt::format("{}: {}", context, std::strerror(errno)));
 }
 
+Status write_and_close(int fd, const std::string& path, const std::string& text) {
+  std::size_t written = 0;
+  while (written < text.size()) {
+    const ssize_t count = ::write(fd, text.data() + written, text.size() - written);
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) {
+      auto error = io_error(path);
+      ::close(fd);
+      return error;
+    }
+    written += static_cast<std::size_t>(count);
+  }
+  if (::close(fd) != 0) return io_error(path);
+  return {};
+}
+
 }  // namespace
 
 std::string ready_line(const server::Server& node) {
@@ -62,27 +78,11 @@ void notify_systemd() {
   ::close(fd);
 }
 
-Status write_and_close(int fd, const std::string& text) {
-  std::size_t written = 0;
-  while (written < text.size()) {
-    const ssize_t count = ::write(fd, text.data() + written, text.size() - written);
-    if (count < 0 && errno == EINTR) continue;
-    if (count < 0) {
-      auto error = io_error(fmt::format("writing to file descriptor {}", fd));
-      ::close(fd);
-      return error;
-    }
-    written += static_cast<std::size_t>(count);
-  }
-  if (::close(fd) != 0) return io_error(fmt::format("closing file descriptor {}", fd));
-  return {};
-}
-
 Status write_file_atomically(const std::string& path, const std::string& text) {
   const std::string temp_path = path + ".new";
   const int fd = ::open(temp_path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
   if (fd < 0) return io_error(temp_path);
-  KV_TRY(write_and_close(fd, text));
+  KV_TRY(write_and_close(fd, temp_path, text));
   if (std::rename(temp_path.c_str(), path.c_str()) != 0) return io_error(path);
   return {};
 }

@@ -19,7 +19,5 @@ void notify_systemd();
 
 // Atomically replaces the contents of `path` with `text`. Errors: kIo.
 [[nodiscard]] Status write_file_atomically(const std::string& path, const std::string& text);
-// Writes to the descriptor and closes it. Errors: kIo.
-[[nodiscard]] Status write_and_close(int fd, const std::string& text);
 
 }  // namespace kvcluster::kvstore

@@ -32,6 +32,7 @@ struct Details {
   const char* redis = nullptr;    // Redis alias, under which durations are in seconds
   const char* python = nullptr;   // Python name, if it cannot be derived from `name`
   bool is_mutable = false;        // can be changed with CONFIG SET
+  bool is_for_tests = false;      // hidden from --help and the documentation
 };
 
 struct Setting {
@@ -251,7 +252,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"min-watchdog-time-ms", "MS",
       "Processor time after which a request that cannot be interrupted makes the node exit. The "
       "node allows at least three times --max-execution-time-ms",
-      Details{.min = 100, .max = kMaxMillis}}},
+      Details{.min = 100, .max = kMaxMillis, .is_for_tests = true}}},
     {&NodeOptions::limits, {"limits", kNoFlag, "Limits per request"}},
     {&NodeOptions::client_limits, {"client-limits", kNoFlag, "Limits on client connections"}},
 
@@ -274,12 +275,13 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       "none. Reads are then linearizable only if all clocks run at nearly the same rate, and "
       "failover after a crash takes a full election timeout"}},
     {&NodeOptions::seed,
-     {"seed", "N", "Seed for the randomized election timeouts; 0 picks a random seed"}},
+     {"seed", "N", "Seed for the randomized election timeouts; 0 picks a random seed",
+      Details{.is_for_tests = true}}},
     {&NodeOptions::newest_feature_level,
      {"newest-feature-level", "LEVEL",
       "Highest feature level (version of the replicated commands and formats) to announce to "
       "peers. Only for testing upgrades; 0 means the highest supported level",
-      Details{.max = kSupportedLevels.newest}}},
+      Details{.max = kSupportedLevels.newest, .is_for_tests = true}}},
 
     {&NodeOptions::memory_bytes,
      {"memory-bytes", "BYTES",
@@ -288,15 +290,15 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       Details{.min = 8U << 20U, .max = kMaxSize, .heading = "Storage"}}},
     {&NodeOptions::wal_segment_bytes,
      {"wal-segment-bytes", "BYTES", "Size of one WAL segment, capped at 1/16 of --memory-bytes",
-      Details{.min = 128U << 10U, .max = kMaxSize}}},
+      Details{.min = 128U << 10U, .max = kMaxSize, .is_for_tests = true}}},
     {&NodeOptions::memtable_bytes,
      {"memtable-bytes", "BYTES",
       "Memtable size that triggers a checkpoint, for tests; 0 derives it from --memory-bytes",
-      Details{.max = kMaxSize}}},
+      Details{.max = kMaxSize, .is_for_tests = true}}},
     {&NodeOptions::wal_checkpoint_bytes,
      {"wal-checkpoint-bytes", "BYTES",
       "WAL growth that triggers a checkpoint, for tests; 0 derives it from --memory-bytes",
-      Details{.max = kMaxSize}}},
+      Details{.max = kMaxSize, .is_for_tests = true}}},
     {&NodeOptions::retained_log_bytes,
      {"retained-log-bytes", "BYTES",
       "Amount of log to keep after a checkpoint so that slow followers can catch up. A follower "
@@ -304,7 +306,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       Details{.max = kMaxSize}}},
     {&NodeOptions::snapshot_chunk_bytes,
      {"snapshot-chunk-bytes", "BYTES", "Chunk size for snapshot transfers, up to 8 MiB",
-      Details{.min = 4U << 10U, .max = 8U << 20U}}},
+      Details{.min = 4U << 10U, .max = 8U << 20U, .is_for_tests = true}}},
     {&NodeOptions::scrub_interval,
      {"scrub-interval-seconds", "SECONDS",
       "Pause between background verifications of all stored data; 0 disables them",

@@ -383,6 +383,11 @@ TEST(CliOptions, HelpListsFlagsExamplesAndExitCodes) {
   }
 }
 
+TEST(CliOptions, FlagForTestsWorksButIsHidden) {
+  EXPECT_FALSE(contains(parse("--help").error().text, "--memtable-bytes"));
+  EXPECT_EQ(parse("--memtable-bytes 1MiB").value().node.memtable_bytes, 1U << 20U);
+}
+
 TEST(CliOptions, VersionIsOneLine) {
   const auto version = parse("--version");
   ASSERT_FALSE(version);
