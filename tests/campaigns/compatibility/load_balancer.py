@@ -39,6 +39,8 @@ APPLICATIONS = {
     "celery": "celery_workers.py",
     "redis-py-cache": "redis_py_cache.py",
     "redisson": "RedissonLocks.java",
+    "spring-session": "SpringSession.java",
+    "rate-limiter-flexible": "rate_limiter.mjs",
     "redis_exporter": "exporter.py",
 }
 

@@ -29,7 +29,7 @@ def command_for(program: Path, *python_paths: Path) -> list[str]:
     package.json and pom.xml list the libraries. Those of Ruby and PHP come from Debian.
     """
     match program.suffix:
-        case ".js" | ".mjs":
+        case ".mjs":
             return ["node", str(_install_node(program.parent) / program.name)]
         case ".java":
             return ["java", "-cp", _compile_java(program.parent), program.stem]

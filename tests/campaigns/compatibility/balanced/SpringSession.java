@@ -1,5 +1,5 @@
-import java.io.IOException;
 import java.util.ArrayList;
+import java.util.Scanner;
 import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
 import org.springframework.data.redis.core.RedisTemplate;
 import org.springframework.data.redis.serializer.RedisSerializer;
@@ -7,7 +7,7 @@ import org.springframework.session.Session;
 import org.springframework.session.SessionRepository;
 import org.springframework.session.data.redis.RedisSessionRepository;
 
-/** Checks that sessions survive a failover, then rotates their IDs and deletes them. */
+/** Each round rotates and deletes the sessions from before the kill, and creates new ones. */
 public final class SpringSession {
   private static final int SESSIONS = 100;
 
@@ -31,7 +31,13 @@ public final class SpringSession {
     return kept && sessions.findById(id) == null && sessions.findById(newId) == null;
   }
 
-  public static void main(String[] arguments) throws IOException {
+  public static void main(String[] arguments) {
+    // Lettuce's threads could keep the process alive.
+    Thread.setDefaultUncaughtExceptionHandler(
+        (thread, error) -> {
+          error.printStackTrace();
+          System.exit(1);
+        });
     var connections = new LettuceConnectionFactory("127.0.0.1", Integer.parseInt(arguments[0]));
     connections.start();
     var template = new RedisTemplate<String, Object>();
@@ -45,11 +51,15 @@ public final class SpringSession {
     for (int user = 0; user < SESSIONS; user++) {
       ids.add(create(sessions, user));
     }
-    Harness.triggerFailover();
-    int kept = 0;
-    for (int user = 0; user < SESSIONS; user++) {
-      kept += rotateAndDelete(sessions, ids.get(user), user) ? 1 : 0;
+    for (var input = new Scanner(System.in); input.hasNextInt(); input.nextInt()) {
+      for (int user = 0; user < SESSIONS; user++) {
+        if (!rotateAndDelete(sessions, ids.get(user), user)) {
+          throw new AssertionError("the session of user " + user + " is wrong or missing");
+        }
+        ids.set(user, create(sessions, user));
+      }
+      System.out.println("ok");
     }
-    Harness.check(kept == SESSIONS, "%d of %d sessions survived".formatted(kept, SESSIONS));
+    System.exit(0);
   }
 }
