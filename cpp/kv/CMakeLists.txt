@@ -85,6 +85,7 @@ kv_layer(kv
     glob.cpp
     long_double.cpp
     machine/dry_run.cpp
+    machine/evaluation.cpp
     machine/executor.cpp
     machine/history_checksum.cpp
           machine/meta.cpp

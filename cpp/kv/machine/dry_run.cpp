@@ -17,10 +17,11 @@ DryRun::DryRun(Table& table, const StateChecksum& hash, Keyspace& keyspace, cons
       index_(meta.index),
       time_(meta.time),
       wall_offset_(meta.wall_offset),
-      executor_(keyspace_, users_, time_, wall_offset_, scripts) {
+      executor_(keyspace_, users_, time_, wall_offset_),
+      scripts_(scripts) {
   if (mutated(Mutant::kDryRunLeaks)) {
     std::destroy_at(&executor_);
-    std::construct_at(&executor_, keyspace, users_, time_, wall_offset_, scripts);
+    std::construct_at(&executor_, keyspace, users_, time_, wall_offset_);
   }
   users_.restore(users.all());
 }
@@ -35,7 +36,7 @@ void DryRun::run_direct(const CommandEntry& direct_write) {
 }
 
 Evaluation DryRun::evaluate(const CommandEntry& entry, const Limits& limits) {
-  Evaluation result = executor_.evaluate_entry(next_index(), entry, limits);
+  Evaluation result = evaluate_entry(executor_, next_index(), entry, limits, scripts_);
   aborted_ = result.aborted;
   return result;
 }

@@ -13,6 +13,7 @@
 #include <cstdint>
 
 #include "kv/acl/users.hpp"
+#include "kv/machine/evaluation.hpp"
 #include "kv/machine/executor.hpp"
 #include "kv/machine/meta.hpp"
 #include "kv/table/overlay_table.hpp"
@@ -47,6 +48,7 @@ class DryRun {
   WallMillis time_;
   std::int64_t wall_offset_;
   Executor executor_;
+  ScriptEngine* scripts_;
   bool aborted_ = false;
 };
 

@@ -1,29 +1,31 @@
-// Runs requests against a keyspace: plain commands, transactions and KV.ONCE. Applying an entry and
-// evaluating it in a dry run take the same steps here, so both reach the same reply and data.
+// Runs requests against a keyspace: plain commands, transactions and KV.ONCE. A dry run
+// (evaluation.hpp) uses the same steps as applying an entry, so both reach the same reply and data.
 //
 // Thread-safety: none; one owner.
 #pragma once
 
-#include <cstdint>
+#include <absl/functional/function_ref.h>
 
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "base/check.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/state/operation.hpp"
 #include "kv/state/read_time.hpp"
 
 namespace kvcluster::kv {
 
-// The result of a dry run of one request.
-struct Evaluation {
-  Bytes request;  // to be logged in place of the original
-  Reply reply;
-  bool aborted = false;  // a limit was exceeded, and `request` holds only the error
+// Returns the result of decoding a request that has passed inspect_request().
+template <typename T>
+[[nodiscard]] T validated(Result<T> decoded) {
+  KV_CHECK(decoded, "a request must be validated before it runs");
+  return *std::move(decoded);
+}
 
-  // The change of DataSizes, in bytes. Garbage counts as freed up to the size of what the request
-  // wrote, because each entry collects that much.
-  std::int64_t growth = 0;
-  std::int64_t key_growth = 0;  // the change of DataSizes::keys alone
-  bool denies_oom = false;      // Redis would refuse the request above maxmemory
-};
+// Returns the error for a request that has exceeded a limit.
+[[nodiscard]] Reply abort_error(BytesView request, BytesView cause, LimitKind limit);
 
 class Executor {
  public:
@@ -34,52 +36,59 @@ class Executor {
 
   // `time` is the cluster time, and `wall_offset` is wall clock time minus cluster time (meta.hpp).
   // All arguments must outlive the executor.
-  Executor(Keyspace& keyspace, Users& users, WallMillis& time, std::int64_t& wall_offset,
-           ScriptEngine* scripts = nullptr)
-      : keyspace_(keyspace),
-        users_(users),
-        scripts_(scripts),
-        time_(time),
-        wall_offset_(wall_offset) {}
+  Executor(Keyspace& keyspace, Users& users, WallMillis& time, std::int64_t& wall_offset)
+      : keyspace_(keyspace), users_(users), time_(time), wall_offset_(wall_offset) {}
 
   // Advances the time, runs the request without limits, and frees garbage.
   // See StateMachine::apply() for `needs_reply`. Requires: the request does not run Lua.
   Reply run_entry(Index index, const CommandEntry& entry, bool needs_reply);
-  // Like run_entry(), but enforces `limits`. An abort leaves the keyspace inconsistent.
-  // Requires: the keyspace is the throwaway copy of a DryRun.
-  Evaluation evaluate_entry(Index index, const CommandEntry& entry, const Limits& limits);
   // Runs a read or a read-only transaction under `limits`. See StateMachine::read().
   Reply read(const StateMachine& state, BytesView encoded, const ReadTime& time,
              const Limits& limits, ScriptEngine* scripts);
 
- private:
-  void begin_entry(Index index, const CommandEntry& entry);
+  // --- the steps of an entry ---
+
+  using Run = absl::FunctionRef<Reply(BytesView request)>;
+
+  void begin_entry(Index index, const CommandEntry& entry, bool needs_reply);
   void end_entry(const CommandEntry& entry);
-  void check_size(BytesView logged) const;
+  // Removes the request's AclCheck. Returns false if the request must be refused.
+  [[nodiscard]] bool may_write(BytesView& request) const;
+  // Returns the context for the command's handler, without a script engine.
+  [[nodiscard]] WriteContext begin_command();
 
-  // In a dry run, these append the form of the request that will be logged to `logged`. Otherwise
-  // `logged` is nullptr.
-  Reply dispatch(BytesView encoded, Bytes* logged);
-  Reply run_once(BytesView encoded, Bytes* logged);
-  Reply run_transaction(BytesView encoded, Bytes* logged);
-  Reply run_command(BytesView encoded, Bytes* logged);
+  // Returns the key of the session, or nullopt if its user has been deleted.
+  [[nodiscard]] std::optional<Bytes> session_of(const OnceRequest& once) const;
+  // Returns nullopt if the request is new.
+  [[nodiscard]] std::optional<Reply> reply_to_duplicate(BytesView session, const OnceRequest& once);
+  // Runs the enclosed request and saves its reply.
+  Reply run_in_session(BytesView session, const OnceRequest& once, Run run);
 
-  Reply read_transaction(const ReadContext& context, BytesView encoded) const;
   [[nodiscard]] bool watched_key_changed(const TransactionRequest& transaction) const;
+  // Runs the commands of a transaction, and returns the array of their replies.
+  Reply run_each(const TransactionRequest& transaction, Run run);
+
+  [[nodiscard]] Keyspace& keyspace() { return keyspace_; }
+  [[nodiscard]] bool in_session() const { return in_session_; }
+
+ private:
+  Reply apply(BytesView encoded);
+  Reply apply_once(const OnceRequest& once);
+  Reply apply_transaction(const TransactionRequest& transaction);
+  Reply apply_command(BytesView encoded);
+  Reply read_transaction(const ReadContext& context, BytesView encoded) const;
 
   Keyspace& keyspace_;
   Users& users_;
-  ScriptEngine* scripts_;  // only in a dry run
   WallMillis& time_;
   std::int64_t& wall_offset_;
 
   Index index_;  // index of the current entry
   std::uint64_t write_cost_before_ = 0;
-  std::uint64_t position_ = 0;          // position of the current command in its transaction
-  std::size_t logged_reply_bytes_ = 0;  // total for the request being evaluated
-  bool in_session_ = false;             // the current command is inside KV.ONCE
+  std::uint64_t position_ = 0;  // position of the current command in its transaction
+  bool in_session_ = false;     // the current command is inside KV.ONCE
   bool needs_reply_ = true;
-  bool denies_oom_ = false;  // see Evaluation
+  RandomDraws write_draws_;  // of the current command
   RandomDraws read_draws_;   // shared by all reads that bypass the log
 };
 

@@ -17,7 +17,7 @@
 #include <string>
 #include <utility>
 
-#include "kv/machine/executor.hpp"
+#include "kv/machine/evaluation.hpp"
 #include "replica/context.hpp"
 #include "replica/disk_space.hpp"
 
