@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
@@ -42,6 +43,8 @@ bool Sequencer::fits_window(const Connection& connection, const QueuedWrite& wri
 }
 
 void Sequencer::start(Connection& connection, QueuedWrite& write) const {
+  KV_CHECK(connection.writes.empty() || connection.writes.back().sequence < write.origin.sequence,
+           "the writes of a connection must start in order of arrival");
   write.origin.is_sequenced = true;
   connection.writes.push_back(
       {write.origin.sequence, context_.now, connection.writes.size() + 1, write.has_short_reply});
@@ -86,6 +89,8 @@ void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
   if (found == nullptr) return;
   Connection& connection = *found;
   const Write& started = find_write(connection, write);
+  KV_CHECK(started.has_short_reply || connection.long_replies > 0,
+           "a write with a long reply must be counted until it completes");
   if (!started.has_short_reply) --connection.long_replies;
   if (outcome == Outcome::kReplied) {
     connection.window.on_latency(context_.now - started.started_at, started.position);
@@ -109,9 +114,13 @@ void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
 }
 
 Sequencer::Write& Sequencer::find_write(Connection& connection, const Origin& write) {
-  // Writes usually complete in order.
-  if (connection.writes.front().sequence == write.sequence) return connection.writes.front();
-  return *std::ranges::lower_bound(connection.writes, write.sequence, {}, &Write::sequence);
+  std::deque<Write>& writes = connection.writes;
+  auto found = writes.begin();
+  if (found != writes.end() && found->sequence != write.sequence)  // most writes complete in order
+    found = std::ranges::lower_bound(writes, write.sequence, {}, &Write::sequence);
+  KV_CHECK(found != writes.end() && found->sequence == write.sequence && !found->is_done,
+           "a write must finish only once, and only after it has started");
+  return *found;
 }
 
 void Sequencer::finish(Connection& connection, const Origin& write) {
@@ -126,6 +135,8 @@ void Sequencer::finish_first_unapplied() {
 }
 
 bool Sequencer::before_apply(const raft::Entry& entry, const Origin* writer) {
+  KV_CHECK(unapplied_.empty() || unapplied_.begin()->first >= entry.index,
+           "an answered write must finish when its index is applied");
   const bool was_answered = !unapplied_.empty() && unapplied_.begin()->first == entry.index;
   if (was_answered) writer = &unapplied_.begin()->second;
   bool has_reads = waiting_ > 0 && writer != nullptr && writer->is_sequenced;
@@ -165,7 +176,9 @@ void Sequencer::on_snapshot_installed() {
 void Sequencer::on_connection_closed(std::uint64_t id) {
   auto closed = connections_.extract(id);
   if (closed.empty() || !closed.mapped().is_active) return;
-  waiting_ -= closed.mapped().reads.size() + closed.mapped().held.size();
+  const std::size_t discarded = closed.mapped().reads.size() + closed.mapped().held.size();
+  KV_CHECK(discarded <= waiting_, "every read and held write must be counted");
+  waiting_ -= discarded;
   std::erase(active_, id);
 }
 
@@ -179,11 +192,14 @@ void Sequencer::activate(std::uint64_t id, Connection& connection) {
 void Sequencer::add_read(const Origin& origin, Slice request, std::optional<Index> min_index) {
   Connection& connection = connections_[origin.connection];
   activate(origin.connection, connection);
+  KV_CHECK(connection.reads.empty() || connection.reads.back().origin.sequence < origin.sequence,
+           "the reads of a connection must be added in order of arrival");
   connection.reads.push_back({origin, std::move(request), min_index});
   if (!min_index) read_index_.on_read(origin.sequence);
 }
 
 Origin Sequencer::pop_read(Connection& connection) {
+  KV_CHECK(connection.is_active && waiting_ > 0, "a waiting read must be counted");
   const Origin origin = connection.reads.front().origin;
   connection.reads.pop_front();
   --waiting_;
@@ -333,6 +349,9 @@ std::vector<QueuedWrite> Sequencer::advance() {
     if (connection.is_active) active_[kept++] = id;
   }
   active_.resize(kept);
+  KV_CHECK(active_.empty() == (waiting_ == 0),
+           "exactly the connections with waiting requests must be active");
+  KV_CHECK(first_unserved.value_or(0) <= kept, "an unserved connection must stay active");
   std::ranges::rotate(active_,
                       active_.begin() + static_cast<std::ptrdiff_t>(first_unserved.value_or(0)));
   return started;

@@ -66,6 +66,7 @@ class Sequencer {
   void on_snapshot_installed();
   void on_role_changed() { leader_deadline_ = context_.leader_deadline(); }
   // Discards the connection's reads, and its writes that have not started.
+  // Requires: no further request of the connection is added.
   void on_connection_closed(std::uint64_t id);
 
   [[nodiscard]] std::size_t size() const { return waiting_; }
@@ -85,19 +86,19 @@ class Sequencer {
     bool has_short_reply = false;
     bool is_done = false;
   };
-  // Each queue is in order of arrival.
+  // Invariant: each queue is sorted by sequence number, and `held` follows `writes`.
   struct Connection {
     std::deque<Read> reads;
-    std::deque<Write> writes;     // the first is never done
+    std::deque<Write> writes;     // Invariant: the first is not done.
     std::list<QueuedWrite> held;  // writes that wait for the window
     // The reads that were confirmed when one of them met a due key. They keep their time, or keys
     // that expire continually would make them wait again and again.
     ReadIndex::Reads delayed;
     Instant delayed_until{};  // when they time out
     PipelineWindow window;
-    std::size_t long_replies = 0;  // incomplete writes without has_short_reply
+    std::size_t long_replies = 0;  // Invariant: counts the incomplete writes without a short reply.
     bool has_failed = false;       // its last write found no leader, or timed out
-    bool is_active = false;        // is in active_
+    bool is_active = false;        // Invariant: true if and only if it is in active_.
   };
 
   // Returns nullptr if the connection has closed.
@@ -127,10 +128,13 @@ class Sequencer {
   ReadIndex& read_index_;
   Evaluate evaluate_;
   absl::node_hash_map<std::uint64_t, Connection> connections_;  // never iterated
-  std::vector<std::uint64_t> active_;  // the connections with reads or held writes, round-robin
+  // Served round-robin. Invariant: it has every connection with reads or held writes. After
+  // advance(), it has no others.
+  std::vector<std::uint64_t> active_;
   // The writes that the leader has answered but this node has not applied, if reads depend on them.
+  // Invariant: each index is above the applied index.
   std::map<Index, Origin> unapplied_;
-  std::size_t waiting_ = 0;    // reads and held writes
+  std::size_t waiting_ = 0;    // Invariant: counts all reads and held writes.
   Instant leader_deadline_{};  // reads wait for a new leader at least until then
   Instant next_deadline_ = Instant::max();
 };

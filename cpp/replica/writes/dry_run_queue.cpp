@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/check.hpp"
+
 namespace kvcluster::replica {
 
 std::vector<QueuedWrite> DryRunQueue::admit(std::vector<QueuedWrite> requests, bool is_stalled) {
@@ -16,10 +18,12 @@ std::vector<QueuedWrite> DryRunQueue::admit(std::vector<QueuedWrite> requests, b
 }
 
 QueuedWrite DryRunQueue::pop() {
+  KV_CHECK(!empty(), "the dry run queue must not be empty");
   QueuedWrite request = std::move(queue_.front());
   queue_.pop_front();
   needed_bytes_ = 0;
   if (request.needs_dry_run) --dry_runs_;
+  KV_CHECK(dry_runs_ <= queue_.size(), "only queued writes may be counted as dry runs");
   return request;
 }
 

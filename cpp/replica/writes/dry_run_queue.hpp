@@ -55,7 +55,7 @@ class DryRunQueue {
 
  private:
   std::deque<QueuedWrite> queue_;
-  std::size_t dry_runs_ = 0;  // number of queued requests that need a dry run
+  std::size_t dry_runs_ = 0;  // Invariant: counts the queued requests that need a dry run.
   std::uint64_t needed_bytes_ = 0;
 };
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 
 namespace kvcluster::replica {
@@ -12,7 +13,8 @@ namespace kvcluster::replica {
 void Forwarder::enqueue(QueuedWrite command) {
   const std::uint64_t sequence = command.origin.sequence;
   const auto after = waiting_.lower_bound(sequence);
-  if (after != waiting_.end()) {  // keep the deadlines sorted
+  KV_CHECK(after == waiting_.end() || after->first != sequence, "a write must not be queued twice");
+  if (after != waiting_.end()) {  // a retry must not delay the timeouts behind it
     command.leader_deadline = std::min(command.leader_deadline, after->second.leader_deadline);
   }
   waiting_.emplace_hint(after, sequence, std::move(command));
@@ -64,6 +66,7 @@ std::vector<QueuedWrite> Forwarder::take_waiting_if(Predicate&& predicate) {
 }
 
 Forward Forwarder::send(const Leadership& to, QueuedWrite command, Instant deadline) {
+  KV_CHECK(command.origin.is_local(), "a write from a peer must not be forwarded again");
   const std::uint64_t id = next_id_++;
   Forward forward{id, command.encoded, to.term};
   sent_.emplace_hint(sent_.end(), id, Sent{to, std::move(command), deadline});
@@ -71,7 +74,11 @@ Forward Forwarder::send(const Leadership& to, QueuedWrite command, Instant deadl
 }
 
 QueuedWrite Forwarder::take(SentById::iterator it) {
-  if (it->second.in_doubt) --in_doubt_;
+  if (it->second.in_doubt) {
+    KV_CHECK(in_doubt_ > 0, "every write in doubt must be counted");
+    --in_doubt_;
+  }
+  KV_CHECK(in_doubt_ < sent_.size(), "only pending writes may be counted as in doubt");
   return std::move(sent_.extract(it).mapped().command);
 }
 
@@ -132,7 +139,9 @@ std::vector<QueuedWrite> Forwarder::take_skipped(Term term, std::uint64_t forwar
   std::vector<QueuedWrite> commands;
   for (auto next = sent_.begin(); next != sent_.end() && next->first < forward_id;) {
     const auto it = next++;
-    if (it->second.in_doubt && it->second.to.term == term) commands.push_back(take(it));
+    if (!it->second.in_doubt || it->second.to.term != term) continue;
+    KV_CHECK(it->second.command.is_tagged, "a write in doubt must be recognizable in the log");
+    commands.push_back(take(it));
   }
   return commands;
 }

@@ -103,7 +103,7 @@ class Forwarder {
     Leadership to;
     QueuedWrite command;
     Instant deadline;
-    bool in_doubt = false;
+    bool in_doubt = false;  // Invariant: only a tagged write is in doubt.
   };
   using SentById = std::map<std::uint64_t, Sent>;
   [[nodiscard]] QueuedWrite take(SentById::iterator it);
@@ -113,10 +113,11 @@ class Forwarder {
   template <typename Predicate>
   [[nodiscard]] std::vector<QueuedWrite> take_waiting_if(Predicate&& predicate);
 
-  // Keyed by Origin::sequence. Invariant: deadlines never decrease in key order.
+  // Keyed by Origin::sequence. Writes time out in key order. Invariant: no write is queued twice.
   std::map<std::uint64_t, QueuedWrite> waiting_;
-  SentById sent_;             // keyed by forward ID, which is the send order
-  std::size_t in_doubt_ = 0;  // number of in-doubt writes in sent_
+  // Keyed by forward ID, which is the send order. Invariant: all writes are from local clients.
+  SentById sent_;
+  std::size_t in_doubt_ = 0;  // Invariant: counts the in-doubt writes in sent_.
   std::uint64_t first_id_;
   std::uint64_t next_id_;
 };

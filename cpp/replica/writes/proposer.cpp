@@ -5,6 +5,7 @@
 #include <cstring>
 #include <memory>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/machine/dry_run.hpp"
@@ -31,6 +32,7 @@ kv::CommandEntry entry_for(const QueuedWrite& write, WallMillis time) {
 }  // namespace
 
 Proposal Proposer::admit(std::vector<QueuedWrite> requests) {
+  KV_CHECK(context_.is_leader(), "only a leader may admit writes");
   quota_.refresh();
   std::uint64_t size = quota_.projected_bytes();
   for (QueuedWrite& request : requests) {
@@ -63,10 +65,14 @@ void Proposer::stamp_writes(Proposal& proposal) {
   proposal.entries.reserve(proposal.requests.size());
   for (QueuedWrite& request : proposal.requests) {
     if (request.stamp != nullptr) {
+      // A second timestamp would change an entry that is already in the log.
+      KV_CHECK(request.payload.owner() != nullptr && request.payload.view().data() == request.stamp,
+               "a write must be stamped only once, in its own payload");
       std::memcpy(request.stamp, &time, sizeof(time));
     } else {
       const std::size_t begin = copies->size();
       encode(entry_for(request, time), *copies);
+      KV_CHECK(copies->size() <= copied_bytes, "the copied writes must fit in the reserved buffer");
       request.payload = Slice(copies, BytesView(*copies).substr(begin));
     }
     proposal.entries.push_back({raft::EntryKind::kCommand, std::move(request.payload)});
@@ -74,7 +80,10 @@ void Proposer::stamp_writes(Proposal& proposal) {
 }
 
 bool Proposer::can_evaluate() const {
-  if (dry_run_queue_.empty() || !timekeeper_.may_propose()) return false;
+  return !dry_run_queue_.empty() && timekeeper_.may_propose() && is_log_applied();
+}
+
+bool Proposer::is_log_applied() const {
   if (mutated(Mutant::kEarlyDryRun)) return true;
   return context_.state.applied() == context_.core.last_index();
 }
@@ -111,6 +120,8 @@ std::optional<std::string> Proposer::quota_error() const {
 }
 
 bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
+  KV_CHECK(batch.entries.empty() && is_log_applied(),
+           "a dry run must start from the state that its entries are applied to");
   const Options& options = context_.options;
   const std::uint64_t max_bytes =
       std::min<std::uint64_t>(options.max_iteration_bytes, quota_.max_entry_bytes());
@@ -160,6 +171,7 @@ bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
 }
 
 Proposal Proposer::evaluate_batch() {
+  KV_CHECK(context_.is_leader(), "only a leader may evaluate writes");
   quota_.refresh();
   evictor_.refresh();
   // This happens only now, so that the writes that arrived during the last batch go first too.
@@ -170,6 +182,8 @@ Proposal Proposer::evaluate_batch() {
   while (!waits_for_eviction() && !fill_batch(batch, deadline) && batch.entries.empty() &&
          context_.read_clock() < deadline) {
   }
+  KV_CHECK(batch.entries.size() == batch.requests.size(),
+           "each evaluated write must have one entry");
   if (dry_run_queue_.empty()) {
     served_.clear();
   } else {  // the queue is moving, so nothing in it should time out

@@ -19,7 +19,7 @@ namespace kvcluster::replica {
 
 struct Proposal {
   std::vector<QueuedWrite> requests;  // in order
-  // One entry per write. Empty unless Timekeeper::may_propose().
+  // Invariant: one entry per write, or none unless Timekeeper::may_propose().
   std::vector<raft::Propose::Item> entries{};
 };
 
@@ -33,7 +33,7 @@ class Proposer {
   [[nodiscard]] bool can_evaluate() const;
   // Evaluates a batch of requests from the dry run queue. The caller must propose the result in the
   // very next step of the Raft core. By log matching (dissertation, 3.5), every node then applies
-  // the batch to the same state on which it was evaluated.
+  // the batch to the same state on which it was evaluated. Requires: can_evaluate().
   [[nodiscard]] Proposal evaluate_batch();
   [[nodiscard]] std::vector<QueuedWrite> take_unproposed();
   [[nodiscard]] const DryRunQueue& dry_run_queue() const { return dry_run_queue_; }
@@ -54,6 +54,7 @@ class Proposer {
   // Applies the quota to the first request in the dry run queue, which was evaluated on data of
   // `size` bytes. A refused request is removed from the dry run queue.
   Verdict check_quota(std::uint64_t size, const kv::Evaluation& evaluation);
+  [[nodiscard]] bool is_log_applied() const;
   [[nodiscard]] bool waits_for_eviction() const;
   // Moves requests from the dry run queue to `batch`, which has no entries yet. Returns false if
   // the quota refused the last one.
@@ -63,7 +64,7 @@ class Proposer {
   Context context_;
   Timekeeper& timekeeper_;
   kv::ScriptEngine& scripts_;
-  DryRunQueue dry_run_queue_;
+  DryRunQueue dry_run_queue_;  // Invariant: empty unless this node is the leader.
   // The connections that had a dry run in the last batch, if that batch left writes waiting.
   DryRunQueue::Connections served_;
   DataQuota quota_{context_};

@@ -15,6 +15,7 @@ struct QueuedWrite {
   Slice encoded;
   Instant leader_deadline;  // when it stops waiting for a leader
   // Set for a local write: the entry's payload, and the space for the timestamp at its start.
+  // Invariant: the write owns its payload until it is stamped, which happens at most once.
   Slice payload{};
   char* stamp = nullptr;
   bool has_short_reply = false;               // see kv::RequestInfo

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <iterator>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/codec/request_format.hpp"
@@ -13,10 +14,15 @@ namespace {
 
 constexpr Duration kDeclinedBackoff = std::chrono::milliseconds(20);
 
-// Requires: `entry` is a forwarded write.
-bool is_fence(const raft::Entry& entry) {
-  return kv::decode_command_entry(entry.payload.view()).value().request.empty();
+// Requires: `entry` is a command entry.
+kv::CommandEntry logged_command(const raft::Entry& entry) {
+  const auto command = kv::decode_command_entry(entry.payload.view());
+  KV_CHECK(command, "a command entry must be validated before it is appended");
+  return *command;
 }
+
+// Requires: `entry` is a forwarded write.
+bool is_fence(const raft::Entry& entry) { return logged_command(entry).request.empty(); }
 
 }  // namespace
 
@@ -93,6 +99,7 @@ std::vector<QueuedWrite> Router::take_routable() {
 // The writes of one event loop iteration form one log batch of bounded size. Requests beyond
 // that size wait for the next iteration.
 void Router::defer_excess(std::vector<QueuedWrite>& requests) {
+  KV_CHECK(arrived_.empty(), "a deferred write must stay ahead of newer writes");
   std::size_t bytes = 0;
   const auto excess = std::ranges::find_if(requests, [&](const QueuedWrite& request) {
     const bool first = bytes == 0;
@@ -107,8 +114,11 @@ void Router::route_as_follower(QueuedWrite request) {
   if (!request.origin.is_local() || is_for_leader_only(request)) {
     return context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   }
+  KV_CHECK(request.origin.is_sequenced, "a local write must pass through the sequencer");
   request.is_tagged = true;
   const Leadership to = leader();
+  KV_CHECK(to.node != kNoNode && !context_.is_leader(),
+           "only a follower that knows its leader may forward a write");
   const std::uint64_t connection = request.origin.connection;
   Forward forward = forwarder_.send(to, std::move(request), context_.request_deadline());
   if (context_.state.level() < kSecondLevel)
@@ -144,6 +154,8 @@ void Router::retry(QueuedWrite request) {
 }
 
 void Router::requeue(QueuedWrite request) {
+  KV_CHECK(request.origin.is_local() || context_.is_leader(),
+           "only a leader may queue a write from a peer");
   // Without this limit, a request that stalls a leader until an election would depose every leader.
   if (context_.now >= context_.timeouts.extended(request.origin.retry_deadline)) {
     return context_.outbox.abandon(request.origin, Outcome::kNoLeader);
@@ -193,7 +205,7 @@ void Router::handle_declined(NodeId by, QueuedWrite request) {
 
 std::optional<std::uint64_t> Router::forward_id_of(const raft::Entry& entry) const {
   if (!forwarder_.has_sent() || entry.kind != raft::EntryKind::kCommand) return std::nullopt;
-  const kv::CommandEntry logged = kv::decode_command_entry(entry.payload.view()).value();
+  const kv::CommandEntry logged = logged_command(entry);
   if (logged.sender != context_.options.raft.self) return std::nullopt;
   return logged.forward_id;
 }

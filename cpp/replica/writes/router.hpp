@@ -67,8 +67,11 @@ class Router {
 
   Context context_;
   LastCommands executed_;  // forwarded writes that were or may have been executed
+  // Invariant: it holds writes from peers only while this node is the leader.
   Forwarder forwarder_;
-  std::vector<QueuedWrite> arrived_;  // not routed yet, in order of arrival
+  // The writes that are not routed yet. Invariant: the writes of a connection are in order, and the
+  // sequencer has started each local write.
+  std::vector<QueuedWrite> arrived_;
   // Forwarding pauses until this time after the leader declines a request.
   Instant backoff_until_{};
   // When to stop waiting for outstanding replies from a former leader.
