@@ -1,0 +1,83 @@
+// Forming a cluster, and offering its genesis to empty members.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+
+#include "node/peers_fixture.hpp"
+
+namespace kvcluster::node {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+TEST_F(PeersTest, FirstNodeBootstrapsWhenAllConnect) {
+  ASSERT_TRUE(peers->inbound_up(now(), hello(2, replica::kNoCluster)));
+  EXPECT_EQ(peers->formation().genesis(), nullptr);
+  EXPECT_THAT(peers->formation().explain(), HasSubstr("node(s) 3 cannot be reached"));
+  ASSERT_TRUE(peers->inbound_up(now(), hello(3, replica::kNoCluster)));
+  ASSERT_NE(peers->formation().genesis(), nullptr);
+  EXPECT_EQ(peers->formation().genesis()->cluster_id, make_id(99));
+  EXPECT_EQ(peers->formation().genesis()->configuration.members[0].address, "here:1");
+}
+
+TEST_F(PeersTest, ForcedBootstrapWaitsForGracePeriod) {
+  start(replica::kNoCluster, true);
+  ASSERT_TRUE(peers->inbound_up(now(), hello(2, replica::kNoCluster)));
+  peers->maintain(now() + std::chrono::seconds(2));
+  EXPECT_EQ(peers->formation().genesis(), nullptr);
+  peers->maintain(now() + std::chrono::seconds(3));
+  EXPECT_NE(peers->formation().genesis(), nullptr);
+}
+
+// A rejected peer keeps redialing, which must not extend the wait.
+TEST_F(PeersTest, RejectedPeerDoesNotDelayForcedBootstrap) {
+  start(replica::kNoCluster, true);
+  ASSERT_TRUE(peers->inbound_up(now(), hello(2, replica::kNoCluster)));
+  replica::Hello misconfigured = hello(3, replica::kNoCluster);
+  misconfigured.members = {NodeId(3), NodeId(4)};
+  EXPECT_FALSE(peers->inbound_up(now() + std::chrono::seconds(2), misconfigured));
+  peers->maintain(now() + std::chrono::seconds(3));
+  EXPECT_NE(peers->formation().genesis(), nullptr);
+}
+
+TEST_F(PeersTest, OffersGenesisToEmptyMember) {
+  join();
+  connect(hello(2, replica::kNoCluster));
+  EXPECT_THAT(events, ElementsAre("offer to 2"));
+  EXPECT_FALSE(peers->table()[NodeId(2)].introduced);
+}
+
+// An empty member must not become leader before it has the restored data.
+TEST_F(PeersTest, RestoredClusterOffersGenesisWithFloor) {
+  replica::Genesis genesis;
+  genesis.predecessor = {make_id(9), {Term(4), Index(70)}};
+  join(genesis);
+  connect(hello(2, replica::kNoCluster));
+  EXPECT_THAT(events, ElementsAre("offer with floor to 2"));
+}
+
+TEST_F(PeersTest, BootstrapsFromBackup) {
+  start(replica::kNoCluster);
+  peers->local().set_backup_end(Index(70));
+  peers->formation().use_backup({make_id(9), {Term(4), Index(70)}}, {5}, kFirstLevel);
+  peers->open(now(), "here:1", "here:2");
+  EXPECT_EQ(peers->local().hello_for(NodeId(2)).log_end, Index(70));
+  connect(hello(2, replica::kNoCluster));
+  connect(hello(3, replica::kNoCluster));
+  ASSERT_NE(peers->formation().genesis(), nullptr);
+  EXPECT_EQ(peers->formation().genesis()->configuration.level, kSupportedLevels.newest);
+  EXPECT_EQ(peers->formation().genesis()->hash_key, HashKey{5});
+  EXPECT_EQ(peers->formation().genesis()->entry(), (raft::EntryId{Term(5), Index(71)}));
+}
+
+TEST_F(PeersTest, NoOfferWithoutGenesis) {
+  join(std::nullopt);
+  connect(hello(2, replica::kNoCluster));
+  connect(hello(3, make_id(1)));
+  EXPECT_THAT(events, ElementsAre("introduced 3"));
+}
+
+}  // namespace
+}  // namespace kvcluster::node

@@ -1,0 +1,112 @@
+// The two links to each peer, and links from cloned nodes.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "node/peers_fixture.hpp"
+
+namespace kvcluster::node {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+TEST_F(PeersTest, ConnectedRequiresBothLinks) {
+  join();
+  const replica::Hello remote = hello(2, make_id(1));
+  peers->link_up(now(), remote);
+  EXPECT_FALSE(peers->table()[NodeId(2)].connected);
+  ASSERT_TRUE(peers->inbound_up(now(), remote));
+  EXPECT_TRUE(peers->table()[NodeId(2)].introduced);
+  peers->link_lost(now(), NodeId(2), "cut");
+  EXPECT_FALSE(peers->table()[NodeId(2)].connected);
+  EXPECT_FALSE(peers->table()[NodeId(2)].introduced);
+  EXPECT_THAT(events, ElementsAre("introduced 2", "lost 2: cut"));
+  EXPECT_THAT(peers->take_lost(), ElementsAre(NodeId(2)));
+  EXPECT_THAT(peers->take_lost(), IsEmpty());
+}
+
+TEST_F(PeersTest, NewInboundLinkReplacesOld) {
+  join();
+  connect(hello(2, make_id(1)));
+  ASSERT_TRUE(peers->inbound_up(now(), hello(2, make_id(1))));
+  EXPECT_THAT(events,
+              ElementsAre("introduced 2", "lost 2: the peer has reconnected", "introduced 2"));
+}
+
+// Models a cloned machine, or a second process started from a copy of the data directory.
+TEST_F(PeersTest, PrefersProcessAtMemberAddressOverClone) {
+  join();
+  replica::Hello first = hello(2, make_id(1));
+  first.run_id = 1;
+  replica::Hello clone = first;
+  clone.run_id = 2;
+  connect(first);
+  ASSERT_TRUE(peers->inbound_up(now(), clone))
+      << "the new process may have replaced a failed machine";
+  EXPECT_FALSE(peers->table()[NodeId(2)].connected);
+  connect(first);
+  EXPECT_TRUE(peers->table()[NodeId(2)].introduced);
+  EXPECT_FALSE(peers->inbound_up(now(), clone));
+  EXPECT_THAT(refusal, HasSubstr("two processes run as node 2"));
+  EXPECT_TRUE(peers->table()[NodeId(2)].introduced);
+  EXPECT_EQ(std::ranges::count(events, "redial 2"), 1);
+}
+
+// The inbound and outbound links each carry a hello, and the stale one may arrive last.
+TEST_F(PeersTest, RedialsAfterRejectingStaleHello) {
+  join();
+  const replica::Hello current = hello(2, make_id(1));
+  replica::Hello older = current;
+  older.incarnation = make_id(77);
+  ASSERT_TRUE(peers->inbound_up(now(), current));
+  peers->link_up(now(), older);
+  peers->maintain(now());
+  EXPECT_FALSE(peers->table()[NodeId(2)].connected);
+  EXPECT_EQ(std::ranges::count(events, "redial 2"), 0);
+  cluster.run_ms(1000);
+  peers->maintain(now());
+  EXPECT_EQ(std::ranges::count(events, "redial 2"), 1);
+  peers->link_up(now(), current);
+  EXPECT_TRUE(peers->table()[NodeId(2)].introduced);
+}
+
+TEST_F(PeersTest, CloneStaysRejectedWhileLinkIsDown) {
+  join();
+  replica::Hello first = hello(2, make_id(1));
+  first.run_id = 1;
+  replica::Hello clone = first;
+  clone.run_id = 2;
+  connect(first);
+  ASSERT_TRUE(peers->inbound_up(now(), clone));
+  connect(first);
+  peers->link_lost(now(), NodeId(2), "reset");
+  EXPECT_FALSE(peers->inbound_up(now(), clone));
+  peers->link_up(now(), first);
+  EXPECT_TRUE(peers->table()[NodeId(2)].introduced) << "the original inbound link must stay up";
+  peers->link_lost(now(), NodeId(2), "the member was moved to the copy");
+  peers->link_up(now(), clone);
+  EXPECT_TRUE(peers->inbound_up(now(), clone));
+  EXPECT_TRUE(peers->table()[NodeId(2)].introduced);
+}
+
+// Models several machines created from the same image.
+TEST_F(PeersTest, EachCloneCausesOneRedial) {
+  join();
+  replica::Hello first = hello(2, make_id(1));
+  first.run_id = 1;
+  connect(first);
+  for (int attempt = 0; attempt < 5; ++attempt) {
+    for (const std::uint64_t run : {2U, 3U}) {
+      replica::Hello clone = first;
+      clone.run_id = run;
+      EXPECT_EQ(peers->inbound_up(now(), clone).has_value(), attempt == 0);
+      if (attempt == 0) connect(first);
+      EXPECT_TRUE(peers->table()[NodeId(2)].introduced);
+    }
+  }
+  EXPECT_EQ(std::ranges::count(events, "redial 2"), 2);
+}
+
+}  // namespace
+}  // namespace kvcluster::node
