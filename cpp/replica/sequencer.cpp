@@ -105,9 +105,11 @@ void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
     fail_reads(connection, UINT64_MAX);
   } else if (outcome == Outcome::kReplied && index > context_.state.applied() &&
              !connection.reads.empty()) {
-    Origin& unapplied = unapplied_[index] = write;
-    unapplied.retry_deadline = context_.request_deadline();
-    return;
+    if (const auto [unapplied, is_new] = unapplied_.try_emplace(index, write); is_new) {
+      unapplied->second.retry_deadline = context_.request_deadline();
+      return;
+    }
+    fail_reads(connection, UINT64_MAX);  // a faulty peer has reported one index for two writes
   }
   // A read that arrives from now on gets an index that covers this write.
   finish(connection, write);

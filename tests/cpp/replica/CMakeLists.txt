@@ -7,6 +7,7 @@ kv_test(replica
     data_quota_test.cpp eviction_test.cpp failover_test.cpp
     expired_reads_test.cpp
     follower_reads_test.cpp
+    forged_forwarding_test.cpp
     forwarder_test.cpp
     hash_under_load_test.cpp
     health_test.cpp

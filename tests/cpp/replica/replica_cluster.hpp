@@ -28,12 +28,13 @@ class ReplicaCluster {
  public:
   // `unbound` is the ID of a member whose data directory is not registered yet, or 0 for none.
   explicit ReplicaCluster(std::uint64_t size = 3, bool forward = true, std::uint64_t unbound = 0,
-                          std::size_t max_reply_bytes = Options{}.max_reply_bytes)
+                          std::size_t max_reply_bytes = Options{}.max_reply_bytes,
+                          FeatureLevel level = kSupportedLevels.newest)
       : forward_(forward), max_reply_bytes_(max_reply_bytes) {
     Genesis genesis;
     genesis.cluster_id.fill(1);
     genesis.hash_key.fill(7);
-    genesis.configuration.level = kSupportedLevels.newest;
+    genesis.configuration.level = level;
     for (std::uint64_t id = 1; id <= size; ++id) {
       raft::Incarnation incarnation{};
       if (id != unbound) incarnation.fill(static_cast<std::uint8_t>(id));
