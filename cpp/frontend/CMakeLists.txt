@@ -43,6 +43,7 @@ kv_layer(frontend
     commands/transaction_commands.cpp
     commands/upgrade_commands.cpp
     commands/wait_commands.cpp
+    connection/request_submitter.cpp
     hash_slot.cpp
     local_limits.cpp
     local_node.cpp
@@ -53,7 +54,6 @@ kv_layer(frontend
     pubsub/subscriber_counts.cpp
     pubsub/subscriptions.cpp
     reply/client_errors.cpp
-    reply/replies.cpp
     reply/reply_queue.cpp
     stats/command_recorder.cpp
     stats/command_stats.cpp

@@ -8,8 +8,8 @@ namespace kvcluster::frontend {
 
 bool CatchUp::start() {
   if (state_ != State::kIdle || !accepts_commands(view_.phase())) return pending();
-  kv::encode_applied_index(replies_.batch().begin());
-  replies_.submit(Mode::kRead, {.kind = ReplyKind::kCatchUp, .pauses_input = true});
+  kv::encode_applied_index(submitter_.batch().begin());
+  submitter_.submit(Mode::kRead, {.kind = ReplyKind::kCatchUp, .pauses_input = true});
   state_ = State::kPending;
   return true;
 }
@@ -17,7 +17,7 @@ bool CatchUp::start() {
 bool CatchUp::start_if_stale() {
   const NodeView& view = view_;
   const kv::StateMachine* const state = view.state();
-  const bool is_current = view.is_leader() && replies_.queue().empty() &&
+  const bool is_current = view.is_leader() && submitter_.queue().empty() &&
                           (state == nullptr || state->applied() >= view.status().core.commit_index);
   return !is_current && start();
 }
@@ -26,7 +26,7 @@ void CatchUp::complete(std::uint64_t id, ReplyQueue::PendingReply waiting, kv::R
   state_ = std::holds_alternative<std::int64_t>(reply.value) ? State::kSucceeded : State::kFailed;
   error_ = failed() ? std::move(reply) : kv::Reply::nil();
   waiting.is_silent = true;  // the command replies when it runs again
-  replies_.deliver(id, waiting, kv::Reply::nil());
+  submitter_.deliver(id, waiting, kv::Reply::nil());
 }
 
 }  // namespace kvcluster::frontend

@@ -4,13 +4,13 @@
 // when the read completes or fails.
 #pragma once
 
-#include "frontend/reply/replies.hpp"
+#include "frontend/connection/request_submitter.hpp"
 
 namespace kvcluster::frontend {
 
 class CatchUp {
  public:
-  CatchUp(NodeView& view, Replies& replies) : view_(view), replies_(replies) {}
+  CatchUp(NodeView& view, RequestSubmitter& submitter) : view_(view), submitter_(submitter) {}
 
   // Returns true if the command must wait. Returns false if it has waited already, or if this node
   // is not serving.
@@ -30,7 +30,7 @@ class CatchUp {
   enum class State : std::uint8_t { kIdle, kPending, kSucceeded, kFailed };
 
   NodeView& view_;
-  Replies& replies_;
+  RequestSubmitter& submitter_;
   State state_ = State::kIdle;
   kv::Reply error_;
 };

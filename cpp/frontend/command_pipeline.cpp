@@ -49,7 +49,7 @@ bool admit(const CommandCall& call, const kv::Command* command, AccessControl& a
   ClientState& client = call.client;
   if (!client.authenticated && (command == nullptr || !command->has(kv::Command::kNoAuth))) {
     client.closing = looks_like_http(call.args[0]);
-    call.replies.send_error("NOAUTH Authentication required.");
+    call.send_error("NOAUTH Authentication required.");
     return false;
   }
   if (command == nullptr) return true;
@@ -96,7 +96,7 @@ CommandPipeline::~CommandPipeline() {
 std::size_t CommandPipeline::feed(BytesView input) {
   if (!has_input_left_ && parser_.is_between_commands() && !client_.transaction.active() &&
       queue_.empty() && queue_.output_bytes() == 0) {
-    replies_.begin_pipeline();
+    submitter_.begin_pipeline();
   }
   pops_.on_output();
   if (input.size() + client_.transaction.request_bytes() >= kv::kLongWorkBytes) {
@@ -106,7 +106,7 @@ std::size_t CommandPipeline::feed(BytesView input) {
   pause_if_overloaded(input.size());
   std::size_t used = 0;
   while (!client_.closing && !blocked() && !awaits_output()) {
-    const std::size_t submitted = replies_.request_bytes();
+    const std::size_t submitted = submitter_.request_bytes();
     update_parser_limits();
     const auto outcome = parser_.parse(input.substr(used));
     if (outcome == wire::RespParser::Outcome::kCommand && !admit_and_record(parser_.args())) break;
@@ -117,18 +117,18 @@ std::size_t CommandPipeline::feed(BytesView input) {
       const auto attribution = recorder_.attribute_errors_to({&name, 1});
       client_.transaction.on_command(name);
       client_.transaction.mark_failed();
-      replies_.send_error(kv::request_too_large(options_.limits), LimitKind::kRequestSize);
+      submitter_.send_error(kv::request_too_large(options_.limits), LimitKind::kRequestSize);
     } else if (outcome == wire::RespParser::Outcome::kError) {
       ++parts_.stats.counters.protocol_errors;
-      replies_.send_error(parser_.error(), parser_.exceeded_limit());
+      submitter_.send_error(parser_.error(), parser_.exceeded_limit());
       client_.closing = true;
     }
     // Only commands that submit no request are timed. The pipeline depth limits the others.
-    if (replies_.request_bytes() == submitted)
+    if (submitter_.request_bytes() == submitted)
       yield_if_over_time_budget(client_, parts_.view.now());
   }
   has_input_left_ = used < input.size();
-  replies_.end_input(has_input_left_);
+  submitter_.end_input(has_input_left_);
   return used;
 }
 
@@ -139,15 +139,15 @@ void CommandPipeline::pause_if_overloaded(std::size_t input_bytes) {
   const std::size_t abandoned = parts_.abandoned_request_bytes;
   if (abandoned == 0 || abandoned <= options_.budget().client_bytes) return;
   const std::size_t bytes =
-      input_bytes + client_.transaction.request_bytes() + replies_.request_bytes();
-  if (bytes <= Replies::kMinWindowBytes) return;
+      input_bytes + client_.transaction.request_bytes() + submitter_.request_bytes();
+  if (bytes <= RequestSubmitter::kMinWindowBytes) return;
   client_.paused_until = std::max(client_.paused_until, client_.last_used + kPause);
 }
 
 bool CommandPipeline::admit_and_record(Args args) {
   load_users();
   if (client_.closing) return false;
-  const CommandCall call{args, client_, parts_.view, options_, replies_, catch_up_};
+  const CommandCall call{args, client_, parts_.view, options_, submitter_, catch_up_};
   if (parts_.registry.pause() && delay_if_paused(call, parts_.registry, parts_.listeners))
     return false;
   const LocalCommand* const local = find_local_command(args[0]);
@@ -201,7 +201,7 @@ void CommandPipeline::run_local(const CommandCall& call, const LocalCommand& com
   if (client_.version == wire::RespVersion::kResp2)
     parts_.listeners.watches.remove_prefixes(client_.id);
   if (client_.permissions != permissions) enforce_permissions();
-  replies_.send(std::get<kv::Reply>(result));
+  submitter_.send(std::get<kv::Reply>(result));
 }
 
 void CommandPipeline::complete(replica::Completion&& completion) {
@@ -248,10 +248,10 @@ void CommandPipeline::deliver(replica::Completion&& completion) {
       stop();
     }
   }
-  kv::Reply reply = replies_.resolve(std::move(completion), waiting);
+  kv::Reply reply = submitter_.resolve(std::move(completion), waiting);
   if (waiting.kind == ReplyKind::kBlocking) return blocker_.complete(reply, index);
   if (waiting.kind == ReplyKind::kCatchUp) return catch_up_.complete(id, waiting, std::move(reply));
-  replies_.deliver(id, waiting, reply);
+  submitter_.deliver(id, waiting, reply);
 }
 
 void CommandPipeline::consume_script_traces(replica::Completion& completion) {
@@ -316,9 +316,9 @@ std::size_t CommandPipeline::output_limit() const {
 }
 
 std::size_t CommandPipeline::memory_bytes() const {
-  return sizeof(*this) + replies_.request_bytes() + queue_.memory_bytes() + parser_.memory_bytes() +
-         client_.transaction.queued_bytes() + blocker_.memory_bytes() + recorder_.memory_bytes() +
-         retained_bytes();
+  return sizeof(*this) + submitter_.request_bytes() + queue_.memory_bytes() +
+         parser_.memory_bytes() + client_.transaction.queued_bytes() + blocker_.memory_bytes() +
+         recorder_.memory_bytes() + retained_bytes();
 }
 
 std::size_t CommandPipeline::retained_bytes() const {

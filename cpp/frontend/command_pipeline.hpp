@@ -39,7 +39,7 @@ class CommandPipeline {
 
   // Whether input must wait for a completion, a key or resume_input().
   [[nodiscard]] bool blocked() const {
-    return blocker_.active() || client_.is_paused() || replies_.blocks_input();
+    return blocker_.active() || client_.is_paused() || submitter_.blocks_input();
   }
   // Commands and reads pause while the unsent output exceeds this many bytes.
   [[nodiscard]] std::size_t output_limit() const;
@@ -55,7 +55,7 @@ class CommandPipeline {
 
   [[nodiscard]] const ClientState& client() const { return client_; }
   [[nodiscard]] const ReplyQueue& queue() const { return queue_; }
-  [[nodiscard]] Replies& replies() { return replies_; }
+  [[nodiscard]] RequestSubmitter& submitter() { return submitter_; }
   [[nodiscard]] PopDelivery& pops() { return pops_; }
   [[nodiscard]] Blocker& blocker() { return blocker_; }
   [[nodiscard]] Watcher& watcher() { return watcher_; }
@@ -89,10 +89,11 @@ class CommandPipeline {
   ReplyQueue queue_;
   CommandRecorder recorder_{parts_.view, parts_.stats, parts_.listeners, client_, queue_};
   PopDelivery pops_{parts_.pops, client_, queue_};
-  Replies replies_{parts_.view, parts_.batch, parts_.stats, pops_, parts_.registry.memory(),
-                   client_,     queue_,       recorder_};
-  CatchUp catch_up_{parts_.view, replies_};
-  Blocker blocker_{parts_.view, parts_.key_waits, parts_.stats, client_, replies_};
+  RequestSubmitter submitter_{
+      parts_.view, parts_.batch, parts_.stats, pops_, parts_.registry.memory(),
+      client_,     queue_,       recorder_};
+  CatchUp catch_up_{parts_.view, submitter_};
+  Blocker blocker_{parts_.view, parts_.key_waits, parts_.stats, client_, submitter_};
   Watcher watcher_{parts_.view, parts_.listeners.watches, parts_.registry, client_, queue_,
                    blocker_,    parts_.stats.limit_hits};
 };

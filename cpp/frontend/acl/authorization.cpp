@@ -41,7 +41,7 @@ bool await_current_users(const CommandCall& call, AccessControl& access) {
   if (call.catch_up.start()) return false;
   if (!call.catch_up.failed()) return true;
   if (has_leader) {
-    call.replies.send(call.catch_up.error());
+    call.send(call.catch_up.error());
   } else {
     access.mark_cut_off(state->applied());
   }
@@ -105,9 +105,8 @@ bool authorize(const CommandCall& call, const kv::Command& command, AccessContro
   // A follower may not have applied a grant that the leader has already acknowledged.
   const bool is_follower = !call.view.is_leader() && call.view.leader() != kNoNode;
   if (result && is_follower && call.catch_up.start()) return false;
-  call.replies.send(result
-                        ? kv::Reply::error(deny(call, **result, transaction.active(), access_log))
-                        : kv::Reply::error(result.error()));
+  call.send(result ? kv::Reply::error(deny(call, **result, transaction.active(), access_log))
+                   : kv::Reply::error(result.error()));
   if (!transaction.active()) return false;
   // A rejected command makes the open transaction fail at EXEC. A rejected EXEC discards it.
   transaction.mark_failed();

@@ -65,7 +65,7 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   if (info.is_write) {
     kv::encode_probe(command.request, command.local_read);
     const kv::StateMachine* const state = view_.state();
-    const bool may_start = !info.is_pop || !replies_.pops().is_stopping();
+    const bool may_start = !info.is_pop || !submitter_.pops().is_stopping();
     const bool has_spare = may_start && std::ranges::any_of(keys, [&](const kv::AwaitedKey& key) {
                              return available_elements(state, key) > key_waits_.queue_length(key);
                            });
@@ -77,9 +77,9 @@ void Blocker::start(Args args, Bytes request, const kv::RequestInfo& info, Mode 
   }
   command.deadline = deadline_after(view_.now(), *info.block_ms);
   key_waits_.add(client_.id, std::move(keys), command.deadline);
-  command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
-                                                      .hash_slot = redirect_slot(view_, info.key),
-                                                      .is_write = info.is_write});
+  command.id = submitter_.submit(encode_step(command), {.kind = ReplyKind::kBlocking,
+                                                        .hash_slot = redirect_slot(view_, info.key),
+                                                        .is_write = info.is_write});
   blocked_ = std::move(command);
 }
 
@@ -89,11 +89,11 @@ void Blocker::start(const ReplicaWait& wait) {
   command.submitted_at = client_.last_used;
   command.deadline = deadline_after(view_.now(), wait.timeout_ms);
   key_waits_.add(client_.id, {}, command.deadline);
-  command.id = replies_.submit(encode_step(command), {.kind = ReplyKind::kBlocking});
+  command.id = submitter_.submit(encode_step(command), {.kind = ReplyKind::kBlocking});
 }
 
 Mode Blocker::encode_step(const BlockedCommand& command) {
-  Bytes& out = replies_.begin_request();
+  Bytes& out = submitter_.begin_request();
   if (command.replica_wait) {
     kv::encode_applied_index(out);
     return Mode::kRead;
@@ -107,9 +107,9 @@ Mode Blocker::encode_step(const BlockedCommand& command) {
 void Blocker::submit_step() {
   blocked_->submitted_at = view_.now();
   const Mode mode = encode_step(*blocked_);
-  replies_.batch().commit(blocked_->id, client_.id, mode,
-                          blocked_->is_local ? client_.min_index : Index{});
-  if (mode == Mode::kWrite) replies_.pops().on_write();
+  submitter_.batch().commit(blocked_->id, client_.id, mode,
+                            blocked_->is_local ? client_.min_index : Index{});
+  if (mode == Mode::kWrite) submitter_.pops().on_write();
 }
 
 void Blocker::on_deadline() {
@@ -154,7 +154,7 @@ void Blocker::complete(const kv::Reply& reply, Index index) {
   if (had_claim) key_waits_.mark_ready(client_.id, index);
   if (std::exchange(command.step, Step::kParked) == Step::kWriting) {
     if (command.is_pop && index != Index{} && std::holds_alternative<kv::Array>(reply.value))
-      replies_.pops().on_popped(command.id, index);
+      submitter_.pops().on_popped(command.id, index);
     if (!is_nil(reply)) return finish(reply);
     command.empty_at = index;
   } else if (!std::holds_alternative<kv::Array>(reply.value)) {
@@ -187,7 +187,7 @@ bool Blocker::retry(bool may_take) {
   const kv::StateMachine* const state = view_.state();
   if (state == nullptr || state->applied() < blocked_->empty_at.value_or(Index{})) return false;
   if (blocked_->is_write && !may_take) return false;
-  if (blocked_->is_pop && replies_.pops().is_stopping()) {
+  if (blocked_->is_pop && submitter_.pops().is_stopping()) {
     abandon();  // the client repeats the command on another node
     return false;
   }
@@ -226,21 +226,22 @@ void Blocker::unblock(const kv::Reply& reply) {
 void Blocker::abandon() {
   client_.closing = true;
   if (mutated(Mutant::kNilWithoutTimeout)) return finish(kv::Reply::nil());
-  if (client_.understands_kv_errors && replies_.pops().is_stopping())
+  if (client_.understands_kv_errors && submitter_.pops().is_stopping())
     return finish(kv::Reply::error("LOADING this node is stopping; connect to another node"));
-  replies_.queue().discard_from(blocked_->id, kReplyNumberMask);
+  submitter_.queue().discard_from(blocked_->id, kReplyNumberMask);
   finish(kv::Reply::nil());
 }
 
 void Blocker::finish(const kv::Reply& reply) {
   key_waits_.remove(client_.id);
   const std::uint64_t id = blocked_->id;
-  ReplyQueue::PendingReply waiting = *replies_.queue().find(id, kReplyNumberMask);
+  ReplyQueue::PendingReply waiting = *submitter_.queue().find(id, kReplyNumberMask);
   waiting.started_at = stats_.replies_at - blocked_->elapsed;
   blocked_.reset();
-  if (is_nil(reply)) return replies_.deliver(id, waiting, kv::Reply::nil_array());
-  if (reply.is_error()) return replies_.deliver(id, waiting, replies_.adapt_error(reply, waiting));
-  replies_.deliver(id, waiting, reply);
+  if (is_nil(reply)) return submitter_.deliver(id, waiting, kv::Reply::nil_array());
+  if (reply.is_error())
+    return submitter_.deliver(id, waiting, submitter_.adapt_error(reply, waiting));
+  submitter_.deliver(id, waiting, reply);
 }
 
 void Blocker::enforce_permissions() {

@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "frontend/blocking/replica_wait.hpp"
+#include "frontend/connection/request_submitter.hpp"
 #include "frontend/local_limits.hpp"
-#include "frontend/reply/replies.hpp"
 
 namespace kvcluster::frontend {
 
@@ -55,8 +55,8 @@ struct BlockedCommand {
 class Blocker {
  public:
   Blocker(NodeView& view, KeyWaits& key_waits, Statistics& stats, ClientState& client,
-          Replies& replies)
-      : view_(view), key_waits_(key_waits), stats_(stats), client_(client), replies_(replies) {}
+          RequestSubmitter& submitter)
+      : view_(view), key_waits_(key_waits), stats_(stats), client_(client), submitter_(submitter) {}
 
   void start(Args args, Bytes request, const kv::RequestInfo& info, Mode mode);
   void start(const ReplicaWait& wait);
@@ -105,7 +105,7 @@ class Blocker {
   KeyWaits& key_waits_;
   Statistics& stats_;
   ClientState& client_;
-  Replies& replies_;
+  RequestSubmitter& submitter_;
   std::optional<BlockedCommand> blocked_;
 };
 

@@ -125,7 +125,7 @@ void Clients::close(ConnectedClient& client) {
   parts_.presence.connection_closed(id);
   if (client.pipeline.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
-  const std::size_t in_flight = client.pipeline.replies().request_bytes();
+  const std::size_t in_flight = client.pipeline.submitter().request_bytes();
   if (in_flight > 0 && !client.pipeline.blocker().is_parked()) {
     abandoned_[id] = {in_flight, view_.now() + view_.options().request_timeout};
     parts_.abandoned_request_bytes += in_flight;
@@ -274,7 +274,7 @@ bool Clients::stop_reading() {
     ConnectedClient* const client = find(remaining.back());
     remaining.pop_back();
     if (client == nullptr) continue;
-    if (in_grace && client->pipeline.replies().is_throttled()) {
+    if (in_grace && client->pipeline.submitter().is_throttled()) {
       deferred.push_back(client->pipeline.client().id);
       continue;
     }

@@ -43,7 +43,7 @@ Instant RdbTransfers::next_poll() const {
 bool RdbTransfers::advance(ConnectedClient& client, Transfer& transfer, Instant now) {
   const ClientState& state = client.pipeline.client();
   node::Export& source = *state.rdb.source;
-  ReplyQueue& queue = client.pipeline.replies().queue();
+  ReplyQueue& queue = client.pipeline.submitter().queue();
   const bool has_failed = source.result && !*source.result;
   if (has_failed && transfer.delimiter.empty()) {
     const Error& error = source.result->error();

@@ -147,7 +147,7 @@ void Subscribers::push(ConnectedClient& client, const wire::SharedOutput& bytes)
   if (!std::exchange(client.has_new_messages, true))
     receivers_.push_back(client.pipeline.client().id);
   client.socket->schedule_flush();
-  client.pipeline.replies().queue().add_message(bytes);
+  client.pipeline.submitter().queue().add_message(bytes);
   added_bytes_ += sizeof(bytes);
 }
 

@@ -146,7 +146,7 @@ void WaitingClients::push_changes(bool notify_progress) {
     // Redirected invalidations are charged to no connection until they are delivered.
     for (const auto& [connection, keys] : parts_.listeners.watches.take_redirected()) {
       for_each({connection}, [&](CommandPipeline& pipeline) {
-        push_redirected_invalidation(pipeline.client(), pipeline.replies().queue(), keys);
+        push_redirected_invalidation(pipeline.client(), pipeline.submitter().queue(), keys);
       });
     }
   }

@@ -79,13 +79,13 @@ void send_log(const CommandCall& call, Index from) {
     if (next == proof_index) replica::encode_proof(proof_index, proof, frames);
   }
   if (next == from && from <= last) {
-    return call.replies.send_error(
+    return call.send_error(
         kv::error_line("COMPACTED", {{"oldest", view.status().core.first_index.value()}},
                        fmt::format("entry {} has been compacted from this node's log. Take a new "
                                    "backup and resume from its index.",
                                    from.value())));
   }
-  call.replies.send(kv::Reply::array(
+  call.send(kv::Reply::array(
       {kv::Reply::integer(static_cast<std::int64_t>(next.value())), kv::Reply::bulk(frames)}));
 }
 
@@ -109,19 +109,18 @@ void run_backup(const CommandCall& call) {
   }
   if (call.args.size() == 3 && equals_ignoring_case(call.args[1], "log")) {
     const auto from = parse_non_negative(call.args[2]);
-    if (!from || *from == 0)
-      return call.replies.send_error("ERR LOG index must be a positive integer");
-    if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
+    if (!from || *from == 0) return call.send_error("ERR LOG index must be a positive integer");
+    if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
     return send_log(call, Index(*from));
   }
   auto request = parse_backup_request(call.args);
   if (!request) {
-    return call.replies.send_error(
+    return call.send_error(
         "ERR syntax error; use KV.BACKUP BEGIN [index], READ backup offset, END backup, "
         "LOG index, STORED, or ARCHIVED [GAP]");
   }
-  if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
-  request->reply_id = call.replies.reserve({.version = call.client.version});
+  if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
+  request->reply_id = call.submitter.reserve({.version = call.client.version});
   call.view.back_up(*request);
 }
 

@@ -33,9 +33,9 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
     // A node that could not catch up does not know whether a replicated password was revoked.
     if (!is_current && !access.is_local_login(user, password)) {
       const Bytes error = not_serving_error(call.view).value_or(no_leader_error(call.view));
-      return call.replies.adapt_error(Reply::error(error), {.is_silent = true});
+      return call.submitter.adapt_error(Reply::error(error), {.is_silent = true});
     }
-    log_in(access, call.client, call.replies.queue(), user);
+    log_in(access, call.client, call.submitter.queue(), user);
     call.client.login_confirmed = is_current;
     return std::nullopt;
   }
@@ -165,7 +165,7 @@ Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& liste
   client.last_used = old.last_used;
   client.library_name = old.library_name;
   client.library_version = old.library_version;
-  log_in_as_default(access, client, call.replies.queue());
+  log_in_as_default(access, client, call.submitter.queue());
   return Reply::simple("RESET");
 }
 

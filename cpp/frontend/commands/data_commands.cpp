@@ -37,7 +37,7 @@ void filter_key_listing(const CommandCall& call, std::uint64_t id) {
   if (call.client.permissions == nullptr) return;
   if (!equals_ignoring_case(call.args[0], "keys") && !equals_ignoring_case(call.args[0], "scan"))
     return;
-  call.replies.transform(
+  call.submitter.transform(
       id, [&view = call.view, &client = call.client, login = call.client.first_reply,
            admitted = call.client.permissions](kv::Reply reply) {
         const auto& permissions = client.first_reply == login ? client.permissions : admitted;
@@ -51,39 +51,38 @@ void filter_key_listing(const CommandCall& call, std::uint64_t id) {
 void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& listeners) {
   const Args args = call.args;
   if (!accepts_commands(call.view.phase()) && kv::is_data_command(args[0])) {
-    return call.replies.send_error(*not_serving_error(call.view));
+    return call.send_error(*not_serving_error(call.view));
   }
   // After LOADING, reads fail too, so that the pipeline ends even if the client keeps sending.
-  if (const auto& error = call.replies.loading_error(); error && kv::is_data_command(args[0]))
-    return call.replies.send_error(*error);
-  Bytes& buffer = call.replies.begin_request();
+  if (const auto& error = call.submitter.loading_error(); error && kv::is_data_command(args[0]))
+    return call.send_error(*error);
+  Bytes& buffer = call.submitter.begin_request();
   const std::size_t begin = buffer.size();
   const auto info = kv::encode_blocking_request(args, call.options.limits, buffer,
                                                 caller_of(call.view, listeners, call.client));
   if (!info) {
-    call.replies.batch().abandon();
+    call.submitter.batch().abandon();
     call.client.closing = looks_like_http(args[0]);
-    if (info.error().code == ErrorCode::kInvalidArgument) call.replies.recorder().mark_executed();
-    return call.replies.send(kv::Reply::error(info.error()));
+    if (info.error().code == ErrorCode::kInvalidArgument) call.submitter.recorder().mark_executed();
+    return call.send(kv::Reply::error(info.error()));
   }
   const Mode mode = mode_of(call.client, *info);
   const std::uint16_t slot = redirect_slot(call.view, info->key);
   if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view)) {
-    call.replies.batch().abandon();
-    return call.replies.send_error(*error);
+    call.submitter.batch().abandon();
+    return call.send_error(*error);
   }
   if (mistakes_follower_for_primary(call, *info)) {
-    call.replies.batch().abandon();
-    return call.replies.send_error(
-        fmt::format("MOVED {} {}", slot, call.view.leader_client_address()));
+    call.submitter.batch().abandon();
+    return call.send_error(fmt::format("MOVED {} {}", slot, call.view.leader_client_address()));
   }
   if (call.client.tracking_enabled) track_reads(call, *info, listeners);
   if (info->block_ms) {
     Bytes request = buffer.substr(begin);
-    call.replies.batch().abandon();
+    call.submitter.batch().abandon();
     return blocker.start(args, std::move(request), *info, mode);
   }
-  const std::uint64_t id = call.replies.submit(
+  const std::uint64_t id = call.submitter.submit(
       mode, {.kind = info->publishes ? ReplyKind::kPublish : ReplyKind::kPlain,
              .hash_slot = slot,
              .has_short_reply = info->has_short_reply,
@@ -93,20 +92,20 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
 }
 
 void submit_log_request(const CommandCall& call, const LogRequest& request) {
-  if (const auto& error = call.replies.loading_error()) return call.replies.send_error(*error);
-  if (const auto error = leader_error(call.view)) return call.replies.send_error(*error);
+  if (const auto& error = call.submitter.loading_error()) return call.send_error(*error);
+  if (const auto error = leader_error(call.view)) return call.send_error(*error);
   const auto info = kv::inspect_request(request.encoded);
-  if (!info) return call.replies.send_error("ERR " + info.error().context);
-  replica::RequestBatch& batch = call.replies.batch();
-  call.replies.begin_request().append(request.encoded);
+  if (!info) return call.send_error("ERR " + info.error().context);
+  replica::RequestBatch& batch = call.submitter.batch();
+  call.submitter.begin_request().append(request.encoded);
   if (call.view.is_leader()) {
-    call.replies.submit(Mode::kWrite, {.pauses_input = true});
+    call.submitter.submit(Mode::kWrite, {.pauses_input = true});
     return;
   }
   // The leader may reply before this node has applied the write. A read after the write completes
   // only once it has, so the read's silent queue entry holds back the write's reply.
-  const std::uint64_t read_id = call.replies.reserve({.is_silent = true, .pauses_input = true});
-  call.replies.submit(Mode::kWrite, {});
+  const std::uint64_t read_id = call.submitter.reserve({.is_silent = true, .pauses_input = true});
+  call.submitter.submit(Mode::kWrite, {});
   kv::encode_applied_index(batch.begin());
   batch.commit(read_id, call.client.id, Mode::kRead);
 }

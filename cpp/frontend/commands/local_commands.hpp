@@ -20,11 +20,17 @@ using kv::equals_ignoring_case;
 
 // A command and the objects that every handler may use. `args` starts with the name.
 struct CommandCall {
+  // These answer the command without a request.
+  void send(const kv::Reply& reply) const { submitter.send(reply); }
+  void send_error(BytesView text, LimitKind limit = LimitKind::kNone) const {
+    submitter.send_error(text, limit);
+  }
+
   Args args;
   ClientState& client;
   NodeView& view;
   const settings::NodeOptions& options;  // same as view.options()
-  Replies& replies;
+  RequestSubmitter& submitter;
   // If a handler starts a catch-up, its result is discarded and the command runs again later.
   CatchUp& catch_up;
 };
@@ -38,7 +44,7 @@ struct LogRequest {
 // A query for all reachable peers. `finish` turns the array of their answers into the reply.
 struct PeerQuery {
   Slice body;
-  Replies::Transform finish;
+  RequestSubmitter::Transform finish;
 };
 using HandlerResult = std::variant<kv::Reply, LogRequest, PeerQuery, ReplicaWait>;
 using ClusterHandler = HandlerResult (*)(const CommandCall& call, Parts& parts);

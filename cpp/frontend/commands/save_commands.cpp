@@ -16,7 +16,7 @@ constexpr const char* kNoReplicasError =
 // Otherwise an error was sent, or the command waits for CatchUp. Requires: the node is serving.
 bool has_acknowledged_writes(const CommandCall& call) {
   if (call.catch_up.start()) return false;
-  if (call.catch_up.failed()) call.replies.send(call.catch_up.error());
+  if (call.catch_up.failed()) call.send(call.catch_up.error());
   return !call.catch_up.failed();
 }
 
@@ -24,11 +24,11 @@ bool has_acknowledged_writes(const CommandCall& call) {
 // leader can write a checkpoint, but no dump, because its clients would take that for current.
 bool is_ready_to_save(const CommandCall& call) {
   if (const auto error = not_serving_error(call.view)) {
-    call.replies.send_error(*error);
+    call.send_error(*error);
     return false;
   }
   if (call.view.activity().saves.pending >= node::Saves::kMaxPending) {
-    call.replies.send_error("ERR Background save already in progress");
+    call.send_error("ERR Background save already in progress");
     return false;
   }
   return call.options.dump_file.empty() ? !call.catch_up.start_if_stale()
@@ -38,9 +38,9 @@ bool is_ready_to_save(const CommandCall& call) {
 // As in Redis, the node keeps running if the dump fails.
 void dump_and_stop(const CommandCall& call) {
   if (!is_ready_to_save(call)) return;
-  const std::uint64_t id = call.replies.defer({.pauses_input = true});
-  call.replies.transform(id, [id, &client = call.client, &view = call.view,
-                              &queue = call.replies.queue()](kv::Reply reply) {
+  const std::uint64_t id = call.submitter.defer({.pauses_input = true});
+  call.submitter.transform(id, [id, &client = call.client, &view = call.view,
+                                &queue = call.submitter.queue()](kv::Reply reply) {
     if (reply.is_error()) return reply;
     queue.discard_from(id, kReplyNumberMask);
     client.closing = true;
@@ -54,17 +54,17 @@ void dump_and_stop(const CommandCall& call) {
 
 void run_save(const CommandCall& call) {
   if (!is_ready_to_save(call)) return;
-  call.view.save(call.replies.defer({.pauses_input = true}));
+  call.view.save(call.submitter.defer({.pauses_input = true}));
 }
 
 void run_bgsave(const CommandCall& call) {
   if (call.args.size() > 2 ||
       (call.args.size() == 2 && !equals_ignoring_case(call.args[1], "schedule"))) {
-    return call.replies.send_error("ERR syntax error");
+    return call.send_error("ERR syntax error");
   }
   if (!is_ready_to_save(call)) return;
   call.view.save(std::nullopt);
-  call.replies.send(kv::Reply::simple("Background saving started"));
+  call.send(kv::Reply::simple("Background saving started"));
 }
 
 // Only SAVE has an effect, because every acknowledged write is already durable.
@@ -75,14 +75,14 @@ void run_shutdown(const CommandCall& call) {
         options, [option](BytesView word) { return equals_ignoring_case(word, option); });
   };
   if (options.size() == 1 && count("abort") == 1)
-    return call.replies.send_error("ERR No shutdown in progress.");
+    return call.send_error("ERR No shutdown in progress.");
   if (count("save") + count("nosave") + count("now") + count("force") != std::ssize(options) ||
       (count("save") > 0 && count("nosave") > 0)) {
-    return call.replies.send_error("ERR syntax error");
+    return call.send_error("ERR syntax error");
   }
   // Behind a shared address, a client cannot know which member it would stop.
   if (call.view.status().members.size() > 1 || call.view.is_joining()) {
-    return call.replies.send_error(
+    return call.send_error(
         "ERR SHUTDOWN works only on a single node. Stop a member of a cluster with SIGTERM");
   }
   if (count("save") > 0 && !call.options.dump_file.empty()) return dump_and_stop(call);
@@ -117,14 +117,13 @@ kv::Reply run_psync(const CommandCall& /*call*/) { return kv::Reply::error(kNoRe
 
 void run_sync(const CommandCall& call, Listeners& listeners) {
   RdbRequest& request = call.client.rdb;
-  if (!request.is_rdb_only || !request.accepts_delimiter)
-    return call.replies.send_error(kNoReplicasError);
-  if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
+  if (!request.is_rdb_only || !request.accepts_delimiter) return call.send_error(kNoReplicasError);
+  if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
   if (!has_acknowledged_writes(call)) return;
   // Other replies and messages would end up inside the file.
-  if (!call.replies.queue().empty() || listeners.contains(call.client))
-    return call.replies.send_error("ERR SYNC and PSYNC are invalid with pending output");
-  request.reply_id = call.replies.defer({.pauses_input = true});
+  if (!call.submitter.queue().empty() || listeners.contains(call.client))
+    return call.send_error("ERR SYNC and PSYNC are invalid with pending output");
+  request.reply_id = call.submitter.defer({.pauses_input = true});
   request.source = call.view.begin_export();
 }
 

@@ -22,7 +22,7 @@ kv::Reply queued_status(Transaction& transaction, const kv::Limits& limits) {
 }
 
 void confirm_queued(const CommandCall& call) {
-  call.replies.send(queued_status(call.client.transaction, call.options.limits));
+  call.send(queued_status(call.client.transaction, call.options.limits));
 }
 
 void queue_peer_query(const CommandCall& call, PeerQuery query, Presence& presence) {
@@ -45,7 +45,7 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   if (TrackedKeys* const tracked = listeners.watches.tracked(call.client.id)) {
     const std::size_t limit = call.options.client_limits.max_tracked_keys;
     for (const Bytes& key : transaction.keys_to_track())
-      tracked->track(key, call.replies.queue().next_number(), limit);
+      tracked->track(key, call.submitter.queue().next_number(), limit);
   }
   LocalReplies local_replies = transaction.take_local_replies();
   std::size_t local_bytes = 0;
@@ -55,15 +55,15 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   for (const ReceiverCount& count : counts) local_bytes += sizeof(count) + count.channel.size();
   // A queued SELECT takes effect only if the transaction is applied.
   const std::optional<kv::Database> selected = transaction.selected();
-  const std::uint64_t id = call.replies.submit(info.is_write ? Mode::kWrite : Mode::kRead,
-                                               {.hash_slot = redirect_slot(call.view, info.key),
-                                                .has_short_reply = info.has_short_reply,
-                                                .is_script = info.is_scripting,
-                                                .pauses_input = selected.has_value(),
-                                                .request_bytes = local_bytes});
+  const std::uint64_t id = call.submitter.submit(info.is_write ? Mode::kWrite : Mode::kRead,
+                                                 {.hash_slot = redirect_slot(call.view, info.key),
+                                                  .has_short_reply = info.has_short_reply,
+                                                  .is_script = info.is_scripting,
+                                                  .pauses_input = selected.has_value(),
+                                                  .request_bytes = local_bytes});
   if (local_replies.empty() && counts.empty() && !selected) return;
-  call.replies.transform(id, [&client = call.client, selected, receivers = std::move(counts),
-                              local = std::move(local_replies)](kv::Reply reply) mutable {
+  call.submitter.transform(id, [&client = call.client, selected, receivers = std::move(counts),
+                                local = std::move(local_replies)](kv::Reply reply) mutable {
     if (selected && std::holds_alternative<kv::Array>(reply.value)) client.database = *selected;
     if (mutated(Mutant::kAbortKeepsSelection)) client.database = selected.value_or(client.database);
     return with_receiver_counts(merge_replies(std::move(reply), std::move(local)), receivers);
@@ -73,32 +73,30 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
 }  // namespace
 
 void run_multi(const CommandCall& call) {
-  if (call.client.transaction.active())
-    return call.replies.send_error("ERR MULTI calls can not be nested");
+  if (call.client.transaction.active()) return call.send_error("ERR MULTI calls can not be nested");
   call.client.transaction.begin();
-  call.replies.send(kv::Reply::ok());
+  call.send(kv::Reply::ok());
 }
 
 void run_discard(const CommandCall& call) {
-  if (!call.client.transaction.active())
-    return call.replies.send_error("ERR DISCARD without MULTI");
+  if (!call.client.transaction.active()) return call.send_error("ERR DISCARD without MULTI");
   call.client.transaction = {};
-  call.replies.send(kv::Reply::ok());
+  call.send(kv::Reply::ok());
 }
 
 void run_exec(const CommandCall& call, Listeners& listeners) {
-  if (!call.client.transaction.active()) return call.replies.send_error("ERR EXEC without MULTI");
+  if (!call.client.transaction.active()) return call.send_error("ERR EXEC without MULTI");
   Transaction transaction = std::exchange(call.client.transaction, {});
   if (transaction.failed()) {
-    return call.replies.send_error("EXECABORT Transaction discarded because of previous errors.");
+    return call.send_error("EXECABORT Transaction discarded because of previous errors.");
   }
   // A nil reply would claim a conflict. Libraries then retry without end or drop a job silently.
   if (transaction.has_failed_watch()) {
-    return call.replies.send_error(
+    return call.send_error(
         "EXECABORT Transaction discarded because an earlier WATCH failed. Retry from WATCH.");
   }
   if (call.client.permissions != nullptr && transaction.revoked()) {
-    return call.replies.send_error(
+    return call.send_error(
         "EXECABORT Transaction discarded because of: NOPERM the user's permissions changed after "
         "MULTI. Retry the transaction.");
   }
@@ -108,11 +106,11 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
     transaction.encode_local_replies(user, applied_level(call.view));
   } else if (transaction.encoded_commands().empty() && transaction.watched().empty()) {
     call.client.database = transaction.selected().value_or(call.client.database);
-    return call.replies.send(merge_replies(kv::Reply::array({}), transaction.take_local_replies()));
+    return call.send(merge_replies(kv::Reply::array({}), transaction.take_local_replies()));
   }
-  if (const auto& error = call.replies.loading_error()) return call.replies.send_error(*error);
-  if (const auto error = leader_error(call.view)) return call.replies.send_error(*error);
-  Bytes& buffer = call.replies.begin_request();
+  if (const auto& error = call.submitter.loading_error()) return call.send_error(*error);
+  if (const auto error = leader_error(call.view)) return call.send_error(*error);
+  Bytes& buffer = call.submitter.begin_request();
   const kv::Limits& limits = call.options.limits;
   const auto info =
       in_session ? kv::encode_transaction_once(call.args[1], call.args[2], transaction.watched(),
@@ -120,9 +118,9 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
                  : kv::encode_transaction(transaction.watched(), transaction.encoded_commands(),
                                           limits, buffer);
   if (!info) {
-    call.replies.batch().abandon();
+    call.submitter.batch().abandon();
     const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
-    return call.replies.send_error(
+    return call.send_error(
         (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context,
         info.error().limit);
   }
@@ -138,26 +136,26 @@ void run_select(const CommandCall& call) {
     return queue_reply(call, result);
   }
   if (database) call.client.database = *database;
-  call.replies.send(result);
+  call.send(result);
 }
 
 void run_watch(const CommandCall& call) {
   if (call.client.transaction.active())
-    return call.replies.send_error("ERR WATCH inside MULTI is not allowed");
+    return call.send_error("ERR WATCH inside MULTI is not allowed");
   const Args keys = call.args.subspan(1);
   const std::uint16_t slot = redirect_slot(call.view, keys.front());
-  if (const auto error = leader_error(call.view)) return call.replies.send_error(*error);
-  kv::encode_revisions(keys, call.replies.begin_request(), call.client.database);
+  if (const auto error = leader_error(call.view)) return call.send_error(*error);
+  kv::encode_revisions(keys, call.submitter.begin_request(), call.client.database);
   const std::size_t copied_bytes =
-      keys.size() * sizeof(kv::Watched) + call.replies.batch().request_bytes();
-  const std::uint64_t id = call.replies.submit(
+      keys.size() * sizeof(kv::Watched) + call.submitter.batch().request_bytes();
+  const std::uint64_t id = call.submitter.submit(
       Mode::kRead, {.hash_slot = slot, .pauses_input = true, .request_bytes = copied_bytes});
   std::vector<kv::Watched> copies;
   copies.reserve(keys.size());
   for (const BytesView key : keys)
     copies.push_back({.key = Bytes(key), .database = call.client.database});
-  call.replies.transform(id, [&transaction = call.client.transaction,
-                              watched = std::move(copies)](kv::Reply reply) mutable {
+  call.submitter.transform(id, [&transaction = call.client.transaction,
+                                watched = std::move(copies)](kv::Reply reply) mutable {
     if (!kv::decode_revisions(reply, watched)) return reply;
     transaction.watch(std::move(watched));
     return kv::Reply::ok();
@@ -168,7 +166,7 @@ void run_unwatch(const CommandCall& call) {
   // As in Redis, UNWATCH inside MULTI is queued and has no effect.
   if (call.client.transaction.active()) return queue_reply(call, kv::Reply::ok());
   call.client.transaction.unwatch();
-  call.replies.send(kv::Reply::ok());
+  call.send(kv::Reply::ok());
 }
 
 void queue_data_command(const CommandCall& call, Listeners& listeners) {
@@ -211,7 +209,7 @@ void queue_local_command(const CommandCall& call, const LocalCommand& command, P
 
 void reject(const CommandCall& call, const kv::Reply& error) {
   call.client.transaction.mark_failed();
-  call.replies.send(error);
+  call.send(error);
 }
 
 }  // namespace kvcluster::frontend

@@ -202,8 +202,8 @@ HandlerResult run_client_query(const CommandCall& call, AccessControl& access,
 
 void submit_peer_query(const CommandCall& call, PeerQuery query, Presence& presence) {
   const std::uint64_t id =
-      call.replies.defer({.pauses_input = true, .request_bytes = query.body.size()});
-  call.replies.transform(id, std::move(query.finish));
+      call.submitter.defer({.pauses_input = true, .request_bytes = query.body.size()});
+  call.submitter.transform(id, std::move(query.finish));
   presence.query(id, std::move(query.body));
 }
 

@@ -27,27 +27,27 @@ void confirm_subscription(const CommandCall& call, BytesView command, ChannelKin
                            ? count_of(kind)
                            : count_of(ChannelKind::kChannel) + count_of(ChannelKind::kPattern),
                        out);
-  call.replies.queue().fence_messages();
+  call.submitter.queue().fence_messages();
 }
 
 }  // namespace
 
 void hold_replies_for_peers(const CommandCall& call, Presence& presence) {
   if (!presence.has_reachable_peers()) return;
-  presence.await_counts(call.replies.reserve({.is_silent = true}));
+  presence.await_counts(call.submitter.reserve({.is_silent = true}));
 }
 
 void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
   const BytesView command = find_local_command(call.args[0])->name;
   const ChannelKind kind = kind_of_command(command);
-  if (const auto error = not_serving_error(call.view)) return call.replies.send_error(*error);
+  if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
   bool catches_up = true;
   if (mutated(Mutant::kSubscribeBeforeCatchUp)) catches_up = call.view.is_leader();
   if (catches_up && call.catch_up.start()) return;
-  if (call.catch_up.failed()) return call.replies.send(call.catch_up.error());
+  if (call.catch_up.failed()) return call.send(call.catch_up.error());
   const kv::StateMachine* const state = call.view.state();
   hold_replies_for_peers(call, presence);
-  Bytes& out = call.replies.queue().add_ready();
+  Bytes& out = call.submitter.queue().add_ready();
   kv::Meter meter = unlimited_meter(call.view);
   for (const BytesView name : call.args.subspan(1)) {
     meter.tick_bytes(name.size());
@@ -65,9 +65,9 @@ void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& pr
     names.assign(call.client.subscribed.of(kind).begin(), call.client.subscribed.of(kind).end());
   if (names.empty())
     return confirm_subscription(call, command, kind, std::nullopt,
-                                call.replies.queue().add_ready());
+                                call.submitter.queue().add_ready());
   hold_replies_for_peers(call, presence);
-  Bytes& out = call.replies.queue().add_ready();
+  Bytes& out = call.submitter.queue().add_ready();
   kv::Meter meter = unlimited_meter(call.view);
   for (const Bytes& name : names) {
     meter.tick_bytes(name.size());
@@ -78,8 +78,8 @@ void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& pr
 
 void run_monitor(const CommandCall& call, Listeners& listeners) {
   listeners.monitors.connections.insert(call.client.id);
-  call.replies.send(kv::Reply::ok());
-  call.replies.queue().fence_messages();
+  call.send(kv::Reply::ok());
+  call.submitter.queue().fence_messages();
 }
 
 void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& out) {
@@ -101,15 +101,15 @@ bool handle_subscriber_mode(const CommandCall& call, const kv::Command& command)
   if (name.ends_with("subscribe") || name == "quit" || name == "reset") return false;
   const BytesView first_arg = call.args.size() > 1 ? call.args[1] : BytesView();
   if (name != "ping") {
-    call.replies.send_error(
+    call.send_error(
         fmt::format("ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT "
                     "/ RESET are allowed in this context",
                     full_name(command, first_arg)));
     return true;
   }
-  call.replies.send(call.args.size() > 2
-                        ? wrong_arity(name)
-                        : kv::Reply::array({kv::Reply::bulk("pong"), kv::Reply::bulk(first_arg)}));
+  call.send(call.args.size() > 2
+                ? wrong_arity(name)
+                : kv::Reply::array({kv::Reply::bulk("pong"), kv::Reply::bulk(first_arg)}));
   return true;
 }
 

@@ -22,7 +22,7 @@ struct CommandStatsEntry;
 // How the completion of a request becomes a reply.
 enum class ReplyKind : std::uint8_t {
   kPlain,        // sent unchanged
-  kTransformed,  // passed through the function given to Replies::transform()
+  kTransformed,  // passed through the function given to RequestSubmitter::transform()
   kPublish,      // replaced by the number of receivers
   kBlocking,     // handled by Blocker
   kCatchUp,      // handled by CatchUp

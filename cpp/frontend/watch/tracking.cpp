@@ -91,7 +91,7 @@ void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners
     if (call.client.transaction.active()) {
       call.client.transaction.track_at_exec(key);
     } else {
-      tracked->track(key, call.replies.queue().next_number(),
+      tracked->track(key, call.submitter.queue().next_number(),
                      call.options.client_limits.max_tracked_keys);
     }
   }

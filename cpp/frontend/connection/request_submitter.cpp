@@ -1,4 +1,4 @@
-#include "frontend/reply/replies.hpp"
+#include "frontend/connection/request_submitter.hpp"
 
 #include <utility>
 
@@ -16,21 +16,21 @@ bool is_visible(const ReplyQueue::PendingReply& waiting) {
 
 }  // namespace
 
-void Replies::send(const kv::Reply& reply) {
+void RequestSubmitter::send(const kv::Reply& reply) {
   if (const auto* error = std::get_if<kv::ErrorReply>(&reply.value))
     return send_error(error->text, reply.limit);
   recorder_.count_errors(reply);
   if (!is_silent()) wire::encode_reply(reply, client_.version, queue_.add_ready());
 }
 
-void Replies::send_error(BytesView text, LimitKind limit) {
+void RequestSubmitter::send_error(BytesView text, LimitKind limit) {
   Bytes error(text);
   if (!is_silent()) check_loading(error, /*is_write=*/false);
   recorder_.record_failure(error, limit);
   if (!is_silent()) wire::encode_error(error, queue_.add_ready());
 }
 
-Bytes& Replies::begin_request() {
+Bytes& RequestSubmitter::begin_request() {
   Bytes& buffer = batch_.begin();
   const bool is_default = client_.user == kv::kDefaultUser;
   if (is_default && options_.unlock_default_user) return buffer;
@@ -41,19 +41,19 @@ Bytes& Replies::begin_request() {
   return buffer;
 }
 
-std::uint64_t Replies::reserve(const ReplyQueue::PendingReply& waiting) {
+std::uint64_t RequestSubmitter::reserve(const ReplyQueue::PendingReply& waiting) {
   if (waiting.pauses_input) is_paused_ = true;
   return (client_.id << kReplyNumberBits) | (queue_.add_pending(waiting) & kReplyNumberMask);
 }
 
-std::uint64_t Replies::defer(ReplyQueue::PendingReply waiting) {
+std::uint64_t RequestSubmitter::defer(ReplyQueue::PendingReply waiting) {
   waiting.version = client_.version;
   waiting.is_silent = is_silent();
   request_bytes_ += waiting.request_bytes;
   return reserve(waiting);
 }
 
-std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
+std::uint64_t RequestSubmitter::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   switch (mode) {
     case Mode::kWrite:
       waiting.is_write = true;
@@ -76,13 +76,13 @@ std::uint64_t Replies::submit(Mode mode, ReplyQueue::PendingReply waiting) {
   return id;
 }
 
-void Replies::transform(std::uint64_t id, Transform function) {
+void RequestSubmitter::transform(std::uint64_t id, Transform function) {
   queue_.pending_at(queue_.full_number(id, kReplyNumberMask))->kind = ReplyKind::kTransformed;
   transforms_.insert_or_assign(id, std::move(function));
 }
 
-kv::Reply Replies::resolve(replica::Completion&& completion,
-                           const ReplyQueue::PendingReply& waiting) {
+kv::Reply RequestSubmitter::resolve(replica::Completion&& completion,
+                                    const ReplyQueue::PendingReply& waiting) {
   const std::uint64_t id = completion.id;
   const bool replied = completion.outcome == replica::Completion::Outcome::kReplied;
   kv::Reply reply =
@@ -102,7 +102,7 @@ kv::Reply Replies::resolve(replica::Completion&& completion,
   return reply;
 }
 
-kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) {
+kv::Reply RequestSubmitter::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) {
   if (!client_.understands_kv_errors && may_resend_pipeline(waiting.is_write))
     error = as_loading(std::move(error));
   auto* const line = std::get_if<kv::ErrorReply>(&error.value);
@@ -111,7 +111,7 @@ kv::Reply Replies::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& 
 }
 
 // Every error passes through here before it is sent.
-void Replies::check_loading(Bytes& error, bool is_write) {
+void RequestSubmitter::check_loading(Bytes& error, bool is_write) {
   constexpr BytesView kLoading = "LOADING ";
   if (!error.starts_with(kLoading)) return;
   if (!may_resend_pipeline(is_write)) {
@@ -123,13 +123,13 @@ void Replies::check_loading(Bytes& error, bool is_write) {
   if (mutated(Mutant::kLoadingBeforeWrite)) loading_error_.reset();
 }
 
-bool Replies::may_resend_pipeline(bool is_write) const {
+bool RequestSubmitter::may_resend_pipeline(bool is_write) const {
   if (mutated(Mutant::kLoadingAfterWrite)) return true;
   return !is_throttled_ && writes_in_pipeline_ <= (is_write ? 1 : 0);
 }
 
-void Replies::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
-                      const kv::Reply& reply) {
+void RequestSubmitter::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
+                               const kv::Reply& reply) {
   recorder_.count_errors(reply, id);
   if (waiting.pauses_input) is_paused_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());

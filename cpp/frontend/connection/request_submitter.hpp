@@ -21,15 +21,15 @@ namespace kvcluster::frontend {
 
 using Mode = replica::RequestBatch::Mode;
 
-class Replies {
+class RequestSubmitter {
  public:
   using Transform = std::function<kv::Reply(kv::Reply)>;
   // A connection may have this many bytes of requests in flight, even if memory is short.
   static constexpr std::size_t kMinWindowBytes = 16U << 10U;
 
-  Replies(NodeView& view, replica::RequestBatch& batch, Statistics& stats, PopDelivery& pops,
-          const MemoryShare::Total& client_memory, const ClientState& client, ReplyQueue& queue,
-          CommandRecorder& recorder)
+  RequestSubmitter(NodeView& view, replica::RequestBatch& batch, Statistics& stats,
+                   PopDelivery& pops, const MemoryShare::Total& client_memory,
+                   const ClientState& client, ReplyQueue& queue, CommandRecorder& recorder)
       : view_(view),
         batch_(batch),
         stats_(stats),
