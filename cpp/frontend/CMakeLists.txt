@@ -9,8 +9,6 @@ kv_layer(frontend
     blocking/pop_delivery.cpp
     blocking/pop_ledger.cpp
     catch_up.cpp
-    client_info.cpp
-    client_pause.cpp
     client_registry.cpp
     clients/client_eviction.cpp
     clients/client_log.cpp
@@ -20,7 +18,6 @@ kv_layer(frontend
     clients/rdb_transfers.cpp
     clients/subscribers.cpp
     clients/waiting_clients.cpp
-    command_pipeline.cpp
     commands/acl_commands.cpp
     commands/backup_commands.cpp
     commands/client_commands.cpp
@@ -43,6 +40,10 @@ kv_layer(frontend
     commands/transaction_commands.cpp
     commands/upgrade_commands.cpp
     commands/wait_commands.cpp
+    connection/command_pipeline.cpp
+    connection/connection.cpp
+    connection/flow_control.cpp
+    connection/login.cpp
     connection/request_submitter.cpp
     hash_slot.cpp
     local_limits.cpp

@@ -2,22 +2,22 @@
 
 #include <algorithm>
 
-#include "frontend/command_pipeline.hpp"
+#include "frontend/connection/connection.hpp"
 
 namespace kvcluster::frontend {
 
-void ClientRegistry::add(ClientState& client, const CommandPipeline& pipeline) {
-  clients_.emplace(client.id, &client);
-  pipelines_.emplace(client.id, &pipeline);
+void ClientRegistry::add(Connection& connection) {
+  clients_.emplace(connection.client.id, &connection.client);
+  connections_.emplace(connection.client.id, &connection);
 }
 
 void ClientRegistry::remove(std::uint64_t connection) {
   clients_.erase(connection);
-  pipelines_.erase(connection);
+  connections_.erase(connection);
 }
 
 std::string ClientRegistry::describe(std::uint64_t connection) const {
-  return pipelines_.at(connection)->describe();
+  return connections_.at(connection)->describe();
 }
 
 void ClientRegistry::extend_pause(ClientPause pause) {

@@ -16,7 +16,7 @@
 
 namespace kvcluster::frontend {
 
-class CommandPipeline;
+struct Connection;
 
 // An active CLIENT PAUSE. It delays writes, or every command if `all` is set.
 struct ClientPause {
@@ -28,8 +28,8 @@ class ClientRegistry {
  public:
   explicit ClientRegistry(ClientIds ids) : ids_(ids) {}
 
-  // A pipeline is registered for its lifetime.
-  void add(ClientState& client, const CommandPipeline& pipeline);
+  // A connection is registered for its lifetime.
+  void add(Connection& connection);
   void remove(std::uint64_t connection);
   // By connection id.
   [[nodiscard]] const std::map<std::uint64_t, ClientState*>& all() const { return clients_; }
@@ -53,7 +53,7 @@ class ClientRegistry {
  private:
   ClientIds ids_;
   std::map<std::uint64_t, ClientState*> clients_;
-  std::map<std::uint64_t, const CommandPipeline*> pipelines_;
+  std::map<std::uint64_t, const Connection*> connections_;
   std::vector<std::uint64_t> killed_;
   std::optional<ClientPause> pause_;
   MemoryShare::Total memory_ = std::make_shared<std::size_t>(0);

@@ -78,7 +78,7 @@ struct ClientState {
   bool no_touch = false;  // CLIENT NO-TOUCH, which has no effect
 
   Transaction transaction;
-  Instant paused_until;  // input is paused until this time
+  Instant paused_until;  // see Pause::kTimer
   bool closing = false;  // stop reading, and close after the last reply
 };
 

@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "base/check.hpp"
-#include "frontend/command_pipeline.hpp"
+#include "frontend/connection/connection.hpp"
 #include "frontend/fake_node_view.hpp"
 #include "fuzz/fuzz_input.hpp"
 #include "kv/machine/dry_run.hpp"
@@ -22,31 +22,34 @@ class FuzzConnection {
     view_.machine = &state_;
     view_.ring = &ring_;
     state_.set_observer(&ring_);
-    pipeline_.emplace(1, "127.0.0.1:55555", parts_, output_);
+    connection_.emplace(1, "127.0.0.1:55555", parts_, output_);
     state_.apply_genesis({.index = Index(1), .term = Term(1)}, {}, "");
   }
 
   void send(BytesView chunk, std::uint8_t outcome) {
     input_ += chunk;
     // Each iteration completes the pending requests, which lets a blocked pipeline resume.
-    for (std::size_t consumed = 1; consumed > 0 && !pipeline_->client().closing;) {
-      consumed = pipeline_->feed(input_);
+    for (std::size_t consumed = 1; consumed > 0 && !connection_->client.closing;) {
+      consumed = connection_->feed(input_);
       KV_CHECK(consumed <= input_.size(), "consumed bytes must not exceed the input");
       input_.erase(0, consumed);
       if (complete_requests(outcome) > 0) consumed = 1;
-      if (pipeline_->client().is_paused()) {  // skip the delay after a failed AUTH
-        view_.time = pipeline_->client().paused_until;
-        pipeline_->resume_input();
+      if (connection_->client.is_paused()) {  // skip the delay after a failed AUTH
+        view_.time = connection_->client.paused_until;
+        connection_->flow.on_timer();
         consumed = 1;
       }
-      if (pipeline_->blocker().active()) {  // time out a blocking command
-        pipeline_->blocker().unblock(kv::Reply::nil());
+      if (connection_->blocker.active()) {  // time out a blocking command
+        connection_->blocker.unblock(kv::Reply::nil());
         consumed = 1;
       }
     }
     std::size_t revisions = 1000;
-    (void)pipeline_->watcher().push_changes(ring_, std::size_t{1} << 16U, revisions, true);
-    KV_CHECK(pipeline_->queue().empty() && !pipeline_->blocked(), "every request must get a reply");
+    (void)connection_->watcher.push_changes(ring_, std::size_t{1} << 16U, revisions, true);
+    KV_CHECK(connection_->queue.empty() && !connection_->blocker.active() &&
+                 !connection_->client.is_paused() && !connection_->submitter.awaits_reply() &&
+                 connection_->submitter.request_bytes() == 0,
+             "every request must get a reply");
     check_output();
   }
 
@@ -55,7 +58,7 @@ class FuzzConnection {
     const auto items = parts_.batch.items();
     for (const auto& item : items) {
       const BytesView request = BytesView(parts_.batch.buffer()).substr(item.offset, item.size);
-      KV_CHECK(pipeline_->client().authenticated ||
+      KV_CHECK(connection_->client.authenticated ||
                    kv::peek_operation(request) == kv::Operation::kAppliedIndex,
                "an unauthenticated client may only make the node catch up, for AUTH");
       replica::Completion completion{.id = item.id, .outcome = {}, .index = {}, .reply = {}};
@@ -66,7 +69,7 @@ class FuzzConnection {
         completion.reply = run(request, item.mode == replica::RequestBatch::Mode::kWrite);
         completion.index = state_.applied();
       }
-      pipeline_->complete(std::move(completion));
+      connection_->complete(std::move(completion));
     }
     parts_.batch.clear();
     return items.size();
@@ -93,7 +96,7 @@ class FuzzConnection {
   Parts parts_{view_};
   Bytes input_;
   wire::OutputBuffer output_;
-  std::optional<CommandPipeline> pipeline_;
+  std::optional<Connection> connection_;
   kv::MapTable table_;
   kv::StateMachine state_{table_};
   script::LuaEngine scripts_;

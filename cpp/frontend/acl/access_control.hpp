@@ -30,7 +30,7 @@ class AccessControl {
   // Applies a changed password. As in Redis, authenticated connections stay authenticated.
   void options_changed();
   // Returns true if the users have changed since the last call. The caller must then notify every
-  // CommandPipeline.
+  // Login.
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
   // Increases whenever refresh() loads other users.
   [[nodiscard]] std::uint64_t generation() const { return generation_; }

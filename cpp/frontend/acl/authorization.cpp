@@ -79,20 +79,6 @@ AccessResult check_access(const CommandCall& call, const kv::Command& command,
 
 }  // namespace
 
-void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user) {
-  client.authenticated = true;
-  client.user = user;
-  client.permissions = access.permissions_for(user);
-  client.user_revision = access.find(user)->revision();
-  client.login_confirmed = false;
-  client.first_reply = queue.next_number();
-}
-
-void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQueue& queue) {
-  log_in(access, client, queue, kv::kDefaultUser);
-  client.authenticated = access.allows_anonymous();
-}
-
 bool authorize(const CommandCall& call, const kv::Command& command, AccessControl& access,
                AccessLog& access_log) {
   if (!command.accepts_arity(call.args.size())) return true;

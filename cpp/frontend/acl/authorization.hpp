@@ -11,11 +11,6 @@
 
 namespace kvcluster::frontend {
 
-// Starts an unconfirmed login. Requires: the user exists.
-void log_in(AccessControl& access, ClientState& client, const ReplyQueue& queue, BytesView user);
-// The client is authenticated only if the default user needs no password.
-void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQueue& queue);
-
 // Returns false if the command was rejected or waits for CatchUp.
 [[nodiscard]] bool authorize(const CommandCall& call, const kv::Command& command,
                              AccessControl& access, AccessLog& access_log);

@@ -15,7 +15,7 @@ constexpr std::size_t kUnauthenticatedShare = 4;
 }  // namespace
 
 void Clients::close_at_limit(ConnectedClient& client, LimitKind limit, BytesView detail) {
-  parts_.stats.limit_hits.add(client.pipeline.client().hit(limit, detail));
+  parts_.stats.limit_hits.add(client.connection.client.hit(limit, detail));
   close(client);
 }
 
@@ -30,7 +30,7 @@ bool Clients::is_over_memory_limit() {
   const auto holds_excess = [excess](const auto& client) {
     const ConnectedClient& candidate = *client.second;
     return candidate.authenticated &&
-           candidate.memory_bytes() >= excess + candidate.pipeline.retained_bytes();
+           candidate.memory_bytes() >= excess + candidate.connection.retained_bytes();
   };
   auto holder = clients_.find(oversized_client_);
   if (holder == clients_.end() || !holds_excess(*holder)) {
@@ -50,7 +50,7 @@ void Clients::evict_largest() {
     }
     const bool over_share = unauthenticated_bytes > limit / kUnauthenticatedShare;
     const auto largest = std::ranges::max_element(clients_, {}, [&](const auto& client) {
-      const bool evictable = !client.second->pipeline.client().no_evict;
+      const bool evictable = !client.second->connection.client.no_evict;
       return std::tuple(over_share && !client.second->authenticated, evictable,
                         client.second->memory_bytes());
     });
@@ -68,7 +68,7 @@ void Clients::evict_to_fit(std::uint64_t id, const kv::Reply& reply) {
   const std::size_t bytes = size_of(reply, kMinFramingBytes);
   ConnectedClient* const client = bytes < kv::kLongWorkBytes ? nullptr : find(id);
   if (client == nullptr) return;
-  client->pipeline_memory.set(client->pipeline.memory_bytes() + bytes);
+  client->connection_memory.set(client->connection.memory_bytes() + bytes);
   evict_largest();
 }
 
@@ -120,8 +120,8 @@ void Clients::close_expired_handshakes(Instant now) {
   const Duration limit = parts_.view.options().client_limits.handshake_timeout;
   std::erase_if(unauthenticated_, [&](std::uint64_t id) {
     ConnectedClient* const client = find(id);
-    if (client == nullptr || client->pipeline.client().authenticated) return true;
-    if (now - client->pipeline.client().connected_at < limit) return false;
+    if (client == nullptr || client->connection.client.authenticated) return true;
+    if (now - client->connection.client.connected_at < limit) return false;
     close_at_limit(*client, LimitKind::kHandshakeTime,
                    "closed the client, which did not authenticate");
     return true;

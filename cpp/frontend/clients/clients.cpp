@@ -15,16 +15,6 @@ constexpr std::size_t kMinDrainBatch = 5;
 // interrupted pipeline in full.
 constexpr Duration kDrainGrace = std::chrono::milliseconds(1500);
 
-Flow flow_of(ConnectedClient& client) {
-  CommandPipeline& pipeline = client.pipeline;
-  // A blocking command can wait forever, so its socket is read to detect a disconnect.
-  if (pipeline.blocker().active()) return Flow::kReading;
-  if (pipeline.client().closing || pipeline.client().is_paused()) return Flow::kPaused;
-  // Pending reads wait for the output to drain, so this takes precedence over a full pipeline.
-  if (pipeline.awaits_output()) return client.authenticated ? Flow::kBuffering : Flow::kPaused;
-  return pipeline.blocked() ? Flow::kPaused : Flow::kReading;
-}
-
 }  // namespace
 
 Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
@@ -60,9 +50,9 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   client.last_used = ++lru_clock_;
   client.socket->schedule_flush();
   const std::uint64_t watches = parts_.listeners.watches.added();
-  const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.pipeline.feed(bytes);
+  const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.connection.feed(bytes);
   if (parts_.listeners.watches.added() != watches) waiting_.schedule_push_changes();
-  if (client.pipeline.client().rdb.source && !client.pipeline.queue().empty())
+  if (client.connection.client.rdb.source && !client.connection.queue.empty())
     rdb_transfers_.add(id);
   after_progress(client);
   close_killed();
@@ -74,8 +64,8 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
 // A half-closed connection still receives its pending replies.
 bool Clients::on_end_of_input(std::uint64_t id) {
   ConnectedClient& client = *find(id);
-  client.pipeline.stop();
-  if (client.pipeline.queue().empty() && client.pipeline.queue().output_bytes() == 0) return false;
+  client.connection.flow.stop();
+  if (client.connection.queue.empty() && client.connection.queue.output_bytes() == 0) return false;
   after_progress(client);
   return true;
 }
@@ -83,8 +73,8 @@ bool Clients::on_end_of_input(std::uint64_t id) {
 void Clients::on_drained(std::uint64_t id) { after_progress(*find(id)); }
 
 bool Clients::is_waiting(std::uint64_t id) {
-  const CommandPipeline& pipeline = find(id)->pipeline;
-  return !pipeline.queue().empty() || parts_.listeners.contains(pipeline.client());
+  const Connection& connection = find(id)->connection;
+  return !connection.queue.empty() || parts_.listeners.contains(connection.client);
 }
 
 ConnectedClient* Clients::find(std::uint64_t id) {
@@ -94,12 +84,12 @@ ConnectedClient* Clients::find(std::uint64_t id) {
 
 // Enforces the memory limit, applies backpressure, and closes a finished connection.
 void Clients::after_progress(ConnectedClient& client) {
-  const ClientState& state = client.pipeline.client();
-  client.pipeline.pops().on_output();
+  const ClientState& state = client.connection.client;
+  client.connection.pops.on_output();
   if (mutated(Mutant::kHangUpDropsInput)) {
-    if (client.pipeline.queue().is_output_closed()) client.pipeline.stop();
+    if (client.connection.queue.is_output_closed()) client.connection.flow.stop();
   }
-  client.pipeline_memory.set(client.pipeline.memory_bytes());
+  client.connection_memory.set(client.connection.memory_bytes());
   client.socket->update_memory_usage();
   if (is_over_memory_limit()) {
     const std::uint64_t id = state.id;
@@ -110,23 +100,23 @@ void Clients::after_progress(ConnectedClient& client) {
     client.set_limits(parts_.view.options());
   if (state.is_paused() && !std::exchange(client.resume_scheduled, true))
     paused_.emplace(state.paused_until, state.id);
-  if (state.closing && client.pipeline.queue().empty() && !client.pipeline.pops().is_sending())
+  if (state.closing && client.connection.queue.empty() && !client.connection.pops.is_sending())
     return client.socket->close_after_flush();
   waiting_.schedule_wait_check();
-  const bool is_blocked = client.pipeline.blocker().active();
+  const bool is_blocked = client.connection.blocker.active();
   const bool wait_ended = std::exchange(client.was_blocked, is_blocked) && !is_blocked;
-  const Flow flow = flow_of(client);
+  const Flow flow = client.connection.flow.socket_flow();
   if (std::exchange(client.flow, flow) != flow || wait_ended) client.socket->set_flow(flow);
 }
 
 void Clients::close(ConnectedClient& client) {
-  const std::uint64_t id = client.pipeline.client().id;
-  client.pipeline.pops().on_closed();
+  const std::uint64_t id = client.connection.client.id;
+  client.connection.pops.on_closed();
   parts_.presence.connection_closed(id);
-  if (client.pipeline.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
+  if (client.connection.client.subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
-  const std::size_t in_flight = client.pipeline.submitter().request_bytes();
-  if (in_flight > 0 && !client.pipeline.blocker().is_parked()) {
+  const std::size_t in_flight = client.connection.submitter.request_bytes();
+  if (in_flight > 0 && !client.connection.blocker.is_parked()) {
     abandoned_[id] = {in_flight, view_.now() + view_.options().request_timeout};
     parts_.abandoned_request_bytes += in_flight;
   }
@@ -183,7 +173,7 @@ void Clients::resume_paused(Instant now) {
     ConnectedClient* const client = find(paused_.extract(paused_.begin()).value().second);
     if (client == nullptr) continue;
     client->resume_scheduled = false;
-    client->pipeline.resume_input();
+    client->connection.flow.on_timer();
     after_progress(*client);
   }
 }
@@ -221,7 +211,7 @@ void Clients::complete(replica::Completion&& completion) {
     return;
   }
   client->socket->schedule_flush();
-  client->pipeline.complete(std::move(completion));
+  client->connection.complete(std::move(completion));
   after_progress(*client);
   waiting_.schedule_serve_blocked();
   subscribers_.feed_monitors();  // the commands of a script
@@ -229,16 +219,16 @@ void Clients::complete(replica::Completion&& completion) {
 
 bool Clients::has_unread_replies(std::uint64_t id) const {
   const auto found = by_id_.find(id);
-  return found != by_id_.end() && found->second->pipeline.has_unread_replies();
+  return found != by_id_.end() && found->second->connection.flow.has_unread_replies();
 }
 
 bool Clients::wants_reply(std::uint64_t request, bool is_optional) const {
   const auto found = by_id_.find(connection_of(request));
   if (found == by_id_.end()) return connection_of(request) == 0;
-  CommandPipeline& pipeline = found->second->pipeline;
-  if (pipeline.queue().is_output_closed()) {
+  Connection& connection = found->second->connection;
+  if (connection.queue.is_output_closed()) {
     // Later commands can depend on the other kinds of replies, as EXEC does on that of WATCH.
-    const auto* const waiting = pipeline.queue().find(request, kReplyNumberMask);
+    const auto* const waiting = connection.queue.find(request, kReplyNumberMask);
     return !is_optional && waiting != nullptr && waiting->kind != ReplyKind::kPlain;
   }
   // A connection that is being read reports its end by itself, which saves the system call.
@@ -265,7 +255,7 @@ bool Clients::stop_reading() {
   const bool in_grace = accepts_commands(view_.phase()) && view_.now() < drain_->deadline;
   // A worker that has just received a job may need any of its connections to record that job.
   const auto is_popping = [](const auto& each) {
-    return each.second->pipeline.blocker().is_popping();
+    return each.second->connection.blocker.is_popping();
   };
   if (in_grace && (parts_.pops.size() > 0 || std::ranges::any_of(clients_, is_popping)))
     return true;
@@ -274,12 +264,12 @@ bool Clients::stop_reading() {
     ConnectedClient* const client = find(remaining.back());
     remaining.pop_back();
     if (client == nullptr) continue;
-    if (in_grace && client->pipeline.submitter().is_throttled()) {
-      deferred.push_back(client->pipeline.client().id);
+    if (in_grace && client->connection.submitter.is_throttled()) {
+      deferred.push_back(client->connection.client.id);
       continue;
     }
     client->socket->schedule_flush();
-    client->pipeline.stop();
+    client->connection.flow.stop();
     after_progress(*client);
   }
   remaining.insert(remaining.begin(), deferred.begin(), deferred.end());
@@ -288,7 +278,7 @@ bool Clients::stop_reading() {
 
 std::size_t Clients::pending_replies() const {
   std::size_t pending = parts_.pops.size();
-  for (const auto& [id, client] : clients_) pending += client->pipeline.queue().size();
+  for (const auto& [id, client] : clients_) pending += client->connection.queue.size();
   return pending;
 }
 

@@ -1,5 +1,4 @@
-// The entry point of the frontend. It owns the client connections, each of which has a Socket and a
-// CommandPipeline.
+// The entry point of the frontend. It owns the clients, each with a Socket and a Connection.
 //
 // In each iteration of the event loop, the pipelines parse their input into batch(), and the caller
 // runs poll(). The node then takes the batch, passes each completion to complete(), and flushes

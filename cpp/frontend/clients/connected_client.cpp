@@ -6,12 +6,12 @@ namespace kvcluster::frontend {
 
 ConnectedClient::ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted, Parts& parts)
     : socket(std::move(accepted)),
-      pipeline(id, socket->remote(), parts, socket->output()),
+      connection(id, socket->remote(), parts, socket->output()),
       address(socket->source()),
-      pipeline_memory(parts.registry.memory()),
-      authenticated(pipeline.client().authenticated) {
-  pipeline.pops().has_hung_up = [this] { return socket->has_hung_up(); };
-  pipeline_memory.set(pipeline.memory_bytes());
+      connection_memory(parts.registry.memory()),
+      authenticated(connection.client.authenticated) {
+  connection.pops.has_hung_up = [this] { return socket->has_hung_up(); };
+  connection_memory.set(connection.memory_bytes());
   set_limits(parts.view.options());
 }
 

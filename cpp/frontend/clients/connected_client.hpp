@@ -1,4 +1,4 @@
-// The state of one client: its socket, command pipeline and resource usage.
+// The state of one client: its socket, Connection and resource usage.
 //
 // Thread-safety: not thread-safe.
 #pragma once
@@ -10,7 +10,7 @@
 
 #include "base/memory_share.hpp"
 #include "frontend/clients/socket.hpp"
-#include "frontend/command_pipeline.hpp"
+#include "frontend/connection/connection.hpp"
 #include "frontend/parts.hpp"
 #include "settings/node_options.hpp"
 
@@ -22,13 +22,13 @@ struct ConnectedClient {
   // Passes the limits that depend on `options` and `authenticated` to the socket.
   void set_limits(const settings::NodeOptions& options) const;
   [[nodiscard]] std::size_t memory_bytes() const {
-    return socket->memory_bytes() + pipeline_memory.bytes() + pipeline.queue().referenced_bytes();
+    return socket->memory_bytes() + connection_memory.bytes() + connection.queue.referenced_bytes();
   }
 
   std::unique_ptr<Socket> socket;
-  CommandPipeline pipeline;
+  Connection connection;
   std::string address;  // Socket::source()
-  MemoryShare pipeline_memory;
+  MemoryShare connection_memory;
   std::uint64_t last_used = 0;  // logical time of the last input, for LRU eviction
   bool authenticated;           // as of the last after_progress()
   Flow flow = Flow::kReading;
@@ -42,7 +42,7 @@ class ClientHost {
  public:
   // Returns nullptr if the client has disconnected.
   [[nodiscard]] virtual ConnectedClient* find(std::uint64_t id) = 0;
-  // Must be called after the client's pipeline has run. May close this client and others.
+  // Must be called after the client's Connection has run. May close this client and others.
   virtual void after_progress(ConnectedClient& client) = 0;
   virtual void close(ConnectedClient& client) = 0;
 

@@ -20,12 +20,12 @@ constexpr auto kWaitCheckInterval = std::chrono::milliseconds(100);
 }  // namespace
 
 void WaitingClients::for_each(const ConnectionIds& connections,
-                              const std::function<void(CommandPipeline&)>& action) {
+                              const std::function<void(Connection&)>& action) {
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
     client->socket->schedule_flush();
-    action(client->pipeline);
+    action(client->connection);
     host_.after_progress(*client);
   }
 }
@@ -50,7 +50,7 @@ void WaitingClients::enforce_users() {
   if (parts_.access.take_changed()) {
     ConnectionIds all;
     for (const auto& [id, client] : parts_.registry.all()) all.push_back(id);
-    for_each(all, &CommandPipeline::on_users_changed);
+    for_each(all, [](Connection& connection) { connection.login.on_users_changed(); });
   }
 }
 
@@ -75,10 +75,10 @@ void WaitingClients::serve_blocked() {
   parts_.key_waits.serve(
       state == nullptr ? Index{} : state->applied(),
       [state](const kv::AwaitedKey& key) { return available_elements(state, key); },
-      [this](std::uint64_t connection, bool may_take) {
+      [this](std::uint64_t id, bool may_take) {
         bool claims = false;
-        for_each({connection},
-                 [&](CommandPipeline& pipeline) { claims = pipeline.blocker().retry(may_take); });
+        for_each({id},
+                 [&](Connection& connection) { claims = connection.blocker.retry(may_take); });
         return claims;
       });
 }
@@ -86,8 +86,8 @@ void WaitingClients::serve_blocked() {
 void WaitingClients::schedule_serve_blocked() { serve_scheduled_ = parts_.key_waits.has_ready(); }
 
 void WaitingClients::unblock() {
-  for (const auto& [connection, reply] : parts_.key_waits.take_unblocks()) {
-    for_each({connection}, [&](CommandPipeline& pipeline) { pipeline.blocker().unblock(reply); });
+  for (const auto& [id, reply] : parts_.key_waits.take_unblocks()) {
+    for_each({id}, [&](Connection& connection) { connection.blocker.unblock(reply); });
   }
 }
 
@@ -108,16 +108,16 @@ void WaitingClients::check_waits() {
     push_changes(notify_progress);
   }
   for_each(waits.take_timed_out(now),
-           [](CommandPipeline& pipeline) { pipeline.blocker().on_deadline(); });
+           [](Connection& connection) { connection.blocker.on_deadline(); });
   if (!accepts_commands(view.phase()))
     for_each(waits.all(),
-             [](CommandPipeline& pipeline) { pipeline.blocker().retry(/*may_take=*/false); });
+             [](Connection& connection) { connection.blocker.retry(/*may_take=*/false); });
   if (view.leader() != kNoNode || leader_last_seen_ == Instant{}) {
     leader_last_seen_ = now;
   } else if (now - leader_last_seen_ > parts_.view.options().effective_leader_wait()) {
     const kv::Reply error = kv::Reply::error(not_leader_error(view, 0));
-    for_each(waits.all(), [&error](CommandPipeline& pipeline) {
-      if (pipeline.blocker().needs_quorum()) pipeline.blocker().unblock(error);
+    for_each(waits.all(), [&error](Connection& connection) {
+      if (connection.blocker.needs_quorum()) connection.blocker.unblock(error);
     });
   }
 }
@@ -135,18 +135,18 @@ void WaitingClients::push_changes(bool notify_progress) {
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr || (budget == 0 && !notify_progress)) continue;
-    const std::size_t unsent = client->pipeline.queue().output_bytes();
+    const std::size_t unsent = client->connection.queue.output_bytes();
     if (unsent >= kMaxWatchOutput) continue;
     client->socket->schedule_flush();
     if (budget > 0) push_first_ = id + 1;  // round robin
-    caught_up = client->pipeline.watcher().push_changes(*ring, kMaxWatchOutput - unsent, budget,
+    caught_up = client->connection.watcher.push_changes(*ring, kMaxWatchOutput - unsent, budget,
                                                         notify_progress) &&
                 caught_up;
     host_.after_progress(*client);
     // Redirected invalidations are charged to no connection until they are delivered.
-    for (const auto& [connection, keys] : parts_.listeners.watches.take_redirected()) {
-      for_each({connection}, [&](CommandPipeline& pipeline) {
-        push_redirected_invalidation(pipeline.client(), pipeline.submitter().queue(), keys);
+    for (const auto& [target, keys] : parts_.listeners.watches.take_redirected()) {
+      for_each({target}, [&](Connection& connection) {
+        push_redirected_invalidation(connection.client, connection.queue, keys);
       });
     }
   }

@@ -46,8 +46,7 @@ class WaitingClients {
   using ConnectionIds = std::vector<std::uint64_t>;
 
   // Calls `action` for each open connection and schedules a flush of its output.
-  void for_each(const ConnectionIds& connections,
-                const std::function<void(CommandPipeline&)>& action);
+  void for_each(const ConnectionIds& connections, const std::function<void(Connection&)>& action);
   // Applies ACL changes to all connections.
   void enforce_users();
   void serve_blocked();

@@ -7,9 +7,9 @@
 
 #include "base/integer.hpp"
 #include "base/mutant.hpp"
-#include "frontend/acl/authorization.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/commands/members_view.hpp"
+#include "frontend/connection/login.hpp"
 #include "frontend/pubsub/subscriber.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "kv/redis_version.hpp"

@@ -42,7 +42,7 @@ Bytes& RequestSubmitter::begin_request() {
 }
 
 std::uint64_t RequestSubmitter::reserve(const ReplyQueue::PendingReply& waiting) {
-  if (waiting.pauses_input) is_paused_ = true;
+  if (waiting.pauses_input) awaits_reply_ = true;
   return (client_.id << kReplyNumberBits) | (queue_.add_pending(waiting) & kReplyNumberMask);
 }
 
@@ -131,7 +131,7 @@ bool RequestSubmitter::may_resend_pipeline(bool is_write) const {
 void RequestSubmitter::deliver(std::uint64_t id, const ReplyQueue::PendingReply& waiting,
                                const kv::Reply& reply) {
   recorder_.count_errors(reply, id);
-  if (waiting.pauses_input) is_paused_ = false;
+  if (waiting.pauses_input) awaits_reply_ = false;
   if (waiting.stats != nullptr) recorder_.record_reply(id, waiting, reply.is_error());
   pops_.before_reply();
   Bytes& out = queue_.fill(id, kReplyNumberMask);

@@ -1,4 +1,4 @@
-// Submits the requests of one connection, encodes its replies, and bounds the memory of both.
+// Submits the requests of one connection, and turns their results into replies.
 //
 // On LOADING, client libraries resend their whole pipeline. The protocol does not mark the end of a
 // pipeline, so the node assumes that one ends whenever the connection has no partial command, open
@@ -6,7 +6,6 @@
 // Invariant: a pipeline does not contain both a LOADING error and a write that may be applied.
 #pragma once
 
-#include <algorithm>
 #include <functional>
 #include <map>
 #include <optional>
@@ -24,17 +23,14 @@ using Mode = replica::RequestBatch::Mode;
 class RequestSubmitter {
  public:
   using Transform = std::function<kv::Reply(kv::Reply)>;
-  // A connection may have this many bytes of requests in flight, even if memory is short.
-  static constexpr std::size_t kMinWindowBytes = 16U << 10U;
 
   RequestSubmitter(NodeView& view, replica::RequestBatch& batch, Statistics& stats,
-                   PopDelivery& pops, const MemoryShare::Total& client_memory,
-                   const ClientState& client, ReplyQueue& queue, CommandRecorder& recorder)
+                   PopDelivery& pops, const ClientState& client, ReplyQueue& queue,
+                   CommandRecorder& recorder)
       : view_(view),
         batch_(batch),
         stats_(stats),
         pops_(pops),
-        client_memory_(client_memory),
         client_(client),
         queue_(queue),
         recorder_(recorder) {}
@@ -69,11 +65,11 @@ class RequestSubmitter {
   }
   // The LOADING error of this pipeline. The caller must send it instead of submitting a write.
   [[nodiscard]] const std::optional<std::string>& loading_error() const { return loading_error_; }
-  void end_input(bool has_more) { is_throttled_ = has_more && is_full(); }
-  // Whether received commands are waiting for capacity.
+  void set_throttled(bool is_throttled) { is_throttled_ = is_throttled; }
+  // Whether received commands wait because of FlowControl::is_full().
   [[nodiscard]] bool is_throttled() const { return is_throttled_; }
-  // Returns true if reading from the socket should pause.
-  [[nodiscard]] bool blocks_input() const { return is_paused_ || is_full(); }
+  // Whether the next command depends on a pending reply.
+  [[nodiscard]] bool awaits_reply() const { return awaits_reply_; }
   [[nodiscard]] std::size_t request_bytes() const { return request_bytes_; }
   // The requests of all connections for the next event loop iteration.
   [[nodiscard]] replica::RequestBatch& batch() const { return batch_; }
@@ -88,21 +84,11 @@ class RequestSubmitter {
   // `is_write` describes the command that failed.
   [[nodiscard]] bool may_resend_pipeline(bool is_write) const;
   void check_loading(Bytes& error, bool is_write);
-  [[nodiscard]] bool is_full() const {
-    // Writers that outpace the log are throttled before they would be evicted for their memory.
-    if (request_bytes_ > kMinWindowBytes && *client_memory_ > options_.budget().client_bytes / 4) {
-      return true;
-    }
-    const settings::ClientLimits& limits = options_.client_limits;
-    return queue_.size() >= limits.max_pipeline_depth ||
-           std::max(queue_.held_bytes(), request_bytes_) > limits.max_output_buffer / 2;
-  }
 
   NodeView& view_;
   replica::RequestBatch& batch_;
   Statistics& stats_;
   PopDelivery& pops_;
-  const MemoryShare::Total& client_memory_;
   const settings::NodeOptions& options_ = view_.options();
   const ClientState& client_;
   ReplyQueue& queue_;
@@ -112,7 +98,7 @@ class RequestSubmitter {
   std::size_t writes_in_pipeline_ = 0;
   std::optional<std::string> loading_error_;
   bool is_throttled_ = false;
-  bool is_paused_ = false;  // the next command depends on a pending reply
+  bool awaits_reply_ = false;
 };
 
 }  // namespace kvcluster::frontend

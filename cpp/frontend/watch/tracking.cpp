@@ -114,6 +114,16 @@ void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientS
   }
 }
 
+void track_own_write(KeyWatches& watches, const ClientState& client, Index index) {
+  TrackedKeys* const tracked = watches.tracked(client.id);
+  if (tracked != nullptr && index != Index{}) tracked->record_own_write(index);
+}
+
+void expire_caching_choice(const CommandCall& call, KeyWatches& watches) {
+  if (call.client.transaction.active() || equals_ignoring_case(call.args[0], "client")) return;
+  if (TrackedKeys* const tracked = watches.tracked(call.client.id)) tracked->caching = false;
+}
+
 // RESP2 has no pushes, so a subscriber receives the invalidation as a message.
 void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,
                                   const kv::Reply& keys) {

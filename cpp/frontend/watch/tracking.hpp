@@ -16,6 +16,10 @@ void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners
 // Tracks the keys that a script has read. Requires: reply number `reply` has not been sent yet.
 void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientState& client,
                         const kv::ScriptTrace& trace, std::uint64_t reply);
+// Records a write for NOLOOP. Requires: its reply has not been sent yet.
+void track_own_write(KeyWatches& watches, const ClientState& client, Index index);
+// Called after each command. CLIENT CACHING applies to one command or transaction.
+void expire_caching_choice(const CommandCall& call, KeyWatches& watches);
 
 // Sends an invalidation that another connection has redirected to this one.
 void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,

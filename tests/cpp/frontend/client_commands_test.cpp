@@ -31,7 +31,7 @@ class WritePauseTest : public FrontendTest {
   // true if that command is delayed.
   bool is_delayed(const std::vector<Argv>& commands) {
     wire::OutputBuffer output;
-    CommandPipeline other(2, "127.0.0.1:2", parts(), output);
+    Connection other(2, "127.0.0.1:2", parts(), output);
     for (const Argv& args : commands) {
       parts().registry.end_pause();
       if (&args == &commands.back()) call({"CLIENT", "PAUSE", "1000", "WRITE"});

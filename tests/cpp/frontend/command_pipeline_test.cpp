@@ -1,4 +1,4 @@
-// Tests for parsing, reply ordering, redirects and errors in CommandPipeline.
+// Tests for parsing, reply ordering, redirects and errors in Connection.
 #include "frontend/pipeline_fixture.hpp"
 #include "kv/commands/encode_request.hpp"
 
@@ -14,7 +14,7 @@ TEST_F(FrontendTest, WriteSubmitsOneRequest) {
   EXPECT_EQ(received(), "");
   reply(request.id, Reply::ok());
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_TRUE(pipeline().queue().empty());
+  EXPECT_TRUE(connection().queue.empty());
 }
 
 TEST_F(FrontendTest, RequestUsesStateMachineEncoding) {
@@ -46,13 +46,13 @@ TEST_F(FrontendTest, ParsesCommandByteByByte) {
 
 TEST_F(FrontendTest, HttpPostClosesConnection) {
   send_bytes("POST / HTTP/1.1\r\nHost: 127.0.0.1:9001\r\n\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_TRUE(connection().client.closing);
   EXPECT_TRUE(requests().empty());
 }
 
 TEST_F(FrontendTest, HttpHostHeaderClosesConnection) {
   send_bytes("PUT / HTTP/1.1\r\nhost: 127.0.0.1:9001\r\n\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_TRUE(connection().client.closing);
   EXPECT_TRUE(requests().empty());
 }
 
@@ -61,7 +61,7 @@ TEST_F(FrontendTest, IgnoresCompletionForOtherConnection) {
   const Submitted request = only_request();
   reply(request.id + (std::uint64_t{1} << 24U), Reply::ok());
   EXPECT_EQ(received(), "");
-  EXPECT_FALSE(pipeline().queue().empty());
+  EXPECT_FALSE(connection().queue.empty());
 }
 
 TEST_F(FrontendTest, IgnoresDuplicateCompletion) {
@@ -79,9 +79,9 @@ TEST_F(FrontendTest, FullPipelineStopsReading) {
   send({"GET", "c"});
   const auto first = requests();
   EXPECT_EQ(first.size(), 2U);
-  EXPECT_TRUE(pipeline().blocked());
+  EXPECT_TRUE(connection().flow.is_paused());
   reply(first[0].id, Reply::nil());
-  EXPECT_FALSE(pipeline().blocked());
+  EXPECT_FALSE(connection().flow.is_paused());
   resume();
   EXPECT_EQ(requests().size(), 1U);
 }
@@ -97,24 +97,24 @@ TEST_F(FrontendTest, ReplyNumbersWrapAround) {
 TEST_F(FrontendTest, ProtocolErrorClosesConnection) {
   send_bytes("*1\r\n!3\r\nGET\r\n");
   EXPECT_TRUE(received().starts_with("-ERR Protocol error"));
-  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_TRUE(connection().client.closing);
   EXPECT_EQ(counters().protocol_errors, 1U);
 }
 
 TEST_F(FrontendTest, RepliesToCommandsBeforeProtocolError) {
   send_bytes("*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*-\r\n");
   const Submitted request = only_request();
-  EXPECT_TRUE(pipeline().client().closing);
-  EXPECT_FALSE(pipeline().queue().empty());
+  EXPECT_TRUE(connection().client.closing);
+  EXPECT_FALSE(connection().queue.empty());
   reply(request.id, Reply::bulk("v"));
   EXPECT_TRUE(received().starts_with("$1\r\nv\r\n-ERR Protocol error"));
-  EXPECT_TRUE(pipeline().queue().empty());
+  EXPECT_TRUE(connection().queue.empty());
 }
 
 TEST_F(FrontendTest, IgnoresInputAfterQuit) {
   send_bytes("QUIT\r\nPING\r\n");
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_TRUE(pipeline().client().closing);
+  EXPECT_TRUE(connection().client.closing);
 }
 
 TEST_F(FrontendTest, UnknownCommand) {
@@ -139,10 +139,10 @@ TEST_F(FrontendTest, UncertainWriteClosesPlainClientAfterEarlierReplies) {
   ASSERT_EQ(submitted.size(), 3U);
   reply(submitted[2].id, Reply::integer(3));
   fail(submitted[1].id, Outcome::kUncertain);
-  EXPECT_FALSE(pipeline().queue().empty());
+  EXPECT_FALSE(connection().queue.empty());
   reply(submitted[0].id, Reply::integer(1));
   EXPECT_EQ(received(), ":1\r\n");
-  EXPECT_TRUE(pipeline().client().closing && pipeline().queue().empty());
+  EXPECT_TRUE(connection().client.closing && connection().queue.empty());
 }
 
 TEST_F(FrontendTest, PlainClientGetsLoadingOnlyIfRetryIsSafe) {
@@ -229,10 +229,10 @@ TEST_F(FrontendTest, UnresponsiveLeaderReturnsTryagain) {
 
 TEST_F(FrontendTest, RejectionKeepsErrorMessage) {
   send({"SET", "k", "v"});
-  pipeline().complete({.id = only_request().id,
-                       .outcome = Outcome::kRefused,
-                       .index = {},
-                       .reply = Reply::error("OOM disk full on node 1")});
+  connection().complete({.id = only_request().id,
+                         .outcome = Outcome::kRefused,
+                         .index = {},
+                         .reply = Reply::error("OOM disk full on node 1")});
   EXPECT_EQ(received(), "-OOM disk full on node 1\r\n");
 }
 
@@ -353,7 +353,7 @@ TEST_F(FrontendTest, LoweringLimitMidCommandKeepsConnection) {
   send_bytes(Bytes(3000, 'k'));
   send_bytes("\r\n");
   EXPECT_TRUE(received().starts_with("-ERR the request exceeded"));
-  EXPECT_FALSE(pipeline().client().closing);
+  EXPECT_FALSE(connection().client.closing);
 }
 
 TEST_F(FrontendTest, LargeRequestsAndRepliesAnnounceBusy) {

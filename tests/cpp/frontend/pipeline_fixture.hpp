@@ -1,4 +1,4 @@
-// A fixture that runs a CommandPipeline against a fake node. Tests inspect the submitted requests
+// A fixture that runs a Connection against a fake node. Tests inspect the submitted requests
 // and complete them manually.
 #pragma once
 
@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "frontend/command_pipeline.hpp"
+#include "frontend/connection/connection.hpp"
 #include "frontend/fake_node_view.hpp"
 #include "kv/codec/request_format.hpp"
 #include "wire/resp_encoder.hpp"
@@ -30,26 +30,26 @@ class FrontendTest : public ::testing::Test {
     Bytes submitted;  // with the kv::AclCheck
   };
 
-  // Creates the pipeline on first use. Set view.node_options before that.
-  CommandPipeline& pipeline() {
-    if (!pipeline_) {
+  // Creates the connection on first use. Set view.node_options before that.
+  Connection& connection() {
+    if (!connection_) {
       parts_ = std::make_unique<Parts>(view);
-      pipeline_ = std::make_unique<CommandPipeline>(1, "127.0.0.1:55555", *parts_, output_);
+      connection_ = std::make_unique<Connection>(1, "127.0.0.1:55555", *parts_, output_);
     }
-    return *pipeline_;
+    return *connection_;
   }
   Parts& parts() {
-    pipeline();
+    connection();
     return *parts_;
   }
   ClientCounters& counters() { return parts().stats.counters; }
 
   // Feeds any unconsumed input, followed by `bytes`, to the pipeline.
   void send_bytes(BytesView bytes) {
-    if (pipeline().client().is_paused() && view.time >= pipeline().client().paused_until)
-      pipeline().resume_input();
+    if (connection().client.is_paused() && view.time >= connection().client.paused_until)
+      connection().flow.on_timer();
     input_ += bytes;
-    input_.erase(0, pipeline().feed(input_));
+    input_.erase(0, connection().feed(input_));
   }
   void send(const Argv& args) {
     Bytes bytes;
@@ -61,7 +61,7 @@ class FrontendTest : public ::testing::Test {
 
   // Returns the requests submitted since the last call, in order.
   std::vector<Submitted> requests() {
-    pipeline();
+    connection();
     std::vector<Submitted> submitted;
     for (const auto& item : parts_->batch.items()) {
       const Bytes whole = parts_->batch.buffer().substr(item.offset, item.size);
@@ -80,11 +80,11 @@ class FrontendTest : public ::testing::Test {
 
   void reply(std::uint64_t id, kv::Reply value) {
     parts().stats.replies_at = view.time;
-    pipeline().complete(
+    connection().complete(
         {.id = id, .outcome = Outcome::kReplied, .index = {}, .reply = std::move(value)});
   }
   void fail(std::uint64_t id, Outcome outcome, std::uint64_t index = 0) {
-    pipeline().complete({.id = id, .outcome = outcome, .index = Index(index), .reply = {}});
+    connection().complete({.id = id, .outcome = outcome, .index = Index(index), .reply = {}});
   }
 
   // Returns the output sent to the client since the last call.
@@ -106,7 +106,7 @@ class FrontendTest : public ::testing::Test {
 
  private:
   std::unique_ptr<Parts> parts_;
-  std::unique_ptr<CommandPipeline> pipeline_;
+  std::unique_ptr<Connection> connection_;
   wire::OutputBuffer output_;
   Bytes input_;
 };

@@ -47,7 +47,7 @@ TEST_F(FrontendStats, BatchedFastCommandsShareSlowlogEntry) {
 }
 
 TEST_F(FrontendStats, ClockIsReadOncePerBatch) {
-  pipeline();
+  connection();
   view.clock_step = Duration(1);
   send_bytes("SET a 1\r\nGET a\r\nSET b 1\r\nGET b\r\n");
   for (const Submitted& request : requests()) reply(request.id, kv::Reply::ok());
@@ -95,7 +95,7 @@ TEST_F(FrontendStats, LatencyExcludesBlockedTime) {
   const auto empty_read = kv::Reply::array({kv::Reply::integer(1), kv::Reply::integer(0)});
   run({"XREAD", "BLOCK", "0", "STREAMS", "room", "0"}, milliseconds(2), empty_read);
   parts().stats.replies_at = view.time += milliseconds(5000);
-  pipeline().blocker().unblock(kv::Reply::nil());
+  connection().blocker.unblock(kv::Reply::nil());
   (void)received();
   EXPECT_THAT(call({"INFO", "commandstats"}), HasSubstr("cmdstat_xread:calls=1,usec=2000,"));
 }

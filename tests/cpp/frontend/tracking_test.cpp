@@ -27,13 +27,14 @@ class FrontendTracking : public FrontendTest {
     send({"SET", "a", "mine"});
     for (const kv::Change& item : changes) ring.changed(item);
     ring.applied(ring.last().next());
-    pipeline().complete({.id = only_request().id, .index = ring.last(), .reply = kv::Reply::ok()});
+    connection().complete(
+        {.id = only_request().id, .index = ring.last(), .reply = kv::Reply::ok()});
     (void)received();
   }
   // Pushes the pending invalidations and returns all new output.
   Bytes pushes() {
     std::size_t revisions = 1000;
-    (void)pipeline().watcher().push_changes(ring, 1U << 20U, revisions, false);
+    (void)connection().watcher.push_changes(ring, 1U << 20U, revisions, false);
     return received();
   }
   void read(BytesView key) {

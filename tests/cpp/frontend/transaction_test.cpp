@@ -77,7 +77,7 @@ TEST_F(TransactionTest, InvalidSubcommandAborts) {
     EXPECT_TRUE(call(invalid).starts_with("-")) << invalid[0] << " " << invalid[1];
     EXPECT_TRUE(call({"EXEC"}).starts_with("-EXECABORT ")) << invalid[0] << " " << invalid[1];
   }
-  EXPECT_TRUE(pipeline().client().name.empty());
+  EXPECT_TRUE(connection().client.name.empty());
 }
 
 TEST_F(TransactionTest, PipelinedRepliesStayInOrder) {
@@ -188,7 +188,7 @@ TEST_F(TransactionTest, ExecIncludesWatchedRevisions) {
 TEST_F(TransactionTest, PendingWatchBlocksPipeline) {
   send_bytes("WATCH a\r\nMULTI\r\nSET a 1\r\nEXEC\r\n");
   const Submitted watch = only_request();
-  EXPECT_TRUE(pipeline().blocked());
+  EXPECT_TRUE(connection().flow.is_paused());
   reply(watch.id, watch_reply({9}));
   resume();
   EXPECT_EQ(only_request().encoded, transaction({{"a", 9}}, {{"SET", "a", "1"}}));
@@ -352,12 +352,12 @@ TEST_F(TransactionTest, WatchedKeysCountTowardMemoryUsage) {
     args.push_back(keys[i]);
   }
   send(args);
-  const std::size_t before = pipeline().memory_bytes();
+  const std::size_t before = connection().memory_bytes();
   reply(only_request().id, watch_reply(std::vector<std::int64_t>(keys.size(), 1)));
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_GT(pipeline().memory_bytes(), before / 2) << "watched keys are counted";
+  EXPECT_GT(connection().memory_bytes(), before / 2) << "watched keys are counted";
   call({"UNWATCH"});
-  EXPECT_LT(pipeline().memory_bytes(), 100'000U);
+  EXPECT_LT(connection().memory_bytes(), 100'000U);
 }
 
 TEST_F(TransactionTest, ResetDiscardsTransaction) {

@@ -9,7 +9,7 @@ class WaitTest : public FrontendTest {
  protected:
   WaitTest() {
     send({"SET", "k", "v"});
-    pipeline().complete({only_request().id, Outcome::kReplied, Index(7), kv::Reply::ok()});
+    connection().complete({only_request().id, Outcome::kReplied, Index(7), kv::Reply::ok()});
     received();
     view.durable = {Index(7), {Index(7), Index(6)}};
   }
@@ -20,7 +20,7 @@ class WaitTest : public FrontendTest {
   }
   Bytes poll_again() {
     view.time = parts().key_waits.next_deadline();
-    pipeline().blocker().on_deadline();
+    connection().blocker.on_deadline();
     return answer_poll();
   }
 };
@@ -42,7 +42,7 @@ TEST_F(WaitTest, TimeoutReturnsTheCount) {
 
 TEST_F(WaitTest, UnblockReturnsTheCount) {
   send({"WAIT", "2", "0"});
-  pipeline().blocker().unblock(kv::Reply::nil());
+  connection().blocker.unblock(kv::Reply::nil());
   EXPECT_EQ(answer_poll(), ":1\r\n");
 }
 

@@ -1,0 +1,44 @@
+// Parses the input of one connection, and passes each command to its handler.
+//
+// A data command is encoded directly into the current request batch and reserves an entry in the
+// reply queue. A local command runs immediately, and its reply is queued after the pending ones.
+#pragma once
+
+#include "frontend/connection/login.hpp"
+#include "wire/resp_parser.hpp"
+
+namespace kvcluster::frontend {
+
+class CommandPipeline {
+ public:
+  CommandPipeline(Parts& parts, ClientState& client, RequestSubmitter& submitter, CatchUp& catch_up,
+                  Blocker& blocker, FlowControl& flow, Login& login);
+
+  // See Connection::feed().
+  [[nodiscard]] std::size_t feed(BytesView input);
+  [[nodiscard]] std::size_t memory_bytes() const { return parser_.memory_bytes(); }
+
+ private:
+  // Adds access checks and statistics to route(). Returns false if the command must wait and be
+  // parsed again.
+  [[nodiscard]] bool admit_and_record(Args args);
+  // Chooses between a local handler, the open transaction and the replica.
+  void route(const CommandCall& call, const LocalCommand* local);
+  void run_local(const CommandCall& call, const LocalCommand& command);
+  void update_parser_limits();
+
+  Parts& parts_;
+  const settings::NodeOptions& options_ = parts_.view.options();
+  ClientState& client_;
+  RequestSubmitter& submitter_;
+  CommandRecorder& recorder_ = submitter_.recorder();
+  CatchUp& catch_up_;
+  Blocker& blocker_;
+  FlowControl& flow_;
+  Login& login_;
+  wire::RespParser parser_;
+  std::size_t parser_limit_ = 0;  // the parser's max_request_bytes, or 0 before AUTH
+  bool has_input_left_ = false;
+};
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,78 @@
+// Decides when a connection runs no further commands. `Pause` lists every reason. The commands stay
+// in the input, and Clients feeds them again when the reason has passed.
+//
+// Two other limits apply after a command has been submitted. The replica delays requests whose
+// replies may be large (replica/pipeline_window.hpp). Clients disconnects the largest clients when
+// the client memory is full (clients/client_eviction.cpp).
+#pragma once
+
+#include "frontend/blocking/blocker.hpp"
+#include "frontend/clients/socket.hpp"
+#include "frontend/commands/local_commands.hpp"
+
+namespace kvcluster::frontend {
+
+// If several reasons apply, the first one decides whether the socket is read.
+enum class Pause : std::uint8_t {
+  kNone,
+  // BLPOP, XREAD or WAIT has not finished. It may never, so the socket is read to detect a hang-up.
+  kBlockingCommand,
+  // The connection closes after its last reply, as after QUIT or a protocol error.
+  kClosing,
+  // ClientState::paused_until has not been reached. Four events set that time:
+  // - A wrong password pauses for 1 s, which slows down guessing.
+  // - CLIENT PAUSE delays a command, which is checked again every 20 ms.
+  // - Commands without a request have used the event loop for 2 ms. Other clients then get 1 ms.
+  // - The requests of closed connections fill the client memory, and evictions cannot free them.
+  //   A connection with more than 16 KiB of input and requests is checked again every 10 ms.
+  kTimer,
+  // The reply to a blocking pop has not been written, so its element may still be returned.
+  kUnsentPop,
+  // The unsent output exceeds half of `max-output-bytes`, or a small limit before the login.
+  kReplyBacklog,
+  // The next command depends on a pending reply, such as that of WATCH, SAVE or a CatchUp.
+  kAwaitedReply,
+  // `max-pipeline-depth` commands are pending. Or their requests, or the replies behind a pending
+  // one, exceed half of `max-output-bytes`. Or the requests exceed 16 KiB while memory is short.
+  kRequestWindow,
+};
+
+class FlowControl {
+ public:
+  FlowControl(Parts& parts, ClientState& client, const RequestSubmitter& submitter,
+              Blocker& blocker)
+      : parts_(parts), client_(client), submitter_(submitter), blocker_(blocker) {}
+
+  [[nodiscard]] Pause pause() const;
+  [[nodiscard]] bool is_paused() const { return pause() != Pause::kNone; }
+  [[nodiscard]] Flow socket_flow() const;
+  // Whether the connection has reached a limit on its requests or replies.
+  [[nodiscard]] bool is_full() const;
+  // Counts the output and the replies that are queued behind a pending one.
+  [[nodiscard]] bool has_reply_backlog() const;
+  // Counts only the output. The replica delays the connection's reads while this is true.
+  [[nodiscard]] bool has_unread_replies() const { return queue_.output_bytes() > reply_limit(); }
+
+  // Stops accepting commands and ends any wait without a reply. Earlier replies are still sent.
+  void stop();
+
+  // These start a Pause::kTimer, and on_timer() ends it.
+  void pause_if_overloaded(std::size_t input_bytes);
+  void yield_if_over_time_budget();
+  // Returns true if the command must wait. Requires: ClientRegistry::pause().
+  [[nodiscard]] bool apply_client_pause(const CommandCall& call);
+  void on_timer() { client_.paused_until = Instant{}; }
+
+ private:
+  [[nodiscard]] std::size_t reply_limit() const;
+  [[nodiscard]] bool is_window_full() const;
+
+  Parts& parts_;
+  const settings::NodeOptions& options_ = parts_.view.options();
+  ClientState& client_;
+  const RequestSubmitter& submitter_;
+  const ReplyQueue& queue_ = submitter_.queue();
+  Blocker& blocker_;
+};
+
+}  // namespace kvcluster::frontend
