@@ -48,7 +48,7 @@ frontend::ProcessUsage read_process_usage() {
   return {
       .memory = process_memory(),
       .cpu = cpu_time_of(RUSAGE_SELF),
-      .reactor_cpu = cpu_time_of(RUSAGE_THREAD),
+      .event_loop_cpu = cpu_time_of(RUSAGE_THREAD),
       .system_memory_bytes =
           static_cast<std::uint64_t>(::sysconf(_SC_PHYS_PAGES)) * system_page_bytes(),
       .process_id = ::getpid(),

@@ -104,7 +104,7 @@ void cpu_section(const Parts& parts, const NodeStatus&, std::string& out) {
   };
   const ProcessUsage process = parts.view.process_usage();
   add_times("", process.cpu);
-  add_times("_main_thread", process.reactor_cpu);
+  add_times("_main_thread", process.event_loop_cpu);
 }
 
 // The WAL corresponds to Redis's AOF. Without a dump file, the rdb_ fields describe checkpoints.

@@ -24,7 +24,7 @@ struct CpuTime {
 struct ProcessUsage {
   ProcessMemory memory{};
   CpuTime cpu{};
-  CpuTime reactor_cpu{};
+  CpuTime event_loop_cpu{};
   std::uint64_t system_memory_bytes = 0;
   std::int64_t process_id = 0;
   std::string operating_system{};  // name, release and architecture

@@ -20,7 +20,7 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
   [[nodiscard]] ProcessUsage process_usage() const override {
     return {.memory = {3U << 20U, 2U << 20U, 1U << 20U},
             .cpu = {std::chrono::seconds(3), std::chrono::seconds(2)},
-            .reactor_cpu = {std::chrono::seconds(2), std::chrono::seconds(1)},
+            .event_loop_cpu = {std::chrono::seconds(2), std::chrono::seconds(1)},
             .system_memory_bytes = 1U << 30U,
             .process_id = 4242,
             .operating_system = "Linux 6.1.0 x86_64"};
