@@ -51,7 +51,7 @@ struct StorageStatus {
   std::uint64_t scrubbed_bytes = 0;
   std::uint64_t syncs = 0;           // WAL syncs
   Duration sync_time{};              // total time in WAL syncs
-  std::uint64_t inline_batches = 0;  // persisted by the reactor itself
+  std::uint64_t inline_batches = 0;  // persisted by the event loop itself
   std::uint64_t queued_batches = 0;  // persisted by the WAL thread
   std::uint64_t free_disk_bytes = 0;
   std::uint64_t required_disk_bytes = 0;

@@ -2,7 +2,7 @@
 // startup, and again when its files change or reload() is called. Invalid files are logged and the
 // current certificate stays in use. An approaching expiry is also logged.
 //
-// Thread-safety: use only on the reactor thread. Reloads and handshakes run on worker threads.
+// Thread-safety: use only on the event loop. Reloads and handshakes run on worker threads.
 #pragma once
 
 #include <asio/io_context.hpp>

@@ -1,5 +1,5 @@
 // A background thread that runs node::CheckpointWorker jobs in order and reports the results to the
-// reactor.
+// event loop.
 //
 // The queue stays short: Raft reads one snapshot chunk per peer and stores one chunk at a time, and
 // only one checkpoint is in progress.

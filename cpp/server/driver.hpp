@@ -1,7 +1,7 @@
 // The server's event loop. Each iteration runs the ready socket handlers and then Node::iterate().
 // Its requests share one WAL write, one frame per peer and one socket write per client.
 //
-// Thread-safety: the reactor thread only, except for post().
+// Thread-safety: the event loop only, except for post().
 #pragma once
 
 #include <asio/executor_work_guard.hpp>

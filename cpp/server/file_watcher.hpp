@@ -1,7 +1,7 @@
 // Reloads a group of files when they change. The watcher polls, which also detects the symlink swap
 // that updates a Kubernetes Secret.
 //
-// Thread-safety: use only on the reactor thread. Files are accessed on a worker thread, because the
+// Thread-safety: use only on the event loop. Files are accessed on a worker thread, because the
 // access may block.
 #pragma once
 
@@ -17,7 +17,7 @@ namespace kvcluster::server {
 
 class FileWatcher {
  public:
-  // Runs on the reactor thread, unless the watcher has been destroyed.
+  // Runs on the event loop, unless the watcher has been destroyed.
   using Install = std::function<void()>;
   // Reads the files on the worker thread.
   using Load = std::function<Install()>;

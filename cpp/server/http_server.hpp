@@ -2,7 +2,7 @@
 // connection and does not support request bodies. Request size, connection count and idle time are
 // limited.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: use only on the event loop.
 #pragma once
 
 #include <asio/io_context.hpp>
@@ -27,7 +27,7 @@ struct HttpResponse {
 
 class HttpServer {
  public:
-  // Returns the response for `path`, which excludes the query string. Runs on the reactor thread.
+  // Returns the response for `path`, which excludes the query string. Runs on the event loop.
   using Handler = std::function<HttpResponse(BytesView path)>;
 
   static constexpr std::size_t kMaxConnections = 64;

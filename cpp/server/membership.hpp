@@ -1,7 +1,7 @@
 // Connects node::Peers, which makes the membership decisions, to real sockets, and logs peer
 // events.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: use only on the event loop.
 #pragma once
 
 #include <asio/io_context.hpp>

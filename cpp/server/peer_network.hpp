@@ -1,7 +1,7 @@
 // Owns the outgoing and incoming links to all peers. node::Peers decides which peers are accepted
 // and which count as connected.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: use only on the event loop.
 #pragma once
 
 #include <asio/io_context.hpp>

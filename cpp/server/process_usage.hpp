@@ -5,7 +5,7 @@
 
 namespace kvcluster::server {
 
-// The calling thread is reported as the reactor.
+// The calling thread is reported as the event loop.
 [[nodiscard]] frontend::ProcessUsage read_process_usage();
 
 }  // namespace kvcluster::server

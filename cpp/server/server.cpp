@@ -43,7 +43,7 @@ struct Server::Impl {
     return true;
   }
 
-  // Runs `function` on the reactor thread and waits for its result.
+  // Runs `function` on the event loop and waits for its result.
   // Errors: kClosed, kCorruption.
   template <typename T>
   Result<T> query(std::function<T(const Driver&)> function) const {

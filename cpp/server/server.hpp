@@ -1,5 +1,5 @@
 // A cluster node that runs in this process. It owns a data directory, listeners and threads
-// (reactor, WAL writer, checkpointer and watchdog). There is no global state, so one process can
+// (event loop, WAL writer, checkpointer and watchdog). There is no global state, so one process can
 // run several servers with different data directories.
 #pragma once
 
@@ -54,7 +54,7 @@ class Server {
   [[nodiscard]] std::uint16_t http_port() const;
   [[nodiscard]] const settings::NodeOptions& options() const;
 
-  // These run on the reactor between event loop iterations, so their results are consistent. why()
+  // These run on the event loop between its iterations, so their results are consistent. why()
   // returns the diagnosis that KV.WHY reports. Errors: kClosed.
   [[nodiscard]] Result<frontend::NodeStatus> status() const;
   [[nodiscard]] Result<std::string> why() const;

@@ -64,7 +64,7 @@ bool WalThread::wait_for_work() {
 void WalThread::run() {
   static_cast<void>(::pthread_setname_np(::pthread_self(), "wal-writer"));
   while (wait_for_work()) {
-    std::vector<raft::PersistBatch> synced;  // freed here to keep that cost off the reactor
+    std::vector<raft::PersistBatch> synced;  // freed here to keep that cost off the event loop
     node::LogWritten report = node::write_jobs(wal_, work_, monotonic_now, synced);
     const bool failed = report.error.has_value();
     report_(std::move(report));

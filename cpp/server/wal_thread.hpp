@@ -1,7 +1,7 @@
 // The WAL writer thread. It performs group commit: it writes all queued batches with one write and
 // one sync, and then reports the durable index.
 //
-// The thread has exclusive access to the Wal while it has work. The reactor may use the Wal only
+// The thread has exclusive access to the Wal while it has work. The event loop may use the Wal only
 // after all queued batches have been reported durable.
 #pragma once
 

@@ -1,6 +1,6 @@
 // Owns the background storage threads and delivers their reports to the event loop.
 //
-// Thread-safety: use only on the reactor thread.
+// Thread-safety: use only on the event loop.
 #pragma once
 
 #include <asio/io_context.hpp>

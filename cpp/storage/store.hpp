@@ -4,12 +4,12 @@
 // corrupt, they are quarantined, and the node starts empty and is repaired from its peers.
 //
 // Thread-safety: each component is used by one thread at a time.
-//   WAL writer or reactor  wal()
-//   reactor                table(), begin_checkpoint(), end_checkpoint(), adopt(),
-//                          begin_repair(), end_repair()
-//   checkpointer           write_checkpoint(), compact_checkpoint(), open_snapshot(),
-//                          begin_install(), wal().spares().preallocate()
-//   startup thread         open(), set_cluster()
+//   WAL writer or event loop  wal()
+//   event loop                table(), begin_checkpoint(), end_checkpoint(), adopt(),
+//                             begin_repair(), end_repair()
+//   checkpointer              write_checkpoint(), compact_checkpoint(), open_snapshot(),
+//                             begin_install(), wal().spares().preallocate()
+//   startup thread            open(), set_cluster()
 #pragma once
 
 #include <cstdint>
@@ -94,7 +94,7 @@ class Store {
   // May be used by the checkpointer, or by the startup thread before the checkpointer's first job.
   [[nodiscard]] const CheckpointStore& checkpoints() const { return *checkpoints_; }
 
-  // A checkpoint takes three steps: begin (reactor), write (checkpointer) and end (reactor).
+  // A checkpoint takes three steps: begin (event loop), write (checkpointer) and end (event loop).
   // Requires: no checkpoint is in progress, and `meta` describes the current table.
   [[nodiscard]] CheckpointJob begin_checkpoint(CheckpointMeta meta);
   [[nodiscard]] Status write_checkpoint(const CheckpointJob& job);

@@ -1,7 +1,7 @@
 // The state machine's table. It has three layers, from top to bottom: the active memtable, the
 // frozen memtable that is being checkpointed, and the newest checkpoint (the base).
 //
-// Thread-safety: used only by the reactor thread, except that the checkpointer may read the frozen
+// Thread-safety: used only by the event loop, except that the checkpointer may read the frozen
 // memtable concurrently. Views returned by get() are valid until the next non-const call.
 #pragma once
 

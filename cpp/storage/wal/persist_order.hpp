@@ -1,14 +1,14 @@
 // Decides which thread writes each persist batch, and tracks which batches are durable and may be
 // acknowledged (dissertation, figure 3.1: "updated on stable storage before responding").
 //
-// A batch is written either inline by the reactor or by the WAL writer thread. Writes are never
-// concurrent or reordered. The reactor writes only while the writer is idle, and hands over its
+// A batch is written either inline by the event loop or by the WAL writer thread. Writes are never
+// concurrent or reordered. The event loop writes only while the writer is idle, and hands over its
 // unwritten batches before any newer one. A sync therefore covers a prefix of the batches, and a
 // single sequence number describes what is durable.
 //
 // This class uses no I/O, threads or clocks, so the server and the simulator share it.
 //
-// Thread-safety: used only by the reactor thread.
+// Thread-safety: used only by the event loop.
 #pragma once
 
 #include <cstddef>
@@ -40,11 +40,11 @@ class PersistOrder {
 
   // Accepts the batches of one event loop iteration. Returns, in order, the batches to submit to
   // the writer now. The others are added to inline_batches(). If `allow_inline` is true, the
-  // reactor may block on the disk for small batches.
+  // event loop may block on the disk for small batches.
   // Requires: sequence numbers increase across all calls.
   [[nodiscard]] Batches start(Batches batches, bool allow_inline);
 
-  // Returns the batches that the reactor must write and sync itself, in order.
+  // Returns the batches that the event loop must write and sync itself, in order.
   [[nodiscard]] const Batches& inline_batches() const { return inline_batches_; }
   // Reports that all inline batches are durable. Requires: inline_batches() is not empty.
   void inline_synced();
@@ -60,7 +60,7 @@ class PersistOrder {
   // since the last call. A batch without writes is durable as soon as its predecessors are.
   [[nodiscard]] std::uint64_t release();
 
-  // Returns true if the writer has no jobs, so the reactor may access the log.
+  // Returns true if the writer has no jobs, so the event loop may access the log.
   [[nodiscard]] bool idle() const { return writer_jobs_ == 0; }
   // Returns the total size of all batches so far: payloads plus kEntryOverhead per entry.
   [[nodiscard]] std::uint64_t logged_bytes() const { return logged_bytes_; }

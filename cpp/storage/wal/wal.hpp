@@ -9,8 +9,8 @@
 // A failed write or sync is fatal, including kDiskFull. It is never retried, and all later calls
 // return the same error.
 //
-// Thread-safety: must be used by one thread at a time. This is the WAL writer, or the reactor for
-// small batches.
+// Thread-safety: must be used by one thread at a time. This is the WAL writer, or the event loop
+// for small batches.
 #pragma once
 
 #include <atomic>

@@ -182,8 +182,8 @@ void Host::make_node() {
       .scrub_step_bytes = profile.scrub_step_bytes};
   options.quota.min_free_bytes = profile.min_free_disk_bytes;
   options.log = {.inline_sync = profile.inline_sync ? Duration::max() / 8 : Duration(-1),
-                 .inline_entries = profile.reactor_entries,
-                 .inline_bytes = profile.reactor_bytes};
+                 .inline_entries = profile.inline_entries,
+                 .inline_bytes = profile.inline_bytes};
   options.watch_buffer_bytes = profile.watch_buffer_bytes;
   options.seed = random_.next();
   node_.emplace(std::move(options),

@@ -198,8 +198,8 @@ void randomize_limits(Random& random, Profile& profile) {
   profile.replica.max_iteration_bytes =
       pick<std::size_t>(random, {100, 1000, 32U << 20U, 32U << 20U});
   profile.wal.write_buffer_bytes = pick<std::size_t>(random, {1, 500, 4U << 20U, 4U << 20U});
-  profile.reactor_entries = pick<std::size_t>(random, {1, 4, 64});
-  profile.reactor_bytes = pick<std::size_t>(random, {200, 16U << 10U});
+  profile.inline_entries = pick<std::size_t>(random, {1, 4, 64});
+  profile.inline_bytes = pick<std::size_t>(random, {200, 16U << 10U});
 }
 
 }  // namespace

@@ -55,9 +55,9 @@ struct Profile {
   std::uint8_t primary = 0;                 // the node that campaigns first, or 0
   storage::WalOptions wal;
 
-  // Limits for batches that the reactor writes inline (see storage/wal/persist_order.hpp).
-  std::size_t reactor_entries = 64;
-  std::size_t reactor_bytes = 16U << 10U;
+  // Limits for batches that the event loop writes inline (see storage/wal/persist_order.hpp).
+  std::size_t inline_entries = 64;
+  std::size_t inline_bytes = 16U << 10U;
 
   // Checkpoints and snapshots
   std::uint64_t checkpoint_bytes = 64 << 10;  // log growth that triggers a checkpoint
@@ -88,7 +88,7 @@ struct Profile {
   Duration sync_max{};
   // After a disk error, restart the machine, not just the process.
   bool reboots_after_failure = false;
-  bool inline_sync = false;  // the reactor writes small batches itself
+  bool inline_sync = false;  // the event loop writes small batches itself
 
   Duration replace_lost_disk_after{};
   // Clocks
