@@ -1,5 +1,5 @@
-// What a node tells its peers for their health reports. From feature level 2, it is part of each
-// heartbeat of Presence, so every node can report on the whole cluster.
+// The data that a node sends to its peers for their health reports. From feature level 2, it is
+// part of each heartbeat of Presence, so every node can report on the whole cluster.
 #pragma once
 
 #include <map>

@@ -32,7 +32,7 @@ constexpr BytesView kSharedSettings[] = {kv::kMaxDataSetting,
                                          "replace-lost-disk-seconds"};
 // Sizes that each node derives from its memory or free disk space vary even on equal machines.
 constexpr std::int64_t kDerivedSizeTolerancePercent = 10;
-// 16 bits tell passwords apart, but are too few to confirm a guess.
+// 16 bits distinguish passwords, but are too few to confirm a guess.
 constexpr std::size_t kFingerprintDigits = 4;
 
 // The IDs of the members that have each value of one setting.
