@@ -40,7 +40,7 @@ Pause FlowControl::pause() const {
   if (client_.closing) return Pause::kClosing;
   if (client_.is_paused()) return Pause::kTimer;
   if (submitter_.pops().is_sending()) return Pause::kUnsentPop;
-  if (has_unread_replies()) return Pause::kReplyBacklog;
+  if (has_reply_backlog()) return Pause::kReplyBacklog;
   if (submitter_.awaits_reply()) return Pause::kAwaitedReply;
   return is_window_full() ? Pause::kRequestWindow : Pause::kNone;
 }
@@ -48,20 +48,21 @@ Pause FlowControl::pause() const {
 Flow FlowControl::socket_flow() const {
   const Pause reason = pause();
   if (reason == Pause::kNone || reason == Pause::kBlockingCommand) return Flow::kReading;
-  const bool awaits_client = reason == Pause::kUnsentPop || reason == Pause::kReplyBacklog;
+  // A backlog behind a pending reply waits for the replica, and not for the client.
+  const bool awaits_client =
+      reason == Pause::kUnsentPop || (reason == Pause::kReplyBacklog && has_unread_replies());
   return awaits_client && client_.authenticated ? Flow::kBuffering : Flow::kPaused;
 }
 
-bool FlowControl::is_full() const { return is_window_full(); }
+bool FlowControl::is_full() const { return has_reply_backlog() || is_window_full(); }
 
 bool FlowControl::is_window_full() const {
-  const std::size_t bytes = submitter_.request_bytes();
-  // Writers that outpace the log are throttled before they would be evicted for their memory.
-  if (bytes > kMinWindowBytes && *parts_.registry.memory() > options_.budget().client_bytes / 4)
-    return true;
   const settings::ClientLimits& limits = options_.client_limits;
-  return queue_.size() >= limits.max_pipeline_depth ||
-         std::max(queue_.held_bytes(), bytes) > limits.max_output_buffer / 2;
+  const std::size_t bytes = submitter_.request_bytes();
+  std::size_t window = limits.max_output_buffer / 2;
+  if (bytes > kMinWindowBytes && *parts_.registry.memory() > options_.budget().client_bytes / 4)
+    window = kMinWindowBytes;
+  return bytes > window || queue_.size() >= limits.max_pipeline_depth;
 }
 
 bool FlowControl::has_reply_backlog() const {

@@ -28,12 +28,14 @@ enum class Pause : std::uint8_t {
   kTimer,
   // The reply to a blocking pop has not been written, so its element may still be returned.
   kUnsentPop,
-  // The unsent output exceeds half of `max-output-bytes`, or a small limit before the login.
+  // The unsent replies exceed half of `max-output-bytes`, or a small limit before the login. They
+  // do not shrink the request window, or a client that reads late would need more round trips.
   kReplyBacklog,
   // The next command depends on a pending reply, such as that of WATCH, SAVE or a CatchUp.
   kAwaitedReply,
-  // `max-pipeline-depth` commands are pending. Or their requests, or the replies behind a pending
-  // one, exceed half of `max-output-bytes`. Or the requests exceed 16 KiB while memory is short.
+  // The pending commands fill the window of `max-pipeline-depth` commands and half of
+  // `max-output-bytes`. The window shrinks to 16 KiB while over a quarter of the client memory is
+  // in use, so that writers slow down before they would be evicted.
   kRequestWindow,
 };
 

@@ -196,6 +196,30 @@ TEST_F(FrontendTest, PipelinedWritesLimitedByBytes) {
   }
 }
 
+TEST_F(FrontendTest, UnreadAndQueuedRepliesShareOneLimit) {
+  view.node_options.client_limits.max_output_buffer = 2000;
+  const Bytes text(600, 'x');
+  send({"ECHO", text});
+  send({"GET", "a"});
+  send({"ECHO", text});
+  send({"GET", "b"});
+  const Submitted first = only_request();
+  EXPECT_EQ(connection().flow.socket_flow(), Flow::kPaused);
+  EXPECT_FALSE(connection().flow.has_unread_replies()) << "the pending read must be able to run";
+  reply(first.id, Reply::nil());
+  EXPECT_EQ(connection().flow.socket_flow(), Flow::kBuffering) << "the client may still be sending";
+  received();
+  resume();
+  EXPECT_EQ(requests().size(), 1U);
+}
+
+TEST_F(FrontendTest, UnreadRepliesDoNotShrinkRequestWindow) {
+  view.node_options.client_limits.max_output_buffer = 2000;
+  send({"ECHO", Bytes(980, 'x')});
+  for (int i = 0; i < 5; ++i) send({"SET", "k", Bytes(100, 'v')});
+  EXPECT_EQ(requests().size(), 5U);
+}
+
 TEST_F(FrontendTest, RangeReadsArePipelined) {
   send_bytes("KV.RANGE a b\r\nKEYS *\r\nXRANGE s - +\r\nSET k v\r\n");
   EXPECT_EQ(requests().size(), 4U);
