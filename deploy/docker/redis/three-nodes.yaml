@@ -1,7 +1,7 @@
 # compose.yaml, grown to three nodes that all answer to the host name `redis`.
 # Start compose.yaml first, also on new volumes. See docs/guides/replacing-redis.md.
 x-node: &node
-  image: localhost/kvcluster:0.3.0
+  image: localhost/kvcluster:0.4.0
   command: [redis-server, --appendonly, "yes", --requirepass, "${REDIS_PASSWORD:?}"]
   restart: unless-stopped
   stop_grace_period: 15s
