@@ -30,6 +30,10 @@ Reply finish_upgrade(const CommandCall& call) {
   if (call.args.size() > 2 && !dry_run) return Reply::error("ERR syntax error");
   if (!call.view.is_leader()) return Reply::error(follower_error(call.view));
   const node::Upgrade upgrade = call.view.upgrade();
+  if (upgrade.next == upgrade.level) {
+    return Reply::bulk(fmt::format(
+        "the feature level is already {}, and no member supports a higher one", upgrade.level));
+  }
   const auto next = call.view.change_members(raft::RaiseLevel{upgrade.next}, dry_run);
   if (!next) return Reply::error("ERR " + next.error().context);
   return Reply::bulk(fmt::format(

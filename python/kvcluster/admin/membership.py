@@ -81,6 +81,7 @@ def finish_upgrade(client: Client, *, dry_run: bool = False) -> str:
     """Raises the feature level, and returns a description of the change.
 
     Older versions cannot join the cluster afterwards. With `dry_run`, the change is only validated.
+    Does nothing if no member supports a higher level.
 
     Raises:
         CommandError: A member is disconnected or runs an older version. Nothing was changed.

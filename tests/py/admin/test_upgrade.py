@@ -74,6 +74,15 @@ def test_rolling_upgrade(order: tuple[int, ...]) -> None:
         cluster.assert_hashes_equal()
 
 
+def test_finishing_can_be_repeated() -> None:
+    with LocalCluster(nodes=1, faults=False, **OLD) as cluster, cluster.client() as client:
+        cluster.restart(1, **NEW)
+        cluster.wait_for_leader()
+        assert "will be 2" in admin.finish_upgrade(client)
+        assert "already 2" in admin.finish_upgrade(client)
+        assert "already 2" in admin.finish_upgrade(client, dry_run=True)
+
+
 def test_old_version_rejects_upgraded_data_directory() -> None:
     with LocalCluster(nodes=3, faults=False) as cluster, cluster.client() as client:
         status = admin.upgrade_status(client)
