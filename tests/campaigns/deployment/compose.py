@@ -4,11 +4,15 @@ import re
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE, argument_parser, find_artifact
 from tests.campaigns.deployment.docker import private_docker
+from tests.campaigns.deployment.guide import Guide
+from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_IMAGE, OLD_LEVEL, old_image
 from tests.campaigns.deployment.terminal import Terminal, install_compose
 from tests.campaigns.harness import ROOT
+from tests.campaigns.upgrade import old_release
 
 NODES = (1, 2, 3)
 
@@ -51,6 +55,31 @@ def check_cluster(shell: Terminal, scratch: str) -> None:
     start()
     assert greeting() == "hello"
     assert shell(f"{redis_cli} -p 9003 GET greeting") == "hello"  # The credentials are unchanged.
+    shell("docker compose down --volumes")
+
+
+def check_upgrade(shell: Terminal) -> None:
+    """Starts with the image and the Compose file of the last release, and changes only the tag."""
+    guide = Guide("docs/runbooks/containers.md")
+    first = "docker exec kvcluster-node-1"
+
+    def write_and_check(count: int) -> None:
+        shell(f"{first} kv_client raw APPEND writes x")
+        for node in NODES:
+            client = f"{first} env KVCLUSTER_NODES=node-{node} kv_client"
+            assert shell(f"{client} get writes") == "x" * count
+
+    shell(f"cp '{old_release.source()}/deploy/docker/compose.yaml' .")
+    shell(f"docker compose up --detach && {first} kvcluster status --wait 2m")
+    assert shell(f"{first} kvcluster upgrade status") == OLD_LEVEL
+    write_and_check(1)
+    shell(guide.block("Back up and restore", 1))
+    shell(f"sed -i 's|{OLD_IMAGE}|{IMAGE}|' compose.yaml")
+    print(shell(guide.block("Upgrade", 2)))
+    write_and_check(2)
+    print(shell(guide.block("Upgrade", 3)))
+    write_and_check(3)
+    assert shell(f"{first} kvcluster upgrade status") == NEW_LEVEL
     shell("docker compose down --volumes")
 
 
@@ -112,8 +141,10 @@ def main() -> None:
             docker.build(IMAGE, ROOT, "--file", dockerfile)
         else:
             docker("load", "--input", find_artifact(options.artifacts, "kvcluster-*-image-*"))
+        docker("load", "--input", old_image(directory))
         install_compose(docker, directory)
         with tempfile.TemporaryDirectory() as scratch:
+            check_upgrade(Terminal(docker, Path(scratch)))
             check_cluster(Terminal(docker, ROOT / "deploy/docker"), scratch)
         check_chat(Terminal(docker, ROOT / "demo/chat"))
 

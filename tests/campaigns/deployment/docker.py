@@ -22,13 +22,18 @@ EXCLUDED_FROM_BASE = (
     "var/cache/apt/*",
     "var/lib/apt/lists/*",
 )
+# Dockerfile instructions that make pip trust the certificates that `Docker.build` passes.
+TRUST_EXTRA_CA_CERTS = """
+ARG EXTRA_CA_CERTS
+ENV PIP_CERT=/etc/ssl/certs/ca-certificates.crt
+RUN echo "$EXTRA_CA_CERTS" >>"$PIP_CERT"
+"""
 # The start of a Dockerfile that installs the wheel in its context.
 WHEEL_DOCKERFILE = f"""
 FROM {BASE_IMAGE}
 RUN apt-get update && apt-get install -y --no-install-recommends python3-venv
-ARG EXTRA_CA_CERTS
-ENV PIP_CERT=/etc/ssl/certs/ca-certificates.crt
-RUN echo "$EXTRA_CA_CERTS" >>"$PIP_CERT" && python3 -m venv /opt/kvcluster
+{TRUST_EXTRA_CA_CERTS}
+RUN python3 -m venv /opt/kvcluster
 COPY *.whl /tmp/
 RUN /opt/kvcluster/bin/pip install /tmp/*.whl && ln -s /opt/kvcluster/bin/kvcluster /usr/local/bin/
 """

@@ -1,6 +1,7 @@
 """Follows a new user from the tarball and the wheel to a secured cluster, and restores a backup.
 
 The nodes run on bare Debian with only the tarball. The admin host has Python, the wheel and Redis.
+Another cluster starts with the last release, and is upgraded.
 """
 
 import shutil
@@ -9,9 +10,11 @@ from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import BASE_IMAGE, WHEEL_DOCKERFILE, Docker, private_docker
+from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL, old_packages
 from tests.campaigns.harness.commands import run
 
 HOSTS = ("kv1", "kv2", "kv3")
+TARBALL, WHEEL = "kvcluster-*-linux-*.tar.gz", "kvcluster-*.whl"
 KEYS = 50_000
 ADMIN_DOCKERFILE = f"""
 {WHEEL_DOCKERFILE}
@@ -36,6 +39,7 @@ class Site:
     def __init__(self, docker: Docker, directory: Path) -> None:
         self.docker = docker
         self.directory = directory
+        directory.mkdir()
         docker("network", "create", "--internal", "site")
 
     def create(self, host: str, image: str, command: str) -> None:
@@ -66,18 +70,29 @@ class Site:
         self.shell("kvcluster status --wait 2m")
 
 
-def install(site: Site, tarball: Path, wheel: Path) -> None:
-    print("Installing the wheel")
-    shutil.copy(wheel, site.directory)
-    (site.directory / "Dockerfile").write_text(ADMIN_DOCKERFILE)
-    site.docker.build("admin", site.directory)
+def install_wheel(site: Site, artifacts: Path) -> None:
+    """Replaces the version on the admin host. Its image has the dependencies."""
+    wheel = find_artifact(artifacts, WHEEL)
+    shutil.copy(wheel, site.directory / "admin")
+    site.docker("exec", "--user=0", "admin", "pip", "install", "--no-index", wheel.name)
+
+
+def copy_tarball(site: Site, artifacts: Path, host: str) -> None:
+    """The host unpacks the tarball at its next start."""
+    shutil.copy(find_artifact(artifacts, TARBALL), site.directory / host / "kvcluster.tar.gz")
+
+
+def install(site: Site, artifacts: Path) -> None:
     site.create("admin", "admin", "exec redis-server --enable-debug-command local")
     site.docker("start", "admin")
+    install_wheel(site, artifacts)
     site.shell(f"kvcluster init {' '.join(HOSTS)} --client-certs", connected=False)
     for node, host in enumerate(HOSTS, 1):
-        start = f"kvcluster-*/bin/kvstore --config node-{node}/node.toml --data-dir data"
-        site.create(host, BASE_IMAGE, f"tar -xf {tarball.name} && exec {start}")
-        shutil.copy(tarball, site.directory / host)
+        start = f"bin/kvstore --config node-{node}/node.toml --data-dir data"
+        site.create(
+            host, BASE_IMAGE, f"tar -xf kvcluster.tar.gz --strip-components=1 && exec {start}"
+        )
+        copy_tarball(site, artifacts, host)
         site.copy(f"kvcluster-config/node-{node}", host)
     site.start(*HOSTS)
 
@@ -122,16 +137,42 @@ def back_up_and_restore(site: Site) -> None:
     site.shell("kvcluster diff redis://localhost")
 
 
+def upgrade(site: Site, artifacts: Path) -> None:
+    """Upgrades the wheel before the nodes. The systemd campaign uses the opposite order."""
+    assert site.shell("kvcluster upgrade status") == OLD_LEVEL
+    site.shell("kvcluster diff redis://localhost")
+    site.shell("kvcluster backup backups/")
+    install_wheel(site, artifacts)
+    site.shell("kvcluster status --wait 2m")
+    for host in HOSTS:
+        site.shell("! kvcluster upgrade finish")
+        copy_tarball(site, artifacts, host)
+        site.docker("stop", host)
+        site.start(host)
+        site.shell(f"kv_client raw RPUSH jobs {host}; redis-cli RPUSH jobs {host}")
+    site.shell("kvcluster upgrade finish")
+    assert site.shell("kvcluster upgrade status") == NEW_LEVEL
+    site.shell("kvcluster diff redis://localhost")
+    site.shell("kvcluster backup verify backups/*.kvbackup")
+
+
 def main() -> None:
     options = argument_parser(__doc__).parse_args()
-    tarball = find_artifact(options.artifacts, "kvcluster-*-linux-*.tar.gz")
-    wheel = find_artifact(options.artifacts, "kvcluster-*.whl")
+    artifacts = find_artifact(options.artifacts, WHEEL).parent
     with (
         tempfile.TemporaryDirectory() as scratch,
         private_docker(options.directory / "install", options.directory) as docker,
     ):
-        site = Site(docker, Path(scratch))
-        install(site, tarball, wheel)
+        print("Installing the wheel")
+        docker.build("admin", artifacts, "--file=-", stdin=ADMIN_DOCKERFILE)
+        site = Site(docker, Path(scratch, "upgraded"))
+        install(site, old_packages())
+        import_from_redis(site)
+        upgrade(site, artifacts)
+        docker.clear()
+
+        site = Site(docker, Path(scratch, "new"))
+        install(site, artifacts)
         check_security(site)
         import_from_redis(site)
         kill_leader(site)

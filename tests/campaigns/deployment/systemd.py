@@ -1,17 +1,23 @@
 """Follows docs/installation.md on three containers that run systemd.
 
-Two hosts install the Debian package and one installs the tarball.
+Two hosts install the Debian package and one installs the tarball. Three other hosts install the
+last release in the same way, and follow docs/runbooks/upgrades.md.
 """
 
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import WHEEL_DOCKERFILE, Docker, private_docker
+from tests.campaigns.deployment.guide import Guide
+from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL, old_packages
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.processes import wait_until
 
+ARCHIVE = "/var/lib/kvcluster-archive"
 HOST_IMAGE = "localhost/systemd-host"
 # Docker mounts the container's cgroups read-only, and systemd must write to them.
 DOCKERFILE = f"""
@@ -22,7 +28,7 @@ STOPSIGNAL SIGRTMIN+3
 CMD umount -R /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && exec /lib/systemd/systemd
 """
 INSTALL_TARBALL = """
-tar -xzf /dist/kvcluster-*-linux-*.tar.gz
+tar -xzf {artifacts}/kvcluster-*-linux-*.tar.gz
 install kvcluster-*/bin/* /usr/local/bin/
 install -m 644 kvcluster-*/deploy/systemd/* /etc/systemd/system/
 useradd --system --user-group --shell /usr/sbin/nologin kvcluster
@@ -63,6 +69,7 @@ def boot(docker: Docker, name: str, artifacts: Path) -> Host:
         # systemd needs these capabilities to set up the unit's mount and user namespaces.
         *("--cap-add=SYS_ADMIN", "--cap-add=SYS_PTRACE", "--security-opt=apparmor=unconfined"),
         *("--cgroupns=private", "--tmpfs=/run"),
+        f"--volume={old_packages()}:/old:ro",
         *(f"--volume={artifacts}:/dist:ro", "--volume=shared:/shared", HOST_IMAGE),
     )
     host = Host(docker, name)
@@ -70,11 +77,24 @@ def boot(docker: Docker, name: str, artifacts: Path) -> Host:
     return host
 
 
-def install(hosts: list[Host]) -> None:
+@contextmanager
+def new_hosts(docker: Docker, artifacts: Path) -> Iterator[list[Host]]:
+    docker("network", "create", "--internal", "hosts")
+    hosts = [boot(docker, name, artifacts) for name in ("kv1", "kv2", "kv3")]
+    try:
+        yield hosts
+    except Exception:
+        print(hosts[0]("journalctl --lines=40 --unit='kv*'"), file=sys.stderr)
+        raise
+    docker.clear()
+
+
+def install(hosts: list[Host], artifacts: str) -> None:
+    hosts[0](f"/opt/kvcluster/bin/pip install --no-index {artifacts}/*.whl")
     for host in hosts[:-1]:
-        host("apt-get install -y /dist/*.deb")
+        host(f"apt-get install -y {artifacts}/*.deb")
         assert host.unit("ActiveState") == "inactive"
-    hosts[-1](INSTALL_TARBALL)
+    hosts[-1](INSTALL_TARBALL.format(artifacts=artifacts))
     names = " ".join(host.name for host in hosts)
     hosts[0](f"kvcluster init {names} --client-certs && cp -a kvcluster-config/* /shared/")
     for number, host in enumerate(hosts, 1):
@@ -119,13 +139,24 @@ def invalid_setting_fails_without_retry(host: Host) -> None:
 
 def backup_unit_writes_backup(host: Host) -> None:
     host("systemctl enable --now kvcluster-backup.timer; systemctl start kvcluster-backup")
-    host("kvcluster backup verify /var/lib/kvcluster-backup/*.kvbackup")
+    host("for file in /var/lib/kvcluster-backup/*.kvbackup; do kvcluster backup verify $file; done")
+
+
+def start_archiver(host: Host) -> None:
+    host("systemctl enable --now kvcluster-archive")
+    wait_until(lambda: ".json" in host(f"ls {ARCHIVE}"), what="a backup", timeout=60)
+
+
+def stop_archiver_and_expect(host: Host, *keys: str) -> None:
+    host("systemctl stop kvcluster-archive")
+    assert host("systemctl show --value --property=Result kvcluster-archive") == "success"
+    host(f"kvcluster export /tmp/archive.rdb --backup {ARCHIVE}")
+    for key in keys:
+        host(f"grep -q {key} /tmp/archive.rdb")
 
 
 def archive_unit_survives_a_crash(host: Host) -> None:
-    archive = "/var/lib/kvcluster-archive"
-    host("systemctl enable --now kvcluster-archive")
-    wait_until(lambda: ".json" in host(f"ls {archive}"), what="a backup", timeout=60)
+    start_archiver(host)
     host("systemctl kill --signal=KILL kvcluster-archive")
     wait_until(
         lambda: "archived up to" in host("journalctl --sync; journalctl -u kvcluster-archive"),
@@ -133,16 +164,11 @@ def archive_unit_survives_a_crash(host: Host) -> None:
         timeout=60,
     )
     host.client("kv_client put archived yes")
-    host("systemctl stop kvcluster-archive")
-    assert host("systemctl show --value --property=Result kvcluster-archive") == "success"
-    host(f"kvcluster export /tmp/archive.rdb --backup {archive}; grep -q archived /tmp/archive.rdb")
+    stop_archiver_and_expect(host, "archived")
     host("systemctl start kvcluster-archive")
 
 
-def upgrade_does_not_restart_node(host: Host) -> None:
-    pid = host.unit("MainPID")
-    assert "systemctl restart kvstore" in host("dpkg --install /dist/*.deb")
-    assert host.unit("MainPID") == pid
+def node_stops_cleanly(host: Host) -> None:
     host("systemctl stop kvstore")
     assert host.unit("Result") == "success"
     host("systemctl start kvstore")
@@ -168,10 +194,46 @@ CHECKS = (
     invalid_setting_fails_without_retry,
     backup_unit_writes_backup,
     archive_unit_survives_a_crash,
-    upgrade_does_not_restart_node,
+    node_stops_cleanly,
     node_starts_after_reboot,
     purge_stops_node_and_keeps_data,
 )
+
+
+def upgrade(hosts: list[Host]) -> None:
+    """The first host also runs the backups and the archiver. The others do not use the wheel."""
+    guide = Guide("docs/runbooks/upgrades.md")
+    first = hosts[0]
+
+    def follow(host: Host, step: int, variant: int = 0) -> str:
+        commands = guide.block("Upgrades", step, variant).replace("sudo ", "")
+        return host(f"cd $(mktemp -d); ln -s /dist/* .\n{commands}")
+
+    assert first.client("kvcluster upgrade status") == OLD_LEVEL
+    backup_unit_writes_backup(first)
+    start_archiver(first)
+    first.check_cluster()
+    for host in hosts:
+        pid = host.unit("MainPID")
+        if host is hosts[-1]:
+            follow(host, 2, variant=1)
+        else:
+            assert "systemctl restart kvstore" in follow(host, 2)
+        assert host.unit("MainPID") == pid, "installing a package must not restart the node"
+        host("systemctl restart kvstore")
+        first.check_cluster()
+        first.client(f"kv_client put upgraded-{host.name} yes")
+    follow(first, 3)
+    print(follow(hosts[1], 4, variant=1))
+    first.client("kv_client put finished yes")
+    assert first.client("kvcluster upgrade status") == NEW_LEVEL
+    first.check_cluster()
+
+    keys = ["finished", *(f"upgraded-{host.name}" for host in hosts)]
+    assert all(first.client(f"kv_client get {key}") == "yes" for key in keys)
+    first("for unit in kvstore kvcluster-backup.timer; do systemctl is-enabled $unit; done")
+    backup_unit_writes_backup(first)
+    stop_archiver_and_expect(first, "greeting", *keys)
 
 
 def main() -> None:
@@ -180,17 +242,16 @@ def main() -> None:
     with private_docker(options.directory / "systemd", options.directory) as docker:
         print("Building the host image")
         docker.build(HOST_IMAGE, artifacts, "--file=-", stdin=DOCKERFILE)
-        docker("network", "create", "--internal", "hosts")
-        hosts = [boot(docker, name, artifacts) for name in ("kv1", "kv2", "kv3")]
-        try:
-            install(hosts)
+        with new_hosts(docker, artifacts) as hosts:
+            install(hosts, "/old")
+            upgrade(hosts)
+            print("ok: upgrade")
+        with new_hosts(docker, artifacts) as hosts:
+            install(hosts, "/dist")
             for check in CHECKS:
                 check(hosts[0])
                 hosts[0].check_cluster()
                 print(f"ok: {check.__name__}")
-        except Exception:
-            print(hosts[0]("journalctl --lines=40 --unit='kv*'"), file=sys.stderr)
-            raise
 
 
 if __name__ == "__main__":

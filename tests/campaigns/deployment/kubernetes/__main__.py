@@ -14,6 +14,7 @@ from tests.campaigns.deployment.kubernetes.cluster import (
 )
 from tests.campaigns.deployment.kubernetes.release import Release, eventually
 from tests.campaigns.deployment.kubernetes.steps import STEPS
+from tests.campaigns.deployment.old_artifacts import OLD_IMAGE, old_image
 from tests.campaigns.deployment.s3 import PORT, SEAWEEDFS
 from tests.campaigns.harness import HarnessError
 from tests.campaigns.harness.packages import (
@@ -22,7 +23,6 @@ from tests.campaigns.harness.packages import (
     install_python,
     unpack_debian,
 )
-from tests.campaigns.upgrade import old_release
 
 CONDA_PACKAGES = (
     *(f"kubernetes-{part}=1.34" for part in ("client", "node", "server")),
@@ -77,7 +77,7 @@ def main() -> None:
     cache = options.directory.resolve()
     programs = fetch_programs(cache)
     weed = fetch_conda_program(cache, SEAWEEDFS, "weed")
-    old_server = old_release.build()
+    old_archive = old_image(cache)
     with (
         tempfile.TemporaryDirectory(dir=cache) as directory,
         private_kubernetes(Path(directory), programs) as node,
@@ -85,9 +85,9 @@ def main() -> None:
         node.load_image(programs / "pause.tar", PAUSE_IMAGE)
         node.load_image(image, IMAGE)
         node.load_image(remote_image, f"{IMAGE}-remote")
+        node.load_image(old_archive, OLD_IMAGE)
         node.add_volumes(35)
         node.add_claim("celery", install_python(cache / "celery", "celery[redis]>=5.7"))
-        node.add_claim("old-server", old_server)
         start_bucket(node, weed)
         try:
             for step in STEPS:

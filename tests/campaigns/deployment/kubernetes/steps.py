@@ -8,8 +8,8 @@ from tests.campaigns.deployment.artifacts import IMAGE
 from tests.campaigns.deployment.kubernetes import application, rendering
 from tests.campaigns.deployment.kubernetes.cluster import NODE_ADDRESS
 from tests.campaigns.deployment.kubernetes.release import CHART, VALUES, Release, eventually
-from tests.campaigns.harness import ROOT, CommandError
-from tests.campaigns.harness.commands import run
+from tests.campaigns.deployment.old_artifacts import NEW_LEVEL, OLD_LEVEL
+from tests.campaigns.harness import ROOT, VERSION, CommandError
 from tests.campaigns.upgrade import old_release
 
 ARCHIVE = "s3://bucket/production/kvcluster-archive"
@@ -40,30 +40,24 @@ def restrict_api_access(release: Release) -> None:
 
 
 def upgrade_from_old_chart(release: Release) -> None:
-    """Starts with the last release's chart and server. A volume adds that server to the image."""
-    node, chart = release.node, CHART.relative_to(ROOT)
-    run("git", "archive", "-o", node.directory / "old.tar", old_release.COMMIT, chart, cwd=ROOT)
-    node.shell("tar -xf old.tar")
-    old, new = (Release(node, "kvcluster-old", path) for path in (node.directory / chart, CHART))
-    old.install(
-        "service.type=NodePort,extraVolumes[0].name=old,"
-        "extraVolumes[0].persistentVolumeClaim.claimName=old-server,"
-        "extraVolumeMounts[0].name=old,extraVolumeMounts[0].subPath=kvstore,"
-        "extraVolumeMounts[0].mountPath=/opt/kvcluster/bin/kvstore"
-    )
+    """Starts with the chart and the image of the last release, and changes only the version."""
+    node, old_chart = release.node, old_release.source() / CHART.relative_to(ROOT)
+    old, new = (Release(node, "kvcluster-old", chart) for chart in (old_chart, CHART))
+    old.install("service.type=NodePort")
     old.wait_until_healthy(3)
     old.exec("kv_client put version old")
-    assert "no member supports a higher one" in old.exec("kvcluster upgrade status")
+    assert old.exec("kvcluster upgrade status") == OLD_LEVEL
     secrets_and_addresses = (
         f"kubectl get secret {old.name}-{{auth,tls,client-tls}} -o jsonpath={{..data}};"
         f"kubectl get service {old.name} -o jsonpath='{{..clusterIP}} {{..ports[?(@.port==9001)]}}'"
     )
     before = node.shell(secrets_and_addresses)
     with new.under_load(port=9001):
-        new.upgrade("extraVolumeMounts[0].name=old,extraVolumeMounts[0].mountPath=/unused")
+        new.upgrade(f"image.tag={VERSION}")
         new.wait_until_healthy(3)
     with new.under_load():
         new.exec("kvcluster upgrade finish")
+    assert new.exec("kvcluster upgrade status") == NEW_LEVEL
     assert node.shell(secrets_and_addresses) == before
     assert new.exec("kv_client get version") == "old"
     new.uninstall()
@@ -88,10 +82,9 @@ def kill_leader(release: Release) -> None:
         release.wait_until_healthy(3)
 
 
-def rolling_upgrade(release: Release) -> None:
-    release.node.shell(f"ctr -n k8s.io images tag {IMAGE} localhost/kvcluster:next")
+def change_setting(release: Release) -> None:
     with release.under_load():
-        release.upgrade("image.tag=next,settings.max-data-bytes=2000000000")
+        release.upgrade("settings.max-data-bytes=2000000000")
         release.wait_until_healthy(3)
     assert "2000000000" in release.exec("kv_client raw CONFIG GET max-data-bytes")
 
@@ -280,7 +273,7 @@ STEPS = (
     upgrade_from_old_chart,
     import_from_redis,
     kill_leader,
-    rolling_upgrade,
+    change_setting,
     scale_up,
     lose_volume,
     scale_down,

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import argument_parser, find_artifact
 from tests.campaigns.deployment.docker import private_docker
-from tests.campaigns.deployment.redis_image.guide import Guide
+from tests.campaigns.deployment.guide import Guide
+from tests.campaigns.deployment.old_artifacts import old_image
 from tests.campaigns.deployment.redis_image.mistakes import MISTAKES
 from tests.campaigns.deployment.redis_image.procedures import PROCEDURES
 from tests.campaigns.deployment.redis_image.project import EXAMPLE, Project
@@ -15,6 +16,7 @@ from tests.campaigns.deployment.redis_image.starts import (
     check_starts,
     report_footprint,
 )
+from tests.campaigns.deployment.redis_image.upgrades import UPGRADES
 from tests.campaigns.deployment.terminal import Terminal, install_compose
 
 # Like the official image, this one runs Redis as user 999 and creates files with mode 0600.
@@ -34,7 +36,9 @@ def starts(app: Project) -> None:
     check_starts(app.shell)
 
 
-SCENARIOS = {scenario.__name__: scenario for scenario in (starts, *PROCEDURES, *MISTAKES)}
+SCENARIOS = {
+    scenario.__name__: scenario for scenario in (starts, *PROCEDURES, *UPGRADES, *MISTAKES)
+}
 
 
 def main() -> None:
@@ -42,7 +46,7 @@ def main() -> None:
     parser.add_argument("--scenarios", nargs="+", choices=SCENARIOS, help="[default: all]")
     options = parser.parse_args()
     directory = options.directory.resolve()
-    guide = Guide()
+    guide = Guide("docs/guides/replacing-redis.md")
     with (
         tempfile.TemporaryDirectory() as scratch,
         private_docker(directory / "redis_image", directory) as docker,
@@ -50,6 +54,7 @@ def main() -> None:
         install_compose(docker, directory)
         docker.build(REDIS_IMAGE, EXAMPLE, "--file=-", stdin=REDIS_DOCKERFILE)
         docker("load", "--input", find_artifact(options.artifacts, "kvcluster-*-image-*"))
+        docker("load", "--input", old_image(directory))
         for name in options.scenarios or SCENARIOS:
             started = time.monotonic()
             shell = Terminal(docker, Path(scratch, name, "app"))

@@ -60,17 +60,6 @@ def grow(app: Project) -> None:
     assert app.shell(started_at) == restart
 
 
-def upgrade(app: Project, nodes: int) -> None:
-    """Replaces the containers. ./dev upgrade-test covers nodes of different versions."""
-    image = f"{IMAGE}-next"
-    app.shell(f"docker tag {IMAGE} {image}")
-    app.use(ONE_NODE if nodes == 1 else THREE_NODES, image)
-    app.follow("Upgrade", *((2,) if nodes == 1 else (2, 3)))
-    assert "already at feature level" in app.shell(f"! {app.guide.block('Upgrade', 4)} 2>&1")
-    assert app.shell("docker ps --format '{{.Image}}'").split().count(image) == nodes
-    app.compare(servers=nodes)
-
-
 def restart_redis(app: Project, appendonly: str = "no") -> None:
     app.use(ONE_NODE, REDIS_IMAGE, appendonly)
     app.follow(GO_BACK, 3)
@@ -126,7 +115,6 @@ def three_nodes(app: Project) -> None:
     grow(app)
     app.compare(servers=3)
     app.write()
-    upgrade(app, nodes=3)
 
     app.shell("docker compose exec redis kvcluster transfer 2")  # A follower writes the dump.
     app.write("redis-2")
@@ -151,7 +139,6 @@ def one_node(app: Project) -> None:
         restore(app, variant)
         app.shell("docker compose rm --stop --force; docker volume rm app_redis")
         restore(app, variant)
-    upgrade(app, nodes=1)
     app.write()
     app.follow(GO_BACK, 1, variant=1)
     restart_redis(app)

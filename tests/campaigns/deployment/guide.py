@@ -1,4 +1,4 @@
-"""Reads the commands of the guide, and records which of them have been used."""
+"""Reads the commands of a guide, and records which of them have been used."""
 
 import re
 import textwrap
@@ -6,16 +6,15 @@ from collections import defaultdict
 
 from tests.campaigns.harness import ROOT
 
-PAGE = ROOT / "docs/guides/replacing-redis.md"
 _PARTS = re.compile(r"^#+ ([^\n]+)|^(\d+)\. |^ *```\w*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 
 
 class Guide:
-    def __init__(self) -> None:
+    def __init__(self, page: str) -> None:
         self._blocks: dict[tuple[str, int], list[str]] = defaultdict(list)
         self.unused: set[tuple[str, int, int]] = set()
         section, step = "", 0
-        for heading, number, code in _PARTS.findall(PAGE.read_text()):
+        for heading, number, code in _PARTS.findall((ROOT / page).read_text()):
             if heading:
                 section, step = heading, 0
             elif number:
