@@ -27,7 +27,6 @@ kv_layer(frontend
     commands/data_commands.cpp
     commands/help_command.cpp
     commands/introspection_commands.cpp
-    commands/key_flags.cpp
     commands/kv_commands.cpp
     commands/local_commands.cpp
     commands/members_commands.cpp

@@ -79,6 +79,7 @@ kv_layer(kv
     commands/stream/replies.cpp
     commands/stream/write_commands.cpp
     commands/stream/write_options.cpp
+    commands/string/counter_commands.cpp
     commands/string/lcs_command.cpp
     commands/string/string_commands.cpp
     error_line.cpp

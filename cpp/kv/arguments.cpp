@@ -14,6 +14,14 @@ bool equals_ignoring_case(BytesView text, BytesView lower) {
   return std::ranges::equal(text, lower, {}, absl::ascii_tolower);
 }
 
+Bytes to_upper_case(BytesView text) {
+  Bytes upper(text);
+  for (char& byte : upper) {
+    if (byte >= 'a' && byte <= 'z') byte = static_cast<char>(byte - 'a' + 'A');
+  }
+  return upper;
+}
+
 Bytes lower_case(BytesView text) { return absl::AsciiStrToLower({text.data(), text.size()}); }
 
 bool is_option(BytesView option, BytesView upper_case) {

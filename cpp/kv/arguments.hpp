@@ -19,6 +19,7 @@ using Arguments = std::span<const BytesView>;
 // Ignores the case of ASCII letters. Requires: `lower` is lower case.
 [[nodiscard]] bool equals_ignoring_case(BytesView text, BytesView lower);
 [[nodiscard]] Bytes lower_case(BytesView text);
+[[nodiscard]] Bytes to_upper_case(BytesView text);
 
 // Stores the parsed value in `target`, or returns the parse error.
 template <typename Value, typename Target>

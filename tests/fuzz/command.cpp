@@ -26,7 +26,8 @@ constexpr WallMillis kStartMs = 1'700'000'000'000;
 // MiB.
 bool is_cheap_to_run(BytesView encoded) {
   const auto cheap = [](const Request& request) {
-    return request.operation != Operation::kSetRange || request.numbers[0] <= 65'536;
+    return request.operation != find_data_command("setrange")->operation ||
+           request.numbers[0] <= 65'536;
   };
   if (const auto once = decode_once(encoded)) return is_cheap_to_run(once->request);
   if (const auto transaction = decode_transaction(encoded)) {

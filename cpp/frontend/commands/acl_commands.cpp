@@ -281,32 +281,51 @@ HandlerResult acl_load_or_save(const CommandCall& /*call*/) {
       "configuration file set) in order to store users in the Redis configuration.");
 }
 
-}  // namespace
+constexpr LocalSubcommand kAclSubcommands[] = {
+    {"cat", "[<category>]", "List the command categories, or the commands in <category>.", 0, -2,
+     handler<acl_cat>},
+    {"deluser", "<username> [<username> ...]", "Delete users and close their connections.", kAdmin,
+     -3, handler<acl_deluser>},
+    {"dryrun", "<username> <command> [<arg> ...]",
+     "Check whether the user may run the command, without running it.", kAdmin, -4,
+     handler<acl_dryrun>},
+    {"genpass", "[<bits>]", "Generate a random password (default: 256 bits).", 0, -2,
+     handler<acl_genpass>},
+    {"getuser", "<username>", "Return a user's password hashes and permissions.", kAdmin, 3,
+     handler<acl_getuser>},
+    {"list", "", "List all users with their ACL rules.", kAdmin, 2, handler<acl_list>},
+    {"load", "", "Return an error, because there is no ACL file.", kAdmin, 2,
+     handler<acl_load_or_save>},
+    {"log", "[<count>|RESET]",
+     "Show this node's recent access denials, newest first, or clear them.", kAdmin, -2,
+     handler<acl_log>},
+    {"save", "", "Return an error, because users are always durable.", kAdmin, 2,
+     handler<acl_load_or_save>},
+    {"setuser", "<username> <rule> [<rule> ...]", "Create or modify a user on all nodes.", kAdmin,
+     -3, handler<acl_setuser>},
+    {"users", "", "List all usernames.", kAdmin, 2, handler<acl_users>},
+    {"whoami", "", "Return the username of this connection.", 0, 2, handler<acl_whoami>},
+};
 
 HandlerResult run_acl(const CommandCall& call, Parts& parts) {
-  struct Subcommand {
-    BytesView name;
-    int arity;  // -N means at least N arguments
-    HandlerResult (*run)(const CommandCall&, Parts&);
+  const auto is_named = [&](const LocalSubcommand& row) {
+    return equals_ignoring_case(call.args[1], row.name);
   };
-  static constexpr Subcommand kSubcommands[] = {
-      {"cat", -2, handler<acl_cat>},          {"deluser", -3, handler<acl_deluser>},
-      {"dryrun", -4, handler<acl_dryrun>},    {"genpass", -2, handler<acl_genpass>},
-      {"getuser", 3, handler<acl_getuser>},   {"list", 2, handler<acl_list>},
-      {"load", 2, handler<acl_load_or_save>}, {"log", -2, handler<acl_log>},
-      {"save", 2, handler<acl_load_or_save>}, {"setuser", -3, handler<acl_setuser>},
-      {"users", 2, handler<acl_users>},       {"whoami", 2, handler<acl_whoami>},
-  };
-  const auto count = static_cast<int>(call.args.size());
-  for (const Subcommand& subcommand : kSubcommands) {
-    if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
-    const bool arity_ok =
-        subcommand.arity < 0 ? count >= -subcommand.arity : count == subcommand.arity;
-    return arity_ok ? subcommand.run(call, parts)
-                    : wrong_arity(fmt::format("acl|{}", subcommand.name));
+  if (std::ranges::none_of(kAclSubcommands, is_named)) {
+    return Reply::error(fmt::format("ERR unknown subcommand '{}'. Try ACL HELP.",
+                                    call.args[1].substr(0, kMaxQuotedBytes)));
   }
-  return Reply::error(fmt::format("ERR unknown subcommand '{}'. Try ACL HELP.",
-                                  call.args[1].substr(0, kMaxQuotedBytes)));
+  return run_subcommand(kAclSubcommands, call, parts);
 }
+
+}  // namespace
+
+constexpr LocalFamily kAclCommands = {
+    kv::with_subcommands<kAclSubcommands, LocalCommand>(
+        {"acl",
+         "CAT|DELUSER|DRYRUN|GENPASS|GETUSER|LIST|LOAD|LOG|SAVE|SETUSER|USERS|WHOAMI [value [value "
+         "...]]",
+         0, "server", "Manages the cluster's users and their permissions.", handler<run_acl>}),
+};
 
 }  // namespace kvcluster::frontend

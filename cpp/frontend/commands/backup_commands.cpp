@@ -17,7 +17,7 @@
 
 #include "base/integer.hpp"
 #include "frontend/commands/data_commands.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "kv/commands/generic/config_command.hpp"
 #include "kv/error_line.hpp"
@@ -97,7 +97,14 @@ void record_time(const CommandCall& call, std::initializer_list<BytesView> names
   submit_log_request(call, {kv::encode_settings(pairs).value()});
 }
 
-}  // namespace
+constexpr kv::Subcommand kBackupSubcommands[] = {
+    {"archived", "[GAP]", "Record that the archiver is current, or has missed entries."},
+    {"begin", "[<index>]", "Start a backup that includes the entry <index>."},
+    {"end", "<backup>", "Release a backup."},
+    {"log", "<index>", "Return committed log entries, starting at <index>."},
+    {"read", "<backup> <offset>", "Return a chunk of a backup."},
+    {"stored", "", "Set the time of the last stored backup to now."},
+};
 
 void run_backup(const CommandCall& call) {
   if (call.args.size() == 2 && equals_ignoring_case(call.args[1], "stored"))
@@ -123,5 +130,14 @@ void run_backup(const CommandCall& call) {
   request->reply_id = call.submitter.reserve({.version = call.client.version});
   call.view.back_up(*request);
 }
+
+}  // namespace
+
+constexpr LocalFamily kBackupCommands = {
+    kv::with_subcommands<kBackupSubcommands, LocalCommand>(
+        {"kv.backup", "ARCHIVED|BEGIN|END|LOG|READ|STORED [index|backup [offset]]", kAdmin,
+         "kvcluster", "Streams a consistent backup in chunks, or the log entries that follow it.",
+         handler<run_backup>}),
+};
 
 }  // namespace kvcluster::frontend

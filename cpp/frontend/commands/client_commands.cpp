@@ -111,46 +111,50 @@ Reply client_setname(const CommandCall& call) {
   return Reply::ok();
 }
 
+constexpr LocalSubcommand kClientSubcommands[] = {
+    {"caching", "YES|NO", "Choose whether the keys of the next command are tracked.", kNoMulti, 3,
+     handler<client_caching>},
+    {"getname", "", "Return the name of this connection.", 0, 2, handler<client_getname>},
+    {"getredir", "", "Return the ID of the connection that receives invalidations.", 0, 2,
+     handler<client_getredir>},
+    {"id", "", "Return the ID of this connection.", 0, 2, handler<client_id>},
+    {"info", "", "Describe this connection.", 0, 2, handler<client_info>},
+    {"kill", "<ip:port>|<filter> <value> [<filter> <value> ...]",
+     "Close connections by ADDR, ID, LADDR, MAXAGE, SKIPME, TYPE or USER.", kAdmin | kNoMulti, -3,
+     handler<run_client_query>},
+    {"list", "[TYPE <type>|ID <id> [<id> ...]]", "Describe connections.", kAdmin, -2,
+     handler<run_client_query>},
+    {"no-evict", "ON|OFF", "Set the no-evict flag of this connection.", kAdmin | kNoMulti, 3,
+     handler<client_set_flag<&ClientState::no_evict>>},
+    {"no-touch", "ON|OFF", "Set the no-touch flag of this connection.", kNoMulti, 3,
+     handler<client_set_flag<&ClientState::no_touch>>},
+    {"pause", "<milliseconds> [WRITE|ALL]", "Suspend the clients of this node.", kAdmin | kNoMulti,
+     -3, handler<client_pause>},
+    {"reply", "ON|OFF|SKIP", "Enable or disable replies on this connection.", kNoMulti, 3,
+     handler<client_reply>},
+    {"setinfo", "LIB-NAME|LIB-VER <value>", "Identify the client library.", kNoMulti, 4,
+     handler<client_setinfo>},
+    {"setname", "<name>", "Name this connection.", kNoMulti, 3, handler<client_setname>},
+    {"tracking", "ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN|OPTOUT] [NOLOOP]",
+     "Control invalidation messages for a client-side cache.", kNoMulti, -3,
+     handler<client_tracking>},
+    {"trackinginfo", "", "Return the tracking options of this connection.", 0, 2,
+     handler<client_trackinginfo>},
+    {"unblock", "<id> [TIMEOUT|ERROR]", "End a blocking command on this node.", kAdmin | kNoMulti,
+     -3, handler<client_unblock>},
+    {"unpause", "", "Resume the clients of this node.", kAdmin | kNoMulti, 2,
+     handler<client_unpause>},
+};
+
 }  // namespace
 
-HandlerResult run_client(const CommandCall& call, Parts& parts) {
-  struct Subcommand {
-    BytesView name;
-    int arity;  // includes the command and subcommand; -N means at least N
-    std::variant<LocalHandler, ClusterHandler> run;
-    bool has_side_effects = false;
-  };
-  static constexpr Subcommand kSubcommands[] = {
-      {"caching", 3, handler<client_caching>, true},
-      {"getname", 2, handler<client_getname>},
-      {"getredir", 2, handler<client_getredir>},
-      {"id", 2, handler<client_id>},
-      {"info", 2, handler<client_info>},
-      {"kill", -3, handler<run_client_query>, true},
-      {"list", -2, handler<run_client_query>},
-      {"no-evict", 3, handler<client_set_flag<&ClientState::no_evict>>, true},
-      {"no-touch", 3, handler<client_set_flag<&ClientState::no_touch>>, true},
-      {"pause", -3, handler<client_pause>, true},
-      {"reply", 3, handler<client_reply>, true},
-      {"setinfo", 4, handler<client_setinfo>, true},
-      {"setname", 3, handler<client_setname>, true},
-      {"tracking", -3, handler<client_tracking>, true},
-      {"trackinginfo", 2, handler<client_trackinginfo>},
-      {"unblock", -3, handler<client_unblock>, true},
-      {"unpause", 2, handler<client_unpause>, true},
-  };
-  const auto count = static_cast<int>(call.args.size());
-  for (const Subcommand& subcommand : kSubcommands) {
-    if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
-    const bool arity_ok =
-        subcommand.arity < 0 ? count >= -subcommand.arity : count == subcommand.arity;
-    if (!arity_ok) return wrong_arity(fmt::format("client|{}", subcommand.name));
-    if (subcommand.has_side_effects && call.client.transaction.active()) {
-      return forbidden_in_transaction(fmt::format("client|{}", subcommand.name));
-    }
-    return std::visit([&](auto run) -> HandlerResult { return run(call, parts); }, subcommand.run);
-  }
-  return unknown_subcommand("CLIENT", call.args[1], names_of(kSubcommands));
-}
+constexpr LocalFamily kClientCommands = {
+    kv::with_subcommands<kClientSubcommands, LocalCommand>(
+        {"client",
+         "CACHING|GETNAME|GETREDIR|ID|INFO|KILL|LIST|NO-EVICT|NO-TOUCH|PAUSE|REPLY|SETINFO|SETNAME|"
+         "TRACKING|TRACKINGINFO|UNBLOCK|UNPAUSE [value [value ...]]",
+         0, "connection", "Inspects, configures and closes client connections.",
+         dispatch<kClientSubcommands>, kQueue}),
+};
 
 }  // namespace kvcluster::frontend

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "frontend/commands/key_flags.hpp"
+#include "kv/commands/acl/user_permissions.hpp"
 #include "kv/commands/command_syntax.hpp"
 #include "kv/commands/command_table.hpp"
 
@@ -117,7 +117,32 @@ std::pair<Reply, Reply> docs_reply(const Command& command) {
   return {Reply::bulk(command.name), Reply::map(std::move(fields))};
 }
 
+std::vector<BytesView> flags_of_key(const Command& command, BytesView subcommand,
+                                    std::uint8_t access) {
+  const std::uint32_t flags = command.flags | command.flags_of(subcommand);
+  const auto has = [flags](std::uint32_t flag) { return (flags & flag) != 0; };
+  if (command.group == "scripting" && !command.has(Command::kReadonly)) {
+    return {"RW", "access", "update"};
+  }
+  if (access == 0) return {"RO"};
+  if (access == kv::access::kRead) return {"RO", "access"};
+  if (has(Command::kRemoves)) return {"RM", "delete"};
+  BytesView change = has(Command::kInserts) ? "insert" : "update";
+  const bool is_source_of_move = command.layout.has_new_key && access == kv::access::kReadWrite;
+  if (is_source_of_move || has(Command::kDeletes)) change = "delete";
+  if (access == kv::access::kReadWrite) return {"RW", "access", change};
+  return {has(Command::kOverwrites) ? "OW" : "RW", change};
+}
+
 }  // namespace
+
+std::vector<FlaggedKey> flagged_keys(const Command& command, Args args) {
+  std::vector<FlaggedKey> keys;
+  for (const auto& [key, access] : required_key_access(command, args)) {
+    keys.push_back({key, flags_of_key(command, args[1], access)});
+  }
+  return keys;
+}
 
 std::vector<const Command*> all_commands() {
   std::vector<const Command*> all;

@@ -24,4 +24,14 @@ namespace kvcluster::frontend {
 // Extracts the keys from a command's arguments, each optionally paired with its flags.
 [[nodiscard]] kv::Reply command_keys(Args args, bool with_flags);
 
+struct FlaggedKey {
+  BytesView key;
+  // RO, RW, OW (overwritten) or RM (removed), then "access" if the value is revealed, and then
+  // "insert", "update" or "delete" for a write.
+  std::vector<BytesView> flags;
+};
+
+// Requires: `args` starts with the command name and has a valid arity.
+[[nodiscard]] std::vector<FlaggedKey> flagged_keys(const kv::Command& command, Args args);
+
 }  // namespace kvcluster::frontend

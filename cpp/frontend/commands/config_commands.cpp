@@ -2,14 +2,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/integer.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/stats/info_text.hpp"
 #include "kv/commands/generic/config_command.hpp"
@@ -222,7 +221,11 @@ Reply config_reset_stats(const CommandCall& call, Parts& parts) {
   return Reply::ok();
 }
 
-}  // namespace
+constexpr kv::Subcommand kConfigSubcommands[] = {
+    {"get", "<pattern> [<pattern> ...]", "Return the matching settings."},
+    {"resetstat", "", "Reset the statistics of this node."},
+    {"set", "<name> <value> [<name> <value> ...]", "Change settings."},
+};
 
 HandlerResult run_config(const CommandCall& call, Parts& parts) {
   if (equals_ignoring_case(call.args[1], "get")) {
@@ -231,8 +234,15 @@ HandlerResult run_config(const CommandCall& call, Parts& parts) {
   }
   if (equals_ignoring_case(call.args[1], "set")) return config_set(call);
   if (equals_ignoring_case(call.args[1], "resetstat")) return config_reset_stats(call, parts);
-  return unknown_subcommand("CONFIG", call.args[1],
-                            std::array<BytesView, 3>{"get", "resetstat", "set"});
+  return unknown_subcommand(call.args);
 }
+
+}  // namespace
+
+constexpr LocalFamily kConfigCommands = {
+    kv::with_subcommands<kConfigSubcommands, LocalCommand>(
+        {"config", "GET|RESETSTAT|SET [value [value ...]]", kAdmin, "server",
+         "Gets or sets node and cluster settings.", handler<run_config>, kQueue}),
+};
 
 }  // namespace kvcluster::frontend

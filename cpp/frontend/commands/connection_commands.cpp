@@ -73,6 +73,8 @@ Reply invalid_name(BytesView subject) {
       fmt::format("ERR {} cannot contain spaces, newlines or special characters.", subject));
 }
 
+namespace {
+
 Reply run_auth(const CommandCall& call, AccessControl& access, AccessLog& access_log) {
   if (call.args.size() > 3) return Reply::error("ERR syntax error");
   const bool has_name = call.args.size() == 3;
@@ -168,5 +170,30 @@ Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& liste
   log_in_as_default(access, client, call.submitter.queue());
   return Reply::simple("RESET");
 }
+
+}  // namespace
+
+constexpr LocalFamily kConnectionCommands = {
+    {"auth", "[username] password", kFast | kNoAuth, "connection", "Authenticates the connection.",
+     handler<run_auth>},
+    {"echo", "message", kFast, "connection", "Returns the given message.", handler<run_echo>,
+     kQueue},
+    {"hello", "[2|3] [AUTH username password] [SETNAME name]", kFast | kNoAuth, "connection",
+     "Selects the protocol version, and optionally authenticates and names the connection.",
+     handler<run_hello>},
+    {"kv.minindex", "index", kFast | kConnection, "kvcluster",
+     "Makes this connection's READONLY reads wait until an index is applied.",
+     handler<run_minindex>},
+    {"ping", "[message]", kFast, "connection", "Returns PONG, or the given message.",
+     handler<run_ping>, kQueue},
+    {"quit", "", kFast | kNoAuth | kVariadic, "connection", "Closes the connection.",
+     handler<run_quit>, kRun},
+    {"readonly", "", kFast | kConnection, "cluster",
+     "Serves this connection's reads from local state, which may be stale.", handler<run_readonly>},
+    {"readwrite", "", kFast | kConnection, "cluster",
+     "Makes this connection's reads linearizable again.", handler<run_readwrite>},
+    {"reset", "", kFast | kNoAuth, "connection", "Resets the connection to its initial state.",
+     handler<run_reset>, kRun},
+};
 
 }  // namespace kvcluster::frontend

@@ -2,13 +2,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "frontend/commands/command_docs.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/stats/info_text.hpp"
 #include "frontend/stats/memory_report.hpp"
@@ -47,7 +46,15 @@ Reply command_list(Args filter, kv::Meter& meter) {
   return Reply::array(std::move(names));
 }
 
-}  // namespace
+constexpr kv::Subcommand kCommandSubcommands[] = {
+    {"count", "", "Return the number of commands."},
+    {"docs", "[<command> ...]", "Return the summaries and arguments of commands."},
+    {"getkeys", "<command> [<arg> ...]", "Return the keys of a command."},
+    {"getkeysandflags", "<command> [<arg> ...]",
+     "Return the keys of a command, and how it uses them."},
+    {"info", "[<command> ...]", "Return the arity, flags and key positions of commands."},
+    {"list", "[FILTERBY ACLCAT|MODULE|PATTERN <value>]", "List command names."},
+};
 
 Reply run_command(const CommandCall& call) {
   const Args rest = call.args.subspan(std::min<std::size_t>(2, call.args.size()));
@@ -79,9 +86,7 @@ Reply run_command(const CommandCall& call) {
     for (const BytesView name : rest) infos.push_back(command_info(name));
     return Reply::array(std::move(infos));
   }
-  return unknown_subcommand(
-      "COMMAND", subcommand,
-      std::array<BytesView, 6>{"count", "docs", "getkeys", "getkeysandflags", "info", "list"});
+  return unknown_subcommand(call.args);
 }
 
 Reply run_info(const CommandCall& call, const Parts& parts) {
@@ -92,9 +97,12 @@ Reply run_memory_stats(const CommandCall& call, const Parts& parts) {
   return call.args.size() == 2 ? memory_stats(parts) : wrong_arity("memory|stats");
 }
 
+constexpr kv::Subcommand kModuleSubcommands[] = {
+    {"list", "", "Return an empty list, because modules are not supported."},
+};
+
 Reply run_module(const CommandCall& call) {
-  if (!equals_ignoring_case(call.args[1], "list"))
-    return unknown_subcommand("MODULE", call.args[1], std::array<BytesView, 1>{"list"});
+  if (!equals_ignoring_case(call.args[1], "list")) return unknown_subcommand(call.args);
   return call.args.size() == 2 ? Reply::array({}) : wrong_arity("module|list");
 }
 
@@ -104,5 +112,29 @@ Reply run_time(const CommandCall& call) {
   return Reply::array({Reply::bulk(fmt::format("{}", now / 1000)),
                        Reply::bulk(fmt::format("{}", now % 1000 * 1000))});
 }
+
+}  // namespace
+
+const LocalCommand* find_local_subcommand(Args args) {
+  static constexpr LocalCommand kMemoryStats("memory|stats", "STATS", 0, "server", {},
+                                             handler<run_memory_stats>, kQueue);
+  const bool matches = args.size() > 1 && equals_ignoring_case(args[0], "memory") &&
+                       equals_ignoring_case(args[1], "stats");
+  return matches ? &kMemoryStats : nullptr;
+}
+
+constexpr LocalFamily kIntrospectionCommands = {
+    kv::with_subcommands<kCommandSubcommands, LocalCommand>(
+        {"command", "[COUNT|DOCS|GETKEYS|GETKEYSANDFLAGS|INFO|LIST] [name [name ...]]", kConnection,
+         "server", "Returns the supported commands with their arity and key positions.",
+         handler<run_command>, kQueue}),
+    {"info", "[section [section ...]]", kDangerous, "server",
+     "Returns information and statistics about this node.", handler<run_info>, kQueue},
+    kv::with_subcommands<kModuleSubcommands, LocalCommand>(
+        {"module", "LIST", kAdmin, "server",
+         "Returns an empty list, since modules are not supported.", handler<run_module>, kQueue}),
+    {"time", "", kFast, "server", "Returns this node's Unix time in seconds and microseconds.",
+     handler<run_time>, kQueue},
+};
 
 }  // namespace kvcluster::frontend

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/integer.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "frontend/stats/status_json.hpp"
 
@@ -31,8 +31,6 @@ Reply json_to_reply(const nlohmann::ordered_json& json) {
   if (json.is_number()) return Reply::integer(json.get<std::int64_t>());
   return Reply::bulk(json.get_ref<const std::string&>());
 }
-
-}  // namespace
 
 Reply run_status(const CommandCall& /*call*/, const Parts& parts) {
   return json_to_reply(status_json(parts));
@@ -65,5 +63,16 @@ Reply run_transfer(const CommandCall& call) {
   view.transfer_leadership(to);
   return Reply::ok();
 }
+
+}  // namespace
+
+constexpr LocalFamily kKvCommands = {
+    {"kv.status", "", 0, "kvcluster", "Returns this node's status and statistics as a map.",
+     handler<run_status>, kQueue},
+    {"kv.transfer", "[node]", kAdmin, "kvcluster",
+     "Transfers leadership to the given member, or to the best candidate.", handler<run_transfer>},
+    {"kv.why", "", 0, "kvcluster", "Explains why there is no leader or why writes are stalled.",
+     handler<run_why>, kQueue},
+};
 
 }  // namespace kvcluster::frontend

@@ -1,8 +1,10 @@
 // The commands that the frontend handles itself: connection state, transactions, topology and
-// introspection. All others are data commands (kv/commands/command_table.hpp).
+// introspection. All others are data commands (kv/commands/command_table.hpp). Each is defined in
+// the LocalFamily at the end of the file that has its handler.
 #pragma once
 
 #include <cstdint>
+#include <initializer_list>
 #include <span>
 #include <variant>
 #include <vector>
@@ -59,17 +61,17 @@ enum class InTransaction : std::uint8_t {
   kForbid,  // returns an error and makes EXEC fail
 };
 
+using enum InTransaction;
+using enum kv::Command::Flag;
+
 struct LocalCommand : kv::Command {
   using Handler = std::variant<LocalHandler, ClusterHandler, DirectHandler>;
-  constexpr LocalCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
+  consteval LocalCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
                          BytesView group_in, BytesView summary_in, Handler handler_in,
-                         InTransaction in_transaction_in = InTransaction::kForbid,
-                         BytesView admin_subcommands_in = {})
+                         InTransaction in_transaction_in = InTransaction::kForbid)
       : Command(name_in, syntax_in, flags_in | kNodeLocal, group_in, summary_in),
         handler(handler_in),
-        in_transaction(in_transaction_in) {
-    admin_subcommands = admin_subcommands_in;
-  }
+        in_transaction(in_transaction_in) {}
 
   // Requires: `handler` is not a DirectHandler.
   [[nodiscard]] HandlerResult invoke(const CommandCall& call, Parts& parts) const {
@@ -80,6 +82,31 @@ struct LocalCommand : kv::Command {
   Handler handler;
   InTransaction in_transaction;
 };
+
+struct LocalSubcommand : kv::Subcommand {
+  using Handler = std::variant<LocalHandler, ClusterHandler>;
+  constexpr LocalSubcommand(BytesView name_in, BytesView usage_in, BytesView summary_in,
+                            std::uint32_t flags_in, int arity_in, Handler handler_in)
+      : Subcommand{name_in, usage_in, summary_in, flags_in}, arity(arity_in), handler(handler_in) {}
+
+  int arity;  // see ArgumentLayout::arity
+  Handler handler;
+};
+// Checks and runs the subcommand that call.args[1] names.
+[[nodiscard]] HandlerResult run_subcommand(std::span<const LocalSubcommand> table,
+                                           const CommandCall& call, Parts& parts);
+// The handler of a command that only selects a subcommand.
+template <const auto& kTable>
+HandlerResult dispatch(const CommandCall& call, Parts& parts) {
+  return run_subcommand(kTable, call, parts);
+}
+
+// The definitions of one source file.
+using LocalFamily = std::initializer_list<LocalCommand>;
+extern const LocalFamily kAclCommands, kBackupCommands, kClientCommands, kConfigCommands,
+    kConnectionCommands, kIntrospectionCommands, kKvCommands, kMembersCommands, kPubsubCommands,
+    kSaveCommands, kStatsCommands, kSubscriberCommands, kTopologyCommands, kTransactionCommands,
+    kUpgradeCommands, kWaitCommands, kWatcherCommands;
 
 // Returns all local commands, sorted by name.
 [[nodiscard]] std::span<const LocalCommand> local_commands();
@@ -93,15 +120,7 @@ struct LocalCommand : kv::Command {
 // Returns the error for a command that is not allowed after MULTI. This includes local subcommands
 // with side effects, because a local command runs when it is queued, not at EXEC.
 [[nodiscard]] kv::Reply forbidden_in_transaction(BytesView name);
-// Returns an error that lists the `known` subcommands.
-[[nodiscard]] kv::Reply unknown_subcommand(BytesView command, BytesView subcommand,
-                                           std::span<const BytesView> known);
-// Extracts the names from a subcommand table, for unknown_subcommand().
-template <typename Subcommands>
-[[nodiscard]] std::vector<BytesView> names_of(const Subcommands& subcommands) {
-  std::vector<BytesView> names;
-  for (const auto& subcommand : subcommands) names.push_back(subcommand.name);
-  return names;
-}
+// Returns an error that lists the subcommands. Requires: args[0] is a local command.
+[[nodiscard]] kv::Reply unknown_subcommand(Args args);
 
 }  // namespace kvcluster::frontend

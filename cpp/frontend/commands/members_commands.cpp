@@ -98,12 +98,6 @@ Reply member_join(const CommandCall& call) {
   return status ? Reply::ok() : Reply::error("ERR " + status.error().context);
 }
 
-struct MemberSubcommand {
-  BytesView name;
-  std::size_t min_args;
-  Reply (*run)(const CommandCall&);
-};
-
 }  // namespace
 
 const char* role_name(raft::MemberRole role) {
@@ -120,20 +114,23 @@ const char* role_name(raft::MemberRole role) {
   return "outgoing";
 }
 
-Reply run_member(const CommandCall& call) {
-  static constexpr MemberSubcommand kSubcommands[] = {
-      {"join", 3, member_join},
-      {"list", 2, member_list},
-      {"move", 4, member_move},
-      {"remove", 3, member_remove},
-  };
-  for (const MemberSubcommand& subcommand : kSubcommands) {
-    if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
-    if (call.args.size() < subcommand.min_args)
-      return wrong_arity(fmt::format("kv.member|{}", subcommand.name));
-    return subcommand.run(call);
-  }
-  return unknown_subcommand("KV.MEMBER", call.args[1], names_of(kSubcommands));
-}
+namespace {
+
+constexpr LocalSubcommand kMemberSubcommands[] = {
+    {"join", "<address>[,<address> ...] [REPLACING <id>]", "Make this empty node join a cluster.",
+     0, -3, handler<member_join>},
+    {"list", "", "Describe the members.", 0, -2, handler<member_list>},
+    {"move", "<id> <host:port> [DRYRUN]", "Change the address of a member.", 0, -4,
+     handler<member_move>},
+    {"remove", "<id> [DRYRUN]", "Remove a member.", 0, -3, handler<member_remove>},
+};
+
+}  // namespace
+
+constexpr LocalFamily kMembersCommands = {
+    kv::with_subcommands<kMemberSubcommands, LocalCommand>(
+        {"kv.member", "JOIN|LIST|MOVE|REMOVE [value [value ...]]", kAdmin, "kvcluster",
+         "Lists or changes the cluster membership.", dispatch<kMemberSubcommands>}),
+};
 
 }  // namespace kvcluster::frontend

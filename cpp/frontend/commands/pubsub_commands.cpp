@@ -4,11 +4,23 @@
 
 namespace kvcluster::frontend {
 
+namespace {
+
+constexpr kv::Subcommand kPubsubSubcommands[] = {
+    {"channels", "[<pattern>]", "List the channels that have subscribers."},
+    {"numpat", "", "Count the patterns that have subscribers."},
+    {"numsub", "[<channel> ...]", "Count the subscribers of channels."},
+    {"shardchannels", "[<pattern>]", "List the shard channels that have subscribers."},
+    {"shardnumsub", "[<channel> ...]", "Count the subscribers of shard channels."},
+};
+
 kv::Reply run_pubsub(const CommandCall& call, Listeners& listeners) {
   return limited_reply(call.view, [&](kv::Meter& meter) {
     return listeners.subscriptions.counts().run_pubsub(call.args, meter);
   });
 }
+
+}  // namespace
 
 void count_receivers(const CommandCall& call, std::span<ReceiverCount> messages,
                      Listeners& listeners) {
@@ -34,5 +46,12 @@ std::uint32_t count_receivers(const CommandCall& call, Args publish, Listeners& 
   count_receivers(call, std::span(&message, 1), listeners);
   return static_cast<std::uint32_t>(message.receivers);
 }
+
+constexpr LocalFamily kPubsubCommands = {
+    kv::with_subcommands<kPubsubSubcommands, LocalCommand>(
+        {"pubsub", kv::kPubsubSyntax, 0, "pubsub",
+         "Lists the cluster's active channels and subscriber counts.", handler<run_pubsub>,
+         kQueue}),
+};
 
 }  // namespace kvcluster::frontend

@@ -2,7 +2,7 @@
 // of this node's state, followed by a dump if the node has a dump file.
 #include <algorithm>
 
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/reply/client_errors.hpp"
 
 namespace kvcluster::frontend {
@@ -49,8 +49,6 @@ void dump_and_stop(const CommandCall& call) {
   });
   call.view.save(id);
 }
-
-}  // namespace
 
 void run_save(const CommandCall& call) {
   if (!is_ready_to_save(call)) return;
@@ -126,5 +124,25 @@ void run_sync(const CommandCall& call, Listeners& listeners) {
   request.reply_id = call.submitter.defer({.pauses_input = true});
   request.source = call.view.begin_export();
 }
+
+}  // namespace
+
+constexpr LocalFamily kSaveCommands = {
+    {"bgsave", "[SCHEDULE]", kAdmin, "server", "Like SAVE, but does not wait.",
+     handler<run_bgsave>},
+    {"lastsave", "", kFast | kAdmin, "server",
+     "Returns the Unix time of this node's dump file, or else of its last checkpoint.",
+     handler<run_lastsave>, kQueue},
+    {"psync", "replicationid offset", kAdmin | kVariadic, "server",
+     "Returns an error, because Redis cannot be a replica of a node.", handler<run_psync>},
+    {"replconf", "[option value [option value ...]]", kAdmin, "server",
+     "Prepares the connection for SYNC.", handler<run_replconf>},
+    {"save", "", kAdmin, "server", "Writes a checkpoint, and this node's dump file if it has one.",
+     handler<run_save>},
+    {"shutdown", "[NOSAVE|SAVE] [NOW] [FORCE] [ABORT]", kAdmin, "server",
+     "Stops this node if it is the only member. No option discards data.", handler<run_shutdown>},
+    {"sync", "", kAdmin, "server",
+     "Sends all data as an RDB file for redis-cli, and closes the connection.", handler<run_sync>},
+};
 
 }  // namespace kvcluster::frontend

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/integer.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/local_limits.hpp"
 
 namespace kvcluster::frontend {
@@ -15,33 +15,10 @@ namespace {
 
 using kv::Reply;
 
-constexpr std::size_t kUnlimitedArgs = SIZE_MAX;
-
-struct StatsSubcommand {
-  BytesView name;
-  std::size_t min_args;  // excluding the command and subcommand
-  std::size_t max_args;
-  Reply (*run)(const CommandCall&, Statistics&);
-};
-
-Reply run_stats_subcommand(std::span<const StatsSubcommand> subcommands, BytesView command,
-                           const CommandCall& call, Statistics& stats) {
-  const std::size_t arg_count = call.args.size() - 2;
-  for (const StatsSubcommand& subcommand : subcommands) {
-    if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
-    const Bytes name = fmt::format("{}|{}", kv::lower_case(command), subcommand.name);
-    if (arg_count < subcommand.min_args || arg_count > subcommand.max_args)
-      return wrong_arity(name);
-    if (subcommand.name == "reset" && call.client.transaction.active())
-      return forbidden_in_transaction(name);
-    return subcommand.run(call, stats);
-  }
-  return unknown_subcommand(command, call.args[1], names_of(subcommands));
-}
-
 // --- SLOWLOG ---
 
 Reply slowlog_get(const CommandCall& call, Statistics& stats) {
+  if (call.args.size() > 3) return wrong_arity("slowlog|get");
   const auto count = parse_integer(call.args.size() > 2 ? call.args[2] : "10");
   if (!count || *count < -1) return Reply::error("ERR count should be greater than or equal to -1");
   const SlowLog& log = stats.slow_log;
@@ -119,26 +96,42 @@ Reply latency_reset(const CommandCall& call, Statistics& stats) {
   return Reply::integer(count);
 }
 
+constexpr LocalSubcommand kSlowlogSubcommands[] = {
+    {"get", "[<count>]",
+     "Return the newest <count> entries (default: 10, -1 for all). Each has an id, a timestamp, "
+     "the latency in microseconds from arrival to reply, the command, and the client's address and "
+     "name.",
+     0, -2, handler<slowlog_get>},
+    {"len", "", "Return the number of entries.", 0, 2, handler<slowlog_len>},
+    {"reset", "", "Clear the slow log.", kNoMulti, 2, handler<slowlog_reset>},
+};
+
+constexpr LocalSubcommand kLatencySubcommands[] = {
+    {"doctor", "", "Return a latency report with advice.", 0, 2, handler<latency_doctor>},
+    {"histogram", "[<command> ...]",
+     "Return cumulative latency histograms, with buckets of 1, 2, 4, ... microseconds.", 0, -2,
+     handler<latency_histogram>},
+    {"history", "<event>",
+     "Return the timestamps and latencies (ms) of an event: command, turn or wal-sync.", 0, 3,
+     handler<latency_history>},
+    {"latest", "",
+     "Return the latest timestamp, latest latency and maximum latency (ms) of each event.", 0, 2,
+     handler<latency_latest>},
+    {"reset", "[<event> ...]", "Clear the samples of the given events (default: all).", kNoMulti,
+     -2, handler<latency_reset>},
+};
+
 }  // namespace
 
-Reply run_slowlog(const CommandCall& call, Statistics& stats) {
-  static constexpr StatsSubcommand kSubcommands[] = {
-      {"get", 0, 1, slowlog_get},
-      {"len", 0, 0, slowlog_len},
-      {"reset", 0, 0, slowlog_reset},
-  };
-  return run_stats_subcommand(kSubcommands, "SLOWLOG", call, stats);
-}
-
-Reply run_latency(const CommandCall& call, Statistics& stats) {
-  static constexpr StatsSubcommand kSubcommands[] = {
-      {"doctor", 0, 0, latency_doctor},
-      {"histogram", 0, kUnlimitedArgs, latency_histogram},
-      {"history", 1, 1, latency_history},
-      {"latest", 0, 0, latency_latest},
-      {"reset", 0, kUnlimitedArgs, latency_reset},
-  };
-  return run_stats_subcommand(kSubcommands, "LATENCY", call, stats);
-}
+constexpr LocalFamily kStatsCommands = {
+    kv::with_subcommands<kLatencySubcommands, LocalCommand>(
+        {"latency", "DOCTOR|HISTOGRAM|HISTORY|LATEST|RESET [name [name ...]]", kAdmin, "server",
+         "Reports this node's latency spikes and command latency histograms.",
+         dispatch<kLatencySubcommands>, kQueue}),
+    kv::with_subcommands<kSlowlogSubcommands, LocalCommand>(
+        {"slowlog", "GET|LEN|RESET [count]", kAdmin, "server",
+         "Reads or resets this node's log of slow commands.", dispatch<kSlowlogSubcommands>,
+         kQueue}),
+};
 
 }  // namespace kvcluster::frontend

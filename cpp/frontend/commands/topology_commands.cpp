@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "base/integer.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/commands/members_view.hpp"
 #include "frontend/hash_slot.hpp"
 #include "frontend/reply/client_errors.hpp"
@@ -186,29 +186,11 @@ Reply sentinel_sentinels(const CommandCall& call) {
   return Reply::array(std::move(others));
 }
 
-// --- Subcommand dispatch ---
+// --- Commands ---
 
-struct Subcommand {
-  BytesView name;
-  std::size_t arity;  // includes the command and subcommand
-  Reply (*run)(const CommandCall&);
-};
-
-Reply run_subcommand(const CommandCall& call, std::span<const Subcommand> subcommands,
-                     BytesView upper, BytesView lower) {
-  for (const Subcommand& subcommand : subcommands) {
-    if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
-    if (call.args.size() != subcommand.arity) {
-      return wrong_arity(fmt::format("{}|{}", lower, subcommand.name));
-    }
-    return subcommand.run(call);
-  }
-  return unknown_subcommand(upper, call.args[1], names_of(subcommands));
-}
-
+Reply cluster_keyslot(const CommandCall& call) { return Reply::integer(hash_slot(call.args[2])); }
+Reply cluster_myid(const CommandCall& call) { return Reply::bulk(node_name(call.options.id)); }
 Reply cluster_disabled() { return Reply::error("ERR This instance has cluster support disabled"); }
-
-}  // namespace
 
 Reply run_nodes(const CommandCall& call) {
   const NodeStatus status = call.view.status();
@@ -225,30 +207,35 @@ Reply run_asking(const CommandCall& call) {
   return call.options.cluster_enabled ? Reply::ok() : cluster_disabled();
 }
 
-Reply run_cluster(const CommandCall& call) {
+constexpr LocalSubcommand kClusterSubcommands[] = {
+    {"info", "", "Return the state of the cluster.", 0, 2, handler<cluster_info>},
+    {"keyslot", "<key>", "Return the hash slot of a key.", 0, 3, handler<cluster_keyslot>},
+    {"myid", "", "Return the ID of this node.", 0, 2, handler<cluster_myid>},
+    {"nodes", "", "Describe each node in one line.", 0, 2, handler<cluster_nodes>},
+    {"shards", "", "Describe the single shard and its nodes.", 0, 2, handler<cluster_shards>},
+    {"slots", "", "Return the single slot range and its nodes.", 0, 2, handler<cluster_slots>},
+};
+
+HandlerResult run_cluster(const CommandCall& call, Parts& parts) {
   if (!call.options.cluster_enabled) return cluster_disabled();
-  static constexpr Subcommand kSubcommands[] = {
-      {"info", 2, cluster_info},
-      {"keyslot", 3, [](const CommandCall& c) { return Reply::integer(hash_slot(c.args[2])); }},
-      {"myid", 2, [](const CommandCall& c) { return Reply::bulk(node_name(c.options.id)); }},
-      {"nodes", 2, cluster_nodes},
-      {"shards", 2, cluster_shards},
-      {"slots", 2, cluster_slots},
-  };
-  return run_subcommand(call, kSubcommands, "CLUSTER", "cluster");
+  return run_subcommand(kClusterSubcommands, call, parts);
 }
 
-Reply run_sentinel(const CommandCall& call, Listeners& listeners) {
-  static constexpr Subcommand kSubcommands[] = {
-      {"get-master-addr-by-name", 3, sentinel_get_master_addr_by_name},
-      {"master", 3, sentinel_one_master},
-      {"masters", 2, sentinel_masters},
-      {"replicas", 3, sentinel_replicas},
-      {"sentinels", 3, sentinel_sentinels},
-      {"slaves", 3, sentinel_replicas},
-  };
-  if (call.args.size() == 3) listeners.master_switch.record_name(call.args[2]);
-  return run_subcommand(call, kSubcommands, "SENTINEL", "sentinel");
+constexpr LocalSubcommand kSentinelSubcommands[] = {
+    {"get-master-addr-by-name", "<name>", "Return the address of the leader.", 0, 3,
+     handler<sentinel_get_master_addr_by_name>},
+    {"master", "<name>", "Describe the leader.", 0, 3, handler<sentinel_one_master>},
+    {"masters", "", "Describe the leader, as a list.", 0, 2, handler<sentinel_masters>},
+    {"replicas", "<name>", "Describe the followers, if they serve reads.", 0, 3,
+     handler<sentinel_replicas>},
+    {"sentinels", "<name>", "Describe the other nodes as sentinels.", 0, 3,
+     handler<sentinel_sentinels>},
+    {"slaves", "<name>", "Legacy alias for REPLICAS.", 0, 3, handler<sentinel_replicas>},
+};
+
+HandlerResult run_sentinel(const CommandCall& call, Parts& parts) {
+  if (call.args.size() == 3) parts.listeners.master_switch.record_name(call.args[2]);
+  return run_subcommand(kSentinelSubcommands, call, parts);
 }
 
 // Sentinel clients verify an address with ROLE, so the reply must agree with SENTINEL. It therefore
@@ -276,5 +263,26 @@ Reply run_role(const CommandCall& call, Presence& presence) {
                        Reply::bulk(leader ? "connected" : "connect"),
                        Reply::integer(as_signed(status.core.applied.value()))});
 }
+
+}  // namespace
+
+constexpr LocalFamily kTopologyCommands = {
+    {"asking", "", kFast | kConnection, "cluster",
+     "Does nothing, because slots never migrate. Requires cluster-enabled.", handler<run_asking>,
+     kQueue},
+    kv::with_subcommands<kClusterSubcommands, LocalCommand>(
+        {"cluster", "INFO|KEYSLOT|MYID|NODES|SHARDS|SLOTS [key]", 0, "cluster",
+         "Returns the topology for Redis Cluster clients. Requires cluster-enabled.",
+         handler<run_cluster>, kQueue}),
+    {"kv.nodes", "", 0, "kvcluster",
+     "Returns the client addresses of the reachable members, leader first.", handler<run_nodes>,
+     kQueue},
+    {"role", "", kFast | kAdmin, "server",
+     "Returns master on the leader, and slave on every other node.", handler<run_role>, kQueue},
+    kv::with_subcommands<kSentinelSubcommands, LocalCommand>(
+        {"sentinel", "GET-MASTER-ADDR-BY-NAME|MASTER|MASTERS|REPLICAS|SENTINELS|SLAVES [name]", 0,
+         "sentinel", "Returns the leader and followers for Redis Sentinel clients.",
+         handler<run_sentinel>, kQueue}),
+};
 
 }  // namespace kvcluster::frontend

@@ -70,8 +70,6 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   });
 }
 
-}  // namespace
-
 void run_multi(const CommandCall& call) {
   if (call.client.transaction.active()) return call.send_error("ERR MULTI calls can not be nested");
   call.client.transaction.begin();
@@ -83,6 +81,8 @@ void run_discard(const CommandCall& call) {
   call.client.transaction = {};
   call.send(kv::Reply::ok());
 }
+
+}  // namespace
 
 void run_exec(const CommandCall& call, Listeners& listeners) {
   if (!call.client.transaction.active()) return call.send_error("ERR EXEC without MULTI");
@@ -127,6 +127,8 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
   submit_transaction(call, transaction, *info, listeners);
 }
 
+namespace {
+
 void run_select(const CommandCall& call) {
   auto database = kv::parse_database(call.args[1]);
   if (database && *database >= call.options.databases) database = kv::no_such_database();
@@ -168,6 +170,8 @@ void run_unwatch(const CommandCall& call) {
   call.client.transaction.unwatch();
   call.send(kv::Reply::ok());
 }
+
+}  // namespace
 
 void queue_data_command(const CommandCall& call, Listeners& listeners) {
   Bytes encoded;
@@ -211,5 +215,19 @@ void reject(const CommandCall& call, const kv::Reply& error) {
   call.client.transaction.mark_failed();
   call.send(error);
 }
+
+constexpr LocalFamily kTransactionCommands = {
+    {"discard", "", kFast, "transactions", "Discards the transaction and unwatches all keys.",
+     handler<run_discard>, kRun},
+    {"exec", "", 0, "transactions", "Executes the queued commands atomically, as one log entry.",
+     handler<run_exec>, kRun},
+    {"multi", "", kFast, "transactions", "Starts a transaction.", handler<run_multi>, kRun},
+    {"select", "index", kFast, "connection", "Selects the connection's database (0 to 15).",
+     handler<run_select>, kRun},
+    {"unwatch", "", kFast, "transactions", "Unwatches all keys.", handler<run_unwatch>, kRun},
+    {"watch", "key [key ...]", kFast | kMetadataOnly, "transactions",
+     "Watches keys, so that the next EXEC aborts if any of them changes.", handler<run_watch>,
+     kRun},
+};
 
 }  // namespace kvcluster::frontend

@@ -5,12 +5,7 @@
 
 namespace kvcluster::frontend {
 
-void run_multi(const CommandCall& call);
-void run_discard(const CommandCall& call);
 void run_exec(const CommandCall& call, Listeners& listeners);  // also KV.ONCE client sequence EXEC
-void run_select(const CommandCall& call);
-void run_watch(const CommandCall& call);
-void run_unwatch(const CommandCall& call);
 
 void queue_data_command(const CommandCall& call, Listeners& listeners);
 // Runs the command immediately and queues its reply, so the command must have no side effects.

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/reply/client_errors.hpp"
 #include "node/peers/upgrade.hpp"
 #include "raft/membership_change.hpp"
@@ -40,13 +40,24 @@ Reply finish_upgrade(const CommandCall& call) {
       "the feature level will be {}; older versions can no longer join the cluster", next->level));
 }
 
-}  // namespace
+constexpr kv::Subcommand kUpgradeSubcommands[] = {
+    {"finish", "[DRYRUN]", "Raise the feature level."},
+    {"status", "", "Return the feature level and the requirements of the next one."},
+};
 
 Reply run_upgrade(const CommandCall& call) {
   if (equals_ignoring_case(call.args[1], "status")) return upgrade_status_reply(call);
   if (equals_ignoring_case(call.args[1], "finish")) return finish_upgrade(call);
-  static constexpr BytesView kSubcommands[] = {"finish", "status"};
-  return unknown_subcommand("KV.UPGRADE", call.args[1], kSubcommands);
+  return unknown_subcommand(call.args);
 }
+
+}  // namespace
+
+constexpr LocalFamily kUpgradeCommands = {
+    kv::with_subcommands<kUpgradeSubcommands, LocalCommand>(
+        {"kv.upgrade", "FINISH|STATUS [DRYRUN]", kAdmin, "kvcluster",
+         "Shows the feature level, or raises it once every member supports the next one.",
+         handler<run_upgrade>}),
+};
 
 }  // namespace kvcluster::frontend

@@ -2,7 +2,7 @@
 #include <cstdint>
 
 #include "base/integer.hpp"
-#include "frontend/commands/handlers.hpp"
+#include "frontend/commands/local_commands.hpp"
 #include "frontend/routing.hpp"
 
 namespace kvcluster::frontend {
@@ -25,8 +25,6 @@ HandlerResult wait_for_copies(const CommandCall& call, ReplicaWait wait) {
   return wait;
 }
 
-}  // namespace
-
 HandlerResult run_wait(const CommandCall& call) {
   const auto replicas = parse_integer(call.args[1]);
   if (!replicas) return kv::Reply::error("ERR value is not an integer or out of range");
@@ -45,5 +43,16 @@ HandlerResult run_waitaof(const CommandCall& call) {
   }
   return wait_for_copies(call, {.required = {*local, *replicas}, .reports_leader = true});
 }
+
+}  // namespace
+
+constexpr LocalFamily kWaitCommands = {
+    {"wait", "replicas milliseconds", kBlocking, "generic",
+     "Waits until the given number of followers have this connection's writes.", handler<run_wait>,
+     kQueue},
+    {"waitaof", "local replicas milliseconds", kBlocking, "generic",
+     "Waits until the leader and followers have synced this connection's writes.",
+     handler<run_waitaof>, kQueue},
+};
 
 }  // namespace kvcluster::frontend

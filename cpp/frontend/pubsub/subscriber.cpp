@@ -37,6 +37,8 @@ void hold_replies_for_peers(const CommandCall& call, Presence& presence) {
   presence.await_counts(call.submitter.reserve({.is_silent = true}));
 }
 
+namespace {
+
 void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& presence) {
   const BytesView command = find_local_command(call.args[0])->name;
   const ChannelKind kind = kind_of_command(command);
@@ -82,6 +84,8 @@ void run_monitor(const CommandCall& call, Listeners& listeners) {
   call.submitter.queue().fence_messages();
 }
 
+}  // namespace
+
 void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& out) {
   if (version == wire::RespVersion::kResp3) return wire::encode_push_header(count, out);
   wire::encode_array_header(count, out);
@@ -125,5 +129,24 @@ bool subscriptions_allowed(NodeView& view, const Monitors& monitors, const Clien
   return !monitors.connections.contains(client.id) ||
          !client.permissions->check(*find_local_command(kMonitorArgs[0]), kMonitorArgs, meter);
 }
+
+constexpr LocalFamily kSubscriberCommands = {
+    {"monitor", "", kAdmin, "server", "Streams the commands that this node receives from clients.",
+     handler<run_monitor>},
+    {"psubscribe", "pattern [pattern ...]", 0, "pubsub",
+     "Subscribes to channels that match the given patterns.", handler<run_subscribe>},
+    {"punsubscribe", "[pattern [pattern ...]]", 0, "pubsub",
+     "Unsubscribes from the given patterns, or from all patterns.", handler<run_unsubscribe>},
+    {"ssubscribe", "channel [channel ...]", 0, "pubsub", "Subscribes to shard channels.",
+     handler<run_subscribe>},
+    {"subscribe", "channel [channel ...]", 0, "pubsub",
+     "Subscribes to channels. Messages arrive in the same order on every node.",
+     handler<run_subscribe>},
+    {"sunsubscribe", "[channel [channel ...]]", 0, "pubsub",
+     "Unsubscribes from the given shard channels, or from all shard channels.",
+     handler<run_unsubscribe>},
+    {"unsubscribe", "[channel [channel ...]]", 0, "pubsub",
+     "Unsubscribes from the given channels, or from all channels.", handler<run_unsubscribe>},
+};
 
 }  // namespace kvcluster::frontend

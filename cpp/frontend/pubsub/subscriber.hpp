@@ -6,10 +6,6 @@
 
 namespace kvcluster::frontend {
 
-// These also handle the pattern and shard variants.
-void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& presence);
-void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& presence);
-void run_monitor(const CommandCall& call, Listeners& listeners);
 // Delays the replies of this command until all reachable nodes have its subscription changes.
 void hold_replies_for_peers(const CommandCall& call, Presence& presence);
 

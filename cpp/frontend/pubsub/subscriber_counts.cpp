@@ -130,9 +130,7 @@ Reply SubscriberCounts::run_pubsub(Args args, kv::Meter& meter) const {
     return channels(is("channels") ? ChannelKind::kChannel : ChannelKind::kShard,
                     rest.empty() ? "*" : rest[0], meter);
   }
-  return unknown_subcommand(
-      "PUBSUB", args[1],
-      std::array<BytesView, 5>{"channels", "numpat", "numsub", "shardchannels", "shardnumsub"});
+  return unknown_subcommand(args);
 }
 
 }  // namespace kvcluster::frontend

@@ -8,6 +8,7 @@
 
 #include "frontend/routing.hpp"
 #include "kv/codec/request_format.hpp"
+#include "kv/codec/script_trace.hpp"
 #include "kv/commands/scripting/sha1.hpp"
 
 namespace kvcluster::frontend {

@@ -7,6 +7,7 @@
 #include "base/mutant.hpp"
 #include "frontend/local_limits.hpp"
 #include "frontend/pubsub/subscriber.hpp"
+#include "kv/codec/script_trace.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/record/record.hpp"
 

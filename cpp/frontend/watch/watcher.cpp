@@ -80,8 +80,6 @@ void append_unwatch(BytesView prefix, Index next, BytesView text, Bytes& out) {
   wire::encode_bulk(text, out);
 }
 
-}  // namespace
-
 void run_kv_watch(const CommandCall& call, Listeners& listeners) {
   if (call.client.version != wire::RespVersion::kResp3) {
     return call.send_error("ERR KV.WATCH requires RESP3 push messages. Send HELLO 3 first.");
@@ -131,6 +129,8 @@ void run_kv_unwatch(const CommandCall& call, Listeners& listeners) {
                                                     : watches.remove_prefixes(call.client.id);
   call.send(kv::Reply::integer(static_cast<std::int64_t>(removed)));
 }
+
+}  // namespace
 
 bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_bytes,
                            std::size_t& budget, bool notify_progress) {
@@ -209,5 +209,14 @@ void Watcher::enforce_permissions() {
   });
   if (watches.empty()) watches_.remove(client_.id);
 }
+
+constexpr LocalFamily kWatcherCommands = {
+    {"kv.unwatch", "[prefix]", kFast, "kvcluster",
+     "Stops watching one prefix or all prefixes, and returns the number removed.",
+     handler<run_kv_unwatch>},
+    {"kv.watch", "prefix [FROM revision]", kReadonly, "kvcluster",
+     "Streams the changes to keys with a prefix, in order, starting at a revision.",
+     handler<run_kv_watch>},
+};
 
 }  // namespace kvcluster::frontend

@@ -12,9 +12,6 @@
 
 namespace kvcluster::frontend {
 
-void run_kv_watch(const CommandCall& call, Listeners& listeners);
-void run_kv_unwatch(const CommandCall& call, Listeners& listeners);
-
 // Advances the watches of one connection, including the one that CLIENT TRACKING uses.
 class Watcher {
  public:

@@ -1,12 +1,13 @@
 // An OperationSpec defines an operation's request layout and handler. The decoder validates each
 // request against its spec, so handlers can trust their input. The specs are defined next to the
-// handlers, in commands/.
+// handlers (commands/command_table.hpp).
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 
+#include "absl/functional/function_ref.h"
 #include "kv/codec/request_format.hpp"
 #include "kv/record/record.hpp"
 #include "kv/reply.hpp"
@@ -56,9 +57,43 @@ inline WritePath pop_write_path(const Request& request) {
   return request.numbers[0] <= 1 ? WritePath::kDirectOutsideMulti : WritePath::kEvaluated;
 }
 
+// Emits keyspace events for one key that `request` has changed.
+struct KeyEvents {
+  const Request& request;
+  Database database;
+  BytesView name;
+  absl::FunctionRef<void(char event_class, BytesView event)> emit;
+
+  [[nodiscard]] bool is_source() const {
+    return database == request.database && name == request.args[0];
+  }
+};
+
+// The keyspace events of a write: one fixed event, or a function that emits them. Classes are the
+// letters of notify-keyspace-events. By default, a key that the write removes gets only "del".
+struct Events {
+  enum Option : std::uint8_t {
+    kBeforeDel = 1,     // a removed key gets the events, and then "del"
+    kInsteadOfDel = 2,  // a removed key gets only the events
+    kReversed = 4,      // the key that changed last is reported first
+  };
+  constexpr Events() = default;
+  consteval Events(char class_in, BytesView name_in, unsigned options_in = 0)
+      : event_class(class_in), name(name_in), options(options_in) {}
+  // NOLINTNEXTLINE(google-explicit-constructor)
+  consteval Events(void (*notify_in)(const KeyEvents&), unsigned options_in = 0)
+      : notify(notify_in), options(options_in) {}
+  [[nodiscard]] bool has(unsigned option) const { return (options & option) != 0; }
+
+  char event_class = 0;
+  BytesView name;
+  void (*notify)(const KeyEvents&) = nullptr;
+  unsigned options = 0;
+};
+
 struct OperationSpec {
-  Operation operation;
-  // The handler. Exactly one of the two is set.
+  Operation code;
+  // The handler. Exactly one of the two is set. A write goes through the log.
   Reply (*read)(const ReadContext&, const Request&) = nullptr;
   Reply (*write)(const WriteContext&, const Request&) = nullptr;
   WritePath (*write_path)(const Request&) = evaluated;
@@ -74,6 +109,13 @@ struct OperationSpec {
   // pops from. `is_ready` returns true if the write would return a non-nil reply.
   std::optional<RecordType> pop_type{};
   bool (*is_ready)(const ReadContext&, const Request&) = nullptr;
+  // If false, the read does not protect its keys from eviction, because tools run it on all keys.
+  bool uses_keys = true;
+  // False if the handler itself changes no key or function, so that it does not disturb an import.
+  bool writes_user_data = true;
+  // See is_deny_oom(). By default, it is true if one of the operation's commands has kDenyOom.
+  std::optional<bool> denies_oom{};
+  Events events{};
 };
 
 inline bool non_negative_number(const Request& request) { return request.numbers[0] >= 0; }
@@ -81,6 +123,11 @@ inline bool positive_number(const Request& request) { return request.numbers[0] 
 
 // Returns nullptr if no plain request has this number. Defined in commands/command_table.cpp.
 [[nodiscard]] const OperationSpec* find_operation(Operation operation);
+
+[[nodiscard]] inline bool is_write(Operation operation) {
+  const OperationSpec* const spec = find_operation(operation);
+  return spec != nullptr && spec->write != nullptr;
+}
 
 // Returns true if the operation is refused as soon as the data exceeds the quota. Other writes may
 // use a margin above the quota (replica/writes/data_quota.hpp).

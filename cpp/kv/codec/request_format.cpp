@@ -31,6 +31,7 @@ constexpr std::uint8_t kDatabaseTag = 0xF0;  // greater than every Operation val
 
 constexpr char kUserTag = '\xEF';
 constexpr char kAclCheckTag = '\xEE';
+static_assert(static_cast<std::uint8_t>(kAclCheckTag) > std::to_underlying(Operation::kMax));
 
 void put_user(BytesView user, Bytes& out) {
   if (user.empty()) return;
@@ -75,7 +76,7 @@ std::unexpected<Error> malformed() {
 RequestInfo info_of(const Request& request) {
   const OperationSpec& operation = *find_operation(request.operation);
   const bool has_key = operation.args.keys != KeyPositions::kNone;
-  return {.is_write = is_write(request.operation),
+  return {.is_write = operation.write != nullptr,
           .key = has_key ? request.args.front() : BytesView(),
           .has_short_reply = operation.write_path(request) == WritePath::kDirect,
           .is_scripting = operation.runs_lua || is_import_with_lua(request)};

@@ -17,6 +17,12 @@
 
 namespace kvcluster::kv {
 
+namespace flag {
+inline constexpr std::uint8_t kTraceForTracking = 0x02;  // trace only the reads
+inline constexpr std::uint8_t kTraceForMonitor = 0x04;
+inline constexpr std::uint8_t kTraceFlags = kTraceForTracking | kTraceForMonitor;
+}  // namespace flag
+
 class ScriptTracer {
  public:
   // Commands that do not fit are only counted.

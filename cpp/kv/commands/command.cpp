@@ -58,17 +58,14 @@ constexpr Category kCategories[] = {
     {"@scripting", 0, "scripting"},
 };
 
-// Returns true if `subcommand` is in the '|'-separated list `names`.
-bool is_listed(BytesView subcommand, BytesView names) {
-  while (!names.empty()) {
-    const std::size_t end = std::min(names.find('|'), names.size());
-    if (equals_ignoring_case(subcommand, names.substr(0, end))) return true;
-    names.remove_prefix(std::min(end + 1, names.size()));
-  }
-  return false;
-}
-
 }  // namespace
+
+std::uint32_t Command::flags_of(BytesView subcommand) const {
+  for (const Subcommand& known : subcommands) {
+    if (equals_ignoring_case(subcommand, known.name)) return known.flags;
+  }
+  return 0;
+}
 
 std::vector<BytesView> flag_names(const Command& command) {
   std::vector<BytesView> names;
@@ -88,10 +85,9 @@ std::vector<BytesView> categories(const Command& command, BytesView subcommand) 
     if (command.has(flags) || command.group == group) result.push_back(name);
   }
   result.emplace_back(command.has(Command::kFast) ? "@fast" : "@slow");
-  if (is_listed(subcommand, command.write_subcommands)) result.emplace_back("@write");
-  if (is_listed(subcommand, command.admin_subcommands)) {
-    result.insert(result.end(), {"@admin", "@dangerous"});
-  }
+  const std::uint32_t added = command.flags_of(subcommand);
+  if ((added & Command::kWrite) != 0) result.emplace_back("@write");
+  if ((added & Command::kAdmin) != 0) result.insert(result.end(), {"@admin", "@dangerous"});
   return result;
 }
 

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "base/bytes.hpp"
@@ -43,6 +44,17 @@ struct KeyAccess {
 // Extracts a command's keys. Requires: `args` starts with the command name and has a valid arity.
 using KeyFinder = std::vector<KeyAccess> (*)(std::span<const BytesView> args);
 
+[[nodiscard]] constexpr bool matches_arity(int arity, std::size_t arg_count) {
+  return arity < 0 ? std::cmp_greater_equal(arg_count, -arity) : std::cmp_equal(arg_count, arity);
+}
+
+struct Subcommand {
+  BytesView name;   // lower case
+  BytesView usage;  // the arguments, as HELP shows them
+  BytesView summary;
+  std::uint32_t flags = 0;  // in addition to those of the command
+};
+
 struct Command {
   enum Flag : std::uint32_t {
     kWrite = 1U << 0U,
@@ -64,6 +76,13 @@ struct Command {
     kReadWrite = 1U << 14U,     // a write that also returns or moves existing data
     kMetadataOnly = 1U << 15U,  // a read that does not reveal the value
     kSorts = 1U << 16U,         // SORT: accepts sets and sorted sets, and may read any key
+    // What a write does to its keys, for COMMAND GETKEYSANDFLAGS. By default, it updates them.
+    kInserts = 1U << 17U,     // only adds data
+    kDeletes = 1U << 18U,     // only deletes data
+    kOverwrites = 1U << 19U,  // replaces the whole value
+    kRemoves = 1U << 20U,     // removes the key, whatever its value
+    // A local subcommand that has side effects, and is therefore refused inside a transaction.
+    kNoMulti = 1U << 21U,
   };
 
   constexpr Command(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
@@ -86,16 +105,30 @@ struct Command {
   BytesView group;
   BytesView summary;
   ArgumentLayout layout;
-  BytesView write_subcommands{};  // subcommands in @write (lower case, separated by '|')
-  BytesView admin_subcommands{};  // subcommands in @admin and @dangerous (same format)
+  std::span<const Subcommand> subcommands{};
   KeyFinder find_keys = nullptr;  // set if keys and access cannot be derived from syntax and flags
 
   [[nodiscard]] constexpr bool has(std::uint32_t flag) const { return (flags & flag) != 0; }
   [[nodiscard]] bool accepts_arity(std::size_t arg_count) const {
-    const auto min_args = static_cast<std::size_t>(layout.arity < 0 ? -layout.arity : layout.arity);
-    return layout.arity < 0 ? arg_count >= min_args : arg_count == min_args;
+    return matches_arity(layout.arity, arg_count);
   }
+  // Returns the additional flags of a subcommand (case-insensitive), or 0 if it is unknown.
+  [[nodiscard]] std::uint32_t flags_of(BytesView subcommand) const;
 };
+
+// The Subcommand part of each row of a table. The rows may also hold parsers or handlers.
+template <const auto& kRows>
+inline constexpr auto kSubcommandsOf = [] {
+  std::array<Subcommand, std::size(kRows)> result;
+  std::ranges::copy(kRows, result.begin());
+  return result;
+}();
+
+template <const auto& kRows, typename AnyCommand>
+[[nodiscard]] constexpr AnyCommand with_subcommands(AnyCommand command) {
+  command.subcommands = kSubcommandsOf<kRows>;
+  return command;
+}
 
 // Returns the flag names that COMMAND reports, such as "write" and "fast".
 [[nodiscard]] std::vector<BytesView> flag_names(const Command& command);

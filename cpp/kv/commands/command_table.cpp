@@ -1,6 +1,7 @@
 #include "kv/commands/command_table.hpp"
 
 #include <algorithm>
+#include <deque>
 #include <vector>
 
 #include "base/check.hpp"
@@ -9,21 +10,48 @@ namespace kvcluster::kv {
 namespace {
 
 constexpr const CommandFamily* kFamilies[] = {
-    &kBitCommands,         &kBitFieldCommands,    &kBlockingCommands,
-    &kCollectionCommands,  &kDumpCommands,        &kEffectsCommands,
-    &kExpiryCommands,      &kFieldExpiryCommands, &kFunctionCommands,
-    &kGeoCommands,         &kHashCommands,        &kHyperLogLogCommands,
-    &kImportCommands,      &kKeyspaceCommands,    &kKvCommands,
-    &kLcsCommands,         &kListCommands,        &kListEndCommands,
-    &kObjectCommands,      &kRedeliveryCommands,  &kEvictionCommands,
-    &kPublishCommands,     &kScriptCommands,      &kSetCommands,
-    &kSettingCommands,     &kSortCommands,        &kSortedSetCombineCommands,
-    &kSortedSetCommands,   &kStreamClaimCommands, &kStreamDeliveryCommands,
-    &kStreamGroupCommands, &kStreamInfoCommands,  &kStreamReadCommands,
-    &kStreamWriteCommands, &kStringCommands,      &kUserCommands,
+    &kBitCommands,
+    &kBitFieldCommands,
+    &kBlockingCommands,
+    &kCollectionCommands,
+    &kCounterCommands,
+    &kDumpCommands,
+    &kEffectsCommands,
+    &kEvictionCommands,
+    &kExpiryCommands,
+    &kFieldExpiryCommands,
+    &kFunctionCommands,
+    &kGeoCommands,
+    &kHashCommands,
+    &kHyperLogLogCommands,
+    &kImportCommands,
+    &kKeyspaceCommands,
+    &kKvCommands,
+    &kLcsCommands,
+    &kListCommands,
+    &kListEndCommands,
+    &kObjectCommands,
+    &kPublishCommands,
+    &kRedeliveryCommands,
+    &kScriptCommands,
+    &kSetCommands,
+    &kSettingCommands,
+    &kSortCommands,
+    &kSortedSetCombineCommands,
+    &kSortedSetCommands,
+    &kStreamClaimCommands,
+    &kStreamDeliveryCommands,
+    &kStreamGroupCommands,
+    &kStreamInfoCommands,
+    &kStreamReadCommands,
+    &kStreamWriteCommands,
+    &kStringCommands,
+    &kUserCommands,
 };
 
+// A duplicate name or code stops every program at startup.
 struct Tables {
+  std::deque<DataCommand> commands;
   std::vector<const DataCommand*> by_name;
   CommandIndex index;
   std::array<const OperationSpec*, 256> operations{};
@@ -31,27 +59,29 @@ struct Tables {
 
   Tables() {
     for (const CommandFamily* family : kFamilies) {
-      for (const DataCommand& command : family->commands) {
-        by_name.push_back(&command);
-        index.add(command);
-        deny_oom[static_cast<std::size_t>(command.operation)] |= command.has(Command::kDenyOom);
-      }
-      for (const OperationSpec& operation : family->operations) {
-        const OperationSpec*& entry = operations.at(static_cast<std::size_t>(operation.operation));
-        KV_CHECK(entry == nullptr, "duplicate operation number");
-        KV_CHECK(is_write(operation.operation) == (operation.write != nullptr) &&
-                     is_write(operation.operation) != (operation.read != nullptr),
-                 "read or write handler does not match the operation number");
-        entry = &operation;
-      }
+      for (const Definition& definition : *family) add(definition);
     }
-    // Parsers select these operations, so the loop above may not cover them.
-    for (const Operation operation : {Operation::kStreamAdd, Operation::kConsumerCreate}) {
-      deny_oom[static_cast<std::size_t>(operation)] = true;
-    }
-    // Unlike in Redis, LMOVE is allowed above the quota, because workers use it to drain queues.
-    deny_oom[static_cast<std::size_t>(Operation::kListMove)] = false;
     std::ranges::sort(by_name, {}, [](const DataCommand* command) { return command->name; });
+  }
+
+  void add(const Definition& definition) {
+    const OperationSpec& spec = definition.operation;
+    bool has_deny_oom = false;
+    for (const DataCommand& row : definition.commands) {
+      DataCommand& command = commands.emplace_back(row);
+      command.operation = spec.code;
+      by_name.push_back(&command);
+      index.add(command);
+      has_deny_oom |= command.has(Command::kDenyOom);
+    }
+    if (spec.read == nullptr && spec.write == nullptr) return;
+    KV_CHECK(spec.read == nullptr || spec.write == nullptr, "an operation has two handlers");
+    const auto code = static_cast<std::size_t>(spec.code);
+    KV_CHECK(operations[code] == nullptr && spec.code <= Operation::kMax &&
+                 spec.code != Operation::kOnce && spec.code != Operation::kTransaction,
+             "an operation code is already in use");
+    operations[code] = &spec;
+    deny_oom[code] = spec.denies_oom.value_or(has_deny_oom);
   }
 };
 
@@ -71,8 +101,6 @@ const OperationSpec* find_operation(Operation operation) {
 }
 
 bool is_deny_oom(Operation operation) {
-  // The command table lists COPY under kCopy only.
-  if (operation == Operation::kCopyToDatabase) operation = Operation::kCopy;
   return kTables.deny_oom[static_cast<std::size_t>(operation)];
 }
 

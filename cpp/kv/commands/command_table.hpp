@@ -1,7 +1,8 @@
-// Registry of all data commands. Each command family defines its handlers, operations and commands
-// in its own file, such as string_commands.cpp or list_commands.cpp.
+// The data commands. Each is defined once, in the CommandFamily at the end of the file that has its
+// handler. CONTRIBUTING.md shows how to add one.
 #pragma once
 
+#include <initializer_list>
 #include <span>
 
 #include "base/bytes.hpp"
@@ -13,15 +14,16 @@ namespace kvcluster::kv {
 
 // A command that is parsed into a Request and executed by the handler of its operation.
 struct DataCommand : Command {
-  constexpr DataCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
-                        BytesView group_in, BytesView summary_in, Operation operation_in,
-                        Parser parse_in = parse_verbatim, std::uint8_t request_flags_in = 0)
+  // GCC 12 cannot evaluate a constexpr constructor in a constant initializer_list.
+  consteval DataCommand(BytesView name_in, BytesView syntax_in, std::uint32_t flags_in,
+                        BytesView group_in, BytesView summary_in, Parser parse_in = parse_verbatim,
+                        std::uint8_t request_flags_in = 0)
       : Command(name_in, syntax_in, flags_in, group_in, summary_in),
-        operation(operation_in),
+
         parse(parse_in),
         request_flags(request_flags_in) {}
 
-  Operation operation;
+  Operation operation{};  // that of its Definition; the parser may select another
   Parser parse;
   std::uint8_t request_flags;  // initial value of Request::flags
 
@@ -37,46 +39,24 @@ struct DataCommand : Command {
   return command;
 }
 
-struct CommandFamily {
-  std::span<const DataCommand> commands;
-  std::span<const OperationSpec> operations;
+// An operation, and the commands that are parsed into it. For example, INCR and DECRBY are logged
+// as the same operation. An internal operation has no commands. A spec that has only a code refers
+// to an operation that is defined elsewhere.
+struct Definition {
+  OperationSpec operation;
+  std::initializer_list<DataCommand> commands{};
 };
-extern const CommandFamily kBitCommands;
-extern const CommandFamily kBitFieldCommands;
-extern const CommandFamily kBlockingCommands;
-extern const CommandFamily kCollectionCommands;
-extern const CommandFamily kDumpCommands;
-extern const CommandFamily kEffectsCommands;
-extern const CommandFamily kExpiryCommands;
-extern const CommandFamily kFieldExpiryCommands;
-extern const CommandFamily kFunctionCommands;
-extern const CommandFamily kGeoCommands;
-extern const CommandFamily kHashCommands;
-extern const CommandFamily kHyperLogLogCommands;
-extern const CommandFamily kImportCommands;
-extern const CommandFamily kKeyspaceCommands;
-extern const CommandFamily kKvCommands;
-extern const CommandFamily kLcsCommands;
-extern const CommandFamily kListCommands;
-extern const CommandFamily kListEndCommands;
-extern const CommandFamily kObjectCommands;
-extern const CommandFamily kRedeliveryCommands;
-extern const CommandFamily kEvictionCommands;
-extern const CommandFamily kPublishCommands;
-extern const CommandFamily kScriptCommands;
-extern const CommandFamily kSetCommands;
-extern const CommandFamily kSortCommands;
-extern const CommandFamily kSettingCommands;
-extern const CommandFamily kSortedSetCombineCommands;
-extern const CommandFamily kSortedSetCommands;
-extern const CommandFamily kStreamClaimCommands;
-extern const CommandFamily kStreamDeliveryCommands;
-extern const CommandFamily kStreamGroupCommands;
-extern const CommandFamily kStreamInfoCommands;
-extern const CommandFamily kStreamReadCommands;
-extern const CommandFamily kStreamWriteCommands;
-extern const CommandFamily kStringCommands;
-extern const CommandFamily kUserCommands;
+
+// The definitions of one source file.
+using CommandFamily = std::initializer_list<Definition>;
+extern const CommandFamily kBitCommands, kBitFieldCommands, kBlockingCommands, kCollectionCommands,
+    kCounterCommands, kDumpCommands, kEffectsCommands, kEvictionCommands, kExpiryCommands,
+    kFieldExpiryCommands, kFunctionCommands, kGeoCommands, kHashCommands, kHyperLogLogCommands,
+    kImportCommands, kKeyspaceCommands, kKvCommands, kLcsCommands, kListCommands, kListEndCommands,
+    kObjectCommands, kPublishCommands, kRedeliveryCommands, kScriptCommands, kSetCommands,
+    kSettingCommands, kSortCommands, kSortedSetCombineCommands, kSortedSetCommands,
+    kStreamClaimCommands, kStreamDeliveryCommands, kStreamGroupCommands, kStreamInfoCommands,
+    kStreamReadCommands, kStreamWriteCommands, kStringCommands, kUserCommands;
 
 // Returns all data commands, sorted by name.
 [[nodiscard]] std::span<const DataCommand* const> data_commands();

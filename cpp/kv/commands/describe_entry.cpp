@@ -3,6 +3,7 @@
 #include "kv/acl/user.hpp"
 #include "kv/codec/command_entry.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/scripting/script_options.hpp"
 #include "kv/commands/scripting/sha1.hpp"
 
 namespace kvcluster::kv {

@@ -26,16 +26,15 @@ Status parse_key_number_value(Call& call, Request& request) {
   return parse_numbers(call.args.subspan(2, 1), request);
 }
 
-Status parse_subcommand(Call& call, BytesView upper_name, std::span<const Subcommand> table,
+Status parse_subcommand(Call& call, BytesView upper_name, std::span<const DataSubcommand> table,
                         Request& request) {
-  for (const Subcommand& subcommand : table) {
+  for (const DataSubcommand& subcommand : table) {
     if (!equals_ignoring_case(call.args[1], subcommand.name)) continue;
-    const auto arg_count = std::ssize(call.args);
-    if (subcommand.arity < 0 ? arg_count < -subcommand.arity : arg_count != subcommand.arity) {
+    if (!matches_arity(subcommand.arity, call.args.size())) {
       return wrong_arity(fmt::format("{}|{}", call.name, subcommand.name));
     }
     request.operation = subcommand.operation;
-    request.flags = subcommand.flags;
+    request.flags = subcommand.request_flags;
     request.args.assign(call.args.begin() + 2, call.args.end());
     return subcommand.parse == nullptr ? Status() : subcommand.parse(call, request);
   }

@@ -11,6 +11,7 @@
 #include "kv/arguments.hpp"
 #include "kv/codec/request.hpp"
 #include "kv/codec/request_format.hpp"
+#include "kv/commands/command.hpp"
 
 namespace kvcluster::kv {
 
@@ -27,7 +28,7 @@ struct KeyArgRange {
   std::size_t first = 0;
   std::size_t count = 0;
 };
-// Fills in `request`, whose operation and flags are preset from the command table.
+// Fills in `request`, whose operation and flags are preset from the command's definition.
 // Errors: kInvalidArgument or kLimitExceeded.
 using Parser = Status (*)(Call& call, Request& request);
 
@@ -44,16 +45,24 @@ template <auto kValue>
 // Parses `texts` as integers into request.numbers, starting at index 0.
 [[nodiscard]] Status parse_numbers(Arguments texts, Request& request);
 
-struct Subcommand {
-  BytesView name;  // lower case
-  int arity;       // see ArgumentLayout::arity
+struct DataSubcommand : Subcommand {
+  constexpr DataSubcommand(BytesView name_in, BytesView usage_in, BytesView summary_in,
+                           std::uint32_t flags_in, int arity_in, Operation operation_in,
+                           Parser parse_in = nullptr, std::uint8_t request_flags_in = 0)
+      : Subcommand{name_in, usage_in, summary_in, flags_in},
+        arity(arity_in),
+        operation(operation_in),
+        parse(parse_in),
+        request_flags(request_flags_in) {}
+
+  int arity;  // see ArgumentLayout::arity
   Operation operation;
-  std::uint8_t flags = 0;
-  Parser parse = nullptr;
+  Parser parse;
+  std::uint8_t request_flags;
 };
 // Sets the subcommand's operation, flags and arguments, then calls its parser if it has one.
 [[nodiscard]] Status parse_subcommand(Call& call, BytesView upper_name,
-                                      std::span<const Subcommand> table, Request& request);
+                                      std::span<const DataSubcommand> table, Request& request);
 [[nodiscard]] std::unexpected<Error> subcommand_syntax_error(BytesView command,
                                                              BytesView subcommand);
 

@@ -12,31 +12,13 @@ Random seeded_random(std::initializer_list<std::uint64_t> parts) {
   return random;
 }
 
-// Returns true if the operation's own writes change keys or functions. The writes that scripts and
-// imports contain go through call_handler() separately.
-bool writes_user_data(const OperationSpec& spec) {
-  switch (spec.operation) {
-    case Operation::kConfigure:
-    case Operation::kSettlePops:
-    case Operation::kEffects:
-    case Operation::kFlushScripts:
-    case Operation::kStoreScript:
-      return false;
-    default:
-      return !spec.runs_lua && !is_import_write(spec.operation);
-  }
-}
-
 }  // namespace
 
 Reply call_handler(ReadContext context, const Request& request) {
   context.database = request.database;
-  // As in Redis, a tool that inspects all keys must not make them look used.
-  context.uses_keys = request.operation != Operation::kTtl &&
-                      request.operation != Operation::kType &&
-                      request.operation != Operation::kObject;
-  KV_CHECK(!is_write(request.operation), "a write must go through the log");
   const OperationSpec& operation = *find_operation(request.operation);
+  context.uses_keys = operation.uses_keys;
+  KV_CHECK(operation.read != nullptr, "a write must go through the log");
   KV_CHECK(!operation.runs_lua || context.scripts != nullptr, "a script requires a script engine");
   Meter& meter = context.meter();
   meter.tick(1 + request.args.size());
@@ -66,7 +48,7 @@ Reply call_handler(WriteContext&& context, const Request& request) {
   const bool wrote = context.keyspace.writes() != writes_before;
   ImportState& import_state = context.keyspace.import_state();
   if (import_state.record() != nullptr && wrote && !context.is_import() &&
-      writes_user_data(operation))
+      operation.writes_user_data && !operation.runs_lua)
     import_state.record_other_write();
   if (effects == nullptr) return reply;
   if (!reply.is_error() || wrote || context.draws.writes != draws_before) {

@@ -3,11 +3,16 @@
 #include <fmt/ranges.h>
 
 #include "frontend/commands/command_docs.hpp"
-#include "frontend/commands/key_flags.hpp"
 #include "frontend/pipeline_fixture.hpp"
 
 namespace kvcluster::frontend {
 namespace {
+
+TEST(Commands, LocalAndDataCommandsHaveDistinctNames) {
+  for (const kv::Command* command : all_commands()) {
+    EXPECT_EQ(find_command(command->name), command) << command->name;
+  }
+}
 
 TEST_F(FrontendTest, HelpDescribesEverySubcommand) {
   for (const kv::Command* command : all_commands()) {

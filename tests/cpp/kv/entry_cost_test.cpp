@@ -106,11 +106,10 @@ TEST_F(EntryCostTest, EveryDirectWriteIsBounded) {
              internal[5]);
   for (const Bytes& request : internal) check(request, "an internal write");
 
-  for (auto number = std::to_underlying(kv::Operation::kSet); kv::is_write(kv::Operation{number});
-       ++number) {
+  for (std::uint8_t number = 0; kv::Operation{number} <= kv::Operation::kMax; ++number) {
     const kv::OperationSpec* const spec = kv::find_operation(kv::Operation{number});
     if (spec == nullptr || spec->write_path == kv::evaluated) continue;
-    EXPECT_TRUE(succeeded.contains(spec->operation)) << "operation " << int{number} << " never ran";
+    EXPECT_TRUE(succeeded.contains(spec->code)) << "operation " << int{number} << " never ran";
   }
 }
 
@@ -124,7 +123,7 @@ TEST_F(EntryCostTest, ExpiredFieldsAreNotScanned) {
       check_all_forms(words);
     }
   }
-  EXPECT_TRUE(succeeded.contains(kv::Operation::kHashExpire));
+  EXPECT_TRUE(succeeded.contains(kv::find_data_command("hexpire")->operation));
 }
 
 }  // namespace

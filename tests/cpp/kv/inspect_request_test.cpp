@@ -1,6 +1,8 @@
 // Tests for the validation of encoded requests received from peers.
 #include "base/random.hpp"
 #include "kv/codec/request_format.hpp"
+#include "kv/commands/command_table.hpp"
+#include "kv/commands/generic/expiry_options.hpp"
 #include "kv/machine_fixture.hpp"
 
 namespace kvcluster::kv {
@@ -146,7 +148,7 @@ TEST(InspectRequest, RejectsOnceNestedViaTransaction) {
 }
 
 TEST(InspectRequest, RejectsNegativeOffset) {
-  Request request{.operation = Operation::kSetRange};
+  Request request{.operation = find_data_command("setrange")->operation};
   request.numbers = {-1};
   request.args = {"a", "x"};
   Bytes encoded;
@@ -155,11 +157,12 @@ TEST(InspectRequest, RejectsNegativeOffset) {
 }
 
 TEST(InspectRequest, RejectsConflictingFlags) {
-  Request request{.operation = Operation::kSet};
+  Request request{.operation = find_data_command("set")->operation};
   request.args = {"a", "x"};
+  constexpr std::uint8_t kSetnxReply = 0x80;
   const std::uint8_t invalid_flags[] = {flag::kIfMissing | flag::kIfPresent,
                                         flag::kRelative | flag::kAbsolute, flag::kPersist,
-                                        flag::kIntegerReply, flag::kRelative};
+                                        kSetnxReply, flag::kRelative};
   for (const std::uint8_t flags : invalid_flags) {
     request.flags = flags;
     Bytes encoded;
@@ -183,7 +186,7 @@ TEST(InspectRequest, RandomMutations) {
     if (!info) continue;
     // SETRANGE with a large offset is valid, but too slow for this loop.
     const auto plain = decode_request(encoded);
-    if (plain && plain->operation == Operation::kSetRange) continue;
+    if (plain && plain->operation == find_data_command("setrange")->operation) continue;
     if (plain) {
       Bytes reencoded;
       encode(*plain, reencoded);

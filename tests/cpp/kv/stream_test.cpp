@@ -184,7 +184,9 @@ TEST_F(Streams, KeyExtractionWithGroupNamedStreams) {
 TEST_F(Streams, DenyOomFlags) {
   EXPECT_TRUE(is_deny_oom(Operation::kStreamAdd));
   EXPECT_FALSE(is_deny_oom(Operation::kStreamTrim));
-  EXPECT_FALSE(is_deny_oom(Operation::kGroupDestroy));
+  Bytes destroy;
+  ASSERT_TRUE(encode_words({"XGROUP", "DESTROY", "s", "g"}, destroy));
+  EXPECT_FALSE(is_deny_oom(peek_operation(destroy).value()));
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "kv/codec/request_format.hpp"
+#include "kv/commands/command_table.hpp"
 #include "kv/table/map_table.hpp"
 
 namespace kvcluster::migrate {
@@ -46,7 +47,7 @@ TEST_F(RdbExport, IncludesPendingPops) {
   };
   const Bytes before = exported();
   for (int i = 0; i < 2; ++i) {
-    apply({.operation = kv::Operation::kListPop,
+    apply({.operation = kv::find_data_command("lpop")->operation,
            .flags = kv::flag::kHasOwner,
            .numbers = {1},
            .args = {"list"},

@@ -8,6 +8,9 @@
 namespace kvcluster::kv {
 namespace {
 
+constexpr Operation kSetUserCode{51};
+constexpr Operation kDeleteUsersCode{52};
+
 Reply acl_setuser(const WriteContext& context, const Request& request) {
   return context.users.set_user(context.index, request.args.front(),
                                 std::span(request.args).subspan(1), context.keyspace.level());
@@ -32,33 +35,33 @@ bool is_valid_acl_deluser(const Request& request) {
   return std::ranges::all_of(request.args, is_user_name);
 }
 
-constexpr OperationSpec kUserOperations[] = {
-    {.operation = Operation::kSetUser,
-     .write = acl_setuser,
-     .write_path = exempt,
-     .args = {1, kAnyCount, KeyPositions::kNone},
-     .validate = is_valid_acl_setuser},
-    {.operation = Operation::kDeleteUsers,
-     .write = acl_deluser,
-     .write_path = exempt,
-     .args = {1, kAnyCount, KeyPositions::kNone},
-     .validate = is_valid_acl_deluser},
-    {.operation = Operation::kAppliedIndex, .read = applied_index, .args = kNoArgs},
-};
-
 }  // namespace
 
 // The ACL command itself is defined in frontend/.
-constinit const CommandFamily kUserCommands = {{}, kUserOperations};
+constexpr CommandFamily kUserCommands = {
+    // args: name, rules (user.hpp)
+    {{.code = kSetUserCode,
+      .write = acl_setuser,
+      .write_path = exempt,
+      .args = {1, kAnyCount, KeyPositions::kNone},
+      .validate = is_valid_acl_setuser}},
+    // args: names
+    {{.code = kDeleteUsersCode,
+      .write = acl_deluser,
+      .write_path = exempt,
+      .args = {1, kAnyCount, KeyPositions::kNone},
+      .validate = is_valid_acl_deluser}},
+    {{.code = Operation::kAppliedIndex, .read = applied_index, .args = kNoArgs}},
+};
 
 void encode_acl_setuser(BytesView name, std::span<const Bytes> rules, Bytes& out) {
-  Request request{.operation = Operation::kSetUser, .args = {name}};
+  Request request{.operation = kSetUserCode, .args = {name}};
   request.args.insert(request.args.end(), rules.begin(), rules.end());
   encode(request, out);
 }
 
 void encode_acl_deluser(std::span<const BytesView> names, Bytes& out) {
-  Request request{.operation = Operation::kDeleteUsers};
+  Request request{.operation = kDeleteUsersCode};
   request.args.assign(names.begin(), names.end());
   encode(request, out);
 }

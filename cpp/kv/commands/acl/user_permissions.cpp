@@ -65,14 +65,6 @@ std::uint8_t default_key_access(const Command& command) {
   return command.has(kReadWrite) ? access::kReadWrite : access::kWrite;
 }
 
-// Returns true if an option of SET or DELEX returns or compares the old value.
-bool reveals_old_value(const Command& command, Arguments args) {
-  if (command.name == "delex") return args.size() > 2;
-  return command.name == "set" && std::ranges::any_of(args.subspan(3), [](BytesView option) {
-           return is_option(option, "GET") || is_option(option, "IFEQ");
-         });
-}
-
 bool has_access(const Selector& selector, const KeyAccess& use, Meter& meter) {
   return selector.all_keys || std::ranges::any_of(selector.keys, [&](const KeyPattern& pattern) {
            return (pattern.access & use.access) == use.access &&
@@ -165,8 +157,7 @@ std::optional<BytesView> forbidden_channel(const Selector& selector, const Comma
 
 std::vector<KeyAccess> required_key_access(const Command& command, Arguments args) {
   if (command.find_keys != nullptr) return command.find_keys(args);
-  std::uint8_t per_key_access = default_key_access(command);
-  if (reveals_old_value(command, args)) per_key_access |= access::kRead;
+  const std::uint8_t per_key_access = default_key_access(command);
   std::vector<KeyAccess> accesses;
   for (const BytesView key : extract_keys(command, args)) accesses.push_back({key, per_key_access});
   if (command.layout.has_destination) {

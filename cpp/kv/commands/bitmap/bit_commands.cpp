@@ -12,6 +12,11 @@ namespace {
 
 using enum Command::Flag;
 
+// Bits of Request::flags.
+constexpr std::uint8_t kInBits = 0x01;   // the range is in bits
+constexpr std::uint8_t kFindOne = 0x02;  // BITPOS
+constexpr std::uint8_t kHasEnd = 0x04;   // BITPOS
+
 Reply getbit(const ReadContext& context, const Request& request) {
   const KeyLookup lookup = context.find(request.args[0]);
   if (is_wrong_type(lookup)) return wrong_type();
@@ -66,7 +71,7 @@ struct BitRange {
 
 // Converts the inclusive range in numbers[0] and numbers[1] to a half-open range of bits.
 BitRange bit_range(const StringValue& value, const Request& request) {
-  const std::int64_t unit = request.has(flag::kInBits) ? 1 : 8;
+  const std::int64_t unit = request.has(kInBits) ? 1 : 8;
   const std::int64_t size = static_cast<std::int64_t>(value.size()) * 8 / unit;
   auto [start, end, unused] = request.numbers;
   if (start < 0) start = std::max<std::int64_t>(size + start, 0);
@@ -78,7 +83,7 @@ BitRange bit_range(const StringValue& value, const Request& request) {
 Status parse_range_unit(BytesView word, Request& request) {
   if (is_option(word, "BYTE")) return {};
   if (!is_option(word, "BIT")) return syntax_error();
-  request.flags |= flag::kInBits;
+  request.flags |= kInBits;
   return {};
 }
 
@@ -137,14 +142,14 @@ std::int64_t find_bit(const StringValue& value, BitRange range, bool bit) {
 Reply bitpos(const ReadContext& context, const Request& request) {
   const KeyLookup lookup = context.find(request.args[0]);
   if (is_wrong_type(lookup)) return wrong_type();
-  const bool bit = request.has(flag::kFindOne);
+  const bool bit = request.has(kFindOne);
   if (!lookup.live) return Reply::integer(bit ? -1 : 0);
   const StringValue value(context.keyspace, lookup);
   const BitRange range = bit_range(value, request);
   if (range.first == range.limit) return Reply::integer(-1);
   const std::int64_t pos = find_bit(value, range, bit);
   // Without an explicit end, the value is treated as padded with zeros.
-  const bool found = pos < range.limit || (!bit && !request.has(flag::kHasEnd));
+  const bool found = pos < range.limit || (!bit && !request.has(kHasEnd));
   return Reply::integer(found ? pos : -1);
 }
 
@@ -154,8 +159,8 @@ Status parse_bitpos(Call& call, Request& request) {
   if (*bit != 0 && *bit != 1) return invalid_argument("ERR The bit argument must be 1 or 0.");
   const Arguments range = call.args.subspan(3);
   if (range.size() > 3) return syntax_error();
-  if (*bit == 1) request.flags |= flag::kFindOne;
-  if (range.size() >= 2) request.flags |= flag::kHasEnd;
+  if (*bit == 1) request.flags |= kFindOne;
+  if (range.size() >= 2) request.flags |= kHasEnd;
   request.args = {call.args[1]};
   request.numbers = {0, -1};
   if (range.size() == 3) {  // Redis validates the start, the unit and the end, in that order.
@@ -246,48 +251,39 @@ Status parse_bitop(Call& call, Request& request) {
   return invalid_argument("ERR BITOP NOT must be called with a single source key.");
 }
 
-constexpr OperationSpec kBitOperations[] = {
-    {.operation = Operation::kGetBit,
-     .read = getbit,
-     .number_count = 1,
-     .validate = is_valid_bit_offset},
-    {.operation = Operation::kBitCount,
-     .read = bitcount,
-     .number_count = 2,
-     .allowed_flags = flag::kInBits},
-    {.operation = Operation::kSetBit,
-     .write = setbit_command,
-     .write_path = direct_outside_multi,
-     .number_count = 2,
-     .validate = is_valid_setbit},
-    {.operation = Operation::kBitPos,
-     .read = bitpos,
-     .number_count = 2,
-     .allowed_flags = flag::kInBits | flag::kFindOne | flag::kHasEnd},
-    {.operation = Operation::kBitOp,
-     .write = bitop,
-     .args = {2, kAnyCount, KeyPositions::kAll},
-     .number_count = 1,
-     .validate = is_valid_bitop},
-};
-
-constexpr DataCommand kBitCommandTable[] = {
-    {"bitcount", "key [start end [BYTE|BIT]]", kReadonly, "bitmap",
-     "Counts the set bits in a string.", Operation::kBitCount, parse_bitcount},
-    {"bitop", "operation destkey key [key ...]", kWrite | kDenyOom, "bitmap",
-     "Stores the bitwise AND, OR, XOR or NOT of strings. Returns the length of the result.",
-     Operation::kBitOp, parse_bitop},
-    {"bitpos", "key bit [start [end [BYTE|BIT]]]", kReadonly, "bitmap",
-     "Returns the position of the first 0 or 1 bit in a string.", Operation::kBitPos, parse_bitpos},
-    {"getbit", "key offset", kReadonly | kFast, "bitmap",
-     "Returns the bit at an offset in a string.", Operation::kGetBit, parse_key_and_offset},
-    {"setbit", "key offset value", kWrite | kDenyOom | kReadWrite, "bitmap",
-     "Sets the bit at an offset in a string. Returns the previous bit.", Operation::kSetBit,
-     parse_setbit},
-};
-
 }  // namespace
 
-constinit const CommandFamily kBitCommands = {kBitCommandTable, kBitOperations};
+constexpr CommandFamily kBitCommands = {
+    {{.code = Operation{24}, .read = getbit, .number_count = 1, .validate = is_valid_bit_offset},
+     {{"getbit", "key offset", kReadonly | kFast, "bitmap",
+       "Returns the bit at an offset in a string.", parse_key_and_offset}}},
+    {{.code = Operation{25}, .read = bitcount, .number_count = 2, .allowed_flags = kInBits},
+     {{"bitcount", "key [start end [BYTE|BIT]]", kReadonly, "bitmap",
+       "Counts the set bits in a string.", parse_bitcount}}},
+    {{.code = Operation{50},
+      .write = setbit_command,
+      .write_path = direct_outside_multi,
+      .number_count = 2,
+      .validate = is_valid_setbit,
+      .events = {'$', "setbit"}},
+     {{"setbit", "key offset value", kWrite | kDenyOom | kReadWrite, "bitmap",
+       "Sets the bit at an offset in a string. Returns the previous bit.", parse_setbit}}},
+    {{.code = Operation{146},
+      .read = bitpos,
+      .number_count = 2,
+      .allowed_flags = kInBits | kFindOne | kHasEnd},
+     {{"bitpos", "key bit [start [end [BYTE|BIT]]]", kReadonly, "bitmap",
+       "Returns the position of the first 0 or 1 bit in a string.", parse_bitpos}}},
+    // number: 0 to 3 for AND, OR, XOR, NOT; args: destination, keys...
+    {{.code = Operation{88},
+      .write = bitop,
+      .args = {2, kAnyCount, KeyPositions::kAll},
+      .number_count = 1,
+      .validate = is_valid_bitop,
+      .events = {'$', "set"}},
+     {{"bitop", "operation destkey key [key ...]", kWrite | kDenyOom | kOverwrites, "bitmap",
+       "Stores the bitwise AND, OR, XOR or NOT of strings. Returns the length of the result.",
+       parse_bitop}}},
+};
 
 }  // namespace kvcluster::kv

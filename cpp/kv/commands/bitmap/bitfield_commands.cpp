@@ -15,6 +15,8 @@ namespace {
 
 using enum Command::Flag;
 
+constexpr Operation kReadBitFieldsCode{147};
+
 struct BitField {
   std::int64_t offset = 0;
   std::int64_t width = 0;  // in bits: 1 to 64 if signed, 1 to 63 if unsigned
@@ -130,7 +132,7 @@ Status parse_bit_fields(Call& call, Request& request) {
   if (length > 0 && !is_write(request.operation)) {
     return invalid_argument("ERR BITFIELD_RO only supports the GET subcommand");
   }
-  if (length == 0) request.operation = Operation::kReadBitFields;
+  if (length == 0) request.operation = kReadBitFieldsCode;
   return {};
 }
 
@@ -212,31 +214,27 @@ Reply bitfield(const WriteContext& context, const Request& request) {
   return reply;
 }
 
-constexpr OperationSpec kBitFieldOperations[] = {
-    {.operation = Operation::kReadBitFields,
-     .read = bitfield_ro,
-     .args = kKeyAndAnyValues,
-     .validate = is_valid_bit_fields},
-    {.operation = Operation::kWriteBitFields,
-     .write = bitfield,
-     .args = kKeyAndValues,
-     .validate = is_valid_bit_fields},
-};
-
-constexpr DataCommand kBitFieldCommandTable[] = {
-    with_key_finder(bit_field_keys,
-                    {"bitfield",
-                     "key [GET encoding offset|SET encoding offset integer|INCRBY encoding offset "
-                     "increment|OVERFLOW WRAP|OVERFLOW SAT|OVERFLOW FAIL]",
-                     kWrite | kDenyOom, "bitmap",
-                     "Gets, sets or increments any number of integer fields in a string.",
-                     Operation::kWriteBitFields, parse_bit_fields}),
-    {"bitfield_ro", "key [GET encoding offset [GET encoding offset ...]]", kReadonly | kFast,
-     "bitmap", "Gets integer fields from a string.", Operation::kReadBitFields, parse_bit_fields},
-};
-
 }  // namespace
 
-constinit const CommandFamily kBitFieldCommands = {kBitFieldCommandTable, kBitFieldOperations};
+constexpr CommandFamily kBitFieldCommands = {
+    {{.code = kReadBitFieldsCode,
+      .read = bitfield_ro,
+      .args = kKeyAndAnyValues,
+      .validate = is_valid_bit_fields},
+     {{"bitfield_ro", "key [GET encoding offset [GET encoding offset ...]]", kReadonly | kFast,
+       "bitmap", "Gets integer fields from a string.", parse_bit_fields}}},
+    {{.code = Operation{89},
+      .write = bitfield,
+      .args = kKeyAndValues,
+      .validate = is_valid_bit_fields,
+      .events = {'$', "setbit"}},
+     {with_key_finder(bit_field_keys,
+                      {"bitfield",
+                       "key [GET encoding offset|SET encoding offset integer|INCRBY encoding "
+                       "offset increment|OVERFLOW WRAP|OVERFLOW SAT|OVERFLOW FAIL]",
+                       kWrite | kDenyOom, "bitmap",
+                       "Gets, sets or increments any number of integer fields in a string.",
+                       parse_bit_fields})}},
+};
 
 }  // namespace kvcluster::kv

@@ -12,6 +12,7 @@
 #include "kv/collection/hash.hpp"
 #include "kv/collection/metered.hpp"
 #include "kv/collection/sorted_set.hpp"
+#include "kv/commands/collection/collection_options.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/scan_options.hpp"
 #include "kv/glob.hpp"
@@ -20,6 +21,9 @@ namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
+
+// Bits of Request::flags.
+constexpr std::uint8_t kNoValues = 0x01;  // HSCAN NOVALUES
 
 RecordType requested_type(const Request& request) {
   return static_cast<RecordType>(request.numbers[0]);
@@ -135,7 +139,7 @@ Reply item_scan(const ReadContext& context, const Request& request) {
       static_cast<std::uint64_t>(request.numbers[1]), count, [&](const KeyedItem& entry) {
         if (entry.is_expired || !glob_matches(pattern, entry.name, meter)) return true;
         replies.push_back(meter.bulk(entry.name));
-        if (type == RecordType::kHash && !request.has(flag::kNoValues))
+        if (type == RecordType::kHash && !request.has(kNoValues))
           replies.push_back(meter.bulk(entry.value));
         if (type == RecordType::kSortedSet)
           replies.push_back(meter.bulk(format_score(entry.score)));
@@ -154,7 +158,7 @@ Status parse_item_scan(Call& call, Request& request) {
   if (!options) return std::unexpected(options.error());
   request.numbers = {static_cast<std::int64_t>(type), options->cursor, options->count};
   request.args = {call.args[1], options->pattern};
-  if (options->no_values) request.flags = flag::kNoValues;
+  if (options->no_values) request.flags = kNoValues;
   return {};
 }
 
@@ -271,73 +275,72 @@ Reply item_remove(const WriteContext& context, const Request& request) {
   return Reply::integer(removed);
 }
 
-constexpr OperationSpec kCollectionOperations[] = {
-    {.operation = Operation::kItemCount,
-     .read = item_count,
-     .number_count = 1,
-     .validate = has_collection_type},
-    {.operation = Operation::kItemScan,
-     .read = item_scan,
-     .args = kKeyAndValue,
-     .number_count = 3,
-     .allowed_flags = flag::kNoValues,
-     .validate = is_valid_item_scan},
-    {.operation = Operation::kRandomItems,
-     .read = random_items,
-     .number_count = 2,
-     .allowed_flags = flag::kHasCount | flag::kWithValues,
-     .validate = is_valid_random_items},
-    {.operation = Operation::kItemsRemove,
-     .write = item_remove,
-     .write_path = direct,
-     .args = kKeyAndValues,
-     .number_count = 1,
-     .validate = has_keyed_type},
-};
-
-constexpr DataCommand kCollectionCommandTable[] = {
-    {"hdel", "key field [field ...]", kWrite | kFast, "hash",
-     "Removes fields from a hash. Returns the number removed.", Operation::kItemsRemove,
-     parse_with_number<RecordType::kHash>},
-    {"hlen", "key", kReadonly | kFast | kMetadataOnly, "hash",
-     "Returns the number of fields in a hash.", Operation::kItemCount,
-     parse_with_number<RecordType::kHash>},
-    {"hrandfield", "key [count [WITHVALUES]]", kReadonly, "hash",
-     "Returns random fields from a hash.", Operation::kRandomItems,
-     parse_random_items<RecordType::kHash>},
-    {"hscan", "key cursor [MATCH pattern] [COUNT count] [NOVALUES]", kReadonly, "hash",
-     "Iterates over the fields of a hash.", Operation::kItemScan,
-     parse_item_scan<RecordType::kHash>},
-    {"llen", "key", kReadonly | kFast | kMetadataOnly, "list", "Returns the length of a list.",
-     Operation::kItemCount, parse_with_number<RecordType::kList>},
-    {"scard", "key", kReadonly | kFast | kMetadataOnly, "set",
-     "Returns the number of members in a set.", Operation::kItemCount,
-     parse_with_number<RecordType::kSet>},
-    {"srandmember", "key [count]", kReadonly, "set", "Returns random members of a set.",
-     Operation::kRandomItems, parse_random_items<RecordType::kSet>},
-    {"srem", "key member [member ...]", kWrite | kFast, "set",
-     "Removes members from a set. Returns the number removed.", Operation::kItemsRemove,
-     parse_with_number<RecordType::kSet>},
-    {"sscan", "key cursor [MATCH pattern] [COUNT count]", kReadonly, "set",
-     "Iterates over the members of a set.", Operation::kItemScan,
-     parse_item_scan<RecordType::kSet>},
-    {"zcard", "key", kReadonly | kFast | kMetadataOnly, "sorted-set",
-     "Returns the number of members in a sorted set.", Operation::kItemCount,
-     parse_with_number<RecordType::kSortedSet>},
-    {"zrandmember", "key [count [WITHSCORES]]", kReadonly, "sorted-set",
-     "Returns random members of a sorted set.", Operation::kRandomItems,
-     parse_random_items<RecordType::kSortedSet>},
-    {"zrem", "key member [member ...]", kWrite | kFast, "sorted-set",
-     "Removes members from a sorted set. Returns the number removed.", Operation::kItemsRemove,
-     parse_with_number<RecordType::kSortedSet>},
-    {"zscan", "key cursor [MATCH pattern] [COUNT count]", kReadonly, "sorted-set",
-     "Iterates over the members of a sorted set.", Operation::kItemScan,
-     parse_item_scan<RecordType::kSortedSet>},
-};
+void notify_item_remove(const KeyEvents& key) {
+  const auto key_type = static_cast<RecordType>(key.request.numbers[0]);
+  if (key_type == RecordType::kHash) key.emit('h', "hdel");
+  if (key_type == RecordType::kSet) key.emit('s', "srem");
+  if (key_type == RecordType::kSortedSet) key.emit('z', "zrem");
+}
 
 }  // namespace
 
-constinit const CommandFamily kCollectionCommands = {kCollectionCommandTable,
-                                                     kCollectionOperations};
+constexpr CommandFamily kCollectionCommands = {
+    // number: RecordType
+    {{.code = Operation{128},
+      .read = item_count,
+      .number_count = 1,
+      .validate = has_collection_type},
+     {{"hlen", "key", kReadonly | kFast | kMetadataOnly, "hash",
+       "Returns the number of fields in a hash.", parse_with_number<RecordType::kHash>},
+      {"llen", "key", kReadonly | kFast | kMetadataOnly, "list", "Returns the length of a list.",
+       parse_with_number<RecordType::kList>},
+      {"scard", "key", kReadonly | kFast | kMetadataOnly, "set",
+       "Returns the number of members in a set.", parse_with_number<RecordType::kSet>},
+      {"zcard", "key", kReadonly | kFast | kMetadataOnly, "sorted-set",
+       "Returns the number of members in a sorted set.",
+       parse_with_number<RecordType::kSortedSet>}}},
+    // numbers: RecordType, cursor, items to examine; args: key, pattern
+    {{.code = Operation{130},
+      .read = item_scan,
+      .args = kKeyAndValue,
+      .number_count = 3,
+      .allowed_flags = kNoValues,
+      .validate = is_valid_item_scan},
+     {{"hscan", "key cursor [MATCH pattern] [COUNT count] [NOVALUES]", kReadonly, "hash",
+       "Iterates over the fields of a hash.", parse_item_scan<RecordType::kHash>},
+      {"sscan", "key cursor [MATCH pattern] [COUNT count]", kReadonly, "set",
+       "Iterates over the members of a set.", parse_item_scan<RecordType::kSet>},
+      {"zscan", "key cursor [MATCH pattern] [COUNT count]", kReadonly, "sorted-set",
+       "Iterates over the members of a sorted set.", parse_item_scan<RecordType::kSortedSet>}}},
+    // numbers: RecordType, count
+    {{.code = Operation{129},
+      .read = random_items,
+      .number_count = 2,
+      .allowed_flags = flag::kHasCount | flag::kWithValues,
+      .validate = is_valid_random_items},
+     {{"hrandfield", "key [count [WITHVALUES]]", kReadonly, "hash",
+       "Returns random fields from a hash.", parse_random_items<RecordType::kHash>},
+      {"srandmember", "key [count]", kReadonly, "set", "Returns random members of a set.",
+       parse_random_items<RecordType::kSet>},
+      {"zrandmember", "key [count [WITHSCORES]]", kReadonly, "sorted-set",
+       "Returns random members of a sorted set.", parse_random_items<RecordType::kSortedSet>}}},
+    // number: RecordType; args: key, fields or members...
+    {{.code = Operation{69},
+      .write = item_remove,
+      .write_path = direct,
+      .args = kKeyAndValues,
+      .number_count = 1,
+      .validate = has_keyed_type,
+      .events = {notify_item_remove, Events::kBeforeDel}},
+     {{"hdel", "key field [field ...]", kWrite | kFast | kDeletes, "hash",
+       "Removes fields from a hash. Returns the number removed.",
+       parse_with_number<RecordType::kHash>},
+      {"srem", "key member [member ...]", kWrite | kFast | kDeletes, "set",
+       "Removes members from a set. Returns the number removed.",
+       parse_with_number<RecordType::kSet>},
+      {"zrem", "key member [member ...]", kWrite | kFast | kDeletes, "sorted-set",
+       "Removes members from a sorted set. Returns the number removed.",
+       parse_with_number<RecordType::kSortedSet>}}},
+};
 
 }  // namespace kvcluster::kv

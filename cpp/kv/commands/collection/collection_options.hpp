@@ -8,6 +8,12 @@
 
 namespace kvcluster::kv {
 
+namespace flag {
+inline constexpr std::uint8_t kHasCount = 0x01;      // a count was given, so reply with an array
+inline constexpr std::uint8_t kCountChanged = 0x01;  // CH of ZADD and GEOADD
+inline constexpr std::uint8_t kAtEnd = 0x08;         // use the list tail or the highest score
+}  // namespace flag
+
 // Returns true if numbers[0] is a valid SetOperation.
 [[nodiscard]] bool has_set_operation(const Request& request);
 

@@ -7,6 +7,7 @@
 #include "kv/collection/metered.hpp"
 #include "kv/commands/collection/field_options.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/commands/generic/expiry_options.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -166,96 +167,88 @@ bool is_valid_hsetex(const Request& request) {
          !(request.has(flag::kIfMissing) && request.has(flag::kIfPresent));
 }
 
-constexpr OperationSpec kFieldExpiryOperations[] = {
-    {.operation = Operation::kHashTtl,
-     .read = httl,
-     .args = kKeyAndValues,
-     .allowed_flags = flag::kTtlMillis | flag::kTtlAbsolute},
-    {.operation = Operation::kHashExpire,
-     .write = hexpire,
-     .write_path = direct,
-     .args = kKeyAndValues,
-     .number_count = 1,
-     .allowed_flags = kExpiryFlags | flag::kInSeconds | kExpiryConditions,
-     .validate = is_valid_field_expiry},
-    {.operation = Operation::kHashGetEx,
-     .write = hgetex,
-     .args = kKeyAndValues,
-     .number_count = 1,
-     .allowed_flags = kExpiryFlags | flag::kPersist,
-     .validate = is_valid_field_expiry},
-    // These two never grow the data, so the storage quota allows them.
-    {.operation = Operation::kHashPersist,
-     .write = hexpire,
-     .write_path = direct,
-     .args = kKeyAndValues,
-     .allowed_flags = flag::kPersist,
-     .validate = is_valid_field_expiry},
-    {.operation = Operation::kHashGetDelete,
-     .write = hgetex,
-     .args = kKeyAndValues,
-     .allowed_flags = flag::kRelative,
-     .validate = is_valid_field_expiry},
-    {.operation = Operation::kHashSetEx,
-     .write = hsetex,
-     .write_path = direct,
-     .args = {3, kAnyCount, KeyPositions::kFirst},
-     .number_count = 1,
-     .allowed_flags = kExpiryFlags | flag::kKeepTtl | flag::kIfMissing | flag::kIfPresent,
-     .validate = is_valid_hsetex},
-};
-
 constexpr BytesView kKeyAndFields = "key FIELDS numfields field [field ...]";
-
-constexpr DataCommand kFieldExpiryCommandTable[] = {
-    {"hexpire", "key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
-     kWrite | kDenyOom | kFast, "hash", "Sets the time to live of hash fields in seconds.",
-     Operation::kHashExpire, parse_hexpire, flag::kRelative | flag::kInSeconds},
-    {"hexpireat", "key unix-time-seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
-     kWrite | kDenyOom | kFast, "hash", "Sets hash fields to expire at a Unix time in seconds.",
-     Operation::kHashExpire, parse_hexpire, flag::kAbsolute | flag::kInSeconds},
-    {"hexpiretime", kKeyAndFields, kReadonly | kFast, "hash",
-     "Returns the expiry of hash fields as Unix times in seconds.", Operation::kHashTtl,
-     parse_key_and_fields, flag::kTtlAbsolute},
-    // Equivalent to HGETEX with PX 0.
-    {"hgetdel", kKeyAndFields, kWrite | kFast | kReadWrite, "hash",
-     "Returns the values of hash fields and deletes the fields.", Operation::kHashGetDelete,
-     parse_key_and_fields, flag::kRelative},
-    {"hgetex",
-     "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|PERSIST] "
-     "FIELDS numfields field [field ...]",
-     kWrite | kDenyOom | kFast | kReadWrite, "hash",
-     "Returns the values of hash fields and optionally changes their expiry.",
-     Operation::kHashGetEx, parse_hgetex},
-    {"hpersist", kKeyAndFields, kWrite | kFast, "hash", "Removes the expiry of hash fields.",
-     Operation::kHashPersist, parse_key_and_fields, flag::kPersist},
-    {"hpexpire", "key milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
-     kWrite | kDenyOom | kFast, "hash", "Sets the time to live of hash fields in milliseconds.",
-     Operation::kHashExpire, parse_hexpire, flag::kRelative},
-    {"hpexpireat", "key unix-time-milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
-     kWrite | kDenyOom | kFast, "hash",
-     "Sets hash fields to expire at a Unix time in milliseconds.", Operation::kHashExpire,
-     parse_hexpire, flag::kAbsolute},
-    {"hpexpiretime", kKeyAndFields, kReadonly | kFast, "hash",
-     "Returns the expiry of hash fields as Unix times in milliseconds.", Operation::kHashTtl,
-     parse_key_and_fields, flag::kTtlAbsolute | flag::kTtlMillis},
-    {"hpttl", kKeyAndFields, kReadonly | kFast, "hash",
-     "Returns the time to live of hash fields in milliseconds.", Operation::kHashTtl,
-     parse_key_and_fields, flag::kTtlMillis},
-    {"hsetex",
-     "key [FNX|FXX] "
-     "[EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL] "
-     "FIELDS numfields field value [field value ...]",
-     kWrite | kDenyOom | kFast, "hash", "Sets hash fields and optionally their expiry.",
-     Operation::kHashSetEx, parse_hsetex},
-    {"httl", kKeyAndFields, kReadonly | kFast, "hash",
-     "Returns the time to live of hash fields in seconds.", Operation::kHashTtl,
-     parse_key_and_fields},
-};
 
 }  // namespace
 
-constinit const CommandFamily kFieldExpiryCommands = {kFieldExpiryCommandTable,
-                                                      kFieldExpiryOperations};
+constexpr CommandFamily kFieldExpiryCommands = {
+    {{.code = Operation{176},
+      .read = httl,
+      .args = kKeyAndValues,
+      .allowed_flags = flag::kTtlMillis | flag::kTtlAbsolute},
+     {{"hexpiretime", kKeyAndFields, kReadonly | kFast, "hash",
+       "Returns the expiry of hash fields as Unix times in seconds.", parse_key_and_fields,
+       flag::kTtlAbsolute},
+      {"hpexpiretime", kKeyAndFields, kReadonly | kFast, "hash",
+       "Returns the expiry of hash fields as Unix times in milliseconds.", parse_key_and_fields,
+       flag::kTtlAbsolute | flag::kTtlMillis},
+      {"hpttl", kKeyAndFields, kReadonly | kFast, "hash",
+       "Returns the time to live of hash fields in milliseconds.", parse_key_and_fields,
+       flag::kTtlMillis},
+      {"httl", kKeyAndFields, kReadonly | kFast, "hash",
+       "Returns the time to live of hash fields in seconds.", parse_key_and_fields}}},
+    {{.code = Operation{120},
+      .write = hexpire,
+      .write_path = direct,
+      .args = kKeyAndValues,
+      .number_count = 1,
+      .allowed_flags = kExpiryFlags | flag::kInSeconds | kExpiryConditions,
+      .validate = is_valid_field_expiry},
+     {{"hexpire", "key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
+       kWrite | kDenyOom | kFast, "hash", "Sets the time to live of hash fields in seconds.",
+       parse_hexpire, flag::kRelative | flag::kInSeconds},
+      {"hexpireat", "key unix-time-seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
+       kWrite | kDenyOom | kFast, "hash", "Sets hash fields to expire at a Unix time in seconds.",
+       parse_hexpire, flag::kAbsolute | flag::kInSeconds},
+      {"hpexpire", "key milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
+       kWrite | kDenyOom | kFast, "hash", "Sets the time to live of hash fields in milliseconds.",
+       parse_hexpire, flag::kRelative},
+      {"hpexpireat", "key unix-time-milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]",
+       kWrite | kDenyOom | kFast, "hash",
+       "Sets hash fields to expire at a Unix time in milliseconds.", parse_hexpire,
+       flag::kAbsolute}}},
+    {{.code = Operation{121},
+      .write = hgetex,
+      .args = kKeyAndValues,
+      .number_count = 1,
+      .allowed_flags = kExpiryFlags | flag::kPersist,
+      .validate = is_valid_field_expiry},
+     {{"hgetex",
+       "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT "
+       "unix-time-milliseconds|PERSIST] FIELDS numfields field [field ...]",
+       kWrite | kDenyOom | kFast | kReadWrite, "hash",
+       "Returns the values of hash fields and optionally changes their expiry.", parse_hgetex}}},
+    // These two never grow the data, so the storage quota allows them.
+    {{.code = Operation{123},
+      .write = hexpire,
+      .write_path = direct,
+      .args = kKeyAndValues,
+      .allowed_flags = flag::kPersist,
+      .validate = is_valid_field_expiry},
+     {{"hpersist", kKeyAndFields, kWrite | kFast, "hash", "Removes the expiry of hash fields.",
+       parse_key_and_fields, flag::kPersist}}},
+    // Equivalent to HGETEX with PX 0.
+    {{.code = Operation{124},
+      .write = hgetex,
+      .args = kKeyAndValues,
+      .allowed_flags = flag::kRelative,
+      .validate = is_valid_field_expiry},
+     {{"hgetdel", kKeyAndFields, kWrite | kFast | kReadWrite | kDeletes, "hash",
+       "Returns the values of hash fields and deletes the fields.", parse_key_and_fields,
+       flag::kRelative}}},
+    {{.code = kHashSetExCode,
+      .write = hsetex,
+      .write_path = direct,
+      .args = {3, kAnyCount, KeyPositions::kFirst},
+      .number_count = 1,
+      .allowed_flags = kExpiryFlags | flag::kKeepTtl | flag::kIfMissing | flag::kIfPresent,
+      .validate = is_valid_hsetex,
+      .events = {'h', "hset", Events::kBeforeDel}},
+     {{"hsetex",
+       "key [FNX|FXX] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT "
+       "unix-time-milliseconds|KEEPTTL] FIELDS numfields field value [field value ...]",
+       kWrite | kDenyOom | kFast, "hash", "Sets hash fields and optionally their expiry.",
+       parse_hsetex}}},
+};
 
 }  // namespace kvcluster::kv

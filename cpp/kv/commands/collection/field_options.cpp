@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "kv/commands/generic/expiry_options.hpp"
+
 namespace kvcluster::kv {
 namespace {
 
@@ -35,7 +37,7 @@ class FieldOptionParser {
       : command_(call.name),
         words_(call.args.subspan(2)),
         request_(request),
-        is_hsetex_(request.operation == Operation::kHashSetEx) {
+        is_hsetex_(request.operation == kHashSetExCode) {
     request.args = {call.args[1]};
   }
 

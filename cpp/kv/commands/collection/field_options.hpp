@@ -8,6 +8,12 @@
 
 namespace kvcluster::kv {
 
+inline constexpr Operation kHashSetExCode{122};
+
+namespace flag {
+inline constexpr std::uint8_t kInSeconds = 0x04;  // HEXPIRE: the unit that the client used
+}  // namespace flag
+
 // Redis's limit for the expiry of a field, as a Unix time (the year 4199).
 inline constexpr std::int64_t kMaxFieldExpiryMs = (std::int64_t{1} << 46U) - 1;
 

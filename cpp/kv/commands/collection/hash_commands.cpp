@@ -12,6 +12,13 @@ namespace {
 
 using enum Command::Flag;
 
+// Bits of Request::flags.
+constexpr std::uint8_t kOkReply = 0x01;      // HMSET
+constexpr std::uint8_t kExistsOnly = 0x01;   // HEXISTS
+constexpr std::uint8_t kLengthOnly = 0x02;   // HSTRLEN
+constexpr std::uint8_t kFieldNames = 0x01;   // HGETALL, HKEYS
+constexpr std::uint8_t kFieldValues = 0x02;  // HGETALL, HVALS
+
 // --- reads ---
 
 Reply hget(const ReadContext& context, const Request& request) {
@@ -19,17 +26,15 @@ Reply hget(const ReadContext& context, const Request& request) {
   if (is_other_type(lookup, RecordType::kHash)) return wrong_type();
   const Hash fields(context.keyspace, collection_value(lookup), context.now);
   const Sequence::Position place = fields.locate(request.args[1]);
-  if (request.has(flag::kExistsOnly)) return Reply::integer(place.found ? 1 : 0);
-  if (request.has(flag::kLengthOnly)) {
+  if (request.has(kExistsOnly)) return Reply::integer(place.found ? 1 : 0);
+  if (request.has(kLengthOnly)) {
     return Reply::integer(static_cast<std::int64_t>(place.entry().value_bytes()));
   }
   if (!place.found) return Reply::nil();
   return context.meter().bulk(fields.stored_fields().load(place).value);
 }
 
-bool is_valid_hget(const Request& request) {
-  return request.flags != (flag::kExistsOnly | flag::kLengthOnly);
-}
+bool is_valid_hget(const Request& request) { return request.flags != (kExistsOnly | kLengthOnly); }
 
 Reply hmget(const ReadContext& context, const Request& request) {
   const KeyLookup lookup = context.find(request.args[0]);
@@ -48,9 +53,9 @@ Reply hgetall(const ReadContext& context, const Request& request) {
   const KeyLookup lookup = context.find(request.args[0]);
   if (is_other_type(lookup, RecordType::kHash)) return wrong_type();
   const Hash fields(context.keyspace, collection_value(lookup), context.now);
-  const bool with_names = request.has(flag::kNames);
+  const bool with_names = request.has(kFieldNames);
   Meter& meter = context.meter();
-  if (with_names && request.has(flag::kValues)) {
+  if (with_names && request.has(kFieldValues)) {
     auto pairs = metered_reserve<std::pair<Reply, Reply>>(meter, fields.size());
     fields.for_each([&](const Item& item) {
       pairs.emplace_back(meter.bulk(item.key), meter.bulk(item.value));
@@ -78,11 +83,11 @@ Reply hset(const WriteContext& context, const Request& request) {
     if (fields.set(request.args[i], request.args[i + 1])) ++added;
   }
   fields.store(context, key);
-  return request.has(flag::kOkReply) ? Reply::ok() : Reply::integer(added);
+  return request.has(kOkReply) ? Reply::ok() : Reply::integer(added);
 }
 
 bool is_valid_hset(const Request& request) {
-  const bool is_single_field = request.args.size() == 3 && !request.has(flag::kOkReply);
+  const bool is_single_field = request.args.size() == 3 && !request.has(kOkReply);
   return request.args.size() % 2 == 1 && (!request.has(flag::kIfMissing) || is_single_field);
 }
 
@@ -154,66 +159,57 @@ Status parse_hincrbyfloat(Call& call, Request& request) {
   return parse_verbatim(call, request);
 }
 
-constexpr OperationSpec kHashOperations[] = {
-    {.operation = Operation::kHashGet,
-     .read = hget,
-     .args = kKeyAndValue,
-     .allowed_flags = flag::kExistsOnly | flag::kLengthOnly,
-     .validate = is_valid_hget},
-    {.operation = Operation::kHashGetMany, .read = hmget, .args = kKeyAndValues},
-    {.operation = Operation::kHashAll,
-     .read = hgetall,
-     .allowed_flags = flag::kNames | flag::kValues},
-    {.operation = Operation::kHashSet,
-     .write = hset,
-     .write_path = direct,
-     .args = {3, kAnyCount, KeyPositions::kFirst},
-     .allowed_flags = flag::kIfMissing | flag::kOkReply,
-     .validate = is_valid_hset},
-    {.operation = Operation::kHashIncrement,
-     .write = hincrby,
-     .write_path = direct,
-     .args = kKeyAndValue,
-     .number_count = 1},
-    {.operation = Operation::kHashIncrementFloat,
-     .write = hincrbyfloat,
-     .write_path = direct_outside_multi,
-     .args = {3, 3, KeyPositions::kFirst}},
-};
-
-constexpr DataCommand kHashCommandTable[] = {
-    {"hexists", "key field", kReadonly | kFast | kMetadataOnly, "hash",
-     "Checks whether a hash field exists.", Operation::kHashGet, parse_verbatim, flag::kExistsOnly},
-    {"hget", "key field", kReadonly | kFast, "hash", "Returns the value of a hash field.",
-     Operation::kHashGet},
-    {"hgetall", "key", kReadonly, "hash", "Returns all fields and values of a hash.",
-     Operation::kHashAll, parse_verbatim, flag::kNames | flag::kValues},
-    {"hincrby", "key field increment", kWrite | kDenyOom | kFast | kReadWrite, "hash",
-     "Increments a hash field by an integer.", Operation::kHashIncrement, parse_hincrby},
-    {"hincrbyfloat", "key field number", kWrite | kDenyOom | kFast | kReadWrite, "hash",
-     "Increments a hash field by a floating-point number.", Operation::kHashIncrementFloat,
-     parse_hincrbyfloat},
-    {"hkeys", "key", kReadonly, "hash", "Returns all field names of a hash.", Operation::kHashAll,
-     parse_verbatim, flag::kNames},
-    {"hmget", "key field [field ...]", kReadonly | kFast, "hash",
-     "Returns the values of multiple hash fields.", Operation::kHashGetMany},
-    {"hmset", "key field value [field value ...]", kWrite | kDenyOom | kFast, "hash",
-     "Sets hash fields. Like HSET, but returns OK.", Operation::kHashSet, parse_hset,
-     flag::kOkReply},
-    {"hset", "key field value [field value ...]", kWrite | kDenyOom | kFast, "hash",
-     "Sets hash fields. Returns the number of new fields.", Operation::kHashSet, parse_hset},
-    {"hsetnx", "key field value", kWrite | kDenyOom | kFast, "hash",
-     "Sets a hash field only if it does not exist.", Operation::kHashSet, parse_verbatim,
-     flag::kIfMissing},
-    {"hstrlen", "key field", kReadonly | kFast | kMetadataOnly, "hash",
-     "Returns the length of a hash field's value.", Operation::kHashGet, parse_verbatim,
-     flag::kLengthOnly},
-    {"hvals", "key", kReadonly, "hash", "Returns all values of a hash.", Operation::kHashAll,
-     parse_verbatim, flag::kValues},
-};
-
 }  // namespace
 
-constinit const CommandFamily kHashCommands = {kHashCommandTable, kHashOperations};
+constexpr CommandFamily kHashCommands = {
+    {{.code = Operation{131},
+      .read = hget,
+      .args = kKeyAndValue,
+      .allowed_flags = kExistsOnly | kLengthOnly,
+      .validate = is_valid_hget},
+     {{"hexists", "key field", kReadonly | kFast | kMetadataOnly, "hash",
+       "Checks whether a hash field exists.", parse_verbatim, kExistsOnly},
+      {"hget", "key field", kReadonly | kFast, "hash", "Returns the value of a hash field."},
+      {"hstrlen", "key field", kReadonly | kFast | kMetadataOnly, "hash",
+       "Returns the length of a hash field's value.", parse_verbatim, kLengthOnly}}},
+    {{.code = Operation::kHashGetMany, .read = hmget, .args = kKeyAndValues},
+     {{"hmget", "key field [field ...]", kReadonly | kFast, "hash",
+       "Returns the values of multiple hash fields."}}},
+    {{.code = Operation{133}, .read = hgetall, .allowed_flags = kFieldNames | kFieldValues},
+     {{"hgetall", "key", kReadonly, "hash", "Returns all fields and values of a hash.",
+       parse_verbatim, kFieldNames | kFieldValues},
+      {"hkeys", "key", kReadonly, "hash", "Returns all field names of a hash.", parse_verbatim,
+       kFieldNames},
+      {"hvals", "key", kReadonly, "hash", "Returns all values of a hash.", parse_verbatim,
+       kFieldValues}}},
+    {{.code = Operation{66},
+      .write = hset,
+      .write_path = direct,
+      .args = {3, kAnyCount, KeyPositions::kFirst},
+      .allowed_flags = flag::kIfMissing | kOkReply,
+      .validate = is_valid_hset,
+      .events = {'h', "hset"}},
+     {{"hmset", "key field value [field value ...]", kWrite | kDenyOom | kFast, "hash",
+       "Sets hash fields. Like HSET, but returns OK.", parse_hset, kOkReply},
+      {"hset", "key field value [field value ...]", kWrite | kDenyOom | kFast, "hash",
+       "Sets hash fields. Returns the number of new fields.", parse_hset},
+      {"hsetnx", "key field value", kWrite | kDenyOom | kFast | kInserts, "hash",
+       "Sets a hash field only if it does not exist.", parse_verbatim, flag::kIfMissing}}},
+    {{.code = Operation{67},
+      .write = hincrby,
+      .write_path = direct,
+      .args = kKeyAndValue,
+      .number_count = 1,
+      .events = {'h', "hincrby"}},
+     {{"hincrby", "key field increment", kWrite | kDenyOom | kFast | kReadWrite, "hash",
+       "Increments a hash field by an integer.", parse_hincrby}}},
+    {{.code = Operation{68},
+      .write = hincrbyfloat,
+      .write_path = direct_outside_multi,
+      .args = {3, 3, KeyPositions::kFirst},
+      .events = {'h', "hincrbyfloat"}},
+     {{"hincrbyfloat", "key field number", kWrite | kDenyOom | kFast | kReadWrite, "hash",
+       "Increments a hash field by a floating-point number.", parse_hincrbyfloat}}},
+};
 
 }  // namespace kvcluster::kv

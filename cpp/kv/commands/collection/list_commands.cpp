@@ -5,6 +5,7 @@
 #include "kv/collection/collection.hpp"
 #include "kv/collection/metered.hpp"
 #include "kv/collection/sequence.hpp"
+#include "kv/commands/collection/collection_options.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/error_line.hpp"
 
@@ -12,6 +13,9 @@ namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
+
+// Bits of Request::flags.
+constexpr std::uint8_t kAfterPivot = 0x01;  // LINSERT AFTER
 
 Item list_item(BytesView value) { return {.key = {}, .value = value}; }
 
@@ -147,7 +151,7 @@ Reply linsert(const WriteContext& context, const Request& request) {
   };
   find_elements(list, request.args[1], /*backward=*/false, list.size(), on_match);
   if (!pivot) return Reply::integer(-1);
-  const std::uint64_t rank = *pivot + (request.has(flag::kAfterPivot) ? 1 : 0);
+  const std::uint64_t rank = *pivot + (request.has(kAfterPivot) ? 1 : 0);
   list.insert(list.locate_rank(rank), list_item(request.args[2]));
   store(context, key, RecordType::kList, list);
   return Reply::integer(static_cast<std::int64_t>(list.size()));
@@ -156,7 +160,7 @@ Reply linsert(const WriteContext& context, const Request& request) {
 Status parse_linsert(Call& call, Request& request) {
   request.args = {call.args[1], call.args[3], call.args[4]};
   if (is_option(call.args[2], "AFTER")) {
-    request.flags = flag::kAfterPivot;
+    request.flags = kAfterPivot;
   } else if (!is_option(call.args[2], "BEFORE")) {
     return syntax_error();
   }
@@ -211,49 +215,54 @@ Reply ltrim(const WriteContext& context, const Request& request) {
   return Reply::ok();
 }
 
-constexpr OperationSpec kListOperations[] = {
-    {.operation = Operation::kListIndex, .read = lindex, .number_count = 1},
-    {.operation = Operation::kListRange, .read = lrange, .number_count = 2},
-    {.operation = Operation::kListPos,
-     .read = lpos,
-     .args = kKeyAndValue,
-     .number_count = 3,
-     .allowed_flags = flag::kHasCount,
-     .validate = is_valid_lpos},
-    {.operation = Operation::kListSet,
-     .write = lset,
-     .write_path = direct,
-     .args = kKeyAndValue,
-     .number_count = 1},
-    {.operation = Operation::kListInsert,
-     .write = linsert,
-     .args = {3, 3, KeyPositions::kFirst},
-     .allowed_flags = flag::kAfterPivot},
-    {.operation = Operation::kListRemove, .write = lrem, .args = kKeyAndValue, .number_count = 1},
-    {.operation = Operation::kListTrim, .write = ltrim, .write_path = direct, .number_count = 2},
-};
-
-constexpr DataCommand kListCommandTable[] = {
-    {"lindex", "key index", kReadonly, "list", "Returns the list element at an index.",
-     Operation::kListIndex, parse_key_and_numbers},
-    {"linsert", "key BEFORE|AFTER pivot element", kWrite | kDenyOom, "list",
-     "Inserts an element into a list, before or after a pivot element.", Operation::kListInsert,
-     parse_linsert},
-    {"lpos", "key element [RANK rank] [COUNT count] [MAXLEN length]", kReadonly, "list",
-     "Returns the indexes of matching elements in a list.", Operation::kListPos, parse_lpos},
-    {"lrange", "key start stop", kReadonly, "list", "Returns a range of list elements.",
-     Operation::kListRange, parse_key_and_numbers},
-    {"lrem", "key count element", kWrite, "list",
-     "Removes occurrences of an element from a list. Returns the number removed.",
-     Operation::kListRemove, parse_key_number_value},
-    {"lset", "key index element", kWrite | kDenyOom, "list",
-     "Replaces the list element at an index.", Operation::kListSet, parse_key_number_value},
-    {"ltrim", "key start stop", kWrite, "list", "Trims a list to the given range.",
-     Operation::kListTrim, parse_key_and_numbers},
-};
-
 }  // namespace
 
-constinit const CommandFamily kListCommands = {kListCommandTable, kListOperations};
+constexpr CommandFamily kListCommands = {
+    {{.code = Operation{137}, .read = lindex, .number_count = 1},
+     {{"lindex", "key index", kReadonly, "list", "Returns the list element at an index.",
+       parse_key_and_numbers}}},
+    {{.code = Operation{138}, .read = lrange, .number_count = 2},
+     {{"lrange", "key start stop", kReadonly, "list", "Returns a range of list elements.",
+       parse_key_and_numbers}}},
+    // numbers: rank, count, elements to examine
+    {{.code = Operation{139},
+      .read = lpos,
+      .args = kKeyAndValue,
+      .number_count = 3,
+      .allowed_flags = flag::kHasCount,
+      .validate = is_valid_lpos},
+     {{"lpos", "key element [RANK rank] [COUNT count] [MAXLEN length]", kReadonly, "list",
+       "Returns the indexes of matching elements in a list.", parse_lpos}}},
+    {{.code = Operation{76},
+      .write = lset,
+      .write_path = direct,
+      .args = kKeyAndValue,
+      .number_count = 1,
+      .events = {'l', "lset"}},
+     {{"lset", "key index element", kWrite | kDenyOom, "list",
+       "Replaces the list element at an index.", parse_key_number_value}}},
+    {{.code = Operation{77},
+      .write = linsert,
+      .args = {3, 3, KeyPositions::kFirst},
+      .allowed_flags = kAfterPivot,
+      .events = {'l', "linsert"}},
+     {{"linsert", "key BEFORE|AFTER pivot element", kWrite | kDenyOom | kInserts, "list",
+       "Inserts an element into a list, before or after a pivot element.", parse_linsert}}},
+    {{.code = Operation{78},
+      .write = lrem,
+      .args = kKeyAndValue,
+      .number_count = 1,
+      .events = {'l', "lrem", Events::kBeforeDel}},
+     {{"lrem", "key count element", kWrite | kDeletes, "list",
+       "Removes occurrences of an element from a list. Returns the number removed.",
+       parse_key_number_value}}},
+    {{.code = Operation{79},
+      .write = ltrim,
+      .write_path = direct,
+      .number_count = 2,
+      .events = {'l', "ltrim", Events::kBeforeDel}},
+     {{"ltrim", "key start stop", kWrite | kDeletes, "list", "Trims a list to the given range.",
+       parse_key_and_numbers}}},
+};
 
 }  // namespace kvcluster::kv

@@ -15,6 +15,14 @@
 
 namespace kvcluster::kv {
 
+namespace flag {
+inline constexpr std::uint8_t kByRank = 0x10;
+inline constexpr std::uint8_t kByLex = 0x20;
+inline constexpr std::uint8_t kNoUpperBound = 0x40;  // only with kByLex
+inline constexpr std::uint8_t kRangeFlags =
+    kByRank | kByLex | kNoUpperBound | kReverse | kWithValues;
+}  // namespace flag
+
 // Parses ZRANGE and ZRANGESTORE, whose options select the type of range.
 [[nodiscard]] Status parse_score_range(Call& call, Request& request);
 // Parses commands whose name implies the type of range, such as ZCOUNT or ZREMRANGEBYLEX.

@@ -110,62 +110,63 @@ Status parse_zset_combine(Call& call, Request& request) {
   return {};
 }
 
-constexpr OperationSpec kCombineOperations[] = {
-    {.operation = Operation::kZsetCombine,
-     .read = zset_combine,
-     .args = {2, kAnyCount, KeyPositions::kAllButLast},
-     .number_count = 2,
-     .allowed_flags = flag::kWithValues,
-     .validate = is_valid_zset_combine},
-    {.operation = Operation::kZsetCombineCount,
-     .read = zintercard,
-     .args = kManyKeys,
-     .number_count = 1,
-     .validate = non_negative_number},
-    {.operation = Operation::kZsetStore,
-     .write = zset_store_combined,
-     .args = {3, kAnyCount, KeyPositions::kAllButLast},
-     .number_count = 2,
-     .validate = is_valid_zset_combine},
-};
-
-constexpr DataCommand kCombineCommandTable[] = {
-    {"zdiff", "numkeys key [key ...] [WITHSCORES]", kReadonly | kMovableKeys, "sorted-set",
-     "Returns the difference between the first sorted set and the others.", Operation::kZsetCombine,
-     parse_zset_combine<kDifference>},
-    {"zdiffstore", "destination numkeys key [key ...]", kWrite | kDenyOom | kMovableKeys,
-     "sorted-set", "Stores the difference of sorted sets and returns its size.",
-     Operation::kZsetStore, parse_zset_combine<kDifference>},
-    {"zinter",
-     "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE MIN|AGGREGATE "
-     "MAX] [WITHSCORES]",
-     kReadonly | kMovableKeys, "sorted-set", "Returns the intersection of sorted sets.",
-     Operation::kZsetCombine, parse_zset_combine<kIntersection>},
-    {"zintercard", "numkeys key [key ...] [LIMIT limit]", kReadonly | kMovableKeys, "sorted-set",
-     "Returns the size of the intersection of sorted sets.", Operation::kZsetCombineCount,
-     parse_intersection_count},
-    {"zinterstore",
-     "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE "
-     "MIN|AGGREGATE MAX]",
-     kWrite | kDenyOom | kMovableKeys, "sorted-set",
-     "Stores the intersection of sorted sets and returns its size.", Operation::kZsetStore,
-     parse_zset_combine<kIntersection>},
-    {"zunion",
-     "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE MIN|AGGREGATE "
-     "MAX] [WITHSCORES]",
-     kReadonly | kMovableKeys, "sorted-set", "Returns the union of sorted sets.",
-     Operation::kZsetCombine, parse_zset_combine<kUnion>},
-    {"zunionstore",
-     "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE "
-     "MIN|AGGREGATE MAX]",
-     kWrite | kDenyOom | kMovableKeys, "sorted-set",
-     "Stores the union of sorted sets and returns its size.", Operation::kZsetStore,
-     parse_zset_combine<kUnion>},
-};
+void notify_zset_store(const KeyEvents& key) {
+  constexpr BytesView kEvents[] = {"zunionstore", "zinterstore", "zdiffstore"};
+  key.emit('z', kEvents[key.request.numbers[0]]);
+}
 
 }  // namespace
 
-constinit const CommandFamily kSortedSetCombineCommands = {kCombineCommandTable,
-                                                           kCombineOperations};
+constexpr CommandFamily kSortedSetCombineCommands = {
+    // numbers: SetOperation, Aggregate; args: keys, weights
+    {{.code = Operation{144},
+      .read = zset_combine,
+      .args = {2, kAnyCount, KeyPositions::kAllButLast},
+      .number_count = 2,
+      .allowed_flags = flag::kWithValues,
+      .validate = is_valid_zset_combine},
+     {{"zdiff", "numkeys key [key ...] [WITHSCORES]", kReadonly | kMovableKeys, "sorted-set",
+       "Returns the difference between the first sorted set and the others.",
+       parse_zset_combine<kDifference>},
+      {"zinter",
+       "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE MIN|AGGREGATE "
+       "MAX] [WITHSCORES]",
+       kReadonly | kMovableKeys, "sorted-set", "Returns the intersection of sorted sets.",
+       parse_zset_combine<kIntersection>},
+      {"zunion",
+       "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE MIN|AGGREGATE "
+       "MAX] [WITHSCORES]",
+       kReadonly | kMovableKeys, "sorted-set", "Returns the union of sorted sets.",
+       parse_zset_combine<kUnion>}}},
+    {{.code = Operation{145},
+      .read = zintercard,
+      .args = kManyKeys,
+      .number_count = 1,
+      .validate = non_negative_number},
+     {{"zintercard", "numkeys key [key ...] [LIMIT limit]", kReadonly | kMovableKeys, "sorted-set",
+       "Returns the size of the intersection of sorted sets.", parse_intersection_count}}},
+    // args: destination, then those of ZUNION
+    {{.code = Operation{86},
+      .write = zset_store_combined,
+      .args = {3, kAnyCount, KeyPositions::kAllButLast},
+      .number_count = 2,
+      .validate = is_valid_zset_combine,
+      .events = {notify_zset_store}},
+     {{"zdiffstore", "destination numkeys key [key ...]",
+       kWrite | kDenyOom | kMovableKeys | kOverwrites, "sorted-set",
+       "Stores the difference of sorted sets and returns its size.",
+       parse_zset_combine<kDifference>},
+      {"zinterstore",
+       "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE "
+       "MIN|AGGREGATE MAX]",
+       kWrite | kDenyOom | kMovableKeys | kOverwrites, "sorted-set",
+       "Stores the intersection of sorted sets and returns its size.",
+       parse_zset_combine<kIntersection>},
+      {"zunionstore",
+       "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|AGGREGATE "
+       "MIN|AGGREGATE MAX]",
+       kWrite | kDenyOom | kMovableKeys | kOverwrites, "sorted-set",
+       "Stores the union of sorted sets and returns its size.", parse_zset_combine<kUnion>}}},
+};
 
 }  // namespace kvcluster::kv

@@ -16,6 +16,9 @@ namespace {
 
 using enum Command::Flag;
 
+// Bits of Request::flags.
+constexpr std::uint8_t kByIncrement = 0x02;  // ZADD INCR
+
 // --- reads ---
 
 Reply zmscore(const ReadContext& context, const Request& request) {
@@ -98,7 +101,7 @@ Reply zadd(const WriteContext& context, const Request& request) {
     const std::optional<double> old = found.score;
     double score = decode_score(request.args[i]);
     if (old ? request.has(flag::kIfMissing) : request.has(flag::kIfPresent)) continue;
-    if (request.has(flag::kByIncrement)) {
+    if (request.has(kByIncrement)) {
       score += old.value_or(0);
       if (std::isnan(score)) return Reply::error("ERR resulting score is not a number (NaN)");
     }
@@ -110,7 +113,7 @@ Reply zadd(const WriteContext& context, const Request& request) {
     set.set(member, score, found);
   }
   if (added + changed > 0) store(context, key, RecordType::kSortedSet, set);
-  if (request.has(flag::kByIncrement)) return new_score;
+  if (request.has(kByIncrement)) return new_score;
   return Reply::integer(request.has(flag::kCountChanged) ? added + changed : added);
 }
 
@@ -125,7 +128,7 @@ bool is_valid_zadd(const Request& request) {
   const bool greater = request.has(flag::kIfGreater);
   const bool less = request.has(flag::kIfLess);
   const bool only_if_missing = request.has(flag::kIfMissing);
-  return has_complete_pairs && (!request.has(flag::kByIncrement) || request.args.size() == 3) &&
+  return has_complete_pairs && (!request.has(kByIncrement) || request.args.size() == 3) &&
          !(only_if_missing && (request.has(flag::kIfPresent) || greater || less)) &&
          !(greater && less);
 }
@@ -150,9 +153,9 @@ Status parse_zadd(Call& call, Request& request) {
     BytesView name;
     std::uint8_t flag;
   };
-  static constexpr Option kAddOptions[] = {
-      {"NX", flag::kIfMissing}, {"XX", flag::kIfPresent},    {"GT", flag::kIfGreater},
-      {"LT", flag::kIfLess},    {"CH", flag::kCountChanged}, {"INCR", flag::kByIncrement}};
+  static constexpr Option kAddOptions[] = {{"NX", flag::kIfMissing},    {"XX", flag::kIfPresent},
+                                           {"GT", flag::kIfGreater},    {"LT", flag::kIfLess},
+                                           {"CH", flag::kCountChanged}, {"INCR", kByIncrement}};
   std::size_t pos = 2;
   for (; pos < call.args.size(); ++pos) {
     const auto* const option = std::ranges::find_if(
@@ -171,7 +174,7 @@ Status parse_zadd(Call& call, Request& request) {
   if ((greater && only_if_missing) || (less && only_if_missing) || (greater && less)) {
     return invalid_argument("ERR GT, LT, and/or NX options at the same time are not compatible");
   }
-  if (request.has(flag::kByIncrement) && score_member_args.size() > 2) {
+  if (request.has(kByIncrement) && score_member_args.size() > 2) {
     return invalid_argument("ERR INCR option supports a single increment-element pair");
   }
   return parse_score_pairs(call, score_member_args, request);
@@ -265,139 +268,150 @@ Reply zrangestore(const WriteContext& context, const Request& request) {
 
 constexpr RequestArgs kRange = {3, 3, KeyPositions::kFirst};
 
-constexpr OperationSpec kSortedSetOperations[] = {
-    {.operation = Operation::kZsetScores,
-     .read = zmscore,
-     .args = kKeyAndValues,
-     .allowed_flags = flag::kSingleItem,
-     .validate = is_valid_member_lookup},
-    {.operation = Operation::kZsetRank,
-     .read = zrank,
-     .args = kKeyAndValue,
-     .allowed_flags = flag::kReverse | flag::kWithValues},
-    {.operation = Operation::kZsetRange,
-     .read = zrange,
-     .args = kRange,
-     .number_count = 2,
-     .allowed_flags = flag::kRangeFlags,
-     .validate = is_valid_score_range},
-    {.operation = Operation::kZsetCount,
-     .read = zcount,
-     .args = kRange,
-     .number_count = 2,
-     .allowed_flags = flag::kRangeFlags,
-     .validate = is_valid_score_range},
-    {.operation = Operation::kZsetAdd,
-     .write = zadd,
-     .write_path = direct,
-     .args = {3, kAnyCount, KeyPositions::kFirst},
-     .allowed_flags = flag::kCountChanged | flag::kByIncrement | flag::kIfMissing |
-                      flag::kIfPresent | flag::kIfGreater | flag::kIfLess,
-     .validate = is_valid_zadd},
-    {.operation = Operation::kZsetPop,
-     .write = zpop,
-     .write_path = pop_write_path,
-     .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kHasOwner,
-     .validate = is_valid_pop,
-     .pop_type = RecordType::kSortedSet},
-    {.operation = Operation::kZsetPopAny,
-     .write = zmpop,
-     .write_path = pop_write_path,
-     .args = kManyKeys,
-     .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kHasOwner,
-     .validate = is_valid_pop_any,
-     .pop_type = RecordType::kSortedSet},
-    {.operation = Operation::kZsetRemoveRange,
-     .write = zremrange,
-     .args = kRange,
-     .number_count = 2,
-     .allowed_flags = flag::kRangeFlags,
-     .validate = is_valid_score_range},
-    {.operation = Operation::kZsetRangeStore,
-     .write = zrangestore,
-     .args = {4, 4, KeyPositions::kFirstTwo},
-     .number_count = 2,
-     .allowed_flags = flag::kRangeFlags,
-     .validate = is_valid_score_range},
-};
+void notify_zadd(const KeyEvents& key) {
+  key.emit('z', key.request.has(kByIncrement) ? "zincr" : "zadd");
+}
+
+void notify_zpop(const KeyEvents& key) {
+  key.emit('z', key.request.has(flag::kAtEnd) ? "zpopmax" : "zpopmin");
+}
+
+void notify_zremrange(const KeyEvents& key) {
+  if (key.request.has(flag::kByRank)) return key.emit('z', "zremrangebyrank");
+  key.emit('z', key.request.has(flag::kByLex) ? "zremrangebylex" : "zremrangebyscore");
+}
 
 constexpr std::uint8_t kByRank = flag::kByRank;
 constexpr std::uint8_t kByLex = flag::kByLex;
 constexpr std::uint8_t kReverse = flag::kReverse;
 
-constexpr DataCommand kSortedSetCommandTable[] = {
-    {"bzmpop", "timeout numkeys key [key ...] MIN|MAX [COUNT count]",
-     kWrite | kMovableKeys | kReadWrite | kBlocking, "sorted-set",
-     "Like ZMPOP, but blocks until a member is available.", Operation::kZsetPopAny,
-     parse_after_timeout<parse_zmpop>},
-    {"bzpopmax", "key [key ...] timeout", kWrite | kFast | kReadWrite | kBlocking, "sorted-set",
-     "Pops the highest-scoring member of the first non-empty sorted set. Blocks if all are empty.",
-     Operation::kZsetPopAny, parse_blocking_pop, flag::kAtEnd},
-    {"bzpopmin", "key [key ...] timeout", kWrite | kFast | kReadWrite | kBlocking, "sorted-set",
-     "Pops the lowest-scoring member of the first non-empty sorted set. Blocks if all are empty.",
-     Operation::kZsetPopAny, parse_blocking_pop},
-    {"zadd", "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
-     kWrite | kDenyOom | kFast, "sorted-set",
-     "Adds members to a sorted set or updates their scores.", Operation::kZsetAdd, parse_zadd},
-    {"zcount", "key min max", kReadonly | kFast, "sorted-set",
-     "Counts the members in a score range.", Operation::kZsetCount, parse_implied_range},
-    {"zincrby", "key increment member", kWrite | kDenyOom | kFast | kReadWrite, "sorted-set",
-     "Increments the score of a member.", Operation::kZsetAdd, parse_zincrby, flag::kByIncrement},
-    {"zlexcount", "key min-member max-member", kReadonly | kFast, "sorted-set",
-     "Counts the members in a lexicographic range.", Operation::kZsetCount, parse_implied_range,
-     kByLex},
-    {"zmpop", "numkeys key [key ...] MIN|MAX [COUNT count]", kWrite | kMovableKeys | kReadWrite,
-     "sorted-set", "Pops the lowest- or highest-scoring members of the first non-empty sorted set.",
-     Operation::kZsetPopAny, parse_zmpop},
-    {"zmscore", "key member [member ...]", kReadonly | kFast, "sorted-set",
-     "Returns the scores of multiple members.", Operation::kZsetScores},
-    {"zpopmax", "key [count]", kWrite | kFast | kReadWrite, "sorted-set",
-     "Removes and returns the members with the highest scores.", Operation::kZsetPop, parse_pop,
-     flag::kAtEnd},
-    {"zpopmin", "key [count]", kWrite | kFast | kReadWrite, "sorted-set",
-     "Removes and returns the members with the lowest scores.", Operation::kZsetPop, parse_pop},
-    {"zrange", "key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", kReadonly,
-     "sorted-set", "Returns a range of members by rank, score or lexicographic order.",
-     Operation::kZsetRange, parse_score_range},
-    {"zrangebylex", "key min-member max-member [LIMIT offset count]", kReadonly, "sorted-set",
-     "Returns the members in a lexicographic range.", Operation::kZsetRange, parse_implied_range,
-     kByLex},
-    {"zrangebyscore", "key min max [WITHSCORES] [LIMIT offset count]", kReadonly, "sorted-set",
-     "Returns the members in a score range.", Operation::kZsetRange, parse_implied_range},
-    {"zrangestore", "destination key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]",
-     kWrite | kDenyOom, "sorted-set", "Stores a range of a sorted set and returns its size.",
-     Operation::kZsetRangeStore, parse_score_range},
-    {"zrank", "key member [WITHSCORE]", kReadonly | kFast, "sorted-set",
-     "Returns the rank of a member, counting from the lowest score.", Operation::kZsetRank,
-     parse_zrank},
-    {"zremrangebylex", "key min-member max-member", kWrite, "sorted-set",
-     "Removes the members in a lexicographic range.", Operation::kZsetRemoveRange,
-     parse_implied_range, kByLex},
-    {"zremrangebyrank", "key start stop", kWrite, "sorted-set",
-     "Removes the members in a range of ranks.", Operation::kZsetRemoveRange, parse_implied_range,
-     kByRank},
-    {"zremrangebyscore", "key min max", kWrite, "sorted-set",
-     "Removes the members in a score range.", Operation::kZsetRemoveRange, parse_implied_range},
-    {"zrevrange", "key start stop [WITHSCORES]", kReadonly, "sorted-set",
-     "Returns the members in a range of ranks, in descending order.", Operation::kZsetRange,
-     parse_implied_range, kByRank | kReverse},
-    {"zrevrangebylex", "key max-member min-member [LIMIT offset count]", kReadonly, "sorted-set",
-     "Returns the members in a lexicographic range, in descending order.", Operation::kZsetRange,
-     parse_implied_range, kByLex | kReverse},
-    {"zrevrangebyscore", "key max min [WITHSCORES] [LIMIT offset count]", kReadonly, "sorted-set",
-     "Returns the members in a score range, in descending order.", Operation::kZsetRange,
-     parse_implied_range, kReverse},
-    {"zrevrank", "key member [WITHSCORE]", kReadonly | kFast, "sorted-set",
-     "Returns the rank of a member, counting from the highest score.", Operation::kZsetRank,
-     parse_zrank, kReverse},
-    {"zscore", "key member", kReadonly | kFast, "sorted-set", "Returns the score of a member.",
-     Operation::kZsetScores, parse_verbatim, flag::kSingleItem},
-};
-
 }  // namespace
 
-constinit const CommandFamily kSortedSetCommands = {kSortedSetCommandTable, kSortedSetOperations};
+constexpr CommandFamily kSortedSetCommands = {
+    {{.code = Operation{140},
+      .read = zmscore,
+      .args = kKeyAndValues,
+      .allowed_flags = flag::kSingleItem,
+      .validate = is_valid_member_lookup},
+     {{"zmscore", "key member [member ...]", kReadonly | kFast, "sorted-set",
+       "Returns the scores of multiple members."},
+      {"zscore", "key member", kReadonly | kFast, "sorted-set", "Returns the score of a member.",
+       parse_verbatim, flag::kSingleItem}}},
+    {{.code = Operation{141},
+      .read = zrank,
+      .args = kKeyAndValue,
+      .allowed_flags = flag::kReverse | flag::kWithValues},
+     {{"zrank", "key member [WITHSCORE]", kReadonly | kFast, "sorted-set",
+       "Returns the rank of a member, counting from the lowest score.", parse_zrank},
+      {"zrevrank", "key member [WITHSCORE]", kReadonly | kFast, "sorted-set",
+       "Returns the rank of a member, counting from the highest score.", parse_zrank, kReverse}}},
+    {{.code = Operation{142},
+      .read = zrange,
+      .args = kRange,
+      .number_count = 2,
+      .allowed_flags = flag::kRangeFlags,
+      .validate = is_valid_score_range},
+     {{"zrange", "key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", kReadonly,
+       "sorted-set", "Returns a range of members by rank, score or lexicographic order.",
+       parse_score_range},
+      {"zrangebylex", "key min-member max-member [LIMIT offset count]", kReadonly, "sorted-set",
+       "Returns the members in a lexicographic range.", parse_implied_range, kByLex},
+      {"zrangebyscore", "key min max [WITHSCORES] [LIMIT offset count]", kReadonly, "sorted-set",
+       "Returns the members in a score range.", parse_implied_range},
+      {"zrevrange", "key start stop [WITHSCORES]", kReadonly, "sorted-set",
+       "Returns the members in a range of ranks, in descending order.", parse_implied_range,
+       kByRank | kReverse},
+      {"zrevrangebylex", "key max-member min-member [LIMIT offset count]", kReadonly, "sorted-set",
+       "Returns the members in a lexicographic range, in descending order.", parse_implied_range,
+       kByLex | kReverse},
+      {"zrevrangebyscore", "key max min [WITHSCORES] [LIMIT offset count]", kReadonly, "sorted-set",
+       "Returns the members in a score range, in descending order.", parse_implied_range,
+       kReverse}}},
+    {{.code = Operation{143},
+      .read = zcount,
+      .args = kRange,
+      .number_count = 2,
+      .allowed_flags = flag::kRangeFlags,
+      .validate = is_valid_score_range},
+     {{"zcount", "key min max", kReadonly | kFast, "sorted-set",
+       "Counts the members in a score range.", parse_implied_range},
+      {"zlexcount", "key min-member max-member", kReadonly | kFast, "sorted-set",
+       "Counts the members in a lexicographic range.", parse_implied_range, kByLex}}},
+    // args: key, then score_key() and member pairs
+    {{.code = Operation::kZsetAdd,
+      .write = zadd,
+      .write_path = direct,
+      .args = {3, kAnyCount, KeyPositions::kFirst},
+      .allowed_flags = flag::kCountChanged | kByIncrement | flag::kIfMissing | flag::kIfPresent |
+                       flag::kIfGreater | flag::kIfLess,
+      .validate = is_valid_zadd,
+      .events = {notify_zadd}},
+     {{"zadd", "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
+       kWrite | kDenyOom | kFast, "sorted-set",
+       "Adds members to a sorted set or updates their scores.", parse_zadd},
+      {"zincrby", "key increment member", kWrite | kDenyOom | kFast | kReadWrite, "sorted-set",
+       "Increments the score of a member.", parse_zincrby, kByIncrement}}},
+    {{.code = Operation{83},
+      .write = zpop,
+      .write_path = pop_write_path,
+      .number_count = 1,
+      .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kHasOwner,
+      .validate = is_valid_pop,
+      .pop_type = RecordType::kSortedSet,
+      .events = {notify_zpop, Events::kBeforeDel}},
+     {{"zpopmax", "key [count]", kWrite | kFast | kReadWrite | kDeletes, "sorted-set",
+       "Removes and returns the members with the highest scores.", parse_pop, flag::kAtEnd},
+      {"zpopmin", "key [count]", kWrite | kFast | kReadWrite | kDeletes, "sorted-set",
+       "Removes and returns the members with the lowest scores.", parse_pop}}},
+    {{.code = Operation{87},
+      .write = zmpop,
+      .write_path = pop_write_path,
+      .args = kManyKeys,
+      .number_count = 1,
+      .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kHasOwner,
+      .validate = is_valid_pop_any,
+      .pop_type = RecordType::kSortedSet,
+      .events = {notify_zpop, Events::kBeforeDel}},
+     {{"bzmpop", "timeout numkeys key [key ...] MIN|MAX [COUNT count]",
+       kWrite | kMovableKeys | kReadWrite | kBlocking | kDeletes, "sorted-set",
+       "Like ZMPOP, but blocks until a member is available.", parse_after_timeout<parse_zmpop>},
+      {"bzpopmax", "key [key ...] timeout", kWrite | kFast | kReadWrite | kBlocking | kDeletes,
+       "sorted-set",
+       "Pops the highest-scoring member of the first non-empty sorted set. Blocks if all are "
+       "empty.",
+       parse_blocking_pop, flag::kAtEnd},
+      {"bzpopmin", "key [key ...] timeout", kWrite | kFast | kReadWrite | kBlocking | kDeletes,
+       "sorted-set",
+       "Pops the lowest-scoring member of the first non-empty sorted set. Blocks if all are empty.",
+       parse_blocking_pop},
+      {"zmpop", "numkeys key [key ...] MIN|MAX [COUNT count]",
+       kWrite | kMovableKeys | kReadWrite | kDeletes, "sorted-set",
+       "Pops the lowest- or highest-scoring members of the first non-empty sorted set.",
+       parse_zmpop}}},
+    {{.code = Operation{84},
+      .write = zremrange,
+      .args = kRange,
+      .number_count = 2,
+      .allowed_flags = flag::kRangeFlags,
+      .validate = is_valid_score_range,
+      .events = {notify_zremrange, Events::kBeforeDel}},
+     {{"zremrangebylex", "key min-member max-member", kWrite | kDeletes, "sorted-set",
+       "Removes the members in a lexicographic range.", parse_implied_range, kByLex},
+      {"zremrangebyrank", "key start stop", kWrite | kDeletes, "sorted-set",
+       "Removes the members in a range of ranks.", parse_implied_range, kByRank},
+      {"zremrangebyscore", "key min max", kWrite | kDeletes, "sorted-set",
+       "Removes the members in a score range.", parse_implied_range}}},
+    // args: destination, then those of ZRANGE
+    {{.code = Operation{85},
+      .write = zrangestore,
+      .args = {4, 4, KeyPositions::kFirstTwo},
+      .number_count = 2,
+      .allowed_flags = flag::kRangeFlags,
+      .validate = is_valid_score_range,
+      .events = {'z', "zrangestore"}},
+     {{"zrangestore", "destination key min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]",
+       kWrite | kDenyOom | kOverwrites, "sorted-set",
+       "Stores a range of a sorted set and returns its size.", parse_score_range}}},
+};
 
 }  // namespace kvcluster::kv

@@ -45,18 +45,18 @@ Reply config_set(const WriteContext& context, const Request& request) {
   return Reply::ok();
 }
 
-constexpr OperationSpec kSettingOperations[] = {
-    {.operation = Operation::kConfigure,
-     .write = config_set,
-     .write_path = exempt,
-     .args = {2, kAnyCount, KeyPositions::kNone},
-     .validate = is_valid_configure},
-};
-
 }  // namespace
 
 // The CONFIG command itself is defined in frontend/.
-constinit const CommandFamily kSettingCommands = {{}, kSettingOperations};
+constexpr CommandFamily kSettingCommands = {
+    // args: name, value, name, value...
+    {{.code = Operation::kConfigure,
+      .write = config_set,
+      .write_path = exempt,
+      .args = {2, kAnyCount, KeyPositions::kNone},
+      .validate = is_valid_configure,
+      .writes_user_data = false}},
+};
 
 Result<Bytes> encode_settings(Arguments pairs) {
   KV_TRY(check_settings(pairs));

@@ -90,24 +90,19 @@ Status parse_restore(Call& call, Request& request) {
   return {};
 }
 
-constexpr OperationSpec kDumpOperations[] = {
-    {.operation = Operation::kDump, .read = dump_key},
-    {.operation = Operation::kRestore,
-     .write = restore_key,
-     .args = {3, 3, KeyPositions::kFirst},
-     .allowed_flags = flag::kAbsolute | flag::kIfMissing},
-};
-
-constexpr DataCommand kDumpCommandTable[] = {
-    {"dump", "key", kReadonly, "generic", "Serializes the value of a key in Redis's format.",
-     Operation::kDump},
-    {"restore", "key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
-     kWrite | kDenyOom | kDangerous, "generic", "Creates a key from a DUMP payload.",
-     Operation::kRestore, parse_restore, flag::kIfMissing},
-};
-
 }  // namespace
 
-constinit const CommandFamily kDumpCommands = {kDumpCommandTable, kDumpOperations};
+constexpr CommandFamily kDumpCommands = {
+    {{.code = Operation{163}, .read = dump_key},
+     {{"dump", "key", kReadonly, "generic", "Serializes the value of a key in Redis's format."}}},
+    {{.code = Operation{100},
+      .write = restore_key,
+      .args = {3, 3, KeyPositions::kFirst},
+      .allowed_flags = flag::kAbsolute | flag::kIfMissing,
+      .events = {'g', "restore"}},
+     {{"restore", "key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+       kWrite | kDenyOom | kDangerous | kOverwrites, "generic",
+       "Creates a key from a DUMP payload.", parse_restore, flag::kIfMissing}}},
+};
 
 }  // namespace kvcluster::kv

@@ -48,18 +48,18 @@ bool is_valid_eviction(const Request& request) {
   });
 }
 
-constexpr OperationSpec kEvictionOperations[] = {
-    {.operation = Operation::kEvict,
-     .write = evict,
-     .write_path = exempt,
-     .args = {1, kMaxVictims, KeyPositions::kNone},
-     .number_count = 1,
-     .validate = is_valid_eviction},
-};
-
 }  // namespace
 
-constinit const CommandFamily kEvictionCommands = {{}, kEvictionOperations};
+constexpr CommandFamily kEvictionCommands = {
+    // number: index of the sample; args: table keys; internal to the leader
+    {{.code = Operation::kEvict,
+      .write = evict,
+      .write_path = exempt,
+      .args = {1, kMaxVictims, KeyPositions::kNone},
+      .number_count = 1,
+      .validate = is_valid_eviction,
+      .events = {'e', "evicted", Events::kInsteadOfDel}}},
+};
 
 // The candidates for one eviction.
 class EvictionSampler::Sample {

@@ -124,55 +124,53 @@ Status parse_getex(Call& call, Request& request) {
   return expiry.store(call.name, request);
 }
 
-constexpr OperationSpec kExpiryOperations[] = {
-    {.operation = Operation::kTtl,
-     .read = ttl_command,
-     .allowed_flags = flag::kTtlMillis | flag::kTtlAbsolute},
-    {.operation = Operation::kExpire,
-     .write = expire,
-     .write_path = direct,
-     .number_count = 1,
-     .allowed_flags = kExpiryFlags | kExpiryConditions,
-     .validate = is_valid_expire},
-    {.operation = Operation::kPersist, .write = persist, .write_path = direct},
-    {.operation = Operation::kGetEx,
-     .write = getex,
-     .number_count = 1,
-     .allowed_flags = kExpiryFlags | flag::kPersist,
-     .validate = is_valid_getex},
-};
-
-constexpr DataCommand kExpiryCommandTable[] = {
-    {"expire", "key seconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
-     "Sets a key's time to live in seconds.", Operation::kExpire, parse_expire<1000, true>},
-    {"expireat", "key unix-time-seconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
-     "Sets a key to expire at a Unix time in seconds.", Operation::kExpire,
-     parse_expire<1000, false>},
-    {"expiretime", "key", kReadonly | kFast, "generic",
-     "Returns a key's expiry as a Unix time in seconds.", Operation::kTtl, parse_verbatim,
-     flag::kTtlAbsolute},
-    {"getex",
-     "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|PERSIST]",
-     kWrite | kFast | kReadWrite, "string",
-     "Returns the value of a key and optionally changes its expiry.", Operation::kGetEx,
-     parse_getex},
-    {"persist", "key", kWrite | kFast, "generic", "Removes a key's expiry.", Operation::kPersist},
-    {"pexpire", "key milliseconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
-     "Sets a key's time to live in milliseconds.", Operation::kExpire, parse_expire<1, true>},
-    {"pexpireat", "key unix-time-milliseconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
-     "Sets a key to expire at a Unix time in milliseconds.", Operation::kExpire,
-     parse_expire<1, false>},
-    {"pexpiretime", "key", kReadonly | kFast, "generic",
-     "Returns a key's expiry as a Unix time in milliseconds.", Operation::kTtl, parse_verbatim,
-     flag::kTtlAbsolute | flag::kTtlMillis},
-    {"pttl", "key", kReadonly | kFast, "generic", "Returns a key's time to live in milliseconds.",
-     Operation::kTtl, parse_verbatim, flag::kTtlMillis},
-    {"ttl", "key", kReadonly | kFast, "generic", "Returns a key's time to live in seconds.",
-     Operation::kTtl},
-};
+void notify_getex(const KeyEvents& key) {
+  key.emit('g', key.request.has(flag::kPersist) ? "persist" : "expire");
+}
 
 }  // namespace
 
-constinit const CommandFamily kExpiryCommands = {kExpiryCommandTable, kExpiryOperations};
+constexpr CommandFamily kExpiryCommands = {
+    {{.code = Operation{6},
+      .read = ttl_command,
+      .allowed_flags = flag::kTtlMillis | flag::kTtlAbsolute,
+      .uses_keys = false},
+     {{"expiretime", "key", kReadonly | kFast, "generic",
+       "Returns a key's expiry as a Unix time in seconds.", parse_verbatim, flag::kTtlAbsolute},
+      {"pexpiretime", "key", kReadonly | kFast, "generic",
+       "Returns a key's expiry as a Unix time in milliseconds.", parse_verbatim,
+       flag::kTtlAbsolute | flag::kTtlMillis},
+      {"pttl", "key", kReadonly | kFast, "generic", "Returns a key's time to live in milliseconds.",
+       parse_verbatim, flag::kTtlMillis},
+      {"ttl", "key", kReadonly | kFast, "generic", "Returns a key's time to live in seconds."}}},
+    {{.code = Operation{41},
+      .write = expire,
+      .write_path = direct,
+      .number_count = 1,
+      .allowed_flags = kExpiryFlags | kExpiryConditions,
+      .validate = is_valid_expire,
+      .events = {'g', "expire"}},
+     {{"expire", "key seconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
+       "Sets a key's time to live in seconds.", parse_expire<1000, true>},
+      {"expireat", "key unix-time-seconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
+       "Sets a key to expire at a Unix time in seconds.", parse_expire<1000, false>},
+      {"pexpire", "key milliseconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
+       "Sets a key's time to live in milliseconds.", parse_expire<1, true>},
+      {"pexpireat", "key unix-time-milliseconds [NX|XX|GT|LT]", kWrite | kFast, "generic",
+       "Sets a key to expire at a Unix time in milliseconds.", parse_expire<1, false>}}},
+    {{.code = Operation{42}, .write = persist, .write_path = direct, .events = {'g', "persist"}},
+     {{"persist", "key", kWrite | kFast, "generic", "Removes a key's expiry."}}},
+    {{.code = Operation{37},
+      .write = getex,
+      .number_count = 1,
+      .allowed_flags = kExpiryFlags | flag::kPersist,
+      .validate = is_valid_getex,
+      .events = {notify_getex}},
+     {{"getex",
+       "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT "
+       "unix-time-milliseconds|PERSIST]",
+       kWrite | kFast | kReadWrite, "string",
+       "Returns the value of a key and optionally changes its expiry.", parse_getex}}},
+};
 
 }  // namespace kvcluster::kv

@@ -11,6 +11,15 @@
 
 namespace kvcluster::kv {
 
+namespace flag {
+inline constexpr std::uint8_t kRelative = 0x01;  // numbers[0]: milliseconds from the entry's time
+inline constexpr std::uint8_t kAbsolute = 0x02;  // numbers[0]: milliseconds since the epoch
+inline constexpr std::uint8_t kKeepTtl = 0x04;
+inline constexpr std::uint8_t kPersist = 0x08;
+inline constexpr std::uint8_t kTtlMillis = 0x01;    // TTL and its variants
+inline constexpr std::uint8_t kTtlAbsolute = 0x02;  // TTL and its variants
+}  // namespace flag
+
 struct ExpiryUnit {
   std::int64_t ms = 1;
   bool relative = true;

@@ -177,61 +177,59 @@ Status parse_hash(Call& call, Request& request) {
   return call.args.size() == 2 && is_option(call.args[1], "FULL") ? Status() : syntax_error();
 }
 
-constexpr OperationSpec kKvOperations[] = {
-    {.operation = Operation::kGetRevision, .read = get_revision},
-    {.operation = Operation::kCompareAndSet,
-     .write = compare_and_set,
-     .write_path = direct,
-     .args = kKeyAndValue,
-     .number_count = 1,
-     .validate = non_negative_number},
-    {.operation = Operation::kCompareAndDelete,
-     .write = compare_and_delete,
-     .write_path = direct,
-     .number_count = 1,
-     .validate = non_negative_number},
-    {.operation = Operation::kRevisions,
-     .read = revisions,
-     .args = {0, kAnyCount, KeyPositions::kNone}},
-    {.operation = Operation::kRange,
-     .read = range,
-     .args = {2, 2, KeyPositions::kNone},
-     .number_count = 1,
-     .validate = positive_number},
-    {.operation = Operation::kHash, .read = hash, .args = kNoArgs},
-    {.operation = Operation::kFullHash, .read = full_hash, .args = kNoArgs},
-    {.operation = Operation::kSetWallOffset,
-     .write = set_wall_offset,
-     .write_path = direct,
-     .args = kNoArgs,
-     .number_count = 1,
-     .validate = is_valid_set_wall_offset},
-};
-
-constexpr DataCommand kKvCommandTable[] = {
-    {"kv.cad", "key revision", kWrite | kFast, "kvcluster",
-     "Deletes a key if its revision matches. Returns 1 if it was deleted, otherwise 0.",
-     Operation::kCompareAndDelete, parse_compare_and_delete},
-    {"kv.cas", "key revision value", kWrite | kDenyOom | kFast | kString, "kvcluster",
-     "Sets a key if its revision matches (0 for a missing key). Returns the new revision, or nil.",
-     Operation::kCompareAndSet, parse_compare_and_set},
-    {"kv.get", "key", kReadonly | kFast | kString, "kvcluster",
-     "Returns the value and revision of a key.", Operation::kGetRevision},
-    {"kv.hash", "[FULL]", kReadonly | kNodeLocal | kMetadataOnly, "kvcluster",
-     "Returns this node's applied index, history and state checksums and key count. FULL computes "
-     "the "
-     "BLAKE2b state hash.",
-     Operation::kHash, parse_hash},
-    {"kv.once", "client sequence command [argument [argument ...]]",
-     kWrite | kDenyOom | kMovableKeys, "kvcluster",
-     "Applies a command exactly once per client ID and sequence number.", Operation::kOnce},
-    {"kv.range", "start end [LIMIT count]", kReadonly | kString, "kvcluster",
-     "Returns keys, values and revisions from start (inclusive) to end (exclusive).",
-     Operation::kRange, parse_range},
-};
-
 }  // namespace
 
-constinit const CommandFamily kKvCommands = {kKvCommandTable, kKvOperations};
+constexpr CommandFamily kKvCommands = {
+    {{.code = Operation{10}, .read = get_revision},
+     {{"kv.get", "key", kReadonly | kFast | kString, "kvcluster",
+       "Returns the value and revision of a key."}}},
+    {{.code = Operation{43},
+      .write = compare_and_set,
+      .write_path = direct,
+      .args = kKeyAndValue,
+      .number_count = 1,
+      .validate = non_negative_number,
+      .events = {'$', "set"}},
+     {{"kv.cas", "key revision value", kWrite | kDenyOom | kFast | kString, "kvcluster",
+       "Sets a key if its revision matches (0 for a missing key). Returns the new revision, or "
+       "nil.",
+       parse_compare_and_set}}},
+    {{.code = Operation{53},
+      .write = compare_and_delete,
+      .write_path = direct,
+      .number_count = 1,
+      .validate = non_negative_number},
+     {{"kv.cad", "key revision", kWrite | kFast | kDeletes, "kvcluster",
+       "Deletes a key if its revision matches. Returns 1 if it was deleted, otherwise 0.",
+       parse_compare_and_delete}}},
+    {{.code = Operation::kRevisions,
+      .read = revisions,
+      .args = {0, kAnyCount, KeyPositions::kNone}}},
+    {{.code = Operation{11},
+      .read = range,
+      .args = {2, 2, KeyPositions::kNone},
+      .number_count = 1,
+      .validate = positive_number},
+     {{"kv.range", "start end [LIMIT count]", kReadonly | kString, "kvcluster",
+       "Returns keys, values and revisions from start (inclusive) to end (exclusive).",
+       parse_range}}},
+    {{.code = Operation::kHash, .read = hash, .args = kNoArgs},
+     {{"kv.hash", "[FULL]", kReadonly | kNodeLocal | kMetadataOnly, "kvcluster",
+       "Returns this node's applied index, history and state checksums and key count. FULL "
+       "computes the BLAKE2b state hash.",
+       parse_hash}}},
+    {{.code = Operation::kFullHash, .read = full_hash, .args = kNoArgs}},
+    // number: Meta::wall_offset; internal to the leader
+    {{.code = Operation::kSetWallOffset,
+      .write = set_wall_offset,
+      .write_path = direct,
+      .args = kNoArgs,
+      .number_count = 1,
+      .validate = is_valid_set_wall_offset}},
+    {{.code = Operation::kOnce},
+     {{"kv.once", "client sequence command [argument [argument ...]]",
+       kWrite | kDenyOom | kMovableKeys, "kvcluster",
+       "Applies a command exactly once per client ID and sequence number."}}},
+};
 
 }  // namespace kvcluster::kv

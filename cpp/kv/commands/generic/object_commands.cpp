@@ -15,6 +15,12 @@ namespace {
 
 using enum Command::Flag;
 
+constexpr Operation kCopyToDatabaseCode{60};
+
+// Bits of Request::flags.
+constexpr std::uint8_t kRefCount = 0x01;   // OBJECT REFCOUNT
+constexpr std::uint8_t kFrequency = 0x02;  // OBJECT FREQ
+
 // --- RENAME, MOVE, COPY ---
 
 // Writes `value` to `key` with the type and expiry of `source`.
@@ -101,7 +107,7 @@ Status parse_copy(Call& call, Request& request) {
   }
   if (!is_valid_target_database(request))
     return call.args[1] != call.args[2] ? Status() : same_object_error();
-  request.operation = Operation::kCopyToDatabase;
+  request.operation = kCopyToDatabaseCode;
   return {};
 }
 
@@ -112,8 +118,8 @@ bool is_valid_copy(const Request& request) { return request.args[0] != request.a
 Reply object(const ReadContext& context, const Request& request) {
   const KeyLookup lookup = context.find(request.args[0]);
   if (!lookup.live) return Reply::nil();
-  if (request.has(flag::kRefCount)) return Reply::integer(1);
-  if (request.has(flag::kFrequency)) {
+  if (request.has(kRefCount)) return Reply::integer(1);
+  if (request.has(kFrequency)) {
     return Reply::error(
         "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
         "that when switching between policies at runtime LRU and LFU data will take some time to "
@@ -122,9 +128,7 @@ Reply object(const ReadContext& context, const Request& request) {
   return Reply::bulk(encoding_of(context.keyspace, lookup.record));
 }
 
-bool is_valid_object(const Request& request) {
-  return request.flags != (flag::kRefCount | flag::kFrequency);
-}
+bool is_valid_object(const Request& request) { return request.flags != (kRefCount | kFrequency); }
 
 std::unexpected<Error> unknown_subcommand(BytesView command, BytesView subcommand,
                                           BytesView supported) {
@@ -134,9 +138,9 @@ std::unexpected<Error> unknown_subcommand(BytesView command, BytesView subcomman
 
 Status parse_object(Call& call, Request& request) {
   if (is_option(call.args[1], "FREQ")) {
-    request.flags = flag::kFrequency;
+    request.flags = kFrequency;
   } else if (is_option(call.args[1], "REFCOUNT")) {
-    request.flags = flag::kRefCount;
+    request.flags = kRefCount;
   } else if (!is_option(call.args[1], "ENCODING")) {
     return unknown_subcommand("OBJECT", call.args[1], "encoding, freq, refcount");
   }
@@ -177,58 +181,73 @@ Status parse_memory(Call& call, Request& request) {
   return {};
 }
 
-constexpr OperationSpec kObjectOperations[] = {
-    {.operation = Operation::kObject,
-     .read = object,
-     .allowed_flags = flag::kRefCount | flag::kFrequency,
-     .validate = is_valid_object},
-    {.operation = Operation::kMemoryUsage,
-     .read = memory_usage,
-     .number_count = 1,
-     .validate = positive_number},
-    {.operation = Operation::kRename,
-     .write = rename,
-     .write_path = direct,
-     .args = kTwoKeys,
-     .allowed_flags = flag::kIfMissing},
-    {.operation = Operation::kCopy,
-     .write = copy,
-     .args = kTwoKeys,
-     .allowed_flags = flag::kIfMissing,
-     .validate = is_valid_copy},
-    {.operation = Operation::kCopyToDatabase,
-     .write = copy_to_database,
-     .args = kTwoKeys,
-     .number_count = 1,
-     .allowed_flags = flag::kIfMissing,
-     .validate = is_valid_target_database},
-    {.operation = Operation::kMove,
-     .write = move_key,
-     .write_path = direct,
-     .number_count = 1,
-     .validate = is_valid_target_database},
+constexpr Subcommand kMemorySubcommands[] = {
+    {"stats", "", "Return the memory usage of this node."},
+    {"usage", "<key> [SAMPLES <count>]", "Estimate the size of a key in bytes."},
 };
 
-constexpr DataCommand kObjectCommandTable[] = {
-    {"copy", "source destination [DB destination-db] [REPLACE]", kWrite | kDenyOom, "generic",
-     "Copies the value of a key to another key.", Operation::kCopy, parse_copy},
-    {"memory", "STATS|USAGE key [SAMPLES count]", kReadonly | kMetadataOnly, "server",
-     "Estimates the size of a key, or reports this node's memory usage.", Operation::kMemoryUsage,
-     parse_memory},
-    {"move", "key db", kWrite | kFast | kReadWrite, "generic",
-     "Moves a key to another database, unless it already exists there.", Operation::kMove,
-     parse_move_key},
-    {"object", "ENCODING|FREQ|REFCOUNT key", kReadonly | kMetadataOnly, "generic",
-     "Inspects a value, such as the encoding that Redis would use for it.", Operation::kObject,
-     parse_object},
-    {"rename", "key newkey", kWrite | kReadWrite, "generic", "Renames a key.", Operation::kRename},
-    {"renamenx", "key newkey", kWrite | kFast | kReadWrite, "generic",
-     "Renames a key only if the new key does not exist.", Operation::kRename, parse_verbatim,
-     flag::kIfMissing},
+constexpr Subcommand kObjectSubcommands[] = {
+    {"encoding", "<key>", "Return the encoding that Redis would use for the value."},
+    {"freq", "<key>", "Return an error, because access frequencies are not recorded."},
+    {"refcount", "<key>", "Return 1, because values are not shared."},
 };
+
+void notify_rename(const KeyEvents& key) {
+  key.emit('g', key.is_source() ? "rename_from" : "rename_to");
+}
+
+void notify_move(const KeyEvents& key) { key.emit('g', key.is_source() ? "move_from" : "move_to"); }
 
 }  // namespace
 
-constinit const CommandFamily kObjectCommands = {kObjectCommandTable, kObjectOperations};
+constexpr CommandFamily kObjectCommands = {
+    {{.code = Operation{21},
+      .read = object,
+      .allowed_flags = kRefCount | kFrequency,
+      .validate = is_valid_object,
+      .uses_keys = false},
+     {with_subcommands<kObjectSubcommands, DataCommand>(
+         {"object", "ENCODING|FREQ|REFCOUNT key", kReadonly | kMetadataOnly, "generic",
+          "Inspects a value, such as the encoding that Redis would use for it.", parse_object})}},
+    // number: elements to sample
+    {{.code = Operation{22}, .read = memory_usage, .number_count = 1, .validate = positive_number},
+     {with_subcommands<kMemorySubcommands, DataCommand>(
+         {"memory", "STATS|USAGE key [SAMPLES count]", kReadonly | kMetadataOnly, "server",
+          "Estimates the size of a key, or reports this node's memory usage.", parse_memory})}},
+    {{.code = Operation{48},
+      .write = rename,
+      .write_path = direct,
+      .args = kTwoKeys,
+      .allowed_flags = flag::kIfMissing,
+      .events = {notify_rename, Events::kInsteadOfDel | Events::kReversed}},
+     {{"rename", "key newkey", kWrite | kReadWrite | kOverwrites, "generic", "Renames a key."},
+      {"renamenx", "key newkey", kWrite | kFast | kReadWrite | kOverwrites | kInserts, "generic",
+       "Renames a key only if the new key does not exist.", parse_verbatim, flag::kIfMissing}}},
+    {{.code = Operation{49},
+      .write = copy,
+      .args = kTwoKeys,
+      .allowed_flags = flag::kIfMissing,
+      .validate = is_valid_copy,
+      .events = {'g', "copy_to"}},
+     {{"copy", "source destination [DB destination-db] [REPLACE]", kWrite | kDenyOom | kOverwrites,
+       "generic", "Copies the value of a key to another key.", parse_copy}}},
+    // number: database
+    {{.code = kCopyToDatabaseCode,
+      .write = copy_to_database,
+      .args = kTwoKeys,
+      .number_count = 1,
+      .allowed_flags = flag::kIfMissing,
+      .validate = is_valid_target_database,
+      .denies_oom = true,
+      .events = {'g', "copy_to"}}},
+    {{.code = Operation{58},
+      .write = move_key,
+      .write_path = direct,
+      .number_count = 1,
+      .validate = is_valid_target_database,
+      .events = {notify_move, Events::kInsteadOfDel | Events::kReversed}},
+     {{"move", "key db", kWrite | kFast | kReadWrite, "generic",
+       "Moves a key to another database, unless it already exists there.", parse_move_key}}},
+};
 
 }  // namespace kvcluster::kv

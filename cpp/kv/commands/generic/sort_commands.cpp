@@ -22,6 +22,8 @@ namespace {
 
 using enum Command::Flag;
 
+constexpr Operation kSortCode{153};
+
 struct SortEntry {
   BytesView element;
   std::size_t original_index;       // breaks ties
@@ -191,7 +193,7 @@ Status parse_sort(Call& call, Request& request) {
   if (options->destination) {
     request.args.insert(request.args.begin(), *options->destination);
   } else {
-    request.operation = Operation::kSort;
+    request.operation = kSortCode;
   }
   return {};
 }
@@ -207,36 +209,27 @@ std::vector<KeyAccess> sort_keys(Arguments args) {
   return accesses;
 }
 
-constexpr OperationSpec kSortOperations[] = {
-    {.operation = Operation::kSort,
-     .read = sort_ro,
-     .args = kKeyAndAnyValues,
-     .validate = is_valid_sort},
-    {.operation = Operation::kSortStore,
-     .write = sort_store,
-     .args = {2, kAnyCount, KeyPositions::kFirstTwo},
-     .validate = is_valid_sort},
-};
-
-constexpr DataCommand kSortCommandTable[] = {
-    with_key_finder(
-        sort_keys,
-        {"sort",
-         "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC|DESC] [ALPHA] "
-         "[STORE destination]",
-         kWrite | kDenyOom | kMovableKeys | kDangerous | kSorts, "list",
-         "Sorts a list, set or sorted set. Returns the result or stores it as a list.",
-         Operation::kSortStore, parse_sort}),
-    with_key_finder(
-        sort_source_key,
-        {"sort_ro",
-         "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC|DESC] [ALPHA]",
-         kReadonly | kMovableKeys | kDangerous | kSorts, "list", "Like SORT, but read-only.",
-         Operation::kSort, parse_sort}),
-};
-
 }  // namespace
 
-constinit const CommandFamily kSortCommands = {kSortCommandTable, kSortOperations};
+constexpr CommandFamily kSortCommands = {
+    {{.code = kSortCode, .read = sort_ro, .args = kKeyAndAnyValues, .validate = is_valid_sort},
+     {with_key_finder(sort_source_key, {"sort_ro",
+                                        "key [BY pattern] [LIMIT offset count] [GET pattern [GET "
+                                        "pattern ...]] [ASC|DESC] [ALPHA]",
+                                        kReadonly | kMovableKeys | kDangerous | kSorts, "list",
+                                        "Like SORT, but read-only.", parse_sort})}},
+    {{.code = Operation{93},
+      .write = sort_store,
+      .args = {2, kAnyCount, KeyPositions::kFirstTwo},
+      .validate = is_valid_sort,
+      .events = {'l', "sortstore"}},
+     {with_key_finder(
+         sort_keys, {"sort",
+                     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] "
+                     "[ASC|DESC] [ALPHA] [STORE destination]",
+                     kWrite | kDenyOom | kMovableKeys | kDangerous | kSorts | kOverwrites, "list",
+                     "Sorts a list, set or sorted set. Returns the result or stores it as a list.",
+                     parse_sort})}},
+};
 
 }  // namespace kvcluster::kv

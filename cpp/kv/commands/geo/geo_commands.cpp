@@ -157,83 +157,76 @@ std::vector<KeyAccess> radius_keys(Arguments args) {
   return accesses;
 }
 
-constexpr OperationSpec kGeoOperations[] = {
-    {.operation = Operation::kGeoPos,
-     .read = describe_members<point_reply>,
-     .args = kKeyAndAnyValues},
-    {.operation = Operation::kGeoHashes,
-     .read = describe_members<geohash_reply>,
-     .args = kKeyAndAnyValues},
-    {.operation = Operation::kGeoDistance,
-     .read = geodist,
-     .args = {4, 4},
-     .validate = is_valid_distance},
-    {.operation = Operation::kGeoSearch,
-     .read = geosearch,
-     .args = {3, 3},
-     .number_count = 1,
-     .allowed_flags = kSearchFlags,
-     .validate = is_valid_search},
-    {.operation = Operation::kGeoSearchStore,
-     .write = geosearchstore,
-     .args = {4, 4, KeyPositions::kFirstTwo},
-     .number_count = 2,
-     .allowed_flags = kSearchFlags,
-     .validate = is_valid_search},
-};
+void notify_geo_store(const KeyEvents& key) {
+  key.emit('z', key.request.numbers[1] != 0 ? "georadiusstore" : "geosearchstore");
+}
 
-constexpr DataCommand kGeoCommandTable[] = {
-    {"geoadd", "key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]",
-     kWrite | kDenyOom, "geo",
-     "Adds or updates locations in a sorted set. Returns the number of new members.",
-     Operation::kZsetAdd, parse_add},
-    {"geodist", "key member member [M|KM|FT|MI]", kReadonly, "geo",
-     "Returns the distance between two members.", Operation::kGeoDistance, parse_distance},
-    {"geohash", "key [member [member ...]]", kReadonly, "geo",
-     "Returns the standard geohash of each member.", Operation::kGeoHashes},
-    {"geopos", "key [member [member ...]]", kReadonly, "geo",
-     "Returns the longitude and latitude of each member.", Operation::kGeoPos},
-    with_key_finder(
-        radius_keys,
-        {"georadius",
-         "key longitude latitude radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] "
-         "[WITHDIST] [WITHHASH] [STORE destination|STOREDIST destination]",
-         kWrite | kDenyOom | kMovableKeys, "geo",
-         "Returns or stores the members within a radius of a point.", Operation::kGeoSearchStore,
-         parse_radius}),
-    {"georadius_ro",
-     "key longitude latitude radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] "
-     "[WITHDIST] [WITHHASH]",
-     kReadonly, "geo", "Returns the members within a radius of a point.", Operation::kGeoSearch,
-     parse_radius},
-    with_key_finder(
-        radius_keys,
-        {"georadiusbymember",
-         "key member radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] "
-         "[WITHHASH] [STORE destination|STOREDIST destination]",
-         kWrite | kDenyOom | kMovableKeys, "geo",
-         "Returns or stores the members within a radius of a member.", Operation::kGeoSearchStore,
-         parse_radius, kFromMember}),
-    {"georadiusbymember_ro",
-     "key member radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] "
-     "[WITHHASH]",
-     kReadonly, "geo", "Returns the members within a radius of a member.", Operation::kGeoSearch,
-     parse_radius, kFromMember},
-    {"geosearch",
-     "key <FROMMEMBER member|FROMLONLAT longitude latitude> <BYRADIUS radius unit|BYBOX width "
-     "height unit> [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
-     kReadonly, "geo", "Returns the members inside a circle or box. The unit is M, KM, FT or MI.",
-     Operation::kGeoSearch, parse_search},
-    {"geosearchstore",
-     "destination key <FROMMEMBER member|FROMLONLAT longitude latitude> <BYRADIUS radius "
-     "unit|BYBOX width height unit> [ASC|DESC] [COUNT count [ANY]] [STOREDIST]",
-     kWrite | kDenyOom, "geo", "Stores the result of a GEOSEARCH and returns its size.",
-     Operation::kGeoSearchStore, parse_search},
+constexpr CommandFamily kDefinitions = {
+    {{.code = Operation{149}, .read = describe_members<point_reply>, .args = kKeyAndAnyValues},
+     {{"geopos", "key [member [member ...]]", kReadonly, "geo",
+       "Returns the longitude and latitude of each member."}}},
+    {{.code = Operation{150}, .read = describe_members<geohash_reply>, .args = kKeyAndAnyValues},
+     {{"geohash", "key [member [member ...]]", kReadonly, "geo",
+       "Returns the standard geohash of each member."}}},
+    {{.code = Operation{151}, .read = geodist, .args = {4, 4}, .validate = is_valid_distance},
+     {{"geodist", "key member member [M|KM|FT|MI]", kReadonly, "geo",
+       "Returns the distance between two members.", parse_distance}}},
+    {{.code = kGeoSearchCode,
+      .read = geosearch,
+      .args = {3, 3},
+      .number_count = 1,
+      .allowed_flags = kSearchFlags,
+      .validate = is_valid_search},
+     {{"georadius_ro",
+       "key longitude latitude radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] "
+       "[WITHDIST] [WITHHASH]",
+       kReadonly, "geo", "Returns the members within a radius of a point.", parse_radius},
+      {"georadiusbymember_ro",
+       "key member radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] "
+       "[WITHHASH]",
+       kReadonly, "geo", "Returns the members within a radius of a member.", parse_radius,
+       kFromMember},
+      {"geosearch",
+       "key <FROMMEMBER member|FROMLONLAT longitude latitude> <BYRADIUS radius unit|BYBOX width "
+       "height unit> [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
+       kReadonly, "geo", "Returns the members inside a circle or box. The unit is M, KM, FT or MI.",
+       parse_search}}},
+    {{.code = kGeoSearchStoreCode,
+      .write = geosearchstore,
+      .args = {4, 4, KeyPositions::kFirstTwo},
+      .number_count = 2,
+      .allowed_flags = kSearchFlags,
+      .validate = is_valid_search,
+      .events = {notify_geo_store}},
+     {with_key_finder(
+          radius_keys,
+          {"georadius",
+           "key longitude latitude radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] "
+           "[WITHDIST] [WITHHASH] [STORE destination|STOREDIST destination]",
+           kWrite | kDenyOom | kMovableKeys | kOverwrites, "geo",
+           "Returns or stores the members within a radius of a point.", parse_radius}),
+      with_key_finder(radius_keys,
+                      {"georadiusbymember",
+                       "key member radius M|KM|FT|MI [ASC|DESC] [COUNT count [ANY]] [WITHCOORD] "
+                       "[WITHDIST] [WITHHASH] [STORE destination|STOREDIST destination]",
+                       kWrite | kDenyOom | kMovableKeys | kOverwrites, "geo",
+                       "Returns or stores the members within a radius of a member.", parse_radius,
+                       kFromMember}),
+      {"geosearchstore",
+       "destination key <FROMMEMBER member|FROMLONLAT longitude latitude> <BYRADIUS radius "
+       "unit|BYBOX width height unit> [ASC|DESC] [COUNT count [ANY]] [STOREDIST]",
+       kWrite | kDenyOom | kOverwrites, "geo",
+       "Stores the result of a GEOSEARCH and returns its size.", parse_search}}},
+    {{.code = Operation::kZsetAdd},
+     {{"geoadd", "key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]",
+       kWrite | kDenyOom, "geo",
+       "Adds or updates locations in a sorted set. Returns the number of new members.",
+       parse_add}}},
 };
 
 }  // namespace
 }  // namespace geo
 
-constinit const CommandFamily kGeoCommands = {geo::kGeoCommandTable, geo::kGeoOperations};
+constexpr CommandFamily kGeoCommands = geo::kDefinitions;
 
 }  // namespace kvcluster::kv

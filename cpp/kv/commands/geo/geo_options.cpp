@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/codec/operation_spec.hpp"
 #include "kv/collection/score.hpp"
+#include "kv/commands/collection/collection_options.hpp"
 
 namespace kvcluster::kv::geo {
 namespace {
@@ -134,7 +136,7 @@ Status finish_search(const ParseState& state, BytesView store_name, Call& call, 
                               area.half_height_m, unit_m}) {
     call.scratch += score_key(number);
   }
-  request.operation = state.destination ? Operation::kGeoSearchStore : Operation::kGeoSearch;
+  request.operation = state.destination ? kGeoSearchStoreCode : kGeoSearchCode;
   request.numbers[1] = call.name.starts_with("georadius") ? 1 : 0;
   if (state.destination) request.args.push_back(*state.destination);
   request.args.insert(request.args.end(), {key, member, call.scratch});

@@ -14,6 +14,9 @@
 
 namespace kvcluster::kv::geo {
 
+inline constexpr Operation kGeoSearchStoreCode{92};
+inline constexpr Operation kGeoSearchCode{152};
+
 // Request flags for searches.
 inline constexpr std::uint8_t kWithDistance = 0x01;  // when storing, use the distance as the score
 inline constexpr std::uint8_t kWithHash = 0x02;

@@ -107,29 +107,22 @@ std::vector<KeyAccess> pfmerge_keys(Arguments args) {
   return accesses;
 }
 
-constexpr OperationSpec kHyperLogLogOperations[] = {
-    {.operation = Operation::kHllAdd,
-     .write = pfadd,
-     .write_path = direct_outside_multi,
-     .args = kKeyAndAnyValues},
-    {.operation = Operation::kHllCount, .read = pfcount, .args = kManyKeys},
-    {.operation = Operation::kHllMerge, .write = pfmerge, .args = kManyKeys},
-};
-
-constexpr DataCommand kHyperLogLogCommandTable[] = {
-    {"pfadd", "key [element [element ...]]", kWrite | kDenyOom | kFast, "hyperloglog",
-     "Adds elements to a HyperLogLog. Returns 1 if it changed.", Operation::kHllAdd},
-    {"pfcount", "key [key ...]", kReadonly, "hyperloglog",
-     "Estimates the number of distinct elements in the union of HyperLogLogs.",
-     Operation::kHllCount},
-    with_key_finder(pfmerge_keys,
-                    {"pfmerge", "key [key ...]", kWrite | kDenyOom, "hyperloglog",
-                     "Merges HyperLogLogs into the first key.", Operation::kHllMerge}),
-};
-
 }  // namespace
 
-constinit const CommandFamily kHyperLogLogCommands = {kHyperLogLogCommandTable,
-                                                      kHyperLogLogOperations};
+constexpr CommandFamily kHyperLogLogCommands = {
+    {{.code = Operation{90},
+      .write = pfadd,
+      .write_path = direct_outside_multi,
+      .args = kKeyAndAnyValues,
+      .events = {'$', "pfadd"}},
+     {{"pfadd", "key [element [element ...]]", kWrite | kDenyOom | kFast | kInserts, "hyperloglog",
+       "Adds elements to a HyperLogLog. Returns 1 if it changed."}}},
+    {{.code = Operation{148}, .read = pfcount, .args = kManyKeys},
+     {{"pfcount", "key [key ...]", kReadonly, "hyperloglog",
+       "Estimates the number of distinct elements in the union of HyperLogLogs."}}},
+    {{.code = Operation{91}, .write = pfmerge, .args = kManyKeys, .events = {'$', "pfadd"}},
+     {with_key_finder(pfmerge_keys, {"pfmerge", "key [key ...]", kWrite | kDenyOom | kInserts,
+                                     "hyperloglog", "Merges HyperLogLogs into the first key."})}},
+};
 
 }  // namespace kvcluster::kv

@@ -16,6 +16,8 @@ namespace {
 
 using enum Command::Flag;
 
+constexpr Operation kImportStatusCode{181};
+
 constexpr std::size_t kMaxImportPositionBytes = 1024;
 
 Status check_import_position(BytesView position) {
@@ -181,46 +183,52 @@ bool is_valid_import_apply(const Request& batch) {
          });
 }
 
-constexpr Subcommand kImportSubcommands[] = {
-    {"apply", 5, Operation::kImportApply, 0, parse_import_apply},
-    {"begin", 5, Operation::kImportBegin, 0, parse_import_begin},
-    {"finish", -2, Operation::kImportFinish, 0, parse_import_finish},
-    {"status", 2, Operation::kImportStatus},
+constexpr DataSubcommand kImportSubcommands[] = {
+    {"apply", "<expected> <position> <commands>",
+     "Apply a batch of RESP commands and move the import to <position>.", 0, 5,
+     Operation::kImportApply, parse_import_apply},
+    {"begin", "<expected> <position> (EMPTY|MERGE|REPLACE|RELOAD)",
+     "Start an import and stop freeing expired keys.", 0, 5, Operation::kImportBegin,
+     parse_import_begin},
+    {"finish", "[<expected>]", "End the import and resume freeing expired keys.", 0, -2,
+     Operation::kImportFinish, parse_import_finish},
+    {"status", "", "Return the position and state of the import.", 0, 2, kImportStatusCode},
 };
 
 Status parse_import(Call& call, Request& request) {
   return parse_subcommand(call, "KV.IMPORT", kImportSubcommands, request);
 }
 
-constexpr OperationSpec kImportOperations[] = {
-    {.operation = Operation::kImportStatus, .read = import_status, .args = kNoArgs},
-    {.operation = Operation::kImportBegin,
-     .write = import_begin,
-     .write_path = direct_outside_multi,
-     .args = {2, 2, KeyPositions::kNone},
-     .number_count = 1,
-     .validate = is_valid_import_begin},
-    // Outside MULTI, needs_dry_run() chooses the path from the writes of the batch.
-    {.operation = Operation::kImportApply,
-     .write = import_apply,
-     .args = {2, kAnyCount, KeyPositions::kNone},
-     .validate = is_valid_import_apply},
-    {.operation = Operation::kImportFinish,
-     .write = import_finish,
-     .write_path = direct,
-     .args = {0, 1, KeyPositions::kNone}},
-};
-
-constexpr DataCommand kImportCommandTable[] = {
-    {"kv.import", "APPLY|BEGIN|FINISH|STATUS [expected] [position] [commands|mode]",
-     kWrite | kReadWrite | kDenyOom | kAdmin, "kvcluster",
-     "Applies the writes of another server exactly once and in order.", Operation::kImportApply,
-     parse_import},
-};
-
 }  // namespace
 
-constinit const CommandFamily kImportCommands = {kImportCommandTable, kImportOperations};
+constexpr CommandFamily kImportCommands = {
+    {{.code = kImportStatusCode, .read = import_status, .args = kNoArgs}},
+    // number: ImportMode; args: expected position, new position
+    {{.code = Operation::kImportBegin,
+      .write = import_begin,
+      .write_path = direct_outside_multi,
+      .args = {2, 2, KeyPositions::kNone},
+      .number_count = 1,
+      .validate = is_valid_import_begin,
+      .writes_user_data = false}},
+    // Outside MULTI, needs_dry_run() chooses the path from the writes of the batch.
+    // args: expected position, new position, encoded plain writes...
+    {{.code = Operation::kImportApply,
+      .write = import_apply,
+      .args = {2, kAnyCount, KeyPositions::kNone},
+      .validate = is_valid_import_apply,
+      .writes_user_data = false},
+     {with_subcommands<kImportSubcommands, DataCommand>(
+         {"kv.import", "APPLY|BEGIN|FINISH|STATUS [expected] [position] [commands|mode]",
+          kWrite | kReadWrite | kDenyOom | kAdmin, "kvcluster",
+          "Applies the writes of another server exactly once and in order.", parse_import})}},
+    // args: the expected position, if any
+    {{.code = Operation::kImportFinish,
+      .write = import_finish,
+      .write_path = direct,
+      .args = {0, 1, KeyPositions::kNone},
+      .writes_user_data = false}},
+};
 
 Reply evaluate_import_batch(const WriteContext& context, const Request& batch, Bytes& logged) {
   Request evaluated_batch = batch;

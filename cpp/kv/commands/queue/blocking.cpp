@@ -7,6 +7,8 @@
 namespace kvcluster::kv {
 namespace {
 
+constexpr Operation kProbeCode{180};
+
 std::vector<AwaitedKey> keys_awaited_by(const Request& request) {
   const OperationSpec& operation = *find_operation(request.operation);
   // A move blocks only on its source. The second key is the destination.
@@ -41,13 +43,6 @@ bool is_valid_probe(const Request& probe_request) {
   return operation && is_write(*operation) && decode_request(probe_request.args[0]);
 }
 
-constexpr OperationSpec kBlockingOperations[] = {
-    {.operation = Operation::kProbe,
-     .read = probe,
-     .args = {1, 1, KeyPositions::kNone},
-     .validate = is_valid_probe},
-};
-
 Request decode_blocking_request(BytesView encoded) {
   auto request = decode_request(encoded);
   KV_CHECK(request, "cannot decode blocking request as a single command");
@@ -56,14 +51,20 @@ Request decode_blocking_request(BytesView encoded) {
 
 }  // namespace
 
-constinit const CommandFamily kBlockingCommands = {{}, kBlockingOperations};
+constexpr CommandFamily kBlockingCommands = {
+    // args: a blocking write
+    {{.code = kProbeCode,
+      .read = probe,
+      .args = {1, 1, KeyPositions::kNone},
+      .validate = is_valid_probe}},
+};
 
 std::vector<AwaitedKey> awaited_keys(BytesView encoded) {
   return keys_awaited_by(decode_blocking_request(encoded));
 }
 
 void encode_probe(BytesView encoded, Bytes& out) {
-  encode({.operation = Operation::kProbe,
+  encode({.operation = kProbeCode,
           .args = {encoded},
           .database = decode_blocking_request(encoded).database},
          out);

@@ -13,6 +13,9 @@ namespace {
 
 using enum Command::Flag;
 
+// Bits of Request::flags.
+constexpr std::uint8_t kToEnd = 0x01;  // LMOVE: push to the destination's tail
+
 void push_at(MutableSequence& list, bool at_end, BytesView value) {
   list.insert(list.locate_rank(at_end ? list.size() : 0), {.key = {}, .value = value});
 }
@@ -108,7 +111,7 @@ Reply lmove(const WriteContext& context, const Request& request) {
       context.needs_reply ? context.meter().bulk(list.load(position).value) : Reply::nil();
   const Bytes entry = list.detach(position);
   const auto push = [&](MutableSequence& target) {
-    target.attach(request.has(flag::kToEnd) ? target.size() : 0, entry);
+    target.attach(request.has(kToEnd) ? target.size() : 0, entry);
     store(context, to, RecordType::kList, target);
   };
   if (from == to) {
@@ -127,7 +130,7 @@ Status parse_lmove(Call& call, Request& request) {
     request.flags = flag::kAtEnd;
     return {};
   }
-  constexpr std::uint8_t kFlags[] = {flag::kAtEnd, flag::kToEnd};
+  constexpr std::uint8_t kFlags[] = {flag::kAtEnd, kToEnd};
   for (std::size_t i = 0; i < 2; ++i) {
     if (is_option(call.args[3 + i], "RIGHT")) {
       request.flags |= kFlags[i];
@@ -145,81 +148,90 @@ Status parse_blocking_move(Call& call, Request& request) {
   return parse_timeout(timeout, call);
 }
 
-constexpr OperationSpec kListEndOperations[] = {
-    {.operation = Operation::kListPush,
-     .write = list_push,
-     .write_path = direct,
-     .args = kKeyAndValues,
-     .allowed_flags = flag::kAtEnd | flag::kIfPresent},
-    {.operation = Operation::kListPop,
-     .write = list_pop,
-     .write_path = pop_write_path,
-     .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kHasOwner,
-     .validate = is_valid_pop,
-     .pop_type = RecordType::kList},
-    {.operation = Operation::kListPopAny,
-     .write = lmpop,
-     .write_path = pop_write_path,
-     .args = kManyKeys,
-     .number_count = 1,
-     .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kHasOwner,
-     .validate = is_valid_pop_any,
-     .pop_type = RecordType::kList},
-    {.operation = Operation::kListMove,
-     .write = lmove,
-     .write_path = direct_outside_multi,
-     .args = kTwoKeys,
-     .allowed_flags = flag::kAtEnd | flag::kToEnd,
-     .pop_type = RecordType::kList},
-};
+void notify_push(const KeyEvents& key) {
+  key.emit('l', key.request.has(flag::kAtEnd) ? "rpush" : "lpush");
+}
 
-constexpr DataCommand kListEndCommandTable[] = {
-    {"blmove", "source destination LEFT|RIGHT LEFT|RIGHT timeout",
-     kWrite | kDenyOom | kReadWrite | kBlocking, "list",
-     "Like LMOVE, but blocks until an element is available.", Operation::kListMove,
-     parse_blocking_move},
-    {"blmpop", "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]",
-     kWrite | kMovableKeys | kReadWrite | kBlocking, "list",
-     "Like LMPOP, but blocks until an element is available.", Operation::kListPopAny,
-     parse_after_timeout<parse_lmpop>},
-    {"blpop", "key [key ...] timeout", kWrite | kReadWrite | kBlocking, "list",
-     "Pops the first element of the first non-empty list. Blocks if all are empty.",
-     Operation::kListPopAny, parse_blocking_pop},
-    {"brpop", "key [key ...] timeout", kWrite | kReadWrite | kBlocking, "list",
-     "Pops the last element of the first non-empty list. Blocks if all are empty.",
-     Operation::kListPopAny, parse_blocking_pop, flag::kAtEnd},
-    {"brpoplpush", "source destination timeout", kWrite | kDenyOom | kReadWrite | kBlocking, "list",
-     "Like RPOPLPUSH, but blocks until an element is available.", Operation::kListMove,
-     parse_blocking_move},
-    {"lmove", "source destination LEFT|RIGHT LEFT|RIGHT", kWrite | kDenyOom | kReadWrite, "list",
-     "Pops an element from one list and pushes it onto another.", Operation::kListMove,
-     parse_lmove},
-    {"lmpop", "numkeys key [key ...] LEFT|RIGHT [COUNT count]", kWrite | kMovableKeys | kReadWrite,
-     "list", "Pops elements from the first non-empty list.", Operation::kListPopAny, parse_lmpop},
-    {"lpop", "key [count]", kWrite | kFast | kReadWrite, "list",
-     "Removes and returns the first elements of a list.", Operation::kListPop, parse_list_pop},
-    {"lpush", "key element [element ...]", kWrite | kDenyOom | kFast, "list",
-     "Prepends elements to a list. Returns the new length.", Operation::kListPush},
-    {"lpushx", "key element [element ...]", kWrite | kDenyOom | kFast, "list",
-     "Prepends elements to a list only if the list exists.", Operation::kListPush, parse_verbatim,
-     flag::kIfPresent},
-    {"rpop", "key [count]", kWrite | kFast | kReadWrite, "list",
-     "Removes and returns the last elements of a list.", Operation::kListPop, parse_list_pop,
-     flag::kAtEnd},
-    {"rpoplpush", "source destination", kWrite | kDenyOom | kReadWrite, "list",
-     "Moves the last element of one list to the front of another.", Operation::kListMove,
-     parse_lmove},
-    {"rpush", "key element [element ...]", kWrite | kDenyOom | kFast, "list",
-     "Appends elements to a list. Returns the new length.", Operation::kListPush, parse_verbatim,
-     flag::kAtEnd},
-    {"rpushx", "key element [element ...]", kWrite | kDenyOom | kFast, "list",
-     "Appends elements to a list only if the list exists.", Operation::kListPush, parse_verbatim,
-     flag::kAtEnd | flag::kIfPresent},
-};
+void notify_pop(const KeyEvents& key) {
+  key.emit('l', key.request.has(flag::kAtEnd) ? "rpop" : "lpop");
+}
+
+void notify_lmove(const KeyEvents& key) {
+  if (key.name == key.request.args[1]) key.emit('l', key.request.has(kToEnd) ? "rpush" : "lpush");
+  if (key.is_source()) notify_pop(key);
+}
 
 }  // namespace
 
-constinit const CommandFamily kListEndCommands = {kListEndCommandTable, kListEndOperations};
+constexpr CommandFamily kListEndCommands = {
+    {{.code = Operation::kListPush,
+      .write = list_push,
+      .write_path = direct,
+      .args = kKeyAndValues,
+      .allowed_flags = flag::kAtEnd | flag::kIfPresent,
+      .events = {notify_push}},
+     {{"lpush", "key element [element ...]", kWrite | kDenyOom | kFast | kInserts, "list",
+       "Prepends elements to a list. Returns the new length."},
+      {"lpushx", "key element [element ...]", kWrite | kDenyOom | kFast | kInserts, "list",
+       "Prepends elements to a list only if the list exists.", parse_verbatim, flag::kIfPresent},
+      {"rpush", "key element [element ...]", kWrite | kDenyOom | kFast | kInserts, "list",
+       "Appends elements to a list. Returns the new length.", parse_verbatim, flag::kAtEnd},
+      {"rpushx", "key element [element ...]", kWrite | kDenyOom | kFast | kInserts, "list",
+       "Appends elements to a list only if the list exists.", parse_verbatim,
+       flag::kAtEnd | flag::kIfPresent}}},
+    {{.code = Operation{75},
+      .write = list_pop,
+      .write_path = pop_write_path,
+      .number_count = 1,
+      .allowed_flags = flag::kAtEnd | flag::kHasCount | flag::kHasOwner,
+      .validate = is_valid_pop,
+      .pop_type = RecordType::kList,
+      .events = {notify_pop, Events::kBeforeDel}},
+     {{"lpop", "key [count]", kWrite | kFast | kReadWrite | kDeletes, "list",
+       "Removes and returns the first elements of a list.", parse_list_pop},
+      {"rpop", "key [count]", kWrite | kFast | kReadWrite | kDeletes, "list",
+       "Removes and returns the last elements of a list.", parse_list_pop, flag::kAtEnd}}},
+    {{.code = Operation{81},
+      .write = lmpop,
+      .write_path = pop_write_path,
+      .args = kManyKeys,
+      .number_count = 1,
+      .allowed_flags = flag::kAtEnd | flag::kSingleItem | flag::kHasOwner,
+      .validate = is_valid_pop_any,
+      .pop_type = RecordType::kList,
+      .events = {notify_pop, Events::kBeforeDel}},
+     {{"blmpop", "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]",
+       kWrite | kMovableKeys | kReadWrite | kBlocking | kDeletes, "list",
+       "Like LMPOP, but blocks until an element is available.", parse_after_timeout<parse_lmpop>},
+      {"blpop", "key [key ...] timeout", kWrite | kReadWrite | kBlocking | kDeletes, "list",
+       "Pops the first element of the first non-empty list. Blocks if all are empty.",
+       parse_blocking_pop},
+      {"brpop", "key [key ...] timeout", kWrite | kReadWrite | kBlocking | kDeletes, "list",
+       "Pops the last element of the first non-empty list. Blocks if all are empty.",
+       parse_blocking_pop, flag::kAtEnd},
+      {"lmpop", "numkeys key [key ...] LEFT|RIGHT [COUNT count]",
+       kWrite | kMovableKeys | kReadWrite | kDeletes, "list",
+       "Pops elements from the first non-empty list.", parse_lmpop}}},
+    // Unlike in Redis, LMOVE is allowed above the quota, because workers use it to drain queues.
+    {{.code = Operation::kListMove,
+      .write = lmove,
+      .write_path = direct_outside_multi,
+      .args = kTwoKeys,
+      .allowed_flags = flag::kAtEnd | kToEnd,
+      .pop_type = RecordType::kList,
+      .denies_oom = false,
+      .events = {notify_lmove, Events::kBeforeDel | Events::kReversed}},
+     {{"blmove", "source destination LEFT|RIGHT LEFT|RIGHT timeout",
+       kWrite | kDenyOom | kReadWrite | kBlocking | kInserts, "list",
+       "Like LMOVE, but blocks until an element is available.", parse_blocking_move},
+      {"brpoplpush", "source destination timeout",
+       kWrite | kDenyOom | kReadWrite | kBlocking | kInserts, "list",
+       "Like RPOPLPUSH, but blocks until an element is available.", parse_blocking_move},
+      {"lmove", "source destination LEFT|RIGHT LEFT|RIGHT",
+       kWrite | kDenyOom | kReadWrite | kInserts, "list",
+       "Pops an element from one list and pushes it onto another.", parse_lmove},
+      {"rpoplpush", "source destination", kWrite | kDenyOom | kReadWrite | kInserts, "list",
+       "Moves the last element of one list to the front of another.", parse_lmove}}},
+};
 
 }  // namespace kvcluster::kv

@@ -16,24 +16,18 @@ Reply publish_message(const WriteContext& context, const Request& request) {
   return Reply::integer(0);
 }
 
-constexpr OperationSpec kPublishOperations[] = {
-    {.operation = Operation::kPublish,
-     .write = publish_message,
-     .write_path = direct,
-     .args = {2, 2, KeyPositions::kNone},
-     .allowed_flags = flag::kSharded},
-};
-
-constexpr DataCommand kPublishCommandTable[] = {
-    {"publish", "channel message", kFast, "pubsub",
-     "Sends a message to subscribers on all nodes. Returns the number of receivers.",
-     Operation::kPublish, parse_verbatim},
-    {"spublish", "channel message", kFast, "pubsub", "Like PUBLISH, but for a shard channel.",
-     Operation::kPublish, parse_verbatim, flag::kSharded},
-};
-
 }  // namespace
 
-constinit const CommandFamily kPublishCommands = {kPublishCommandTable, kPublishOperations};
+constexpr CommandFamily kPublishCommands = {
+    {{.code = Operation::kPublish,
+      .write = publish_message,
+      .write_path = direct,
+      .args = {2, 2, KeyPositions::kNone},
+      .allowed_flags = flag::kSharded},
+     {{"publish", "channel message", kFast, "pubsub",
+       "Sends a message to subscribers on all nodes. Returns the number of receivers."},
+      {"spublish", "channel message", kFast, "pubsub", "Like PUBLISH, but for a shard channel.",
+       parse_verbatim, flag::kSharded}}},
+};
 
 }  // namespace kvcluster::kv

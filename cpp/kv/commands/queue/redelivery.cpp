@@ -7,6 +7,7 @@
 #include "kv/big_endian.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/collection/score.hpp"
+#include "kv/commands/collection/collection_options.hpp"
 #include "kv/commands/command_table.hpp"
 
 namespace kvcluster::kv {
@@ -64,18 +65,18 @@ bool is_valid_settlement(const Request& request) {
          request.args[0].size() <= kMaxSettledPops * kPopBytes;
 }
 
-constexpr OperationSpec kRedeliveryOperations[] = {
-    {.operation = Operation::kSettlePops,
-     .write = settle_pops,
-     .write_path = exempt,
-     .args = {1, 1, KeyPositions::kNone},
-     .number_count = 1,
-     .validate = is_valid_settlement},
-};
-
 }  // namespace
 
-constinit const CommandFamily kRedeliveryCommands = {{}, kRedeliveryOperations};
+constexpr CommandFamily kRedeliveryCommands = {
+    // number: the owner; args: the pops
+    {{.code = Operation::kSettlePops,
+      .write = settle_pops,
+      .write_path = exempt,
+      .args = {1, 1, KeyPositions::kNone},
+      .number_count = 1,
+      .validate = is_valid_settlement,
+      .writes_user_data = false}},
+};
 
 void keep_pending(const WriteContext& context, const Request& pop, BytesView key,
                   WallMillis deadline, std::span<const Reply> popped) {

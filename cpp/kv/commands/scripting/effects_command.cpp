@@ -28,15 +28,14 @@ bool is_valid_effects(const Request& request) {
          std::ranges::all_of(std::span(request.args).subspan(1), is_effect);
 }
 
-constexpr OperationSpec kEffectsOperations[] = {
-    {.operation = Operation::kEffects,
-     .write = replay_effects,
-     .args = {1, kAnyCount, KeyPositions::kNone},
-     .validate = is_valid_effects},
-};
-
 }  // namespace
 
-constinit const CommandFamily kEffectsCommands = {{}, kEffectsOperations};
+constexpr CommandFamily kEffectsCommands = {
+    {{.code = Operation::kEffects,
+      .write = replay_effects,
+      .args = {1, kAnyCount, KeyPositions::kNone},
+      .validate = is_valid_effects,
+      .writes_user_data = false}},
+};
 
 }  // namespace kvcluster::kv

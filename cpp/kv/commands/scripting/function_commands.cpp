@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "kv/codec/script_trace.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/scripting/function_options.hpp"
 #include "kv/commands/scripting/script_engine.hpp"
@@ -18,6 +19,14 @@ namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
+
+constexpr Operation kLoadLibrariesCode{97};
+constexpr Operation kDeleteLibraryCode{98};
+constexpr Operation kFlushLibrariesCode{99};
+constexpr Operation kStoreLibrariesCode{102};
+constexpr Operation kListLibrariesCode{159};
+constexpr Operation kDumpLibrariesCode{160};
+constexpr Operation kFunctionStatsCode{161};
 
 // Precedes the source of each library in a FUNCTION DUMP payload.
 constexpr std::uint8_t kLibraryOpcode = std::to_underlying(rdb::Opcode::kFunction);
@@ -106,7 +115,7 @@ Reply function_load(const WriteContext& context, const Request& request) {
   const Status compiled = is_source ? compile_library(context, request.args[0], appends, libraries)
                                     : compile_payload(context, request.args[0], libraries);
   if (!compiled) return Reply::error(compiled.error());
-  Request store{.operation = Operation::kStoreLibraries, .numbers = request.numbers};
+  Request store{.operation = kStoreLibrariesCode, .numbers = request.numbers};
   for (const auto& [name, encoded] : libraries) store.args.push_back(encoded);
   Reply reply = call_handler(WriteContext(context), store);
   if (!is_source || reply.is_error()) return reply;
@@ -198,65 +207,132 @@ Reply function_stats(const ReadContext& context, const Request& /*request*/) {
 
 constexpr RequestArgs kLibraryArg = {1, 1, KeyPositions::kNone};
 
-constexpr OperationSpec kFunctionOperations[] = {
-    {.operation = Operation::kReadFunction,
-     .read = fcall_ro,
-     .runs_lua = true,
-     .args = kScriptArgs,
-     .number_count = 1,
-     .allowed_flags = flag::kTraceFlags,
-     .validate = is_valid_script},
-    {.operation = Operation::kListLibraries,
-     .read = function_list,
-     .args = kLibraryArg,
-     .allowed_flags = flag::kWithValues},
-    {.operation = Operation::kDumpLibraries, .read = function_dump, .args = kNoArgs},
-    {.operation = Operation::kFunctionStats, .read = function_stats, .args = kNoArgs},
-    {.operation = Operation::kRunFunction,
-     .write = fcall,
-     .runs_lua = true,
-     .args = kScriptArgs,
-     .number_count = 1,
-     .allowed_flags = flag::kTraceFlags,
-     .validate = is_valid_script},
-    {.operation = Operation::kLoadLibraries,
-     .write = function_load,
-     .runs_lua = true,
-     .args = kLibraryArg,
-     .number_count = 1,
-     .allowed_flags = flag::kSingleItem,
-     .validate = is_valid_load_policy},
-    {.operation = Operation::kStoreLibraries,
-     .write = apply_store_libraries,
-     .args = {0, kAnyCount, KeyPositions::kNone},
-     .number_count = 1,
-     .validate = is_valid_load_policy},
-    {.operation = Operation::kDeleteLibrary, .write = function_delete, .args = kLibraryArg},
-    {.operation = Operation::kFlushLibraries,
-     .write = function_flush,
-     .write_path = exempt,
-     .args = kNoArgs},
-};
-
-constexpr DataCommand with_write_subcommands(BytesView names, DataCommand command) {
-  command.write_subcommands = names;
-  return command;
+Status parse_function_load(Call& call, Request& request) {
+  for (const BytesView option : call.args.subspan(2, call.args.size() - 3)) {
+    if (!is_option(option, "REPLACE")) {
+      return invalid_argument(fmt::format("ERR Unknown option given: {}", option));
+    }
+    request.numbers[0] = static_cast<std::int64_t>(LoadPolicy::kReplace);
+  }
+  request.flags = flag::kSingleItem;
+  request.args = {call.args.back()};
+  return {};
 }
 
-constexpr DataCommand kFunctionCommandTable[] = {
-    {"fcall", "function numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
-     "Calls a library function atomically.", Operation::kRunFunction, parse_script},
-    {"fcall_ro", "function numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
-     "scripting", "Calls a read-only library function.", Operation::kReadFunction, parse_script},
-    with_write_subcommands(
-        "delete|flush|load|restore",
-        {"function", "DELETE|DUMP|FLUSH|KILL|LIST|LOAD|RESTORE|STATS [value [value ...]]", kDenyOom,
-         "scripting", "Manages the cluster's Lua function libraries.", Operation::kLoadLibraries,
-         parse_function_command}),
+Status parse_function_restore(Call& call, Request& request) {
+  if (call.args.size() > 4) return subcommand_syntax_error("FUNCTION", call.args[1]);
+  if (call.args.size() == 4) {
+    const auto policy = parse_choice<LoadPolicy>(call.args[3], {"APPEND", "REPLACE", "FLUSH"});
+    if (!policy) {
+      return invalid_argument(
+          "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+    }
+    request.numbers[0] = static_cast<std::int64_t>(*policy);
+  }
+  request.args = {call.args[2]};
+  return {};
+}
+
+Status parse_function_flush(Call& call, Request& request) {
+  request.args.clear();
+  if (call.args.size() > 3) return subcommand_syntax_error("FUNCTION", call.args[1]);
+  const BytesView mode = call.args.back();
+  if (call.args.size() == 2 || is_option(mode, "SYNC") || is_option(mode, "ASYNC")) return {};
+  return invalid_argument("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+}
+
+Status parse_function_list(Call& call, Request& request) {
+  std::optional<BytesView> pattern;
+  for (std::size_t i = 2; i < call.args.size(); ++i) {
+    if (is_option(call.args[i], "WITHCODE") && !request.has(flag::kWithValues)) {
+      request.flags = flag::kWithValues;
+    } else if (!is_option(call.args[i], "LIBRARYNAME") || pattern) {
+      return invalid_argument(fmt::format("ERR Unknown argument {}", call.args[i]));
+    } else if (i + 1 == call.args.size()) {
+      return invalid_argument("ERR library name argument was not given");
+    } else {
+      pattern = call.args[++i];
+    }
+  }
+  request.args = {pattern.value_or("*")};
+  return {};
+}
+
+// There is never a function to kill, because a node reads no commands while one is running.
+Status parse_function_kill(Call& /*call*/, Request& /*request*/) {
+  return invalid_argument("NOTBUSY No scripts in execution right now.");
+}
+
+constexpr DataSubcommand kFunctionSubcommands[] = {
+    {"delete", "<library>", "Delete a library and its functions.", kWrite, 3, kDeleteLibraryCode},
+    {"dump", "", "Serialize all libraries.", 0, 2, kDumpLibrariesCode},
+    {"flush", "[ASYNC|SYNC]", "Delete all libraries.", kWrite, -2, kFlushLibrariesCode,
+     parse_function_flush},
+    {"kill", "", "Do nothing. Long-running functions are aborted automatically.", 0, 2,
+     kFunctionStatsCode, parse_function_kill},
+    {"list", "[LIBRARYNAME <pattern>] [WITHCODE]", "Describe libraries and their functions.", 0, -2,
+     kListLibrariesCode, parse_function_list},
+    {"load", "[REPLACE] <code>", "Load a library. The code must start with: #!lua name=<library>",
+     kWrite, -3, kLoadLibrariesCode, parse_function_load},
+    {"restore", "<payload> [APPEND|REPLACE|FLUSH]",
+     "Atomically restore the libraries in a FUNCTION DUMP payload.", kWrite, -3, kLoadLibrariesCode,
+     parse_function_restore},
+    {"stats", "", "Count libraries and functions.", 0, 2, kFunctionStatsCode},
 };
+
+Status parse_function_command(Call& call, Request& request) {
+  return parse_subcommand(call, "FUNCTION", kFunctionSubcommands, request);
+}
 
 }  // namespace
 
-constinit const CommandFamily kFunctionCommands = {kFunctionCommandTable, kFunctionOperations};
+constexpr CommandFamily kFunctionCommands = {
+    {{.code = Operation::kReadFunction,
+      .read = fcall_ro,
+      .runs_lua = true,
+      .args = kScriptArgs,
+      .number_count = 1,
+      .allowed_flags = flag::kTraceFlags,
+      .validate = is_valid_script},
+     {{"fcall_ro", "function numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
+       "scripting", "Calls a read-only library function.", parse_script}}},
+    // args: pattern
+    {{.code = kListLibrariesCode,
+      .read = function_list,
+      .args = kLibraryArg,
+      .allowed_flags = flag::kWithValues}},
+    {{.code = kDumpLibrariesCode, .read = function_dump, .args = kNoArgs}},
+    {{.code = kFunctionStatsCode, .read = function_stats, .args = kNoArgs}},
+    {{.code = Operation::kRunFunction,
+      .write = fcall,
+      .runs_lua = true,
+      .args = kScriptArgs,
+      .number_count = 1,
+      .allowed_flags = flag::kTraceFlags,
+      .validate = is_valid_script},
+     {{"fcall", "function numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
+       "Calls a library function atomically.", parse_script}}},
+    // number: LoadPolicy; args: dump payload, or source if kSingleItem is set
+    {{.code = kLoadLibrariesCode,
+      .write = function_load,
+      .runs_lua = true,
+      .args = kLibraryArg,
+      .number_count = 1,
+      .allowed_flags = flag::kSingleItem,
+      .validate = is_valid_load_policy},
+     {with_subcommands<kFunctionSubcommands, DataCommand>(
+         {"function", "DELETE|DUMP|FLUSH|KILL|LIST|LOAD|RESTORE|STATS [value [value ...]]",
+          kDenyOom, "scripting", "Manages the cluster's Lua function libraries.",
+          parse_function_command})}},
+    // The leader logs this in place of FUNCTION LOAD and RESTORE.
+    // number: LoadPolicy; args: one encode_library() per library
+    {{.code = kStoreLibrariesCode,
+      .write = apply_store_libraries,
+      .args = {0, kAnyCount, KeyPositions::kNone},
+      .number_count = 1,
+      .validate = is_valid_load_policy}},
+    {{.code = kDeleteLibraryCode, .write = function_delete, .args = kLibraryArg}},
+    {{.code = kFlushLibrariesCode, .write = function_flush, .write_path = exempt, .args = kNoArgs}},
+};
 
 }  // namespace kvcluster::kv

@@ -1,4 +1,4 @@
-// Parses the arguments of FUNCTION. Each error's context is the complete error reply.
+// Parses the first line of a library. Each error's context is the complete error reply.
 #pragma once
 
 #include "base/bytes.hpp"
@@ -6,9 +6,6 @@
 #include "kv/commands/parse_command.hpp"
 
 namespace kvcluster::kv {
-
-// Parses the subcommand and selects its operation.
-[[nodiscard]] Status parse_function_command(Call& call, Request& request);
 
 // Extracts the name from a library's first line, such as "#!lua name=mylib".
 // Errors: kInvalidArgument.

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/codec/script_trace.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/scripting/script_engine.hpp"
 #include "kv/commands/scripting/script_options.hpp"
@@ -15,6 +16,12 @@ namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
+
+constexpr Operation kScriptExistsCode{28};
+constexpr Operation kFlushScriptsCode{56};
+
+// Bits of Request::flags.
+constexpr std::uint8_t kPinned = 0x01;  // stored by SCRIPT LOAD
 
 // Stores the script through call_handler(), so that the write is recorded as an effect.
 Reply replicate_script(const WriteContext& context, BytesView source, std::uint8_t flags) {
@@ -67,7 +74,7 @@ Reply script_load(const WriteContext& context, const Request& request) {
     if (!compiled) return Reply::error(compiled.error());
   }
   if (stored && stored->is_pinned) return Reply::bulk(sha1);
-  const Reply reply = replicate_script(context, text, flag::kPinned);
+  const Reply reply = replicate_script(context, text, kPinned);
   return reply.is_error() ? reply : Reply::bulk(sha1);
 }
 
@@ -75,7 +82,7 @@ Reply apply_store_script(const WriteContext& context, const Request& request) {
   const BytesView source = request.args[0];
   const Status stored =
       store_script(context.keyspace, source,
-                   {.is_pinned = request.has(flag::kPinned), .flags = *parse_shebang(source)});
+                   {.is_pinned = request.has(kPinned), .flags = *parse_shebang(source)});
   return stored ? Reply::ok() : Reply::error(stored.error());
 }
 
@@ -107,9 +114,9 @@ Status parse_script_command(Call& call, Request& request) {
     if (operands.size() != 1) return arity_error();
   } else if (is_option(subcommand, "EXISTS")) {
     if (operands.empty()) return arity_error();
-    request.operation = Operation::kScriptExists;
+    request.operation = kScriptExistsCode;
   } else if (is_option(subcommand, "FLUSH")) {
-    request.operation = Operation::kFlushScripts;
+    request.operation = kFlushScriptsCode;
     const bool is_valid_mode =
         operands.empty() || (operands.size() == 1 &&
                              (is_option(operands[0], "SYNC") || is_option(operands[0], "ASYNC")));
@@ -127,56 +134,61 @@ Status parse_script_command(Call& call, Request& request) {
   return {};
 }
 
-constexpr OperationSpec kScriptOperations[] = {
-    {.operation = Operation::kReadScript,
-     .read = eval_ro,
-     .runs_lua = true,
-     .args = kScriptArgs,
-     .number_count = 1,
-     .allowed_flags = flag::kBySha | flag::kTraceFlags,
-     .validate = is_valid_script},
-    {.operation = Operation::kScriptExists,
-     .read = script_exists,
-     .args = {1, kAnyCount, KeyPositions::kNone}},
-    {.operation = Operation::kRunScript,
-     .write = eval,
-     .runs_lua = true,
-     .args = kScriptArgs,
-     .number_count = 1,
-     .allowed_flags = flag::kBySha | flag::kTraceFlags,
-     .validate = is_valid_script},
-    {.operation = Operation::kLoadScript,
-     .write = script_load,
-     .runs_lua = true,
-     .args = {1, 1, KeyPositions::kNone}},
-    {.operation = Operation::kStoreScript,
-     .write = apply_store_script,
-     .args = {1, 1, KeyPositions::kNone},
-     .allowed_flags = flag::kPinned,
-     .validate = is_valid_stored_script},
-    {.operation = Operation::kFlushScripts,
-     .write = script_flush,
-     .write_path = exempt,
-     .args = kNoArgs},
-};
-
-constexpr DataCommand kScriptCommandTable[] = {
-    {"eval", "script numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
-     "Runs a Lua script atomically.", Operation::kRunScript, parse_script},
-    {"eval_ro", "script numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
-     "scripting", "Runs a read-only Lua script.", Operation::kReadScript, parse_script},
-    {"evalsha", "sha1 numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
-     "Runs a stored script by its SHA-1 digest.", Operation::kRunScript, parse_script,
-     flag::kBySha},
-    {"evalsha_ro", "sha1 numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
-     "scripting", "Runs a stored read-only script by its SHA-1 digest.", Operation::kReadScript,
-     parse_script, flag::kBySha},
-    {"script", "EXISTS|FLUSH|KILL|LOAD [value [value ...]]", 0, "scripting",
-     "Manages the cluster's stored Lua scripts.", Operation::kLoadScript, parse_script_command},
+constexpr Subcommand kScriptSubcommands[] = {
+    {"exists", "<sha1> [<sha1> ...]", "Check whether scripts are stored."},
+    {"flush", "[ASYNC|SYNC]", "Delete all scripts."},
+    {"kill", "", "Do nothing. Long-running scripts are aborted automatically."},
+    {"load", "<script>", "Store a script on all nodes, and return its SHA-1 digest."},
 };
 
 }  // namespace
 
-constinit const CommandFamily kScriptCommands = {kScriptCommandTable, kScriptOperations};
+constexpr CommandFamily kScriptCommands = {
+    {{.code = Operation::kReadScript,
+      .read = eval_ro,
+      .runs_lua = true,
+      .args = kScriptArgs,
+      .number_count = 1,
+      .allowed_flags = flag::kBySha | flag::kTraceFlags,
+      .validate = is_valid_script},
+     {{"eval_ro", "script numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
+       "scripting", "Runs a read-only Lua script.", parse_script},
+      {"evalsha_ro", "sha1 numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys | kReadonly,
+       "scripting", "Runs a stored read-only script by its SHA-1 digest.", parse_script,
+       flag::kBySha}}},
+    {{.code = kScriptExistsCode,
+      .read = script_exists,
+      .args = {1, kAnyCount, KeyPositions::kNone}}},
+    {{.code = Operation::kRunScript,
+      .write = eval,
+      .runs_lua = true,
+      .args = kScriptArgs,
+      .number_count = 1,
+      .allowed_flags = flag::kBySha | flag::kTraceFlags,
+      .validate = is_valid_script},
+     {{"eval", "script numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
+       "Runs a Lua script atomically.", parse_script},
+      {"evalsha", "sha1 numkeys [key [key ...]] [arg [arg ...]]", kMovableKeys, "scripting",
+       "Runs a stored script by its SHA-1 digest.", parse_script, flag::kBySha}}},
+    {{.code = Operation{55},
+      .write = script_load,
+      .runs_lua = true,
+      .args = {1, 1, KeyPositions::kNone}},
+     {with_subcommands<kScriptSubcommands, DataCommand>(
+         {"script", "EXISTS|FLUSH|KILL|LOAD [value [value ...]]", 0, "scripting",
+          "Manages the cluster's stored Lua scripts.", parse_script_command})}},
+    // The leader logs this in place of the commands that compile Lua. args: source
+    {{.code = Operation::kStoreScript,
+      .write = apply_store_script,
+      .args = {1, 1, KeyPositions::kNone},
+      .allowed_flags = kPinned,
+      .validate = is_valid_stored_script,
+      .writes_user_data = false}},
+    {{.code = kFlushScriptsCode,
+      .write = script_flush,
+      .write_path = exempt,
+      .args = kNoArgs,
+      .writes_user_data = false}},
+};
 
 }  // namespace kvcluster::kv

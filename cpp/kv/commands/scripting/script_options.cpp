@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "kv/acl/users.hpp"
+#include "kv/codec/script_trace.hpp"
 #include "kv/commands/scripting/library.hpp"
 #include "kv/state/script_effects.hpp"
 

@@ -14,6 +14,10 @@
 
 namespace kvcluster::kv {
 
+namespace flag {
+inline constexpr std::uint8_t kBySha = 0x01;  // the first argument is the SHA-1 of the script
+}  // namespace flag
+
 // Parses "script numkeys [key ...] [arg ...]".
 [[nodiscard]] Status parse_script(Call& call, Request& request);
 // Checks that a decoded request, which may come from a peer, has the layout above.

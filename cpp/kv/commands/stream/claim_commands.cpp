@@ -214,31 +214,26 @@ Reply run_claim(const WriteContext& context, const Request& request) {
   return (claim.*kRun)();
 }
 
-constexpr OperationSpec kClaimOperations[] = {
-    {.operation = Operation::kGroupClaim,
-     .write = run_claim<parse_xclaim_options, &Claim::claim_ids>,
-     .args = {5, kAnyCount, KeyPositions::kFirst},
-     .validate = has_valid_raw_args<parse_xclaim_options>},
-    {.operation = Operation::kGroupAutoClaim,
-     .write = run_claim<parse_xautoclaim_options, &Claim::auto_claim>,
-     .args = {5, kAnyCount, KeyPositions::kFirst},
-     .validate = has_valid_raw_args<parse_xautoclaim_options>},
-};
-
-constexpr DataCommand kClaimCommandTable[] = {
-    {"xautoclaim", "key group consumer min-idle-time start [COUNT count] [JUSTID]",
-     kWrite | kReadWrite | kFast, "stream",
-     "Finds idle pending entries and transfers them to a consumer.", Operation::kGroupAutoClaim,
-     parse_raw_args<parse_xautoclaim_options>},
-    {"xclaim",
-     "key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME "
-     "unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
-     kWrite | kReadWrite | kFast, "stream", "Transfers pending entries to another consumer.",
-     Operation::kGroupClaim, parse_raw_args<parse_xclaim_options>},
-};
-
 }  // namespace
 
-constinit const CommandFamily kStreamClaimCommands = {kClaimCommandTable, kClaimOperations};
+constexpr CommandFamily kStreamClaimCommands = {
+    {{.code = Operation{114},
+      .write = run_claim<parse_xclaim_options, &Claim::claim_ids>,
+      .args = {5, kAnyCount, KeyPositions::kFirst},
+      .validate = has_valid_raw_args<parse_xclaim_options>},
+     {{"xclaim",
+       "key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME "
+       "unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
+       kWrite | kReadWrite | kFast, "stream", "Transfers pending entries to another consumer.",
+       parse_raw_args<parse_xclaim_options>}}},
+    {{.code = Operation{115},
+      .write = run_claim<parse_xautoclaim_options, &Claim::auto_claim>,
+      .args = {5, kAnyCount, KeyPositions::kFirst},
+      .validate = has_valid_raw_args<parse_xautoclaim_options>},
+     {{"xautoclaim", "key group consumer min-idle-time start [COUNT count] [JUSTID]",
+       kWrite | kReadWrite | kFast | kDeletes, "stream",
+       "Finds idle pending entries and transfers them to a consumer.",
+       parse_raw_args<parse_xautoclaim_options>}}},
+};
 
 }  // namespace kvcluster::kv

@@ -136,36 +136,29 @@ Reply xack(const WriteContext& context, const Request& request) {
   return counter_reply(acknowledged);
 }
 
-constexpr OperationSpec kDeliveryOperations[] = {
-    {.operation = Operation::kGroupRead,
-     .write = xreadgroup,
-     .args = {2, kAnyCount, KeyPositions::kAllButLast},
-     .number_count = 1,
-     .allowed_flags = flag::kNoAck,
-     .validate = is_valid_xreadgroup,
-     .is_ready = group_read_is_ready},
-    {.operation = Operation::kGroupAcknowledge,
-     .write = xack,
-     .write_path = direct,
-     .args = {3, kAnyCount, KeyPositions::kFirst},
-     .validate = has_valid_raw_args<check_xack>},
-};
-
-constexpr DataCommand kDeliveryCommandTable[] = {
-    {"xack", "key group id [id ...]", kWrite | kFast, "stream",
-     "Acknowledges pending entries in a consumer group. Returns the number acknowledged.",
-     Operation::kGroupAcknowledge, parse_raw_args<check_xack>},
-    {"xreadgroup",
-     "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id "
-     "...]",
-     kWrite | kReadWrite | kBlocking | kMovableKeys, "stream",
-     "Reads new or pending entries as a member of a consumer group.", Operation::kGroupRead,
-     parse_xreadgroup},
-};
-
 }  // namespace
 
-constinit const CommandFamily kStreamDeliveryCommands = {kDeliveryCommandTable,
-                                                         kDeliveryOperations};
+constexpr CommandFamily kStreamDeliveryCommands = {
+    {{.code = kGroupReadCode,
+      .write = xreadgroup,
+      .args = {2, kAnyCount, KeyPositions::kAllButLast},
+      .number_count = 1,
+      .allowed_flags = flag::kNoAck,
+      .validate = is_valid_xreadgroup,
+      .is_ready = group_read_is_ready},
+     {{"xreadgroup",
+       "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id "
+       "[id ...]",
+       kWrite | kReadWrite | kBlocking | kMovableKeys, "stream",
+       "Reads new or pending entries as a member of a consumer group.", parse_xreadgroup}}},
+    {{.code = Operation{113},
+      .write = xack,
+      .write_path = direct,
+      .args = {3, kAnyCount, KeyPositions::kFirst},
+      .validate = has_valid_raw_args<check_xack>},
+     {{"xack", "key group id [id ...]", kWrite | kFast, "stream",
+       "Acknowledges pending entries in a consumer group. Returns the number acknowledged.",
+       parse_raw_args<check_xack>}}},
+};
 
 }  // namespace kvcluster::kv

@@ -10,6 +10,11 @@ namespace {
 
 using enum Command::Flag;
 
+constexpr Operation kGroupSetCode{108};
+constexpr Operation kGroupDestroyCode{109};
+constexpr Operation kConsumerCreateCode{110};
+constexpr Operation kConsumerDeleteCode{111};
+
 Reply xgroup_missing_key_error() {
   return Reply::error(
       "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to "
@@ -102,51 +107,60 @@ Reply delete_consumer(const WriteContext& /*context*/, Arguments args, MutableGr
 
 bool is_valid_xgroup(const Request& request) { return parse_group_start(request).has_value(); }
 
-constexpr Subcommand kXgroupSubcommands[] = {
-    {"create", -5, Operation::kGroupSet, flag::kIfMissing},
-    {"createconsumer", 5, Operation::kConsumerCreate},
-    {"delconsumer", 5, Operation::kConsumerDelete},
-    {"destroy", 4, Operation::kGroupDestroy},
-    {"setid", -5, Operation::kGroupSet},
+constexpr DataSubcommand kXgroupSubcommands[] = {
+    {"create", "<key> <group> <id>|$ [MKSTREAM] [ENTRIESREAD <count>]", "Create a consumer group.",
+     kInserts, -5, kGroupSetCode, nullptr, flag::kIfMissing},
+    {"createconsumer", "<key> <group> <consumer>", "Create a consumer.", kInserts, 5,
+     kConsumerCreateCode},
+    {"delconsumer", "<key> <group> <consumer>", "Delete a consumer and its pending entries.",
+     kDeletes, 5, kConsumerDeleteCode},
+    {"destroy", "<key> <group>", "Delete a consumer group.", kDeletes, 4, kGroupDestroyCode},
+    {"setid", "<key> <group> <id>|$ [ENTRIESREAD <count>]", "Set the last delivered ID of a group.",
+     0, -5, kGroupSetCode},
 };
 
 Status parse_xgroup(Call& call, Request& request) {
   KV_TRY(parse_subcommand(call, "XGROUP", kXgroupSubcommands, request));
-  if (request.operation != Operation::kGroupSet) return {};
+  if (request.operation != kGroupSetCode) return {};
   GroupStart unused;
   return parse_into(unused, parse_group_start(request));
 }
 
-constexpr OperationSpec kGroupOperations[] = {
-    {.operation = Operation::kGroupSet,
-     .write = xgroup_set,
-     .write_path = direct,
-     .args = {3, kAnyCount, KeyPositions::kFirst},
-     .allowed_flags = flag::kIfMissing,
-     .validate = is_valid_xgroup},
-    {.operation = Operation::kGroupDestroy,
-     .write = change_group<destroy_group>,
-     .write_path = direct,
-     .args = kKeyAndValue},
-    {.operation = Operation::kConsumerCreate,
-     .write = change_group<create_consumer>,
-     .write_path = direct,
-     .args = {3, 3, KeyPositions::kFirst}},
-    {.operation = Operation::kConsumerDelete,
-     .write = change_group<delete_consumer>,
-     .args = {3, 3, KeyPositions::kFirst}},
-};
-
-constexpr DataCommand kGroupCommandTable[] = {
-    {"xgroup",
-     "CREATE|CREATECONSUMER|DELCONSUMER|DESTROY|SETID key group [id|consumer] [MKSTREAM] "
-     "[ENTRIESREAD count]",
-     kWrite | kDenyOom, "stream", "Creates and removes consumer groups and their consumers.",
-     Operation::kGroupSet, parse_xgroup},
-};
+void notify_xgroup_set(const KeyEvents& key) {
+  key.emit('t', key.request.has(flag::kIfMissing) ? "xgroup-create" : "xgroup-setid");
+}
 
 }  // namespace
 
-constinit const CommandFamily kStreamGroupCommands = {kGroupCommandTable, kGroupOperations};
+constexpr CommandFamily kStreamGroupCommands = {
+    {{.code = kGroupSetCode,
+      .write = xgroup_set,
+      .write_path = direct,
+      .args = {3, kAnyCount, KeyPositions::kFirst},
+      .allowed_flags = flag::kIfMissing,
+      .validate = is_valid_xgroup,
+      .events = {notify_xgroup_set}},
+     {with_subcommands<kXgroupSubcommands, DataCommand>(
+         {"xgroup",
+          "CREATE|CREATECONSUMER|DELCONSUMER|DESTROY|SETID key group [id|consumer] [MKSTREAM] "
+          "[ENTRIESREAD count]",
+          kWrite | kDenyOom, "stream", "Creates and removes consumer groups and their consumers.",
+          parse_xgroup})}},
+    {{.code = kGroupDestroyCode,
+      .write = change_group<destroy_group>,
+      .write_path = direct,
+      .args = kKeyAndValue,
+      .events = {'t', "xgroup-destroy"}}},
+    {{.code = kConsumerCreateCode,
+      .write = change_group<create_consumer>,
+      .write_path = direct,
+      .args = {3, 3, KeyPositions::kFirst},
+      .denies_oom = true,
+      .events = {'t', "xgroup-createconsumer"}}},
+    {{.code = kConsumerDeleteCode,
+      .write = change_group<delete_consumer>,
+      .args = {3, 3, KeyPositions::kFirst},
+      .events = {'t', "xgroup-delconsumer"}}},
+};
 
 }  // namespace kvcluster::kv

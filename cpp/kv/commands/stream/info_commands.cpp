@@ -16,6 +16,11 @@ namespace {
 using enum Command::Flag;
 using InfoFields = std::vector<std::pair<Reply, Reply>>;
 
+constexpr Operation kStreamInfoCode{19};
+constexpr Operation kStreamFullInfoCode{168};
+constexpr Operation kGroupInfoCode{169};
+constexpr Operation kConsumerInfoCode{170};
+
 // Charges the meter for a reply's scalar fields. Lists are appended later and charged separately.
 InfoFields charged_fields(const ReadContext& context, InfoFields fields) {
   for (const auto& [name, value] : fields)
@@ -161,23 +166,23 @@ Reply describe_stream_full(const ReadContext& context, const Request& request,
   return Reply::map(std::move(report));
 }
 
-constexpr Subcommand kXinfoSubcommands[] = {
-    {"consumers", 4, Operation::kConsumerInfo},
-    {"groups", 3, Operation::kGroupInfo},
-    {"stream", -3, Operation::kStreamInfo},
+constexpr DataSubcommand kXinfoSubcommands[] = {
+    {"consumers", "<key> <group>", "Describe the consumers of a group.", 0, 4, kConsumerInfoCode},
+    {"groups", "<key>", "Describe the consumer groups of a stream.", 0, 3, kGroupInfoCode},
+    {"stream", "<key> [FULL [COUNT <count>]]", "Describe a stream.", 0, -3, kStreamInfoCode},
 };
 
 Status parse_xinfo(Call& call, Request& request) {
   constexpr std::int64_t kDefaultRows = 10;
   KV_TRY(parse_subcommand(call, "XINFO", kXinfoSubcommands, request));
-  if (request.operation == Operation::kConsumerInfo) return {};
+  if (request.operation == kConsumerInfoCode) return {};
   if (call.args.size() <= 3) return {};
   const Arguments options = call.args.subspan(3);
   const bool has_count = options.size() == 3 && is_option(options[1], "COUNT");
   if (!is_option(options[0], "FULL") || (options.size() > 1 && !has_count)) {
     return subcommand_syntax_error("XINFO", call.args[1]);
   }
-  request.operation = Operation::kStreamFullInfo;
+  request.operation = kStreamFullInfoCode;
   request.args.resize(1);
   if (has_count) KV_TRY(parse_numbers(options.last(1), request));
   if (!has_count || request.numbers[0] < 0) request.numbers[0] = kDefaultRows;
@@ -246,33 +251,24 @@ Reply xpending(const ReadContext& context, const Request& request) {
   return Reply::array(std::move(rows));
 }
 
-constexpr OperationSpec kStreamInfoOperations[] = {
-    {.operation = Operation::kStreamInfo, .read = xinfo<describe_stream>},
-    {.operation = Operation::kStreamFullInfo,
-     .read = xinfo<describe_stream_full>,
-     .number_count = 1},
-    {.operation = Operation::kGroupInfo, .read = xinfo<describe_groups>},
-    {.operation = Operation::kConsumerInfo,
-     .read = xinfo<describe_consumers>,
-     .args = kKeyAndValue},
-    {.operation = Operation::kGroupPending,
-     .read = xpending,
-     .args = kKeyAndValues,
-     .validate = has_valid_raw_args<parse_xpending_options>},
-};
-
-constexpr DataCommand kStreamInfoCommandTable[] = {
-    {"xinfo", "CONSUMERS|GROUPS|STREAM key [group|FULL] [COUNT count]", kReadonly, "stream",
-     "Describes a stream, its groups, or the consumers of a group.", Operation::kStreamInfo,
-     parse_xinfo},
-    {"xpending", "key group [[IDLE milliseconds] start end count [consumer]]", kReadonly, "stream",
-     "Lists a consumer group's delivered but unacknowledged entries.", Operation::kGroupPending,
-     parse_raw_args<parse_xpending_options>},
-};
-
 }  // namespace
 
-constinit const CommandFamily kStreamInfoCommands = {kStreamInfoCommandTable,
-                                                     kStreamInfoOperations};
+constexpr CommandFamily kStreamInfoCommands = {
+    {{.code = kStreamInfoCode, .read = xinfo<describe_stream>},
+     {with_subcommands<kXinfoSubcommands, DataCommand>(
+         {"xinfo", "CONSUMERS|GROUPS|STREAM key [group|FULL] [COUNT count]", kReadonly, "stream",
+          "Describes a stream, its groups, or the consumers of a group.", parse_xinfo})}},
+    // number: maximum entries per list, or 0 for all
+    {{.code = kStreamFullInfoCode, .read = xinfo<describe_stream_full>, .number_count = 1}},
+    {{.code = kGroupInfoCode, .read = xinfo<describe_groups>}},
+    {{.code = kConsumerInfoCode, .read = xinfo<describe_consumers>, .args = kKeyAndValue}},
+    {{.code = Operation{171},
+      .read = xpending,
+      .args = kKeyAndValues,
+      .validate = has_valid_raw_args<parse_xpending_options>},
+     {{"xpending", "key group [[IDLE milliseconds] start end count [consumer]]", kReadonly,
+       "stream", "Lists a consumer group's delivered but unacknowledged entries.",
+       parse_raw_args<parse_xpending_options>}}},
+};
 
 }  // namespace kvcluster::kv

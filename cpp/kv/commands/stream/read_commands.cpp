@@ -90,39 +90,33 @@ Reply xread(const ReadContext& context, const Request& request) {
                                            : Reply::nil_array();
 }
 
-constexpr OperationSpec kStreamReadOperations[] = {
-    {.operation = Operation::kStreamLength, .read = xlen},
-    {.operation = Operation::kStreamRange,
-     .read = xrange,
-     .args = {3, 3, KeyPositions::kFirst},
-     .number_count = 1,
-     .allowed_flags = flag::kReverse,
-     .validate = is_valid_xrange},
-    {.operation = Operation::kStreamRead,
-     .read = xread,
-     .args = kPairs,
-     .number_count = 1,
-     .allowed_flags = flag::kReadPositions | flag::kResumed,
-     .validate = is_valid_xread},
-};
-
-constexpr DataCommand kStreamReadCommandTable[] = {
-    {"xlen", "key", kReadonly | kFast | kMetadataOnly, "stream",
-     "Returns the number of entries in a stream.", Operation::kStreamLength},
-    {"xrange", "key start end [COUNT count]", kReadonly, "stream",
-     "Returns the stream entries in an ID range.", Operation::kStreamRange, parse_xrange},
-    {"xread", "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
-     kReadonly | kBlocking | kMovableKeys, "stream",
-     "Returns the entries after a given ID in each stream. Can block until one arrives.",
-     Operation::kStreamRead, parse_xread},
-    {"xrevrange", "key end start [COUNT count]", kReadonly, "stream",
-     "Returns the stream entries in an ID range, newest first.", Operation::kStreamRange,
-     parse_xrange, flag::kReverse},
-};
-
 }  // namespace
 
-constinit const CommandFamily kStreamReadCommands = {kStreamReadCommandTable,
-                                                     kStreamReadOperations};
+constexpr CommandFamily kStreamReadCommands = {
+    {{.code = Operation{16}, .read = xlen},
+     {{"xlen", "key", kReadonly | kFast | kMetadataOnly, "stream",
+       "Returns the number of entries in a stream."}}},
+    // number: limit; args: key, start, end
+    {{.code = Operation{166},
+      .read = xrange,
+      .args = {3, 3, KeyPositions::kFirst},
+      .number_count = 1,
+      .allowed_flags = flag::kReverse,
+      .validate = is_valid_xrange},
+     {{"xrange", "key start end [COUNT count]", kReadonly, "stream",
+       "Returns the stream entries in an ID range.", parse_xrange},
+      {"xrevrange", "key end start [COUNT count]", kReadonly, "stream",
+       "Returns the stream entries in an ID range, newest first.", parse_xrange, flag::kReverse}}},
+    {{.code = Operation{167},
+      .read = xread,
+      .args = kPairs,
+      .number_count = 1,
+      .allowed_flags = flag::kReadPositions | flag::kResumed,
+      .validate = is_valid_xread},
+     {{"xread", "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
+       kReadonly | kBlocking | kMovableKeys, "stream",
+       "Returns the entries after a given ID in each stream. Can block until one arrives.",
+       parse_xread}}},
+};
 
 }  // namespace kvcluster::kv

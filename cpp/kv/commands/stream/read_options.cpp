@@ -35,7 +35,7 @@ Status parse_read_option(Arguments option, Call& call, Request& request, StreamR
   if (is_option(option[0], "COUNT")) return parse_numbers(option.subspan(1), request);
   const bool is_group = is_option(option[0], "GROUP");
   if (!is_group && !is_option(option[0], "NOACK")) return syntax_error();
-  if (request.operation != Operation::kGroupRead) {
+  if (request.operation != kGroupReadCode) {
     return invalid_argument(
         fmt::format("ERR The {} option is only supported by XREADGROUP. You called XREAD instead.",
                     is_group ? "GROUP" : "NOACK"));
@@ -62,7 +62,7 @@ Status parse_stream_read_args(Call& call, Request& request, StreamReadArgs& pars
   if (streams.size() % 2 != 0) {
     return invalid_argument(fmt::format(
         "ERR Unbalanced '{}' list of streams: for each stream key an ID or '{}' must be specified.",
-        call.name, request.operation == Operation::kGroupRead ? '>' : '$'));
+        call.name, request.operation == kGroupReadCode ? '>' : '$'));
   }
   parsed.keys = streams.first(streams.size() / 2);
   parsed.positions = streams.last(streams.size() / 2);

@@ -9,6 +9,12 @@
 
 namespace kvcluster::kv {
 
+inline constexpr Operation kGroupReadCode{112};
+
+namespace flag {
+inline constexpr std::uint8_t kNoAck = 0x02;  // XREADGROUP
+}  // namespace flag
+
 // Stores the maximum number of entries per stream in numbers[0]. The request's arguments alternate
 // keys and positions. A position is an ID, "$" (new entries) or "+" (the last entry).
 [[nodiscard]] Status parse_xread(Call& call, Request& request);

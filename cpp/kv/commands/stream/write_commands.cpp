@@ -17,6 +17,9 @@ namespace {
 
 using enum Command::Flag;
 
+constexpr Operation kStreamDeleteExCode{94};
+constexpr Operation kGroupAcknowledgeDeleteCode{95};
+
 // The cost of such a command grows with the number of groups, so the command needs a dry run.
 bool uses_groups(std::optional<ReferencePolicy> policy) {
   return policy && policy != ReferencePolicy::kKeep;
@@ -159,8 +162,8 @@ Reply xdel(const WriteContext& context, const Request& request) {
 enum class DeleteOutcome : std::int8_t { kNotFound = -1, kDeleted = 1, kStillReferenced = 2 };
 
 StreamDelete delete_options_of(const Request& request) {
-  return request.operation == Operation::kStreamDeleteEx ? *parse_xdelex_options(request.args)
-                                                         : *parse_xackdel_options(request.args);
+  return request.operation == kStreamDeleteExCode ? *parse_xdelex_options(request.args)
+                                                  : *parse_xackdel_options(request.args);
 }
 
 Reply xdelex_or_xackdel(const WriteContext& context, const Request& request) {
@@ -169,8 +172,7 @@ Reply xdelex_or_xackdel(const WriteContext& context, const Request& request) {
   const StreamDelete options = delete_options_of(request);
   MutableStream stream(context, lookup);
   std::optional<MutableGroup> group;
-  if (request.operation == Operation::kGroupAcknowledgeDelete)
-    group.emplace(stream, request.args[1]);
+  if (request.operation == kGroupAcknowledgeDeleteCode) group.emplace(stream, request.args[1]);
   std::optional<GroupReferences> references;
   if (uses_groups(options.references)) references.emplace(stream);
 
@@ -225,65 +227,62 @@ Reply xsetid(const WriteContext& context, const Request& request) {
   return Reply::ok();
 }
 
-constexpr OperationSpec kStreamWriteOperations[] = {
-    {.operation = Operation::kStreamAdd,
-     .write = xadd,
-     .write_path = xadd_write_path,
-     .args = kKeyAndValues,
-     .validate = has_valid_raw_args<parse_xadd_options>},
-    {.operation = Operation::kStreamTrim,
-     .write = xtrim,
-     .write_path = xtrim_write_path,
-     .args = kKeyAndValues,
-     .validate = has_valid_raw_args<parse_xtrim_options>},
-    {.operation = Operation::kStreamDelete,
-     .write = xdel,
-     .write_path = direct,
-     .args = kKeyAndValues,
-     .validate = has_valid_raw_args<check_xdel>},
-    {.operation = Operation::kStreamDeleteEx,
-     .write = xdelex_or_xackdel,
-     .write_path = delete_write_path,
-     .args = kKeyAndValues,
-     .validate = has_valid_raw_args<parse_xdelex_options>},
-    {.operation = Operation::kGroupAcknowledgeDelete,
-     .write = xdelex_or_xackdel,
-     .write_path = delete_write_path,
-     .args = kKeyAndValues,
-     .validate = has_valid_raw_args<parse_xackdel_options>},
-    {.operation = Operation::kStreamSetId,
-     .write = xsetid,
-     .write_path = direct,
-     .args = kKeyAndValues,
-     .validate = has_valid_raw_args<parse_xsetid_options>},
-};
-
-constexpr DataCommand kStreamWriteCommandTable[] = {
-    {"xackdel", "key group [KEEPREF|DELREF|ACKED] IDS numids id [id ...]", kWrite | kFast, "stream",
-     "Acknowledges pending entries in a consumer group and deletes them from the stream.",
-     Operation::kGroupAcknowledgeDelete, parse_raw_args<parse_xackdel_options>},
-    {"xadd",
-     "key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [MAXLEN [=|~] count|MINID [=|~] id] *|id field value "
-     "[field value ...]",
-     kWrite | kDenyOom | kFast, "stream", "Appends an entry to a stream and returns its ID.",
-     Operation::kStreamAdd, parse_raw_args<parse_xadd_options>},
-    {"xdel", "key id [id ...]", kWrite | kFast, "stream",
-     "Deletes entries from a stream. Returns the number deleted.", Operation::kStreamDelete,
-     parse_raw_args<check_xdel>},
-    {"xdelex", "key [KEEPREF|DELREF|ACKED] IDS numids id [id ...]", kWrite | kFast, "stream",
-     "Deletes entries from a stream, and can check or remove their pending entries.",
-     Operation::kStreamDeleteEx, parse_raw_args<parse_xdelex_options>},
-    {"xsetid", "key id [ENTRIESADDED count] [MAXDELETEDID id]", kWrite | kDenyOom | kFast, "stream",
-     "Sets the last generated ID of a stream.", Operation::kStreamSetId,
-     parse_raw_args<parse_xsetid_options>},
-    {"xtrim", "key MAXLEN|MINID [=|~] threshold [KEEPREF|DELREF|ACKED]", kWrite, "stream",
-     "Deletes the oldest entries from a stream. Returns the number deleted.",
-     Operation::kStreamTrim, parse_raw_args<parse_xtrim_options>},
-};
-
 }  // namespace
 
-constinit const CommandFamily kStreamWriteCommands = {kStreamWriteCommandTable,
-                                                      kStreamWriteOperations};
+constexpr CommandFamily kStreamWriteCommands = {
+    {{.code = Operation::kStreamAdd,
+      .write = xadd,
+      .write_path = xadd_write_path,
+      .args = kKeyAndValues,
+      .validate = has_valid_raw_args<parse_xadd_options>,
+      .events = {'t', "xadd"}},
+     {{"xadd",
+       "key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [MAXLEN [=|~] count|MINID [=|~] id] *|id field "
+       "value [field value ...]",
+       kWrite | kDenyOom | kFast, "stream", "Appends an entry to a stream and returns its ID.",
+       parse_raw_args<parse_xadd_options>}}},
+    {{.code = Operation::kStreamTrim,
+      .write = xtrim,
+      .write_path = xtrim_write_path,
+      .args = kKeyAndValues,
+      .validate = has_valid_raw_args<parse_xtrim_options>,
+      .events = {'t', "xtrim"}},
+     {{"xtrim", "key MAXLEN|MINID [=|~] threshold [KEEPREF|DELREF|ACKED]", kWrite | kDeletes,
+       "stream", "Deletes the oldest entries from a stream. Returns the number deleted.",
+       parse_raw_args<parse_xtrim_options>}}},
+    {{.code = Operation{106},
+      .write = xdel,
+      .write_path = direct,
+      .args = kKeyAndValues,
+      .validate = has_valid_raw_args<check_xdel>,
+      .events = {'t', "xdel"}},
+     {{"xdel", "key id [id ...]", kWrite | kFast | kDeletes, "stream",
+       "Deletes entries from a stream. Returns the number deleted.", parse_raw_args<check_xdel>}}},
+    {{.code = kStreamDeleteExCode,
+      .write = xdelex_or_xackdel,
+      .write_path = delete_write_path,
+      .args = kKeyAndValues,
+      .validate = has_valid_raw_args<parse_xdelex_options>},
+     {{"xdelex", "key [KEEPREF|DELREF|ACKED] IDS numids id [id ...]", kWrite | kFast | kDeletes,
+       "stream", "Deletes entries from a stream, and can check or remove their pending entries.",
+       parse_raw_args<parse_xdelex_options>}}},
+    {{.code = kGroupAcknowledgeDeleteCode,
+      .write = xdelex_or_xackdel,
+      .write_path = delete_write_path,
+      .args = kKeyAndValues,
+      .validate = has_valid_raw_args<parse_xackdel_options>},
+     {{"xackdel", "key group [KEEPREF|DELREF|ACKED] IDS numids id [id ...]",
+       kWrite | kFast | kDeletes, "stream",
+       "Acknowledges pending entries in a consumer group and deletes them from the stream.",
+       parse_raw_args<parse_xackdel_options>}}},
+    {{.code = Operation{107},
+      .write = xsetid,
+      .write_path = direct,
+      .args = kKeyAndValues,
+      .validate = has_valid_raw_args<parse_xsetid_options>,
+      .events = {'t', "xsetid"}},
+     {{"xsetid", "key id [ENTRIESADDED count] [MAXDELETEDID id]", kWrite | kDenyOom | kFast,
+       "stream", "Sets the last generated ID of a stream.", parse_raw_args<parse_xsetid_options>}}},
+};
 
 }  // namespace kvcluster::kv

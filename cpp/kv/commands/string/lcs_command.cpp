@@ -110,21 +110,17 @@ Status parse_lcs(Call& call, Request& request) {
   return {};
 }
 
-constexpr OperationSpec kLcsOperations[] = {
-    {.operation = Operation::kLcs,
-     .read = lcs,
-     .args = kTwoKeys,
-     .number_count = 1,
-     .allowed_flags = kLcsLength | kLcsIndexes | kLcsMatchLengths},
-};
-
-constexpr DataCommand kLcsCommandTable[] = {
-    {"lcs", "key key [LEN|IDX] [MINMATCHLEN length] [WITHMATCHLEN]", kReadonly, "string",
-     "Returns the longest common subsequence of two strings.", Operation::kLcs, parse_lcs},
-};
-
 }  // namespace
 
-constinit const CommandFamily kLcsCommands = {kLcsCommandTable, kLcsOperations};
+constexpr CommandFamily kLcsCommands = {
+    // number: minimum match length
+    {{.code = Operation{154},
+      .read = lcs,
+      .args = kTwoKeys,
+      .number_count = 1,
+      .allowed_flags = kLcsLength | kLcsIndexes | kLcsMatchLengths},
+     {{"lcs", "key key [LEN|IDX] [MINMATCHLEN length] [WITHMATCHLEN]", kReadonly, "string",
+       "Returns the longest common subsequence of two strings.", parse_lcs}}},
+};
 
 }  // namespace kvcluster::kv

@@ -1,33 +1,29 @@
-// String commands: GET, SET, INCR, APPEND and their variants.
+// String commands: GET, SET, APPEND and their variants.
 #include <algorithm>
-#include <array>
-#include <charconv>
 
 #include "base/integer.hpp"
+#include "kv/acl/user.hpp"
 #include "kv/collection/string_value.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/generic/expiry_options.hpp"
-#include "kv/long_double.hpp"
 
 namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
 
+constexpr Operation kSetCode{32};
+constexpr Operation kDeleteIfEqualCode{45};
+
+// Bits of Request::flags.
+constexpr std::uint8_t kReturnOld = 0x40;     // SET GET
+constexpr std::uint8_t kIntegerReply = 0x80;  // SETNX
+constexpr std::uint8_t kNegated = 0x01;       // DELEX IFNE
+constexpr std::uint8_t kDelexError = 0x02;    // report a wrong type like DELEX
+
 Reply string_too_long() {
   return Reply::error("ERR string exceeds maximum allowed size (proto-max-bulk-len)",
                       LimitKind::kStringSize);
-}
-
-// Returns the text for INCR and INCRBYFLOAT to parse. A chunked string is too long to be a number.
-BytesView numeric_text(const WriteContext& context, const KeyLookup& lookup) {
-  if (!lookup.live) return "0";
-  return StringValue(context.keyspace, lookup.record).inline_bytes().value_or(BytesView());
-}
-
-// Replaces the value and keeps the expiry.
-void update_value(const WriteContext& context, const KeyLookup& lookup, BytesView value) {
-  put_string(context, lookup, value, lookup.live ? lookup.record.expire_at_ms : 0);
 }
 
 // --- reads ---
@@ -84,7 +80,7 @@ bool violates_nx_or_xx(const Request& request, const KeyLookup& lookup) {
 }
 
 bool has_ifeq(const Request& request) {
-  return request.operation == Operation::kSet && request.args.size() == 3;
+  return request.operation == kSetCode && request.args.size() == 3;
 }
 
 // Requires: !is_wrong_type(lookup).
@@ -94,11 +90,10 @@ bool holds_string(const WriteContext& context, const KeyLookup& lookup, BytesVie
 
 Reply set(const WriteContext& context, const Request& request) {
   // A lookup through the read context counts as a keyspace hit or miss.
-  const KeyLookup lookup = request.has(flag::kReturnOld)
-                               ? context.read_context().find(request.args[0])
-                               : context.find(request.args[0]);
+  const KeyLookup lookup = request.has(kReturnOld) ? context.read_context().find(request.args[0])
+                                                   : context.find(request.args[0]);
   Reply old = Reply::nil();
-  if (request.has(flag::kReturnOld)) {
+  if (request.has(kReturnOld)) {
     old = string_reply(context.keyspace, lookup);
     if (old.is_error()) return old;
   }
@@ -107,8 +102,8 @@ Reply set(const WriteContext& context, const Request& request) {
                                          : violates_nx_or_xx(request, lookup);
   if (!skipped)
     put_string(context, lookup, request.args[1], expiry_for_set(context, request, lookup));
-  if (request.has(flag::kReturnOld)) return old;
-  if (request.has(flag::kIntegerReply)) return Reply::integer(skipped ? 0 : 1);
+  if (request.has(kReturnOld)) return old;
+  if (request.has(kIntegerReply)) return Reply::integer(skipped ? 0 : 1);
   return skipped ? Reply::nil() : Reply::ok();
 }
 
@@ -117,13 +112,12 @@ bool is_valid_set(const Request& request) {
   if (request.has(kExpiryFlags) && request.numbers[0] <= 0) return false;
   if (request.has(flag::kIfMissing) && request.has(flag::kIfPresent)) return false;
   if (has_ifeq(request) && request.has(flag::kIfMissing | flag::kIfPresent)) return false;
-  return !request.has(flag::kIntegerReply) ||
-         request.flags == (flag::kIntegerReply | flag::kIfMissing);
+  return !request.has(kIntegerReply) || request.flags == (kIntegerReply | flag::kIfMissing);
 }
 
 // Parses the options of SET and MSETEX.
 Status parse_set_options(BytesView command, Arguments options, Request& request) {
-  const bool is_set = request.operation == Operation::kSet;
+  const bool is_set = request.operation == kSetCode;
   ExpiryOptionParser expiry;
   for (std::size_t pos = 0; pos < options.size(); ++pos) {
     const BytesView option = options[pos];
@@ -132,7 +126,7 @@ Status parse_set_options(BytesView command, Arguments options, Request& request)
     } else if (is_option(option, "XX") && !request.has(flag::kIfMissing)) {
       request.flags |= flag::kIfPresent;
     } else if (is_option(option, "GET") && is_set) {
-      request.flags |= flag::kReturnOld;
+      request.flags |= kReturnOld;
     } else if (is_option(option, "IFEQ") && is_set && !has_ifeq(request) &&
                pos + 1 < options.size()) {
       request.args.push_back(options[++pos]);
@@ -200,11 +194,10 @@ Reply delete_if_equal(const WriteContext& context, const Request& request) {
   const KeyLookup lookup = context.find(request.args[0]);
   if (!lookup.live) return Reply::integer(0);
   if (is_wrong_type(lookup)) {
-    if (!request.has(flag::kDelexError)) return wrong_type();
+    if (!request.has(kDelexError)) return wrong_type();
     return Reply::error("ERR Key should be of string type if conditions are specified");
   }
-  const bool deletes =
-      holds_string(context, lookup, request.args[1]) != request.has(flag::kNegated);
+  const bool deletes = holds_string(context, lookup, request.args[1]) != request.has(kNegated);
   if (deletes) context.keyspace.erase(lookup);
   return Reply::integer(deletes ? 1 : 0);
 }
@@ -212,11 +205,11 @@ Reply delete_if_equal(const WriteContext& context, const Request& request) {
 Status parse_delex(Call& call, Request& request) {
   if (call.args.size() == 2) return parse_verbatim(call, request);
   if (call.args.size() != 4) return odd_arguments(call.name);
-  request.operation = Operation::kDeleteIfEqual;
-  request.flags = flag::kDelexError;
+  request.operation = kDeleteIfEqualCode;
+  request.flags = kDelexError;
   request.args = {call.args[1], call.args[3]};
   if (is_option(call.args[2], "IFNE")) {
-    request.flags |= flag::kNegated;
+    request.flags |= kNegated;
   } else if (!is_option(call.args[2], "IFEQ")) {
     return invalid_argument("ERR Invalid condition. Use IFEQ or IFNE");
   }
@@ -230,45 +223,6 @@ Reply getdel(const WriteContext& context, const Request& request) {
   Reply value = string_reply(context.keyspace, lookup);
   if (lookup.live && !value.is_error()) context.keyspace.erase(lookup);
   return value;
-}
-
-Reply incrby(const WriteContext& context, const Request& request) {
-  const KeyLookup lookup = context.find(request.args[0]);
-  if (is_wrong_type(lookup)) return wrong_type();
-  const auto number = parse_integer(numeric_text(context, lookup));
-  if (!number) return Reply::error("ERR value is not an integer or out of range");
-  const auto sum = checked_add(*number, request.numbers[0]);
-  if (!sum) return Reply::error("ERR increment or decrement would overflow");
-  std::array<char, 24> text{};
-  const auto written = std::to_chars(text.data(), text.data() + text.size(), *sum);
-  update_value(context, lookup, {text.data(), written.ptr});
-  return Reply::integer(*sum);
-}
-
-template <bool negate>
-Status parse_increment(Call& call, Request& request) {
-  request.numbers[0] = 1;
-  KV_TRY(parse_key_and_numbers(call, request));
-  if (!negate) return {};
-  if (request.numbers[0] == INT64_MIN) return invalid_argument("ERR decrement would overflow");
-  request.numbers[0] = -request.numbers[0];
-  return {};
-}
-
-// Every node computes the sum independently, so the arithmetic must be deterministic.
-Reply incrbyfloat(const WriteContext& context, const Request& request) {
-  const KeyLookup lookup = context.find(request.args[0]);
-  if (is_wrong_type(lookup)) return wrong_type();
-  const auto old = numeric_text(context, lookup);
-  context.meter().tick(old.size() + request.args[1].size());  // each digit is expensive
-  const auto number = parse_long_double(old);
-  const auto increment = parse_long_double(request.args[1]);
-  if (!number || !increment) return Reply::error("ERR value is not a valid float");
-  const LongDouble sum = add_long_doubles(*number, *increment);
-  if (sum.infinite) return Reply::error("ERR increment would produce NaN or Infinity");
-  const Bytes text = format_long_double(sum);
-  update_value(context, lookup, text);
-  return Reply::bulk(text);
 }
 
 // Returns the new length of the string.
@@ -300,113 +254,125 @@ Status parse_setrange(Call& call, Request& request) {
   return {};
 }
 
-WritePath write_path_for_set(const Request& request) {
-  return request.has(flag::kReturnOld) ? WritePath::kEvaluated : WritePath::kDirect;
+// An option that returns or compares the old value needs read access.
+std::vector<KeyAccess> set_keys(Arguments args) {
+  const bool reads = std::ranges::any_of(args.subspan(3), [](BytesView option) {
+    return is_option(option, "GET") || is_option(option, "IFEQ");
+  });
+  return {{args[1], reads ? access::kReadWrite : access::kWrite}};
 }
 
-constexpr OperationSpec kStringOperations[] = {
-    {.operation = Operation::kGet, .read = get},
-    {.operation = Operation::kMget, .read = mget, .args = kManyKeys},
-    {.operation = Operation::kStrlen, .read = strlen_command},
-    {.operation = Operation::kGetRange, .read = getrange, .number_count = 2},
-    {.operation = Operation::kSet,
-     .write = set,
-     .write_path = write_path_for_set,
-     .args = {2, 3, KeyPositions::kFirst},
-     .number_count = 1,
-     .allowed_flags = 0xFF & ~flag::kPersist,
-     .validate = is_valid_set},
-    {.operation = Operation::kMset, .write = mset, .write_path = direct, .args = kPairs},
-    {.operation = Operation::kMsetEx,
-     .write = msetex,
-     .write_path = direct,
-     .args = kPairs,
-     .number_count = 1,
-     .allowed_flags = kExpiryFlags | flag::kKeepTtl | flag::kIfMissing | flag::kIfPresent,
-     .validate = is_valid_set},
-    {.operation = Operation::kDeleteIfEqual,
-     .write = delete_if_equal,
-     .write_path = direct,
-     .args = kKeyAndValue,
-     .allowed_flags = flag::kNegated | flag::kDelexError},
-    {.operation = Operation::kGetDelete, .write = getdel},
-    {.operation = Operation::kIncrement, .write = incrby, .write_path = direct, .number_count = 1},
-    {.operation = Operation::kIncrementFloat,
-     .write = incrbyfloat,
-     .write_path = direct_outside_multi,
-     .args = kKeyAndValue},
-    {.operation = Operation::kAppend,
-     .write = append_command,
-     .write_path = direct,
-     .args = kKeyAndValue},
-    {.operation = Operation::kSetRange,
-     .write = setrange,
-     .write_path = direct_outside_multi,
-     .args = kKeyAndValue,
-     .number_count = 1,
-     .validate = non_negative_number},
-};
+std::vector<KeyAccess> delex_keys(Arguments args) {
+  return {{args[1], args.size() > 2 ? access::kReadWrite : access::kWrite}};
+}
 
-constexpr DataCommand kStringCommandTable[] = {
-    {"append", "key value", kWrite | kDenyOom | kFast, "string",
-     "Appends to a string, creating the key if it does not exist.", Operation::kAppend},
-    {"decr", "key", kWrite | kDenyOom | kFast | kReadWrite, "string",
-     "Decrements the value of a key by one.", Operation::kIncrement, parse_increment<true>},
-    {"decrby", "key decrement", kWrite | kDenyOom | kFast | kReadWrite, "string",
-     "Decrements the value of a key by an integer.", Operation::kIncrement, parse_increment<true>},
-    {"delex", "key [IFEQ value|IFNE value]", kWrite | kFast, "string",
-     "Deletes a key, optionally depending on its value.", Operation::kDelete, parse_delex},
-    {"delifeq", "key value", kWrite | kFast | kReadWrite, "string",
-     "Deletes a key if it has the given value.", Operation::kDeleteIfEqual},
-    {"get", "key", kReadonly | kFast, "string", "Returns the value of a key.", Operation::kGet},
-    {"getdel", "key", kWrite | kFast | kReadWrite, "string", "Deletes a key and returns its value.",
-     Operation::kGetDelete},
-    {"getrange", "key start end", kReadonly, "string", "Returns a substring of a key's value.",
-     Operation::kGetRange, parse_key_and_numbers},
-    {"getset", "key value", kWrite | kDenyOom | kFast | kReadWrite, "string",
-     "Sets a key and returns its previous value.", Operation::kSet, parse_verbatim,
-     flag::kReturnOld},
-    {"incr", "key", kWrite | kDenyOom | kFast | kReadWrite, "string",
-     "Increments the value of a key by one.", Operation::kIncrement, parse_increment<false>},
-    {"incrby", "key increment", kWrite | kDenyOom | kFast | kReadWrite, "string",
-     "Increments the value of a key by an integer.", Operation::kIncrement, parse_increment<false>},
-    {"incrbyfloat", "key number", kWrite | kDenyOom | kFast | kReadWrite, "string",
-     "Increments the value of a key by a floating-point number.", Operation::kIncrementFloat},
-    {"mget", "key [key ...]", kReadonly | kFast, "string", "Returns the values of multiple keys.",
-     Operation::kMget},
-    {"mset", "key value [key value ...]", kWrite | kDenyOom, "string",
-     "Sets multiple keys atomically.", Operation::kMset, parse_mset},
-    {"msetex",
-     "numkeys key value [key value ...] [NX|XX] [EX seconds|PX milliseconds|EXAT "
-     "unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]",
-     kWrite | kDenyOom | kMovableKeys, "string",
-     "Sets multiple keys atomically, with a common expiry.", Operation::kMsetEx, parse_msetex},
-    {"msetnx", "key value [key value ...]", kWrite | kDenyOom, "string",
-     "Sets multiple keys atomically, only if none of them exists.", Operation::kMsetEx, parse_mset,
-     flag::kIfMissing},
-    {"psetex", "key milliseconds value", kWrite | kDenyOom, "string",
-     "Sets a key with a time to live in milliseconds.", Operation::kSet, parse_setex<1>},
-    {"set",
-     "key value [NX|XX|IFEQ expected] [GET] [EX seconds|PX milliseconds|EXAT "
-     "unix-time-seconds|PXAT "
-     "unix-time-milliseconds|KEEPTTL]",
-     kWrite | kDenyOom, "string", "Sets the value of a key.", Operation::kSet, parse_set},
-    {"setex", "key seconds value", kWrite | kDenyOom, "string",
-     "Sets a key with a time to live in seconds.", Operation::kSet, parse_setex<1000>},
-    {"setnx", "key value", kWrite | kDenyOom | kFast, "string",
-     "Sets a key only if it does not exist.", Operation::kSet, parse_verbatim,
-     flag::kIfMissing | flag::kIntegerReply},
-    {"setrange", "key offset value", kWrite | kDenyOom, "string",
-     "Overwrites part of a string, starting at an offset.", Operation::kSetRange, parse_setrange},
-    {"strlen", "key", kReadonly | kFast | kMetadataOnly, "string",
-     "Returns the length of a string.", Operation::kStrlen},
-    {"substr", "key start end", kReadonly, "string",
-     "Returns a substring. Legacy alias for GETRANGE.", Operation::kGetRange,
-     parse_key_and_numbers},
-};
+WritePath write_path_for_set(const Request& request) {
+  return request.has(kReturnOld) ? WritePath::kEvaluated : WritePath::kDirect;
+}
+
+void notify_set(const KeyEvents& key) {
+  key.emit('$', "set");
+  if (key.request.has(kExpiryFlags)) key.emit('g', "expire");
+}
+
+// As in Redis, the order differs from that of SET.
+void notify_msetex(const KeyEvents& key) {
+  if (key.request.has(kExpiryFlags)) key.emit('g', "expire");
+  key.emit('$', "set");
+}
 
 }  // namespace
 
-constinit const CommandFamily kStringCommands = {kStringCommandTable, kStringOperations};
+constexpr CommandFamily kStringCommands = {
+    {{.code = Operation::kGet, .read = get},
+     {{"get", "key", kReadonly | kFast, "string", "Returns the value of a key."}}},
+    {{.code = Operation{2}, .read = mget, .args = kManyKeys},
+     {{"mget", "key [key ...]", kReadonly | kFast, "string",
+       "Returns the values of multiple keys."}}},
+    {{.code = Operation{4}, .read = strlen_command},
+     {{"strlen", "key", kReadonly | kFast | kMetadataOnly, "string",
+       "Returns the length of a string."}}},
+    {{.code = Operation{5}, .read = getrange, .number_count = 2},
+     {{"getrange", "key start end", kReadonly, "string", "Returns a substring of a key's value.",
+       parse_key_and_numbers},
+      {"substr", "key start end", kReadonly, "string",
+       "Returns a substring. Legacy alias for GETRANGE.", parse_key_and_numbers}}},
+    // number: expiry; args: key, value, and the expected value for IFEQ
+    {{.code = kSetCode,
+      .write = set,
+      .write_path = write_path_for_set,
+      .args = {2, 3, KeyPositions::kFirst},
+      .number_count = 1,
+      .allowed_flags = 0xFF & ~flag::kPersist,
+      .validate = is_valid_set,
+      .events = {notify_set}},
+     {{"getset", "key value", kWrite | kDenyOom | kFast | kReadWrite, "string",
+       "Sets a key and returns its previous value.", parse_verbatim, kReturnOld},
+      {"psetex", "key milliseconds value", kWrite | kDenyOom | kOverwrites, "string",
+       "Sets a key with a time to live in milliseconds.", parse_setex<1>},
+      with_key_finder(
+          set_keys,
+          {"set",
+           "key value [NX|XX|IFEQ expected] [GET] [EX seconds|PX milliseconds|EXAT "
+           "unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]",
+           kWrite | kDenyOom | kOverwrites, "string", "Sets the value of a key.", parse_set}),
+      {"setex", "key seconds value", kWrite | kDenyOom | kOverwrites, "string",
+       "Sets a key with a time to live in seconds.", parse_setex<1000>},
+      {"setnx", "key value", kWrite | kDenyOom | kFast | kOverwrites | kInserts, "string",
+       "Sets a key only if it does not exist.", parse_verbatim, flag::kIfMissing | kIntegerReply}}},
+    {{.code = Operation{34},
+      .write = mset,
+      .write_path = direct,
+      .args = kPairs,
+      .events = {'$', "set"}},
+     {{"mset", "key value [key value ...]", kWrite | kDenyOom | kOverwrites, "string",
+       "Sets multiple keys atomically.", parse_mset}}},
+    {{.code = Operation{35},
+      .write = msetex,
+      .write_path = direct,
+      .args = kPairs,
+      .number_count = 1,
+      .allowed_flags = kExpiryFlags | flag::kKeepTtl | flag::kIfMissing | flag::kIfPresent,
+      .validate = is_valid_set,
+      .events = {notify_msetex}},
+     {{"msetex",
+       "numkeys key value [key value ...] [NX|XX] [EX seconds|PX milliseconds|EXAT "
+       "unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]",
+       kWrite | kDenyOom | kMovableKeys | kOverwrites, "string",
+       "Sets multiple keys atomically, with a common expiry.", parse_msetex},
+      {"msetnx", "key value [key value ...]", kWrite | kDenyOom | kOverwrites | kInserts, "string",
+       "Sets multiple keys atomically, only if none of them exists.", parse_mset,
+       flag::kIfMissing}}},
+    {{.code = kDeleteIfEqualCode,
+      .write = delete_if_equal,
+      .write_path = direct,
+      .args = kKeyAndValue,
+      .allowed_flags = kNegated | kDelexError},
+     {{"delifeq", "key value", kWrite | kFast | kReadWrite | kDeletes, "string",
+       "Deletes a key if it has the given value."}}},
+    {{.code = Operation{36}, .write = getdel},
+     {{"getdel", "key", kWrite | kFast | kReadWrite | kDeletes, "string",
+       "Deletes a key and returns its value."}}},
+    {{.code = Operation{39},
+      .write = append_command,
+      .write_path = direct,
+      .args = kKeyAndValue,
+      .events = {'$', "append"}},
+     {{"append", "key value", kWrite | kDenyOom | kFast | kInserts, "string",
+       "Appends to a string, creating the key if it does not exist."}}},
+    {{.code = Operation{40},
+      .write = setrange,
+      .write_path = direct_outside_multi,
+      .args = kKeyAndValue,
+      .number_count = 1,
+      .validate = non_negative_number,
+      .events = {'$', "setrange"}},
+     {{"setrange", "key offset value", kWrite | kDenyOom, "string",
+       "Overwrites part of a string, starting at an offset.", parse_setrange}}},
+    {{.code = Operation::kDelete},
+     {with_key_finder(delex_keys,
+                      {"delex", "key [IFEQ value|IFNE value]", kWrite | kFast | kDeletes, "string",
+                       "Deletes a key, optionally depending on its value.", parse_delex})}},
+};
 
 }  // namespace kvcluster::kv

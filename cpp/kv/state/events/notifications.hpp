@@ -1,5 +1,5 @@
-// Keyspace notifications, using Redis's event classes and names. Commands do not emit events
-// themselves. Events are derived from the operation and the keys that it modified.
+// Keyspace notifications, using Redis's event classes and names. Handlers do not emit events
+// themselves. Each key that a request has changed gets the events in its OperationSpec.
 //
 // Thread-safety: none; one owner.
 #pragma once

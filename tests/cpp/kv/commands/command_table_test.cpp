@@ -41,9 +41,23 @@ TEST(CommandTable, UnknownCommand) {
 TEST(CommandTable, WriteFlagMatchesOperation) {
   for (const DataCommand* command : data_commands()) {
     if (command->group == "scripting" || command->group == "pubsub") continue;
-    EXPECT_EQ(command->has(Command::kWrite), is_write(command->operation)) << command->name;
+    EXPECT_EQ(command->has(Command::kWrite), command->is_wrapper() || is_write(command->operation))
+        << command->name;
     EXPECT_NE(command->has(Command::kWrite), command->has(Command::kReadonly)) << command->name;
   }
+}
+
+TEST(CommandTable, EveryCommandHasAHandler) {
+  for (const DataCommand* command : data_commands()) {
+    EXPECT_NE(find_operation(command->operation) != nullptr, command->is_wrapper())
+        << command->name;
+  }
+}
+
+TEST(CommandTableDeathTest, DuplicateNameIsRefused) {
+  CommandIndex index;
+  index.add(*find_data_command("get"));
+  EXPECT_DEATH(index.add(*find_data_command("get")), "already registered");
 }
 
 std::string format_layout(BytesView syntax) {

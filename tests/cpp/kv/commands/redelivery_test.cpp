@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "kv/commands/command_table.hpp"
 #include "kv/commands/encode_request.hpp"
 #include "kv/machine_fixture.hpp"
 #include "kv/state/cluster_settings.hpp"
@@ -77,7 +78,7 @@ TEST_F(Redelivery, OnlyBlockingPopsAreReturned) {
 TEST_F(Redelivery, LoggedNonBlockingPopWithOwnerIsStillReturned) {
   machine.run({"RPUSH", "l", "a"});
   Bytes encoded;
-  encode({.operation = Operation::kListPop,
+  encode({.operation = find_data_command("lpop")->operation,
           .flags = flag::kHasOwner,
           .numbers = {1},
           .args = {"l"},
