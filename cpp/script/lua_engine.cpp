@@ -110,6 +110,8 @@ class CommandRunner final : public ScriptHost {
     if (operation.write != nullptr && writing_ == nullptr) {
       return Reply::error("ERR Write commands are not allowed from read-only scripts.");
     }
+    if (operation.level != nullptr && operation.level(request) > reading_.keyspace.level())
+      return kv::level_error(operation.level(request));
     // Clear the numbers that the log does not store, so that followers run the same request.
     std::ranges::fill(std::span(request.numbers).subspan(operation.number_count), 0);
     if (operation.write == nullptr) return call_handler(reading_, request);

@@ -6,6 +6,7 @@
 
 #include "frontend/acl/authorization.hpp"
 #include "frontend/commands/handlers.hpp"
+#include "frontend/commands/transaction_commands.hpp"
 #include "frontend/routing.hpp"
 #include "frontend/watch/tracking.hpp"
 #include "kv/commands/acl/user_commands.hpp"
@@ -48,6 +49,11 @@ void filter_key_listing(const CommandCall& call, std::uint64_t id) {
 
 }  // namespace
 
+void reject_for_level(const CommandCall& call, const kv::RequestInfo& info) {
+  if (call.catch_up.start()) return;
+  reject(call, call.catch_up.failed() ? call.catch_up.error() : kv::level_error(info.level));
+}
+
 void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& listeners) {
   const Args args = call.args;
   if (!accepts_commands(call.view.phase()) && kv::is_data_command(args[0])) {
@@ -71,6 +77,10 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
   if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view)) {
     call.submitter.batch().abandon();
     return call.send_error(*error);
+  }
+  if (lacks_level(call.view, *info)) {
+    call.submitter.batch().abandon();
+    return reject_for_level(call, *info);
   }
   if (mistakes_follower_for_primary(call, *info)) {
     call.submitter.batch().abandon();

@@ -18,4 +18,12 @@ void submit_log_request(const CommandCall& call, const LogRequest& request);
   return equals_ignoring_case(name, "post") || equals_ignoring_case(name, "host:");
 }
 
+// Returns true if this node has not applied the feature level that a request needs.
+[[nodiscard]] inline bool lacks_level(const NodeView& view, const kv::RequestInfo& info) {
+  return info.level > kFirstLevel && info.level > applied_level(view);
+}
+// Rejects such a request. The node catches up first, because the cluster may have the level
+// already.
+void reject_for_level(const CommandCall& call, const kv::RequestInfo& info);
+
 }  // namespace kvcluster::frontend

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/mutant.hpp"
+#include "frontend/commands/data_commands.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/presence/client_queries.hpp"
 #include "frontend/routing.hpp"
@@ -189,6 +190,7 @@ void queue_data_command(const CommandCall& call, Listeners& listeners) {
   if (const auto error = leader_error(call.view)) {
     return reject(call, kv::Reply::error(*error));
   }
+  if (lacks_level(call.view, *info)) return reject_for_level(call, *info);
   call.client.transaction.queue(std::move(encoded));
   if (info->publishes)
     call.client.transaction.add_receiver_count(receiver_count_for(call.args.last(3)));

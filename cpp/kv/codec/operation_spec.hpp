@@ -116,7 +116,16 @@ struct OperationSpec {
   // See is_deny_oom(). By default, it is true if one of the operation's commands has kDenyOom.
   std::optional<bool> denies_oom{};
   Events events{};
+  // Returns the feature level that a request needs. If it is not set, every level has the
+  // operation.
+  FeatureLevel (*level)(const Request&) = nullptr;
 };
+
+// For OperationSpec::level: the operation, or only its options `kFlags`, came with `kLevel`.
+template <FeatureLevel kLevel, std::uint8_t kFlags = 0>
+FeatureLevel since(const Request& request) {
+  return kFlags == 0 || request.has(kFlags) ? kLevel : kFirstLevel;
+}
 
 inline bool non_negative_number(const Request& request) { return request.numbers[0] >= 0; }
 inline bool positive_number(const Request& request) { return request.numbers[0] > 0; }

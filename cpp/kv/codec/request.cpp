@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,7 @@ RequestInfo transaction_info(std::size_t watched_keys) {
 void add_command(RequestInfo& total_info, const RequestInfo& command_info) {
   total_info.is_write |= command_info.is_write;
   total_info.is_scripting |= command_info.is_scripting;
+  total_info.level = std::max(total_info.level, command_info.level);
   if (total_info.key.empty()) total_info.key = command_info.key;
   total_info.has_short_reply &= command_info.has_short_reply;
 }
@@ -166,6 +168,13 @@ bool encode_resumed_read(BytesView encoded, std::span<const std::uint64_t> posit
   }
   encode(*request, out);
   return true;
+}
+
+Reply level_error(FeatureLevel needed) {
+  return Reply::error(fmt::format(
+      "ERR this command or option needs feature level {}. Upgrade all nodes, and then run "
+      "`kvcluster upgrade finish`.",
+      needed));
 }
 
 Bytes request_too_large(const Limits& limits) {

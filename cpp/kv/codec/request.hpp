@@ -45,8 +45,12 @@ struct RequestInfo {
   // The request may create a pending pop (queue/redelivery.hpp).
   bool is_pop = false;
   bool publishes = false;
-  bool is_scripting = false;  // may run or compile Lua
+  bool is_scripting = false;         // may run or compile Lua
+  FeatureLevel level = kFirstLevel;  // older nodes cannot decode the request
 };
+
+// Returns the error for a command that needs a higher feature level than the cluster has.
+[[nodiscard]] Reply level_error(FeatureLevel needed);
 
 // Encodes a read that resumes a blocked XREAD. `encoded` is the output of
 // encode_blocking_request(), and `positions` come from its reply. The new read may run on any state

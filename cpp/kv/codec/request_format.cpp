@@ -79,7 +79,8 @@ RequestInfo info_of(const Request& request) {
   return {.is_write = operation.write != nullptr,
           .key = has_key ? request.args.front() : BytesView(),
           .has_short_reply = operation.write_path(request) == WritePath::kDirect,
-          .is_scripting = operation.runs_lua || is_import_with_lua(request)};
+          .is_scripting = operation.runs_lua || is_import_with_lua(request),
+          .level = operation.level == nullptr ? kFirstLevel : operation.level(request)};
 }
 
 void encode(const Request& request, Bytes& out) {

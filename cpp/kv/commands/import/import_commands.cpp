@@ -183,6 +183,14 @@ bool is_valid_import_apply(const Request& batch) {
          });
 }
 
+FeatureLevel import_level(const Request& batch) {
+  FeatureLevel level = kFirstLevel;
+  for (const BytesView write : import_writes(batch)) {
+    if (const auto info = inspect_request(write)) level = std::max(level, info->level);
+  }
+  return level;
+}
+
 constexpr DataSubcommand kImportSubcommands[] = {
     {"apply", "<expected> <position> <commands>",
      "Apply a batch of RESP commands and move the import to <position>.", 0, 5,
@@ -217,7 +225,8 @@ constexpr CommandFamily kImportCommands = {
       .write = import_apply,
       .args = {2, kAnyCount, KeyPositions::kNone},
       .validate = is_valid_import_apply,
-      .writes_user_data = false},
+      .writes_user_data = false,
+      .level = import_level},
      {with_subcommands<kImportSubcommands, DataCommand>(
          {"kv.import", "APPLY|BEGIN|FINISH|STATUS [expected] [position] [commands|mode]",
           kWrite | kReadWrite | kDenyOom | kAdmin, "kvcluster",
