@@ -113,6 +113,10 @@ void Blocker::submit_step() {
 }
 
 void Blocker::on_deadline() {
+  if (blocked_ && !blocked_->replica_wait && view_.now() < blocked_->deadline) {  // propose_at()
+    key_waits_.set_deadline(client_.id, blocked_->deadline);
+    return key_waits_.mark_ready(client_.id);
+  }
   const bool polls = blocked_ && blocked_->replica_wait && blocked_->step == Step::kParked;
   if (!polls) return unblock(kv::Reply::nil());
   blocked_->step = Step::kReading;
@@ -198,8 +202,19 @@ bool Blocker::retry(bool may_take) {
     if (!is_nil(found)) finish(found);
     return false;
   }
-  if (should_propose(found)) propose();
+  if (should_propose(found)) {
+    propose();
+  } else if (const auto integers = integers_of(found); integers.size() == 3) {
+    propose_at(integers[1]);
+  }
   return blocked_->step == Step::kWriting;
+}
+
+void Blocker::propose_at(WallMillis time) {
+  const WallMillis now = view_.estimated_time();
+  if (time <= now) return propose();
+  const Instant due = deadline_after(view_.now(), static_cast<std::int64_t>(time - now));
+  key_waits_.set_deadline(client_.id, std::min(blocked_->deadline, due));
 }
 
 void Blocker::propose() {

@@ -93,6 +93,8 @@ class Blocker {
  private:
   void complete_poll(const kv::Reply& reply);
   [[nodiscard]] Copies copies() const;
+  // Proposes the write if `time` has come. Otherwise, arranges a retry at that time.
+  void propose_at(WallMillis time);
   void propose();
   // Opens the request of the current step in the batch, and returns its mode.
   [[nodiscard]] Mode encode_step(const BlockedCommand& command);

@@ -23,6 +23,11 @@ void KeyWaits::add(std::uint64_t connection, std::vector<kv::AwaitedKey> keys, I
   by_deadline_.emplace(deadline, connection);
 }
 
+void KeyWaits::set_deadline(std::uint64_t connection, Instant deadline) {
+  by_deadline_.erase({std::exchange(waits_.at(connection).deadline, deadline), connection});
+  by_deadline_.emplace(deadline, connection);
+}
+
 void KeyWaits::remove(std::uint64_t connection) {
   const auto found = waits_.find(connection);
   if (found == waits_.end()) return;

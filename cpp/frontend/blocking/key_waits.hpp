@@ -33,6 +33,8 @@ class KeyWaits {
   // Appends the connection to the queue of each key. `deadline` is Instant::max() for no timeout.
   // Requires: the connection is not already waiting.
   void add(std::uint64_t connection, std::vector<kv::AwaitedKey> keys, Instant deadline);
+  // Keeps the position in the queues. Requires: the connection is waiting.
+  void set_deadline(std::uint64_t connection, Instant deadline);
   // Has no effect if the connection is not waiting.
   void remove(std::uint64_t connection);
 

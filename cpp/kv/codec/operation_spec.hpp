@@ -106,9 +106,10 @@ struct OperationSpec {
   // Optional additional validation.
   bool (*validate)(const Request&) = nullptr;
   // A blocking write sets one of these two fields. `pop_type` is the type of collection that it
-  // pops from. `is_ready` returns true if the write would return a non-nil reply.
+  // pops from. `ready_at` returns a cluster time from which the write would return a non-nil reply,
+  // or nullopt if only another write can cause that.
   std::optional<RecordType> pop_type{};
-  bool (*is_ready)(const ReadContext&, const Request&) = nullptr;
+  std::optional<WallMillis> (*ready_at)(const ReadContext&, const Request&) = nullptr;
   // If false, the read does not protect its keys from eviction, because tools run it on all keys.
   bool uses_keys = true;
   // False if the handler itself changes no key or function, so that it does not disturb an import.

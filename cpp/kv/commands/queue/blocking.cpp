@@ -24,12 +24,16 @@ std::vector<AwaitedKey> keys_awaited_by(const Request& request) {
 
 Reply probe(const ReadContext& context, const Request& probe_request) {
   const Request request = *decode_request(probe_request.args[0]);
+  const Reply index = Reply::integer(static_cast<std::int64_t>(context.index.value()));
   const auto make_reply = [&](bool ready) {
-    return Reply::array({Reply::integer(static_cast<std::int64_t>(context.index.value())),
-                         Reply::integer(ready ? 1 : 0)});
+    return Reply::array({index, Reply::integer(ready ? 1 : 0)});
   };
-  if (const auto is_ready = find_operation(request.operation)->is_ready)
-    return make_reply(is_ready(context, request));
+  if (const auto ready_at = find_operation(request.operation)->ready_at) {
+    const std::optional<WallMillis> time = ready_at(context, request);
+    if (!time || *time <= context.now) return make_reply(time.has_value());
+    return Reply::array(
+        {index, Reply::integer(static_cast<std::int64_t>(*time)), Reply::integer(0)});
+  }
   for (const AwaitedKey& awaited : keys_awaited_by(request)) {
     const KeyLookup lookup = context.keyspace.find(awaited.database, awaited.key, context.now);
     if (lookup.live)

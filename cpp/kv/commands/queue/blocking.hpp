@@ -24,8 +24,9 @@ struct AwaitedKey {
 // Requires: encode_blocking_request() produced `encoded` and set block_ms.
 [[nodiscard]] std::vector<AwaitedKey> awaited_keys(BytesView encoded);
 // Encodes a read that checks whether the blocking write `encoded` would return data, so that idle
-// clients do not add log entries. The reply is [applied index, 1 or 0] or a WRONGTYPE error. Has
-// the same precondition as awaited_keys().
+// clients do not add log entries. The reply is [applied index, 1 or 0] or a WRONGTYPE error. It is
+// [applied index, cluster time, 0] if the write will return data from that time. Has the same
+// precondition as awaited_keys().
 void encode_probe(BytesView encoded, Bytes& out);
 
 }  // namespace kvcluster::kv

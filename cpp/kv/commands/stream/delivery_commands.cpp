@@ -105,16 +105,16 @@ Reply xreadgroup(const WriteContext& context, const Request& request) {
   return GroupDelivery(context, request).run();
 }
 
-bool group_read_is_ready(const ReadContext& context, const Request& request) {
+std::optional<WallMillis> group_read_ready_at(const ReadContext& context, const Request& request) {
   const GroupRead options = *decode_group_read(request);
   for (std::size_t i = 0; i < options.after.size(); ++i) {
     const KeyLookup lookup = context.find(request.args[i]);
-    if (options.after[i] || is_non_stream(lookup)) return true;
+    if (options.after[i] || is_non_stream(lookup)) return context.now;
     const Stream stream(context.keyspace, lookup);
     const Group group(stream, options.group);
-    if (!group.exists() || group.unread().count > 0) return true;
+    if (!group.exists() || group.unread().count > 0) return context.now;
   }
-  return false;
+  return std::nullopt;
 }
 
 bool is_valid_xreadgroup(const Request& request) { return decode_group_read(request).has_value(); }
@@ -145,7 +145,7 @@ constexpr CommandFamily kStreamDeliveryCommands = {
       .number_count = 1,
       .allowed_flags = flag::kNoAck,
       .validate = is_valid_xreadgroup,
-      .is_ready = group_read_is_ready},
+      .ready_at = group_read_ready_at},
      {{"xreadgroup",
        "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id "
        "[id ...]",
