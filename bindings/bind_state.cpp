@@ -49,6 +49,9 @@ struct ToPython {
   py::object operator()(std::int64_t number) const { return py::int_(number); }
   py::object operator()(bool value) const { return py::bool_(value); }
   py::object operator()(double number) const { return py::float_(number); }
+  py::object operator()(const kv::DecimalNumber& number) const {
+    return py::float_(py::str(number.text));
+  }
   py::object operator()(const BulkString& bulk) const { return py::bytes(bulk.bytes); }
   py::object operator()(const Array& array) const {
     py::list items;

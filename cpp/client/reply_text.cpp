@@ -88,6 +88,7 @@ void write(const kv::Reply& reply, Shape shape, const std::string& indent, std::
                    [&](bool flag) { out += indent + (flag ? "true" : "false"); },
                    [&](double number) { out += indent + fmt::format("{}", number); },
                    [&](const kv::BulkString& bulk) { out += indent + bulk.bytes; },
+                   [&](const kv::DecimalNumber& number) { out += indent + number.text; },
                    [&](const kv::Array& array) {
                      if (array.items.empty()) out += indent + "(empty)";
                      if (shape == Shape::kPairs) {
@@ -138,6 +139,7 @@ Json json_of(const kv::Reply& reply, Shape shape) {
             [](std::int64_t number) -> Json { return number; },
             [](bool flag) -> Json { return flag; }, [](double number) -> Json { return number; },
             [](const kv::BulkString& bulk) -> Json { return json_of(bulk.bytes); },
+            [](const kv::DecimalNumber& number) -> Json { return json_of(number.text); },
             [shape](const kv::Array& array) -> Json {
               if (shape == Shape::kPairs) return json_of(pairs_of(array.items));
               Json list = Json::array();

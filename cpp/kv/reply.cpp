@@ -4,6 +4,7 @@
 #include <bit>
 
 #include "base/codec.hpp"
+#include "kv/long_double.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -26,6 +27,7 @@ enum class Tag : std::uint8_t {
   kPairs = 13,
   kTraced = 14,
   kLimitError = 15,  // from feature level 2
+  kDecimal = 16,     // from feature level 2
 };
 
 // Caps preallocation, because the item count comes from a peer and is not trusted.
@@ -65,6 +67,10 @@ struct EncodeValue {
   void operator()(const BulkString& bulk) {
     put_tag(out, Tag::kBulk);
     out.bytes(bulk.bytes);
+  }
+  void operator()(const DecimalNumber& number) {
+    put_tag(out, Tag::kDecimal);
+    out.bytes(number.text);
   }
   void operator()(const Array& array) {
     constexpr Tag kTagsByKind[] = {Tag::kArray, Tag::kSet, Tag::kPairs, Tag::kTraced};
@@ -143,6 +149,11 @@ Reply decode_item(Decoder& in, std::size_t depth) {
       return {true};
     case Tag::kDouble:
       return {std::bit_cast<double>(in.u64())};
+    case Tag::kDecimal: {
+      const BytesView text = in.bytes();
+      if (!parse_long_double(text)) in.mark_bad();
+      return {DecimalNumber{Bytes(text)}};
+    }
     case Tag::kBulk:
       return Reply::bulk(in.bytes());
     case Tag::kArray:
@@ -173,6 +184,7 @@ std::size_t size_of(const Reply& reply, std::size_t item_bytes) {
   if (const auto* bulk = std::get_if<BulkString>(&reply.value)) bytes += bulk->bytes.size();
   if (const auto* simple = std::get_if<SimpleString>(&reply.value)) bytes += simple->text.size();
   if (const auto* error = std::get_if<ErrorReply>(&reply.value)) bytes += error->text.size();
+  if (const auto* number = std::get_if<DecimalNumber>(&reply.value)) bytes += number->text.size();
   if (const auto* array = std::get_if<Array>(&reply.value)) {
     for (const Reply& item : array->items) bytes += size_of(item, item_bytes);
   }

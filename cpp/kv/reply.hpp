@@ -34,6 +34,11 @@ struct BulkString {
   Bytes bytes;
   friend bool operator==(const BulkString&, const BulkString&) = default;
 };
+// A number with more digits than a double has. RESP3 sends it as a double, and RESP2 as a string.
+struct DecimalNumber {
+  std::string text;
+  friend bool operator==(const DecimalNumber&, const DecimalNumber&) = default;
+};
 struct Array {
   // RESP2 encodes every kind as a flat array. RESP3 encodes kSet as a set and kPairs as an array of
   // two-element arrays. kTraced never reaches a client (codec/script_trace.hpp).
@@ -50,7 +55,7 @@ struct Map {
 
 struct Reply {
   using Value = std::variant<Nil, SimpleString, ErrorReply, std::int64_t, bool, double, BulkString,
-                             Array, Map>;
+                             Array, Map, DecimalNumber>;
   [[no_unique_address]] Value value;  // `limit` uses the variant's padding
   // The limit that caused an error. Clients do not see it, and comparisons ignore it.
   LimitKind limit = LimitKind::kNone;

@@ -4,6 +4,7 @@
 
 #include <cmath>
 #include <cstdint>
+#include <cstdlib>
 #include <limits>
 #include <utility>
 #include <variant>
@@ -138,6 +139,10 @@ struct ReplyPusher {
     lua_createtable(lua, 0, 1);
     lua_pushnumber(lua, number);
     lua_setfield(lua, -2, "double");
+  }
+  void operator()(const kv::DecimalNumber& number) const {
+    if (!resp3) return push_string(lua, number.text);
+    (*this)(std::strtod(number.text.c_str(), nullptr));
   }
   void operator()(const kv::BulkString& bulk) const { push_string(lua, bulk.bytes); }
   void operator()(const kv::Array& array) const {

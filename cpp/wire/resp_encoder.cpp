@@ -51,6 +51,10 @@ class ReplyWriter {
     if (version_ == RespVersion::kResp2) return encode_bulk(kv::format_score(number), out_);
     append_line(',', kv::format_score(number), out_);
   }
+  void operator()(const kv::DecimalNumber& number) const {
+    if (version_ == RespVersion::kResp2) return encode_bulk(number.text, out_);
+    append_line(',', number.text, out_);
+  }
   void operator()(const kv::BulkString& bulk) const { encode_bulk(bulk.bytes, out_); }
   void operator()(const kv::Array& array) const {
     const bool is_plain = version_ == RespVersion::kResp2 || array.kind == kv::Array::Kind::kPlain;

@@ -50,6 +50,7 @@ struct ReplyFormatter {
   std::string operator()(std::int64_t number) const { return std::to_string(number); }
   std::string operator()(bool value) const { return value ? "true" : "false"; }
   std::string operator()(double number) const { return std::to_string(number); }
+  std::string operator()(const DecimalNumber& number) const { return number.text; }
   std::string operator()(const BulkString& bulk) const { return '"' + bulk.bytes + '"'; }
   std::string operator()(const Array& array) const {
     std::string text = "[";
