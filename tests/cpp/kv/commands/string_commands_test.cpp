@@ -243,6 +243,30 @@ TEST(StringCommands, WrongType) {
   EXPECT_EQ(machine.run({"TYPE", "s"}), "+stream");
 }
 
+TEST(StringCommands, IncrexStaysWithinBounds) {
+  Machine machine;
+  EXPECT_EQ(machine.run_line("INCREX k UBOUND 0"), "[0 0]");
+  EXPECT_EQ(machine.run_line("EXISTS k"), "0");
+  EXPECT_EQ(machine.run_line("INCREX k BYINT 7 UBOUND 5 SATURATE"), "[5 5]");
+  EXPECT_EQ(machine.run_line("INCREX k BYINT 9223372036854775807"), "[5 0]");
+  EXPECT_EQ(machine.run_line("INCREX k BYFLOAT -9 LBOUND 0.5 SATURATE"), "[0.5 -4.5]");
+  EXPECT_EQ(machine.run_line("INCREX k"), "-ERR value is not an integer or out of range");
+  EXPECT_EQ(machine.run_line("INCREX k LBOUND 2 UBOUND 1"),
+            "-ERR LBOUND can't be greater than UBOUND");
+}
+
+TEST(StringCommands, IncrexChangesExpiryOnlyWithTheValue) {
+  Machine machine;
+  EXPECT_EQ(machine.run_line("INCREX k PX 50 ENX"), "[1 1]");
+  EXPECT_EQ(machine.run_line("INCREX k PX 90 ENX"), "[2 1]");
+  EXPECT_EQ(machine.run_line("INCREX k UBOUND 2 PERSIST"), "[2 0]");
+  EXPECT_EQ(machine.run_line("PTTL k"), "50");
+  EXPECT_EQ(machine.run_line("INCREX k PERSIST"), "[3 1]");
+  EXPECT_EQ(machine.run_line("PTTL k"), "-1");
+  EXPECT_EQ(machine.run_line("INCREX k PXAT 1"), "[4 1]");
+  EXPECT_EQ(machine.run_line("EXISTS k"), "0");
+}
+
 TEST(StringCommands, SetIfeqRequiresExpectedValue) {
   Machine machine;
   EXPECT_EQ(machine.run_line("SET k 1 IFEQ 1"), "nil");
