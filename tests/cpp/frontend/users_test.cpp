@@ -161,6 +161,8 @@ TEST_F(FrontendUsers, ComparingValueRequiresReadAccess) {
   EXPECT_FALSE(is_allowed({"DELEX", "k", "IFNE", "guess"}));
   EXPECT_FALSE(is_allowed({"DELIFEQ", "k", "guess"}));
   EXPECT_FALSE(is_allowed({"SET", "k", "v", "IFEQ", "guess"}));
+  EXPECT_FALSE(is_allowed({"SET", "k", "v", "IFNE", "guess"}));
+  EXPECT_FALSE(is_allowed({"INCREX", "k"}));
 }
 
 TEST_F(FrontendUsers, SelectorMustMatchCommandAndKeys) {

@@ -143,7 +143,7 @@ def test_help_lists_builtins_and_commands(repl: ShellDriver) -> None:
     overview = repl.run("help")
     assert "status" in overview and "KV.CAS" in overview and "partition" not in overview
     assert "help [name]" in overview, "brackets must not be parsed as markup"
-    assert "SET key value [NX|XX|IFEQ expected]" in repl.run("help set")
+    assert "SET key value [NX|XX|IFEQ expected|IFNE value]" in repl.run("help set")
     assert "every node" in repl.run("help status")
     assert repl.run("help delete").startswith("DELETE key")
     assert "no command 'frob'" in repl.run_failing("help frob")

@@ -16,6 +16,7 @@ constexpr Operation kSetCode{32};
 constexpr Operation kDeleteIfEqualCode{45};
 
 // Bits of Request::flags.
+constexpr std::uint8_t kIfNotEqual = 0x08;    // SET IFNE
 constexpr std::uint8_t kReturnOld = 0x40;     // SET GET
 constexpr std::uint8_t kIntegerReply = 0x80;  // SETNX
 constexpr std::uint8_t kNegated = 0x01;       // DELEX IFNE
@@ -79,7 +80,7 @@ bool violates_nx_or_xx(const Request& request, const KeyLookup& lookup) {
   return request.has(lookup.live ? flag::kIfMissing : flag::kIfPresent);
 }
 
-bool has_ifeq(const Request& request) {
+bool compares_value(const Request& request) {
   return request.operation == kSetCode && request.args.size() == 3;
 }
 
@@ -97,9 +98,10 @@ Reply set(const WriteContext& context, const Request& request) {
     old = string_reply(context.keyspace, lookup);
     if (old.is_error()) return old;
   }
-  if (has_ifeq(request) && is_wrong_type(lookup)) return wrong_type();
-  const bool skipped = has_ifeq(request) ? !holds_string(context, lookup, request.args[2])
-                                         : violates_nx_or_xx(request, lookup);
+  if (compares_value(request) && is_wrong_type(lookup)) return wrong_type();
+  const bool skipped = compares_value(request) ? holds_string(context, lookup, request.args[2]) ==
+                                                     request.has(kIfNotEqual)
+                                               : violates_nx_or_xx(request, lookup);
   if (!skipped)
     put_string(context, lookup, request.args[1], expiry_for_set(context, request, lookup));
   if (request.has(kReturnOld)) return old;
@@ -111,8 +113,13 @@ bool is_valid_set(const Request& request) {
   if (!is_valid_expiry(request, kExpiryFlags | flag::kKeepTtl)) return false;
   if (request.has(kExpiryFlags) && request.numbers[0] <= 0) return false;
   if (request.has(flag::kIfMissing) && request.has(flag::kIfPresent)) return false;
-  if (has_ifeq(request) && request.has(flag::kIfMissing | flag::kIfPresent)) return false;
+  if (compares_value(request) && request.has(flag::kIfMissing | flag::kIfPresent)) return false;
+  if (request.has(kIfNotEqual) && !compares_value(request)) return false;
   return !request.has(kIntegerReply) || request.flags == (kIntegerReply | flag::kIfMissing);
+}
+
+bool is_comparison(BytesView option) {
+  return is_option(option, "IFEQ") || is_option(option, "IFNE");
 }
 
 // Parses the options of SET and MSETEX.
@@ -127,8 +134,11 @@ Status parse_set_options(BytesView command, Arguments options, Request& request)
       request.flags |= flag::kIfPresent;
     } else if (is_option(option, "GET") && is_set) {
       request.flags |= kReturnOld;
-    } else if (is_option(option, "IFEQ") && is_set && !has_ifeq(request) &&
-               pos + 1 < options.size()) {
+    } else if (is_comparison(option) && is_set && pos + 1 < options.size()) {
+      const bool negates = is_option(option, "IFNE");
+      if (compares_value(request) && negates != request.has(kIfNotEqual)) return syntax_error();
+      if (negates) request.flags |= kIfNotEqual;
+      request.args.resize(2);  // the last value wins
       request.args.push_back(options[++pos]);
     } else if (is_option(option, "KEEPTTL") && !expiry.has_expiry()) {
       request.flags |= flag::kKeepTtl;
@@ -138,7 +148,8 @@ Status parse_set_options(BytesView command, Arguments options, Request& request)
       return syntax_error();
     }
   }
-  if (has_ifeq(request) && request.has(flag::kIfMissing | flag::kIfPresent)) return syntax_error();
+  if (compares_value(request) && request.has(flag::kIfMissing | flag::kIfPresent))
+    return syntax_error();
   return expiry.store(command, request);
 }
 
@@ -257,7 +268,7 @@ Status parse_setrange(Call& call, Request& request) {
 // An option that returns or compares the old value needs read access.
 std::vector<KeyAccess> set_keys(Arguments args) {
   const bool reads = std::ranges::any_of(args.subspan(3), [](BytesView option) {
-    return is_option(option, "GET") || is_option(option, "IFEQ");
+    return is_option(option, "GET") || is_comparison(option);
   });
   return {{args[1], reads ? access::kReadWrite : access::kWrite}};
 }
@@ -297,15 +308,16 @@ constexpr CommandFamily kStringCommands = {
        parse_key_and_numbers},
       {"substr", "key start end", kReadonly, "string",
        "Returns a substring. Legacy alias for GETRANGE.", parse_key_and_numbers}}},
-    // number: expiry; args: key, value, and the expected value for IFEQ
+    // number: expiry; args: key, value, and the operand of IFEQ or IFNE
     {{.code = kSetCode,
       .write = set,
       .write_path = write_path_for_set,
       .args = {2, 3, KeyPositions::kFirst},
       .number_count = 1,
-      .allowed_flags = 0xFF & ~flag::kPersist,
+      .allowed_flags = 0xFF,
       .validate = is_valid_set,
-      .events = {notify_set}},
+      .events = {notify_set},
+      .level = since<kSecondLevel, kIfNotEqual>},
      {{"getset", "key value", kWrite | kDenyOom | kFast | kReadWrite, "string",
        "Sets a key and returns its previous value.", parse_verbatim, kReturnOld},
       {"psetex", "key milliseconds value", kWrite | kDenyOom | kOverwrites, "string",
@@ -313,7 +325,7 @@ constexpr CommandFamily kStringCommands = {
       with_key_finder(
           set_keys,
           {"set",
-           "key value [NX|XX|IFEQ expected] [GET] [EX seconds|PX milliseconds|EXAT "
+           "key value [NX|XX|IFEQ expected|IFNE value] [GET] [EX seconds|PX milliseconds|EXAT "
            "unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]",
            kWrite | kDenyOom | kOverwrites, "string", "Sets the value of a key.", parse_set}),
       {"setex", "key seconds value", kWrite | kDenyOom | kOverwrites, "string",

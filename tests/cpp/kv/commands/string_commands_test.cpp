@@ -267,6 +267,15 @@ TEST(StringCommands, IncrexChangesExpiryOnlyWithTheValue) {
   EXPECT_EQ(machine.run_line("EXISTS k"), "0");
 }
 
+TEST(StringCommands, SetIfneRequiresAnotherValueOrNone) {
+  Machine machine;
+  EXPECT_EQ(machine.run_line("SET k 1 IFNE 1"), "+OK");
+  EXPECT_EQ(machine.run_line("SET k 2 IFNE 1"), "nil");
+  EXPECT_EQ(machine.run_line("SET k 3 IFNE 01 GET"), R"("1")");
+  EXPECT_EQ(machine.run_line("GET k"), R"("3")");
+  EXPECT_EQ(machine.run_line("SET k 4 IFNE 1 IFEQ 3"), "-ERR syntax error");
+}
+
 TEST(StringCommands, SetIfeqRequiresExpectedValue) {
   Machine machine;
   EXPECT_EQ(machine.run_line("SET k 1 IFEQ 1"), "nil");
