@@ -109,6 +109,7 @@ void WaitingClients::check_waits() {
   }
   for_each(waits.take_timed_out(now),
            [](Connection& connection) { connection.blocker.on_deadline(); });
+  serve_blocked();
   if (!accepts_commands(view.phase()))
     for_each(waits.all(),
              [](Connection& connection) { connection.blocker.retry(/*may_take=*/false); });

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from kvcluster import Client, LocalCluster
 from kvcluster.client.replies import text
+from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
 
 
@@ -27,6 +28,51 @@ def test_blocked_read_creates_consumer(kv: Client) -> None:
     assert kv.xreadgroup("g", "ann", {"jobs": ">"}, block=10) == []
     [consumer] = kv.xinfo_consumers("jobs", "g")
     assert (consumer["name"], consumer["inactive"]) == (b"ann", -1)
+
+
+def test_claim_takes_longest_idle_entries_before_new_ones(
+    kv: Client, shared_cluster: LocalCluster
+) -> None:
+    kv.xgroup_create("jobs", "g", mkstream=True)
+    ids = [kv.xadd("jobs", {"n": n}) for n in range(6)]
+    kv.xreadgroup("g", "ann", {"jobs": ">"}, count=4)
+    for hours, entry in enumerate(ids[:4]):
+        kv.xclaim("jobs", "g", "ann", 0, [entry], idle=hours * 3_600_000, justid=True)
+    kv.xdel("jobs", ids[3])
+    read = "XREADGROUP GROUP g bob COUNT 3 CLAIM 3600000 STREAMS jobs >"
+    with Connection(shared_cluster.port(1)) as bob:
+        [[_, entries]] = bob.call(read.split())
+    found = [(entry, idle_ms // 3_600_000, count) for entry, _, idle_ms, count in entries]
+    assert found == [(ids[2], 2, 1), (ids[1], 1, 1), (ids[4], 0, 0)]
+
+
+def test_blocked_claim_wakes_when_an_entry_becomes_idle(
+    kv: Client, shared_cluster: LocalCluster
+) -> None:
+    """Two consumers wait on each node. None acknowledges, so the entry visits all of them."""
+    kv.xgroup_create("jobs", "g", mkstream=True)
+    nodes = list(shared_cluster.ids) * 2
+
+    def consume(node: int) -> tuple[int, bool]:
+        with Connection(shared_cluster.port(node)) as worker:
+            read = f"XREADGROUP GROUP g {worker.address} BLOCK 0 CLAIM 150 STREAMS jobs >"
+            [[_, [[_, _, idle_ms, deliveries]]]] = worker.call(read.split())
+        return deliveries, idle_ms >= 150
+
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        results = pool.map(consume, nodes)
+        shared_cluster.wait_for(
+            lambda: len(kv.xinfo_consumers("jobs", "g")) == len(nodes), what="consumers", timeout=20
+        )
+        kv.xadd("jobs", {"n": 1})
+    assert sorted(results) == [(n, n > 0) for n in range(len(nodes))]
+
+
+def test_blocked_claim_times_out_before_an_entry_becomes_idle(kv: Client) -> None:
+    kv.xgroup_create("jobs", "g", mkstream=True)
+    kv.xadd("jobs", {"n": 1})
+    kv.xreadgroup("g", "ann", {"jobs": ">"})
+    assert kv.xreadgroup("g", "bob", {"jobs": ">"}, block=50, claim_min_idle_time=3_600_000) == []
 
 
 def test_time_based_ids(kv: Client) -> None:

@@ -1,8 +1,10 @@
 // XREADGROUP and XACK: entry delivery and acknowledgment in consumer groups.
+#include <algorithm>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "base/integer.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/commands/stream/parsing.hpp"
 #include "kv/commands/stream/read_options.hpp"
@@ -13,6 +15,11 @@ namespace kvcluster::kv {
 namespace {
 
 using enum Command::Flag;
+
+// Returns the cluster time from which CLAIM takes the entry. Requires: the request has CLAIM.
+std::int64_t claimable_at(const PendingEntry& entry, const GroupRead& options) {
+  return saturated_add(entry.delivered_at_ms, options.min_idle_ms.value());
+}
 
 // Executes one XREADGROUP command across all of its streams.
 class GroupDelivery {
@@ -48,32 +55,74 @@ class GroupDelivery {
   void read_stream(BytesView key, std::optional<StreamId> after) {
     MutableStream stream(context_, context_.find(key));
     MutableGroup group(stream, options_.group);
-    const bool delivers_new = !after && group.unread().count > 0;
+    const std::vector<PendingEntry> idle =
+        !after && options_.min_idle_ms ? find_idle(stream, group) : std::vector<PendingEntry>();
+    const bool delivers_new =
+        !after && group.unread().count > 0 && std::ssize(idle) < request_.numbers[0];
     ConsumerTimes times{.seen_at_ms = now_ms_};
-    if (delivers_new && !request_.has(flag::kNoAck)) times.active_at_ms = now_ms_;
+    if (!idle.empty() || (delivers_new && !request_.has(flag::kNoAck)))
+      times.active_at_ms = now_ms_;
     const ConsumerId consumer = group.touch_consumer(options_.consumer, times);
     // A read of pending entries includes the stream in the reply even if none are pending.
-    if (!after && !delivers_new) return stream.save();
+    if (!after && !delivers_new && idle.empty()) return stream.save();
     std::vector<Reply> entries =
-        after ? redeliver(stream, group, *after) : deliver_new(stream, group, consumer);
+        after ? redeliver(stream, group, *after) : claim(stream, group, consumer, idle);
+    if (delivers_new) deliver_new(stream, group, consumer, entries);
     stream.save();
     replies_.emplace_back(meter_.bulk(key), Reply::array(std::move(entries)));
   }
 
-  std::vector<Reply> deliver_new(const Stream& stream, MutableGroup& group, ConsumerId consumer) {
+  // Returns the entries to claim, longest idle first. As in Redis, deleted entries stay pending.
+  std::vector<PendingEntry> find_idle(const Stream& stream, const Group& group) {
+    std::vector<PendingEntry> idle;
+    group.visit_pending({}, {}, [&](const PendingEntry& entry) {
+      if (claimable_at(entry, options_) <= now_ms_) metered_push(meter_, idle, entry);
+      return true;
+    });
+    std::ranges::stable_sort(idle, {}, &PendingEntry::delivered_at_ms);
+    std::vector<PendingEntry> chosen;
+    for (const PendingEntry& entry : idle) {
+      if (stream.fields_of(entry.id)) metered_push(meter_, chosen, entry);
+      if (std::ssize(chosen) == request_.numbers[0]) break;
+    }
+    return chosen;
+  }
+
+  // With CLAIM, each entry also reports its idle time and its earlier deliveries.
+  Reply entry_reply(StreamId id, BytesView fields, std::int64_t idle_ms = 0,
+                    std::uint64_t deliveries = 0) {
+    Reply reply = stream_entry_reply(meter_, id, fields);
+    if (!options_.min_idle_ms) return reply;
+    meter_.charge(2 * sizeof(Reply));
+    std::vector<Reply>& items = std::get<Array>(reply.value).items;
+    items.insert(items.end(), {Reply::integer(idle_ms), counter_reply(deliveries)});
+    return reply;
+  }
+
+  std::vector<Reply> claim(const Stream& stream, MutableGroup& group, ConsumerId consumer,
+                           std::span<const PendingEntry> idle) {
     std::vector<Reply> entries;
+    for (const PendingEntry& entry : idle) {
+      entries.push_back(entry_reply(entry.id, stream.fields_of(entry.id).value(),
+                                    now_ms_ - entry.delivered_at_ms, entry.deliveries));
+      group.set_pending({entry.id, consumer, now_ms_, entry.deliveries + 1});
+    }
+    return entries;
+  }
+
+  void deliver_new(const Stream& stream, MutableGroup& group, ConsumerId consumer,
+                   std::vector<Reply>& entries) {
     std::vector<StreamId> ids;
     stream.visit(group.unread(), [&](StreamId id, BytesView fields) {
-      entries.push_back(stream_entry_reply(meter_, id, fields));
+      entries.push_back(entry_reply(id, fields));
       metered_push(meter_, ids, id);
       return std::ssize(entries) < request_.numbers[0];
     });
     group.advance_past(ids);
-    if (request_.has(flag::kNoAck)) return entries;
+    if (request_.has(flag::kNoAck)) return;
     for (const StreamId id : ids) {
       group.set_pending({.id = id, .consumer = consumer, .delivered_at_ms = now_ms_});
     }
-    return entries;
   }
 
   std::vector<Reply> redeliver(const Stream& stream, MutableGroup& group, StreamId after) {
@@ -107,14 +156,22 @@ Reply xreadgroup(const WriteContext& context, const Request& request) {
 
 std::optional<WallMillis> group_read_ready_at(const ReadContext& context, const Request& request) {
   const GroupRead options = *decode_group_read(request);
+  std::optional<WallMillis> earliest;
   for (std::size_t i = 0; i < options.after.size(); ++i) {
     const KeyLookup lookup = context.find(request.args[i]);
     if (options.after[i] || is_non_stream(lookup)) return context.now;
     const Stream stream(context.keyspace, lookup);
     const Group group(stream, options.group);
     if (!group.exists() || group.unread().count > 0) return context.now;
+    if (!options.min_idle_ms) continue;
+    group.visit_pending({}, {}, [&](const PendingEntry& entry) {
+      const auto time =
+          static_cast<WallMillis>(std::max<std::int64_t>(claimable_at(entry, options), 0));
+      if (time < earliest.value_or(kMaxTimeMs) && stream.fields_of(entry.id)) earliest = time;
+      return true;
+    });
   }
-  return std::nullopt;
+  return earliest;
 }
 
 bool is_valid_xreadgroup(const Request& request) { return decode_group_read(request).has_value(); }
@@ -143,12 +200,13 @@ constexpr CommandFamily kStreamDeliveryCommands = {
       .write = xreadgroup,
       .args = {2, kAnyCount, KeyPositions::kAllButLast},
       .number_count = 1,
-      .allowed_flags = flag::kNoAck,
+      .allowed_flags = flag::kClaim | flag::kNoAck,
       .validate = is_valid_xreadgroup,
-      .ready_at = group_read_ready_at},
+      .ready_at = group_read_ready_at,
+      .level = since<kSecondLevel, flag::kClaim>},
      {{"xreadgroup",
-       "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id "
-       "[id ...]",
+       "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM milliseconds] [NOACK] "
+       "STREAMS key [key ...] id [id ...]",
        kWrite | kReadWrite | kBlocking | kMovableKeys, "stream",
        "Reads new or pending entries as a member of a consumer group.", parse_xreadgroup}}},
     {{.code = Operation{113},

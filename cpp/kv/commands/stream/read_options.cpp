@@ -13,6 +13,7 @@ struct StreamReadArgs {
   Arguments names{};  // the group and the consumer
   Arguments keys{};
   Arguments positions{};
+  BytesView min_idle{};
 };
 
 // Returns the number of arguments that make up the option at args[pos]. The parser and the ACL
@@ -30,18 +31,30 @@ Status parse_block_option(BytesView text, Call& call) {
   return {};
 }
 
+Result<std::int64_t> parse_claim_option(BytesView text) {
+  const auto ms = parse_integer(text);
+  if (!ms) return invalid_argument("ERR min-idle-time is not an integer or out of range");
+  if (*ms < 0) return invalid_argument("ERR min-idle-time must be a positive integer");
+  return *ms;
+}
+
 Status parse_read_option(Arguments option, Call& call, Request& request, StreamReadArgs& parsed) {
   if (is_option(option[0], "BLOCK")) return parse_block_option(option[1], call);
   if (is_option(option[0], "COUNT")) return parse_numbers(option.subspan(1), request);
   const bool is_group = is_option(option[0], "GROUP");
-  if (!is_group && !is_option(option[0], "NOACK")) return syntax_error();
+  const bool is_claim = is_option(option[0], "CLAIM");
+  if (!is_group && !is_claim && !is_option(option[0], "NOACK")) return syntax_error();
   if (request.operation != kGroupReadCode) {
     return invalid_argument(
         fmt::format("ERR The {} option is only supported by XREADGROUP. You called XREAD instead.",
-                    is_group ? "GROUP" : "NOACK"));
+                    to_upper_case(option[0])));
   }
   if (is_group) {
     parsed.names = option.subspan(1);
+  } else if (is_claim) {
+    KV_TRY(parse_claim_option(option[1]));
+    parsed.min_idle = option[1];
+    request.flags |= flag::kClaim;
   } else {
     request.flags |= flag::kNoAck;
   }
@@ -114,6 +127,7 @@ Status parse_xreadgroup(Call& call, Request& request) {
   Encoder encoder(call.scratch);
   for (const BytesView name : parsed.names) encoder.bytes(name);
   for (const BytesView position : parsed.positions) encoder.bytes(position);
+  if (request.has(flag::kClaim)) encoder.bytes(parsed.min_idle);
   request.args.assign(parsed.keys.begin(), parsed.keys.end());
   request.args.push_back(call.scratch);
   GroupRead unused;
@@ -125,6 +139,8 @@ Result<GroupRead> decode_group_read(const Request& request) {
   GroupRead options{.group = in.bytes(), .consumer = in.bytes()};
   options.after.resize(request.args.size() - 1);
   for (auto& after : options.after) KV_TRY(parse_into(after, parse_group_position(in.bytes())));
+  if (request.has(flag::kClaim))
+    KV_TRY(parse_into(options.min_idle_ms, parse_claim_option(in.bytes())));
   if (!in.finished() || request.numbers[0] <= 0) return syntax_error();
   return options;
 }

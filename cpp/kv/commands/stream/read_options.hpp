@@ -12,6 +12,7 @@ namespace kvcluster::kv {
 inline constexpr Operation kGroupReadCode{112};
 
 namespace flag {
+inline constexpr std::uint8_t kClaim = 0x01;  // XREADGROUP
 inline constexpr std::uint8_t kNoAck = 0x02;  // XREADGROUP
 }  // namespace flag
 
@@ -25,13 +26,14 @@ inline constexpr std::uint8_t kNoAck = 0x02;  // XREADGROUP
 
 // Sets numbers[0] like parse_xread(). The request's arguments are the keys, followed by one
 // argument that packs the group, the consumer and each position as length-prefixed (varint)
-// strings. A position is an ID or ">".
+// strings. A position is an ID or ">". With flag::kClaim, the minimum idle time follows as text.
 [[nodiscard]] Status parse_xreadgroup(Call& call, Request& request);
 struct GroupRead {
   BytesView group{};
   BytesView consumer{};
   // For each key, the ID after which to redeliver pending entries, or nullopt to read new ones.
   std::vector<std::optional<StreamId>> after{};
+  std::optional<std::int64_t> min_idle_ms{};  // CLAIM
 };
 [[nodiscard]] Result<GroupRead> decode_group_read(const Request& request);
 
