@@ -44,6 +44,10 @@ class ReplicaPair {
       machine->set_progress(&clock_);
       machine->apply_genesis(next_position(*machine), {}, "");
     }
+    // Random commands rarely build a group with a pending entry. The generator uses these names.
+    run(fuzz::EntryCost::encode({"XADD", "stream", "1-1", "f", "v"}));
+    run(fuzz::EntryCost::encode({"XGROUP", "CREATE", "stream", "m", "0"}));
+    run(fuzz::EntryCost::encode({"XREADGROUP", "GROUP", "m", "m", "STREAMS", "stream", ">"}));
   }
 
   // Runs an untrusted encoded request, as received from a peer.
@@ -111,11 +115,13 @@ class ReplicaPair {
   WallMillis now_ = kStartMs;
 };
 
-// Builds and encodes a command, or returns an empty string if it is invalid. Most names are real
-// commands. Most arguments come from a small vocabulary, so commands often share keys.
-Bytes generate_command(fuzz::FuzzInput& input) {
+// Builds a command from its syntax, which reaches every option, or else from random words. Most of
+// these come from a small vocabulary, so commands often share keys.
+fuzz::Words generate_words(fuzz::FuzzInput& input) {
   const auto commands = data_commands();
   const std::uint8_t name = input.byte();
+  if (name >= 0xD0)
+    return fuzz::EntryCost::generate(*commands[input.varint() % commands.size()], input);
   std::vector<BytesView> args = {name < 0xC0 ? commands[name % commands.size()]->name
                                              : input.string()};
   for (unsigned words = input.byte() % 8; words > 0; --words) {
@@ -127,6 +133,13 @@ Bytes generate_command(fuzz::FuzzInput& input) {
     const std::uint8_t word = input.byte();
     args.push_back(word < 0xC0 ? kWords[word % kWords.size()] : input.string());
   }
+  return {args.begin(), args.end()};
+}
+
+// Returns an encoded command, or an empty string if the command is invalid.
+Bytes generate_command(fuzz::FuzzInput& input) {
+  const fuzz::Words words = generate_words(input);
+  const std::vector<BytesView> args(words.begin(), words.end());
   Bytes encoded;
   const auto info = encode_request(args, kLimits, encoded);
   if (!info) return {};

@@ -11,6 +11,7 @@ from tests.campaigns.compatibility.comparison_fields import field_commands, norm
 _KEYS = ["a", "b", "c"]
 _VALUES = ["", "1", "01", "GET", "v" * 70_000, "v" * 69_999 + "w"]
 _FAR_FUTURE_S = 4_000_000_000
+_HOUR_MS = 3_600_000
 _SET_OPTIONS = ["NX", "XX", "KEEPTTL", "EX 1000", "PX 1000000", f"EXAT {_FAR_FUTURE_S}"]
 _INVALID_OPTIONS = ["EX 0", "PX x", "EXAT", "PERSIST"]
 
@@ -22,16 +23,18 @@ def _set_options(rng: random.Random, *others: Command) -> Command:
     return [word for option in chosen for word in option]
 
 
-def _string_commands(rng: random.Random, excluded: tuple[str, ...] = ()) -> list[Command]:
+def _string_commands(
+    rng: random.Random, condition: str = "IFEQ", excluded: tuple[str, ...] = ()
+) -> list[Command]:
     key, value = rng.choice(_KEYS), rng.choice(_VALUES)
     get = rng.choice([[], ["GET"]])
-    options = _set_options(rng, ["IFEQ", rng.choice(_VALUES)], get)
+    options = _set_options(rng, [condition, rng.choice(_VALUES)], get)
     return [
         ["SET", key, value],
         *[["SET", key, value, *(word for word in options if word not in excluded)]] * 4,
         ["GET", key],
         ["EXPIRETIME", key],
-        rng.choice([["DEL", key], ["RPUSH", key, "x"], ["SET", key, value, "IFEQ"]]),
+        rng.choice([["DEL", key], ["RPUSH", key, "x"], ["SET", key, value, condition]]),
     ]
 
 
@@ -42,8 +45,9 @@ def _redis_string_commands(rng: random.Random) -> list[Command]:
     numkeys = pick([str(count)] * 12 + ["0", "-1", "x", "9", str(2**62)])
     condition = [pick(["IFEQ", "ifeq", "IFNE"]), pick(_VALUES)]
     return [
-        # Redis accepts NX or XX after IFEQ. Valkey and kvcluster reject them.
-        *_string_commands(rng, excluded=("NX", "XX")),
+        # Redis accepts NX or XX after IFEQ and IFNE. Valkey and kvcluster reject them.
+        *_string_commands(rng, condition[0], excluded=("NX", "XX")),
+        ["SET", pick(_KEYS), "1", *condition, pick(["IFEQ", "IFNE"]), pick(_VALUES)],
         *[["MSETEX", numkeys, *pairs, *_set_options(rng)]] * 3,
         *[["DELEX", pick(_KEYS), *pick([condition] * 6 + [[], ["IFEQ"], [*condition, "x"]])]] * 2,
     ]
@@ -51,6 +55,31 @@ def _redis_string_commands(rng: random.Random) -> list[Command]:
 
 def _valkey_string_commands(rng: random.Random) -> list[Command]:
     return [*_string_commands(rng), *[["DELIFEQ", rng.choice(_KEYS), rng.choice(_VALUES)]] * 3]
+
+
+def _counter_commands(rng: random.Random) -> list[Command]:
+    pick = rng.choice
+    key, kind = pick(_KEYS), pick(["BYINT", "BYINT", "byfloat"])
+    numbers = ["0", "1", "-1", "7", "-20", "100", str(2**63 - 1), str(-(2**63))] * 3 + ["x", ""]
+    if kind == "byfloat":
+        numbers += ["0.1", "-2.5", "-0", "1e-20", "1e4932", "-1e4932", "inf", "-inf"] * 2
+    expiries = ["EX 1000", "PX 1000000 ENX", f"EXAT {_FAR_FUTURE_S}", "PXAT 1", "ENX EXAT 1"]
+    options = [
+        *([name, pick(numbers)] for name in (kind, "LBOUND", "UBOUND")),
+        ["SATURATE"],
+        pick([*expiries, "PERSIST"]).split(),
+    ]
+    chosen = rng.sample(options, rng.randint(0, len(options)))
+    if rng.random() < 0.15:
+        chosen.append(pick([*options, ["ENX"], ["UBOUND"], *map(str.split, _INVALID_OPTIONS)]))
+        rng.shuffle(chosen)
+    return [
+        *[["INCREX", key, *(word for option in chosen for word in option)]] * 8,
+        *[["SET", key, pick(numbers)]] * 2,
+        ["GET", key],
+        ["EXPIRETIME", key],
+        pick([["DEL", key], ["RPUSH", key, "x"]]),
+    ]
 
 
 def _without_relative_expiry(command: Command, reply: Any) -> Any:
@@ -121,12 +150,46 @@ def _without_consumer_times(command: Command, reply: Any) -> Any:
     return [[(name, min(n, 0) if name in times else n) for name, n in row] for row in rows]
 
 
+def _claim_commands(rng: random.Random) -> list[Command]:
+    """Entries are idle for distinct numbers of hours, so that timing does not affect the order."""
+    pick = rng.choice
+    key, consumer, number = pick("ab"), pick("uvw"), rng.randint(1, 9)
+    idle_ms = (10 * rng.randrange(3) + number) * _HOUR_MS
+    min_idle = pick([str(hours * _HOUR_MS) for hours in (1, 1, 5, 20)] * 4 + ["-1", "x"])
+    options = [*pick([[], ["COUNT", pick("0123")]]), "CLAIM", min_idle, *pick([[], [], ["NOACK"]])]
+    streams = pick([[key, ">"]] * 4 + [[key, "0"], [key, pick(_KEYS), ">", pick(">0")]])
+    return [
+        *[["XADD", key, "0-*", "field", "value"]] * 3,
+        ["XGROUP", "CREATE", key, "g", "0", "MKSTREAM"],
+        *[["XCLAIM", key, "g", consumer, "0", f"0-{number}", "IDLE", str(idle_ms)]] * 8,
+        *[["XREADGROUP", "GROUP", "g", consumer, *options, "STREAMS", *streams]] * 4,
+        pick([["XDEL", key, f"0-{number}"], ["XACK", key, "g", f"0-{number}"]]),
+        pick([["XINFO", "CONSUMERS", key, "g"], ["XREAD", *options, "STREAMS", key, "0"]]),
+        ["XPENDING", key, "g", "-", "+", "100"],
+    ]
+
+
+def _with_idle_hours(command: Command, reply: Any) -> Any:
+    if command[0] == "XINFO":
+        return _without_consumer_times(command, reply)
+    match reply:
+        case [entry, details, int(idle_ms), deliveries]:
+            return [entry, details, idle_ms // _HOUR_MS, deliveries]
+        case list():
+            return [_with_idle_hours(command, item) for item in reply]
+        case dict():
+            return {key: _with_idle_hours(command, item) for key, item in reply.items()}
+    return reply
+
+
 COMPARISONS = {
     "strings": Comparison(REDIS, _redis_string_commands, _without_relative_expiry),
     "valkey-strings": Comparison(VALKEY, _valkey_string_commands, _without_relative_expiry),
+    "counters": Comparison(REDIS, _counter_commands, _without_relative_expiry),
     "fields": Comparison(REDIS, field_commands, normalize_fields),
     "ranks": Comparison(REDIS, _rank_commands),
     # An implicitly created consumer sends no notification. See docs/reference/differences.md.
     "streams": Comparison(REDIS, _stream_commands, _without_consumer_times, events="g"),
+    "stream-claims": Comparison(REDIS, _claim_commands, _with_idle_hours, events="g"),
     "stream-references": Comparison(REDIS, _stream_reference_commands, events="g"),
 }

@@ -14,6 +14,7 @@ from kvcluster.admin.archive import restore_archive
 from kvcluster.native.state import StateMachine
 from tests.campaigns.golden.__main__ import generate
 from tests.campaigns.golden.contents import GOLDEN, hashes, read_contents, wait_for_held_pops
+from tests.campaigns.harness.resp import Connection, pack
 
 RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
 DIRECTORIES = ("crashed", "restored")
@@ -136,6 +137,33 @@ def test_first_release_reaches_the_newest_level(tmp_path: Path, name: str) -> No
         assert admin.upgrade_status(client).level == NEWEST_LEVEL
         assert read_contents(cluster, golden.contents) == golden.contents
         admin.take_backup(client, golden.files / "new.kvbackup")
+
+
+@pytest.mark.parametrize(
+    "line", ["INCREX n", "SET n 1 IFNE 2", "XREADGROUP GROUP g c BLOCK 1 CLAIM 0 STREAMS s >"]
+)
+def test_new_command_needs_a_finished_upgrade(tmp_path: Path, line: str) -> None:
+    unpack(GOLDEN / "0.3.0", tmp_path).install("crashed")
+    command = line.split()
+    forms = [
+        [command],
+        [["MULTI"], ["SET", "n", "0"], command, ["EXEC"]],
+        [["KV.ONCE", "new", "1", *command]],
+        [["EVAL", "return redis.call(unpack(ARGV))", "0", *command]],
+    ]
+    batch = [["KV.IMPORT", "APPLY", "a", "b", pack([command]).decode()]]
+    with (
+        LocalCluster(nodes=1, directory=tmp_path, faults=False) as cluster,
+        cluster.client() as client,
+        Connection(cluster.port(1)) as connection,
+    ):
+        client.xgroup_create("s", "g", mkstream=True)
+        for form in [*forms, batch]:
+            assert "kvcluster upgrade finish" in str(connection.pipeline(form)), form
+        assert not client.exists("n")
+        admin.finish_upgrade(client)
+        for form in forms:
+            assert "Error" not in str(connection.pipeline(form)), form
 
 
 def test_directory_of_a_newer_level_is_refused(golden: Golden) -> None:
