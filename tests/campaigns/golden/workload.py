@@ -25,6 +25,7 @@ redis.register_function{function_name='@_read', callback=function() return 7 end
 # A repeated request returns the saved reply, so these are also queries.
 SESSIONS = [
     "KV.ONCE @-short 3 INCR @:once",
+    "KV.ONCE @-decimal 1 INCREX @:decimal BYFLOAT 0.1",
     "KV.ONCE @-long 1 GETDEL @:reply",
     "MULTI; INCR @:once; INCR @:once; KV.ONCE @-transaction 1 EXEC",
 ]
@@ -43,6 +44,7 @@ WRITES = [
     "SETBIT @:bits 9 1; BITFIELD @:bits SET u8 16 200; BITOP NOT @:inverted @:bits",
     f"PFADD @:hll a b c; PFADD @:dense {' '.join(map(str, range(2500)))}; PFMERGE @:dense @:hll",
     f"MSET {PAIRS}; DEL {PAIRS}",  # Leaves tombstones of SCAN anchors.
+    "SET @:changed a; SET @:changed b IFNE b; INCREX @:bounded BYINT 9 UBOUND 5 SATURATE",
     # Expiry
     f"SET @:reference v PXAT {YEAR_2500_MS}; MSETEX 1 @:ttl v EX {CENTURY_SECONDS}",
     "SET @:expired v PX 1; SET @:kept v; GETEX @:kept EX 1000; PERSIST @:kept",
@@ -73,6 +75,7 @@ WRITES = [
     "XGROUP CREATE @:log g 0; XREADGROUP GROUP g alice COUNT 60 STREAMS @:log >; XACK @:log g 3-1",
     "XCLAIM @:log g bob 0 9-1; XAUTOCLAIM @:log g carol 0 0 COUNT 2",
     "XGROUP CREATECONSUMER @:log g idle; XGROUP DELCONSUMER @:log g carol",
+    "XREADGROUP GROUP g dave CLAIM 0 STREAMS @:stream >",
     "XGROUP CREATE @:log old $; XGROUP DESTROY @:log old",
     # Databases
     "MOVE @:d 1; COPY @:hash @:hash DB 2; SWAPDB 1 2; SELECT 15; SET @:last v",
