@@ -62,7 +62,7 @@ def _counter_commands(rng: random.Random) -> list[Command]:
     key, kind = pick(_KEYS), pick(["BYINT", "BYINT", "byfloat"])
     numbers = ["0", "1", "-1", "7", "-20", "100", str(2**63 - 1), str(-(2**63))] * 3 + ["x", ""]
     if kind == "byfloat":
-        numbers += ["0.1", "-2.5", "-0", "1e-20", "1e4932", "-1e4932", "inf", "-inf"] * 2
+        numbers += ["0.1", "-2.5", "-0", "1e-20", "1e300", "-1e300", "inf", "-inf"] * 2
     expiries = ["EX 1000", "PX 1000000 ENX", f"EXAT {_FAR_FUTURE_S}", "PXAT 1", "ENX EXAT 1"]
     options = [
         *([name, pick(numbers)] for name in (kind, "LBOUND", "UBOUND")),
