@@ -25,7 +25,6 @@ redis.register_function{function_name='@_read', callback=function() return 7 end
 # A repeated request returns the saved reply, so these are also queries.
 SESSIONS = [
     "KV.ONCE @-short 3 INCR @:once",
-    "KV.ONCE @-decimal 1 INCREX @:decimal BYFLOAT 0.1",
     "KV.ONCE @-long 1 GETDEL @:reply",
     "MULTI; INCR @:once; INCR @:once; KV.ONCE @-transaction 1 EXEC",
 ]
@@ -44,7 +43,6 @@ WRITES = [
     "SETBIT @:bits 9 1; BITFIELD @:bits SET u8 16 200; BITOP NOT @:inverted @:bits",
     f"PFADD @:hll a b c; PFADD @:dense {' '.join(map(str, range(2500)))}; PFMERGE @:dense @:hll",
     f"MSET {PAIRS}; DEL {PAIRS}",  # Leaves tombstones of SCAN anchors.
-    "SET @:changed a; SET @:changed b IFNE b; INCREX @:bounded BYINT 9 UBOUND 5 SATURATE",
     # Expiry
     f"SET @:reference v PXAT {YEAR_2500_MS}; MSETEX 1 @:ttl v EX {CENTURY_SECONDS}",
     "SET @:expired v PX 1; SET @:kept v; GETEX @:kept EX 1000; PERSIST @:kept",
@@ -75,7 +73,6 @@ WRITES = [
     "XGROUP CREATE @:log g 0; XREADGROUP GROUP g alice COUNT 60 STREAMS @:log >; XACK @:log g 3-1",
     "XCLAIM @:log g bob 0 9-1; XAUTOCLAIM @:log g carol 0 0 COUNT 2",
     "XGROUP CREATECONSUMER @:log g idle; XGROUP DELCONSUMER @:log g carol",
-    "XREADGROUP GROUP g dave CLAIM 0 STREAMS @:stream >",
     "XGROUP CREATE @:log old $; XGROUP DESTROY @:log old",
     # Databases
     "MOVE @:d 1; COPY @:hash @:hash DB 2; SWAPDB 1 2; SELECT 15; SET @:last v",
@@ -89,6 +86,12 @@ WRITES = [
     "AUTH @ password; SET @:by-user v; RESET; CONFIG SET notify-keyspace-events KEA",
     "SET @:reply <r*2000>",
     *SESSIONS,
+]
+DECIMAL_SESSION = "KV.ONCE @-decimal 1 INCREX @:decimal BYFLOAT 0.1"
+LEVEL_2_WRITES = [
+    "SET @:changed a; SET @:changed b IFNE b; INCREX @:bounded BYINT 9 UBOUND 5 SATURATE",
+    "XREADGROUP GROUP g dave CLAIM 0 STREAMS @:stream >",
+    DECIMAL_SESSION,
 ]
 
 
@@ -130,9 +133,14 @@ READ_BY_TYPE = {
 }
 
 
+def has_level_2(connection: redis.Connection) -> bool:
+    """The upgrade campaign also runs the workload before it raises the level."""
+    return int(run(connection, "KV.UPGRADE STATUS")[1]) >= 2
+
+
 def write(connection: redis.Connection, phase: str) -> None:
     run(connection, "KV.IMPORT FINISH")
-    for line in WRITES:
+    for line in WRITES + (LEVEL_2_WRITES if has_level_2(connection) else []):
         run(connection, line.replace("@", phase))
     payload = run(connection, f"DUMP {phase}:zset")
     connection.send_command("RESTORE", f"{phase}:restored", 0, payload)
@@ -153,6 +161,8 @@ def queries(connection: redis.Connection) -> list[str]:
             lines.append(f"SELECT {database}; {read.format(name)}")
     for phase in ("checkpoint", "wal"):
         lines += [query.replace("@", phase) for query in QUERIES]
+        if has_level_2(connection):
+            lines.append(DECIMAL_SESSION.replace("@", phase))
         pinned, writing = (
             hashlib.sha1(script.replace("@", phase).encode()).hexdigest()
             for script in (PINNED_SCRIPT, WRITING_SCRIPT)

@@ -113,6 +113,24 @@ def users(here: Connection, other: Connection, key: str, rng: random.Random) -> 
         _run(other, f"ACL DELUSER {user}")
 
 
+def additions(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
+    """A command of the new level is either refused, or applied on every node."""
+    _run(other, f"XADD {key}:s * f v", f"XGROUP CREATE {key}:s g 0")
+    write, read = rng.choice(
+        [
+            (f"INCREX {key} BYFLOAT 0.5", f"EXISTS {key}"),
+            (f"SET {key} a IFNE b", f"EXISTS {key}"),
+            (f"XREADGROUP GROUP g c CLAIM 0 STREAMS {key}:s >", f"XPENDING {key}:s g - + 1"),
+        ]
+    )
+    script = ("EVAL", "return redis.call(unpack(ARGV))", 0, *write.split())
+    forms: list[list[str | Command]] = [[write], ["MULTI", write, "EXEC"], [script]]
+    reply = _replies(here, *rng.choice(forms))[-1]
+    error = _error_code(reply[0] if isinstance(reply, list) else reply)
+    [effect] = _run(other, read)
+    assert bool(effect) != bool(error), f"{write} returned {reply!r}, left {effect}"
+
+
 def limits(here: Connection, other: Connection, key: str, rng: random.Random) -> None:
     """A request above a limit fails. Its session saves the error, and repeats it on any node."""
     write = "redis.call('INCR', KEYS[1])"
@@ -134,7 +152,7 @@ def limits(here: Connection, other: Connection, key: str, rng: random.Random) ->
 
 
 Workload = Callable[[Connection, Connection, str, random.Random], None]
-_WORKLOADS: tuple[Workload, ...] = (expiry, pops, users, limits)
+_WORKLOADS: tuple[Workload, ...] = (expiry, pops, users, additions, limits)
 
 
 class Load:
