@@ -6,6 +6,7 @@
 
 #include "base/check.hpp"
 #include "base/codec.hpp"
+#include "kv/big_endian.hpp"
 #include "kv/collection/metered.hpp"
 
 namespace kvcluster::kv {
@@ -73,6 +74,7 @@ Group::Group(const Stream& stream, BytesView name) : stream_(stream), name_(name
   number_ = in.varint();
   position_.last_delivered = {.ms = in.varint(), .sequence = in.varint()};
   if (const std::uint64_t stored = in.varint(); stored > 0) position_.entries_read = stored - 1;
+  has_time_index_ = in.remaining() > 0 && in.u8() == 1;
   KV_CHECK(in.finished(), "a stored group is corrupt");
 }
 
@@ -101,6 +103,12 @@ Bytes Group::numbered_key(char kind, ConsumerId consumer) const {
 
 Bytes Group::pending_prefix(Owner owner) const {
   return owner ? numbered_key('o', find_consumer(*owner)) : prefix() + 'p';
+}
+
+// A time can be negative. Flipping its sign bit makes the byte order match the numeric order.
+Bytes Group::time_key(const PendingEntry& entry) const {
+  const auto time = static_cast<std::uint64_t>(entry.delivered_at_ms) ^ (std::uint64_t{1} << 63U);
+  return prefix() + 't' + big_endian_bytes(time) + entry.id.key();
 }
 
 RankRange Group::unread() const { return stream_.ranks(IdRange::after(position_.last_delivered)); }
@@ -190,6 +198,14 @@ void Group::visit_pending(Owner owner, IdRange range, const PendingVisitor& visi
   });
 }
 
+void Group::visit_pending_by_time(const PendingVisitor& visitor) const {
+  const Sequence items = stream_.groups();
+  visit_ranks(items, ranks_of_prefix(items, prefix() + 't'), [&](const Item& item) {
+    const auto entry = pending(StreamId::from_key(item.key));
+    return entry && visitor(*entry);
+  });
+}
+
 // --- writing ---
 
 void MutableGroup::set_position(const GroupPosition& target) {
@@ -201,6 +217,7 @@ void MutableGroup::set_position(const GroupPosition& target) {
   encoder.varint(target.last_delivered.ms);
   encoder.varint(target.last_delivered.sequence);
   encoder.varint(target.entries_read ? *target.entries_read + 1 : 0);
+  if (has_time_index_) encoder.u8(1);
   mutable_stream_.put_group_item({.key = group_key(name_), .value = value});
 }
 
@@ -252,7 +269,11 @@ std::uint64_t MutableGroup::remove_consumer(BytesView consumer) {
     return true;
   });
   mutable_stream_.erase_group_items(owned);
-  for (const StreamId id : ids) mutable_stream_.erase_group_item(pending_prefix() + id.key());
+  for (const StreamId id : ids) {
+    if (const auto entry = has_time_index_ ? pending(id) : std::nullopt)
+      remove_from_time_index(*entry);
+    mutable_stream_.erase_group_item(pending_prefix() + id.key());
+  }
   mutable_stream_.erase_group_item(consumer_key(consumer));
   mutable_stream_.erase_group_item(numbered_key('n', owner));
   return owned.count;
@@ -271,6 +292,8 @@ void MutableGroup::set_pending(const PendingEntry& entry) {
   encoder.varint(entry.deliveries);
   encoder.varint(std::to_underlying(entry.consumer));
   mutable_stream_.put_group_item({.key = pending_prefix() + id, .value = value});
+  if (old) remove_from_time_index(*old);
+  if (has_time_index_) mutable_stream_.put_group_item({.key = time_key(entry), .value = {}});
 }
 
 bool MutableGroup::acknowledge(StreamId id) {
@@ -278,7 +301,24 @@ bool MutableGroup::acknowledge(StreamId id) {
   if (!entry) return false;
   mutable_stream_.erase_group_item(numbered_key('o', entry->consumer) + id.key());
   mutable_stream_.erase_group_item(pending_prefix() + id.key());
+  remove_from_time_index(*entry);
   return true;
+}
+
+void MutableGroup::create_time_index() {
+  if (std::exchange(has_time_index_, true)) return;
+  set_position(position_);
+  std::vector<PendingEntry> entries;
+  visit_pending({}, {}, [&](const PendingEntry& entry) {
+    metered_push(stream_.meter(), entries, entry);
+    return true;
+  });
+  for (const PendingEntry& entry : entries)
+    mutable_stream_.put_group_item({.key = time_key(entry), .value = {}});
+}
+
+void MutableGroup::remove_from_time_index(const PendingEntry& entry) {
+  if (has_time_index_) mutable_stream_.erase_group_item(time_key(entry));
 }
 
 }  // namespace kvcluster::kv

@@ -2,13 +2,17 @@
 // but unacknowledged) entries.
 //
 // All groups of a stream share one sequence. Group and consumer numbers are varints starting at 1:
-//   0 | group name              -> varint group | id last delivered | varint read + 1
+//   0 | group name              -> varint group | id last delivered | varint read + 1 | [1]
 //   group | 'c' | consumer name -> varint consumer | varint time seen | [varint time active]
 //   group | 'n' | consumer      -> consumer name
 //   group | 'o' | consumer | id -> nothing: the consumer owns this pending entry
 //   group | 'p' | id            -> varint time | varint deliveries | varint consumer
+//   group | 't' | time | id     -> nothing: the time index of the pending entries
 // With this layout, a count is the difference of two ranks and a group is erased as one range. Both
 // take O(log n). Times are in cluster time, so wall clock steps do not affect idle times.
+//
+// Only XREADGROUP CLAIM needs the time index, so a group gets it with its first such read. The
+// final 1 records that. The index may omit the entries that were deleted from the stream.
 //
 // Invariant: every 'p' item has exactly one 'o' item, whose consumer exists.
 //
@@ -84,17 +88,22 @@ class Group {
   [[nodiscard]] PendingSummary pending_summary() const;
   using PendingVisitor = std::function<bool(const PendingEntry&)>;
   void visit_pending(Owner owner, IdRange range, const PendingVisitor& visitor) const;
+  [[nodiscard]] bool has_time_index() const { return has_time_index_; }
+  // Visits the longest idle entries first. Requires: has_time_index().
+  void visit_pending_by_time(const PendingVisitor& visitor) const;
 
  protected:
   [[nodiscard]] Bytes prefix() const;
   [[nodiscard]] Bytes consumer_key(BytesView consumer) const;
   [[nodiscard]] Bytes numbered_key(char kind, ConsumerId consumer) const;
   [[nodiscard]] Bytes pending_prefix(Owner owner = {}) const;
+  [[nodiscard]] Bytes time_key(const PendingEntry& entry) const;
 
   const Stream& stream_;
   BytesView name_;
   std::uint64_t number_ = 0;
   GroupPosition position_;
+  bool has_time_index_ = false;
 };
 
 class MutableGroup : public Group {
@@ -117,6 +126,10 @@ class MutableGroup : public Group {
   void set_pending(const PendingEntry& entry);
   // Returns false if the entry was not pending.
   bool acknowledge(StreamId id);
+
+  // Has no effect if the index exists. Requires: feature level 2.
+  void create_time_index();
+  void remove_from_time_index(const PendingEntry& entry);
 
  private:
   MutableStream& mutable_stream_;

@@ -164,6 +164,7 @@ def _claim_commands(rng: random.Random) -> list[Command]:
         *[["XCLAIM", key, "g", consumer, "0", f"0-{number}", "IDLE", str(idle_ms)]] * 8,
         *[["XREADGROUP", "GROUP", "g", consumer, *options, "STREAMS", *streams]] * 4,
         pick([["XDEL", key, f"0-{number}"], ["XACK", key, "g", f"0-{number}"]]),
+        pick([["XGROUP", "DELCONSUMER", key, "g", consumer], ["XGROUP", "SETID", key, "g", "$"]]),
         pick([["XINFO", "CONSUMERS", key, "g"], ["XREAD", *options, "STREAMS", key, "0"]]),
         ["XPENDING", key, "g", "-", "+", "100"],
     ]

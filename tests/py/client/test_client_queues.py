@@ -24,6 +24,7 @@ def node_with_blocked_client(cluster: LocalCluster) -> int:
         ("blpop a b 1.5", 1.5),
         ("BLMPOP 0 1 a LEFT", math.inf),
         ("XREADGROUP GROUP block 5 NOACK BLOCK 20 STREAMS s >", 0.02),
+        ("XREADGROUP GROUP g c CLAIM 9 COUNT 1 BLOCK 20 STREAMS s >", 0.02),
         ("XREAD STREAMS block 0", 0),
         ("BLPOP a -1", 0),
         ("BLPOP a nan", 0),

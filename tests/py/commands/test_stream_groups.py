@@ -75,6 +75,23 @@ def test_blocked_claim_times_out_before_an_entry_becomes_idle(kv: Client) -> Non
     assert kv.xreadgroup("g", "bob", {"jobs": ">"}, block=50, claim_min_idle_time=3_600_000) == []
 
 
+def test_claim_does_not_scan_the_pending_entries(start_cluster: StartCluster) -> None:
+    """Ten thousand scans would exceed the execution time limit of the script."""
+    fill = "for i = 1, 50000 do redis.call('XADD', 'jobs', '*', 'n', i) end"
+    claim = """local reply
+    for i = 1, 10000 do
+        reply = redis.call('XREADGROUP', 'GROUP', 'g', 'bob', 'COUNT', 1, 'CLAIM', 0,
+                           'STREAMS', 'jobs', '>')
+    end
+    return reply[1][2][1][2][2]"""
+    with Connection(start_cluster(nodes=1).port(1)) as node:
+        node.call(["XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM"])
+        node.call(["EVAL", fill, 0])
+        node.call(["XREADGROUP", "GROUP", "g", "ann", "STREAMS", "jobs", ">"])
+        node.call(["XTRIM", "jobs", "MAXLEN", 30_000])
+        assert node.call(["EVAL", claim, 0]) == b"30000"
+
+
 def test_time_based_ids(kv: Client) -> None:
     ids = [kv.xadd("log", {"n": n}) for n in range(4)]
     assert abs(int(text(ids[0]).split("-")[0]) / 1000 - time.time()) < 60

@@ -73,19 +73,18 @@ class GroupDelivery {
   }
 
   // Returns the entries to claim, longest idle first. As in Redis, deleted entries stay pending.
-  std::vector<PendingEntry> find_idle(const Stream& stream, const Group& group) {
+  // They leave the time index, so that later reads need not skip them.
+  std::vector<PendingEntry> find_idle(const Stream& stream, MutableGroup& group) {
+    group.create_time_index();
     std::vector<PendingEntry> idle;
-    group.visit_pending({}, {}, [&](const PendingEntry& entry) {
-      if (claimable_at(entry, options_) <= now_ms_) metered_push(meter_, idle, entry);
-      return true;
+    std::vector<PendingEntry> deleted;
+    group.visit_pending_by_time([&](const PendingEntry& entry) {
+      if (claimable_at(entry, options_) > now_ms_) return false;
+      metered_push(meter_, stream.fields_of(entry.id) ? idle : deleted, entry);
+      return std::ssize(idle) < request_.numbers[0];
     });
-    std::ranges::stable_sort(idle, {}, &PendingEntry::delivered_at_ms);
-    std::vector<PendingEntry> chosen;
-    for (const PendingEntry& entry : idle) {
-      if (stream.fields_of(entry.id)) metered_push(meter_, chosen, entry);
-      if (std::ssize(chosen) == request_.numbers[0]) break;
-    }
-    return chosen;
+    for (const PendingEntry& entry : deleted) group.remove_from_time_index(entry);
+    return idle;
   }
 
   // With CLAIM, each entry also reports its idle time and its earlier deliveries.
@@ -105,7 +104,8 @@ class GroupDelivery {
     for (const PendingEntry& entry : idle) {
       entries.push_back(entry_reply(entry.id, stream.fields_of(entry.id).value(),
                                     now_ms_ - entry.delivered_at_ms, entry.deliveries));
-      group.set_pending({entry.id, consumer, now_ms_, entry.deliveries + 1});
+      const auto deliveries = std::min<std::uint64_t>(entry.deliveries + 1, INT64_MAX);
+      group.set_pending({entry.id, consumer, now_ms_, deliveries});
     }
     return entries;
   }
@@ -164,11 +164,12 @@ std::optional<WallMillis> group_read_ready_at(const ReadContext& context, const 
     const Group group(stream, options.group);
     if (!group.exists() || group.unread().count > 0) return context.now;
     if (!options.min_idle_ms) continue;
-    group.visit_pending({}, {}, [&](const PendingEntry& entry) {
+    if (!group.has_time_index()) return context.now;
+    group.visit_pending_by_time([&](const PendingEntry& entry) {
       const auto time =
           static_cast<WallMillis>(std::max<std::int64_t>(claimable_at(entry, options), 0));
-      if (time < earliest.value_or(kMaxTimeMs) && stream.fields_of(entry.id)) earliest = time;
-      return true;
+      if (time < earliest.value_or(kMaxTimeMs)) earliest = time;
+      return false;
     });
   }
   return earliest;
