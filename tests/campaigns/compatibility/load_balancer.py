@@ -19,6 +19,7 @@ from tests.campaigns.compatibility.runner import Log
 from tests.campaigns.compatibility.sources import build_go_program
 from tests.campaigns.harness import ROOT
 from tests.campaigns.harness.packages import command_for
+from tests.campaigns.harness.pops import wait_for_pending_pops
 from tests.campaigns.harness.processes import Process, free_port
 from tests.campaigns.harness.servers import (
     close_connections,
@@ -117,6 +118,9 @@ def cluster_backends(options: dict[str, str | int] | None = None) -> Iterator[_B
                 cluster.restart(stopped)
             cluster.wait_for_convergence()
             if node is not None:
+                # The programs count their jobs exactly, and a pop of the last 0.1 s may repeat
+                # (docs/reference/guarantees.md).
+                wait_for_pending_pops(cluster, node, 0)
                 cluster.kill(node)
             cluster.wait_for_leader()
 
