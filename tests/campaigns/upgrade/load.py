@@ -123,7 +123,7 @@ def additions(here: Connection, other: Connection, key: str, rng: random.Random)
             (f"XREADGROUP GROUP g c CLAIM 0 STREAMS {key}:s >", f"XPENDING {key}:s g - + 1"),
         ]
     )
-    script = ("EVAL", "return redis.call(unpack(ARGV))", 0, *write.split())
+    script = ("EVAL", "return redis.call(unpack(ARGV))", "0", *write.split())
     forms: list[list[str | Command]] = [[write], ["MULTI", write, "EXEC"], [script]]
     reply = _replies(here, *rng.choice(forms))[-1]
     error = _error_code(reply[0] if isinstance(reply, list) else reply)

@@ -86,10 +86,10 @@ def test_claim_does_not_scan_the_pending_entries(start_cluster: StartCluster) ->
     return reply[1][2][1][2][2]"""
     with Connection(start_cluster(nodes=1).port(1)) as node:
         node.call(["XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM"])
-        node.call(["EVAL", fill, 0])
+        node.call(["EVAL", fill, "0"])
         node.call(["XREADGROUP", "GROUP", "g", "ann", "STREAMS", "jobs", ">"])
-        node.call(["XTRIM", "jobs", "MAXLEN", 30_000])
-        assert node.call(["EVAL", claim, 0]) == b"30000"
+        node.call(["XTRIM", "jobs", "MAXLEN", "30000"])
+        assert node.call(["EVAL", claim, "0"]) == b"30000"
 
 
 def test_time_based_ids(kv: Client) -> None:
