@@ -45,7 +45,7 @@ void Connection::deliver(replica::Completion&& completion) {
   const std::uint64_t id = completion.id;
   const ReplyQueue::PendingReply waiting = *queue.find(id, kReplyNumberMask);
   using enum replica::Completion::Outcome;
-  // A successful write tells the client that its last pop is final, but the confirmation has
+  // A successful write shows the client that its last pop is final, but the confirmation has
   // failed.
   if (completion.outcome == kReplied && pops.is_unconfirmed_at(completion.index))
     completion.outcome = kUncertain;

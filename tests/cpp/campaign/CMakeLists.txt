@@ -10,18 +10,22 @@ target_compile_definitions(mutants_test PRIVATE KV_PROGRAM_DIR="${PROJECT_BINARY
 add_dependencies(mutants_test kvstore kv_client election_test kv_sim kv_sim_mutants)
 
 # Runs the mutants that are detected within a few seeds. Use kv_sim --mutants to run all of them.
-add_test(NAME kv_sim_finds_classic_bugs
-         COMMAND kv_sim_mutants --first 2 --seeds 40 --seconds 60 --jobs 2
-                 AckBeforeSync EarlyDryRun RaiseKeepsOldSum CommitBeyondMessage StaleAppendTruncates
-                 DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
-                 CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted
-                 CheckpointBeforeSync)
-add_test(NAME kv_sim_finds_frontend_bugs
-         COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2
-                 WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection
-                 ReadWithOldPermissions WriteWithOldPermissions SubscribeBeforeCatchUp LoadingAfterWrite
-                 MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned
-                 HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
-                 ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
-                 FollowerReadsUnreported)
-set_tests_properties(kv_sim_finds_classic_bugs kv_sim_finds_frontend_bugs PROPERTIES TIMEOUT 300)
+foreach(mutant IN ITEMS
+        AckBeforeSync EarlyDryRun RaiseKeepsOldSum CommitBeyondMessage StaleAppendTruncates
+        DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
+        CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted CheckpointBeforeSync)
+  add_test(NAME kv_sim_finds_${mutant}
+           COMMAND kv_sim_mutants --first 2 --seeds 40 --seconds 60 --jobs 2 ${mutant})
+  set_tests_properties(kv_sim_finds_${mutant} PROPERTIES TIMEOUT 120)
+endforeach()
+foreach(mutant IN ITEMS
+        WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection
+        ReadWithOldPermissions WriteWithOldPermissions SubscribeBeforeCatchUp LoadingAfterWrite
+        MessagesReordered InvalidationOvertakes PopConfirmedEarly LiveOwnerPopsReturned
+        HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
+        ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
+        FollowerReadsUnreported)
+  add_test(NAME kv_sim_finds_${mutant}
+           COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
+  set_tests_properties(kv_sim_finds_${mutant} PROPERTIES TIMEOUT 120)
+endforeach()

@@ -68,6 +68,7 @@ class Machine:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
+            timeout=30,
             check=False,
         ).stdout.strip()
 
