@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include <array>
-#include <charconv>
+#include <cmath>
 
 #include "kv/commands/scripting/sha1.hpp"
 #include "kv/redis_version.hpp"
@@ -14,13 +14,16 @@
 namespace kvcluster::script {
 namespace {
 
-// Replaces a number by its text, with more digits than Lua's own conversion keeps.
+// Replaces a number by text that round-trips, which Lua's own conversion does not. As in Redis 7.4,
+// integers up to 2^62 have no exponent, so commands such as INCRBY accept them.
 void format_argument(lua_State* lua, int index) {
-  constexpr int kPrecision = 17;
+  constexpr double kMaxInteger = 0x1p62;
+  const double number = lua_tonumber(lua, index);
   std::array<char, 32> digits{};
-  const auto printed = std::to_chars(digits.begin(), digits.end(), lua_tonumber(lua, index),
-                                     std::chars_format::general, kPrecision);
-  push_string(lua, {digits.data(), printed.ptr});
+  char* end = std::trunc(number) == number && std::abs(number) <= kMaxInteger
+                  ? fmt::format_to(digits.data(), "{}", static_cast<std::int64_t>(number))
+                  : fmt::format_to(digits.data(), "{}", number);
+  push_string(lua, {digits.data(), end});
   lua_replace(lua, index);
 }
 

@@ -169,10 +169,22 @@ TEST(Scripts, ManyLargeScriptsInTransaction) {
   EXPECT_EQ(machine.run({"LLEN", "jobs"}), "5000");
 }
 
+// The expected texts are those of Redis 7.4.
 TEST(Scripts, NumberArgumentsKeepPrecision) {
-  EXPECT_EQ(
-      Machine().run({"EVAL", "return {redis.call('echo', 2^53), redis.call('echo', 0.1)}", "0"}),
-      R"(["9007199254740992" "0.10000000000000001"])");
+  const std::vector<std::pair<std::string, std::string>> cases = {
+      {"2^53", "9007199254740992"},
+      {"1e17", "100000000000000000"},
+      {"-2^62", "-4611686018427387904"},
+      {"1e300", "1e+300"},
+      {"0.1", "0.1"},
+      {"0.1 + 0.2", "0.30000000000000004"},
+      {"1700000000.123", "1700000000.123"},
+      {"tonumber('-0')", "0"},
+      {"-math.huge", "-inf"}};
+  for (const auto& [number, text] : cases) {
+    EXPECT_EQ(Machine().run({"EVAL", "return redis.call('echo', " + number + ")", "0"}),
+              '"' + text + '"');
+  }
 }
 
 TEST(Scripts, InterpreterCacheIsLru) {
