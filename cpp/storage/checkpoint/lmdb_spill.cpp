@@ -4,6 +4,8 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdlib>
+#include <cstring>
 
 namespace kvcluster::storage {
 
@@ -27,6 +29,20 @@ int spill_dirty_pages(MDB_txn* transaction) {
   if (rc == 0) rc = ::mdb_cursor_put(cursor, &key, items.data(), MDB_MULTIPLE | MDB_NODUPDATA);
   ::mdb_cursor_close(cursor);
   return rc == 0 || rc == MDB_KEYEXIST ? ::mdb_drop(transaction, database, /*del=*/1) : rc;
+}
+
+// The API does not expose the list, so this function relies on the layout of that one release. The
+// environment owns the MDB_txn, and clears the field when it reuses it for the next transaction.
+void free_spill_list(MDB_txn* transaction) {
+  int major = 0;
+  int minor = 0;
+  int patch = 0;
+  ::mdb_version(&major, &minor, &patch);
+  if (std::array{major, minor, patch} != std::array{0, 9, 24}) return;
+  std::array<std::size_t*, 9> fields{};  // from mt_parent to mt_spill_pgs
+  std::memcpy(static_cast<void*>(fields.data()), transaction, sizeof(fields));
+  // The allocation begins with the capacity, one word before the list.
+  if (fields.back() != nullptr) std::free(fields.back() - 1);
 }
 
 }  // namespace kvcluster::storage

@@ -14,4 +14,9 @@ namespace kvcluster::storage {
 // Requires: the environment has an unused database handle.
 [[nodiscard]] int spill_dirty_pages(MDB_txn* transaction);
 
+// Frees the list of spilled pages, which takes 1 MiB and which LMDB 0.9.24 leaks (ITS#9155). Does
+// nothing with other versions.
+// Requires: this write transaction has just ended, and the next one has not begun.
+void free_spill_list(MDB_txn* transaction);
+
 }  // namespace kvcluster::storage

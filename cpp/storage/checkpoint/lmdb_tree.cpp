@@ -231,7 +231,9 @@ class LmdbWriter final : public TreeWriter {
   LmdbWriter(MDB_txn* transaction, const Databases& databases, std::string path)
       : transaction_(transaction), databases_(databases), path_(std::move(path)) {}
   ~LmdbWriter() override {
-    if (transaction_ != nullptr) ::mdb_txn_abort(transaction_);
+    if (transaction_ == nullptr) return;
+    ::mdb_txn_abort(transaction_);
+    free_spill_list(transaction_);
   }
   LmdbWriter(const LmdbWriter&) = delete;
   LmdbWriter& operator=(const LmdbWriter&) = delete;
@@ -305,7 +307,12 @@ class LmdbWriter final : public TreeWriter {
     Encoder(sum).u64(checksum_sum_);
     Encoder(sum).u64(flushable_sum_);
     KV_TRY(put(kMetaSpace, kChecksumSumKey, sum, /*append=*/false));
-    return check(run_write([&] { return ::mdb_txn_commit(std::exchange(transaction_, nullptr)); }));
+    return check(run_write([&] {
+      MDB_txn* const transaction = std::exchange(transaction_, nullptr);
+      const int rc = ::mdb_txn_commit(transaction);
+      free_spill_list(transaction);
+      return rc;
+    }));
   }
 
  private:
