@@ -3,6 +3,9 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+import redis
+
 from kvcluster import Client, LocalCluster
 from kvcluster.client.replies import text
 from tests.campaigns.harness.resp import Connection
@@ -90,6 +93,27 @@ def test_claim_does_not_scan_the_pending_entries(start_cluster: StartCluster) ->
         node.call(["XREADGROUP", "GROUP", "g", "ann", "STREAMS", "jobs", ">"])
         node.call(["XTRIM", "jobs", "MAXLEN", "30000"])
         assert node.call(["EVAL", claim, "0"]) == b"30000"
+
+
+def test_first_claim_beyond_the_memory_limit_changes_nothing(start_cluster: StartCluster) -> None:
+    """The first CLAIM indexes all pending entries. It succeeds after most are acknowledged."""
+    deliver = """for i = ARGV[1] + 1, ARGV[1] + 2000 do redis.call('XADD', 'jobs', i, 'n', i) end
+    redis.call('XREADGROUP', 'GROUP', 'g', 'ann', 'STREAMS', 'jobs', '>')"""
+    batches = range(0, 60_000, 2000)
+    cluster = start_cluster(nodes=1, options={"max-request-memory-bytes": 4 << 20})
+    with redis.Redis(port=cluster.port(1)) as node:
+        node.xgroup_create("jobs", "g", mkstream=True)
+        for first in batches:
+            node.eval(deliver, 0, first)
+        groups = node.xinfo_groups("jobs")
+        with pytest.raises(redis.ResponseError, match="max-request-memory-bytes"):
+            node.xreadgroup("g", "bob", {"jobs": ">"}, count=1, claim_min_idle_time=0)
+        assert node.xinfo_groups("jobs") == groups
+        for first in batches[:-1]:
+            node.xack("jobs", "g", *range(first + 1, first + 2001))
+        node.xreadgroup("g", "bob", {"jobs": ">"}, count=1, claim_min_idle_time=0)
+        [claimed] = node.xpending_range("jobs", "g", "-", "+", 10, "bob")
+        assert claimed["message_id"] == b"58001-0"
 
 
 def test_time_based_ids(kv: Client) -> None:
