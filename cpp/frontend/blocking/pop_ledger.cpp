@@ -20,7 +20,7 @@ bool PopLedger::add(Index index) {
 void PopLedger::settle(kv::SettledPop pop, Duration delay) {
   const auto found = pops_.find(pop.index);
   if (found == pops_.end()) return;
-  found->second.is_returned |= pop.is_returned;
+  found->second.is_returned = pop.is_returned;
   found->second.due = view_.now() + delay;
   next_poll_ = std::min(next_poll_, found->second.due);
 }
@@ -35,7 +35,6 @@ void PopLedger::confirm_before_last_request(Index index) {
 }
 
 void PopLedger::poll(Instant now) {
-  check_leader();
   if (now < next_poll_) return;
   next_poll_ = now + kConfirmDelay;
   const kv::StateMachine* const state = view_.state();
@@ -46,12 +45,6 @@ void PopLedger::poll(Instant now) {
   absl::erase_if(confirmations_, [this](const auto& sent) { return !pops_.contains(sent.second); });
   adopt_orphans(*state);
   if (!request_) submit_settlement(now);
-}
-
-void PopLedger::check_leader() {
-  const NodeId previous = std::exchange(leader_, view_.leader());
-  if (leader_ == previous && leader_ != kNoNode) return;
-  for (auto& [index, pop] : pops_) pop.has_lost_leader |= pop.due != Instant::max();
 }
 
 void PopLedger::adopt_orphans(const kv::StateMachine& state) {
@@ -113,13 +106,7 @@ void PopLedger::complete(const replica::Completion& completion) {
   }
   if (completion.id != request_) return;
   request_.reset();
-  if (result == nullptr) {
-    // The loss of the leader also fails the workers' requests. Celery drops a job that it cannot
-    // record, so a later confirmation would lose the job.
-    check_leader();
-    for (auto& [index, pop] : pops_) pop.is_returned |= pop.has_lost_leader;
-    return;
-  }
+  if (result == nullptr) return;
   if (settling_.empty()) {
     is_caught_up_ = true;
     completed_to_ = Index(static_cast<std::uint64_t>(*result));

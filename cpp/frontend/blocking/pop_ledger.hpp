@@ -2,8 +2,7 @@
 //
 // Each connection reports whether it could send its element (pop_delivery.hpp). An *orphan* is a
 // pending pop that no connection has reported, as after a restart or an unknown outcome. Its
-// element is returned. So are the sent but unconfirmed elements if the node has lost the leader and
-// a settlement fails. A settlement is repeated until it succeeds.
+// element is returned. A settlement is repeated until it succeeds.
 //
 // Thread-safety: none.
 #pragma once
@@ -33,7 +32,7 @@ class PopLedger {
   // Registers the pop at `index`. Returns false if it already counts as an orphan.
   [[nodiscard]] bool add(Index index);
   [[nodiscard]] bool is_pending(Index index) const { return pops_.contains(index) && is_enabled(); }
-  // Settles a registered pop after `delay`. Does not undo a decision to return it.
+  // Settles a registered pop after `delay`.
   void settle(kv::SettledPop pop, Duration delay = {});
   // Inserts a confirmation before the last request of the batch, as a request of its connection.
   // Requires: is_pending(index).
@@ -56,11 +55,9 @@ class PopLedger {
   struct Pop {
     Instant due = Instant::max();
     bool is_returned = false;
-    bool is_confirming = false;    // is in confirmations_
-    bool has_lost_leader = false;  // after the reply was sent
+    bool is_confirming = false;  // is in confirmations_
   };
 
-  void check_leader();
   void adopt_orphans(const kv::StateMachine& state);
   void on_settled(Index index);
   void submit_settlement(Instant now);
@@ -81,7 +78,6 @@ class PopLedger {
   std::vector<kv::SettledPop> settling_;
   std::uint64_t request_count_ = 0;
   Instant next_poll_{};
-  NodeId leader_;  // at the last check_leader()
   bool is_stopping_ = false;
 };
 

@@ -108,22 +108,6 @@ TEST_F(PopLedgerTest, SilenceConfirmsAfterDelayAndSettlementIsRepeated) {
   EXPECT_EQ(server->pending_replies(), 0U);
 }
 
-TEST_F(PopLedgerTest, ElectionAloneDoesNotRedeliver) {
-  const auto client = pop();
-  view.set_leader(0);
-  run_for(std::chrono::milliseconds(200));
-  view.set_leader(2);
-  EXPECT_EQ(jobs_after_settlement(), "0");
-}
-
-TEST_F(PopLedgerTest, ConfirmationThatFailsInLeaderChangeRedelivers) {
-  auto client = pop();
-  view.set_leader(2);
-  fail_next(Outcome::kRefused);
-  client.close();
-  EXPECT_EQ(jobs_after_settlement(), "1");
-}
-
 TEST_F(PopLedgerTest, CloseAfterReplyConfirms) {
   pop().close();
   EXPECT_EQ(jobs_after_settlement(), "0");

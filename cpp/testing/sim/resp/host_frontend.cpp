@@ -39,7 +39,6 @@ HostFrontend::HostFrontend(Host& host, const replica::Options& replica)
 std::vector<replica::Outgoing> HostFrontend::poll() {
   World& world = host_.world_;
   if (leader() != kNoNode) leader_seen_at_ = world.scheduler.now();
-  world.outages.on_leader(host_.id(), leader(), world.scheduler.now());
   if (is_leader()) world.outages.on_contact(host_.id(), world.scheduler.now());
   if (phase() != node::Phase::kServing || frontend::leader_error(*this))
     refused_at_ = world.scheduler.now();

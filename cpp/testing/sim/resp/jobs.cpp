@@ -35,7 +35,6 @@ std::ptrdiff_t Jobs::final_deliveries(const Job& job) const {
   return std::ranges::count_if(job.deliveries, [this](const Delivery& delivery) {
     const Instant end = std::min(delivery.final_at, world_.scheduler.now());
     return !world_.outages.had_outage(delivery.node, delivery.requested_at, end) &&
-           !world_.outages.lost_leader(delivery.node, delivery.requested_at, end) &&
            world_.invariants.members().find(NodeId(delivery.node)) != nullptr;
   });
 }

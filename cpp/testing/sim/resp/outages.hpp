@@ -6,10 +6,8 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
-#include <utility>
 #include <vector>
 
-#include "base/ids.hpp"
 #include "base/time.hpp"
 
 namespace kvcluster::sim {
@@ -17,16 +15,6 @@ namespace kvcluster::sim {
 class Outages {
  public:
   void on_failure(std::uint8_t node, Instant now) { past_[node].push_back({now, now}); }
-  // Called in each of the node's iterations with the leader that it knows.
-  void on_leader(std::uint8_t node, NodeId leader, Instant now) {
-    const NodeId previous = std::exchange(leaders_[node], leader);
-    auto& changes = leader_changes_[node];
-    if (previous == kNoNode && !changes.empty()) {
-      changes.back().end = now;
-    } else if (previous != leader) {
-      changes.push_back({now, now});
-    }
-  }
   // Called when the node is the leader, or a leader hears from it.
   void on_contact(std::uint8_t node, Instant now) {
     if (silent_from(node) < now) past_[node].push_back({silent_from(node), now});
@@ -34,10 +22,10 @@ class Outages {
   }
   // Requires: `end` is not in the future.
   [[nodiscard]] bool had_outage(std::uint8_t node, Instant begin, Instant end) const {
-    return silent_from(node) < end || overlaps(past_[node], begin, end);
-  }
-  [[nodiscard]] bool lost_leader(std::uint8_t node, Instant begin, Instant end) const {
-    return overlaps(leader_changes_[node], begin, end);
+    return silent_from(node) < end ||
+           std::ranges::any_of(
+               past_[node],
+               [&](const Outage& outage) { return outage.begin <= end && outage.end >= begin; });
   }
 
  private:
@@ -46,18 +34,12 @@ class Outages {
     Instant end;
   };
 
-  static bool overlaps(const std::vector<Outage>& outages, Instant begin, Instant end) {
-    return std::ranges::any_of(
-        outages, [&](const Outage& outage) { return outage.begin <= end && outage.end >= begin; });
-  }
   // The leader redelivers the pops of a node that is silent for 5 s. Its clock may run fast.
   [[nodiscard]] Instant silent_from(std::uint8_t node) const {
     return heard_at_[node] + std::chrono::milliseconds(4800);
   }
 
   std::array<std::vector<Outage>, 8> past_;
-  std::array<std::vector<Outage>, 8> leader_changes_;
-  std::array<NodeId, 8> leaders_{};
   std::array<Instant, 8> heard_at_{};
 };
 
