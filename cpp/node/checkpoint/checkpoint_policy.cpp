@@ -6,9 +6,11 @@
 namespace kvcluster::node {
 
 CheckpointPolicy::CheckpointPolicy(const Options& options, Index restored,
-                                   std::uint64_t logged_bytes, std::uint64_t replayed_bytes)
+                                   std::uint64_t logged_bytes, std::uint64_t replayed_bytes,
+                                   Index replay_end)
     : options_(options),
       newest_(restored),
+      replay_end_(replay_end),
       // The replayed log counts towards the next checkpoint. The subtraction may wrap around, which
       // cancels out in logged_since().
       logged_at_begin_(logged_bytes - replayed_bytes) {
@@ -39,6 +41,7 @@ bool CheckpointPolicy::reaches(const Load& load, const Thresholds& thresholds,
 
 bool CheckpointPolicy::due(const Load& load, const raft::Configuration& configuration) const {
   if (in_progress_ || load.applied <= newest_) return false;
+  if (has_started_in_replay_ && newest_ < replay_end_ && load.applied >= replay_end_) return true;
   return requested_ || throttles(load) ||
          reaches(load, options_.trigger, 100 + delay_percent(configuration));
 }
@@ -59,6 +62,7 @@ bool CheckpointPolicy::at_limit(const Load& load) const { return must_wait(load,
 
 void CheckpointPolicy::on_started(const Load& load) {
   in_progress_ = load.applied;
+  has_started_in_replay_ = load.applied < replay_end_;
   frozen_log_bytes_ = logged_since(load);
   frozen_memtable_bytes_ = load.memtable_bytes;
   requested_ = false;

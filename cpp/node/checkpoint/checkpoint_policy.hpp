@@ -38,9 +38,9 @@ class CheckpointPolicy {
   };
 
   // `restored` is the index of the newest checkpoint. `replayed_bytes` is the size of the log after
-  // that index.
+  // that index, and `replay_end` is its last index.
   CheckpointPolicy(const Options& options, Index restored, std::uint64_t logged_bytes,
-                   std::uint64_t replayed_bytes);
+                   std::uint64_t replayed_bytes, Index replay_end);
 
   [[nodiscard]] bool due(const Load& load, const raft::Configuration& configuration) const;
   // Returns true if new writes must wait, which implies that a checkpoint is due or in progress. At
@@ -73,6 +73,10 @@ class CheckpointPolicy {
 
   Options options_;
   Index newest_;
+  Index replay_end_;
+  // A checkpoint during replay resets the count of log bytes, but covers only a part of them.
+  // Unless another one follows the replay, the log grows with every restart.
+  bool has_started_in_replay_ = false;
   std::optional<Index> in_progress_;
   std::uint64_t frozen_log_bytes_ = 0;  // of the checkpoint in progress
   std::uint64_t frozen_memtable_bytes_ = 0;

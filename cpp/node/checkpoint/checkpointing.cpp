@@ -22,7 +22,8 @@ Checkpointing::Checkpointing(const JobContext& node, CheckpointCounters& counter
                              const CheckpointPolicy::Options& options, std::uint64_t log_bytes)
     : node_(node),
       counters_(counters),
-      policy_(options, node.state.applied(), node.log.counters().logged_bytes, log_bytes) {
+      policy_(options, node.state.applied(), node.log.counters().logged_bytes, log_bytes,
+              node.replica.core().last_index()) {
   counters_.checkpoint_index = node.state.applied();
 }
 

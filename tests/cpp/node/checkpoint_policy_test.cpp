@@ -14,15 +14,16 @@ raft::Configuration three_voters() {
 
 // Returns a policy that triggers at 1000 bytes of log, 100 bytes of memory or 500 bytes of dirty
 // pages.
-CheckpointPolicy policy_for(std::uint64_t id, Index restored = Index(5),
-                            std::uint64_t replayed = 0) {
+CheckpointPolicy policy_for(std::uint64_t id, Index restored = Index(5), std::uint64_t replayed = 0,
+                            Index replay_end = {}) {
   return {{.self = NodeId(id),
            .trigger = {1000, 100, 500},
            .throttle = {2000, 200, 750},
            .limit = {3000, 300, 1000}},
           restored,
           0,
-          replayed};
+          replayed,
+          replay_end};
 }
 
 TEST(CheckpointPolicy, TriggersOnLogOrMemorySize) {
@@ -65,6 +66,18 @@ TEST(CheckpointPolicy, ThrottlesWritesBeforeApplyUntilCheckpointFinishes) {
 TEST(CheckpointPolicy, CountsReplayedLog) {
   EXPECT_TRUE(policy_for(1, Index(5), 600).due({Index(9), 400, 0}, three_voters()));
   EXPECT_FALSE(policy_for(1, Index(5), 600).due({Index(9), 399, 0}, three_voters()));
+}
+
+TEST(CheckpointPolicy, CheckpointDuringReplayIsRepeatedAtItsEnd) {
+  EXPECT_FALSE(policy_for(1, Index(5), 999, Index(90)).due({Index(90)}, three_voters()));
+  CheckpointPolicy policy = policy_for(1, Index(5), 1000, Index(90));
+  policy.on_started({Index(10)});
+  policy.on_finished(Index(10));
+  EXPECT_FALSE(policy.due({Index(89)}, three_voters()));
+  EXPECT_TRUE(policy.due({Index(90)}, three_voters()));
+  policy.on_started({Index(90)});
+  policy.on_finished(Index(90));
+  EXPECT_FALSE(policy.due({Index(91)}, three_voters()));
 }
 
 TEST(CheckpointPolicy, StaggersFirstCheckpointAcrossMembers) {
