@@ -187,7 +187,7 @@ std::string Bootstrap::wait_reason() const {
     return fmt::format("the cluster is not formed yet: waiting for node {} to form it",
                        creator.value());
   }
-  return "the other members have already formed a cluster, and this node is waiting to be admitted";
+  return "this node is forming the cluster";
 }
 
 Admission admit(const Hello& hello, NodeId self, const ClusterId& cluster_id,

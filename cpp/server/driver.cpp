@@ -209,6 +209,8 @@ void Driver::run_remaining_tasks() {
 void Driver::run(std::function<void()> exit_process) {
   const CrashReporter crash_reporter(*log_);
   const Watchdog watchdog(*log_, options_.min_watchdog_time, std::move(exit_process));
+  // A new single node forms its cluster in its first iteration, and would reply LOADING before it.
+  node_.guard([this] { node_.iterate(); });
   while (node_.phase() != node::Phase::kStopped) node_.guard([this] { iterate(); });
   client_listener_.reset();
   peer_listener_.reset();

@@ -10,6 +10,8 @@
 #include <thread>
 #include <vector>
 
+#include "server/driver.hpp"
+
 namespace kvcluster::server {
 namespace {
 
@@ -24,6 +26,16 @@ TEST_F(NodeCluster, SingleNodeBootstrapsImmediately) {
   RespClient client(port(1));
   EXPECT_EQ(client.text({"SET", "key", "value"}), "OK");
   EXPECT_EQ(client.text({"GET", "key"}), "value");
+}
+
+TEST_F(NodeCluster, NewSingleNodeServesCommandThatPrecedesItsEventLoop) {
+  configure = [](settings::NodeOptions& options) { options.leader_wait = kTimeout; };
+  const auto driver = Driver::open(options(1, 1)).value();
+  RespClient client(port(1));
+  ASSERT_TRUE(client.send({"SET", "key", "value"}));
+  const std::jthread loop([&driver] { driver->run({}); });
+  EXPECT_EQ(client.receive(), kv::Reply::ok());
+  driver->post([&driver] { driver->node().stop_now(); });
 }
 
 TEST_F(NodeCluster, FirstStartWaitsForAllInitialMembers) {
