@@ -75,9 +75,10 @@ class Clients {
   // Returns the requests received since the last event loop iteration.
   [[nodiscard]] virtual replica::RequestBatch& batch() = 0;
   virtual void complete(replica::Completion&& completion) = 0;
-  // See replica::Options for these two.
+  // See replica::Options for these three.
   [[nodiscard]] virtual bool wants_reply(std::uint64_t request, bool is_optional) const = 0;
   [[nodiscard]] virtual bool has_unread_replies(std::uint64_t connection) const = 0;
+  [[nodiscard]] virtual bool has_hung_up(std::uint64_t connection) const = 0;
 
   // Notifies watchers that entries were applied.
   virtual void on_entries_applied() = 0;

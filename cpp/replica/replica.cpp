@@ -122,7 +122,7 @@ struct Replica::Impl {
     usage_reporter.advance();
     if (const auto round = read_index.request_if_due()) step(*round);
     for (QueuedWrite& write : sequencer.advance()) router.add(std::move(write));
-    if (std::vector<QueuedWrite> requests = router.route(); !requests.empty()) {
+    if (auto requests = router.route(responder.blocked_connections()); !requests.empty()) {
       propose(proposer.admit(std::move(requests)));
     }
     const bool can_evaluate = proposer.can_evaluate();

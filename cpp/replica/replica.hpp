@@ -76,6 +76,8 @@ struct Options {
   std::size_t max_iteration_bytes = 32U << 20U;
   // Returns true if the reads of a connection must wait until its client has read earlier replies.
   std::function<bool(std::uint64_t connection)> has_unread_replies = [](auto) { return false; };
+  // Returns true if a connection is closed or half-closed. May make a system call.
+  std::function<bool(std::uint64_t connection)> has_hung_up = [](auto) { return false; };
   // Returns false if nobody needs the reply to a local request. A read is then skipped, and the
   // reply to a write may be incomplete. The saved reply of a session is optional, because an error
   // can replace it.

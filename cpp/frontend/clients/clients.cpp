@@ -222,6 +222,11 @@ bool Clients::has_unread_replies(std::uint64_t id) const {
   return found != by_id_.end() && found->second->connection.flow.has_unread_replies();
 }
 
+bool Clients::has_hung_up(std::uint64_t id) const {
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() || found->second->socket->has_hung_up();
+}
+
 bool Clients::wants_reply(std::uint64_t request, bool is_optional) const {
   const auto found = by_id_.find(connection_of(request));
   if (found == by_id_.end()) return connection_of(request) == 0;

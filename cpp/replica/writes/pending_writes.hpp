@@ -9,8 +9,10 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <utility>
 #include <vector>
 
+#include "base/bytes.hpp"
 #include "base/ids.hpp"
 #include "base/mutant.hpp"
 #include "base/time.hpp"
@@ -25,12 +27,14 @@ class PendingWrites {
     Term term;
     Origin origin;
     Instant deadline;
+    Slice request{};  // of a local write, which this node may have to resend
   };
 
   // Requires: indices and deadlines increase within a term.
-  void add(const Write& write) { current_.push_back(write); }
+  void add(Write write) { current_.push_back(std::move(write)); }
   // Must be called on stepping down, because a later term may reuse the same indices.
   void seal();
+  [[nodiscard]] const std::multimap<Index, Write>& sealed() const { return sealed_; }
 
   // Returns the client of the write with this index and term, or nullptr.
   [[nodiscard]] const Origin* find(Index index, Term term) const;
@@ -39,7 +43,7 @@ class PendingWrites {
   template <typename Done>
   void on_applied(Index index, Term term, Done&& done) {
     while (!current_.empty() && current_.front().index <= index) {
-      const Write write = current_.front();
+      const Write write = std::move(current_.front());
       current_.pop_front();
       done(write, write.index == index && write.term == term);
     }

@@ -22,6 +22,9 @@ struct QueuedWrite {
   std::optional<std::uint64_t> max_growth{};  // see kv::max_direct_growth()
   bool needs_dry_run = false;
   bool is_tagged = false;  // a forwarded write that this node can recognize in its log
+  // Set if this node admitted the write as leader and then stepped down. From this time on, the
+  // write is kept only while its client waits for it.
+  Instant needs_client_from = Instant::max();
 
   // A fence is an empty write. Once it is applied, any earlier forwarded write that is still in
   // doubt is known to be lost.

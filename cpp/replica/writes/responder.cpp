@@ -11,7 +11,8 @@ void Responder::track(std::vector<QueuedWrite> requests, const raft::Proposed& p
   const Instant deadline = context_.request_deadline();
   for (Index next = proposed.first; QueuedWrite & request : requests) {
     if (proposed.accepted) {
-      writes_.add({std::exchange(next, next.next()), proposed.term, request.origin, deadline});
+      writes_.add({std::exchange(next, next.next()), proposed.term, request.origin, deadline,
+                   request.origin.is_local() ? std::move(request.encoded) : Slice()});
     } else {
       router_.retry(std::move(request));
     }
@@ -19,22 +20,36 @@ void Responder::track(std::vector<QueuedWrite> requests, const raft::Proposed& p
 }
 
 void Responder::on_term_applied(Term term) {
-  for (const PendingWrites::Write& write : writes_.take_older_than(term))
-    refuse_replaced(write.origin);
+  for (const PendingWrites::Write& write : writes_.take_older_than(term)) on_replaced(write);
 }
 
 void Responder::on_applied(const raft::Entry& entry, kv::Reply& result) {
   writes_.on_applied(entry.index, entry.term, [&](const PendingWrites::Write& write, bool applied) {
-    if (!applied) return refuse_replaced(write.origin);
+    if (!applied) return on_replaced(write);
     context_.outbox.reply(write.origin, std::move(result), entry.index);
   });
 }
 
-void Responder::refuse_replaced(const Origin& write) {
+Forwarder::Connections Responder::blocked_connections() const {
+  Forwarder::Connections connections;
+  for (const auto& [index, write] : writes_.sealed()) {
+    if (router_.can_forward(write.origin)) connections.insert(write.origin.connection);
+  }
+  return connections;
+}
+
+void Responder::on_replaced(const PendingWrites::Write& write) {
+  if (router_.should_resend(write.origin)) {
+    return router_.retry({.origin = write.origin,
+                          .encoded = write.request,
+                          .leader_deadline = context_.leader_deadline(),
+                          .needs_client_from = context_.now});
+  }
   context_.outbox.refuse(
-      write, kv::error_line(
-                 "TRYAGAIN", {{"reason", "replaced"}},
-                 "the leader was replaced before this command was replicated; it was not applied"));
+      write.origin,
+      kv::error_line(
+          "TRYAGAIN", {{"reason", "replaced"}},
+          "the leader was replaced before this command was replicated; it was not applied"));
 }
 
 void Responder::on_snapshot_installed(Index last) {

@@ -1,4 +1,5 @@
 // Replies to the writes that this node has appended as leader, once their entries are applied.
+// If another leader replaces an entry, its write is resent or refused.
 #pragma once
 
 #include <cstddef>
@@ -28,6 +29,8 @@ class Responder {
   void on_applied(const raft::Entry& entry, kv::Reply& result);
   void on_snapshot_installed(Index last);
   void on_stepped_down() { writes_.seal(); }
+  // Returns the connections with a write from an earlier term that may have to be resent.
+  [[nodiscard]] Forwarder::Connections blocked_connections() const;
 
   // Writes do not time out while committed entries wait to be applied (`is_applying`).
   void expire(bool is_applying);
@@ -35,7 +38,7 @@ class Responder {
   [[nodiscard]] std::size_t size() const { return writes_.size(); }
 
  private:
-  void refuse_replaced(const Origin& write);
+  void on_replaced(const PendingWrites::Write& write);
 
   Context context_;
   Router& router_;

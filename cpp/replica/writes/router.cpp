@@ -42,33 +42,34 @@ bool Router::is_for_leader_only(const QueuedWrite& request) const {
   return kv::peek_operation(request.encoded.view()) != kv::Operation::kSettlePops;
 }
 
-std::vector<QueuedWrite> Router::route() {
+std::vector<QueuedWrite> Router::route(Forwarder::Connections blocked) {
   if (context_.now >= former_leader_deadline_) {
     former_leader_deadline_ = Instant::max();
     handle_lost_replies(forwarder_.take_sent_to_others(leader()));
   }
   if (context_.is_leader()) {
-    std::vector<QueuedWrite> requests = take_routable();
+    std::vector<QueuedWrite> requests = take_routable(std::move(blocked));
     defer_excess(requests);
     return requests;
   }
   if (leader().node == kNoNode || context_.now < backoff_until_) {
     for (QueuedWrite& request : std::exchange(arrived_, {})) retry(std::move(request));
   } else {
-    for (QueuedWrite& request : take_routable()) route_as_follower(std::move(request));
+    for (QueuedWrite& request : take_routable(std::move(blocked)))
+      route_as_follower(std::move(request));
   }
   send_fence_if_due();
   return {};
 }
 
-// Returns the connections with a request that may still need a retry, and queues their new ones.
-Forwarder::Connections Router::hold_connections() {
-  if (former_leader_deadline_ == Instant::max() && !forwarder_.has_in_doubt() &&
-      !forwarder_.has_waiting()) {
-    return {};
+// Adds the connections with a forwarded write that may still need a retry to `held`, and queues the
+// new requests of all held connections.
+void Router::hold_connections(Forwarder::Connections& held) {
+  if (former_leader_deadline_ != Instant::max() || forwarder_.has_in_doubt() ||
+      forwarder_.has_waiting()) {
+    held.merge(forwarder_.blocked_connections(leader()));
   }
-  Forwarder::Connections held = forwarder_.blocked_connections(leader());
-  if (held.empty()) return held;
+  if (held.empty()) return;
   for (QueuedWrite& request : std::exchange(arrived_, {})) {
     if (request.origin.is_local() && held.contains(request.origin.connection)) {
       retry(std::move(request));
@@ -76,13 +77,17 @@ Forwarder::Connections Router::hold_connections() {
       arrived_.push_back(std::move(request));
     }
   }
-  return held;
 }
 
 // Returns the queued requests, followed by the new ones. Every retry passes through here.
-std::vector<QueuedWrite> Router::take_routable() {
-  std::vector<QueuedWrite> requests = forwarder_.take_waiting(hold_connections());
+std::vector<QueuedWrite> Router::take_routable(Forwarder::Connections held) {
+  hold_connections(held);
+  std::vector<QueuedWrite> requests = forwarder_.take_waiting(held);
   std::erase_if(requests, [this](const QueuedWrite& request) {
+    if (context_.now >= request.needs_client_from && !should_resend(request.origin)) {
+      context_.outbox.abandon(request.origin, Outcome::kNoLeader);
+      return true;
+    }
     bool overtaken = executed_.has_later_command(request.origin);
     if (mutated(Mutant::kReturnedCommandOvertaken)) overtaken = false;
     if (overtaken) refuse_overtaken(request.origin);
@@ -264,7 +269,8 @@ void Router::on_stepped_down(std::vector<QueuedWrite> unproposed) {
     context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   }
   for (QueuedWrite& request : unproposed) {
-    arrived_.emplace_back(std::move(request)).leader_deadline = context_.leader_deadline();
+    request.needs_client_from = request.leader_deadline = context_.leader_deadline();
+    arrived_.push_back(std::move(request));
   }
   std::ranges::sort(arrived_, {},
                     [](const QueuedWrite& request) { return request.origin.sequence; });
@@ -277,9 +283,15 @@ void Router::on_stepped_down(std::vector<QueuedWrite> unproposed) {
 void Router::expire() {
   const Instant cutoff = context_.timeouts.cutoff(context_.now);
   const bool has_leader = context_.core.leader() != kNoNode;
-  for (const QueuedWrite& request :
-       forwarder_.take_expired_waiting(has_leader ? cutoff : context_.now)) {
-    context_.outbox.abandon(request.origin, Outcome::kNoLeader);
+  for (QueuedWrite& request : forwarder_.take_expired_waiting(has_leader ? cutoff : context_.now)) {
+    // Like a write in doubt, a write that a leader has admitted waits for the request timeout.
+    if (request.needs_client_from != Instant::max() && should_resend(request.origin)) {
+      const Instant timeout = context_.timeouts.extended(request.origin.retry_deadline);
+      request.leader_deadline = std::min(context_.leader_deadline(), timeout);
+      requeue(std::move(request));
+    } else {
+      context_.outbox.abandon(request.origin, Outcome::kNoLeader);
+    }
   }
   handle_lost_replies(forwarder_.take_expired_sent(cutoff));
   executed_.prune(context_.now);

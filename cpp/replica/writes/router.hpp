@@ -25,9 +25,17 @@ class Router {
   void reserve(std::size_t count) { arrived_.reserve(arrived_.size() + count); }
   void add(QueuedWrite&& request) { arrived_.push_back(std::move(request)); }
   // Forwards or queues the requests added since the last call. On a leader, returns them for local
-  // execution instead.
-  [[nodiscard]] std::vector<QueuedWrite> route();
-  // Requires: the request was not appended to any log.
+  // execution instead. The requests of the `blocked` connections stay queued.
+  [[nodiscard]] std::vector<QueuedWrite> route(Forwarder::Connections blocked);
+  [[nodiscard]] bool can_forward(const Origin& write) const {
+    return write.is_local() && context_.options.forward_to_leader;
+  }
+  // Decides about a write that this node admitted as leader but could not commit. A client that has
+  // hung up may have repeated the write on another node.
+  [[nodiscard]] bool should_resend(const Origin& write) const {
+    return can_forward(write) && !context_.options.has_hung_up(write.connection);
+  }
+  // Requires: no earlier attempt of the request can be applied.
   void retry(QueuedWrite request);
 
   void on_reply(NodeId from, const ForwardReply& reply);
@@ -52,8 +60,8 @@ class Router {
  private:
   [[nodiscard]] Leadership leader() const;
   [[nodiscard]] bool is_for_leader_only(const QueuedWrite& request) const;
-  [[nodiscard]] Forwarder::Connections hold_connections();
-  [[nodiscard]] std::vector<QueuedWrite> take_routable();
+  void hold_connections(Forwarder::Connections& held);
+  [[nodiscard]] std::vector<QueuedWrite> take_routable(Forwarder::Connections held);
   void defer_excess(std::vector<QueuedWrite>& requests);
   void route_as_follower(QueuedWrite request);
   void send_fence_if_due();

@@ -67,8 +67,8 @@ TEST(Failover, WriteOnIsolatedLeaderIsUncertain) {
   EXPECT_GT(cluster.completions[write].index, Index(0));
 }
 
-TEST(Failover, OverwrittenWriteIsRejected) {
-  ReplicaCluster cluster;
+TEST(Failover, OverwrittenWriteIsRejectedWithoutProxying) {
+  ReplicaCluster cluster(3, /*forward=*/false);
   const auto old_leader = cluster.wait_for_leader();
   cluster.isolate(old_leader);
   const auto write = cluster.submit(old_leader, {"SET", "k", "lost"});
@@ -80,6 +80,56 @@ TEST(Failover, OverwrittenWriteIsRejected) {
   ASSERT_TRUE(cluster.completions.contains(write));
   EXPECT_EQ(cluster.completions[write].outcome, Outcome::kRefused);
   EXPECT_EQ(cluster.call(new_leader, {"GET", "k"}).reply, kv::Reply::nil());
+}
+
+// An isolated leader has appended one write, and a second one waits for its dry run.
+class DeposedLeaderTest : public testing::Test {
+ protected:
+  DeposedLeaderTest() {
+    cluster.isolate(node);
+    appended = append("a");
+    unproposed = append("b");
+    cluster.run_ms(2000);
+  }
+  std::uint64_t append(const std::string& text) {
+    const auto id = cluster.submit(node, {"EVAL", "redis.call('APPEND', 'k', ARGV[1])", "0", text});
+    cluster.iterate(node);
+    return id;
+  }
+
+  ReplicaCluster cluster;
+  const std::uint64_t node = cluster.wait_for_leader();
+  std::uint64_t appended = 0;
+  std::uint64_t unproposed = 0;
+};
+
+TEST_F(DeposedLeaderTest, ResendsWritesOnceAndInOrder) {
+  cluster.hold_apply(node);
+  cluster.heal(node);
+  append("c");
+  cluster.run_ms(400);
+  cluster.release_apply(node);
+  EXPECT_EQ(cluster.call(node, {"GET", "k"}).reply, bulk("abc"));
+  EXPECT_EQ(cluster.completions.at(appended).outcome, Outcome::kReplied);
+  EXPECT_EQ(cluster.completions.at(unproposed).outcome, Outcome::kReplied);
+}
+
+TEST_F(DeposedLeaderTest, DropsWritesOfClientThatHasHungUp) {
+  cluster.hung_up_clients.insert(1);
+  cluster.heal(node);
+  EXPECT_EQ(cluster.finish(node, appended).outcome, Outcome::kRefused);
+  EXPECT_EQ(cluster.finish(node, unproposed).outcome, Outcome::kNoLeader);
+  EXPECT_EQ(cluster.call(node, {"GET", "k"}).reply, kv::Reply::nil());
+}
+
+TEST_F(DeposedLeaderTest, WritesTimeOutOnTime) {
+  const auto late = append("c");
+  cluster.run_ms(610);
+  EXPECT_EQ(cluster.completions.at(late).outcome, Outcome::kNoLeader);
+  EXPECT_FALSE(cluster.completions.contains(unproposed));
+  cluster.run_ms(2400);
+  EXPECT_EQ(cluster.completions.at(appended).outcome, Outcome::kUncertain);
+  EXPECT_EQ(cluster.completions.at(unproposed).outcome, Outcome::kNoLeader);
 }
 
 TEST(Failover, CommandWaitsForElection) {

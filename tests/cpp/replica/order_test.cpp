@@ -239,7 +239,7 @@ TEST(Order, ReadDoesNotOvertakeQueuedWrite) {
 
 // The connection's new write has a lower index than its discarded writes from the earlier term.
 TEST(Order, ReadWaitsForWriteAfterReelection) {
-  ReplicaCluster cluster;
+  ReplicaCluster cluster(3, /*forward=*/false);
   const auto leader = cluster.wait_for_leader();
   cluster.call(leader, {"SET", "k", "old"});
   cluster.isolate(leader);

@@ -140,6 +140,7 @@ class ReplicaCluster {
   }
   std::map<std::uint64_t, Completion> completions;
   std::set<std::uint64_t> slow_clients;  // the connections that do not read their replies
+  std::set<std::uint64_t> hung_up_clients;
 
   // --- Faults ---
   void crash(std::uint64_t id) {
@@ -166,6 +167,7 @@ class ReplicaCluster {
     options.has_unread_replies = [this](std::uint64_t client) {
       return slow_clients.contains(client);
     };
+    options.has_hung_up = [this](std::uint64_t client) { return hung_up_clients.contains(client); };
     raft::Restored restored;
     restored.hard_state = node.hard_state;
     restored.entries = node.log;

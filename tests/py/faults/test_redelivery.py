@@ -197,6 +197,25 @@ def test_former_leader_settles_its_pops(start_cluster: StartCluster, mode: str) 
     assert settled_jobs(cluster) == JOBS[1:]
 
 
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_job_is_recorded_or_returns_after_short_partition(cluster: LocalCluster, role: str) -> None:
+    """Celery records a job on a second connection, and drops the job if that fails."""
+    run(cluster, "RPUSH", "jobs", *JOBS)
+    node = node_with_role(cluster, role)
+    with connect(cluster, node) as recorder, held_pops(cluster, node, "BLPOP jobs 0") as worker:
+        cluster.partition([node], [other for other in cluster.ids if other != node])
+        recorder.sendall(b"RPUSH unacked a\r\n")
+        assert read_replies(worker, 2) == [FILLER, [b"jobs", b"a"]]
+        # Two failed reads outlast a confirmation's wait for a leader, but take less than the 5 s
+        # after which the leader returns the pop.
+        for _ in range(2):
+            worker.sendall(b"GET key\r\n")
+            assert isinstance(read_replies(worker, 1)[0], hiredis.ReplyError)
+        cluster.heal()
+        assert recorder.recv(1)
+    assert {*settled_jobs(cluster), *run(cluster, "LRANGE", "unacked", 0, -1)} == {*JOBS}
+
+
 def test_metrics_count_pending_and_redelivered_pops(cluster: LocalCluster) -> None:
     def counts() -> set[tuple[str, str]]:
         cluster.wait_for_convergence()
