@@ -1,4 +1,4 @@
-// Per-request limits. They are documented for users in docs/reference/guarantees.md.
+// Per-request limits. They are documented for users in docs/reference/limits.md.
 #pragma once
 
 #include <chrono>

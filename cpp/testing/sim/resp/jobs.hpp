@@ -1,4 +1,4 @@
-// Checks the promise for the elements of blocking pops (docs/reference/guarantees.md#pops).
+// Checks the promise for the elements of blocking pops (docs/guides/job-queues.md).
 //
 // An acknowledged element is lost only if its reply was sent to a client that had not hung up. It
 // comes twice only if a node that delivered it had an outage before the pop was final.
