@@ -51,7 +51,9 @@ nav:
       - Monitoring: runbooks/monitoring.md
       - Troubleshooting: runbooks/troubleshooting.md
   - Reference:
-      - Guarantees and limits: reference/guarantees.md
+      - Guarantees: reference/guarantees.md
+      - Limits: reference/limits.md
+      - Expiry: reference/expiry.md
       - Differences from Redis: reference/differences.md
       - Security model: reference/security.md
       - Commands: reference/commands.md

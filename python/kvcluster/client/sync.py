@@ -24,8 +24,8 @@ class Client(Commands, Topology, redis.Redis):
     """A `redis.Redis` that follows the leader of a cluster and applies each write exactly once.
 
     Commands, pipelines, transactions and scripts are retried inside a session (`KV.ONCE`). A
-    blocking pop cannot use a session, and raises `Timeout` if its connection is lost. Threads may
-    share a client, and a forked process may keep using it.
+    command cannot wait in a session, so a blocking pop is sent without one, and raises `Timeout` if
+    its connection is lost. Threads may share a client, and a forked process may keep using it.
 
     Args:
         nodes: Addresses such as `["a:9001", "b:9001"]` or `"a:9001,b:9001"`. One is enough, because

@@ -119,7 +119,7 @@ def cluster_backends(options: dict[str, str | int] | None = None) -> Iterator[_B
             cluster.wait_for_convergence()
             if node is not None:
                 # The programs count their jobs exactly, and a pop of the last 0.1 s may repeat
-                # (docs/reference/guarantees.md).
+                # (docs/guides/job-queues.md).
                 wait_for_pending_pops(cluster, node, 0)
                 cluster.kill(node)
             cluster.wait_for_leader()

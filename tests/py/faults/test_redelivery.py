@@ -1,4 +1,4 @@
-"""Redelivery of pops on real nodes with default settings. See docs/reference/guarantees.md."""
+"""Redelivery of pops on real nodes with default settings. See docs/guides/job-queues.md."""
 
 import itertools
 import socket
