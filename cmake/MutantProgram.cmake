@@ -1,11 +1,9 @@
-# kv_mutant_program(<name> SOURCES <file>... LAYERS <layer>... PARTIAL_LAYERS <layer>...
-#                   DEPENDS <target>...)
-# Defines a program with the mutants of base/mutant.hpp compiled in. It belongs to the `tests`
-# target and is never installed, so release binaries contain no mutants. LAYERS are recompiled in
-# full. For PARTIAL_LAYERS, only the sources that contain mutants are recompiled, and the linker
-# prefers those objects to the library's. The headers of a partial layer must not contain mutants.
+# kv_mutant_program(<name> SOURCES <file>... LAYERS <layer>... DEPENDS <target>...)
+# Defines a program with the mutants of base/mutant.hpp compiled in. It recompiles LAYERS, and links
+# the regular libraries of their other dependencies. It is built only on request and never
+# installed, so release binaries contain no mutants.
 function(kv_mutant_program name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LAYERS;PARTIAL_LAYERS;DEPENDS")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;LAYERS;DEPENDS")
   if(arg_UNPARSED_ARGUMENTS)
     message(FATAL_ERROR "kv_mutant_program(${name}): unknown arguments ${arg_UNPARSED_ARGUMENTS}")
   endif()
@@ -21,24 +19,12 @@ function(kv_mutant_program name)
     get_target_property(linked kvcluster_${layer} LINK_LIBRARIES)
     list(APPEND libraries ${linked})
   endforeach()
-  foreach(layer IN LISTS arg_PARTIAL_LAYERS)
-    get_target_property(directory kvcluster_${layer} SOURCE_DIR)
-    file(GLOB_RECURSE files "${directory}/*.cpp")
-    foreach(file IN LISTS files)
-      file(STRINGS "${file}" has_mutants REGEX "#include \"base/mutant.hpp\"")
-      if(has_mutants)
-        list(APPEND sources "${file}")
-        set_source_files_properties("${file}" TARGET_DIRECTORY kvcluster_${layer}
-                                    PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-      endif()
-    endforeach()
-  endforeach()
   # Every layer links base transitively, and base must follow them on the link line.
   list(REMOVE_ITEM libraries ${own_layers} kvcluster::base)
   list(REMOVE_DUPLICATES libraries)
   # Linking a layer's regular library would silently disable its mutants.
-  foreach(layer IN ITEMS base raft kv script replica wire storage node frontend check sim)
-    if("kvcluster::${layer}" IN_LIST libraries AND NOT layer IN_LIST arg_PARTIAL_LAYERS)
+  foreach(layer IN ITEMS raft kv replica wire storage node frontend sim)
+    if("kvcluster::${layer}" IN_LIST libraries)
       message(FATAL_ERROR "kv_mutant_program(${name}): ${layer} is missing from LAYERS")
     endif()
   endforeach()
@@ -48,5 +34,4 @@ function(kv_mutant_program name)
   target_link_libraries(${name} PRIVATE ${libraries} ${arg_DEPENDS} kvcluster::version)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}")
   kv_warnings(${name})
-  add_dependencies(tests ${name})
 endfunction()

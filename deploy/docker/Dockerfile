@@ -42,12 +42,12 @@ RUN if [ "$WHEEL_FROM" != dist ]; then \
       rm -rf dist && CMAKE_BUILD_PARALLEL_LEVEL=$(cmake/jobs.sh) \
         /opt/kvcluster/bin/pip wheel --verbose --no-deps --wheel-dir dist . && rm -rf build; \
     fi
-# The simulator, election_test and zstandard's backend for PyPy are left out. Bytecode is
+# election_test and zstandard's backend for PyPy are left out. Bytecode is
 # written only for the modules that the commands always load.
 RUN cd /opt/kvcluster \
  && bin/pip install --no-cache-dir --no-compile /source/dist/*.whl \
  && bin/pip uninstall --yes pip setuptools \
- && rm bin/election_test bin/kv_sim lib/*/site-packages/zstandard/_cffi.*.so \
+ && rm bin/election_test lib/*/site-packages/zstandard/_cffi.*.so \
  && find lib -name '*.so' -size +1M -exec strip {} + \
  && bin/python -c 'import kvcluster.cli.app, kvcluster.cli.entry_point, pyrage, zstandard' \
  && bin/kvcluster redis-server --version

@@ -5,18 +5,19 @@ if(NOT TARGET kv_sim_mutants)
   return()
 endif()
 
+# The tests named Mutants.* need the target kv_sim_mutants, which `./dev test --all` builds.
 kv_test(mutants SOURCES mutants_test.cpp DEPENDS base)
 target_compile_definitions(mutants_test PRIVATE KV_PROGRAM_DIR="${PROJECT_BINARY_DIR}")
-add_dependencies(mutants_test kvstore kv_client election_test kv_sim kv_sim_mutants)
+add_dependencies(mutants_test kvstore kv_client election_test kv_sim)
 
 # Runs the mutants that are detected within a few seeds. Use kv_sim --mutants to run all of them.
 foreach(mutant IN ITEMS
         AckBeforeSync EarlyDryRun RaiseKeepsOldSum CommitBeyondMessage StaleAppendTruncates
         DryRunLeaks DurableIndexKept NoSync BatchedApplySkips ReadBeforeNoop SessionForgotten
         CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted CheckpointBeforeSync)
-  add_test(NAME kv_sim_finds_${mutant}
+  add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 2 --seeds 40 --seconds 60 --jobs 2 ${mutant})
-  set_tests_properties(kv_sim_finds_${mutant} PROPERTIES TIMEOUT 120)
+  set_tests_properties(Mutants.SimulatorFinds${mutant} PROPERTIES TIMEOUT 120)
 endforeach()
 foreach(mutant IN ITEMS
         WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection
@@ -25,7 +26,7 @@ foreach(mutant IN ITEMS
         HangUpDropsInput NilWithoutTimeout PopSentAfterHangUp WriteOvertakesConfirmation
         ChangedKeyEvicted ReadFindsDueKey ReadIndexWithoutTime SecondClusterServes
         FollowerReadsUnreported)
-  add_test(NAME kv_sim_finds_${mutant}
+  add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
-  set_tests_properties(kv_sim_finds_${mutant} PROPERTIES TIMEOUT 120)
+  set_tests_properties(Mutants.SimulatorFinds${mutant} PROPERTIES TIMEOUT 120)
 endforeach()

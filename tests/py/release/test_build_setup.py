@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.packaging
+
 PYTHON_HEADERS = f"python3.{sys.version_info.minor}-dev"
 
 
@@ -46,6 +48,11 @@ def suggested_packages(result: subprocess.CompletedProcess[str]) -> set[str]:
     assert result.stderr.count("CMake Error") == 1, result.stderr
     [packages] = re.findall(r"sudo apt-get install (.*)", result.stderr)
     return set(packages.split())
+
+
+def test_only_programs_for_users_are_built(build: Build) -> None:
+    programs = re.findall(r" -o (\w+) ", build.commands())
+    assert sorted(programs) == ["election_test", "kv_client", "kvstore"]
 
 
 def test_only_release_is_compiled_twice(build: Build) -> None:

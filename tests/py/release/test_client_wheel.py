@@ -13,7 +13,7 @@ import pytest
 from kvcluster import LocalCluster, __version__
 from tests.campaigns.harness.commands import run
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = [pytest.mark.packaging, pytest.mark.timeout(300)]
 
 # Uses every kind of connection before and after the leader is killed.
 PROGRAM = """

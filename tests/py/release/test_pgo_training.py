@@ -11,6 +11,8 @@ import pytest
 
 from kvcluster.native.binaries import find_binary
 
+pytestmark = pytest.mark.packaging
+
 
 def train(repository: Path, programs: Path, directory: Path) -> subprocess.CompletedProcess[str]:
     """Returns after all nodes have exited, because they hold the script's stderr open."""

@@ -18,7 +18,7 @@ from elftools.elf.elffile import ELFFile
 from tests.py.support.repository import import_ci_script
 
 # The first test compiles the wheel unless the package was already built.
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.packaging, pytest.mark.timeout(1200)]
 
 # The system libraries that a manylinux wheel may require (PEP 600).
 MANYLINUX_LIBRARIES = {
@@ -31,7 +31,7 @@ MANYLINUX_LIBRARIES = {
 SYSTEM_PACKAGES = {"glibc", "libxcrypt", "linux"}
 # ./dev sets this variable, so that the tests reuse its build directory.
 BUILD = os.environ.get("SKBUILD_BUILD_DIR", "build/wheel")
-PROGRAMS = {"kvstore", "kv_client", "kv_sim", "election_test"}
+PROGRAMS = {"kvstore", "kv_client", "election_test"}
 
 SMOKE_TEST = """
 from pathlib import Path

@@ -11,7 +11,7 @@ from kvcluster.cli.background import BackgroundCluster
 from kvcluster.native.binaries import find_binary
 
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-PROGRAMS = ("kv_client", "kv_sim", "kvstore", "election_test")
+PROGRAMS = ("kv_client", "kvstore", "election_test")
 
 
 def code_blocks(page: Path) -> list[tuple[str, str]]:
