@@ -4,7 +4,9 @@ kv_layer(frontend
     acl/access_log.cpp
     acl/access_text.cpp
     acl/authorization.cpp
-    blocking/blocker.cpp
+    blocking/blocked_command.cpp
+    blocking/blocked_read.cpp
+    blocking/blocked_write.cpp
     blocking/key_waits.cpp
     blocking/pop_delivery.cpp
     blocking/pop_ledger.cpp

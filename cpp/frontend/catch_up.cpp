@@ -9,7 +9,7 @@ namespace kvcluster::frontend {
 bool CatchUp::start() {
   if ((state_ != State::kIdle && !was_skipped()) || !accepts_commands(view_.phase()))
     return pending();
-  kv::encode_applied_index(submitter_.batch().begin());
+  kv::encode_applied_index(batch_.begin());
   submitter_.submit(Mode::kRead, {.kind = ReplyKind::kCatchUp, .pauses_input = true});
   state_ = State::kPending;
   return true;
@@ -23,7 +23,7 @@ bool CatchUp::start_optional() {
 bool CatchUp::start_if_stale() {
   const NodeView& view = view_;
   const kv::StateMachine* const state = view.state();
-  const bool is_current = view.is_leader() && submitter_.queue().empty() &&
+  const bool is_current = view.is_leader() && queue_.empty() &&
                           (state == nullptr || state->applied() >= view.status().core.commit_index);
   return !is_current && start_optional();
 }

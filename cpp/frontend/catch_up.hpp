@@ -10,7 +10,9 @@ namespace kvcluster::frontend {
 
 class CatchUp {
  public:
-  CatchUp(NodeView& view, RequestSubmitter& submitter) : view_(view), submitter_(submitter) {}
+  CatchUp(NodeView& view, replica::RequestBatch& batch, const ReplyQueue& queue,
+          RequestSubmitter& submitter)
+      : view_(view), batch_(batch), queue_(queue), submitter_(submitter) {}
 
   // Returns true if the command must wait. Returns false if it has waited already, or if this node
   // is not serving.
@@ -36,6 +38,8 @@ class CatchUp {
   enum class State : std::uint8_t { kIdle, kPending, kOptional, kSucceeded, kFailed, kSkipped };
 
   NodeView& view_;
+  replica::RequestBatch& batch_;
+  const ReplyQueue& queue_;
   RequestSubmitter& submitter_;
   State state_ = State::kIdle;
   kv::Reply error_;

@@ -6,9 +6,9 @@
 
 namespace kvcluster::frontend {
 
-void ClientRegistry::add(Connection& connection) {
-  clients_.emplace(connection.client.id, &connection.client);
-  connections_.emplace(connection.client.id, &connection);
+void ClientRegistry::add(const Connection& connection, ClientState& client) {
+  clients_.emplace(client.id, &client);
+  connections_.emplace(client.id, &connection);
 }
 
 void ClientRegistry::remove(std::uint64_t connection) {

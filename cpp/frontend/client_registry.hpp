@@ -16,7 +16,7 @@
 
 namespace kvcluster::frontend {
 
-struct Connection;
+class Connection;
 
 // An active CLIENT PAUSE. It delays writes, or every command if `all` is set.
 struct ClientPause {
@@ -29,7 +29,7 @@ class ClientRegistry {
   explicit ClientRegistry(ClientIds ids) : ids_(ids) {}
 
   // A connection is registered for its lifetime.
-  void add(Connection& connection);
+  void add(const Connection& connection, ClientState& client);
   void remove(std::uint64_t connection);
   // By connection id.
   [[nodiscard]] const std::map<std::uint64_t, ClientState*>& all() const { return clients_; }

@@ -3,12 +3,14 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "base/digest.hpp"
 #include "base/ids.hpp"
 #include "base/time.hpp"
+#include "frontend/close_reason.hpp"
 #include "frontend/pubsub/subscriptions.hpp"
 #include "frontend/stats/limit_hits.hpp"
 #include "frontend/transaction.hpp"
@@ -35,6 +37,10 @@ struct RdbRequest {
 };
 
 struct ClientState {
+  // Closes the connection after its last reply. This cannot be undone, and the first reason counts.
+  void close(CloseReason reason) { close_reason_ = close_reason_.value_or(reason); }
+  [[nodiscard]] bool is_closing() const { return close_reason_.has_value(); }
+  [[nodiscard]] std::optional<CloseReason> close_reason() const { return close_reason_; }
   [[nodiscard]] bool is_paused() const { return paused_until != Instant{}; }
   // Describes a limit that this connection has hit.
   [[nodiscard]] LimitHit hit(LimitKind limit, BytesView detail, BytesView command = {}) const {
@@ -79,7 +85,9 @@ struct ClientState {
 
   Transaction transaction;
   Instant paused_until;  // see Pause::kTimer
-  bool closing = false;  // stop reading, and close after the last reply
+
+ private:
+  std::optional<CloseReason> close_reason_;
 };
 
 }  // namespace kvcluster::frontend

@@ -29,26 +29,26 @@ class FuzzConnection {
   void send(BytesView chunk, std::uint8_t outcome) {
     input_ += chunk;
     // Each iteration completes the pending requests, which lets a blocked pipeline resume.
-    for (std::size_t consumed = 1; consumed > 0 && !connection_->client.closing;) {
+    for (std::size_t consumed = 1; consumed > 0 && !connection_->client().is_closing();) {
       consumed = connection_->feed(input_);
       KV_CHECK(consumed <= input_.size(), "consumed bytes must not exceed the input");
       input_.erase(0, consumed);
       if (complete_requests(outcome) > 0) consumed = 1;
-      if (connection_->client.is_paused()) {  // skip the delay after a failed AUTH
-        view_.time = connection_->client.paused_until;
-        connection_->flow.on_timer();
+      if (connection_->client().is_paused()) {  // skip the delay after a failed AUTH
+        view_.time = connection_->client().paused_until;
+        connection_->on_pause_end();
         consumed = 1;
       }
-      if (connection_->blocker.active()) {  // time out a blocking command
-        connection_->blocker.unblock(kv::Reply::nil());
+      if (connection_->blocker().active()) {  // time out a blocking command
+        connection_->blocker().unblock(kv::Reply::nil());
         consumed = 1;
       }
     }
     std::size_t revisions = 1000;
-    (void)connection_->watcher.push_changes(ring_, std::size_t{1} << 16U, revisions, true);
-    KV_CHECK(connection_->queue.empty() && !connection_->blocker.active() &&
-                 !connection_->client.is_paused() && !connection_->submitter.awaits_reply() &&
-                 connection_->submitter.request_bytes() == 0,
+    (void)connection_->push_changes(ring_, std::size_t{1} << 16U, revisions, true);
+    KV_CHECK(connection_->queue().empty() && !connection_->blocker().active() &&
+                 !connection_->client().is_paused() && !connection_->flow().awaits_reply() &&
+                 connection_->in_flight_bytes() == 0,
              "every request must get a reply");
     check_output();
   }
@@ -58,7 +58,7 @@ class FuzzConnection {
     const auto items = parts_.batch.items();
     for (const auto& item : items) {
       const BytesView request = BytesView(parts_.batch.buffer()).substr(item.offset, item.size);
-      KV_CHECK(connection_->client.authenticated ||
+      KV_CHECK(connection_->client().authenticated ||
                    kv::peek_operation(request) == kv::Operation::kAppliedIndex,
                "an unauthenticated client may only make the node catch up, for AUTH");
       replica::Completion completion{.id = item.id, .outcome = {}, .index = {}, .reply = {}};

@@ -13,14 +13,14 @@ void PopDelivery::on_popped(std::uint64_t id, Index index) {
 
 void PopDelivery::return_element() {
   if (std::exchange(step_, Step::kNone) == Step::kQueued) queue_.discard_from(number_, UINT64_MAX);
-  client_.closing = true;
+  client_.close(CloseReason::kPopReturned);
   if (mutated(Mutant::kPopConfirmedEarly)) return ledger_.settle({index_});
   ledger_.settle({index_, /*is_returned=*/true});
 }
 
 void PopDelivery::before_reply() {
   if (step_ != Step::kQueued) return;
-  bool is_unwanted = ledger_.is_enabled() && has_hung_up();
+  bool is_unwanted = ledger_.is_enabled() && has_hung_up_();
   if (mutated(Mutant::kPopSentAfterHangUp)) is_unwanted = false;
   if (is_unwanted || queue_.is_discarded(number_)) return_element();
 }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <utility>
 
 #include "frontend/blocking/pop_ledger.hpp"
 #include "frontend/client_state.hpp"
@@ -15,8 +16,10 @@ namespace kvcluster::frontend {
 
 class PopDelivery {
  public:
-  PopDelivery(PopLedger& ledger, ClientState& client, ReplyQueue& queue)
-      : ledger_(ledger), client_(client), queue_(queue) {}
+  // `has_hung_up` is Socket::has_hung_up().
+  PopDelivery(PopLedger& ledger, ClientState& client, ReplyQueue& queue,
+              std::function<bool()> has_hung_up)
+      : ledger_(ledger), client_(client), queue_(queue), has_hung_up_(std::move(has_hung_up)) {}
 
   // Request `id` has popped elements at `index`, and its reply is about to be queued.
   void on_popped(std::uint64_t id, Index index);
@@ -34,8 +37,6 @@ class PopDelivery {
   [[nodiscard]] bool is_unconfirmed_at(Index index) const;
   [[nodiscard]] bool is_stopping() const { return ledger_.is_stopping(); }
 
-  std::function<bool()> has_hung_up = [] { return false; };  // Socket::has_hung_up()
-
  private:
   enum class Step : std::uint8_t { kNone, kQueued, kOutput, kWritten };
   void return_element();
@@ -43,6 +44,7 @@ class PopDelivery {
   PopLedger& ledger_;
   ClientState& client_;
   ReplyQueue& queue_;
+  std::function<bool()> has_hung_up_;
   Step step_ = Step::kNone;
   Index index_;
   std::uint64_t number_ = 0;  // of the reply in the queue

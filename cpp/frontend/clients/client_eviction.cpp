@@ -15,7 +15,7 @@ constexpr std::size_t kUnauthenticatedShare = 4;
 }  // namespace
 
 void Clients::close_at_limit(ConnectedClient& client, LimitKind limit, BytesView detail) {
-  parts_.stats.limit_hits.add(client.connection.client.hit(limit, detail));
+  parts_.stats.limit_hits.add(client.connection.client().hit(limit, detail));
   close(client);
 }
 
@@ -50,7 +50,7 @@ void Clients::evict_largest() {
     }
     const bool over_share = unauthenticated_bytes > limit / kUnauthenticatedShare;
     const auto largest = std::ranges::max_element(clients_, {}, [&](const auto& client) {
-      const bool evictable = !client.second->connection.client.no_evict;
+      const bool evictable = !client.second->connection.client().no_evict;
       return std::tuple(over_share && !client.second->authenticated, evictable,
                         client.second->memory_bytes());
     });
@@ -120,8 +120,8 @@ void Clients::close_expired_handshakes(Instant now) {
   const Duration limit = parts_.view.options().client_limits.handshake_timeout;
   std::erase_if(unauthenticated_, [&](std::uint64_t id) {
     ConnectedClient* const client = find(id);
-    if (client == nullptr || client->connection.client.authenticated) return true;
-    if (now - client->connection.client.connected_at < limit) return false;
+    if (client == nullptr || client->connection.client().authenticated) return true;
+    if (now - client->connection.client().connected_at < limit) return false;
     close_at_limit(*client, LimitKind::kHandshakeTime,
                    "closed the client, which did not authenticate");
     return true;

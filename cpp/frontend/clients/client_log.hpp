@@ -13,6 +13,7 @@
 
 #include "base/time.hpp"
 #include "frontend/acl/access_log.hpp"
+#include "frontend/close_reason.hpp"
 #include "frontend/stats/limit_hits.hpp"
 #include "node/event_log.hpp"
 
@@ -47,6 +48,10 @@ class ClientLog {
                          std::string_view reason);
   // Rate-limited per address, with a separate limit for wrong passwords.
   void access_denied(Instant now, std::string_view address, const DeniedAccess& refused);
+  // A debug message, which is not rate-limited.
+  void connection_closed(std::string_view client, CloseReason reason) {
+    log_.debug("closed a client connection", {{"client", client}, {"reason", describe(reason)}});
+  }
 
  private:
   void wrong_password(Instant now, std::string_view address);

@@ -52,7 +52,7 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
   const std::uint64_t watches = parts_.listeners.watches.added();
   const std::size_t consumed = client.flow == Flow::kBuffering ? 0 : client.connection.feed(bytes);
   if (parts_.listeners.watches.added() != watches) waiting_.schedule_push_changes();
-  if (client.connection.client.rdb.source && !client.connection.queue.empty())
+  if (client.connection.client().rdb.source && !client.connection.queue().empty())
     rdb_transfers_.add(id);
   after_progress(client);
   close_killed();
@@ -64,8 +64,9 @@ std::size_t Clients::on_input(std::uint64_t id, BytesView bytes) {
 // A half-closed connection still receives its pending replies.
 bool Clients::on_end_of_input(std::uint64_t id) {
   ConnectedClient& client = *find(id);
-  client.connection.flow.stop();
-  if (client.connection.queue.empty() && client.connection.queue.output_bytes() == 0) return false;
+  client.connection.close(CloseReason::kHangUp);
+  if (client.connection.queue().empty() && client.connection.queue().output_bytes() == 0)
+    return false;
   after_progress(client);
   return true;
 }
@@ -74,7 +75,7 @@ void Clients::on_drained(std::uint64_t id) { after_progress(*find(id)); }
 
 bool Clients::is_waiting(std::uint64_t id) {
   const Connection& connection = find(id)->connection;
-  return !connection.queue.empty() || parts_.listeners.contains(connection.client);
+  return !connection.queue().empty() || parts_.listeners.contains(connection.client());
 }
 
 ConnectedClient* Clients::find(std::uint64_t id) {
@@ -84,10 +85,10 @@ ConnectedClient* Clients::find(std::uint64_t id) {
 
 // Enforces the memory limit, applies backpressure, and closes a finished connection.
 void Clients::after_progress(ConnectedClient& client) {
-  const ClientState& state = client.connection.client;
-  client.connection.pops.on_output();
+  const ClientState& state = client.connection.client();
+  client.connection.on_output();
   if (mutated(Mutant::kHangUpDropsInput)) {
-    if (client.connection.queue.is_output_closed()) client.connection.flow.stop();
+    if (client.connection.queue().is_output_closed()) client.connection.close(CloseReason::kHangUp);
   }
   client.connection_memory.set(client.connection.memory_bytes());
   client.socket->update_memory_usage();
@@ -100,23 +101,23 @@ void Clients::after_progress(ConnectedClient& client) {
     client.set_limits(parts_.view.options());
   if (state.is_paused() && !std::exchange(client.resume_scheduled, true))
     paused_.emplace(state.paused_until, state.id);
-  if (state.closing && client.connection.queue.empty() && !client.connection.pops.is_sending())
-    return client.socket->close_after_flush();
+  if (client.connection.is_finished()) return client.socket->close_after_flush();
   waiting_.schedule_wait_check();
-  const bool is_blocked = client.connection.blocker.active();
+  const bool is_blocked = client.connection.blocker().active();
   const bool wait_ended = std::exchange(client.was_blocked, is_blocked) && !is_blocked;
-  const Flow flow = client.connection.flow.socket_flow();
+  const Flow flow = client.connection.flow().socket_flow();
   if (std::exchange(client.flow, flow) != flow || wait_ended) client.socket->set_flow(flow);
 }
 
 void Clients::close(ConnectedClient& client) {
-  const std::uint64_t id = client.connection.client.id;
-  client.connection.pops.on_closed();
+  const std::uint64_t id = client.connection.client().id;
+  client.connection.on_closed();
+  if (const auto reason = client.connection.client().close_reason())
+    log_.connection_closed(client.connection.client().address, *reason);
   parts_.presence.connection_closed(id);
-  if (client.connection.client.subscribed.memory_bytes >= kv::kLongWorkBytes)
+  if (client.connection.client().subscribed.memory_bytes >= kv::kLongWorkBytes)
     view_.progress().announce_busy();
-  const std::size_t in_flight = client.connection.submitter.memory_bytes();
-  if (client.connection.submitter.request_bytes() > 0 && !client.connection.blocker.is_parked()) {
+  if (const std::size_t in_flight = client.connection.in_flight_bytes(); in_flight > 0) {
     abandoned_[id] = {in_flight, view_.now() + view_.options().request_timeout};
     parts_.abandoned_request_bytes += in_flight;
   }
@@ -173,7 +174,7 @@ void Clients::resume_paused(Instant now) {
     ConnectedClient* const client = find(paused_.extract(paused_.begin()).value().second);
     if (client == nullptr) continue;
     client->resume_scheduled = false;
-    client->connection.flow.on_timer();
+    client->connection.on_pause_end();
     after_progress(*client);
   }
 }
@@ -219,7 +220,7 @@ void Clients::complete(replica::Completion&& completion) {
 
 bool Clients::has_unread_replies(std::uint64_t id) const {
   const auto found = by_id_.find(id);
-  return found != by_id_.end() && found->second->connection.flow.has_unread_replies();
+  return found != by_id_.end() && found->second->connection.flow().has_unread_replies();
 }
 
 replica::ClientWait Clients::client_wait(std::uint64_t id) const {
@@ -234,9 +235,9 @@ bool Clients::wants_reply(std::uint64_t request, bool is_optional) const {
   const auto found = by_id_.find(connection_of(request));
   if (found == by_id_.end()) return connection_of(request) == 0;
   Connection& connection = found->second->connection;
-  if (connection.queue.is_output_closed()) {
+  if (connection.queue().is_output_closed()) {
     // Later commands can depend on the other kinds of replies, as EXEC does on that of WATCH.
-    const auto* const waiting = connection.queue.find(request, kReplyNumberMask);
+    const auto* const waiting = connection.queue().find(request, kReplyNumberMask);
     return !is_optional && waiting != nullptr && waiting->kind != ReplyKind::kPlain;
   }
   // A connection that is being read reports its end by itself, which saves the system call.
@@ -263,7 +264,7 @@ bool Clients::stop_reading() {
   const bool in_grace = accepts_commands(view_.phase()) && view_.now() < drain_->deadline;
   // A worker that has just received a job may need any of its connections to record that job.
   const auto is_popping = [](const auto& each) {
-    return each.second->connection.blocker.is_popping();
+    return each.second->connection.blocker().is_popping();
   };
   if (in_grace && (parts_.pops.size() > 0 || std::ranges::any_of(clients_, is_popping)))
     return true;
@@ -272,12 +273,12 @@ bool Clients::stop_reading() {
     ConnectedClient* const client = find(remaining.back());
     remaining.pop_back();
     if (client == nullptr) continue;
-    if (in_grace && client->connection.submitter.is_throttled()) {
-      deferred.push_back(client->connection.client.id);
+    if (in_grace && client->connection.flow().is_throttled()) {
+      deferred.push_back(client->connection.client().id);
       continue;
     }
     client->socket->schedule_flush();
-    client->connection.flow.stop();
+    client->connection.close(CloseReason::kNodeStopping);
     after_progress(*client);
   }
   remaining.insert(remaining.begin(), deferred.begin(), deferred.end());
@@ -286,7 +287,7 @@ bool Clients::stop_reading() {
 
 std::size_t Clients::pending_replies() const {
   std::size_t pending = parts_.pops.size();
-  for (const auto& [id, client] : clients_) pending += client->connection.queue.size();
+  for (const auto& [id, client] : clients_) pending += client->connection.queue().size();
   return pending;
 }
 

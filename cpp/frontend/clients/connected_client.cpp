@@ -6,11 +6,11 @@ namespace kvcluster::frontend {
 
 ConnectedClient::ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted, Parts& parts)
     : socket(std::move(accepted)),
-      connection(id, socket->remote(), parts, socket->output()),
+      connection(id, socket->remote(), parts, socket->output(),
+                 [this] { return socket->has_hung_up(); }),
       address(socket->source()),
       connection_memory(parts.registry.memory()),
-      authenticated(connection.client.authenticated) {
-  connection.pops.has_hung_up = [this] { return socket->has_hung_up(); };
+      authenticated(connection.client().authenticated) {
   connection_memory.set(connection.memory_bytes());
   set_limits(parts.view.options());
 }

@@ -22,7 +22,8 @@ struct ConnectedClient {
   // Passes the limits that depend on `options` and `authenticated` to the socket.
   void set_limits(const settings::NodeOptions& options) const;
   [[nodiscard]] std::size_t memory_bytes() const {
-    return socket->memory_bytes() + connection_memory.bytes() + connection.queue.referenced_bytes();
+    return socket->memory_bytes() + connection_memory.bytes() +
+           connection.queue().referenced_bytes();
   }
 
   std::unique_ptr<Socket> socket;

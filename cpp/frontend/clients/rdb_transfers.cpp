@@ -33,17 +33,17 @@ void RdbTransfers::poll(Instant now) {
 Instant RdbTransfers::next_poll() const {
   for (const auto& [connection, transfer] : transfers_) {
     const ConnectedClient* const client = host_.find(connection);
-    if (client == nullptr || client->connection.queue.output_bytes() > 0) continue;
-    const node::Export& source = *client->connection.client.rdb.source;
+    if (client == nullptr || client->connection.queue().output_bytes() > 0) continue;
+    const node::Export& source = *client->connection.client().rdb.source;
     if (!source.chunk.empty() || source.result) return Instant{};
   }
   return Instant::max();
 }
 
 bool RdbTransfers::advance(ConnectedClient& client, Transfer& transfer, Instant now) {
-  const ClientState& state = client.connection.client;
+  const ClientState& state = client.connection.client();
   node::Export& source = *state.rdb.source;
-  ReplyQueue& queue = client.connection.queue;
+  ReplyQueue& queue = client.connection.queue();
   const bool has_failed = source.result && !*source.result;
   if (has_failed && transfer.delimiter.empty()) {
     const Error& error = source.result->error();
@@ -55,7 +55,7 @@ bool RdbTransfers::advance(ConnectedClient& client, Transfer& transfer, Instant 
     limit_hits_.add(state.hit(LimitKind::kDiskSpace,
                               "aborted an RDB transfer, because the disk is nearly full"));
   }
-  if (has_failed || state.closing || queue.is_output_closed() ||
+  if (has_failed || state.is_closing() || queue.is_output_closed() ||
       has_timed_out(client, transfer, now)) {
     host_.close(client);
     return true;
@@ -80,7 +80,7 @@ bool RdbTransfers::advance(ConnectedClient& client, Transfer& transfer, Instant 
 }
 
 bool RdbTransfers::has_timed_out(const ConnectedClient& client, Transfer& transfer, Instant now) {
-  const ReplyQueue& queue = client.connection.queue;
+  const ReplyQueue& queue = client.connection.queue();
   const std::uint64_t written = queue.written_bytes();
   if (std::exchange(transfer.written_bytes, written) != written || queue.output_bytes() == 0 ||
       transfer.last_progress == Instant{}) {
@@ -90,15 +90,15 @@ bool RdbTransfers::has_timed_out(const ConnectedClient& client, Transfer& transf
   const Duration timeout =
       idle == Duration::zero() ? kRdbTransferTimeout : std::min(idle, kRdbTransferTimeout);
   if (now - transfer.last_progress < timeout) return false;
-  limit_hits_.add(client.connection.client.hit(
+  limit_hits_.add(client.connection.client().hit(
       LimitKind::kBackups, "closed the client, which did not read its RDB transfer"));
   return true;
 }
 
 void RdbTransfers::finish(ConnectedClient& client, kv::Reply reply) {
   client.socket->schedule_flush();
-  client.connection.flow.stop();
-  client.connection.complete({.id = client.connection.client.rdb.reply_id,
+  client.connection.close(CloseReason::kRdbTransferEnded);
+  client.connection.complete({.id = client.connection.client().rdb.reply_id,
                               .outcome = replica::Completion::Outcome::kReplied,
                               .index = {},
                               .reply = std::move(reply)});

@@ -88,7 +88,7 @@ void Subscribers::send(const std::vector<Delivery>& deliveries,
     for (const std::uint64_t id : delivery.connections) {
       ConnectedClient* const client = host_.find(id);
       if (client == nullptr) continue;
-      const wire::RespVersion version = client->connection.client.version;
+      const wire::RespVersion version = client->connection.client().version;
       wire::SharedOutput& message = version == wire::RespVersion::kResp3 ? resp3 : resp2;
       if (message.size() == 0) message = encode(delivery, version, publication, !is_separate);
       push(*client, message);
@@ -143,11 +143,11 @@ void Subscribers::feed_monitors() {
 }
 
 void Subscribers::push(ConnectedClient& client, const wire::SharedOutput& bytes) {
-  if (client.connection.client.closing) return;
+  if (client.connection.client().is_closing()) return;
   if (!std::exchange(client.has_new_messages, true))
-    receivers_.push_back(client.connection.client.id);
+    receivers_.push_back(client.connection.client().id);
   client.socket->schedule_flush();
-  client.connection.queue.add_message(bytes);
+  client.connection.queue().add_message(bytes);
   added_bytes_ += sizeof(bytes);
 }
 
@@ -158,7 +158,7 @@ void Subscribers::enforce_output_limits() {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
     client->has_new_messages = false;
-    if (!client->connection.flow.has_reply_backlog()) {
+    if (!client->connection.flow().has_reply_backlog()) {
       host_.after_progress(*client);
       continue;
     }
@@ -205,7 +205,7 @@ void Subscribers::close(const ConnectionIds& connections, std::string_view reaso
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr) continue;
-    const ClientState& state = client->connection.client;
+    const ClientState& state = client->connection.client();
     if (limit == LimitKind::kNone) {
       log_.subscriber_closed(view_.now(), state.address, state.name, reason);
     } else {

@@ -50,7 +50,7 @@ void WaitingClients::enforce_users() {
   if (parts_.access.take_changed()) {
     ConnectionIds all;
     for (const auto& [id, client] : parts_.registry.all()) all.push_back(id);
-    for_each(all, [](Connection& connection) { connection.login.on_users_changed(); });
+    for_each(all, [](Connection& connection) { connection.on_users_changed(); });
   }
 }
 
@@ -92,7 +92,7 @@ void WaitingClients::serve_blocked() {
       [this](std::uint64_t id, bool may_take) {
         bool claims = false;
         for_each({id},
-                 [&](Connection& connection) { claims = connection.blocker.retry(may_take); });
+                 [&](Connection& connection) { claims = connection.blocker().wake(may_take); });
         return claims;
       });
 }
@@ -101,7 +101,7 @@ void WaitingClients::schedule_serve_blocked() { serve_scheduled_ = parts_.key_wa
 
 void WaitingClients::unblock() {
   for (const auto& [id, reply] : parts_.key_waits.take_unblocks()) {
-    for_each({id}, [&](Connection& connection) { connection.blocker.unblock(reply); });
+    for_each({id}, [&](Connection& connection) { connection.blocker().unblock(reply); });
   }
 }
 
@@ -122,25 +122,25 @@ void WaitingClients::check_waits() {
     push_changes(notify_progress);
   }
   for_each(waits.take_timed_out(now),
-           [](Connection& connection) { connection.blocker.on_deadline(); });
+           [](Connection& connection) { connection.blocker().on_timer(); });
   for (const kv::AwaitedKey& key : std::exchange(reserved_keys_, {}))
     waits.key_changed(key.database, key.key);
   serve_blocked();
   if (!accepts_commands(view.phase()))
     for_each(waits.all(),
-             [](Connection& connection) { connection.blocker.retry(/*may_take=*/false); });
+             [](Connection& connection) { connection.blocker().wake(/*may_take=*/false); });
   if (view.leader() != kNoNode || leader_last_seen_ == Instant{}) {
     leader_last_seen_ = now;
   } else if (now - leader_last_seen_ > view.options().election_wait()) {
     const bool is_long_outage = now - leader_last_seen_ > view.options().effective_leader_wait();
     ConnectionIds failing = waits.all();
     std::erase_if(failing, [&](std::uint64_t id) {
-      const Connection& connection = host_.find(id)->connection;
-      return !connection.blocker.needs_quorum() ||
+      Connection& connection = host_.find(id)->connection;
+      return !connection.blocker().needs_quorum() ||
              (connection.waits_through_outage() && !is_long_outage);
     });
     const kv::Reply error = kv::Reply::error(not_leader_error(view, 0));
-    for_each(failing, [&error](Connection& connection) { connection.blocker.unblock(error); });
+    for_each(failing, [&error](Connection& connection) { connection.blocker().unblock(error); });
   }
 }
 
@@ -157,18 +157,18 @@ void WaitingClients::push_changes(bool notify_progress) {
   for (const std::uint64_t id : connections) {
     ConnectedClient* const client = host_.find(id);
     if (client == nullptr || (budget == 0 && !notify_progress)) continue;
-    const std::size_t unsent = client->connection.queue.output_bytes();
+    const std::size_t unsent = client->connection.queue().output_bytes();
     if (unsent >= kMaxWatchOutput) continue;
     client->socket->schedule_flush();
     if (budget > 0) push_first_ = id + 1;  // round robin
-    caught_up = client->connection.watcher.push_changes(*ring, kMaxWatchOutput - unsent, budget,
-                                                        notify_progress) &&
-                caught_up;
+    caught_up =
+        client->connection.push_changes(*ring, kMaxWatchOutput - unsent, budget, notify_progress) &&
+        caught_up;
     host_.after_progress(*client);
     // Redirected invalidations are charged to no connection until they are delivered.
     for (const auto& [target, keys] : parts_.listeners.watches.take_redirected()) {
       for_each({target}, [&](Connection& connection) {
-        push_redirected_invalidation(connection.client, connection.queue, keys);
+        push_redirected_invalidation(connection.client(), connection.queue(), keys);
       });
     }
   }

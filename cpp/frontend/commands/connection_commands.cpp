@@ -36,7 +36,7 @@ std::optional<Reply> authenticate(const CommandCall& call, BytesView user, Bytes
       const Bytes error = not_serving_error(call.view).value_or(no_leader_error(call.view));
       return call.submitter.adapt_error(Reply::error(error), {.is_silent = true});
     }
-    log_in(access, call.client, call.submitter.queue(), user);
+    log_in(access, call.client, call.queue, user);
     call.client.login_confirmed = is_current;
     return std::nullopt;
   }
@@ -138,7 +138,7 @@ Reply run_ping(const CommandCall& call) {
 Reply run_echo(const CommandCall& call) { return Reply::bulk(call.args[1]); }
 
 Reply run_quit(const CommandCall& call) {
-  call.client.closing = true;
+  call.client.close(CloseReason::kQuit);
   return Reply::ok();
 }
 
@@ -171,7 +171,7 @@ Reply run_reset(const CommandCall& call, AccessControl& access, Listeners& liste
   client.last_used = old.last_used;
   client.library_name = old.library_name;
   client.library_version = old.library_version;
-  log_in_as_default(access, client, call.submitter.queue());
+  log_in_as_default(access, client, call.queue);
   return Reply::simple("RESET");
 }
 

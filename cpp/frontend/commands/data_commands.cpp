@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "frontend/acl/authorization.hpp"
+#include "frontend/blocking/blocked_read.hpp"
+#include "frontend/blocking/blocked_write.hpp"
 #include "frontend/commands/handlers.hpp"
 #include "frontend/commands/transaction_commands.hpp"
 #include "frontend/routing.hpp"
@@ -67,30 +69,31 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
   const auto info = kv::encode_blocking_request(args, call.options.limits, buffer,
                                                 caller_of(call.view, listeners, call.client));
   if (!info) {
-    call.submitter.batch().abandon();
-    call.client.closing = looks_like_http(args[0]);
-    if (info.error().code == ErrorCode::kInvalidArgument) call.submitter.recorder().mark_executed();
+    call.batch.abandon();
+    close_if_http(call);
+    if (info.error().code == ErrorCode::kInvalidArgument) call.recorder.mark_executed();
     return call.send(kv::Reply::error(info.error()));
   }
   const Mode mode = mode_of(call.client, *info);
   const std::uint16_t slot = redirect_slot(call.view, info->key);
   if (const auto error = mode == Mode::kLocalRead ? std::nullopt : leader_error(call.view)) {
-    call.submitter.batch().abandon();
+    call.batch.abandon();
     return call.send_error(*error);
   }
   if (lacks_level(call.view, *info)) {
-    call.submitter.batch().abandon();
+    call.batch.abandon();
     return reject_for_level(call, *info);
   }
   if (mistakes_follower_for_primary(call, *info)) {
-    call.submitter.batch().abandon();
+    call.batch.abandon();
     return call.send_error(fmt::format("MOVED {} {}", slot, call.view.leader_client_address()));
   }
   if (call.client.tracking_enabled) track_reads(call, *info, listeners);
   if (info->block_ms) {
     Bytes request = buffer.substr(begin);
-    call.submitter.batch().abandon();
-    return blocker.start(args, std::move(request), *info, mode);
+    call.batch.abandon();
+    if (info->is_write) return blocker.start<BlockedWrite>(args, std::move(request), *info);
+    return blocker.start<BlockedRead>(args, std::move(request), *info, mode);
   }
   const std::uint64_t id = call.submitter.submit(
       mode, {.kind = info->publishes ? ReplyKind::kPublish : ReplyKind::kPlain,
@@ -106,7 +109,6 @@ void submit_log_request(const CommandCall& call, const LogRequest& request) {
   if (const auto error = leader_error(call.view)) return call.send_error(*error);
   const auto info = kv::inspect_request(request.encoded);
   if (!info) return call.send_error("ERR " + info.error().context);
-  replica::RequestBatch& batch = call.submitter.batch();
   call.submitter.begin_request().append(request.encoded);
   if (call.view.is_leader()) {
     call.submitter.submit(Mode::kWrite, {.pauses_input = true});
@@ -116,8 +118,8 @@ void submit_log_request(const CommandCall& call, const LogRequest& request) {
   // only once it has, so the read's silent queue entry holds back the write's reply.
   const std::uint64_t read_id = call.submitter.reserve({.is_silent = true, .pauses_input = true});
   call.submitter.submit(Mode::kWrite, {});
-  kv::encode_applied_index(batch.begin());
-  batch.commit(read_id, call.client.id, Mode::kRead);
+  kv::encode_applied_index(call.batch.begin());
+  call.submitter.commit(read_id, Mode::kRead);
 }
 
 }  // namespace kvcluster::frontend

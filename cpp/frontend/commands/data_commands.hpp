@@ -12,10 +12,11 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
 // the connection's next command wait until it has applied the change.
 void submit_log_request(const CommandCall& call, const LogRequest& request);
 
-// Detects a cross-protocol attack, in which a browser sends commands in the body of an HTTP
+// Stops a cross-protocol attack, in which a browser sends commands in the body of an HTTP
 // request.
-[[nodiscard]] inline bool looks_like_http(BytesView name) {
-  return equals_ignoring_case(name, "post") || equals_ignoring_case(name, "host:");
+inline void close_if_http(const CommandCall& call) {
+  if (equals_ignoring_case(call.args[0], "post") || equals_ignoring_case(call.args[0], "host:"))
+    call.client.close(CloseReason::kProtocolError);
 }
 
 // Returns true if this node has not applied the feature level that a request needs.

@@ -111,7 +111,7 @@ void run_time(const CommandCall& call, Listeners& listeners) {
   constexpr std::uint64_t kSecond = 1'000'000;
   if (call.client.transaction.active()) return queue_time(call, listeners);
   // The earlier commands of a pipeline must run first.
-  if (!call.submitter.queue().empty() && call.catch_up.start()) return;
+  if (!call.queue.empty() && call.catch_up.start()) return;
   const kv::StateMachine* const state = call.view.state();
   const std::uint64_t unix_us =
       state == nullptr

@@ -32,6 +32,9 @@ struct CommandCall {
   ClientState& client;
   NodeView& view;
   const settings::NodeOptions& options;  // same as view.options()
+  replica::RequestBatch& batch;          // the requests of all connections in this iteration
+  ReplyQueue& queue;
+  CommandRecorder& recorder;
   RequestSubmitter& submitter;
   // If a handler starts a catch-up, its result is discarded and the command runs again later.
   CatchUp& catch_up;

@@ -39,14 +39,14 @@ bool is_ready_to_save(const CommandCall& call) {
 void dump_and_stop(const CommandCall& call) {
   if (!is_ready_to_save(call)) return;
   const std::uint64_t id = call.submitter.defer({.pauses_input = true});
-  call.submitter.transform(id, [id, &client = call.client, &view = call.view,
-                                &queue = call.submitter.queue()](kv::Reply reply) {
-    if (reply.is_error()) return reply;
-    queue.discard_from(id, kReplyNumberMask);
-    client.closing = true;
-    view.request_stop();
-    return reply;
-  });
+  call.submitter.transform(
+      id, [id, &client = call.client, &view = call.view, &queue = call.queue](kv::Reply reply) {
+        if (reply.is_error()) return reply;
+        queue.discard_from(id, kReplyNumberMask);
+        client.close(CloseReason::kNodeStopping);
+        view.request_stop();
+        return reply;
+      });
   call.view.save(id);
 }
 
@@ -84,7 +84,7 @@ void run_shutdown(const CommandCall& call) {
         "ERR SHUTDOWN works only on a single node. Stop a member of a cluster with SIGTERM");
   }
   if (count("save") > 0 && !call.options.dump_file.empty()) return dump_and_stop(call);
-  call.client.closing = true;  // as in Redis, success has no reply
+  call.client.close(CloseReason::kNodeStopping);  // as in Redis, success has no reply
   call.view.request_stop();
 }
 
@@ -119,7 +119,7 @@ void run_sync(const CommandCall& call, Listeners& listeners) {
   if (const auto error = not_serving_error(call.view)) return call.send_error(*error);
   if (!has_acknowledged_writes(call)) return;
   // Other replies and messages would end up inside the file.
-  if (!call.submitter.queue().empty() || listeners.contains(call.client))
+  if (!call.queue.empty() || listeners.contains(call.client))
     return call.send_error("ERR SYNC and PSYNC are invalid with pending output");
   request.reply_id = call.submitter.defer({.pauses_input = true});
   request.source = call.view.begin_export();

@@ -46,7 +46,7 @@ void submit_transaction(const CommandCall& call, Transaction& transaction,
   if (TrackedKeys* const tracked = listeners.watches.tracked(call.client.id)) {
     const std::size_t limit = call.options.client_limits.max_tracked_keys;
     for (const Bytes& key : transaction.keys_to_track())
-      tracked->track(key, call.submitter.queue().next_number(), limit);
+      tracked->track(key, call.queue.next_number(), limit);
   }
   LocalReplies local_replies = transaction.take_local_replies();
   std::size_t local_bytes = 0;
@@ -119,7 +119,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
                  : kv::encode_transaction(transaction.watched(), transaction.encoded_commands(),
                                           limits, buffer);
   if (!info) {
-    call.submitter.batch().abandon();
+    call.batch.abandon();
     const bool is_limit = info.error().code == ErrorCode::kLimitExceeded;
     return call.send_error(
         (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context,
@@ -149,8 +149,7 @@ void run_watch(const CommandCall& call) {
   const std::uint16_t slot = redirect_slot(call.view, keys.front());
   if (const auto error = leader_error(call.view)) return call.send_error(*error);
   kv::encode_revisions(keys, call.submitter.begin_request(), call.client.database);
-  const std::size_t copied_bytes =
-      keys.size() * sizeof(kv::Watched) + call.submitter.batch().request_bytes();
+  const std::size_t copied_bytes = keys.size() * sizeof(kv::Watched) + call.batch.request_bytes();
   const std::uint64_t id = call.submitter.submit(
       Mode::kRead, {.hash_slot = slot, .pauses_input = true, .request_bytes = copied_bytes});
   std::vector<kv::Watched> copies;

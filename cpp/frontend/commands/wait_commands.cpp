@@ -1,4 +1,4 @@
-// Parses WAIT and WAITAOF. Blocker does the waiting.
+// Parses WAIT and WAITAOF. BlockedWait does the waiting.
 #include <cstdint>
 
 #include "base/integer.hpp"

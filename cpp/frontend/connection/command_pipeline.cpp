@@ -1,5 +1,6 @@
 #include "frontend/connection/command_pipeline.hpp"
 
+#include "frontend/blocking/blocked_wait.hpp"
 #include "frontend/commands/data_commands.hpp"
 #include "frontend/commands/help_command.hpp"
 #include "frontend/commands/transaction_commands.hpp"
@@ -37,11 +38,14 @@ void expire_one_shot_modes(const CommandCall& call, Listeners& listeners) {
 
 }  // namespace
 
-CommandPipeline::CommandPipeline(Parts& parts, ClientState& client, RequestSubmitter& submitter,
+CommandPipeline::CommandPipeline(Parts& parts, ClientState& client, ReplyQueue& queue,
+                                 CommandRecorder& recorder, RequestSubmitter& submitter,
                                  CatchUp& catch_up, Blocker& blocker, FlowControl& flow,
                                  Login& login)
     : parts_(parts),
       client_(client),
+      queue_(queue),
+      recorder_(recorder),
       submitter_(submitter),
       catch_up_(catch_up),
       blocker_(blocker),
@@ -51,7 +55,7 @@ CommandPipeline::CommandPipeline(Parts& parts, ClientState& client, RequestSubmi
 
 std::size_t CommandPipeline::feed(BytesView input) {
   if (!has_input_left_ && parser_.is_between_commands() && !client_.transaction.active() &&
-      submitter_.queue().empty() && submitter_.queue().output_bytes() == 0) {
+      queue_.empty() && queue_.output_bytes() == 0) {
     submitter_.begin_pipeline();
   }
   if (input.size() + client_.transaction.request_bytes() >= kv::kLongWorkBytes) {
@@ -76,7 +80,7 @@ std::size_t CommandPipeline::feed(BytesView input) {
     } else if (outcome == wire::RespParser::Outcome::kError) {
       ++parts_.stats.counters.protocol_errors;
       submitter_.send_error(parser_.error(), parser_.exceeded_limit());
-      client_.closing = true;
+      client_.close(CloseReason::kProtocolError);
     }
     // Only commands that submit no request are timed. The pipeline depth limits the others.
     if (submitter_.request_bytes() == submitted) flow_.yield_if_over_time_budget();
@@ -88,8 +92,9 @@ std::size_t CommandPipeline::feed(BytesView input) {
 
 bool CommandPipeline::admit_and_record(Args args) {
   login_.load_users();
-  if (client_.closing) return false;
-  const CommandCall call{args, client_, parts_.view, options_, submitter_, catch_up_};
+  if (client_.is_closing()) return false;
+  const CommandCall call{args,   client_,   parts_.view, options_, parts_.batch,
+                         queue_, recorder_, submitter_,  catch_up_};
   if (parts_.registry.pause() && flow_.apply_client_pause(call)) return false;
   const LocalCommand* const local = find_local_command(args[0]);
   const kv::Command* command = local;
@@ -137,7 +142,8 @@ void CommandPipeline::run_local(const CommandCall& call, const LocalCommand& com
   if (const auto* write = std::get_if<LogRequest>(&result)) return submit_log_request(call, *write);
   if (const auto* query = std::get_if<PeerQuery>(&result))
     return submit_peer_query(call, *query, parts_.presence);
-  if (const auto* wait = std::get_if<ReplicaWait>(&result)) return blocker_.start(*wait);
+  if (const auto* wait = std::get_if<ReplicaWait>(&result))
+    return blocker_.start<BlockedWait>(*wait);
   // RESP2 has no push messages, so HELLO 2 cancels all watches.
   if (client_.version == wire::RespVersion::kResp2)
     parts_.listeners.watches.remove_prefixes(client_.id);

@@ -4,6 +4,7 @@
 // reply queue. A local command runs immediately, and its reply is queued after the pending ones.
 #pragma once
 
+#include "frontend/connection/flow_control.hpp"
 #include "frontend/connection/login.hpp"
 #include "wire/resp_parser.hpp"
 
@@ -11,8 +12,9 @@ namespace kvcluster::frontend {
 
 class CommandPipeline {
  public:
-  CommandPipeline(Parts& parts, ClientState& client, RequestSubmitter& submitter, CatchUp& catch_up,
-                  Blocker& blocker, FlowControl& flow, Login& login);
+  CommandPipeline(Parts& parts, ClientState& client, ReplyQueue& queue, CommandRecorder& recorder,
+                  RequestSubmitter& submitter, CatchUp& catch_up, Blocker& blocker,
+                  FlowControl& flow, Login& login);
 
   // See Connection::feed().
   [[nodiscard]] std::size_t feed(BytesView input);
@@ -30,8 +32,9 @@ class CommandPipeline {
   Parts& parts_;
   const settings::NodeOptions& options_ = parts_.view.options();
   ClientState& client_;
+  ReplyQueue& queue_;
+  CommandRecorder& recorder_;
   RequestSubmitter& submitter_;
-  CommandRecorder& recorder_ = submitter_.recorder();
   CatchUp& catch_up_;
   Blocker& blocker_;
   FlowControl& flow_;

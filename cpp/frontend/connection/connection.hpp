@@ -7,15 +7,19 @@
 // Thread-safety: none.
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "frontend/connection/command_pipeline.hpp"
 
 namespace kvcluster::frontend {
 
-struct Connection {
-  // Requires: `shared` and `output` outlive the connection. `id` is never reused and is below 2^40.
-  Connection(std::uint64_t id, std::string address, Parts& shared, wire::OutputBuffer& output);
+class Connection {
+ public:
+  // Requires: `parts` and `output` outlive the connection. `id` is never reused and is below 2^40.
+  Connection(
+      std::uint64_t id, std::string address, Parts& parts, wire::OutputBuffer& output,
+      std::function<bool()> has_hung_up = [] { return false; });
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -25,6 +29,30 @@ struct Connection {
   [[nodiscard]] std::size_t feed(BytesView input);
   // Turns the result of a request into the reply of its command. Ignores unknown request ids.
   void complete(replica::Completion&& completion);
+  // Called after output was written or discarded.
+  void on_output() { pops_.on_output(); }
+  // Called at ClientState::paused_until.
+  void on_pause_end() { flow_.on_timer(); }
+  void on_users_changed() { login_.on_users_changed(); }
+  // See Watcher::push_changes().
+  bool push_changes(const replica::ChangeRing& ring, std::size_t max_bytes, std::size_t& budget,
+                    bool notify_progress) {
+    return watcher_.push_changes(ring, max_bytes, budget, notify_progress);
+  }
+
+  // Closing has three steps. close() calls ClientState::close() and ends any wait without a reply.
+  // Clients closes the socket once is_finished(), and calls on_closed() when the socket has gone.
+  void close(CloseReason reason);
+  [[nodiscard]] bool is_finished() const {
+    return client_.is_closing() && queue_.empty() && !pops_.is_sending();
+  }
+  void on_closed() { pops_.on_closed(); }
+
+  [[nodiscard]] const ClientState& client() const { return client_; }
+  [[nodiscard]] const FlowControl& flow() const { return flow_; }
+  [[nodiscard]] const ReplyQueue& queue() const { return queue_; }
+  [[nodiscard]] ReplyQueue& queue() { return queue_; }  // for messages and RDB transfers
+  [[nodiscard]] Blocker& blocker() { return blocker_; }
 
   // Whether the pending commands wait for a leader for longer than an election takes.
   [[nodiscard]] bool waits_through_outage() const;
@@ -34,25 +62,29 @@ struct Connection {
   [[nodiscard]] std::size_t memory_bytes() const;
   // The part of memory_bytes() that outlasts the commands: subscriptions, watches and names.
   [[nodiscard]] std::size_t retained_bytes() const;
-
-  // Each component depends only on those declared before it.
-  Parts& parts;
-  ClientState client;
-  ReplyQueue queue;
-  CommandRecorder recorder{parts.view, parts.stats, parts.listeners, client, queue};
-  PopDelivery pops{parts.pops, client, queue};
-  RequestSubmitter submitter{parts.view, parts.batch, parts.stats, pops, client, queue, recorder};
-  CatchUp catch_up{parts.view, submitter};
-  Blocker blocker{parts.view, parts.key_waits, parts.stats, client, submitter};
-  Watcher watcher{parts.view, parts.listeners.watches, parts.registry, client, queue,
-                  blocker,    parts.stats.limit_hits};
-  FlowControl flow{parts, client, submitter, blocker};
-  Login login{parts, client, queue, blocker, watcher, flow};
-  CommandPipeline pipeline{parts, client, submitter, catch_up, blocker, flow, login};
+  // The part of memory_bytes() that the replica keeps if the connection closes now.
+  [[nodiscard]] std::size_t in_flight_bytes() const;
 
  private:
   void deliver(replica::Completion&& completion);
   void consume_script_traces(replica::Completion& completion);
+
+  // Each component receives the earlier ones that it uses, and exposes none of them.
+  Parts& parts_;
+  NodeView& view_ = parts_.view;
+  ClientState client_;
+  ReplyQueue queue_;
+  CommandRecorder recorder_{view_, parts_.stats, parts_.listeners, client_, queue_};
+  PopDelivery pops_;
+  RequestSubmitter submitter_{view_, parts_.batch, parts_.stats, pops_, client_, queue_, recorder_};
+  CatchUp catch_up_{view_, parts_.batch, queue_, submitter_};
+  Blocker blocker_{{view_, parts_.key_waits, parts_.stats, client_, queue_, pops_, submitter_}};
+  Watcher watcher_{view_,    parts_.listeners.watches, parts_.registry, client_, queue_,
+                   blocker_, parts_.stats.limit_hits};
+  FlowControl flow_{parts_, client_, queue_, pops_, submitter_, blocker_};
+  Login login_{parts_, client_, queue_, blocker_, watcher_};
+  CommandPipeline pipeline_{parts_,    client_,  queue_, recorder_, submitter_,
+                            catch_up_, blocker_, flow_,  login_};
 };
 
 }  // namespace kvcluster::frontend

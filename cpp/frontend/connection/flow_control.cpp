@@ -37,11 +37,11 @@ bool counts_as_write(const CommandCall& call, Listeners& listeners) {
 
 Pause FlowControl::pause() const {
   if (blocker_.active()) return Pause::kBlockingCommand;
-  if (client_.closing) return Pause::kClosing;
+  if (client_.is_closing()) return Pause::kClosing;
   if (client_.is_paused()) return Pause::kTimer;
-  if (submitter_.pops().is_sending()) return Pause::kUnsentPop;
+  if (pops_.is_sending()) return Pause::kUnsentPop;
   if (has_reply_backlog()) return Pause::kReplyBacklog;
-  if (submitter_.awaits_reply()) return Pause::kAwaitedReply;
+  if (awaits_reply()) return Pause::kAwaitedReply;
   return is_window_full() ? Pause::kRequestWindow : Pause::kNone;
 }
 
@@ -71,11 +71,6 @@ bool FlowControl::has_reply_backlog() const {
 std::size_t FlowControl::reply_limit() const {
   const settings::ClientLimits& limits = options_.client_limits;
   return client_.authenticated ? limits.max_output_buffer / 2 : limits.max_unauthenticated_bytes;
-}
-
-void FlowControl::stop() {
-  client_.closing = true;
-  blocker_.unblock(kv::Reply::nil());
 }
 
 void FlowControl::pause_if_overloaded(std::size_t input_bytes) {

@@ -17,7 +17,7 @@ enum class Pause : std::uint8_t {
   kNone,
   // BLPOP, XREAD or WAIT has not finished. It may never, so the socket is read to detect a hang-up.
   kBlockingCommand,
-  // The connection closes after its last reply, as after QUIT or a protocol error.
+  // The connection closes after its last reply. CloseReason lists the causes.
   kClosing,
   // ClientState::paused_until has not been reached. Four events set that time:
   // - A wrong password pauses for 1 s, which slows down guessing.
@@ -41,9 +41,14 @@ enum class Pause : std::uint8_t {
 
 class FlowControl {
  public:
-  FlowControl(Parts& parts, ClientState& client, const RequestSubmitter& submitter,
-              Blocker& blocker)
-      : parts_(parts), client_(client), submitter_(submitter), blocker_(blocker) {}
+  FlowControl(Parts& parts, ClientState& client, const ReplyQueue& queue, const PopDelivery& pops,
+              const RequestSubmitter& submitter, const Blocker& blocker)
+      : parts_(parts),
+        client_(client),
+        queue_(queue),
+        pops_(pops),
+        submitter_(submitter),
+        blocker_(blocker) {}
 
   [[nodiscard]] Pause pause() const;
   [[nodiscard]] bool is_paused() const { return pause() != Pause::kNone; }
@@ -54,9 +59,8 @@ class FlowControl {
   [[nodiscard]] bool has_reply_backlog() const;
   // Counts only the output. The replica delays the connection's reads while this is true.
   [[nodiscard]] bool has_unread_replies() const { return queue_.output_bytes() > reply_limit(); }
-
-  // Stops accepting commands and ends any wait without a reply. Earlier replies are still sent.
-  void stop();
+  [[nodiscard]] bool awaits_reply() const { return submitter_.awaits_reply(); }
+  [[nodiscard]] bool is_throttled() const { return submitter_.is_throttled(); }
 
   // These start a Pause::kTimer, and on_timer() ends it.
   void pause_if_overloaded(std::size_t input_bytes);
@@ -73,9 +77,10 @@ class FlowControl {
   const settings::NodeOptions& options_ = parts_.view.options();
   const std::size_t client_bytes_ = options_.budget().client_bytes;  // of all connections
   ClientState& client_;
+  const ReplyQueue& queue_;
+  const PopDelivery& pops_;
   const RequestSubmitter& submitter_;
-  const ReplyQueue& queue_ = submitter_.queue();
-  Blocker& blocker_;
+  const Blocker& blocker_;
 };
 
 }  // namespace kvcluster::frontend

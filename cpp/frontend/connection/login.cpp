@@ -23,20 +23,15 @@ void log_in_as_default(AccessControl& access, ClientState& client, const ReplyQu
 }
 
 Login::Login(Parts& parts, ClientState& client, const ReplyQueue& queue, Blocker& blocker,
-             Watcher& watcher, FlowControl& flow)
-    : parts_(parts),
-      client_(client),
-      queue_(queue),
-      blocker_(blocker),
-      watcher_(watcher),
-      flow_(flow) {
+             Watcher& watcher)
+    : parts_(parts), client_(client), queue_(queue), blocker_(blocker), watcher_(watcher) {
   parts_.access.refresh(parts_.view.state());
   on_users_changed();
 }
 
 bool Login::admit(const CommandCall& call, const kv::Command* command) {
   if (!client_.authenticated && (command == nullptr || !command->has(kv::Command::kNoAuth))) {
-    client_.closing = looks_like_http(call.args[0]);
+    close_if_http(call);
     call.send_error("NOAUTH Authentication required.");
     return false;
   }
@@ -89,14 +84,16 @@ void Login::revoke() {
   }
   client_.first_reply = queue_.next_number();
   blocker_.unblock(kv::Users::changed_error());
-  flow_.stop();
+  client_.close(CloseReason::kAccessRevoked);
 }
 
 void Login::enforce_permissions() {
   if (client_.permissions == nullptr) return;
   blocker_.enforce_permissions();
-  if (!subscriptions_allowed(parts_.view, parts_.listeners.monitors, client_))
-    flow_.stop();  // as in Redis
+  if (!subscriptions_allowed(parts_.view, parts_.listeners.monitors, client_)) {
+    client_.close(CloseReason::kAccessRevoked);  // as in Redis
+    blocker_.unblock(kv::Reply::nil());
+  }
   watcher_.enforce_permissions();
 }
 

@@ -5,7 +5,6 @@
 // login, and a deleted user revokes any. acl/authorization.hpp describes the checks of a command.
 #pragma once
 
-#include "frontend/connection/flow_control.hpp"
 #include "frontend/watch/watcher.hpp"
 
 namespace kvcluster::frontend {
@@ -19,7 +18,7 @@ class Login {
  public:
   // Logs in as the default user.
   Login(Parts& parts, ClientState& client, const ReplyQueue& queue, Blocker& blocker,
-        Watcher& watcher, FlowControl& flow);
+        Watcher& watcher);
 
   // Checks authentication, subscriber mode and ACL permissions. Returns false if a reply was sent
   // or the command waits for CatchUp. `command` is nullptr for an unknown command.
@@ -41,7 +40,6 @@ class Login {
   const ReplyQueue& queue_;
   Blocker& blocker_;
   Watcher& watcher_;
-  FlowControl& flow_;
   std::uint64_t users_generation_ = 0;  // AccessControl::generation() as of on_users_changed()
 };
 

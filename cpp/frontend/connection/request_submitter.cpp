@@ -71,10 +71,14 @@ std::uint64_t RequestSubmitter::submit(Mode mode, ReplyQueue::PendingReply waiti
   waiting.is_linearizable = mode != Mode::kLocalRead;
   waiting.request_bytes += batch_.request_bytes();
   const std::uint64_t id = defer(waiting);
-  batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{},
-                waiting.has_short_reply);
-  if (mode == Mode::kWrite) pops_.on_write();
+  commit(id, mode, waiting.has_short_reply);
   return id;
+}
+
+void RequestSubmitter::commit(std::uint64_t id, Mode mode, bool has_short_reply) {
+  batch_.commit(id, client_.id, mode, mode == Mode::kLocalRead ? client_.min_index : Index{},
+                has_short_reply);
+  if (mode == Mode::kWrite) pops_.on_write();
 }
 
 void RequestSubmitter::transform(std::uint64_t id, Transform function) {

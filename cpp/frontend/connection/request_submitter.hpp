@@ -43,11 +43,13 @@ class RequestSubmitter {
   std::uint64_t reserve(const ReplyQueue::PendingReply& waiting);
   // Like reserve(), but also accounts for the request's memory and applies the connection's modes.
   std::uint64_t defer(ReplyQueue::PendingReply waiting);
-  // Opens a request in batch(), with the kv::AclCheck of the connection's user.
+  // Opens a request in the batch, with the kv::AclCheck of the connection's user.
   [[nodiscard]] Bytes& begin_request();
-  // Adds the request that was just encoded to batch(), and reserves a queue entry for its reply.
+  // Adds the request that was just encoded to the batch, and reserves a queue entry for its reply.
   // `waiting.request_bytes` is additional memory charged until the reply. Returns the request id.
   std::uint64_t submit(Mode mode, ReplyQueue::PendingReply waiting);
+  // Like submit(), for a request whose queue entry `id` exists already.
+  void commit(std::uint64_t id, Mode mode, bool has_short_reply = false);
   // Passes the result of a submitted request, even an error, through `function`.
   void transform(std::uint64_t id, Transform function);
   // Converts a completion into the reply for this client. Adds the time of a Transform to
@@ -76,11 +78,6 @@ class RequestSubmitter {
   [[nodiscard]] std::size_t memory_bytes() const {
     return request_bytes_ + requests_ * kRequestOverheadBytes;
   }
-  // The requests of all connections for the next event loop iteration.
-  [[nodiscard]] replica::RequestBatch& batch() const { return batch_; }
-  [[nodiscard]] PopDelivery& pops() const { return pops_; }
-  [[nodiscard]] ReplyQueue& queue() const { return queue_; }
-  [[nodiscard]] CommandRecorder& recorder() const { return recorder_; }
 
  private:
   // A queued write has a record of about 200 bytes, which is copied once, and then a completion.

@@ -137,9 +137,9 @@ Reply kill_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& 
                    std::uint64_t caller) {
   std::int64_t killed = 0;
   for (const auto& [id, client] : registry.all()) {
-    if (client->closing || (query.skips_caller && id == caller)) continue;
+    if (client->is_closing() || (query.skips_caller && id == caller)) continue;
     if (!selects(query, view, registry, *client)) continue;
-    client->closing = true;
+    client->close(CloseReason::kKilled);
     if (id != caller) registry.kill(id);
     ++killed;
   }

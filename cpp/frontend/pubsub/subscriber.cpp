@@ -27,7 +27,7 @@ void confirm_subscription(const CommandCall& call, BytesView command, ChannelKin
                            ? count_of(kind)
                            : count_of(ChannelKind::kChannel) + count_of(ChannelKind::kPattern),
                        out);
-  call.submitter.queue().fence_messages();
+  call.queue.fence_messages();
 }
 
 }  // namespace
@@ -49,7 +49,7 @@ void run_subscribe(const CommandCall& call, Listeners& listeners, Presence& pres
   if (call.catch_up.failed()) return call.send(call.catch_up.error());
   const kv::StateMachine* const state = call.view.state();
   hold_replies_for_peers(call, presence);
-  Bytes& out = call.submitter.queue().add_ready();
+  Bytes& out = call.queue.add_ready();
   kv::Meter meter = unlimited_meter(call.view);
   for (const BytesView name : call.args.subspan(1)) {
     meter.tick_bytes(name.size());
@@ -66,10 +66,9 @@ void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& pr
   if (names.empty())
     names.assign(call.client.subscribed.of(kind).begin(), call.client.subscribed.of(kind).end());
   if (names.empty())
-    return confirm_subscription(call, command, kind, std::nullopt,
-                                call.submitter.queue().add_ready());
+    return confirm_subscription(call, command, kind, std::nullopt, call.queue.add_ready());
   hold_replies_for_peers(call, presence);
-  Bytes& out = call.submitter.queue().add_ready();
+  Bytes& out = call.queue.add_ready();
   kv::Meter meter = unlimited_meter(call.view);
   for (const Bytes& name : names) {
     meter.tick_bytes(name.size());
@@ -81,7 +80,7 @@ void run_unsubscribe(const CommandCall& call, Listeners& listeners, Presence& pr
 void run_monitor(const CommandCall& call, Listeners& listeners) {
   listeners.monitors.connections.insert(call.client.id);
   call.send(kv::Reply::ok());
-  call.submitter.queue().fence_messages();
+  call.queue.fence_messages();
 }
 
 }  // namespace
@@ -93,7 +92,7 @@ void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& ou
 
 void push_message(const ClientState& client, ReplyQueue& queue, std::size_t count,
                   BytesView elements) {
-  if (client.closing) return;
+  if (client.is_closing()) return;
   Bytes& out = queue.add_message();
   encode_message_head(count, client.version, out);
   out.append(elements);

@@ -57,7 +57,8 @@ void send_invalidation(const PushBatch& batch, TrackedKeys& tracked, kv::Reply k
   const std::uint64_t target_id = tracked.tracking.redirect;
   if (target_id == 0) return append_tracking_push("invalidate", keys, batch.out);
   const auto receiver = batch.registry.all().find(target_id);
-  tracked.redirect_broken = receiver == batch.registry.all().end() || receiver->second->closing;
+  tracked.redirect_broken =
+      receiver == batch.registry.all().end() || receiver->second->is_closing();
   if (!tracked.redirect_broken) {
     batch.watches.redirect(target_id, std::move(keys));
   } else if (batch.client.version == wire::RespVersion::kResp3) {
@@ -92,8 +93,7 @@ void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners
     if (call.client.transaction.active()) {
       call.client.transaction.track_at_exec(key);
     } else {
-      tracked->track(key, call.submitter.queue().next_number(),
-                     call.options.client_limits.max_tracked_keys);
+      tracked->track(key, call.queue.next_number(), call.options.client_limits.max_tracked_keys);
     }
   }
 }

@@ -135,7 +135,7 @@ void run_kv_unwatch(const CommandCall& call, Listeners& listeners) {
 bool Watcher::push_changes(const replica::ChangeRing& ring, std::size_t max_bytes,
                            std::size_t& budget, bool notify_progress) {
   std::vector<KeyWatch>& watches = watches_.of(client_.id);
-  if (client_.closing) watches.clear();
+  if (client_.is_closing()) watches.clear();
   Bytes& out = queue_.between_replies();
   const PushBatch batch{
       view_, watches_, registry_, limit_hits_, client_, queue_, ring, out, out.size() + max_bytes,

@@ -14,7 +14,7 @@ TEST_F(FrontendTest, WriteSubmitsOneRequest) {
   EXPECT_EQ(received(), "");
   reply(request.id, Reply::ok());
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_TRUE(connection().queue.empty());
+  EXPECT_TRUE(connection().queue().empty());
 }
 
 TEST_F(FrontendTest, RequestUsesStateMachineEncoding) {
@@ -46,13 +46,13 @@ TEST_F(FrontendTest, ParsesCommandByteByByte) {
 
 TEST_F(FrontendTest, HttpPostClosesConnection) {
   send_bytes("POST / HTTP/1.1\r\nHost: 127.0.0.1:9001\r\n\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
   EXPECT_TRUE(requests().empty());
 }
 
 TEST_F(FrontendTest, HttpHostHeaderClosesConnection) {
   send_bytes("PUT / HTTP/1.1\r\nhost: 127.0.0.1:9001\r\n\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
   EXPECT_TRUE(requests().empty());
 }
 
@@ -61,7 +61,7 @@ TEST_F(FrontendTest, IgnoresCompletionForOtherConnection) {
   const Submitted request = only_request();
   reply(request.id + (std::uint64_t{1} << 24U), Reply::ok());
   EXPECT_EQ(received(), "");
-  EXPECT_FALSE(connection().queue.empty());
+  EXPECT_FALSE(connection().queue().empty());
 }
 
 TEST_F(FrontendTest, IgnoresDuplicateCompletion) {
@@ -79,9 +79,9 @@ TEST_F(FrontendTest, FullPipelineStopsReading) {
   send({"GET", "c"});
   const auto first = requests();
   EXPECT_EQ(first.size(), 2U);
-  EXPECT_TRUE(connection().flow.is_paused());
+  EXPECT_TRUE(connection().flow().is_paused());
   reply(first[0].id, Reply::nil());
-  EXPECT_FALSE(connection().flow.is_paused());
+  EXPECT_FALSE(connection().flow().is_paused());
   resume();
   EXPECT_EQ(requests().size(), 1U);
 }
@@ -97,24 +97,24 @@ TEST_F(FrontendTest, ReplyNumbersWrapAround) {
 TEST_F(FrontendTest, ProtocolErrorClosesConnection) {
   send_bytes("*1\r\n!3\r\nGET\r\n");
   EXPECT_TRUE(received().starts_with("-ERR Protocol error"));
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
   EXPECT_EQ(counters().protocol_errors, 1U);
 }
 
 TEST_F(FrontendTest, RepliesToCommandsBeforeProtocolError) {
   send_bytes("*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*-\r\n");
   const Submitted request = only_request();
-  EXPECT_TRUE(connection().client.closing);
-  EXPECT_FALSE(connection().queue.empty());
+  EXPECT_TRUE(connection().client().is_closing());
+  EXPECT_FALSE(connection().queue().empty());
   reply(request.id, Reply::bulk("v"));
   EXPECT_TRUE(received().starts_with("$1\r\nv\r\n-ERR Protocol error"));
-  EXPECT_TRUE(connection().queue.empty());
+  EXPECT_TRUE(connection().queue().empty());
 }
 
 TEST_F(FrontendTest, IgnoresInputAfterQuit) {
   send_bytes("QUIT\r\nPING\r\n");
   EXPECT_EQ(received(), "+OK\r\n");
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
 }
 
 TEST_F(FrontendTest, UnknownCommand) {
@@ -139,10 +139,10 @@ TEST_F(FrontendTest, UncertainWriteClosesPlainClientAfterEarlierReplies) {
   ASSERT_EQ(submitted.size(), 3U);
   reply(submitted[2].id, Reply::integer(3));
   fail(submitted[1].id, Outcome::kUncertain);
-  EXPECT_FALSE(connection().queue.empty());
+  EXPECT_FALSE(connection().queue().empty());
   reply(submitted[0].id, Reply::integer(1));
   EXPECT_EQ(received(), ":1\r\n");
-  EXPECT_TRUE(connection().client.closing && connection().queue.empty());
+  EXPECT_TRUE(connection().client().is_closing() && connection().queue().empty());
 }
 
 TEST_F(FrontendTest, PlainClientGetsLoadingOnlyIfRetryIsSafe) {
@@ -204,10 +204,11 @@ TEST_F(FrontendTest, UnreadAndQueuedRepliesShareOneLimit) {
   send({"ECHO", text});
   send({"GET", "b"});
   const Submitted first = only_request();
-  EXPECT_EQ(connection().flow.socket_flow(), Flow::kPaused);
-  EXPECT_FALSE(connection().flow.has_unread_replies()) << "the pending read must be able to run";
+  EXPECT_EQ(connection().flow().socket_flow(), Flow::kPaused);
+  EXPECT_FALSE(connection().flow().has_unread_replies()) << "the pending read must be able to run";
   reply(first.id, Reply::nil());
-  EXPECT_EQ(connection().flow.socket_flow(), Flow::kBuffering) << "the client may still be sending";
+  EXPECT_EQ(connection().flow().socket_flow(), Flow::kBuffering)
+      << "the client may still be sending";
   received();
   resume();
   EXPECT_EQ(requests().size(), 1U);
@@ -377,7 +378,7 @@ TEST_F(FrontendTest, LoweringLimitMidCommandKeepsConnection) {
   send_bytes(Bytes(3000, 'k'));
   send_bytes("\r\n");
   EXPECT_TRUE(received().starts_with("-ERR the request exceeded"));
-  EXPECT_FALSE(connection().client.closing);
+  EXPECT_FALSE(connection().client().is_closing());
 }
 
 TEST_F(FrontendTest, LargeRequestsAndRepliesAnnounceBusy) {

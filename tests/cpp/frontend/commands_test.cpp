@@ -31,7 +31,7 @@ TEST_F(PasswordTest, CommandsRequireAuth) {
 // Otherwise a web page could authenticate by sending AUTH in the request body.
 TEST_F(PasswordTest, HttpRequestIsClosedBeforeAuth) {
   send_bytes("PUT / HTTP/1.1\r\nHost: x\r\n\r\nAUTH secret\r\nFLUSHALL\r\n");
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
   EXPECT_TRUE(requests().empty());
 }
 
@@ -51,7 +51,7 @@ TEST_F(PasswordTest, CountsAuthFailures) {
 
 TEST_F(PasswordTest, WrongPasswordPausesInputForOneSecond) {
   send_bytes("AUTH guess\r\nAUTH secret\r\n");
-  EXPECT_TRUE(connection().client.is_paused());
+  EXPECT_TRUE(connection().client().is_paused());
   EXPECT_TRUE(received().starts_with("-WRONGPASS "));
   view.time += std::chrono::milliseconds(999);
   resume();
@@ -68,11 +68,11 @@ TEST_F(FrontendTest, EmptyAndInvalidLinesYieldAfterTimeSlice) {
     for (int i = 0; i < 20; ++i) lines += line;
     view.clock_step = std::chrono::milliseconds(1);
     send_bytes(lines + "PING\r\n");
-    EXPECT_TRUE(connection().client.is_paused());
+    EXPECT_TRUE(connection().client().is_paused());
     EXPECT_FALSE(received().ends_with("+PONG\r\n"));
     view.clock_step = {};
-    while (connection().client.is_paused()) {
-      view.time = connection().client.paused_until;
+    while (connection().client().is_paused()) {
+      view.time = connection().client().paused_until;
       resume();
     }
     EXPECT_TRUE(received().ends_with("+PONG\r\n"));
@@ -88,7 +88,7 @@ TEST_F(PasswordTest, HelloAuthenticates) {
 TEST_F(PasswordTest, LimitsUnauthenticatedBytes) {
   const Bytes large(view.node_options.client_limits.max_unauthenticated_bytes + 1, 'x');
   EXPECT_EQ(call({"AUTH", large}), "-ERR Protocol error: unauthenticated bulk length\r\n");
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
 }
 
 TEST_F(PasswordTest, LimitsUnauthenticatedArguments) {
@@ -165,7 +165,7 @@ TEST_F(FrontendTest, ClientKillSelfRepliesBeforeClosing) {
   EXPECT_EQ(call({"CLIENT", "LIST", "ID", "2"}), "$0\r\n\r\n");
   EXPECT_EQ(call({"CLIENT", "KILL", "ID", "1"}), ":0\r\n") << "SKIPME defaults to yes";
   EXPECT_EQ(call({"CLIENT", "KILL", "ID", "1", "SKIPME", "no"}), ":1\r\n");
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
 }
 
 TEST_F(FrontendTest, UnknownSubcommandListsSupportedOnes) {

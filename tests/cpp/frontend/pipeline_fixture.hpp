@@ -46,8 +46,8 @@ class FrontendTest : public ::testing::Test {
 
   // Feeds any unconsumed input, followed by `bytes`, to the pipeline.
   void send_bytes(BytesView bytes) {
-    if (connection().client.is_paused() && view.time >= connection().client.paused_until)
-      connection().flow.on_timer();
+    if (connection().client().is_paused() && view.time >= connection().client().paused_until)
+      connection().on_pause_end();
     input_ += bytes;
     input_.erase(0, connection().feed(input_));
   }

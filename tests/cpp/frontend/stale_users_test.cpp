@@ -99,7 +99,7 @@ TEST_F(StaleUsers, NoDataCommandFailsAfterGrant) {
     EXPECT_EQ(call({words.begin(), words.end()}), "") << command->name;
     apply_rules("bob", {"+echo"});
     Bytes reply = execute_pending();
-    connection().blocker.unblock(kv::Reply::nil());
+    connection().blocker().unblock(kv::Reply::nil());
     reply += execute_pending();
     EXPECT_FALSE(reply.empty() || reply.contains("NOPERM")) << command->name << reply;
   }
@@ -282,7 +282,7 @@ TEST_F(StaleUsers, BlockingPopThatIsStillAllowedContinues) {
   log_in_with({"+@all", "~q"});
   EXPECT_EQ(execute_before_change("RPUSH q x\r\nBLPOP q 0\r\n", "bob", {"~r"}), ":1\r\n");
   set_user("bob", {"-del"});
-  EXPECT_TRUE(connection().blocker.retry());
+  EXPECT_TRUE(connection().blocker().wake());
   apply_rules("bob", {"~s"});
   EXPECT_EQ(execute_pending(), "*2\r\n$1\r\nq\r\n$1\r\nx\r\n");
 }
@@ -302,7 +302,7 @@ TEST_F(StaleUsers, RecreatedUserIsAnotherUser) {
   run(deletion, true);
   apply_rules("bob", {"on", "nopass", "+@all", "~*"});
   EXPECT_TRUE(execute_pending().starts_with("-NOPERM "));
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
   EXPECT_EQ(state.key_count(), 0U);
 }
 
@@ -322,7 +322,7 @@ TEST_F(StaleUsers, LoginUsesCurrentCredentialsEvenOnLeader) {
     for (const char* revocation : {"off", "resetpass"}) {
       set_user("bob", {"on", password_rule});
       EXPECT_TRUE(execute_before_change(login, "bob", {revocation}).starts_with("-WRONGPASS "));
-      connection().flow.on_timer();
+      connection().on_pause_end();
     }
   }
   EXPECT_EQ(execute_before_change("AUTH eve x\r\n", "eve", {"on", "nopass"}), "+OK\r\n");
@@ -350,7 +350,7 @@ TEST_F(StaleUsers, NodeWithoutLeaderWaitsOnceAndThenAcceptsOnlyItsOwnPassword) {
   EXPECT_EQ(call({"PING"}), "+PONG\r\n");
   view.set_leader(2);
   EXPECT_TRUE(execute_before_change("GET k\r\n", "default", {"off"}).starts_with("-NO"));
-  EXPECT_FALSE(connection().client.authenticated);
+  EXPECT_FALSE(connection().client().authenticated);
 }
 
 TEST_F(StaleUsers, FollowerCatchesUpBeforeItDeniesCommand) {

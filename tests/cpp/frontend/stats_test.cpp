@@ -50,6 +50,7 @@ TEST_F(FrontendStats, WaitingCountsOnlyAsLatency) {
 TEST_F(FrontendStats, ArgumentsMatchInAnEndlessPipelineThatCompletesOutOfOrder) {
   send({"GET", "0"});
   std::uint64_t pending = only_request().id;
+  const std::size_t initial_bytes = connection().memory_bytes();
   for (int i = 1; i < 2000; ++i) {
     send({"SET", "fast", "v"});
     reply(only_request().id, kv::Reply::ok());
@@ -58,7 +59,7 @@ TEST_F(FrontendStats, ArgumentsMatchInAnEndlessPipelineThatCompletesOutOfOrder) 
     const Bytes newest = parts().stats.slow_log.encode(1);
     ASSERT_TRUE(newest.contains("GET") && newest.ends_with(std::to_string(i - 1))) << i;
   }
-  EXPECT_LT(connection().recorder.memory_bytes(), 1000U);
+  EXPECT_LT(connection().memory_bytes(), initial_bytes + 500);
 }
 
 TEST_F(FrontendStats, SlowTransactionListsItsCommands) {
@@ -133,7 +134,7 @@ TEST_F(FrontendStats, LatencyExcludesBlockedTime) {
   const auto empty_read = kv::Reply::array({kv::Reply::integer(1), kv::Reply::integer(0)});
   run({"XREAD", "BLOCK", "0", "STREAMS", "room", "0"}, milliseconds(2), empty_read);
   parts().stats.replies_at = view.time += milliseconds(5000);
-  connection().blocker.unblock(kv::Reply::nil());
+  connection().blocker().unblock(kv::Reply::nil());
   (void)received();
   EXPECT_THAT(call({"INFO", "commandstats"}), HasSubstr("cmdstat_xread:calls=1,usec=2000,"));
 }

@@ -44,11 +44,11 @@ TEST_F(FrontendStreams, NonBlockingReadReturnsNilArray) {
 TEST_F(FrontendStreams, ExistingEntryReturnsImmediately) {
   apply({"XADD", "room", "0-*", "f", "v"});
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "0"});
-  EXPECT_TRUE(connection().blocker.active());
+  EXPECT_TRUE(connection().blocker().active());
   reply_from_state();
   EXPECT_EQ(received(),
             "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
-  EXPECT_FALSE(connection().blocker.active());
+  EXPECT_FALSE(connection().blocker().active());
 }
 
 TEST_F(FrontendStreams, NewEntryUnblocks) {
@@ -57,14 +57,14 @@ TEST_F(FrontendStreams, NewEntryUnblocks) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "other", "room", "$", "$"});
   reply_from_state();
   EXPECT_EQ(received(), "");
-  EXPECT_TRUE(connection().flow.is_paused());
-  connection().blocker.retry();
+  EXPECT_TRUE(connection().flow().is_paused());
+  connection().blocker().wake();
   EXPECT_EQ(received(), "") << "the streams are still empty";
   apply({"XADD", "room", "0-*", "f", "v"});
-  connection().blocker.retry();
+  connection().blocker().wake();
   EXPECT_EQ(received(),
             "%1\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
-  EXPECT_TRUE(connection().queue.empty());
+  EXPECT_TRUE(connection().queue().empty());
 }
 
 TEST_F(FrontendStreams, SeesEntryAddedBeforeBlocking) {
@@ -94,10 +94,10 @@ TEST_F(FrontendStreams, LaggingNodeReturnsNoStaleEntries) {
   EXPECT_EQ(received(), "");
   apply(log[2]);
   apply(log[3]);
-  connection().blocker.retry();
+  connection().blocker().wake();
   EXPECT_EQ(received(), "");
   apply({"XADD", "room", "0-*", "f", "new"});
-  connection().blocker.retry();
+  connection().blocker().wake();
   EXPECT_EQ(received(),
             "*1\r\n*2\r\n$4\r\nroom\r\n*1\r\n*2\r\n$3\r\n0-2\r\n*2\r\n$1\r\nf\r\n$3\r\nnew\r\n");
 }
@@ -108,7 +108,7 @@ TEST_F(FrontendStreams, BlocksLaterPipelinedCommands) {
   send({"PING"});
   EXPECT_EQ(received(), "");
   apply({"XADD", "room", "0-*", "f", "v"});
-  connection().blocker.retry();
+  connection().blocker().wake();
   resume();
   EXPECT_TRUE(received().ends_with("+PONG\r\n"));
 }
@@ -120,7 +120,7 @@ TEST_F(FrontendStreams, EarlierPipelinedCommandsReplyFirst) {
   ASSERT_EQ(both.size(), 2U);
   reply(both[1].id, state.read(both[1].encoded, view.wall()));
   apply({"XADD", "room", "0-*", "f", "v"});
-  connection().blocker.retry();
+  connection().blocker().wake();
   EXPECT_EQ(received(), "");
   reply(both[0].id, kv::Reply::nil());
   EXPECT_TRUE(received().starts_with("$-1\r\n*1\r\n"));
@@ -130,9 +130,9 @@ TEST_F(FrontendStreams, TimeoutReturnsNilArray) {
   send({"XREAD", "BLOCK", "50", "STREAMS", "room", "$"});
   reply_from_state();
   EXPECT_EQ(received(), "");
-  connection().blocker.unblock(kv::Reply::nil());
+  connection().blocker().unblock(kv::Reply::nil());
   EXPECT_EQ(received(), "*-1\r\n");
-  EXPECT_FALSE(connection().flow.is_paused());
+  EXPECT_FALSE(connection().flow().is_paused());
 }
 
 TEST_F(FrontendStreams, TimeoutIncludesInitialRead) {
@@ -149,61 +149,61 @@ TEST_F(FrontendStreams, ErrorUnblocks) {
   fail(request.id, Outcome::kNoLeader);
   EXPECT_TRUE(received().starts_with("-LOADING no leader"));
   view.set_leader(1);
-  EXPECT_FALSE(connection().blocker.active());
+  EXPECT_FALSE(connection().blocker().active());
 }
 
 TEST_F(FrontendStreams, StaysBlockedOnWrongType) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   reply_from_state();
   apply({"SET", "room", "x"});
-  connection().blocker.retry();
+  connection().blocker().wake();
   EXPECT_EQ(received(), "");
-  EXPECT_TRUE(connection().blocker.active());
+  EXPECT_TRUE(connection().blocker().active());
 }
 
 TEST_F(FrontendStreams, MalformedPeerReplyUnblocks) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   reply(only_request().id, kv::Reply::array({}));
   EXPECT_EQ(received(), "-ERR malformed internal reply\r\n");
-  EXPECT_FALSE(connection().blocker.active());
+  EXPECT_FALSE(connection().blocker().active());
 }
 
 TEST_F(FrontendStreams, RepairUnblocksWithLoading) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   reply_from_state();
   view.node_status.phase = node::Phase::kRepairing;
-  connection().blocker.retry();
+  connection().blocker().wake();
   EXPECT_TRUE(received().starts_with("-LOADING"));
 }
 
 TEST_F(FrontendStreams, StopEndsWaitWithoutReply) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   reply_from_state();
-  connection().flow.stop();
+  connection().close(CloseReason::kHangUp);
   EXPECT_EQ(received(), "");
-  EXPECT_TRUE(connection().queue.empty());
+  EXPECT_TRUE(connection().queue().empty());
 }
 
 TEST_F(FrontendStreams, StopDuringInitialReadPreventsBlocking) {
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
-  connection().flow.stop();
+  connection().close(CloseReason::kHangUp);
   reply_from_state();
   EXPECT_EQ(received(), "");
-  EXPECT_TRUE(connection().queue.empty());
+  EXPECT_TRUE(connection().queue().empty());
 }
 
 TEST_F(FrontendStreams, DoesNotBlockInTransaction) {
   send({"MULTI"});
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
   EXPECT_EQ(received(), "+OK\r\n+QUEUED\r\n");
-  EXPECT_FALSE(connection().blocker.active());
+  EXPECT_FALSE(connection().blocker().active());
 }
 
 TEST_F(FrontendStreams, ReadonlyConnectionReadsLocally) {
   send({"READONLY"});
   (void)received();
   send({"XREAD", "BLOCK", "0", "STREAMS", "room", "$"});
-  EXPECT_FALSE(connection().blocker.needs_quorum());
+  EXPECT_FALSE(connection().blocker().needs_quorum());
   EXPECT_EQ(only_request().mode, Mode::kLocalRead);
 }
 

@@ -34,7 +34,7 @@ class FrontendTracking : public FrontendTest {
   // Pushes the pending invalidations and returns all new output.
   Bytes pushes() {
     std::size_t revisions = 1000;
-    (void)connection().watcher.push_changes(ring, 1U << 20U, revisions, false);
+    (void)connection().push_changes(ring, 1U << 20U, revisions, false);
     return received();
   }
   void read(BytesView key) {

@@ -77,7 +77,7 @@ TEST_F(TransactionTest, InvalidSubcommandAborts) {
     EXPECT_TRUE(call(invalid).starts_with("-")) << invalid[0] << " " << invalid[1];
     EXPECT_TRUE(call({"EXEC"}).starts_with("-EXECABORT ")) << invalid[0] << " " << invalid[1];
   }
-  EXPECT_TRUE(connection().client.name.empty());
+  EXPECT_TRUE(connection().client().name.empty());
 }
 
 TEST_F(TransactionTest, PipelinedRepliesStayInOrder) {
@@ -188,7 +188,7 @@ TEST_F(TransactionTest, ExecIncludesWatchedRevisions) {
 TEST_F(TransactionTest, PendingWatchBlocksPipeline) {
   send_bytes("WATCH a\r\nMULTI\r\nSET a 1\r\nEXEC\r\n");
   const Submitted watch = only_request();
-  EXPECT_TRUE(connection().flow.is_paused());
+  EXPECT_TRUE(connection().flow().is_paused());
   reply(watch.id, watch_reply({9}));
   resume();
   EXPECT_EQ(only_request().encoded, transaction({{"a", 9}}, {{"SET", "a", "1"}}));

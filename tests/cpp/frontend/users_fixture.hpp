@@ -72,7 +72,7 @@ class FrontendUsers : public FrontendTest {
   // Reloads the users, as the server does after applying entries.
   void refresh_users() {
     parts().access.refresh(view.state());
-    if (parts().access.take_changed()) connection().login.on_users_changed();
+    if (parts().access.take_changed()) connection().on_users_changed();
   }
   // Sends a command, runs its requests against the state machine and returns the reply.
   Bytes execute(const Argv& args) {

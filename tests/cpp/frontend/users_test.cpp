@@ -41,9 +41,9 @@ TEST_F(FrontendUsers, RevokingMonitorClosesConnection) {
   log_in_with({"+monitor"});
   EXPECT_EQ(execute({"MONITOR"}), "+OK\r\n");
   set_user("bob", {"+ping"});
-  EXPECT_FALSE(connection().client.closing);
+  EXPECT_FALSE(connection().client().is_closing());
   set_user("bob", {"-monitor"});
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
 }
 
 TEST_F(FrontendUsers, EveryCommandChecksCommandPermission) {
@@ -216,18 +216,18 @@ TEST_F(FrontendUsers, RevocationCancelsWatch) {
       }(),
       true);
   std::size_t revisions = 100;
-  (void)connection().watcher.push_changes(ring, 1U << 16U, revisions, true);
+  (void)connection().push_changes(ring, 1U << 16U, revisions, true);
   EXPECT_EQ(received(), "");
 }
 
 TEST_F(FrontendUsers, RevocationFailsBlockedRead) {
   log_in_with({"+@all", "~s"});
   EXPECT_EQ(execute({"XREAD", "BLOCK", "0", "STREAMS", "s", "$"}), "");
-  EXPECT_TRUE(connection().blocker.active());
+  EXPECT_TRUE(connection().blocker().active());
   set_user("bob", {"~t"});
-  EXPECT_TRUE(connection().blocker.active()) << "the user can still read the key";
+  EXPECT_TRUE(connection().blocker().active()) << "the user can still read the key";
   set_user("bob", {"resetkeys"});
-  EXPECT_FALSE(connection().blocker.active());
+  EXPECT_FALSE(connection().blocker().active());
   EXPECT_EQ(received(), kKeyDenied);
 }
 
@@ -237,7 +237,7 @@ TEST_F(FrontendUsers, RevocationFailsInFlightBlockingRead) {
   const Submitted read = only_request();
   set_user("bob", {"resetkeys"});
   reply(read.id, state.read(read.encoded));
-  EXPECT_FALSE(connection().blocker.active());
+  EXPECT_FALSE(connection().blocker().active());
   EXPECT_EQ(received(), kKeyDenied);
 }
 
@@ -272,7 +272,7 @@ TEST_F(FrontendUsers, SessionsAreIsolatedPerUser) {
 TEST_F(FrontendUsers, DeletingUserClosesConnection) {
   log_in_with({"+@all", "~*"});
   delete_user("bob");
-  EXPECT_TRUE(connection().client.closing);
+  EXPECT_TRUE(connection().client().is_closing());
 }
 
 TEST_F(FrontendUsers, LogContainsNoPlaintextPassword) {

@@ -20,7 +20,7 @@ class WaitTest : public FrontendTest {
   }
   Bytes poll_again() {
     view.time = parts().key_waits.next_deadline();
-    connection().blocker.on_deadline();
+    connection().blocker().on_timer();
     return answer_poll();
   }
 };
@@ -42,7 +42,7 @@ TEST_F(WaitTest, TimeoutReturnsTheCount) {
 
 TEST_F(WaitTest, UnblockReturnsTheCount) {
   send({"WAIT", "2", "0"});
-  connection().blocker.unblock(kv::Reply::nil());
+  connection().blocker().unblock(kv::Reply::nil());
   EXPECT_EQ(answer_poll(), ":1\r\n");
 }
 

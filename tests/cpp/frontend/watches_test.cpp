@@ -20,7 +20,7 @@ class FrontendWatches : public FrontendTest {
   }
   Bytes pushes(bool progress = false, std::size_t max_bytes = kMaxBytes,
                std::size_t revisions = 1000) {
-    caught_up = connection().watcher.push_changes(ring, max_bytes, revisions, progress);
+    caught_up = connection().push_changes(ring, max_bytes, revisions, progress);
     return received();
   }
 

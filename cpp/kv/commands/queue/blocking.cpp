@@ -24,22 +24,18 @@ std::vector<AwaitedKey> keys_awaited_by(const Request& request) {
 
 Reply probe(const ReadContext& context, const Request& probe_request) {
   const Request request = *decode_request(probe_request.args[0]);
-  const Reply index = Reply::integer(static_cast<std::int64_t>(context.index.value()));
-  const auto make_reply = [&](bool ready) {
-    return Reply::array({index, Reply::integer(ready ? 1 : 0)});
+  const auto result = [&](std::optional<WallMillis> time) {
+    return ProbeResult{context.index, time && *time <= context.now ? ProbeResult::kNow : time}
+        .to_reply();
   };
-  if (const auto ready_at = find_operation(request.operation)->ready_at) {
-    const std::optional<WallMillis> time = ready_at(context, request);
-    if (!time || *time <= context.now) return make_reply(time.has_value());
-    return Reply::array(
-        {index, Reply::integer(static_cast<std::int64_t>(*time)), Reply::integer(0)});
-  }
+  if (const auto ready_at = find_operation(request.operation)->ready_at)
+    return result(ready_at(context, request));
   for (const AwaitedKey& awaited : keys_awaited_by(request)) {
     const KeyLookup lookup = context.keyspace.find(awaited.database, awaited.key, context.now);
     if (lookup.live)
-      return is_other_type(lookup, awaited.type) ? wrong_type() : make_reply(/*ready=*/true);
+      return is_other_type(lookup, awaited.type) ? wrong_type() : result(context.now);
   }
-  return make_reply(/*ready=*/false);
+  return result(std::nullopt);
 }
 
 bool is_valid_probe(const Request& probe_request) {
@@ -72,6 +68,22 @@ void encode_probe(BytesView encoded, Bytes& out) {
           .args = {encoded},
           .database = decode_blocking_request(encoded).database},
          out);
+}
+
+Reply ProbeResult::to_reply() const {
+  return Reply::array(
+      {Reply::integer(static_cast<std::int64_t>(index.value())),
+       ready_at ? Reply::integer(static_cast<std::int64_t>(*ready_at)) : Reply::nil()});
+}
+
+std::optional<ProbeResult> ProbeResult::from_reply(const Reply& reply) {
+  const auto* const fields = std::get_if<Array>(&reply.value);
+  if (fields == nullptr) return std::nullopt;
+  ProbeResult result{
+      Index(static_cast<std::uint64_t>(std::get<std::int64_t>(fields->items.at(0).value)))};
+  if (const auto* const time = std::get_if<std::int64_t>(&fields->items.at(1).value))
+    result.ready_at = static_cast<WallMillis>(*time);
+  return result;
 }
 
 }  // namespace kvcluster::kv

@@ -1,0 +1,43 @@
+#include "frontend/blocking/blocked_read.hpp"
+
+#include <span>
+#include <utility>
+
+#include "frontend/routing.hpp"
+
+namespace kvcluster::frontend {
+
+BlockedRead::BlockedRead(const Context& context, Args args, Bytes request,
+                         const kv::RequestInfo& info, Mode mode)
+    : BlockedCommand(context, mode, *info.block_ms, args, std::move(request)) {
+  start(kv::awaited_keys(request_), mode, request_, redirect_slot(context.view, info.key));
+}
+
+void BlockedRead::on_reply(Mode /*mode*/, const kv::Reply& reply, Index /*index*/) {
+  const auto* const array = std::get_if<kv::Array>(&reply.value);
+  if (array == nullptr) return finish(reply);  // a map of entries, or an error
+  std::vector<std::uint64_t> numbers;
+  for (const kv::Reply& item : array->items) {
+    if (const auto* const number = std::get_if<std::int64_t>(&item.value))
+      numbers.push_back(static_cast<std::uint64_t>(*number));
+  }
+  if (numbers.empty() ||
+      !kv::encode_resumed_read(request_, std::span(numbers).subspan(1), resumed_read_))
+    return finish(kv::Reply::error("ERR malformed internal reply"));
+  empty_at_ = Index(numbers.front());
+}
+
+void BlockedRead::on_key_changed(bool /*may_take*/) {
+  const NodeView& view = context_.view;
+  const kv::StateMachine* const state = view.state();
+  if (state == nullptr || state->applied() < empty_at_) return;
+  const kv::ReadTime time{.expired_by = mode() == Mode::kLocalRead ? view.estimated_time() : 0};
+  const kv::Reply entries = state->try_read(resumed_read_, time, view.options().limits).value();
+  if (!is_nil(entries)) finish(entries);
+}
+
+void BlockedRead::on_timeout() {
+  return context_.client.is_closing() ? abandon() : finish(kv::Reply::nil());
+}
+
+}  // namespace kvcluster::frontend

@@ -1,0 +1,106 @@
+#include "frontend/blocking/blocked_write.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/mutant.hpp"
+#include "frontend/routing.hpp"
+
+namespace kvcluster::frontend {
+
+BlockedWrite::BlockedWrite(const Context& context, Args args, Bytes request,
+                           const kv::RequestInfo& info)
+    : BlockedCommand(context, Mode::kWrite, *info.block_ms, args, std::move(request)),
+      is_pop_(info.is_pop) {
+  kv::encode_probe(request_, probe_);
+  std::vector<kv::AwaitedKey> keys = kv::awaited_keys(request_);
+  const std::uint16_t slot = redirect_slot(context.view, info.key);
+  if (can_skip_probe(keys)) {
+    start(std::move(keys), Mode::kWrite, request_, slot);
+  } else {
+    start(std::move(keys), Mode::kRead, probe_, slot);
+  }
+}
+
+bool BlockedWrite::can_skip_probe(const std::vector<kv::AwaitedKey>& keys) const {
+  // XREADGROUP creates its consumer and resets the idle time even if it has to wait.
+  if (keys.front().type == kv::RecordType::kStream) return true;
+  if (is_pop_ && context_.pops.is_stopping()) return false;
+  const auto has_spare_element = [&view = context_.view,
+                                  &waits = context_.key_waits](const kv::AwaitedKey& key) {
+    const std::uint64_t available = available_elements(view.state(), key);
+    return available > 0 &&
+           available >
+               waits.queue_length(key) + waits.turns().reserve(key, view.options().id, view.now());
+  };
+  return std::ranges::any_of(keys, has_spare_element) && is_ready_locally();
+}
+
+// A failed probe counts as ready, so that the write reports the error.
+bool BlockedWrite::is_ready_locally() const {
+  const kv::StateMachine* const state = context_.view.state();
+  if (state == nullptr) return false;
+  const auto probe = kv::ProbeResult::from_reply(state->read(probe_));
+  return !probe || probe->is_ready();
+}
+
+void BlockedWrite::on_reply(Mode mode, const kv::Reply& reply, Index index) {
+  // Release the claim, so that other waiters are offered the element.
+  bool had_claim = std::exchange(has_claim_, false) || mode == Mode::kWrite;
+  if (mutated(Mutant::kClaimNotReleased)) had_claim = false;
+  if (had_claim) context_.key_waits.mark_ready(context_.client.id, index);
+
+  if (mode == Mode::kRead) {
+    const auto probe = kv::ProbeResult::from_reply(reply);
+    if (!probe) return finish(reply);
+    if (!probe->is_ready()) empty_at_ = probe->index;
+  } else if (is_nil(reply)) {
+    empty_at_ = index;  // another client was faster
+  } else {
+    if (is_pop_ && index != Index{} && std::holds_alternative<kv::Array>(reply.value))
+      context_.pops.on_popped(id_, index);
+    finish(reply);
+  }
+}
+
+// Data may have arrived since the request. KeyWaits offers it to the first client in the queue.
+void BlockedWrite::on_parked() {
+  if (is_ready_locally()) context_.key_waits.mark_ready(context_.client.id);
+}
+
+void BlockedWrite::on_key_changed(bool may_take) {
+  const NodeView& view = context_.view;
+  const kv::StateMachine* const state = view.state();
+  if (!may_take || state == nullptr || state->applied() < empty_at_.value_or(Index{})) return;
+  if (is_pop_ && context_.pops.is_stopping()) {
+    context_.client.close(CloseReason::kNodeStopping);
+    return abandon();  // the client repeats the command on another node
+  }
+  const auto probe =
+      kv::ProbeResult::from_reply(state->try_read(probe_, {}, view.options().limits).value());
+  if (!probe || probe->is_ready()) return propose();
+  if (!probe->ready_at) return;
+  // XREADGROUP with CLAIM waits for an entry to become idle, which changes no key.
+  const WallMillis now = view.estimated_time();
+  if (*probe->ready_at <= now) return propose();
+  set_timer(static_cast<std::int64_t>(*probe->ready_at - now));
+}
+
+void BlockedWrite::propose() {
+  ++context_.stats.counters.writes;
+  submit(Mode::kWrite, request_);
+}
+
+void BlockedWrite::on_timer() {
+  if (context_.view.now() >= deadline_) return unblock(kv::Reply::nil());
+  context_.key_waits.set_deadline(context_.client.id, deadline_);
+  context_.key_waits.mark_ready(context_.client.id);
+}
+
+void BlockedWrite::on_timeout() {
+  if (context_.client.is_closing()) return abandon();
+  // A nil reply requires that the keys were observed empty at some point during the wait.
+  return empty_at_ ? finish(kv::Reply::nil()) : propose();
+}
+
+}  // namespace kvcluster::frontend

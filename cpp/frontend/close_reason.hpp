@@ -1,0 +1,37 @@
+// The reasons for which a connection runs no further commands, and closes after its last reply.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <utility>
+
+namespace kvcluster::frontend {
+
+enum class CloseReason : std::uint8_t {
+  kQuit,
+  kHangUp,
+  kProtocolError,
+  kKilled,
+  kAccessRevoked,
+  kUnknownOutcome,
+  kPopReturned,
+  kRdbTransferEnded,
+  kNodeStopping,
+};
+
+[[nodiscard]] constexpr std::string_view describe(CloseReason reason) {
+  constexpr std::string_view kTexts[] = {
+      "the client sent QUIT",
+      "the client hung up",
+      "the client violated the protocol",
+      "CLIENT KILL selected the client",
+      "the client's user lost its access",
+      "the outcome of a write is unknown",
+      "a popped element could not be delivered",
+      "the RDB transfer has ended",
+      "this node is stopping",
+  };
+  return kTexts[std::to_underlying(reason)];
+}
+
+}  // namespace kvcluster::frontend
