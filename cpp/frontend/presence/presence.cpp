@@ -78,7 +78,7 @@ void Presence::on_reply(Peer& peer, const replica::PresenceReply& reply) {
   Transfer& transfer = *peer.transfer;
   while (!transfer.in_flight.empty() && transfer.in_flight.front().sequence <= reply.sequence) {
     transfer.confirmed = std::max(transfer.confirmed, transfer.in_flight.front().ticket);
-    transfer.in_flight_bytes -= transfer.in_flight.front().body.size();
+    transfer.in_flight_bytes -= transfer.in_flight.front().bytes();
     transfer.in_flight.pop_front();
   }
 }
@@ -111,8 +111,8 @@ BytesView Presence::report(NodeId id) const {
 }
 
 void Presence::await_counts(std::uint64_t request) {
-  has_events_ = true;
   waits_.emplace(++last_ticket_, request);
+  tickets_.emplace(request, last_ticket_);
 }
 
 void Presence::query(std::uint64_t request, Slice body) {
@@ -123,10 +123,15 @@ void Presence::query(std::uint64_t request, Slice body) {
 void Presence::connection_closed(std::uint64_t connection) {
   std::erase_if(queries_,
                 [&](const Query& queued) { return connection_of(queued.request) == connection; });
+  auto wait = tickets_.lower_bound(connection << kReplyNumberBits);
+  while (wait != tickets_.end() && connection_of(wait->first) == connection) {
+    waits_.erase(wait->second);
+    wait = tickets_.erase(wait);
+  }
 }
 
 Instant Presence::next_poll() const {
-  return has_events_ || counts_.has_changes() ? Instant{} : next_heartbeat_;
+  return has_events_ || is_batch_due() ? Instant{} : next_heartbeat_;
 }
 
 Presence::Output Presence::poll(Instant now) {
@@ -172,20 +177,29 @@ std::deque<Presence::Update> Presence::make_updates(std::vector<Bytes> bodies) c
   if (bodies.empty()) bodies.emplace_back();
   std::deque<Update> updates;
   for (Bytes& body : bodies) updates.push_back({Slice::of(std::move(body))});
-  updates.back().ticket = last_ticket_;
+  updates.back().ticket = last_queued_ticket_;
   return updates;
 }
 
+bool Presence::is_batch_due() const {
+  if (last_queued_ticket_ == last_ticket_ && !counts_.has_changes()) return false;
+  return std::ranges::all_of(peers_, [](const auto& peer) {
+    return !peer.second.transfer || peer.second.transfer->unsent.empty();
+  });
+}
+
 void Presence::send_counts() {
+  kv::Meter meter = unlimited_meter(view_);
   std::deque<Update> changes;
-  if (std::exchange(last_queued_ticket_, last_ticket_) != last_ticket_ || counts_.has_changes())
-    changes = make_updates(counts_.take_changes());
+  if (is_batch_due()) {
+    last_queued_ticket_ = last_ticket_;
+    changes = make_updates(counts_.take_changes(meter));
+  }
   for (auto& [id, peer] : peers_) {
     if (!peer.is_reachable()) continue;
     if (peer.transfer) {
       peer.transfer->unsent.insert(peer.transfer->unsent.end(), changes.begin(), changes.end());
     } else {
-      kv::Meter meter = unlimited_meter(view_);
       peer.transfer = Transfer{.reset_sequence = send(id, peer, Kind::kReset),
                                .unsent = make_updates(counts_.snapshot(meter))};
     }
@@ -193,7 +207,7 @@ void Presence::send_counts() {
     while (!transfer.unsent.empty() && transfer.in_flight_bytes < kMaxInFlightBytes) {
       Update& update = transfer.in_flight.emplace_back(std::move(transfer.unsent.front()));
       transfer.unsent.pop_front();
-      transfer.in_flight_bytes += update.body.size();
+      transfer.in_flight_bytes += update.bytes();
       update.sequence = send(id, peer, Kind::kUpdate, update.body);
     }
   }
@@ -206,7 +220,9 @@ void Presence::complete_waits() {
     if (peer.transfer) confirmed = std::min(confirmed, peer.transfer->confirmed);
   }
   while (!waits_.empty() && waits_.begin()->first <= confirmed) {
-    output_.completions.emplace_back().id = waits_.extract(waits_.begin()).mapped();
+    const std::uint64_t request = waits_.extract(waits_.begin()).mapped();
+    tickets_.erase(request);
+    output_.completions.emplace_back().id = request;
   }
 }
 

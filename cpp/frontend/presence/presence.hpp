@@ -5,6 +5,10 @@
 // waits instead. Connections change with every command, so CLIENT LIST and KILL query the peers
 // (peer_queries.hpp).
 //
+// Changes are queued in batches, and a batch starts only when the previous one has been sent to
+// every peer. Until then, SubscriberCounts merges the changes of each channel. The memory thus
+// depends on the number of subscriptions, and not on how fast they change.
+//
 // Messages can be lost, but not reordered. A peer that sees a gap in the sequence numbers reports
 // that it is out of sync, and receives all counts again. Heartbeats reveal a lost last message.
 // A peer that disconnects or stops replying is unreachable: its counts are dropped, and nothing
@@ -85,15 +89,17 @@ class Presence {
   // Each call of await_counts() gets the next ticket number.
   using Ticket = std::uint64_t;
   struct Update {
+    // Includes an estimate of the framing, so that empty updates also fill kMaxInFlightBytes.
+    [[nodiscard]] std::size_t bytes() const { return body.size() + 64; }
+
     Slice body;
     Ticket ticket = 0;           // acknowledging this update confirms the tickets up to this one
     std::uint64_t sequence = 0;  // set when the update is sent
   };
-  // The transfer of this node's counts to one peer. The queues are bounded, because subscribers
-  // wait for them.
+  // The transfer of this node's counts to one peer.
   struct Transfer {
     std::uint64_t reset_sequence = 0;
-    std::deque<Update> unsent{};
+    std::deque<Update> unsent{};  // the rest of a snapshot or of one batch of changes
     std::deque<Update> in_flight{};
     std::size_t in_flight_bytes = 0;
     Ticket confirmed = 0;
@@ -123,6 +129,7 @@ class Presence {
   [[nodiscard]] Slice heartbeat_body() const;
   void send_heartbeats();
   [[nodiscard]] std::deque<Update> make_updates(std::vector<Bytes> bodies) const;
+  [[nodiscard]] bool is_batch_due() const;
   void send_counts();
   void complete_waits();
   void advance_queries();
@@ -136,7 +143,8 @@ class Presence {
   Instant next_heartbeat_{};
   bool has_events_ = false;  // since the last poll()
 
-  std::map<Ticket, std::uint64_t> waits_;  // the requests of await_counts()
+  std::map<Ticket, std::uint64_t> waits_;    // the requests of await_counts()
+  std::map<std::uint64_t, Ticket> tickets_;  // the inverse of waits_
   Ticket last_ticket_ = 0;
   Ticket last_queued_ticket_ = 0;
 

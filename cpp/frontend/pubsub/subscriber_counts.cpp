@@ -27,19 +27,31 @@ void append_count(ChannelKind kind, BytesView name, std::uint64_t count,
 
 }  // namespace
 
-void SubscriberCounts::set(NodeId node, ChannelKind kind, BytesView name, std::uint64_t count) {
+std::uint64_t SubscriberCounts::set(NodeId node, ChannelKind kind, BytesView name,
+                                    std::uint64_t count) {
   ByName& names = by_name_[std::to_underlying(kind)];
-  if (count > 0) {
-    names[Bytes(name)][node] = count;
-  } else if (const auto found = names.find(name); found != names.end()) {
-    found->second.erase(node);
-    if (found->second.empty()) names.erase(found);
-  }
+  const auto entry = names.try_emplace(Bytes(name)).first;
+  const std::uint64_t previous = std::exchange(entry->second[node], count);
+  if (count == 0) entry->second.erase(node);
+  if (entry->second.empty()) names.erase(entry);
+  return previous;
 }
 
 void SubscriberCounts::set_local(ChannelKind kind, BytesView name, std::uint64_t count) {
-  set(kNoNode, kind, name, count);
-  append_count(kind, name, count, changes_);
+  const Change first{.before = set(kNoNode, kind, name, count)};
+  const auto change = changes_.try_emplace({kind, Bytes(name)}, first).first;
+  change->second.now = count;
+  if (change->second.before == count) changes_.erase(change);
+}
+
+std::vector<Bytes> SubscriberCounts::take_changes(kv::Meter& meter) {
+  std::vector<Bytes> updates;
+  for (auto next = changes_.begin(); next != changes_.end(); next = changes_.erase(next)) {
+    const auto& [kind, name] = next->first;
+    meter.tick_bytes(name.size());
+    append_count(kind, name, next->second.now, updates);
+  }
+  return updates;
 }
 
 std::vector<Bytes> SubscriberCounts::snapshot(kv::Meter& meter) const {
@@ -48,8 +60,13 @@ std::vector<Bytes> SubscriberCounts::snapshot(kv::Meter& meter) const {
     for (const auto& [name, nodes] : of(kind)) {
       meter.tick_bytes(name.size());
       const auto local = nodes.find(kNoNode);
-      if (local != nodes.end()) append_count(kind, name, local->second, updates);
+      if (local != nodes.end() && !changes_.contains({kind, name}))
+        append_count(kind, name, local->second, updates);
     }
+  }
+  for (const auto& [channel, change] : changes_) {
+    meter.tick_bytes(channel.second.size());
+    if (change.before > 0) append_count(channel.first, channel.second, change.before, updates);
   }
   return updates;
 }

@@ -28,9 +28,9 @@ class SubscriberCounts final : public kv::SubscriberView {
 
   void set_local(ChannelKind kind, BytesView name, std::uint64_t count);
   [[nodiscard]] bool has_changes() const { return !changes_.empty(); }
-  // Returns updates with the local counts that were set since the last call.
-  [[nodiscard]] std::vector<Bytes> take_changes() { return std::exchange(changes_, {}); }
-  // Returns updates with all local counts.
+  // Returns updates with the local counts that differ from those at the last call.
+  [[nodiscard]] std::vector<Bytes> take_changes(kv::Meter& meter);
+  // Returns updates with all local counts as of the last take_changes().
   [[nodiscard]] std::vector<Bytes> snapshot(kv::Meter& meter) const;
 
   // Returns false if the update is malformed. Part of it may have been applied.
@@ -47,17 +47,24 @@ class SubscriberCounts final : public kv::SubscriberView {
   // Invariant: a ByNode is not empty and has no count of 0. kNoNode stands for this node.
   using ByNode = std::map<NodeId, std::uint64_t>;
   using ByName = std::map<Bytes, ByNode, std::less<>>;
+  struct Change {
+    std::uint64_t before = 0;  // at the last take_changes()
+    std::uint64_t now = 0;
+  };
 
   [[nodiscard]] const ByName& of(ChannelKind kind) const {
     return by_name_[std::to_underlying(kind)];
   }
-  void set(NodeId node, ChannelKind kind, BytesView name, std::uint64_t count);
+  // Returns the previous count.
+  std::uint64_t set(NodeId node, ChannelKind kind, BytesView name, std::uint64_t count);
   [[nodiscard]] kv::Reply channels(ChannelKind kind, BytesView pattern, kv::Meter& meter) const;
   [[nodiscard]] kv::Reply totals(ChannelKind kind, std::span<const BytesView> names,
                                  kv::Meter& meter) const;
 
   std::array<ByName, kChannelKinds.size()> by_name_;
-  std::vector<Bytes> changes_;
+  // Invariant: `before` differs from `now`. A subscription that ends before its change is taken
+  // therefore leaves no entry.
+  std::map<std::pair<ChannelKind, Bytes>, Change> changes_;
 };
 
 }  // namespace kvcluster::frontend

@@ -39,8 +39,24 @@ class PresenceTest : public ::testing::Test {
     for (const auto& completion : output.completions)
       EXPECT_TRUE(at(id).completed.emplace(completion.id, completion.reply).second);
     for (const auto& [to, message] : output.messages) {
-      if (!loses(id, to.value())) at(to.value()).presence.receive(NodeId(id), message);
+      if (is_link_stalled && id == 1 && to == NodeId(3)) {
+        stalled.push_back(message);
+      } else if (!loses(id, to.value())) {
+        at(to.value()).presence.receive(NodeId(id), message);
+      }
     }
+  }
+  // Delivers the messages of the stalled link until none follow. Returns the size of their bodies.
+  std::size_t drain_link() {
+    std::size_t bytes = 0;
+    for (run(); !stalled.empty(); run()) {
+      for (const replica::PeerMessage& message : std::exchange(stalled, {})) {
+        if (const auto* request = std::get_if<replica::PresenceRequest>(&message))
+          bytes += request->body.size();
+        at(3).presence.receive(NodeId(1), message);
+      }
+    }
+    return bytes;
   }
   // Exchanges messages without advancing the clock.
   void run() {
@@ -73,6 +89,8 @@ class PresenceTest : public ::testing::Test {
 
   std::array<Node, 3> nodes;
   Instant now{};
+  bool is_link_stalled = false;  // from node 1 to node 3
+  std::vector<replica::PeerMessage> stalled;
   std::uint64_t last_request = 0;
   std::function<bool(std::uint64_t, std::uint64_t)> loses = [](auto, auto) { return false; };
 };
@@ -152,6 +170,61 @@ TEST_F(PresenceTest, LargeTransferIsPaced) {
   run();
   EXPECT_EQ(count(2, prefix + "99"), 1);
   EXPECT_EQ(at(1).completed.size(), 100U);
+}
+
+TEST_F(PresenceTest, ShortSubscriptionsDoNotQueueUpBehindASlowLink) {
+  const Bytes prefix(Presence::kMaxInFlightBytes / 10, 'c');
+  is_link_stalled = true;
+  for (int i = 0; i < 100; ++i) {
+    set(1, prefix + std::to_string(i), 1);
+    run();
+    set(1, prefix + std::to_string(i), 0);
+  }
+  const auto request = set(1, "kept", 2);
+  EXPECT_LT(drain_link(), 2 * Presence::kMaxInFlightBytes);
+  EXPECT_TRUE(at(1).completed.contains(request));
+  for (const auto id : kIds) {
+    EXPECT_EQ(count(id, "kept"), 2);
+    for (int i = 0; i < 100; ++i) EXPECT_EQ(count(id, prefix + std::to_string(i)), 0);
+  }
+}
+
+TEST_F(PresenceTest, EmptyUpdatesDoNotQueueUpBehindASlowLink) {
+  is_link_stalled = true;
+  for (int i = 0; i < 10'000; ++i) {
+    at(1).presence.await_counts(++last_request);
+    step(1);
+  }
+  EXPECT_LT(stalled.size(), 5000U);
+  drain_link();
+  EXPECT_EQ(at(1).completed.size(), last_request);
+}
+
+TEST_F(PresenceTest, ClosedConnectionStopsWaitingForPeers) {
+  for (const std::uint64_t connection : {1U, 2U, 3U}) {
+    at(1).presence.await_counts(connection << kReplyNumberBits);
+    at(1).presence.await_counts((connection << kReplyNumberBits) + kReplyNumberMask);
+  }
+  at(1).presence.connection_closed(2);
+  run();
+  EXPECT_EQ(at(1).completed.size(), 4U);
+  for (const auto& [request, reply] : at(1).completed) EXPECT_NE(connection_of(request), 2U);
+}
+
+TEST_F(PresenceTest, PeerThatReconnectsDuringABacklogGetsExactCounts) {
+  set(1, "old", 1);
+  is_link_stalled = true;
+  for (const char letter : {'a', 'b'}) set(1, Bytes(Presence::kMaxInFlightBytes, letter), 1);
+  run();
+  set(1, "old", 0);
+  set(1, "new", 1);
+  at(1).presence.peer_connected(NodeId(2));
+  run();
+  set(1, "old", 1);
+  set(1, "new", 0);
+  drain_link();
+  EXPECT_EQ(count(2, "old"), 1);
+  EXPECT_EQ(count(2, "new"), 0);
 }
 
 TEST_F(PresenceTest, QueriesOmitASilentPeer) {
