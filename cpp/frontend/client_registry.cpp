@@ -21,8 +21,8 @@ std::string ClientRegistry::describe(std::uint64_t connection) const {
 }
 
 void ClientRegistry::extend_pause(ClientPause pause) {
-  const ClientPause previous = pause_.value_or(ClientPause{});
-  pause_ = {.until = std::max(pause.until, previous.until), .all = pause.all || previous.all};
+  if (pause_) pause.until = std::max(pause.until, pause_->until);
+  pause_ = pause;
 }
 
 }  // namespace kvcluster::frontend

@@ -42,7 +42,8 @@ class ClientRegistry {
   void kill(std::uint64_t connection) { killed_.push_back(connection); }
   [[nodiscard]] std::vector<std::uint64_t> take_killed() { return std::exchange(killed_, {}); }
 
-  // CLIENT PAUSE. As in Redis, a second pause never shortens or weakens the first.
+  // CLIENT PAUSE. As in Redis, a second pause never shortens the first. It cannot weaken the
+  // first either, because a pause of all commands also delays CLIENT PAUSE.
   void extend_pause(ClientPause pause);
   void end_pause() { pause_.reset(); }
   [[nodiscard]] const std::optional<ClientPause>& pause() const { return pause_; }

@@ -111,9 +111,7 @@ NodeActivity LocalNode::activity() const {
 }
 
 std::optional<raft::Entry> LocalNode::committed_entry(Index index) const {
-  const replica::Replica* const replica = node().replica();
-  if (replica == nullptr || index > replica->core().commit_index()) return std::nullopt;
-  return replica->core().entry(index);
+  return node().replica()->core().entry(index);
 }
 
 }  // namespace kvcluster::frontend

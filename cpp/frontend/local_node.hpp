@@ -31,9 +31,7 @@ class LocalNode : public NodeView {
   [[nodiscard]] std::uint64_t next_time_us() override {
     return node().replica()->next_time_us(now());
   }
-  [[nodiscard]] bool is_lagging() const override {
-    return node().replica() != nullptr && node().replica()->is_lagging();
-  }
+  [[nodiscard]] bool is_lagging() const override { return node().replica()->is_lagging(); }
   [[nodiscard]] kv::ProgressReporter& progress() override { return node().progress(); }
   void transfer_leadership(NodeId to) override { node().transfer_leadership(to); }
   [[nodiscard]] std::optional<raft::Entry> committed_entry(Index index) const override;

@@ -121,7 +121,7 @@ class NodeView {
   [[nodiscard]] virtual const kv::StateMachine* state() const = 0;
   // See replica::Replica.
   [[nodiscard]] virtual replica::DurableIndices durable_indices() const = 0;
-  [[nodiscard]] virtual bool is_lagging() const = 0;
+  [[nodiscard]] virtual bool is_lagging() const = 0;            // Requires: state() is set.
   [[nodiscard]] virtual WallMillis estimated_time() const = 0;  // Requires: state() is set.
   [[nodiscard]] virtual std::uint64_t next_time_us() = 0;       // Requires: state() is set.
   // Returns the recent changes to state(), or nullptr if a repair could not start.
@@ -137,7 +137,7 @@ class NodeView {
   // Transfers leadership to `to`, or to the best follower if `to` is kNoNode. Has no effect unless
   // this node is the leader.
   virtual void transfer_leadership(NodeId to) = 0;
-  // Returns nullopt if the entry is not known to be committed or has been compacted.
+  // Returns nullopt if the entry has been compacted. Requires: state() has applied it.
   [[nodiscard]] virtual std::optional<raft::Entry> committed_entry(Index index) const = 0;
 
   // Requests a checkpoint or a dump. See node::Saves::request(). Requires: the node is serving.

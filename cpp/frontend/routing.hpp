@@ -23,8 +23,7 @@ namespace kvcluster::frontend {
 
 // Returns the slot for a MOVED error. Only cluster clients use the number.
 [[nodiscard]] inline std::uint16_t redirect_slot(const NodeView& view, BytesView key) {
-  if (!view.options().cluster_enabled || key.empty()) return 0;
-  return hash_slot(key);
+  return view.options().cluster_enabled ? hash_slot(key) : std::uint16_t{0};
 }
 
 [[nodiscard]] inline kv::Caller caller_of(const NodeView& view, Listeners& listeners,

@@ -50,9 +50,7 @@ void KeyWaits::key_changed(kv::Database database, BytesView key) {
 }
 
 void KeyWaits::mark_ready(std::uint64_t connection, Index from) {
-  const auto found = waits_.find(connection);
-  if (found == waits_.end()) return;
-  for (const kv::AwaitedKey& key : found->second.keys) {
+  for (const kv::AwaitedKey& key : waits_.at(connection).keys) {
     Index& ready_index = ready_[key];
     ready_index = std::max(ready_index, from);
   }

@@ -42,7 +42,7 @@ class KeyWaits {
   // Marks the queues of a key as ready for serve().
   void key_changed(kv::Database database, BytesView key);
   // Marks the connection's queues as ready once index `from` is applied locally. An older state
-  // would still show elements that have been popped.
+  // would still show elements that have been popped. Requires: contains(connection).
   void mark_ready(std::uint64_t connection, Index from = {});
   void mark_all_ready();
 

@@ -135,9 +135,7 @@ void Subscribers::feed_monitors() {
   {
     const wire::SharedOutput lines(std::exchange(listeners_.monitors.unsent_lines, {}),
                                    client_memory_);
-    for (const std::uint64_t id : listeners_.monitors.connections) {
-      if (ConnectedClient* const client = host_.find(id)) push(*client, lines);
-    }
+    for (const std::uint64_t id : listeners_.monitors.connections) push(*host_.find(id), lines);
   }
   enforce_output_limits();
 }

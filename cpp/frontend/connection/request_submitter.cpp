@@ -112,8 +112,8 @@ kv::Reply RequestSubmitter::resolve(replica::Completion&& completion,
 kv::Reply RequestSubmitter::adapt_error(kv::Reply error, const ReplyQueue::PendingReply& waiting) {
   if (!client_.understands_kv_errors && may_resend_pipeline(waiting.is_write))
     error = as_loading(std::move(error));
-  auto* const line = std::get_if<kv::ErrorReply>(&error.value);
-  if (line != nullptr && is_visible(waiting)) check_loading(line->text, waiting.is_write);
+  if (is_visible(waiting))
+    check_loading(std::get<kv::ErrorReply>(error.value).text, waiting.is_write);
   return error;
 }
 

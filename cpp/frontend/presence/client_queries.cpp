@@ -160,8 +160,8 @@ Reply combine_answers(Reply total, const kv::Array& answers) {
     if (answer.value.index() != total.value.index()) return answer;  // an error
     if (auto* const lines = std::get_if<kv::BulkString>(&total.value)) {
       lines->bytes += std::get<kv::BulkString>(answer.value).bytes;
-    } else if (auto* const count = std::get_if<std::int64_t>(&total.value)) {
-      *count += std::get<std::int64_t>(answer.value);
+    } else {
+      std::get<std::int64_t>(total.value) += std::get<std::int64_t>(answer.value);
     }
   }
   return total;

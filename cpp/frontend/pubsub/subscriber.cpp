@@ -90,14 +90,6 @@ void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& ou
   wire::encode_array_header(count, out);
 }
 
-void push_message(const ClientState& client, ReplyQueue& queue, std::size_t count,
-                  BytesView elements) {
-  if (client.is_closing()) return;
-  Bytes& out = queue.add_message();
-  encode_message_head(count, client.version, out);
-  out.append(elements);
-}
-
 bool handle_subscriber_mode(const CommandCall& call, const kv::Command& command) {
   if (call.client.version == wire::RespVersion::kResp3) return false;
   const BytesView name = command.name;

@@ -11,9 +11,6 @@ void hold_replies_for_peers(const CommandCall& call, Presence& presence);
 
 // Encodes the header of a message with `count` elements.
 void encode_message_head(std::size_t count, wire::RespVersion version, Bytes& out);
-// Sends a message. `elements` holds `count` RESP-encoded values.
-void push_message(const ClientState& client, ReplyQueue& queue, std::size_t count,
-                  BytesView elements);
 
 // Applies the restrictions of RESP2's subscriber mode. Returns true if it sent the reply.
 [[nodiscard]] bool handle_subscriber_mode(const CommandCall& call, const kv::Command& command);

@@ -84,10 +84,9 @@ kv::Reply completion_reply(const NodeView& view, replica::Completion completion,
 }
 
 kv::Reply as_loading(kv::Reply reply) {
-  auto* const error = std::get_if<kv::ErrorReply>(&reply.value);
-  if (error == nullptr) return reply;
+  std::string& text = std::get<kv::ErrorReply>(reply.value).text;
   for (const BytesView code : {"TRYAGAIN ", "CLUSTERDOWN "}) {
-    if (error->text.starts_with(code)) error->text.replace(0, code.size(), "LOADING ");
+    if (text.starts_with(code)) text.replace(0, code.size(), "LOADING ");
   }
   return reply;
 }

@@ -34,7 +34,7 @@ namespace kvcluster::frontend {
 [[nodiscard]] kv::Reply completion_reply(const NodeView& view, replica::Completion completion,
                                          std::uint16_t hash_slot);
 
-// Rewrites TRYAGAIN and CLUSTERDOWN errors as LOADING. Returns other replies unchanged.
+// Rewrites TRYAGAIN and CLUSTERDOWN errors as LOADING. Requires: `reply` is an error.
 [[nodiscard]] kv::Reply as_loading(kv::Reply reply);
 
 }  // namespace kvcluster::frontend

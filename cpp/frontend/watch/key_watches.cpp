@@ -24,7 +24,7 @@ bool TrackedKeys::tracks_next_read() const {
 
 std::vector<Bytes> TrackedKeys::evict(std::size_t count, std::uint64_t first_unsent) {
   std::vector<Bytes> evicted;
-  for (; count > 0 && !replies.empty(); --count) {
+  for (; count > 0; --count) {
     auto next = replies.upper_bound(last_evicted);
     if (next == replies.end()) next = replies.begin();
     last_evicted = next->first;

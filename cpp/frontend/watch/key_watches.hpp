@@ -48,6 +48,7 @@ struct TrackedKeys {
   // Replaces the tracked keys with one pending invalidation of all keys.
   void overflow();
   // Removes and returns up to `count` keys to invalidate. Skips keys with a pending reply.
+  // Requires: count <= replies.size().
   [[nodiscard]] std::vector<Bytes> evict(std::size_t count, std::uint64_t first_unsent);
   // Records that this client wrote the entry at `revision`, for NOLOOP.
   void record_own_write(Index revision);

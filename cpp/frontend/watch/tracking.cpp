@@ -6,7 +6,6 @@
 
 #include "base/mutant.hpp"
 #include "frontend/local_limits.hpp"
-#include "frontend/pubsub/subscriber.hpp"
 #include "kv/codec/script_trace.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/record/record.hpp"
@@ -86,7 +85,7 @@ bool evict_excess_keys(const PushBatch& batch, TrackedKeys& tracked) {
 
 void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners& listeners) {
   TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
-  if (tracked == nullptr || !tracked->tracks_next_read()) return;
+  if (!tracked->tracks_next_read()) return;
   const kv::Command& command = *kv::find_data_command(call.args[0]);
   if (info.is_write || info.is_scripting) return;
   for (const BytesView key : extract_keys(command, call.args)) {
@@ -122,7 +121,7 @@ void track_own_write(KeyWatches& watches, const ClientState& client, Index index
 
 void expire_caching_choice(const CommandCall& call, KeyWatches& watches) {
   if (call.client.transaction.active() || equals_ignoring_case(call.args[0], "client")) return;
-  if (TrackedKeys* const tracked = watches.tracked(call.client.id)) tracked->caching = false;
+  watches.tracked(call.client.id)->caching = false;
 }
 
 // RESP2 has no pushes, so a subscriber receives the invalidation as a message.
@@ -131,11 +130,11 @@ void push_redirected_invalidation(const ClientState& client, ReplyQueue& queue,
   if (client.version == wire::RespVersion::kResp3)
     return append_tracking_push("invalidate", keys, queue.between_replies());
   if (client.subscribed.empty()) return;
-  Bytes elements;
-  wire::encode_bulk("message", elements);
-  wire::encode_bulk("__redis__:invalidate", elements);
-  wire::encode_reply(keys, client.version, elements);
-  push_message(client, queue, 3, elements);
+  Bytes& out = queue.add_message();
+  wire::encode_array_header(3, out);
+  wire::encode_bulk("message", out);
+  wire::encode_bulk("__redis__:invalidate", out);
+  wire::encode_reply(keys, client.version, out);
 }
 
 bool push_invalidations(const PushBatch& batch, KeyWatch& watch, const Blocker& blocker) {

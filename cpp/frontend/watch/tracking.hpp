@@ -11,7 +11,8 @@
 
 namespace kvcluster::frontend {
 
-// Tracks the keys that a data command reads. Requires: the command has not been submitted yet.
+// Tracks the keys that a data command reads.
+// Requires: tracking is enabled, and the command has not been submitted yet.
 void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners& listeners);
 // Tracks the keys that a script has read. Requires: reply number `reply` has not been sent yet.
 void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientState& client,
@@ -19,6 +20,7 @@ void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientS
 // Records a write for NOLOOP. Requires: its reply has not been sent yet.
 void track_own_write(KeyWatches& watches, const ClientState& client, Index index);
 // Called after each command. CLIENT CACHING applies to one command or transaction.
+// Requires: tracking is enabled.
 void expire_caching_choice(const CommandCall& call, KeyWatches& watches);
 
 // Sends an invalidation that another connection has redirected to this one.
