@@ -1,16 +1,24 @@
 kv_test(frontend
   SOURCES
+    blocked_clients_test.cpp
     client_commands_test.cpp
+    client_control_test.cpp
+    client_errors_test.cpp
+    client_limits_test.cpp
     client_log_test.cpp
+    clients_fixture.cpp
     command_pipeline_test.cpp
     commands_test.cpp
     config_commands_test.cpp
     connections_by_address_test.cpp
     info_test.cpp
     introspection_test.cpp
+    key_pushes_test.cpp
     key_waits_test.cpp
     loading_test.cpp
     presence_test.cpp
+    pubsub_test.cpp
+    rdb_transfers_test.cpp
     reply_queue_test.cpp
     session_test.cpp
     stale_users_test.cpp

@@ -11,7 +11,7 @@
 
 namespace kvcluster::frontend {
 
-class FakeNodeView final : public NodeView, public kv::ProgressReporter {
+class FakeNodeView : public NodeView, public kv::ProgressReporter {
  public:
   [[nodiscard]] const settings::NodeOptions& options() const override { return node_options; }
   [[nodiscard]] node::Phase phase() const override { return node_status.phase; }

@@ -133,6 +133,18 @@ TEST_F(PresenceTest, HeartbeatCarriesTheDurableIndex) {
   EXPECT_EQ(at(1).presence.log_position(NodeId(3)).value().durable, Index(7));
 }
 
+TEST_F(PresenceTest, SilentPeerHasNoReport) {
+  const Presence& presence = at(1).presence;
+  at(1).presence.receive(NodeId(3), replica::PresenceRequest{.body = Slice::of("7 healthy")});
+  at(1).view.time += std::chrono::seconds(3);
+  EXPECT_EQ(presence.report(NodeId(3)), "healthy");
+  EXPECT_EQ(presence.silence(NodeId(3)), Duration{});
+  isolate(3);
+  time_out();
+  EXPECT_EQ(presence.report(NodeId(3)), "");
+  EXPECT_EQ(presence.silence(NodeId(3)), std::chrono::seconds(3));
+}
+
 TEST_F(PresenceTest, BusyPeerKeepsItsCounts) {
   set(3, "c", 1);
   run();
@@ -280,6 +292,16 @@ TEST(SubscriberCounts, RejectsMalformedUpdates) {
   EXPECT_TRUE(counts.apply(NodeId(2), "\2\1c\1", meter));
   EXPECT_FALSE(counts.apply(NodeId(2), "\3\1c\1", meter));
   EXPECT_FALSE(counts.apply(NodeId(2), "\2\5c", meter));
+  EXPECT_FALSE(counts.apply(NodeId(2), "\2\1c\x80\x80\x80\x80\x10", meter)) << "a count of 2^32";
+}
+
+TEST(ClientIds, IdOfAnotherProcessIsRefused) {
+  ClientIds ids(1U << 20U);
+  const std::int64_t id = ids.of(ids.next_connection());
+  EXPECT_EQ(ids.local_connection(id).value(), 1U);
+  EXPECT_FALSE(ids.local_connection(id + 1));
+  EXPECT_FALSE(ids.local_connection(ClientIds(0).of(1)));
+  EXPECT_EQ(ids.of(0), 0);
 }
 
 TEST(ClientIds, LargestIdIsExactAsADouble) {

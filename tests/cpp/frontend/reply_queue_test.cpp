@@ -27,6 +27,39 @@ TEST(ReplyQueue, ReadyReplyIsSentImmediately) {
   EXPECT_TRUE(queue.empty());
 }
 
+TEST(ReplyQueue, LargeRingIsFreedWhenEmpty) {
+  wire::OutputBuffer out;
+  ReplyQueue queue(out);
+  const auto number = queue.add_pending({});
+  for (int i = 0; i < 1000; ++i) queue.add_ready().append("b");
+  queue.fill(number, kReplyNumberMask).append("a");
+  queue.flush_ready();
+  EXPECT_EQ(queue.memory_bytes(), 0U);
+  EXPECT_EQ(queue.pending_at(number), nullptr);
+}
+
+TEST(ReplyQueue, FlushStopsAtTheGivenReply) {
+  wire::OutputBuffer out;
+  ReplyQueue queue(out);
+  const auto number = queue.add_pending({});
+  queue.add_ready().append("b");
+  queue.fill(number, kMask).append("a");
+  queue.flush_ready(number);
+  EXPECT_EQ(out.tail(), "a");
+}
+
+TEST(ReplyQueue, MessageBehindADiscardedReplyIsDiscarded) {
+  wire::OutputBuffer out;
+  ReplyQueue queue(out);
+  const auto number = queue.add_pending({});
+  queue.fence_messages();
+  queue.add_message({"message", nullptr});
+  queue.discard_from(number, kMask);
+  fill(queue, number, "a");
+  EXPECT_EQ(out.size(), 0U);
+  EXPECT_EQ(queue.held_bytes(), 0U);
+}
+
 TEST(ReplyQueue, SharedMessageWaitsBehindFenceWithoutCopy) {
   wire::OutputBuffer out;
   ReplyQueue queue(out);
