@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
@@ -87,6 +88,7 @@ HandlerResult acl_whoami(const CommandCall& call) { return Reply::bulk(call.clie
 // Validates a rule such as "+get" or "-client|id". Returns the error, or an empty string.
 BytesView validate_command_rule(BytesView rule) {
   constexpr BytesView kUnknown = "Unknown command or category name in ACL";
+  if (rule.size() < 2 || (rule.front() != '+' && rule.front() != '-')) return {};
   const BytesView subject = rule.substr(1);
   if (subject.starts_with('@')) {
     const bool known = is_category(subject.substr(1)) || equals_ignoring_case(subject, "@all");
@@ -109,20 +111,14 @@ BytesView validate_command_rule(BytesView rule) {
 }
 
 // Checks that the commands in a rule exist, which the state machine cannot do. Returns the error,
-// or an empty string.
+// or an empty string. Requires: the rule comes from kv::join_selectors().
 BytesView validate_command_names(BytesView rule) {
-  if (rule.starts_with('(') && rule.ends_with(')')) {
-    rule = rule.substr(1, rule.size() - 2);
-    while (!rule.empty()) {
-      const std::size_t end = std::min(rule.find(' '), rule.size());
-      if (const BytesView error = validate_command_names(rule.substr(0, end)); !error.empty())
-        return error;
-      rule.remove_prefix(std::min(end + 1, rule.size()));
-    }
-    return {};
+  if (!rule.starts_with('(')) return validate_command_rule(rule);
+  for (const auto word : std::views::split(rule.substr(1, rule.size() - 2), ' ')) {
+    const BytesView error = validate_command_rule({word.begin(), word.end()});
+    if (!error.empty()) return error;
   }
-  const bool is_command_rule = rule.size() > 1 && (rule.front() == '+' || rule.front() == '-');
-  return is_command_rule ? validate_command_rule(rule) : BytesView();
+  return {};
 }
 
 // Hashes a plaintext password so that it never reaches the log.
