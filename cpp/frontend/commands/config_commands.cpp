@@ -113,10 +113,12 @@ NamesAndValues list_settings(const NodeView& view) {
 }
 
 Reply config_get(const CommandCall& call, kv::Meter& meter) {
+  std::vector<Bytes> patterns;
+  for (const BytesView pattern : call.args.subspan(2)) patterns.push_back(kv::lower_case(pattern));
   std::vector<std::pair<Reply, Reply>> found;
   for (const auto& [name, value] : list_settings(call.view)) {
-    for (const BytesView pattern : call.args.subspan(2)) {
-      if (!equals_ignoring_case(pattern, name) && !kv::glob_matches(pattern, name, meter)) continue;
+    for (const BytesView pattern : patterns) {
+      if (!kv::glob_matches(pattern, name, meter)) continue;
       const bool is_replicated = kv::find_cluster_setting(name) != nullptr;
       if (is_replicated && !call.client.transaction.active() && call.catch_up.start_if_stale())
         return Reply::nil();

@@ -27,19 +27,18 @@ Reply command_list(Args filter, kv::Meter& meter) {
   };
   if (!filter.empty() && !filters_by("module") && !filters_by("aclcat") && !filters_by("pattern"))
     return Reply::error("ERR syntax error");
+  const Bytes value = filter.empty() ? Bytes() : kv::lower_case(filter[2]);
   std::vector<Reply> names;
   for (const kv::Command* command : all_commands()) {
     std::vector<Bytes> subcommand_names = kv::subcommands(*command);
     subcommand_names.emplace_back();  // the command itself
     for (const Bytes& subcommand : subcommand_names) {
       const Bytes name = full_name(*command, subcommand);
-      const auto matches_category = [&](BytesView category) {
-        return equals_ignoring_case(filter[2], category.substr(1));
-      };
+      const auto matches_category = [&](BytesView category) { return category.substr(1) == value; };
       if (filter.empty() ||
           (filters_by("aclcat") &&
            std::ranges::any_of(categories(*command, subcommand), matches_category)) ||
-          (filters_by("pattern") && kv::glob_matches(filter[2], name, meter))) {
+          (filters_by("pattern") && kv::glob_matches(value, name, meter))) {
         names.push_back(Reply::bulk(name));
       }
     }
