@@ -81,6 +81,16 @@ Status parse_tracking(const CommandCall& call, const TrackedKeys* tracked, Track
   return {};
 }
 
+Status check_mode_change(Tracking::Mode from, Tracking::Mode to) {
+  const auto involves = [&](Tracking::Mode mode) { return from == mode || to == mode; };
+  const bool is_broadcast = involves(Tracking::Mode::kBroadcast);
+  if (from == to || (involves(Tracking::Mode::kReads) && !is_broadcast)) return {};
+  return invalid_argument(
+      fmt::format("ERR You can't switch {} before disabling tracking for this client, and then "
+                  "re-enabling it with a different mode.",
+                  is_broadcast ? "BCAST mode on/off" : "OPTIN/OPTOUT mode"));
+}
+
 Status start_tracking(const CommandCall& call, ClientRegistry& registry, Listeners& listeners) {
   const TrackedKeys* const tracked = listeners.watches.tracked(call.client.id);
   Tracking tracking;
@@ -90,12 +100,7 @@ Status start_tracking(const CommandCall& call, ClientRegistry& registry, Listene
   }
   KV_TRY(parse_tracking(call, tracked, tracking, registry));
   const bool is_broadcast = tracking.mode == Tracking::Mode::kBroadcast;
-  if (tracked != nullptr &&
-      is_broadcast != (tracked->tracking.mode == Tracking::Mode::kBroadcast)) {
-    return invalid_argument(
-        "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and "
-        "then re-enabling it with a different mode.");
-  }
+  if (tracked != nullptr) KV_TRY(check_mode_change(tracked->tracking.mode, tracking.mode));
   if (!is_broadcast && !tracking.prefixes.empty())
     return invalid_argument("ERR PREFIX option requires BCAST mode to be enabled");
   if (is_broadcast && tracking.prefixes.empty()) tracking.prefixes.emplace();
