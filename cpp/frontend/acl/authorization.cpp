@@ -109,8 +109,7 @@ kv::Reply filter_keys(NodeView& view, const kv::UserPermissions& permissions, kv
       found->items.size() == 2 ? std::get_if<kv::Array>(&found->items[1].value) : nullptr;
   return limited_reply(view, [&](kv::Meter& meter) {
     std::erase_if(batch == nullptr ? found->items : batch->items, [&](const kv::Reply& key) {
-      const auto* const name = std::get_if<kv::BulkString>(&key.value);
-      return name != nullptr && !permissions.can_see_key(name->bytes, meter);
+      return !permissions.can_see_key(std::get<kv::BulkString>(key.value).bytes, meter);
     });
     return std::move(reply);
   });

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/check.hpp"
+#include "base/digest.hpp"
 #include "base/integer.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/commands/command_docs.hpp"
@@ -245,16 +246,11 @@ HandlerResult acl_genpass(const CommandCall& call) {
         kMaxBits));
   }
   const Bytes random = call.view.random_bytes(kMaxBits / 8);
-  Bytes password;
-  for (std::size_t i = 0; i < static_cast<std::size_t>(bits + 3) / 4; ++i) {
-    const auto byte = static_cast<unsigned char>(random[i / 2]);
-    password += "0123456789abcdef"[i % 2 == 0 ? byte / 16 : byte % 16];
-  }
-  return Reply::bulk(password);
+  const Bytes digits = to_hex(std::vector<std::uint8_t>(random.begin(), random.end()));
+  return Reply::bulk(digits.substr(0, static_cast<std::size_t>(bits + 3) / 4));
 }
 
-HandlerResult acl_log(const CommandCall& call, AccessLog& access_log) {
-  AccessLog& log = access_log;
+HandlerResult acl_log(const CommandCall& call, AccessLog& log) {
   if (call.args.size() > 3) return wrong_arity("acl|log");
   std::int64_t count = 10;
   if (call.args.size() == 3) {

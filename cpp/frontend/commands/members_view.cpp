@@ -19,7 +19,7 @@ std::vector<VisibleMember> visible_members(const NodeStatus& status) {
                        .host = endpoint->host,
                        .port = endpoint->port,
                        .is_leader = member.id == status.core.leader,
-                       .connected = member.connected || member.id == status.id,
+                       .connected = member.connected,
                        .is_self = member.id == status.id});
   }
   const bool leader_known = std::ranges::any_of(members, &VisibleMember::is_leader);

@@ -48,18 +48,16 @@ Reply cluster_shards(const CommandCall& call) {
   const NodeStatus status = call.view.status();
   if (auto error = error_if_partitioned(call, status)) return *std::move(error);
   std::vector<Reply> nodes;
-  bool first = true;
   for (const VisibleMember& member : visible_members(status)) {
     nodes.push_back(Reply::map({
         {Reply::bulk("id"), Reply::bulk(node_name(member.id))},
         {Reply::bulk("port"), Reply::integer(member.port)},
         {Reply::bulk("ip"), Reply::bulk(member.host)},
         {Reply::bulk("endpoint"), Reply::bulk(member.host)},
-        {Reply::bulk("role"), Reply::bulk(first ? "master" : "replica")},
+        {Reply::bulk("role"), Reply::bulk(nodes.empty() ? "master" : "replica")},
         {Reply::bulk("replication-offset"), Reply::integer(as_signed(status.core.applied.value()))},
         {Reply::bulk("health"), Reply::bulk(member.connected ? "online" : "fail")},
     }));
-    first = false;
   }
   if (nodes.empty()) return Reply::array({});
   return Reply::array({Reply::map({
@@ -121,7 +119,7 @@ bool lists_replicas(const CommandCall& call) {
 Reply sentinel_master(const CommandCall& call, const NodeStatus& status,
                       const VisibleMember& leader, BytesView name) {
   auto fields = sentinel_fields(leader, name, "master");
-  const std::size_t others = status.members.empty() ? 0 : status.members.size() - 1;
+  const std::size_t others = status.members.size() - 1;
   fields.emplace_back(Reply::bulk("num-slaves"),
                       Reply::bulk(std::to_string(lists_replicas(call) ? others : 0)));
   fields.emplace_back(Reply::bulk("num-other-sentinels"), Reply::bulk(std::to_string(others)));

@@ -299,7 +299,7 @@ std::string info_text(const Parts& parts, std::span<const BytesView> sections) {
 void reset_info_stats(Parts& parts) {
   const NodeStatus status = parts.view.status();
   for (const Metric& metric : metrics()) {
-    if (metric.info.section != "stats" || metric.kind != Metric::Kind::kCounter) continue;
+    if (metric.info.section != "stats") continue;
     parts.stats.at_reset[metric.info.name] = read_info_integer(metric, {parts, status});
   }
   parts.stats.command_stats.reset();

@@ -36,12 +36,10 @@ std::uint64_t LatencyHistogram::count_at_most(Duration bound) const {
 }
 
 Duration LatencyHistogram::quantile(std::uint64_t per_mille) const {
-  std::uint64_t seen = 0;
-  for (std::size_t bucket = 0; bucket < kBuckets; ++bucket) {
-    seen += buckets_[bucket];
-    if (seen * 1000 >= count_ * per_mille) return latency_bucket_bound(bucket);
-  }
-  return kMaxDuration;
+  std::size_t bucket = 0;
+  std::uint64_t seen = buckets_[0];
+  while (seen * 1000 < count_ * per_mille) seen += buckets_.at(++bucket);
+  return latency_bucket_bound(bucket);
 }
 
 }  // namespace kvcluster::frontend
