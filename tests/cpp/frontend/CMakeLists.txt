@@ -1,17 +1,23 @@
 kv_test(frontend
   SOURCES
+    acl_commands_test.cpp
     client_commands_test.cpp
     client_log_test.cpp
+    cluster_commands_test.cpp
     command_pipeline_test.cpp
     commands_test.cpp
     config_commands_test.cpp
+    connection_commands_test.cpp
     connections_by_address_test.cpp
+    health_test.cpp
     info_test.cpp
     introspection_test.cpp
     key_waits_test.cpp
     loading_test.cpp
     presence_test.cpp
     reply_queue_test.cpp
+    reports_test.cpp
+    server_commands_test.cpp
     session_test.cpp
     stale_users_test.cpp
     stats_test.cpp

@@ -51,7 +51,7 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
   }
   [[nodiscard]] bool is_lagging() const override { return lagging; }
   [[nodiscard]] Instant now() const override { return time += clock_step; }
-  [[nodiscard]] WallMillis wall() const override { return 1'700'000'000'123; }
+  [[nodiscard]] WallMillis wall() const override { return wall_time; }
   kv::ProgressReporter& progress() override { return *this; }
   Instant report_progress() override { return now(); }
   void announce_busy() override { ++long_work_announcements; }
@@ -64,6 +64,7 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
   }
   void save(std::optional<std::uint64_t> reply_id) override { saves.push_back(reply_id); }
   [[nodiscard]] std::shared_ptr<node::Export> begin_export() override {
+    ++exports;
     return std::make_shared<node::Export>();
   }
   void back_up(const node::BackupRequest& request) override { backups.push_back(request); }
@@ -78,10 +79,10 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
     return next;
   }
   [[nodiscard]] node::Upgrade upgrade() const override { return upgrade_state; }
-  [[nodiscard]] bool is_joining() const override { return false; }
+  [[nodiscard]] bool is_joining() const override { return joining; }
   [[nodiscard]] Status join(const std::string& addresses, NodeId replaces) override {
     join_requests.emplace_back(addresses, replaces);
-    return {};
+    return join_result;
   }
   void connection_closed(std::uint64_t connection) override { closed.push_back(connection); }
 
@@ -110,16 +111,20 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
   NodeStatus node_status;
   NodeActivity node_activity;
   std::vector<std::optional<std::uint64_t>> saves;
+  int exports = 0;
   node::Upgrade upgrade_state;
   std::string removed_by;  // client address of the leader that removed this node
   std::string reason = "the others cannot be reached";
   std::string address = "127.0.0.1:9001";
+  WallMillis wall_time = 1'700'000'000'123;
   mutable Instant time{};
   Duration clock_step{};  // added to `time` on every call to now()
   const kv::StateMachine* machine = nullptr;
   const replica::ChangeRing* ring = nullptr;
   replica::DurableIndices durable;
   bool lagging = false;
+  bool joining = false;
+  Status join_result;
   bool stop_requested = false;
   std::vector<NodeId> transfers;
   int long_work_announcements = 0;
