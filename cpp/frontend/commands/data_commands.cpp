@@ -28,8 +28,7 @@ Mode mode_of(const ClientState& client, const kv::RequestInfo& info) {
 // tells them that their primary has become a follower, they keep reading stale values from it.
 bool mistakes_follower_for_primary(const CommandCall& call, const kv::RequestInfo& info) {
   return call.client.readonly && call.options.cluster_enabled && info.is_write &&
-         !info.key.empty() && !info.publishes && !call.view.is_leader() &&
-         !call.view.leader_client_address().empty();
+         !info.key.empty() && !call.view.is_leader() && !call.view.leader_client_address().empty();
 }
 
 // The filter uses the permissions at the time of the reply, which include every grant that preceded

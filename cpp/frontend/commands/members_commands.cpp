@@ -78,7 +78,7 @@ Reply member_move(const CommandCall& call) {
   const auto id = parse_member_id(call.args[2]);
   if (!id) return invalid_member_id();
   const auto address = parse_endpoint(call.args[3]);
-  if (!address || address->port == 0) {
+  if (!address) {
     return Reply::error("ERR invalid peer address: expected HOST:PORT");
   }
   return propose_member_change(call, raft::MoveMember{*id, address->text()}, 4);

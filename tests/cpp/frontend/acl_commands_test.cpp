@@ -7,12 +7,13 @@ namespace {
 using AclCommands = DialogTest;
 
 TEST_F(AclCommands, DescribeUsers) {
-  expect({{"ACL SETUSER u >abc +@read ~a (+set ~b &c)", "OK"},
-          {"ACL USERS", "[default u]"},
-          {"ACL GETUSER nobody", "nil"},
-          {"ACL GETUSER default", "[flags [on nopass] passwords [] ... selectors []]"},
-          {"ACL GETUSER u", "[flags [off] passwords [ba7816bf...] commands -@all +@read keys ~a ..."},
-          {"ACL GETUSER u", "... selectors [[commands -@all +set keys ~b channels &c]]]"}});
+  expect(
+      {{"ACL SETUSER u >abc +@read ~a (+set ~b &c)", "OK"},
+       {"ACL USERS", "[default u]"},
+       {"ACL GETUSER nobody", "nil"},
+       {"ACL GETUSER default", "[flags [on nopass] passwords [] ... selectors []]"},
+       {"ACL GETUSER u", "[flags [off] passwords [ba7816bf...] commands -@all +@read keys ~a ..."},
+       {"ACL GETUSER u", "... selectors [[commands -@all +set keys ~b channels &c]]]"}});
 }
 
 TEST_F(AclCommands, RulesMustNameKnownCommands) {

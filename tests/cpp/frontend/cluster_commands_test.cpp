@@ -43,6 +43,11 @@ TEST_F(ClusterCommands, MoveChangesTheAddressOfAMember) {
   EXPECT_EQ(view.started_changes.at(0).members.at(2).address, "host:1");
 }
 
+TEST_F(ClusterCommands, FinalMembersExcludeOneThatIsBeingReplaced) {
+  view.learner = {NodeId(4), raft::MemberRole::kLearner, {}, "host:4", NodeId(2)};
+  expect("KV.MEMBER REMOVE 3 DRYRUN", "the members will be 1, 4");
+}
+
 TEST_F(ClusterCommands, JoinChecksItsArguments) {
   expect({{"KV.MEMBER JOIN a:1 REPLACING", kSyntaxReply},
           {"KV.MEMBER JOIN a:1 AS 2", kSyntaxReply},
@@ -109,11 +114,14 @@ TEST_F(ClusterCommands, ReadonlyClientIsRedirectedOnlyToWriteKeysOnAnotherNode) 
 TEST_F(ClusterCommands, DisconnectedFollowerIsFlaggedOrOmitted) {
   view.node_options.cluster_enabled = true;
   member(3).connected = false;
-  expect({{"CLUSTER SHARDS", "[[slots [:0 :16383] nodes [[... master ... online] [... replica ... online] [... fail]]]]"},
+  expect({{"CLUSTER SHARDS",
+           "[[slots [:0 :16383] nodes [[... master ... online] [... replica ... online] [... "
+           "fail]]]]"},
           {"CLUSTER NODES", "...:9003@9003 slave,fail ... disconnected "},
           {"CLUSTER INFO", "... cluster_state:ok ... cluster_slots_ok:16384 ..."},
           {"SENTINEL REPLICAS m", "... port 9003 ... flags slave,s_down,disconnected ..."},
-          {"SENTINEL SENTINELS m", fmt::format("[[name {:040} ... sentinel] [... sentinel,disconnected]]", 2)},
+          {"SENTINEL SENTINELS m",
+           fmt::format("[[name {:040} ... sentinel] [... sentinel,disconnected]]", 2)},
           {"ROLE", "[master :0 [[127.0.0.1 9002 0]]]"},
           {"INFO replication", "... connected_slaves:1 ..."}});
 }
@@ -122,7 +130,8 @@ TEST_F(ClusterCommands, DisconnectedLeaderIsStillListed) {
   view.node_options.cluster_enabled = true;
   view.set_leader(2);
   member(2).connected = false;
-  expect({{"CLUSTER SLOTS", "[[:0 :16383 [127.0.0.1 :9002 ..."}, {"KV.NODES", "[[127.0.0.1 :9002] ..."}});
+  expect({{"CLUSTER SLOTS", "[[:0 :16383 [127.0.0.1 :9002 ..."},
+          {"KV.NODES", "[[127.0.0.1 :9002] ..."}});
 }
 
 TEST_F(ClusterCommands, OutageIsReportedToClusterAndSentinelClients) {

@@ -99,10 +99,12 @@ TEST_F(ConnectionCommands, TrackinginfoShowsABrokenRedirection) {
 }
 
 TEST_F(ConnectionCommands, TrackedPrefixesMustNotOverlap) {
-  expect({{"CLIENT TRACKING ON BCAST PREFIX a PREFIX ab", "-ERR Prefix 'a' ... provided prefix 'ab'..."},
+  expect({{"CLIENT TRACKING ON BCAST PREFIX a PREFIX ab",
+           "-ERR Prefix 'a' ... provided prefix 'ab'..."},
           {"CLIENT TRACKING ON BCAST PREFIX bc PREFIX a", "OK"},
           {"CLIENT TRACKING ON BCAST PREFIX b", "-ERR Prefix 'b' ... existing prefix 'bc'..."},
-          {"CLIENT TRACKING ON BCAST PREFIX cd PREFIX c", "-ERR Prefix 'cd' ... provided prefix 'c'..."},
+          {"CLIENT TRACKING ON BCAST PREFIX cd PREFIX c",
+           "-ERR Prefix 'cd' ... provided prefix 'c'..."},
           {"CLIENT TRACKING ON BCAST BCAST PREFIX a", "OK"},
           {"CLIENT TRACKINGINFO", "[flags [on bcast] redirect :0 prefixes [a bc]]"}});
 }
@@ -174,6 +176,12 @@ TEST_F(ConnectionCommands, TimeWaitsForEarlierCommands) {
   start("SET a 1\r\nTIME");
   view.wall_time += 1000;
   EXPECT_EQ(finish(), "OK [1700000001 123000]");
+}
+
+TEST_F(ConnectionCommands, TimeCatchesUpOnlyOnce) {
+  expect("KV.BACKUP END 1\r\nTIME", "");
+  reply(view.backups.at(0).reply_id, kv::Reply::ok());
+  EXPECT_EQ(finish(), "OK [1700000000 123000]");
 }
 
 TEST_F(ConnectionCommands, TimeIsQueuedInATransaction) {

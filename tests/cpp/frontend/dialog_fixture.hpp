@@ -76,7 +76,8 @@ class DialogTest : public FrontendUsers {
   }
   static Bytes render(const std::vector<kv::Reply>& items) {
     Bytes text;
-    for (const kv::Reply& item : items) text.append(text.empty() ? "" : " ").append(render(item.value));
+    for (const kv::Reply& item : items)
+      text.append(text.empty() ? "" : " ").append(render(item.value));
     return text;
   }
   static Bytes render(const kv::Reply::Value& value) {

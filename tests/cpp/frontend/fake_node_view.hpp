@@ -74,6 +74,7 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
     for (const MemberStatus& member : node_status.members) {
       configuration.members.push_back({member.id, member.role, {}, member.peer_address, {}});
     }
+    if (learner) configuration.members.push_back(*learner);
     auto next = raft::begin_change(configuration, change);
     if (next && !dry_run) started_changes.push_back(*next);
     return next;
@@ -130,6 +131,7 @@ class FakeNodeView final : public NodeView, public kv::ProgressReporter {
   int long_work_announcements = 0;
   std::vector<node::BackupRequest> backups;
   std::vector<raft::Entry> log;
+  std::optional<raft::Member> learner;  // an additional member for change_members()
   std::vector<raft::Configuration> started_changes;
   std::vector<std::pair<std::string, NodeId>> join_requests;
   std::vector<std::uint64_t> closed;

@@ -1,6 +1,6 @@
 // The warnings of KV.STATUS.
-#include "frontend/dialog_fixture.hpp"
 #include "base/codec.hpp"
+#include "frontend/dialog_fixture.hpp"
 #include "frontend/stats/health_checks.hpp"
 
 namespace kvcluster::frontend {
@@ -16,7 +16,8 @@ class HealthTest : public DialogTest {
   }
   void receive_report(std::uint64_t from, const Bytes& report) {
     parts().presence.peer_connected(NodeId(from));
-    parts().presence.receive(NodeId(from), replica::PresenceRequest{.body = Slice::of("0 " + report)});
+    parts().presence.receive(NodeId(from),
+                             replica::PresenceRequest{.body = Slice::of("0 " + report)});
   }
   Bytes report_of_peer() { return Parts(peer).member_report(peer.node_status); }
   // Returns the warning after nodes 2 and 3 have both reported the settings of `peer`.
@@ -102,7 +103,8 @@ TEST_F(HealthTest, StatusIncludesTheWarningsOfPeers) {
   peer.set_leader(0);
   peer.node_activity.saves.dump_error = "disk full";
   receive_report(2, report_of_peer());
-  expect("KV.STATUS", "... [id :2 ... warnings [node_not_ready [severity critical ...] "
+  expect("KV.STATUS",
+         "... [id :2 ... warnings [node_not_ready [severity critical ...] "
          "dump_failed [severity warning ... disk full...");
 }
 

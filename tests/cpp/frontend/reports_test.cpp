@@ -1,7 +1,7 @@
 // What INFO, KV.STATUS, SLOWLOG, LATENCY and MONITOR report about a node with data and peers.
-#include "frontend/dialog_fixture.hpp"
 #include "base/codec.hpp"
 #include "frontend/commands/handlers.hpp"
+#include "frontend/dialog_fixture.hpp"
 #include "frontend/stats/info_text.hpp"
 #include "frontend/stats/metric_table.hpp"
 #include "frontend/stats/redacted_command.hpp"
@@ -23,11 +23,28 @@ TEST_F(ReportsTest, InfoAndMemoryStatsDescribeTheData) {
           {"MEMORY STATS", "... keys.count :2 keys.bytes-per-key :50 ..."}});
 }
 
+TEST_F(ReportsTest, StatusShowsThatALargeFlushedDatabaseIsBeingFreed) {
+  expect({{"SET a 1", "OK"},
+          {"SELECT 1", "OK"},
+          {"EVAL 'for i = 1, 10001 do redis.call(ARGV[1], i, 200, i) end' 0 SETRANGE", "nil"},
+          {"KV.STATUS", "... freeing :0 ..."},
+          {"FLUSHDB", "OK"},
+          {"KV.STATUS", "... freeing :1 ..."}});
+}
+
+TEST_F(ReportsTest, InfoCountsUnconfirmedPops) {
+  expect({{"RPUSH jobs a", ":1"},
+          {"BLPOP jobs 0", "[jobs a]"},
+          {"INFO clients", "... pending_pops:1 ..."}});
+}
+
 TEST_F(ReportsTest, NodeWithoutStateReportsNoData) {
-  expect({{"GET a", "nil"}, {"INFO stats", "... keyspace_misses:1 ..."}, {"CONFIG RESETSTAT", "OK"}});
+  expect(
+      {{"GET a", "nil"}, {"INFO stats", "... keyspace_misses:1 ..."}, {"CONFIG RESETSTAT", "OK"}});
   view.machine = nullptr;
   view.node_status.phase = node::Phase::kRepairing;
-  expect({{"INFO", "... loading:1 ... keyspace_misses:0 ..."}, {"MEMORY STATS", "... keys.count :0 ..."}});
+  expect({{"INFO", "... loading:1 ... keyspace_misses:0 ..."},
+          {"MEMORY STATS", "... keys.count :0 ..."}});
 }
 
 TEST_F(ReportsTest, InfoAcceptsGroupsOfSections) {
@@ -41,8 +58,11 @@ TEST_F(ReportsTest, InfoDescribesDumpsAndSyncs) {
   view.node_status.core.applied = Index(10);
   view.node_status.storage.syncs = 4;
   view.node_status.storage.sync_time = Duration(100);
-  view.node_activity.saves = {.last_duration = std::chrono::seconds(5), .running_since = view.time,
-                              .dumped_index = Index(7), .dumps = 6, .dump_error = "disk full"};
+  view.node_activity.saves = {.last_duration = std::chrono::seconds(5),
+                              .running_since = view.time,
+                              .dumped_index = Index(7),
+                              .dumps = 6,
+                              .dump_error = "disk full"};
   view.time += std::chrono::seconds(2);
   expect("INFO persistence",
          "... rdb_changes_since_last_save:3 rdb_bgsave_in_progress:1 ... "
@@ -68,7 +88,8 @@ TEST_F(ReportsTest, InfoShowsTheMeanDurationOfIterations) {
 
 TEST_F(ReportsTest, StatsSectionHasNoGaugeThatResetstatWouldDistort) {
   for (const Metric& metric : metrics()) {
-    EXPECT_TRUE(metric.info.section != "stats" || metric.kind == Metric::Kind::kCounter) << metric.info.name;
+    EXPECT_TRUE(metric.info.section != "stats" || metric.kind == Metric::Kind::kCounter)
+        << metric.info.name;
   }
 }
 
@@ -129,7 +150,9 @@ TEST_F(ReportsTest, SlowlogOmitsDiscardedCommandsAndAcceptedPasswords) {
 SlowLog slow_log_of_peer() {
   SlowLog log;
   for (const char* command : {"older", "newer"})
-    log.add({.completed_at = 0, .elapsed = {}, .args = {command}, .address = "a", .client_name = "n"}, 10);
+    log.add(
+        {.completed_at = 0, .elapsed = {}, .args = {command}, .address = "a", .client_name = "n"},
+        10);
   return log;
 }
 
@@ -152,7 +175,8 @@ TEST_F(ReportsTest, SlowlogMergesTheValidAnswersOfPeers) {
 
 TEST_F(ReportsTest, MalformedSlowlogQueryOfAPeerChangesNothing) {
   SlowLog log = slow_log_of_peer();
-  for (const Argv& args : {Argv{}, Argv{"get"}, Argv{"get", "x"}, Argv{"get", "-1"}, Argv{"len", "1"}, Argv{"reset", "1"}}) {
+  for (const Argv& args : {Argv{}, Argv{"get"}, Argv{"get", "x"}, Argv{"get", "-1"},
+                           Argv{"len", "1"}, Argv{"reset", "1"}}) {
     EXPECT_TRUE(answer_slowlog_query(log, args).is_error());
   }
   EXPECT_EQ(log.size(), 2U);
@@ -162,7 +186,9 @@ TEST_F(ReportsTest, MalformedSlowlogQueryOfAPeerChangesNothing) {
 
 TEST_F(ReportsTest, TransactionHitsALimitOnceAndNamesAFewScripts) {
   std::vector<Bytes> hits;
-  parts().stats.limit_hits.on_hit = [&](const LimitHit& hit, BytesView) { hits.emplace_back(hit.command); };
+  parts().stats.limit_hits.on_hit = [&](const LimitHit& hit, BytesView) {
+    hits.emplace_back(hit.command);
+  };
   start("MULTI");
   for (int i = 0; i < 400; ++i) start(fmt::format("FCALL f{} 0", i / 2));
   start("EXEC");

@@ -39,7 +39,8 @@ TEST_F(ServerCommands, GetkeysChecksTheNumberOfKeys) {
 }
 
 TEST_F(ServerCommands, SubcommandsCheckTheirArity) {
-  for (const BytesView command : {"COMMAND COUNT x", "CONFIG", "CONFIG GET", "CONFIG SET", "CONFIG SET a",
+  for (const BytesView command :
+       {"COMMAND COUNT x", "CONFIG", "CONFIG GET", "CONFIG SET", "CONFIG SET a",
         "CONFIG RESETSTAT x", "MEMORY STATS x", "MODULE LIST x", "SLOWLOG GET 1 1"}) {
     expect(command, kArityReply);
   }
