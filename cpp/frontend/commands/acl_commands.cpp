@@ -3,11 +3,13 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/check.hpp"
+#include "base/digest.hpp"
 #include "base/integer.hpp"
 #include "frontend/acl/access_text.hpp"
 #include "frontend/commands/command_docs.hpp"
@@ -87,6 +89,7 @@ HandlerResult acl_whoami(const CommandCall& call) { return Reply::bulk(call.clie
 // Validates a rule such as "+get" or "-client|id". Returns the error, or an empty string.
 BytesView validate_command_rule(BytesView rule) {
   constexpr BytesView kUnknown = "Unknown command or category name in ACL";
+  if (rule.size() < 2 || (rule.front() != '+' && rule.front() != '-')) return {};
   const BytesView subject = rule.substr(1);
   if (subject.starts_with('@')) {
     const bool known = is_category(subject.substr(1)) || equals_ignoring_case(subject, "@all");
@@ -109,20 +112,14 @@ BytesView validate_command_rule(BytesView rule) {
 }
 
 // Checks that the commands in a rule exist, which the state machine cannot do. Returns the error,
-// or an empty string.
+// or an empty string. Requires: the rule comes from kv::join_selectors().
 BytesView validate_command_names(BytesView rule) {
-  if (rule.starts_with('(') && rule.ends_with(')')) {
-    rule = rule.substr(1, rule.size() - 2);
-    while (!rule.empty()) {
-      const std::size_t end = std::min(rule.find(' '), rule.size());
-      if (const BytesView error = validate_command_names(rule.substr(0, end)); !error.empty())
-        return error;
-      rule.remove_prefix(std::min(end + 1, rule.size()));
-    }
-    return {};
+  if (!rule.starts_with('(')) return validate_command_rule(rule);
+  for (const auto word : std::views::split(rule.substr(1, rule.size() - 2), ' ')) {
+    const BytesView error = validate_command_rule({word.begin(), word.end()});
+    if (!error.empty()) return error;
   }
-  const bool is_command_rule = rule.size() > 1 && (rule.front() == '+' || rule.front() == '-');
-  return is_command_rule ? validate_command_rule(rule) : BytesView();
+  return {};
 }
 
 // Hashes a plaintext password so that it never reaches the log.
@@ -249,16 +246,11 @@ HandlerResult acl_genpass(const CommandCall& call) {
         kMaxBits));
   }
   const Bytes random = call.view.random_bytes(kMaxBits / 8);
-  Bytes password;
-  for (std::size_t i = 0; i < static_cast<std::size_t>(bits + 3) / 4; ++i) {
-    const auto byte = static_cast<unsigned char>(random[i / 2]);
-    password += "0123456789abcdef"[i % 2 == 0 ? byte / 16 : byte % 16];
-  }
-  return Reply::bulk(password);
+  const Bytes digits = to_hex(std::vector<std::uint8_t>(random.begin(), random.end()));
+  return Reply::bulk(digits.substr(0, static_cast<std::size_t>(bits + 3) / 4));
 }
 
-HandlerResult acl_log(const CommandCall& call, AccessLog& access_log) {
-  AccessLog& log = access_log;
+HandlerResult acl_log(const CommandCall& call, AccessLog& log) {
   if (call.args.size() > 3) return wrong_arity("acl|log");
   std::int64_t count = 10;
   if (call.args.size() == 3) {

@@ -1,5 +1,6 @@
 kv_test(frontend
   SOURCES
+    acl_commands_test.cpp
     blocked_clients_test.cpp
     client_commands_test.cpp
     client_control_test.cpp
@@ -7,10 +8,13 @@ kv_test(frontend
     client_limits_test.cpp
     client_log_test.cpp
     clients_fixture.cpp
+    cluster_commands_test.cpp
     command_pipeline_test.cpp
     commands_test.cpp
     config_commands_test.cpp
+    connection_commands_test.cpp
     connections_by_address_test.cpp
+    health_test.cpp
     info_test.cpp
     introspection_test.cpp
     key_pushes_test.cpp
@@ -20,6 +24,8 @@ kv_test(frontend
     pubsub_test.cpp
     rdb_transfers_test.cpp
     reply_queue_test.cpp
+    reports_test.cpp
+    server_commands_test.cpp
     session_test.cpp
     stale_users_test.cpp
     stats_test.cpp
