@@ -66,8 +66,8 @@ bool AccessControl::check_password(BytesView name, BytesView password) const {
   if (user == nullptr || !user->enabled) return false;
   return user->any_password || std::ranges::any_of(user->passwords, [&hash](const Bytes& stored) {
            // Compares every byte, so that the timing does not reveal a prefix of the hash.
-           // Both have 64 digits, because kv::apply_rule() accepts no other hash.
-           return std::inner_product(stored.begin(), stored.end(), hash.begin(), 0, std::bit_or(),
+           return stored.size() == hash.size() &&
+                  std::inner_product(stored.begin(), stored.end(), hash.begin(), 0, std::bit_or(),
                                      std::bit_xor()) == 0;
          });
 }

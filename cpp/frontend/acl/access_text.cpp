@@ -58,7 +58,7 @@ std::optional<kv::AccessDenial> check_command_access(const kv::UserPermissions& 
     return kv::AccessDenial{.reason = kv::AccessDenial::Reason::kAllKeys,
                             .object = Bytes(command.name)};
   }
-  if (command.name != "kv.once") return std::nullopt;
+  if (command.name != "kv.once" || args.size() < 4) return std::nullopt;
   const Args inner_args = args.subspan(3);
   const kv::Command* const inner = find_command(inner_args[0]);
   if (inner == nullptr || !inner->accepts_arity(inner_args.size()) || inner == &command)

@@ -77,8 +77,9 @@ Reply member_remove(const CommandCall& call) {
 Reply member_move(const CommandCall& call) {
   const auto id = parse_member_id(call.args[2]);
   if (!id) return invalid_member_id();
+  if (call.args.size() < 4) return wrong_arity("kv.member|move");
   const auto address = parse_endpoint(call.args[3]);
-  if (!address) {
+  if (!address || address->port == 0) {
     return Reply::error("ERR invalid peer address: expected HOST:PORT");
   }
   return propose_member_change(call, raft::MoveMember{*id, address->text()}, 4);
