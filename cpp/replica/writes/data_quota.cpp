@@ -57,6 +57,12 @@ void DataQuota::reserve(std::size_t entries, std::uint64_t bytes) {
   reserved_bytes_ += bytes;
 }
 
+std::uint64_t DataQuota::limit_for(const kv::Evaluation& write, bool may_cross) const {
+  if (!write.denies_oom) return limit_.hard_bytes;
+  if (!may_cross || limit_.cause != Cause::kSetting) return limit_.bytes;
+  return std::min(limit_.hard_bytes, limit_.bytes + limit_.bytes / kQuotaMarginDivisor / 2);
+}
+
 std::optional<kv::Reply> DataQuota::check(std::uint64_t size, const kv::Evaluation& write,
                                           bool is_direct) {
   if (write.request.size() > disk_.max_entry_bytes)
@@ -64,13 +70,7 @@ std::optional<kv::Reply> DataQuota::check(std::uint64_t size, const kv::Evaluati
                             LimitKind::kDiskSpace);
 
   const auto added = static_cast<std::uint64_t>(std::max<std::int64_t>(write.growth, 0));
-  std::uint64_t limit = write.denies_oom ? limit_.bytes : limit_.hard_bytes;
-  // One direct write may cross the quota by half the margin. Otherwise the data would never reach
-  // the quota, and the node would not report it.
-  if (write.denies_oom && is_direct && size < limit && limit_.cause == Cause::kSetting) {
-    limit = std::min(limit_.hard_bytes, limit + limit / kQuotaMarginDivisor / 2);
-  }
-  if (size + added <= limit) {
+  if (size + added <= limit_for(write, is_direct && size < limit_.bytes)) {
     lowest_bytes_ = UINT64_MAX;
     return std::nullopt;
   }

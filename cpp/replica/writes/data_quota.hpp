@@ -50,6 +50,10 @@ class DataQuota {
   // Records that the next `entries` entries of the log add up to `bytes`.
   void reserve(std::size_t entries, std::uint64_t bytes);
 
+  // Returns the size that the data may have after `write`. One direct write may cross the quota by
+  // half the margin. Otherwise the data would never reach the quota, and the node would not report
+  // it.
+  [[nodiscard]] std::uint64_t limit_for(const kv::Evaluation& write, bool may_cross) const;
   // Returns the error for a write that was evaluated on data of `size` bytes, or nullopt if the
   // write is accepted.
   [[nodiscard]] std::optional<kv::Reply> check(std::uint64_t size, const kv::Evaluation& write,

@@ -41,6 +41,17 @@ bool Evictor::can_free(std::uint64_t growth) const {
   return rules.databases.any() && keyspace.is_freeing();
 }
 
+bool Evictor::may_make_room(const kv::Evaluation& write, bool is_direct, const kv::Keyspace& after,
+                            Index index) const {
+  // If a write within the headroom cannot fit, every candidate is about to be evicted anyway.
+  if (write.aborted ||
+      std::cmp_less_equal(write.growth, quota_.max_data_bytes() / kHeadroomDivisor))
+    return true;
+  const std::uint64_t size = after.sizes().total();
+  const std::uint64_t excess = size - std::min(size, quota_.limit_for(write, is_direct));
+  return kv::may_evict_bytes(after, policy(), index, excess);
+}
+
 std::vector<raft::Propose::Item> Evictor::due_evictions(std::uint64_t needed) {
   const std::uint64_t limit = quota_.max_data_bytes();
   const std::uint64_t headroom = limit / kHeadroomDivisor;

@@ -26,6 +26,10 @@ class Evictor {
   void refresh();
   // Returns true if eviction can continue towards the quota, for a write that adds `growth` bytes.
   [[nodiscard]] bool can_free(std::uint64_t growth) const;
+  // Returns false if `write` would not fit even after all other candidates were evicted. `after` is
+  // the state in which its dry run, as the entry `index`, has ended.
+  [[nodiscard]] bool may_make_room(const kv::Evaluation& write, bool is_direct,
+                                   const kv::Keyspace& after, Index index) const;
 
   // After the quota was lowered, eviction can take minutes. Writes may meanwhile add half of what
   // it frees. has_credit() returns true if that allowance covers `growth`. use_credit() spends it.

@@ -88,12 +88,14 @@ bool Proposer::is_log_applied() const {
   return context_.state.applied() == context_.core.last_index();
 }
 
-Proposer::Verdict Proposer::check_quota(std::uint64_t size, const kv::Evaluation& evaluation) {
-  auto error = quota_.check(size, evaluation, dry_run_queue_.front().max_growth.has_value());
+Proposer::Verdict Proposer::check_quota(std::uint64_t size, const kv::Evaluation& evaluation,
+                                        const kv::Keyspace& after, Index index) {
+  const bool is_direct = dry_run_queue_.front().max_growth.has_value();
+  auto error = quota_.check(size, evaluation, is_direct);
   if (!error) return Verdict::kAccepted;
   const auto growth = static_cast<std::uint64_t>(std::max<std::int64_t>(evaluation.growth, 0));
   if (!quota_.fits_on_disks(size + growth, evaluation.request.size()) ||
-      !evictor_.can_free(growth)) {
+      !evictor_.can_free(growth) || !evictor_.may_make_room(evaluation, is_direct, after, index)) {
     context_.outbox.refuse(dry_run_queue_.pop().origin, *std::move(error));
     return Verdict::kRefused;
   }
@@ -146,13 +148,13 @@ bool Proposer::fill_batch(Proposal& batch, Instant deadline) {
       dry_run_queue_.add_execution_time(options.clock() - begin);
       context_.outbox.report_execution(dry_run_queue_.front().origin);
       entry.request = evaluation.request;
-      const Verdict verdict = check_quota(size, evaluation);
+      const Index index = context_.core.last_index().plus(1 + batch.entries.size());
+      const Verdict verdict = check_quota(size, evaluation, dry_run.keyspace(), index);
       if (verdict != Verdict::kWaitsForEviction) served_.insert(connection);
       refused = verdict == Verdict::kRefused;
       // The dry run holds the changes of this write, so it cannot continue unless they are logged.
       if (verdict != Verdict::kAccepted) break;
       if (options.observer != nullptr) {
-        const Index index = context_.core.last_index().plus(1 + batch.entries.size());
         options.observer->on_evaluated({context_.core.term(), index}, dry_run, evaluation.reply);
       }
     } else if (dry_run_queue_.needs_dry_run_after_front()) {

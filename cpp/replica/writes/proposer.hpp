@@ -52,8 +52,10 @@ class Proposer {
   enum class Verdict : std::uint8_t { kAccepted, kRefused, kWaitsForEviction };
 
   // Applies the quota to the first request in the dry run queue, which was evaluated on data of
-  // `size` bytes. A refused request is removed from the dry run queue.
-  Verdict check_quota(std::uint64_t size, const kv::Evaluation& evaluation);
+  // `size` bytes as the entry `index`, with the result `after`. A refused request is removed from
+  // the dry run queue.
+  Verdict check_quota(std::uint64_t size, const kv::Evaluation& evaluation,
+                      const kv::Keyspace& after, Index index);
   [[nodiscard]] bool is_log_applied() const;
   [[nodiscard]] bool waits_for_eviction() const;
   // Moves requests from the dry run queue to `batch`, which has no entries yet. Returns false if

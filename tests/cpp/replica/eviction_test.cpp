@@ -246,5 +246,65 @@ TEST_F(EvictionTest, WritesContinueWhileTheDataShrinksToALowerQuota) {
   EXPECT_LE(size(), kQuota);
 }
 
+// The cache takes 30 % of the quota, and a queue that cannot be evicted takes 50 %. The parameter
+// is true if the cache is defined by its TTLs, and false if it is defined by its database.
+class PartialCacheTest : public EvictionTest, public testing::WithParamInterface<bool> {
+ protected:
+  PartialCacheTest() {
+    if (!GetParam()) configure("eviction-databases", "0");
+    evict_with(GetParam() ? "volatile-lru" : "allkeys-lru");
+    call_in(1, {"RPUSH", "queue", percent(50)});
+    fill("k", 130, /*has_ttl=*/true);
+    call({"SET", "text", percent(10), "EX", "1000"});
+    Words push = {"RPUSH", "list"};
+    push.resize(370, std::string(100, 'v'));
+    call(push);
+    call({"EXPIRE", "list", "1000"});
+  }
+  static std::string percent(std::size_t share) { return std::string(kQuota / 100 * share, 'v'); }
+  void expect_refusal(std::uint64_t node, std::uint64_t request) {
+    const kv::Reply reply = cluster.finish(node, request).reply;
+    ASSERT_TRUE(reply.is_error());
+    EXPECT_TRUE(std::get<kv::ErrorReply>(reply.value).text.starts_with("OOM"));
+    EXPECT_EQ(keyspace().counters().evicted, 0U);
+  }
+};
+INSTANTIATE_TEST_SUITE_P(ByTtl, PartialCacheTest, testing::Bool());
+
+TEST_P(PartialCacheTest, WriteThatCannotFitEvictsNothing) {
+  for (const Words& words : std::vector<Words>{
+           {"SET", "new", percent(60)},
+           {"SET", "new", percent(60), "EX", "1000"},
+           {"SET", "text", percent(60), "KEEPTTL"},
+           {"APPEND", "text", percent(50)},
+           {"SETRANGE", "text", "1000", percent(60)},
+           {"KV.ONCE", "client", "1", "RPUSH", "list", percent(50)},
+           {"EVAL", "for i = 1, 6 do redis.call('SET', i, ARGV[1]) end", "0", percent(10)}}) {
+    SCOPED_TRACE(words[0] + " " + words[1]);
+    for (const std::uint64_t node : {leader, cluster.other_than(leader)})
+      expect_refusal(node, cluster.submit(node, words));
+  }
+}
+
+TEST_P(PartialCacheTest, TransactionThatCannotFitEvictsNothing) {
+  const std::string value = percent(20);
+  const BytesView push[] = {"RPUSH", "new", value};
+  Bytes command;
+  ASSERT_TRUE(kv::encode_request(push, {}, command));
+  Bytes request;
+  ASSERT_TRUE(kv::encode_transaction({}, std::vector(3, command), {}, request));
+  expect_refusal(leader, cluster.submit_encoded(leader, request, RequestBatch::Mode::kWrite));
+}
+
+TEST_P(PartialCacheTest, WriteThatNeedsTheWholeCacheSucceeds) {
+  EXPECT_EQ(call_in(1, {"RPUSH", "queue", percent(49)}), kv::Reply::integer(2));
+  EXPECT_LE(size(), kQuota);
+}
+
+TEST_P(PartialCacheTest, WriteMayUseTheMarginOnceTheCacheIsEmpty) {
+  EXPECT_EQ(call({"SET", "new", percent(51)}), kv::Reply::ok());
+  EXPECT_EQ(keyspace().key_count(), 2U);
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -10,6 +10,8 @@
 #include "base/random.hpp"
 #include "kv/collection/collection.hpp"
 #include "kv/commands/command_table.hpp"
+#include "kv/record/root_pages.hpp"
+#include "kv/state/overflow.hpp"
 
 namespace kvcluster::kv {
 namespace {
@@ -21,6 +23,8 @@ constexpr std::size_t kMinSampleKeys = 16 * ScanAnchors::kKeysPerAnchor;
 // Bounds the time to take a sample, and to apply its entry, to a few milliseconds.
 constexpr std::size_t kMaxExaminedKeys = 4096;
 constexpr std::size_t kMaxVictims = kMaxExaminedKeys / kSamplesPerVictim;
+// Keeps may_evict_bytes() well below a second, at about a microsecond per key or page.
+constexpr std::size_t kMaxMeasuredRecords = 100'000;
 
 Reply evict(const WriteContext& context, const Request& request) {
   Keyspace& keyspace = context.keyspace;
@@ -60,6 +64,45 @@ constexpr CommandFamily kEvictionCommands = {
       .validate = is_valid_eviction,
       .events = {'e', "evicted", Events::kInsteadOfDel}}},
 };
+
+bool may_evict_bytes(const Keyspace& keyspace, const EvictionPolicy& policy, Index before,
+                     std::uint64_t bytes) {
+  // The table key of a page or of an expiry index entry starts with a 64-bit number.
+  constexpr std::uint64_t kNumberedOverhead = DataSizes::kRecordOverhead + sizeof(std::uint64_t);
+  if (keyspace.is_freeing()) return true;
+  std::uint64_t found = 0;
+  std::size_t records = 0;
+  Bytes key;
+  const auto needs_more = [&] { return found < bytes && records < kMaxMeasuredRecords; };
+  const auto measure = [&](BytesView position) {
+    ++records;
+    const KeyLookup lookup = keyspace.find_at(position, key);
+    const auto database = keyspace.databases().owner_of(lookup.partition);
+    if (!database || !policy.allows(*database, lookup.record) ||
+        lookup.record.revision >= before.value())
+      return needs_more();
+    found += DataSizes::kRecordOverhead + position.size() + lookup.stored.value().size();
+    if (lookup.record.first_expiry() != 0) found += kNumberedOverhead + position.size();
+    const RootPages roots = root_pages_of(lookup.record);
+    for (std::vector pages(roots.begin(), roots.end()); !pages.empty() && needs_more(); ++records) {
+      const Page page = keyspace.pages().get(pages.back());
+      pages.pop_back();
+      found += kNumberedOverhead + page.bytes().size();
+      append_owned_pages(page, 0, page.size(), pages);
+    }
+    return needs_more();
+  };
+  if (policy.needs_ttl) {
+    (void)keyspace.expiry_index().scan({}, measure);
+  } else {
+    for (Database database = 0; database < kDatabases; ++database) {
+      if (!policy.databases[database]) continue;
+      keyspace.scan(keyspace.databases().partitions[database], {},
+                    [&](const ScannedKey& entry) { return measure(entry.position); });
+    }
+  }
+  return !needs_more();
+}
 
 // The candidates for one eviction.
 class EvictionSampler::Sample {

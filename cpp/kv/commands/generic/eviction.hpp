@@ -21,6 +21,12 @@
 
 namespace kvcluster::kv {
 
+// Returns false if evicting every key that was written before the entry `before` would free less
+// than `bytes`. The state does not know the size of those keys, so this adds them up. The result is
+// true if that takes too long, or if garbage of unknown size is waiting to be freed.
+[[nodiscard]] bool may_evict_bytes(const Keyspace& keyspace, const EvictionPolicy& policy,
+                                   Index before, std::uint64_t bytes);
+
 class EvictionSampler {
  public:
   // Returns a request that frees about `bytes`, or less if that takes more than a few milliseconds.

@@ -1,13 +1,24 @@
 // A cache that keeps overflowing the quota, in the only database from which keys may be evicted.
 // The checks of the other workloads show that their databases lose nothing.
 //
-// The keys stay within the quota and its margin, a write fails with OOM only if the cache is empty,
-// and the policy volatile-lru never evicts a key that has no TTL.
+// The keys stay within the quota and its margin, a write fails with OOM only if the cache is too
+// small to make room for it, and the policy volatile-lru never evicts a key that has no TTL.
 #include <algorithm>
+#include <numeric>
+#include <string>
+#include <vector>
 
 #include "testing/sim/resp/workloads.hpp"
 
 namespace kvcluster::sim {
+namespace {
+
+// Returns the size that the data would have had after the refused write.
+std::int64_t size_in_oom_error(const Bytes& error) {
+  return std::stoll(error.substr(error.find_first_of("0123456789", error.find("the data "))));
+}
+
+}  // namespace
 
 Task RespWorkloads::fill_cache(RespClient& client) {
   const Profile& profile = world_.profile;
@@ -39,9 +50,18 @@ Task RespWorkloads::fill_cache(RespClient& client) {
         client.report(Check::kEviction, fmt::format("the keys take {} bytes", size));
     }
     if (response.is_error("OOM") && to_text(*response.reply).contains("max-data-bytes")) {
+      const std::int64_t excess =
+          size_in_oom_error(to_text(*response.reply)) - static_cast<std::int64_t>(quota);
+      const Response cached = co_await client.call("KEYS", "*");
+      std::vector<std::int64_t> sizes;
+      for (const kv::Reply& key : cached.items()) {
+        const Bytes name = to_text(key);
+        response = co_await client.call("STRLEN", name);
+        if (response.ok()) sizes.push_back(to_number(*response.reply));
+      }
       // One key may have lost its TTL, and one earlier SET may have taken effect since.
-      response = co_await client.call("DBSIZE");
-      if (response.ok() && to_number(*response.reply) > 2)
+      std::ranges::sort(sizes);
+      if (sizes.size() > 2 && std::reduce(sizes.begin(), sizes.end() - 2) >= excess)
         client.report(Check::kEviction, "a write failed with OOM although keys could be evicted");
     }
     if (oldest.empty()) continue;
