@@ -129,8 +129,10 @@ Reply Evaluator::evaluate_transaction(const TransactionRequest& transaction, Byt
   std::size_t trace_bytes = 0;
   return executor_.run_each(transaction, [&](BytesView request) {
     command.clear();
+    const std::size_t logged_before = logged_reply_bytes_;
     Reply reply = evaluate(request, command);
-    trace_bytes += trace_size(reply);
+    // A reply that KV.ONCE replays can have a trace, but is not logged.
+    if (logged_reply_bytes_ > logged_before) trace_bytes += trace_size(reply);
     keyspace_.meter().check_logged_size(logged_reply_bytes_ - trace_bytes);
     Encoder(logged).bytes(command);
     if (command.size() > request.size()) check_size(logged);
