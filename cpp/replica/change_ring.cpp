@@ -153,9 +153,8 @@ void ChangeRing::evict(Index current_revision) {
 ChangeRing::Position ChangeRing::locate(const Cursor& cursor) const {
   if (chunks_.empty()) return {};
   const std::uint64_t first = chunks_.front().id;
-  if (cursor.chunk >= first && cursor.chunk - first < chunks_.size()) {
-    return {static_cast<std::size_t>(cursor.chunk - first), cursor.offset};
-  }
+  KV_CHECK(cursor.chunk < next_chunk_, "a cursor must belong to this ring");
+  if (cursor.chunk >= first) return {static_cast<std::size_t>(cursor.chunk - first), cursor.offset};
   const auto found = std::ranges::lower_bound(chunks_, cursor.next, {}, &Chunk::last);
   return {static_cast<std::size_t>(found - chunks_.begin()), 0};
 }

@@ -42,8 +42,8 @@ std::string follower_problems(const raft::CoreStatus& status) {
 Health leader_health(const raft::CoreStatus& status, const raft::Configuration& configuration) {
   const auto term = status.term.value();
   const auto is_active = [&](NodeId id) {
-    const auto peer = std::ranges::find(status.peers, id, &raft::PeerStatus::id);
-    return id == status.self || (peer != status.peers.end() && peer->recently_active);
+    const auto matches = [id](const auto& peer) { return peer.id == id && peer.recently_active; };
+    return id == status.self || std::ranges::any_of(status.peers, matches);
   };
   if (!raft::quorum_value(configuration, is_active)) {
     const auto active =

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 
 namespace kvcluster::replica {
@@ -31,7 +32,8 @@ std::optional<raft::ReadRequest> ReadIndex::request_if_due() {
 void ReadIndex::on_outcomes(std::span<const raft::ReadOutcome> outcomes) {
   for (const raft::ReadOutcome& outcome : outcomes) {
     const auto found = rounds_.extract(outcome.id);
-    if (found.empty() || !outcome.confirmed) continue;
+    KV_CHECK(!found.empty(), "a round must have exactly one outcome");
+    if (!outcome.confirmed) continue;
     const Round& round = found.mapped();
     set_index(round.local, round.index);
     for (const auto& [follower, id] : round.followers) {

@@ -88,17 +88,17 @@ struct Replica::Impl {
   }
 
   void on_role_changed() {
-    const bool new_term = std::exchange(last_term, core.term()) != core.term();
     const bool is_leader = context.is_leader();
+    KV_CHECK(!was_leader || !is_leader, "a leader must step down before it is elected again");
     router.on_role_changed();
     read_index.on_role_changed();
     sequencer.on_role_changed();
-    if (was_leader && (!is_leader || new_term)) {
+    if (was_leader) {
       router.on_stepped_down(proposer.take_unproposed());
       responder.on_stepped_down();
       hash_check.close();
     }
-    if (is_leader && (!was_leader || new_term)) {
+    if (is_leader) {
       read_index.on_elected();
       timekeeper.on_elected();
     }
@@ -232,7 +232,6 @@ struct Replica::Impl {
 
   Index core_applied = state.applied();  // last applied index reported to the core
   bool was_leader = false;               // at the last role change
-  Term last_term;
   std::uint64_t request_count = 0;
 };
 

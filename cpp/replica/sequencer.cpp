@@ -125,8 +125,9 @@ void Sequencer::on_completed(const Origin& write, Outcome outcome, Index index,
 
 Sequencer::Write& Sequencer::find_write(Connection& connection, const Origin& write) {
   std::deque<Write>& writes = connection.writes;
+  KV_CHECK(!writes.empty(), "a write must start before it finishes");
   auto found = writes.begin();
-  if (found != writes.end() && found->sequence != write.sequence)  // most writes complete in order
+  if (found->sequence != write.sequence)  // most writes complete in order
     found = std::ranges::lower_bound(writes, write.sequence, {}, &Write::sequence);
   KV_CHECK(found != writes.end() && found->sequence == write.sequence && !found->is_done,
            "a write must finish only once, and only after it has started");

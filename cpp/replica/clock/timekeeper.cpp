@@ -7,6 +7,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "kv/codec/command_entry.hpp"
 
@@ -89,12 +90,14 @@ LoggedTime Timekeeper::logged_time() const {
   const Index last = context_.core.last_index();
   for (Index index = state.applied().next(); index <= last; index = index.next()) {
     const std::optional<raft::Entry> entry = context_.core.entry(index);
-    if (!entry || entry->term == context_.core.term()) continue;
+    KV_CHECK(entry, "an unapplied entry must be in the log");
+    if (entry->term == context_.core.term()) continue;
     logged.term = entry->term;
     if (entry->kind != raft::EntryKind::kCommand) continue;
     const BytesView payload = entry->payload.view();
     const auto command = kv::decode_command_entry(payload);
-    if (command) logged.time = std::max(logged.time, command->time);
+    KV_CHECK(command, "a command entry must be validated before it is appended");
+    logged.time = std::max(logged.time, command->time);
     logged.wall_offset =
         kv::StateMachine::decode_wall_offset_entry(payload).value_or(logged.wall_offset);
   }

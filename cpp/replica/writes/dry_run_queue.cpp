@@ -28,7 +28,7 @@ QueuedWrite DryRunQueue::pop() {
 }
 
 void DryRunQueue::move_to_back(const Connections& connections) {
-  if (connections.empty() || empty()) return;
+  if (connections.empty()) return;
   const std::uint64_t first = front().origin.sequence;
   const auto stays = [&](const QueuedWrite& write) {
     const std::uint64_t node = write.origin.node.value();

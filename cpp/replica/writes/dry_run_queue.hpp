@@ -40,7 +40,7 @@ class DryRunQueue {
     return dry_runs_ > (front().needs_dry_run ? 1U : 0U);
   }
 
-  // Moves the writes of these connections behind all others.
+  // Moves the writes of these connections behind all others. Requires: !empty().
   void move_to_back(const Connections& connections);
 
   // The growth of the first request if it waits for evictions (evictor.hpp), or else 0.

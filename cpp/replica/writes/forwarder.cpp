@@ -141,7 +141,7 @@ std::optional<QueuedWrite> Forwarder::take_applied(Term term, std::uint64_t forw
 
 std::vector<QueuedWrite> Forwarder::take_skipped(Term term, std::uint64_t forward_id) {
   const bool sent_by_this_process = first_id_ <= forward_id && forward_id < next_id_;
-  if (!has_in_doubt() || !sent_by_this_process) return {};
+  if (!sent_by_this_process) return {};
   std::vector<QueuedWrite> commands;
   for (auto next = sent_.begin(); next != sent_.end() && next->first < forward_id;) {
     const auto it = next++;
@@ -192,7 +192,8 @@ Instant Forwarder::next_reply_deadline() const {
 }
 
 Instant Forwarder::next_leader_deadline() const {
-  return waiting_.empty() ? Instant::max() : waiting_.begin()->second.leader_deadline;
+  KV_CHECK(has_waiting(), "only a queued write has a leader deadline");
+  return waiting_.begin()->second.leader_deadline;
 }
 
 }  // namespace kvcluster::replica

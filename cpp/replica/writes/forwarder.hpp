@@ -101,7 +101,7 @@ class Forwarder {
   [[nodiscard]] std::vector<QueuedWrite> take_expired_sent(Instant now);
   // The earliest deadlines of the sent and of the queued commands.
   [[nodiscard]] Instant next_reply_deadline() const;
-  [[nodiscard]] Instant next_leader_deadline() const;
+  [[nodiscard]] Instant next_leader_deadline() const;  // Requires: has_waiting().
 
   [[nodiscard]] std::size_t size() const { return waiting_.size() + sent_.size(); }
 

@@ -42,10 +42,10 @@ class PendingWrites {
   // done(write, applied) for each.
   template <typename Done>
   void on_applied(Index index, Term term, Done&& done) {
-    while (!current_.empty() && current_.front().index <= index) {
+    if (!current_.empty() && current_.front().index == index) {
       const Write write = std::move(current_.front());
       current_.pop_front();
-      done(write, write.index == index && write.term == term);
+      done(write, write.term == term);
     }
     if (sealed_.empty()) return;
     const auto [first, last] = sealed_.equal_range(index);

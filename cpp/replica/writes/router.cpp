@@ -38,9 +38,9 @@ Leadership Router::leader() const {
           context_.core.term()};
 }
 
-// A follower that does not proxy still forwards fences and the settlements of its own pops.
+// A follower that does not proxy still forwards the settlements of its own pops.
 bool Router::is_for_leader_only(const QueuedWrite& request) const {
-  if (context_.options.forward_to_leader || request.is_fence()) return false;
+  if (context_.options.forward_to_leader) return false;
   return kv::peek_operation(request.encoded.view()) != kv::Operation::kSettlePops;
 }
 
@@ -115,9 +115,8 @@ void Router::defer_excess(std::vector<QueuedWrite>& requests) {
 }
 
 void Router::route_as_follower(QueuedWrite request) {
-  if (!request.origin.is_local() || is_for_leader_only(request)) {
+  if (is_for_leader_only(request))
     return context_.outbox.abandon(request.origin, Outcome::kNotLeader);
-  }
   KV_CHECK(request.origin.is_sequenced, "a local write must pass through the sequencer");
   request.is_tagged = true;
   const Leadership to = leader();
@@ -145,8 +144,7 @@ void Router::send_fence_if_due() {
 // A leader also queues a request that a peer forwarded. If the leader returned the request to the
 // peer, the peer's next request could overtake it.
 void Router::retry(QueuedWrite request) {
-  const bool redirects = leader().node != kNoNode && is_for_leader_only(request);
-  if (!context_.is_leader() && (!request.origin.is_local() || redirects)) {
+  if (!context_.is_leader() && leader().node != kNoNode && is_for_leader_only(request)) {
     context_.outbox.abandon(request.origin, Outcome::kNotLeader);
   } else if (forwarder_.size() >= context_.options.max_pending_requests) {
     context_.outbox.refuse(request.origin,

@@ -20,6 +20,7 @@ kv_test(replica
     pending_writes_test.cpp
     pipelines_test.cpp
     purge_schedule_test.cpp
+    replica_events_test.cpp
     replica_test.cpp
     divergence_check_test.cpp
   DEPENDS replica)

@@ -308,5 +308,74 @@ TEST(Genesis, RejectsTruncatedInputAndTrailingBytes) {
   EXPECT_FALSE(decode_genesis(encoded + "x"));
 }
 
+TEST(Genesis, RejectsMalformedConfiguration) {
+  Bytes members;
+  raft::encode(raft::Configuration{}, members);
+  Bytes encoded;
+  encode(Genesis{}, encoded);
+  encoded.replace(encoded.size() - members.size(), members.size(), members.size(), '\xFF');
+  EXPECT_FALSE(decode_genesis(encoded));
+}
+
+TEST(Genesis, IsFirstEntryOfNewCluster) {
+  EXPECT_EQ(Genesis{}.entry(), (raft::EntryId{Term(1), Index(1)}));
+}
+
+TEST(Bootstrap, UnlistedPeerIsToleratedOnlyIfItHasCluster) {
+  Bootstrap bootstrap(options(1));
+  Hello unlisted = hello(4, 1);
+  EXPECT_FALSE(bootstrap.on_hello(unlisted));
+  unlisted.cluster_id = cluster(7);
+  EXPECT_TRUE(bootstrap.on_hello(unlisted));
+}
+
+TEST(Bootstrap, DelayedHelloDoesNotHideClusterOfPeer) {
+  Bootstrap bootstrap(options(1));
+  Hello member = hello(2, 1);
+  member.cluster_id = cluster(7);
+  for (const Hello& message : {member, hello(2, 1), hello(3, 1)})
+    ASSERT_TRUE(bootstrap.on_hello(message));
+  EXPECT_FALSE(bootstrap.genesis());
+}
+
+TEST(Bootstrap, OfferDoesNotReplaceOwnGenesis) {
+  Bootstrap bootstrap(options(1));
+  ASSERT_TRUE(bootstrap.on_hello(hello(2, 1)));
+  ASSERT_TRUE(bootstrap.on_hello(hello(3, 1)));
+  EXPECT_EQ(bootstrap.wait_reason(), "this node is forming the cluster");
+  ASSERT_TRUE(bootstrap.on_offer(offer({cluster(7), {}, {options(1).members}})));
+  EXPECT_EQ(bootstrap.genesis()->cluster_id, cluster(101));
+}
+
+TEST(Bootstrap, OfferAfterRemovalAdmitsOnlyRemainingMembers) {
+  GenesisOffer shrunk = offer({cluster(7), {}, {options(1).members}});
+  shrunk.configuration.members.pop_back();
+  EXPECT_TRUE(Bootstrap(options(2)).on_offer(shrunk));
+  EXPECT_FALSE(Bootstrap(options(3)).on_offer(shrunk));
+}
+
+TEST_F(AdmissionTest, RestoredNodeAndOldClusterStayApart) {
+  Hello restored = hello(2, 1);
+  restored.incarnation = incarnation(9);
+  restored.log_end = Index(5);
+  EXPECT_EQ(verdict(restored), Admission::Verdict::kRefuse);
+
+  Bootstrap::Options with_backup = options(1);
+  with_backup.predecessor.emplace();
+  Bootstrap bootstrap(with_backup);
+  ASSERT_TRUE(bootstrap.on_hello(member(2)));
+  EXPECT_TRUE(bootstrap.wait_reason().contains("node 2 still has the data of another cluster"));
+}
+
+TEST_F(AdmissionTest, OnlyEntriesAndSnapshotsIdentifyLeader) {
+  const auto is_from_leader = [](raft::Body body) {
+    const PeerMessage messages[] = {Busy{}, raft::Message{{}, {}, {}, std::move(body)}};
+    return has_leader_message(messages);
+  };
+  EXPECT_TRUE(is_from_leader(raft::AppendEntries{}));
+  EXPECT_TRUE(is_from_leader(raft::InstallSnapshot{}));
+  EXPECT_FALSE(is_from_leader(raft::RequestVote{}));
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

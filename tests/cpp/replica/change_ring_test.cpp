@@ -241,5 +241,15 @@ TEST_F(ChangeRingTest, RandomReadersMissNothing) {
   }
 }
 
+TEST_F(ChangeRingTest, BufferOfLargeChangeIsNotReused) {
+  constexpr std::size_t kLargeBytes = 50'000;
+  ChangeRing ring(1 << 16);
+  apply(ring, {"large"}, std::string(kLargeBytes, 'v'));
+  for (int i = 0; i < 50; ++i) apply(ring, {"small"}, std::string(1000, 'v'));
+  const kv::WatchHistory saved = ring.save();
+  ASSERT_FALSE(saved.rows.empty());
+  for (const Slice& rows : saved.rows) EXPECT_LT(rows.owner()->capacity(), kLargeBytes);
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -369,5 +369,22 @@ TEST(ClusterTime, TimeOfScriptsFollowsClockThatIsSetBack) {
   EXPECT_NEAR(before - time_ms(), kHour, 5000);
 }
 
+TEST(ClusterClock, WallClocksBeforeTheLoggedOffsetDoNotAdvanceTime) {
+  ClusterClock clock(kMaxReportAge);
+  clock.record_report(at_second(1), NodeId(2), {.wall = 5});
+  EXPECT_EQ(elect(clock, at_second(1), 5, {.term = kOld, .time = 1'000, .wall_offset = 60'000}),
+            1'000);
+}
+
+TEST(ClusterTime, TimeDoesNotStandStillForFormerLeaderThatWasFarAhead) {
+  ReplicaCluster cluster;
+  const std::uint64_t leader = cluster.wait_for_leader();
+  Replica& replica = cluster.at(leader);
+  const std::uint64_t now_us = replica.next_time_us(cluster.now());
+  ASSERT_TRUE(replica.receive(cluster.now(), NodeId(cluster.other_than(leader)),
+                              TimeUsed{now_us + 1000 * kHour}));
+  EXPECT_EQ(replica.next_time_us(cluster.now()), now_us);
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -1,3 +1,5 @@
+#include "kv/commands/generic/eviction.hpp"
+
 #include <gtest/gtest.h>
 
 #include <string>
@@ -246,6 +248,62 @@ TEST_F(EvictionTest, WritesContinueWhileTheDataShrinksToALowerQuota) {
   EXPECT_LE(size(), kQuota);
 }
 
+TEST_F(EvictionTest, WriteMayUseHalfOfWhatEvictionHasFreed) {
+  for (int i = 0; i < 100; ++i) call({"SET", std::to_string(i), std::string(kQuota / 10, 'v')});
+  configure("maxmemory-policy", "allkeys-lru");
+  submit_setting("maxmemory", std::to_string(kQuota));
+  for (int i = 0; i < 10 && !keyspace().max_data_bytes(); ++i) cluster.run_hop({});
+  // One eviction frees at most a fifth of the data, so the second write has to wait for another.
+  const Words script = {"EVAL", "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('DBSIZE')",
+                        "1"};
+  std::uint64_t last = 0;
+  for (const char* key : {"first", "second"}) {
+    Words words = script;
+    words.insert(words.end(), {key, std::string(kQuota * 3 / 4, 'v')});
+    last = cluster.submit(leader, words);
+  }
+  const auto keys = std::get<std::int64_t>(cluster.finish(leader, last).reply.value);
+  EXPECT_GT(keys, 50);
+  EXPECT_LT(keys, 80);
+}
+
+TEST_F(EvictionTest, RefusalsAreNotReportedWhileTheLastKeyIsBeingFreed) {
+  Words push = {"RPUSH", "list"};
+  push.resize(1000, std::string(900, 'v'));
+  call(push);
+  configure("maxmemory", std::to_string(kQuota));
+  EXPECT_TRUE(call({"SET", "k", "v"}).is_error());
+  EXPECT_TRUE(cluster.at(leader).quota_error());
+  submit_setting("maxmemory-policy", "allkeys-lru");
+  for (int i = 0; i < 20 && keyspace().key_count() > 0; ++i) cluster.run_hop({});
+  ASSERT_GT(size(), kQuota);
+  EXPECT_FALSE(cluster.at(leader).quota_error());
+}
+
+TEST_F(EvictionTest, ImportSuspendsEviction) {
+  ASSERT_EQ(call({"KV.IMPORT", "BEGIN", "", "0", "EMPTY"}), kv::Reply::ok());
+  call({"SET", "imported", std::string(kQuota, 'v')});
+  configure("maxmemory-policy", "allkeys-lru");
+  submit_setting("maxmemory", std::to_string(kQuota));
+  const Index setting = cluster.at(leader).core().last_index().next();
+  for (int i = 0; i < 10; ++i) cluster.run_hop({});
+  ASSERT_EQ(cluster.at(leader).core().last_index(), setting) << "an eviction was logged";
+  EXPECT_EQ(cluster.call(leader, {"SET", "k", "v"}).outcome, Completion::Outcome::kRefused);
+  EXPECT_EQ(keyspace().key_count(), 1U);
+}
+
+TEST_F(EvictionTest, EvictionThatIsLoggedAfterTheStartOfAnImportDoesNothing) {
+  fill("k", 1);
+  const kv::EvictionPolicy policy({.policy = "allkeys-lru"});
+  const Bytes eviction = kv::EvictionSampler()
+                             .next_request(keyspace(), cluster.state(leader).applied(), policy, 1)
+                             .value();
+  ASSERT_EQ(call({"KV.IMPORT", "BEGIN", "", "0", "MERGE"}), kv::Reply::ok());
+  const auto request = cluster.submit_encoded(leader, eviction, RequestBatch::Mode::kWrite);
+  EXPECT_EQ(cluster.finish(leader, request).reply, kv::Reply::ok());
+  EXPECT_EQ(keyspace().key_count(), 1U);
+}
+
 // The cache takes 30 % of the quota, and a queue that cannot be evicted takes 50 %. The parameter
 // is true if the cache is defined by its TTLs, and false if it is defined by its database.
 class PartialCacheTest : public EvictionTest, public testing::WithParamInterface<bool> {
@@ -303,7 +361,7 @@ TEST_P(PartialCacheTest, WriteThatNeedsTheWholeCacheSucceeds) {
 
 TEST_P(PartialCacheTest, WriteMayUseTheMarginOnceTheCacheIsEmpty) {
   EXPECT_EQ(call({"SET", "new", percent(51)}), kv::Reply::ok());
-  EXPECT_EQ(keyspace().key_count(), 2U);
+  EXPECT_EQ(existing("k", 0, 130), 0);
 }
 
 }  // namespace

@@ -54,6 +54,15 @@ TEST_P(ExpiredReads, ReadFailsIfExpiryCannotBeLogged) {
   EXPECT_EQ(cluster.completions.at(due).outcome, Completion::Outcome::kRefused);
 }
 
+TEST_P(ExpiredReads, PipelinedReadsShareOneTimeout) {
+  cluster.writes_must_wait = cluster.apply_must_wait = true;
+  cluster.run_ms(100);
+  cluster.submit(node, {"GET", "token"});
+  const auto second = start({"GET", "token"}, 1);
+  cluster.run_ms(70'000);
+  EXPECT_EQ(cluster.completions.at(second).outcome, Completion::Outcome::kRefused);
+}
+
 TEST_P(ExpiredReads, UncommittedRenewalKeepsKey) {
   hold_disks();
   start({"PEXPIRE", "token", "5000"}, 2);
@@ -121,6 +130,12 @@ TEST_F(SingleVoterClock, ShortJumpIsIgnored) {
 TEST_F(SingleVoterClock, CorrectionOfSlowClockCountsOnlyTheExcess) {
   EXPECT_EQ(ttl_with_skew(-std::chrono::years(50)), kv::Reply::integer(600));
   EXPECT_EQ(ttl_with_skew(std::chrono::seconds(30)), kv::Reply::integer(568));
+}
+
+TEST_F(SingleVoterClock, PartialCorrectionOfSlowClockIsIgnored) {
+  EXPECT_EQ(ttl_with_skew(-std::chrono::years(50)), kv::Reply::integer(600));
+  EXPECT_EQ(ttl_with_skew(-std::chrono::years(1)), kv::Reply::integer(598));
+  EXPECT_EQ(ttl_with_skew(-std::chrono::years(1)), kv::Reply::integer(596));
 }
 
 }  // namespace

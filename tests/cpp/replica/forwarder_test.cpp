@@ -154,5 +154,22 @@ TEST(Forwarder, SentRequestExpires) {
   EXPECT_EQ(forwarder.next_reply_deadline(), Instant::max());
 }
 
+TEST(Forwarder, IgnoresOtherTermsAndNodes) {
+  Forwarder forwarder;
+  const Leadership leader{NodeId(2), Term(5)};
+  QueuedWrite tagged = command(10);
+  tagged.is_tagged = true;
+  const std::uint64_t id = forwarder.send(leader, tagged, at(100)).id;
+  ASSERT_TRUE(forwarder.mark_in_doubt(leader.node, id));
+  const std::uint64_t fence = forwarder.fence(leader).value().id;
+
+  EXPECT_FALSE(forwarder.fence({leader.node, Term(6)}));
+  EXPECT_EQ(forwarder.find(Term(4), id), nullptr);
+  EXPECT_FALSE(forwarder.take_applied(Term(4), id));
+  EXPECT_TRUE(forwarder.take_skipped(Term(4), fence).empty());
+  forwarder.set_execution_time(NodeId(3), {id, Duration(9)});
+  EXPECT_EQ(forwarder.take_skipped(leader.term, fence).at(0).origin.execution_time, Duration{});
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -50,5 +50,22 @@ TEST(LeaderHealth, JointConfigurationNeedsBothMajorities) {
   EXPECT_FALSE(health_with(roles, {2}).message.contains("will step down"));
 }
 
+TEST(LeaderHealth, ReportsWritesInFlightAndEveryLaggingFollower) {
+  raft::Configuration configuration;
+  configuration.members.push_back({NodeId(1), MemberRole::kVoter, {}, {}});
+  raft::CoreStatus status;
+  status.self = NodeId(1);
+  status.ready = true;
+  status.last_log.index = Index(20'001);
+  EXPECT_FALSE(leader_health(status, configuration).healthy);
+  status.commit_index = status.last_log.index;
+  status.peers = {{NodeId(2), {}, {}, true}, {NodeId(3), {}, {}, true}};
+  status.peers[0].installing_snapshot = true;
+  status.peers[1].match_index = Index(1);
+  EXPECT_TRUE(
+      leader_health(status, configuration)
+          .message.ends_with("node 2 is receiving a snapshot, node 3 is 20000 entries behind"));
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

@@ -84,5 +84,21 @@ TEST(LogFrames, RejectsMalformedEntries) {
   }
 }
 
+TEST(LogFrames, RejectsMalformedGenesisProofAndLength) {
+  Bytes genesis;
+  encode_frame(make_entry(1, raft::EntryKind::kGenesis, "none"), genesis);
+  Bytes proof;
+  encode_frame(make_entry(1, static_cast<raft::EntryKind>(0xFF), "short"), proof);
+  for (const Bytes& frame : {genesis, proof, Bytes(kFrameHeaderBytes, '\xFF')}) {
+    BytesView in = frame;
+    EXPECT_FALSE(take_frame(in));
+  }
+}
+
+TEST(DescribeEntry, NamesOnlyCommands) {
+  EXPECT_EQ(BytesView(describe_entry(sample_log().back()).command), "set");
+  EXPECT_EQ(BytesView(describe_entry(sample_log().front()).command), "raft");
+}
+
 }  // namespace
 }  // namespace kvcluster::replica

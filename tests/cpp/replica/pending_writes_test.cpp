@@ -82,5 +82,14 @@ TEST(PendingWrites, ExpiredWriteDoesNotBlockNext) {
   EXPECT_EQ(apply(writes, 6, 2), (Outcomes{{60, true}}));
 }
 
+TEST(PendingWrites, EntryOfEarlierTermDoesNotClaimOrFailLaterWrite) {
+  PendingWrites writes;
+  writes.add(write(5, 4, 50));
+  EXPECT_EQ(writes.find(Index(5), Term(2)), nullptr);
+  writes.seal();
+  EXPECT_TRUE(writes.take_older_than(Term(4)).empty());
+  EXPECT_EQ(writes.take_older_than(Term(5)).size(), 1U);
+}
+
 }  // namespace
 }  // namespace kvcluster::replica
