@@ -86,7 +86,10 @@ void submit_data_command(const CommandCall& call, Blocker& blocker, Listeners& l
     call.submitter.batch().abandon();
     return call.send_error(fmt::format("MOVED {} {}", slot, call.view.leader_client_address()));
   }
-  if (call.client.tracking_enabled) track_reads(call, *info, listeners);
+  if (call.client.tracking_enabled) {
+    track_reads(call, *info, listeners);
+    track_replay(call, BytesView(buffer).substr(begin), listeners.watches);
+  }
   if (info->block_ms) {
     Bytes request = buffer.substr(begin);
     call.submitter.batch().abandon();

@@ -112,6 +112,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
   if (const auto& error = call.submitter.loading_error()) return call.send_error(*error);
   if (const auto error = leader_error(call.view)) return call.send_error(*error);
   Bytes& buffer = call.submitter.begin_request();
+  const std::size_t begin = buffer.size();
   const kv::Limits& limits = call.options.limits;
   const auto info =
       in_session ? kv::encode_transaction_once(call.args[1], call.args[2], transaction.watched(),
@@ -125,6 +126,7 @@ void run_exec(const CommandCall& call, Listeners& listeners) {
         (is_limit ? "EXECABORT Transaction discarded because of: " : "") + info.error().context,
         info.error().limit);
   }
+  track_replay(call, BytesView(buffer).substr(begin), listeners.watches);
   submit_transaction(call, transaction, *info, listeners);
 }
 

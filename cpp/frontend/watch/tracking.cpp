@@ -10,6 +10,7 @@
 #include "kv/codec/script_trace.hpp"
 #include "kv/commands/command_table.hpp"
 #include "kv/record/record.hpp"
+#include "kv/state/keyspace.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -81,6 +82,20 @@ bool evict_excess_keys(const PushBatch& batch, TrackedKeys& tracked) {
   return keys.empty() || tracked.replies.size() <= limit;
 }
 
+bool has_saved_reply(const kv::StateMachine& state, BytesView request) {
+  if (kv::peek_operation(request) == kv::Operation::kTransaction) {
+    return std::ranges::any_of(kv::decode_transaction(request).value().requests,
+                               [&](BytesView command) { return has_saved_reply(state, command); });
+  }
+  if (kv::peek_operation(request) != kv::Operation::kOnce) return false;
+  const kv::OnceRequest once = kv::decode_once(request).value();
+  const auto user = state.users()->find(once.user.empty() ? kv::kDefaultUser : once.user);
+  if (user == state.users()->end()) return false;
+  const auto session =
+      state.keyspace().sessions().find(kv::session_key(user->second.created_at, once.client));
+  return session && session->sequence == once.sequence;
+}
+
 }  // namespace
 
 void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners& listeners) {
@@ -113,6 +128,13 @@ void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientS
       tracked->track(key, reply, max_keys);
     }
   }
+}
+
+void track_replay(const CommandCall& call, BytesView request, KeyWatches& watches) {
+  TrackedKeys* const tracked = watches.tracked(call.client.id);
+  const kv::StateMachine* const state = call.view.state();
+  if (tracked != nullptr && state != nullptr && has_saved_reply(*state, request))
+    tracked->overflow();
 }
 
 void track_own_write(KeyWatches& watches, const ClientState& client, Index index) {

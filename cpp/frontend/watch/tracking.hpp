@@ -16,6 +16,10 @@ void track_reads(const CommandCall& call, const kv::RequestInfo& info, Listeners
 // Tracks the keys that a script has read. Requires: reply number `reply` has not been sent yet.
 void track_script_reads(KeyWatches& watches, std::size_t max_keys, const ClientState& client,
                         const kv::ScriptTrace& trace, std::uint64_t reply);
+// Invalidates all keys after the reply to `request`, if KV.ONCE will replay that reply. Its keys
+// may have changed before they were tracked. If this node has not applied the original yet, it has
+// not applied those changes either, and they are reported as usual.
+void track_replay(const CommandCall& call, BytesView request, KeyWatches& watches);
 // Records a write for NOLOOP. Requires: its reply has not been sent yet.
 void track_own_write(KeyWatches& watches, const ClientState& client, Index index);
 // Called after each command. CLIENT CACHING applies to one command or transaction.

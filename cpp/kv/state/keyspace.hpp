@@ -172,6 +172,7 @@ class Keyspace {
   [[nodiscard]] ImportState& import_state() { return import_state_; }
   [[nodiscard]] ChangeEvents& events() { return events_; }
   [[nodiscard]] Garbage& garbage() { return garbage_; }
+  [[nodiscard]] const SessionTable& sessions() const { return sessions_; }
   [[nodiscard]] SessionTable& sessions() { return sessions_; }
   [[nodiscard]] PendingPops& pending_pops() { return pending_pops_; }
   [[nodiscard]] const PendingPops& pending_pops() const { return pending_pops_; }

@@ -1,5 +1,6 @@
 // KV.ONCE with EXEC and ABORT, from the connection to the state machine.
 #include "frontend/users_fixture.hpp"
+#include "kv/commands/encode_request.hpp"
 
 namespace kvcluster::frontend {
 namespace {
@@ -112,6 +113,54 @@ TEST_F(SessionTest, SurvivesPermissionChange) {
   exec({{"INCR", "n"}});
   log_in_with({"+kv.once"});
   EXPECT_EQ(send_abort(), "*1\r\n:1\r\n");
+}
+
+class TrackedSessionTest : public SessionTest {
+ protected:
+  TrackedSessionTest() { execute({"HELLO", "3"}); }
+
+  // Leaves the connection in the state of a new one, which tracks no keys yet.
+  void restart_tracking() {
+    execute({"CLIENT", "TRACKING", "OFF"});
+    execute({"CLIENT", "TRACKING", "ON"});
+  }
+  Bytes pushes() {
+    std::size_t budget = 1000;
+    (void)connection().watcher.push_changes(ring, 1U << 20U, budget, false);
+    return received();
+  }
+
+  static constexpr BytesView kScript = "return redis.call('GET', 'k')";
+};
+
+TEST_F(TrackedSessionTest, OnlyReplayedReplyInvalidatesTheCache) {
+  for (const auto& commands : std::vector<std::vector<Argv>>{
+           {{"KV.ONCE", "c", "1", "EVAL", kScript, "0"}},
+           {{"MULTI"}, {"GET", "k"}, {"KV.ONCE", "c", "2", "EXEC"}},
+           {{"MULTI"}, {"KV.ONCE", "c", "3", "EVAL", kScript, "0"}, {"EXEC"}}}) {
+    for (const bool is_replay : {false, true}) {
+      execute({"SET", "k", is_replay ? "new" : "old"});
+      restart_tracking();
+      Bytes last;
+      for (const Argv& command : commands) last = execute(command);
+      EXPECT_TRUE(last.ends_with("old\r\n")) << last;
+      EXPECT_EQ(pushes(), is_replay ? ">2\r\n$10\r\ninvalidate\r\n_\r\n" : "");
+    }
+  }
+}
+
+TEST_F(TrackedSessionTest, ReplayOnLaggingNodeInvalidatesTheChangedKey) {
+  restart_tracking();
+  const Argv script = {"KV.ONCE", "c", "1", "EVAL", kScript, "0"};
+  send(script);
+  for (const Argv& earlier : {script, Argv{"SET", "k", "new"}}) {
+    Bytes request;
+    ASSERT_TRUE(kv::encode_request(earlier, {}, request, {.tracks_reads = true}));
+    run(request, /*is_write=*/true);
+    EXPECT_EQ(pushes(), "");
+  }
+  EXPECT_EQ(execute_pending(), "_\r\n");
+  EXPECT_EQ(pushes(), ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n");
 }
 
 }  // namespace
