@@ -96,8 +96,7 @@ LoggedTime Timekeeper::logged_time() const {
     if (entry->kind != raft::EntryKind::kCommand) continue;
     const BytesView payload = entry->payload.view();
     const auto command = kv::decode_command_entry(payload);
-    KV_CHECK(command, "a command entry must be validated before it is appended");
-    logged.time = std::max(logged.time, command->time);
+    if (command) logged.time = std::max(logged.time, command->time);
     logged.wall_offset =
         kv::StateMachine::decode_wall_offset_entry(payload).value_or(logged.wall_offset);
   }

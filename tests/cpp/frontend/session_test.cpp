@@ -126,7 +126,7 @@ class TrackedSessionTest : public SessionTest {
   }
   Bytes pushes() {
     std::size_t budget = 1000;
-    (void)connection().watcher.push_changes(ring, 1U << 20U, budget, false);
+    (void)connection().push_changes(ring, 1U << 20U, budget, false);
     return received();
   }
 
