@@ -8,6 +8,7 @@
 
 #include "client/child_process.hpp"
 #include "client/fake_node.hpp"
+#include "net/idle_clock.hpp"
 
 namespace kvcluster::client {
 namespace {
@@ -27,21 +28,25 @@ Options options_for(std::vector<Address> nodes) {
 
 std::string moved_to(const Address& address) { return "-MOVED 12182 " + address.text() + "\r\n"; }
 
-TEST(ClusterClient, ReusesConnection) {
+class ClusterClientTest : public testing::Test {
+  net::IdleClock idle_clock_;
+};
+
+TEST_F(ClusterClientTest, ReusesConnection) {
   FakeNode node(Script{"+OK\r\n", ":1\r\n"});
   ClusterClient client(options_for({node.address()}));
   EXPECT_EQ(client.call({"SET", "k", "v"}, CommandKind::kWrite), kv::Reply::ok());
   EXPECT_EQ(client.call({"DEL", "k"}, CommandKind::kWrite), kv::Reply::integer(1));
 }
 
-TEST(ClusterClient, FollowsRedirectToUnknownNode) {
+TEST_F(ClusterClientTest, FollowsRedirectToUnknownNode) {
   FakeNode leader(Script{"+OK\r\n"});
   FakeNode follower(Script{moved_to(leader.address())});
   ClusterClient client(options_for({follower.address()}));
   EXPECT_EQ(client.call({"SET", "k", "v"}, CommandKind::kWrite), kv::Reply::ok());
 }
 
-TEST(ClusterClient, FailsOverOnConnectionRefused) {
+TEST_F(ClusterClientTest, FailsOverOnConnectionRefused) {
   auto unused = ReservedPort::reserve();
   ASSERT_TRUE(unused);
   FakeNode node(Script{"+OK\r\n"});
@@ -49,14 +54,14 @@ TEST(ClusterClient, FailsOverOnConnectionRefused) {
   EXPECT_EQ(client.call({"SET", "k", "v"}, CommandKind::kWrite), kv::Reply::ok());
 }
 
-TEST(ClusterClient, FailsOverOnMaxClients) {
+TEST_F(ClusterClientTest, FailsOverOnMaxClients) {
   FakeNode full({}, "-ERR max number of clients reached\r\n");
   FakeNode node(Script{"+OK\r\n"});
   ClusterClient client(options_for({full.address(), node.address()}));
   EXPECT_EQ(client.call({"SET", "k", "v"}, CommandKind::kWrite), kv::Reply::ok());
 }
 
-TEST(ClusterClient, ConnectFailsFastIfUnreachable) {
+TEST_F(ClusterClientTest, ConnectFailsFastIfUnreachable) {
   auto unused = ReservedPort::reserve();
   ASSERT_TRUE(unused);
   const auto connected = ClusterClient(options_for({{"127.0.0.1", unused->number()}})).connect();
@@ -65,7 +70,7 @@ TEST(ClusterClient, ConnectFailsFastIfUnreachable) {
   EXPECT_THAT(connected.error().context, HasSubstr("Connection refused"));
 }
 
-TEST(ClusterClient, DoesNotRetryPlainWriteAfterDisconnect) {
+TEST_F(ClusterClientTest, DoesNotRetryPlainWriteAfterDisconnect) {
   FakeNode one(Script{FakeNode::kDisconnect});
   FakeNode two(Script{"+OK\r\n"});
   ClusterClient client(options_for({one.address(), two.address()}));
@@ -75,7 +80,7 @@ TEST(ClusterClient, DoesNotRetryPlainWriteAfterDisconnect) {
   EXPECT_THAT(two.commands(), IsEmpty());
 }
 
-TEST(ClusterClient, ReadFailsOverOnTimeout) {
+TEST_F(ClusterClientTest, ReadFailsOverOnTimeout) {
   FakeNode one(Script{FakeNode::kNoReply});
   FakeNode two(Script{"$1\r\nv\r\n"});
   ClusterClient client(options_for({one.address(), two.address()}));
@@ -83,7 +88,7 @@ TEST(ClusterClient, ReadFailsOverOnTimeout) {
 }
 
 // The retry is safe because the first node hangs before the command is sent.
-TEST(ClusterClient, PlainWriteFailsOverOnHandshakeTimeout) {
+TEST_F(ClusterClientTest, PlainWriteFailsOverOnHandshakeTimeout) {
   FakeNode one(Script{FakeNode::kNoReply});
   FakeNode two(Script{"+OK\r\n", "+OK\r\n"});
   auto options = options_for({one.address(), two.address()});
@@ -92,7 +97,7 @@ TEST(ClusterClient, PlainWriteFailsOverOnHandshakeTimeout) {
   EXPECT_EQ(client.call({"SET", "k", "v"}, CommandKind::kWrite), kv::Reply::ok());
 }
 
-TEST(ClusterClient, AuthenticatesBeforeFirstCommand) {
+TEST_F(ClusterClientTest, AuthenticatesBeforeFirstCommand) {
   FakeNode node(Script{"+OK\r\n", "+PONG\r\n"}, "-NOAUTH as in version 0.4.0\r\n");
   auto options = options_for({node.address()});
   options.password = "secret";
@@ -101,7 +106,7 @@ TEST(ClusterClient, AuthenticatesBeforeFirstCommand) {
   EXPECT_THAT(node.commands(), ElementsAre("AUTH secret", "PING"));
 }
 
-TEST(ClusterClient, DoesNotRetryWrongPassword) {
+TEST_F(ClusterClientTest, DoesNotRetryWrongPassword) {
   FakeNode one(Script{"-WRONGPASS invalid username-password pair\r\n"});
   FakeNode two;
   auto options = options_for({one.address(), two.address()});
@@ -111,7 +116,7 @@ TEST(ClusterClient, DoesNotRetryWrongPassword) {
   EXPECT_THAT(two.commands(), IsEmpty());
 }
 
-TEST(ClusterClient, SendsPasswordInHello) {
+TEST_F(ClusterClientTest, SendsPasswordInHello) {
   FakeNode node(Script{"%1\r\n+proto\r\n:3\r\n", "%1\r\n+role\r\n+leader\r\n"});
   auto options = options_for({node.address()});
   options.resp3 = true;
@@ -122,23 +127,18 @@ TEST(ClusterClient, SendsPasswordInHello) {
   EXPECT_THAT(node.commands(), ElementsAre("HELLO 3 AUTH default secret", "KV.STATUS"));
 }
 
-TEST(ClusterClient, NonRespServerIsUnavailable) {
+TEST_F(ClusterClientTest, NonRespServerIsUnavailable) {
   FakeNode node({}, "HTTP/1.1 400 Bad Request\r\n");
   auto options = options_for({node.address()});
   options.timeouts.call = std::chrono::milliseconds(100);
   ClusterClient client(options);
-  const auto call = [&] { return client.call({"SET", "k", "v"}, CommandKind::kWrite); };
-  auto reply = call();
-  // The deadline can expire before the last attempt reads its reply. The call then reports a
-  // timeout instead of the protocol error, so try again.
-  for (int i = 0; i < 9 && !reply && !reply.error().context.contains("invalid RESP"); ++i)
-    reply = call();
+  const auto reply = client.call({"SET", "k", "v"}, CommandKind::kWrite);
   ASSERT_FALSE(reply);
   EXPECT_EQ(reply.error().code, ErrorCode::kUnavailable);
   EXPECT_THAT(reply.error().context, HasSubstr("invalid RESP"));
 }
 
-TEST(ClusterClient, MalformedReplyMeansUnknownOutcome) {
+TEST_F(ClusterClientTest, MalformedReplyMeansUnknownOutcome) {
   FakeNode node(Script{"+OK\r\n", "HTTP/1.1 400 Bad Request\r\n"});
   ClusterClient client(options_for({node.address()}));
   ASSERT_TRUE(client.call({"SET", "k", "u"}, CommandKind::kWrite));

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "net/idle_clock.hpp"
 #include "net/loop.hpp"
 #include "net/raw_client.hpp"
 
@@ -57,6 +58,7 @@ class ClientConnectionTest : public testing::Test, protected ClientHandler {
     return echo(conn, bytes.substr(0, end + 1));
   }
 
+  IdleClock idle_clock;
   Loop loop;
   ClientOptions options;
   std::unique_ptr<Listener> listener;
@@ -201,7 +203,7 @@ TEST_F(ClientConnectionTest, WaitingClientIsNotIdle) {
   waiting = true;
   RawClient client(loop, listener->address());
   client.send("x");
-  ASSERT_TRUE(loop.run_until([&] { return idle_checks == 3; }));
+  ASSERT_TRUE(loop.run_until([&] { return idle_checks >= 3; }));
   EXPECT_TRUE(close_reasons.empty());
   waiting = false;
   ASSERT_TRUE(loop.run_until([&] { return client.disconnected(); }));

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "net/idle_clock.hpp"
 #include "net/listener.hpp"
 #include "net/loop.hpp"
 #include "net/peer_tls.hpp"
@@ -58,6 +59,7 @@ class ClientTlsTest : public testing::Test {
     return result.value_or(fail(ErrorCode::kTimeout, "handshake timed out"));
   }
 
+  IdleClock idle_clock;
   Loop loop;
   asio::thread_pool worker{1};
   SelfSignedCertificate certificate;

@@ -7,9 +7,11 @@
 
 #include <algorithm>
 #include <asio/read.hpp>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "net/idle_clock.hpp"
 #include "net/loop.hpp"
 #include "net/raw_client.hpp"
 #include "net/tcp.hpp"
@@ -34,6 +36,7 @@ class ListenerTest : public testing::Test {
     listener = std::move(*opened);
   }
 
+  std::optional<IdleClock> idle_clock{std::in_place};
   Loop loop;
   std::vector<Incoming> clients;
   std::vector<Incoming> peers;
@@ -300,6 +303,7 @@ class DescriptorExhauster {
 };
 
 TEST_F(ListenerTest, RecoversFromDescriptorExhaustion) {
+  idle_clock.reset();  // its thread needs descriptors
   open();
   // The first connection also warms UBSan's type cache. UBSan opens a pipe to validate each new
   // dynamic type and reports a false positive if no descriptor is available.
@@ -311,15 +315,18 @@ TEST_F(ListenerTest, RecoversFromDescriptorExhaustion) {
   {
     const ScopedDescriptorLimit limit;
     const DescriptorExhauster exhauster;
-    EXPECT_TRUE(loop.run_until([&] { return listener->counters().accept_errors == 1; }));
+    EXPECT_TRUE(loop.run_until([&] { return listener->counters().accept_errors > 0; }));
   }
   EXPECT_TRUE(loop.run_until([&] { return clients.size() == 2; }));
 }
 
 // If descriptors ran out, the WAL could not open its next segment and the node would exit.
 TEST_F(ListenerTest, ConnectionFloodLeavesReservedDescriptors) {
+  idle_clock.reset();  // its thread needs descriptors
   const ScopedDescriptorLimit limit;
-  open();
+  ListenerOptions options;
+  options.first_bytes_timeout = std::chrono::hours(1);
+  open(options);
   std::vector<std::unique_ptr<RawClient>> connections;  // both ends are in this process
   for (const BytesView first_bytes : {BytesView(), BytesView("x")}) {
     for (int i = 0; i < 55; ++i) {

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/idle_clock.hpp"
 #include "net/inbound_link.hpp"
 #include "net/listener.hpp"
 #include "net/loop.hpp"
@@ -118,6 +119,7 @@ class PeerTest : public testing::Test {
         loop.run_until([&] { return node1.link->is_up() && node2.inbound_links.size() == 1; }));
   }
 
+  IdleClock idle_clock;
   Loop loop;
   Node node1{loop, 1};
   Node node2{loop, 2};

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "frontend/pipeline_fixture.hpp"
+#include "net/idle_clock.hpp"
 #include "net/ip_address.hpp"
 #include "net/listener.hpp"
 #include "server/client_socket.hpp"
@@ -156,6 +157,7 @@ class ClientsTest : public ::testing::Test {
   std::size_t request_count = 0;
   int accepted_fd = -1;  // the most recently accepted socket
 
+  net::IdleClock idle_clock;
   asio::io_context io;
   asio::io_context client_io;
   net::FlushQueue flush_queue;

@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "frontend/pipeline_fixture.hpp"
+#include "net/idle_clock.hpp"
 #include "server/http_endpoints.hpp"
 
 namespace kvcluster::server {
@@ -190,6 +191,7 @@ class HttpServerTest : public ::testing::Test {
     return received;
   }
 
+  net::IdleClock idle_clock;
   asio::io_context io;
   net::FlushQueue flush_queue;
   std::unique_ptr<HttpServer> server;

@@ -1,13 +1,14 @@
-// A fixture that runs a cluster in this process, with real disks and sockets on ephemeral ports.
+// A fixture that runs a cluster in this process, with real files and sockets on ephemeral ports.
+// The nodes read an IdleClock, so a slow machine does not cause elections.
 #pragma once
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
-#include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
@@ -20,8 +21,11 @@
 #include <utility>
 #include <vector>
 
+#include "net/idle_clock.hpp"
+#include "server/clock.hpp"
 #include "server/resp_client.hpp"
 #include "server/server.hpp"
+#include "storage/temporary_directory.hpp"
 
 namespace kvcluster::server::testing {
 
@@ -56,17 +60,10 @@ class NodeClusterTest : public ::testing::Test {
   ~NodeClusterTest() override {
     nodes.clear();
     if (HasFailure()) print_logs();
-    std::error_code ignored;
-    std::filesystem::remove_all(root_, ignored);
   }
 
  protected:
   static constexpr auto kTimeout = std::chrono::seconds(30);
-
-  NodeClusterTest() {
-    root_ = (std::filesystem::temp_directory_path() / "kv-nodes-XXXXXX").string();
-    EXPECT_NE(::mkdtemp(root_.data()), nullptr);
-  }
 
   // Optional hook that adjusts each node's options. Set it before start().
   std::function<void(settings::NodeOptions&)> configure;
@@ -93,8 +90,16 @@ class NodeClusterTest : public ::testing::Test {
     nodes[id] = std::move(*started);
   }
 
+  // Returns when every node is connected to the others and knows the leader.
   void start_all(std::uint64_t count = 3) {
     for (std::uint64_t id = 1; id <= count; ++id) start(id, count);
+    ASSERT_TRUE(eventually([&] {
+      return std::ranges::all_of(nodes, [&](const auto& entry) {
+        const frontend::NodeStatus current = status(entry.first);
+        return current.phase == node::Phase::kServing && current.core.leader != kNoNode &&
+               std::ranges::all_of(current.members, &frontend::MemberStatus::connected);
+      });
+    }));
   }
 
   void stop(std::uint64_t id) {
@@ -110,12 +115,11 @@ class NodeClusterTest : public ::testing::Test {
 
   // Polls until `condition` holds. Returns false after kTimeout.
   [[nodiscard]] bool eventually(const std::function<bool()>& condition) {
-    const auto deadline = std::chrono::steady_clock::now() + kTimeout;
+    const auto deadline = monotonic_now() + kTimeout;
     while (!condition()) {
-      if (std::chrono::steady_clock::now() > deadline) return false;
-      if (nodes.empty()) continue;
+      if (nodes.empty() || monotonic_now() > deadline) return false;
       // Pause between polls, but wake up early if the node exits.
-      (void)nodes.begin()->second->wait_for(std::chrono::milliseconds(2));
+      (void)nodes.begin()->second->wait_for(net::IdleClock::kStep);
     }
     return true;
   }
@@ -170,12 +174,16 @@ class NodeClusterTest : public ::testing::Test {
 
   [[nodiscard]] std::uint16_t port(std::uint64_t id) { return ports_[id].port(); }
   [[nodiscard]] std::string directory(std::uint64_t id) const {
-    return root_ + "/node-" + std::to_string(id);
+    return root_.file("node-" + std::to_string(id));
   }
   [[nodiscard]] std::string log_file(std::uint64_t id) const { return directory(id) + ".log"; }
   [[nodiscard]] std::string read_log(std::uint64_t id) const {
     std::ifstream file(log_file(id));
     return {std::istreambuf_iterator<char>(file), {}};
+  }
+  // Waits for `text` in the node's log, which a background thread writes.
+  [[nodiscard]] bool eventually_logs(std::uint64_t id, const std::string& text) {
+    return eventually([&] { return read_log(id).contains(text); });
   }
 
   void print_logs() const {
@@ -187,7 +195,8 @@ class NodeClusterTest : public ::testing::Test {
   std::map<std::uint64_t, std::unique_ptr<Server>> nodes;
 
  private:
-  std::string root_;
+  net::IdleClock idle_clock_{CLOCK_BOOTTIME};
+  storage::testing::TemporaryDirectory root_;
   std::map<std::uint64_t, ReservedPort> ports_;
 };
 

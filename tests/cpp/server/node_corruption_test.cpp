@@ -77,8 +77,7 @@ class NodeCorruption : public testing::NodeClusterTest {
     ASSERT_TRUE(eventually([&] {
       return status(id).phase == node::Phase::kServing && converged(keys);
     })) << status(id).core.applied.value();
-    EXPECT_TRUE(eventually(
-        [&] { return read_log(id).contains("the state matches the majority's again"); }));
+    EXPECT_TRUE(eventually_logs(id, "the state matches the majority's again"));
     EXPECT_THAT(read_log(id), AllOf(HasSubstr("corruption detected: "), HasSubstr(file)));
     EXPECT_FALSE(std::filesystem::exists(directory(id) + "/REPAIR"));
     std::filesystem::remove(log_file(id));
@@ -107,9 +106,12 @@ TEST_F(NodeCorruption, RepairsWalAtAnyOffset) {
 
 TEST_F(NodeCorruption, RepairsGenesisFromConfiguredPeers) {
   start_all();
-  write(leader(), "key", 30);
+  // A follower that lags behind would log the writes in fewer records.
+  for (std::uint64_t keys = 1; keys <= 30; ++keys) {
+    write(leader(), "key" + std::to_string(keys), 1);
+    ASSERT_TRUE(eventually([&] { return converged(keys); }));
+  }
   const std::uint64_t victim = follower();
-  ASSERT_TRUE(eventually([&] { return converged(30); }));
   stop(victim);
   // Corrupt the second to fifth records, which include the genesis entry.
   const std::vector<std::size_t> offsets = record_offsets(victim);
@@ -219,8 +221,8 @@ TEST_F(NodeCheckpointCorruption, CorruptPageIsRepairedOrUnused) {
     start(victim);
     ASSERT_TRUE(eventually(
         [&] { return status(victim).phase == node::Phase::kServing && converged(300); }));
+    stop(victim);  // flushes the log
     if (read_log(victim).find("corruption detected: checkpoint-") != std::string::npos) ++repaired;
-    stop(victim);
     std::filesystem::remove(log_file(victim));
   }
   EXPECT_GT(repaired, 2);
@@ -237,9 +239,7 @@ TEST_F(NodeCheckpointCorruption, LeaderNeverServesCorruptRecord) {
   corrupt_sentinel(victim);
   testing::RespClient client(port(victim));
   EXPECT_EQ(client.text({"GET", "sentinel"}), "(closed)");
-  EXPECT_TRUE(eventually([&] {
-    return read_log(victim).find("the state matches the majority's again") != std::string::npos;
-  }));
+  EXPECT_TRUE(eventually_logs(victim, "the state matches the majority's again"));
   EXPECT_THAT(read_log(victim),
               HasSubstr("corruption detected: " + directory(victim) + "/checkpoint-"));
   EXPECT_TRUE(eventually([&] { return converged(201); }));
@@ -309,13 +309,12 @@ TEST_F(NodeCheckpointCorruption, ExpirationTriggersRepair) {
   const std::uint64_t victim = leader();
   {
     testing::RespClient client(port(victim));
-    ASSERT_EQ(client.text({"SET", "sentinel", kSentinel, "PX", "8000"}), "OK");
+    ASSERT_EQ(client.text({"SET", "sentinel", kSentinel, "PX", "60000"}), "OK");
   }
   ASSERT_NO_FATAL_FAILURE(flush_to_checkpoint(victim));
   corrupt_sentinel(victim);
-  EXPECT_TRUE(eventually([&] {
-    return read_log(victim).find("the state matches the majority's again") != std::string::npos;
-  }));
+  net::IdleClock::skip(std::chrono::seconds(60));
+  EXPECT_TRUE(eventually_logs(victim, "the state matches the majority's again"));
   EXPECT_TRUE(eventually([&] { return converged(200); }));
 }
 
@@ -355,7 +354,7 @@ TEST_F(NodeCorruption, AllWalsCorruptReportsFileAndOffset) {
     const std::vector<std::size_t> offsets = record_offsets(id);
     flip_bit(first_segment(id), offsets[offsets.size() / 2] + 9);
   }
-  start_all();
+  for (std::uint64_t id = 1; id <= 3; ++id) start(id);
   for (std::uint64_t id = 1; id <= 3; ++id) {
     testing::RespClient client(port(id));
     EXPECT_TRUE(eventually([&] {
@@ -365,8 +364,7 @@ TEST_F(NodeCorruption, AllWalsCorruptReportsFileAndOffset) {
                 AllOf(HasSubstr("wal/segment-0000000001, offset "), HasSubstr("Restore")));
     EXPECT_THAT(client.text({"GET", "key1"}), HasSubstr("LOADING"));
     EXPECT_EQ(status(id).core.leader, kNoNode);
-    EXPECT_TRUE(
-        eventually([&] { return read_log(id).find("cannot be repaired") != std::string::npos; }));
+    EXPECT_TRUE(eventually_logs(id, "cannot be repaired"));
   }
 }
 

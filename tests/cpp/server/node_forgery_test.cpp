@@ -152,7 +152,7 @@ TEST_F(NodeForgery, InvalidMessageOnlyClosesConnection) {
       EXPECT_TRUE(peer.wait_closed());
     }
   }
-  EXPECT_THAT(read_log(1), HasSubstr("malformed command entry"));
+  EXPECT_TRUE(eventually_logs(1, "malformed command entry"));
   start(2);
   expect_healthy();
 }

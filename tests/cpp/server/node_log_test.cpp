@@ -12,6 +12,8 @@
 #include <sstream>
 #include <string>
 
+#include "net/idle_clock.hpp"
+#include "server/clock.hpp"
 #include "storage/temporary_directory.hpp"
 
 namespace kvcluster::server {
@@ -68,12 +70,13 @@ class StderrPipe {
 
 TEST(NodeLog, FullPipeDoesNotBlock) {
   const StderrPipe pipe;
-  const auto begin = std::chrono::steady_clock::now();
+  const net::IdleClock idle_clock(CLOCK_BOOTTIME);  // counts only the time spent blocked
+  const Instant begin = monotonic_now();
   {
     const auto log = open_log();
     for (int line = 0; line < 50'000; ++line) log->info("a line that nobody reads");
   }
-  EXPECT_LT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(10));
+  EXPECT_LT(monotonic_now() - begin, std::chrono::seconds(10));
 }
 
 TEST(NodeLog, ReportsDroppedLines) {

@@ -101,7 +101,7 @@ TEST_F(NodePeers, SnapshotResumesAfterReconnect) {
     options.memtable_bytes = 64U << 10U;
     options.wal_checkpoint_bytes = 64U << 10U;
     options.retained_log_bytes = 0;
-    options.snapshot_chunk_bytes = 4U << 10U;
+    options.snapshot_chunk_bytes = 16U << 10U;
   };
   start_all();
   const std::uint64_t offline = follower();

@@ -67,9 +67,8 @@ TEST_F(NodeRepair, StartupScrubDetectsDigestMismatch) {
   stop(victim);
   change_value(victim, "key7", Digest::kUnchanged);
   start(victim);
-  EXPECT_TRUE(
-      eventually([&] { return read_log(victim).contains("do not match the state checksum"); }));
-  EXPECT_TRUE(eventually([&] { return read_log(victim).contains("repaired: "); }));
+  EXPECT_TRUE(eventually_logs(victim, "do not match the state checksum"));
+  EXPECT_TRUE(eventually_logs(victim, "repaired: "));
   EXPECT_TRUE(eventually([&] { return status(victim).phase == node::Phase::kServing; }));
   EXPECT_TRUE(eventually([&] { return converged(100); }));
 }
@@ -85,12 +84,8 @@ TEST_F(NodeRepair, RepairsDivergedState) {
   ASSERT_EQ(read_log(victim).find("corruption detected: "), std::string::npos);
   testing::RespClient client(port(leader()));
   ASSERT_EQ(client.text({"SET", "key8", "new"}), "OK");
-  EXPECT_TRUE(eventually([&] {
-    return read_log(victim).find("state differs from the majority's") != std::string::npos;
-  }));
-  EXPECT_TRUE(eventually([&] {
-    return read_log(victim).find("the state matches the majority's again") != std::string::npos;
-  }));
+  EXPECT_TRUE(eventually_logs(victim, "state differs from the majority's"));
+  EXPECT_TRUE(eventually_logs(victim, "the state matches the majority's again"));
   EXPECT_TRUE(eventually([&] { return converged(100); }));
   EXPECT_EQ(status(victim).phase, node::Phase::kServing);
 

@@ -131,6 +131,7 @@ TEST_F(NodeStreams, SnapshotIncludesStreams) {
                 "0-" + std::to_string(i));
     }
   }
+  ASSERT_TRUE(eventually([&] { return status(leader()).core.first_index > Index(100); }));
   start(offline);
   EXPECT_TRUE(eventually([&] { return converged(1); }));
   EXPECT_GT(status(offline).storage.snapshots_installed, 0U);

@@ -1,4 +1,4 @@
-// A blocking RESP client for tests, with a 20 s socket timeout.
+// A blocking RESP client for tests, with a 60 s socket timeout.
 #pragma once
 
 #include <arpa/inet.h>
@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdint>
 #include <initializer_list>
 #include <optional>
@@ -21,7 +22,7 @@ namespace kvcluster::server::testing {
 class RespClient {
  public:
   explicit RespClient(std::uint16_t port) : socket_(::socket(AF_INET, SOCK_STREAM, 0)) {
-    const timeval timeout{20, 0};
+    const timeval timeout{60, 0};
     ::setsockopt(socket_, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
     ::setsockopt(socket_, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout));
     sockaddr_in address{};
@@ -52,7 +53,7 @@ class RespClient {
     return true;
   }
 
-  // Returns nullopt on disconnect, timeout or protocol error.
+  // Returns nullopt on disconnect or protocol error. A timeout also fails the test.
   std::optional<kv::Reply> receive() {
     for (;;) {
       const auto outcome = parser_.parse(input_);
@@ -61,6 +62,8 @@ class RespClient {
       if (outcome == wire::RespReplyParser::Outcome::kError) return std::nullopt;
       char buffer[4096];
       const ssize_t bytes_read = ::recv(socket_, buffer, sizeof(buffer), 0);
+      if (bytes_read < 0 && errno == EINTR) continue;
+      EXPECT_FALSE(bytes_read < 0 && errno == EAGAIN) << "the node neither replied nor hung up";
       if (bytes_read <= 0) return std::nullopt;
       input_.append(buffer, static_cast<std::size_t>(bytes_read));
     }

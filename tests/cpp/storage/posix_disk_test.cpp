@@ -24,7 +24,7 @@ class PosixDiskTest : public ::testing::Test {
     EXPECT_EQ(::stat(directory.file(name).c_str(), &info), 0);
     return info.st_mode & 07777;
   }
-  testing::TemporaryDirectory directory;
+  testing::TemporaryDirectory directory{std::filesystem::temp_directory_path()};  // a real disk
   std::unique_ptr<Disk> disk;
 };
 

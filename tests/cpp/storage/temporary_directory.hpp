@@ -3,16 +3,27 @@
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <filesystem>
 #include <string>
 
 namespace kvcluster::storage::testing {
 
+// Prefers a file system in memory, because a sync on a busy disk can take a second. In containers,
+// /dev/shm is often too small.
+inline std::filesystem::path fast_temporary_root() {
+  std::error_code error;
+  const bool has_room = std::filesystem::space("/dev/shm", error).available >= (2U << 30U);
+  if (!error && has_room && ::access("/dev/shm", W_OK) == 0) return "/dev/shm";
+  return std::filesystem::temp_directory_path();
+}
+
 class TemporaryDirectory {
  public:
-  TemporaryDirectory() {
-    path_ = (std::filesystem::temp_directory_path() / "kv-storage-XXXXXX").string();
+  TemporaryDirectory() : TemporaryDirectory(fast_temporary_root()) {}
+  explicit TemporaryDirectory(const std::filesystem::path& root) {
+    path_ = (root / "kv-storage-XXXXXX").string();
     EXPECT_NE(::mkdtemp(path_.data()), nullptr);
   }
   ~TemporaryDirectory() {
