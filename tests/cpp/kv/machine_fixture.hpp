@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <chrono>
+#include <ctime>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -166,9 +168,10 @@ class BasicMachine : ProgressReporter {
   WallMillis clock_ms = kStartMs;
 
  private:
+  // Uses processor time, so that other processes cannot make a request exceed its time limit.
   Instant report_progress() override {
-    const auto now = std::chrono::steady_clock::now().time_since_epoch();
-    return Instant(std::chrono::duration_cast<Duration>(now));
+    static_assert(CLOCKS_PER_SEC == std::micro::den);
+    return Instant(std::chrono::microseconds(std::clock()));
   }
   [[nodiscard]] Index next_index() const { return state.applied().next(); }
 };

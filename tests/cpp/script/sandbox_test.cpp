@@ -14,11 +14,20 @@ class ScriptSandbox : public testing::Test {
  protected:
   std::string eval(const std::string& script) { return machine.run({"EVAL", script, "0"}); }
 
+  // Returns the processor time of a fixed loop, as a unit that scales with the machine's speed.
+  static std::clock_t time_reference_loop() {
+    Machine reference;
+    const std::clock_t start = std::clock();
+    EXPECT_EQ(reference.run({"EVAL", "for i = 1, 5e6 do end", "0"}), "nil");
+    return std::clock() - start;
+  }
+
   void expect_abort(const std::string& script, BytesView setting) {
     SCOPED_TRACE(script.substr(0, 200));
-    const std::clock_t start = std::clock();  // CPU time is independent of system load
+    static const std::clock_t kReferenceTime = time_reference_loop();
+    const std::clock_t start = std::clock();
     const std::string reply = eval("redis.call('set', 'written', 1) " + script);
-    EXPECT_LT(std::clock() - start, 3 * CLOCKS_PER_SEC);
+    EXPECT_LT(std::clock() - start, 35 * kReferenceTime);
     EXPECT_TRUE(reply.starts_with("-ERR") && reply.contains(setting)) << reply.substr(0, 200);
     machine.limits = {};
     EXPECT_EQ(eval("return redis.call('dbsize')"), "0");
