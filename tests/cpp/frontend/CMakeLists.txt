@@ -12,6 +12,7 @@ kv_test(frontend
     loading_test.cpp
     presence_test.cpp
     reply_queue_test.cpp
+    session_pop_test.cpp
     session_test.cpp
     stale_users_test.cpp
     stats_test.cpp
