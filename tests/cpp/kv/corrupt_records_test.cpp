@@ -235,8 +235,6 @@ constexpr const char* kCommands[] = {
     "DEL list",
     "DEL stream",
     "SET set text",
-    "FLUSHDB",
-    "FLUSHALL",
 };
 
 // A state machine that has just started from the checkpoint.
@@ -277,26 +275,40 @@ class RestartedMachine {
   WallMillis now_ = kStartMs;
 };
 
-class CorruptRecordTest : public testing::TestWithParam<const char*> {};
-
-TEST_P(CorruptRecordTest, ReachesTheCaller) {
+// Corrupts in turn the records that `command` reads at positions first, first + stride, ...
+void expect_corruption_reaches_caller(const char* command, std::size_t first, std::size_t stride) {
   const Checkpoint checkpoint;
-  for (std::size_t intact_records = 0;; ++intact_records) {
+  for (std::size_t intact_records = first;; intact_records += stride) {
     RestartedMachine machine(checkpoint, intact_records);
     const auto reply = catch_corruption([&]() -> Result<std::string> {
-      std::string text = reply_string(machine.run(GetParam()));
+      std::string text = reply_string(machine.run(command));
       machine.purge(2);
       return text;
     });
     ASSERT_NE(reply.has_value(), machine.found_corruption()) << intact_records;
     if (!reply) continue;
     EXPECT_FALSE(reply->starts_with('-')) << *reply;
-    EXPECT_GT(intact_records, 0U);
+    EXPECT_GT(intact_records, first);
     return;
   }
 }
 
+class CorruptRecordTest : public testing::TestWithParam<const char*> {};
+
+TEST_P(CorruptRecordTest, ReachesTheCaller) { expect_corruption_reaches_caller(GetParam(), 0, 1); }
+
 INSTANTIATE_TEST_SUITE_P(Commands, CorruptRecordTest, testing::ValuesIn(kCommands));
+
+// A flush reads every record, so several tests share the positions.
+class CorruptFlushTest : public testing::TestWithParam<std::size_t> {};
+constexpr std::size_t kFlushShards = 12;
+
+TEST_P(CorruptFlushTest, ReachesTheCaller) {
+  expect_corruption_reaches_caller("FLUSHDB", GetParam(), kFlushShards);
+  expect_corruption_reaches_caller("FLUSHALL", GetParam(), kFlushShards);
+}
+
+INSTANTIATE_TEST_SUITE_P(Shards, CorruptFlushTest, testing::Range<std::size_t>(0, kFlushShards));
 
 }  // namespace
 }  // namespace kvcluster::kv

@@ -22,6 +22,8 @@ Words generate(const kv::Command& command, Random& random) {
 
 class EntryCostTest : public testing::Test {
  protected:
+  [[nodiscard]] virtual bool covers(kv::Operation /*operation*/) const { return true; }
+
   void check(BytesView request, const std::string& name, std::size_t commands = 1) {
     EntryCost cost(is_late);
     if (const auto violation = cost.check(request, commands))
@@ -33,6 +35,7 @@ class EntryCostTest : public testing::Test {
   void check_all_forms(const Words& words) {
     const Bytes encoded = EntryCost::encode(words);
     if (encoded.empty() || kv::needs_dry_run(encoded) || !seen.insert(encoded).second) return;
+    if (!covers(kv::summarize_request(encoded).operation)) return;
     const std::string name = fmt::format("{}", fmt::join(words, " "));
     check(encoded, name);
 
@@ -51,7 +54,17 @@ class EntryCostTest : public testing::Test {
   std::set<kv::Operation> succeeded;
 };
 
-TEST_F(EntryCostTest, EveryDirectWriteIsBounded) {
+constexpr int kShards = 3;
+
+// Divides the operations among kShards tests.
+class EntryCostShard : public EntryCostTest, public testing::WithParamInterface<int> {
+ protected:
+  [[nodiscard]] bool covers(kv::Operation operation) const override {
+    return static_cast<int>(operation) % kShards == GetParam();
+  }
+};
+
+TEST_P(EntryCostShard, EveryDirectWriteIsBounded) {
   Random random(1);
   for (const kv::DataCommand* command : kv::data_commands()) {
     const std::size_t before = seen.size();
@@ -108,10 +121,12 @@ TEST_F(EntryCostTest, EveryDirectWriteIsBounded) {
 
   for (std::uint8_t number = 0; kv::Operation{number} <= kv::Operation::kMax; ++number) {
     const kv::OperationSpec* const spec = kv::find_operation(kv::Operation{number});
-    if (spec == nullptr || spec->write_path == kv::evaluated) continue;
+    if (spec == nullptr || spec->write_path == kv::evaluated || !covers(spec->code)) continue;
     EXPECT_TRUE(succeeded.contains(spec->code)) << "operation " << int{number} << " never ran";
   }
 }
+
+INSTANTIATE_TEST_SUITE_P(All, EntryCostShard, testing::Range(0, kShards));
 
 TEST_F(EntryCostTest, ExpiredFieldsAreNotScanned) {
   is_late = true;

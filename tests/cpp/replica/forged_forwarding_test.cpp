@@ -119,15 +119,22 @@ class ForgeryRun {
   std::uint64_t first_connection_ = 1;  // the connections before it send no more requests
 };
 
-TEST(ForgedForwarding, FailsNoCheckAndLeavesNoRequestPending) {
+// Each instance runs kForgerySeeds seeds, starting at its parameter.
+class ForgedForwarding : public ::testing::TestWithParam<std::uint64_t> {};
+constexpr std::uint64_t kForgerySeeds = 40;
+
+TEST_P(ForgedForwarding, FailsNoCheckAndLeavesNoRequestPending) {
   const ThrowingChecks guard;
-  for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+  for (std::uint64_t seed = GetParam(); seed < GetParam() + kForgerySeeds; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     ForgeryRun run(seed, seed % 2 == 0 ? kFirstLevel : kSupportedLevels.newest);
     for (int i = 0; i < 300; ++i) ASSERT_NO_THROW(run.step());
     ASSERT_NO_THROW(ASSERT_TRUE(run.drain()));
   }
 }
+
+INSTANTIATE_TEST_SUITE_P(Seeds, ForgedForwarding,
+                         ::testing::Range<std::uint64_t>(1, 200, kForgerySeeds));
 
 }  // namespace
 }  // namespace kvcluster::replica

@@ -144,8 +144,12 @@ TEST(ScriptLanguage, TableLibrary) {
             "[9 2 3]");
 }
 
+// The parameter is the position of the first argument in the table `nasty`.
+class EdgeCaseArguments : public testing::TestWithParam<int> {};
+
 // Calls every library function with all combinations of two and three edge-case arguments.
-TEST(ScriptLanguage, EdgeCaseArgumentsDoNotCrash) {
+TEST_P(EdgeCaseArguments, DoNotCrash) {
+  const int first = GetParam();
   Machine machine;
   const Reply names = [&] {
     Bytes encoded;
@@ -168,10 +172,9 @@ TEST(ScriptLanguage, EdgeCaseArgumentsDoNotCrash) {
   ASSERT_GT(items.size(), 90U);
   for (const Reply& item : items) {
     const std::string name = std::get<BulkString>(item.value).bytes;
-    for (int first = 1; first <= 18; ++first) {
-      machine.limits.max_memory_bytes = 4U << 20U;
-      machine.limits.max_execution_time = std::chrono::milliseconds(30);
-      machine.run({"EVAL", R"lua(
+    machine.limits.max_memory_bytes = 4U << 20U;
+    machine.limits.max_execution_time = std::chrono::milliseconds(30);
+    machine.run({"EVAL", R"lua(
         local nasty = {0, 1, -1, -2, 2^31, -2^31, 2^31 - 1, 2^53, -2^53, 1/0, 0/0, '', 'a.c', '%d+*',
                        {}, {1, 2, 3}, true, function() return 1 end}
         local library, name = ARGV[1]:match('(%S+) (%S+)')
@@ -183,13 +186,14 @@ TEST(ScriptLanguage, EdgeCaseArgumentsDoNotCrash) {
           end
         end
         return 'done')lua",
-                   "0", name, std::to_string(first)});
-      machine.limits = {};
-      ASSERT_EQ(machine.run({"EVAL", "return 1", "0"}), "1") << name << " " << first;
-    }
+                 "0", name, std::to_string(first)});
+    machine.limits = {};
+    ASSERT_EQ(machine.run({"EVAL", "return 1", "0"}), "1") << name << " " << first;
   }
   EXPECT_TRUE(machine.hash_is_consistent());
 }
+
+INSTANTIATE_TEST_SUITE_P(ScriptLanguage, EdgeCaseArguments, testing::Range(1, 19));
 
 }  // namespace
 }  // namespace kvcluster::kv

@@ -23,21 +23,31 @@ SimulationOptions options_for(std::uint64_t seed, Duration time = seconds(10)) {
   return options;
 }
 
-TEST(Simulation, NoViolationsAcrossSeeds) {
-  Coverage coverage;
+// Each instance runs kSeedsPerTest seeds, starting at its parameter.
+class SimulationSeeds : public ::testing::TestWithParam<std::uint64_t> {};
+class DiskFullSeeds : public SimulationSeeds {};
+constexpr std::uint64_t kSeedsPerTest = 30;
+constexpr std::uint64_t kLastSeed = 300;
+
+TEST_P(SimulationSeeds, NoViolations) {
   std::uint64_t answered = 0;
-  int undecided = 0;
-  for (std::uint64_t seed = 1; seed <= 300; ++seed) {
+  for (std::uint64_t seed = GetParam(); seed < GetParam() + kSeedsPerTest; ++seed) {
     const SimulationResult result = simulate(options_for(seed));
     ASSERT_FALSE(result.violation.has_value())
         << "to reproduce: kv_sim --replay \"" << replay_line(options_for(seed)) << "\" --verbose\n"
         << to_string(result.violation->check) << ": " << result.violation->text;
-    coverage.add(result.coverage);
+    EXPECT_FALSE(result.undecided) << "seed " << seed << ": an undecided search verifies nothing";
     answered += result.clients.succeeded;
-    undecided += result.undecided ? 1 : 0;
   }
-  EXPECT_LE(undecided, 1) << "an undecided search verifies nothing";
-  EXPECT_GT(answered, 10'000U);
+  EXPECT_GT(answered, 1'000U);
+}
+
+INSTANTIATE_TEST_SUITE_P(All, SimulationSeeds,
+                         ::testing::Range<std::uint64_t>(1, kLastSeed, kSeedsPerTest));
+
+TEST(Simulation, CheckedSeedsReachRarePaths) {
+  Coverage coverage;
+  std::uint64_t seed = 0;
   for (const Path path :
        {Path::kSnapshotInstalled,  Path::kTornTail,         Path::kLogTruncated,
         Path::kSegmentRotated,     Path::kOnceDeduplicated, Path::kStreamTrimmed,
@@ -47,21 +57,27 @@ TEST(Simulation, NoViolationsAcrossSeeds) {
         Path::kTransactionAborted, Path::kWriteTransaction, Path::kReadTransaction,
         Path::kDryRunCompared,     Path::kDryRunReplaced,   Path::kPopWoken,
         Path::kMessageDelivered}) {
+    while (coverage.count(path) == 0 && seed < kLastSeed) {
+      coverage.add(simulate(options_for(++seed)).coverage);
+    }
     EXPECT_GT(coverage.count(path), 0U) << kPathNames[static_cast<std::size_t>(path)].name;
   }
 }
 
-TEST(Simulation, WritesResumeAfterDiskFull) {
+TEST_P(DiskFullSeeds, WritesResume) {
   std::uint64_t filled = 0;
-  for (std::uint64_t seed = 1; seed <= 150; ++seed) {
+  for (std::uint64_t seed = GetParam(); seed < GetParam() + kSeedsPerTest; ++seed) {
     SimulationOptions options = options_for(seed, seconds(seed % 10 == 0 ? 60 : 3));  // more data
     options.fill_disks = true;
     const SimulationResult result = simulate(options);
     filled += result.coverage.count(Path::kDisksFilled);
     EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->text;
   }
-  EXPECT_GT(filled, 30U);
+  EXPECT_GT(filled, kSeedsPerTest / 5);
 }
+
+INSTANTIATE_TEST_SUITE_P(All, DiskFullSeeds,
+                         ::testing::Range<std::uint64_t>(1, 150, kSeedsPerTest));
 
 TEST(Simulation, IsDeterministic) {
   for (std::uint64_t seed = 1; seed <= 8; ++seed) {
