@@ -5,9 +5,11 @@
 
 #include <algorithm>
 #include <atomic>
+#include <condition_variable>
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
+#include <mutex>
 #include <string>
 
 namespace kvcluster::net {
@@ -46,11 +48,22 @@ bool is_thread_busy(const std::filesystem::path& task) {
   return line.contains(") R ") || line.contains(") D ");
 }
 
-void wait_for_idle_threads() {
+// Returns false after `timeout`. Uses the wall clock, because the steady clock may be replaced.
+bool wait_for_stop(const std::stop_token& stop, std::chrono::milliseconds timeout) {
+  std::mutex unshared;
+  std::unique_lock lock(unshared);
+  return std::condition_variable_any().wait_until(lock, stop,
+                                                  std::chrono::system_clock::now() + timeout,
+                                                  [&] { return stop.stop_requested(); });
+}
+
+void wait_for_idle_threads(const std::stop_token& stop) {
   const std::string self = std::to_string(::gettid());
   for (const auto& task : std::filesystem::directory_iterator("/proc/self/task")) {
     if (task.path().filename() == self) continue;
-    while (is_thread_busy(task.path())) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    while (is_thread_busy(task.path())) {
+      if (wait_for_stop(stop, std::chrono::milliseconds(1))) return;
+    }
   }
 }
 
@@ -63,9 +76,8 @@ IdleClock::IdleClock(clockid_t replaced) {
   skipped_ns = 0;
   replaced_clock = replaced;
   thread_ = std::jthread([replaced](const std::stop_token& stop) {
-    while (!stop.stop_requested()) {
-      std::this_thread::sleep_for(kStep);
-      wait_for_idle_threads();
+    while (!wait_for_stop(stop, kStep)) {
+      wait_for_idle_threads(stop);
       stalled_ns = kernel_time_ns(replaced) - step_end_ns;
       step_end_ns += kStepNs;
     }
