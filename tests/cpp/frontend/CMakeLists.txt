@@ -26,6 +26,7 @@ kv_test(frontend
     reply_queue_test.cpp
     reports_test.cpp
     server_commands_test.cpp
+    session_pop_test.cpp
     session_test.cpp
     stale_users_test.cpp
     stats_test.cpp
