@@ -237,7 +237,8 @@ Result<LogRecovery> recover_log(Disk& disk, const WalOptions& options, const Wal
     recovery.marker = std::move(*marker);
   }
   if (recovery.discarded || !recovery.marker) KV_TRY(end_refetch(disk));
-  if (recovery.marker != *old_marker) KV_TRY(write_repair_marker(disk, *recovery.marker));
+  // An unchanged marker is rewritten too. After a failed sync, it may be visible but not durable.
+  if (recovery.marker) KV_TRY(write_repair_marker(disk, *recovery.marker));
 
   const bool discard_log = recovery.marker && recovery.discarded;
   if (log->recovered && !discard_log) KV_TRY(reconcile(state, *log->recovered));

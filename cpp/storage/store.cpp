@@ -77,7 +77,7 @@ Result<OpenedStore> Store::open(const StoreOptions& options) {
   if (!log) return std::unexpected(std::move(log).error());
   if (log->discarded) KV_TRY(store->discard_checkpoint());
   if (!log->marker) KV_TRY(remove_quarantined(store->directory_->disk()));
-  if (log->discarded && log->marker) KV_TRY(begin_refetch(store->directory_->disk()));
+  if (log->marker) KV_TRY(begin_refetch(store->directory_->disk()));
   if (const auto& meta = store->checkpoints_->meta()) KV_TRY(store->save_members(*meta));
 
   auto table = LayeredTable::open(store->checkpoints_->environment());

@@ -77,12 +77,8 @@ Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const char* f
   return std::optional<RepairMarker>(std::move(*marker));
 }
 
-Status begin_refetch(Disk& disk) {
-  if (const auto created = disk.open(kRefetchMarkerFile, OpenMode::kCreateNew); !created) {
-    return std::unexpected(created.error());
-  }
-  return disk.sync_directory("");
-}
+// Replaces an existing file, because the sync of its directory entry may have failed.
+Status begin_refetch(Disk& disk) { return replace_file(disk, kRefetchMarkerFile, {}); }
 
 Status end_refetch(Disk& disk) {
   const auto refetching = disk.exists(kRefetchMarkerFile);

@@ -51,6 +51,9 @@ class MemoryDisk final : public Disk {
   // Makes operation number `operation` fail with `code`. A failed write is partially applied. After
   // a failed sync the data remains readable but is not durable.
   void fail_at(std::uint64_t operation, ErrorCode code);
+  // Simulates a failed directory sync that marks the pages clean. The unsynced changes stay
+  // visible, but no later sync makes them durable.
+  void fail_directory_changes() { changes_.clear(); }
   // Cancels the pending failures injected by fail_at().
   void clear_failures();
   // Makes `operation` and all later operations fail with kIo and no effect, as after a power loss.

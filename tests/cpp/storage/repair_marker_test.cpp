@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "storage/store.hpp"
 #include "testing/disk/memory_disk.hpp"
 
 namespace kvcluster::storage {
@@ -75,6 +76,29 @@ TEST(RepairMarker, ReplacementIsAtomic) {
       ASSERT_TRUE(found.has_value() && found->has_value());
       EXPECT_TRUE(**found == newer || (!written && **found == example()));
     }
+  }
+}
+
+TEST(RepairMarker, RestartAfterFailedSyncMakesMarkersDurable) {
+  for (std::uint64_t step = 0;; ++step) {
+    SCOPED_TRACE(step);
+    MemoryDisk disk;
+    StoreOptions options;
+    options.disk = &disk;
+    options.node = NodeId(1);
+    options.new_incarnation = {7};
+    options.wal.grow_bytes = 4096;
+    ASSERT_TRUE(Store::open(options));
+    const std::uint64_t failing = disk.operations() + step;
+    disk.fail_at(failing, ErrorCode::kIo);
+    const bool began = write_repair_marker(disk, example()) && Store::open(options);
+    if (began && disk.operations() <= failing) break;
+    disk.fail_directory_changes();
+
+    const auto trusted = Store::open(options).value().marker;
+    disk.crash(step);
+    EXPECT_EQ(read_repair_marker(disk).value(), trusted);
+    EXPECT_EQ(disk.exists(kRefetchMarkerFile).value(), trusted.has_value());
   }
 }
 
