@@ -65,9 +65,7 @@ Status Node::open() {
     opened = try_open();
   }
   if (is_corrupt() && options_.store.configured_members.members.size() <= 1) {
-    opened.error().context +=
-        fmt::format(". For a single node, `kvcluster recover {}` shows which data can be saved",
-                    options_.store.path);
+    opened.error().context += ". " + recovery_advice(options_, ports_.workers.dump_time());
   }
   return opened;
 }

@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
+#include <ctime>
 #include <string>
 #include <utility>
 
@@ -22,6 +24,14 @@ std::string format_peers(const std::vector<raft::Member>& members, NodeId self) 
     peers += fmt::format("{}{}@{}", peers.empty() ? "" : ",", member.id.value(), member.address);
   }
   return peers.empty() ? "none" : peers;
+}
+
+std::string format_utc(WallMillis wall) {
+  const auto time = static_cast<std::time_t>(wall / 1000);
+  std::tm utc{};
+  ::gmtime_r(&time, &utc);
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%F %T UTC", &utc)};
 }
 
 bool same_ids(const std::vector<raft::Member>& a, const std::vector<raft::Member>& b) {
@@ -67,6 +77,21 @@ void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOp
                      {"applied", restored.applied},
                      {"entries", std::uint64_t{restored.entries.size()}},
                      {"torn_bytes", opened.torn_bytes}});
+}
+
+std::string recovery_advice(const Options& options, std::optional<WallMillis> dump_time) {
+  std::string advice = fmt::format(
+      "For a single node, `kvcluster recover {0}` shows which data can be saved. If the checkpoint "
+      "is damaged, move {0} away and restore a backup with `kvcluster restore BACKUP --data-dir "
+      "{0} --id {1}`",
+      options.store.path, options.store.node.value());
+  if (!dump_time) return advice;
+  return advice + fmt::format(
+                      ". This node also has the dump {0} from {1}. To use it instead, "
+                      "move {2} away and "
+                      "start the node. `kvcluster redis-server` then loads the dump. With kvstore, "
+                      "run `kvcluster import {0} --nodes HOST:PORT`",
+                      options.checkpoints.dump_file, format_utc(*dump_time), options.store.path);
 }
 
 namespace {

@@ -3,10 +3,12 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "base/result.hpp"
 #include "kv/machine/state_machine.hpp"
+#include "node/options.hpp"
 #include "node/ports.hpp"
 #include "storage/store.hpp"
 
@@ -15,6 +17,11 @@ namespace kvcluster::node {
 // Logs what was recovered from the data directory.
 void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOptions& options,
                       EventLog& log);
+
+// Tells the operator of a corrupt single node how to get its data back. `dump_time` is set if the
+// node's dump file exists.
+[[nodiscard]] std::string recovery_advice(const Options& options,
+                                          std::optional<WallMillis> dump_time);
 
 // Restores `state` from the checkpoint's `meta`. Verifying all records against the state checksum
 // is slow and normally left to the background scrub. It is done here only if the LMDB pages of the

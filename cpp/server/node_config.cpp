@@ -87,7 +87,7 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
                         .segment_bytes = config.store.wal.segment_bytes,
                         .idle = kLogIdleAfter,
                         .scrub_interval = options.scrub_interval,
-                        .has_dump_file = !options.dump_file.empty()};
+                        .dump_file = options.dump_file};
   config.dump_interval = options.dump_interval;
   config.quota = {.min_free_bytes = options.min_free_disk_bytes};
   config.event_classes = options.notify_keyspace_events;

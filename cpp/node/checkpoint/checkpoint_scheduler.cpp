@@ -34,7 +34,7 @@ CheckpointScheduler::CheckpointScheduler(const Options& options, const JobContex
       backups_(node.ports.workers, node.ports.clients, node.ports.log),
       saves_(node.ports.clients, node.ports.machine.wall()),
       last_busy_at_(node.ports.machine.now()) {
-  if (options.has_dump_file) dumps_.emplace(node_, exports_);
+  if (!options.dump_file.empty()) dumps_.emplace(node_, exports_);
 }
 
 Status CheckpointScheduler::begin_if_due() {

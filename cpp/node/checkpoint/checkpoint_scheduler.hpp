@@ -17,6 +17,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 
 #include "node/checkpoint/backups.hpp"
 #include "node/checkpoint/checkpointing.hpp"
@@ -41,7 +42,7 @@ class CheckpointScheduler {
     std::uint64_t min_compaction_bytes = 32U << 20U;  // see Compaction
     Duration scrub_interval{};                        // see Scrubbing
     std::uint64_t scrub_step_bytes = 2U << 20U;       // per call of maintain()
-    bool has_dump_file = false;
+    std::string dump_file{};                          // empty if the node writes no dumps
   };
 
   // `log_bytes` is the size of the recovered log after the newest checkpoint.

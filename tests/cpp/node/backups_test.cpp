@@ -7,6 +7,7 @@
 #include <deque>
 
 #include "node/checkpoint/saves.hpp"
+#include "node/fake_clients.hpp"
 #include "node/ports.hpp"
 #include "node/silent_log.hpp"
 
@@ -29,30 +30,6 @@ class FakeWorkers final : public Workers {
   void before_log_write(const std::vector<raft::PersistBatch>& /*batches*/) override {}
 
   std::deque<CheckpointerJob> jobs;
-};
-
-class FakeClients final : public Clients {
- public:
-  replica::RequestBatch& batch() override { return batch_; }
-  void complete(replica::Completion&& completion) override {
-    replies[completion.id] = std::move(completion.reply);
-  }
-  bool wants_reply(std::uint64_t /*request*/, bool /*is_optional*/) const override { return true; }
-  bool has_unread_replies(std::uint64_t /*connection*/) const override { return false; }
-  replica::ClientWait client_wait(std::uint64_t /*connection*/) const override {
-    return replica::ClientWait::kElection;
-  }
-  void on_entries_applied() override {}
-  bool has_blocked_clients() const override { return false; }
-  void notify(const AppliedEvents& /*events*/) override {}
-  bool stop_reading() override { return false; }
-  std::size_t pending_replies() const override { return 0; }
-  void close_all() override {}
-
-  std::map<std::uint64_t, kv::Reply> replies;
-
- private:
-  replica::RequestBatch batch_;
 };
 
 class BackupsTest : public ::testing::Test {
@@ -169,6 +146,30 @@ TEST_F(BackupsTest, LimitsConcurrentBackups) {
   iterate();
   EXPECT_THAT(error_for(9), HasSubstr("too many backups in progress on this node (limit 8)"));
   EXPECT_EQ(clients.replies.size(), 1U);
+}
+
+TEST_F(BackupsTest, SlowDiskDoesNotExpireBackup) {
+  backups.submit({.reply_id = 1});
+  for (const Index checkpoint : {Index(40), Index(50)}) {
+    progress.checkpoint = checkpoint;
+    iterate();
+    progress.now += seconds(100);
+    ASSERT_TRUE(backups.expire(progress, false));
+  }
+  complete_read();
+  EXPECT_EQ(error_for(1), "");
+  EXPECT_TRUE(backups.any_active());
+}
+
+TEST_F(BackupsTest, EndedBackupIsGoneWhileItsLastReadRuns) {
+  start_backup();
+  backups.submit({.kind = RequestKind::kRead, .reply_id = 2, .backup = 1});
+  backups.submit({.kind = RequestKind::kEnd, .reply_id = 3, .backup = 1});
+  iterate();
+  ASSERT_TRUE(backups.expire(progress, true));
+  backups.submit({.kind = RequestKind::kRead, .reply_id = 4, .backup = 1});
+  iterate();
+  EXPECT_THAT(error_for(4), HasSubstr("does not exist"));
 }
 
 TEST(Saves, EarlierCheckpointDoesNotAdvanceLastSave) {
