@@ -11,6 +11,7 @@ kv_test(frontend
     key_waits_test.cpp
     loading_test.cpp
     presence_test.cpp
+    repair_messages_test.cpp
     reply_queue_test.cpp
     session_test.cpp
     stale_users_test.cpp
