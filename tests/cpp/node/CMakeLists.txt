@@ -2,10 +2,14 @@ kv_test(node
   SOURCES
     backups_test.cpp
     checkpoint_policy_test.cpp
+    checkpoint_scheduler_test.cpp
     checkpoint_worker_test.cpp
     damaged_node_test.cpp
     directory_state_test.cpp
+    exports_test.cpp
     log_writer_test.cpp
+    node_directory_test.cpp
+    node_test.cpp
     peers_admission_test.cpp
     peers_formation_test.cpp
     peers_links_test.cpp

@@ -125,5 +125,10 @@ TEST(CheckpointPolicy, SnapshotInstallCountsAsCheckpoint) {
   EXPECT_TRUE(policy.due({Index(60), 2330, 0}, three_voters()));
 }
 
+TEST(CheckpointPolicy, ThrottlesNearDiskLimitOnlyIfCheckpointCanHelp) {
+  EXPECT_FALSE(policy_for(1).throttles({.applied = Index(5), .near_disk_limit = true}));
+  EXPECT_TRUE(policy_for(1).throttles({.applied = Index(6), .near_disk_limit = true}));
+}
+
 }  // namespace
 }  // namespace kvcluster::node

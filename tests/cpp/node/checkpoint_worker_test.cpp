@@ -106,5 +106,37 @@ TEST_F(CheckpointWorkerTest, InstallFailsOnDigestMismatch) {
   EXPECT_THAT(stored.error->context, HasSubstr("do not match the state checksum"));
 }
 
+TEST_F(CheckpointWorkerTest, ReadsOnlyChunksThatExist) {
+  EXPECT_EQ(send().value().code, ErrorCode::kNotFound);
+  checkpoint();
+  EXPECT_EQ(send(1U << 20U).value().code, ErrorCode::kInvalidArgument);
+  const auto can_read = [&](Index last, std::uint64_t offset) {
+    return std::holds_alternative<SnapshotChunkRead>(
+        *worker->perform(raft::SnapshotRead{NodeId(2), raft::EntryId{Term(1), last}, offset}));
+  };
+  EXPECT_TRUE(can_read(Index(1), 0)) << "a transfer can start over with the newest checkpoint";
+  EXPECT_TRUE(can_read(state->applied(), 0)) << "a chunk can be repeated";
+  EXPECT_FALSE(can_read(Index(1), 100));
+}
+
+TEST_F(CheckpointWorkerTest, IncomingSnapshotExcludesCompactionAndOtherSnapshots) {
+  checkpoint();
+  const Slice data = opened.store->open_snapshot().value()->read(0, 1U << 20U).value().data;
+  const auto accepts = [&](Index last, std::size_t offset, std::size_t size) {
+    const auto report =
+        worker->perform(raft::SnapshotStore{{Term(1), last},
+                                            {},
+                                            offset,
+                                            Slice::copy_of(data.view().substr(offset, size)),
+                                            size == data.size()});
+    return !std::get<SnapshotChunkStored>(*report).stored.refused;
+  };
+  EXPECT_FALSE(accepts(state->applied(), 10, 10)) << "the start is missing";
+  EXPECT_TRUE(accepts(state->applied(), 0, 10));
+  EXPECT_FALSE(std::get<FileCompacted>(*worker->perform(CompactFile{})).environment);
+  EXPECT_FALSE(accepts(Index(99), 10, 10));
+  EXPECT_FALSE(accepts(Index(99), 0, data.size())) << "the stream ends at another entry";
+}
+
 }  // namespace
 }  // namespace kvcluster::node

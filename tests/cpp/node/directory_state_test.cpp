@@ -58,5 +58,45 @@ TEST_F(Replay, RejectsUnsupportedFeatureLevel) {
   EXPECT_EQ(state->applied(), Index(1));
 }
 
+TEST_F(Replay, AcceptsSplitAndRepeatedFramesUpToTargetIndex) {
+  frames += frames;
+  for (int i = 0; i < 2; ++i) add(raft::EntryKind::kCommand, kv::CommandEntry{.time = 1000});
+  EXPECT_TRUE(state->replay(frames.substr(0, 30), {}).value());
+  EXPECT_FALSE(state->replay(frames.substr(30), {.index = Index(2)}).value());
+  EXPECT_EQ(state->applied(), Index(2));
+}
+
+TEST_F(Replay, RejectsGapOlderTermAndUnknownKind) {
+  for (const raft::Entry& entry : {raft::Entry{Term(1), Index(3), raft::EntryKind::kNoop, {}},
+                                   raft::Entry{Term(0), Index(2), raft::EntryKind::kNoop, {}},
+                                   raft::Entry{Term(1), Index(2), raft::EntryKind{99}, {}}}) {
+    state.reset();
+    state = DirectoryState::open(directory.file("node")).value();
+    Bytes archive = frames;
+    replica::encode_frame(entry, archive);
+    EXPECT_FALSE(state->replay(archive, {}).has_value());
+    EXPECT_EQ(state->applied(), Index(1));
+  }
+}
+
+TEST_F(Replay, VerifiesHistoryAtAppliedIndex) {
+  add(raft::EntryKind::kCommand, kv::CommandEntry{.time = 1000});
+  ASSERT_TRUE(state->replay(frames, {}).value());
+  const auto accepts = [&](Index index, const Digest& history) {
+    Bytes proof;
+    replica::encode_proof(index, history, proof);
+    return state->replay(proof, {}).has_value();
+  };
+  EXPECT_TRUE(accepts(Index(1), {}));
+  EXPECT_TRUE(accepts(Index(2), state->state().value()->digests().history));
+  EXPECT_FALSE(accepts(Index(2), {}));
+}
+
+TEST_F(Replay, EmptyDirectoryHasNoSnapshot) {
+  const Status written = state->write_to([](BytesView) { return Status(); });
+  ASSERT_FALSE(written);
+  EXPECT_EQ(written.error().code, ErrorCode::kNotFound);
+}
+
 }  // namespace
 }  // namespace kvcluster::node

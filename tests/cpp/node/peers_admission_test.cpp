@@ -4,6 +4,7 @@
 
 #include <chrono>
 
+#include "node/peers/admission.hpp"
 #include "node/peers_fixture.hpp"
 
 namespace kvcluster::node {
@@ -154,6 +155,48 @@ TEST_F(PeersTest, LeaderRejectsPeerWithUnknownCommittedEntries) {
   EXPECT_THAT(refusal, HasSubstr("from different points in time"));
   remote.term = Term(9);
   EXPECT_TRUE(peers->inbound_up(now(), remote)) << "this leader may have been replaced";
+}
+
+TEST_F(PeersTest, UnboundPeerIsIntroducedOnceItLeads) {
+  replica::ReplicaCluster partial(3, true, /*unbound=*/3);
+  join(partial, replica::Genesis{});
+  connect(hello(3, make_id(1)));
+  ASSERT_TRUE(peers->received(now(), NodeId(3), {replica::Busy{}}));
+  EXPECT_TRUE(events.empty());
+  const raft::Message heartbeat{NodeId(3), NodeId(1), Term(5), raft::AppendEntries{}};
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(peers->received(now(), NodeId(3), {heartbeat}));
+  EXPECT_THAT(events, ElementsAre("introduced 3"));
+}
+
+TEST_F(PeersTest, NodeWithoutGenesisDoesNotTrustEmptyUnboundPeer) {
+  replica::ReplicaCluster partial(3, true, /*unbound=*/3);
+  join(partial, std::nullopt);
+  connect(hello(3, replica::kNoCluster));
+  EXPECT_TRUE(events.empty());
+}
+
+TEST_F(PeersTest, LeaderRefusesReplacedDirectoryAndMisdirectedStranger) {
+  cluster.make_leader(1);
+  join();
+  replica::Hello replaced = hello(2, make_id(1));
+  replaced.incarnation = make_id(77);
+  replaced.bound = true;
+  EXPECT_THAT(peers->inbound_up(now(), replaced).error().context,
+              HasSubstr("different data directory"));
+  replica::Hello stranger = hello(4, make_id(1));
+  stranger.to = NodeId(2);
+  EXPECT_EQ(peers->inbound_up(now(), stranger).error().code, ErrorCode::kWrongIdentity);
+}
+
+TEST_F(PeersTest, QuorumIsLostOnceMajorityIsWiped) {
+  join();
+  for (const std::uint64_t id : {2U, 3U}) {
+    EXPECT_EQ(explain_lost_quorum(peers->local(), peers->table()), "");
+    replica::Hello wiped = hello(id, replica::kNoCluster);
+    wiped.incarnation = make_id(77);
+    EXPECT_FALSE(peers->inbound_up(now(), wiped));
+  }
+  EXPECT_THAT(explain_lost_quorum(peers->local(), peers->table()), HasSubstr("node(s) 2,3"));
 }
 
 }  // namespace

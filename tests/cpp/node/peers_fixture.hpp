@@ -31,6 +31,7 @@ class PeersTest : public ::testing::Test, PeersHandler {
       options.initial_members.push_back({NodeId(id), raft::MemberRole::kVoter, {}, "configured"});
     }
     options.force = force;
+    options.join_refusal = join_refusal;
     options.new_cluster_id = make_id(99);
     options.replace_lost_disk_after = replace_after;
     PeersHandler& handler = *this;
@@ -86,6 +87,9 @@ class PeersTest : public ::testing::Test, PeersHandler {
     record("refused by " + std::string(refused_by), peer);
     refusal = message;
   }
+  void on_membership_notice(NodeId /*member*/, const std::string& message) override {
+    notices.push_back(message);
+  }
   void on_hello_changed() override { events.emplace_back("hello changed"); }
   void on_stale_link(NodeId peer) override { record("redial", peer); }
   void record(const std::string& event, NodeId peer, const std::string& reason = "") {
@@ -97,10 +101,12 @@ class PeersTest : public ::testing::Test, PeersHandler {
 
   bool add_peers_late = false;  // add peers after open(), as a restarting node does
   Duration replace_after{};
+  std::string join_refusal;
   replica::ReplicaCluster cluster{3};
   std::optional<Peers> peers;
   std::vector<std::string> events;
   std::string refusal;
+  std::vector<std::string> notices;
 };
 
 }  // namespace kvcluster::node

@@ -79,5 +79,43 @@ TEST_F(PeersTest, NoOfferWithoutGenesis) {
   EXPECT_THAT(events, ElementsAre("introduced 3"));
 }
 
+TEST_F(PeersTest, ReportsJoinReplyOnce) {
+  for (int i = 0; i < 2; ++i) peers->formation().on_join_reply("seed:1", "no leader");
+  EXPECT_THAT(notices, ElementsAre("waiting to join: seed:1: no leader"));
+  EXPECT_THAT(peers->formation().explain(), HasSubstr("seed:1: no leader"));
+}
+
+TEST_F(PeersTest, EmptyNodeIgnoresMessagesAndRefusesForeignOffer) {
+  ASSERT_TRUE(peers->received(now(), NodeId(2), {replica::Busy{}, replica::GenesisOffer{}}));
+  EXPECT_THAT(events, ElementsAre("refused by this node 2"));
+  EXPECT_EQ(peers->formation().genesis(), nullptr);
+}
+
+TEST_F(PeersTest, MemberWithoutReplicaFormsNoCluster) {
+  join();
+  peers->left();
+  for (const std::uint64_t id : {2U, 3U}) connect(hello(id, replica::kNoCluster));
+  EXPECT_TRUE(peers->received(now(), NodeId(2), {replica::GenesisOffer{}}));
+  EXPECT_FALSE(peers->inbound_up(now(), hello(4, make_id(1))));
+  EXPECT_EQ(peers->formation().genesis(), nullptr);
+  EXPECT_EQ(peers->formation().explain(), "");
+}
+
+TEST_F(PeersTest, EmptyNodeRefusesMisdirectedHello) {
+  for (const auto& [from, to] : {std::pair(2U, 3U), std::pair(4U, 3U), std::pair(1U, 1U)}) {
+    replica::Hello remote = hello(from, make_id(1));
+    remote.to = NodeId(to);
+    EXPECT_FALSE(peers->inbound_up(now(), remote));
+  }
+  EXPECT_EQ(peers->table().size(), 2U);
+}
+
+TEST_F(PeersTest, StrangersTakeBoundedMemory) {
+  for (std::uint64_t id = 2; id < 3 * raft::kMaxMembers; ++id)
+    EXPECT_EQ(peers->inbound_up(now(), hello(id, make_id(1))).has_value(),
+              id < 2 + raft::kMaxMembers);
+  EXPECT_EQ(peers->unknown().recent_refusals(now()).size(), raft::kMaxMembers);
+}
+
 }  // namespace
 }  // namespace kvcluster::node

@@ -108,5 +108,36 @@ TEST_F(PeersTest, EachCloneCausesOneRedial) {
   EXPECT_EQ(std::ranges::count(events, "redial 2"), 2);
 }
 
+TEST_F(PeersTest, IgnoresEventsOfUnknownAndUnconnectedPeers) {
+  peers->link_up(now(), hello(9, make_id(1)));
+  peers->link_refused(now(), NodeId(9), {ErrorCode::kNotFound, "node 1 was removed"});
+  for (const std::uint64_t id : {2U, 9U}) peers->alive(now(), NodeId(id));
+  EXPECT_TRUE(events.empty());
+  EXPECT_EQ(peers->removal().sender(), kNoNode);
+}
+
+TEST_F(PeersTest, FallsBackToAdvertisedAddressOfUnreachablePeer) {
+  join();
+  replica::Hello moved = hello(2, make_id(1));
+  moved.peer_address = "moved:1";
+  ASSERT_TRUE(peers->inbound_up(now(), moved));
+  EXPECT_EQ(peers->fallback_address(now() + std::chrono::seconds(9), NodeId(2)), "");
+  EXPECT_EQ(peers->fallback_address(now() + std::chrono::seconds(10), NodeId(2)), "moved:1");
+}
+
+TEST_F(PeersTest, DelayedHelloDoesNotReplaceNewerOne) {
+  join();
+  ASSERT_TRUE(peers->inbound_up(now(), hello(2, make_id(1))));
+  peers->link_up(now(), hello(2, replica::kNoCluster));
+  EXPECT_THAT(events, ElementsAre("introduced 2"));
+}
+
+TEST(CloneDetector, ForgetsOldestSuspects) {
+  CloneDetector clones;
+  for (std::uint64_t run_id = 1; run_id <= 100; ++run_id) clones.suspect(run_id);
+  EXPECT_FALSE(clones.is_clone(1));
+  EXPECT_TRUE(clones.is_clone(100));
+}
+
 }  // namespace
 }  // namespace kvcluster::node

@@ -120,5 +120,48 @@ TEST_F(PeersTest, RejectsIncompatibleFeatureLevel) {
   EXPECT_THAT(status.error().context, HasSubstr("an older version there"));
 }
 
+TEST_F(PeersTest, TellsOldBinaryToUpgrade) {
+  join();
+  replica::Hello old = hello(2, make_id(1));
+  old.levels = {0, 0};
+  EXPECT_THAT(peers->inbound_up(now(), old).error().context, HasSubstr("a newer version there"));
+}
+
+TEST_F(PeersTest, RefusesJoinWithoutClusterOrPermission) {
+  join_refusal = "no peer secret";
+  start(replica::kNoCluster);
+  EXPECT_THAT(peers->inbound_up(now(), join_hello(4)).error().context, HasSubstr("no cluster yet"));
+  join();
+  EXPECT_THAT(peers->inbound_up(now(), join_hello(4)).error().context, HasSubstr(join_refusal));
+}
+
+TEST_F(PeersTest, RepeatedJoinRequestChangesOnlyTheAddress) {
+  cluster.make_leader(1);
+  join();
+  const raft::Core& core = cluster.at(1).core();
+  const Index before = core.last_index();
+  replica::Hello request = join_hello(3);
+  for (const char* address : {"moved:1", "moved:1"}) {
+    request.peer_address = address;
+    EXPECT_THAT(peers->inbound_up(now(), request).error().context, HasSubstr("is being added"));
+    cluster.run_ms(100);
+  }
+  EXPECT_EQ(core.configuration().find(NodeId(3))->address, "moved:1");
+  EXPECT_EQ(core.last_index(), before.next());
+}
+
+TEST_F(PeersTest, OnlyLeaderReportsFailedForwardedJoinOnce) {
+  join_refusal = "no peer secret";
+  start(make_id(1));
+  join();
+  connect(hello(2, make_id(1)));
+  const replica::JoinRequest request{{NodeId(4), make_id(4), "new:1"}};
+  ASSERT_TRUE(peers->received(now(), NodeId(2), {request}));
+  EXPECT_TRUE(notices.empty());
+  cluster.make_leader(1);
+  ASSERT_TRUE(peers->received(now(), NodeId(2), {request, request}));
+  EXPECT_THAT(notices, ElementsAre(HasSubstr("cannot add node 4")));
+}
+
 }  // namespace
 }  // namespace kvcluster::node
