@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/check.hpp"
 #include "kv/state/cluster_settings.hpp"
 #include "node/node.hpp"
 
@@ -72,6 +73,7 @@ Result<bool> Node::process_batch() {
 }
 
 Result<bool> Node::replicate() {
+  KV_CHECK(!stopped_ && !repair_.needs_reopen(), "a stopped or faulty node must not replicate");
   if (quota_.is_stale(log_->counters().logged_bytes, store_->table().memory_bytes())) {
     update_quota();
   }

@@ -3,6 +3,8 @@
 #include <utility>
 #include <variant>
 
+#include "base/check.hpp"
+
 namespace kvcluster::node {
 
 LogWritten write_jobs(storage::Wal& wal, std::deque<storage::WriterJob>& pending, Instant (*now)(),
@@ -53,6 +55,7 @@ Status LogWriter::start(std::vector<raft::PersistBatch> batches, bool disk_busy)
 Result<std::uint64_t> LogWriter::finish() {
   if (order_.inline_batches().empty()) return order_.release();
 
+  KV_CHECK(idle(), "the event loop and the writer must not use the WAL at once");
   for (const raft::PersistBatch& batch : order_.inline_batches()) KV_TRY(wal_.append(batch));
   counters_.inline_batches += order_.inline_batches().size();
   const Instant begin = machine_.now();
@@ -64,6 +67,7 @@ Result<std::uint64_t> LogWriter::finish() {
 }
 
 std::uint64_t LogWriter::written(const LogWritten& written) {
+  KV_CHECK(!written.error, "a failed write must not count as durable");
   order_.writer_synced(written.sequence, written.jobs);
   file_bytes_ = written.file_bytes;
   if (written.syncs > 0) record_sync(written.sync_time);
@@ -84,7 +88,8 @@ Status LogWriter::compact(Index through) {
 }
 
 Status LogWriter::maintain() {
-  if (!idle() || !order_.inline_batches().empty() || !workers_.is_log_responsive()) return {};
+  KV_CHECK(order_.inline_batches().empty(), "finish() must precede maintain()");
+  if (!idle() || !workers_.is_log_responsive()) return {};
   KV_TRY(wal_.compact(Index{}));  // vote records alone can fill entire segments
   file_bytes_ = wal_.file_bytes();
   if (!mark_due_) return {};

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "base/check.hpp"
 #include "node/directory_state.hpp"
 #include "node/peers/admission.hpp"
 #include "node/peers/upgrade.hpp"
@@ -103,6 +104,7 @@ Status Node::try_open() {
 }
 
 Result<storage::OpenedStore> Node::open_store() {
+  KV_CHECK(!store_, "the store is already open");
   auto opened = storage::Store::open(options_.store);
   if (!opened) return opened;
   store_ = std::move(opened->store);
@@ -160,8 +162,10 @@ Status Node::join_cluster(const Formation& formation) {
   return start_runner(std::move(*restored), {});
 }
 
-// Requires: `restored` is not empty, or a repair is in progress.
 Status Node::start_runner(raft::Restored restored, BytesView state_machine_meta) {
+  KV_CHECK(store_ && !runner_, "a replica needs a newly opened store");
+  KV_CHECK(repair_.marker() || !state_machine_meta.empty() || !restored.entries.empty(),
+           "only a repair can start a replica without data");
   auto state = std::make_unique<kv::StateMachine>(store_->table());
   state->set_default_event_classes(options_.event_classes);
   if (!state_machine_meta.empty()) {
@@ -204,12 +208,14 @@ Status Node::start_runner(raft::Restored restored, BytesView state_machine_meta)
 void Node::on_log_written(const LogWritten& written) {
   if (stopped_) return;
   if (written.error) return fail(*written.error);
+  KV_CHECK(runner_, "a log write must not outlive its replica");
   const std::uint64_t durable = log_->written(written);
-  if (durable != 0 && runner_) runner_->replica().persisted(now(), durable);
+  if (durable != 0) runner_->replica().persisted(now(), durable);
 }
 
 void Node::on_checkpointer_report(CheckpointerReport report) {
-  if (stopped_ || !runner_) return;
+  if (stopped_) return;
+  KV_CHECK(runner_, "a job must not outlive its replica");
   const Status status = runner_->checkpoints().handle_report(now(), std::move(report));
   if (status) return update_quota();
   if (status.error().code != ErrorCode::kCorruption) return fail(status.error());

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.hpp"
 #include "storage/log_recovery.hpp"
 
 namespace kvcluster::node {
@@ -34,7 +35,7 @@ void Repair::on_corruption(const std::string& cause) {
 }
 
 Status Repair::on_diverged(const replica::Replica& replica) {
-  if (requested()) return {};
+  KV_CHECK(!requested(), "a replica must not run once its repair is requested");
   const kv::Digests digests = replica.state().digests();
   if (replica.state_hash_status().history_diverged) {
     return fail(
@@ -64,6 +65,7 @@ storage::RepairMarker Repair::on_new_directory(const replica::GenesisOffer& offe
 }
 
 Result<storage::RepairMarker> Repair::begin(storage::RepairMarker marker) {
+  KV_CHECK(requested(), "a repair must have a cause");
   constexpr int kMaxAttempts = 3;
   marker.cause = cause_->substr(0, storage::kMaxCauseBytes);
   if (marker_) {
@@ -104,6 +106,7 @@ Repair::Step Repair::poll(const replica::Replica& replica, Index checkpoint) {
 }
 
 void Repair::finish(Index applied) {
+  KV_CHECK(marker_ && !requested(), "only a repair without a new fault can finish");
   // A node that lost the cluster's first log entry (the genesis) reads it from the new state when
   // it reopens the store.
   reopen_ = marker_->genesis.empty();
@@ -122,6 +125,7 @@ bool Repair::is_impossible(const replica::Replica& replica) const {
 }
 
 std::string Repair::explain(const replica::Replica& replica) const {
+  KV_CHECK(marker_, "no repair is in progress");
   if (is_impossible(replica)) {
     return fmt::format(
         "cannot be repaired: {}, and every other member has lost its log or state too. Restore the "

@@ -24,8 +24,9 @@ class Repair {
   Repair(NodeId self, const PeerTable& peers, EventLog& log)
       : self_(self), peers_(peers), log_(log) {}
 
-  // These two log the fault and request a repair, unless one is already requested.
+  // Logs the fault and requests a repair, unless one is already requested.
   void on_corruption(const std::string& cause);
+  // Logs the divergence and requests a repair. Requires: !requested().
   // Errors: kCorruption if the node applied different entries than the majority. It may hold the
   // only copy of acknowledged writes, so nothing is discarded.
   [[nodiscard]] Status on_diverged(const replica::Replica& replica);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 
+#include "base/check.hpp"
+
 namespace kvcluster::node {
 namespace {
 
@@ -27,6 +29,7 @@ Shutdown::Shutdown(const Ports& ports, Duration heartbeat_interval, bool serving
 std::optional<Instant> Shutdown::advance(const replica::Replica* replica, bool busy) {
   const Instant now = ports_.machine.now();
   if (phase_ == Phase::kTransferring) {
+    KV_CHECK(replica != nullptr, "a serving node must have a replica");
     const raft::Core& core = replica->core();
     const bool alone = core.configuration().voter_count() < 2;
     if (core.role() == raft::Role::kLeader && !alone && now < deadline_) {

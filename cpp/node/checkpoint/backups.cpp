@@ -6,6 +6,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/check.hpp"
 #include "kv/error_line.hpp"
 #include "node/ports.hpp"
 
@@ -100,6 +101,7 @@ Status Backups::handle_request(const BackupRequest& request, const NodeProgress&
 // queue to one job per backup.
 Status Backups::end(std::uint64_t backup) {
   const auto found = active_.find(backup);
+  KV_CHECK(found != active_.end(), "only an active backup can end");
   found->second.ended = true;
   if (found->second.busy) return {};
   active_.erase(found);
@@ -110,6 +112,7 @@ Status Backups::end(std::uint64_t backup) {
 Status Backups::on_chunk_read(Instant now, BackupChunkRead chunk) {
   const auto found = active_.find(chunk.backup);
   KV_CHECK(found != active_.end(), "a backup must stay active while a chunk is being read");
+  KV_CHECK(found->second.busy, "no chunk was requested");
   found->second.busy = false;
   found->second.last_active = now;
   if (chunk.error) {

@@ -7,6 +7,8 @@
 #include <utility>
 #include <variant>
 
+#include "base/check.hpp"
+
 namespace kvcluster::node {
 namespace {
 
@@ -41,6 +43,8 @@ Status CheckpointScheduler::begin_if_due() {
   // Several checkpoints can run between two calls of maintain(), and they may need the disk space
   // of the held files.
   if (disposal_.holds_files()) KV_TRY(release_held_files());
+  KV_CHECK(!compaction_.in_progress() || !policy().in_progress(),
+           "a compaction and a checkpoint must not overlap");
   KV_TRY(checkpointing_.submit_if_log_durable());
   const CheckpointPolicy::Load load = checkpointing_.load();
   checkpointing_.count_write_stall(load);

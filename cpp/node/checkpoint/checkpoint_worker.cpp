@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/check.hpp"
+
 namespace kvcluster::node {
 
 std::optional<CheckpointerReport> CheckpointWorker::perform(CheckpointerJob job) {
@@ -143,12 +145,7 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(const BackupRead& read) {
     return report;
   }
   const auto found = backups_.find(read.backup);
-  if (found == backups_.end()) {
-    report.error =
-        Error{ErrorCode::kNotFound,
-              "the checkpoint of this backup is no longer available. Start a new backup"};
-    return report;
-  }
+  KV_CHECK(found != backups_.end(), "a backup must be opened before it is read");
   auto chunk = found->second->read(read.offset, chunk_bytes_);
   if (chunk) {
     report.data = std::move(chunk->data);
@@ -159,11 +156,7 @@ CheckpointWorker::OptionalReport CheckpointWorker::run(const BackupRead& read) {
 }
 
 CheckpointWorker::OptionalReport CheckpointWorker::run(const EndBackup& end) {
-  if (end.backup == 0) {
-    backups_.clear();
-  } else {
-    backups_.erase(end.backup);
-  }
+  backups_.erase(end.backup);
   return std::nullopt;
 }
 

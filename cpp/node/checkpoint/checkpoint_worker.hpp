@@ -49,7 +49,7 @@ struct BackupRead {
 };
 // Ends the backup's LMDB read transaction. Produces no report.
 struct EndBackup {
-  std::uint64_t backup = 0;  // 0: all
+  std::uint64_t backup = 0;
 };
 using CheckpointerJob =
     std::variant<storage::CheckpointJob, Dispose, PreallocateSpare, CompactFile, ScrubStep,

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "node/directory_state.hpp"
 
@@ -62,6 +63,8 @@ void Checkpointing::request_if_idle_or_full(Instant now, bool is_idle) {
 }
 
 Status Checkpointing::begin(const Load& load) {
+  KV_CHECK(!policy_.in_progress() && !waiting_job_, "a checkpoint is already in progress");
+  KV_CHECK(load.applied > policy_.newest(), "a checkpoint must contain new entries");
   auto meta = checkpoint_meta(node_.state);
   if (!meta) return std::unexpected(std::move(meta).error());
   node_.ports.log.debug(
@@ -89,6 +92,8 @@ Status Checkpointing::submit_if_log_durable() {
 Status Checkpointing::on_written(Instant now, const CheckpointWritten& written) {
   KV_TRY(node_.store.end_checkpoint(written.status));
   const Index index = written.job.meta.applied.index;
+  KV_CHECK(policy_.in_progress() && !waiting_job_, "no checkpoint was submitted");
+  KV_CHECK(index > policy_.newest(), "the checkpoint index must increase");
   policy_.on_finished(index);
   counters_.checkpoint_index = index;
   ++counters_.checkpoints;

@@ -4,6 +4,8 @@
 
 #include <chrono>
 
+#include "base/check.hpp"
+
 namespace kvcluster::node {
 namespace {
 
@@ -43,6 +45,7 @@ bool Compaction::due(Instant now, const Activity& activity) const {
 }
 
 Status Compaction::begin(Instant now) {
+  KV_CHECK(!in_progress_, "a compaction is already in progress");
   in_progress_ = true;
   started_at_ = now;
   changed_bytes_ = 0;
@@ -50,6 +53,7 @@ Status Compaction::begin(Instant now) {
 }
 
 Status Compaction::on_compacted(Instant now, const FileCompacted& compacted) {
+  KV_CHECK(in_progress_, "no compaction was submitted");
   in_progress_ = false;
   pause_until_ = now + kMinCompactionPause + kCompactionPauseFactor * (now - started_at_);
   if (!compacted.environment) {

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.hpp"
 #include "node/ports.hpp"
 
 namespace kvcluster::node {
@@ -36,7 +37,8 @@ class Disposal {
     return {};
   }
   void on_disposed(const Disposed& disposed) {
-    deleting_bytes_ -= std::min(deleting_bytes_, disposed.file_bytes);
+    KV_CHECK(disposed.file_bytes <= deleting_bytes_, "more was freed than was submitted");
+    deleting_bytes_ -= disposed.file_bytes;
   }
 
   [[nodiscard]] bool is_deleting() const { return deleting_bytes_ > 0; }

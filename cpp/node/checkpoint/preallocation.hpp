@@ -5,6 +5,7 @@
 
 #include <cstdint>
 
+#include "base/check.hpp"
 #include "node/checkpoint/job_context.hpp"
 
 namespace kvcluster::node {
@@ -31,6 +32,7 @@ class Preallocation {
   }
 
   void on_preallocated(const SparePreallocated& result) {
+    KV_CHECK(in_progress_, "no preallocation was submitted");
     in_progress_ = !result.status;
     if (result.status) return;
     node_.ports.log.warn("cannot preallocate a WAL segment, continuing without spares: " +

@@ -7,6 +7,7 @@ namespace kvcluster::node {
 
 void Saves::request(Index applied, std::optional<std::uint64_t> reply_id) {
   KV_CHECK(pending_.size() < kMaxPending, "too many pending saves");
+  KV_CHECK(pending_.empty() || pending_.back().index <= applied, "saves must be in index order");
   pending_.push_back({applied, reply_id});
   status_.pending = pending_.size();
 }

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 
+#include "base/check.hpp"
 #include "node/checkpoint/job_context.hpp"
 
 namespace kvcluster::node {
@@ -22,6 +23,7 @@ class Scrubbing {
   }
 
   [[nodiscard]] Status on_scrubbed(Instant now, const Scrubbed& scrubbed) {
+    KV_CHECK(next_step_ == Instant::max(), "no scrub step was submitted");
     if (!scrubbed.progress) return std::unexpected(scrubbed.progress.error());
     counters_.scrubbed_bytes += scrubbed.progress->bytes;
     next_step_ = now;

@@ -4,6 +4,8 @@
 #include <chrono>
 #include <utility>
 
+#include "base/check.hpp"
+
 namespace kvcluster::node {
 namespace {
 
@@ -68,8 +70,8 @@ const replica::Genesis* Formation::genesis() const {
 }
 
 const replica::GenesisOffer* Formation::offer_with_floor() const {
-  return bootstrap_ && bootstrap_->replacement_offer() ? &*bootstrap_->replacement_offer()
-                                                       : nullptr;
+  KV_CHECK(genesis() != nullptr, "the cluster is not known yet");
+  return bootstrap_->replacement_offer() ? &*bootstrap_->replacement_offer() : nullptr;
 }
 
 std::string Formation::explain() const {

@@ -50,7 +50,7 @@ Error JoinRequests::handle(Instant now, const raft::AddMember& request) {
 }
 
 void JoinRequests::handle_forwarded(Instant now, const raft::AddMember& request) {
-  if (local_.replica() == nullptr || local_.replica()->core().role() != raft::Role::kLeader) return;
+  if (local_.replica()->core().role() != raft::Role::kLeader) return;
   const Error reply = handle(now, request);
   if (reply.code == ErrorCode::kBusy) {
     last_failure_.clear();

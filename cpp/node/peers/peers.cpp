@@ -6,6 +6,7 @@
 #include <chrono>
 #include <variant>
 
+#include "base/check.hpp"
 #include "base/mutant.hpp"
 #include "node/peers/admission.hpp"
 
@@ -328,6 +329,7 @@ void Peers::try_introduce(Instant now, Peer& peer) {
 }
 
 void Peers::introduce(Instant now, Peer& peer) {
+  KV_CHECK(peer.connected && peer.hello, "only a connected peer can be introduced");
   if (std::exchange(peer.introduced, true)) return;
   handler_.on_introduced(peer.hello->from);
   local_.replica()->peer_connected(now, *peer.hello);
