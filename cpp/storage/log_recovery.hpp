@@ -59,7 +59,7 @@ struct LogRecovery {
   // Set if the node is under repair. It must not serve requests until it has caught up, and then
   // calls remove_repair_marker().
   std::optional<RepairMarker> marker;
-  // If true, the caller must discard the checkpoint and then, if `marker` is set, call
+  // If true, the caller must discard the checkpoint. Whenever `marker` is set, it must then call
   // begin_refetch().
   bool discarded = false;
   std::string corruption;        // corruption found during this recovery, if any
