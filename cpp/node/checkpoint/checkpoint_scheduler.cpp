@@ -7,6 +7,8 @@
 #include <utility>
 #include <variant>
 
+#include "base/check.hpp"
+
 namespace kvcluster::node {
 namespace {
 
@@ -34,13 +36,15 @@ CheckpointScheduler::CheckpointScheduler(const Options& options, const JobContex
       backups_(node.ports.workers, node.ports.clients, node.ports.log),
       saves_(node.ports.clients, node.ports.machine.wall()),
       last_busy_at_(node.ports.machine.now()) {
-  if (options.has_dump_file) dumps_.emplace(node_, exports_);
+  if (!options.dump_file.empty()) dumps_.emplace(node_, exports_);
 }
 
 Status CheckpointScheduler::begin_if_due() {
   // Several checkpoints can run between two calls of maintain(), and they may need the disk space
   // of the held files.
   if (disposal_.holds_files()) KV_TRY(release_held_files());
+  KV_CHECK(!compaction_.in_progress() || !policy().in_progress(),
+           "a compaction and a checkpoint must not overlap");
   KV_TRY(checkpointing_.submit_if_log_durable());
   const CheckpointPolicy::Load load = checkpointing_.load();
   checkpointing_.count_write_stall(load);
