@@ -18,6 +18,8 @@ from kvcluster.errors import Corruption, DataError, KvError, Timeout, WatchError
 
 # An option of `execute_command`: a function that replaces the command's response callback.
 PARSER = "kvcluster_parser"
+# redis-py quotes 100 characters of a failed command, but takes seconds to shorten a large one.
+_MAX_QUOTED_LENGTH = 200
 
 
 def to_request(encoder: Any, args: Sequence[Any], options: dict[str, Any]) -> Request:
@@ -137,4 +139,8 @@ class PipelineCall:
 
     def _annotate(self, error: KvError, index: int) -> None:
         if not isinstance(error, redis.ConnectionError):
-            self._pipeline.annotate_exception(error, index + 1, self._stack[index][0])
+            args = [
+                arg[:_MAX_QUOTED_LENGTH] if isinstance(arg, str | bytes | bytearray) else arg
+                for arg in self._stack[index][0][:_MAX_QUOTED_LENGTH]
+            ]
+            self._pipeline.annotate_exception(error, index + 1, args)
