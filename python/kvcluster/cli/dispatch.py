@@ -1,5 +1,6 @@
 """Runs `kvcluster redis-server` without importing the other commands, which would delay it."""
 
+import gc
 import sys
 
 
@@ -9,6 +10,7 @@ def main() -> None:
 
         start.main(sys.argv[2:])
     else:
+        gc.disable()  # Until the imports are done. They create many objects and little garbage.
         from kvcluster.cli import entry_point
 
         entry_point.main()

@@ -1,5 +1,6 @@
 """The entry point. Turns expected errors into one message and an exit code."""
 
+import gc
 import os
 import sys
 
@@ -24,6 +25,8 @@ def main() -> None:
     try:
         from kvcluster.cli.app import app  # Slow enough to be interrupted.
 
+        gc.freeze()
+        gc.enable()
         app()
     except (redis.RedisError, ValueError, OSError, ImportError) as error:
         _report(_message(error), error)
