@@ -194,7 +194,8 @@ def connected_node(
 ) -> int | None:
     """Returns the ID of the node that owns the IPv4 socket with these addresses, if any."""
     endpoints = [_proc_address(local), _proc_address(remote)]
-    rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines())
+    lines = Path("/proc/net/tcp").read_text().splitlines()
+    rows = (line.split() for line in lines if endpoints[0] in line)
     # sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode
     sockets = [f"socket:[{row[9]}]" for row in rows if row[1:3] == endpoints]
     for node, process in list(processes.items()) if sockets else ():

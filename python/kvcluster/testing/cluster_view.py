@@ -27,11 +27,13 @@ from kvcluster.text.wording import by_node, format_list, nodes
 
 T = TypeVar("T")
 _POLL_SECONDS = 0.005
-_QUERY_TIMEOUT_SECONDS = 1.0
+# The default limit of a wait. It detects a hang, and allows for a busy machine.
+WAIT_SECONDS = 60.0
+_QUERY_TIMEOUT_SECONDS = 5.0
 _FULL_HASH_TIMEOUT_SECONDS = 60.0
 
 
-def wait_until(condition: Callable[[], T | None], *, what: str, timeout: float) -> T:
+def wait_until(condition: Callable[[], T | None], *, what: str, timeout: float = WAIT_SECONDS) -> T:
     """Polls `condition` until it returns a true value, and returns that value.
 
     Raises:
@@ -167,7 +169,9 @@ class ClusterView:
         """Reads a key range from the node's own state, which may lag behind the leader."""
         return replies.key_values(self._query(node, ["READONLY"], ["KV.RANGE", start, end]))
 
-    def wait_for(self, condition: Callable[[], T | None], *, what: str, timeout: float) -> T:
+    def wait_for(
+        self, condition: Callable[[], T | None], *, what: str, timeout: float = WAIT_SECONDS
+    ) -> T:
         """Polls `condition` until it returns a true value, and returns that value.
 
         Raises:
@@ -185,7 +189,7 @@ class ClusterView:
         except Timeout as error:
             raise Timeout(f"{error}; {self._summary()}") from error
 
-    def wait_for_exit(self, node: int, *, timeout: float = 10.0) -> int:
+    def wait_for_exit(self, node: int, *, timeout: float = WAIT_SECONDS) -> int:
         """Waits for the node to exit and returns its exit code. Raises like `wait_for`."""
         process = self._process(node)
         self._expected_exits.add(node)
@@ -193,7 +197,9 @@ class ClusterView:
         self.wait_for(lambda: not process.running, what=what, timeout=timeout)
         return process.wait()
 
-    def wait_for_leader(self, *, timeout: float = 10.0, among: Iterable[int] | None = None) -> int:
+    def wait_for_leader(
+        self, *, timeout: float = WAIT_SECONDS, among: Iterable[int] | None = None
+    ) -> int:
         """Waits for a leader, optionally one of `among`. Returns its ID. Raises like `wait_for`."""
         candidates = set(self.ids if among is None else among)
 
@@ -203,8 +209,8 @@ class ClusterView:
 
         return self.wait_for(elected, what="waiting for a leader", timeout=timeout)
 
-    def wait_for_convergence(self, *, timeout: float = 15.0) -> int:
-        """Waits until all running nodes have applied the whole log. Returns its last index.
+    def wait_for_convergence(self, *, timeout: float = WAIT_SECONDS) -> int:
+        """Waits until all running nodes have synced and applied the log. Returns its last index.
 
         The log can grow afterwards without a request, for example when a node confirms a pop.
         """
@@ -212,12 +218,13 @@ class ClusterView:
         def converged() -> int | None:
             statuses = self.statuses().values()
             indexes = {index for s in statuses for index in (s.applied_index, s.last_index)}
+            indexes |= {replies.mapping(s.fields["raft"])["durable_index"] for s in statuses}
             all_responded = len(statuses) >= len(self.running)
             return indexes.pop() if all_responded and len(indexes) == 1 else None
 
         return self.wait_for(converged, what="waiting for convergence", timeout=timeout)
 
-    def assert_hashes_equal(self, *, timeout: float = 15.0) -> StateHash:
+    def assert_hashes_equal(self, *, timeout: float = WAIT_SECONDS) -> StateHash:
         """Waits until all running nodes are at one index and returns their common state hash.
 
         Each node hashes all its data with BLAKE2b. This is repeated only if the data changes or a

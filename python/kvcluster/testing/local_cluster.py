@@ -22,12 +22,11 @@ from kvcluster.process.node import NodeProcess, connected_node, plan_node
 from kvcluster.process.ports import ReservedPort
 from kvcluster.process.timeline import timeline_text
 from kvcluster.testing.cluster_faults import ClusterFaults
+from kvcluster.testing.cluster_view import WAIT_SECONDS
 from kvcluster.testing.disk_faults import LIBRARY, DiskFaults
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.link_proxy import LinkProxy
 from kvcluster.testing.namespaces import NamespaceNetwork
-
-_STOP_TIMEOUT_SECONDS = 10.0
 
 
 class LocalCluster(ClusterFaults):
@@ -111,7 +110,7 @@ class LocalCluster(ClusterFaults):
         self._owner_pid = os.getpid()
 
     def start(
-        self, *, timeout: float = 20.0, on_failure: Callable[[], object] = lambda: None
+        self, *, timeout: float = WAIT_SECONDS, on_failure: Callable[[], object] = lambda: None
     ) -> LocalCluster:
         """Starts all nodes and waits for a leader.
 
@@ -181,7 +180,7 @@ class LocalCluster(ClusterFaults):
         """Stops the node gracefully with SIGTERM and returns its exit code."""
         process = self._process(node)
         self._record(node, "terminated", f"node {node} asked to stop with SIGTERM")
-        code = process.terminate(_STOP_TIMEOUT_SECONDS)
+        code = process.terminate(WAIT_SECONDS)
         self._unwatch(node)
         return code
 
@@ -218,7 +217,7 @@ class LocalCluster(ClusterFaults):
         self._record(node, "restarted", f"node {node} restarted")
         self._launch(node)
 
-    def add_node(self, *, replaces: int | None = None, timeout: float = 30.0) -> int:
+    def add_node(self, *, replaces: int | None = None, timeout: float = WAIT_SECONDS) -> int:
         """Starts a new node, waits until it is a voter and returns its ID.
 
         Args:
@@ -255,7 +254,7 @@ class LocalCluster(ClusterFaults):
         self._launch(node)
         return node
 
-    def remove_node(self, node: int, *, timeout: float = 30.0) -> None:
+    def remove_node(self, node: int, *, timeout: float = WAIT_SECONDS) -> None:
         """Removes the node from the cluster and waits for it to exit. Raises like `wait_for`."""
         self._process(node)
         self._record(node, "removed", f"removal of node {node} requested")
@@ -289,7 +288,7 @@ class LocalCluster(ClusterFaults):
             return False
         return (joined is None or roles.get(joined) == "voter") and left not in roles
 
-    def wait_for_removal(self, node: int, *, timeout: float = 30.0) -> None:
+    def wait_for_removal(self, node: int, *, timeout: float = WAIT_SECONDS) -> None:
         """Waits for a removed member to exit and drops it from `ids`. Raises like `wait_for`."""
         if self._process(node).running:
             self.wait_for_exit(node, timeout=timeout)

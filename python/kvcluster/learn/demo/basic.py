@@ -18,11 +18,13 @@ class BasicDemo(Demo):
     name = "basic"
     proves = "the leader serves reads and writes, and followers reject or serve them"
     cluster_options: ClassVar = {
+        # The steps need fixed roles, so a stall of the machine must not cause an election.
+        "election_timeout_ms": (2000, 3000),
         "node_options": {
-            LEADER: {"priority": 10},
+            LEADER: {"priority": 10, "primary": True},
             REJECTING: {"follower-mode": "reject"},
             FORWARDING: {"follower-mode": "proxy"},
-        }
+        },
     }
 
     @step("Start three nodes", "node 1 is the leader, and nodes 2 and 3 follow in the same term")
