@@ -1,5 +1,6 @@
 """Fixtures and options shared by all Python tests."""
 
+import gc
 import json
 import os
 import re
@@ -11,12 +12,14 @@ from typing import Any
 from urllib.request import urlopen
 
 import pytest
-from playwright.sync_api import Browser, sync_playwright
+from playwright.sync_api import Browser, expect, sync_playwright
 
 from kvcluster import Client, LocalCluster
+from kvcluster.cli.shell import cluster_builtins, general_builtins
 from tests.campaigns.harness.processes import free_port
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.docs_sandbox import Sandbox
+from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.repository import ROOT
 from tests.py.support.shell_driver import ShellDriver
 
@@ -64,6 +67,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def pytest_collection_finish() -> None:
+    # A garbage collection that scans all modules stalls the proxy between the nodes.
+    gc.freeze()
+
+
 @pytest.fixture(scope="session")
 def repository() -> Path:
     """The root of the source tree."""
@@ -76,7 +84,7 @@ def start_cluster() -> Iterator[StartCluster]:
     with ExitStack() as stack:
 
         def start(**options: Any) -> LocalCluster:
-            return stack.enter_context(LocalCluster(**options))
+            return stack.enter_context(PatientCluster(**options))
 
         yield start
 
@@ -97,7 +105,7 @@ def client(cluster: LocalCluster) -> Iterator[Client]:
 @pytest.fixture(scope="module")
 def shared_cluster() -> Iterator[LocalCluster]:
     """A three-node cluster shared by a module. Tests must not inject faults into it."""
-    with LocalCluster(faults=False) as cluster:
+    with PatientCluster(faults=False) as cluster:
         yield cluster
 
 
@@ -108,6 +116,14 @@ def kv(shared_cluster: LocalCluster) -> Iterator[Client]:
         client.flushall()
         client.function_flush()
         yield client
+
+
+@pytest.fixture
+def data_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keeps temporary clusters off the disk, so that other writers cannot delay their syncs."""
+    if shutil.disk_usage("/dev/shm").free > 2 << 30:  # A container may have only 64 MiB.
+        monkeypatch.setenv("TMPDIR", "/dev/shm")
+        monkeypatch.setattr("tempfile.tempdir", "/dev/shm")
 
 
 @pytest.fixture
@@ -129,7 +145,7 @@ def exported_metrics(tmp_path_factory: pytest.TempPathFactory) -> set[str]:
     flags: Mapping[int, Mapping[str, str | int]] = {
         node: {"http-port": 0, "ports-file": str(file)} for node, file in ports.items()
     }
-    with LocalCluster(faults=False, node_options=flags) as cluster:
+    with PatientCluster(faults=False, node_options=flags) as cluster:
         leader = cluster.wait_for_leader()
         port = json.loads(ports[leader].read_text())["http_port"]
         with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as response:
@@ -147,8 +163,10 @@ def repl(shared_cluster: LocalCluster) -> Iterator[ShellDriver]:
 
 
 @pytest.fixture
-def managed(start_cluster: StartCluster) -> Iterator[ShellDriver]:
-    """A shell that manages a dedicated cluster."""
+def managed(start_cluster: StartCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[ShellDriver]:
+    """A shell that manages a dedicated cluster, and waits until each change has taken effect."""
+    monkeypatch.setattr(cluster_builtins, "_ELECTION_SECONDS", HANG_SECONDS)
+    monkeypatch.setattr(general_builtins, "_CATCH_UP_SECONDS", HANG_SECONDS)
     repl = ShellDriver(start_cluster(detached=True), managed=True)
     yield repl
     repl.router.close()
@@ -156,6 +174,7 @@ def managed(start_cluster: StartCluster) -> Iterator[ShellDriver]:
 
 @pytest.fixture(scope="module")
 def chromium() -> Iterator[Browser]:
+    expect.set_options(timeout=HANG_SECONDS * 1000)
     # Prefer the system's Chromium to the one from `playwright install chromium`.
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(

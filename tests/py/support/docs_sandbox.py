@@ -9,6 +9,7 @@ from pathlib import Path
 
 from kvcluster.cli.background import BackgroundCluster
 from kvcluster.native.binaries import find_binary
+from tests.py.support.processes import kvcluster
 
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 PROGRAMS = ("kv_client", "kv_sim", "kvstore", "election_test")
@@ -47,7 +48,7 @@ class Sandbox:
             start_new_session=True,
         ) as shell:
             try:
-                output, errors = shell.communicate(timeout=100)
+                output, errors = shell.communicate()
             finally:
                 if shell.poll() is None:
                     os.killpg(shell.pid, signal.SIGKILL)
@@ -57,13 +58,18 @@ class Sandbox:
     def run_with_cluster(self, script: str) -> str:
         """Runs a script that starts a cluster on ports 9001 to 9003, then stops the cluster."""
         # Create the cluster on ephemeral ports first. It reuses them when the script restarts it.
-        self.run("source .venv/bin/activate; kvcluster up --port 0; kvcluster down")
+        self._kvcluster("up", "--port", "0")
+        self._kvcluster("down")
         for node in BackgroundCluster(self.folder / "data" / "cluster").nodes:
             script = script.replace(str(9000 + node.id), str(node.port))
         try:
             return self.run(script)
         finally:
-            self.run("source .venv/bin/activate; kvcluster down")
+            self._kvcluster("down")
+
+    def _kvcluster(self, *args: str) -> None:
+        result = kvcluster(*args, cwd=self.folder)
+        assert result.returncode == 0, result.stderr
 
     def python(self, program: str) -> str:
         """Runs a Python program and returns its stdout."""

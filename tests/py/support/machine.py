@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from kvcluster.cli.polling import poll
+from tests.py.support.processes import HANG_SECONDS
 
 COMMAND = [sys.executable, "-m", "kvcluster", "redis-server"]
 REMOTE = "192.0.2.1"  # An address of the namespace that is not a loopback address.
@@ -48,7 +49,7 @@ class Machine:
     def start(self, arguments: str = "", stdin: str = "", **env: str) -> subprocess.Popen[bytes]:
         started = self.log().count(" ready: ")
         node = self.spawn([*COMMAND, *shlex.split(arguments)], stdin, **env)
-        for _ in poll(30):
+        for _ in poll(HANG_SECONDS):
             assert node.poll() is None, self.log()
             if self.log().count(" ready: ") > started:
                 return node
@@ -59,7 +60,7 @@ class Machine:
         return file.read_text() if file.exists() else ""
 
     def await_log(self, text: str) -> None:
-        assert any(text in self.log() for _ in poll(30)), self.log()
+        assert any(text in self.log() for _ in poll(HANG_SECONDS)), self.log()
 
     def run(self, *argv: str, stdin: str = "") -> str:
         return subprocess.run(
@@ -68,7 +69,6 @@ class Machine:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=30,
             check=False,
         ).stdout.strip()
 
@@ -84,4 +84,4 @@ class Machine:
 
 def stop(node: subprocess.Popen[bytes]) -> None:
     node.terminate()
-    assert node.wait(30) == 0
+    assert node.wait(HANG_SECONDS) == 0

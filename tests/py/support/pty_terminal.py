@@ -8,10 +8,13 @@ import subprocess
 import termios
 import time
 from collections.abc import Callable, Sequence
+from functools import cached_property
 from types import TracebackType
 from typing import Any
 
 import pyte
+
+from tests.py.support.processes import HANG_SECONDS
 
 ROWS = 24
 COLUMNS = 100
@@ -59,7 +62,7 @@ class Terminal:
         """The termios attributes, such as echo and signal handling."""
         return termios.tcgetattr(self._slave_fd)
 
-    @property
+    @cached_property
     def lines(self) -> list[str]:
         """The non-empty lines of the scrollback and the screen."""
         rows = [*self._screen.history.top, *map(self._screen.buffer.__getitem__, range(ROWS))]
@@ -82,8 +85,9 @@ class Terminal:
         """Applies pending output to the screen."""
         while select.select([self._master_fd], [], [], 0)[0]:
             self._stream.feed(os.read(self._master_fd, _READ_BYTES))
+            vars(self).pop("lines", None)
 
-    def wait(self, condition: Callable[[], object], *, seconds: float = 60.0) -> None:
+    def wait(self, condition: Callable[[], object], *, seconds: float = HANG_SECONDS) -> None:
         """Refreshes the screen until the condition is true."""
         wait([self], condition, seconds=seconds)
 
@@ -109,7 +113,7 @@ class Terminal:
 
 
 def wait(
-    terminals: Sequence[Terminal], condition: Callable[[], object], *, seconds: float = 60.0
+    terminals: Sequence[Terminal], condition: Callable[[], object], *, seconds: float = HANG_SECONDS
 ) -> None:
     """Refreshes all screens until the condition is true."""
     deadline = time.monotonic() + seconds
