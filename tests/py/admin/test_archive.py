@@ -16,14 +16,14 @@ from kvcluster.admin.archiver import Archiver
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.processes import killed_on_exit
 from tests.py.support.clusters import StartCluster
-from tests.py.support.processes import kvcluster
+from tests.py.support.processes import HANG_SECONDS, kvcluster
 
 
 def idle_timestamp(cluster: LocalCluster) -> datetime:
     """Idles for 0.6 s and returns the midpoint, so that no write is close to it."""
     margin = timedelta(seconds=0.3)
     begin = datetime.now()
-    cluster.wait_for(lambda: datetime.now() > begin + 2 * margin, what="a pause", timeout=5)
+    cluster.wait_for(lambda: datetime.now() > begin + 2 * margin, what="a pause")
     return begin + margin
 
 
@@ -107,9 +107,7 @@ def test_archiver_takes_backup_after_log_compaction(
                 gap_time = idle_timestamp(cluster)
             client.put(f"key-{number}", "v" * 1000)
         cluster.wait_for(
-            lambda: cluster.status(1).first_index > archiver.last_index + 1,
-            what="log compaction",
-            timeout=20,
+            lambda: cluster.status(1).first_index > archiver.last_index + 1, what="log compaction"
         )
         applied = client.hash().index
         archiver.step()
@@ -195,7 +193,7 @@ def test_second_archiver_is_refused(shared_cluster: LocalCluster, tmp_path: Path
     with killed_on_exit(subprocess.Popen(command, stderr=subprocess.PIPE)) as first:
         assert first.stderr is not None
         assert b"add --keep" in first.stderr.readline()
-        second = subprocess.run(command, capture_output=True, text=True, timeout=30)
+        second = subprocess.run(command, capture_output=True, text=True)
     assert second.returncode == 2
     assert "in use by another archiver" in second.stderr
 
@@ -212,7 +210,7 @@ def test_archive_command_flushes_on_sigterm(shared_cluster: LocalCluster, tmp_pa
         with shared_cluster.client() as client:
             client.put("last", "words")
         process.send_signal(signal.SIGTERM)
-        assert process.wait(30) == 0
+        assert process.wait(HANG_SECONDS) == 0
     restored = capture(*command, "restore", "archive", "--data-dir", "node", cwd=tmp_path)
     assert restored.returncode == 0, restored.stderr
     assert "restored into node: 1 key as of entry " in restored.stdout

@@ -19,7 +19,7 @@ from kvcluster.admin.online_backup import take_backup
 from kvcluster.testing.cluster_view import wait_until
 from tests.campaigns.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
-from tests.py.support.processes import kvcluster
+from tests.py.support.processes import HANG_SECONDS, kvcluster
 
 SHORT_LOG = {"retained-log-bytes": 1 << 20, "wal-checkpoint-bytes": 65_536}
 
@@ -34,7 +34,7 @@ def running(
 
 
 def wait_for_message(log: list[str], words: str) -> None:
-    wait_until(lambda: any(words in line for line in log), what=words, timeout=30)
+    wait_until(lambda: any(words in line for line in log), what=words)
 
 
 def compact_log(cluster: LocalCluster, client: Client, *, is_read: bool = False) -> None:
@@ -44,7 +44,7 @@ def compact_log(cluster: LocalCluster, client: Client, *, is_read: bool = False)
         client.set("filler", "v" * 400_000)
         if is_read:
             client.config_resetstat()
-            wait_until(lambda: log_reads(client) >= 2, what="a read of the log", timeout=30)
+            wait_until(lambda: log_reads(client) >= 2, what="a read of the log")
 
 
 def log_reads(client: redis.Redis) -> int:
@@ -67,13 +67,13 @@ def test_log_is_read_during_a_delay(
     def slow_backup(*arguments: Any, **options: Any) -> admin.BackupInfo:
         info = take_backup(*arguments, **options)
         taken.set()
-        assert delay != "base backup" or proceed.wait(60)
+        assert delay != "base backup" or proceed.wait(HANG_SECONDS)
         return info
 
     monkeypatch.setattr(archiver_module, "take_backup", slow_backup)
     every = 1000 if delay == "interval" else 0.1
     with cluster.client() as client, running(client, archive, log, every=every):
-        assert taken.wait(30)
+        assert taken.wait(HANG_SECONDS)
         if delay != "base backup":
             wait_for_message(log, "stored base backup 1")
         if delay == "outage of the target":
@@ -105,12 +105,10 @@ def test_archiver_survives_failover_and_outage(start_cluster: StartCluster, tmp_
         first_survivor, second_survivor = map(cluster.node_client, cluster.running)
         with first_survivor as one, second_survivor as other:
             goal = log_reads(one) + log_reads(other) + 2
-            wait_until(
-                lambda: log_reads(one) + log_reads(other) >= goal, what="log reads", timeout=30
-            )
+            wait_until(lambda: log_reads(one) + log_reads(other) >= goal, what="log reads")
         cluster.kill_all()
         wait_for_message(log, "reading the log failed")
-        wait_until(lambda: Catalog(archive).logs, what="a log file", timeout=30)
+        wait_until(lambda: Catalog(archive).logs, what="a log file")
         assert admin.restore_archive(archive, tmp_path / "during").keys == 1
         for node in {1, 2, 3} - {first}:
             cluster.restart(node)
@@ -127,7 +125,7 @@ def test_gap_is_reported_everywhere(start_cluster: StartCluster, tmp_path: Path)
         rules = "on >p +kv.backup +kv.status +dbsize %R~*"
         client.execute_command("ACL", "SETUSER", "backup", *rules.split())
         with running(own, archive, log):
-            wait_until(lambda: reported(client, "last-archive-time"), what="a report", timeout=30)
+            wait_until(lambda: reported(client, "last-archive-time"), what="a report")
         assert reported(client, "last-archive-gap-time") == 0
         client.set("lost", 1)
         lost = datetime.now(UTC)

@@ -17,7 +17,7 @@ from kvcluster.native.node import Node, Phase, StorageSizes
 from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.processes import in_background
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
 
 # Splits even a small backup into many chunks.
@@ -46,7 +46,7 @@ def backup_source(cluster: LocalCluster) -> int:
         events = (event for event in cluster.timeline() if event.name == "backup_begin")
         return next((event.node for event in events), None)
 
-    return int(cluster.wait_for(find_source, what="a backup in the logs", timeout=20))
+    return int(cluster.wait_for(find_source, what="a backup in the logs"))
 
 
 def fill(client: Client, count: int = 300) -> None:
@@ -65,7 +65,7 @@ def test_backup_under_load_restores_to_new_cluster(
         assert client.execute_command(*once) == 1
         client.execute_command("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@read")
         with background_writes(old) as counter:
-            old.wait_for(lambda: counter[0] > 10, what="some writes", timeout=20)
+            old.wait_for(lambda: counter[0] > 10, what="some writes")
             before = counter[0]
             info = admin.take_backup(client, file)
             after = counter[0]
@@ -84,7 +84,6 @@ def test_backup_under_load_restores_to_new_cluster(
     new.wait_for(
         lambda: {each.phase for each in new.statuses().values()} == {"serving"},
         what="the data on all nodes",
-        timeout=30,
     )
     new.assert_hashes_equal()
     clusters = [each.statuses()[1].fields["cluster_id"] for each in (old, new)]
@@ -152,7 +151,7 @@ def test_restored_cluster_elects_no_leader_without_data(
             stack.enter_context(node)
 
         def wait_for(condition: Callable[[], object]) -> None:
-            old.wait_for(condition, what="the restored cluster", timeout=60)
+            old.wait_for(condition, what="the restored cluster")
 
         wait_for(lambda: all(each.status().core.leader == 1 for each in others))
         first.kill()
@@ -169,7 +168,7 @@ def test_restored_cluster_elects_no_leader_without_data(
 @pytest.fixture(scope="module")
 def backup(tmp_path_factory: pytest.TempPathFactory) -> Path:
     file = tmp_path_factory.mktemp("backup") / "backup"
-    with LocalCluster(nodes=1, faults=False) as cluster, cluster.client() as client:
+    with PatientCluster(nodes=1, faults=False) as cluster, cluster.client() as client:
         fill(client)
         admin.take_backup(client, file)
     return file

@@ -11,7 +11,7 @@ import pytest
 from kvcluster import LocalCluster
 from kvcluster.native.raft import Entry, HardState
 from kvcluster.native.wal import Wal
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
 
 
@@ -56,7 +56,7 @@ def append_crashing_entry(directories: list[Path]) -> int:
 
 @pytest.fixture(scope="module")
 def crashed() -> Iterator[Crashed]:
-    with LocalCluster(faults=False) as cluster:
+    with PatientCluster(faults=False) as cluster:
         with cluster.client() as client:
             client.execute_command("ACL", "SETUSER", "alice", "on", ">secret", "~*", "&*", "+@all")
         with cluster.client(username="alice", password="secret", exactly_once=False) as client:

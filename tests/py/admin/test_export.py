@@ -14,6 +14,7 @@ import redis
 
 from kvcluster import Client, Corruption, LocalCluster, StorageError, admin
 from tests.campaigns.harness.servers import redis_server
+from tests.py.support.processes import HANG_SECONDS
 
 EXPORT = [sys.executable, "-m", "kvcluster", "export"]
 LIBRARY = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)"
@@ -165,7 +166,7 @@ def test_command_reports_dropped_field_ttls(
         client.hset(f"hash-{number}", mapping={"a": 1, "b": 2, "c": 3})
         client.hexpire(f"hash-{number}", 1000, "a", "b")
     command = [*EXPORT, "-", "--drop-field-ttls", "--port", str(shared_cluster.port(1))]
-    result = subprocess.run(command, capture_output=True, check=True, timeout=60)
+    result = subprocess.run(command, capture_output=True, check=True)
     for part in (b"12 keys", b"omitted 24 field TTLs", b"database 0: 'hash-0'", b"and 2 more"):
         assert part in result.stderr
     dump.write_bytes(result.stdout)
@@ -237,11 +238,9 @@ def test_sigterm_leaves_no_files(shared_cluster: LocalCluster, dump: Path) -> No
         assert process.stdin is not None
         process.stdin.write(bytes(len("age-encryption.org/")))  # Enough to rule out encryption.
         process.stdin.flush()
-        shared_cluster.wait_for(
-            lambda: any(dump.parent.glob("*/state")), what="the temporary copy", timeout=60
-        )
+        shared_cluster.wait_for(lambda: any(dump.parent.glob("*/state")), what="the temporary copy")
         process.send_signal(signal.SIGTERM)
-        assert process.wait(60) == 130
+        assert process.wait(HANG_SECONDS) == 130
     assert list(dump.parent.iterdir()) == []
 
 

@@ -9,12 +9,14 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from kvcluster import Client, Node, admin
 from kvcluster.admin.migration import first_start
 from kvcluster.admin.migration.first_start import LoadFailed, load_redis_files
+from kvcluster.testing.cluster_view import wait_until
 from tests.py.support.redis_files import EMPTY_RDB, MODULE_RDB, resp
 
 DUMP = b"REDIS0009\x00\x06source\x04dump" + EMPTY_RDB[9:]
@@ -56,6 +58,13 @@ def write_aof(directory: Path, end: bytes = b"", *, age: int = 50) -> None:
     for name, data in files.items():
         (directory / "appendonlydir" / name).write_bytes(data)
         os.utime(directory / "appendonlydir" / name, (time.time() - age,) * 2)
+
+
+def write_both(directory: Path, dump_age: int) -> None:
+    """Writes a dump and a 50 s old AOF. Both ages refer to the same moment."""
+    with patch("time.time", return_value=time.time()):
+        write_dump(directory, age=dump_age)
+        write_aof(directory)
 
 
 def names(directory: Path) -> list[str]:
@@ -103,16 +112,14 @@ def test_files_are_loaded_once_and_moved(tmp_path: Path, monkeypatch: pytest.Mon
 def test_the_choice_between_dump_and_aof_is_logged(
     tmp_path: Path, appendonly: bool | None, dump_age: int, source: bytes, message: str
 ) -> None:
-    write_dump(tmp_path, age=dump_age)
-    write_aof(tmp_path)
+    write_both(tmp_path, dump_age)
     assert message.format(tmp_path) in load(tmp_path, appendonly=appendonly)
     assert loaded_source(tmp_path) == source
     assert names(tmp_path / "imported") == ["appendonlydir", "dump.rdb"]
 
 
 def test_a_stale_dump_is_not_preferred(tmp_path: Path) -> None:
-    write_dump(tmp_path)
-    write_aof(tmp_path)
+    write_both(tmp_path, dump_age=100)
     with pytest.raises(LoadFailed, match="50 s newer"):
         load(tmp_path, appendonly=False)
 
@@ -196,7 +203,7 @@ def test_an_interrupted_load_is_completed(tmp_path: Path, number: int, event: st
     write_dump(tmp_path)
     write_aof(tmp_path, resp("APPEND source !"))
     command = [sys.executable, "-c", INTERRUPTED_LOAD, str(tmp_path), str(int(number)), event]
-    code = subprocess.run(command, capture_output=True, timeout=60).returncode
+    code = subprocess.run(command, capture_output=True).returncode
     if number == signal.SIGTERM:
         assert (code, names(tmp_path)) == (0, ["appendonlydir", "dump.rdb"])
     else:
@@ -282,9 +289,10 @@ def test_the_loaded_node_grows_to_three_and_then_loads_nothing(tmp_path: Path) -
         for number in (2, 3):
             other = Node(number, data_dir=tmp_path / str(number), join=first.address)
             stack.enter_context(other)
-        deadline = time.monotonic() + 60
-        while [member.role for member in admin.members(client)] != ["voter"] * 3:
-            assert time.monotonic() < deadline
+        wait_until(
+            lambda: [member.role for member in admin.members(client)] == ["voter"] * 3,
+            what="three voters",
+        )
         first.kill()
         with Client([other.address], timeout=30) as survivor:
             assert survivor.get("source") == b"dump"

@@ -3,7 +3,6 @@
 import json
 import re
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,7 +16,8 @@ from playwright.sync_api import Browser, expect
 from kvcluster import admin
 from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.processes import kvcluster
 
 HOUR = 3600
 SECRET_KEY = "customer:secret"
@@ -26,7 +26,7 @@ SECRET_KEY = "customer:secret"
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
     dump = {"dump-file": str(tmp_path_factory.mktemp("dumps") / "missing/dump.rdb")}
-    with LocalCluster(
+    with PatientCluster(
         options={"http-port": 0, "eviction-databases": "all"}, node_options={1: dump}
     ) as cluster:
         yield cluster
@@ -49,8 +49,7 @@ def fetch(cluster: LocalCluster, path: str, node: int = 1) -> str:
 
 
 def status(cluster: LocalCluster, *flags: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "kvcluster", "status", "--nodes", cluster.address(1), *flags]
-    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    return kvcluster("status", "--nodes", cluster.address(1), *flags)
 
 
 def wait_for_warnings(cluster: LocalCluster, *names: str) -> None:
@@ -59,7 +58,7 @@ def wait_for_warnings(cluster: LocalCluster, *names: str) -> None:
         in_metrics = re.findall(r'kvcluster_warning{name="(\w+)"} 1', fetch(cluster, "metrics"))
         return in_status == set(in_metrics) == set(names)
 
-    cluster.wait_for(agree, what=f"the warnings {names}", timeout=20)
+    cluster.wait_for(agree, what=f"the warnings {names}")
 
 
 @contextmanager
@@ -227,7 +226,6 @@ def test_full_cache_is_not_a_warning(cluster: LocalCluster, client: redis.Redis)
         cluster.wait_for(
             lambda: "allkeys-lru instead of noeviction" in cluster.log(1).read_text(),
             what="a log line about the overridden flag",
-            timeout=10,
         )
         client.config_set("maxmemory-policy", "")
 
@@ -239,12 +237,10 @@ def test_hung_member_is_a_warning_on_every_node(cluster: LocalCluster) -> None:
         cluster.wait_for(
             lambda: f"Node {hung} is down" in status(cluster, "--timeout", "500ms").stdout,
             what="a warning",
-            timeout=30,
         )
         cluster.wait_for(
             lambda: all("member_down" in fetch(cluster, "status", n) for n in {1, 2, 3} - {hung}),
             what="the follower's warning",
-            timeout=30,
         )
     finally:
         cluster.resume(hung)
@@ -261,6 +257,8 @@ def test_status_reaches_a_secured_node_without_a_quorum(
     cluster.kill(3)
     cluster.kill(1)  # After a restart, the node has no leader.
     cluster.restart(1)
+    # Asking the node would use up the first login, which waits for a leader.
+    cluster.wait_for(lambda: cluster.log(1).read_text().count(" ready: ") == 2, what="the restart")
     assert "Nodes 2, 3 are down" in status(cluster, "--password-file", str(password)).stdout
 
 
@@ -268,14 +266,14 @@ def test_certificate_warning_clears_after_renewal(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     certificate = authority.issue("node", days=0.01)
     options = {"tls-cert-file": str(certificate.file), "tls-key-file": str(certificate.key)}
-    with LocalCluster(1, options=options | {"tls": "optional", "http-port": "0"}) as cluster:
+    with PatientCluster(1, options=options | {"tls": "optional", "http-port": "0"}) as cluster:
         wait_for_warnings(cluster, "certificate_expiring")
         authority.issue("node", days=1)
         wait_for_warnings(cluster)
 
 
 def wait_for_report(cluster: LocalCluster, text: str) -> None:
-    cluster.wait_for(lambda: text in fetch(cluster, "status"), what=text, timeout=20)
+    cluster.wait_for(lambda: text in fetch(cluster, "status"), what=text)
 
 
 def test_every_differing_setting_is_named(start_cluster: StartCluster) -> None:
@@ -351,7 +349,7 @@ def test_page_and_command_agree(start_cluster: StartCluster, chromium: Browser) 
 
         def both_show(*texts: str) -> None:
             for text in texts:
-                expect(page.locator("body")).to_contain_text(text, timeout=20_000)
+                expect(page.locator("body")).to_contain_text(text)
             output = " ".join(status(cluster).stdout.split())
             assert [text for text in texts if text not in output] == []
             assert page.evaluate("document.documentElement.scrollWidth") == 360
@@ -381,19 +379,17 @@ def test_page_follows_the_report(start_cluster: StartCluster, chromium: Browser)
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.goto(url(cluster, leader))
         verdict = expect(page.get_by_role("status"))
-        verdict.to_have_text("Healthy", timeout=20_000)
+        verdict.to_have_text("Healthy")
         expect(page.locator("#facts")).to_contain_text("1.0 GiB")
         expect(page.locator("#members tr")).to_have_count(3)
 
         cluster.kill(follower)
-        expect(page.locator("#warnings")).to_contain_text(
-            f"Node {follower} is down", timeout=20_000
-        )
+        expect(page.locator("#warnings")).to_contain_text(f"Node {follower} is down")
         expect(page.locator("#members tr").nth(follower - 1)).to_contain_text("unreachable")
         cluster.restart(follower)
-        verdict.to_have_text("Healthy", timeout=20_000)
+        verdict.to_have_text("Healthy")
 
         cluster.kill(leader)
-        verdict.to_contain_text("does not respond", timeout=20_000)
+        verdict.to_contain_text("does not respond")
     assert set(requests) == {url(cluster, leader), url(cluster, leader) + "status"}
     assert errors == []

@@ -154,7 +154,7 @@ def test_command_selects_maps_and_counts(
     target.set("c", "old")
     options = ["--databases", "20:0,0:3", "--merge", "--port", str(shared_cluster.port(1))]
     command = [sys.executable, "-m", "kvcluster", "import", str(file), *options]
-    output = subprocess.check_output(command, text=True, timeout=60)
+    output = subprocess.check_output(command, text=True)
     assert "database 0: 1 key\n  database 3: 1 key\nReplaced in the cluster: 1 key" in output
     assert (target.get("c"), list(target.info("keyspace"))) == (b"2", ["db0", "db3"])
 

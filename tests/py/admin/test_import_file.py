@@ -1,7 +1,6 @@
 """`kvcluster import FILE`, and the batch writer."""
 
 import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,8 +16,10 @@ from kvcluster.admin.migration.writer import Batch, BatchWriter, encode
 from kvcluster.cli import progress
 from kvcluster.client.sync import Pipeline
 from kvcluster.errors import StorageError
+from tests.campaigns.harness.commands import KVCLUSTER
 from tests.campaigns.harness.servers import redis_server
 from tests.py.support.clusters import StartCluster
+from tests.py.support.processes import kvcluster
 
 FAR_FUTURE_MS = 4_000_000_000_000
 LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
@@ -58,10 +59,9 @@ def target(shared_cluster: LocalCluster) -> Iterator[Client]:
         yield client
 
 
-def run_import(*arguments: object, stdin: bytes = b"") -> tuple[int, str]:
-    command = [sys.executable, "-m", "kvcluster", "import", *map(str, arguments)]
-    result = subprocess.run(command, input=stdin, capture_output=True, timeout=60)
-    return result.returncode, (result.stdout + result.stderr).decode()
+def run_import(*arguments: object) -> tuple[int, str]:
+    result = kvcluster("import", *arguments)
+    return result.returncode, result.stdout + result.stderr
 
 
 def write_rdb(directory: Path, records: bytes) -> Path:
@@ -282,11 +282,10 @@ def test_command_imports_from_a_pipe(
     source: Source, target: Client, shared_cluster: LocalCluster
 ) -> None:
     source.run("SET", "key", "value")
-    code, output = run_import(
-        "-", "--port", shared_cluster.port(1), stdin=source.save().read_bytes()
-    )
-    assert (code, target.get("key")) == (0, b"value")
-    assert "Imported 1 key in" in output
+    command = [*KVCLUSTER, "import", "-", "--port", str(shared_cluster.port(1))]
+    output = subprocess.check_output(command, input=source.save().read_bytes())
+    assert target.get("key") == b"value"
+    assert b"Imported 1 key in" in output
 
 
 @pytest.mark.parametrize("url", ["old:6379", "redis+tls://:secret@old", "user:secret@old"])

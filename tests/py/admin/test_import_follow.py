@@ -21,6 +21,7 @@ from kvcluster.certificates import Authority
 from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.processes import in_background, killed_on_exit
 from tests.campaigns.harness.servers import redis_server
+from tests.py.support.processes import HANG_SECONDS
 
 
 class Old:
@@ -74,7 +75,7 @@ def following(new: Client, source: RedisSource, **options: Any) -> Iterator[Futu
     job = RedisImport(new, source, **options)
     with in_background(partial(job.follow, on_status=lambda _: started.set())) as [task]:
         task.add_done_callback(lambda _: started.set())
-        assert started.wait(60)
+        assert started.wait(HANG_SECONDS)
         yield task
 
 
@@ -316,7 +317,7 @@ def test_the_command_follows_over_tls_and_drains_on_a_signal(
         assert any(", lag " in line for line in importer.stdout)
         old.redis.eval("for _ = 1, 5000 do redis.call('INCR', 'n') end", 0)
         importer.send_signal(signal.SIGTERM)
-        assert importer.wait(60) == 0
+        assert importer.wait(HANG_SECONDS) == 0
         assert "import --finish" in importer.stdout.read()
     assert new.get("n") == b"5001"
     assert admin.finish_import(new)

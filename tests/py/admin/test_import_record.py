@@ -16,7 +16,7 @@ def test_idle_cluster_hides_expired_keys_but_keeps_them_for_the_importer(
     with cluster.node_client(leader) as node:
         node.execute_command("KV.IMPORT", "BEGIN", "", "0", "EMPTY")
         node.execute_command("KV.IMPORT", "APPLY", "0", "1", first)
-        cluster.wait_for(lambda: node.exists("a", "b") == 0, what="expiry", timeout=10)
+        cluster.wait_for(lambda: node.exists("a", "b") == 0, what="expiry")
 
     cluster.kill(leader)
     successor = cluster.wait_for_leader()

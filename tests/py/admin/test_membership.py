@@ -25,12 +25,13 @@ from kvcluster.testing.chaos.verdict import (
 )
 from kvcluster.testing.cluster_view import wait_until
 from tests.campaigns.harness.processes import free_port, killed_on_exit
-from tests.py.support.clusters import StartCluster, background_writes
+from tests.py.support.clusters import PatientCluster, StartCluster, background_writes
 
 
 def test_rolling_replacement_under_writes() -> None:
-    with LocalCluster(nodes=3, faults=False) as cluster:
+    with PatientCluster(nodes=3, faults=False) as cluster:
         with background_writes(cluster) as acknowledged:
+            cluster.wait_for(lambda: acknowledged[0], what="the first write")
             for old in (1, 2, 3):
                 before = acknowledged[0]
                 new = cluster.add_node(replaces=old)
@@ -42,6 +43,7 @@ def test_rolling_replacement_under_writes() -> None:
         cluster.assert_hashes_equal()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_membership_changes_with_leader_kills_are_linearizable() -> None:
     """Replaces all three members, grows to five, and shrinks to three."""
     with LocalCluster(nodes=3, faults=False) as cluster:
@@ -89,7 +91,7 @@ def reconfigure_and_kill_leader(
             added = cluster.start_joining(replaces=remove)
         elif remove is not None:
             removal = executor.submit(admin.remove_member, client, remove)
-        cluster.wait_for(change_started, what="the membership change to start", timeout=30.0)
+        cluster.wait_for(change_started, what="the membership change to start")
         leader = cluster.wait_for_leader()
         cluster.kill(leader)
     if removal is not None:
@@ -97,7 +99,6 @@ def reconfigure_and_kill_leader(
     cluster.wait_for(
         lambda: cluster.membership_changed(joined=added, left=remove),
         what="the membership change to finish",
-        timeout=30.0,
     )
     if remove is not None:
         cluster.wait_for_removal(remove)
@@ -116,7 +117,7 @@ def longest_write_stall(calls: list[Operation]) -> float:
 
 
 def test_grow_and_shrink_with_leader_kill() -> None:
-    with LocalCluster(nodes=1, faults=False) as cluster:
+    with PatientCluster(nodes=1, faults=False) as cluster:
         with background_writes(cluster) as acknowledged:
             cluster.add_node()
             cluster.add_node()
@@ -129,7 +130,6 @@ def test_grow_and_shrink_with_leader_kill() -> None:
                     node == leader and status.leader for node, status in cluster.statuses().items()
                 ),
                 what=f"waiting until node {leader} follows",
-                timeout=15.0,
             )
             for node in (1, 2):
                 cluster.remove_node(node)
@@ -139,7 +139,7 @@ def test_grow_and_shrink_with_leader_kill() -> None:
 
 
 def test_remaining_members_restart_with_original_flags() -> None:
-    with LocalCluster(nodes=3, faults=False) as cluster:
+    with PatientCluster(nodes=3, faults=False) as cluster:
         with cluster.client() as client:
             client.put("key", "value")
         cluster.add_node(replaces=1)
@@ -152,7 +152,7 @@ def test_remaining_members_restart_with_original_flags() -> None:
 
 
 def test_invalid_changes_are_rejected_without_effect() -> None:
-    with LocalCluster(nodes=3, faults=False) as cluster, cluster.client() as client:
+    with PatientCluster(nodes=3, faults=False) as cluster, cluster.client() as client:
         before = admin.members(client)
         with pytest.raises(CommandError, match="node 9 is not a member"):
             admin.remove_member(client, 9)
@@ -168,7 +168,6 @@ def test_invalid_changes_are_rejected_without_effect() -> None:
         cluster.wait_for(
             lambda: "remaining voters are reachable" in removal_error(cluster, follower) or None,
             what="the leader to detect the killed node",
-            timeout=10.0,
         )
         assert admin.remove_member(client, down, dry_run=True).startswith("the members will be")
         assert [member.id for member in admin.members(client)] == [1, 2, 3]
@@ -236,7 +235,6 @@ def test_cli_moves_a_member_only_to_where_it_listens(
         wait_until(
             lambda: admin.members(client)[2].client_address != cluster.address(3),
             what="the node to start",
-            timeout=30,
         )
         if flag == "peer-port":
             with pytest.raises(KvError, match=f"its peer port is {port}"):
@@ -245,7 +243,6 @@ def test_cli_moves_a_member_only_to_where_it_listens(
         wait_until(
             lambda: any(m.connected and m.address == new for m in admin.members(client)),
             what="the moved member",
-            timeout=30,
         )
 
 
@@ -272,7 +269,6 @@ def test_single_node_grows_at_its_current_address(tmp_path: Path) -> None:
             wait_until(
                 lambda: [member.role for member in admin.members(client)] == ["voter"] * 3,
                 what="three voters",
-                timeout=60,
             )
             assert [member.address for member in admin.members(client)] == addresses
             first.kill()

@@ -61,9 +61,10 @@ def test_recovery_is_rejected_after_scale_down(start_cluster: StartCluster) -> N
     removed_dir = cluster.data_dir(3)
     with cluster.client() as client:
         admin.remove_member(client, 3)
-        cluster.wait_for(lambda: len(cluster.running) == 2, what="the exit of node 3", timeout=20)
+        cluster.wait_for(lambda: len(cluster.running) == 2, what="the exit of node 3")
         admin.remove_member(client, 2)
-        cluster.wait_for(lambda: len(cluster.running) == 1, what="the exit of node 2", timeout=20)
+        cluster.wait_for(lambda: len(cluster.running) == 1, what="the exit of node 2")
+    cluster.wait_for_leader()
     rejected = kvcluster("recover", str(removed_dir), "--yes")
     assert rejected.returncode == 1
     assert "node 1 is the leader after a membership change" in rejected.stderr
@@ -123,7 +124,7 @@ def wait_for_why(cluster: LocalCluster, node: int, expected: bytes) -> None:
         status = cluster.statuses().get(node)
         return status is not None and expected in status.fields["message"]
 
-    cluster.wait_for(reported, what=f"KV.WHY of node {node}", timeout=20)
+    cluster.wait_for(reported, what=f"KV.WHY of node {node}")
 
 
 def test_members_with_empty_disks_do_not_block_recovery(start_cluster: StartCluster) -> None:

@@ -42,9 +42,7 @@ def test_disk_use_is_bounded_and_backup_succeeds(
         admin.take_backup(client, tmp_path / "backup", progress=overwrite)
     assert len(sizes) > 60, "the checkpoints must write more than 120 MB"
     assert max(sizes) < 64 << 20, "a file is compacted once it has reached 32 MiB"
-    cluster.wait_for(
-        lambda: checkpoint_bytes(cluster.pid(1)) < 24 << 20, what="freeing the file", timeout=20
-    )
+    cluster.wait_for(lambda: checkpoint_bytes(cluster.pid(1)) < 24 << 20, what="freeing the file")
     with start_cluster(nodes=1, faults=False, backup=tmp_path / "backup").client() as client:
         assert set(client.mget([f"key-{number}" for number in range(KEYS)])) == {b"0".rjust(1000)}
 

@@ -16,7 +16,7 @@ from kvcluster import CommandError, LocalCluster, admin
 from kvcluster.admin.archive import restore_archive
 from kvcluster.admin.archiver import Archiver
 from kvcluster.native.state import StateMachine
-from tests.py.support.clusters import background_writes
+from tests.py.support.clusters import PatientCluster, background_writes
 
 LEVEL = "newest-feature-level"
 NEWEST = StateMachine().level
@@ -26,7 +26,7 @@ NEW: Mapping[str, Any] = {"options": {LEVEL: NEWEST}}
 
 
 def old_cluster() -> LocalCluster:
-    return LocalCluster(nodes=3, faults=False, **OLD)
+    return PatientCluster(nodes=3, faults=False, **OLD)
 
 
 def wait_for_rejoin(cluster: LocalCluster, node: int) -> None:
@@ -35,7 +35,6 @@ def wait_for_rejoin(cluster: LocalCluster, node: int) -> None:
             member_id == node and status.leader for member_id, status in cluster.statuses().items()
         ),
         what=f"waiting until node {node} has a leader",
-        timeout=20.0,
     )
 
 
@@ -64,20 +63,17 @@ def test_rolling_upgrade(order: tuple[int, ...]) -> None:
             cluster.wait_for(
                 lambda: not admin.upgrade_status(client).missing,
                 what="waiting until all nodes are connected",
-                timeout=10.0,
             )
             assert f"will be {NEWEST}" in admin.finish_upgrade(client)
             before = acknowledged[0]
-            cluster.wait_for(
-                lambda: acknowledged[0] > before, what="waiting for a write", timeout=10.0
-            )
+            cluster.wait_for(lambda: acknowledged[0] > before, what="waiting for a write")
         assert client.cad("lock", revision=revision)
         assert client.get("count") == str(acknowledged[0]).encode()
         cluster.assert_hashes_equal()
 
 
 def test_finishing_can_be_repeated() -> None:
-    with LocalCluster(nodes=1, faults=False, **OLD) as cluster, cluster.client() as client:
+    with PatientCluster(nodes=1, faults=False, **OLD) as cluster, cluster.client() as client:
         cluster.restart(1, **NEW)
         cluster.wait_for_leader()
         assert f"will be {NEWEST}" in admin.finish_upgrade(client)
@@ -86,14 +82,14 @@ def test_finishing_can_be_repeated() -> None:
 
 
 def test_old_version_rejects_upgraded_data_directory() -> None:
-    with LocalCluster(nodes=3, faults=False) as cluster, cluster.client() as client:
+    with PatientCluster(nodes=3, faults=False) as cluster, cluster.client() as client:
         status = admin.upgrade_status(client)
         assert status.level == status.next == NEWEST, "a new cluster starts at the newest level"
         client.put("k", "v")
         node = next(member.id for member in admin.members(client) if not member.is_leader)
         cluster.kill(node)
         cluster.restart(node, **OLD)
-        assert cluster.wait_for_exit(node, timeout=10.0) != 0
+        assert cluster.wait_for_exit(node) != 0
         assert "Run a newer release" in cluster.log(node).read_text()
         cluster.restart(node, options={LEVEL: status.level})
         wait_for_rejoin(cluster, node)
@@ -102,7 +98,7 @@ def test_old_version_rejects_upgraded_data_directory() -> None:
 
 def test_new_cluster_starts_at_the_level_of_its_oldest_member() -> None:
     with (
-        LocalCluster(faults=False, node_options={3: {LEVEL: NEWEST - 1}}) as cluster,
+        PatientCluster(faults=False, node_options={3: {LEVEL: NEWEST - 1}}) as cluster,
         cluster.client() as client,
     ):
         cluster.wait_for_convergence()
@@ -111,7 +107,7 @@ def test_new_cluster_starts_at_the_level_of_its_oldest_member() -> None:
 
 def test_rolling_upgrade_cannot_skip_a_release() -> None:
     with (
-        LocalCluster(faults=False, options={LEVEL: NEWEST - 2}) as cluster,
+        PatientCluster(faults=False, options={LEVEL: NEWEST - 2}) as cluster,
         cluster.client(timeout=20.0) as client,
     ):
         cluster.wait_for_convergence()
@@ -119,14 +115,13 @@ def test_rolling_upgrade_cannot_skip_a_release() -> None:
         cluster.wait_for(
             lambda: "cannot skip a release" in cluster.log(1).read_text(),
             what="waiting until node 1 refuses its peers",
-            timeout=20.0,
         )
         client.put("k", "v")
         assert not cluster.status(1).leader
         # The level does not have to be raised between the two upgrades.
         for version, node in itertools.product((OLD, NEW), cluster.ids):
             cluster.restart(node, **version)
-            cluster.wait_for_convergence(timeout=20.0)
+            cluster.wait_for_convergence()
         assert f"will be {NEWEST}" in admin.finish_upgrade(client)
         cluster.assert_hashes_equal()
 
@@ -134,7 +129,7 @@ def test_rolling_upgrade_cannot_skip_a_release() -> None:
 @pytest.mark.parametrize("level", range(1, NEWEST))
 def test_offline_tools_replay_a_log_with_both_levels(tmp_path: Path, level: int) -> None:
     with (
-        LocalCluster(nodes=1, faults=False, options={LEVEL: level}) as cluster,
+        PatientCluster(nodes=1, faults=False, options={LEVEL: level}) as cluster,
         cluster.client() as client,
     ):
 

@@ -15,8 +15,9 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.background import BackgroundCluster
 from kvcluster.learn.demo.failover import FailoverDemo
-from tests.campaigns.harness.commands import KVCLUSTER, capture
+from tests.campaigns.harness.commands import capture
 from tests.py.support.clusters import StartCluster
+from tests.py.support.processes import kvcluster
 from tests.py.support.pty_terminal import Terminal
 
 
@@ -26,10 +27,8 @@ class Shell:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
 
-    def run(
-        self, *args: str, stdin: str = "", timeout: float = 90
-    ) -> "subprocess.CompletedProcess[str]":
-        return capture(*KVCLUSTER, *args, stdin=stdin, timeout=timeout, cwd=self.folder)
+    def run(self, *args: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
+        return kvcluster(*args, stdin=stdin, cwd=self.folder)
 
     def up(self, *args: str) -> None:
         """Starts a cluster and asserts that the command succeeds."""
@@ -50,7 +49,7 @@ def test_cluster_lifecycle(shell: Shell) -> None:
     assert shell.run("put", "greeting", "hello").stdout == "OK\n"
     assert shell.run("get", "greeting").stdout == "hello\n"
     assert shell.run("repl", stdin="GET greeting\n").stdout == '"hello"\n'
-    status = shell.run("status")
+    status = shell.run("status", "--wait", "1m")
     assert status.returncode == 0
     assert status.stdout.count("follower") == 2
     assert shell.run("del", "greeting").stdout == "1\n"
@@ -64,10 +63,10 @@ def test_cluster_lifecycle(shell: Shell) -> None:
 def test_status_table_fits_80_columns(shell: Shell) -> None:
     shell.up("--port", "0")
     directory = str(shell.folder / "data/cluster")
-    command = [sys.executable, "-m", "kvcluster", "status", "--dir", directory]
+    command = [sys.executable, "-m", "kvcluster", "status", "--wait", "1m", "--dir", directory]
     with Terminal(command, columns=80) as terminal:
         assert terminal.wait_for_exit() == 0
-    rows = [line for line in terminal.lines if "127.0.0.1:" in line]
+    rows = [line for line in terminal.lines if "127.0.0.1:" in line and "Waiting" not in line]
     for row, node in zip(rows, BackgroundCluster(shell.folder / "data/cluster").nodes, strict=True):
         assert row.startswith("│")
         assert row.endswith("│")
@@ -144,7 +143,7 @@ except NodeFailed as error:
 def test_late_start_failure_keeps_acknowledged_writes(
     shell: Shell,
 ) -> None:
-    failed = capture(sys.executable, "-c", LATE_FAILURE_SCRIPT, cwd=shell.folder, timeout=90)
+    failed = capture(sys.executable, "-c", LATE_FAILURE_SCRIPT, cwd=shell.folder)
     assert failed.stdout.endswith("No node is running. The data was kept\n"), failed
     shell.up()
     assert shell.run("get", "key").stdout == "acknowledged\n"
@@ -400,6 +399,7 @@ def test_corrupt_state_file_is_reported(shell: Shell, tmp_path: Path, content: s
     assert "cluster.json is corrupt" in result.stderr
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_failover_demo_passes_and_saves_evidence(shell: Shell, tmp_path: Path) -> None:
     result = shell.run("demo", "failover", "--evidence", "kept")
     assert result.returncode == 0, result.stdout + result.stderr
@@ -417,6 +417,7 @@ def test_failover_demo_passes_and_saves_evidence(shell: Shell, tmp_path: Path) -
         assert (tmp_path / "kept" / name).stat().st_size > 0
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_demo_wraps_at_word_boundaries(shell: Shell, tmp_path: Path) -> None:
     command = [sys.executable, "-m", "kvcluster", "demo", "failover"]
     with Terminal([*command, "--evidence", str(tmp_path)], columns=80) as terminal:
@@ -429,6 +430,7 @@ def test_demo_wraps_at_word_boundaries(shell: Shell, tmp_path: Path) -> None:
         assert (f"{word[:16]}..." if word in hashes else word) in shown
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_interactive_demo_suggestions_work(shell: Shell) -> None:
     intro = shell.run("demo", "interactive").stderr
     lines = [line.strip().partition("   ")[0] for line in intro.splitlines() if line[:2] == "  "]
@@ -447,6 +449,7 @@ def test_gate_requires_source_tree(shell: Shell) -> None:
     assert not (shell.folder / "evidence").exists()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_gate_reports_skipped_tag(repository: Path, tmp_path: Path) -> None:
     result = Shell(repository).run("gate", "week12", "--no-tag", "--evidence", str(tmp_path))
     assert result.returncode == 0, result.stdout + result.stderr

@@ -13,6 +13,7 @@ import pytest
 
 from kvcluster.cli.polling import poll
 from tests.py.support.machine import COMMAND, IS_ROOT, REMOTE, Machine, stop
+from tests.py.support.processes import HANG_SECONDS
 
 LOGIN = "--requirepass x"
 
@@ -57,19 +58,21 @@ def start_alone_and_grow(machine: Machine) -> subprocess.Popen[bytes]:
     assert machine.cli("-a x dbsize").isdigit()
     stop(alone)
     first = machine.start(LOGIN, **member(machine, 1))
-    assert any(machine.cli("-a x kv.member list").split().count("voter") == 3 for _ in poll(30))
+    assert any(
+        machine.cli("-a x kv.member list").split().count("voter") == 3 for _ in poll(HANG_SECONDS)
+    )
     return first
 
 
 def write_with_redis(machine: Machine, value: str, *options: str) -> None:
     server = machine.spawn(["redis-server", *options])
-    assert any(machine.cli(f"set k {value}") == "OK" for _ in poll(30))
+    assert any(machine.cli(f"set k {value}") == "OK" for _ in poll(HANG_SECONDS))
     stop(server)
 
 
 def refusal(machine: Machine, **variables: str) -> str:
     before = len(machine.log())
-    assert machine.spawn([*COMMAND, *LOGIN.split()], **variables).wait(30) in (2, 3)
+    assert machine.spawn([*COMMAND, *LOGIN.split()], **variables).wait(HANG_SECONDS) in (2, 3)
     return machine.log()[before:]
 
 
@@ -103,10 +106,10 @@ def test_node_that_waits_to_join_is_neither_healthy_nor_newer_than_redis(
 ) -> None:
     def is_healthy() -> bool:
         check = [str(repository / "deploy/docker/healthcheck.sh")]
-        return machine.spawn(check, **http).wait(30) == 0
+        return machine.spawn(check, **http).wait(HANG_SECONDS) == 0
 
     node = machine.start(LOGIN, **member(machine, 1), **http)
-    assert "start this node once without KVSTORE_JOIN" in machine.log()
+    machine.await_log("start this node once without KVSTORE_JOIN")
     assert not is_healthy()
     assert "The node waits to join" in machine.log()
     stop(node)

@@ -16,6 +16,7 @@ from kvcluster.cli.polling import poll
 from kvcluster.cli.redis_server.settings import TRANSLATED
 from kvcluster.native.binaries import find_binary
 from tests.py.support.machine import COMMAND, IS_ROOT, REMOTE, Machine, stop
+from tests.py.support.processes import HANG_SECONDS
 
 
 @pytest.fixture
@@ -48,7 +49,7 @@ def test_default_outside_the_image_is_protected_mode(machine: Machine) -> None:
 
 @pytest.mark.parametrize("slip", ["--requirepas", "--save -requirepass", "--bind * requirepass"])
 def test_misspelled_password_stops_the_start(machine: Machine, slip: str) -> None:
-    assert machine.spawn([*COMMAND, *slip.split(), "hunter2"]).wait(30) == 2
+    assert machine.spawn([*COMMAND, *slip.split(), "hunter2"]).wait(HANG_SECONDS) == 2
     assert "hunter2" not in machine.log()
 
 
@@ -162,13 +163,16 @@ def test_shutdown_stops_a_single_node_and_keeps_its_data(machine: Machine) -> No
     assert "No shutdown in progress" in machine.cli("shutdown abort")
     assert machine.cli("set k v") == "OK"
     assert machine.cli("shutdown nosave") == ""
-    assert node.wait(30) == 0
+    assert node.wait(HANG_SECONDS) == 0
     machine.start()
     assert machine.cli("get k") == "v"
 
 
 def test_refused_setting_stops_the_start_before_any_file_is_written(machine: Machine) -> None:
-    assert machine.spawn([*COMMAND, "--loadmodule a.so", "--include other.conf"]).wait(30) == 2
+    assert (
+        machine.spawn([*COMMAND, "--loadmodule a.so", "--include other.conf"]).wait(HANG_SECONDS)
+        == 2
+    )
     assert len(re.findall("(loadmodule|include) is not supported", machine.log())) == 2
     assert not (machine.directory / "kvcluster").exists()
 
@@ -212,7 +216,7 @@ def test_single_node_grows_to_three_with_one_restart(machine: Machine) -> None:
         return machine.cli(f"-h 192.0.2.{node} -a {'password' * 8} {command}")
 
     first, second, _ = map(start, (1, 2, 3))
-    assert any(cli(3, "kv.member list").split().count("voter") == 3 for _ in poll(30))
+    assert any(cli(3, "kv.member list").split().count("voter") == 3 for _ in poll(HANG_SECONDS))
     assert "old-container" not in cli(3, "kv.member list")
     assert "only on a single node" in cli(1, "shutdown")
     tool = [*COMMAND[:-1], "get", "k", "--nodes", f"{REMOTE}:6379", "--password-file"]
@@ -220,7 +224,7 @@ def test_single_node_grows_to_three_with_one_restart(machine: Machine) -> None:
     stop(first)
     start(1)
     stop(second)
-    assert any(cli(1, "get k") == "v" for _ in poll(30))
+    assert any(cli(1, "get k") == "v" for _ in poll(HANG_SECONDS))
 
 
 def test_files_of_redis_are_loaded_at_the_first_start(machine: Machine) -> None:
@@ -261,7 +265,7 @@ def test_dump_is_restored_only_in_place_of_the_data(machine: Machine) -> None:
     assert machine.cli("get k") == "third"
     stop(node)
     dump.write_bytes(backup)
-    assert machine.spawn(COMMAND).wait(30) == 3
+    assert machine.spawn(COMMAND).wait(HANG_SECONDS) == 3
     (machine.directory / "kvcluster").rename(machine.directory / "away")
     machine.start()
     assert machine.cli("get k") == "first"
@@ -273,7 +277,7 @@ def test_redis_takes_over_after_save(machine: Machine) -> None:
     assert machine.cli("", "set k v\nsave").split() == ["OK"] * 2
     stop(node)
     machine.spawn(["redis-server", "--dbfilename", "my.rdb", "--appendonly", "no"])
-    assert any(machine.cli("get k") == "v" for _ in poll(30))
+    assert any(machine.cli("get k") == "v" for _ in poll(HANG_SECONDS))
 
 
 def test_empty_dbfilename_turns_the_dump_off(machine: Machine) -> None:
@@ -317,7 +321,7 @@ def test_root_changes_no_owner_outside_its_directory(machine: Machine, directory
         (inside / name).symlink_to(outside)
     (inside / "dump.rdb").hardlink_to(outside / "other")
     command = ["env", "--chdir=inside", *COMMAND, "--dir", directory]
-    assert machine.spawn(command, KVCLUSTER_RUN_AS="999").wait(30) == 2
+    assert machine.spawn(command, KVCLUSTER_RUN_AS="999").wait(HANG_SECONDS) == 2
     assert {path.stat().st_uid for path in (outside, *files)} == {os.geteuid()}
 
 

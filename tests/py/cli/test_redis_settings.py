@@ -19,6 +19,7 @@ from kvcluster.cli.redis_server.addresses import choose_host
 from kvcluster.cli.redis_server.settings import ALIASES, FOR_LOADING, REFUSED, TRANSLATED
 from kvcluster.cli.redis_server.syntax import parse_file, parse_options
 from tests.campaigns.harness.processes import killed_on_exit
+from tests.py.support.processes import HANG_SECONDS
 
 
 def interpret(command: str, file: str = "") -> settings.Settings:
@@ -35,7 +36,7 @@ def settings_of_redis(directory: Path, command: str, file: str) -> dict[str, str
         password = interpret(command, file).values.get("requirepass")
     argv = ["redis-server", "redis.conf", *shlex.split(command)]
     with killed_on_exit(subprocess.Popen(argv, cwd=directory, stdout=subprocess.DEVNULL)) as server:
-        for _ in poll(30):
+        for _ in poll(HANG_SECONDS):
             if server.poll() is not None:
                 return None
             try:

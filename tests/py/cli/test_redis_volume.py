@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.py.support.machine import COMMAND, Machine, stop
+from tests.py.support.processes import HANG_SECONDS
 
 CACHE = "--dir volume --maxmemory 128mb --maxmemory-policy allkeys-lru"
 MIB = 2**20
@@ -91,6 +92,6 @@ def test_restart_on_a_crowded_volume_keeps_the_quota(machine: Machine) -> None:
 def test_volume_that_other_files_fill_stops_the_start(machine: Machine) -> None:
     mount(machine, "160m")
     assert machine.run("fallocate", "-l", "60M", "volume/other") == ""
-    assert machine.spawn([*COMMAND, *CACHE.split()]).wait(30) == 2
+    assert machine.spawn([*COMMAND, *CACHE.split()]).wait(HANG_SECONDS) == 2
     assert re.search("too small for a cache.* has 100 MiB", machine.log())
     assert machine.run("ls", "volume") == "other"

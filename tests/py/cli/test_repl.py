@@ -192,9 +192,7 @@ def test_blocking_pop_waits_in_selected_database(
     leader = shared_cluster.wait_for_leader()
     with ThreadPoolExecutor() as pool, shared_cluster.node_client(leader, db=5) as client:
         output = pool.submit(repl.run, "blpop jobs 30")
-        shared_cluster.wait_for(
-            lambda: client.info()["blocked_clients"] > 0, what="BLPOP", timeout=20
-        )
+        shared_cluster.wait_for(lambda: client.info()["blocked_clients"] > 0, what="BLPOP")
         client.rpush("jobs", "first", "second")
         assert "first" in output.result()
     assert "second" in repl.run("lpop jobs")

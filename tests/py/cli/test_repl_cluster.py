@@ -63,7 +63,7 @@ def test_kv_why_works_without_quorum(managed: ShellDriver) -> None:
     managed.run("kill leader")
     assert "no majority" in managed.run("kill leader")
     managed.cluster.wait_for(
-        lambda: "votes" in managed.run("KV.WHY"), what="waiting for a candidate", timeout=20
+        lambda: "votes" in managed.run("KV.WHY"), what="waiting for a candidate"
     )
     assert "no leader" in managed.run_failing("status")
 

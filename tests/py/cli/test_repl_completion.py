@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from prompt_toolkit.buffer import Buffer
 from prompt_toolkit.completion import CompleteEvent
 from prompt_toolkit.document import Document
@@ -16,6 +17,7 @@ from kvcluster.cli.shell.prompt import (
     interact,
     new_session,
 )
+from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.shell_driver import ShellDriver
 
 
@@ -57,14 +59,20 @@ def complete_from_cluster(shell: Shell, line: str) -> list[str]:
     return asyncio.run(collect())
 
 
+@pytest.fixture
+def patient_completion(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Completion normally leaves out the keys of a slow node."""
+    monkeypatch.setattr("kvcluster.cli.shell.router._COMPLETION_TIMEOUT_SECONDS", HANG_SECONDS)
+
+
+@pytest.mark.usefixtures("patient_completion")
 def test_completes_keys_from_cluster(repl: ShellDriver, shared_cluster: LocalCluster) -> None:
     with shared_cluster.client() as other:
         for key in ("user:1", "user:2", "user:two words", "use", "a*b", "aab", "room"):
             other.put(key, "v")
         other.put(b"user:\xff", "v")
         other.xadd("user:stream", {"n": 1})
-        for number in range(100):
-            other.put(f"many:{number:02}", "v")
+        other.mset({f"many:{number:02}": "v" for number in range(100)})
     shared_cluster.wait_for_convergence()
     repl.run("SET user:2 v")
     assert complete_from_cluster(repl.shell, "get user:") == ["user:2", "user:1", "user:stream"]
@@ -75,6 +83,7 @@ def test_completes_keys_from_cluster(repl: ShellDriver, shared_cluster: LocalClu
     assert complete_from_cluster(repl.shell, "sta") == ["status"]
 
 
+@pytest.mark.usefixtures("patient_completion")
 def test_tab_completes_key_from_cluster(repl: ShellDriver, shared_cluster: LocalCluster) -> None:
     with shared_cluster.client() as other:
         other.put("greeting", "hello")

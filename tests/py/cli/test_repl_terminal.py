@@ -19,7 +19,7 @@ from kvcluster.cli.shell.prompt import (
     new_session,
     run_lines,
 )
-from tests.campaigns.harness.commands import KVCLUSTER, capture
+from tests.py.support.processes import kvcluster
 from tests.py.support.pty_terminal import Terminal
 from tests.py.support.shell_driver import ShellDriver
 
@@ -78,7 +78,7 @@ def test_history_falls_back_to_memory(tmp_path: Path, monkeypatch: pytest.Monkey
 
 
 def run_repl(args: list[str], lines: str, directory: Path) -> "subprocess.CompletedProcess[str]":
-    return capture(*KVCLUSTER, "repl", *args, stdin=lines, timeout=90, cwd=directory)
+    return kvcluster("repl", *args, stdin=lines, cwd=directory)
 
 
 def test_piped_commands_run_on_local_cluster(tmp_path: Path) -> None:

@@ -1,7 +1,9 @@
 """A mistyped or empty argument destroys nothing, leaks nothing and does not look like success."""
 
+import io
 import os
 import pty
+import shlex
 import shutil
 import signal
 import socketserver
@@ -9,7 +11,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import redirect_stderr, redirect_stdout, suppress
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +25,7 @@ from kvcluster.cli.app import app
 from kvcluster.errors import Corruption
 from kvcluster.native.binaries import find_binary
 from tests.campaigns.harness.servers import redis_server
+from tests.py.support.processes import kvcluster
 
 KVCLUSTER = [sys.executable, "-m", "kvcluster"]
 ESCAPE_CODE = b"\x1b]0;title\x07"
@@ -54,6 +57,15 @@ def run(arguments: str, code: int = 0) -> str:
     return result.output
 
 
+def usage(arguments: str, code: int = 0) -> str:
+    """Like `run`, which builds all commands anew and is too slow for hundreds of calls."""
+    output = io.StringIO()
+    with redirect_stdout(output), redirect_stderr(output), pytest.raises(SystemExit) as raised:
+        COMMANDS[""].main(shlex.split(arguments), "kvcluster")
+    assert raised.value.code == code, (arguments, output.getvalue())
+    return output.getvalue()
+
+
 def refuse(arguments: str, reason: str) -> None:
     before = {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")}
     with pytest.raises(ValueError, match=reason):
@@ -64,7 +76,7 @@ def refuse(arguments: str, reason: str) -> None:
 def program(name: str, *arguments: str) -> str:
     """Returns the message of a usage error."""
     command = [str(find_binary(name)), *arguments]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=30)
+    result = subprocess.run(command, capture_output=True, text=True)
     assert result.returncode == 2, (arguments, result.stdout, result.stderr)
     return result.stderr
 
@@ -92,14 +104,14 @@ def hostile() -> Iterator[HostileServer]:
 
 def test_every_command_has_short_help_without_flag_types() -> None:
     for path in COMMANDS:
-        output = run(f"{path} -h")
+        output = usage(f"{path} -h")
         assert "Usage" in output
         assert "bool" not in output.lower(), path
 
 
 def test_no_command_takes_the_host_flag_of_redis_cli_for_help() -> None:
     for path in COMMANDS:
-        assert "--nodes" in run(f"{path} -h kv1", 2)
+        assert "--nodes" in usage(f"{path} -h kv1", 2)
     assert "--host" in program("kv_client", "-h", "kv1", "put", "k", "v")
 
 
@@ -109,10 +121,10 @@ def test_every_command_refuses_empty_arguments() -> None:
         for parameter in command.params:
             if parameter.param_type_name == "argument":
                 if path not in ("put", "get", "del"):
-                    assert "is empty" in run(f"{path} {preceding} ''", 2)
+                    assert "is empty" in usage(f"{path} {preceding} ''", 2)
                 preceding += " 1"
             elif not parameter.is_flag:
-                assert "is empty" in run(f"{path} {parameter.opts[0]} ''", 2)
+                assert "is empty" in usage(f"{path} {parameter.opts[0]} ''", 2)
     assert not list(Path().iterdir())
 
 
@@ -138,9 +150,9 @@ def test_empty_recipient_writes_no_plaintext(
     monkeypatch: pytest.MonkeyPatch, command: str, value: str
 ) -> None:
     monkeypatch.setenv("KVCLUSTER_BACKUP_RECIPIENT", value)
-    result = subprocess.run([*KVCLUSTER, *command.split()], capture_output=True, timeout=60)
+    result = kvcluster(*command.split())
     assert (result.returncode, list(Path().iterdir())) == (2, [])
-    assert b"RECIPIENT is empty" in result.stderr
+    assert "RECIPIENT is empty" in result.stderr
 
 
 def test_empty_variables_select_no_other_cluster_and_no_plaintext(
@@ -216,9 +228,9 @@ def test_diff_does_not_compare_a_server_with_itself(shared_cluster: LocalCluster
 )
 def test_escape_codes_in_errors_are_not_printed(hostile: HostileServer, arguments: str) -> None:
     words = arguments.format(f"127.0.0.1:{hostile.server_address[1]}").split()
-    result = subprocess.run([*KVCLUSTER, *words], capture_output=True, timeout=60)
-    assert rb"\x1b]0;title" in result.stdout + result.stderr
-    assert b"\x1b" not in result.stdout + result.stderr
+    result = kvcluster(*words)
+    assert r"\x1b]0;title" in result.stdout + result.stderr
+    assert "\x1b" not in result.stdout + result.stderr
 
 
 @pytest.mark.usefixtures("connected")
@@ -265,8 +277,8 @@ def test_mistyped_database_does_not_empty_the_cluster(shared_cluster: LocalClust
     with shared_cluster.client() as client, redis_server() as server:
         admin.export_rdb(client, "dump.rdb")
         for source in ("dump.rdb", f"redis://127.0.0.1:{server.port}"):
-            command = [*KVCLUSTER, "import", source, "--databases", "5", "--replace"]
-            assert b"have no keys" in subprocess.run(command, capture_output=True).stderr
+            result = kvcluster("import", source, "--databases", "5", "--replace")
+            assert "have no keys" in result.stderr
     assert run("get kept") == "yes\n"
 
 
@@ -288,7 +300,6 @@ def test_restored_node_among_old_members_gives_advice(cluster: LocalCluster) -> 
     cluster.wait_for(
         lambda: any("restart all other nodes" in s.message for s in cluster.statuses().values()),
         what="the advice",
-        timeout=30,
     )
 
 

@@ -2,10 +2,12 @@
 
 import asyncio
 import socket
+import textwrap
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -17,7 +19,6 @@ from kvcluster import (
     Timeout,
     Unavailable,
 )
-from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.blocking import BLOCKING_COMMANDS
 from kvcluster.client.directory import parse_address
 from kvcluster.client.reading_commands import READING_COMMANDS
@@ -88,9 +89,9 @@ def test_range_is_sorted_and_half_open(kv: Client) -> None:
 
 
 def test_key_expires(kv: Client, shared_cluster: LocalCluster) -> None:
-    kv.put("k", "v", ttl=0.05)
-    assert 0 <= kv.pttl("k") <= 50
-    shared_cluster.wait_for(lambda: kv.get("k") is None, what="expiry", timeout=5)
+    _, left_ms = chain(kv.pipeline()).put("k", "v", ttl=0.05).pttl("k").execute()
+    assert 0 <= left_ms <= 50
+    shared_cluster.wait_for(lambda: kv.get("k") is None, what="expiry")
 
 
 def test_expire_sets_ttl(kv: Client) -> None:
@@ -171,6 +172,15 @@ def test_oversized_transaction_fails_with_known_outcome(kv: Client) -> None:
     assert kv.get("k") is None
 
 
+def test_pipeline_error_formats_only_the_start_of_a_large_command(kv: Client) -> None:
+    with (
+        patch("textwrap.shorten", wraps=textwrap.shorten) as shorten,
+        pytest.raises(CommandError, match=r"Command # 1 \(INCR k\.\.\.\)"),
+    ):
+        chain(kv.pipeline()).execute_command("INCR", "k", "x" * 100_000).execute()
+    assert len(shorten.call_args.kwargs["text"]) < 1000
+
+
 def test_hash_and_status_describe_one_node(kv: Client) -> None:
     kv.put("k", "v")
     result = kv.hash()
@@ -197,8 +207,9 @@ def test_closed_port_is_unavailable() -> None:
 
 def test_write_timeout_without_session_has_unknown_outcome(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=1)
-    with cluster.client(timeout=0.5, exactly_once=False) as client:
-        client.put("k", "v")
+    with cluster.client(home=cluster.address(1), exactly_once=False) as patient:
+        patient.put("k", "v")
+        client = Client(connection_pool=patient.connection_pool, timeout=0.5)
         cluster.pause(1)
         with pytest.raises(Timeout, match="unknown"):
             client.put("k", "w")
@@ -249,7 +260,7 @@ async def test_asyncio_transaction_is_not_sent_on_closed_connection(
 
 
 async def test_asyncio_basic_commands(shared_cluster: LocalCluster) -> None:
-    async with AsyncClient(shared_cluster.nodes) as client:
+    async with shared_cluster.async_client() as client:
         await client.flushall()
         assert await client.put("k", "v")
         assert await client.get("k") == b"v"
@@ -261,14 +272,14 @@ async def test_asyncio_basic_commands(shared_cluster: LocalCluster) -> None:
 
 
 async def test_asyncio_tasks_share_client(shared_cluster: LocalCluster) -> None:
-    async with AsyncClient(shared_cluster.nodes) as client:
+    async with shared_cluster.async_client() as client:
         await client.delete("tasks")
         await asyncio.gather(*(client.incr("tasks") for _ in range(2000)))
         assert await client.get("tasks") == b"2000"
 
 
 async def test_cancelled_call_leaves_client_usable(shared_cluster: LocalCluster) -> None:
-    async with AsyncClient(shared_cluster.nodes) as client:
+    async with shared_cluster.async_client() as client:
         await client.put("k", "v")
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0):
@@ -280,7 +291,7 @@ def test_client_prefers_home_node_until_it_fails(cluster: LocalCluster) -> None:
     leader = cluster.wait_for_leader()
     follower = next(node for node in cluster.ids if node != leader)
     home = cluster.address(follower)
-    with Client([home], home=home, timeout=20.0) as client:
+    with Client([home], home=home, timeout=60, attempt_timeout=20) as client:
         client.learn(cluster.nodes)
         client.put("k", "forwarded")
         assert client.get("k") == b"forwarded"

@@ -15,6 +15,13 @@ from kvcluster import LocalCluster, Unavailable, WatchError
 from kvcluster.client import attempts
 from kvcluster.client.connection import FailoverConnection
 from tests.py.support.both_clients import both_clients, maybe_await, using
+from tests.py.support.clusters import StartCluster
+
+
+@pytest.fixture
+def cluster(start_cluster: StartCluster) -> LocalCluster:
+    """Has no link proxy, which would compete with the clients for the interpreter lock."""
+    return start_cluster(faults=False)
 
 
 def kill_node_of(cluster: LocalCluster, connection: Any) -> None:
@@ -69,7 +76,7 @@ def test_increments_are_exact_through_twenty_kills(cluster: LocalCluster) -> Non
         futures = [threads.submit(asyncio.run, write(*writer)) for writer in writers]
         try:
             for kill in range(20):
-                cluster.wait_for(all_advanced(), what="increments", timeout=30)
+                cluster.wait_for(all_advanced(), what="increments")
                 leader = cluster.wait_for_leader()
                 victim = leader % 3 + 1 if kill % 3 == 2 else leader
                 cluster.kill(victim)

@@ -14,6 +14,11 @@ from tests.py.support.lossy_proxy import LossyProxy, lossy_proxy
 pytestmark = both_clients
 
 
+def only_through(proxy: LossyProxy) -> dict[str, Any]:
+    """Returns client options with which only the proxy's faults cause a retry."""
+    return {"home": proxy.address, "timeout": 60, "attempt_timeout": 30}
+
+
 @pytest.fixture
 def direct(shared_cluster: LocalCluster) -> Iterator[redis.Redis]:
     with shared_cluster.node_client(1) as client:
@@ -29,7 +34,7 @@ def proxy(shared_cluster: LocalCluster, direct: redis.Redis) -> Iterator[LossyPr
 
 @pytest.fixture
 async def kv(api: Any, proxy: LossyProxy) -> AsyncIterator[Any]:
-    client = api.Client(proxy.address, home=proxy.address, health_check_interval=1e-9)
+    client = api.Client(proxy.address, health_check_interval=1e-9, **only_through(proxy))
     async with using(client):
         yield client
 
@@ -104,7 +109,7 @@ async def test_rejected_retry_has_unknown_outcome(
 ) -> None:
     direct.execute_command("ACL SETUSER app on >secret ~* +@all")
     proxy.lose_reply(b"INCRBY", then=lambda: direct.execute_command("ACL SETUSER app", rule))
-    client = api.Client(proxy.address, home=proxy.address, username="app", password="secret")
+    client = api.Client(proxy.address, username="app", password="secret", **only_through(proxy))
     async with using(client):
         with pytest.raises(Timeout):
             await maybe_await(client.pipeline(atomic).incr("n").execute())
@@ -145,7 +150,7 @@ async def test_exec_is_not_sent_after_watch_was_lost(
 
 
 async def test_nothing_is_resent_without_sessions(api: Any, proxy: LossyProxy) -> None:
-    async with using(api.Client(proxy.address, home=proxy.address, exactly_once=False)) as kv:
+    async with using(api.Client(proxy.address, exactly_once=False, **only_through(proxy))) as kv:
         for pipeline in (kv.pipeline(False).incr("n"), await watched_increment(kv)):
             proxy.lose_reply(b"INCRBY")
             with pytest.raises(Timeout):
@@ -160,7 +165,7 @@ async def test_plain_pool_does_not_resend(api: Any, proxy: LossyProxy, pool_clas
     pool = getattr(plain, pool_class).from_url(url, retry_on_error=[redis.ConnectionError])
     async with using(plain.Redis.from_pool(pool)) as other:
         await maybe_await(other.rpush("jobs", "a", "b"))  # The pool now has a plain connection.
-        kv = api.Client(connection_pool=pool, home=proxy.address)
+        kv = api.Client(connection_pool=pool, **only_through(proxy))
         proxy.lose_reply(b"INCRBY")
         assert await maybe_await(kv.incr("n")) == 1
         proxy.lose_reply(b"BLPOP")
@@ -189,7 +194,7 @@ async def test_writes_after_refused_multi_are_applied_once(
     api: Any, proxy: LossyProxy, direct: redis.Redis
 ) -> None:
     direct.execute_command("ACL SETUSER plain on >secret ~* +@read +@write")
-    client = api.Client(proxy.address, home=proxy.address, username="plain", password="secret")
+    client = api.Client(proxy.address, username="plain", password="secret", **only_through(proxy))
     async with using(client):
         with pytest.raises(CommandError, match="multi") as raised:
             await maybe_await(client.pipeline().incr("n").execute())

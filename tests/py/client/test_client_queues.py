@@ -15,7 +15,7 @@ def node_with_blocked_client(cluster: LocalCluster) -> int:
     def find_nodes() -> list[int]:
         return [node for node in cluster.running if cluster.info(node)["blocked_clients"] != "0"]
 
-    return int(cluster.wait_for(find_nodes, what="a blocked client", timeout=10)[0])
+    return int(cluster.wait_for(find_nodes, what="a blocked client")[0])
 
 
 @pytest.mark.parametrize(

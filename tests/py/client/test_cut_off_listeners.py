@@ -107,7 +107,10 @@ async def test_subscriber_leaves_cut_off_leader(
     cluster = start_cluster(follower_mode=mode)
     leader = cluster.wait_for_leader()
     cluster.wait_for_convergence()
-    async with using(api.Client(cluster.address(leader))) as kv, using(kv.pubsub()) as subscriber:
+    async with (
+        using(api.Client(cluster.address(leader), timeout=TIMEOUT)) as kv,
+        using(kv.pubsub()) as subscriber,
+    ):
         await maybe_await(subscriber.subscribe("news"))
         await assert_subscribed(cluster, leader, subscriber)
         await assert_subscribed(cluster, cut_off(cluster, leader), subscriber)
@@ -123,7 +126,10 @@ async def test_subscriber_that_may_not_read_leaves_cut_off_home(
     leader = cluster.wait_for_leader()
     home = leader % 3 + 1
     options = {"home": cluster.address(home), "username": "app", "password": "secret"}
-    async with using(api.Client(cluster.nodes, **options)) as kv, using(kv.pubsub()) as subscriber:
+    async with (
+        using(api.Client(cluster.nodes, timeout=TIMEOUT, **options)) as kv,
+        using(kv.pubsub()) as subscriber,
+    ):
         await maybe_await(subscriber.subscribe("news"))
         await assert_subscribed(cluster, leader, subscriber)
         await assert_subscribed(cluster, cut_off(cluster, home), subscriber)
@@ -132,12 +138,13 @@ async def test_subscriber_that_may_not_read_leaves_cut_off_home(
 @both_clients
 async def test_first_subscription_leaves_cut_off_node(api: Any, cluster: LocalCluster) -> None:
     leader = cluster.wait_for_leader()
-    async with using(api.Client(cluster.nodes)) as kv, using(kv.pubsub()) as subscriber:
+    async with (
+        using(api.Client(cluster.nodes, timeout=TIMEOUT)) as kv,
+        using(kv.pubsub()) as subscriber,
+    ):
         await maybe_await(kv.set("key", "value"))  # The client now knows the leader.
         successor = cut_off(cluster, leader)
-        cluster.wait_for(
-            lambda: not cluster.status(leader).leader, what="a step-down", timeout=TIMEOUT
-        )
+        cluster.wait_for(lambda: not cluster.status(leader).leader, what="a step-down")
         await maybe_await(subscriber.subscribe("news"))
         await assert_subscribed(cluster, successor, subscriber)
 
@@ -165,7 +172,7 @@ async def test_watch_that_may_not_probe_leaves_cut_off_node(
     cluster.wait_for_convergence()
     home = cluster.wait_for_leader() % 3 + 1
     options = {"home": cluster.address(home), "username": "app", "password": "secret"}
-    client = api.Client(cluster.nodes, **options)
+    client = api.Client(cluster.nodes, timeout=TIMEOUT, **options)
     async with using(client), using(client.watch_prefix("key")) as watch:
         with cluster.node_client(cut_off(cluster, home)) as writer:
             writer.set("key", "value")

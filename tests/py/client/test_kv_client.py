@@ -13,7 +13,6 @@ from kvcluster.process.node import NodeProcess, plan_node
 from kvcluster.process.ports import ReservedPort
 from tests.py.support.clusters import StartCluster
 
-TIMEOUT_S = 30
 WRITE_THEN_FAIL = "redis.call('INCR', 'n') return redis.error_reply(ARGV[1])"
 
 
@@ -23,7 +22,7 @@ def command(cluster: LocalCluster, *args: str) -> list[str]:
 
 def run_client(*args: str) -> tuple[int, str]:
     command = [str(find_binary("kv_client")), *args]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
+    result = subprocess.run(command, capture_output=True, text=True)
     return result.returncode, result.stdout + result.stderr
 
 
@@ -66,7 +65,7 @@ def test_failed_script_has_unknown_outcome_without_session(
 def test_node_that_is_down_does_not_hide_tls_error(start_cluster: StartCluster) -> None:
     cluster = start_cluster(tls=True)
     cluster.kill(3)
-    code, output = run(cluster, "--tls", "--timeout-ms", "1000", "put", "k", "v")
+    code, output = run(cluster, "--tls", "--timeout-ms", "3000", "put", "k", "v")
     assert code == 3
     assert "certificate" in output
     assert f"{cluster.address(3)}: cannot connect" in output
@@ -96,7 +95,7 @@ def test_status_names_unresponsive_member(start_cluster: StartCluster) -> None:
     def lines() -> list[str]:
         return run_client("--nodes", cluster.address(leader), "status")[1].splitlines()
 
-    cluster.wait_for(lambda: "not responding" in lines()[0], what="a warning", timeout=TIMEOUT_S)
+    cluster.wait_for(lambda: "not responding" in lines()[0], what="a warning")
     assert f"cannot reach node {paused}" in lines()[0]
     assert any(re.match(rf"{paused} +not responding", line) for line in lines())
 
@@ -121,7 +120,7 @@ def test_write_before_bootstrap_is_not_applied(
         while "pong" not in run_client(*targets[0], "ping")[1].lower():
             assert node.running, spec.log.read_text()
         for args in ((*target, *extra) for target in targets for extra in ((), session)):
-            code, output = run_client(*args, "--timeout-ms", "500", "put", "k", "v")
+            code, output = run_client(*args, "--timeout-ms", "2000", "put", "k", "v")
             assert (code, output.startswith("kv_client: not applied: ")) == (3, True), output
             assert "bootstrapping" in output
     finally:
@@ -135,11 +134,7 @@ def test_output_error_is_reported(shared_cluster: LocalCluster) -> None:
     with Path("/dev/full").open("w") as full:
         for args, code in ((("get", "k"), 3), (("incr", "n"), 4)):
             result = subprocess.run(
-                command(shared_cluster, *args),
-                stdout=full,
-                stderr=subprocess.PIPE,
-                text=True,
-                timeout=TIMEOUT_S,
+                command(shared_cluster, *args), stdout=full, stderr=subprocess.PIPE, text=True
             )
             assert result.returncode == code
             assert "cannot write the output: No space left" in result.stderr

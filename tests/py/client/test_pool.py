@@ -62,7 +62,7 @@ with asyncio.Runner() as runner:
 
 
 def test_forked_processes_do_not_share_sessions(shared_cluster: LocalCluster) -> None:
-    result = capture(sys.executable, "-W", "ignore", "-c", FORK, *shared_cluster.nodes, timeout=60)
+    result = capture(sys.executable, "-W", "ignore", "-c", FORK, *shared_cluster.nodes)
     assert (result.stdout, result.stderr) == ("22\n", "")
 
 
@@ -70,7 +70,7 @@ def test_fork_preserves_parent_asyncio_connections(
     shared_cluster: LocalCluster,
 ) -> None:
     result = capture(
-        sys.executable, "-W", "ignore", "-c", FORK_BETWEEN_LOOPS, *shared_cluster.nodes, timeout=60
+        sys.executable, "-W", "ignore", "-c", FORK_BETWEEN_LOOPS, *shared_cluster.nodes
     )
     assert (result.stdout, result.stderr) == ("3\n", "")
 

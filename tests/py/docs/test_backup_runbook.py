@@ -1,7 +1,5 @@
 """The procedures in docs/runbooks/backup.md."""
 
-import subprocess
-import sys
 import time
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
@@ -13,6 +11,7 @@ from kvcluster.admin.backup_series import prune_backups
 from kvcluster.admin.online_backup import cluster_id
 from kvcluster.cli.backup_options import read_keys
 from kvcluster.client.replies import mapping
+from tests.py.support import processes
 from tests.py.support.clusters import StartCluster
 from tests.py.support.docs_sandbox import Sandbox
 
@@ -45,8 +44,7 @@ kvcluster down --dir data/undone
 
 
 def kvcluster(folder: Path, arguments: str, status: int = 0) -> str:
-    command = [sys.executable, "-m", "kvcluster", *arguments.split()]
-    result = subprocess.run(command, cwd=folder, capture_output=True, text=True, errors="replace")
+    result = processes.kvcluster(*arguments.split(), cwd=folder)
     assert result.returncode == status, result.stderr
     return result.stderr if status else result.stdout
 
@@ -143,7 +141,7 @@ def test_only_stored_backups_are_recorded_and_the_time_is_durable(
         cluster.kill(node)
     for node in (1, 2, 3):
         cluster.restart(node)
-    cluster.wait_for(lambda: times() == [recorded] * 3, what="the backup time", timeout=30)
+    cluster.wait_for(lambda: times() == [recorded] * 3, what="the backup time")
 
 
 @pytest.mark.parametrize("hours", [-8, 5.5])

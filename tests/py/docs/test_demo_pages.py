@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from kvcluster import LocalCluster
+from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
 
@@ -20,7 +20,7 @@ def documented_log_lines() -> list[str]:
 
 def test_documented_log_lines_appear_during_failover() -> None:
     with (
-        LocalCluster(nodes=3, options={"log-level": "debug"}) as cluster,
+        PatientCluster(nodes=3, options={"log-level": "debug"}) as cluster,
         cluster.client() as client,
     ):
         killed = cluster.wait_for_leader()
@@ -40,7 +40,7 @@ def test_documented_log_lines_appear_during_failover() -> None:
             return [line for line in documented_log_lines() if not re.search(line, log)]
 
         assert len(documented_log_lines()) > 5
-        cluster.wait_for(lambda: not missing(), what=f"all of {missing()}", timeout=10)
+        cluster.wait_for(lambda: not missing(), what=f"all of {missing()}")
 
 
 def test_the_vote_example_prints_the_documented_output(tmp_path: Path) -> None:

@@ -10,8 +10,6 @@ import pytest
 from tests.campaigns.harness.commands import capture
 from tests.py.support.repository import import_ci_script
 
-pytestmark = pytest.mark.timeout(400)
-
 RESOURCE_URL = re.compile(r'<(?:script|img|link|iframe)\b[^>]*\b(?:src|href)="([^"]+)"')
 SOURCE_DIRS = (
     ".ci",

@@ -11,6 +11,7 @@ import pytest
 
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
+from tests.py.support.clusters import ELECTION_TIMEOUT_MS
 
 TIMEOUT_SECONDS = 30
 END_MARKER = "END OF OUTPUT"
@@ -52,11 +53,13 @@ class Shell:
 
     def close(self) -> None:
         self.run("kill $(jobs -p) 2>/dev/null; wait")
-        self._bash.communicate(timeout=TIMEOUT_SECONDS)
+        self._bash.communicate()
 
 
 @pytest.fixture
-def shell(tmp_path: Path) -> Iterator[Shell]:
+def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shell]:
+    # The page assumes that only its own commands change the leader.
+    monkeypatch.setenv("KVSTORE_ELECTION_TIMEOUT_MS", "-".join(map(str, ELECTION_TIMEOUT_MS)))
     shell = Shell(tmp_path)
     yield shell
     shell.close()

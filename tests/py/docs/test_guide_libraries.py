@@ -15,11 +15,11 @@ from rq.command import send_shutdown_command
 
 from kvcluster import Client, LocalCluster
 from tests.py.support.docs_sandbox import code_blocks
+from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.repository import ROOT
 
 GUIDE = ROOT / "docs/guides/connecting.md"
 [DJANGO_SETTINGS] = [body for _, body in code_blocks(GUIDE) if body.startswith("# settings.py")]
-TIMEOUT_S = 60.0
 
 RQ_SCRIPT = """
 export RQ_CONNECTION_CLASS=kvcluster.Client
@@ -108,9 +108,7 @@ class Project:
             (directory / name).write_text(self._with_ports(body))
 
     def run(self, file: str) -> str:
-        return subprocess.check_output(
-            [sys.executable, file], cwd=self._directory, text=True, timeout=TIMEOUT_S
-        )
+        return subprocess.check_output([sys.executable, file], cwd=self._directory, text=True)
 
     @contextmanager
     def start(self, script: str) -> Iterator[subprocess.Popen[bytes]]:
@@ -138,7 +136,7 @@ def project(tmp_path: Path, cluster: LocalCluster) -> Project:
 def wait_for_count(client: Client, key: str, count: int) -> None:
     with client.watch_prefix(key) as changes:
         while int(client.get(key) or 0) < count:
-            assert changes.poll(TIMEOUT_S), f"{key} did not reach {count}"
+            assert changes.poll(HANG_SECONDS), f"{key} did not reach {count}"
 
 
 def kill_leader_under_load(cluster: LocalCluster, client: Client, counter: str) -> int:
@@ -160,9 +158,7 @@ def test_rq_runs_each_job_once_through_leader_kills(
     def run_examples(total: int) -> None:
         project.run("enqueue.py")
         cluster.wait_for(
-            lambda: len(queue.finished_job_registry) == total,
-            what="waiting until jobs finish",
-            timeout=TIMEOUT_S,
+            lambda: len(queue.finished_job_registry) == total, what="waiting until jobs finish"
         )
 
     script = re.sub(rf"(?m)^rq (?!{command} ).*", "", RQ_SCRIPT)
@@ -191,7 +187,6 @@ def test_rq_runs_each_job_once_through_leader_kills(
         cluster.wait_for(
             lambda: names.isdisjoint(worker.name for worker in Worker.all(client)),
             what="waiting until workers stop",
-            timeout=TIMEOUT_S,
         )
 
 
@@ -201,4 +196,4 @@ def test_django_keeps_values_sessions_and_locks_through_leader_kill(
     with project.start("DJANGO_SETTINGS_MODULE=settings python app.py") as process:
         wait_for_count(client, "started", 4)
         kill_leader_under_load(cluster, client, ":1:calls")
-        assert process.wait(TIMEOUT_S) == 0
+        assert process.wait(HANG_SECONDS) == 0

@@ -8,6 +8,7 @@ import pytest
 
 from kvcluster import Client, LocalCluster
 from kvcluster.cli.background import BackgroundCluster
+from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
 
@@ -28,6 +29,7 @@ def test_examples_print_documented_output(
 ) -> None:
     script = "".join(blocks(page, "bash")).replace("redis-cli", "redis-cli --no-raw")
     output = sandbox.run(with_ports(script, cluster))
+    output = re.sub(r"(?m)^\([\d.]+s\)\n", "", output)  # redis-cli times a slow reply.
     output += sandbox.python(with_ports("".join(blocks(page, "python")), cluster))
     assert output == "".join(blocks(page, "text"))
 
@@ -58,7 +60,7 @@ def test_job_queue_walkthrough_finishes_all_jobs(sandbox: Sandbox) -> None:
 
 def test_a_database_moves_to_another_cluster(sandbox: Sandbox) -> None:
     script = "\n".join(re.findall(r"(?m)^ +kvcluster .*", (GUIDES / "scaling.md").read_text()))
-    with LocalCluster(nodes=1) as shared, LocalCluster(nodes=1) as jobs:
+    with PatientCluster(nodes=1) as shared, PatientCluster(nodes=1) as jobs:
         for name, cluster in {"shared": shared, "jobs": jobs}.items():
             script = script.replace(f"{name}:9001", f"127.0.0.1:{cluster.port(1)}")
         with shared.client() as source, jobs.client() as target:

@@ -2,8 +2,6 @@
 
 import re
 
-import pytest
-
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT
 
@@ -12,7 +10,6 @@ QUICKSTART = code_blocks(PAGES / "quickstart.md")
 BUILD = "./dev build\n"
 
 
-@pytest.mark.timeout(300)
 def test_the_quick_start_from_top_to_bottom(sandbox: Sandbox) -> None:
     build, *scripts = [body for language, body in QUICKSTART if language == "bash"]
     assert build == BUILD

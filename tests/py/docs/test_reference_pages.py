@@ -11,7 +11,7 @@ from tests.py.support.docs_sandbox import code_blocks
 def redis_cli(cluster: LocalCluster, command: str) -> str:
     port = cluster.port(cluster.wait_for_leader())
     return subprocess.check_output(
-        ["redis-cli", "-p", str(port), "--no-raw"], input=command, text=True, timeout=30
+        ["redis-cli", "-p", str(port), "--no-raw"], input=command, text=True
     )
 
 

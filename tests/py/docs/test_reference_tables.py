@@ -9,9 +9,9 @@ from types import ModuleType
 import pytest
 from redis import ResponseError
 
-from kvcluster import LocalCluster
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
+from tests.py.support.clusters import PatientCluster
 from tests.py.support.docs_sandbox import Sandbox, code_blocks
 from tests.py.support.repository import ROOT, import_ci_script
 
@@ -56,7 +56,7 @@ def test_defaults_do_not_depend_on_available_memory(generator: ModuleType, help_
 def test_run_time_settings_are_listed() -> None:
     flags = documented_names("settings.md", "--")
     mutable = set()
-    with LocalCluster(1, faults=False) as cluster, cluster.client() as client:
+    with PatientCluster(1, faults=False) as cluster, cluster.client() as client:
         for name in client.config_get("*"):
             with pytest.raises(ResponseError) as error:
                 client.config_set(str(name), "invalid")
@@ -74,6 +74,7 @@ def test_example_configuration_is_valid(tmp_path: Path) -> None:
     assert "memory-bytes" in output
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_shell_session(tmp_path: Path) -> None:
     [(_, session)] = code_blocks(PAGES / "shell.md")
     prompt = re.compile(r"kvcluster> (.*\n)")

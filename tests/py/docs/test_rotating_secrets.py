@@ -50,9 +50,7 @@ def load(cluster: LocalCluster, password: str) -> Iterator[None]:
 
 def wait_for_log(cluster: LocalCluster, message: str) -> None:
     cluster.wait_for(
-        lambda: all(message in cluster.log(node).read_text() for node in cluster.ids),
-        what=message,
-        timeout=30,
+        lambda: all(message in cluster.log(node).read_text() for node in cluster.ids), what=message
     )
 
 
@@ -111,7 +109,6 @@ def test_peer_secret_rotates_with_rolling_restarts(cluster: LocalCluster, tmp_pa
                 cluster.wait_for(
                     lambda: sum(status.ready for status in cluster.statuses().values()) == 3,
                     what="ready nodes",
-                    timeout=30,
                 )
     [secret] = (tmp_path / "peer-secret").read_text().split()
     assert secret != PEER_SECRET

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import secrets
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -25,12 +26,17 @@ def room() -> str:
 class User:
     """A session that records its deliveries and notices."""
 
-    def __init__(self, nodes: list[str], sender: str, history: int = 100) -> None:
+    def __init__(self, nodes: list[str], sender: str, **options: Any) -> None:
         self.deliveries: list[Message | Gap] = []
         self.notices: list[str] = []
         self.notified = asyncio.Event()
         self.session = Session(
-            nodes, sender, deliver=self.deliveries.append, notify=self.on_notice, history=history
+            nodes,
+            sender,
+            deliver=self.deliveries.append,
+            notify=self.on_notice,
+            history=100,
+            **options,
         )
 
     def on_notice(self, notice: str) -> None:
@@ -53,15 +59,7 @@ class User:
 
 def chat(cluster: LocalCluster, node: int, *arguments: str, messages: str) -> tuple[list[str], str]:
     """Runs the chat with piped input and returns its messages and notices."""
-    result = capture(
-        *KVCLUSTER,
-        "chat",
-        "--port",
-        cluster.port(node),
-        *arguments,
-        stdin=messages,
-        timeout=TIMEOUT_SECONDS,
-    )
+    result = capture(*KVCLUSTER, "chat", "--port", cluster.port(node), *arguments, stdin=messages)
     assert result.returncode == 0, result.stderr
     return result.stdout.splitlines(), result.stderr
 
@@ -93,17 +91,13 @@ def test_commands_are_not_sent_as_messages(shared_cluster: LocalCluster, room: s
 
 def test_invalid_client_id_is_a_usage_error(shared_cluster: LocalCluster) -> None:
     port = str(shared_cluster.port(1))
-    result = capture(
-        *KVCLUSTER, "chat", "--port", port, "--client-id", "a b", timeout=TIMEOUT_SECONDS
-    )
+    result = capture(*KVCLUSTER, "chat", "--port", port, "--client-id", "a b")
     assert result.returncode == 2
     assert result.stderr.startswith("kvcluster: a client id must have 1 to 32 letters")
 
 
 def test_piped_chat_fails_fast_if_the_node_is_unreachable(reserved_port: int) -> None:
-    result = capture(
-        *KVCLUSTER, "chat", "--port", reserved_port, stdin="Hello\n", timeout=TIMEOUT_SECONDS
-    )
+    result = capture(*KVCLUSTER, "chat", "--port", reserved_port, stdin="Hello\n")
     assert result.returncode == 3
     assert f"127.0.0.1:{reserved_port} does not respond; nothing was sent" in result.stderr
 
@@ -119,16 +113,7 @@ def test_password_file_authentication(
     lines, _ = chat(cluster, 1, "--room", room, "--password-file", str(correct), messages="Hello")
     assert lines == ["[seq=1] node_9999: Hello"]
     port = str(cluster.port(1))
-    result = capture(
-        *KVCLUSTER,
-        "chat",
-        "--port",
-        port,
-        "--password-file",
-        wrong,
-        stdin="no\n",
-        timeout=TIMEOUT_SECONDS,
-    )
+    result = capture(*KVCLUSTER, "chat", "--port", port, "--password-file", wrong, stdin="no\n")
     assert (result.returncode, result.stdout) == (2, "")
     assert "wrong user or password" in result.stderr
 
@@ -176,12 +161,14 @@ async def test_trimmed_messages_are_reported_as_a_gap(
 async def test_the_chat_fails_over_when_its_node_dies(
     cluster: LocalCluster, room: str, killed: str
 ) -> None:
+    # A client also leaves a node that is merely slow.
+    patient = {"timeout": TIMEOUT_SECONDS, "attempt_timeout": TIMEOUT_SECONDS / 2}
     leader = cluster.wait_for_leader()
     followers = [node for node in cluster.ids if node != leader]
     victim = leader if killed == "leader" else followers[0]
     survivor = followers[-1]
-    affected = User([cluster.address(victim)], "101")
-    unaffected = User([cluster.address(survivor)], "102")
+    affected = User([cluster.address(victim)], "101", **patient)
+    unaffected = User([cluster.address(survivor)], "102", **patient)
     count = 30
     async with affected.session as session, unaffected.session as other:
         await session.join(room)

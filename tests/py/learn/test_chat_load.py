@@ -81,7 +81,7 @@ async def test_all_nodes_deliver_the_same_sequence_under_load(
 def test_load_test_script_prints_pass(shared_cluster: LocalCluster, repository: Path) -> None:
     program = repository / "demo" / "load_test.py"
     arguments = ["--nodes", ",".join(shared_cluster.nodes), "--messages", "20", "--burst", "40"]
-    result = capture(sys.executable, program, *arguments, timeout=90)
+    result = capture(sys.executable, program, *arguments)
     assert result.returncode == 0, result.stdout + result.stderr
     assert result.stdout.splitlines()[-1].startswith(
         "PASS: every node delivered every message once"

@@ -46,8 +46,8 @@ def lines_with_reprs(text: str) -> list[str]:
     return [line for line in text.splitlines() if pattern.search(line)]
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("demo_class", DEMOS)
+@pytest.mark.usefixtures("data_in_memory")
 def test_demo_passes_and_writes_result_files(demo_class: type[Demo], tmp_path: Path) -> None:
     results: list[StepResult] = []
     demo = demo_class(tmp_path)

@@ -10,11 +10,11 @@ from kvcluster import LocalCluster
 from kvcluster.learn.lab.app import create_app
 from kvcluster.learn.lab.controller import Controller
 from kvcluster.learn.lab.view import LOG_COLUMNS
+from tests.py.support.clusters import PatientCluster
 
 TOKEN = "test-token"
 PORT = 8765
 ORIGIN = f"http://127.0.0.1:{PORT}"
-TIMEOUT_SECONDS = 30
 
 
 class Lab:
@@ -42,9 +42,7 @@ class Lab:
     def wait(self, condition: Callable[[dict[str, Any]], Any], what: str) -> dict[str, Any]:
         """Polls the state until it satisfies `condition`, and returns it."""
         found: dict[str, Any] = self.cluster.wait_for(
-            lambda: state if condition(state := self.state()) else None,
-            what=what,
-            timeout=TIMEOUT_SECONDS,
+            lambda: state if condition(state := self.state()) else None, what=what
         )
         return found
 
@@ -57,7 +55,7 @@ class Lab:
 
 @pytest.fixture
 def lab() -> Iterator[Lab]:
-    with LocalCluster() as cluster:
+    with PatientCluster() as cluster:
         with TestClient(create_app(Controller(cluster), TOKEN, PORT), base_url=ORIGIN) as browser:
             yield Lab(cluster, browser)
         assert not cluster.directory.exists()

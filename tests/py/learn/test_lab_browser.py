@@ -16,10 +16,18 @@ from playwright.sync_api import Browser, Locator, Page, expect
 from kvcluster import Client, NodeStatus
 from tests.campaigns.harness.commands import KVCLUSTER, capture
 from tests.campaigns.harness.processes import wait_until
+from tests.py.support.processes import HANG_SECONDS
+from tests.py.support.repository import ROOT
 
-TIMEOUT_SECONDS = 40
-TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 CHECKSUMS_EQUAL = re.compile("^all 3 nodes have the same checksum at index")
+# Drawing the charts stalls the link proxy, which must not cause an election.
+PATIENT_COMMAND = """
+from unittest.mock import patch
+from kvcluster.cli import main
+from tests.py.support.clusters import PatientCluster
+with patch("kvcluster.learn.lab.serve.LocalCluster", PatientCluster):
+    main()
+"""
 
 
 class LabProcess:
@@ -27,7 +35,8 @@ class LabProcess:
 
     def __init__(self, directory: Path) -> None:
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "kvcluster", "lab"],
+            [sys.executable, "-c", PATIENT_COMMAND, "lab"],
+            cwd=ROOT,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
@@ -53,7 +62,7 @@ class LabProcess:
     def interrupt(self) -> tuple[int, str]:
         """Sends SIGINT and returns the exit code and the remaining output."""
         self.process.send_signal(signal.SIGINT)
-        output, _ = self.process.communicate(timeout=TIMEOUT_SECONDS)
+        output, _ = self.process.communicate()
         return self.process.returncode, output
 
 
@@ -70,6 +79,7 @@ def lab(tmp_path: Path) -> Iterator[LabProcess]:
 @pytest.fixture
 def page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
     context = chromium.new_context()
+    context.set_default_timeout(HANG_SECONDS * 1000)
     page = context.new_page()
     errors: list[str] = []
     requested_urls: list[str] = []
@@ -79,7 +89,7 @@ def page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
     )
     page.on("request", lambda request: requested_urls.append(request.url))
     page.goto(lab.address)
-    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
     yield page
     assert errors == []
     assert all(url.startswith(lab.address) for url in requested_urls)
@@ -89,7 +99,7 @@ def page(lab: LabProcess, chromium: Browser) -> Iterator[Page]:
 def wait_for_leader(page: Page) -> str:
     """Waits for a leader and returns its id."""
     line = page.locator("#leader")
-    expect(line).to_have_text(re.compile(r"leader: node \d"), timeout=TIMEOUT_MS)
+    expect(line).to_have_text(re.compile(r"leader: node \d"))
     return line.inner_text().split()[-1]
 
 
@@ -99,34 +109,28 @@ def test_write_survives_failover_and_partition(page: Page) -> None:
     page.get_by_label("Key").fill("person")
     page.get_by_label("Value").fill("Ada")
     page.get_by_role("button", name="Write", exact=True).click()
-    expect(page.locator("#result")).to_contain_text("person stored", timeout=TIMEOUT_MS)
+    expect(page.locator("#result")).to_contain_text("person stored")
 
     page.get_by_role("button", name="Kill leader").click()
-    expect(page.locator("#result")).to_have_text(f"node {old} killed", timeout=TIMEOUT_MS)
-    expect(page.locator(f"#node-{old}")).to_have_attribute("data-state", "down", timeout=TIMEOUT_MS)
-    expect(page.locator("#leader")).to_have_text(
-        re.compile(rf"leader: node [^{old}]"), timeout=TIMEOUT_MS
-    )
-    expect(page.locator("#events")).to_contain_text("became LEADER", timeout=TIMEOUT_MS)
+    expect(page.locator("#result")).to_have_text(f"node {old} killed")
+    expect(page.locator(f"#node-{old}")).to_have_attribute("data-state", "down")
+    expect(page.locator("#leader")).to_have_text(re.compile(rf"leader: node [^{old}]"))
+    expect(page.locator("#events")).to_contain_text("became LEADER")
 
     page.get_by_role("button", name=f"Restart node {old}").click()
-    expect(page.locator(f"#node-{old}")).to_have_attribute(
-        "data-state", "follower", timeout=TIMEOUT_MS
-    )
+    expect(page.locator(f"#node-{old}")).to_have_attribute("data-state", "follower")
 
     # Isolate the new leader. The other two nodes elect a replacement.
     second = wait_for_leader(page)
     page.get_by_role("button", name="Isolate leader").click()
-    expect(page.locator('.link[data-state="cut"]')).to_have_count(2, timeout=TIMEOUT_MS)
-    expect(page.locator("#leader")).to_have_text(
-        re.compile(rf"leader: node [^{second}]"), timeout=TIMEOUT_MS
-    )
+    expect(page.locator('.link[data-state="cut"]')).to_have_count(2)
+    expect(page.locator("#leader")).to_have_text(re.compile(rf"leader: node [^{second}]"))
     page.get_by_role("button", name="Heal").click()
-    expect(page.locator('.link[data-state="cut"]')).to_have_count(0, timeout=TIMEOUT_MS)
+    expect(page.locator('.link[data-state="cut"]')).to_have_count(0)
 
     page.get_by_role("button", name="Read", exact=True).click()
-    expect(page.locator("#result")).to_have_text("person = Ada", timeout=TIMEOUT_MS)
-    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#result")).to_have_text("person = Ada")
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
     hashes = page.locator('#nodes td[data-field="hash"]').all_inner_texts()
     assert all(re.fullmatch("[0-9a-f]{16}", digest) for digest in hashes)
     assert len(hashes) == 3
@@ -152,16 +156,12 @@ def test_panels_match_node_statuses_after_failover(page: Page) -> None:
     expect(charts).to_contain_text("No writes")
     page.get_by_label("Load").select_option("100")
     acknowledged = page.locator('[data-field="acknowledged"]')
-    expect(acknowledged).to_have_text(re.compile(r"\d{3}"), timeout=TIMEOUT_MS)
+    expect(acknowledged).to_have_text(re.compile(r"\d{3}"))
     old = wait_for_leader(page)
     page.get_by_role("button", name="Kill leader").click()
-    expect(page.locator("#leader")).to_have_text(
-        re.compile(rf"leader: node [^{old}]"), timeout=TIMEOUT_MS
-    )
+    expect(page.locator("#leader")).to_have_text(re.compile(rf"leader: node [^{old}]"))
     page.get_by_label("Load").select_option("0")
-    expect(page.locator("#verdict")).to_have_text(
-        re.compile("^2 of 3 nodes have the same"), timeout=TIMEOUT_MS
-    )
+    expect(page.locator("#verdict")).to_have_text(re.compile("^2 of 3 nodes have the same"))
 
     def table_matches_nodes() -> bool:
         # Read both each time, because a write in flight or an election can still add entries.
@@ -182,9 +182,9 @@ def test_panels_match_node_statuses_after_failover(page: Page) -> None:
         return f"{lag} behind" in (page.locator("#topology").text_content() or "")
 
     assert len(node_statuses(page)) == 2
-    wait_until(table_matches_nodes, "the node table")
+    wait_until(table_matches_nodes, "the node table", HANG_SECONDS)
     old_commit = int(node_cell(page, old, "commit").inner_text())
-    wait_until(lag_is_shown, "the lag of the old leader")
+    wait_until(lag_is_shown, "the lag of the old leader", HANG_SECONDS)
 
     # The entry at one index has the same position and term in all three logs.
     expect(page.locator(f"#log-{old} .committed").first).to_be_visible()
@@ -199,11 +199,9 @@ def test_panels_match_node_statuses_after_failover(page: Page) -> None:
     for title in ("Writes/s", "Latency (ms)", "Time since start (s)"):
         expect(charts).to_contain_text(title)
     page.reload()  # The server keeps the history.
-    expect(charts.locator("[id^=fault-] text")).to_have_text(f"kill {old}", timeout=TIMEOUT_MS)
+    expect(charts.locator("[id^=fault-] text")).to_have_text(f"kill {old}")
     for series in ("per_second", "p50_ms", "p99_ms"):
-        expect(charts.locator(f"#{series} > path")).to_have_attribute(
-            "d", re.compile("L"), timeout=TIMEOUT_MS
-        )
+        expect(charts.locator(f"#{series} > path")).to_have_attribute("d", re.compile("L"))
 
 
 def test_partition_input_is_validated(page: Page) -> None:
@@ -215,10 +213,10 @@ def test_partition_input_is_validated(page: Page) -> None:
     expect(page.locator("#result")).to_be_empty()
     groups.fill("1 2 | 3")
     partition.click()
-    expect(page.locator("#result")).to_have_text("partitioned: 1 2 | 3", timeout=TIMEOUT_MS)
-    expect(page.locator('.link[data-state="cut"]')).to_have_count(2, timeout=TIMEOUT_MS)
+    expect(page.locator("#result")).to_have_text("partitioned: 1 2 | 3")
+    expect(page.locator('.link[data-state="cut"]')).to_have_count(2)
     page.get_by_role("button", name="Heal").click()
-    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
 
 
 def test_keyboard_navigation(page: Page) -> None:
@@ -229,7 +227,7 @@ def test_keyboard_navigation(page: Page) -> None:
     page.keyboard.press("Tab")
     assert page.evaluate("document.activeElement.name") == "key"
     page.keyboard.press("Enter")
-    expect(page.locator("#result")).to_contain_text("greeting stored", timeout=TIMEOUT_MS)
+    expect(page.locator("#result")).to_contain_text("greeting stored")
 
     pause = page.get_by_role("button", name=f"Pause node {follower}")
     for _ in range(60):
@@ -238,11 +236,9 @@ def test_keyboard_navigation(page: Page) -> None:
             break
     expect(pause).to_be_focused()
     page.keyboard.press("Space")
-    expect(page.locator(f"#node-{follower}")).to_have_attribute(
-        "data-state", "paused", timeout=TIMEOUT_MS
-    )
+    expect(page.locator(f"#node-{follower}")).to_have_attribute("data-state", "paused")
     page.get_by_role("button", name=f"Resume node {follower}").press("Enter")
-    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL, timeout=TIMEOUT_MS)
+    expect(page.locator("#verdict")).to_have_text(CHECKSUMS_EQUAL)
 
 
 def test_controls_and_graphics_have_accessible_names(page: Page) -> None:
@@ -252,17 +248,15 @@ def test_controls_and_graphics_have_accessible_names(page: Page) -> None:
     )
     assert unnamed == 0
     topology = page.locator("#topology svg")
-    expect(topology).to_have_attribute(
-        "aria-label", re.compile(r"node \d leader"), timeout=TIMEOUT_MS
-    )
+    expect(topology).to_have_attribute("aria-label", re.compile(r"node \d leader"))
     expect(page.locator("#logs .entry").first).to_have_attribute(
-        "aria-label", re.compile(r"term \d+, committed"), timeout=TIMEOUT_MS
+        "aria-label", re.compile(r"term \d+, committed")
     )
 
 
 def test_charts_advance_while_idle(page: Page) -> None:
     line = page.locator("#per_second > path")
-    expect(line).to_have_attribute("d", re.compile(r"(L[^L]+){5}"), timeout=TIMEOUT_MS)
+    expect(line).to_have_attribute("d", re.compile(r"(L[^L]+){5}"))
 
 
 def test_color_scheme_follows_the_system(page: Page) -> None:
@@ -276,7 +270,7 @@ def test_color_scheme_follows_the_system(page: Page) -> None:
 def test_sigint_stops_the_server_and_the_nodes(lab: LabProcess, tmp_path: Path) -> None:
     nodes = lab.nodes()
     assert len(nodes) == 3
-    with httpx2.Client(timeout=TIMEOUT_SECONDS) as client:
+    with httpx2.Client(timeout=HANG_SECONDS) as client:
         with client.stream("GET", lab.address + "events") as events:
             assert events.headers["content-type"].startswith("text/event-stream")
             lines = events.iter_lines()
@@ -293,7 +287,7 @@ def test_sigint_stops_the_server_and_the_nodes(lab: LabProcess, tmp_path: Path) 
 def test_port_in_use_is_reported(lab: LabProcess) -> None:
     port = re.search(r":(\d+)/", lab.address)
     assert port is not None
-    result = capture(*KVCLUSTER, "lab", "--port", port[1], timeout=TIMEOUT_SECONDS)
+    result = capture(*KVCLUSTER, "lab", "--port", port[1])
     assert result.returncode == 1
     assert f"cannot listen on 127.0.0.1:{port[1]}: Address already in use" in result.stderr
     assert "another --port" in result.stderr
@@ -304,7 +298,6 @@ def test_cluster_startup_failure_is_reported(tmp_path: Path) -> None:
     result = capture(
         *KVCLUSTER,
         "lab",
-        timeout=TIMEOUT_SECONDS,
         env={**os.environ, "KVCLUSTER_BIN_DIR": str(tmp_path)},
     )
     assert result.returncode == 1

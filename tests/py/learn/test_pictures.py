@@ -213,14 +213,12 @@ def test_a_failover_can_be_sampled_and_drawn(cluster: LocalCluster) -> None:
                 if sample.node == successor
             ),
             what="the successor's sample of the last commit",
-            timeout=20,
         )
         cluster.wait_for(
             lambda: any(
                 sample.node == leader and sample.status is None for sample in list(sampler.samples)
             ),
             what="a sample of the dead node",
-            timeout=20,
         )
     sample_count = len(sampler.samples)
     sampler.close()

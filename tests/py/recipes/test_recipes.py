@@ -4,7 +4,9 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -37,6 +39,12 @@ def kv(shared_cluster: LocalCluster) -> Iterator[Client]:
 @pytest.fixture
 def name() -> str:
     return secrets.token_hex(4)
+
+
+def stopped_clock() -> AbstractContextManager[object]:
+    """Lets an acquisition succeed even if it takes longer than its short lease."""
+    now = time.monotonic()
+    return patch("kvcluster.recipes.asyncio.lock.time", monotonic=lambda: now)
 
 
 def test_lock_is_exclusive_and_its_fence_increases(recipes: Recipes, name: str) -> None:
@@ -86,7 +94,8 @@ def test_release_wakes_waiter(recipes: Recipes, name: str) -> None:
 
 def test_expired_lock_is_taken_over(recipes: Recipes, name: str) -> None:
     dead, successor = recipes.Lock(name, ttl=SHORT_TTL), recipes.Lock(name, ttl=LONG_TTL)
-    assert dead.acquire(TIMEOUT)
+    with stopped_clock():
+        assert dead.acquire(0)
     fence = dead.fence
     assert successor.acquire(TIMEOUT)
     assert successor.fence > fence
@@ -98,14 +107,16 @@ def test_expired_lock_is_taken_over(recipes: Recipes, name: str) -> None:
 
 def test_late_renewal_raises_not_held(recipes: Recipes, name: str) -> None:
     dead, successor = recipes.Lock(name, ttl=SHORT_TTL), recipes.Lock(name, ttl=LONG_TTL)
-    assert dead.acquire(TIMEOUT)
+    with stopped_clock():
+        assert dead.acquire(0)
     assert successor.acquire(TIMEOUT)
     with pytest.raises(NotHeld, match="has expired"):
         dead.renew()
     with pytest.raises(NotHeld, match="was not acquired"):
         dead.renew()
     assert successor.release()
-    assert dead.acquire(TIMEOUT), "an expired lock can be reacquired"
+    with stopped_clock():
+        assert dead.acquire(0), "an expired lock can be reacquired"
     dead.release()
 
 
@@ -179,7 +190,8 @@ def test_disconnected_leader_detects_its_loss_in_time(
 ) -> None:
     cluster = start_cluster(nodes=1, faults=False)
     with open_recipes(cluster, api) as recipes:
-        leadership = recipes.Election("office", "one", ttl=1.0).campaign(0)
+        with stopped_clock():
+            leadership = recipes.Election("office", "one", ttl=1.0).campaign(0)
         cluster.kill(1)
         start = time.monotonic()
         assert leadership.wait_until_lost(TIMEOUT / 2)
@@ -210,7 +222,7 @@ def test_acquire_that_outlasts_its_lease_fails(recipes: Recipes, kv: Client, nam
 
 def test_lock_is_not_held_after_release_times_out(recipes: Recipes, name: str) -> None:
     recipes.before_commands(time_out_on_release)
-    lock = recipes.Lock(name, ttl=10.0)
+    lock = recipes.Lock(name, ttl=LONG_TTL)
     assert lock.acquire(TIMEOUT)
     with pytest.raises(Timeout):
         lock.release()

@@ -13,8 +13,6 @@ import pytest
 from kvcluster import LocalCluster, __version__
 from tests.campaigns.harness.commands import run
 
-pytestmark = pytest.mark.timeout(300)
-
 # Uses every kind of connection before and after the leader is killed.
 PROGRAM = """
 import asyncio, sys

@@ -19,6 +19,7 @@ from kvcluster import Client, admin
 from kvcluster.native.binaries import find_binary
 from kvcluster.process.ports import ReservedPort
 from kvcluster.testing.cluster_view import wait_until
+from tests.py.support.processes import HANG_SECONDS
 from tests.py.support.repository import ROOT
 
 CHART = ROOT / "deploy" / "helm" / "kvcluster"
@@ -87,7 +88,7 @@ class Pods:
                 return condition()
             return False
 
-        wait_until(holds, what=what, timeout=60)
+        wait_until(holds, what=what)
 
     def wait_for_voters(self, count: int) -> None:
         self.wait(lambda: self.voters() == list(range(1, count + 1)), f"{count} voters")
@@ -150,7 +151,7 @@ def test_five_pods_form_cluster_and_shrink_to_three(pods: Pods) -> None:
     for _ in range(2):  # Kubernetes may run a job twice.
         pods.run_scaling_hook(CURRENT_MEMBERS="5", MEMBERS="3")
     assert pods.voters() == [1, 2, 3]
-    assert [pods.processes[pod].wait(60) for pod in (3, 4)] == [0, 0]
+    assert [pods.processes[pod].wait(HANG_SECONDS) for pod in (3, 4)] == [0, 0]
 
 
 def start_alone(pods: Pods) -> None:
@@ -178,7 +179,7 @@ def test_pods_that_are_added_while_the_only_member_is_down_join_it(pods: Pods) -
     pods.kill(0)
     for pod in (1, 2):
         pods.start(pod)
-        wait_until((pods.folder / f"data-{pod}" / "node").exists, what="the new pod", timeout=60)
+        wait_until((pods.folder / f"data-{pod}" / "node").exists, what="the new pod")
     pods.start(0)
     pods.wait_for_voters(3)
     with pods.client(2) as client:
@@ -211,4 +212,4 @@ def test_pod_rejoins_after_losing_its_volume(pods: Pods) -> None:
     pods.wait_for_data(1)
     for process in pods.processes.values():
         process.terminate()
-    assert [process.wait(60) for process in pods.processes.values()] == [0, 0, 0]
+    assert [process.wait(HANG_SECONDS) for process in pods.processes.values()] == [0, 0, 0]

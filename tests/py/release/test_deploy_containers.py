@@ -97,7 +97,7 @@ def test_health_check_passes_only_for_responsive_node(
 
     assert check() == 1
     with killed_on_exit(subprocess.Popen(command, cwd=tmp_path, env=environment)) as node:
-        wait_until(lambda: check() == 0, what="a healthy node", timeout=60)
+        wait_until(lambda: check() == 0, what="a healthy node")
         node.send_signal(signal.SIGSTOP)
         os.waitpid(node.pid, os.WUNTRACED)
         assert check() == 1

@@ -46,7 +46,7 @@ def test_unassigned_address_is_retried(
     monkeypatch.chdir(tmp_path)
     assert CliRunner().invoke(app, "init 203.0.113.77").exit_code == 0  # Reserved by RFC 5737.
     command = unit_command(repository, "ExecStart")
-    node = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    node = subprocess.run(command, capture_output=True, text=True)
     assert "not currently assigned" in node.stderr
     unit = (repository / "deploy/systemd/kvstore.service").read_text()
     [fatal] = re.findall(r"^RestartPreventExitStatus=(.*)$", unit, re.MULTILINE)

@@ -18,9 +18,10 @@ def source_env(repository: Path) -> dict[str, str]:
 
 
 def run(*args: str, env: dict[str, str], cwd: Path) -> subprocess.CompletedProcess[str]:
-    return capture(sys.executable, *args, env=env, cwd=cwd, timeout=100)
+    return capture(sys.executable, *args, env=env, cwd=cwd)
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_demo_requires_only_kvstore(source_env: dict[str, str], tmp_path: Path) -> None:
     (tmp_path / "kvstore").symlink_to(find_binary("kvstore"))
     env = source_env | {BIN_DIR_VARIABLE: str(tmp_path)}
