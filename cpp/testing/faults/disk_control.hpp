@@ -18,6 +18,7 @@ enum Operation : std::uint64_t {
   kResize = 1U << 5U,
 };
 inline constexpr std::size_t kOperationKinds = 6;
+inline constexpr std::size_t kPatternBytes = 256;
 
 enum KillWhen : std::uint64_t {
   kBefore = 1,  // before the operation starts
@@ -25,9 +26,9 @@ enum KillWhen : std::uint64_t {
   kAfter = 3,   // after the operation completes, but before it returns
 };
 
-// Layout of the control file, which is mapped by both the test and the process under test. Fields
-// are 8-byte words in native byte order. Zero values inject no faults. Either side may write at any
-// time, so the test arms a fault by writing its mask last.
+// Layout of the control file, which is mapped by both the test and the process under test.
+// Numbers are 8-byte words in native byte order. Zero values inject no faults. Either side may
+// write at any time, so the test arms a fault by writing its mask last.
 struct DiskControl {
   using Word = std::atomic<std::uint64_t>;
 
@@ -62,9 +63,15 @@ struct DiskControl {
   Word counts[kOperationKinds];
   Word operations;
   Word injected;  // number of injected errors, short writes and ENOSPC failures
+
+  // Null-terminated fnmatch() patterns. Each restricts a fault to the files whose base name
+  // matches. A rename is matched by its new name. A pattern changes only while its mask is zero.
+  char hang_file[kPatternBytes];
+  char error_file[kPatternBytes];
+  char kill_file[kPatternBytes];
 };
 
-inline constexpr std::uint64_t kControlVersion = 1;
+inline constexpr std::uint64_t kControlVersion = 2;
 inline constexpr std::size_t kControlBytes = 4096;
 static_assert(DiskControl::Word::is_always_lock_free && sizeof(DiskControl) <= kControlBytes);
 

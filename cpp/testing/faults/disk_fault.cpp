@@ -38,7 +38,7 @@ template <typename WriteBytes>
 ssize_t intercept_write(int fd, std::int64_t offset, std::size_t size,
                         const WriteBytes& write_bytes) {
   if (!is_targeted(fd)) return write_bytes(size);
-  const FaultPoint fault(write_kind(fd));
+  const FaultPoint fault(write_kind(fd), fd);
   if (fault.error() != 0) return fail_with_errno(fault.error());
   if (fault.is_torn_write()) {
     write_bytes(size / 2);
@@ -74,8 +74,7 @@ std::size_t total_bytes(const iovec* iov, int count) {
 }
 
 template <typename Call>
-int intercept(std::uint64_t kinds, const Call& call) {
-  const FaultPoint fault(kinds);
+int intercept(const FaultPoint& fault, const Call& call) {
   if (fault.error() != 0) return fail_with_errno(fault.error());
   const int result = call();
   fault.done();
@@ -86,7 +85,7 @@ template <typename... Args>
 int intercept_sync(long syscall_number, int fd, Args... args) {
   const auto sync = [&] { return static_cast<int>(::syscall(syscall_number, fd, args...)); };
   if (!is_targeted(fd)) return sync();
-  return intercept(sync_kind(fd), [&] {
+  return intercept(FaultPoint(sync_kind(fd), fd), [&] {
     const int result = sync();
     // sync_file_range() does not persist the whole file or its size, so it does not count as a
     // sync.
@@ -101,7 +100,7 @@ int intercept_rename(int from_dir_fd, const char* from, int to_dir_fd, const cha
     return static_cast<int>(::syscall(SYS_renameat2, from_dir_fd, from, to_dir_fd, to, flags));
   };
   if (!is_targeted(to_dir_fd, to)) return call();
-  return intercept(kRename, [&] {
+  return intercept(FaultPoint(kRename, to), [&] {
     const std::uint64_t replaced = reclaimable_bytes(to_dir_fd, to);
     untrack(to_dir_fd, to);
     const int result = call();
@@ -116,7 +115,7 @@ int intercept_rename(int from_dir_fd, const char* from, int to_dir_fd, const cha
 int intercept_remove(int dir_fd, const char* path, int flags) {
   const auto call = [&] { return static_cast<int>(::syscall(SYS_unlinkat, dir_fd, path, flags)); };
   if (!is_targeted(dir_fd, path)) return call();
-  return intercept(kRemove, [&] {
+  return intercept(FaultPoint(kRemove, path), [&] {
     const std::uint64_t freed = reclaimable_bytes(dir_fd, path);
     untrack(dir_fd, path);
     const int result = call();
@@ -131,8 +130,9 @@ int intercept_remove(int dir_fd, const char* path, int flags) {
 template <typename Call>
 int intercept_resize(int fd, std::int64_t new_size, const Call& call) {
   if (!is_targeted(fd)) return call();
-  return intercept(
-      kResize, [&] { return reserve_for_resize(fd, new_size) ? call() : fail_with_errno(ENOSPC); });
+  return intercept(FaultPoint(kResize, fd), [&] {
+    return reserve_for_resize(fd, new_size) ? call() : fail_with_errno(ENOSPC);
+  });
 }
 
 int intercept_allocate(int fd, int mode, off_t offset, off_t size) {

@@ -1,14 +1,17 @@
 #include "testing/faults/fault_point.hpp"
 
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <cerrno>
+#include <charconv>
 #include <climits>
 #include <csignal>
 #include <cstdlib>
@@ -51,6 +54,16 @@ bool is_under_target(std::string_view path) {
          (path.size() == directory.size() || path[directory.size()] == '/');
 }
 
+// Returns an empty string if `fd` is not open.
+std::array<char, PATH_MAX> path_of(int fd) {
+  char link[sizeof("/proc/self/fd/") + 12] = "/proc/self/fd/";
+  std::to_chars(link + std::strlen(link), std::end(link), fd);
+  std::array<char, PATH_MAX> path{};
+  const int saved_errno = errno;
+  if (::readlink(link, path.data(), path.size() - 1) < 0) errno = saved_errno;
+  return path;
+}
+
 void sleep_us(std::uint64_t microseconds) {
   timespec remaining{static_cast<time_t>(microseconds / 1'000'000),
                      static_cast<long>(microseconds % 1'000'000 * 1000)};
@@ -82,21 +95,7 @@ std::uint64_t reserve_bytes(DiskControl& control, std::uint64_t requested) {
 DiskControl* control() { return target.control; }
 
 bool is_targeted(int fd) {
-  if (target.control == nullptr || fd < 0) return false;
-  char link[sizeof("/proc/self/fd/") + 12] = "/proc/self/fd/";
-  char digits[12];
-  std::size_t count = 0;
-  for (int remaining = fd; count == 0 || remaining > 0; remaining /= 10) {
-    digits[count++] = static_cast<char>('0' + remaining % 10);
-  }
-  char* end = link + std::strlen(link);
-  while (count > 0) *end++ = digits[--count];
-  *end = '\0';
-  char path[PATH_MAX];
-  const int saved_errno = errno;
-  const ssize_t size = ::readlink(link, path, sizeof(path));
-  errno = saved_errno;
-  return size > 0 && is_under_target({path, static_cast<std::size_t>(size)});
+  return target.control != nullptr && is_under_target(path_of(fd).data());
 }
 
 bool is_targeted(int dir_fd, const char* path) {
@@ -124,13 +123,18 @@ void die() {
   }
 }
 
-FaultPoint::FaultPoint(std::uint64_t kinds) {
+FaultPoint::FaultPoint(std::uint64_t kinds, int fd) : FaultPoint(kinds, path_of(fd).data()) {}
+
+FaultPoint::FaultPoint(std::uint64_t kinds, const char* path) {
+  const auto matches = [&](const DiskControl::Word& mask, const char* pattern) {
+    return (kinds & mask.load()) != 0 && ::fnmatch(pattern, ::basename(path), 0) == 0;
+  };
   DiskControl& faults = *target.control;
   faults.operations.fetch_add(1);
   for (std::size_t i = 0; i < kOperationKinds; ++i) {
     if ((kinds >> i & 1U) != 0) faults.counts[i].fetch_add(1);
   }
-  if ((kinds & faults.kill_mask.load()) != 0 &&
+  if (matches(faults.kill_mask, faults.kill_file) &&
       faults.kill_seen.fetch_add(1) + 1 == faults.kill_at.load()) {
     kill_when_ = faults.kill_when.load();
     // Only writes can be torn. Treat kTorn as kBefore for other operations.
@@ -141,8 +145,8 @@ FaultPoint::FaultPoint(std::uint64_t kinds) {
   if ((kinds & kWrite) != 0) delay_us += faults.write_delay_us.load();
   if ((kinds & (kSync | kDirectorySync)) != 0) delay_us += faults.sync_delay_us.load();
   if (delay_us > 0) sleep_us(delay_us);
-  while ((kinds & faults.hang_mask.load()) != 0) sleep_us(kHangPollUs);
-  if ((kinds & faults.error_mask.load()) != 0) {
+  while (matches(faults.hang_mask, faults.hang_file)) sleep_us(kHangPollUs);
+  if (matches(faults.error_mask, faults.error_file)) {
     const std::uint64_t every = faults.error_every.load();
     if (every > 0 && (faults.error_seen.fetch_add(1) + 1) % every == 0 && consume_error(faults)) {
       faults.injected.fetch_add(1);

@@ -24,7 +24,8 @@ std::uint64_t write_kind(int fd);
 class FaultPoint {
  public:
   // Counts an operation. Depending on the armed faults, may sleep, block or kill the process.
-  explicit FaultPoint(std::uint64_t kinds);
+  FaultPoint(std::uint64_t kinds, const char* path);
+  FaultPoint(std::uint64_t kinds, int fd);
 
   // Returns the errno that the operation must fail with, or 0.
   [[nodiscard]] int error() const { return error_; }

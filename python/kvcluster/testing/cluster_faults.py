@@ -20,6 +20,7 @@ class ClusterFaults(ClusterView):
 
     A link is a `(source, target)` pair of node IDs, and `links=None` selects all links. Client
     connections are not affected. All methods raise `ValueError` if the cluster has `faults=False`.
+    A `file` is a pattern for the base names of the affected files, as in `DiskFaults`.
 
     >>> cluster.partition([1], [2, 3])  # doctest: +SKIP
     >>> cluster.slow_disk(2, ms=50)  # doctest: +SKIP
@@ -147,15 +148,17 @@ class ClusterFaults(ClusterView):
         self.disk(node).free()
         self._record(node, "freed_disk", f"disk of node {node} is no longer full")
 
-    def break_disk(self, node: int, *, operations: Operation = Operation.SYNC) -> None:
+    def break_disk(
+        self, node: int, *, operations: Operation = Operation.SYNC, file: str = "*"
+    ) -> None:
         """Fails the node's next matching operation with EIO. The node exits and needs `restart`."""
         self._expected_exits.add(node)
-        self.disk(node).fail(operations)
+        self.disk(node).fail(operations, file=file)
         self._record(node, "broken_disk", f"next {operations.name} of node {node} fails with EIO")
 
-    def shorten_writes(self, node: int, *, every: int = 1) -> None:
+    def shorten_writes(self, node: int, *, every: int = 1, file: str = "*") -> None:
         """Turns one in `every` writes into a short write of half its length."""
-        self.disk(node).shorten(every=every, times=None)
+        self.disk(node).shorten(file=file, every=every, times=None)
         self._record(node, "short_writes", f"1 in {every} writes of node {node} is short")
 
     def heal_disk(self, node: int) -> None:
@@ -169,10 +172,11 @@ class ClusterFaults(ClusterView):
         number: int,
         *,
         operations: Operation = Operation.ANY,
+        file: str = "*",
         when: When = When.BEFORE,
     ) -> None:
         """Kills the node before, during or after its `number`th matching operation from now."""
-        self.disk(node).kill_at(number, kinds=operations, when=when)
+        self.disk(node).kill_at(number, kinds=operations, file=file, when=when)
         self._record(
             node,
             "crash_planned",

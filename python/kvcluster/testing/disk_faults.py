@@ -21,7 +21,8 @@ LIBRARY = "libkvcluster_disk_fault.so"
 _DIRECTORY_VARIABLE = "KVCLUSTER_DISK_FAULT_DIRECTORY"
 _CONTROL_VARIABLE = "KVCLUSTER_DISK_FAULT_CONTROL"
 _ORDER_SUFFIX = ".order"
-_VERSION = 1
+_VERSION = 2
+_PATTERN_BYTES = 256
 _CONTROL_BYTES = 4096
 _UNLIMITED = 2**64 - 1
 
@@ -68,6 +69,9 @@ class _Word(Enum):
     COUNTED = 16  # One word per kind of operation.
     OPERATIONS = 22
     INJECTED = 23
+    HANG_FILE = 24  # Each pattern takes 32 words.
+    ERROR_FILE = 56
+    KILL_FILE = 88
 
 
 _KINDS = [kind for kind in Operation if kind is not Operation.ANY]
@@ -90,6 +94,9 @@ class DiskCounters:
 
 class DiskFaults:
     """Controls disk faults for processes started with `environment`. Faults survive restarts.
+
+    A `file` argument aims a fault at the files whose base name matches a shell pattern, such as
+    `segment-*`, so that background work cannot take the fault. A rename is matched by its new name.
 
     Args:
         directory: The affected directory. It must exist when the process starts.
@@ -132,14 +139,19 @@ class DiskFaults:
         self._set(_Word.WRITE_DELAY_US, round(write_ms * 1000))
         self._set(_Word.SYNC_DELAY_US, round(sync_ms * 1000))
 
-    def hang(self, kinds: Operation = Operation.SYNC | Operation.DIRECTORY_SYNC) -> None:
+    def hang(
+        self, kinds: Operation = Operation.SYNC | Operation.DIRECTORY_SYNC, *, file: str = "*"
+    ) -> None:
         """Blocks these operations until `heal`."""
+        self._set(_Word.HANG_MASK, 0)
+        self._set_pattern(_Word.HANG_FILE, file)
         self._set(_Word.HANG_MASK, kinds)
 
     def fail(
         self,
         kinds: Operation = Operation.SYNC,
         *,
+        file: str = "*",
         every: int = 1,
         times: int | None = 1,
         error: int = EIO,
@@ -148,11 +160,11 @@ class DiskFaults:
 
         The fault clears after `times` failures, or on `heal` if `times` is None.
         """
-        self._arm_errors(kinds, every=every, times=times, error=error, short=False)
+        self._arm_errors(kinds, file, every=every, times=times, error=error, short=False)
 
-    def shorten(self, *, every: int = 1, times: int | None = 1) -> None:
+    def shorten(self, *, file: str = "*", every: int = 1, times: int | None = 1) -> None:
         """Turns one in `every` writes into a short write of half its length. See `fail`."""
-        self._arm_errors(Operation.WRITE, every=every, times=times, error=EIO, short=True)
+        self._arm_errors(Operation.WRITE, file, every=every, times=times, error=EIO, short=True)
 
     def fill(self, *, free_bytes: int = 0) -> None:
         """Simulates a disk with `free_bytes` free. Removing files frees space."""
@@ -164,7 +176,12 @@ class DiskFaults:
         self._set(_Word.SPACE_LIMITED, 0)
 
     def kill_at(
-        self, number: int, *, kinds: Operation = Operation.ANY, when: When = When.BEFORE
+        self,
+        number: int,
+        *,
+        kinds: Operation = Operation.ANY,
+        file: str = "*",
+        when: When = When.BEFORE,
     ) -> None:
         """Sends SIGKILL at the `number`th matching operation from now.
 
@@ -173,6 +190,7 @@ class DiskFaults:
         if number < 1:
             raise ValueError("operations are counted from 1")
         self._set(_Word.KILL_MASK, 0)
+        self._set_pattern(_Word.KILL_FILE, file)
         self._set(_Word.KILL_SEEN, 0)
         self._set(_Word.KILL_AT, number)
         self._set(_Word.KILL_WHEN, when.value)
@@ -221,11 +239,12 @@ class DiskFaults:
         self._map.close()
 
     def _arm_errors(
-        self, kinds: Operation, *, every: int, times: int | None, error: int, short: bool
+        self, kinds: Operation, file: str, *, every: int, times: int | None, error: int, short: bool
     ) -> None:
         if every < 1 or (times is not None and times < 1):
             raise ValueError("every and times must be at least 1")
         self._set(_Word.ERROR_MASK, 0)
+        self._set_pattern(_Word.ERROR_FILE, file)
         self._set(_Word.ERROR_SEEN, 0)
         self._set(_Word.ERROR_EVERY, every)
         self._set(_Word.ERROR_LEFT, _UNLIMITED if times is None else times)
@@ -235,6 +254,13 @@ class DiskFaults:
 
     def _set(self, word: _Word, value: int) -> None:
         self._words[word.value] = int(value)
+
+    def _set_pattern(self, word: _Word, pattern: str) -> None:
+        encoded = os.fsencode(pattern)
+        if "/" in pattern or not 0 < len(encoded) < _PATTERN_BYTES:
+            raise ValueError(f"{pattern!r} is not a base name of 1 to {_PATTERN_BYTES - 1} bytes")
+        start = word.value * self._words.itemsize
+        self._map[start : start + _PATTERN_BYTES] = encoded.ljust(_PATTERN_BYTES, b"\0")
 
     def _get(self, word: _Word) -> int:
         return self._words[word.value]

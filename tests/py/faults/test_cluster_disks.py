@@ -9,6 +9,8 @@ from kvcluster import Client, KvError, LocalCluster, StorageError
 from kvcluster.testing.disk_faults import Operation, When
 from tests.py.support.clusters import StartCluster, follower_of
 
+WAL = "segment-*"
+
 
 @pytest.mark.parametrize("operation", [Operation.SYNC, Operation.WRITE])
 def test_leader_exits_on_io_error_without_data_loss(
@@ -16,7 +18,7 @@ def test_leader_exits_on_io_error_without_data_loss(
 ) -> None:
     client.put("k", "before")
     leader = cluster.wait_for_leader()
-    cluster.break_disk(leader, operations=operation)
+    cluster.break_disk(leader, operations=operation, file=WAL)
     client.put("k", "after")
     assert cluster.wait_for_exit(leader) > 0, "the node must exit with an error"
     assert "Input/output error" in cluster.log(leader).read_text()
@@ -29,7 +31,7 @@ def test_leader_exits_on_io_error_without_data_loss(
 
 def test_follower_exits_on_io_error_and_rejoins(cluster: LocalCluster, client: Client) -> None:
     follower = follower_of(cluster)
-    cluster.break_disk(follower)
+    cluster.break_disk(follower, file=WAL)
     client.put("k", "v")
     assert cluster.wait_for_exit(follower) > 0
     cluster.restart(follower)
@@ -125,7 +127,7 @@ def test_one_full_disk_does_not_block_writes(cluster: LocalCluster, client: Clie
 
 def test_short_writes_are_retried(cluster: LocalCluster, client: Client) -> None:
     for node in cluster.ids:
-        cluster.shorten_writes(node, every=2)
+        cluster.shorten_writes(node, every=2, file=WAL)
     for number in range(50):
         client.put(f"k{number}", b"x" * 1000)
     cluster.assert_hashes_equal()
@@ -137,7 +139,7 @@ def test_short_write_of_checkpoint_stops_node_as_full_disk(
 ) -> None:
     client.put("k", "v")
     cluster.wait_for_convergence()
-    cluster.shorten_writes(1)
+    cluster.shorten_writes(1, file="data.mdb")
     with cluster.node_client(1) as node, pytest.raises(redis.RedisError):
         node.save()
     assert cluster.wait_for_exit(1) == 5
@@ -151,7 +153,7 @@ def test_leader_crash_during_write_loses_no_data(
     cluster: LocalCluster, client: Client, when: When
 ) -> None:
     leader = cluster.wait_for_leader()
-    cluster.crash_at(leader, 5, operations=Operation.WRITE, when=when)
+    cluster.crash_at(leader, 5, operations=Operation.WRITE, file=WAL, when=when)
     for number in range(20):
         client.put(f"k{number}", "v")
     assert cluster.wait_for_exit(leader) == -9

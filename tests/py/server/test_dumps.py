@@ -205,8 +205,8 @@ def test_full_disk_keeps_the_previous_dump(
     assert download(single.port(1), single.data_dir(1).with_name("copy.rdb")) == ""
     if cause == "reserve":
         single.fill_disk(1, free_bytes=20 << 20)
-    else:  # The download has left no checkpoint to write, so the next rename is the dump's.
-        single.disk(1).fail(Operation.RENAME, error=errno.ENOSPC)
+    else:
+        single.disk(1).fail(Operation.RENAME, file="dump.rdb", error=errno.ENOSPC)
     with pytest.raises(redis.ResponseError, match="not enough disk space"):
         node.save()
     assert node.info()["rdb_last_bgsave_status"] == "err"

@@ -146,7 +146,7 @@ def test_lagging_follower_catches_up_from_wal(start_cluster: StartCluster) -> No
 def test_stalled_checkpoint_triggers_leadership_transfer(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options=OPTIONS, election_timeout_ms=(1000, 2000))
     leader = cluster.wait_for_leader()
-    cluster.disk(leader).hang(Operation.RENAME)  # The last step of a checkpoint.
+    cluster.disk(leader).hang(Operation.RENAME, file="CURRENT")  # A checkpoint's last step.
     with cluster.client(timeout=60) as client:
         for batch in range(80):
             keys = (f"{batch}:{n}" for n in range(1000))
@@ -161,11 +161,10 @@ def test_write_stall_does_not_stop_reads(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options=OPTIONS, election_timeout_ms=(1000, 2000))
     leader = cluster.wait_for_leader()
     for node in cluster.ids:
-        cluster.disk(node).hang(Operation.RENAME)  # The last step of a checkpoint.
+        cluster.disk(node).hang(Operation.RENAME, file="CURRENT")  # A checkpoint's last step.
 
     def write() -> None:
         with connect(cluster) as client:
-            # The keys are short, because a new WAL segment also needs a rename.
             for batch in range(80):
                 client.mset({f"{batch}:{n}": "" for n in range(1000)})
 

@@ -150,6 +150,40 @@ def test_next_sync_fails_once(faults: DiskFaults, victim: Victim) -> None:
     assert faults.counters().injected == 1
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "os.write(fd, b'1')",
+        "os.fsync(fd)",
+        "os.ftruncate(fd, 1)",
+        "os.unlink(inside)",
+        "os.rename('other', 'file', src_dir_fd=folder, dst_dir_fd=folder)",
+    ],
+)
+def test_failure_waits_for_its_file(
+    faults: DiskFaults, victim: Victim, inside: Path, line: str
+) -> None:
+    inside.with_name("file2").touch()
+    faults.fail(Operation.ANY, file="f*e")
+    assert victim.evaluate("os.fsync(folder)") is None
+    assert victim.evaluate("os.rename(inside + '2', os.path.dirname(inside) + '/other')") is None
+    assert victim.evaluate(line) == {"errno": errno.EIO}
+
+
+def test_each_fault_has_its_own_file(faults: DiskFaults, victim: Victim) -> None:
+    faults.kill_at(1, file="disk")
+    faults.shorten(file="file")
+    faults.hang(Operation.ANY, file="other")
+    assert victim.evaluate("os.write(fd, b'12')") == 1
+    assert victim.run_until_exit("os.fsync(folder)") == -signal.SIGKILL
+
+
+@pytest.mark.parametrize("pattern", ["", "wal/segment-*", "x" * 256], ids=len)
+def test_pattern_must_be_a_base_name(faults: DiskFaults, pattern: str) -> None:
+    with pytest.raises(ValueError, match="not a base name"):
+        faults.fail(file=pattern)
+
+
 def test_every_third_write_fails_until_healed(faults: DiskFaults, victim: Victim) -> None:
     faults.fail(Operation.WRITE, every=3, times=None)
     results = [victim.evaluate("os.write(fd, b'1')") for _ in range(6)]
