@@ -23,6 +23,7 @@ using Millis = std::chrono::milliseconds;
 constexpr int kNodes = 3;
 constexpr Millis kPollInterval{2};
 constexpr Millis kRequestTimeout{500};
+constexpr Millis kCommandTimeout{10'000};  // a write waits for the disks
 constexpr Millis kStartupTimeout{20'000};  // for the first election, even on a slow machine
 constexpr Millis kFailoverTimeout{1'000};  // the limit under test
 constexpr Millis kCatchUpTimeout{10'000};
@@ -106,7 +107,7 @@ class Trial {
   Result<kv::Reply> execute(const TrialNode& node, const std::vector<std::string>& args) {
     auto connection = Connection::open(node.address(), Clock::now() + kRequestTimeout);
     if (!connection) return std::unexpected(connection.error());
-    return connection->call(args, Clock::now() + kRequestTimeout);
+    return connection->call(args, Clock::now() + kCommandTimeout);
   }
 
   // Returns the fields of the reply, with nested names as "outer.inner". Returns an empty map if

@@ -132,6 +132,12 @@ def sandbox(tmp_path: Path) -> Sandbox:
 
 
 @pytest.fixture
+def no_system_cas(monkeypatch: pytest.MonkeyPatch) -> None:
+    """redis-py parses the system's CAs for each connection, which can outlast its timeout."""
+    monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
+
+
+@pytest.fixture
 def reserved_port() -> Iterator[int]:
     with free_port() as port:
         yield port

@@ -3,25 +3,30 @@
 import hashlib
 
 import pytest
-from hypothesis import given
+from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from kvcluster.native import digest
 
 KEY = bytes(range(32))
 
+untimed = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 
+
+@untimed
 @given(st.binary(max_size=600))
 def test_blake2b_256_matches_hashlib(data: bytes) -> None:
     assert digest.blake2b_256(data) == hashlib.blake2b(data, digest_size=32).digest()
 
 
+@untimed
 @given(st.binary(max_size=600), st.binary(min_size=32, max_size=32))
 def test_keyed_blake2b_256_matches_hashlib(data: bytes, key: bytes) -> None:
     expected = hashlib.blake2b(data, digest_size=32, key=key).digest()
     assert digest.blake2b_256_keyed(key, data) == expected
 
 
+@untimed
 @given(st.lists(st.binary(max_size=40), max_size=12), st.randoms())
 def test_multiset_hash_does_not_depend_on_order(elements: list[bytes], random) -> None:  # type: ignore[no-untyped-def]
     shuffled = elements.copy()

@@ -21,14 +21,13 @@ from kvcluster.native.state import StateMachine
 from kvcluster.native.wal import Wal
 from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.commands import capture
-from tests.py.support.processes import forked_child
-
-TIMEOUT_S = 20.0
+from tests.py.support.clusters import ELECTION_TIMEOUT_MS
+from tests.py.support.processes import HANG_SECONDS, forked_child
 
 
 def wait_for(node: Node, condition: Callable[[], bool], what: str) -> None:
     """Polls `condition` every 5 ms. Fails on timeout or if `node` stops."""
-    deadline = monotonic() + TIMEOUT_S
+    deadline = monotonic() + HANG_SECONDS
     while not condition():
         assert monotonic() < deadline, f"timed out waiting for {what}"
         assert not node.wait(timeout_ms=5), f"node {node.id} has stopped"
@@ -62,6 +61,7 @@ def three_nodes(tmp_path: Path) -> Iterator[list[Node]]:
                 id,
                 data_dir=tmp_path / f"node-{id}",
                 port=ports[id].number,
+                election_timeout_ms=ELECTION_TIMEOUT_MS,
                 peers={
                     peer: ("127.0.0.1", port.number) for peer, port in ports.items() if peer != id
                 },
@@ -83,7 +83,7 @@ def single_node(tmp_path: Path) -> Iterator[Node]:
 
 def test_election_replication_and_rejoin(three_nodes: list[Node]) -> None:
     first = wait_for_leader(three_nodes)
-    with Client(nodes=[node.address for node in three_nodes], timeout=TIMEOUT_S) as client:
+    with Client(nodes=[node.address for node in three_nodes], timeout=HANG_SECONDS) as client:
         for number in range(20):
             client.put(f"key-{number}", f"value-{number}")
         wait_for(first, lambda: converged(three_nodes, keys=20), "20 keys on all nodes")
@@ -126,7 +126,7 @@ def test_node_uses_its_advertised_address(tmp_path: Path) -> None:
 
 def test_http_health_check(single_node: Node) -> None:
     with urlopen(
-        f"http://127.0.0.1:{single_node.http_port}/healthz", timeout=TIMEOUT_S
+        f"http://127.0.0.1:{single_node.http_port}/healthz", timeout=HANG_SECONDS
     ) as response:
         assert response.status == 200
 
@@ -230,7 +230,7 @@ def test_port_out_of_range_is_rejected(tmp_path: Path) -> None:
 def test_wait_releases_gil(single_node: Node) -> None:
     stopper = threading.Thread(target=single_node.stop)
     stopper.start()
-    assert single_node.wait(timeout_ms=10_000)
+    assert single_node.wait(timeout_ms=HANG_SECONDS * 1000)
     stopper.join()
     assert not single_node.running
     assert single_node.wait()
@@ -303,7 +303,7 @@ print("running:", node.running)
 
 def test_disk_failure_stops_node_with_reason(tmp_path: Path) -> None:
     result = capture(
-        sys.executable, "-c", DISK_FAILURE_SCRIPT, tmp_path / "data", timeout=TIMEOUT_S * 2
+        sys.executable, "-c", DISK_FAILURE_SCRIPT, tmp_path / "data", timeout=HANG_SECONDS
     )
     assert result.returncode == 0, result.stderr
     put, wait, poll, status, stop, running = result.stdout.splitlines()
@@ -317,5 +317,5 @@ def test_disk_failure_stops_node_with_reason(tmp_path: Path) -> None:
 
 def test_interpreter_exits_cleanly_with_running_node(tmp_path: Path) -> None:
     script = "import sys; from kvcluster import Node; n = Node(1, data_dir=sys.argv[1]).start()"
-    result = capture(sys.executable, "-c", script, tmp_path / "data", timeout=TIMEOUT_S)
+    result = capture(sys.executable, "-c", script, tmp_path / "data", timeout=HANG_SECONDS)
     assert (result.returncode, result.stderr) == (0, "")

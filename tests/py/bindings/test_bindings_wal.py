@@ -1,8 +1,10 @@
 """The Python interface of the write-ahead log."""
 
 import os
+import subprocess
 import sys
 import threading
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -19,8 +21,9 @@ from kvcluster.native.raft import (
     new_core,
 )
 from kvcluster.native.wal import Wal, WalOptions
-from kvcluster.testing.disk_faults import DiskFaults
-from tests.campaigns.harness.commands import capture
+from kvcluster.testing.cluster_view import wait_until
+from kvcluster.testing.disk_faults import DiskFaults, Operation
+from tests.campaigns.harness.processes import killed_on_exit
 from tests.py.support.processes import forked_child
 
 SMALL_SEGMENTS = WalOptions(segment_bytes=64 << 10, grow_bytes=4096)
@@ -122,43 +125,47 @@ def test_forked_child_does_not_hold_lock(tmp_path: Path) -> None:
         Wal.open(tmp_path, node=1).close()
 
 
-# Prints the longest stall of the main thread while one thread syncs and another reads.
-SLOW_SYNC_SCRIPT = """
-import sys, threading, time
+# The main thread prints whether a reader is waiting for a sync. That needs the GIL.
+HUNG_SYNC_SCRIPT = """
+import sys, threading
 from kvcluster.native.raft import Entry, EntryKind
 from kvcluster.native.wal import Wal
 wal = Wal.open(sys.argv[1], node=1)
 wal.append(entries=[Entry(1, 1, EntryKind.COMMAND, b"x")])
-syncing = threading.Thread(target=wal.sync)
-syncing.start()
+input("opened\\n")
+threading.Thread(target=wal.sync).start()
+input()
 reader = threading.Thread(target=lambda: wal.last)
 reader.start()
-longest, before = 0.0, time.monotonic()
-while syncing.is_alive():
-    now = time.monotonic()
-    longest, before = max(longest, now - before), now
-reader.join()
-wal.close()
-print(longest)
+reader.join(0.2)
+print(reader.is_alive(), flush=True)
 """
 
 
 def test_reading_during_sync_does_not_block_other_threads(tmp_path: Path) -> None:
     directory = tmp_path / "disk"
     Wal.create(directory, node=1).close()
-    faults = DiskFaults(directory, tmp_path / "control")
-    faults.slow(sync_ms=1000)
-    result = capture(
-        sys.executable,
-        "-c",
-        SLOW_SYNC_SCRIPT,
-        directory,
-        env={**os.environ, **faults.environment},
-        timeout=60,
-    )
-    faults.close()
-    assert result.returncode == 0, result.stderr
-    assert float(result.stdout) < 0.8
+    with (
+        closing(DiskFaults(directory, tmp_path / "control")) as faults,
+        subprocess.Popen(
+            [sys.executable, "-c", HUNG_SYNC_SCRIPT, directory],
+            env=os.environ | faults.environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+        ) as child,
+        killed_on_exit(child),
+    ):
+        assert child.stdin and child.stdout
+        assert child.stdout.readline() == b"opened\n"
+        syncs = faults.counters().by_kind[Operation.SYNC]
+        faults.hang(file="segment-*")
+        child.stdin.write(b"\n")
+        wait_until(lambda: faults.counters().by_kind[Operation.SYNC] > syncs, what="the sync")
+        child.stdin.write(b"\n")
+        assert child.stdout.readline() == b"True\n"
+        faults.heal()
+        assert child.wait() == 0
 
 
 def test_compaction_deletes_old_segments(tmp_path: Path) -> None:

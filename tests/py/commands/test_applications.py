@@ -2,9 +2,11 @@
 
 import asyncio
 import threading
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from itertools import pairwise
 from typing import Any
 
 import flask
@@ -30,6 +32,7 @@ from redis_lock import Lock as SignalingLock
 from redlock import Redlock as PlainRedlock
 
 from kvcluster import LocalCluster
+from tests.py.support.clusters import PatientCluster
 
 THREADS = 4
 LOCK_SECONDS = 3.0
@@ -39,7 +42,7 @@ TRANSIENT_ERRORS = (redis.RedisError, PrimitiveError)
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LocalCluster]:
-    with LocalCluster(faults=False) as cluster:
+    with PatientCluster(faults=False) as cluster:
         yield cluster
 
 
@@ -130,24 +133,22 @@ def plain_redlock(survivor: Survivor) -> Iterator[None]:
 
 @pytest.mark.parametrize("new_lock", [redis_lock, django_lock, pottery_lock, plain_redlock])
 def test_lock_is_mutually_exclusive(survivor: Survivor, new_lock: Callable[..., Any]) -> None:
-    protected = threading.Lock()
-    violations = []
+    held: list[tuple[float, float]] = []  # The spans in which a thread was sure to own the lock.
 
     def step() -> bool:
+        earliest_expiry = time.monotonic() + LOCK_SECONDS
         try:
-            with new_lock(survivor):
-                if not protected.acquire(blocking=False):
-                    violations.append(True)
-                    return False
-                with redis.Redis(port=survivor.port) as connection:
+            with new_lock(survivor), redis.Redis(port=survivor.port) as connection:
+                if (start := time.monotonic()) < earliest_expiry:
                     connection.ping()  # Gives the other threads time to contend.
-                protected.release()
+                    held.append((start, min(time.monotonic(), earliest_expiry)))
         except TRANSIENT_ERRORS:
             pass  # The lock may have no owner until it expires.
         return True
 
     run_during_failover(survivor, step)
-    assert violations == []
+    assert held
+    assert all(end <= start for (_, end), (start, _) in pairwise(sorted(held)))
 
 
 def test_python_redis_lock_keeps_its_owner(survivor: Survivor) -> None:

@@ -10,6 +10,8 @@ import redis
 from kvcluster import LocalCluster
 from tests.py.support.clusters import follower_of
 
+pytestmark = pytest.mark.usefixtures("data_in_memory")
+
 # Sends a command to a node and returns its connection, once the node counts it as blocked.
 Block = Callable[..., Any]
 
@@ -26,7 +28,7 @@ def block() -> Iterator[Block]:
             stack.callback(connection.disconnect)
             connection.send_command(*args)
             cluster.wait_for(
-                lambda: blocked_clients(cluster, node) > before, what="a blocked client", timeout=10
+                lambda: blocked_clients(cluster, node) > before, what="a blocked client"
             )
             return connection
 
@@ -72,20 +74,19 @@ def test_clients_of_the_leader_do_not_starve_a_follower(
         block(cluster, cluster.wait_for_leader(), "BLPOP", "tokens", 0)
     for _ in range(20):
         run(cluster, "RPUSH", "tokens", "token")
-        cluster.wait_for(lambda: run(cluster, "LLEN", "tokens") == 0, what="a pop", timeout=10)
+        cluster.wait_for(lambda: run(cluster, "LLEN", "tokens") == 0, what="a pop")
     assert waiter.read_response() == [b"tokens", b"token"]
 
 
 def test_turn_of_a_departed_client_ends(cluster: LocalCluster, block: Block) -> None:
     waiters = [block(cluster, node, "BLPOP", "tokens", 0) for node in cluster.running]
     run(cluster, "RPUSH", "tokens", "first")
-    cluster.wait_for(lambda: any(each.can_read() for each in waiters), what="a pop", timeout=10)
+    cluster.wait_for(lambda: any(each.can_read() for each in waiters), what="a pop")
     for waiter in waiters:
         waiter.disconnect()
     cluster.wait_for(
         lambda: not any(blocked_clients(cluster, node) for node in cluster.running),
         what="the end of the waits",
-        timeout=10,
     )
     waiter = block(cluster, cluster.wait_for_leader(), "BLPOP", "tokens", 0)
     run(cluster, "RPUSH", "tokens", "second")

@@ -61,9 +61,7 @@ def test_silent_pipeline_finishes_after_close(
     with follower_socket(shared_cluster) as sender:
         sender.sendall(b"CLIENT REPLY OFF\r\n" + b"INCR silent\r\nGET silent\r\n" * 20)
     reader = connect()
-    shared_cluster.wait_for(
-        lambda: request(reader, "GET silent") == b"20", what="all increments", timeout=20
-    )
+    shared_cluster.wait_for(lambda: request(reader, "GET silent") == b"20", what="all increments")
 
 
 def test_client_unblock(connect: Connect, shared_cluster: LocalCluster) -> None:
@@ -71,7 +69,7 @@ def test_client_unblock(connect: Connect, shared_cluster: LocalCluster) -> None:
     unblock = f"CLIENT UNBLOCK {request(waiter, 'CLIENT ID')} ERROR"
     assert request(admin, unblock) == 0
     waiter.send_command("BLPOP", "nothing", 0)
-    shared_cluster.wait_for(lambda: request(admin, unblock), what="a blocked client", timeout=10)
+    shared_cluster.wait_for(lambda: request(admin, unblock), what="a blocked client")
     with pytest.raises(redis.ResponseError, match="UNBLOCKED"):
         waiter.read_response()
 
@@ -115,7 +113,7 @@ def test_commands_are_listed_by_pattern_and_category(connect: Connect) -> None:
 
 
 def test_key_specs_resolve_keys_without_round_trip(shared_cluster: LocalCluster) -> None:
-    with redis.Redis(port=shared_cluster.port(1)) as client:
+    with shared_cluster.node_client(1) as client:
         parser = CommandsParser(client)
     keys_of: Any = parser.get_keys
     assert keys_of(None, "ZUNIONSTORE", "out", 2, "a", "b", "WEIGHTS", 2, 3) == ["out", "a", "b"]

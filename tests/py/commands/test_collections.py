@@ -182,7 +182,7 @@ async def test_asyncio_client(kv: Client, shared_cluster: LocalCluster) -> None:
 
 
 async def test_pops_are_exactly_once_across_failover(cluster: LocalCluster) -> None:
-    async with cluster.async_client(timeout=20) as client:
+    async with cluster.async_client() as client:
         await client.rpush("jobs", *range(200))
         pops = [asyncio.ensure_future(client.lpop("jobs")) for _ in range(200)]
         await pops[0]

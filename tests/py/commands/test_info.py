@@ -96,7 +96,7 @@ def test_bgsave_advances_lastsave_without_writes(
     leader.save()
     before = leader.lastsave()
     shared_cluster.wait_for(
-        lambda: leader.bgsave() and leader.lastsave() != before, what="a later LASTSAVE", timeout=30
+        lambda: leader.bgsave() and leader.lastsave() != before, what="a later LASTSAVE"
     )
 
 

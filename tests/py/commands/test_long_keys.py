@@ -9,12 +9,13 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
+from tests.py.support.clusters import PatientCluster
 
 KEYS = [b"", b"k" * 600, b"k" * 100_000]
 
 
 def test_keys_survive_restart() -> None:
-    with LocalCluster(nodes=1, faults=False) as cluster:
+    with PatientCluster(nodes=1, faults=False) as cluster:
         with cluster.client() as client:
             for key in KEYS:
                 assert client.get(key) is None

@@ -3,11 +3,13 @@
 import itertools
 from pathlib import Path
 
+import pytest
 from redis.typing import FieldT
 
 from kvcluster import Client, LocalCluster
 from kvcluster.admin import take_backup
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import wait_for_log
 
 TYPES = ("hash", "list", "set", "zset")
 # Every 500th element is larger than a page.
@@ -63,15 +65,14 @@ def test_lagging_node_receives_collections_in_snapshot(start_cluster: StartClust
             client.put("filler", bytes(64 * 1024))
             return all(status.first_index > written for status in cluster.statuses().values())
 
-        cluster.wait_for(write_and_check_compacted, what="compacted logs", timeout=30)
+        cluster.wait_for(write_and_check_compacted, what="compacted logs")
     cluster.restart(lagging)
     cluster.wait_for_convergence()
     assert_usable(cluster)
-    assert "snapshot_installed" in {
-        each.name for each in cluster.timeline() if each.node == lagging
-    }
+    wait_for_log(cluster, lagging, "snapshot_installed")
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_checkpoints_and_hash_checks_progress_under_page_writes(
     start_cluster: StartCluster,
 ) -> None:
@@ -92,7 +93,7 @@ def test_checkpoints_and_hash_checks_progress_under_page_writes(
                 return min_metric(name) > start_index
 
             start_index = max(status.last_index for status in cluster.statuses().values())
-            cluster.wait_for(write_and_check, what=f"a later {name} on all nodes", timeout=60)
+            cluster.wait_for(write_and_check, what=f"a later {name} on all nodes")
 
         write_until_advanced("checkpoint_index")
         write_until_advanced("hash_verified")
@@ -101,7 +102,7 @@ def test_checkpoints_and_hash_checks_progress_under_page_writes(
         cluster.kill(node)
     for node in cluster.ids:
         cluster.restart(node)
-    with cluster.client(timeout=30) as client:
+    with cluster.client() as client:
         assert client.hgetall("hash") == fields
     cluster.wait_for_convergence()
     cluster.assert_hashes_equal()
@@ -111,16 +112,14 @@ def test_info_reports_pending_lazy_free(
     start_cluster: StartCluster,
 ) -> None:
     cluster = start_cluster(nodes=1, faults=False)
-    with cluster.client() as client:
+    with cluster.node_client(1) as client:
         for _ in range(20):
             client.rpush("list", *[bytes(600)] * 2000)  # each fills a page
         assert cluster.info(1)["lazyfree_pending_objects"] == "0"
-        client.delete("list")
-    assert int(cluster.info(1)["lazyfree_pending_objects"]) > 0
+        _, info = client.pipeline(transaction=False).delete("list").info().execute()
+    assert info["lazyfree_pending_objects"] > 0
     cluster.wait_for(
-        lambda: cluster.info(1)["lazyfree_pending_objects"] == "0",
-        what="lazy free to finish",
-        timeout=60,
+        lambda: cluster.info(1)["lazyfree_pending_objects"] == "0", what="lazy free to finish"
     )
 
 
@@ -132,7 +131,6 @@ def test_collections_survive_restore(start_cluster: StartCluster, tmp_path: Path
     restored.wait_for(
         lambda: {each.phase for each in restored.statuses().values()} == {"serving"},
         what="all nodes to serve",
-        timeout=30,
     )
     assert_usable(restored)
 

@@ -40,7 +40,6 @@ def connect(cluster: LocalCluster) -> Iterator[Connect]:
         cluster.wait_for(
             lambda: all(request(each, listing).count("\n") == len(probes) for each in probes),
             what="connected peers",
-            timeout=20,
         )
         yield open_connection
 
@@ -49,7 +48,6 @@ def wait_for_count(cluster: LocalCluster, connection: Any, channel: str, count: 
     cluster.wait_for(
         lambda: request(connection, f"PUBSUB NUMSUB {channel}") == [channel, count],
         what=f"{count} subscribers",
-        timeout=20,
     )
 
 

@@ -10,7 +10,9 @@ import pytest
 
 from kvcluster import Client, CommandError, LocalCluster
 from tests.campaigns.harness.resp import Connection
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import StartCluster, wait_for_peers
+
+pytestmark = pytest.mark.usefixtures("data_in_memory")
 
 
 class Subscriber(Connection):
@@ -41,7 +43,7 @@ def connect() -> Iterator[Connect]:
 
 def wait_until_logged(cluster: LocalCluster, node: int, subscriber: Subscriber) -> None:
     log = cluster.log(node)
-    cluster.wait_for(lambda: subscriber.address in log.read_text(), what="a log line", timeout=10)
+    cluster.wait_for(lambda: subscriber.address in log.read_text(), what="a log line")
 
 
 def test_delivery_order_is_consistent_across_failover(
@@ -84,6 +86,7 @@ def test_lagging_node_skips_messages_published_before_subscribe(
 def test_channels_patterns_and_shard_channels_are_independent(
     cluster: LocalCluster, connect: Connect, protocol: int
 ) -> None:
+    wait_for_peers(cluster)
     lines = "SELECT 5", "SUBSCRIBE a1", "PSUBSCRIBE a[0-9]", "SSUBSCRIBE a1"
     subscriber = connect(cluster, 1, f"HELLO {protocol}", *lines)
     local, remote = connect(cluster, 1), connect(cluster, 2)
@@ -108,6 +111,8 @@ def test_only_applied_commands_publish(cluster: LocalCluster, connect: Connect) 
         publisher.execute(line)
     assert publisher.execute("EXEC") == [1]
     assert publisher.execute("EVAL return(redis.call('publish','c','script')) 0") == 1
+    wait_for_peers(cluster)
+    assert publisher.execute("CONFIG SET max-execution-time-ms 1000") == "OK"
     infinite_loop = "redis.call('publish','c','undone')repeat(type)(1)until(false)"
     assert "compiling" not in str(publisher.execute(f"EVAL {infinite_loop} 0"))
     for line in ["KV.ONCE me 1 PUBLISH c once"] * 2 + ["PUBLISH c end"]:
@@ -170,7 +175,7 @@ def test_snapshot_install_disconnects_subscribers(
                 client.put("key", "v" * 2000)
             return all(cluster.status(peer).first_index > max_buffered_index for peer in others)
 
-        cluster.wait_for(write_until_compacted, what="compacted logs", timeout=60)
+        cluster.wait_for(write_until_compacted, what="compacted logs")
     cluster.heal()
     with pytest.raises(ConnectionResetError):
         subscriber.receive()

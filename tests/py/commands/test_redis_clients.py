@@ -132,13 +132,13 @@ def test_any_node_continues_scan(shared_cluster: LocalCluster) -> None:
         node.close()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_large_value_round_trip_and_size_limit(start_cluster: StartCluster) -> None:
-    # On a busy machine, writing these values takes longer than the default election timeout.
-    cluster = start_cluster(faults=False, election_timeout_ms=(3000, 6000))
+    cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
     value = os.urandom(16 << 20)
     for node in (leader, leader % 3 + 1):
-        with redis.Redis(port=cluster.port(node)) as connection:
+        with cluster.node_client(node) as connection:
             assert connection.set("large", value) is True
             assert connection.get("large") == value
             pipeline = connection.pipeline(transaction=False)
@@ -331,6 +331,7 @@ def test_protocol_error_closes_only_offending_connection(shared_cluster: LocalCl
         assert good.ping()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_forwarded_writes_apply_once_during_failover(cluster: LocalCluster) -> None:
     """The clients retry only after LOADING. Any other error fails the test."""
 
@@ -344,11 +345,11 @@ def test_forwarded_writes_apply_once_during_failover(cluster: LocalCluster) -> N
         return counted
 
     total = 0
-    with cluster.client(timeout=30) as client:
+    with cluster.client() as client:
 
         def wait_for_progress() -> None:
             target = int(client.get("n") or 0) + 100
-            cluster.wait_for(lambda: int(client.get("n") or 0) > target, what="counts", timeout=30)
+            cluster.wait_for(lambda: int(client.get("n") or 0) > target, what="counts")
 
         for _ in range(3):
             leader = cluster.wait_for_leader()

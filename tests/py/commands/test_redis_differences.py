@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -9,7 +10,6 @@ from typing import Any
 import hiredis
 import pytest
 
-from kvcluster import LocalCluster
 from tests.campaigns.harness.differential import replies_match
 from tests.campaigns.harness.resp import Connection
 from tests.campaigns.harness.servers import redis_server
@@ -80,6 +80,15 @@ def is_defined(command: list[str], redis: Server) -> bool:
     return not isinstance(members, list) or members == sorted(members)
 
 
+def round_ttls(reply: Any) -> Any:
+    """Undoes the time since the TTLs were set. They are all multiples of 100 seconds."""
+    if isinstance(reply, list):
+        return [round_ttls(item) for item in reply]
+    if isinstance(reply, bytes):  # A script may return a number as text.
+        return re.sub(rb"-?\d+", lambda number: b"%d" % round_ttls(int(number[0])), reply)
+    return reply + -reply % 100 if isinstance(reply, int) and reply > 10 else reply
+
+
 def run_seed(seed: int, cluster: Server, redis: Server) -> list[str]:
     """Runs the commands of one seed. Returns one line per difference."""
     commands = Commands(seed)
@@ -91,6 +100,8 @@ def run_seed(seed: int, cluster: Server, redis: Server) -> list[str]:
         returns_scores = any(word.startswith("Z") for command in batch for word in command)
         for command in batch:
             actual, expected = cluster.call(command), redis.call(command)
+            if any("TTL" in each for each in batch):
+                actual, expected = round_ttls([actual, expected])
             if returns_scores:
                 actual, expected = without_negative_zero([actual, expected])
             if not replies_match(actual, expected):
@@ -99,8 +110,10 @@ def run_seed(seed: int, cluster: Server, redis: Server) -> list[str]:
 
 
 @pytest.fixture
-def cluster_port(shared_cluster: LocalCluster) -> int:
-    return shared_cluster.port(shared_cluster.wait_for_leader())
+def cluster_port(data_in_memory: None, start_cluster: StartCluster) -> int:
+    """The tests wait for tens of thousands of syncs, one at a time."""
+    cluster = start_cluster(faults=False)
+    return cluster.port(cluster.wait_for_leader())
 
 
 def flush(server: Server) -> None:

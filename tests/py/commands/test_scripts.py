@@ -94,7 +94,7 @@ async def test_asyncio_scripts(kv: Client, shared_cluster: LocalCluster) -> None
 
 
 async def test_script_runs_exactly_once_during_failover(cluster: LocalCluster) -> None:
-    async with cluster.async_client(timeout=20) as client:
+    async with cluster.async_client() as client:
         increment = client.register_script(INCR_SCRIPT)
         await increment(["n"], [0])
         calls = [asyncio.ensure_future(increment(["n"], [1])) for _ in range(200)]

@@ -10,6 +10,7 @@ from kvcluster import Client, LocalCluster
 from kvcluster.client.replies import text
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import cpu_seconds
 
 
 def test_consumer_waits_for_message(kv: Client, shared_cluster: LocalCluster) -> None:
@@ -21,7 +22,7 @@ def test_consumer_waits_for_message(kv: Client, shared_cluster: LocalCluster) ->
 
     with shared_cluster.client() as worker, ThreadPoolExecutor(1) as pool:
         read = pool.submit(worker.xreadgroup, "g", "bob", {"jobs": ">"}, block=30_000)
-        shared_cluster.wait_for(has_blocked_client, what="a waiting consumer", timeout=20)
+        shared_cluster.wait_for(has_blocked_client, what="a waiting consumer")
         kv.xadd("jobs", {"n": 1}, "1-1")
     assert read.result() == [[b"jobs", [(b"1-1", {b"n": b"1"})]]]
 
@@ -65,7 +66,7 @@ def test_blocked_claim_wakes_when_an_entry_becomes_idle(
     with ThreadPoolExecutor(len(nodes)) as pool:
         results = pool.map(consume, nodes)
         shared_cluster.wait_for(
-            lambda: len(kv.xinfo_consumers("jobs", "g")) == len(nodes), what="consumers", timeout=20
+            lambda: len(kv.xinfo_consumers("jobs", "g")) == len(nodes), what="consumers"
         )
         kv.xadd("jobs", {"n": 1})
     assert sorted(results) == [(n, n > 0) for n in range(len(nodes))]
@@ -79,7 +80,7 @@ def test_blocked_claim_times_out_before_an_entry_becomes_idle(kv: Client) -> Non
 
 
 def test_claim_does_not_scan_the_pending_entries(start_cluster: StartCluster) -> None:
-    """Ten thousand scans would exceed the execution time limit of the script."""
+    """Ten thousand scans would cost hundreds of times as much as adding the entries."""
     fill = "for i = 1, 50000 do redis.call('XADD', 'jobs', '*', 'n', i) end"
     claim = """local reply
     for i = 1, 10000 do
@@ -87,12 +88,15 @@ def test_claim_does_not_scan_the_pending_entries(start_cluster: StartCluster) ->
                            'STREAMS', 'jobs', '>')
     end
     return reply[1][2][1][2][2]"""
-    with Connection(start_cluster(nodes=1).port(1)) as node:
+    cluster = start_cluster(nodes=1, options={"max-execution-time-ms": 60_000})
+    with Connection(cluster.port(1), timeout=120) as node:
         node.call(["XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM"])
         node.call(["EVAL", fill, "0"])
         node.call(["XREADGROUP", "GROUP", "g", "ann", "STREAMS", "jobs", ">"])
         node.call(["XTRIM", "jobs", "MAXLEN", "30000"])
+        setup = cpu_seconds(cluster)
         assert node.call(["EVAL", claim, "0"]) == b"30000"
+        assert cpu_seconds(cluster) - setup < 10 * setup
 
 
 def test_first_claim_beyond_the_memory_limit_changes_nothing(start_cluster: StartCluster) -> None:
@@ -101,7 +105,7 @@ def test_first_claim_beyond_the_memory_limit_changes_nothing(start_cluster: Star
     redis.call('XREADGROUP', 'GROUP', 'g', 'ann', 'STREAMS', 'jobs', '>')"""
     batches = range(0, 60_000, 2000)
     cluster = start_cluster(nodes=1, options={"max-request-memory-bytes": 4 << 20})
-    with redis.Redis(port=cluster.port(1)) as node:
+    with cluster.node_client(1) as node:
         node.xgroup_create("jobs", "g", mkstream=True)
         for first in batches:
             node.eval(deliver, 0, first)

@@ -8,6 +8,7 @@ import pytest
 import redis
 
 from kvcluster import Client, CommandError, LocalCluster
+from tests.py.support.clusters import CALL_SECONDS
 
 Entry = tuple[bytes, dict[bytes, bytes]]
 
@@ -69,8 +70,8 @@ def test_blocking_read_times_out(kv: Client) -> None:
 
 
 def test_read_may_block_longer_than_client_timeout(shared_cluster: LocalCluster) -> None:
-    with shared_cluster.client(timeout=0.4) as client:
-        assert client.xread({"silent": 0}, block=900) == []
+    with shared_cluster.client(timeout=2) as client:
+        assert client.xread({"silent": 0}, block=2500) == []
 
 
 def test_message_wakes_blocked_reader(kv: Client, shared_cluster: LocalCluster) -> None:
@@ -137,7 +138,11 @@ def test_redis_py_parses_stream_replies(shared_cluster: LocalCluster, protocol: 
 def test_follower_reader_survives_failover(cluster: LocalCluster) -> None:
     leader = cluster.wait_for_leader()
     others = [node for number, node in enumerate(cluster.nodes, 1) if number != leader]
-    with cluster.client() as writer, Client(others[:1]) as reader, ThreadPoolExecutor(1) as pool:
+    with (
+        cluster.client() as writer,
+        Client(others[:1], timeout=CALL_SECONDS) as reader,
+        ThreadPoolExecutor(1) as pool,
+    ):
         received = pool.submit(follow, reader, 40)
         append(writer, *range(1, 21))
         cluster.kill(leader)

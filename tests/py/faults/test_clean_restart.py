@@ -10,6 +10,7 @@ import redis
 
 from kvcluster import LocalCluster
 from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.timing import wait_for_log
 
 SKIPPED_CHECK = "the checkpoint was closed cleanly"
 PAGE_BYTES = min(os.sysconf("SC_PAGE_SIZE"), 32_768)
@@ -17,7 +18,7 @@ DATA = {f"key:{number:03}": f"value:{number:03}".encode() * 20 for number in ran
 
 
 def connect(cluster: LocalCluster, node: int) -> redis.Redis:
-    return redis.Redis(port=cluster.port(node), socket_timeout=30)
+    return cluster.node_client(node, socket_timeout=30)
 
 
 def data_file(cluster: LocalCluster, node: int) -> Path:
@@ -73,7 +74,7 @@ def test_stopped_follower_repairs_damaged_file(
     damage_silently(data_file(cluster, victim), change)
     cluster.restart(victim)
     log = cluster.log(victim)
-    cluster.wait_for(lambda: "repaired:" in log.read_text(), what="the repair", timeout=30)
+    cluster.wait_for(lambda: "repaired:" in log.read_text(), what="the repair")
     assert "corruption detected" in log.read_text()
     assert (SKIPPED_CHECK in log.read_text()) == (change is not truncate)
     assert cluster.assert_hashes_equal().keys == len(DATA)
@@ -88,8 +89,8 @@ def test_node_that_found_damage_checks_file_at_next_start(start_cluster: StartCl
     assert cluster.wait_for_exit(1) > 0
     cluster.restart(1)
     cluster.wait_for_leader()
+    wait_for_log(cluster, 1, "the checkpoint is rebuilt from the log")
     assert cluster.log(1).read_text().count(SKIPPED_CHECK) == 1
-    assert "the checkpoint is rebuilt from the log" in cluster.log(1).read_text()
     with connect(cluster, 1) as client:
         assert client.mget(list(DATA)) == list(DATA.values())
 

@@ -52,17 +52,22 @@ def test_leader_whose_syncs_hang_is_replaced(cluster: LocalCluster, client: Clie
     cluster.assert_hashes_equal()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_slow_follower_does_not_slow_others(cluster: LocalCluster, client: Client) -> None:
-    cluster.slow_disk(follower_of(cluster), 500)
+    slow = follower_of(cluster)
+    cluster.slow_disk(slow, 500)
+    syncs = cluster.disk_counters(slow).by_kind[Operation.SYNC]
     for number in range(100):
         client.put(f"k{number}", "v")
+    assert cluster.disk_counters(slow).by_kind[Operation.SYNC] - syncs < 50
     cluster.heal()
     cluster.assert_hashes_equal()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_slow_leader_disk_does_not_slow_clients(cluster: LocalCluster, client: Client) -> None:
     leader = cluster.wait_for_leader()
-    cluster.slow_disk(leader, 100)
+    cluster.slow_disk(leader, 400)
     client.put("k", "the sync that reveals the slow disk")
     syncs = cluster.disk_counters(leader).by_kind[Operation.SYNC]
     with cluster.node_client(leader) as node:
@@ -102,7 +107,7 @@ def test_full_disk_rejects_writes_serves_reads_and_recovers(
                 client.put("fill", b"x" * 100_000)
         assert client.get("k") == b"v"
         cluster.free_disk(1)
-        cluster.wait_for(lambda: accepts_writes(client), what="writes to resume", timeout=15)
+        cluster.wait_for(lambda: accepts_writes(client), what="writes to resume")
         cluster.restart(1)
         cluster.wait_for_leader()
         assert client.get("k") == b"v"
@@ -121,7 +126,7 @@ def test_one_full_disk_does_not_block_writes(cluster: LocalCluster, client: Clie
     for number in range(50):
         client.put(f"k{number}", b"x" * 10_000)
     cluster.free_disk(full)
-    cluster.wait_for_convergence(timeout=30)
+    cluster.wait_for_convergence()
     cluster.assert_hashes_equal()
 
 
@@ -154,12 +159,14 @@ def test_leader_crash_during_write_loses_no_data(
 ) -> None:
     leader = cluster.wait_for_leader()
     cluster.crash_at(leader, 5, operations=Operation.WRITE, file=WAL, when=when)
-    for number in range(20):
-        client.put(f"k{number}", "v")
+    written = 0
+    while written < 20 or not cluster.disk(leader).killed:  # A slow disk batches the writes.
+        client.put(f"k{written}", "v")
+        written += 1
     assert cluster.wait_for_exit(leader) == -9
     cluster.restart(leader)
     cluster.wait_for_convergence()
-    assert cluster.assert_hashes_equal().keys == 20
+    assert cluster.assert_hashes_equal().keys == written
 
 
 def test_heal_clears_all_disk_faults(cluster: LocalCluster, client: Client) -> None:
@@ -169,7 +176,7 @@ def test_heal_clears_all_disk_faults(cluster: LocalCluster, client: Client) -> N
     cluster.heal()
     cluster.wait_for_leader()
     # A node polls its free space, so it may still report the full disk.
-    cluster.wait_for(lambda: accepts_writes(client), what="writes to resume", timeout=15)
+    cluster.wait_for(lambda: accepts_writes(client), what="writes to resume")
     cluster.assert_hashes_equal()
 
 
@@ -189,19 +196,19 @@ def test_disk_full_during_checkpoint_loses_no_data(
         nodes=1, options={"memtable-bytes": 64 * 1024, "wal-checkpoint-bytes": 64 * 1024}
     )
     stored = 0
-    with cluster.client(timeout=2.0) as client:
+    with cluster.client() as client, cluster.client(timeout=2.0) as filler:
         client.put("first", "v")
         cluster.fill_disk(1, free_bytes=free_bytes)
         with pytest.raises(KvError):
             while True:
-                client.put(f"k{stored}", b"x" * 5000)
+                filler.put(f"k{stored}", b"x" * 5000)
                 stored += 1
         assert cluster.exit_code(1) in (None, 5)
         cluster.free_disk(1)
         cluster.restart(1)
         cluster.wait_for_leader()
         assert client.get("first") == b"v"
-        cluster.wait_for(lambda: accepts_writes(client), what="writes to resume", timeout=15)
+        cluster.wait_for(lambda: accepts_writes(client), what="writes to resume")
         # The failed write has an unknown outcome and may have been applied.
         assert len(cluster.local_range(1, "k0", "k9999")) in (stored, stored + 1)
 
@@ -217,14 +224,13 @@ def test_spare_segment_failure_is_not_fatal(
 
     with cluster.client() as client:
         client.put("k", b"v" * 100_000)
-        cluster.wait_for(lambda: spares() == 2, what="two spare segments", timeout=20)
+        cluster.wait_for(lambda: spares() == 2, what="two spare segments")
         (cluster.data_dir(node) / "wal" / "spare-half-made").mkdir()  # Blocks the next spare.
         while spares() == 2:
             client.put("k", b"v" * 50_000)
         cluster.wait_for(
             lambda: any(event.name == "no_spare_segment" for event in cluster.timeline()),
             what="the no_spare_segment event",
-            timeout=20,
         )
         client.put("k", "after")
         assert client.get("k") == b"after"
@@ -268,6 +274,6 @@ def test_idle_node_uses_little_disk_space(start_cluster: StartCluster) -> None:
         """Returns whether all nodes have been up long enough to start idle-time work."""
         return all(status.fields["uptime_ms"] > 2000 for status in cluster.statuses().values())
 
-    cluster.wait_for(idle_delay_elapsed, what="2 s of uptime", timeout=20)
+    cluster.wait_for(idle_delay_elapsed, what="2 s of uptime")
     usage = {node: disk_bytes(cluster.data_dir(node)) for node in cluster.ids}
     assert max(usage.values()) < 4 << 20, usage

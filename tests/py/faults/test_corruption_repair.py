@@ -17,9 +17,10 @@ def flip_bit(path: Path, offset: int) -> None:
         file.write(bytes([byte ^ 0x10]))
 
 
-def fill(client: Client, count: int = 50) -> None:
+def fill(cluster: LocalCluster, client: Client, count: int = 50) -> None:
     for number in range(count):
         client.put(f"key{number}", f"value {number}")
+        cluster.wait_for_convergence()  # Damage in a large last batch would look like a torn write.
 
 
 def wait_until_repaired(cluster: LocalCluster, node: int) -> None:
@@ -29,16 +30,16 @@ def wait_until_repaired(cluster: LocalCluster, node: int) -> None:
         status = cluster.statuses().get(node)  # None during startup.
         return status is not None and status.phase == "serving"
 
-    cluster.wait_for(is_serving, what="waiting for the repair", timeout=20)
+    cluster.wait_for(is_serving, what="waiting for the repair")
     cluster.assert_hashes_equal()
 
 
 @pytest.mark.parametrize("offset", [16, 600, 1500, 3000])
+@pytest.mark.usefixtures("data_in_memory")
 def test_corrupt_log_is_repaired_automatically(
     cluster: LocalCluster, client: Client, offset: int
 ) -> None:
-    fill(client)
-    cluster.wait_for_convergence()
+    fill(cluster, client)
     victim = follower_of(cluster)
     cluster.kill(victim)
     flip_bit(cluster.data_dir(victim) / "wal" / "segment-0000000001", offset)
@@ -71,7 +72,7 @@ def test_corrupt_checkpoint_is_repaired_automatically(
 
 
 def test_corrupt_identity_file_prevents_startup(cluster: LocalCluster, client: Client) -> None:
-    fill(client, 5)
+    fill(cluster, client, 5)
     victim = follower_of(cluster)
     cluster.kill(victim)
     flip_bit(cluster.data_dir(victim) / "identity", 30)

@@ -14,6 +14,9 @@ import pytest
 
 from kvcluster import Client, KvError, LocalCluster
 from kvcluster.testing.disk_faults import Operation, When
+from tests.py.support.clusters import PatientCluster
+
+pytestmark = pytest.mark.usefixtures("data_in_memory")
 
 # With these sizes, a few dozen writes cause checkpoints and recycle WAL segments.
 SMALL_SIZES = {
@@ -26,7 +29,7 @@ SMALL_SIZES = {
 
 def single_node_cluster() -> LocalCluster:
     """Returns a single-node cluster with a short election timeout."""
-    return LocalCluster(1, options=SMALL_SIZES, election_timeout_ms=(20, 40), heartbeat_ms=5)
+    return PatientCluster(1, options=SMALL_SIZES, election_timeout_ms=(20, 40), heartbeat_ms=5)
 
 
 @dataclass
@@ -63,7 +66,7 @@ def started_or_crashed(cluster: LocalCluster, node: int) -> bool:
 def run_workload(cluster: LocalCluster, written: WriteLog, writes: int = 60) -> None:
     """Starts node 1 and writes to it. The node may crash at any time."""
     cluster.restart(1)
-    cluster.wait_for(lambda: started_or_crashed(cluster, 1), what="startup", timeout=10)
+    cluster.wait_for(lambda: started_or_crashed(cluster, 1), what="startup")
     with Client(cluster.nodes, timeout=0.3, attempt_timeout=0.3, exactly_once=False) as client:
         for number in range(writes):
             if cluster.exit_code(1) is not None:
@@ -125,7 +128,7 @@ def test_crash_during_first_start_is_recoverable(all_points: bool) -> None:
             cluster.data_dir(1).mkdir()
             cluster.crash_at(1, number, when=when)
             cluster.restart(1)
-            cluster.wait_for(lambda: started_or_crashed(cluster, 1), what="startup", timeout=10)
+            cluster.wait_for(lambda: started_or_crashed(cluster, 1), what="startup")
             cluster.heal_disk(1)
             cluster.restart(1)
             cluster.wait_for_leader()
@@ -135,7 +138,7 @@ def test_crash_during_first_start_is_recoverable(all_points: bool) -> None:
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("kinds", [Operation.WRITE, Operation.RENAME | Operation.DIRECTORY_SYNC])
 def test_crash_during_snapshot_install_is_recoverable(all_points: bool, kinds: Operation) -> None:
-    with LocalCluster(3, options=SMALL_SIZES) as cluster, cluster.client() as client:
+    with PatientCluster(3, options=SMALL_SIZES) as cluster, cluster.client() as client:
         written = WriteLog()
         sample = range(1, 40) if all_points else (1, 3, 6, 12)
         for number in sample:
@@ -161,7 +164,6 @@ def wait_for_crash_or_catch_up(cluster: LocalCluster, node: int) -> None:
     cluster.wait_for(
         lambda: cluster.exit_code(node) is not None or caught_up(cluster, node),
         what="a crash or catch-up",
-        timeout=20,
     )
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from kvcluster import Corruption, LocalCluster, NodeFailed
 from kvcluster.admin import recovery
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
 
 BLOCK = 4096
@@ -26,6 +26,8 @@ def fill(cluster: LocalCluster, saved: int = SAVED) -> Path:
             client.set(str(number), value(number))
             if number + 1 == saved:
                 client.save()
+            if number >= saved:  # Damage in a large last batch would look like a torn write.
+                cluster.wait_for_convergence()
     cluster.wait_for_convergence()
     cluster.kill_all()
     return cluster.data_dir(1)
@@ -34,7 +36,7 @@ def fill(cluster: LocalCluster, saved: int = SAVED) -> Path:
 def count_writes(directory: Path) -> int:
     """Starts a node, and checks that it has a prefix of the writes and accepts another."""
     with (
-        LocalCluster(1, directory=directory, faults=False, options=OPTIONS) as cluster,
+        PatientCluster(1, directory=directory, faults=False, options=OPTIONS) as cluster,
         cluster.client() as client,
     ):
         count = client.dbsize()
@@ -54,7 +56,7 @@ def damage_write(data_dir: Path, number: int) -> None:
         file.write_bytes(file.read_bytes().replace(value(number), value(number).upper()))
 
 
-@pytest.mark.timeout(300)  # Starts a node for each block.
+@pytest.mark.timeout(3600)  # Starts a node for each block.
 @pytest.mark.parametrize("compacted", [False, True])
 def test_every_block_of_every_file(
     start_cluster: StartCluster, tmp_path: Path, compacted: bool

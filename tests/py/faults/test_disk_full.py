@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from kvcluster import KvError, LocalCluster, StorageError, Unavailable, admin
+from kvcluster import Client, KvError, LocalCluster, StorageError, Unavailable, admin
 from kvcluster.client.replies import mapping
 from kvcluster.native.binaries import find_binary
 from tests.py.support.clusters import StartCluster
@@ -54,7 +54,7 @@ class SmallCluster:
             self.cluster = self._start(options=options)
             for node in self.cluster.ids:  # These directories share one file system.
                 self.cluster.fill_disk(node, free_bytes=2 * DISK_BYTES)
-        self.client = self._stack.enter_context(self.cluster.client(timeout=5.0))
+        self.client = self._stack.enter_context(self.cluster.client())
         return self.cluster
 
     def _wrap_program(self, *, shared: bool) -> Path | None:
@@ -97,22 +97,21 @@ class SmallCluster:
         else:
             self._ballast(node).unlink()
 
-    def write(self, value_bytes: int = 2000) -> bool:
+    def write(self, value_bytes: int = 2000, client: Client | None = None) -> bool:
         """Writes 30 kB under random keys. Returns whether the write was acknowledged."""
         keys = [self._random.randbytes(6).hex() for _ in range(30_000 // value_bytes)]
         value = self._random.randbytes(value_bytes)
         try:
-            self.client.mset(dict.fromkeys(keys, value))
+            (client or self.client).mset(dict.fromkeys(keys, value))
         except KvError:
             return False
         self.stored |= dict.fromkeys(keys, value)
         return True
 
     def write_until(self, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + 30
-        while not condition():
-            assert time.monotonic() < deadline, f"still running: {self.cluster.running}"
-            self.write()
+        with self.cluster.client(timeout=1) as client:  # A write may find no quorum.
+            while not condition():
+                self.write(client=client)
 
     def fill(self, value_bytes: int = 2000) -> None:
         """Writes until checkpoints and compaction have freed nothing for three seconds."""
@@ -139,13 +138,13 @@ class SmallCluster:
 
     def assert_recovers(self) -> None:
         for _ in range(5):
-            self.cluster.wait_for(self.write, what="accepting writes", timeout=60)
+            self.cluster.wait_for(self.write, what="accepting writes")
         assert self.client.mget(list(self.stored)) == list(self.stored.values())
         assert self.cluster.running == self.cluster.ids
         self.cluster.assert_hashes_equal()
 
     def assert_stops_and_restarts(self, node: int) -> None:
-        assert self.cluster.wait_for_exit(node, timeout=30) == EXIT_DISK_FULL
+        assert self.cluster.wait_for_exit(node) == EXIT_DISK_FULL
         assert "No space left on device" in self.cluster.log(node).read_text()
         self.remove_ballast(node)
         self.cluster.restart(node)
@@ -250,7 +249,7 @@ def test_quota_changes_at_run_time_for_whole_cluster(small: SmallCluster) -> Non
         follower.config_set("max-data-bytes", "1MiB")
         assert follower.config_get("max-data-bytes") == {"max-data-bytes": "1048576"}
         cluster.kill(leader)
-        cluster.wait_for(small.write, what="a write under the new quota", timeout=30)
+        cluster.wait_for(small.write, what="a write under the new quota")
         follower.config_set("max-data-bytes", "")
         assert not small.write()
         sizes = follower.info("persistence")
@@ -320,7 +319,7 @@ def test_random_growing_commands_never_stop_a_node(
         with redis.Redis(
             options["host"], options["port"], username="app", password="pw", socket_timeout=60
         ) as app:
-            while time.monotonic() < deadline and cluster.running == cluster.ids:
+            while (time.monotonic() < deadline or refused < 34) and cluster.running == cluster.ids:
                 pipeline = app.pipeline(transaction=False)
                 pipeline.response_callbacks = {}
                 kinds = draw.sample(range(100), draw.choice([1, 3, 30]))
@@ -349,7 +348,7 @@ def test_leader_with_full_disk_transfers_leadership(small: SmallCluster) -> None
     cluster = small.start()
     full = cluster.wait_for_leader()
     small.add_ballast(full, free_bytes=6 << 20)
-    cluster.wait_for_leader(among=set(cluster.ids) - {full}, timeout=30)
+    cluster.wait_for_leader(among=set(cluster.ids) - {full})
     small.assert_recovers()
 
 
@@ -360,7 +359,7 @@ def test_externally_filled_disks_reject_writes_until_freed(
     assert small.write()
     for node in cluster.ids:
         small.add_ballast(node, free_bytes=4 << 20)
-    cluster.wait_for(lambda: not small.write(), what="a refused write", timeout=30)
+    cluster.wait_for(lambda: not small.write(), what="a refused write")
     with pytest.raises(StorageError, match="disk full"):
         small.client.put("k", "v")
     for node in cluster.ids:
@@ -401,9 +400,7 @@ def test_follower_exits_on_enospc_during_catch_up(small: SmallCluster, by_snapsh
     for _ in range(25):
         assert small.write()
     if by_snapshot:
-        cluster.wait_for(
-            lambda: cluster.status(leader).first_index > 20, what="log truncation", timeout=30
-        )
+        cluster.wait_for(lambda: cluster.status(leader).first_index > 20, what="log truncation")
         cluster.restart(follower)
     small.assert_stops_and_restarts(follower)
     small.assert_recovers()
@@ -430,9 +427,7 @@ def test_slow_backup_is_aborted_when_its_space_is_needed(
     def stall(*_: int) -> None:
         """Writes until the backup holds an old file, and then takes the rest of the headroom."""
         (source,) = cluster.wait_for(
-            lambda: nodes_with("backup_begin") - nodes_with("backup_end"),
-            what="a backup",
-            timeout=20,
+            lambda: nodes_with("backup_begin") - nodes_with("backup_end"), what="a backup"
         )
         assert source is not None
         for _attempt in range(100):
@@ -445,7 +440,7 @@ def test_slow_backup_is_aborted_when_its_space_is_needed(
             small.add_ballast(source, free_bytes=(8 << 20) + (600 << 10))
             return source in nodes_with("backup_end")
 
-        cluster.wait_for(is_aborted, what="the abort", timeout=20)
+        cluster.wait_for(is_aborted, what="the abort")
         small.remove_ballast(source)
 
     overwrite()

@@ -10,8 +10,9 @@ from tests.py.support.clusters import StartCluster, follower_of
 TTL_MS = 600_000
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_read_just_after_deadline_finds_nothing(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(election_timeout_ms=(1100, 1400))  # A failover may delay expiry.
+    cluster = start_cluster()
     for node in cluster.ids:
         with cluster.node_client(node) as client:
             for attempt in range(60):
@@ -31,18 +32,20 @@ def test_readonly_hides_expired_stream_without_majority(start_cluster: StartClus
     cluster = start_cluster()
     node = follower_of(cluster)
     with cluster.node_client(node, single_connection_client=True) as client:
-        client.pipeline().xadd("events", {"f": "v"}).pexpire("events", 2000).execute()
-        assert client.exists("events")
+        client.xadd("events", {"f": "v"})
+        assert client.pexpire("events", 2000)
+        assert client.pttl("events") != -1  # The node has applied the TTL.
         client.readonly()
         for other in set(cluster.ids) - {node}:
             cluster.kill(other)
-        cluster.wait_for(lambda: not client.exists("events"), what="the expiry", timeout=10)
+        cluster.wait_for(lambda: not client.exists("events"), what="the expiry")
         assert not client.xread({"events": 0}, block=10)
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_lock_keeps_its_ttl_when_an_earlier_leader_returns(start_cluster: StartCluster) -> None:
     # The leader reports its time once a second, so it sends a report before it steps down.
-    cluster = start_cluster(election_timeout_ms=(1100, 1400), options={"leader-wait-ms": 1000})
+    cluster = start_cluster(options={"leader-wait-ms": 1000})
     first = cluster.wait_for_leader()
     followers = [node for node in cluster.ids if node != first]
     with cluster.node_client(first) as client:
@@ -56,14 +59,14 @@ def test_lock_keeps_its_ttl_when_an_earlier_leader_returns(start_cluster: StartC
     for node in followers:
         cluster.resume(node)  # The node now reads that report late.
 
-    second = cluster.wait_for_leader(among=followers, timeout=30)
+    second = cluster.wait_for_leader(among=followers)
     with cluster.node_client(second) as client:
         sent_at = time.monotonic()
         assert client.set("lock", "holder", nx=True, px=TTL_MS)
     cluster.kill(second)
     cluster.heal_links()
 
-    with cluster.node_client(cluster.wait_for_leader(timeout=30)) as client:
+    with cluster.node_client(cluster.wait_for_leader()) as client:
         remaining_ms = client.execute_command("PTTL", "lock")
         elapsed_ms = 1000 * (time.monotonic() - sent_at)
     assert remaining_ms + elapsed_ms >= TTL_MS - 2

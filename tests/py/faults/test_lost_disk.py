@@ -17,6 +17,7 @@ def events(cluster: LocalCluster, name: str) -> list[str]:
     return [event.message for event in cluster.timeline() if event.name == name]
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_member_rejoins_after_disk_loss(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options=FAST_REPLACEMENT)
     lost = next(node for node in cluster.ids if node != cluster.wait_for_leader())
@@ -27,7 +28,7 @@ def test_member_rejoins_after_disk_loss(start_cluster: StartCluster) -> None:
         old_dir = cluster.directory / "lost"
         cluster.data_dir(lost).rename(old_dir)
         cluster.restart(lost)
-        cluster.wait_for(lambda: phase(cluster, lost) == "serving", what="the rejoin", timeout=30)
+        cluster.wait_for(lambda: phase(cluster, lost) == "serving", what="the rejoin")
         cluster.assert_hashes_equal()
         # The member votes again: it forms a majority with the leader.
         third = next(node for node in cluster.ids if node not in (lost, cluster.wait_for_leader()))
@@ -45,7 +46,6 @@ def test_member_rejoins_after_disk_loss(start_cluster: StartCluster) -> None:
                 "different data directory" in text for text in events(cluster, "peer_refused")
             ),
             what="rejection of the old directory",
-            timeout=10,
         )
         client.put("after", "w")
 
@@ -58,7 +58,7 @@ def test_first_node_does_not_become_a_second_cluster(start_cluster: StartCluster
     cluster.wait_for_convergence()
 
     def wait_for_phase(expected: str) -> None:
-        cluster.wait_for(lambda: phase(cluster, 1) == expected, what=expected, timeout=30)
+        cluster.wait_for(lambda: phase(cluster, 1) == expected, what=expected)
 
     def assert_fenced() -> None:
         wait_for_phase("fenced")
@@ -70,7 +70,7 @@ def test_first_node_does_not_become_a_second_cluster(start_cluster: StartCluster
     shutil.rmtree(cluster.data_dir(1))
     cluster.restart(1)
     marker = cluster.data_dir(1) / "FENCED"
-    cluster.wait_for(marker.exists, what="the marker", timeout=30)
+    cluster.wait_for(marker.exists, what="the marker")
     assert_fenced()
 
     # It stays out of service when no member can tell it again, until an operator decides.
@@ -93,6 +93,7 @@ def test_first_node_does_not_become_a_second_cluster(start_cluster: StartCluster
         assert rejoined.get("lock") == b"alice"
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_copied_data_directory_is_rejected(start_cluster: StartCluster, tmp_path: Path) -> None:
     cluster = start_cluster()
     member = next(node for node in cluster.ids if node != cluster.wait_for_leader())

@@ -4,7 +4,8 @@ import pytest
 import redis
 
 from kvcluster import Client, LocalCluster
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import CALL_SECONDS, StartCluster
+from tests.py.support.timing import BEYOND_ELECTION_MS
 
 
 def leader_and_followers(cluster: LocalCluster) -> tuple[int, list[int]]:
@@ -25,7 +26,7 @@ def test_minority_leader_serves_no_stale_reads(cluster: LocalCluster, client: Cl
     leader, followers = leader_and_followers(cluster)
     cluster.partition([leader], followers)
     cluster.wait_for_leader(among=followers)
-    with Client([cluster.address(followers[0])]) as majority:
+    with Client([cluster.address(followers[0])], timeout=CALL_SECONDS) as majority:
         majority.put("k", "new")
     assert_not_served(cluster, leader, "GET", "k")
 
@@ -40,15 +41,12 @@ def test_minority_leader_acknowledges_no_writes(cluster: LocalCluster) -> None:
 def test_minority_leader_steps_down(cluster: LocalCluster) -> None:
     leader, followers = leader_and_followers(cluster)
     cluster.partition([leader], followers)
-    cluster.wait_for(
-        lambda: cluster.status(leader).role != "leader", what="stepping down", timeout=5
-    )
+    cluster.wait_for(lambda: cluster.status(leader).role != "leader", what="stepping down")
     cluster.wait_for(
         lambda: (
             (leader, "stepped_down") in {(event.node, event.name) for event in cluster.timeline()}
         ),
         what="the stepped_down event",
-        timeout=5,
     )
 
 
@@ -58,7 +56,7 @@ def test_minority_catches_up_after_heal(
     leader, followers = leader_and_followers(cluster)
     cluster.partition([leader], followers)
     cluster.wait_for_leader(among=followers)
-    with Client([cluster.address(node) for node in followers]) as majority:
+    with Client([cluster.address(node) for node in followers], timeout=CALL_SECONDS) as majority:
         for number in range(100):
             majority.put(f"k{number}", str(number))
     cluster.heal()
@@ -70,9 +68,7 @@ def test_rejoining_node_does_not_disrupt_leader(cluster: LocalCluster) -> None:
     leader, followers = leader_and_followers(cluster)
     isolated, other = followers
     cluster.partition([isolated], [leader, other])
-    cluster.wait_for(
-        lambda: cluster.status(isolated).role != "follower", what="campaigning", timeout=5
-    )
+    cluster.wait_for(lambda: cluster.status(isolated).role != "follower", what="campaigning")
     term = cluster.status(leader).term
     cluster.heal()
     cluster.wait_for_convergence()
@@ -88,6 +84,7 @@ def test_cut_between_followers_causes_no_election(cluster: LocalCluster) -> None
     with cluster.client() as client:
         for number in range(50):
             client.put(f"k{number}", str(number))
+        assert not client.xread({"silent": 0}, block=BEYOND_ELECTION_MS)
     assert cluster.status(leader).term == term
 
 
@@ -96,7 +93,6 @@ def test_isolated_nodes_have_no_leader_and_recover(cluster: LocalCluster) -> Non
     cluster.wait_for(
         lambda: all(status.role != "leader" for status in cluster.statuses().values()),
         what="the leader to step down",
-        timeout=5,
     )
     cluster.heal()
     cluster.wait_for_leader()

@@ -8,6 +8,7 @@ import pytest
 
 from kvcluster import Client, KvError, LocalCluster
 from tests.campaigns.harness.processes import in_background
+from tests.py.support.processes import HANG_SECONDS
 
 WRITERS = 4
 
@@ -41,7 +42,7 @@ def write_until_killed(cluster: LocalCluster, writers: list[Writer]) -> None:
     ]
     with in_background(*tasks):
         for event in progress:
-            assert event.wait(20), "no write was acknowledged"
+            assert event.wait(HANG_SECONDS), "no write was acknowledged"
         cluster.kill_all()
 
 

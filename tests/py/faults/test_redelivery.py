@@ -18,6 +18,9 @@ import redis
 from kvcluster import LocalCluster, admin
 from tests.campaigns.harness.pops import FILLER, held_pops, stalled_worker, wait_for_pending_pops
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import SHORT_ELECTION_MS
+
+pytestmark = pytest.mark.usefixtures("data_in_memory", "no_system_cas")
 
 JOBS = [b"a", b"b", b"c", b"d"]
 # Exceeds the 5 s after which the leader returns the pops of a silent node.
@@ -104,7 +107,7 @@ def test_blocked_worker_does_not_delay_return_of_other_jobs(
     for other in others:  # The worker blocks before the node can return its pops.
         cluster.pause(other)
     cluster.restart(node)
-    cluster.wait_for(lambda: node in cluster.statuses(), what="waiting for the restart", timeout=30)
+    cluster.wait_for(lambda: node in cluster.statuses(), what="waiting for the restart")
     with connect(cluster, node) as worker:
         worker.sendall(f"BLPOP other {timeout}\r\n".encode())
         for other in others:
@@ -175,7 +178,7 @@ def test_returned_job_keeps_the_deadline_of_its_list(cluster: LocalCluster) -> N
 def test_non_blocking_pop_is_not_returned(cluster: LocalCluster) -> None:
     run(cluster, "RPUSH", "jobs", *JOBS)
     with stalled_worker(cluster, 1, "LPOP jobs"):
-        cluster.wait_for(lambda: run(cluster, "LLEN", "jobs") == 3, what="the pop", timeout=10)
+        cluster.wait_for(lambda: run(cluster, "LLEN", "jobs") == 3, what="the pop")
         cluster.restart(1)
     assert settled_jobs(cluster) == JOBS[1:]
 
@@ -198,8 +201,11 @@ def test_former_leader_settles_its_pops(start_cluster: StartCluster, mode: str) 
 
 
 @pytest.mark.parametrize("role", ["leader", "follower"])
-def test_job_is_recorded_or_returns_after_short_partition(cluster: LocalCluster, role: str) -> None:
+def test_job_is_recorded_or_returns_after_short_partition(
+    start_cluster: StartCluster, role: str
+) -> None:
     """Celery records a job on a second connection, and drops the job if that fails."""
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS)
     run(cluster, "RPUSH", "jobs", *JOBS)
     node = node_with_role(cluster, role)
     with connect(cluster, node) as recorder, held_pops(cluster, node, "BLPOP jobs 0") as worker:
@@ -239,7 +245,7 @@ def test_redelivery_can_be_turned_off_for_all_nodes(cluster: LocalCluster) -> No
         assert first.config_get("redeliver-pops") == {"redeliver-pops": "yes"}
         first.config_set("redeliver-pops", "no")
         with stalled_worker(cluster, 2, "BLPOP jobs 0"):
-            cluster.wait_for(lambda: second.llen("jobs") == 3, what="the pop", timeout=10)
+            cluster.wait_for(lambda: second.llen("jobs") == 3, what="the pop")
             assert cluster.info(2)["pending_pops"] == "0"
             cluster.restart(2)
     assert settled_jobs(cluster) == JOBS[1:]
@@ -360,9 +366,7 @@ def restart_gracefully(cluster: LocalCluster, node: int) -> None:
     assert cluster.stop(node) == 0
     cluster.restart(node)
     cluster.wait_for(
-        lambda: (status := cluster.statuses().get(node)) and status.leader,
-        what="the restart",
-        timeout=30,
+        lambda: (status := cluster.statuses().get(node)) and status.leader, what="the restart"
     )
 
 
@@ -374,7 +378,7 @@ def test_restarts_and_transfers_neither_lose_nor_repeat_jobs(
 
     def wait_for_progress() -> None:
         target = len(received) + 100
-        cluster.wait_for(lambda: len(received) >= target, what="more jobs", timeout=30)
+        cluster.wait_for(lambda: len(received) >= target, what="more jobs")
 
     with ThreadPoolExecutor(8) as pool, ExitStack() as stack:
         stack.callback(stop_workers.set)
@@ -391,7 +395,7 @@ def test_restarts_and_transfers_neither_lose_nor_repeat_jobs(
             run(cluster, "KV.TRANSFER", node_with_role(cluster, "follower"))
         stop_producer.set()
         pushed = producer.result()
-        cluster.wait_for(lambda: not run(cluster, "LLEN", "jobs"), what="the last job", timeout=60)
+        cluster.wait_for(lambda: not run(cluster, "LLEN", "jobs"), what="the last job")
         stop_workers.set()
         for worker in workers:
             worker.result()

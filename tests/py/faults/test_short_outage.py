@@ -14,6 +14,9 @@ from kvcluster.client.sync import Client
 from kvcluster.native.binaries import find_binary
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.timing import SHORT_ELECTION_MS
+
+pytestmark = pytest.mark.usefixtures("data_in_memory")
 
 ENDLESS = {"leader-wait-ms": 3_600_000, "request-timeout-ms": 3_600_000}
 NEW_USER = ["ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all"]
@@ -21,7 +24,7 @@ NEW_USER = ["ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all"]
 
 def cut_off(cluster: LocalCluster, node: int) -> None:
     cluster.partition([node], set(cluster.ids) - {node})
-    cluster.wait_for(lambda: not cluster.status(node).leader, what="the outage", timeout=30)
+    cluster.wait_for(lambda: not cluster.status(node).leader, what="the outage")
 
 
 def outlast_an_election(cluster: LocalCluster, node: int) -> None:
@@ -33,7 +36,7 @@ def outlast_an_election(cluster: LocalCluster, node: int) -> None:
 
 @pytest.mark.parametrize("on_leader", [True, False])
 def test_redis_clients_see_only_a_pause(start_cluster: StartCluster, on_leader: bool) -> None:
-    cluster = start_cluster(options=ENDLESS)
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
     node = cluster.wait_for_leader() if on_leader else follower_of(cluster)
     expected: dict[str, list[object]] = {
         "INCR a, GET a, INCR a": [1, b"1", 2],
@@ -62,7 +65,9 @@ def test_redis_clients_see_only_a_pause(start_cluster: StartCluster, on_leader: 
 
 @pytest.mark.parametrize("first", ["INCR n", "WATCH n", "AUTH app secret", "CONFIG GET maxmemory"])
 def test_pipeline_is_dropped_after_a_hang_up(start_cluster: StartCluster, first: str) -> None:
-    cluster = start_cluster(options=ENDLESS | {"max-pipeline-depth": 20})
+    cluster = start_cluster(
+        election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS | {"max-pipeline-depth": 20}
+    )
     node = follower_of(cluster)
     with Connection(cluster.port(node)) as client:
         assert client.call(NEW_USER) == b"OK"
@@ -75,7 +80,7 @@ def test_pipeline_is_dropped_after_a_hang_up(start_cluster: StartCluster, first:
 
 
 def test_stopping_node_fails_the_waiting_commands(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(options=ENDLESS)
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS, options=ENDLESS)
     node = follower_of(cluster)
     cut_off(cluster, node)
     with Connection(cluster.port(node)) as writer, Connection(cluster.port(node)) as reader:
@@ -92,24 +97,30 @@ def test_own_clients_and_health_checks_do_not_wait(
 ) -> None:
     password = tmp_path / "password"
     password.write_text("secret")
-    cluster = start_cluster(options={**ENDLESS, "requirepass-file": str(password)})
+    cluster = start_cluster(
+        election_timeout_ms=SHORT_ELECTION_MS,
+        options={**ENDLESS, "requirepass-file": str(password)},
+    )
     node = follower_of(cluster)
     with cluster.node_client(node) as admin:
         admin.execute_command(*NEW_USER)
     for other in set(cluster.ids) - {node}:
         cluster.kill(other)
-    cluster.wait_for(lambda: not cluster.status(node).leader, what="the outage", timeout=30)
+    cluster.wait_for(lambda: not cluster.status(node).leader, what="the outage")
     address = cluster.address(node)
     with Connection(cluster.port(node)) as check:
         commands = [["AUTH", "secret"], ["PING"], ["CONFIG", "GET", "maxmemory"]]
         assert check.pipeline(commands) == [b"OK", b"PONG", [b"maxmemory", b"0"]]
 
     url = f"redis://{user}:secret@{address}"
-    with Client.from_url(url, timeout=2) as client, pytest.raises(Unavailable, match="no leader"):
+    with (
+        Client.from_url(url, timeout=3, attempt_timeout=3) as client,
+        pytest.raises(Unavailable, match="no leader"),
+    ):
         client.get("k")
 
     async def read() -> None:
-        async with AsyncClient.from_url(url, timeout=2) as client:
+        async with AsyncClient.from_url(url, timeout=3, attempt_timeout=3) as client:
             await client.get("k")
 
     with pytest.raises(Unavailable, match="no leader"):

@@ -54,7 +54,6 @@ def diverge(cluster: LocalCluster) -> None:
     cluster.wait_for(
         lambda: len({cluster.hash(node) for node in cluster.running}) == 1,
         what="waiting for equal checksums",
-        timeout=15,
     )
 
 
@@ -79,7 +78,7 @@ def test_follower_repairs_a_changed_byte(start_cluster: StartCluster, stopped: b
     def nodes_with(name: str) -> set[int]:
         return {event.node for event in cluster.timeline() if event.name == name}
 
-    cluster.wait_for(lambda: nodes_with("repaired"), what="waiting for the repair", timeout=30)
+    cluster.wait_for(lambda: nodes_with("repaired"), what="waiting for the repair")
     assert nodes_with("damaged") == nodes_with("repaired") == {follower}
     assert cluster.assert_hashes_equal().state == before.state
     assert [record.value for record in cluster.local_range(follower)] == [VALUE]
@@ -123,6 +122,7 @@ def test_kv_client_prints_different_hashes(diverged: LocalCluster) -> None:
         assert json.loads(capture(*program, "--json", "hash").stdout)["result"]["state"] == state
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_demo_and_gate_fail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     check_hashes = FailoverDemo.check_hashes
 
@@ -137,6 +137,7 @@ def test_demo_and_gate_fail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     assert "step 3 failed: the state hashes differ" in str(verdict)
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_election_test_fails(tmp_path: Path, repository: Path) -> None:
     wrapper, kvstore = tmp_path / "kvstore", str(find_binary("kvstore"))
     wrapper.write_text(

@@ -17,6 +17,8 @@ from tests.campaigns.harness.pops import wait_for_pending_pops
 from tests.campaigns.harness.resp import Connection
 from tests.py.support.clusters import StartCluster, follower_of
 
+pytestmark = pytest.mark.usefixtures("data_in_memory")
+
 TOKENS = 12
 HOLD_SECONDS = 2
 # A pop is normally confirmed after a tenth of this time.
@@ -88,7 +90,7 @@ class Pool:
 
     def wait_for_pops(self, count: int) -> None:
         target = len(self.taken) + count
-        self.cluster.wait_for(lambda: len(self.taken) >= target, what="more pops", timeout=60)
+        self.cluster.wait_for(lambda: len(self.taken) >= target, what="more pops")
 
 
 def test_kills_duplicate_no_token_that_was_held_for_a_second(

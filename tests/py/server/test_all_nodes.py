@@ -58,10 +58,10 @@ def test_member_that_misses_a_change_is_reported(start_cluster: StartCluster) ->
     assert call(cluster, 1, "CONFIG SET timeout 200") == "OK"
     cluster.restart(3)
     wait_for_peers(cluster)
-    cluster.wait_for(is_reported, what="the warning", timeout=30)
+    cluster.wait_for(is_reported, what="the warning")
     assert timeouts(cluster) == ["200", "200", "0"]
     assert call(cluster, 1, "CONFIG SET timeout 200") == "OK"
-    cluster.wait_for(lambda: not is_reported(), what="equal settings", timeout=30)
+    cluster.wait_for(lambda: not is_reported(), what="equal settings")
 
 
 def test_commands_stay_local_until_the_upgrade_is_finished(start_cluster: StartCluster) -> None:

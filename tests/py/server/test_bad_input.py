@@ -7,6 +7,7 @@ import pytest
 import redis
 
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import BEYOND_ELECTION_MS
 
 Command = Sequence[str | bytes | int]
 MEMORY_LIMIT = "max-request-memory-bytes"
@@ -33,18 +34,19 @@ def peak_memory_mib(pid: int) -> int:
     return int(status.split("VmHWM:")[1].split()[0]) >> 10
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_hostile_transactions_abort_without_affecting_followers(
     start_cluster: StartCluster,
 ) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
     follower = leader % 3 + 1
-    with redis.Redis(port=cluster.port(leader), socket_timeout=None) as client:
+    with cluster.node_client(leader, socket_timeout=None) as client:
         client.sadd("set", *(f"{i:0100}" for i in range(20_000)))
         client.mset({"value": "x" * 1_000_000, "a" * 1_000_000: ""})
         term = cluster.status(leader).term
         for name, (commands, setting) in HOSTILE.items():
-            client.config_set(TIME_LIMIT, 300 if setting == TIME_LIMIT else 60_000)
+            client.config_set(TIME_LIMIT, BEYOND_ELECTION_MS if setting == TIME_LIMIT else 60_000)
             transaction = client.pipeline().set("first", 1)
             for command in commands:
                 transaction.execute_command(*command)

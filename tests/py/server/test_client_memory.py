@@ -35,7 +35,7 @@ def peak(cluster: LocalCluster, node: int = 1) -> int:
 
 
 def connect(cluster: LocalCluster, node: int = 1) -> redis.Redis:
-    return redis.Redis(port=cluster.port(node), socket_timeout=60)
+    return redis.Redis(port=cluster.port(node), socket_timeout=None)
 
 
 @contextmanager
@@ -85,6 +85,7 @@ def with_syntax(count: int) -> list[Command]:
 
 
 @pytest.mark.parametrize("count", [LOCAL_ARGUMENTS, DATA_ARGUMENTS])
+@pytest.mark.usefixtures("data_in_memory")
 def test_no_command_exceeds_the_budget_with_many_arguments(
     start_cluster: StartCluster, count: int
 ) -> None:
@@ -124,6 +125,7 @@ def test_command_with_too_many_arguments_fails_and_changes_nothing(
         assert client.get("0") == b"value"
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_data_commands_accept_a_million_elements(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=1, faults=False, options={"request-timeout-ms": 60_000})
     keys = [str(number) for number in range(1_000_000)]
@@ -201,9 +203,7 @@ def test_readers_that_do_not_read_hold_two_replies_at_most(
         limit = peak(cluster, node) + BUDGET + 2 * size
         for reader in [stack.enter_context(dial(cluster, node)) for _ in range(6)]:
             reader.sendall(b"GET sparse\r\n")
-        cluster.wait_for(
-            lambda: cluster.info(node)["evicted_clients"] == "5", what="evictions", timeout=60
-        )
+        cluster.wait_for(lambda: cluster.info(node)["evicted_clients"] == "5", what="evictions")
         assert peak(cluster, node) < limit
 
 
@@ -236,7 +236,7 @@ def test_pipelines_wait_for_a_leader_within_the_client_memory(
     cluster.wait_for_leader()
     cluster.kill(2)
     cluster.kill(3)
-    cluster.wait_for(lambda: not cluster.status(1).leader, what="the outage", timeout=30)
+    cluster.wait_for(lambda: not cluster.status(1).leader, what="the outage")
     with connect(cluster) as client:
         limit = peak(cluster) + int(client.config_get("maxmemory-clients")["maxmemory-clients"])
     pipeline = pack([[command, "k"]] * 2000)

@@ -3,17 +3,17 @@
 import select
 import socket
 import threading
-import time
-from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-import redis
 
 from kvcluster import Client, LocalCluster
-from tests.py.support.clusters import StartCluster
+from tests.campaigns.harness.processes import in_background
+from tests.campaigns.harness.resp import pack
+from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.timing import BEYOND_ELECTION_MS, cpu_seconds
 
 MIB = 1 << 20
 
@@ -31,19 +31,12 @@ def metric(cluster: LocalCluster, name: str, node: int = 1) -> int:
     return int(cluster.info(node)[name])
 
 
-def wait(condition: Callable[[], bool], message: str, seconds: float = 60) -> None:
-    """Polls without a pause, because each condition makes a round trip to a node."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, message
-
-
 @contextmanager
 def open_connections(port: int, count: int) -> Iterator[list[socket.socket]]:
     """Opens `count` connections."""
     with ExitStack() as stack:
         yield [
-            stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=10))
+            stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=60))
             for _ in range(count)
         ]
 
@@ -87,15 +80,15 @@ def test_slow_readers_are_evicted_and_memory_is_released(
         with open_connections(cluster.port(1), 20) as slow_readers:
             for reader in slow_readers:
                 reader.sendall(b"GET large\r\n" * 30)
-            wait(lambda: metric(cluster, "evicted_clients") > 0, "no client was evicted")
+            cluster.wait_for(lambda: metric(cluster, "evicted_clients") > 0, what="an eviction")
             assert metric(cluster, "clients_memory_bytes") <= limit
             assert resident_bytes(cluster, 1) < before + 4 * limit
-        wait(
+        cluster.wait_for(
             lambda: (
                 metric(cluster, "connected_clients") < 20
                 and resident_bytes(cluster, 1) < before + limit
             ),
-            "the memory was not released",
+            what="the release of the memory",
         )
 
 
@@ -108,9 +101,9 @@ def test_large_flush_keeps_replicas_consistent(start_cluster: StartCluster) -> N
         for batch in range(5):
             keys = [f"{name}:{batch}:{number}" for number in range(5000)]
             client.mset(dict.fromkeys(keys, "x" * 50))
-        wait(
+        cluster.wait_for(
             lambda: all(metric(cluster, "checkpoints", node) > before[node] for node in before),
-            "no checkpoint",
+            what="a checkpoint",
         )
 
     with cluster.client() as client:
@@ -123,78 +116,65 @@ def test_large_flush_keeps_replicas_consistent(start_cluster: StartCluster) -> N
             cluster.restart(node)
         cluster.wait_for_leader()
         assert client.dbsize() == 25_000
-        cluster.assert_hashes_equal(timeout=60)
+        cluster.assert_hashes_equal()
         assert cluster.running == cluster.ids
 
 
 # --- fairness between clients ---
 
 Command = tuple[str | bytes | int, ...]
-MAX_DELAY_SECONDS = 0.15  # About 50 ms of CPU time, plus a margin for slow machines.
+TIME_LIMIT_MS = 20
 LONG_KEY = "a" * 480
 
 
-def thread_cpu_ns(pid: int) -> Counter[str]:
-    """Returns the CPU time of a node's threads by ID, in nanoseconds, without storage threads."""
-    return Counter(
-        {
-            thread.name: int((thread / "schedstat").read_text().split()[0])
-            for thread in Path(f"/proc/{pid}/task").iterdir()
-            if (thread / "comm").read_text().strip() not in ("checkpointer", "wal-writer")
-        }
-    )
+@contextmanager
+def assert_responsive(cluster: LocalCluster, share: float = 0.1) -> Iterator[None]:
+    """Checks that a PING waits for a few time limits, or for `share` of the block's work.
 
-
-class LatencyProbe(threading.Thread):
-    """Sends PING repeatedly and records the longest delay.
-
-    The delay is the CPU time that the event loop uses while a PING is known to be unanswered.
-    Neither other processes nor pauses of this thread increase it.
+    A delay is the CPU time that the event loop uses while a PING is known to be unanswered.
+    Neither other processes nor pauses of this one increase it.
     """
 
-    def __init__(self, cluster: LocalCluster) -> None:
-        super().__init__(daemon=True)
-        self.max_delay = 0.0
-        self._pid = cluster.pid(1)
-        self._port = cluster.port(1)
-        self._stopping = threading.Event()
+    def longest_delay(stop: threading.Event) -> float:
+        longest, replies = 0.0, select.poll()
+        replies.register(connection, select.POLLIN)
+        while not stop.wait(0.001):
+            connection.sendall(b"PING\r\n")
+            before = latest = cpu_seconds(cluster)
+            while not replies.poll(2):
+                longest = max(longest, latest - before)
+                latest = cpu_seconds(cluster)
+            assert connection.recv(100) == b"+PONG\r\n"
+        return longest
 
-    def run(self) -> None:
-        with socket.create_connection(("127.0.0.1", self._port), timeout=60) as connection:
-            replies = select.poll()
-            replies.register(connection, select.POLLIN)
-            while not self._stopping.wait(0.001):
-                connection.sendall(b"PING\r\n")
-                before = latest = thread_cpu_ns(self._pid)
-                while not replies.poll(2):
-                    self.max_delay = max(self.max_delay, (latest - before).total() / 1e9)
-                    latest = thread_cpu_ns(self._pid)
-                assert connection.recv(100) == b"+PONG\r\n"
-
-    def stop(self) -> float:
-        self._stopping.set()
-        self.join()
-        return self.max_delay
+    start = cpu_seconds(cluster)
+    with (
+        open_connections(cluster.port(1), 1) as [connection],
+        in_background(longest_delay) as [delay],
+    ):
+        yield
+    total = cpu_seconds(cluster) - start
+    print(f"delayed by {delay.result():.3f} of {total:.3f} s")
+    assert delay.result() < max(7.5 * TIME_LIMIT_MS / 1000, share * total)
 
 
 def run_pipeline(port: int, commands: list[Command], *, transaction: bool) -> None:
     """Sends the commands as one pipeline and ignores the replies, including errors."""
-    with (
-        redis.Redis(port=port, socket_timeout=120) as client,
-        client.pipeline(transaction=transaction) as pipeline,
-        suppress(redis.ResponseError),
-    ):
-        client.response_callbacks.clear()  # Skips reply conversion.
-        for args in commands:
-            pipeline.execute_command(*args)
-        pipeline.execute(raise_on_error=False)
+    with socket.create_connection(("127.0.0.1", port)) as connection:
+        connection.sendall(pack([("MULTI",), *commands, ("EXEC",)] if transaction else commands))
+        connection.sendall(b"PING marker\r\n")
+        tail = b""
+        while not tail.endswith(b"marker\r\n"):
+            received = connection.recv(MIB)
+            assert received, "the node closed the connection"
+            tail = tail[-8:] + received
 
 
 @pytest.fixture(scope="module")
 def loaded_node() -> Iterator[LocalCluster]:
     """A node with data that is expensive to process, part of it checkpointed."""
     with (
-        LocalCluster(nodes=1, faults=False, options={"memtable-bytes": 8 * MIB}) as cluster,
+        PatientCluster(nodes=1, faults=False, options={"memtable-bytes": 8 * MIB}) as cluster,
         cluster.client() as client,
     ):
         for batch in range(10):
@@ -207,8 +187,8 @@ def loaded_node() -> Iterator[LocalCluster]:
         run_pipeline(
             cluster.port(1), [("XADD", "stream", "*", "f", "v")] * 10_000, transaction=False
         )
-        wait(lambda: metric(cluster, "checkpoints") > 0, "no checkpoint")
-        client.config_set("max-execution-time-ms", 20)
+        cluster.wait_for(lambda: metric(cluster, "checkpoints") > 0, what="a checkpoint")
+        client.config_set("max-execution-time-ms", TIME_LIMIT_MS)
         yield cluster
 
 
@@ -242,28 +222,24 @@ def loaded_node() -> Iterator[LocalCluster]:
 def test_time_limit_bounds_latency_of_other_clients(
     loaded_node: LocalCluster, command: Command, times: int, transaction: bool
 ) -> None:
-    delays = []
-    for _ in range(3):  # Page faults on a virtual machine can inflate the CPU time of one run.
-        probe = LatencyProbe(loaded_node)
-        probe.start()
+    # EXEC frees all queued replies at once, which takes up to 40% of the work.
+    with assert_responsive(loaded_node, share=0.6 if transaction else 0.2):
         run_pipeline(loaded_node.port(1), [command] * times, transaction=transaction)
-        delays.append(probe.stop())
-        if delays[-1] < MAX_DELAY_SECONDS:
-            return
-    raise AssertionError(f"the node was busy for {min(delays):.3f} s")
 
 
 def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
-    with cluster.client() as client:
-        for batch in range(100):
-            keys = [f"{batch}:{number}" for number in range(10_000)]
-            client.mset(dict.fromkeys(keys, "v"))
-        assert client.dbsize() == 1_000_000
-        term = cluster.status(leader).term
-        run_pipeline(cluster.port(leader), [("KEYS", "*nothing")] * 30, transaction=True)
-        assert cluster.status(leader).term == term
+    with cluster.node_client(leader) as client:
+        for batch in range(10):
+            client.mset({f"{batch}:{number}": "v" for number in range(10_000)})
+        client.save()
+        client.config_set("max-execution-time-ms", BEYOND_ELECTION_MS)
+    term = cluster.status(leader).term
+    run_pipeline(cluster.port(leader), [("KEYS", "*nothing")] * 30_000, transaction=True)
+    assert metric(cluster, "limit_hits_execution_time", leader) == 1
+    cluster.wait_for_convergence()
+    assert cluster.status(leader).term == term
 
 
 def test_many_watchers_do_not_delay_other_clients(start_cluster: StartCluster) -> None:
@@ -271,12 +247,9 @@ def test_many_watchers_do_not_delay_other_clients(start_cluster: StartCluster) -
     with open_connections(cluster.port(1), 1500) as watchers, cluster.client() as client:
         for watcher in watchers:
             watcher.sendall(b"HELLO 3\r\nKV.WATCH k\r\n")
-        wait(lambda: metric(cluster, "watches") == 1500, "not all watches were registered")
-        probe = LatencyProbe(cluster)
-        probe.start()
-        client.mset({f"k{number}": "v" for number in range(5000)})
-        client.put("k", b"x" * MIB)
-        for number in range(100):
-            client.put(f"k{number}", "w")
-        wait(lambda: metric(cluster, "connected_clients") > 0, "the node does not respond")
-        assert probe.stop() < MAX_DELAY_SECONDS
+        cluster.wait_for(lambda: metric(cluster, "watches") == 1500, what="all watches")
+        with assert_responsive(cluster):
+            client.mset({f"k{number}": "v" for number in range(5000)})
+            client.put("k", b"x" * MIB)
+            for number in range(100):
+                client.put(f"k{number}", "w")

@@ -56,6 +56,7 @@ def test_mistyped_variable_causes_a_warning() -> None:
     assert "ignoring KVSTORE_MEMROY" in run("kvstore", "--check", KVSTORE_MEMROY="1GiB").stderr
 
 
+@pytest.mark.usefixtures("no_system_cas")
 def test_kv_client_connects_through_the_environment(
     start_cluster: StartCluster, tmp_path: Path
 ) -> None:

@@ -96,14 +96,14 @@ def is_complete(connection: socket.socket) -> bool:
 def test_backup_script_finds_the_dump(single: LocalCluster, node: redis.Redis) -> None:
     node.set("k", "v", ex=1000)
     before = node.info()["rdb_last_save_time"]
-    single.wait_for(lambda: node.time()[0] > before, what="the next second", timeout=10)
+    single.wait_for(lambda: node.time()[0] > before, what="the next second")
     node.execute_command("KV.BACKUP", "BEGIN")  # A checkpoint is not a dump.
     info = node.info()
     assert (info["rdb_last_save_time"], info["rdb_saves"]) == (before, 0)
     assert info["rdb_changes_since_last_save"] > 0
     last = node.lastsave()
     node.bgsave()
-    single.wait_for(lambda: node.lastsave() != last, what="a later LASTSAVE", timeout=30)
+    single.wait_for(lambda: node.lastsave() != last, what="a later LASTSAVE")
     info = node.info()
     assert (info["rdb_saves"], info["rdb_last_bgsave_status"]) == (1, "ok")
     assert (info["rdb_changes_since_last_save"], info["rdb_bgsave_in_progress"]) == (0, 0)
@@ -126,18 +126,18 @@ def test_lastsave_describes_the_file_after_a_restart(
 def test_changes_are_dumped_periodically(single: LocalCluster, node: redis.Redis) -> None:
     def dumps_after_a_second() -> int:
         end = node.time()[0] + 2
-        single.wait_for(lambda: node.time()[0] >= end, what="many intervals", timeout=10)
+        single.wait_for(lambda: node.time()[0] >= end, what="many intervals")
         return int(node.info()["rdb_saves"])
 
     node.set("k", "v")
     node.config_set("dump-interval-ms", 10)
-    single.wait_for(lambda: node.info()["rdb_saves"], what="a dump", timeout=30)
+    single.wait_for(lambda: node.info()["rdb_saves"], what="a dump")
     assert dumps_after_a_second() == 1
     node.config_set("save", "")
     node.set("k", "w")
     assert dumps_after_a_second() == 1
     node.config_set("dump-interval-ms", 10)
-    single.wait_for(lambda: node.info()["rdb_saves"] == 2, what="another dump", timeout=30)
+    single.wait_for(lambda: node.info()["rdb_saves"] == 2, what="another dump")
 
 
 def test_files_hold_one_state_under_writes(
@@ -174,6 +174,7 @@ def test_concurrent_saves_each_include_their_write(single: LocalCluster, node: r
         assert all(pool.map(write_and_save, range(24)))
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_follower_includes_acknowledged_writes_or_fails(
     cluster: LocalCluster, tmp_path: Path
 ) -> None:
@@ -202,8 +203,8 @@ def test_full_disk_keeps_the_previous_dump(
     node.save()
     previous = dump_of(single).read_bytes()
     fill(node)
-    assert download(single.port(1), single.data_dir(1).with_name("copy.rdb")) == ""
-    if cause == "reserve":
+    if cause == "reserve":  # The download leaves no checkpoint that would need the space.
+        assert download(single.port(1), single.data_dir(1).with_name("copy.rdb")) == ""
         single.fill_disk(1, free_bytes=20 << 20)
     else:
         single.disk(1).fail(Operation.RENAME, file="dump.rdb", error=errno.ENOSPC)
@@ -227,7 +228,7 @@ def test_corrupt_record_fails_the_transfer_and_starts_a_repair(
     with data_file.open("r+b") as file:
         file.write(data_file.read_bytes().replace(b"intact", b"broken"))
     assert download(cluster.port(victim), dump) != ""
-    cluster.wait_for(lambda: not download(cluster.port(victim), dump), what="a repair", timeout=60)
+    cluster.wait_for(lambda: not download(cluster.port(victim), dump), what="a repair")
     with loaded(dump) as target:
         assert target.get("k") == b"the intact value"
 
@@ -297,9 +298,7 @@ def test_replica_is_refused_with_advice(single: LocalCluster, tmp_path: Path) ->
     options = ["--replicaof", "127.0.0.1", str(single.port(1)), "--logfile", str(log)]
     with redis_server(options=options):
         single.wait_for(
-            lambda: re.search("aborted replication.*--join", log.read_text()),
-            what="the refusal",
-            timeout=30,
+            lambda: re.search("aborted replication.*--join", log.read_text()), what="the refusal"
         )
 
 
@@ -322,7 +321,7 @@ def test_client_that_does_not_read_is_disconnected(
             node.config_set("timeout", 1)
         else:
             single.fill_disk(1, free_bytes=20 << 20)
-        single.wait_for(lambda: exports(single) == 0, what="the abort", timeout=30)
+        single.wait_for(lambda: exports(single) == 0, what="the abort")
         assert not is_complete(connection)
 
 
@@ -335,6 +334,6 @@ def test_transfers_are_limited_and_end_with_their_clients(
             transfers.enter_context(unread_transfer(single))
         assert "too many RDB transfers" in download(single.port(1), tmp_path / "copy.rdb")
         node.save()
-    single.wait_for(lambda: exports(single) == 0, what="the end of the exports", timeout=30)
+    single.wait_for(lambda: exports(single) == 0, what="the end of the exports")
     with unread_transfer(single):
         assert single.stop(1) == 0

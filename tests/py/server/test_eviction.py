@@ -8,19 +8,20 @@ from django.conf import settings
 from django_redis.cache import RedisCache
 
 from kvcluster import LocalCluster
+from tests.py.support.clusters import PatientCluster
 
 QUOTA = 4 << 20
 CACHE_DATABASE = 1
 
 
 @pytest.fixture
-def cluster() -> Iterator[LocalCluster]:
+def cluster(data_in_memory: None) -> Iterator[LocalCluster]:
     options = {
         "max-data-bytes": str(QUOTA),
         "maxmemory-policy": "allkeys-lru",
         "eviction-databases": "1",
     }
-    with LocalCluster(faults=False, options=options) as cluster:
+    with PatientCluster(faults=False, options=options) as cluster:
         yield cluster
 
 
@@ -79,7 +80,7 @@ def test_lower_quota_evicts_and_notifies_on_every_node(cluster: LocalCluster) ->
 )
 def test_invalid_setting_is_refused(cluster: LocalCluster, name: str, value: str) -> None:
     with (
-        redis.Redis(port=cluster.port(1)) as client,
+        cluster.node_client(1) as client,
         pytest.raises(redis.ResponseError, match="argument must be"),
     ):
         client.config_set(name, value)

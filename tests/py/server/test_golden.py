@@ -21,6 +21,7 @@ from tests.campaigns.golden.contents import (
     wait_for_held_pops,
 )
 from tests.campaigns.harness.resp import Connection, pack
+from tests.py.support.clusters import PatientCluster
 
 RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
 DIRECTORIES = ("crashed", "restored")
@@ -112,7 +113,7 @@ def test_unsupported_format_is_refused_with_advice(golden: Golden, name: str) ->
 def test_node_serves_golden_data(golden: Golden, name: str) -> None:
     assert golden.install(name) == golden.hashes[name]
     with (
-        LocalCluster(nodes=1, directory=golden.files, faults=False) as cluster,
+        PatientCluster(nodes=1, directory=golden.files, faults=False) as cluster,
         cluster.client() as client,
     ):
         wait_for_held_pops(cluster)
@@ -136,7 +137,7 @@ def test_release_reaches_the_newest_level(
     golden = unpack(GOLDEN / version, tmp_path)
     golden.install(name)
     with (
-        LocalCluster(nodes=1, directory=golden.files, faults=False) as cluster,
+        PatientCluster(nodes=1, directory=golden.files, faults=False) as cluster,
         cluster.client() as client,
     ):
         wait_for_held_pops(cluster)
@@ -165,7 +166,7 @@ def test_new_command_needs_a_finished_upgrade(tmp_path: Path, line: str) -> None
     ]
     batch = [["KV.IMPORT", "APPLY", "a", "b", pack([command]).decode()]]
     with (
-        LocalCluster(nodes=1, directory=tmp_path, faults=False) as cluster,
+        PatientCluster(nodes=1, directory=tmp_path, faults=False) as cluster,
         cluster.client() as client,
         Connection(cluster.port(1)) as connection,
     ):

@@ -4,7 +4,6 @@ import asyncio
 import socket
 import ssl
 import struct
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from typing import Any
@@ -15,6 +14,7 @@ from kvcluster import LocalCluster
 from kvcluster.asyncio import Client as AsyncClient
 from tests.campaigns.harness.resp import ClosedError, Connection, pack
 from tests.py.support.clusters import StartCluster, follower_of
+from tests.py.support.timing import cpu_seconds
 
 # Each increments the key `count` once, and makes the node reply before it has parsed all input.
 INCREMENTS = {
@@ -53,24 +53,23 @@ def send_and_hang_up(cluster: LocalCluster, node: int, data: bytes, *, reset: bo
 
 
 def wait_for_blocked_clients(cluster: LocalCluster, node: int, count: int) -> None:
-    cluster.wait_for(
-        lambda: int(cluster.info(node)["blocked_clients"]) == count, what="the waits", timeout=30
-    )
+    cluster.wait_for(lambda: int(cluster.info(node)["blocked_clients"]) == count, what="the waits")
 
 
 @pytest.mark.parametrize("tls", [False, True])
 @pytest.mark.parametrize("reset", [False, True])
+@pytest.mark.usefixtures("data_in_memory", "no_system_cas")
 def test_all_commands_run_after_hang_up(
     start_cluster: StartCluster, tls: bool, reset: bool
 ) -> None:
-    cluster = start_cluster(tls=tls, election_timeout_ms=(1000, 2000))
+    cluster = start_cluster(tls=tls)
     with cluster.client() as client:
         client.set("large", bytes(1 << 20))
         for node in (cluster.wait_for_leader(), follower_of(cluster)):
             for name, commands in INCREMENTS.items():
                 client.delete("count")
                 send_and_hang_up(cluster, node, pack(commands * 300), reset=reset)
-                cluster.wait_for(lambda: client.get("count") == b"300", what=name, timeout=30)
+                cluster.wait_for(lambda: client.get("count") == b"300", what=name)
 
 
 @pytest.mark.parametrize("role", ["leader", "follower"])
@@ -79,24 +78,32 @@ def test_all_commands_run_after_hang_up(
     [["GETDEL", "large"], ["EVAL", "return redis.call('GETDEL', KEYS[1])", "1", "large"]],
     ids=["command", "script"],
 )
+@pytest.mark.usefixtures("data_in_memory")
 def test_replays_for_closed_connections_do_not_delay_other_clients(
     start_cluster: StartCluster, role: str, command: list[str]
 ) -> None:
-    cluster = start_cluster(faults=False, election_timeout_ms=(1000, 2000))
-    port = cluster.port(cluster.wait_for_leader() if role == "leader" else follower_of(cluster))
+    cluster = start_cluster(faults=False)
+    node = cluster.wait_for_leader() if role == "leader" else follower_of(cluster)
+    port = cluster.port(node)
+
+    def work_done() -> float:
+        return sum(cpu_seconds(cluster, each) for each in cluster.ids)
+
     value, replay = bytes(30 << 20), ["KV.ONCE", "client", "1", *command]
     with Connection(port, timeout=60) as other:
         assert other.pipeline([("SET", "large", value), replay]) == [b"OK", value]
-        began = time.monotonic()
+        cluster.wait_for_convergence()
+        start = work_done()
+        assert other.call(replay) == value
+        one_replay = work_done() - start
         for _ in range(200):
             with Connection(port) as client:
                 client.send([*[replay] * 32, ["INCR", "done"]])
         assert other.call(["SET", "key", "value"]) == b"OK"
-        elapsed = time.monotonic() - began
-        print(f"served after {elapsed:.2f} s")
-        assert elapsed < 5
-        cluster.wait_for(lambda: other.call(["GET", "done"]) == b"200", what="the rest", timeout=30)
-        print(f"finished after {time.monotonic() - began:.2f} s")
+        cluster.wait_for(lambda: other.call(["GET", "done"]) == b"200", what="the rest")
+        cost = (work_done() - start) / one_replay
+        print(f"6,400 replays cost as much as {cost:.0f} of {one_replay:.3f} s")
+        assert cost < 100
         assert other.call(replay) == value
 
 
@@ -133,7 +140,7 @@ def test_python_client_keeps_waiting_when_its_node_stops(
 
     with cluster.client() as producer, ThreadPoolExecutor() as pool:
         popped = pool.submit(asyncio.run, pop())
-        (node,) = cluster.wait_for(waiting_nodes, what="the wait", timeout=30)
+        (node,) = cluster.wait_for(waiting_nodes, what="the wait")
         assert cluster.stop(node) == 0
         producer.rpush("jobs", "job")
         assert list(popped.result()) == [b"jobs", b"job"]

@@ -8,16 +8,22 @@ import redis
 
 from kvcluster import LocalCluster
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import BEYOND_ELECTION_MS, wait_for_log
 
 MIB = 1 << 20
 
 
 def connect(cluster: LocalCluster, node: int = 1) -> redis.Redis:
-    return redis.Redis(port=cluster.port(node), socket_timeout=60)
+    return cluster.node_client(node, socket_timeout=60)
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_max_size_request_replicates_without_election(start_cluster: StartCluster) -> None:
-    options = {"max-request-bytes": 128 * MIB, "request-timeout-ms": 60_000}
+    options = {
+        "max-request-bytes": 128 * MIB,
+        "request-timeout-ms": 60_000,
+        "max-execution-time-ms": 60_000,
+    }
     cluster = start_cluster(faults=False, options=options)
     leader = cluster.wait_for_leader()
     follower = leader % 3 + 1
@@ -26,24 +32,28 @@ def test_max_size_request_replicates_without_election(start_cluster: StartCluste
     with connect(cluster, follower) as client:
         assert client.hset("h", "f", value) == 1
         assert hash(client.hget("h", "f")) == hash(value)
-    cluster.wait_for_convergence(timeout=60)
+    cluster.wait_for_convergence()
     assert cluster.status(cluster.wait_for_leader()).term == term
 
 
 def test_max_size_request_survives_restart_and_snapshot(start_cluster: StartCluster) -> None:
-    options = {"max-request-bytes": 128 * MIB, "request-timeout-ms": 60_000}
+    options = {
+        "max-request-bytes": 128 * MIB,
+        "request-timeout-ms": 60_000,
+        "max-execution-time-ms": 60_000,
+    }
     cluster = start_cluster(nodes=1, faults=False, options=options)
     with cluster.client(timeout=60) as client:
         client.rpush("list", bytes(128 * MIB - 200))
     cluster.kill(1)
     cluster.restart(1)
-    cluster.wait_for_leader(timeout=60)
+    cluster.wait_for_leader()
     with connect(cluster) as plain:
         assert plain.llen("list") == 1
-        cluster.wait_for(lambda: plain.info()["checkpoints"], what="a checkpoint", timeout=60)
-    joined = cluster.add_node(timeout=60)
-    cluster.assert_hashes_equal(timeout=60)
-    assert "snapshot_installed" in cluster.log(joined).read_text()
+        cluster.wait_for(lambda: plain.info()["checkpoints"], what="a checkpoint")
+    joined = cluster.add_node()
+    cluster.assert_hashes_equal()
+    wait_for_log(cluster, joined, "snapshot_installed")
 
 
 def test_reply_near_request_memory_limit_is_delivered(start_cluster: StartCluster) -> None:
@@ -93,7 +103,7 @@ def test_unbounded_pipeline_is_evicted_at_memory_limit(start_cluster: StartClust
 
 
 def test_pathological_pattern_hits_time_limit(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(faults=False, options={"max-execution-time-ms": 500})
+    cluster = start_cluster(faults=False, options={"max-execution-time-ms": BEYOND_ELECTION_MS})
     leader = cluster.wait_for_leader()
     term = cluster.status(leader).term
     channel, pattern = "a" * MIB, f"*{'a' * 60_000}b"
@@ -105,7 +115,9 @@ def test_pathological_pattern_hits_time_limit(start_cluster: StartCluster) -> No
     ):
         subscriber.subscribe(channel)
         assert subscriber.get_message(timeout=60)["type"] == "subscribe"
-        with pytest.raises(redis.ResponseError, match=r"max-execution-time-ms \(500\)"):
+        with pytest.raises(
+            redis.ResponseError, match=rf"max-execution-time-ms \({BEYOND_ELECTION_MS}\)"
+        ):
             client.pubsub_channels(pattern)
         attacker.sendall(f"PSUBSCRIBE {pattern}\r\n".encode())
         assert replies.readline() == b"*3\r\n"

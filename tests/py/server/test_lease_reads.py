@@ -3,10 +3,10 @@
 import pytest
 
 from kvcluster import Client, KvError, LocalCluster
-from tests.py.support.clusters import StartCluster, followers
+from tests.py.support.clusters import CALL_SECONDS, StartCluster, followers
 
 # A lease is 90% of the minimum election timeout. A slow machine must reply within it.
-ELECTION_TIMEOUT_MS = (2000, 2400)
+ELECTION_TIMEOUT_MS = (3000, 3400)
 
 
 @pytest.fixture
@@ -19,23 +19,26 @@ def single_node_client(cluster: LocalCluster, node: int, timeout: float) -> Clie
     return Client([cluster.address(node)], timeout=timeout, attempt_timeout=timeout)
 
 
-def lease_left_ms(client: Client) -> int:
-    return int(client.info("kvcluster")["lease_left_ms"])
+def lease_left_ms(cluster: LocalCluster, node: int) -> int:
+    return int(cluster.info(node)["lease_left_ms"])
 
 
 def test_leader_serves_reads_without_quorum_until_lease_expires(
     lease_cluster: LocalCluster,
 ) -> None:
     leader = lease_cluster.wait_for_leader()
-    with single_node_client(lease_cluster, leader, 1.0) as client:
-        client.put("k", "v")
+    others = followers(lease_cluster)
+    with lease_cluster.client() as writer, single_node_client(lease_cluster, leader, 2.0) as client:
+        writer.put("k", "v")
         lease_cluster.wait_for(
-            lambda: lease_left_ms(client) > 1500, what="a fresh lease", timeout=10
+            lambda: lease_left_ms(lease_cluster, leader) > 2400, what="a fresh lease"
         )
-        for node in followers(lease_cluster):
+        for node in others:
             lease_cluster.pause(node)
         assert client.get("k") == b"v", "a lease read should not need a quorum"
-        lease_cluster.wait_for(lambda: lease_left_ms(client) == 0, what="lease expiry", timeout=10)
+        lease_cluster.wait_for(
+            lambda: lease_left_ms(lease_cluster, leader) == 0, what="lease expiry"
+        )
         with pytest.raises(KvError):
             client.get("k")
     for node in lease_cluster.ids:
@@ -46,11 +49,11 @@ def test_leader_serves_reads_without_quorum_until_lease_expires(
 
 
 def test_reads_require_quorum_by_default(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(election_timeout_ms=ELECTION_TIMEOUT_MS)
+    cluster = start_cluster()
     leader = cluster.wait_for_leader()
-    with single_node_client(cluster, leader, 0.5) as client:
-        client.put("k", "v")
-        assert lease_left_ms(client) == 0
+    with cluster.client() as writer, single_node_client(cluster, leader, 0.5) as client:
+        writer.put("k", "v")
+        assert lease_left_ms(cluster, leader) == 0
         for node in followers(cluster):
             cluster.pause(node)
         with pytest.raises(KvError):
@@ -65,7 +68,7 @@ def test_partitioned_leader_serves_no_stale_read(start_cluster: StartCluster) ->
         client.put("k", "old")
         cluster.partition([leader], others)
         cluster.wait_for_leader(among=others)
-        with Client([cluster.address(node) for node in others]) as majority:
+        with Client([cluster.address(node) for node in others], timeout=CALL_SECONDS) as majority:
             majority.put("k", "new")
         with pytest.raises(KvError):
             isolated.get("k")

@@ -14,6 +14,7 @@ from urllib.request import urlopen
 import pytest
 
 from kvcluster import LocalCluster
+from tests.py.support.clusters import PatientCluster
 
 MIB = 1 << 20
 Command = tuple[str | int, ...]
@@ -138,7 +139,7 @@ def send_large_commands(target: Target) -> None:
 
 
 def list_long_names(target: Target) -> None:
-    other = Target(target.cluster, target.node % 3 + 1, target.sockets)
+    other = Target(target.cluster, target.cluster.wait_for_leader(), target.sockets)
     for _ in range(135):
         other.run(("CLIENT", "SETNAME", "n" * MIB))
 
@@ -147,7 +148,7 @@ def list_long_names(target: Target) -> None:
         target.run(("CLIENT", "LIST"))
         return target.metrics()["client_list"] > 0
 
-    target.cluster.wait_for(is_refused, what="a refused CLIENT LIST", timeout=60)
+    target.cluster.wait_for(is_refused, what="a refused CLIENT LIST")
 
 
 def write_without_leader(target: Target) -> None:
@@ -157,7 +158,7 @@ def write_without_leader(target: Target) -> None:
     for other in set(target.cluster.ids) - {target.node}:
         target.cluster.kill(other)
     target.cluster.wait_for(
-        lambda: target.cluster.info(target.node)["leader"] == "0", what="no leader", timeout=30
+        lambda: target.cluster.info(target.node)["leader"] == "0", what="no leader"
     )
     connection.sendall(encode(("SET", "k", "v")) * 200_001)
 
@@ -167,7 +168,11 @@ RECURSION = "local function f() return 1 + f() end return f()"
 LARGE_REPLY = "return string.rep('x', 2^21)"
 LIBRARY = "#!lua name=l\nredis.register_function('deep', function() " + RECURSION + " end)"
 SMALL: dict[str, str | int] = {"max-request-bytes": MIB, "max-request-memory-bytes": 32 * MIB}
-LARGE: dict[str, str | int] = {"max-request-bytes": 128 * MIB, "request-timeout-ms": 60_000}
+LARGE: dict[str, str | int] = {
+    "max-request-bytes": 128 * MIB,
+    "request-timeout-ms": 60_000,
+    "max-execution-time-ms": 60_000,
+}
 SET: Command = ("SET", "k", "v")
 
 # fmt: off
@@ -246,7 +251,7 @@ CASES = [
 
 @contextmanager
 def cluster_with_alice(nodes: int, options: dict[str, str | int]) -> Iterator[LocalCluster]:
-    with LocalCluster(nodes, faults=False, options=options | {"http-port": 0}) as cluster:
+    with PatientCluster(nodes, faults=False, options=options | {"http-port": 0}) as cluster:
         with cluster.client() as client:
             client.execute_command("ACL", "SETUSER", "alice", "on", ">secret", "~*", "&*", "+@all")
         yield cluster
@@ -265,6 +270,7 @@ def follower(small_cluster: LocalCluster) -> Iterator[Target]:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.limit)
+@pytest.mark.usefixtures("data_in_memory")
 def test_limit_is_logged_and_counted(follower: Target, case: Case) -> None:
     with ExitStack() as stack:
         target = follower
@@ -278,7 +284,6 @@ def test_limit_is_logged_and_counted(follower: Target, case: Case) -> None:
                 hit for hit in target.logged_hits(case.limit) if hit["command"] == case.command
             ],
             what=f"a log line for {case.command!r}",
-            timeout=30,
         )
         assert (hit["user"], hit["setting"]) == (case.user, case.setting)
         for part in (case.limit, case.user, case.setting, case.command):
@@ -302,7 +307,7 @@ def test_repeated_hits_are_counted_but_logged_once(follower: Target) -> None:
     def logged() -> list[str]:
         return [hit["command"] for hit in follower.logged_hits("databases")]
 
-    follower.cluster.wait_for(lambda: "swapdb" in logged(), what="a log line", timeout=30)
+    follower.cluster.wait_for(lambda: "swapdb" in logged(), what="a log line")
     assert logged().count("move") == 1
 
 

@@ -17,15 +17,19 @@ def test_expired_keys_are_freed_on_slow_network(
 ) -> None:
     leader = cluster.wait_for_leader()
     cluster.delay(25)
-    with cluster.client(timeout=30) as filler:
+    with cluster.client() as filler:
         filler.eval(FILL, 0, KEYS)
+
+    filled = cluster.status(leader).last_index
 
     def all_expired() -> bool:
         if loaded:  # A script acts as a barrier, so purges must wait for it.
             client.eval("return redis.call('INCR', 'n')", 0)
         return int(cluster.info(leader)["expired_keys"]) == KEYS
 
-    cluster.wait_for(all_expired, what="the purge of all expired keys", timeout=10)
+    cluster.wait_for(all_expired, what="the purge of all expired keys")
+    # A commit takes at least one entry, and 200 commits take 10 s on this network.
+    assert cluster.status(leader).last_index - filled < 200
     cluster.heal()
     assert cluster.assert_hashes_equal().keys == int(loaded)
 
@@ -33,12 +37,11 @@ def test_expired_keys_are_freed_on_slow_network(
 def test_expired_fields_are_freed_without_access(cluster: LocalCluster, client: Client) -> None:
     leader = cluster.wait_for_leader()
     client.hset("h", "stays", 1)
-    with cluster.client(timeout=30) as filler:
+    with cluster.client() as filler:
         filler.eval(FILL_HASH, 1, "h", KEYS)
     cluster.wait_for(
         lambda: int(cluster.info(leader)["expired_subkeys"]) == KEYS,
         what="the purge of all expired fields",
-        timeout=30,
     )
     assert client.hlen("h") == 1
     cluster.assert_hashes_equal()

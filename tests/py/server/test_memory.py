@@ -24,7 +24,7 @@ def anonymous_bytes(cluster: LocalCluster, node: int) -> int:
 
 
 def connect(cluster: LocalCluster) -> redis.Redis:
-    return redis.Redis(port=cluster.port(cluster.wait_for_leader()), socket_timeout=60)
+    return cluster.node_client(cluster.wait_for_leader(), socket_timeout=60)
 
 
 def test_random_writes_stay_within_budget(start_cluster: StartCluster) -> None:
@@ -93,6 +93,7 @@ def test_small_writes_do_not_pin_input_buffers(start_cluster: StartCluster) -> N
     assert anonymous_bytes(cluster, 1) < before + 16 * MIB
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_value_may_exceed_budget(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False, options={"memory-bytes": 8 * MIB})
     value = b"x" * 10 * MIB
@@ -102,12 +103,13 @@ def test_value_may_exceed_budget(start_cluster: StartCluster) -> None:
             assert client.get(key) == value
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_buffers_shrink_after_large_request(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(faults=False, options=OPTIONS, election_timeout_ms=(1000, 2000))
+    cluster = start_cluster(faults=False, options=OPTIONS)
     follower = cluster.wait_for_leader() % 3 + 1
     large = b"x" * 24 * MIB
     limit = anonymous_bytes(cluster, follower) + len(large)
-    with redis.Redis(port=cluster.port(follower), socket_timeout=60) as client:
+    with cluster.node_client(follower, socket_timeout=60) as client:
         # Large string values are excluded: they dirty many pages, whose buffers LMDB retains.
         for command in (
             ("SET", large, "long key"),
@@ -122,10 +124,10 @@ def test_buffers_shrink_after_large_request(start_cluster: StartCluster) -> None
             cluster.wait_for(
                 lambda: max(anonymous_bytes(cluster, node) for node in (1, 2, 3)) < limit,
                 what=f"memory to be released after {command[0]}",
-                timeout=30,
             )
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_lagging_follower_catches_up_from_wal(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False, options={**OPTIONS, "retained-log-bytes": 1 << 30})
     leader = cluster.wait_for_leader()
@@ -136,15 +138,16 @@ def test_lagging_follower_catches_up_from_wal(start_cluster: StartCluster) -> No
         for number in range(500):
             client.set(str(number), b"x" * 100_000)
     cluster.restart(follower)
-    cluster.wait_for_convergence(timeout=60)
+    cluster.wait_for_convergence()
     assert anonymous_bytes(cluster, follower) < limit
     assert anonymous_bytes(cluster, leader) < limit
     assert cluster.full_hash(follower) == cluster.full_hash(leader)
     assert "snapshot" not in cluster.log(follower).read_text()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_stalled_checkpoint_triggers_leadership_transfer(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(options=OPTIONS, election_timeout_ms=(1000, 2000))
+    cluster = start_cluster(options=OPTIONS)
     leader = cluster.wait_for_leader()
     cluster.disk(leader).hang(Operation.RENAME, file="CURRENT")  # A checkpoint's last step.
     with cluster.client(timeout=60) as client:
@@ -157,8 +160,9 @@ def test_stalled_checkpoint_triggers_leadership_transfer(start_cluster: StartClu
     cluster.assert_hashes_equal()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_write_stall_does_not_stop_reads(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(options=OPTIONS, election_timeout_ms=(1000, 2000))
+    cluster = start_cluster(options=OPTIONS)
     leader = cluster.wait_for_leader()
     for node in cluster.ids:
         cluster.disk(node).hang(Operation.RENAME, file="CURRENT")  # A checkpoint's last step.
@@ -171,11 +175,9 @@ def test_write_stall_does_not_stop_reads(start_cluster: StartCluster) -> None:
     with ThreadPoolExecutor() as pool:
         writer = pool.submit(write)
         try:
-            cluster.wait_for(
-                lambda: int(cluster.info(leader)["write_stalls"]) > 0, what="a stall", timeout=30
-            )
+            cluster.wait_for(lambda: int(cluster.info(leader)["write_stalls"]) > 0, what="a stall")
             for node in 10 * cluster.ids:
-                with redis.Redis(port=cluster.port(node), socket_timeout=5) as reader:
+                with cluster.node_client(node) as reader:
                     assert reader.exists("0:0")
             assert not writer.done()
         finally:

@@ -12,7 +12,7 @@ import yaml
 
 from kvcluster.certificates import Authority
 from kvcluster.testing import LocalCluster
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.repository import ROOT
 
 DEPLOY = ROOT / "deploy"
@@ -94,11 +94,11 @@ def test_follower_is_ready_only_with_leader(start_cluster: StartCluster) -> None
             "\nkvcluster_ready 1\n" in get(cluster, follower, "/metrics")[1],
         }
 
-    cluster.wait_for(lambda: signals() == {True}, what="a ready follower", timeout=10)
+    cluster.wait_for(lambda: signals() == {True}, what="a ready follower")
     status = cluster.status(follower)
     assert status.role == "leader" or not status.is_leader
     cluster.partition([1], [2], [3])
-    cluster.wait_for(lambda: signals() == {False}, what="an unready follower", timeout=10)
+    cluster.wait_for(lambda: signals() == {False}, what="an unready follower")
 
 
 def test_hung_member_is_reported(start_cluster: StartCluster) -> None:
@@ -108,34 +108,35 @@ def test_hung_member_is_reported(start_cluster: StartCluster) -> None:
     cluster.wait_for(
         lambda: any(f"cannot reach node {hung}" in line for line in warnings(cluster)),
         what="a warning",
-        timeout=10,
     )
     _, metrics = get(cluster, cluster.wait_for_leader(), "/metrics")
     assert f'kvcluster_member_connected{{member="{hung}"}} 0' in metrics
 
 
+@pytest.mark.usefixtures("no_system_cas")
 def test_only_probes_work_without_client_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     certificate = authority.issue("node")
     files = {"cert": certificate.file, "key": certificate.key, "ca": authority.file}
     options = {f"tls-{name}-file": str(file) for name, file in files.items()}
-    cluster = LocalCluster(2, options=options | {"http-port": "0"})
+    cluster = PatientCluster(2, options=options | {"http-port": "0"})
     cluster.client_options |= authority.client_options(certificate)
     with cluster:
-        cluster.wait_for(lambda: get(cluster, 1, "/readyz")[0] == 200, what="ready", timeout=10)
+        cluster.wait_for(lambda: get(cluster, 1, "/readyz")[0] == 200, what="ready")
         for path in ("/metrics", "/status", "/healthz/../status", "/status?/healthz"):
             assert get(cluster, 1, path) == (400, "this node requires TLS; use https://\n")
         with pytest.raises(OSError, match=r"(?i)certificate|reset|closed|EOF|pipe"):
             get(cluster, 1, "/metrics", authority.context())
         cluster.kill(2)
-        cluster.wait_for(lambda: not cluster.status(1).ready, what="a lost quorum", timeout=10)
+        cluster.wait_for(lambda: not cluster.status(1).ready, what="a lost quorum")
         assert get(cluster, 1, "/healthz") == (200, "ok\n")
         assert get(cluster, 1, "/readyz") == (503, "not ready\n")
         assert "no leader" in get(cluster, 1, "/readyz", authority.context(certificate))[1]
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_planned_membership_changes_log_no_warnings(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(election_timeout_ms=(1000, 1200))
+    cluster = start_cluster()
     cluster.add_node()
     cluster.remove_node(cluster.wait_for_leader())
     assert "removed" in {event.name for event in cluster.timeline()}
@@ -145,10 +146,8 @@ def test_planned_membership_changes_log_no_warnings(start_cluster: StartCluster)
 def test_join_without_progress_logs_warning(cluster: LocalCluster) -> None:
     cluster.kill(2)
     cluster.kill(3)
-    cluster.wait_for(lambda: not cluster.status(1).ready, what="a lost quorum", timeout=10)
+    cluster.wait_for(lambda: not cluster.status(1).ready, what="a lost quorum")
     cluster.start_joining()
     cluster.wait_for(
-        lambda: any("waiting to join" in line for line in warnings(cluster)),
-        what="a warning",
-        timeout=30,
+        lambda: any("waiting to join" in line for line in warnings(cluster)), what="a warning"
     )

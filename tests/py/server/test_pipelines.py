@@ -8,6 +8,7 @@ import redis
 
 from kvcluster import LocalCluster
 from tests.campaigns.harness.resp import pack
+from tests.py.support.clusters import PatientCluster
 
 VALUE = b"v" * 1_000_000
 
@@ -16,7 +17,7 @@ VALUE = b"v" * 1_000_000
 def small_nodes() -> Iterator[LocalCluster]:
     """Nodes whose clients may use far less memory than the replies in these tests."""
     options = {"memory-bytes": "512MiB", "max-request-memory-bytes": "32MiB"}
-    with LocalCluster(options=options) as cluster:
+    with PatientCluster(options=options) as cluster:
         with cluster.client() as client:
             client.mset({"long": VALUE, "short": "v" * 1000})
             client.rpush("list", *["v" * 100] * 200)

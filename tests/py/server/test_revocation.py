@@ -15,6 +15,8 @@ from kvcluster import LocalCluster
 from tests.campaigns.harness.processes import in_background
 from tests.py.support.clusters import StartCluster
 
+pytestmark = pytest.mark.usefixtures("data_in_memory")
+
 ALL_RULES = ("reset", "on", ">secret", "~*", "&*", "+@all")
 MODES = ("proxy", "reject")
 
@@ -56,7 +58,7 @@ def call(connection: redis.Connection, command: str) -> Any:
 @pytest.fixture
 def lagging(start_cluster: StartCluster, request: pytest.FixtureRequest) -> Iterator[Lagging]:
     mode = getattr(request, "param", "proxy")
-    cluster = start_cluster(follower_mode=mode, election_timeout_ms=(1000, 1500))
+    cluster = start_cluster(follower_mode=mode)
     with ExitStack() as stack:
         yield Lagging(cluster, stack)
 

@@ -54,9 +54,14 @@ def test_full_log_pipe_blocks_neither_requests_nor_shutdown(
     node = start_node(tmp_path, reserved_port, "--log-level", "debug", *flags, stderr=write_fd)
     os.close(write_fd)
     try:
-        with Client([f"127.0.0.1:{reserved_port}"], timeout=60) as client:
-            for number in range(2000):  # Each write logs a line, which fills the pipe.
-                client.xadd("stream", {"number": str(number)})
+        with Client(
+            [f"127.0.0.1:{reserved_port}"], timeout=60, exactly_once=False, attempt_timeout=60
+        ) as client:
+            for _ in range(20):  # Each write logs a line, which fills the pipe.
+                pipeline = client.pipeline(transaction=False)
+                for number in range(100):
+                    pipeline.xadd("stream", {"number": str(number)})
+                pipeline.execute()
             assert client.xlen("stream") == 2000
         node.terminate()
         assert node.wait(30) == 0

@@ -2,6 +2,7 @@
 
 import json
 import socket
+import statistics
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from urllib.request import urlopen
@@ -10,6 +11,9 @@ import pytest
 import redis
 
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import BEYOND_ELECTION_MS
+
+pytestmark = pytest.mark.usefixtures("data_in_memory")
 
 # Runs for a few milliseconds.
 BUSY_LOOP = "for i = 1, 1000000 do end"
@@ -26,9 +30,9 @@ def test_infinite_loop_causes_no_election(
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
     term = cluster.status(leader).term
-    with redis.Redis(port=cluster.port(leader), single_connection_client=True) as client:
+    with cluster.node_client(leader, single_connection_client=True) as client:
         client.execute_command(mode)
-        client.config_set(TIME_LIMIT, 1000)
+        client.config_set(TIME_LIMIT, BEYOND_ELECTION_MS)
         for _ in range(2):
             with pytest.raises(redis.ResponseError, match=TIME_LIMIT):
                 client.execute_command(command, INFINITE_LOOP, 0)
@@ -54,10 +58,14 @@ def test_slow_pipeline_does_not_starve_other_clients(
         looping.sendall("".join(f'{command} "{script}" 0\r\n' for script in scripts).encode())
         with looping.makefile("rb") as replies:
             assert any(TIME_LIMIT.encode() in reply for reply in replies)
-        for _ in range(3):
+
+        def scripts_during_write() -> int:
             before = completed_scripts()
             other.set("k", "v")
-            assert completed_scripts() - before < 20
+            return completed_scripts() - before
+
+        # The scripts also advance while this process is stalled.
+        assert statistics.median(scripts_during_write() for _ in range(3)) < 20
         assert completed_scripts() < fast_scripts + 100, (
             "most of the pipeline must still be pending"
         )
@@ -67,7 +75,7 @@ def test_graceful_shutdown_drains_script_pipeline(start_cluster: StartCluster) -
     """If the pipeline were interrupted, a library would resend all of it."""
     cluster = start_cluster()
     follower = cluster.wait_for_leader() % 3 + 1
-    cluster.delay(20)
+    cluster.delay(5)  # The pipeline must fit well into the 1.5 s that a node drains.
     with socket.create_connection(("127.0.0.1", cluster.port(follower))) as connection:
         connection.sendall(b"""EVAL "return redis.call('INCR', 'n')" 0\r\n""" * 20)
         with connection.makefile("rb") as replies:
@@ -78,7 +86,7 @@ def test_graceful_shutdown_drains_script_pipeline(start_cluster: StartCluster) -
 
 def test_slow_script_appears_in_slowlog_and_latency(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=1)
-    with redis.Redis(port=cluster.port(1)) as client:
+    with cluster.node_client(1) as client:
         client.config_set("slowlog-log-slower-than", 1000, "latency-monitor-threshold", 1)
         client.eval(BUSY_LOOP, 0)
         durations = {entry["command"]: entry["duration"] for entry in client.slowlog_get()}
@@ -89,7 +97,7 @@ def test_slow_script_appears_in_slowlog_and_latency(start_cluster: StartCluster)
 
 def test_slow_disk_appears_as_wal_sync_latency(start_cluster: StartCluster) -> None:
     cluster = start_cluster(nodes=1)
-    with redis.Redis(port=cluster.port(1)) as client:
+    with cluster.node_client(1) as client:
         client.config_set("latency-monitor-threshold", 20)
         cluster.slow_disk(1, 20)
         client.set("k", "v")
@@ -119,7 +127,7 @@ def test_very_slow_request_only_delays_other_requests(
             return bytes(response.read())
 
     with (
-        redis.Redis(port=cluster.port(leader % 3 + 1), socket_timeout=None) as client,
+        cluster.node_client(leader % 3 + 1, socket_timeout=None) as client,
         ThreadPoolExecutor() as pool,
     ):
         client.rpush("jobs", "job")

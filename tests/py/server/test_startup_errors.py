@@ -181,7 +181,6 @@ def test_wiped_node_is_rejected_if_replacement_is_disabled(
                 event.name == "peer_refused" and event.node == wiped for event in cluster.timeline()
             ),
             what="rejection of the wiped node",
-            timeout=10,
         )
         client.put("k", "w")
         assert client.get("k") == b"w"

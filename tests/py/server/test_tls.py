@@ -8,9 +8,9 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
+import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 from urllib.error import URLError
@@ -28,7 +28,10 @@ from kvcluster.process.ports import ReservedPort
 from tests.campaigns.harness.commands import capture
 from tests.campaigns.harness.processes import wait_until
 from tests.py.support.both_clients import both_clients, maybe_await, using
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import PatientCluster, StartCluster
+from tests.py.support.processes import kvcluster
+
+pytestmark = pytest.mark.usefixtures("no_system_cas")
 
 PEER_MAGIC = b"\x1bKVPEER"
 CLIENT_COUNT = 40
@@ -48,7 +51,7 @@ def certificate(authority: Authority) -> Certificate:
 @pytest.fixture(scope="module")
 def tls_cluster() -> Iterator[LocalCluster]:
     """Three shared nodes that require TLS and a peer secret."""
-    with LocalCluster(faults=False, tls=True) as cluster:
+    with PatientCluster(faults=False, tls=True) as cluster:
         yield cluster
 
 
@@ -119,7 +122,7 @@ def dial(port: int, context: ssl.SSLContext) -> Iterator[ssl.SSLSocket]:
 
 
 def connect(address: str, **options: Any) -> None:
-    with Client(address, timeout=1, **options) as client:
+    with Client(address, timeout=2, **options) as client:
         client.ping()
 
 
@@ -166,9 +169,9 @@ def test_kvcluster_clients_over_tls(tls_cluster: LocalCluster) -> None:
 @pytest.mark.parametrize(
     ("args", "stdin", "expected"),
     [
-        (["kvcluster", "put", "cli", "1"], "", "OK"),
-        (["kvcluster", "repl"], "SET repl 1\nGET repl\n", "1"),
-        (["kvcluster", "chat"], "Hello\n", "Hello"),
+        (["put", "cli", "1"], "", "OK"),
+        (["repl"], "SET repl 1\nGET repl\n", "1"),
+        (["chat"], "Hello\n", "Hello"),
     ],
 )
 def test_command_line_tools_over_tls(
@@ -180,8 +183,7 @@ def test_command_line_tools_over_tls(
         "--cacert",
         str(tls_cluster.authority.file),
     ]
-    command = [sys.executable, "-m", *args, *connect_args]
-    result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=60)
+    result = kvcluster(*args, *connect_args, stdin=stdin)
     assert result.returncode == 0, result.stderr
     assert expected in result.stdout
 
@@ -189,7 +191,7 @@ def test_command_line_tools_over_tls(
 def test_redis_benchmark_writes_large_values_over_tls(tls_cluster: LocalCluster) -> None:
     connect_args = "-p", tls_cluster.port(1), "--tls", "--cacert", tls_cluster.authority.file
     load = "-t", "set", "-n", 1000, "-c", 3, "-d", 40_000
-    result = capture("redis-benchmark", *connect_args, *load, timeout=60)
+    result = capture("redis-benchmark", *connect_args, *load)
     assert result.returncode == 0, result.stderr
     assert "1000 requests completed" in result.stdout
 
@@ -259,15 +261,17 @@ def test_stalled_handshakes_on_http_port_do_not_lock_out_clients(
         http_port = node.ports["http_port"]
         # A handshake times out after 10 s, so a single slow client might not outlast the flood.
         for _ in range(11):
+            earliest_timeout = time.monotonic() + 10
             [slow] = stall_handshakes(stack, node.ports["port"], context, 1)
             for _ in range(2):
                 stall_handshakes(stack, http_port, context, 50)
             with dial(node.ports["port"], context) as connection:
                 connection.sendall(b"PING\r\n")
                 assert connection.recv(7) == b"+PONG\r\n"
-            with pytest.raises(BlockingIOError):  # The connection is still open.
+            with suppress(BlockingIOError):  # The connection is still open.
                 while slow.recv(65536, socket.MSG_DONTWAIT):
                     pass
+                assert time.monotonic() >= earliest_timeout, "the client was evicted"
         with urlopen(f"https://127.0.0.1:{http_port}/metrics", timeout=30, context=context) as page:
             [failures] = re.findall(
                 rb"^kvcluster_tls_handshake_failures_total (.*)$", page.read(), re.M
@@ -486,7 +490,6 @@ def test_cacert_replaces_system_cas(
 ) -> None:
     monkeypatch.setenv("SSL_CERT_FILE", str(tls_cluster.authority.file))
     connect_args = ["--nodes", ",".join(tls_cluster.nodes), "--cacert", str(authority.file)]
-    command = [sys.executable, "-m", "kvcluster", "put", "k", "v", *connect_args]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    result = kvcluster("put", "k", "v", *connect_args)
     assert result.returncode != 0
     assert "CERTIFICATE_VERIFY_FAILED" in result.stderr

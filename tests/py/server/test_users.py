@@ -10,7 +10,7 @@ import pytest
 import redis
 
 from kvcluster import Client, CommandError, LocalCluster
-from tests.py.support.clusters import StartCluster, phase
+from tests.py.support.clusters import CALL_SECONDS, StartCluster, phase
 from tests.py.support.processes import run_tool
 
 APP_RULES = ("on", ">secret", "~app:*", "+@all", "-@dangerous")
@@ -150,9 +150,7 @@ def test_revoking_permission_aborts_watch_and_blocked_read(shared_cluster: Local
         connection.send_command("XREAD", "BLOCK", "0", "STREAMS", "other:s", "$")
         with redis.Redis(port=shared_cluster.port(node)) as admin:
             shared_cluster.wait_for(
-                lambda: admin.info("clients")["blocked_clients"] == 1,
-                what="XREAD to block",
-                timeout=10,
+                lambda: admin.info("clients")["blocked_clients"] == 1, what="XREAD to block"
             )
         set_user(shared_cluster, "watcher", ["resetkeys"])
         with pytest.raises(redis.exceptions.NoPermissionError):
@@ -171,6 +169,7 @@ def test_deleting_user_closes_its_connections(shared_cluster: LocalCluster) -> N
                 pass
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_users_survive_failover_disk_loss_and_restart(start_cluster: StartCluster) -> None:
     cluster = start_cluster(
         options={"replace-lost-disk-seconds": 1, "retained-log-bytes": 0, "memtable-bytes": 5_000}
@@ -181,17 +180,24 @@ def test_users_survive_failover_disk_loss_and_restart(start_cluster: StartCluste
     cluster.kill(leader)
     cluster.wait_for_leader()
     others = [node for node in cluster.ids if node != leader]
-    with Client([cluster.address(n) for n in others], username="app", password="secret") as client:
-        for number in range(2000):
-            client.put(f"app:{number % 100}", "v" * 100)
+    with Client(
+        [cluster.address(n) for n in others],
+        timeout=CALL_SECONDS,
+        username="app",
+        password="secret",
+    ) as client:
+        for number in range(100):
+            client.put(f"app:{number}", "v" * 100)
+        cluster.wait_for(
+            lambda: all(cluster.status(node).first_index > 10 for node in others),
+            what="compacted logs",
+        )
         with pytest.raises(CommandError, check=is_denied):
             client.put("other", "v")
         # The node restarts with an empty directory and receives a snapshot.
         cluster.data_dir(leader).rename(cluster.directory / "lost")
         cluster.restart(leader)
-        cluster.wait_for(
-            lambda: phase(cluster, leader) == "serving", what="the node to rejoin", timeout=30
-        )
+        cluster.wait_for(lambda: phase(cluster, leader) == "serving", what="the node to rejoin")
     cluster.assert_hashes_equal()
     storage = cluster.status(leader).fields["storage"]
     assert isinstance(storage, dict)
@@ -205,15 +211,15 @@ def test_users_survive_failover_disk_loss_and_restart(start_cluster: StartCluste
     # Even the first client after a restart gets the current permissions.
     for node in cluster.ids:
         with redis.Redis(port=cluster.port(node)) as anonymous:
-            cluster.wait_for(lambda: read_error(anonymous), what="the leader", timeout=20)
+            cluster.wait_for(lambda: read_error(anonymous), what="the leader")
             assert read_error(anonymous) == "NoPermissionError"
 
 
 def read_error(client: "redis.Redis") -> str | None:
-    """Returns the name of the error that a GET raises, or None while there is no leader."""
+    """Returns the name of the error that a GET raises, or None until the node serves."""
     try:
         client.get("app:1")
-    except redis.exceptions.ClusterDownError:
+    except (redis.exceptions.ClusterDownError, redis.ConnectionError):
         return None
     except redis.RedisError as error:
         return type(error).__name__
@@ -229,7 +235,7 @@ def test_unlock_default_user_ends_lockout(start_cluster: StartCluster, tmp_path:
     )
     with redis.Redis(port=cluster.port(1), password="node password") as admin:
         assert admin.execute_command("ACL", "SETUSER", "default", "off") == b"OK"
-    cluster.wait_for(lambda: not can_log_in(cluster, 1), what="the lockout", timeout=10)
+    cluster.wait_for(lambda: not can_log_in(cluster, 1), what="the lockout")
     with redis.Redis(port=cluster.port(2), password="node password") as admin:
         assert admin.execute_command("ACL", "SETUSER", "default", "on") == b"OK"
     assert can_log_in(cluster, 1)

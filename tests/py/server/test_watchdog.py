@@ -7,12 +7,14 @@ import redis
 
 from tests.py.support.clusters import StartCluster
 
-# One call of math.max converts 7,000 numbers of 16 MiB each, which takes minutes.
+# One call of math.max converts 7,000 numbers of 4 MiB each, which takes about a minute. The
+# script must reach that call within its time limit.
 STUCK = "local t = {} for i = 1, 7000 do t[i] = ARGV[1] end return math.max(unpack(t))"
-NUMBER = "0" * (16 << 20)
+NUMBER = "0" * (4 << 20)
 
 
 @pytest.mark.parametrize("command", ["EVAL", "EVAL_RO"])
+@pytest.mark.usefixtures("data_in_memory")
 def test_stuck_script_restarts_node(start_cluster: StartCluster, command: str) -> None:
     options = {"max-execution-time-ms": 500, "min-watchdog-time-ms": 1000}
     cluster = start_cluster(nodes=1, faults=False, options=options)

@@ -126,12 +126,13 @@ def test_transfer_fault_changes_leader(cluster: LocalCluster) -> None:
     cluster.wait_for_leader(among=[target])
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_every_kind_of_call_succeeds_without_faults(cluster: LocalCluster) -> None:
     cluster.wait_for_leader()
     workload = Workload(cluster.nodes, clients=3, seed=1, pipelines=0, pause_seconds=0)
     workload.start()
     try:
-        cluster.wait_for(lambda: len(workload.history) > 1000, what="1,000 calls", timeout=60)
+        cluster.wait_for(lambda: len(workload.history) > 1000, what="1,000 calls")
     finally:
         workload.stop()
     assert workload.read_all_keys()[1] == 0
@@ -141,6 +142,7 @@ def test_every_kind_of_call_succeeds_without_faults(cluster: LocalCluster) -> No
         assert check.passed, check
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_short_run_passes_all_checks(tmp_path: Path) -> None:
     report = run_chaos(
         ChaosOptions(seed=20, seconds=15, interval_seconds=0.8, artifacts=tmp_path / "kept")

@@ -11,7 +11,7 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
@@ -209,6 +209,7 @@ def test_unmodeled_command_is_not_sent(history: History, command: str) -> None:
     assert len(history) == 0
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_concurrent_clients_are_linearizable(cluster: LocalCluster) -> None:
     history = History()
 
@@ -270,7 +271,7 @@ def test_collections_are_linearizable_across_failover(cluster: LocalCluster) -> 
             if is_last:
                 return
 
-    with cluster.client(timeout=30) as plain, ThreadPoolExecutor() as pool:
+    with cluster.client() as plain, ThreadPoolExecutor() as pool:
         workers = [pool.submit(work, process, plain) for process in range(3)]
         try:
             assert started.wait(30)
@@ -330,7 +331,7 @@ def _simulate(steps: list[tuple[str, str, int, int, int]]) -> list[Operation]:
     return operations
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(_STEPS, max_size=30), st.randoms(use_true_random=False))
 def test_valid_history_is_linearizable_in_any_input_order(
     steps: list[tuple[str, str, int, int, int]], rng: random.Random
@@ -341,7 +342,7 @@ def test_valid_history_is_linearizable_in_any_input_order(
     assert verdict.linearizable, verdict.explanation
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(_STEPS, max_size=30), st.data())
 def test_impossible_read_is_detected_at_any_position(
     steps: list[tuple[str, str, int, int, int]], data: st.DataObject

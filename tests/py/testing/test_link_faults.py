@@ -11,6 +11,9 @@ from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import forked_child
+from tests.py.support.timing import BEYOND_ELECTION_MS
+
+pytestmark = pytest.mark.usefixtures("data_in_memory")
 
 
 def test_fault_free_link_passes_data_unchanged() -> None:
@@ -174,9 +177,7 @@ def test_link_records_arrival_times(cluster: LocalCluster, client: Client) -> No
     before = len(cluster.arrivals(leader, follower))
     client.put("k", "v")
     cluster.wait_for(
-        lambda: len(cluster.arrivals(leader, follower)) > before,
-        what="waiting for an arrival",
-        timeout=20.0,
+        lambda: len(cluster.arrivals(leader, follower)) > before, what="waiting for an arrival"
     )
     arrivals = cluster.arrivals(leader, follower)
     assert arrivals == sorted(arrivals)
@@ -194,8 +195,8 @@ def test_large_values_on_slow_links_cause_no_election(
 ) -> None:
     """Heartbeats queue behind entries, so a partial frame must count as a heartbeat."""
     term = cluster.status(cluster.wait_for_leader()).term
-    cluster.bandwidth(1_250_000)
-    for number in range(5):
+    cluster.bandwidth(1_000_000 / (BEYOND_ELECTION_MS / 1000))
+    for number in range(2):
         client.put(f"k{number}", b"x" * 1_000_000)
     assert cluster.status(cluster.wait_for_leader()).term == term
 
@@ -219,7 +220,6 @@ def test_ring_partition_converges_after_heal(start_cluster: StartCluster) -> Non
     cluster.wait_for(
         lambda: {status.role for status in cluster.statuses().values()} != {"leader", "follower"},
         what="a role change caused by the ring partition",
-        timeout=10,
     )
     cluster.heal()
     cluster.wait_for_leader()

@@ -10,8 +10,10 @@ from pathlib import Path
 import pytest
 
 from kvcluster import Client, LocalCluster, NodeFailed, Unavailable
+from kvcluster.testing.cluster_view import wait_until
 from kvcluster.testing.guard import Guard
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import wait_for_log
 
 OWNER_SCRIPT = """
 import os, signal, sys
@@ -68,15 +70,14 @@ def wait_for_exit(pids: list[int]) -> None:
         "cluster._guard._process.kill(); cluster.close()",
     ],
 )
-def test_owner_exit_removes_processes_and_files(epilogue: str, cluster: LocalCluster) -> None:
+@pytest.mark.usefixtures("data_in_memory")
+def test_owner_exit_removes_processes_and_files(epilogue: str) -> None:
     owner = spawn_owner(epilogue)
     with owner:
         assert owner.stdout is not None
         directory, *pids = owner.stdout.readline().split()
     wait_for_exit([int(pid) for pid in pids])
-    cluster.wait_for(
-        lambda: not Path(directory).exists(), what="removal of the directory", timeout=20
-    )
+    wait_until(lambda: not Path(directory).exists(), what="removal of the directory")
 
 
 def test_guard_kills_unregistered_node(tmp_path: Path) -> None:
@@ -100,8 +101,8 @@ def test_user_supplied_directory_is_kept(start_cluster: StartCluster, tmp_path: 
 
 
 def test_logs_can_be_kept(tmp_path: Path) -> None:
-    with LocalCluster(nodes=1, keep_logs=tmp_path / "logs"):
-        pass
+    with LocalCluster(nodes=1, keep_logs=tmp_path / "logs") as cluster:
+        wait_for_log(cluster, 1, "became_leader")
     assert (tmp_path / "logs/node-1.log").read_text().count("became_leader") == 1
 
 
@@ -154,9 +155,7 @@ def test_timeline_includes_faults_and_log_events(cluster: LocalCluster) -> None:
         return events[events.index((0, "killed")) :]
 
     cluster.wait_for(
-        lambda: (leader, "became_leader") in events_since_kill(),
-        what="the became_leader event",
-        timeout=5,
+        lambda: (leader, "became_leader") in events_since_kill(), what="the became_leader event"
     )
 
 
@@ -183,14 +182,14 @@ def test_paused_node_is_unresponsive_until_resumed(cluster: LocalCluster) -> Non
 
 def test_highest_priority_node_becomes_leader(start_cluster: StartCluster) -> None:
     cluster = start_cluster(node_options={3: {"priority": 10}})
-    cluster.wait_for_leader(among=[3], timeout=15)
+    cluster.wait_for_leader(among=[3])
 
 
 def test_long_election_timeouts(start_cluster: StartCluster) -> None:
     cluster = start_cluster(election_timeout_ms=(1000, 2000), heartbeat_ms=300)
     status = cluster.status(1).fields
     assert (status["election_timeout_min_ms"], status["heartbeat_ms"]) == (1000, 300)
-    with Client(cluster.nodes) as client:
+    with cluster.client() as client:
         assert client.put("k", "v")
 
 

@@ -9,6 +9,7 @@ import pytest
 from kvcluster import LocalCluster, NodeFailed
 from kvcluster.testing.guard import Guard
 from kvcluster.testing.namespaces import NamespaceNetwork
+from tests.py.support.clusters import PatientCluster
 
 
 def namespaces_available() -> bool:
@@ -36,7 +37,7 @@ def test_partition_works_or_namespaces_are_unavailable() -> None:
         with pytest.raises(NodeFailed, match=r"namespaces (need|cannot)"):
             LocalCluster(network="namespaces").start()
         return
-    with LocalCluster(network="namespaces") as cluster, cluster.client() as client:
+    with PatientCluster(network="namespaces") as cluster, cluster.client() as client:
         client.put("k", "old")
         leader = cluster.wait_for_leader()
         others = [node for node in cluster.ids if node != leader]

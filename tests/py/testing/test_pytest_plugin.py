@@ -22,10 +22,10 @@ FAILING_TEST = """
 from kvcluster.testing import RecordedClient
 
 def test_it_fails(kv_cluster, kv_history):
-    with kv_cluster.client() as plain:
+    with kv_cluster.client(timeout=60) as plain:
         client = RecordedClient(kv_history, plain, process=1)
         client.put("k", "v")
-        kv_cluster.kill(kv_cluster.leader())
+        kv_cluster.kill(kv_cluster.wait_for_leader())
         assert client.get("k") == b"something else"
 """
 
