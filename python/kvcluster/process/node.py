@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import signal
-import socket
 import subprocess
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -14,6 +12,7 @@ from pathlib import Path
 
 from kvcluster.client.directory import Address
 from kvcluster.errors import NodeFailed
+from kvcluster.process.sockets import has_socket, socket_inode
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,20 +192,6 @@ def connected_node(
     processes: Mapping[int, NodeProcess], local: Address, remote: Address
 ) -> int | None:
     """Returns the ID of the node that owns the IPv4 socket with these addresses, if any."""
-    endpoints = [_proc_address(local), _proc_address(remote)]
-    lines = Path("/proc/net/tcp").read_text().splitlines()
-    rows = (line.split() for line in lines if endpoints[0] in line)
-    # sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode
-    sockets = [f"socket:[{row[9]}]" for row in rows if row[1:3] == endpoints]
-    for node, process in list(processes.items()) if sockets else ():
-        with contextlib.suppress(OSError):  # The process has exited.
-            for file in Path(f"/proc/{process.pid}/fd").iterdir():
-                with contextlib.suppress(OSError):  # The descriptor was just closed.
-                    if str(file.readlink()) in sockets:
-                        return node
-    return None
-
-
-def _proc_address(address: Address) -> str:
-    host, port = address
-    return f"{int.from_bytes(socket.inet_aton(host), 'little'):08X}:{port:04X}"
+    inode = socket_inode(local, remote)
+    owners = (node for node, each in list(processes.items()) if has_socket(each.pid, inode))
+    return next(owners, None) if inode else None

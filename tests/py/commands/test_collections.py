@@ -9,6 +9,7 @@ import pytest
 import redis
 
 from kvcluster import Client, CommandError, LocalCluster
+from tests.py.support.clusters import CALL_SECONDS
 
 
 def test_hash_commands(kv: Client) -> None:
@@ -182,7 +183,10 @@ async def test_asyncio_client(kv: Client, shared_cluster: LocalCluster) -> None:
 
 
 async def test_pops_are_exactly_once_across_failover(cluster: LocalCluster) -> None:
-    async with cluster.async_client() as client:
+    # The calls open 200 connections at once, and an attempt waits for all of them.
+    async with cluster.async_client(
+        timeout=2 * CALL_SECONDS, attempt_timeout=CALL_SECONDS
+    ) as client:
         await client.rpush("jobs", *range(200))
         pops = [asyncio.ensure_future(client.lpop("jobs")) for _ in range(200)]
         await pops[0]

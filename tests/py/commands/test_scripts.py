@@ -7,6 +7,8 @@ import pytest
 import redis
 
 from kvcluster import Client, CommandError, LocalCluster
+from tests.py.support.clusters import CALL_SECONDS
+from tests.py.support.timing import cpu_seconds
 
 INCR_SCRIPT = "return redis.call('incrby', KEYS[1], ARGV[1])"
 GET_SCRIPT = "return redis.call('get', KEYS[1])"
@@ -94,7 +96,10 @@ async def test_asyncio_scripts(kv: Client, shared_cluster: LocalCluster) -> None
 
 
 async def test_script_runs_exactly_once_during_failover(cluster: LocalCluster) -> None:
-    async with cluster.async_client() as client:
+    # The calls open 200 connections at once, and an attempt waits for all of them.
+    async with cluster.async_client(
+        timeout=2 * CALL_SECONDS, attempt_timeout=CALL_SECONDS
+    ) as client:
         increment = client.register_script(INCR_SCRIPT)
         await increment(["n"], [0])
         calls = [asyncio.ensure_future(increment(["n"], [1])) for _ in range(200)]
@@ -129,9 +134,15 @@ def test_failed_script_is_applied_only_if_it_wrote(kv: Client, transaction: bool
 @pytest.fixture
 def redis_py(kv: Client, shared_cluster: LocalCluster) -> Iterator[redis.Redis]:
     """A redis-py client of the empty cluster. Afterwards all nodes must have the same data."""
-    port = shared_cluster.port(shared_cluster.wait_for_leader())
-    with redis.Redis(port=port, socket_timeout=60) as client:
+    leader = shared_cluster.wait_for_leader()
+    with shared_cluster.node_client(leader, socket_timeout=None) as client:
+        # The default time limit must suffice on an idle machine, so it applies to the CPU time.
+        [(setting, default_ms)] = client.config_get("max-execution-time-ms").items()
+        client.config_set(setting, 600_000)
+        start = cpu_seconds(shared_cluster, leader)
         yield client
+        client.config_set(setting, default_ms)
+        assert cpu_seconds(shared_cluster, leader) - start < int(default_ms) / 1000
     shared_cluster.assert_hashes_equal()
 
 

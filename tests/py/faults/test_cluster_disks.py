@@ -55,7 +55,7 @@ def test_leader_whose_syncs_hang_is_replaced(cluster: LocalCluster, client: Clie
 @pytest.mark.usefixtures("data_in_memory")
 def test_slow_follower_does_not_slow_others(cluster: LocalCluster, client: Client) -> None:
     slow = follower_of(cluster)
-    cluster.slow_disk(slow, 500)
+    cluster.slow_disk(slow, 800)
     syncs = cluster.disk_counters(slow).by_kind[Operation.SYNC]
     for number in range(100):
         client.put(f"k{number}", "v")
@@ -67,7 +67,7 @@ def test_slow_follower_does_not_slow_others(cluster: LocalCluster, client: Clien
 @pytest.mark.usefixtures("data_in_memory")
 def test_slow_leader_disk_does_not_slow_clients(cluster: LocalCluster, client: Client) -> None:
     leader = cluster.wait_for_leader()
-    cluster.slow_disk(leader, 400)
+    cluster.slow_disk(leader, 800)
     client.put("k", "the sync that reveals the slow disk")
     syncs = cluster.disk_counters(leader).by_kind[Operation.SYNC]
     with cluster.node_client(leader) as node:
@@ -79,6 +79,7 @@ def test_slow_leader_disk_does_not_slow_clients(cluster: LocalCluster, client: C
         assert node.execute_command("WAITAOF", 1, 0, 0)[0] == 1
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_checkpoints_finish_under_load_on_slow_leader_disk(start_cluster: StartCluster) -> None:
     cluster = start_cluster(options={"wal-checkpoint-bytes": 4096})
     leader = cluster.wait_for_leader()

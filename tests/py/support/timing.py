@@ -1,5 +1,6 @@
 """Measures and waits in ways that do not depend on the load of the machine."""
 
+from contextlib import suppress
 from pathlib import Path
 
 from kvcluster import LocalCluster
@@ -13,11 +14,13 @@ SHORT_ELECTION_MS = (150, 300)
 
 def cpu_seconds(cluster: LocalCluster, node: int = 1) -> float:
     """Returns the CPU time of a node, without its storage threads."""
-    return sum(
-        int((thread / "schedstat").read_text().split()[0]) / 1e9
-        for thread in Path(f"/proc/{cluster.pid(node)}/task").iterdir()
-        if (thread / "comm").read_text().strip() not in ("checkpointer", "wal-writer")
-    )
+    total_ns = 0
+    for thread in Path(f"/proc/{cluster.pid(node)}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):  # The thread has exited.
+            if (thread / "comm").read_text().strip() not in ("checkpointer", "wal-writer"):
+                total_ns += int((thread / "schedstat").read_text().split()[0])
+    assert total_ns > 0, "the kernel reports no CPU times"
+    return total_ns / 1e9
 
 
 def wait_for_log(cluster: LocalCluster, node: int, text: str) -> None:

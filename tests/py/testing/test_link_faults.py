@@ -1,5 +1,6 @@
 """The link fault model, the proxy, and real nodes on faulty links."""
 
+import os
 import socket
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.client.directory import Address
 from kvcluster.client.retry import NO_REPLY
+from kvcluster.process.sockets import has_socket, socket_inode
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from tests.py.support.clusters import StartCluster
@@ -62,6 +64,20 @@ def test_faults_are_deterministic_per_seed() -> None:
 def test_invalid_link_quality_is_rejected(invalid: dict[str, float]) -> None:
     with pytest.raises(ValueError):
         LinkQuality(**invalid)
+
+
+@pytest.mark.parametrize("has_sock_diag", [True, False])
+def test_owner_of_connection_is_found(monkeypatch: pytest.MonkeyPatch, has_sock_diag: bool) -> None:
+    if not has_sock_diag:
+        monkeypatch.setattr(socket, "AF_NETLINK", socket.AF_UNSPEC)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        with socket.create_connection(server.getsockname()) as client:
+            addresses = client.getsockname(), client.getpeername()
+            inode = socket_inode(*addresses)
+            assert inode == os.fstat(client.fileno()).st_ino
+            assert has_socket(os.getpid(), inode)
+            assert not has_socket(os.getppid(), inode)
+        assert socket_inode(*addresses) == 0
 
 
 def add_routes(proxy: LinkProxy, target: socket.socket) -> int:
