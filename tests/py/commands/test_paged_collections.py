@@ -108,16 +108,19 @@ def test_checkpoints_and_hash_checks_progress_under_page_writes(
     cluster.assert_hashes_equal()
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_info_reports_pending_lazy_free(
     start_cluster: StartCluster,
 ) -> None:
-    cluster = start_cluster(nodes=1, faults=False)
+    cluster = start_cluster(nodes=1)
     with cluster.node_client(1) as client:
         for _ in range(20):
             client.rpush("list", *[bytes(600)] * 2000)  # each fills a page
         assert cluster.info(1)["lazyfree_pending_objects"] == "0"
-        _, info = client.pipeline(transaction=False).delete("list").info().execute()
-    assert info["lazyfree_pending_objects"] > 0
+        cluster.slow_disk(1, 1000)  # Freeing the pages takes several syncs.
+        client.delete("list")
+    assert int(cluster.info(1)["lazyfree_pending_objects"]) > 0
+    cluster.heal_disk(1)
     cluster.wait_for(
         lambda: cluster.info(1)["lazyfree_pending_objects"] == "0", what="lazy free to finish"
     )

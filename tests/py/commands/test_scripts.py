@@ -137,12 +137,13 @@ def redis_py(kv: Client, shared_cluster: LocalCluster) -> Iterator[redis.Redis]:
     leader = shared_cluster.wait_for_leader()
     with shared_cluster.node_client(leader, socket_timeout=None) as client:
         # The default time limit must suffice on an idle machine, so it applies to the CPU time.
-        [(setting, default_ms)] = client.config_get("max-execution-time-ms").items()
+        setting = "max-execution-time-ms"
+        default_ms = int(client.config_get(setting)[setting])
         client.config_set(setting, 600_000)
         start = cpu_seconds(shared_cluster, leader)
         yield client
         client.config_set(setting, default_ms)
-        assert cpu_seconds(shared_cluster, leader) - start < int(default_ms) / 1000
+        assert cpu_seconds(shared_cluster, leader) - start < default_ms / 1000
     shared_cluster.assert_hashes_equal()
 
 

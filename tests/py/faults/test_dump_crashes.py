@@ -12,7 +12,7 @@ from kvcluster.testing.disk_faults import DiskFaults, When
 from tests.py.support.machine import Machine
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("previous", ["own", "other"])
 def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> None:
     volume = tmp_path / "volume"

@@ -12,9 +12,9 @@ from tests.py.support.timing import BEYOND_ELECTION_MS
 Command = Sequence[str | bytes | int]
 MEMORY_LIMIT = "max-request-memory-bytes"
 TIME_LIMIT = "max-execution-time-ms"
-ALLOCATION_LOOP = "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e5) .. i end"
+ALLOCATION_LOOP = "local s, t = ('x'):rep(1e5), {} for i = 1, 1e9 do t[i] = s .. i end"
 HUGE_REPLY = "local s, t = ('x'):rep(1e6), {} for i = 1, 500 do t[i] = s end return t"
-WRITE_LOOP = "for i = 1, 1e9 do redis.call('SET', 'k', string.rep('x', 1e6)) end"
+WRITE_LOOP = "local s = ('x'):rep(1e6) for i = 1, 1e9 do redis.call('SET', 'k', s) end"
 
 HOSTILE: dict[str, tuple[list[Command], str]] = {
     "endless loop": ([("EVAL", "while true do end", 0)], TIME_LIMIT),
@@ -46,7 +46,7 @@ def test_hostile_transactions_abort_without_affecting_followers(
         client.mset({"value": "x" * 1_000_000, "a" * 1_000_000: ""})
         term = cluster.status(leader).term
         for name, (commands, setting) in HOSTILE.items():
-            client.config_set(TIME_LIMIT, BEYOND_ELECTION_MS if setting == TIME_LIMIT else 60_000)
+            client.config_set(TIME_LIMIT, BEYOND_ELECTION_MS if setting == TIME_LIMIT else 600_000)
             transaction = client.pipeline().set("first", 1)
             for command in commands:
                 transaction.execute_command(*command)

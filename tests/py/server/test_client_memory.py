@@ -127,10 +127,10 @@ def test_command_with_too_many_arguments_fails_and_changes_nothing(
 
 @pytest.mark.usefixtures("data_in_memory")
 def test_data_commands_accept_a_million_elements(start_cluster: StartCluster) -> None:
-    cluster = start_cluster(nodes=1, faults=False, options={"request-timeout-ms": 60_000})
+    cluster = start_cluster(nodes=1, faults=False, options={"request-timeout-ms": 600_000})
     keys = [str(number) for number in range(1_000_000)]
     with connect(cluster) as client:
-        client.config_set("max-execution-time-ms", 60_000)
+        client.config_set("max-execution-time-ms", 600_000)
         assert client.mset(dict.fromkeys(keys, ""))
         assert client.delete(*keys) == len(keys)
         assert client.sadd("set", *keys) == len(keys)

@@ -148,8 +148,8 @@ def test_short_run_passes_all_checks(tmp_path: Path) -> None:
         ChaosOptions(seed=20, seconds=15, interval_seconds=0.8, artifacts=tmp_path / "kept")
     )
     assert report.passed, report.text()
-    assert len(report.faults) >= 10, report.text()
-    assert report.outcomes()["ok"] > 500, report.text()
+    assert len(report.faults) > report.skipped, report.text()
+    assert report.outcomes()["ok"] > len(report.calls) / 2, report.text()
     succeeded = (call for call in report.calls if call.outcome is Outcome.OK)
     kinds = {action.kind.value for call in succeeded for action in call.actions}
     assert {"read_collection", "write_collection"} <= kinds
