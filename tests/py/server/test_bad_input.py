@@ -7,13 +7,14 @@ import pytest
 import redis
 
 from tests.py.support.clusters import StartCluster
+from tests.py.support.timing import BEYOND_ELECTION_MS
 
 Command = Sequence[str | bytes | int]
 MEMORY_LIMIT = "max-request-memory-bytes"
 TIME_LIMIT = "max-execution-time-ms"
-ALLOCATION_LOOP = "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e5) .. i end"
+ALLOCATION_LOOP = "local s, t = ('x'):rep(1e5), {} for i = 1, 1e9 do t[i] = s .. i end"
 HUGE_REPLY = "local s, t = ('x'):rep(1e6), {} for i = 1, 500 do t[i] = s end return t"
-WRITE_LOOP = "for i = 1, 1e9 do redis.call('SET', 'k', string.rep('x', 1e6)) end"
+WRITE_LOOP = "local s = ('x'):rep(1e6) for i = 1, 1e9 do redis.call('SET', 'k', s) end"
 
 HOSTILE: dict[str, tuple[list[Command], str]] = {
     "endless loop": ([("EVAL", "while true do end", 0)], TIME_LIMIT),
@@ -33,18 +34,19 @@ def peak_memory_mib(pid: int) -> int:
     return int(status.split("VmHWM:")[1].split()[0]) >> 10
 
 
+@pytest.mark.usefixtures("data_in_memory")
 def test_hostile_transactions_abort_without_affecting_followers(
     start_cluster: StartCluster,
 ) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
     follower = leader % 3 + 1
-    with redis.Redis(port=cluster.port(leader), socket_timeout=None) as client:
+    with cluster.node_client(leader, socket_timeout=None) as client:
         client.sadd("set", *(f"{i:0100}" for i in range(20_000)))
         client.mset({"value": "x" * 1_000_000, "a" * 1_000_000: ""})
         term = cluster.status(leader).term
         for name, (commands, setting) in HOSTILE.items():
-            client.config_set(TIME_LIMIT, 300 if setting == TIME_LIMIT else 60_000)
+            client.config_set(TIME_LIMIT, BEYOND_ELECTION_MS if setting == TIME_LIMIT else 600_000)
             transaction = client.pipeline().set("first", 1)
             for command in commands:
                 transaction.execute_command(*command)

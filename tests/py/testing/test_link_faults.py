@@ -1,5 +1,6 @@
 """The link fault model, the proxy, and real nodes on faulty links."""
 
+import os
 import socket
 
 import pytest
@@ -7,10 +8,14 @@ import pytest
 from kvcluster import Client, LocalCluster
 from kvcluster.client.directory import Address
 from kvcluster.client.retry import NO_REPLY
+from kvcluster.process.sockets import has_socket, socket_inode
 from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import forked_child
+from tests.py.support.timing import BEYOND_ELECTION_MS
+
+pytestmark = pytest.mark.usefixtures("data_in_memory")
 
 
 def test_fault_free_link_passes_data_unchanged() -> None:
@@ -59,6 +64,20 @@ def test_faults_are_deterministic_per_seed() -> None:
 def test_invalid_link_quality_is_rejected(invalid: dict[str, float]) -> None:
     with pytest.raises(ValueError):
         LinkQuality(**invalid)
+
+
+@pytest.mark.parametrize("has_sock_diag", [True, False])
+def test_owner_of_connection_is_found(monkeypatch: pytest.MonkeyPatch, has_sock_diag: bool) -> None:
+    if not has_sock_diag:
+        monkeypatch.setattr(socket, "AF_NETLINK", socket.AF_UNSPEC)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        with socket.create_connection(server.getsockname()) as client:
+            addresses = client.getsockname(), client.getpeername()
+            inode = socket_inode(*addresses)
+            assert inode == os.fstat(client.fileno()).st_ino
+            assert has_socket(os.getpid(), inode)
+            assert not has_socket(os.getppid(), inode)
+        assert socket_inode(*addresses) == 0
 
 
 def add_routes(proxy: LinkProxy, target: socket.socket) -> int:
@@ -174,9 +193,7 @@ def test_link_records_arrival_times(cluster: LocalCluster, client: Client) -> No
     before = len(cluster.arrivals(leader, follower))
     client.put("k", "v")
     cluster.wait_for(
-        lambda: len(cluster.arrivals(leader, follower)) > before,
-        what="waiting for an arrival",
-        timeout=20.0,
+        lambda: len(cluster.arrivals(leader, follower)) > before, what="waiting for an arrival"
     )
     arrivals = cluster.arrivals(leader, follower)
     assert arrivals == sorted(arrivals)
@@ -194,8 +211,8 @@ def test_large_values_on_slow_links_cause_no_election(
 ) -> None:
     """Heartbeats queue behind entries, so a partial frame must count as a heartbeat."""
     term = cluster.status(cluster.wait_for_leader()).term
-    cluster.bandwidth(1_250_000)
-    for number in range(5):
+    cluster.bandwidth(1_000_000 / (BEYOND_ELECTION_MS / 1000))
+    for number in range(2):
         client.put(f"k{number}", b"x" * 1_000_000)
     assert cluster.status(cluster.wait_for_leader()).term == term
 
@@ -219,7 +236,6 @@ def test_ring_partition_converges_after_heal(start_cluster: StartCluster) -> Non
     cluster.wait_for(
         lambda: {status.role for status in cluster.statuses().values()} != {"leader", "follower"},
         what="a role change caused by the ring partition",
-        timeout=10,
     )
     cluster.heal()
     cluster.wait_for_leader()
