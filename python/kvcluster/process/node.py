@@ -7,6 +7,7 @@ import json
 import os
 import signal
 import socket
+import struct
 import subprocess
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -14,6 +15,9 @@ from pathlib import Path
 
 from kvcluster.client.directory import Address
 from kvcluster.errors import NodeFailed
+
+_NETLINK_SOCK_DIAG = 4
+_SOCK_DIAG_BY_FAMILY = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,18 +197,46 @@ def connected_node(
     processes: Mapping[int, NodeProcess], local: Address, remote: Address
 ) -> int | None:
     """Returns the ID of the node that owns the IPv4 socket with these addresses, if any."""
-    endpoints = [_proc_address(local), _proc_address(remote)]
-    lines = Path("/proc/net/tcp").read_text().splitlines()
-    rows = (line.split() for line in lines if endpoints[0] in line)
-    # sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode
-    sockets = [f"socket:[{row[9]}]" for row in rows if row[1:3] == endpoints]
-    for node, process in list(processes.items()) if sockets else ():
+    inode = _query_inode(local, remote)
+    if inode is None:
+        inode = _search_inode(local, remote)
+    files: list[tuple[int, Path, int]] = []
+    for node, process in list(processes.items()) if inode else ():
         with contextlib.suppress(OSError):  # The process has exited.
-            for file in Path(f"/proc/{process.pid}/fd").iterdir():
-                with contextlib.suppress(OSError):  # The descriptor was just closed.
-                    if str(file.readlink()) in sockets:
-                        return node
+            directory = Path(f"/proc/{process.pid}/fd")
+            files += [(int(file.name), file, node) for file in directory.iterdir()]
+    for _, file, node in sorted(files, reverse=True):  # A new socket tends to have a high number.
+        with contextlib.suppress(OSError):  # The descriptor was just closed.
+            if str(file.readlink()) == f"socket:[{inode}]":
+                return node
     return None
+
+
+def _query_inode(local: Address, remote: Address) -> int | None:
+    """Looks up one socket with sock_diag(7). Returns None if the kernel reports an error."""
+    hosts = socket.inet_aton(local[0]), socket.inet_aton(remote[0])
+    # An inet_diag_req_v2 for any state, interface and cookie.
+    request = struct.pack(
+        "!BB2xiHH16s16s4xq", socket.AF_INET, socket.IPPROTO_TCP, -1, local[1], remote[1], *hosts, -1
+    )
+    header = struct.pack("=IHH8x", 16 + len(request), _SOCK_DIAG_BY_FAMILY, 1)  # NLM_F_REQUEST
+    with (
+        contextlib.suppress(OSError),
+        socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel,
+    ):
+        kernel.send(header + request)
+        kind, inode = struct.unpack_from("=4xH78xI", kernel.recv(4096).ljust(88))
+        if kind == _SOCK_DIAG_BY_FAMILY:
+            return int(inode)
+    return None
+
+
+def _search_inode(local: Address, remote: Address) -> int:
+    """Lists all sockets, which on a busy machine can outlast the handshake of two nodes."""
+    endpoints = f"{_proc_address(local)} {_proc_address(remote)}"
+    lines = Path("/proc/net/tcp").read_text().splitlines()
+    # sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode
+    return max((int(line.split()[9]) for line in lines if endpoints in line), default=0)
 
 
 def _proc_address(address: Address) -> str:
