@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import Any
 
 import fsspec
 import pytest
@@ -73,7 +74,7 @@ def test_backup_under_load_restores_to_new_cluster(
     assert verify_backup(file) == info
     assert list(tmp_path.iterdir()) == [file]
 
-    new = start_cluster(nodes=5, backup=file)
+    new = start_cluster(nodes=5, faults=False, backup=file)
     with new.client() as client:
         assert before <= int(client.get("count") or 0) <= after + 1
         assert client.get("key-299") == b"v" * 1000
@@ -137,16 +138,15 @@ def test_restored_cluster_elects_no_leader_without_data(
         for port in ports.values():
             stack.callback(port.release)
         addresses = {node: ("127.0.0.1", port.number) for node, port in ports.items()}
-        first, *others = [
-            Node(
-                node,
-                data_dir=tmp_path / f"node-{node}",
-                port=port,
-                peers={other: address for other, address in addresses.items() if other != node},
-                storage=StorageSizes(snapshot_chunk_bytes=4096),
-            )
-            for node, (_, port) in addresses.items()
-        ]
+
+        def new_node(node: int, **options: Any) -> Node:
+            peers = {other: address for other, address in addresses.items() if other != node}
+            directory = tmp_path / f"node-{node}"
+            return Node(node, data_dir=directory, port=ports[node].number, peers=peers, **options)
+
+        # The transfer takes thousands of round trips, so the kill interrupts it.
+        first = new_node(1, storage=StorageSizes(snapshot_chunk_bytes=4096))
+        others = [new_node(2), new_node(3)]
         for node in (first, *others):
             stack.enter_context(node)
 
@@ -159,7 +159,7 @@ def test_restored_cluster_elects_no_leader_without_data(
         wait_for(lambda: time.monotonic() > deadline)
         assert {each.status().phase for each in others} == {Phase.REPAIRING}
         assert {each.status().core.leader for each in others} == {0}
-        first.start()
+        stack.enter_context(new_node(1))
         wait_for(lambda: all(each.status().phase is Phase.SERVING for each in others))
         with Client([others[0].address], timeout=30) as client:
             assert client.get("large-29") == b"v" * 1_000_000

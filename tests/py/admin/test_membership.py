@@ -198,6 +198,7 @@ def test_cli_replaces_and_removes_members(start_cluster: StartCluster, tmp_path:
         address = re.findall(r"127\.0\.0\.1:\d+", node.stdout.readline())[0]
         assert run(f"member add {address} --dry-run") == "the members will be 1, 2, 3, 4\n"
         assert address in run(f"member replace 1 {address}")
+        cluster.wait_for_removal(1)  # Its exit could interrupt the next command.
         assert address not in run("member remove 4")
     assert cluster.address(2) in run("member list")
     assert "no member supports a higher one" in run("upgrade status")

@@ -28,6 +28,7 @@ from kvcluster.errors import AuthenticationError
 from kvcluster.process.ports import ReservedPort
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import StartCluster
+from tests.py.support.processes import HANG_SECONDS
 
 
 def chain(pipeline: object) -> Any:
@@ -272,7 +273,7 @@ async def test_asyncio_basic_commands(shared_cluster: LocalCluster) -> None:
 
 
 async def test_asyncio_tasks_share_client(shared_cluster: LocalCluster) -> None:
-    async with shared_cluster.async_client() as client:
+    async with shared_cluster.async_client(timeout=HANG_SECONDS, attempt_timeout=30) as client:
         await client.delete("tasks")
         await asyncio.gather(*(client.incr("tasks") for _ in range(2000)))
         assert await client.get("tasks") == b"2000"

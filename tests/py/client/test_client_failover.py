@@ -92,7 +92,7 @@ def test_increments_are_exact_through_twenty_kills(cluster: LocalCluster) -> Non
 
 @pytest.mark.parametrize("cancelled", [0, 80])
 async def test_only_cancelled_tasks_are_cancelled(cluster: LocalCluster, cancelled: int) -> None:
-    async with cluster.async_client(timeout=60) as client:
+    async with cluster.async_client(timeout=60, attempt_timeout=30) as client:
         counts = [0] * 200
         stop = False
 

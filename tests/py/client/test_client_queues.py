@@ -103,6 +103,6 @@ def test_each_blocking_pop_returns_its_element(shared_cluster: LocalCluster) -> 
 
 
 async def test_blocked_tasks_do_not_starve_write(shared_cluster: LocalCluster) -> None:
-    async with shared_cluster.async_client(db=3) as client:
+    async with shared_cluster.async_client(db=3, attempt_timeout=15) as client:
         pops = [client.blpop("jobs", 60) for _ in range(100)]
         assert all(await asyncio.gather(*pops, client.rpush("jobs", *range(100))))
