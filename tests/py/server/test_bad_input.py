@@ -12,7 +12,8 @@ from tests.py.support.timing import BEYOND_ELECTION_MS
 Command = Sequence[str | bytes | int]
 MEMORY_LIMIT = "max-request-memory-bytes"
 TIME_LIMIT = "max-execution-time-ms"
-ALLOCATION_LOOP = "local s, t = ('x'):rep(1e5), {} for i = 1, 1e9 do t[i] = s .. i end"
+# The strings differ at their start, because Lua compares each with those that have the same hash.
+ALLOCATION_LOOP = "local s, t = ('x'):rep(1e5), {} for i = 1, 1e9 do t[i] = i .. s end"
 HUGE_REPLY = "local s, t = ('x'):rep(1e6), {} for i = 1, 500 do t[i] = s end return t"
 WRITE_LOOP = "local s = ('x'):rep(1e6) for i = 1, 1e9 do redis.call('SET', 'k', s) end"
 

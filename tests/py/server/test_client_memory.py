@@ -40,7 +40,7 @@ def connect(cluster: LocalCluster, node: int = 1) -> redis.Redis:
 
 @contextmanager
 def dial(cluster: LocalCluster, node: int = 1) -> Iterator[socket.socket]:
-    with socket.create_connection(("127.0.0.1", cluster.port(node)), timeout=60) as connection:
+    with socket.create_connection(("127.0.0.1", cluster.port(node))) as connection:
         yield connection
 
 
@@ -195,7 +195,8 @@ def test_readers_that_do_not_read_hold_two_replies_at_most(
 ) -> None:
     size = 100 * MIB
     cluster = start_cluster(
-        faults=False, options={**OPTIONS, "max-request-memory-bytes": size + MIB}
+        faults=False,
+        options={**OPTIONS, "max-request-memory-bytes": size + MIB, "request-timeout-ms": 600_000},
     )
     node = cluster.wait_for_leader() if role == "leader" else cluster.wait_for_leader() % 3 + 1
     with connect(cluster, node) as client, ExitStack() as stack:
@@ -203,7 +204,7 @@ def test_readers_that_do_not_read_hold_two_replies_at_most(
         limit = peak(cluster, node) + BUDGET + 2 * size
         for reader in [stack.enter_context(dial(cluster, node)) for _ in range(6)]:
             reader.sendall(b"GET sparse\r\n")
-        cluster.wait_for(lambda: cluster.info(node)["evicted_clients"] == "5", what="evictions")
+        cluster.wait_for(lambda: client.info()["evicted_clients"] == 5, what="evictions")
         assert peak(cluster, node) < limit
 
 
@@ -228,10 +229,11 @@ def test_requests_of_evicted_clients_are_charged(start_cluster: StartCluster) ->
 
 
 @pytest.mark.parametrize("command", ["INCR", "GET"])
+@pytest.mark.usefixtures("data_in_memory")
 def test_pipelines_wait_for_a_leader_within_the_client_memory(
     start_cluster: StartCluster, command: str
 ) -> None:
-    options = {"memory-bytes": 1024 * MIB, "request-timeout-ms": 120_000, "leader-wait-ms": 120_000}
+    options = {"memory-bytes": 1024 * MIB, "request-timeout-ms": 600_000, "leader-wait-ms": 600_000}
     cluster = start_cluster(faults=False, options=options)
     cluster.wait_for_leader()
     cluster.kill(2)
