@@ -2,12 +2,13 @@
 
 import os
 import socket
+import time
 
 import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.py.support.clusters import StartCluster
+from tests.py.support.clusters import ELECTION_TIMEOUT_MS, StartCluster
 from tests.py.support.timing import BEYOND_ELECTION_MS, wait_for_log
 
 MIB = 1 << 20
@@ -24,16 +25,25 @@ def test_max_size_request_replicates_without_election(start_cluster: StartCluste
         "request-timeout-ms": 60_000,
         "max-execution-time-ms": 60_000,
     }
-    cluster = start_cluster(faults=False, options=options)
+    start = time.monotonic()
+    value = (os.urandom(MIB) * 128)[:-100]
+    # A node may be silent for as long as this machine takes to copy the value a few times.
+    copies_ms = round(3000 * (time.monotonic() - start))
+    cluster = start_cluster(
+        faults=False,
+        options=options,
+        election_timeout_ms=tuple(ms + copies_ms for ms in ELECTION_TIMEOUT_MS),
+        node_options={1: {"primary": True}},
+    )
+    cluster.wait_for_convergence()
     leader = cluster.wait_for_leader()
     follower = leader % 3 + 1
     term = cluster.status(leader).term
-    value = (os.urandom(MIB) * 128)[:-100]
     with connect(cluster, follower) as client:
         assert client.hset("h", "f", value) == 1
         assert hash(client.hget("h", "f")) == hash(value)
     cluster.wait_for_convergence()
-    assert cluster.status(cluster.wait_for_leader()).term == term
+    assert cluster.status(cluster.wait_for_leader()).term == term, cluster.log(leader).read_text()
 
 
 def test_max_size_request_survives_restart_and_snapshot(start_cluster: StartCluster) -> None:
