@@ -15,5 +15,6 @@ kv_test(node
     peers_links_test.cpp
     peers_membership_test.cpp
     quota_test.cpp
+    rare_faults_test.cpp
     repair_test.cpp
   DEPENDS node disk)
