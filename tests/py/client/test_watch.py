@@ -3,9 +3,11 @@
 import asyncio
 import contextlib
 import itertools
+import socket
 import threading
 import time
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -20,6 +22,7 @@ from kvcluster import (
 )
 from kvcluster.asyncio import Client as AsyncClient
 from kvcluster.client.cluster import Cluster
+from kvcluster.client.redis_versions import NO_DRIVER_INFO
 from kvcluster.client.retry import Policy
 from kvcluster.client.watch_state import WatchState
 from kvcluster.errors import ConnectionLost
@@ -344,6 +347,34 @@ async def test_asyncio_watch_survives_failover(cluster: LocalCluster) -> None:
     assert values == list(range(1, 41))
 
 
+def test_slow_push_does_not_time_out() -> None:
+    """A fake node sends one push, which takes longer than `attempt_timeout`."""
+    push = b">4\r\n$8\r\nkv.watch\r\n$1\r\nk\r\n:1\r\n*1\r\n*3\r\n$3\r\nput\r\n$1\r\nk\r\n$40\r\n"
+    push += b"v" * 40 + b"\r\n"
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as other:
+
+        def handshake() -> socket.socket:
+            node, _ = server.accept()
+            node.recv(1000)  # KV.HELLO
+            node.sendall(b"+OK\r\n")
+            node.recv(1000)  # HELLO
+            node.sendall(b"%1\r\n+proto\r\n:3\r\n")
+            node.recv(1000)  # KV.NODES, KV.WATCH
+            node.sendall(b"*0\r\n:1\r\n")
+            return node
+
+        accepted = other.submit(handshake)
+        client = Client([server.getsockname()], attempt_timeout=2, driver_info=NO_DRIVER_INFO)
+        with client, client.watch_prefix("k") as watch, accepted.result() as node:
+            for offset in range(len(push) - 1):
+                node.sendall(push[offset : offset + 1])
+                assert watch.poll(0.05) is None
+            node.sendall(push[-1:])
+            change = watch.poll(20.0)
+    assert change is not None
+    assert change.value == b"v" * 40
+
+
 async def test_asyncio_nonblocking_poll_decodes_change(shared_cluster: LocalCluster) -> None:
     client = shared_cluster.async_client(protocol=2, decode_responses=True)
     async with client, client.watch_prefix("poll") as watch, asyncio.timeout(30):
@@ -384,7 +415,7 @@ def test_watch_resumes_on_discovered_node() -> None:
     assert state.on_connect(None)[1] == (b"KV.WATCH", b"p", b"FROM", b"7")
 
 
-def test_slow_push_does_not_time_out() -> None:
+def test_each_byte_of_a_push_restarts_the_timeout() -> None:
     watch = EstablishedWatch()
     for byte in b">4 $8 kv.watch $1 p :7 *1 *3 $3 put $1 p $5 value ".replace(b" ", b"\r\n"):
         watch.now += 0.9 * watch.state.policy.attempt_timeout

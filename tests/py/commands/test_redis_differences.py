@@ -80,18 +80,20 @@ def is_defined(command: list[str], redis: Server) -> bool:
     return not isinstance(members, list) or members == sorted(members)
 
 
-def round_ttls(reply: Any) -> Any:
-    """Undoes the time since the TTLs were set. They are all multiples of 100 seconds."""
+def round_ttls(reply: Any, age: int) -> Any:
+    """Adds back up to `age` seconds to the TTLs, which all start as multiples of 100 seconds."""
     if isinstance(reply, list):
-        return [round_ttls(item) for item in reply]
+        return [round_ttls(item, age) for item in reply]
     if isinstance(reply, bytes):  # A script may return a number as text.
-        return re.sub(rb"-?\d+", lambda number: b"%d" % round_ttls(int(number[0])), reply)
-    return reply + -reply % 100 if isinstance(reply, int) and reply > 10 else reply
+        return re.sub(rb"-?\d+", lambda number: b"%d" % round_ttls(int(number[0]), age), reply)
+    if isinstance(reply, int) and reply > 10 and -reply % 100 <= age:
+        return reply + -reply % 100
+    return reply
 
 
 def run_seed(seed: int, cluster: Server, redis: Server) -> list[str]:
     """Runs the commands of one seed. Returns one line per difference."""
-    commands = Commands(seed)
+    commands, start = Commands(seed), time.monotonic()
     differences = []
     for server in (cluster, redis):
         server.call(["FLUSHALL"])
@@ -101,7 +103,8 @@ def run_seed(seed: int, cluster: Server, redis: Server) -> list[str]:
         for command in batch:
             actual, expected = cluster.call(command), redis.call(command)
             if any("TTL" in each for each in batch):
-                actual, expected = round_ttls([actual, expected])
+                age = round(time.monotonic() - start + 0.2)  # The cluster's clock may lag.
+                actual, expected = round_ttls([actual, expected], age)
             if returns_scores:
                 actual, expected = without_negative_zero([actual, expected])
             if not replies_match(actual, expected):

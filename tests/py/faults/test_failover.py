@@ -67,6 +67,7 @@ def test_median_failover_is_under_300_ms(
             writable_ms.append((time.monotonic() - start) * 1000)
             failover = failover_after(cluster, killed)
             assert failover.detected_by == "leader_lost"
+            assert failover.elected_ms < 1000
             elected_ms.append(failover.elected_ms)
             cluster.restart(killed)
             cluster.wait_for_convergence()
@@ -92,12 +93,13 @@ def test_paused_leader_is_replaced(cluster: LocalCluster, client: Client) -> Non
 
 
 def test_at_most_one_leader_per_term(cluster: LocalCluster) -> None:
+    def is_logged() -> bool:
+        term = cluster.status(cluster.wait_for_leader()).term
+        return term in leaders_by_term(cluster.timeline())
+
     for _ in range(3):
-        leader = cluster.wait_for_leader()
-        cluster.kill(leader)
-        failover_after(cluster, leader)
-        cluster.restart(leader)
-        cluster.wait_for_convergence()
+        cluster.restart(cluster.wait_for_leader())
+        cluster.wait_for(is_logged, what="the new leader's log line")
     cluster.wait_for_convergence()
     by_term = leaders_by_term(cluster.timeline())
     assert len(by_term) >= 3

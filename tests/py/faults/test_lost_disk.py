@@ -9,6 +9,7 @@ import redis
 
 from kvcluster import LocalCluster
 from tests.py.support.clusters import StartCluster, phase
+from tests.py.support.timing import BEYOND_ELECTION_MS
 
 FAST_REPLACEMENT = {"replace-lost-disk-seconds": 1}
 
@@ -115,6 +116,7 @@ def test_copied_data_directory_is_rejected(start_cluster: StartCluster, tmp_path
             term = cluster.status(member).term
             for number in range(100):
                 client.put(f"k{number}", "v")
+            assert not client.xread({"silent": 0}, block=BEYOND_ELECTION_MS)
             cluster.assert_hashes_equal()
             assert cluster.status(member).term == term
         finally:

@@ -15,7 +15,7 @@ def leader_and_followers(cluster: LocalCluster) -> tuple[int, list[int]]:
 
 def assert_not_served(cluster: LocalCluster, node: int, *command: str) -> None:
     """Uses plain redis-py, because `Client` would fail over to the majority."""
-    with cluster.node_client(node, socket_timeout=3) as client:
+    with cluster.node_client(node) as client:
         assert client.execute_command("KV.HELLO")
         with pytest.raises(redis.RedisError):
             client.execute_command(*command)

@@ -97,7 +97,9 @@ def test_invalid_client_id_is_a_usage_error(shared_cluster: LocalCluster) -> Non
 
 
 def test_piped_chat_fails_fast_if_the_node_is_unreachable(reserved_port: int) -> None:
-    result = capture(*KVCLUSTER, "chat", "--port", reserved_port, stdin="Hello\n")
+    result = capture(
+        *KVCLUSTER, "chat", "--port", reserved_port, stdin="Hello\n", timeout=TIMEOUT_SECONDS
+    )
     assert result.returncode == 3
     assert f"127.0.0.1:{reserved_port} does not respond; nothing was sent" in result.stderr
 

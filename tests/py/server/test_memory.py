@@ -177,7 +177,7 @@ def test_write_stall_does_not_stop_reads(start_cluster: StartCluster) -> None:
         try:
             cluster.wait_for(lambda: int(cluster.info(leader)["write_stalls"]) > 0, what="a stall")
             for node in 10 * cluster.ids:
-                with cluster.node_client(node) as reader:
+                with cluster.node_client(node, socket_timeout=5) as reader:
                     assert reader.exists("0:0")
             assert not writer.done()
         finally:

@@ -2,7 +2,6 @@
 
 import json
 import socket
-import statistics
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from urllib.request import urlopen
@@ -46,7 +45,7 @@ def test_infinite_loop_causes_no_election(
 def test_slow_pipeline_does_not_starve_other_clients(
     start_cluster: StartCluster, command: str, on_leader: bool, fast_scripts: int
 ) -> None:
-    cluster = start_cluster(faults=False, options={TIME_LIMIT: 50})
+    cluster = start_cluster(faults=False, options={TIME_LIMIT: 100})
     leader = cluster.wait_for_leader()
     port = cluster.port(leader if on_leader else leader % 3 + 1)
     with socket.create_connection(("127.0.0.1", port)) as looping, redis.Redis(port=port) as other:
@@ -64,8 +63,7 @@ def test_slow_pipeline_does_not_starve_other_clients(
             other.set("k", "v")
             return completed_scripts() - before
 
-        # The scripts also advance while this process is stalled.
-        assert statistics.median(scripts_during_write() for _ in range(3)) < 20
+        assert max(scripts_during_write() for _ in range(3)) < 20
         assert completed_scripts() < fast_scripts + 100, (
             "most of the pipeline must still be pending"
         )

@@ -30,6 +30,7 @@ from tests.campaigns.harness.processes import wait_until
 from tests.py.support.both_clients import both_clients, maybe_await, using
 from tests.py.support.clusters import PatientCluster, StartCluster
 from tests.py.support.processes import kvcluster
+from tests.py.support.timing import SHORT_ELECTION_MS
 
 pytestmark = pytest.mark.usefixtures("no_system_cas")
 
@@ -291,12 +292,14 @@ def test_optional_tls_accepts_plaintext_clients(
         assert tls.get("k") == b"v"
 
 
-def test_concurrent_handshakes_cause_no_election(tls_cluster: LocalCluster) -> None:
-    term = tls_cluster.status(1).term
+@pytest.mark.usefixtures("data_in_memory")
+def test_concurrent_handshakes_cause_no_election(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(faults=False, tls=True, election_timeout_ms=SHORT_ELECTION_MS)
+    term = cluster.status(1).term
 
     async def read() -> list[bytes | str | None]:
         clients = [
-            tls_cluster.async_client(timeout=60, attempt_timeout=30) for _ in range(CLIENT_COUNT)
+            cluster.async_client(timeout=60, attempt_timeout=30) for _ in range(CLIENT_COUNT)
         ]
         try:
             return await asyncio.gather(*(client.get("nothing") for client in clients))
@@ -304,7 +307,7 @@ def test_concurrent_handshakes_cause_no_election(tls_cluster: LocalCluster) -> N
             await asyncio.gather(*(client.aclose() for client in clients))
 
     assert asyncio.run(read()) == [None] * CLIENT_COUNT
-    assert tls_cluster.status(1).term == term
+    assert cluster.status(1).term == term
 
 
 # --- Rejected clients ---

@@ -8,7 +8,7 @@ from tests.py.support.clusters import ELECTION_TIMEOUT_MS
 
 # A leader that is silent for this long loses its term.
 BEYOND_ELECTION_MS = ELECTION_TIMEOUT_MS[1] + 500
-# For tests that wait out election timeouts, and tolerate an election at any time.
+# The default of a node, for tests that wait out election timeouts or must notice a short stall.
 SHORT_ELECTION_MS = (150, 300)
 
 

@@ -13,7 +13,7 @@ from kvcluster.testing.link_faults import NO_FAULTS, Channel, LinkQuality
 from kvcluster.testing.link_proxy import LinkProxy
 from tests.py.support.clusters import StartCluster
 from tests.py.support.processes import forked_child
-from tests.py.support.timing import BEYOND_ELECTION_MS
+from tests.py.support.timing import BEYOND_ELECTION_MS, SHORT_ELECTION_MS
 
 pytestmark = pytest.mark.usefixtures("data_in_memory")
 
@@ -170,18 +170,22 @@ def test_writes_succeed_despite_delay_and_jitter(cluster: LocalCluster, client: 
     assert cluster.assert_hashes_equal().keys == 20
 
 
-def test_bit_flips_cause_no_data_loss_or_corruption(cluster: LocalCluster, client: Client) -> None:
+def test_bit_flips_cause_no_data_loss_or_corruption(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS)  # The faults cause elections.
     cluster.corrupt(0.05)
-    write_keys(client, "k")
-    cluster.heal()
-    cluster.wait_for_leader()
-    assert cluster.assert_hashes_equal().keys == 50
-    assert [client.get(f"k{number}") for number in range(50)] == [b"x" * 500] * 50
+    with cluster.client() as client:
+        write_keys(client, "k")
+        cluster.heal()
+        cluster.wait_for_leader()
+        assert cluster.assert_hashes_equal().keys == 50
+        assert [client.get(f"k{number}") for number in range(50)] == [b"x" * 500] * 50
 
 
-def test_connection_resets_cause_no_data_loss(cluster: LocalCluster, client: Client) -> None:
+def test_connection_resets_cause_no_data_loss(start_cluster: StartCluster) -> None:
+    cluster = start_cluster(election_timeout_ms=SHORT_ELECTION_MS)
     cluster.drop(0.02)
-    write_keys(client, "k")
+    with cluster.client() as client:
+        write_keys(client, "k")
     cluster.heal()
     cluster.wait_for_leader()
     assert cluster.assert_hashes_equal().keys == 50
@@ -212,7 +216,7 @@ def test_large_values_on_slow_links_cause_no_election(
     """Heartbeats queue behind entries, so a partial frame must count as a heartbeat."""
     term = cluster.status(cluster.wait_for_leader()).term
     cluster.bandwidth(1_000_000 / (BEYOND_ELECTION_MS / 1000))
-    for number in range(2):
+    for number in range(5):
         client.put(f"k{number}", b"x" * 1_000_000)
     assert cluster.status(cluster.wait_for_leader()).term == term
 
