@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from kvcluster import LocalCluster
-from tests.py.support.clusters import ELECTION_TIMEOUT_MS, StartCluster
+from tests.py.support.clusters import StartCluster
 from tests.py.support.timing import BEYOND_ELECTION_MS, wait_for_log
 
 MIB = 1 << 20
@@ -25,14 +25,15 @@ def test_max_size_request_replicates_without_election(start_cluster: StartCluste
         "request-timeout-ms": 60_000,
         "max-execution-time-ms": 60_000,
     }
-    start = time.monotonic()
+    start = time.monotonic() - time.thread_time()
     value = (os.urandom(MIB) * 128)[:-100]
-    # A node may be silent for as long as this machine takes to copy the value a few times.
-    copies_ms = round(3000 * (time.monotonic() - start))
+    # The nodes copy the value several times. The default timeout grows by the time for which such
+    # copies wait for a processor, which is 0 on an idle machine.
+    delay_ms = round(5000 * (time.monotonic() - time.thread_time() - start))
     cluster = start_cluster(
         faults=False,
         options=options,
-        election_timeout_ms=tuple(ms + copies_ms for ms in ELECTION_TIMEOUT_MS),
+        election_timeout_ms=(150 + delay_ms, 300 + delay_ms),
         node_options={1: {"primary": True}},
     )
     cluster.wait_for_convergence()
