@@ -25,14 +25,15 @@ from kvcluster.testing.chaos.verdict import (
 )
 from kvcluster.testing.cluster_view import wait_until
 from tests.campaigns.harness.processes import free_port, killed_on_exit
-from tests.py.support.clusters import PatientCluster, StartCluster, background_writes
+from tests.py.support.clusters import PatientCluster, StartCluster, background_writes, followers
 
 
 def test_rolling_replacement_under_writes() -> None:
     with PatientCluster(nodes=3, faults=False) as cluster:
         with background_writes(cluster) as acknowledged:
             cluster.wait_for(lambda: acknowledged[0], what="the first write")
-            for old in (1, 2, 3):
+            # The client learns of new members when its node fails, so another must then remain.
+            for old in (cluster.wait_for_leader(), *followers(cluster)):
                 before = acknowledged[0]
                 new = cluster.add_node(replaces=old)
                 assert acknowledged[0] > before, f"no write while node {new} replaced node {old}"
