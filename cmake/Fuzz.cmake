@@ -25,7 +25,7 @@ function(kv_fuzz name)
              COMMAND ${target} "${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name}"
                      "${CMAKE_CURRENT_BINARY_DIR}/seeds/${name}")
     set_tests_properties(fuzz.${name}_replays_corpus PROPERTIES
-                         FIXTURES_REQUIRED fuzz_seeds TIMEOUT 120)
+                         FIXTURES_REQUIRED fuzz_seeds TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})
   endif()
   target_include_directories(${target} PRIVATE "${PROJECT_SOURCE_DIR}/cpp"
                                                "${PROJECT_SOURCE_DIR}/tests/cpp"

@@ -10,6 +10,8 @@ target_compile_definitions(kvcluster_version INTERFACE KVCLUSTER_VERSION="${PROJ
 
 # Builds all test binaries. They are excluded from `all` to keep the default build fast.
 add_custom_target(tests)
+# Ends a test that hangs. Under a sanitizer or on a busy machine, the slowest tests take minutes.
+set(KVCLUSTER_TEST_TIMEOUT_S 600)
 
 function(kv_dependencies out)
   set(targets "")
@@ -81,12 +83,8 @@ function(kv_test name)
   target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1>")
   kv_warnings(${target})
   add_dependencies(tests ${target})
-  set(timeout_s 120)
-  if(KVCLUSTER_SANITIZE)
-    set(timeout_s 600)
-  endif()
   gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-                       PROPERTIES TIMEOUT ${timeout_s})
+                       PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})
 endfunction()
 
 # kv_binary(<name> [FOR_TESTS] SOURCES <file>... DEPENDS <layer or target>...)

@@ -17,7 +17,8 @@ foreach(mutant IN ITEMS
         CommitOldTerm FollowerReadsTooEarly VoteForStaleLog WipedMemberAdmitted CheckpointBeforeSync)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 2 --seeds 40 --seconds 60 --jobs 2 ${mutant})
-  set_tests_properties(Mutants.SimulatorFinds${mutant} PROPERTIES TIMEOUT 120)
+  set_tests_properties(Mutants.SimulatorFinds${mutant}
+                       PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})
 endforeach()
 foreach(mutant IN ITEMS
         WinnerTakesHighestClock UnrelatedDeletionAborts FailedWatchIgnored AbortKeepsSelection
@@ -28,5 +29,6 @@ foreach(mutant IN ITEMS
         FollowerReadsUnreported)
   add_test(NAME Mutants.SimulatorFinds${mutant}
            COMMAND kv_sim_mutants --first 1 --seeds 100 --seconds 60 --jobs 2 ${mutant})
-  set_tests_properties(Mutants.SimulatorFinds${mutant} PROPERTIES TIMEOUT 120)
+  set_tests_properties(Mutants.SimulatorFinds${mutant}
+                       PROPERTIES TIMEOUT ${KVCLUSTER_TEST_TIMEOUT_S})
 endforeach()
