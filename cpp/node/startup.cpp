@@ -3,9 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
-#include <ctime>
 #include <string>
 #include <utility>
 
@@ -27,11 +25,13 @@ std::string format_peers(const std::vector<raft::Member>& members, NodeId self) 
 }
 
 std::string format_utc(WallMillis wall) {
-  const auto time = static_cast<std::time_t>(wall / 1000);
-  std::tm utc{};
-  ::gmtime_r(&time, &utc);
-  std::array<char, 32> text{};
-  return {text.data(), std::strftime(text.data(), text.size(), "%F %T UTC", &utc)};
+  const std::chrono::sys_seconds time{std::chrono::seconds(wall / 1000)};
+  const auto day = std::chrono::floor<std::chrono::days>(time);
+  const std::chrono::year_month_day date(day);
+  const std::chrono::hh_mm_ss clock(time - day);
+  return fmt::format("{}-{:02}-{:02} {:02}:{:02}:{:02} UTC", int{date.year()},
+                     unsigned{date.month()}, unsigned{date.day()}, clock.hours().count(),
+                     clock.minutes().count(), clock.seconds().count());
 }
 
 bool same_ids(const std::vector<raft::Member>& a, const std::vector<raft::Member>& b) {

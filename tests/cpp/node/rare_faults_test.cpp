@@ -225,10 +225,11 @@ TEST_F(RareFaultTest, RecoveryPrefersCheckpointToOlderLog) {
   std::ofstream(path / kSegment) << segment;
   EXPECT_EQ(inspect().value()->summary().last.index, saved);
 
-  Bytes nobody;
-  encode(raft::Configuration{}, nobody);
-  storage::encode_entry({Term(1), saved, raft::EntryKind::kConfiguration, Slice::copy_of(nobody)},
-                        segment, chain);
+  Bytes no_members;
+  encode(raft::Configuration{}, no_members);
+  storage::encode_entry(
+      {Term(1), saved, raft::EntryKind::kConfiguration, Slice::copy_of(no_members)}, segment,
+      chain);
   std::ofstream(path / kSegment) << segment;
   EXPECT_THAT(DirectoryState::salvage(path).value()->summary().members.members, SizeIs(1));
 }

@@ -58,7 +58,7 @@ def run(arguments: str, code: int = 0) -> str:
 
 
 def usage(arguments: str, code: int = 0) -> str:
-    """Like `run`, which builds all commands anew and is too slow for hundreds of calls."""
+    """Like `run`, which rebuilds all commands and is too slow for hundreds of calls."""
     output = io.StringIO()
     with redirect_stdout(output), redirect_stderr(output), pytest.raises(SystemExit) as raised:
         COMMANDS[""].main(shlex.split(arguments), "kvcluster")
