@@ -119,17 +119,25 @@ bool selects(const ClientQuery& query, const NodeView& view, const ClientRegistr
          (view.now() - client.connected_at) / std::chrono::seconds(1) >= query.min_age_seconds;
 }
 
+// A peer stops waiting unless this node reports progress. The lines are therefore joined
+// afterwards, because a growing buffer would be copied in one long step.
 Reply list_clients(NodeView& view, ClientRegistry& registry, const ClientQuery& query) {
   kv::Meter meter = unlimited_meter(view);
-  Bytes lines;
+  std::vector<std::string> lines;
+  std::size_t bytes = 0;
   for (const auto& [id, client] : registry.all()) {
     meter.tick();
     if (!selects(query, view, registry, *client)) continue;
-    const std::string line = registry.describe(id);
-    meter.tick_bytes(line.size());  // a peer stops waiting unless this node reports progress
-    lines.append(line).push_back('\n');
+    bytes += lines.emplace_back(registry.describe(id)).size() + 1;
+    meter.tick_bytes(lines.back().size());
   }
-  return {kv::BulkString{std::move(lines)}};
+  Bytes text;
+  text.reserve(bytes);
+  for (const std::string& line : lines) {
+    meter.tick_bytes(line.size());
+    text.append(line).push_back('\n');
+  }
+  return {kv::BulkString{std::move(text)}};
 }
 
 // A client that kills its own connection still receives the reply.
