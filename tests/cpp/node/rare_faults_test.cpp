@@ -100,7 +100,7 @@ class RareFaultTest : public NodeTest {
  protected:
   static constexpr const char* kSegment = "wal/segment-0000000001";
 
-  ~RareFaultTest() override { nodes.clear(); }
+  void TearDown() override { nodes.clear(); }
 
   storage::Store& store() { return *first()->store(); }
   void start_and_save(BytesView value = "value") {
