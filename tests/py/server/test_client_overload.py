@@ -231,8 +231,9 @@ def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:
     cluster = start_cluster(faults=False)
     leader = cluster.wait_for_leader()
     with cluster.node_client(leader) as client:
-        for batch in range(10):
+        for batch in range(100):
             client.mset({f"{batch}:{number}": "v" for number in range(10_000)})
+        assert client.dbsize() == 1_000_000
         client.save()
         client.config_set("max-execution-time-ms", BEYOND_ELECTION_MS)
     term = cluster.status(leader).term
