@@ -74,7 +74,7 @@ class BlockedCommand {
  private:
   // Calls finish() if the reply to a request of the given mode ends the command.
   virtual void on_reply(Mode mode, const kv::Reply& reply, Index index) = 0;
-  // Follows on_reply() if the command goes on waiting.
+  // Follows on_reply() if the command continues to wait.
   virtual void on_parked() = 0;
   // These handle wake() for a parked command, and for one with a request in flight.
   virtual void on_key_changed(bool /*may_take*/) {}

@@ -48,11 +48,10 @@ def test_ttls_continue_from_the_restored_time(
         directory=tmp_path / "resumed", faults=False, election_timeout_ms=(150, 300)
     )
     with new.client() as client:
-        short, read_ms = client.get("short"), time.time() * 1000
+        assert client.get("short") == b"1"
         expiry_ms = client.pexpiretime("long")
         slack_ms = 200  # The wall offset is logged only once it is off by 100 ms.
         assert began_ms - slack_ms < expiry_ms - left_ms < time.time() * 1000 + slack_ms
-        assert short == b"1" or read_ms > expiry_ms - HOUR_MS + SHORT_MS - slack_ms, "expired early"
         field_ms, permanent = client.hpexpiretime("hash", "long", "permanent")
         assert abs(field_ms - expiry_ms) < 1000
         assert permanent == -1

@@ -2,11 +2,9 @@
 
 import asyncio
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import pairwise
 from typing import Any
 
 import flask
@@ -133,22 +131,24 @@ def plain_redlock(survivor: Survivor) -> Iterator[None]:
 
 @pytest.mark.parametrize("new_lock", [redis_lock, django_lock, pottery_lock, plain_redlock])
 def test_lock_is_mutually_exclusive(survivor: Survivor, new_lock: Callable[..., Any]) -> None:
-    held: list[tuple[float, float]] = []  # The spans in which a thread was sure to own the lock.
+    protected = threading.Lock()
+    violations = []
 
     def step() -> bool:
-        earliest_expiry = time.monotonic() + LOCK_SECONDS
         try:
-            with new_lock(survivor), redis.Redis(port=survivor.port) as connection:
-                if (start := time.monotonic()) < earliest_expiry:
+            with new_lock(survivor):
+                if not protected.acquire(blocking=False):
+                    violations.append(True)
+                    return False
+                with redis.Redis(port=survivor.port) as connection:
                     connection.ping()  # Gives the other threads time to contend.
-                    held.append((start, min(time.monotonic(), earliest_expiry)))
+                protected.release()
         except TRANSIENT_ERRORS:
             pass  # The lock may have no owner until it expires.
         return True
 
     run_during_failover(survivor, step)
-    assert held
-    assert all(end <= start for (_, end), (start, _) in pairwise(sorted(held)))
+    assert violations == []
 
 
 def test_python_redis_lock_keeps_its_owner(survivor: Survivor) -> None:

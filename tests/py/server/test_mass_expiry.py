@@ -27,7 +27,7 @@ def test_expired_keys_are_freed_on_slow_network(
             client.eval("return redis.call('INCR', 'n')", 0)
         return int(cluster.info(leader)["expired_keys"]) == KEYS
 
-    cluster.wait_for(all_expired, what="the purge of all expired keys")
+    cluster.wait_for(all_expired, what="the purge of all expired keys", timeout=10)
     # A commit takes at least one entry, and 200 commits take 10 s on this network.
     assert cluster.status(leader).last_index - filled < 200
     cluster.heal()

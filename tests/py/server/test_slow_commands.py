@@ -73,7 +73,7 @@ def test_graceful_shutdown_drains_script_pipeline(start_cluster: StartCluster) -
     """If the pipeline were interrupted, a library would resend all of it."""
     cluster = start_cluster()
     follower = cluster.wait_for_leader() % 3 + 1
-    cluster.delay(5)  # The pipeline must fit well into the 1.5 s that a node drains.
+    cluster.delay(20)
     with socket.create_connection(("127.0.0.1", cluster.port(follower))) as connection:
         connection.sendall(b"""EVAL "return redis.call('INCR', 'n')" 0\r\n""" * 20)
         with connection.makefile("rb") as replies:

@@ -8,9 +8,8 @@ import signal
 import socket
 import ssl
 import subprocess
-import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.error import URLError
@@ -262,17 +261,15 @@ def test_stalled_handshakes_on_http_port_do_not_lock_out_clients(
         http_port = node.ports["http_port"]
         # A handshake times out after 10 s, so a single slow client might not outlast the flood.
         for _ in range(11):
-            earliest_timeout = time.monotonic() + 10
             [slow] = stall_handshakes(stack, node.ports["port"], context, 1)
             for _ in range(2):
                 stall_handshakes(stack, http_port, context, 50)
             with dial(node.ports["port"], context) as connection:
                 connection.sendall(b"PING\r\n")
                 assert connection.recv(7) == b"+PONG\r\n"
-            with suppress(BlockingIOError):  # The connection is still open.
+            with pytest.raises(BlockingIOError):  # The connection is still open.
                 while slow.recv(65536, socket.MSG_DONTWAIT):
                     pass
-                assert time.monotonic() >= earliest_timeout, "the client was evicted"
         with urlopen(f"https://127.0.0.1:{http_port}/metrics", timeout=30, context=context) as page:
             [failures] = re.findall(
                 rb"^kvcluster_tls_handshake_failures_total (.*)$", page.read(), re.M

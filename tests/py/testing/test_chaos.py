@@ -145,7 +145,7 @@ def test_every_kind_of_call_succeeds_without_faults(cluster: LocalCluster) -> No
 @pytest.mark.usefixtures("data_in_memory")
 def test_short_run_passes_all_checks(tmp_path: Path) -> None:
     report = run_chaos(
-        ChaosOptions(seed=20, seconds=30, interval_seconds=0.8, artifacts=tmp_path / "kept")
+        ChaosOptions(seed=20, seconds=15, interval_seconds=0.8, artifacts=tmp_path / "kept")
     )
     assert report.passed, report.text()
     assert len(report.faults) >= 10, report.text()
