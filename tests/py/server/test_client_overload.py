@@ -124,12 +124,13 @@ def test_large_flush_keeps_replicas_consistent(start_cluster: StartCluster) -> N
 
 Command = tuple[str | bytes | int, ...]
 TIME_LIMIT_MS = 20
+MAX_DELAY_SECONDS = 0.15
 LONG_KEY = "a" * 480
 
 
 @contextmanager
-def assert_responsive(cluster: LocalCluster, share: float = 0.1) -> Iterator[None]:
-    """Checks that a PING waits for a few time limits, or for `share` of the block's work.
+def record_delay(cluster: LocalCluster, delays: list[float]) -> Iterator[None]:
+    """Appends the longest delay of a PING during the block to `delays`.
 
     A delay is the CPU time that the event loop uses while a PING is known to be unanswered.
     Neither other processes nor pauses of this one increase it.
@@ -147,15 +148,12 @@ def assert_responsive(cluster: LocalCluster, share: float = 0.1) -> Iterator[Non
             assert connection.recv(100) == b"+PONG\r\n"
         return longest
 
-    start = cpu_seconds(cluster)
     with (
         open_connections(cluster.port(1), 1) as [connection],
         in_background(longest_delay) as [delay],
     ):
         yield
-    total = cpu_seconds(cluster) - start
-    print(f"delayed by {delay.result():.3f} of {total:.3f} s")
-    assert delay.result() < max(7.5 * TIME_LIMIT_MS / 1000, share * total)
+    delays.append(delay.result())
 
 
 def run_pipeline(port: int, commands: list[Command], *, transaction: bool) -> None:
@@ -222,9 +220,13 @@ def loaded_node() -> Iterator[LocalCluster]:
 def test_time_limit_bounds_latency_of_other_clients(
     loaded_node: LocalCluster, command: Command, times: int, transaction: bool
 ) -> None:
-    # EXEC frees all queued replies at once, which takes up to 40% of the work.
-    with assert_responsive(loaded_node, share=0.6 if transaction else 0.2):
-        run_pipeline(loaded_node.port(1), [command] * times, transaction=transaction)
+    delays: list[float] = []
+    for _ in range(3):  # Page faults on a virtual machine can inflate the CPU time of one run.
+        with record_delay(loaded_node, delays):
+            run_pipeline(loaded_node.port(1), [command] * times, transaction=transaction)
+        if delays[-1] < MAX_DELAY_SECONDS:
+            return
+    raise AssertionError(f"the node was busy for {min(delays):.3f} s")
 
 
 def test_large_scans_cause_no_election(start_cluster: StartCluster) -> None:
@@ -249,8 +251,10 @@ def test_many_watchers_do_not_delay_other_clients(start_cluster: StartCluster) -
         for watcher in watchers:
             watcher.sendall(b"HELLO 3\r\nKV.WATCH k\r\n")
         cluster.wait_for(lambda: metric(cluster, "watches") == 1500, what="all watches")
-        with assert_responsive(cluster):
+        delays: list[float] = []
+        with record_delay(cluster, delays):
             client.mset({f"k{number}": "v" for number in range(5000)})
             client.put("k", b"x" * MIB)
             for number in range(100):
                 client.put(f"k{number}", "w")
+        assert delays[0] < MAX_DELAY_SECONDS
