@@ -22,6 +22,10 @@ class Timeouts {
     if (!has_leader) outage_begin_ = now;
     outage_end_ = has_leader ? now : Instant::max();
   }
+  // The end of Options::election_wait for a request. Requires: there is no leader.
+  [[nodiscard]] Instant election_deadline(Instant arrival) const {
+    return std::max(arrival, outage_begin_) + options_.election_wait;
+  }
   // From this time on, no request waits for a leader. Instant::max() while there is a leader.
   [[nodiscard]] Instant outage_deadline() const {
     return is_in_outage() ? outage_begin_ + options_.leader_wait : Instant::max();

@@ -92,7 +92,6 @@ struct Replica::Impl {
     KV_CHECK(!was_leader || !is_leader, "a leader must step down before it is elected again");
     router.on_role_changed();
     read_index.on_role_changed();
-    sequencer.on_role_changed();
     if (was_leader) {
       router.on_stepped_down(proposer.take_unproposed());
       responder.on_stepped_down();

@@ -300,7 +300,7 @@ Instant Sequencer::leader_deadline(Connection& connection) const {
   const Origin& read = connection.reads.front().origin;
   const Instant arrival = read.retry_deadline - options.request_timeout;
   Instant deadline =
-      std::max({arrival + options.election_wait, leader_deadline_, connection.next_client_check});
+      std::max(context_.timeouts.election_deadline(arrival), connection.next_client_check);
   if (deadline <= context_.now && options.client_wait(read.connection) == ClientWait::kOutage)
     deadline = connection.next_client_check = context_.now + options.raft.heartbeat_interval;
   return std::min(deadline, context_.timeouts.outage_deadline());

@@ -64,7 +64,6 @@ class Sequencer {
   // Must be called once for each local write that has started.
   void on_completed(const Origin& write, Outcome outcome, Index index, std::size_t reply_bytes);
   void on_snapshot_installed();
-  void on_role_changed() { leader_deadline_ = context_.leader_deadline(); }
   // Discards the connection's reads, and its writes that have not started.
   // Requires: no further request of the connection is added.
   void on_connection_closed(std::uint64_t id);
@@ -139,8 +138,7 @@ class Sequencer {
   // The writes that the leader has answered but this node has not applied, if reads depend on them.
   // Invariant: each index is above the applied index.
   std::map<Index, Origin> unapplied_;
-  std::size_t waiting_ = 0;    // Invariant: counts all reads and held writes.
-  Instant leader_deadline_{};  // reads wait for a new leader at least until then
+  std::size_t waiting_ = 0;  // Invariant: counts all reads and held writes.
   Instant next_deadline_ = Instant::max();
 };
 

@@ -24,6 +24,18 @@ TEST(Failover, IsolatedLeaderServesNoReads) {
   EXPECT_EQ(cluster.completions[read].outcome, Outcome::kNoLeader);
 }
 
+TEST(Failover, CampaigningDoesNotProlongTheWaitOfARead) {
+  ReplicaCluster cluster;
+  cluster.isolate(1);
+  const auto read = cluster.submit(1, {"GET", "k"});
+  cluster.iterate(1);
+  cluster.run_ms(590);  // Options::election_wait is 600 ms
+  EXPECT_FALSE(cluster.completions.contains(read));
+  cluster.run_ms(20);
+  ASSERT_TRUE(cluster.completions.contains(read));
+  EXPECT_EQ(cluster.completions[read].outcome, Outcome::kNoLeader);
+}
+
 TEST(Failover, LongRequestCausesNoElectionOrTimeout) {
   ReplicaCluster cluster;
   const auto leader = cluster.wait_for_leader();
