@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import itertools
+import threading
 import time
 from collections.abc import Iterable, Sequence
 
 from kvcluster.process.timeline import Event
-from kvcluster.testing.cluster_view import ClusterView
+from kvcluster.testing.cluster_url import ClusterUrl
 from kvcluster.testing.disk_faults import DiskCounters, DiskFaults, Operation, When
 from kvcluster.testing.link_faults import LinkQuality
 from kvcluster.testing.link_proxy import Link, LinkProxy
 from kvcluster.testing.namespaces import NamespaceNetwork
+from kvcluster.testing.reply_faults import ReplyFault
 from kvcluster.text.wording import format_list, nodes
 
 
-class ClusterFaults(ClusterView):
+class ClusterFaults(ClusterUrl):
     """The network and disk methods of `LocalCluster`.
 
-    A link is a `(source, target)` pair of node IDs, and `links=None` selects all links. Client
-    connections are not affected. All methods raise `ValueError` if the cluster has `faults=False`.
+    A link is a `(source, target)` pair of node IDs, and `links=None` selects all links. Link faults
+    do not affect direct client connections. All methods raise `ValueError` with `faults=False`.
     A `file` is a pattern for the base names of the affected files, as in `DiskFaults`.
 
     >>> cluster.partition([1], [2, 3])  # doctest: +SKIP
@@ -43,12 +45,12 @@ class ClusterFaults(ClusterView):
                 f"list each of {nodes(self.ids)} at most once"
             )
         intact = {link for part in parts for link in itertools.permutations(part, 2)}
-        self._peer_links().cut(set(itertools.permutations(self.ids, 2)) - intact)
+        self._cut(set(itertools.permutations(self.ids, 2)) - intact)
         self._record(0, "partitioned", f"network partitioned: {_format_groups(parts)}")
 
     def cut(self, source: int, target: int) -> None:
         """Drops traffic from `source` to `target`. The opposite direction still works."""
-        self._peer_links().cut([(source, target)])
+        self._cut({(source, target)})
         self._record(0, "cut", f"link cut from node {source} to node {target}")
 
     def ring(self, order: Sequence[int] | None = None) -> None:
@@ -64,7 +66,7 @@ class ClusterFaults(ClusterView):
             for position, node in enumerate(ring)
             for step in range(majority)
         }
-        self._peer_links().cut(set(itertools.permutations(ring, 2)) - intact)
+        self._cut(set(itertools.permutations(ring, 2)) - intact)
         self._record(0, "ring", f"network cut into a ring of {nodes(ring)}")
 
     def delay(
@@ -103,14 +105,48 @@ class ClusterFaults(ClusterView):
             raise ValueError("arrival times require network='proxy'")
         return links.arrivals(source, target)
 
+    def lose_next_reply(self, command: str | None = None) -> threading.Event:
+        """Lets a command through `url` succeed, and closes its connection instead of replying.
+
+        Each call loses one reply. A command in a transaction loses the reply to `EXEC`. Errors and
+        aborted transactions are reported as usual, and leave the fault pending. A connection that
+        has subscribed, or sent `MONITOR` or `CLIENT REPLY`, never loses a reply.
+
+        Args:
+            command: Name of the command as it is sent, such as `INCRBY`. The default is any command
+                except those that libraries send on their own, such as `HELLO`, `CLIENT` and `PING`.
+
+        Returns:
+            An event that is set when the reply is lost, before the client can notice.
+        """
+        self._require_links()
+        lost = threading.Event()
+
+        def on_loss(name: str) -> None:
+            self._record(0, "lost_reply", f"reply to {name} lost")
+            lost.set()
+
+        self._client_proxy().lose_reply(ReplyFault(command, on_loss))
+        return lost
+
+    def cut_connections(self) -> None:
+        """Closes all connections to `url`. Clients can reconnect at once."""
+        self._require_links()
+        self._client_proxy().cut_all()
+        self._record(0, "cut_connections", "client connections cut")
+
     def heal_links(self) -> None:
-        """Clears all network faults."""
+        """Clears the faults of all links."""
         self._peer_links().heal()
+        self._cut_links = frozenset()
         self._record(0, "healed", "network healed")
 
     def heal(self) -> None:
-        """Clears all network and disk faults. Does not restart or resume nodes."""
+        """Clears all link, reply and disk faults. Does not restart or resume nodes."""
         self._require_links().heal()
+        self._cut_links = frozenset()
+        if self._proxy is not None:
+            self._proxy.heal()
         for disk in self._disks.values():
             disk.heal()
         self._record(0, "healed", "network and disks healed")
@@ -186,6 +222,11 @@ class ClusterFaults(ClusterView):
     def disk_counters(self, node: int) -> DiskCounters:
         """Returns the node's disk operation counts since the cluster started."""
         return self.disk(node).counters()
+
+    def _cut(self, links: set[Link]) -> None:
+        self._peer_links().cut(links)
+        self._cut_links |= links
+        self._disconnect_lost_nodes()
 
     def _peer_links(self) -> LinkProxy | NamespaceNetwork:
         if len(self.ids) == 1:

@@ -143,10 +143,11 @@ class LocalCluster(ClusterFaults):
         atexit.unregister(self.close)
         if os.getpid() != self._owner_pid:
             return
-        for probe in self._probes.values():
-            probe.close()
         for process in self._processes.values():
             process.kill()
+        self._close_url()  # Its proxy uses the probes.
+        for probe in self._probes.values():
+            probe.close()
         if self._links is not None:
             self._links.close()
             self._links = None
@@ -174,27 +175,29 @@ class LocalCluster(ClusterFaults):
         process = self._process(node)
         self._record(node, "killed", f"node {node} killed with SIGKILL")
         process.kill()
-        self._unwatch(node)
+        self._after_exit(node)
 
     def stop(self, node: int) -> int:
         """Stops the node gracefully with SIGTERM and returns its exit code."""
         process = self._process(node)
         self._record(node, "terminated", f"node {node} asked to stop with SIGTERM")
         code = process.terminate(WAIT_SECONDS)
-        self._unwatch(node)
+        self._after_exit(node)
         return code
 
     def pause(self, node: int) -> None:
-        """Suspends the node with SIGSTOP. Its connections stay open."""
+        """Suspends the node with SIGSTOP. Its connections stay open, except those to `url`."""
         process = self._process(node)
         self._record(node, "paused", f"node {node} paused with SIGSTOP")
         process.pause()
+        self._disconnect_lost_nodes()
 
     def resume(self, node: int) -> None:
         """Resumes a paused node with SIGCONT."""
         process = self._process(node)
         self._record(node, "resumed", f"node {node} resumed with SIGCONT")
         process.resume()
+        self._disconnect_lost_nodes()  # The node may complete a majority that excludes others.
 
     def restart(
         self,
@@ -216,6 +219,7 @@ class LocalCluster(ClusterFaults):
         self._specs[node] = replace(spec, program=program)
         self._record(node, "restarted", f"node {node} restarted")
         self._launch(node)
+        self._disconnect_lost_nodes()  # The node may complete a majority that excludes others.
 
     def add_node(self, *, replaces: int | None = None, timeout: float = WAIT_SECONDS) -> int:
         """Starts a new node, waits until it is a voter and returns its ID.
@@ -292,7 +296,7 @@ class LocalCluster(ClusterFaults):
         """Waits for a removed member to exit and drops it from `ids`. Raises like `wait_for`."""
         if self._process(node).running:
             self.wait_for_exit(node, timeout=timeout)
-        self._unwatch(node)
+        self._after_exit(node)
         self.ids.remove(node)
         self._processes.pop(node)
 
@@ -304,7 +308,7 @@ class LocalCluster(ClusterFaults):
             self._processes[node].send_signal(signal.SIGKILL)
         for node in killed:
             self._processes[node].wait()
-            self._unwatch(node)
+            self._after_exit(node)
 
     def save_artifacts(self, destination: str | Path) -> None:
         """Saves the logs and the timeline to `destination`, unless `close` has removed the logs."""
@@ -383,6 +387,7 @@ class LocalCluster(ClusterFaults):
         self._flags["tls-cert-file"] = str(certificate.file)
         self._flags["tls-key-file"] = str(certificate.key)
         self.client_options |= self.authority.client_options()
+        self._tls_files = (self.authority, certificate)
 
     def _make_secrets(self) -> None:
         """Sets the password and peer secret that nodes require on non-loopback addresses."""
@@ -427,9 +432,10 @@ class LocalCluster(ClusterFaults):
         if self._guard is not None:
             self._guard.watch(process.pid)
 
-    def _unwatch(self, node: int) -> None:
+    def _after_exit(self, node: int) -> None:
         if self._guard is not None:
             self._guard.forget(self._processes[node].pid)
+        self._disconnect_lost_nodes()
 
     def _copy_logs(self, destination: Path) -> None:
         destination.mkdir(parents=True, exist_ok=True)

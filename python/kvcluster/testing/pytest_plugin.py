@@ -9,6 +9,8 @@ pytest loads this plugin automatically, so it defers its imports until a fixture
             kv_cluster.kill(kv_cluster.leader())
             assert client.get("job") == b"1"
 
+`kv_cluster.url` is one address for any Redis client, and survives the loss of any node.
+
 The marker `kv_nodes(5)` sets the cluster size, and `kv_options(...)` passes arguments to
 `LocalCluster`. A failed test saves its logs, timeline, history and seed, and reports where.
 """

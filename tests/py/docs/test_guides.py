@@ -77,7 +77,7 @@ def test_fault_testing_examples_pass(sandbox: Sandbox) -> None:
         f'"{sys.executable}" -m pytest --disable-plugin-autoload '
         "-p kvcluster.testing.pytest_plugin test_*.py"
     )
-    assert "2 passed" in output
+    assert "3 passed" in output
 
 
 def test_haproxy_example_matches_tested_configuration(repository: Path) -> None:

@@ -1,0 +1,180 @@
+"""A proxy that gives clients one address for all nodes, and injects faults into their connections.
+
+It parses RESP to tell which command a reply belongs to, and therefore terminates TLS.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import socket
+import ssl
+from collections.abc import AsyncIterator, Callable, Collection
+from typing import TypeAlias
+
+from kvcluster.client.directory import Address
+from kvcluster.testing.cluster_view import WAIT_SECONDS
+from kvcluster.testing.reply_faults import PendingCommands, ReplyFault
+from kvcluster.testing.tcp_proxy import TcpProxy, closing, dial, running
+
+_Streams: TypeAlias = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+_POLL_SECONDS = 0.02
+# Also limits the length of a line, such as an error reply.
+_BUFFER_BYTES = 1 << 20
+_VALUES_PER_ELEMENT = {b"*": 1, b"~": 1, b">": 1, b"%": 2}
+
+
+class ClientProxy(TcpProxy):
+    """Forwards each connection to the loopback `port` to one node.
+
+    Args:
+        choose_node: Returns the node for a new connection, or None to make it wait. An `OSError`
+            closes the connection. Called from worker threads.
+        accept_tls: TLS context for the connections from clients.
+        dial_tls: TLS context for the connections to nodes.
+    """
+
+    def __init__(
+        self,
+        choose_node: Callable[[], Address | None],
+        accept_tls: ssl.SSLContext | None = None,
+        dial_tls: ssl.SSLContext | None = None,
+    ) -> None:
+        super().__init__("kvcluster-clients")
+        self._choose_node = choose_node
+        self._accept_tls = accept_tls
+        self._dial_tls = dial_tls
+        self._faults: list[ReplyFault] = []
+        self._targets: dict[socket.socket, Address] = {}
+        self._cut_count = 0
+        self.port = self._call(self._listen(self._serve))
+
+    def lose_reply(self, fault: ReplyFault) -> None:
+        """Closes a connection in place of the next reply that matches."""
+        self._loop.call_soon_threadsafe(self._faults.append, fault)
+
+    def heal(self) -> None:
+        """Cancels the pending faults."""
+        self._loop.call_soon_threadsafe(self._faults.clear)
+
+    def cut_all(self) -> None:
+        """Closes all connections."""
+        self._call(self._disconnect(self._relays))
+
+    def cut_except(self, nodes: Collection[Address]) -> None:
+        """Closes the connections to all other nodes."""
+        self._call(self._cut_except(nodes))
+
+    async def _cut_except(self, nodes: Collection[Address]) -> None:
+        self._cut_count += 1
+        await self._disconnect(each for each, node in self._targets.items() if node not in nodes)
+
+    async def _serve(self, connection: socket.socket, _address: Address) -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            from_client, to_client = await stack.enter_async_context(
+                _streams(connection, self._accept_tls)
+            )
+            node = self._targets[connection] = await self._wait_for_node()
+            stack.callback(self._targets.pop, connection)
+            from_node, to_node = await stack.enter_async_context(
+                _streams(await dial(node), self._dial_tls, server_name=node[0])
+            )
+            pending = PendingCommands()
+            async with running(_forward_commands(pending, from_client, to_node)):
+                with contextlib.suppress(asyncio.IncompleteReadError):
+                    await self._forward_replies(pending, from_node, to_client)
+
+    async def _wait_for_node(self) -> Address:
+        async with asyncio.timeout(WAIT_SECONDS):
+            while True:
+                cut_count = self._cut_count
+                node = await asyncio.to_thread(self._choose_node)
+                # A choice that overlaps a cut may name the node that was lost.
+                if node is not None and cut_count == self._cut_count:
+                    return node
+                await asyncio.sleep(_POLL_SECONDS)
+
+    async def _forward_replies(
+        self, pending: PendingCommands, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        """Returns when the node closes the connection or a reply is lost."""
+        while data := await reader.read(1 if pending.can_pair else _BUFFER_BYTES):
+            if pending.can_pair:
+                reply = await _read_value(data + await reader.readuntil(), reader)
+                if self._trigger_fault(pending.complete(reply[0])):
+                    # Otherwise the rest of a pipeline would race with the client's next attempt.
+                    while pending.is_reply_due:
+                        pending.complete((await _read_value(await reader.readuntil(), reader))[0])
+                    return
+                data = b"".join(reply)
+            writer.write(data)
+            await writer.drain()
+
+    def _trigger_fault(self, commands: list[str]) -> bool:
+        for fault in self._faults:
+            if any(map(fault.matches, commands)):
+                self._faults.remove(fault)
+                fault.on_loss(commands[0])
+                return True
+        return False
+
+
+@contextlib.asynccontextmanager
+async def _streams(
+    connection: socket.socket, tls: ssl.SSLContext | None, *, server_name: str | None = None
+) -> AsyncIterator[_Streams]:
+    """Wraps a connection to `server_name`, or else from a client, and closes it after the block."""
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    if server_name is None:
+        reader, writer = await _open_as_server(connection)
+    else:
+        reader, writer = await asyncio.open_connection(sock=connection, limit=_BUFFER_BYTES)
+    async with closing(writer):
+        if tls is not None:
+            # With asyncio's `ssl` argument, a cut during the handshake would leak the transport.
+            await writer.start_tls(tls, server_hostname=server_name)
+        yield reader, writer
+
+
+async def _open_as_server(connection: socket.socket) -> _Streams:
+    """Like `asyncio.open_connection`, but `start_tls` then takes the server's side."""
+    opened: list[_Streams] = []
+    protocol = asyncio.StreamReaderProtocol(
+        asyncio.StreamReader(_BUFFER_BYTES), lambda reader, writer: opened.append((reader, writer))
+    )
+    await asyncio.get_running_loop().connect_accepted_socket(lambda: protocol, connection)
+    return opened[0]
+
+
+async def _forward_commands(
+    pending: PendingCommands, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> None:
+    try:
+        while True:
+            parts = await _read_value(await reader.readuntil(), reader)
+            is_inline = not parts[0].startswith(b"*")
+            pending.add(parts[0].split() if is_inline else parts[2::2])
+            writer.write(b"".join(parts))
+            await writer.drain()
+    finally:
+        if writer.can_write_eof():
+            writer.write_eof()  # A client that half-closes still gets its replies.
+        else:
+            writer.close()
+
+
+async def _read_value(line: bytes, reader: asyncio.StreamReader) -> list[bytes]:
+    """Reads the RESP value that starts with `line`. Returns its lines and strings unchanged."""
+    parts = []
+    missing = 1
+    while True:
+        parts.append(line)
+        kind, length = line[:1], line[1:].rstrip()
+        if length.isdigit() and kind in b"$=":
+            parts.append(await reader.readexactly(int(length) + len(b"\r\n")))
+        elif length.isdigit() and kind in _VALUES_PER_ELEMENT:
+            missing += int(length) * _VALUES_PER_ELEMENT[kind]
+        missing -= 1
+        if missing == 0:
+            return parts
+        line = await reader.readuntil()
