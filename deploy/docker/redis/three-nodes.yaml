@@ -42,6 +42,30 @@ services:
     networks: {default: {aliases: [redis]}}
     volumes: ["redis-3:/data"]
 
+  # Optional scheduled backups, which belong to the owner of ./backups. See docs/runbooks/backup.md.
+  #   mkdir backups && echo COMPOSE_PROFILES=backup >> .env
+  backup:
+    profiles: [backup]
+    image: localhost/kvcluster:0.4.0
+    command:
+      - sh
+      - -ec
+      - |
+        while true; do
+          until setpriv --reuid "$$(stat -c %u .)" --regid "$$(stat -c %g .)" --keep-groups \
+            kvcluster backup ./ --keep "$$BACKUP_KEEP"; do sleep 60; done
+          sleep "$$BACKUP_EVERY"
+        done
+    restart: unless-stopped
+    stop_signal: SIGKILL  # The shell ignores SIGTERM. A backup appears only when it is complete.
+    healthcheck: {disable: true}
+    environment:
+      BACKUP_EVERY: ${BACKUP_EVERY:-1d}
+      BACKUP_KEEP: ${BACKUP_KEEP:-14d}
+      KVCLUSTER_NODES: redis-1:6379,redis-2:6379,redis-3:6379
+      REDISCLI_AUTH: ${REDIS_PASSWORD}
+    volumes: ["./backups:/data"]
+
 networks:
   default:
 

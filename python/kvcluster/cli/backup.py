@@ -177,11 +177,10 @@ def _backup_cluster(client: Client, cluster: str, file: str, keys: list[str]) ->
     with ProgressDisplay() as progress:
         report = partial(progress, "Backing up")
         info = admin.take_backup(client, file, cluster=cluster, recipients=keys, progress=report)
-    if not is_stream(file):  # The rest of a pipeline may still fail.
-        try:
-            admin.record_backup(client)
-        except KvError as error:
-            show.note(f"warning: the backup is stored, but its time was not recorded: {error}")
+    try:
+        admin.record_backup(client)
+    except KvError as error:
+        show.note(f"warning: the backup is stored, but its time was not recorded: {error}")
     return info
 
 
