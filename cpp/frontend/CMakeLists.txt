@@ -4,6 +4,7 @@ kv_layer(frontend
     acl/access_log.cpp
     acl/access_text.cpp
     acl/authorization.cpp
+    acl/password_history.cpp
     blocking/blocked_command.cpp
     blocking/blocked_read.cpp
     blocking/blocked_write.cpp

@@ -103,6 +103,8 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   driver->certificates_ = std::move(*certificates);
   KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
   KV_TRY(driver->listen());
+  KV_TRY(open_password_history(driver->options_.data_dir, driver->clients_.passwords(),
+                               *driver->log_));
   driver->password_watcher_ = watch_password_file(driver->io_, *driver, *driver->log_);
   return driver;
 }

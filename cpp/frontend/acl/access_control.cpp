@@ -23,6 +23,13 @@ Bytes password_hash(BytesView password) {
   return to_hex(hash);
 }
 
+PasswordHashes configured_passwords(const settings::NodeOptions& options) {
+  PasswordHashes hashes;
+  for (const BytesView password : settings::split_secrets(options.password))
+    hashes.insert(password_hash(password));
+  return hashes;
+}
+
 void AccessControl::refresh(const kv::StateMachine* state) {
   if (users_ != nullptr && (state == nullptr || state->users() == users_)) return;
   users_ = state != nullptr ? state->users()
@@ -37,7 +44,8 @@ void AccessControl::refresh(const kv::StateMachine* state) {
   ++generation_;
 }
 
-void AccessControl::options_changed() {
+void AccessControl::passwords_changed(PasswordHashes retired) {
+  retired_ = std::move(retired);
   if (users_ != nullptr) update_default_user();
 }
 
@@ -45,10 +53,10 @@ void AccessControl::update_default_user() {
   default_ =
       options_.unlock_default_user ? kv::default_user() : users_->find(kv::kDefaultUser)->second;
   if (!options_.password.empty()) default_.any_password = false;
-  for (const BytesView password : settings::split_secrets(options_.password)) {
-    Bytes hash = password_hash(password);
+  std::erase_if(default_.passwords, [this](const Bytes& hash) { return retired_.contains(hash); });
+  for (const Bytes& hash : configured_passwords(options_)) {
     if (std::ranges::find(default_.passwords, hash) == default_.passwords.end()) {
-      default_.passwords.push_back(std::move(hash));
+      default_.passwords.push_back(hash);
     }
   }
 }
@@ -74,8 +82,7 @@ bool AccessControl::check_password(BytesView name, BytesView password) const {
 
 bool AccessControl::is_local_login(BytesView name, BytesView password) const {
   if (name != kv::kDefaultUser) return false;
-  return default_.any_password || std::ranges::count(settings::split_secrets(options_.password),
-                                                     password_hash(password), password_hash) > 0;
+  return default_.any_password || configured_passwords(options_).contains(password_hash(password));
 }
 
 AccessControl::Permissions AccessControl::permissions_for(BytesView name) {

@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "base/bytes.hpp"
@@ -16,6 +17,8 @@
 #include "settings/node_options.hpp"
 
 namespace kvcluster::frontend {
+
+using PasswordHashes = std::set<Bytes>;  // see password_hash()
 
 class AccessControl {
  public:
@@ -27,8 +30,10 @@ class AccessControl {
   // Loads the users from `state`, or keeps the current users if `state` is nullptr. Must be called
   // before any other method. Cheap if the users are unchanged.
   void refresh(const kv::StateMachine* state);
-  // Applies a changed password. As in Redis, authenticated connections stay authenticated.
-  void options_changed();
+  // Applies a changed password, and refuses the `retired` ones even if the default user has them.
+  // As in Redis, authenticated connections stay authenticated.
+  void passwords_changed(PasswordHashes retired);
+  [[nodiscard]] const PasswordHashes& retired() const { return retired_; }
   // Returns true if the users have changed since the last call. The caller must then notify every
   // Login.
   [[nodiscard]] bool take_changed() { return std::exchange(changed_, false); }
@@ -59,6 +64,7 @@ class AccessControl {
   const settings::NodeOptions& options_;
   std::shared_ptr<const kv::UserMap> users_;
   kv::User default_;
+  PasswordHashes retired_;
   std::map<Bytes, Permissions, std::less<>> permissions_;  // cache, by user name
   std::uint64_t generation_ = 0;
   std::optional<Index> cut_off_at_;
@@ -67,5 +73,6 @@ class AccessControl {
 
 // Returns the SHA-256 of `password` as 64 hex digits, the form that the ACL stores.
 [[nodiscard]] Bytes password_hash(BytesView password);
+[[nodiscard]] PasswordHashes configured_passwords(const settings::NodeOptions& options);
 
 }  // namespace kvcluster::frontend

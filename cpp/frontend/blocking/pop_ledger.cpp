@@ -4,7 +4,7 @@
 #include <ranges>
 
 #include "base/mutant.hpp"
-#include "frontend/reply/reply_queue.hpp"
+#include "frontend/acl/password_history.hpp"
 #include "kv/commands/acl/user_commands.hpp"
 
 namespace kvcluster::frontend {
@@ -93,7 +93,7 @@ void PopLedger::submit_settlement(Instant now) {
 
 std::uint64_t PopLedger::commit_request(std::uint64_t connection,
                                         replica::RequestBatch::Mode mode) {
-  const std::uint64_t id = ++request_count_ & kReplyNumberMask;
+  const std::uint64_t id = ++request_count_ % PasswordHistory::kRequestId;
   batch_.commit(id, connection, mode, Index{}, /*has_short_reply=*/true);
   return id;
 }

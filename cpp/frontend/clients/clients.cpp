@@ -18,7 +18,10 @@ constexpr Duration kDrainGrace = std::chrono::milliseconds(1500);
 }  // namespace
 
 Clients::Clients(NodeView& view, node::EventLog& log, ClientIds ids)
-    : view_(view), parts_(view, ids), log_(log) {
+    : view_(view),
+      parts_(view, ids),
+      log_(log),
+      passwords_(view, parts_.batch, parts_.access, log) {
   parts_.access_log.on_denial = [this](Instant now, const DeniedAccess& denied,
                                        std::uint64_t connection) {
     log_.access_denied(now, find(connection)->address, denied);
@@ -152,6 +155,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
   subscribers_.close_listeners_if_isolated(now);
   waiting_.poll(now);
   parts_.pops.poll(now);
+  passwords_.poll(now);
   rdb_transfers_.poll(now);
   if (now < parts_.presence.next_poll()) return {};
   close_killed();  // by a peer's query
@@ -164,7 +168,7 @@ std::vector<replica::Outgoing> Clients::poll(Instant now) {
 Instant Clients::next_poll() const {
   if (!closed_since_poll_.empty() || !closed_before_poll_.empty()) return Instant{};
   return std::min({next_handshake_check_, waiting_.next_poll(), parts_.pops.next_poll(),
-                   parts_.presence.next_poll(), rdb_transfers_.next_poll(),
+                   parts_.presence.next_poll(), rdb_transfers_.next_poll(), passwords_.next_poll(),
                    paused_.empty() ? Instant::max() : paused_.begin()->first});
 }
 
@@ -196,7 +200,7 @@ void Clients::record_wal_sync(Duration elapsed) {
 }
 
 void Clients::options_changed() {
-  parts_.access.options_changed();
+  passwords_.options_changed();
   for (const auto& [id, client] : clients_) client->set_limits(parts_.view.options());
 }
 
@@ -204,6 +208,7 @@ void Clients::options_changed() {
 
 void Clients::complete(replica::Completion&& completion) {
   const std::uint64_t id = connection_of(completion.id);
+  if (completion.id == PasswordHistory::kRequestId) return passwords_.complete(completion);
   if (id == 0) return parts_.pops.complete(completion);
   evict_to_fit(id, completion.reply);
   ConnectedClient* const client = find(id);
@@ -225,7 +230,7 @@ bool Clients::has_unread_replies(std::uint64_t id) const {
 
 replica::ClientWait Clients::client_wait(std::uint64_t id) const {
   using enum replica::ClientWait;
-  if (id == 0) return kElection;  // PopLedger repeats its own requests
+  if (id == 0) return kElection;  // the node repeats its own requests
   const auto found = by_id_.find(id);
   if (found == by_id_.end() || found->second->socket->has_hung_up()) return kHungUp;
   return found->second->connection.waits_through_outage() ? kOutage : kElection;
@@ -293,6 +298,7 @@ std::size_t Clients::pending_replies() const {
 
 void Clients::close_all() {
   parts_.pops.forget_request();
+  passwords_.forget_request();
   for (const auto& [id, client] : clients_) client->socket->close_after_flush();
 }
 

@@ -23,6 +23,7 @@
 #include <utility>
 #include <vector>
 
+#include "frontend/acl/password_history.hpp"
 #include "frontend/clients/client_log.hpp"
 #include "frontend/clients/connections_by_address.hpp"
 #include "frontend/clients/rdb_transfers.hpp"
@@ -85,6 +86,7 @@ class Clients final : public node::Clients, ClientHost {
   [[nodiscard]] std::size_t pending_replies() const override;
   void close_all() override;
 
+  [[nodiscard]] PasswordHistory& passwords() { return passwords_; }
   [[nodiscard]] Presence& presence() { return parts_.presence; }
   [[nodiscard]] const MemoryShare::Total& memory_total() const { return parts_.registry.memory(); }
   [[nodiscard]] const Parts& parts() const { return parts_; }
@@ -136,6 +138,7 @@ class Clients final : public node::Clients, ClientHost {
   NodeView& view_;
   Parts parts_;
   ClientLog log_;
+  PasswordHistory passwords_;
   WaitingClients waiting_{*this, parts_};
   RdbTransfers rdb_transfers_{*this, view_, parts_.stats.limit_hits};
   Subscribers subscribers_{

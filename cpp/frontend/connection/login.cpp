@@ -63,10 +63,11 @@ void Login::on_users_changed() {
   users_generation_ = access.generation();
   if (!client_.authenticated) return log_in_as_default(access, client_, queue_);
   const kv::User* const user = access.find(client_.user);
-  const bool is_deleted = user == nullptr || user->created_at > client_.user_revision;
-  if (is_deleted ||
-      (!client_.login_confirmed && user->credentials_changed_at > client_.user_revision)) {
-    return revoke();
+  if (user == nullptr || user->created_at > client_.user_revision) return revoke();
+  if (!client_.login_confirmed && user->credentials_changed_at > client_.user_revision) {
+    // An unconfirmed login has used the node's own password, if there is one. Only "off" revokes
+    // it.
+    if (!user->enabled || parts_.view.options().password.empty()) return revoke();
   }
   if (user->selectors_changed_at > client_.user_revision) client_.transaction.mark_revoked();
   client_.user_revision = user->revision();

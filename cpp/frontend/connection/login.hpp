@@ -2,7 +2,8 @@
 //
 // This node's copy of the users may be out of date, so a login starts unconfirmed. The first
 // linearizable request that succeeds confirms it. A changed password revokes only an unconfirmed
-// login, and a deleted user revokes any. acl/authorization.hpp describes the checks of a command.
+// login without a password, and a deleted user revokes any. acl/authorization.hpp describes the
+// checks of a command.
 #pragma once
 
 #include "frontend/watch/watcher.hpp"

@@ -145,6 +145,19 @@ std::optional<Problem> passwords_differ(const MetricSource& source) {
   return Problem{fmt::format("The password differs between {}.", fmt::join(groups, " and "))};
 }
 
+// The report needs no login, so it must not contain the hashes.
+std::optional<Problem> extra_passwords(const MetricSource& source) {
+  const NodeView& view = source.parts.view;
+  const PasswordHashes configured = configured_passwords(view.options());
+  if (view.state() == nullptr || configured.empty()) return std::nullopt;
+  const auto count =
+      std::ranges::count_if(view.state()->users()->find(kv::kDefaultUser)->second.passwords,
+                            [&](const Bytes& hash) { return !configured.contains(hash); });
+  if (count == 0) return std::nullopt;
+  return Problem{fmt::format("The default user has {} password{} besides the configured one.",
+                             count, count == 1 ? "" : "s")};
+}
+
 std::optional<Problem> setting_overridden(const MetricSource& source) {
   const settings::NodeOptions& options = source.parts.view.options();
   std::string overrides;

@@ -13,6 +13,7 @@ namespace kvcluster::frontend {
 
 [[nodiscard]] std::optional<Problem> settings_differ(const MetricSource& source);
 [[nodiscard]] std::optional<Problem> passwords_differ(const MetricSource& source);
+[[nodiscard]] std::optional<Problem> extra_passwords(const MetricSource& source);
 [[nodiscard]] std::optional<Problem> setting_overridden(const MetricSource& source);
 
 }  // namespace kvcluster::frontend

@@ -20,6 +20,7 @@ kv_test(frontend
     key_pushes_test.cpp
     key_waits_test.cpp
     loading_test.cpp
+    password_history_test.cpp
     presence_test.cpp
     pubsub_test.cpp
     rdb_transfers_test.cpp

@@ -52,7 +52,7 @@ TEST_F(AclCommands, DeluserKeepsDefaultAndIgnoresInvalidNames) {
 TEST_F(AclCommands, PasswordOfTheNodeCannotBeRemoved) {
   expect("ACL SETUSER default resetpass nopass", "OK");
   view.node_options.password = "abc";
-  parts().access.options_changed();
+  parts().access.passwords_changed({});
   expect({{"AUTH abc", "OK"},
           {"ACL SETUSER default nopass", "-ERR ... would still require the password ..."},
           {"ACL SETUSER default on", "OK"},
@@ -63,7 +63,7 @@ TEST_F(AclCommands, PasswordOfTheNodeCannotBeRemoved) {
 TEST_F(AclCommands, PasswordCanChangeBeforeUsersAreLoaded) {
   AccessControl access(view.node_options);
   view.node_options.password = "new";
-  access.options_changed();
+  access.passwords_changed({});
   access.refresh(&state);
   EXPECT_TRUE(access.check_password("default", "new"));
   EXPECT_FALSE(access.check_password("default", "old"));

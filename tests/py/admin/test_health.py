@@ -183,7 +183,8 @@ def test_every_warning_has_a_test_and_is_documented(
     cluster: LocalCluster, repository: Path
 ) -> None:
     names = set(re.findall(r'kvcluster_warning{name="(\w+)"}', fetch(cluster, "metrics")))
-    assert names == {*CAUSES, "certificate_expiring", "passwords_differ", "upgrade_unfinished"}
+    others = {"certificate_expiring", "extra_passwords", "passwords_differ", "upgrade_unfinished"}
+    assert names == {*CAUSES, *others}
     runbook = (repository / "docs/runbooks/monitoring.md").read_text()
     assert set(re.findall(r"^\| `(\w+_\w+)` \|", runbook, re.MULTILINE)) == names
 

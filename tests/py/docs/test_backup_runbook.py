@@ -1,13 +1,18 @@
 """The procedures in docs/runbooks/backup.md."""
 
+import os
+import signal
+import subprocess
+import sys
 import time
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
 import pytest
+import yaml
 
 from kvcluster import LocalCluster, admin
-from kvcluster.admin.backup_series import prune_backups
+from kvcluster.admin.backup_series import backup_location, list_backups, prune_backups
 from kvcluster.admin.online_backup import cluster_id
 from kvcluster.cli.backup_options import read_keys
 from kvcluster.client.replies import mapping
@@ -129,9 +134,15 @@ def test_only_stored_backups_are_recorded_and_the_time_is_durable(
         client.execute_command("ACL", "SETUSER", "backup", "+kv.backup", "+kv.status", "+dbsize")
         login = f"--user backup --nodes {cluster.address(1)}"
         kvcluster(tmp_path, f"backup missing/file {login}", 3)
-        kvcluster(tmp_path, f"backup - {login}")
+        with Path("/dev/full").open("wb") as full:
+            command = [sys.executable, "-m", "kvcluster", "backup", "-", *login.split()]
+            failed = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, check=False)
+        assert b"No space left" in failed.stderr
         kvcluster(tmp_path, f"export rdb {login}")
         assert times() == [0, 0, 0]
+        kvcluster(tmp_path, f"backup - {login}")
+        assert max(times()) > 0
+        client.config_set("last-backup-time", 0)
         began = int(time.time())
         kvcluster(tmp_path, f"backup take file {login}")
         client.flushall()
@@ -142,6 +153,29 @@ def test_only_stored_backups_are_recorded_and_the_time_is_durable(
     for node in (1, 2, 3):
         cluster.restart(node)
     cluster.wait_for(lambda: times() == [recorded] * 3, what="the backup time")
+
+
+def test_compose_service_repeats_backups_and_deletes_old_ones(
+    shared_cluster: LocalCluster, repository: Path, tmp_path: Path
+) -> None:
+    compose = yaml.safe_load((repository / "deploy/docker/redis/three-nodes.yaml").read_text())
+    command = [word.replace("$$", "$") for word in compose["services"]["backup"]["command"]]
+    with shared_cluster.client() as client:
+        old = Path(backup_location(tmp_path, datetime(2020, 1, 1, tzinfo=UTC), cluster_id(client)))
+    old.touch()
+    env = os.environ | {
+        "BACKUP_EVERY": "1s",
+        "BACKUP_KEEP": "14d",
+        "KVCLUSTER_NODES": shared_cluster.address(1),
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+    }
+    with subprocess.Popen(command, cwd=tmp_path, env=env, start_new_session=True) as service:
+        try:
+            shared_cluster.wait_for(lambda: not old.exists(), what="the old backup's deletion")
+        finally:
+            os.killpg(service.pid, signal.SIGKILL)
+    assert len(list_backups(tmp_path)) >= 3
+    assert admin.verify_backup(tmp_path).cluster in old.name
 
 
 @pytest.mark.parametrize("hours", [-8, 5.5])

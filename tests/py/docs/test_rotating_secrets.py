@@ -72,6 +72,7 @@ def accepts(cluster: LocalCluster, node: int, password: str | None) -> bool:
 def test_password_rotates_without_a_restart(cluster: LocalCluster, tmp_path: Path) -> None:
     with cluster.node_client(1) as established:
         connection_id = established.client_id()
+        established.execute_command("ACL", "SETUSER", "default", ">old")
         with load(cluster, "old"):
             subprocess.run(["bash", "-c", ADD_PASSWORD], cwd=tmp_path, check=True)
             wait_for_log(cluster, "reloaded the password file: 2 passwords")

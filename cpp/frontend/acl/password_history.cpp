@@ -1,0 +1,93 @@
+#include "frontend/acl/password_history.hpp"
+
+#include <chrono>
+#include <utility>
+#include <vector>
+
+#include "kv/commands/acl/user_commands.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+// Keeps a request that is refused at once from occupying the event loop.
+constexpr auto kRemovalRetryDelay = std::chrono::milliseconds(100);
+
+std::vector<Bytes> removal_rules(const kv::User& user, const PasswordHashes& retired,
+                                 bool node_has_password) {
+  std::vector<Bytes> rules;
+  for (const Bytes& hash : user.passwords) {
+    if (retired.contains(hash)) rules.push_back("!" + hash);
+  }
+  // Adding a password has cleared "nopass", so nobody could log in once the last one is gone.
+  if (!node_has_password && !user.any_password && rules.size() == user.passwords.size())
+    rules.emplace_back("nopass");
+  return rules;
+}
+
+}  // namespace
+
+void PasswordHistory::open(PasswordHashes saved, Save save) {
+  hashes_ = std::move(saved);
+  save_ = std::move(save);
+  options_changed();
+}
+
+void PasswordHistory::update(PasswordHashes hashes) {
+  PasswordHashes retired = hashes;
+  for (const Bytes& hash : configured_passwords(view_.options())) {
+    hashes.insert(hash);
+    retired.erase(hash);
+  }
+  if (hashes != hashes_) save_(hashes);
+  hashes_ = std::move(hashes);
+  access_.passwords_changed(std::move(retired));
+}
+
+Instant PasswordHistory::next_poll() const {
+  const bool has_work =
+      step_ == Step::kCaughtUp || (step_ == Step::kIdle && !access_.retired().empty());
+  const bool can_submit = has_work && accepts_commands(view_.phase()) && view_.leader() != kNoNode;
+  return can_submit ? retry_at_ : Instant::max();
+}
+
+void PasswordHistory::poll(Instant now) {
+  using Mode = replica::RequestBatch::Mode;
+  if (now < next_poll()) return;
+  if (step_ == Step::kIdle) {
+    // This node may not have applied the entry that added the password.
+    removing_ = access_.retired();
+    kv::encode_applied_index(batch_.begin());
+    batch_.commit(kRequestId, 0, Mode::kRead, Index{}, /*has_short_reply=*/true);
+    step_ = Step::kCatchingUp;
+    return;
+  }
+  const kv::User& user = view_.state()->users()->find(kv::kDefaultUser)->second;
+  const auto rules = removal_rules(user, removing_, !view_.options().password.empty());
+  if (rules.empty()) return finish_removal();
+  kv::encode_acl_setuser(kv::kDefaultUser, rules, batch_.begin());
+  batch_.commit(kRequestId, 0, Mode::kWrite, Index{}, /*has_short_reply=*/true);
+  step_ = Step::kRemoving;
+}
+
+void PasswordHistory::complete(const replica::Completion& completion) {
+  // The removal also fails if another member has removed the same password first.
+  if (completion.outcome != replica::Completion::Outcome::kReplied || completion.reply.is_error()) {
+    step_ = Step::kIdle;
+    retry_at_ = view_.now() + kRemovalRetryDelay;
+  } else if (step_ == Step::kCatchingUp) {
+    step_ = Step::kCaughtUp;
+  } else if (step_ == Step::kRemoving) {
+    log_.info("removed this node's previous password from the default user",
+              {{"event", "password_retired"}});
+    finish_removal();
+  }
+}
+
+void PasswordHistory::finish_removal() {
+  step_ = Step::kIdle;
+  PasswordHashes remaining = hashes_;
+  for (const Bytes& hash : removing_) remaining.erase(hash);
+  update(std::move(remaining));
+}
+
+}  // namespace kvcluster::frontend

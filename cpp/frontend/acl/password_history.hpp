@@ -1,0 +1,60 @@
+// Retires the passwords that this node was configured with earlier.
+//
+// A rotation adds a password to the replicated default user, where it would outlive the setting.
+// The node therefore remembers the hashes of its passwords across restarts. When a password leaves
+// the configuration, the node refuses it at once, and removes it with an ordinary ACL SETUSER. The
+// hash is forgotten only afterwards, so a crash or a lost quorum merely delays the removal.
+//
+// Thread-safety: none.
+#pragma once
+
+#include <functional>
+
+#include "frontend/acl/access_control.hpp"
+#include "frontend/node_view.hpp"
+#include "frontend/reply/reply_queue.hpp"
+#include "node/event_log.hpp"
+
+namespace kvcluster::frontend {
+
+class PasswordHistory {
+ public:
+  using Save = std::function<void(const PasswordHashes&)>;
+
+  // PopLedger uses the other request IDs of connection 0.
+  static constexpr std::uint64_t kRequestId = kReplyNumberMask;
+
+  // The arguments must outlive this object.
+  PasswordHistory(const NodeView& view, replica::RequestBatch& batch, AccessControl& access,
+                  node::EventLog& log)
+      : view_(view), batch_(batch), access_(access), log_(log) {}
+
+  // `saved` is the last value that an earlier process has passed to `save`.
+  void open(PasswordHashes saved, Save save);
+  void options_changed() { update(hashes_); }
+
+  void poll(Instant now);
+  [[nodiscard]] Instant next_poll() const;
+  void complete(const replica::Completion& completion);
+  // Called when the node has discarded its pending requests.
+  void forget_request() { step_ = Step::kIdle; }
+
+ private:
+  enum class Step : std::uint8_t { kIdle, kCatchingUp, kCaughtUp, kRemoving };
+
+  // Remembers `hashes` and the configured passwords.
+  void update(PasswordHashes hashes);
+  void finish_removal();
+
+  const NodeView& view_;
+  replica::RequestBatch& batch_;
+  AccessControl& access_;
+  node::EventLog& log_;
+  Save save_ = [](const PasswordHashes&) {};
+  PasswordHashes hashes_;    // configured or retired
+  PasswordHashes removing_;  // retired when the current attempt began
+  Step step_ = Step::kIdle;
+  Instant retry_at_{};
+};
+
+}  // namespace kvcluster::frontend

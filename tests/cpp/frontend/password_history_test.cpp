@@ -1,0 +1,117 @@
+#include "frontend/clients_fixture.hpp"
+
+namespace kvcluster::frontend {
+namespace {
+
+// The node has the password "old", which a rotation has also added to the default user.
+class RetiredPassword : public ClientsTest {
+ protected:
+  RetiredPassword() {
+    options.password = "old";
+    clients.passwords().open({}, [this](const PasswordHashes& hashes) { saved = hashes; });
+    EXPECT_EQ(call("AUTH old;ACL SETUSER default >old"), "OK OK");
+  }
+
+  void configure(const char* password) {
+    options.password = password;
+    clients.options_changed();
+    run();
+  }
+  [[nodiscard]] PasswordHashes stored() const {
+    const auto& passwords = state.users()->at("default").passwords;
+    return {passwords.begin(), passwords.end()};
+  }
+  static PasswordHashes hashes_of(std::initializer_list<BytesView> passwords) {
+    PasswordHashes hashes;
+    for (const BytesView password : passwords) hashes.insert(password_hash(password));
+    return hashes;
+  }
+
+  PasswordHashes saved;
+};
+
+TEST_F(RetiredPassword, OnlyThePreviousValueIsRemoved) {
+  call("AUTH old;ACL SETUSER default >other >new;ACL SETUSER bob on >old");
+  configure("old\nnew");
+  EXPECT_EQ(stored(), hashes_of({"old", "other", "new"}));
+  configure("new");
+  EXPECT_EQ(stored(), hashes_of({"other", "new"}));
+  EXPECT_EQ(saved, hashes_of({"new"}));
+  EXPECT_EQ(call("AUTH bob old"), "OK");
+}
+
+TEST_F(RetiredPassword, CanBeAddedAgain) {
+  configure("new");
+  EXPECT_EQ(call("AUTH new;ACL SETUSER default >old"), "OK OK");
+  configure("newer");
+  EXPECT_EQ(call("AUTH old"), "OK");
+}
+
+TEST_F(RetiredPassword, NothingIsWrittenIfTheUserDoesNotHaveIt) {
+  configure("new");
+  const Index before = state.applied();
+  configure("newer");
+  EXPECT_EQ(state.applied(), before);
+  EXPECT_EQ(saved, hashes_of({"newer"}));
+}
+
+TEST_F(RetiredPassword, IsRefusedWithoutLeaderUntilItIsConfiguredAgain) {
+  view.set_leader(0);
+  configure("new");
+  EXPECT_TRUE(call("AUTH old").starts_with("-WRONGPASS"));
+  EXPECT_EQ(saved, hashes_of({"old", "new"}));
+  configure("old");
+  view.set_leader(1);
+  EXPECT_EQ(call("AUTH old"), "OK");
+  EXPECT_EQ(stored(), hashes_of({"old"}));
+}
+
+TEST_F(RetiredPassword, IsRememberedUntilTheRemovalSucceeds) {
+  holds_requests = true;
+  configure("new");
+  for (const Outcome outcome : {Outcome::kUncertain, Outcome::kNoLeader, Outcome::kReplied}) {
+    ASSERT_EQ(held.size(), 1U);
+    complete(Outcome::kReplied, kv::Reply::integer(1));
+    run();
+    ASSERT_TRUE(held.at(0).is_write);
+    complete(outcome, kv::Reply::error("ERR"));
+    advance(std::chrono::seconds(1));
+    EXPECT_EQ(saved, hashes_of({"old", "new"}));
+  }
+  held.clear();  // as in a repair
+  clients.close_all();
+  release();
+  run();
+  EXPECT_TRUE(stored().empty());
+}
+
+TEST_F(RetiredPassword, RemovalKeepsLoginFromBeforeTheElection) {
+  view.set_leader(0);
+  configure("new");
+  holds_requests = true;
+  TestClient& client = connect_with("AUTH new");
+  complete(Outcome::kNoLeader);
+  EXPECT_EQ(replies(client), "OK");
+  view.set_leader(1);
+  release();
+  run();
+  EXPECT_TRUE(stored().empty());
+  EXPECT_EQ(call(client, "SET k v"), "OK");
+}
+
+TEST_F(RetiredPassword, NodeWithoutAnyPasswordNeedsNoLogin) {
+  configure("new");
+  EXPECT_TRUE(call("SET k v").starts_with("-NOAUTH"));
+  configure("");
+  EXPECT_EQ(call("SET k v"), "OK");
+}
+
+TEST_F(RetiredPassword, OtherPasswordStillProtectsNodeWithoutItsOwn) {
+  call("AUTH old;ACL SETUSER default >other");
+  configure("");
+  EXPECT_TRUE(call("SET k v").starts_with("-NOAUTH"));
+  EXPECT_EQ(stored(), hashes_of({"other"}));
+}
+
+}  // namespace
+}  // namespace kvcluster::frontend

@@ -1,0 +1,94 @@
+"""A password stops working when --requirepass changes, even if a rotation has stored it."""
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from kvcluster.cli.polling import poll
+from tests.py.support.machine import Machine, stop
+from tests.py.support.processes import HANG_SECONDS
+
+NODES = (1, 2, 3)
+REMOVED = "removed this node's previous password"
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Iterator[Machine]:
+    with ExitStack() as cleanup:
+        yield Machine(tmp_path, cleanup)
+
+
+def start_member(machine: Machine, node: int, password: str) -> subprocess.Popen[bytes]:
+    (machine.directory / str(node)).mkdir(exist_ok=True)
+    return machine.start(
+        f"--dir {node} --bind 127.0.0.1 --port 700{node} --requirepass {password}",
+        KVSTORE_ID=str(node),
+        KVSTORE_PEERS=",".join(f"{n}@127.0.0.1:700{n}" for n in NODES if n != node),
+        KVSTORE_PEER_SECRET_FILE=machine.secret("peer", 0o600),
+    )
+
+
+def accepting(machine: Machine, password: str) -> list[int]:
+    return [node for node in NODES if machine.cli(f"-p 700{node} auth {password}") == "OK"]
+
+
+def await_service(machine: Machine, password: str) -> None:
+    for node in NODES:
+        command = f"-p 700{node} -a {password} set k v"
+        assert any(machine.cli(command) == "OK" for _ in poll(HANG_SECONDS))
+
+
+@pytest.mark.parametrize("level", ["2", "3"])
+def test_single_node_follows_its_setting(machine: Machine, level: str) -> None:
+    node = machine.start("--requirepass hunter1", KVSTORE_NEWEST_FEATURE_LEVEL=level)
+    assert machine.cli("-a hunter1 acl setuser default >hunter1 >hunter2") == "OK"
+    assert "has 1 password besides" in machine.cli("-a hunter1 kv.status")
+    stop(node)
+    node = machine.start("--requirepass hunter2")
+    assert machine.cli("auth hunter1").startswith("WRONGPASS")
+    machine.await_log(REMOVED)
+    assert "extra_passwords" not in machine.cli("-a hunter2 kv.status")
+    stop(node)
+    files = [path for path in machine.directory.rglob("*") if path.is_file()]
+    assert not any(b"hunter" in file.read_bytes() for file in files)
+    machine.start()
+    assert any(machine.cli("set k v") == "OK" for _ in poll(HANG_SECONDS))
+
+
+def test_rotation_of_three_nodes_locks_nobody_out(machine: Machine) -> None:
+    """Follows docs/runbooks/containers.md, after an earlier rotation has stored `old`."""
+    nodes = {node: start_member(machine, node, "old") for node in NODES}
+    await_service(machine, "old")
+    assert machine.cli("-p 7001 -a old acl setuser default >old >new") == "OK"
+    assert accepting(machine, "old") == accepting(machine, "new") == [1, 2, 3]
+    for node, process in nodes.items():
+        stop(process)
+        start_member(machine, node, "new")
+        await_service(machine, "new")
+        assert accepting(machine, "old") == [n for n in NODES if n > node]
+    assert "extra_passwords" not in machine.cli("-p 7003 -a new kv.status")
+
+
+def test_removal_survives_a_crash_without_quorum(machine: Machine) -> None:
+    nodes = [start_member(machine, node, "first") for node in NODES]
+    await_service(machine, "first")
+    assert machine.cli("-p 7001 -a first acl setuser default >second >other") == "OK"
+    for process in nodes:
+        process.kill()
+        process.wait()
+    for password, reply in (("second", "OK"), ("third", "WRONGPASS")):
+        process = start_member(machine, 1, password)
+        assert machine.cli("-p 7001 auth second").startswith(reply)
+        process.kill()
+        process.wait()
+    for node in NODES:
+        start_member(machine, node, "third")
+    await_service(machine, "third")
+    assert any(
+        "has 1 password besides" in machine.cli("-p 7002 -a third kv.status")
+        for _ in poll(HANG_SECONDS)
+    )
+    assert (accepting(machine, "second"), accepting(machine, "other")) == ([], [1, 2, 3])
