@@ -12,18 +12,6 @@ namespace {
 // Keeps a request that is refused at once from occupying the event loop.
 constexpr auto kRemovalRetryDelay = std::chrono::milliseconds(100);
 
-std::vector<Bytes> removal_rules(const kv::User& user, const PasswordHashes& retired,
-                                 bool node_has_password) {
-  std::vector<Bytes> rules;
-  for (const Bytes& hash : user.passwords) {
-    if (retired.contains(hash)) rules.push_back("!" + hash);
-  }
-  // Adding a password has cleared "nopass", so nobody could log in once the last one is gone.
-  if (!node_has_password && !user.any_password && rules.size() == user.passwords.size())
-    rules.emplace_back("nopass");
-  return rules;
-}
-
 }  // namespace
 
 void PasswordHistory::open(PasswordHashes saved, Save save) {
@@ -62,7 +50,10 @@ void PasswordHistory::poll(Instant now) {
     return;
   }
   const kv::User& user = view_.state()->users()->find(kv::kDefaultUser)->second;
-  const auto rules = removal_rules(user, removing_, !view_.options().password.empty());
+  std::vector<Bytes> rules;
+  for (const Bytes& hash : user.passwords) {
+    if (removing_.contains(hash)) rules.push_back("!" + hash);
+  }
   if (rules.empty()) return finish_removal();
   kv::encode_acl_setuser(kv::kDefaultUser, rules, batch_.begin());
   batch_.commit(kRequestId, 0, Mode::kWrite, Index{}, /*has_short_reply=*/true);

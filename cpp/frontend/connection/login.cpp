@@ -65,8 +65,7 @@ void Login::on_users_changed() {
   const kv::User* const user = access.find(client_.user);
   if (user == nullptr || user->created_at > client_.user_revision) return revoke();
   if (!client_.login_confirmed && user->credentials_changed_at > client_.user_revision) {
-    // An unconfirmed login has used the node's own password, if there is one. Only "off" revokes
-    // it.
+    // Such a login has used the node's own password, if there is one, which ACL cannot remove.
     if (!user->enabled || parts_.view.options().password.empty()) return revoke();
   }
   if (user->selectors_changed_at > client_.user_revision) client_.transaction.mark_revoked();

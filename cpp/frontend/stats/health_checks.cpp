@@ -183,8 +183,7 @@ constexpr HealthCheck kHealthChecks[] = {
      "Give all members the same password. Otherwise clients cannot switch to another member."},
     {"extra_passwords", CheckScope::kNode, extra_passwords,
      "Finish the rotation, if one is in progress. Otherwise list the SHA-256 hashes with ACL "
-     "GETUSER "
-     "default, and remove each extra one with ACL SETUSER default !HASH."},
+     "GETUSER default, and remove each extra one with ACL SETUSER default !HASH."},
     {"setting_overridden", CheckScope::kNode, setting_overridden,
      "Restart the node with the stored value, or store the node's value with CONFIG SET."},
     {"upgrade_unfinished", CheckScope::kCluster, upgrade_unfinished,

@@ -99,11 +99,10 @@ TEST_F(RetiredPassword, RemovalKeepsLoginFromBeforeTheElection) {
   EXPECT_EQ(call(client, "SET k v"), "OK");
 }
 
-TEST_F(RetiredPassword, NodeWithoutAnyPasswordNeedsNoLogin) {
-  configure("new");
-  EXPECT_TRUE(call("SET k v").starts_with("-NOAUTH"));
+TEST_F(RetiredPassword, RemovingTheLastOneDoesNotOpenTheNode) {
   configure("");
-  EXPECT_EQ(call("SET k v"), "OK");
+  EXPECT_TRUE(stored().empty());
+  EXPECT_TRUE(call("SET k v").starts_with("-NOAUTH"));
 }
 
 TEST_F(RetiredPassword, OtherPasswordStillProtectsNodeWithoutItsOwn) {

@@ -54,6 +54,9 @@ def test_single_node_follows_its_setting(machine: Machine, level: str) -> None:
     stop(node)
     files = [path for path in machine.directory.rglob("*") if path.is_file()]
     assert not any(b"hunter" in file.read_bytes() for file in files)
+    node = machine.start(KVSTORE_UNLOCK_DEFAULT_USER="true")
+    assert machine.cli("acl setuser default nopass") == "OK"
+    stop(node)
     machine.start()
     assert any(machine.cli("set k v") == "OK" for _ in poll(HANG_SECONDS))
 
