@@ -9,6 +9,9 @@ global:
   imageRegistry: ""
   # Names of Secrets, in addition to image.pullSecrets.
   imagePullSecrets: []
+  # Defaults for persistence.storageClass in a new release. The first takes precedence.
+  storageClass: ""
+  defaultStorageClass: ""
 
 image:
   # The repository to which you pushed the image.
@@ -38,6 +41,7 @@ auth:
   password: ""
   # A Secret with the password, which takes precedence. The name can be a template. If the Secret
   # has the key `peer-secret`, the members use that instead of a generated peer secret.
+  # Do not name the Secret of a Redis subchart, which is deleted with that subchart.
   existingSecret: ""
   existingSecretPasswordKey: password
 
@@ -63,8 +67,10 @@ resources:
 # The volume of each member. Kubernetes does not allow changing these values after installation.
 persistence:
   size: 10Gi
-  # Defaults to the cluster's default class.
+  # Defaults to the global values, and then to the cluster's default class. "-" means no class.
   storageClass: ""
+  # Whether to skip the global values, as version 0.4.0 did.
+  ignoreGlobalStorageClass: false
 
 # Placement of the members on different hosts and zones: `required` or `preferred`.
 spread:

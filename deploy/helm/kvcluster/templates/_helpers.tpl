@@ -81,10 +81,26 @@ labels:
   {{- merge (include "kvcluster.labels" . | fromYaml) $release .Values.commonLabels | toYaml | nindent 2 }}
 {{- end }}
 
+{{/*
+The storage class, "-" for none, or nothing for the cluster's default. The global values apply only
+to a new StatefulSet, because its class cannot change and version 0.4.0 ignored them.
+*/}}
+{{- define "kvcluster.storageClass" -}}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kvcluster.name" .) -}}
+{{- if .Values.persistence.storageClass -}}
+{{ .Values.persistence.storageClass }}
+{{- else if $existing -}}
+{{- $claim := (first $existing.spec.volumeClaimTemplates).spec -}}
+{{ if hasKey $claim "storageClassName" }}{{ $claim.storageClassName | default "-" }}{{ end }}
+{{- else if not .Values.persistence.ignoreGlobalStorageClass -}}
+{{ or (.Values.global).storageClass (.Values.global).defaultStorageClass "" }}
+{{- end -}}
+{{- end }}
+
 {{- define "kvcluster.claimSpec" -}}
 accessModes: [ReadWriteOnce]
-{{- with .Values.persistence.storageClass }}
-storageClassName: {{ quote . }}
+{{- with include "kvcluster.storageClass" . }}
+storageClassName: {{ eq . "-" | ternary "" . | quote }}
 {{- end }}
 resources:
   requests:

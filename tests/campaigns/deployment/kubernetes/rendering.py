@@ -72,6 +72,24 @@ def render_conventional_values(release: Release) -> None:
     assert "KVSTORE_CLUSTER_ENABLED" in release.render("clusterEnabled=true")
 
 
+def render_storage_class(release: Release) -> None:
+    both = "global.defaultStorageClass=a,global.storageClass=b"
+    for values, expected in {
+        "members=3": None,
+        "global=null": None,
+        "global.defaultStorageClass=a": "a",
+        "global.storageClass=-": "",
+        both: "b",
+        f"{both},persistence.storageClass=c": "c",
+        f"{both},persistence.ignoreGlobalStorageClass=true": None,
+    }.items():
+        resources = yaml.safe_load_all(release.render(f"{values},restore.from=s3://b"))
+        specs = {resource["kind"]: resource.get("spec") for resource in resources}
+        claim = specs["StatefulSet"]["volumeClaimTemplates"][0]["spec"]
+        assert claim.get("storageClassName") == expected, values
+        assert specs["PersistentVolumeClaim"] == claim, values
+
+
 def render_two_copies(release: Release) -> None:
     node = release.node
     node.shell(f"mkdir -p two/charts; cp -r {CHART} two/charts")
