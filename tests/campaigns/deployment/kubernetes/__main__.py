@@ -71,7 +71,17 @@ def start_bucket(node: Kubernetes, weed: Path) -> None:
 
 
 def main() -> None:
-    options = argument_parser(__doc__).parse_args()
+    steps = {step.__name__: step for step in STEPS}
+    parser = argument_parser(__doc__)
+    parser.add_argument(
+        "--steps",
+        nargs="+",
+        choices=steps,
+        default=list(steps),
+        metavar="STEP",
+        help="steps to run, most of which need earlier ones [default: %(choices)s]",
+    )
+    options = parser.parse_args()
     image = find_artifact(options.artifacts, "kvcluster-*-image-*.tar")
     remote_image = find_artifact(options.artifacts, "kvcluster-*-remote-*.tar")
     cache = options.directory.resolve()
@@ -90,9 +100,9 @@ def main() -> None:
         node.add_claim("celery", install_python(cache / "celery", "celery[redis]>=5.7"))
         start_bucket(node, weed)
         try:
-            for step in STEPS:
-                print(time.strftime("%T"), step.__name__.replace("_", " "))
-                step(Release(node, "kvcluster"))
+            for name in options.steps:
+                print(time.strftime("%T"), name.replace("_", " "))
+                steps[name](Release(node, "kvcluster"))
         except (HarnessError, AssertionError):
             logs = "kubectl logs --prefix --ignore-errors -l app.kubernetes.io/name"
             print(node.shell(f"kubectl get pods; kubectl events | tail -20; {logs}"))

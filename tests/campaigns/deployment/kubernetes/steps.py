@@ -1,6 +1,7 @@
 """The procedures of docs/runbooks/kubernetes.md. Each step builds on the previous ones."""
 
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 
@@ -39,11 +40,35 @@ def restrict_api_access(release: Release) -> None:
     release.exec("test ! -e /var/run/secrets/kubernetes.io")
 
 
+def _old_chart() -> Path:
+    return LAST_RELEASE.source() / CHART.relative_to(ROOT)
+
+
+def keep_storage_class(release: Release) -> None:
+    """The API server rejects a change of the class. No pod finds a node, and no claim a volume."""
+    shell, name = release.node.shell, "kvcluster-class"
+    options = "--no-hooks --set nodeSelector.absent=a,persistence.size=1Ti"
+    for chart, first in ((_old_chart(), "fast"), (CHART, "fast"), (CHART, "-"), (CHART, "")):
+        shell(f"helm install {name} {chart} {options},global.storageClass={first}")
+        shell(f"helm upgrade {name} {CHART} --reuse-values {options}")
+        shell(f"helm upgrade {name} {CHART} {options},global.storageClass=slow")
+        shell(f"helm uninstall {name}")
+
+    options += ",global.storageClass=fast"
+    shell(f"helm template {name} {_old_chart()} {options} | kubectl apply --filename -")
+    render = f"helm template {name} {CHART} {options}"
+    with pytest.raises(CommandError, match="updates to statefulset spec"):
+        shell(f"{render} | kubectl apply --filename -")
+    shell(f"{render},persistence.ignoreGlobalStorageClass=true | kubectl apply --filename -")
+    shell(f"{render} | kubectl delete --filename -")
+    shell(f"kubectl delete jobs,pvc -l app.kubernetes.io/instance={name}")
+
+
 def upgrade_from_old_chart(release: Release) -> None:
     """Starts with the chart and the image of the last release, and changes only the version."""
-    node, old_chart = release.node, LAST_RELEASE.source() / CHART.relative_to(ROOT)
-    old, new = (Release(node, "kvcluster-old", chart) for chart in (old_chart, CHART))
-    old.install("service.type=NodePort")
+    node = release.node
+    old, new = (Release(node, "kvcluster-old", chart) for chart in (_old_chart(), CHART))
+    old.install("service.type=NodePort,global.defaultStorageClass=absent")
     old.wait_until_healthy(3)
     old.exec("kv_client put version old")
     assert old.exec("kvcluster upgrade status") == OLD_LEVEL
@@ -59,6 +84,19 @@ def upgrade_from_old_chart(release: Release) -> None:
         new.exec("kvcluster upgrade finish")
     assert new.exec("kvcluster upgrade status") == NEW_LEVEL
     assert node.shell(secrets_and_addresses) == before
+    assert new.exec("kv_client get version") == "old"
+    new.uninstall()
+
+
+def upgrade_grown_release(release: Release) -> None:
+    """The old chart starts these members without --peers, and the new chart passes that flag."""
+    old, new = (Release(release.node, "kvcluster-grown", chart) for chart in (_old_chart(), CHART))
+    old.install("members=1")
+    old.exec("kv_client put version old")
+    old.upgrade("members=3")
+    old.wait_until_healthy(3)
+    new.upgrade(f"image.tag={VERSION}")
+    new.wait_until_healthy(3)
     assert new.exec("kv_client get version") == "old"
     new.uninstall()
 
@@ -101,6 +139,7 @@ def lose_volume(release: Release) -> None:
     with release.under_load():
         release.node.shell(f"kubectl delete pvc data-{pod} --wait=false; kubectl delete pod {pod}")
         release.wait_until_healthy(5)
+    assert release.node.shell(f"kubectl get pod {pod} -o jsonpath={{..restartCount}}") == "0"
 
 
 def scale_down(release: Release) -> None:
@@ -265,12 +304,15 @@ STEPS = (
     rendering.render_labels_and_affinity,
     rendering.render_twice,
     rendering.render_conventional_values,
+    rendering.render_storage_class,
     rendering.render_two_copies,
     rendering.reject_mistakes,
+    keep_storage_class,
     install,
     restrict_api_access,
     application.serve_application,
     upgrade_from_old_chart,
+    upgrade_grown_release,
     import_from_redis,
     kill_leader,
     change_setting,
