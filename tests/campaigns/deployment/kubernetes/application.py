@@ -5,11 +5,13 @@ import sys
 from pathlib import Path
 
 from tests.campaigns.deployment.artifacts import IMAGE
+from tests.campaigns.deployment.guide import Guide
 from tests.campaigns.deployment.kubernetes.cluster import NODE_ADDRESS, Kubernetes
 from tests.campaigns.deployment.kubernetes.release import CHART, SMALL_NODE, Release, eventually
 
 PARENT = Path(__file__).with_name("shop")
 OLD_JOBS = {f"old-{number}" for number in range(20)}
+PASSWORD = "open-sesame"
 
 
 def _apply(node: Kubernetes, values: str, verb: str = "apply") -> None:
@@ -28,13 +30,28 @@ def _wait_for_new_jobs(node: Kubernetes) -> None:
     eventually(lambda: len(_jobs(node, "worker", "done") - earlier) >= 20, "new jobs")
 
 
-def _import_old_jobs(queue: Release) -> None:
-    node, url = queue.node, f"redis://:old@{NODE_ADDRESS}:6379"
-    node.shell("redis-server --daemonize yes --requirepass old")
-    eventually(lambda: node.shell("redis-cli -a old ping"), "Redis")
+def _runbook_command(step: int) -> str:
+    runbook = Guide("docs/runbooks/kubernetes.md")
+    command = runbook.block("Replace the Redis in an application's chart", step).removeprefix("$ ")
+    command = command.replace("RELEASE-kvcluster", "shop-queue").replace("RELEASE", "shop")
+    return command.replace("OLD-REDIS", NODE_ADDRESS)
+
+
+def _replace_old_redis(queue: Release) -> None:
+    """Like a subchart, the old Redis has a Secret that is deleted with it."""
+    node, url = queue.node, f"redis://:{PASSWORD}@{NODE_ADDRESS}:6379"
+    node.shell(f"kubectl create secret generic shop-redis --from-literal redis-password={PASSWORD}")
+    node.shell(f"redis-server --daemonize yes --requirepass {PASSWORD}")
+    eventually(lambda: node.shell(f"redis-cli -a {PASSWORD} ping"), "Redis")
     node.run("env", f"BROKER={url}", sys.executable, PARENT / "jobs.py", "enqueue", *OLD_JOBS)
-    queue.exec(f"kvcluster import {url}")
-    node.shell("redis-cli -a old shutdown nosave; rm -f dump.rdb")
+
+    node.shell(_runbook_command(1))
+    _apply(node, "replicas=0")
+    queue.wait_until_healthy(1)
+    node.shell(f"password={PASSWORD}; {_runbook_command(4)}")
+    node.shell(f"redis-cli -a {PASSWORD} shutdown nosave; rm -f dump.rdb")
+    node.shell("kubectl delete secret shop-redis")
+    _apply(node, "replicas=1")
 
 
 def _delete_pods_in_turn(queue: Release, members: int) -> None:
@@ -61,13 +78,11 @@ def serve_application(release: Release) -> None:
     """Runs in the namespace of `release`, which must not receive any of the jobs."""
     node, queue = release.node, Release(release.node, "shop-queue")
     node.shell(f"cp -r {PARENT} .; mkdir -p shop/charts; helm package {CHART} -d shop/charts")
-    _apply(node, "replicas=0")
-    queue.wait_until_healthy(1)
-    _import_old_jobs(queue)
-    _apply(node, "replicas=1")
+    _replace_old_redis(queue)
     eventually(lambda: _jobs(node, "producer", "acknowledged"), "the producer")
     _wait_for_new_jobs(node)
     _delete_pods_in_turn(queue, 1)
+    assert queue.exec(f"redis-cli -p 9001 -a {PASSWORD} ping") == "PONG"
 
     # Neither a second run of the jobs nor the growth may change a secret or restart the member.
     fields = "{.items[*].metadata.uid} {..data} {..restartCount}"

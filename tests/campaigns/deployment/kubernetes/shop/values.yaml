@@ -5,5 +5,5 @@ redis:
   members: 1
   tls: {enabled: false}
   auth:
-    existingSecret: "{{ .Release.Name }}"
+    existingSecret: "{{ .Release.Name }}-redis-password"
     existingSecretPasswordKey: redis-password

@@ -1,9 +1,3 @@
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ .Release.Name }}
-stringData:
-  redis-password: open-sesame
 {{- range list "producer" "worker" }}
 ---
 apiVersion: apps/v1
@@ -26,7 +20,7 @@ spec:
           env:
             - {name: PYTHONPATH, value: /celery}
             - name: PASSWORD
-              valueFrom: {secretKeyRef: {name: {{ $.Release.Name }}, key: redis-password}}
+              valueFrom: {secretKeyRef: {name: {{ $.Release.Name }}-redis-password, key: redis-password}}
             - {name: BROKER, value: "redis://:$(PASSWORD)@{{ $.Release.Name }}-queue"}
           volumeMounts: [{name: celery, mountPath: /celery}]
           securityContext:
