@@ -26,6 +26,7 @@ void register_node_options(py::module_& module) {
                                   "Whether clients must present a certificate.")
       .value("YES", TlsAuthClients::kYes)
       .value("OPTIONAL", TlsAuthClients::kOptional)
+      .value("NO", TlsAuthClients::kNo)
       .finalize();
   py::native_enum<LogFormat>(module, "LogFormat", "enum.Enum", "Format of log lines.")
       .value("TEXT", LogFormat::kText)

@@ -84,7 +84,8 @@ struct ClientState {
   bool no_touch = false;  // CLIENT NO-TOUCH, which has no effect
 
   Transaction transaction;
-  Instant paused_until;  // see Pause::kTimer
+  Instant paused_until;       // see Pause::kTimer
+  std::string local_address;  // host:port, or path:0 for a Unix socket
 
  private:
   std::optional<CloseReason> close_reason_;

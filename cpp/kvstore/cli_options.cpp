@@ -13,6 +13,7 @@
 #include "kvstore/cli_flags.hpp"
 #include "kvstore/environment.hpp"
 #include "kvstore/peer_list.hpp"
+#include "net/ip_address.hpp"
 
 namespace kvcluster::kvstore {
 namespace {
@@ -63,15 +64,22 @@ Status check_ports(const settings::NodeOptions& node, std::uint16_t own_port) {
   const auto same = [](std::optional<std::uint16_t> a, std::optional<std::uint16_t> b) {
     return a && b && *a == *b && *a != 0;
   };
-  if (same(node.peer_port, node.port)) {
+  const std::uint16_t port = node.no_plain_port ? std::uint16_t{0} : node.port;
+  if (same(node.tls_port, port) || same(node.tls_port, node.peer_port) ||
+      same(node.tls_port, node.http_port)) {
+    return invalid_usage("--tls-port must differ from --port, --peer-port and --http-port");
+  }
+  if (same(node.peer_port, port)) {
     return invalid_usage("--peer-port must differ from --port; omit --peer-port to share one port");
   }
-  if (same(node.http_port, node.port)) return invalid_usage("--http-port must differ from --port");
+  if (same(node.http_port, port)) return invalid_usage("--http-port must differ from --port");
   if (same(node.http_port, node.peer_port))
     return invalid_usage("--http-port must differ from --peer-port");
+  const auto hosts = net::parse_listen_hosts(node.host);
   for (const settings::PeerAddress& peer : node.peers) {
     if (own_port != 0 && peer.port == own_port &&
-        (peer.host == node.host || peer.host == node.advertised_host())) {
+        (std::ranges::count(hosts, peer.host, &net::ListenHost::name) != 0 ||
+         peer.host == node.advertised_host())) {
       return invalid_usage(
           fmt::format("--peers: {}:{} is this node's own address; list only the other nodes",
                       peer.host, peer.port));
@@ -123,7 +131,8 @@ Status check_misplaced_data(const std::filesystem::path& directory) {
 Status finalize_options(const std::vector<std::string>& peers, const std::filesystem::path& config,
                         settings::NodeOptions& node) {
   const auto id = node.id == kNoNode ? std::nullopt : std::optional(node.id);
-  const std::uint16_t own_port = node.advertised_peer_port(node.peer_port.value_or(node.port));
+  const std::uint16_t own_port =
+      node.advertised_peer_port(node.peer_port.value_or(node.main_port().value_or(0)));
   auto members = parse_peers(peers, id, own_port);
   if (!members) return std::unexpected(std::move(members).error());
   node.id = members->self;

@@ -19,7 +19,7 @@ namespace {
 Status check_certificate(const settings::NodeOptions& options) {
   if (options.tls_cert_file.empty()) return {};
   const auto tls =
-      net::ServerTls::load({options.tls_cert_file, options.tls_key_file, options.tls_ca_file},
+      net::ServerTls::load({options.tls_cert_file, options.tls_key_file, options.client_ca_file()},
                            options.tls_auth_clients == settings::TlsAuthClients::kOptional);
   if (!tls) return std::unexpected(tls.error());
   const auto now = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now());

@@ -14,8 +14,6 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
-#include "base/endpoint.hpp"
-
 namespace kvcluster::kvstore {
 namespace {
 
@@ -43,16 +41,8 @@ Status write_and_close(int fd, const std::string& path, const std::string& text)
 
 std::string ready_line(const server::Server& node) {
   const settings::NodeOptions& options = node.options();
-  const auto address = [&](std::uint16_t port) { return Endpoint{options.host, port}.text(); };
-  std::string line = fmt::format("kvstore {} ready: ", options.id.value());
-  if (node.peer_port() == node.client_port()) {
-    line += fmt::format("clients and peers on {}", address(node.client_port()));
-  } else {
-    line += fmt::format("clients on {}, peers on {}", address(node.client_port()),
-                        address(node.peer_port()));
-  }
-  if (node.http_port() != 0) line += fmt::format(", HTTP on {}", address(node.http_port()));
-  return line + fmt::format(", data in {}", options.data_dir);
+  return fmt::format("kvstore {} ready: {}, data in {}", options.id.value(), node.listeners(),
+                     options.data_dir);
 }
 
 std::string ready_json(const server::Server& node) {

@@ -1,10 +1,28 @@
 #include "net/ip_address.hpp"
 
+#include <algorithm>
 #include <asio/ip/address.hpp>
 #include <asio/ip/network_v6.hpp>
 #include <system_error>
 
 namespace kvcluster::net {
+
+std::vector<ListenHost> parse_listen_hosts(std::string_view list) {
+  std::vector<ListenHost> hosts;
+  for (std::size_t begin = 0; begin < list.size();) {
+    const std::size_t end = std::min(list.find_first_of(" ,", begin), list.size());
+    std::string_view name = list.substr(begin, end - begin);
+    begin = end + 1;
+    if (name.empty()) continue;
+    // Many configurations list ::1 without a dash, and many containers have no IPv6.
+    const bool is_optional = name.starts_with('-') || name == "::1";
+    if (name.starts_with('-')) name.remove_prefix(1);
+    if (name == "*") name = "0.0.0.0";
+    if (name == "::*") name = "::";
+    hosts.push_back({std::string(name), is_optional, /*is_dual_stack=*/name == list});
+  }
+  return hosts;
+}
 
 bool is_wildcard(const std::string& host) {
   std::error_code error;

@@ -1,10 +1,22 @@
-// Classifies IP addresses.
+// Parses and classifies IP addresses.
 #pragma once
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace kvcluster::net {
+
+// A name or an IP address to listen on.
+struct ListenHost {
+  std::string name;
+  bool is_optional = false;    // skipped if this machine lacks the address
+  bool is_dual_stack = false;  // an IPv6 wildcard also accepts IPv4 clients
+};
+
+// Parses a list in the notation of Redis's `bind`, such as "* -::*". Commas also separate items.
+// Unlike in Redis, "::" alone means both families.
+[[nodiscard]] std::vector<ListenHost> parse_listen_hosts(std::string_view list);
 
 // Returns true for "0.0.0.0" and "::", which can be listened on but not dialed.
 [[nodiscard]] bool is_wildcard(const std::string& host);

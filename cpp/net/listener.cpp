@@ -12,7 +12,9 @@
 #include <list>
 #include <utility>
 
+#include "base/check.hpp"
 #include "kv/error_line.hpp"
+#include "net/listening_socket.hpp"
 #include "net/tcp.hpp"
 #include "wire/peer_hello.hpp"
 #include "wire/resp_encoder.hpp"
@@ -26,12 +28,20 @@ using Clock = asio::steady_timer::clock_type;
 constexpr int kMaxAcceptsPerIteration = 64;  // avoids starving other handlers
 constexpr auto kAcceptPause = std::chrono::milliseconds(100);
 
+struct Acceptor {
+  ListeningSocket socket;
+  bool requires_tls;
+  asio::steady_timer pause_timer;  // resumes accepting after an error
+};
+
 // An accepted connection that has not been classified yet.
 struct PendingConnection {
-  PendingConnection(tcp::socket accepted, tcp socket_protocol, Clock::time_point expiry)
-      : stream(std::move(accepted)), protocol(socket_protocol), expires_at(expiry) {}
+  PendingConnection(tcp::socket accepted, const Acceptor& source, Duration timeout)
+      : stream(std::move(accepted)), acceptor(source), expires_at(accepted_at + timeout) {}
   Stream stream;
-  tcp protocol;
+  const Acceptor& acceptor;
+  std::string remote;
+  Clock::time_point accepted_at = Clock::now();
   Clock::time_point expires_at;
   std::array<char, 1024> bytes{};
   std::size_t size = 0;
@@ -57,24 +67,24 @@ struct Listener::Impl : std::enable_shared_from_this<Listener::Impl> {
       : io(context),
         options(std::move(listener_options)),
         handlers(std::move(listener_handlers)),
-        acceptor(context),
-        pause_timer(context),
         deadline_timer(context) {}
 
   Status open();
+  Status open_port(std::uint16_t& port, bool requires_tls);
   void stop();
 
-  void wait_accept();
-  void accept_ready();
-  bool accept_one();
-  void pause_accepting();
+  void wait_accept(Acceptor& acceptor);
+  void accept_ready(Acceptor& acceptor);
+  bool accept_one(Acceptor& acceptor);
+  void pause_accepting(Acceptor& acceptor);
 
-  void add_pending(int descriptor, tcp protocol);
+  void add_pending(int descriptor, const Acceptor& acceptor);
   void read(const std::shared_ptr<PendingConnection>& pending);
   void classify(const std::shared_ptr<PendingConnection>& pending);
   void remove_pending(const std::shared_ptr<PendingConnection>& pending);
   void drop_oldest();
   void expire_oldest();
+  bool extend_oldest(Clock::time_point now);
   void arm_deadline_timer();
   void dispatch(const std::shared_ptr<PendingConnection>& pending,
                 const std::function<void(Incoming)>& callback,
@@ -88,12 +98,10 @@ struct Listener::Impl : std::enable_shared_from_this<Listener::Impl> {
   asio::io_context& io;
   ListenerOptions options;
   ListenerHandlers handlers;
-  tcp::acceptor acceptor;
-  tcp protocol = tcp::v4();
-  asio::steady_timer pause_timer;     // resumes accepting after an error
+  std::list<Acceptor> acceptors;      // handlers refer to them, even after stop()
   asio::steady_timer deadline_timer;  // for the oldest pending connection
   bool deadline_armed = false;
-  // Oldest first, so ordered by deadline.
+  // Ordered by deadline.
   std::list<std::shared_ptr<PendingConnection>> pending_list;
   std::shared_ptr<std::size_t> clients = std::make_shared<std::size_t>(0);
   std::shared_ptr<std::size_t> peers = std::make_shared<std::size_t>(0);
@@ -102,85 +110,102 @@ struct Listener::Impl : std::enable_shared_from_this<Listener::Impl> {
 };
 
 Status Listener::Impl::open() {
-  KV_TRY(listen_on(acceptor, options.address, options.backlog));
-  const tcp::endpoint bound = acceptor.local_endpoint();
-  protocol = bound.protocol();
-  options.address.port = bound.port();
-  wait_accept();
+  if (options.port) KV_TRY(open_port(*options.port, options.client_tls.required));
+  if (options.tls_port) KV_TRY(open_port(*options.tls_port, /*requires_tls=*/true));
+  if (!options.socket_path.empty()) {
+    auto socket = listen_on_path(io, options.socket_path, options.socket_mode, options.backlog);
+    if (!socket) return std::unexpected(std::move(socket).error());
+    acceptors.push_back({std::move(*socket), /*requires_tls=*/false, asio::steady_timer(io)});
+  }
+  KV_CHECK(!acceptors.empty(), "a listener needs a port or a Unix socket");
+  for (Acceptor& acceptor : acceptors) wait_accept(acceptor);
+  return {};
+}
+
+// Replaces `port` with the bound port.
+Status Listener::Impl::open_port(std::uint16_t& port, bool requires_tls) {
+  auto sockets = listen_on_hosts(io, options.hosts, port, options.backlog);
+  if (!sockets) return std::unexpected(std::move(sockets).error());
+  port = sockets->front().address.port;
+  for (ListeningSocket& socket : *sockets)
+    acceptors.push_back({std::move(socket), requires_tls, asio::steady_timer(io)});
   return {};
 }
 
 void Listener::Impl::stop() {
   stopped = true;
-  std::error_code ignored;
-  // A forked child may share the socket. Without shutdown(), the kernel would keep accepting
-  // connections that are never served.
-  static_cast<void>(::shutdown(acceptor.native_handle(), SHUT_RDWR));
-  acceptor.close(ignored);
-  pause_timer.cancel();
+  for (Acceptor& acceptor : acceptors) {
+    acceptor.socket.close();
+    acceptor.pause_timer.cancel();
+  }
   deadline_timer.cancel();
   for (const auto& pending : pending_list) pending->stream.close();
   pending_list.clear();
   handlers = {};
 }
 
-void Listener::Impl::wait_accept() {
-  acceptor.async_wait(tcp::acceptor::wait_read,
-                      [self = shared_from_this()](const std::error_code& error) {
-                        if (self->stopped) return;
-                        if (error) return self->pause_accepting();
-                        self->accept_ready();
-                      });
+void Listener::Impl::wait_accept(Acceptor& acceptor) {
+  acceptor.socket.acceptor.async_wait(
+      tcp::acceptor::wait_read,
+      [self = shared_from_this(), &acceptor](const std::error_code& error) {
+        if (self->stopped) return;
+        if (error) return self->pause_accepting(acceptor);
+        self->accept_ready(acceptor);
+      });
 }
 
-void Listener::Impl::accept_ready() {
+void Listener::Impl::accept_ready(Acceptor& acceptor) {
   for (int i = 0; i < kMaxAcceptsPerIteration; ++i) {
-    if (!accept_one()) return;
+    if (!accept_one(acceptor)) return;
   }
-  wait_accept();
+  wait_accept(acceptor);
 }
 
 // Returns false if the caller should stop accepting. The next attempt is then already scheduled.
-bool Listener::Impl::accept_one() {
-  const int descriptor =
-      ::accept4(acceptor.native_handle(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+bool Listener::Impl::accept_one(Acceptor& acceptor) {
+  const int descriptor = ::accept4(acceptor.socket.acceptor.native_handle(), nullptr, nullptr,
+                                   SOCK_NONBLOCK | SOCK_CLOEXEC);
   if (descriptor >= 0) {
-    add_pending(descriptor, protocol);
+    add_pending(descriptor, acceptor);
     return true;
   }
   if (errno == EINTR || errno == ECONNABORTED) return true;
   if (errno == EAGAIN || errno == EWOULDBLOCK) {
-    wait_accept();
+    wait_accept(acceptor);
   } else {
-    pause_accepting();
+    pause_accepting(acceptor);
   }
   return false;
 }
 
 // When descriptors or memory run out, the socket stays readable, so an immediate retry would spin.
-void Listener::Impl::pause_accepting() {
+void Listener::Impl::pause_accepting(Acceptor& acceptor) {
   ++counters.accept_errors;
-  pause_timer.expires_after(kAcceptPause);
-  pause_timer.async_wait([self = shared_from_this()](const std::error_code& error) {
-    if (!error && !self->stopped) self->accept_ready();
-  });
+  acceptor.pause_timer.expires_after(kAcceptPause);
+  acceptor.pause_timer.async_wait(
+      [self = shared_from_this(), &acceptor](const std::error_code& error) {
+        if (!error && !self->stopped) self->accept_ready(acceptor);
+      });
 }
 
-void Listener::Impl::add_pending(int descriptor, tcp socket_protocol) {
+void Listener::Impl::add_pending(int descriptor, const Acceptor& acceptor) {
   ++counters.accepted;
   tcp::socket socket(io);
   std::error_code error;
-  socket.assign(socket_protocol, descriptor, error);
-  if (error || !configure_socket(socket)) return;  // the connection is already closed
+  const bool is_unix = acceptor.socket.is_unix();
+  socket.assign(acceptor.socket.protocol, descriptor, error);
+  if (!error && is_unix) socket.non_blocking(true, error);
+  if (error || !(is_unix || configure_socket(socket))) return;  // the connection is already closed
   const bool low_on_descriptors = is_low_on_descriptors(descriptor, options.reserved_descriptors);
   if (low_on_descriptors) {
     drop_oldest();
   } else if (pending_list.size() >= options.max_pending) {
     expire_oldest();
   }
-  const auto expires_at = Clock::now() + options.first_bytes_timeout;
   auto pending =
-      std::make_shared<PendingConnection>(std::move(socket), socket_protocol, expires_at);
+      std::make_shared<PendingConnection>(std::move(socket), acceptor, options.first_bytes_timeout);
+  pending->remote =
+      is_unix ? acceptor.socket.address.host + ":0" : remote_address(pending->stream.socket());
   pending->position = pending_list.insert(pending_list.end(), pending);
   pending->listed = true;
   pending->peer_only = low_on_descriptors;
@@ -206,6 +231,7 @@ void Listener::Impl::read(const std::shared_ptr<PendingConnection>& pending) {
 }
 
 void Listener::Impl::classify(const std::shared_ptr<PendingConnection>& pending) {
+  if (pending->acceptor.socket.is_unix()) return admit_client(pending);
   switch (wire::detect_protocol({pending->bytes.data(), pending->size})) {
     case wire::Protocol::kNeedMore:
       return read(pending);
@@ -257,19 +283,17 @@ void Listener::Impl::begin_client_tls(const std::shared_ptr<PendingConnection>& 
 }
 
 void Listener::Impl::admit_client(const std::shared_ptr<PendingConnection>& pending) {
-  if (options.client_tls.required && !pending->stream.in_tls()) {
+  if (pending->acceptor.requires_tls && !pending->stream.in_tls()) {
     return refuse(
         pending,
         "-ERR this node requires TLS; use redis-cli --tls, rediss:// or kv_client --tls\r\n");
   }
-  if (handlers.denial_for) {
-    const BytesView denial = handlers.denial_for(remote_address(pending->stream.socket()));
+  if (handlers.denial_for && !pending->acceptor.socket.is_unix()) {
+    const BytesView denial = handlers.denial_for(pending->remote);
     if (!denial.empty()) return refuse(pending, "-" + Bytes(denial) + "\r\n");
   }
   const bool has_room = *clients < options.max_clients && !pending->peer_only;
-  const auto try_evict = [&] {
-    return handlers.evict_for && handlers.evict_for(remote_address(pending->stream.socket()));
-  };
+  const auto try_evict = [&] { return handlers.evict_for && handlers.evict_for(pending->remote); };
   if (handlers.client && (has_room || try_evict())) {
     return dispatch(pending, handlers.client, clients);
   }
@@ -308,8 +332,10 @@ void Listener::Impl::dispatch(const std::shared_ptr<PendingConnection>& pending,
   Incoming incoming{std::move(pending->stream),
                     Bytes(pending->bytes.data(), pending->size),
                     ConnectionPermit(open),
+                    pending->remote,
                     {}};
-  incoming.remote = remote_address(incoming.stream.socket());
+  incoming.local = pending->acceptor.socket.is_unix() ? pending->remote
+                                                      : local_address(incoming.stream.socket());
   remove_pending(pending);
   // Copy the handler, because it may destroy the listener that owns it.
   const auto handler = callback;
@@ -347,6 +373,16 @@ void Listener::Impl::expire_oldest() {
   admit_client(oldest);
 }
 
+// Grants the longer timeout of TLS in steps, which keeps the list ordered by deadline.
+bool Listener::Impl::extend_oldest(Clock::time_point now) {
+  PendingConnection& oldest = *pending_list.front();
+  if (!oldest.acceptor.requires_tls || now - oldest.accepted_at >= options.tls_first_bytes_timeout)
+    return false;
+  oldest.expires_at = now + options.first_bytes_timeout;
+  pending_list.splice(pending_list.end(), pending_list, oldest.position);
+  return true;
+}
+
 void Listener::Impl::arm_deadline_timer() {
   if (deadline_armed || pending_list.empty()) return;
   deadline_armed = true;
@@ -356,7 +392,7 @@ void Listener::Impl::arm_deadline_timer() {
     if (error || self->stopped) return;
     const auto now = Clock::now();
     while (!self->pending_list.empty() && self->pending_list.front()->expires_at <= now) {
-      self->expire_oldest();
+      if (!self->extend_oldest(now)) self->expire_oldest();
     }
     self->arm_deadline_timer();
   });
@@ -375,7 +411,19 @@ Listener::~Listener() { impl_->stop(); }
 
 void Listener::set_max_clients(std::size_t clients) { impl_->options.max_clients = clients; }
 
-const Endpoint& Listener::address() const { return impl_->options.address; }
+std::string Listener::describe() const {
+  std::string text;
+  for (const Acceptor& acceptor : impl_->acceptors) {
+    const Endpoint& bound = acceptor.socket.address;
+    if (!text.empty()) text += ' ';
+    text += acceptor.socket.is_unix() ? bound.host : bound.text();
+    if (bound.port == tls_port()) text += "/tls";
+  }
+  return text;
+}
+
+const Endpoint& Listener::address() const { return impl_->acceptors.front().socket.address; }
+std::optional<std::uint16_t> Listener::tls_port() const { return impl_->options.tls_port; }
 const ListenerCounters& Listener::counters() const { return impl_->counters; }
 std::size_t Listener::open_clients() const { return *impl_->clients; }
 std::size_t Listener::open_peers() const { return *impl_->peers; }

@@ -1,5 +1,5 @@
-// Accepts connections on one address. The first bytes of a connection identify it as a peer or a
-// client, so one port can serve both.
+// Accepts connections on a list of sockets, which share all limits. The first bytes of a connection
+// identify it as a peer or a client, so one port can serve both.
 //
 // Clients, peers and pending (not yet classified) connections have separate limits. The oldest
 // pending connection is evicted when needed, so idle connections cannot lock out a peer. Some file
@@ -15,12 +15,15 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "base/bytes.hpp"
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "net/ip_address.hpp"
 #include "net/peer_tls.hpp"
 #include "net/stream.hpp"
 #include "net/tls_handshakes.hpp"
@@ -52,11 +55,19 @@ struct Incoming {
   Stream stream;     // non-blocking, with TCP_NODELAY and close-on-exec
   Bytes read_ahead;  // bytes that were read to classify the connection
   ConnectionPermit permit;
-  std::string remote;  // "127.0.0.1:41234"
+  // "127.0.0.1:41234". Both ends of a Unix socket have its path and port 0.
+  std::string remote;
+  std::string local;
 };
 
 struct ListenerOptions {
-  Endpoint address{"127.0.0.1", 0};  // port 0 picks a free port
+  // Each port is opened on each host. Port 0 picks a free port.
+  std::vector<ListenHost> hosts{ListenHost{.name = "127.0.0.1"}};
+  std::optional<std::uint16_t> port = 0;
+  std::optional<std::uint16_t> tls_port{};  // requires TLS even without `client_tls.required`
+  // A Unix socket, which serves only plaintext clients. See listen_on_path().
+  std::string socket_path{};
+  std::uint32_t socket_mode = 0;
   std::size_t max_clients = 10'000;
   std::size_t max_peers = 64;
   std::size_t max_pending = 1024;
@@ -65,6 +76,8 @@ struct ListenerOptions {
   // After this time, a silent connection is treated as a client, because Redis clients may stay
   // silent. A connection that has sent too little to be classified is closed.
   Duration first_bytes_timeout = std::chrono::seconds(1);
+  // The minimum of that time on a port that requires TLS, where a silent client is refused.
+  Duration tls_first_bytes_timeout{};
   int backlog = 511;
   // Authenticates peers unless null. With `plain_peers`, unauthenticated peers are also accepted.
   std::shared_ptr<const PeerTls> tls{};
@@ -79,7 +92,7 @@ struct ListenerHandlers {
   // Called when a client connects from `remote` ("10.0.0.7:41234") at the connection limit. Returns
   // true if it closed another connection. If it is unset or returns false, the client is rejected.
   std::function<bool(const std::string& remote)> evict_for{};
-  // Returns the error with which to reject a client from `remote`, or an empty string to admit it.
+  // Returns the error with which to reject a TCP client, or an empty string to admit it.
   std::function<BytesView(const std::string& remote)> denial_for{};
 };
 
@@ -97,7 +110,7 @@ class Listener {
   [[nodiscard]] static Result<std::unique_ptr<Listener>> open(asio::io_context& io,
                                                               const ListenerOptions& options,
                                                               ListenerHandlers handlers);
-  // Closes the port and all pending connections. Connections passed to a handler stay open.
+  // Closes the sockets and all pending connections. Connections passed to a handler stay open.
   ~Listener();
   Listener(const Listener&) = delete;
   Listener& operator=(const Listener&) = delete;
@@ -105,8 +118,12 @@ class Listener {
   // Does not affect existing connections.
   void set_max_clients(std::size_t clients);
 
-  // Returns the bound address, including the port that the kernel assigned.
+  // Returns the first bound address, in the order of `port`, `tls_port` and `socket_path`.
   [[nodiscard]] const Endpoint& address() const;
+  // Returns the bound `tls_port`.
+  [[nodiscard]] std::optional<std::uint16_t> tls_port() const;
+  // Returns all bound addresses, such as "127.0.0.1:6379 127.0.0.1:6380/tls /run/redis.sock".
+  [[nodiscard]] std::string describe() const;
   [[nodiscard]] const ListenerCounters& counters() const;
   [[nodiscard]] std::size_t open_clients() const;
   [[nodiscard]] std::size_t open_peers() const;

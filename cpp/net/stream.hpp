@@ -1,4 +1,4 @@
-// A TCP connection with the same read and write interface for plaintext and TLS.
+// A connection with the same read and write interface for plaintext and TLS.
 //
 // Thread-safety: use only on the io_context thread.
 #pragma once

@@ -13,7 +13,6 @@
 #include <algorithm>
 #include <asio/error.hpp>
 #include <asio/ip/address.hpp>
-#include <cerrno>
 
 namespace kvcluster::net {
 namespace {
@@ -53,29 +52,6 @@ Status move_to_high_descriptor(tcp::socket& socket) {
     return socket_option_error(error);
   }
   return {};
-}
-
-std::unexpected<Error> listen_error(const Endpoint& address, const std::error_code& error) {
-  if (error == asio::error::address_in_use) {
-    return fail(
-        ErrorCode::kBusy,
-        fmt::format(
-            "port {} on {} is in use by another process; stop that process or choose another port",
-            address.port, address.host));
-  }
-  // Asio's error category does not map its codes to std::errc.
-  if (error == std::error_code(EADDRNOTAVAIL, asio::system_category())) {
-    return fail(
-        ErrorCode::kBusy,
-        fmt::format("the address {} is not currently assigned to this machine", address.host));
-  }
-  if (error == asio::error::access_denied) {
-    return fail(ErrorCode::kIo,
-                fmt::format("permission denied for port {} on {}; choose a port above 1023",
-                            address.port, address.host));
-  }
-  return fail(ErrorCode::kIo,
-              fmt::format("cannot listen on {}: {}", address.text(), error.message()));
 }
 
 }  // namespace
@@ -130,30 +106,18 @@ Result<std::vector<tcp::endpoint>> resolve(const Endpoint& endpoint) {
   return endpoints;
 }
 
-Status listen_on(tcp::acceptor& acceptor, const Endpoint& address, int backlog) {
-  const auto endpoints = resolve(address);
-  if (!endpoints) return std::unexpected(endpoints.error());
-  // Prefer IPv4, even if a name such as localhost resolves to IPv6 first. Clients that dial an IP
-  // address typically use IPv4, and clients that dial the name try both.
-  const auto ipv4 = std::ranges::find_if(
-      *endpoints, [](const tcp::endpoint& candidate) { return candidate.address().is_v4(); });
-  const tcp::endpoint& local = ipv4 == endpoints->end() ? endpoints->front() : *ipv4;
-  std::error_code error;
-  acceptor.open(local.protocol(), error);
-  if (error) return listen_error(address, error);
-  set_close_on_exec(acceptor.native_handle());
-  acceptor.set_option(tcp::acceptor::reuse_address(true), error);
-  if (!error) acceptor.bind(local, error);
-  if (!error) acceptor.listen(backlog, error);
-  if (!error) acceptor.non_blocking(true, error);
-  if (error) return listen_error(address, error);
-  return {};
-}
-
 namespace {
 
 int descriptor_of(const tcp::socket& socket) {
   return const_cast<tcp::socket&>(socket).native_handle();
+}
+
+std::string endpoint_text(const tcp::endpoint& endpoint) {
+  asio::ip::address address = endpoint.address();
+  // A listener on "::" may also accept IPv4 clients.
+  if (address.is_v6() && address.to_v6().is_v4_mapped())
+    address = make_address_v4(asio::ip::v4_mapped, address.to_v6());
+  return Endpoint{address.to_string(), endpoint.port()}.text();
 }
 
 }  // namespace
@@ -172,12 +136,13 @@ bool has_hung_up(const tcp::socket& socket) {
 std::string remote_address(const tcp::socket& socket) {
   std::error_code error;
   const auto remote = socket.remote_endpoint(error);
-  if (error) return {};
-  asio::ip::address address = remote.address();
-  // A listener on "::" also accepts IPv4 clients.
-  if (address.is_v6() && address.to_v6().is_v4_mapped())
-    address = make_address_v4(asio::ip::v4_mapped, address.to_v6());
-  return Endpoint{address.to_string(), remote.port()}.text();
+  return error ? std::string() : endpoint_text(remote);
+}
+
+std::string local_address(const tcp::socket& socket) {
+  std::error_code error;
+  const auto local = socket.local_endpoint(error);
+  return error ? std::string() : endpoint_text(local);
 }
 
 }  // namespace kvcluster::net

@@ -1,4 +1,4 @@
-// TCP socket options, name resolution and listening.
+// TCP socket options and name resolution.
 #pragma once
 
 #include <asio/ip/tcp.hpp>
@@ -30,11 +30,6 @@ void set_close_on_exec(int descriptor);
 // Errors: kInvalidArgument if the host is unknown, kBusy if the lookup failed temporarily.
 [[nodiscard]] Result<std::vector<asio::ip::tcp::endpoint>> resolve(const Endpoint& endpoint);
 
-// Opens a non-blocking, close-on-exec listening socket. Port 0 picks a free port.
-// Errors: kBusy (the port is in use), kInvalidArgument (unknown address), kIo.
-[[nodiscard]] Status listen_on(asio::ip::tcp::acceptor& acceptor, const Endpoint& address,
-                               int backlog);
-
 // Returns the number of written bytes that the remote end has not acknowledged.
 [[nodiscard]] std::size_t unacknowledged_bytes(const asio::ip::tcp::socket& socket);
 // Returns true if the remote end has closed, half-closed or reset the connection.
@@ -42,5 +37,7 @@ void set_close_on_exec(int descriptor);
 
 // Returns the remote address, such as "127.0.0.1:41234", or "" if the connection is closed.
 [[nodiscard]] std::string remote_address(const asio::ip::tcp::socket& socket);
+// Returns the address to which the remote end has connected.
+[[nodiscard]] std::string local_address(const asio::ip::tcp::socket& socket);
 
 }  // namespace kvcluster::net

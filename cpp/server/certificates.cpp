@@ -35,7 +35,7 @@ std::uint64_t days_until(sys_seconds end) {
 Certificates::Certificates(asio::io_context& io, const settings::NodeOptions& options,
                            node::EventLog& log)
     : io_(io),
-      files_{options.tls_cert_file, options.tls_key_file, options.tls_ca_file},
+      files_{options.tls_cert_file, options.tls_key_file, options.client_ca_file()},
       client_cert_optional_(options.tls_auth_clients == settings::TlsAuthClients::kOptional),
       log_(log),
       timer_(io),

@@ -15,6 +15,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   ClientSocket(net::Incoming incoming, net::FlushQueue& flush_queue,
                const net::ClientOptions& options, frontend::Clients& clients)
       : clients_(clients),
+        local_(std::move(incoming.local)),
         connection_(
             net::ClientConnection::start(std::move(incoming), flush_queue, *this, options)) {}
   ~ClientSocket() override { connection_->close(); }
@@ -22,6 +23,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   void set_id(std::uint64_t id) { id_ = id; }
 
   [[nodiscard]] std::string remote() const override { return connection_->remote(); }
+  [[nodiscard]] BytesView local() const override { return local_; }
   [[nodiscard]] std::string source() const override { return net::source_address(remote()); }
   [[nodiscard]] wire::OutputBuffer& output() override { return connection_->output_buffer(); }
   void schedule_flush() override { std::ignore = connection_->output(); }
@@ -60,6 +62,7 @@ class ClientSocket final : public frontend::Socket, net::ClientHandler {
   bool is_waiting(Connection& /*connection*/) override { return clients_.is_waiting(id_); }
 
   frontend::Clients& clients_;
+  std::string local_;
   std::shared_ptr<Connection> connection_;
   std::uint64_t id_ = 0;
 };

@@ -103,6 +103,7 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   driver->certificates_ = std::move(*certificates);
   KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
   KV_TRY(driver->listen());
+  driver->announce();
   driver->password_watcher_ = watch_password_file(driver->io_, *driver, *driver->log_);
   return driver;
 }
@@ -110,19 +111,24 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
 Status Driver::listen() {
   // Without a peer secret, peers are accepted only on loopback.
   std::function<void(net::Incoming)> peer;
-  if (peer_tls_ || net::is_loopback(options_.host)) {
+  if (peer_tls_ || options_.is_local_only()) {
     peer = [this](net::Incoming incoming) { membership_.network().accept(std::move(incoming)); };
   }
   net::ListenerOptions listen;
-  listen.address = {options_.host, options_.port};
+  listen.hosts = net::parse_listen_hosts(options_.host);
+  listen.port = options_.port;
+  if (options_.no_plain_port) listen.port.reset();
+  listen.tls_port = options_.tls_port;
+  listen.socket_path = options_.unixsocket;
+  listen.socket_mode = options_.socket_mode().value_or(0);
   listen.max_clients = options_.client_limits.max_connections;
   listen.tls = peer_tls_;
   listen.plain_peers = options_.plain_peers;
   if (certificates_) {
     listen.client_tls = {certificates_->add_handshakes({}),
-                         options_.tls == settings::TlsUse::kRequired};
+                         options_.tls == settings::TlsUse::kRequired && !options_.tls_port};
   }
-  if (listen.client_tls.required) listen.first_bytes_timeout = kTlsFirstByteTimeout;
+  listen.tls_first_bytes_timeout = kTlsFirstByteTimeout;
   net::ListenerHandlers handlers;
   handlers.client = [this](net::Incoming incoming) {
     accept_client(std::move(incoming), flush_queue_, options_.client_limits, clients_);
@@ -140,8 +146,11 @@ Status Driver::listen() {
   if (!listener) return std::unexpected(std::move(listener).error());
   client_port_ = peer_port_ = (*listener)->address().port;
   client_listener_ = std::move(*listener);
+  options_.tls_port = client_listener_->tls_port();
   if (options_.peer_port) {
-    listen.address.port = *options_.peer_port;
+    listen.port = options_.peer_port;
+    listen.tls_port.reset();
+    listen.socket_path.clear();
     handlers = {};
     handlers.peer = peer;
     auto peer_listener = net::Listener::open(io_, listen, std::move(handlers));
@@ -149,38 +158,61 @@ Status Driver::listen() {
     peer_listener_ = std::move(*peer_listener);
     peer_port_ = peer_listener_->address().port;
   }
-  if (options_.http_port) {
-    if (certificates_) {
-      listen.client_tls.handshakes = certificates_->add_handshakes(HttpServer::kHandshakeOptions);
-    }
-    auto http = HttpServer::open(
-        http_io_, http_flush_queue_, {options_.host, *options_.http_port},
-        [this](BytesView path) { return serve_endpoint(path, clients_.parts()); },
-        listen.client_tls);
-    if (!http) return std::unexpected(std::move(http).error());
-    http_ = std::move(*http);
-    http_port_ = http_->port();
+  return listen_for_http();
+}
+
+Status Driver::listen_for_http() {
+  if (!options_.http_port) return {};
+  net::ClientTlsOptions tls;
+  if (certificates_) {
+    tls = {certificates_->add_handshakes(HttpServer::kHandshakeOptions),
+           options_.tls == settings::TlsUse::kRequired};
   }
-  const std::string& advertised_host = options_.advertised_host();
-  client_address_ = Endpoint{advertised_host, options_.advertised_port(client_port_)}.text();
-  peer_address_ = Endpoint{advertised_host, options_.advertised_peer_port(peer_port_)}.text();
+  auto http = HttpServer::open(
+      http_io_, http_flush_queue_, {options_.host, *options_.http_port},
+      [this](BytesView path) { return serve_endpoint(path, clients_.parts()); }, tls);
+  if (!http) return std::unexpected(std::move(http).error());
+  http_ = std::move(*http);
+  http_port_ = http_->port();
+  return {};
+}
+
+std::string Driver::describe_listeners() const {
+  const bool is_shared = options_.main_port() && !peer_listener_;
+  std::string text = is_shared ? "clients and peers on " : "clients on ";
+  text += client_listener_->describe();
+  if (peer_listener_) text += ", peers on " + peer_listener_->describe();
+  if (http_) text += ", HTTP on " + http_->describe();
+  return text;
+}
+
+void Driver::announce() {
+  if (options_.main_port()) {
+    const std::string host = options_.advertised_host();
+    client_address_ = Endpoint{host, options_.advertised_port(client_port_)}.text();
+    peer_address_ = Endpoint{host, options_.advertised_peer_port(peer_port_)}.text();
+  } else {
+    std::error_code ignored;  // nothing dials this address
+    client_address_ = std::filesystem::absolute(options_.unixsocket, ignored).native() + ":0";
+    peer_address_ = client_address_;
+  }
   membership_.open(peer_address_, client_address_);
-  std::string message = "listening on " + Endpoint{options_.host, client_port_}.text();
+  std::string message = "listening on " + client_listener_->describe();
   if (peer_port_ != client_port_) message += fmt::format(", peer port {}", peer_port_);
   if (http_port_ != 0) message += fmt::format(", HTTP port {}", http_port_);
-  if (certificates_) message += listen.client_tls.required ? ", TLS required" : ", TLS optional";
+  if (certificates_ && !options_.tls_port)
+    message += options_.tls == settings::TlsUse::kRequired ? ", TLS required" : ", TLS optional";
   log_->info(message, {{"event", "listening"},
                        {"advertised", client_address_},
                        {"clients", std::uint64_t{client_port_}},
                        {"peers", std::uint64_t{peer_port_}},
                        {"http", std::uint64_t{http_port_}}});
   if (options_.waives_password()) {
-    const bool is_local = options_.protected_mode || net::is_loopback(options_.host);
+    const bool is_local = options_.protected_mode || options_.is_local_only();
     log_->warn(fmt::format("no password is set, so every client {} can read and write all data",
                            is_local ? "on this machine" : "that reaches this port"),
                {{"event", "no_password"}});
   }
-  return {};
 }
 
 void Driver::reload() {

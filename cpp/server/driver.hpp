@@ -54,6 +54,8 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
   [[nodiscard]] std::uint16_t client_port() const { return client_port_; }
   [[nodiscard]] std::uint16_t peer_port() const { return peer_port_; }
   [[nodiscard]] std::uint16_t http_port() const { return http_port_; }
+  // Requires: run() has not been called.
+  [[nodiscard]] std::string describe_listeners() const;
 
   // frontend::NodeView (driver_status.cpp). now() and wall() also implement node::Machine.
   [[nodiscard]] const settings::NodeOptions& options() const override { return options_; }
@@ -76,6 +78,9 @@ class Driver final : public frontend::LocalNode, node::Machine, node::Observer {
          const Membership::Random& random, const raft::Incarnation& fresh_incarnation);
 
   [[nodiscard]] Status listen();
+  [[nodiscard]] Status listen_for_http();
+  // Sets the advertised addresses, and logs the bound ones.
+  void announce();
 
   // node::Machine, node::Observer
   [[nodiscard]] Result<std::uint64_t> free_disk_bytes() const override;

@@ -166,7 +166,8 @@ Result<std::unique_ptr<HttpServer>> HttpServer::open(asio::io_context& io,
                                                      const net::ClientTlsOptions& tls) {
   auto impl = std::make_unique<Impl>(std::move(handler), flush_queue);
   impl->tls_required = tls.required;
-  const net::ListenerOptions options{.address = address,
+  const net::ListenerOptions options{.hosts = net::parse_listen_hosts(address.host),
+                                     .port = address.port,
                                      .max_clients = kMaxConnections + 1,
                                      .max_peers = 0,
                                      .max_pending = kMaxConnections,
@@ -191,5 +192,6 @@ void HttpServer::set_probes_only(bool probes_only) {
 }
 
 std::uint16_t HttpServer::port() const { return impl_->listener->address().port; }
+std::string HttpServer::describe() const { return impl_->listener->describe(); }
 
 }  // namespace kvcluster::server

@@ -35,7 +35,8 @@ class HttpServer {
   static constexpr net::TlsHandshakes::Options kHandshakeOptions{.max_open = kMaxConnections,
                                                                  .grace_period = {}};
 
-  // Starts listening. Port 0 picks a free port. Responses are sent by flush_queue.flush().
+  // Starts listening. The host may be a list (see net::parse_listen_hosts()), and port 0 picks a
+  // free port. Responses are sent by flush_queue.flush().
   // /healthz and /readyz also accept plaintext requests if TLS is required.
   // Requires: `io` and `flush_queue` outlive the server.
   // Errors: kBusy (the port is in use), kInvalidArgument (unknown host), kIo.
@@ -52,6 +53,8 @@ class HttpServer {
 
   // Returns the bound port.
   [[nodiscard]] std::uint16_t port() const;
+  // Returns the bound addresses.
+  [[nodiscard]] std::string describe() const;
 
  private:
   struct Impl;

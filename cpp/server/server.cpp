@@ -18,7 +18,8 @@ struct Server::Impl {
         options(driver->options()),
         client_port(driver->client_port()),
         peer_port(driver->peer_port()),
-        http_port(driver->http_port()) {}
+        http_port(driver->http_port()),
+        listeners(driver->describe_listeners()) {}
 
   void run(const std::function<void()>& exit_process) {
     driver->run(exit_process);
@@ -67,6 +68,7 @@ struct Server::Impl {
   const std::uint16_t client_port;
   const std::uint16_t peer_port;
   const std::uint16_t http_port;
+  const std::string listeners;
   mutable std::mutex mutex;
   std::condition_variable changed;
   bool stopped = false;          // guarded by mutex; no more tasks are accepted
@@ -124,6 +126,7 @@ std::optional<Error> Server::failed() const {
   return impl_->failure;
 }
 
+const std::string& Server::listeners() const { return impl_->listeners; }
 std::uint16_t Server::client_port() const { return impl_->client_port; }
 std::uint16_t Server::peer_port() const { return impl_->peer_port; }
 std::uint16_t Server::http_port() const { return impl_->http_port; }

@@ -52,6 +52,8 @@ class Server {
   [[nodiscard]] std::uint16_t client_port() const;
   [[nodiscard]] std::uint16_t peer_port() const;
   [[nodiscard]] std::uint16_t http_port() const;
+  // Describes the bound addresses, such as "clients and peers on 127.0.0.1:9001".
+  [[nodiscard]] const std::string& listeners() const;
   [[nodiscard]] const settings::NodeOptions& options() const;
 
   // These run on the event loop between its iterations, so their results are consistent. why()

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "base/endpoint.hpp"
@@ -21,15 +22,36 @@ auto invalid_option(std::string message) {
   return fail(ErrorCode::kInvalidArgument, std::move(message));
 }
 
+Status check_listeners(const NodeOptions& options) {
+  const auto hosts = net::parse_listen_hosts(options.host);
+  if (hosts.empty() || std::ranges::count(hosts, std::string(), &net::ListenHost::name) != 0)
+    return invalid_option(fmt::format("--host must list addresses, but is '{}'", options.host));
+  if (!options.socket_mode()) {
+    return invalid_option(fmt::format("--unixsocketperm must be an octal mode up to 777, not '{}'",
+                                      options.unixsocketperm));
+  }
+  if (options.main_port()) return {};
+  if (options.unixsocket.empty())
+    return invalid_option("--no-plain-port requires --tls-port or --unixsocket");
+  if (!options.peers.empty() || !options.join.empty() || options.peer_port ||
+      options.cluster_enabled) {
+    return invalid_option(
+        "peers and cluster clients need a TCP port, but this node has only a Unix socket. Open "
+        "the plain port or a TLS port too");
+  }
+  return {};
+}
+
 Status check_addresses(const NodeOptions& options) {
-  if (!net::is_loopback(options.host) && options.password.empty() && !options.allow_no_password) {
+  if (!options.main_port()) return {};
+  if (!options.is_local_only() && options.password.empty() && !options.allow_no_password) {
     return invalid_option(
         fmt::format("host {} is reachable from other machines and requires a password; set "
                     "--requirepass-file FILE, or omit --host. If everyone who can reach the node "
                     "may read and write all data, set --allow-no-password",
                     options.host));
   }
-  const std::string& advertised = options.advertised_host();
+  const std::string advertised = options.advertised_host();
   if (net::is_wildcard(advertised) && options.advertise.empty()) {
     return invalid_option(
         fmt::format("host {} is a wildcard address; set --advertise HOST to the address at which "
@@ -59,7 +81,7 @@ Status check_peer_secret(const NodeOptions& options) {
   if (options.plain_peers) {
     return invalid_option("--plain-peers requires --peer-secret-file");
   }
-  if ((!options.peers.empty() || !options.join.empty()) && !net::is_loopback(options.host)) {
+  if ((!options.peers.empty() || !options.join.empty()) && !options.is_local_only()) {
     return invalid_option(
         fmt::format("host {} is reachable from other machines, and an unauthenticated peer could "
                     "read and write all data. Start all nodes with the same --peer-secret-file "
@@ -89,6 +111,20 @@ Status check_tls(const NodeOptions& options) {
     return invalid_option(
         "--tls-ca-file verifies client certificates, but TLS is not enabled; also set "
         "--tls-cert-file FILE and --tls-key-file FILE");
+  }
+  if (!options.tls_port) return {};
+  if (options.tls_cert_file.empty())
+    return invalid_option("--tls-port requires --tls-cert-file FILE and --tls-key-file FILE");
+  if (options.tls_ca_file.empty() && options.tls_auth_clients != TlsAuthClients::kNo) {
+    return invalid_option(
+        "--tls-port verifies client certificates. Set --tls-ca-file FILE, or --tls-auth-clients "
+        "no");
+  }
+  if (!options.no_plain_port && options.tls == TlsUse::kRequired &&
+      std::ranges::count(options.given_settings, std::string("tls")) != 0) {
+    return invalid_option(
+        "--tls required conflicts with --tls-port, which makes --port accept plaintext. Omit one "
+        "of them, or set --no-plain-port");
   }
   return {};
 }
@@ -154,6 +190,28 @@ Status check_peers(const NodeOptions& options) {
 
 }  // namespace
 
+bool NodeOptions::is_local_only() const {
+  return !main_port() || std::ranges::all_of(net::parse_listen_hosts(host), net::is_loopback,
+                                             &net::ListenHost::name);
+}
+
+std::string NodeOptions::advertised_host() const {
+  const auto hosts = net::parse_listen_hosts(host);
+  if (!advertise.empty() || hosts.empty()) return advertise;
+  const auto rank = [](const net::ListenHost& each) {
+    return std::pair(each.is_optional, net::is_loopback(each.name));
+  };
+  return std::ranges::min_element(hosts, {}, rank)->name;
+}
+
+std::optional<std::uint32_t> NodeOptions::socket_mode() const {
+  std::uint32_t mode = 0;
+  const char* const end = unixsocketperm.data() + unixsocketperm.size();
+  const auto parsed = std::from_chars(unixsocketperm.data(), end, mode, 8);
+  if (parsed.ec != std::errc{} || parsed.ptr != end || mode > 0777) return std::nullopt;
+  return mode;
+}
+
 raft::Configuration configured_members(const NodeOptions& options) {
   raft::Configuration configuration;
   const auto add = [&configuration](NodeId id, std::string address) {
@@ -177,6 +235,7 @@ std::vector<Endpoint> join_addresses(const NodeOptions& options) {
 Status check(const NodeOptions& options) {
   if (options.id == kNoNode) return invalid_option("the node ID must be at least 1");
   if (options.data_dir.empty()) return invalid_option("a data directory is required");
+  KV_TRY(check_listeners(options));
   KV_TRY(check_addresses(options));
   KV_TRY(check_peers(options));
   KV_TRY(check_join(options));

@@ -39,8 +39,8 @@ enum class TlsUse : std::uint8_t { kRequired, kOptional };
 inline constexpr const char* kTlsUses = "required|optional";
 
 // Whether clients must present a certificate. Applies only if a CA is configured.
-enum class TlsAuthClients : std::uint8_t { kYes, kOptional };
-inline constexpr const char* kTlsAuthClients = "yes|optional";
+enum class TlsAuthClients : std::uint8_t { kYes, kOptional, kNo };
+inline constexpr const char* kTlsAuthClients = "yes|optional|no";
 
 enum class LogFormat : std::uint8_t { kText, kJson };
 inline constexpr const char* kLogFormats = "text|json";
@@ -78,9 +78,13 @@ struct NodeOptions {
   // --- identity and addresses ---
   NodeId id;
   std::string data_dir;
-  std::string host = "127.0.0.1";
-  std::string advertise;  // defaults to `host`
+  std::string host = "127.0.0.1";  // a list; see net::parse_listen_hosts()
+  std::string advertise;           // see advertised_host() for the default
   std::uint16_t port = 0;
+  bool no_plain_port = false;  // `port` stays closed
+  std::optional<std::uint16_t> tls_port;
+  std::string unixsocket;
+  std::string unixsocketperm = "0";        // octal
   std::vector<PeerAddress> peers;          // sorted by ID
   std::optional<std::uint16_t> peer_port;  // defaults to `port`
   // Externally visible ports, for nodes behind NAT or container port mapping.
@@ -168,8 +172,19 @@ struct NodeOptions {
   [[nodiscard]] Duration election_wait() const {
     return std::min(effective_leader_wait(), 2 * election_timeout.max);
   }
-  [[nodiscard]] const std::string& advertised_host() const {
-    return advertise.empty() ? host : advertise;
+  // The client port that is advertised. A node with only a Unix socket has none.
+  [[nodiscard]] std::optional<std::uint16_t> main_port() const {
+    return no_plain_port ? tls_port : port;
+  }
+  // Returns true if no other machine can connect as a client or a peer.
+  [[nodiscard]] bool is_local_only() const;
+  // Defaults to the first host, preferring a required one and then one that is not loopback.
+  [[nodiscard]] std::string advertised_host() const;
+  // Returns nothing if `unixsocketperm` is invalid.
+  [[nodiscard]] std::optional<std::uint32_t> socket_mode() const;
+  // The CAs that verify client certificates. Empty if clients are not asked for one.
+  [[nodiscard]] std::string client_ca_file() const {
+    return tls_auth_clients == TlsAuthClients::kNo ? std::string() : tls_ca_file;
   }
   // Map a listening port to the port that is advertised to clients or peers.
   [[nodiscard]] std::uint16_t advertised_port(std::uint16_t listening) const {

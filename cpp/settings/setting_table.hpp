@@ -136,8 +136,11 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"data-dir", "DIR", "Data directory, created if missing",
       Details{.cli_default = "data/node-ID", .redis = "dir"}}},
     {&NodeOptions::host,
-     {"host", "ADDRESS", "Address to listen on for clients, peers and HTTP",
-      Details{.redis = "bind"}}},
+     {"host", "ADDRESS",
+      "Addresses to listen on for clients, peers and HTTP, separated by commas or spaces",
+      Details{.argument_help = "`*` means all of IPv4, `::*` all of IPv6, and `::` alone both. An "
+                               "address with a leading `-` is skipped if the machine lacks it",
+              .redis = "bind"}}},
     {&NodeOptions::advertise,
      {"advertise", "HOST",
       "Host name or address advertised to peers and clients. Required if --host is 0.0.0.0 or ::",
@@ -146,6 +149,15 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"port", "PORT",
       "Port for clients and, unless --peer-port is set, for peers; 0 picks a free port",
       Details{.cli_default = "9001"}}},
+    {&NodeOptions::no_plain_port,
+     {"no-plain-port", "", "Do not open --port. Requires --tls-port or --unixsocket"}},
+    {&NodeOptions::tls_port,
+     {"tls-port", "PORT",
+      "Further port on which clients must use TLS; 0 picks a free port. --port then accepts "
+      "plaintext"}},
+    {&NodeOptions::unixsocket, {"unixsocket", "FILE", "Unix socket for clients, without TLS"}},
+    {&NodeOptions::unixsocketperm,
+     {"unixsocketperm", "MODE", "Octal permissions of the Unix socket; 0 admits only its owner"}},
     {&NodeOptions::peers,
      {"peers", "PEER", "Other initial members of the cluster (omit for a single node)",
       Details{.argument_help = "Use PORT,PORT for local nodes, or ID@HOST:PORT,ID@HOST:PORT"}}},
@@ -161,7 +173,7 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
     {&NodeOptions::peer_secret,
      {"peer-secret-file", "FILE",
       "Shared secret that authenticates and encrypts peer connections with TLS. Required unless "
-      "--host is a loopback address. All nodes must use the same secret",
+      "--host has only loopback addresses. All nodes must use the same secret",
       Details{.argument_help = "The secret is read from the first line of FILE. During a rotation, "
                                "put the other secret on a second line, and the node accepts both",
               .is_secret = true,

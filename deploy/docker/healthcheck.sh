@@ -7,6 +7,27 @@ answers() {
   { printf '%b' "$3" >&0 && read -r -t 2 reply && [[ $reply =~ $4 ]]; } 2>/dev/null <>"/dev/tcp/$1/$2"
 }
 
+# Bash cannot open a Unix socket. Root cannot either if the container lacks CAP_DAC_OVERRIDE.
+socket_answers() {
+  local ping=(timeout 2 redis-cli -s "$1" ping)
+  [[ -w $1 ]] || ping=(setpriv --reuid="$(stat -c %u "$1")" "${ping[@]}")
+  "${ping[@]}"
+} &>/dev/null
+
+# Prints an address to dial for each item of a list such as "* -::*". "::" may have only IPv4.
+local_hosts() {
+  local host hosts
+  IFS=', ' read -ra hosts <<<"$1"
+  for host in "${hosts[@]#-}"; do
+    case $host in
+      '*' | 0.0.0.0) echo 127.0.0.1 ;;
+      '::*') echo ::1 ;;
+      ::) echo ::1 127.0.0.1 ;;
+      *) echo "$host" ;;
+    esac
+  done
+}
+
 # Prints the value of a flag that the running kvstore was given as --name=value.
 flag() {
   local file words
@@ -21,8 +42,7 @@ flag() {
 }
 
 fail_as_waiting() {
-  echo "The node waits to join or form a cluster. If there is none yet, start the first node" \
-    "once without KVSTORE_JOIN"
+  echo "The node waits to join or form a cluster. Its log says why"
   exit 1
 }
 
@@ -40,13 +60,22 @@ if [[ -e ${directory:-$KVSTORE_DATA_DIR}/FENCED ]]; then
 fi
 
 # redis-server opens no HTTP port by default, and passes its address to kvstore in flags.
-# An error such as NOAUTH also shows that the node is alive.
+# An error such as NOAUTH also shows that the node is alive. A TLS port sends one in plaintext.
+bind=$(flag host) socket=
 if [[ -z $KVSTORE_HTTP_PORT ]] && port=$(flag port) && [[ -n $port ]]; then
   [[ $(cluster_id "$directory") =~ ^[0\ ]+$ ]] && fail_as_waiting
-  host=$(flag host)
-  answers "${host:-127.0.0.1}" "$port" 'PING\r\n' '^[-+]' && exit 0
-  # Docker may disable IPv6 in the container. A node on :: then has only IPv4 clients.
-  [[ $host == :: ]] && answers 127.0.0.1 "$port" 'PING\r\n' '^[-+]' && exit 0
+  if [[ $(flag no-plain-port) ]]; then
+    port=$(flag tls-port)
+    [[ $port ]] || socket=$(flag unixsocket)
+  fi
+  if [[ $socket ]]; then
+    socket_answers "$socket" && exit 0
+    echo "The node did not answer PING on $socket"
+    exit 1
+  fi
+  for host in $(local_hosts "${bind:-127.0.0.1}"); do
+    answers "$host" "$port" 'PING\r\n' '^[-+]' && exit 0
+  done
   echo "The node did not answer PING on port $port"
   exit 1
 fi
@@ -54,7 +83,7 @@ fi
 # /healthz accepts plain HTTP even if the node requires TLS.
 # The node may listen on only one of the container's addresses.
 port=${KVSTORE_HTTP_PORT:-9101}
-for host in 127.0.0.1 $(hostname --all-ip-addresses); do
+for host in 127.0.0.1 ::1 $(local_hosts "$bind") $(hostname --all-ip-addresses); do
   answers "$host" "$port" 'GET /healthz HTTP/1.0\r\n\r\n' '^HTTP/1.. 200 ' || continue
   { printf 'GET /readyz HTTP/1.0\r\n\r\n' >&0 && read -r -d '' -t 1 reason; } <>"/dev/tcp/$host/$port"
   [[ $reason == *bootstrapping* ]] && fail_as_waiting

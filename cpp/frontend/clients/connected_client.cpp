@@ -6,8 +6,9 @@ namespace kvcluster::frontend {
 
 ConnectedClient::ConnectedClient(std::uint64_t id, std::unique_ptr<Socket> accepted, Parts& parts)
     : socket(std::move(accepted)),
-      connection(id, socket->remote(), parts, socket->output(),
-                 [this] { return socket->has_hung_up(); }),
+      connection(
+          id, socket->remote(), parts, socket->output(), [this] { return socket->has_hung_up(); },
+          socket->local()),
       address(socket->source()),
       connection_memory(parts.registry.memory()),
       authenticated(connection.client().authenticated) {

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 
+#include "base/bytes.hpp"
 #include "base/time.hpp"
 #include "wire/output_buffer.hpp"
 
@@ -29,6 +30,9 @@ class Socket {
 
   // The client's host:port.
   [[nodiscard]] virtual std::string remote() const = 0;
+  // The host:port to which the client has connected, or empty for the node's advertised address.
+  // The view is valid as long as the socket.
+  [[nodiscard]] virtual BytesView local() const { return {}; }
   // The client's IPv4 address or IPv6 network. Limits apply to all connections of one source.
   [[nodiscard]] virtual std::string source() const = 0;
 

@@ -96,10 +96,13 @@ NamesAndValues list_settings(const NodeView& view) {
       view.options().limits.max_execution_time / std::chrono::milliseconds(1);
   for (const BytesView name : kBusyThresholdNames)
     result.emplace_back(name, std::to_string(time_limit_ms));
-  // Report the bound port, which differs from the setting with --port 0.
+  // Report the bound port, which differs from the setting with --port 0. As in Redis, a closed
+  // port is 0.
   const std::string& address = view.client_address();
   for (auto& [name, value] : result) {
-    if (name == "port") value = address.substr(address.rfind(':') + 1);
+    if (name == "port")
+      value = view.options().no_plain_port ? "0" : address.substr(address.rfind(':') + 1);
+    if (name == "tls-port" && value.empty()) value = "0";
   }
   // Backup scripts copy <dir>/<dbfilename>. The path of the dump is absolute.
   if (const std::string& dump = view.options().dump_file; !dump.empty()) {

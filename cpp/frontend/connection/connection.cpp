@@ -11,13 +11,15 @@
 namespace kvcluster::frontend {
 
 Connection::Connection(std::uint64_t id, std::string address, Parts& parts,
-                       wire::OutputBuffer& output, std::function<bool()> has_hung_up)
+                       wire::OutputBuffer& output, std::function<bool()> has_hung_up,
+                       BytesView local_address)
     : parts_(parts), queue_(output), pops_(parts.pops, client_, queue_, std::move(has_hung_up)) {
   KV_CHECK(id < (std::uint64_t{1} << (64 - kReplyNumberBits)), "connection id must be below 2^40");
   KV_CHECK(view_.options().client_limits.max_pipeline_depth < kReplyNumberMask,
            "pipeline depth must fit in the reply number of a request id");
   client_.id = id;
   client_.address = std::move(address);
+  client_.local_address = local_address.empty() ? BytesView(view_.client_address()) : local_address;
   client_.connected_at = client_.last_used = view_.now();
   parts_.registry.add(*this, client_);
 }
@@ -123,6 +125,7 @@ std::string Connection::describe() const {
       {'R', tracked != nullptr && tracked->redirect_broken},
       {'B', tracked != nullptr && tracked->tracking.mode == Tracking::Mode::kBroadcast},
       {'c', client_.is_closing()},
+      {'U', client_.local_address.ends_with(":0")},
       {'r', client_.readonly},
       {'e', client_.no_evict},
       {'T', client_.no_touch},
@@ -138,7 +141,7 @@ std::string Connection::describe() const {
 
   std::string line = fmt::format(
       "id={} addr={} laddr={} name={} age={} idle={} flags={} db={}",
-      parts_.registry.ids().of(client_.id), client_.address, view_.client_address(), client_.name,
+      parts_.registry.ids().of(client_.id), client_.address, client_.local_address, client_.name,
       (now - client_.connected_at) / second, (now - client_.last_used) / second,
       flags.empty() ? "N" : flags, client_.database);
   line += fmt::format(" sub={} psub={} ssub={} multi={} watch={} multi-mem={}",

@@ -17,9 +17,10 @@ namespace kvcluster::frontend {
 class Connection {
  public:
   // Requires: `parts` and `output` outlive the connection. `id` is never reused and is below 2^40.
+  // `local_address` is Socket::local().
   Connection(
       std::uint64_t id, std::string address, Parts& parts, wire::OutputBuffer& output,
-      std::function<bool()> has_hung_up = [] { return false; });
+      std::function<bool()> has_hung_up = [] { return false; }, BytesView local_address = {});
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;

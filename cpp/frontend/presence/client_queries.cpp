@@ -115,7 +115,7 @@ bool selects(const ClientQuery& query, const NodeView& view, const ClientRegistr
   };
   return (query.ids.empty() || query.ids.contains(registry.ids().of(client.id))) &&
          passes(query.type, type) && passes(query.address, client.address) &&
-         passes(query.local_address, view.client_address()) && passes(query.user, client.user) &&
+         passes(query.local_address, client.local_address) && passes(query.user, client.user) &&
          (view.now() - client.connected_at) / std::chrono::seconds(1) >= query.min_age_seconds;
 }
 

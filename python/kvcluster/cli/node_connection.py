@@ -11,6 +11,7 @@ from kvcluster.client.directory import Address, format_address
 from kvcluster.client.error_reply import ErrorKind, ErrorReply
 from kvcluster.client.redis_versions import is_connected, read_response
 from kvcluster.client.replies import Reply
+from kvcluster.client.unix_socket import with_unix_sockets
 from kvcluster.errors import ConnectionLost, Timeout, Unavailable, from_reply
 
 
@@ -27,7 +28,7 @@ class NodeConnection:
     ) -> None:
         self.address = address
         self._timeout = timeout
-        self._connection = (redis.SSLConnection if ssl else redis.Connection)(
+        self._connection = with_unix_sockets(redis.SSLConnection if ssl else redis.Connection)(
             host=address[0],
             port=address[1],
             protocol=3,

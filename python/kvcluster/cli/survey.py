@@ -8,7 +8,7 @@ from typing import Any
 
 from kvcluster.cli.node_connection import NodeConnection
 from kvcluster.cli.polling import poll
-from kvcluster.client.directory import parse_address
+from kvcluster.client.directory import is_unix_socket, parse_address
 from kvcluster.client.replies import NodeStatus, mapping, node_status, text
 from kvcluster.errors import (
     AuthenticationError,
@@ -142,6 +142,9 @@ class Surveyor:
             node: text(member["client_address"] or member["peer_address"])
             for node, member in members.items()
         }
+        for seed in seeds:  # The port of this node may require a certificate.
+            if seed.id and seed.id in addresses and is_unix_socket(parse_address(seed.address)):
+                addresses[seed.id] = seed.address
         by_id = {seed.id: seed for seed in seeds}
         by_address = {seed.address: seed for seed in seeds}
         missing = set(addresses.values()) - by_address.keys() - {""}

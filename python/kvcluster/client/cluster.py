@@ -125,7 +125,7 @@ def enable_failover(pool: Any, failover_class: type, options: dict[str, Any]) ->
     if hasattr(pool, "sentinel_manager"):
         raise ValueError("kvcluster.Client does not support Sentinel pools. Pass it the nodes.")
     if "path" in kwargs or issubclass(base, _UNIX_CONNECTIONS):
-        raise ValueError("kvcluster nodes do not listen on Unix sockets. Use host:port.")
+        raise ValueError("Pools of Unix sockets cannot fail over. Use host:port, or redis.Redis.")
     if isinstance(base, _BoundClass):
         return base.cluster.replace(**options) if options else base.cluster
     address = kwargs.get("host", "localhost"), int(kwargs.get("port", REDIS_PORT))

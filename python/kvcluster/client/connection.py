@@ -26,9 +26,10 @@ from kvcluster.client.error_reply import ErrorReply
 from kvcluster.client.replies import Reply
 from kvcluster.client.request import Frame
 from kvcluster.client.retry import NO_REPLY, Attempt, Outcome, Pause, Run
+from kvcluster.client.unix_socket import UnixSocketMixin
 
 
-class FailoverConnection(redis.Connection):
+class FailoverConnection(UnixSocketMixin):
     """A connection that moves between the nodes of a cluster.
 
     `enable_failover` mixes this class into a pool's connection class, such as
@@ -164,7 +165,7 @@ class FailoverConnection(redis.Connection):
         configured = self.socket_timeout, self.socket_connect_timeout
         self.socket_timeout = self.socket_connect_timeout = self._handshake_timeout
         try:
-            return super()._connect()  # type: ignore[no-untyped-call]
+            return super()._connect()
         finally:
             self.socket_timeout, self.socket_connect_timeout = configured
 

@@ -17,11 +17,14 @@ _log = logging.getLogger(__package__)
 def parse_address(node: str | Address, default_port: int | None = None) -> Address:
     """Parses `"host:port"` or `"[::1]:port"`, or validates a pair.
 
-    The port is optional if `default_port` is given.
+    The port is optional if `default_port` is given. The absolute path or the abstract name of a
+    Unix socket gets port 0.
 
     Raises:
         ValueError: The host is missing, or the port is not in the range 1 to 65535.
     """
+    if (name := node if isinstance(node, str) else node[0]).startswith(("/", "\0")):
+        return name.removesuffix(":0"), 0
     if default_port and isinstance(node, str) and node.count(":") != 1 and "]:" not in node:
         node = f"{node}:{default_port}"
     host, port = node.rpartition(":")[::2] if isinstance(node, str) else node
@@ -30,9 +33,15 @@ def parse_address(node: str | Address, default_port: int | None = None) -> Addre
     return host.strip("[]"), int(port)
 
 
+def is_unix_socket(address: Address) -> bool:
+    return address[1] == 0
+
+
 def format_address(address: Address) -> str:
     """Returns the string that `parse_address` accepts."""
     host, port = address
+    if is_unix_socket(address):
+        return host
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 

@@ -18,7 +18,7 @@ from typing import Any, TypeAlias
 
 from kvcluster.client.blocking import MAX_WAIT_SECONDS, streams_read_from_end
 from kvcluster.client.call_state import PENDING, Call
-from kvcluster.client.directory import Address, Directory, format_address
+from kvcluster.client.directory import Address, Directory, format_address, is_unix_socket
 from kvcluster.client.error_reply import ErrorKind, ErrorReply
 from kvcluster.client.replies import Reply, node_addresses
 from kvcluster.client.request import Frame, Request, command
@@ -319,7 +319,9 @@ class Run:
             self._on_failure(address, calls, outcome)
             return
         (reply,) = outcome.replies
-        if nodes := node_addresses(reply):
+        if is_unix_socket(address):  # The node may have no port that this client can use.
+            directory.follow(address)
+        elif nodes := node_addresses(reply):
             directory.on_leader_report(address, nodes, self._avoid)
             # If the node that timed out is still the leader, the request is probably expensive.
             timed_out = self._connection_failures.get(nodes[0]) == NO_REPLY

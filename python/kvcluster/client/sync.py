@@ -15,6 +15,7 @@ from kvcluster.client.directory import DEFAULT_PORT, Address
 from kvcluster.client.replies import Key
 from kvcluster.client.retry import WATCH_LOST
 from kvcluster.client.takeover import Takeover
+from kvcluster.client.unix_socket import with_unix_sockets
 from kvcluster.client.watch import Watch
 from kvcluster.client.watch_state import WatchState
 from kvcluster.errors import WatchError
@@ -146,6 +147,7 @@ class Client(Commands, Topology, redis.Redis):
         """
         options = node_options(self.connection_pool, address, self._cluster.policy.timeout)
         options["redis_connect_func"] = options.get("redis_connect_func") or handshake
+        options["connection_class"] = with_unix_sockets(options["connection_class"])
         return redis.Redis.from_pool(redis.ConnectionPool(**options))
 
 

@@ -82,7 +82,8 @@ class Node:
         data_dir: Data directory. It is created if missing and locked while the node runs.
         host: Listen address. A non-loopback address requires `password` and `peer_secret`.
         advertise: Host name or address announced to peers and clients. Defaults to `host`.
-        port: Client port. 0 lets the kernel choose.
+        port: Client port. 0 lets the kernel choose, and None leaves only `unixsocket`.
+        unixsocket: Path of a Unix socket for clients. The umask decides its permissions.
         peer_port: Separate port for peers. Defaults to `port`.
         http_port: Port for /metrics, /healthz, /readyz and /status. None disables HTTP.
         peers: Peer addresses of the other initial members, by ID.
@@ -127,7 +128,8 @@ class Node:
         data_dir: Path | str,
         host: str = "127.0.0.1",
         advertise: str | None = None,
-        port: int = 0,
+        port: int | None = 0,
+        unixsocket: Path | str | None = None,
         peer_port: int | None = None,
         http_port: int | None = None,
         peers: Mapping[int, tuple[str, int]] = MappingProxyType({}),
@@ -142,7 +144,7 @@ class Node:
         tls_cert_file: Path | str | None = None,
         tls_key_file: Path | str | None = None,
         tls_ca_file: Path | str | None = None,
-        tls_auth_clients: Literal["yes", "optional"] = "yes",
+        tls_auth_clients: Literal["yes", "optional", "no"] = "yes",
         tls: Literal["required", "optional"] = "required",
         priority: int = 0,
         primary: bool = False,
@@ -166,7 +168,9 @@ class Node:
             str(data_dir),
             host=host,
             advertise=advertise or "",
-            port=port,
+            port=port or 0,
+            no_plain_port=port is None,
+            unixsocket=str(unixsocket or ""),
             peer_port=peer_port,
             http_port=http_port,
             peers=tuple(PeerAddress(peer, *address) for peer, address in sorted(peers.items())),
@@ -304,7 +308,9 @@ class Node:
 
     @property
     def address(self) -> str:
-        """The client address of the running node, as `host:port`."""
+        """The client address of the running node, as `host:port` or its Unix socket."""
+        if self._options.no_plain_port:
+            return self._options.unixsocket
         return f"{self._options.advertise or self._options.host}:{self.port}"
 
     def __enter__(self) -> Self:

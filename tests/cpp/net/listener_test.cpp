@@ -90,28 +90,51 @@ TEST_F(ListenerTest, SetsCloseOnExec) {
 TEST_F(ListenerTest, ReportsPortInUse) {
   open();
   ListenerOptions options;
-  options.address = listener->address();
+  options.port = listener->address().port;
   const auto second = Listener::open(loop.io, options, {});
   ASSERT_FALSE(second);
   EXPECT_EQ(second.error().code, ErrorCode::kBusy);
   EXPECT_EQ(
       second.error().context,
-      "port " + std::to_string(options.address.port) +
+      "port " + std::to_string(*options.port) +
           " on 127.0.0.1 is in use by another process; stop that process or choose another port");
 }
 
 TEST_F(ListenerTest, ReleasesPortOnDestruction) {
   open();
   ListenerOptions options;
-  options.address = listener->address();
+  options.port = listener->address().port;
   listener.reset();
   const auto second = Listener::open(loop.io, options, {});
   EXPECT_TRUE(second);
 }
 
+TEST_F(ListenerTest, ListensOnEachUsableHostOnce) {
+  open({.hosts = parse_listen_hosts("-192.0.2.1 127.0.0.1,127.0.0.2 127.0.0.1")});
+  const std::uint16_t port = listener->address().port;
+  const Endpoint second{"127.0.0.2", port};
+  EXPECT_EQ(listener->describe(), "127.0.0.1:" + std::to_string(port) + " " + second.text());
+  RawClient client(loop, second);
+  client.send("PING\r\n");
+  ASSERT_TRUE(loop.run_until([&] { return clients.size() == 1; }));
+  EXPECT_EQ(clients[0].local, second.text());
+}
+
+TEST_F(ListenerTest, SilentClientHasMoreTimeOnlyOnTlsPort) {
+  open({.tls_port = 0,
+        .first_bytes_timeout = std::chrono::milliseconds(20),
+        .tls_first_bytes_timeout = std::chrono::milliseconds(500)});
+  RawClient secure(loop, {"127.0.0.1", *listener->tls_port()});
+  ASSERT_TRUE(loop.run_until([&] { return listener->counters().accepted == 1; }));
+  RawClient plain(loop, listener->address());
+  ASSERT_TRUE(loop.run_until([&] { return clients.size() == 1; }));
+  EXPECT_EQ(listener->counters().refused, 0U);
+  EXPECT_TRUE(loop.run_until([&] { return listener->counters().refused == 1; }));
+}
+
 TEST_F(ListenerTest, RejectsUnresolvableHost) {
   ListenerOptions options;
-  options.address.host = "256.256.256.256";
+  options.hosts = parse_listen_hosts("256.256.256.256");
   const auto opened = Listener::open(loop.io, options, {});
   ASSERT_FALSE(opened);
   EXPECT_EQ(opened.error().code, ErrorCode::kInvalidArgument);

@@ -100,7 +100,7 @@ TEST_F(NameLookup, ShutdownDoesNotWaitForLookup) {
 // Some systems resolve localhost to ::1 first, but most clients dial 127.0.0.1.
 TEST_F(NameLookup, LocalhostIsReachableByIpv4AndName) {
   ListenerOptions options;
-  options.address.host = "localhost";
+  options.hosts = parse_listen_hosts("localhost");
   node2.listen(0, options);
   node1.dial(2, {"127.0.0.1", node2.listener->address().port});
   EXPECT_TRUE(loop.run_until([&] { return node1.link->is_up(); }));

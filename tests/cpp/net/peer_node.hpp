@@ -39,7 +39,7 @@ struct Node final : InboundLinkHandler, PeerLinkHandler {
   ~Node() { stop(); }
 
   void listen(std::uint16_t port = 0, ListenerOptions options = {}) {
-    options.address.port = port;
+    options.port = port;
     ListenerHandlers handlers;
     handlers.peer = [this](Incoming incoming) {
       inbound_links.push_back(

@@ -33,7 +33,8 @@ TEST(NodeOptionsCheck, AcceptsSingleNodeDefaults) {
 }
 
 TEST(NodeOptionsCheck, NonLoopbackHostRequiresPassword) {
-  for (const std::string host : {"10.0.0.1", "kv1.local", "127.example.com", "0.0.0.0", "::"}) {
+  for (const std::string host : {"10.0.0.1", "kv1.local", "127.example.com", "0.0.0.0",
+                                 "::", "127.0.0.1,10.0.0.1", "::1 -::*"}) {
     NodeOptions options = valid_options();
     options.host = host;
     options.advertise = "kv1.local";
@@ -58,11 +59,44 @@ TEST(NodeOptionsCheck, NodeWithoutPasswordStillNeedsPeerSecretAndCannotJoin) {
 }
 
 TEST(NodeOptionsCheck, LoopbackHostNeedsNoPassword) {
-  for (const std::string host : {"127.0.0.1", "127.1.2.3", "::1", "localhost"}) {
+  for (const std::string host : {"127.0.0.1", "127.1.2.3", "::1", "localhost", "127.0.0.1 -::1"}) {
     NodeOptions options = valid_options();
     options.host = host;
     EXPECT_EQ(validate(options), "accepted") << host;
   }
+}
+
+TEST(NodeOptionsCheck, OneReachableHostIsAdvertisedAndRequiresPeerSecret) {
+  NodeOptions options = valid_options();
+  options.host = "127.0.0.1 -10.0.0.9 10.0.0.1";
+  options.password = "secret";
+  options.join = "10.0.0.2:9001";
+  EXPECT_EQ(options.advertised_host(), "10.0.0.1");
+  EXPECT_TRUE(contains(validate(options), "--peer-secret-file"));
+}
+
+TEST(NodeOptionsCheck, NodeWithOnlyUnixSocketHasNoPeers) {
+  NodeOptions options = valid_options();
+  options.no_plain_port = true;
+  EXPECT_TRUE(contains(validate(options), "requires --tls-port or --unixsocket"));
+  options.unixsocket = "socket";
+  EXPECT_EQ(validate(options), "accepted");
+  options.join = "9002";
+  EXPECT_TRUE(contains(validate(options), "need a TCP port"));
+  options.unixsocketperm = "778";
+  EXPECT_TRUE(contains(validate(options), "octal"));
+}
+
+TEST(NodeOptionsCheck, TlsPortNeverDropsRequirementSilently) {
+  NodeOptions options = valid_options();
+  options.tls_port = 0;
+  EXPECT_TRUE(contains(validate(options), "requires --tls-cert-file"));
+  options.tls_cert_file = options.tls_key_file = "node.pem";
+  EXPECT_TRUE(contains(validate(options), "--tls-ca-file"));
+  options.tls_auth_clients = TlsAuthClients::kNo;
+  EXPECT_EQ(validate(options), "accepted");
+  options.given_settings = {"tls"};
+  EXPECT_TRUE(contains(validate(options), "--tls required conflicts"));
 }
 
 TEST(NodeOptionsCheck, WildcardHostRequiresAdvertise) {

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from kvcluster.certificates import Authority
 from kvcluster.cli.polling import poll
 from kvcluster.cli.redis_server.settings import TRANSLATED
 from kvcluster.native.binaries import find_binary
@@ -31,7 +32,7 @@ def test_defaults_are_those_of_the_redis_image(machine: Machine) -> None:
     assert Path(f"/proc/{node.pid}/comm").read_text() == "kvstore\n"
     assert machine.cli(f"-h {REMOTE} set k v") == "OK"
     assert f"addr={REMOTE}:" in machine.cli(f"-h {REMOTE} client info")
-    assert len(machine.run("ss", "-Hltn").splitlines()) == 1
+    assert machine.ports() == {"0.0.0.0:6379", "[::]:6379"}
     assert (machine.directory / "kvcluster/identity").exists()
     machine.await_log("no password is set, so every client that reaches this port")
     assert re.search("ignoring REDIS_PASSWORD.*NO PASSWORD IS SET", machine.log())
@@ -85,9 +86,17 @@ def test_password_leaves_the_process_list_before_kvstore_runs(machine: Machine) 
 
 
 def test_every_setting_reaches_the_node(machine: Machine) -> None:
+    certificate = Authority(machine.directory).issue("node")
     given = {
         "port": "7000",
-        "bind": REMOTE,
+        "bind": f"{REMOTE} -::1",
+        "unixsocket": str(machine.directory / "socket"),
+        "unixsocketperm": "770",
+        "tls-port": "7001",
+        "tls-cert-file": str(certificate.file),
+        "tls-key-file": str(certificate.key),
+        "tls-ca-cert-file": str(certificate.file),
+        "tls-auth-clients": "optional",
         "protected-mode": "yes",
         "loglevel": "warning",
         "maxmemory": "16777216",
@@ -148,7 +157,7 @@ def test_stock_file_starts_in_protected_mode(machine: Machine) -> None:
         'notify-keyspace-events ""\nreplica-read-only yes\nsave 900 1\nsave 60 5\ntls-port 0\n'
     )
     machine.start("redis.conf")
-    assert "settings: daemonize, logfile, replica-read-only, tls-port\n" in machine.log()
+    assert "settings: daemonize, logfile, replica-read-only\n" in machine.log()
     assert machine.cli("ping") == "PONG"
     assert machine.cli(f"-h {REMOTE} ping").startswith("DENIED")
     assert machine.cli("config set protected-mode no") == "OK"
@@ -177,7 +186,7 @@ def test_refused_setting_stops_the_start_before_any_file_is_written(machine: Mac
     assert not (machine.directory / "kvcluster").exists()
 
 
-@pytest.mark.parametrize("bind", ["127.0.0.1", "0.0.0.0"])
+@pytest.mark.parametrize("bind", ["127.0.0.1", "0.0.0.0", "127.0.0.1 -::1", f"127.0.0.1 {REMOTE}"])
 def test_single_node_admits_no_peer_without_a_secret(machine: Machine, bind: str) -> None:
     machine.start(f"--bind {bind} --requirepass x")
     machine.spawn([str(find_binary("kvstore")), "--id=2", "--join=6379", "--data-dir=2"])

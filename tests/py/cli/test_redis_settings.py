@@ -14,8 +14,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from kvcluster.cli.polling import poll
-from kvcluster.cli.redis_server import addresses, settings
-from kvcluster.cli.redis_server.addresses import choose_host
+from kvcluster.cli.redis_server import settings
 from kvcluster.cli.redis_server.settings import ALIASES, FOR_LOADING, REFUSED, TRANSLATED
 from kvcluster.cli.redis_server.syntax import parse_file, parse_options
 from tests.campaigns.harness.processes import killed_on_exit
@@ -79,7 +78,9 @@ def settings_of_redis(directory: Path, command: str, file: str) -> dict[str, str
         ("", "cluster-enabled yes\ncluster-enabled No\nreplicaof NO ONE\naclfile ''"),
         ("--client-output-buffer-limit 'normal 0 0 0 pubsub 1mb 1mb 6' --masterauth --x", ""),
         ("--oom-score-adj-values -1 0 1 --shutdown-on-sigint save now --syslog-ident 'a b'", ""),
+        ("--unixsocketperm 0770 --tls-auth-clients Optional", ""),
         # Redis refuses these.
+        ("--unixsocketperm 778", ""),
         ("--requirepas x", ""),
         ("--password x", ""),
         ("--module.setting x", ""),
@@ -178,35 +179,6 @@ def test_default_user_is_accepted_only_as_config_rewrite_writes_it() -> None:
     for file in (line(digest), line("nopass -flushall"), line("nopass") + "requirepass x"):
         with pytest.raises(ValueError, match="user is not supported"):
             interpret("", file)
-
-
-@pytest.mark.parametrize(
-    ("bind", "host"),
-    [
-        ("127.0.0.1 -::1", "127.0.0.1"),
-        ("::1 127.0.0.1", "127.0.0.1"),
-        ("::1", "::1"),
-        ("*", "0.0.0.0"),
-        ("127.0.0.1 0.0.0.0", "0.0.0.0"),
-        ("127.0.0.1 -192.0.2.1", "127.0.0.1"),
-        ("cache", "cache"),
-    ],
-)
-def test_bind_selects_one_address(bind: str, host: str) -> None:
-    assert choose_host(bind)[0] == host
-
-
-@pytest.mark.parametrize("bind", ["127.0.0.1 192.0.2.1", "127.0.0.1 ::", "-192.0.2.1", ""])
-def test_bind_is_never_widened_to_all_interfaces(bind: str) -> None:
-    with pytest.raises(ValueError, match="listens on exactly one"):
-        choose_host(bind)
-
-
-@pytest.mark.parametrize("bind", ["::", "::*", "::0", "localhost ::"])
-def test_bind_to_ipv6_admits_no_ipv4_client(bind: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(addresses, "_has_dual_stack", lambda: True)
-    with pytest.raises(ValueError, match="excludes IPv4"):
-        choose_host(bind)
 
 
 def test_page_has_the_tables_of_the_code(repository: Path) -> None:

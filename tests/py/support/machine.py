@@ -75,6 +75,10 @@ class Machine:
     def cli(self, command: str, stdin: str = "") -> str:
         return self.run("redis-cli", "--no-auth-warning", *shlex.split(command), stdin=stdin)
 
+    def ports(self) -> set[str]:
+        """Returns the TCP addresses on which a process listens."""
+        return {line.split()[3] for line in self.run("ss", "-Hltn").splitlines()}
+
     def secret(self, name: str, mode: int) -> str:
         file = self.directory / name
         file.write_text(name * 8)

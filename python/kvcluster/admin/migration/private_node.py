@@ -74,11 +74,21 @@ def write_snapshot(
 @contextmanager
 def _private_node(data_dir: Path) -> Iterator[Client]:
     password = secrets.token_hex(32)
+    # An abstract Unix socket needs neither a TCP port nor a file system that supports sockets.
+    path = f"\0kvcluster-{secrets.token_hex(16)}"
     limits = Limits(
         max_request_bytes=_MAX_REQUEST_BYTES, max_execution_time_us=_TIMEOUT_SECONDS * 1_000_000
     )
     with (
-        Node(1, data_dir=data_dir, password=password, limits=limits, log_level="error") as node,
+        Node(
+            1,
+            data_dir=data_dir,
+            port=None,
+            unixsocket=path,
+            password=password,
+            limits=limits,
+            log_level="error",
+        ) as node,
         Client(
             [node.address],
             password=password,

@@ -1,4 +1,4 @@
-"""Maps Redis's `bind`, which is a list, to the one address on which `kvstore` listens."""
+"""Interprets a list of addresses, as in Redis's `bind` and in `kvstore --host`."""
 
 import ipaddress
 import socket
@@ -7,36 +7,30 @@ _WILDCARDS = {"*": "0.0.0.0", "::*": "::"}
 ALL_INTERFACES = "* -::*"  # Redis's default. A leading dash marks an address as optional.
 
 
-def choose_host(bind: str) -> tuple[str, list[str]]:
-    """Returns the address to listen on, and the addresses of `bind` that it does not cover."""
-    hosts: list[str] = []
-    for number, word in enumerate(words := bind.split(), 1):
-        host = _WILDCARDS.get(word.removeprefix("-"), word.removeprefix("-"))
-        if len(words) > 1 and not _is_address(host):  # It may be a misspelled option.
+def hosts(bind: str) -> list[str]:
+    names = [word.removeprefix("-") for word in bind.replace(",", " ").split()]
+    return [_WILDCARDS.get(name, name) for name in names]
+
+
+def host_flag(bind: str) -> str:
+    """Returns the value of --host that has the meaning of Redis's `bind`."""
+    for number, host in enumerate(names := hosts(bind), 1):
+        if len(names) > 1 and not _is_address(host):  # It may be a misspelled option.
             raise ValueError(f"value {number} of bind is neither an address nor a known host name")
-        if host not in hosts and (not word.startswith("-") or _is_available(host)):
-            hosts.append(host)
-    if "::" in hosts and "0.0.0.0" in hosts and _has_dual_stack():
-        return "::", []
-    if "0.0.0.0" in hosts:
-        return "0.0.0.0", [host for host in hosts if ":" in host]
-    # Clients that connect to localhost try both 127.0.0.1 and ::1.
-    needed = [host for host in hosts if host not in ("::1", "localhost")] or hosts[:1]
-    if len(needed) != 1:
-        raise ValueError(
-            f"bind {bind!r} names {len(needed)} usable addresses, but a node listens on exactly "
-            "one. Choose one of them, or use 0.0.0.0 for all"
-        )
-    if _is_ipv6_wildcard(needed[0]) and _has_dual_stack():
-        raise ValueError(
-            f"bind {bind!r} excludes IPv4, but a node on :: also accepts IPv4 clients. Name one "
-            "address, or use 0.0.0.0 :: for all"
-        )
-    return needed[0], [host for host in hosts if host != needed[0]]
+    return "::*" if _is_ipv6_wildcard(bind) else bind  # To kvstore, :: alone includes IPv4.
+
+
+def local_host(flag: str) -> str:
+    """Returns the address at which this machine reaches a node that has this --host."""
+    names = [
+        "::1" if _is_ipv6_wildcard(host) else "127.0.0.1" if is_wildcard(host) else host
+        for host in hosts("*" if flag == "::" else flag)
+    ]
+    return max(names, key=lambda host: (_is_available(host), is_loopback(host)))
 
 
 def is_wildcard(host: str) -> bool:
-    return host in _WILDCARDS.values()
+    return host == "0.0.0.0" or _is_ipv6_wildcard(host)
 
 
 def is_loopback(host: str) -> bool:
@@ -64,12 +58,3 @@ def _is_available(host: str) -> bool:
     except OSError:
         return False
     return True
-
-
-def _has_dual_stack() -> bool:
-    """Whether a listener on :: also accepts IPv4 clients."""
-    try:
-        with socket.socket(socket.AF_INET6) as probe:
-            return not probe.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
-    except OSError:
-        return False

@@ -4,6 +4,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from kvcluster.cli.redis_server.addresses import local_host
 from kvcluster.cli.redis_server.privileges import become
 
 DATA_DIRECTORY = "kvcluster"
@@ -23,7 +24,7 @@ def memory_file(secret: str) -> str:
 
 
 def default_to_local_node(*, has_other_cluster: bool) -> None:
-    """Sets KVCLUSTER_NODES and KVCLUSTER_PASSWORD_FILE, unless the user has set them.
+    """Sets KVCLUSTER_NODES and the variables of the credentials, unless the user has set them.
 
     Root becomes the node's user. Root lacks the capability to read the node's password in a
     container, and a later restore could not read a backup that root has written.
@@ -40,12 +41,25 @@ def default_to_local_node(*, has_other_cluster: bool) -> None:
             password_file = file.replace("/proc/self", str(process))
         elif has_other_cluster:
             return
-        host = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}.get(flags["host"], flags["host"])
-        os.environ["KVCLUSTER_NODES"] = f"{f'[{host}]' if ':' in host else host}:{flags['port']}"
+        _select_node(flags)
     if password := os.environ.get("REDISCLI_AUTH"):
         password_file = memory_file(password)
     if password_file:
         os.environ.setdefault("KVCLUSTER_PASSWORD_FILE", password_file)
+
+
+def _select_node(flags: dict[str, str]) -> None:
+    if "no-plain-port" not in flags or "unixsocket" not in flags:
+        os.environ["KVCLUSTER_NODES"] = f"[{local_host(flags['host'])}]:{flags['port']}"
+        return
+    os.environ["KVCLUSTER_NODES"] = flags["unixsocket"]
+    # The other members have only TLS too. Like Redis's replicas, use the node's own certificate.
+    if "tls-ca-file" in flags:
+        os.environ.setdefault("KVCLUSTER_CACERT", flags["tls-ca-file"])
+    if "tls-cert-file" in flags and "KVCLUSTER_CERT" not in os.environ:
+        os.environ.update(
+            KVCLUSTER_CERT=flags["tls-cert-file"], KVCLUSTER_KEY=flags["tls-key-file"]
+        )
 
 
 def _find_node() -> tuple[Path, dict[str, str]] | None:

@@ -54,9 +54,9 @@ slave-read-only slave-serve-stale-data slot-migration-max-failover-repl-bytes sl
 slowlog-entry-max-string-len slowlog-log-slower-than slowlog-max-len socket-mark-id
 stop-writes-on-bgsave-error stream-idmp-duration stream-idmp-maxsize stream-node-max-bytes
 stream-node-max-entries supervised syslog-enabled syslog-facility tcp-backlog tcp-keepalive
-tls-auth-clients tls-auth-clients-user tls-auto-reload-interval tls-cluster
+tls-auth-clients-user tls-auto-reload-interval tls-cluster
 tls-prefer-server-ciphers tls-replication tls-session-cache-size tls-session-cache-timeout
-tls-session-caching tracking-table-max-keys unixsocketperm use-exit-on-panic
+tls-session-caching tracking-table-max-keys use-exit-on-panic
 vset-force-single-threaded-execution watchdog-period zset-max-listpack-entries
 zset-max-listpack-value zset-max-ziplist-entries zset-max-ziplist-value
 """
@@ -67,9 +67,9 @@ bind-source-addr bio-cpulist bio_cpulist cluster-announce-client-ipv4 cluster-an
 cluster-announce-hostname cluster-announce-human-nodename cluster-announce-ip cluster-config-file
 debug-context hash-seed ignore-warnings locale-collate logfile masterauth masteruser pidfile
 primaryauth primaryuser proc-title-template replica-announce-ip server-cpulist server_cpulist
-slave-announce-ip syslog-ident tls-ca-cert-dir tls-ca-cert-file tls-cert-file tls-ciphers
+slave-announce-ip syslog-ident tls-ca-cert-dir tls-ciphers
 tls-ciphersuites tls-client-cert-file tls-client-key-file tls-client-key-file-pass
-tls-dh-params-file tls-key-file tls-key-file-pass tls-protocols unixsocketgroup
+tls-dh-params-file tls-key-file-pass tls-protocols unixsocketgroup
 """
 _SHUTDOWN_FLAGS = "((default|save|nosave|now|force|safe|failover)( |$))+"
 

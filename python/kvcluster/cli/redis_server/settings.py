@@ -25,10 +25,10 @@ _LOG_LEVELS = {
 }
 
 
-def _integer(low: int, high: int, *, scale: int = 1, advice: str = "") -> Callable[[str], str]:
+def _integer(low: int, high: int, *, scale: int = 1) -> Callable[[str], str]:
     def convert(text: str) -> str:
         if not re.fullmatch(r"0|[1-9][0-9]*", text) or not low <= int(text) <= high:
-            raise ValueError(f"must be an integer from {low} to {high}{advice}")
+            raise ValueError(f"must be an integer from {low} to {high}")
         return str(int(text) * scale)
 
     return convert
@@ -48,6 +48,12 @@ def _size(text: str) -> str:
     if match is None or match[2] not in _UNITS:
         raise ValueError("must be a whole number of bytes, or of k, kb, m, mb, g or gb")
     return str(int(match[1] or 0) * _UNITS[match[2]])
+
+
+def _mode(text: str) -> str:
+    if not re.fullmatch(r"0*[0-7]{1,3}", text):
+        raise ValueError("must be an octal mode from 0 to 777")
+    return f"{int(text, 8):o}"
 
 
 def _password(text: str) -> str:
@@ -77,8 +83,15 @@ class Translation(NamedTuple):
 
 
 TRANSLATED = {
-    "port": Translation(_integer(1, 65535, advice=". Clients can connect only over TCP"), "port"),
+    "port": Translation(_integer(0, 65535), "port"),
     "bind": Translation(str),
+    "unixsocket": Translation(str),
+    "unixsocketperm": Translation(_mode),
+    "tls-port": Translation(_integer(0, 65535)),
+    "tls-cert-file": Translation(str),
+    "tls-key-file": Translation(str),
+    "tls-ca-cert-file": Translation(str),
+    "tls-auth-clients": Translation(_choice({word: word for word in ("yes", "no", "optional")})),
     "dir": Translation(str),
     "dbfilename": Translation(lambda text: text and _file_name(text)),
     "save": Translation(_save_points),
@@ -118,13 +131,17 @@ REFUSED = {
     "user": Refusal(_USERS),
     "aclfile": Refusal(_USERS, ""),
     "rename-command": Refusal("Deny the command instead, as in ACL SETUSER default -flushall"),
-    "tls-port": Refusal(
-        "Set KVSTORE_TLS_CERT_FILE and KVSTORE_TLS_KEY_FILE, which enable TLS on `port`", "0"
-    ),
-    "unixsocket": Refusal("Connect the clients over TCP", ""),
     "include": Refusal("Copy the included settings into one file"),
 }
 ALIASES = {"slaveof": "replicaof", "min-slaves-to-write": "min-replicas-to-write"}
+# These are ignored, but stop the start if they would affect an open socket (listeners.py).
+_FOR_LISTENERS = (
+    "tls-auth-clients-user",
+    "tls-ca-cert-dir",
+    "tls-key-file-pass",
+    "tls-protocols",
+    "unixsocketgroup",
+)
 # Messages of kvstore recommend these flags.
 _KVSTORE_FLAGS = ("requirepass-file", "peer-secret-file", "advertise", "id", "join", "peers")
 # Settings with several values, and a separator.
@@ -168,6 +185,8 @@ def interpret(directives: Iterable[Directive]) -> Settings:
             values[name] = _convert(directive, translation)
         else:
             _check_ignored(directive)
+            if name in _FOR_LISTENERS:
+                values[name] = directive.values[0].lower()
         if name not in TRANSLATED:
             ignored[name] = None
     if messages := [

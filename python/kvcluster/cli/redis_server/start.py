@@ -14,7 +14,8 @@ import kvcluster
 from kvcluster.admin.migration.first_start import LoadFailed, is_own_dump, load_redis_files
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.redis_server import addresses, volume
-from kvcluster.cli.redis_server.container import DATA_DIRECTORY, DEFAULT_PORT, in_image, memory_file
+from kvcluster.cli.redis_server.container import DATA_DIRECTORY, in_image, memory_file
+from kvcluster.cli.redis_server.listeners import command_socket_flags, listener_flags
 from kvcluster.cli.redis_server.privileges import drop_privileges
 from kvcluster.cli.redis_server.settings import TRANSLATED, interpret
 from kvcluster.cli.redis_server.syntax import Directive, parse_file, parse_options
@@ -133,6 +134,7 @@ def _start(arguments: Sequence[str]) -> None:
     flags |= {"data-dir": str(data_dir)} | _secret_flags(values.get("requirepass"), flags["host"])
     if files["dbfilename"]:
         flags["dump-file"] = str(dump)
+    flags |= command_socket_flags(flags, data_dir)
     # A signal stays pending until kvstore waits for it.
     signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
     words = [word for flag, value in flags.items() for word in _flag_words(flag, value)]
@@ -166,20 +168,16 @@ def _flags(values: dict[str, str]) -> dict[str, str]:
     }
     if values.get("save") == "":
         flags["dump-interval-ms"] = "0"
-    flags.setdefault("port", _variable("PORT") or DEFAULT_PORT)
+    flags |= listener_flags(values, _variable)
     if int(flags.get("max-connections", 0)) > _MAX_CONNECTIONS:
         _log("warn", f"maxclients is reduced to the limit of {_MAX_CONNECTIONS}")
         flags["max-connections"] = str(_MAX_CONNECTIONS)
     if not in_image() and not _variable("PROTECTED_MODE"):  # Only Redis's image turns it off.
         flags.setdefault("protected-mode", "yes")
-    flags["host"], omitted = _variable("HOST"), list[str]()
-    if "bind" in values or not flags["host"]:
-        flags["host"], omitted = addresses.choose_host(values.get("bind", addresses.ALL_INTERFACES))
-    if omitted:
-        _log("info", f"a node listens on one address, so bind omits {', '.join(omitted)}")
     if _has_peers() and not _variable("PEER_SECRET_FILE"):
         raise ValueError("peers need a shared secret. Set KVSTORE_PEER_SECRET_FILE on all nodes")
-    if addresses.is_wildcard(flags["host"]) and not _variable("ADVERTISE"):
+    has_wildcard = any(map(addresses.is_wildcard, addresses.hosts(flags["host"])))
+    if has_wildcard and not _variable("ADVERTISE"):
         if _variable("PEER_SECRET_FILE"):  # A container's own host name does not last.
             raise ValueError("set KVSTORE_ADVERTISE to the name at which peers reach this node")
         flags["advertise"] = socket.gethostname()
@@ -202,7 +200,7 @@ def _secret_flags(password: str | None, host: str) -> dict[str, str]:
         flags["requirepass-file"] = memory_file(password)
     elif not has_password:
         flags["allow-no-password"] = "yes"
-    if addresses.is_loopback(host) and not _variable("PEER_SECRET_FILE"):
+    if all(map(addresses.is_loopback, addresses.hosts(host))) and not _variable("PEER_SECRET_FILE"):
         # On loopback, kvstore would admit peers without a secret. A random secret excludes them.
         flags["peer-secret-file"] = memory_file(os.urandom(32).hex())
     for name in _FOREIGN_VARIABLES:

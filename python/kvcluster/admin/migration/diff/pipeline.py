@@ -9,7 +9,8 @@ import redis
 
 from kvcluster.admin.tls_connection import TlsConnection
 from kvcluster.client.cluster import split_options, split_url
-from kvcluster.client.directory import Address
+from kvcluster.client.directory import Address, parse_address
+from kvcluster.client.unix_socket import with_unix_sockets
 from kvcluster.errors import Unavailable
 
 T = TypeVar("T")
@@ -24,6 +25,8 @@ _pack: Callable[[Any], bytes] = hiredis.pack_command
 
 
 def parse_server_url(role: str, url: str) -> tuple[list[Address], dict[str, Any]]:
+    if url.startswith("/"):  # A Unix socket.
+        return [parse_address(url)], parse_server_url(role, "redis://")[1]
     # The message quotes nothing, because any part of a malformed URL may be the password.
     invalid = ValueError(
         f"the {role} URL must be redis://[[USER]:PASSWORD@]HOST[:PORT], or rediss://... for TLS. "
@@ -52,6 +55,8 @@ class Server:
         options.update(overrides, protocol=2)
         if context := options.pop("ssl_context", None):
             options.update(connection_class=TlsConnection, make_context=lambda: context)
+        base = options.get("connection_class", redis.Connection)
+        options["connection_class"] = with_unix_sockets(base)
         self.db: int = options.get("db", 0)
         for host, port in addresses:
             self._name = f"the {role} ({host}:{port})"
