@@ -50,7 +50,7 @@ std::unexpected<Error> listen_error(const Endpoint& address, const std::error_co
 
 // Prefers IPv4, even if a name such as localhost resolves to IPv6 first. Clients that dial an IP
 // address typically use IPv4, and clients that dial the name try both.
-Result<asio::ip::address> resolve_host(const ListenHost& host) {
+Result<asio::ip::address> address_to_bind(const ListenHost& host) {
   const auto endpoints = resolve({host.name, 0});
   if (!endpoints) return std::unexpected(endpoints.error());
   const auto ipv4 = std::ranges::find(*endpoints, tcp::v4(), &tcp::endpoint::protocol);
@@ -135,7 +135,7 @@ Result<std::vector<ListeningSocket>> listen_on_hosts(asio::io_context& io,
                                                      std::uint16_t port, int backlog) {
   std::vector<asio::ip::address> addresses;
   for (const ListenHost& host : hosts) {
-    const auto address = resolve_host(host);
+    const auto address = address_to_bind(host);
     if (!address) return std::unexpected(address.error());
     addresses.push_back(*address);
   }
