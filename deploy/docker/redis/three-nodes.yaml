@@ -1,18 +1,20 @@
-# compose.yaml, grown to three nodes that all answer to the host name `redis`.
-# Start compose.yaml first, also on new volumes. See docs/guides/replacing-redis.md.
+# Three nodes that all answer to the host name `redis`. See docs/guides/replacing-redis.md.
+# At the first start, the volume `redis` may be new, or hold Redis's files, a single node's data or
+# a restored backup. The other two volumes must be new.
 x-node: &node
   image: localhost/kvcluster:0.4.0
   command: [redis-server, --appendonly, "yes", --requirepass, "${REDIS_PASSWORD:?}"]
   restart: unless-stopped
   stop_grace_period: 15s
-  healthcheck: {start_period: 30s}  # After this time, a node that cannot join is unhealthy.
+  # A node that has lost its volume rejoins after a minute. Raise this if Redis's files load slowly.
+  healthcheck: {start_period: 5m}
   secrets: [peer-secret]
 
 x-environment: &environment
   REDISCLI_AUTH: ${REDIS_PASSWORD}
   KVSTORE_PEER_SECRET_FILE: /run/secrets/peer-secret
 
-# Each node joins the others. A node that loses its volume therefore never forms a second cluster.
+# An empty node joins the cluster that a peer has. A new cluster needs all three nodes.
 services:
   redis:
     <<: *node
@@ -20,7 +22,7 @@ services:
       <<: *environment
       KVSTORE_ID: "1"
       KVSTORE_ADVERTISE: redis-1
-      KVSTORE_JOIN: redis-2:6379,redis-3:6379
+      KVSTORE_PEERS: 2@redis-2:6379,3@redis-3:6379
     networks: {default: {aliases: [redis-1]}}
     volumes: ["redis:/data"]
   redis-2:
@@ -29,7 +31,7 @@ services:
       <<: *environment
       KVSTORE_ID: "2"
       KVSTORE_ADVERTISE: redis-2
-      KVSTORE_JOIN: redis-1:6379,redis-3:6379
+      KVSTORE_PEERS: 1@redis-1:6379,3@redis-3:6379
     networks: {default: {aliases: [redis]}}
     volumes: ["redis-2:/data"]
   redis-3:
@@ -38,7 +40,7 @@ services:
       <<: *environment
       KVSTORE_ID: "3"
       KVSTORE_ADVERTISE: redis-3
-      KVSTORE_JOIN: redis-1:6379,redis-2:6379
+      KVSTORE_PEERS: 1@redis-1:6379,2@redis-2:6379
     networks: {default: {aliases: [redis]}}
     volumes: ["redis-3:/data"]
 

@@ -47,9 +47,7 @@ class Pods:
         flags = [f"--{name}={value}" for name, value in settings.items()]
         script = (CHART / "files" / "start.sh").read_text()
         for old, new in {
-            "${POD_NAME%-*}-$other.$PEER_DOMAIN": "$other",
-            "${hosts[-1]}:9001": "127.0.0.1:${ports[other]}",
-            "$host/9101": "127.0.0.1/${ports[host + 5]}",
+            "${POD_NAME%-*}-$other.$PEER_DOMAIN:9001": "127.0.0.1:${ports[other]}",
             "$POD_NAME.$PEER_DOMAIN": "127.0.0.1",
             "0.0.0.0": "127.0.0.1",
             "9001": "${ports[ordinal]}",
@@ -78,12 +76,7 @@ class Pods:
         self.processes[pod].wait()
 
     def wait(self, condition: Callable[[], bool], what: str) -> None:
-        """Meanwhile restarts the pods that exit without an error, as the kubelet does."""
-
         def holds() -> bool:
-            for pod, process in self.processes.items():
-                if process.poll() == 0:
-                    self.start(pod)
             with suppress(redis.RedisError):
                 return condition()
             return False
