@@ -28,6 +28,7 @@ namespace kvcluster {
   X(TrustShortLog, "a follower's match index includes entries that it has lost")              \
   X(AdmitClone, "a clone of a member repeatedly takes over its connections")                  \
   X(SecondClusterServes, "a node that lost its disk goes on as a cluster of its own")         \
+  X(MajorityForms, "empty nodes form a cluster although a listed member is unreachable")      \
   X(CommitBeyondMessage, "a follower commits past the last entry of an AppendEntries")        \
   /* membership changes */                                                                    \
   X(JointMajorityOfOne, "a joint quorum requires only a majority of the old voters")          \

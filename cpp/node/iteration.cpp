@@ -138,6 +138,7 @@ Status Node::housekeeping(Instant now) {
         {{"event", "removed"}});
     stop();
   }
+  KV_TRY(ports_.peers.formation().status());
   KV_TRY(store_->check_not_replaced());
   KV_TRY(log_->maintain());
   update_quota();

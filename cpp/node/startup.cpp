@@ -148,7 +148,7 @@ Status announce_repair(const storage::RepairMarker& marker, const storage::Store
       marker.cause + ". The cluster id is lost too. See docs/runbooks/members.md#a-dead-node");
 }
 
-// Without this check, the configured peers would wait forever while this node accepts writes.
+// With a wrong list, this node could form a second cluster after the loss of its disk.
 Status check_configured_members(const storage::StoreOptions& options, const LocalMember& local,
                                 const std::optional<storage::RepairMarker>& marker) {
   // During a repair, the log may have an older configuration than the marker.
@@ -160,7 +160,8 @@ Status check_configured_members(const storage::StoreOptions& options, const Loca
   if (initial == nullptr || local.options().join_existing || !same_ids(initial->members, stored))
     return {};
   const std::vector<raft::Member>& configured = options.configured_members.members;
-  if (same_ids(configured, stored)) return {};
+  // A single node grows when its configured peers ask to join.
+  if (stored.size() == 1 || same_ids(configured, stored)) return {};
   return fail(
       ErrorCode::kWrongIdentity,
       fmt::format("{} belongs to a cluster with different members: the stored peers of node {} are "

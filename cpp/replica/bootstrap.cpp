@@ -27,6 +27,22 @@ std::string format_ids(const std::vector<NodeId>& ids) {
   return fmt::format("{}", fmt::join(numbers, ","));
 }
 
+Status check_same_members(const Bootstrap::Options& options, const Hello& hello) {
+  const std::vector<NodeId> members = ids_of(options.members);
+  if (std::ranges::find(members, hello.from) == members.end()) {
+    return fail(ErrorCode::kWrongIdentity,
+                fmt::format("node {} is not among the members {} configured on node {}; check --id "
+                            "and --peers on both nodes",
+                            hello.from.value(), format_ids(members), options.self.value()));
+  }
+  if (hello.members == members) return {};
+  return fail(ErrorCode::kWrongIdentity,
+              fmt::format("node {} was started with members {}, but node {} with {}; start all "
+                          "nodes with the same --peers",
+                          hello.from.value(), format_ids(hello.members), options.self.value(),
+                          format_ids(members)));
+}
+
 }  // namespace
 
 Bootstrap::Bootstrap(Options options) : options_(std::move(options)) {
@@ -36,26 +52,15 @@ Bootstrap::Bootstrap(Options options) : options_(std::move(options)) {
 }
 
 Status Bootstrap::on_hello(const Hello& hello) {
-  if (options_.join_existing) return {};
-  const std::vector<NodeId> members = ids_of(options_.members);
-  if (std::ranges::find(members, hello.from) == members.end()) {
-    // The peer may have joined a cluster that this node belonged to before it lost its disk.
-    if (hello.cluster_id != kNoCluster) return {};
-    return fail(ErrorCode::kWrongIdentity,
-                fmt::format("node {} is not among the members {} configured on node {}; check --id "
-                            "and --peers on both nodes",
-                            hello.from.value(), format_ids(members), options_.self.value()));
-  }
-  if (hello.cluster_id == kNoCluster && hello.members != members) {
-    return fail(ErrorCode::kWrongIdentity,
-                fmt::format("node {} was started with members {}, but node {} with {}; start all "
-                            "nodes with the same --peers",
-                            hello.from.value(), format_ids(hello.members), options_.self.value(),
-                            format_ids(members)));
-  }
+  outside_cluster_of_.erase(hello.from);
+  // The members of an existing cluster may have changed, so only forming needs equal lists.
+  if (!options_.join_existing && hello.cluster_id == kNoCluster)
+    KV_TRY(check_same_members(options_, hello));
   const auto known = peers_.find(hello.from);
   if (known != peers_.end() && is_outdated(hello, known->second)) return {};
   peers_.insert_or_assign(hello.from, hello);
+  if (options_.predecessor && restored_nodes().size() > 1)
+    status_ = fail(ErrorCode::kWrongIdentity, wait_reason());
   maybe_create_genesis();
   return {};
 }
@@ -67,6 +72,18 @@ void Bootstrap::force() {
 }
 
 void Bootstrap::on_peer_lost(NodeId peer) { peers_.erase(peer); }
+
+bool Bootstrap::may_offer(NodeId peer) const {
+  const auto known = peers_.find(peer);
+  return known != peers_.end() && known->second.cluster_id != kNoCluster;
+}
+
+NodeId Bootstrap::peer_with_cluster() const {
+  for (const auto& [id, hello] : peers_) {
+    if (hello.cluster_id != kNoCluster) return id;
+  }
+  return outside_cluster_of_.empty() ? kNoNode : *outside_cluster_of_.begin();
+}
 
 Status Bootstrap::on_offer(const GenesisOffer& offer) {
   if (genesis_) return {};  // the first genesis wins, and may already be persisted
@@ -111,7 +128,8 @@ Status Bootstrap::on_offer(const GenesisOffer& offer) {
 // must still bind a majority, or no leader could be elected to bind the remaining members.
 void Bootstrap::maybe_create_genesis() {
   if (genesis_ || options_.join_existing) return;
-  if (options_.force && peers_.size() + 1 < options_.members.size() / 2 + 1) return;
+  // A restored cluster replaces its predecessor on purpose, whose unlisted members may still run.
+  if (!options_.predecessor && peer_with_cluster() != kNoNode) return;
   const std::vector<NodeId> restored = restored_nodes();
   const NodeId creator = restored.empty() ? options_.members.front().id : restored.front();
   const bool forced = options_.force && restored.empty();
@@ -120,19 +138,25 @@ void Bootstrap::maybe_create_genesis() {
                   .hash_key = options_.new_hash_key,
                   .configuration = {options_.members},
                   .predecessor = options_.predecessor};
+  FeatureLevel level = options_.levels.newest;
+  std::size_t absent = 0;
   for (raft::Member& member : genesis.configuration.members) {
     if (member.id == options_.self) {
       member.incarnation = options_.incarnation;
       continue;
     }
-    const auto peer = peers_.find(member.id);
-    const bool is_reachable = peer != peers_.end();
-    if (is_reachable && peer->second.cluster_id != kNoCluster) return;  // it will offer its genesis
-    if (!is_reachable && !options_.force) return;
-    member.incarnation = is_reachable ? peer->second.incarnation : raft::Incarnation{};
+    if (may_offer(member.id) || outside_cluster_of_.contains(member.id)) return;
+    if (const auto peer = peers_.find(member.id); peer != peers_.end()) {
+      member.incarnation = peer->second.incarnation;
+      level = std::min(level, peer->second.levels.newest);
+    } else {
+      member.incarnation = {};
+      ++absent;
+    }
   }
-  FeatureLevel level = options_.levels.newest;
-  for (const auto& [id, hello] : peers_) level = std::min(level, hello.levels.newest);
+  bool needs_all = !options_.force;
+  if (mutated(Mutant::kMajorityForms)) needs_all = false;
+  if (needs_all ? absent > 0 : 2 * absent >= options_.members.size()) return;
   genesis.configuration.level = std::max(level, options_.min_level);
   genesis_ = std::move(genesis);
 }
@@ -143,6 +167,7 @@ std::vector<NodeId> Bootstrap::restored_nodes() const {
   for (const auto& [id, hello] : peers_) {
     if (hello.cluster_id == kNoCluster && hello.log_end > Index{}) restored.push_back(id);
   }
+  std::ranges::sort(restored);
   return restored;
 }
 
@@ -150,27 +175,29 @@ std::string Bootstrap::wait_reason() const {
   const std::vector<NodeId> restored = restored_nodes();
   if (restored.size() > 1) {
     return fmt::format(
-        "the cluster is not formed: nodes {} were each restored from a backup. Restore only one "
-        "node, and start the others with empty data directories",
+        "the cluster is not formed: nodes {} were each restored from a backup or loaded from "
+        "Redis's files. Keep the data of one node, and start the others with empty data "
+        "directories",
         format_ids(restored));
+  }
+  if (const NodeId member = peer_with_cluster(); member != kNoNode) {
+    if (options_.predecessor) {
+      return fmt::format(
+          "this node was restored from a backup or loaded from Redis's files, but node {} still "
+          "has the data of another cluster. To use this node's data, start all other nodes with "
+          "empty data directories. To join that cluster, start this node with an empty one. See "
+          "docs/runbooks/backup.md#start-the-new-cluster",
+          member.value());
+    }
+    return fmt::format(
+        "this node has an empty data directory and is waiting to join the cluster of node {}. Use "
+        "another node meanwhile. If that cluster has a quorum, it admits a new member at once, and "
+        "a member that has lost its disk after replace-lost-disk-seconds (60 by default)",
+        member.value());
   }
   if (options_.join_existing) {
     return "this node is empty and is waiting to join a cluster (if the cluster is new or "
            "restored, set 'peers' instead of 'join')";
-  }
-  for (const auto& [id, hello] : peers_) {
-    if (hello.cluster_id == kNoCluster) continue;
-    if (options_.predecessor) {
-      return fmt::format(
-          "this node was restored from a backup, but node {} still has the data of another "
-          "cluster. See docs/runbooks/backup.md#start-the-new-cluster",
-          id.value());
-    }
-    return fmt::format(
-        "this node has an empty data directory and is waiting for the cluster of node {} to admit "
-        "it. This requires a majority of members that still have their data. If there is no such "
-        "majority, run 'kvcluster recover' (see docs/runbooks/lost-quorum.md#a-lost-quorum)",
-        id.value());
   }
   std::vector<NodeId> missing;
   for (const auto& member : options_.members) {
@@ -179,8 +206,9 @@ std::string Bootstrap::wait_reason() const {
   if (!missing.empty()) {
     return fmt::format(
         "the cluster is not formed yet: all {} initial members are required, but node(s) {} cannot "
-        "be reached",
-        options_.members.size(), format_ids(missing));
+        "be reached{}",
+        options_.members.size(), format_ids(missing),
+        options_.predecessor ? "" : ". If they already have a cluster, this node will join it");
   }
   const NodeId creator = restored.empty() ? options_.members.front().id : restored.front();
   if (creator != options_.self) {

@@ -9,17 +9,22 @@
 // creates the genesis (genesis.hpp), persists it and offers it to the others. Each member persists
 // the genesis before it votes, and offers it to any listed member that lacks it.
 //
+// An empty node forms no cluster while it knows that a peer has one. It asks to join that cluster
+// instead (node/peers/join_requests.hpp).
+//
 // An empty member whose incarnation differs from the configured one has lost its disk. The leader
 // binds the member to its new data directory. The member must then recover all entries that the old
 // directory may have acknowledged.
 //
 // A member restored from a backup creates the genesis regardless of its ID. The other members start
-// empty, and cannot become leader until they have the backup's data.
+// empty, and cannot become leader until they have the backup's data. A restored node never joins
+// another cluster.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -61,6 +66,11 @@ class Bootstrap {
   void force();
   // Marks the peer as unreachable.
   void on_peer_lost(NodeId peer);
+  // Records that the peer has a cluster of which this node is not a member. Such a peer sends no
+  // Hello.
+  void on_cluster_found(NodeId peer) { outside_cluster_of_.insert(peer); }
+  // Whether the peer is reachable, and its latest Hello names a cluster.
+  [[nodiscard]] bool may_offer(NodeId peer) const;
   // Errors: kWrongIdentity if the offer does not list this node's incarnation.
   [[nodiscard]] Status on_offer(const GenesisOffer& offer);
 
@@ -71,6 +81,10 @@ class Bootstrap {
   [[nodiscard]] const std::optional<GenesisOffer>& replacement_offer() const {
     return replacement_offer_;
   }
+  // Returns a peer that is known to have a cluster, or kNoNode.
+  [[nodiscard]] NodeId peer_with_cluster() const;
+  // Errors: kWrongIdentity once this restored node has met another one. The node must stop.
+  [[nodiscard]] const Status& status() const { return status_; }
   // Describes what the node is waiting for (KV.WHY).
   [[nodiscard]] std::string wait_reason() const;
 
@@ -81,6 +95,8 @@ class Bootstrap {
 
   Options options_;
   std::map<NodeId, Hello> peers_;
+  std::set<NodeId> outside_cluster_of_;  // until the peer's next Hello
+  Status status_;
   std::optional<Genesis> genesis_;
   std::optional<GenesisOffer> replacement_offer_;
 };

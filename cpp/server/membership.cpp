@@ -52,6 +52,9 @@ Membership::Membership(asio::io_context& io, net::FlushQueue& flush_queue,
 void Membership::open(const std::string& peer_address, const std::string& client_address) {
   peers_.open(monotonic_now(), peer_address, client_address);
   is_open_ = true;
+  if (!options_.peers.empty())
+    next_join_warning_ =
+        monotonic_now() + (replica_ == nullptr ? kJoinGracePeriod : kJoinWarningInterval);
   if (replica_ != nullptr) return add_members();
   for (const settings::PeerAddress& peer : options_.peers) {
     network_.add_peer(peer.id, {peer.host, peer.port});
@@ -117,12 +120,28 @@ std::vector<PeerNetwork::PeerConnectionState> Membership::peer_states() const {
   return views;
 }
 
+void Membership::warn_of_delayed_join(Instant now) {
+  const raft::Configuration* const initial = peers_.local().initial_members();
+  if (peers_.formation().awaits_existing_cluster()) {
+    log_.warn(peers_.formation().explain(), {{"event", "join_delayed"}});
+  } else if (replica_ == nullptr) {
+    next_join_warning_ = now + kJoinGracePeriod;
+    return;
+  } else if (initial != nullptr && initial->members.size() == 1) {
+    for (const settings::PeerAddress& peer : options_.peers) {
+      if (replica_->core().configuration().find(peer.id) != nullptr) continue;
+      log_.warn(fmt::format("node {} is listed in 'peers', but is not a member of this cluster. "
+                            "Start it with an empty data directory, or remove it from the list",
+                            peer.id.value()),
+                {{"event", "join_delayed"}, {"peer", peer.id}});
+    }
+  }
+  next_join_warning_ = now + kJoinWarningInterval;
+}
+
 void Membership::maintain(Instant now) {
   if (replica_ != nullptr) add_members();
-  if (now >= next_join_warning_) {
-    next_join_warning_ = now + kJoinWarningInterval;
-    log_.warn(peers_.formation().explain(), {{"event", "join_delayed"}});
-  }
+  if (now >= next_join_warning_) warn_of_delayed_join(now);
   if (replica_ == nullptr && peers_.local().options().join_existing) return;
   // The members are expected to refuse a node that was removed.
   if (peers_.removal().sender() != kNoNode) return unreachable_log_.reset();

@@ -78,6 +78,7 @@ class Membership final : public node::Network {
 
   // Dials all cluster members at their current addresses.
   void add_members();
+  void warn_of_delayed_join(Instant now);
 
   net::FlushQueue& flush_queue_;
   const settings::NodeOptions& options_;

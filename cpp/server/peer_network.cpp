@@ -103,9 +103,7 @@ void PeerNetwork::close_inbound(Peer& peer) {
   std::erase(inbound_links_, inbound);
 }
 
-replica::Hello PeerNetwork::hello_for(net::PeerLink& link) {
-  return peers_.local().hello_for(link.peer());
-}
+replica::Hello PeerNetwork::hello_for(net::PeerLink& link) { return peers_.hello_for(link.peer()); }
 
 void PeerNetwork::on_link_up(net::PeerLink& /*link*/, const replica::Hello& peer_hello) {
   peers_.link_up(monotonic_now(), peer_hello);

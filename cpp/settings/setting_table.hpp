@@ -147,7 +147,9 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
       "Port for clients and, unless --peer-port is set, for peers; 0 picks a free port",
       Details{.cli_default = "9001"}}},
     {&NodeOptions::peers,
-     {"peers", "PEER", "Other initial members of the cluster (omit for a single node)",
+     {"peers", "PEER",
+      "Other members (omit for a single node). An empty node joins the cluster that one of them "
+      "has, or forms a new one with all of them",
       Details{.argument_help = "Use PORT,PORT for local nodes, or ID@HOST:PORT,ID@HOST:PORT"}}},
     {&NodeOptions::peer_port, {"peer-port", "PORT", "Separate port for peer connections"}},
     {&NodeOptions::advertise_port,

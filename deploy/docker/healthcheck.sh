@@ -21,8 +21,7 @@ flag() {
 }
 
 fail_as_waiting() {
-  echo "The node waits to join or form a cluster. If there is none yet, start the first node" \
-    "once without KVSTORE_JOIN"
+  echo "The node waits to join or form a cluster. Its log says why"
   exit 1
 }
 

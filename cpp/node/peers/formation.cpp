@@ -1,5 +1,7 @@
 #include "node/peers/formation.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -22,7 +24,8 @@ Formation::Formation(const PeerOptions& options, PeersHandler& handler)
                .new_cluster_id = options.new_cluster_id,
                .new_hash_key = options.new_hash_key,
                .levels = options.levels},
-      force_(options.force) {}
+      force_(options.force),
+      may_join_(options.join_refusal.empty()) {}
 
 void Formation::use_backup(const replica::Predecessor& backup, const HashKey& hash_key,
                            FeatureLevel level) {
@@ -39,6 +42,10 @@ void Formation::start(Instant now, const raft::Incarnation& incarnation,
   if (force_) force_at_ = now + kForceDelay;
 }
 
+bool Formation::may_ask_peers() const {
+  return active() && may_join_ && !options_.join_existing && !options_.predecessor;
+}
+
 Status Formation::on_peer_hello(Instant now, const replica::Hello& hello, bool first_contact) {
   if (!bootstrap_) return {};
   KV_TRY(bootstrap_->on_hello(hello));
@@ -51,8 +58,14 @@ void Formation::on_peer_lost(NodeId peer) {
   if (bootstrap_) bootstrap_->on_peer_lost(peer);
 }
 
-Status Formation::on_offer(const replica::GenesisOffer& offer) {
-  return bootstrap_ ? bootstrap_->on_offer(offer) : Status();
+void Formation::on_cluster_found(NodeId peer) {
+  if (bootstrap_) bootstrap_->on_cluster_found(peer);
+}
+
+// An offer can outlive its sender's disk. This node may since have told the sender's successor that
+// it is empty, and the successor may have formed another cluster. A live member repeats its offer.
+Status Formation::on_offer(NodeId from, const replica::GenesisOffer& offer) {
+  return bootstrap_ && bootstrap_->may_offer(from) ? bootstrap_->on_offer(offer) : Status();
 }
 
 void Formation::tick(Instant now) {
@@ -60,9 +73,9 @@ void Formation::tick(Instant now) {
 }
 
 void Formation::on_join_reply(const std::string& address, const std::string& reply) {
-  const std::string text = address + ": " + reply;
-  if (std::exchange(join_reply_, text) == text) return;
-  handler_.on_membership_notice(options_.self, "waiting to join: " + text);
+  if (std::exchange(join_replies_[address], reply) == reply) return;
+  handler_.on_membership_notice(options_.self,
+                                fmt::format("waiting to join: {}: {}", address, reply));
 }
 
 const replica::Genesis* Formation::genesis() const {
@@ -74,9 +87,18 @@ const replica::GenesisOffer* Formation::offer_with_floor() const {
   return bootstrap_->replacement_offer() ? &*bootstrap_->replacement_offer() : nullptr;
 }
 
+bool Formation::awaits_existing_cluster() const {
+  return bootstrap_ && (options_.join_existing || bootstrap_->peer_with_cluster() != kNoNode);
+}
+
 std::string Formation::explain() const {
   if (!bootstrap_) return {};
-  return bootstrap_->wait_reason() + (join_reply_.empty() ? "" : "; " + join_reply_);
+  std::string text = bootstrap_->wait_reason();
+  // The replies are obsolete once a member has dialed this node.
+  if (bootstrap_->may_offer(bootstrap_->peer_with_cluster())) return text;
+  for (const auto& [address, reply] : join_replies_)
+    text += fmt::format("; {}: {}", address, reply);
+  return text;
 }
 
 }  // namespace kvcluster::node

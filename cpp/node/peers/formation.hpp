@@ -1,8 +1,9 @@
 // Forms or joins a cluster when the node starts empty. Wraps replica::Bootstrap, adding the
-// --bootstrap timeout and the status of --join requests. replica/bootstrap.hpp defines the terms
+// --bootstrap timeout and the status of join requests. replica/bootstrap.hpp defines the terms
 // genesis, offer and incarnation.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 
@@ -24,11 +25,14 @@ class Formation {
   void start(Instant now, const raft::Incarnation& incarnation, const std::string& peer_address);
   void finish() { bootstrap_.reset(); }
   [[nodiscard]] bool active() const { return bootstrap_.has_value(); }
+  // Whether this node asks a listed peer that has refused it to be added to that peer's cluster.
+  [[nodiscard]] bool may_ask_peers() const;
 
-  // These four do nothing unless active(). Errors: see replica::Bootstrap.
+  // These five do nothing unless active(). Errors: see replica::Bootstrap.
   [[nodiscard]] Status on_peer_hello(Instant now, const replica::Hello& hello, bool first_contact);
   void on_peer_lost(NodeId peer);
-  [[nodiscard]] Status on_offer(const replica::GenesisOffer& offer);
+  void on_cluster_found(NodeId peer);
+  [[nodiscard]] Status on_offer(NodeId from, const replica::GenesisOffer& offer);
   void tick(Instant now);
   // Records a member's reply to this node's join request.
   void on_join_reply(const std::string& address, const std::string& reply);
@@ -39,6 +43,10 @@ class Formation {
   // Returns the accepted offer if it has a repair floor (GenesisOffer::floor), or null otherwise.
   // This node's votes are restricted until its log reaches that entry.
   [[nodiscard]] const replica::GenesisOffer* offer_with_floor() const;
+  // Errors: see replica::Bootstrap::status().
+  [[nodiscard]] Status status() const { return bootstrap_ ? bootstrap_->status() : Status(); }
+  // Whether the node is waiting for an existing cluster, and not for the members of a new one.
+  [[nodiscard]] bool awaits_existing_cluster() const;
   // Explains what the node is waiting for.
   [[nodiscard]] std::string explain() const;
 
@@ -47,8 +55,9 @@ class Formation {
   replica::Bootstrap::Options options_;
   std::optional<replica::Bootstrap> bootstrap_;
   bool force_;
+  bool may_join_;
   Instant force_at_ = Instant::max();
-  std::string join_reply_;
+  std::map<std::string, std::string> join_replies_;  // the latest one from each address
 };
 
 }  // namespace kvcluster::node

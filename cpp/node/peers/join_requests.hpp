@@ -3,6 +3,9 @@
 // A joining node dials any member, and its connection is always refused. Once the cluster has added
 // the node, the members dial it and send it the cluster's first log entry (the genesis), as they do
 // for any empty member.
+//
+// A node with --join sends its requests to the given addresses. An empty node with --peers sends
+// one to a listed peer each time that the peer has refused its ordinary Hello.
 #pragma once
 
 #include <string>

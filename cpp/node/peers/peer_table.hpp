@@ -29,6 +29,7 @@ struct Peer {
   std::optional<std::uint64_t> link_run_id;
   std::optional<std::uint64_t> inbound_run_id;
   bool link_admitted = false;  // the link is up and its Hello was accepted
+  bool ask_to_join = false;    // the next dial carries a join request (join_requests.hpp)
   // Both connections lead to the same admitted process.
   bool connected = false;
   // The peer is connected and takes part in the cluster. The replica talks only to such peers:

@@ -29,11 +29,16 @@ Duration time_absent(Instant now, const LocalMember& local, const Peer& peer) {
 }
 
 // A new member can connect before this node has processed its addition. Fails with kBusy if the
-// unknown sender of `hello` belongs to this cluster. The sender will retry.
+// unknown sender of `hello` belongs to this cluster, or has none and may ask to join this one. The
+// sender will retry.
 Status defer_new_member(const LocalMember& local, const replica::Hello& hello) {
-  const bool same_cluster =
-      hello.cluster_id != replica::kNoCluster && hello.cluster_id == local.cluster_id();
-  if (!same_cluster || hello.to != local.id() || hello.from == local.id()) return {};
+  if (local.cluster_id() == replica::kNoCluster) return {};
+  if (hello.to != local.id() || hello.from == local.id()) return {};
+  if (hello.cluster_id == replica::kNoCluster) {
+    return fail(ErrorCode::kBusy, fmt::format("node {} has a cluster without node {}",
+                                              local.id().value(), hello.from.value()));
+  }
+  if (hello.cluster_id != local.cluster_id()) return {};
   return fail(ErrorCode::kBusy, fmt::format("node {} does not know member {} yet",
                                             local.id().value(), hello.from.value()));
 }
@@ -120,9 +125,16 @@ std::string Peers::fallback_address(Instant now, NodeId id) const {
 
 // --- connection events ---
 
+// A peer that has dialed this node already counts it as a member.
+replica::Hello Peers::hello_for(NodeId id) const {
+  const bool asks = formation_.active() && table_[id].ask_to_join && !table_[id].inbound_run_id;
+  return local_.hello_for(asks ? kNoNode : id);
+}
+
 void Peers::link_up(Instant now, const replica::Hello& hello) {
   Peer* const peer = table_.find(hello.from);
   if (peer == nullptr) return;
+  peer->ask_to_join = false;
   peer->link_run_id = hello.run_id;
   peer->link_since = now;
   peer->clones.confirm(hello.run_id);
@@ -133,6 +145,7 @@ void Peers::link_up(Instant now, const replica::Hello& hello) {
 void Peers::link_lost(Instant now, NodeId id, const std::string& reason) {
   Peer* const peer = table_.find(id);
   if (peer == nullptr) return;
+  peer->ask_to_join = false;
   peer->link_down();
   disconnect(now, id, *peer, reason);
 }
@@ -141,6 +154,11 @@ void Peers::link_refused(Instant now, NodeId id, const Error& reason) {
   Peer* const peer = table_.find(id);
   if (peer == nullptr) return;
   if (reason.code == ErrorCode::kNotFound) removal_.received(now, id);
+  if (std::exchange(peer->ask_to_join, false))
+    return formation_.on_join_reply(fmt::format("node {}", id.value()), reason.context);
+  if (reason.code == ErrorCode::kBusy) formation_.on_cluster_found(id);
+  // Any refusal counts, because that of version 0.4.0 does not show whether the peer has a cluster.
+  peer->ask_to_join = formation_.may_ask_peers() && !peer->inbound_run_id;
   if (std::exchange(peer->remote_refusal, reason.context) == reason.context) return;
   if (is_routine(reason)) {
     return handler_.on_membership_notice(local_.id(), reason.context);
@@ -205,7 +223,7 @@ Status Peers::received(Instant now, NodeId from, std::vector<replica::PeerMessag
     for (const replica::PeerMessage& message : messages) {
       const auto* const offer = std::get_if<replica::GenesisOffer>(&message);
       if (offer == nullptr) continue;
-      const Status accepted = formation_.on_offer(*offer);
+      const Status accepted = formation_.on_offer(from, *offer);
       if (!accepted) report_refusal(from, *peer, accepted.error().context);
     }
     return {};

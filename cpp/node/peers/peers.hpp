@@ -46,6 +46,9 @@ class Peers {
   // Retries pending admissions. Call it periodically and when this node's role changes.
   void maintain(Instant now);
 
+  // Returns the Hello for a new connection with the peer, which may be a join request.
+  [[nodiscard]] replica::Hello hello_for(NodeId id) const;
+
   // Outbound connection events.
   void link_up(Instant now, const replica::Hello& hello);
   void link_lost(Instant now, NodeId id, const std::string& reason);

@@ -8,6 +8,7 @@
 
 #include "base/check_handler.hpp"
 #include "testing/sim/cluster_run.hpp"
+#include "testing/sim/formation.hpp"
 
 namespace kvcluster::sim {
 Cluster::Cluster(const SimulationOptions& options)
@@ -149,6 +150,18 @@ void Cluster::safety_phase() {
   run_until(kOrigin + options_.time, [] { return false; });
 }
 
+// The phase has its own nodes, so their events enter the timeline only to explain a violation.
+void Cluster::formation_phase() {
+  if (!random_stream(options_.seed, Stream::kFaults, 62).chance(1, 4)) return;
+  Trace trace(options_.with_timeline);
+  const auto violation = simulate_formation(options_.seed, scheduler_.now(), trace);
+  if (!violation) return;
+  for (TimelineItem& item : trace.take_timeline())
+    trace_.record(item.at, item.node, item.kind, std::move(item.text));
+  invariants_.set_time(violation->at);
+  invariants_.report(violation->check, violation->node, violation->text);
+}
+
 bool Cluster::is_fault_enabled(std::uint64_t number) const {
   return !options_.dropped.contains(static_cast<std::uint32_t>(number));
 }
@@ -159,6 +172,7 @@ SimulationResult Cluster::run() {
   try {
     safety_phase();
     if (!invariants_.violation()) liveness_phase();
+    if (!invariants_.violation()) formation_phase();
   } catch (const CheckFailure& failure) {
     // The run ends here, so the object that threw is not used again.
     invariants_.report(Check::kAssertion, 0, failure.what());

@@ -32,6 +32,7 @@ class Cluster {
   bool run_until(Instant end, Done&& done);
   void dispatch(const Event& event);
   void safety_phase();
+  void formation_phase();
   [[nodiscard]] bool is_fault_enabled(std::uint64_t number) const;
   [[nodiscard]] Host& node(std::uint8_t id) {
     if (id == 1 && second_cluster_ != nullptr) return *second_cluster_;

@@ -79,7 +79,7 @@ storage::StoreOptions Host::store_options() {
   options.new_incarnation = incarnation_;
   for (std::uint8_t id = 1; id <= world_.profile.nodes; ++id) {
     const bool is_configured =
-        join_existing_ ? NodeId(id) == self_ : id <= world_.profile.initial_members;
+        join_existing_ || alone_ ? NodeId(id) == self_ : id <= world_.profile.initial_members;
     if (is_configured)
       options.configured_members.members.push_back({NodeId(id), raft::MemberRole::kVoter, {}, {}});
   }
@@ -154,6 +154,7 @@ void Host::make_peers() {
   // other.
   options.new_cluster_id.fill(static_cast<std::uint8_t>(0xE0 + id_));
   options.new_cluster_id.back() = static_cast<std::uint8_t>(world_.seed);
+  if (wiped_) options.new_cluster_id = incarnation_;
   node::PeersHandler& handler = *this;
   peers_.emplace(std::move(options), handler);
 }
@@ -400,9 +401,7 @@ void Host::transfer_leadership(NodeId to) {
 
 // --- Connection events, forwarded to node::Peers ---
 
-replica::Hello Host::hello_for(std::uint8_t peer) {
-  return peers_->local().hello_for(NodeId(peer));
-}
+replica::Hello Host::hello_for(std::uint8_t peer) { return peers_->hello_for(NodeId(peer)); }
 
 void Host::on_link_up(std::uint8_t /*peer*/, const replica::Hello& peer_hello) {
   peers_->link_up(now(), peer_hello);

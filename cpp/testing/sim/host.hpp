@@ -47,6 +47,11 @@ class CompletionSink {
   ~CompletionSink() = default;
 };
 
+struct NoTypedClients final : CompletionSink {
+  void completed(std::uint8_t /*node*/, replica::Completion /*completion*/) override {}
+  void connections_lost(std::uint8_t /*node*/) override {}
+};
+
 // Objects shared by all hosts of a simulation. They must outlive the hosts.
 struct World {
   const Profile& profile;
@@ -83,6 +88,8 @@ class Host final : public PeerHandler,
 
   // --- Process lifecycle ---
   void start();
+  // If true, the next start has neither --peers nor --join.
+  void set_alone(bool alone) { alone_ = alone; }
   enum class CrashKind : std::uint8_t { kKilled, kPowerCut };
   // Up to `surviving_operations` disk operations of the work in progress still complete.
   void crash(CrashKind kind, std::uint64_t surviving_operations = 0);
@@ -165,6 +172,9 @@ class Host final : public PeerHandler,
   }
   // Requires: running().
   [[nodiscard]] HostFrontend& frontend() { return *frontend_; }
+  [[nodiscard]] const replica::ClusterId& cluster_id() const {
+    return peers_->local().cluster_id();
+  }
   [[nodiscard]] bool checksum_corrupt() const { return checksum_corrupt_; }
   [[nodiscard]] bool disk_corrupt() const { return disk_corrupt_; }
   [[nodiscard]] bool wiped() const { return wiped_; }
@@ -309,6 +319,7 @@ class Host final : public PeerHandler,
   bool formed_ = false;
   bool wiped_ = false;          // the disk was wiped while the node was a member
   bool join_existing_ = false;  // configured to join a cluster instead of bootstrapping one
+  bool alone_ = false;
   FeatureLevels supported_levels_ = kSupportedLevels;
   // Injected faults, which the node may not have detected yet.
   bool disk_corrupt_ = false;         // the log or checkpoint has unrepaired corruption

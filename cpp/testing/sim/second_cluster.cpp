@@ -17,11 +17,6 @@ namespace {
 // that can take a TCP keepalive interval of 5 s, a connect timeout and a backoff.
 constexpr std::chrono::seconds kRedialTime{7};
 
-struct NoTypedClients final : CompletionSink {
-  void completed(std::uint8_t /*node*/, replica::Completion /*completion*/) override {}
-  void connections_lost(std::uint8_t /*node*/) override {}
-};
-
 Task expect_no_service(RespClient& client, Invariants& invariants) {
   client.connect();
   const Response write = co_await client.call("SET", "lock", "second holder", "NX");

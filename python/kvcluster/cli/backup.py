@@ -336,7 +336,7 @@ def restore(
             f"next: start node {node} on it and the others on empty directories, with --peers"
         )
         if in_image():
-            show.line("With redis-server, start it without KVSTORE_JOIN, and then add the others")
+            show.line("With redis-server, set KVSTORE_PEERS instead of KVSTORE_JOIN")
     else:
         show.line(f"next: kvcluster up --dir {directory}" if directory else "next: kvcluster up")
 

@@ -42,6 +42,58 @@ TEST_F(PeersTest, RejectedPeerDoesNotDelayForcedBootstrap) {
   EXPECT_NE(peers->formation().genesis(), nullptr);
 }
 
+// Version 0.4.0 refuses a stranger with kWrongIdentity.
+TEST_F(PeersTest, RefusedEmptyNodeAlternatesJoinRequestAndHello) {
+  for (const ErrorCode code : {ErrorCode::kBusy, ErrorCode::kWrongIdentity}) {
+    for (const NodeId recipient : {NodeId(2), kNoNode}) {
+      EXPECT_EQ(peers->hello_for(NodeId(2)).to, recipient);
+      peers->link_refused(now(), NodeId(2), {code, "refused"});
+    }
+  }
+}
+
+TEST_F(PeersTest, RestoredNodeAndMemberNeverAskToJoin) {
+  const auto asks = [this] {
+    peers->link_refused(now(), NodeId(2), {ErrorCode::kBusy, "refused"});
+    return peers->hello_for(NodeId(2)).to == kNoNode;
+  };
+  peers->formation().use_backup({make_id(9), {Term(4), Index(70)}}, {5}, kFirstLevel);
+  EXPECT_FALSE(asks());
+  start(make_id(1));
+  join();
+  EXPECT_FALSE(asks());
+}
+
+TEST_F(PeersTest, ForcedNodeFormsNoClusterBesidePeerThatHasOne) {
+  start(replica::kNoCluster, true);
+  connect(hello(2, replica::kNoCluster));
+  peers->link_refused(now(), NodeId(3), {ErrorCode::kBusy, "refused"});
+  peers->link_lost(now(), NodeId(3), "down");
+  peers->maintain(now() + std::chrono::seconds(9));
+  EXPECT_EQ(peers->formation().genesis(), nullptr);
+  connect(hello(3, replica::kNoCluster));
+  EXPECT_NE(peers->formation().genesis(), nullptr);
+}
+
+TEST_F(PeersTest, UnlistedMemberOfExistingClusterPreventsFormation) {
+  connect(hello(4, make_id(1)));
+  for (const std::uint64_t id : {2U, 3U}) connect(hello(id, replica::kNoCluster));
+  EXPECT_EQ(peers->formation().genesis(), nullptr);
+  EXPECT_THAT(peers->formation().explain(), HasSubstr("join the cluster of node 4"));
+}
+
+TEST_F(PeersTest, OfferCountsOnlyWhileItsSenderIsReachable) {
+  const raft::Configuration& members = cluster.at(1).core().configuration();
+  const replica::GenesisOffer offer{{make_id(1), {}, members}, {}, members};
+  connect(hello(2, make_id(1)));
+  peers->link_lost(now(), NodeId(2), "down");
+  ASSERT_TRUE(peers->received(now(), NodeId(2), {offer}));
+  EXPECT_EQ(peers->formation().genesis(), nullptr);
+  peers->link_up(now(), hello(2, make_id(1)));
+  ASSERT_TRUE(peers->received(now(), NodeId(2), {offer}));
+  EXPECT_NE(peers->formation().genesis(), nullptr);
+}
+
 TEST_F(PeersTest, OffersGenesisToEmptyMember) {
   join();
   connect(hello(2, replica::kNoCluster));
@@ -86,6 +138,7 @@ TEST_F(PeersTest, ReportsJoinReplyOnce) {
 }
 
 TEST_F(PeersTest, EmptyNodeIgnoresMessagesAndRefusesForeignOffer) {
+  connect(hello(2, make_id(1)));
   ASSERT_TRUE(peers->received(now(), NodeId(2), {replica::Busy{}, replica::GenesisOffer{}}));
   EXPECT_THAT(events, ElementsAre("refused by this node 2"));
   EXPECT_EQ(peers->formation().genesis(), nullptr);

@@ -311,18 +311,15 @@ TEST_F(NodeCluster, RejectsDirectoryOfAnotherNode) {
   EXPECT_EQ(result.error().code, ErrorCode::kWrongIdentity);
 }
 
-// The node would remain the leader of its own cluster and accept writes that its peers never see.
-TEST_F(NodeCluster, SingleNodeCannotRestartWithPeers) {
+TEST_F(NodeCluster, SingleNodeGrowsAfterRestartWithPeers) {
   start(1, 1);
   ASSERT_EQ(leader(), 1U);
+  EXPECT_EQ(RespClient(port(1)).text({"INCR", "n"}), "1");
   stop(1);
-  const auto result = Server::start(options(1, 3));
-  ASSERT_FALSE(result.has_value());
-  EXPECT_EQ(result.error().code, ErrorCode::kWrongIdentity);
-  EXPECT_THAT(result.error().context, HasSubstr("the stored peers of node 1 are none"));
-  EXPECT_THAT(result.error().context, HasSubstr("--data-dir"));
-  start(1, 1);  // the failed start left the directory intact
-  EXPECT_EQ(leader(), 1U);
+  start_all();
+  for (const std::uint64_t id : {2U, 3U}) {
+    EXPECT_TRUE(eventually([&] { return RespClient(port(id)).text({"GET", "n"}) == "1"; })) << id;
+  }
 }
 
 TEST_F(NodeCluster, MemberCannotRestartWithDifferentPeers) {

@@ -274,8 +274,8 @@ def test_a_node_without_writes_is_not_newer_than_any_file(tmp_path: Path) -> Non
 
 def test_a_new_member_loads_nothing(tmp_path: Path) -> None:
     write_dump(tmp_path)
-    with pytest.raises(LoadFailed, match="only a single node"):
-        load(tmp_path, in_cluster=True)
+    with pytest.raises(LoadFailed, match="KVSTORE_PEERS instead of KVSTORE_JOIN"):
+        load(tmp_path, in_cluster=True, joins=True)
     assert names(tmp_path) == ["dump.rdb"]
 
 

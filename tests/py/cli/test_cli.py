@@ -86,12 +86,13 @@ def test_up_restarts_stopped_nodes_with_their_data(shell: Shell) -> None:
 
 
 def test_failed_first_start_cleans_up(shell: Shell, tmp_path: Path) -> None:
-    shell.up("--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "2")
     shell.run("put", "k", "v")
     shell.run("down")
     folder = tmp_path / "data/cluster"
     (folder / "cluster.json").unlink()
     (folder / "node-1.log").unlink()
+    (folder / "node-2.log").unlink()
     before = sorted(folder.iterdir())
     failed = shell.run("up", "--port", "0")
     assert failed.returncode == 1, failed.stdout
@@ -101,7 +102,7 @@ def test_failed_first_start_cleans_up(shell: Shell, tmp_path: Path) -> None:
     assert "{" not in failed.stderr and "--data-dir" not in failed.stderr
     assert sorted(folder.iterdir()) == before
     assert shell.run("down").stdout == "no node was running\n"
-    shell.up("--port", "0", "--nodes", "1")
+    shell.up("--port", "0", "--nodes", "2")
     assert shell.run("get", "k").stdout == "v\n"
 
 

@@ -32,13 +32,14 @@ def kvcluster(machine: Machine, command: str, *variables: str) -> str:
     return machine.run(*limits, "env", *variables, *COMMAND[:-1], *shlex.split(command))
 
 
-def member(machine: Machine, node: int) -> dict[str, str]:
-    """Returns the variables of a node in three-nodes.yaml."""
+def member(machine: Machine, node: int, setting: str = "PEERS") -> dict[str, str]:
+    """Returns the variables of a node in three-nodes.yaml, which had JOIN in version 0.4.0."""
+    others = [f"{n}@" * (setting == "PEERS") + f"{REMOTE}:{6378 + n}" for n in {1, 2, 3} - {node}]
     secret = machine.directory / "peer"
     return {
         "KVSTORE_ID": str(node),
         "KVSTORE_ADVERTISE": REMOTE,
-        "KVSTORE_JOIN": ",".join(f"{REMOTE}:{6378 + n}" for n in (1, 2, 3) if n != node),
+        f"KVSTORE_{setting}": ",".join(others),
         "KVSTORE_PEER_SECRET_FILE": str(secret)
         if secret.exists()
         else machine.secret("peer", 0o444),
@@ -53,14 +54,21 @@ def start_others(machine: Machine) -> list[subprocess.Popen[bytes]]:
     ]
 
 
+def await_three_voters(machine: Machine) -> None:
+    for port in (6379, 6380, 6381):
+        assert any(
+            machine.cli(f"-p {port} -a x kv.member list").split().count("voter") == 3
+            and machine.cli(f"-p {port} -a x dbsize").isdigit()
+            for _ in poll(HANG_SECONDS)
+        ), machine.log()
+
+
 def start_alone_and_grow(machine: Machine) -> subprocess.Popen[bytes]:
     alone = machine.start(LOGIN)
     assert machine.cli("-a x dbsize").isdigit()
     stop(alone)
     first = machine.start(LOGIN, **member(machine, 1))
-    assert any(
-        machine.cli("-a x kv.member list").split().count("voter") == 3 for _ in poll(HANG_SECONDS)
-    )
+    await_three_voters(machine)
     return first
 
 
@@ -108,8 +116,8 @@ def test_node_that_waits_to_join_is_neither_healthy_nor_newer_than_redis(
         check = [str(repository / "deploy/docker/healthcheck.sh")]
         return machine.spawn(check, **http).wait(HANG_SECONDS) == 0
 
-    node = machine.start(LOGIN, **member(machine, 1), **http)
-    machine.await_log("start this node once without KVSTORE_JOIN")
+    node = machine.start(LOGIN, **member(machine, 1, "JOIN"), **http)
+    assert "set 'peers' instead of 'join'" in machine.cli("-a x get k")
     assert not is_healthy()
     assert "The node waits to join" in machine.log()
     stop(node)
@@ -125,10 +133,39 @@ def test_node_that_waits_to_join_is_neither_healthy_nor_newer_than_redis(
 def test_three_nodes_first_stop_with_advice_that_works(machine: Machine) -> None:
     write_with_redis(machine, "v")
     start_others(machine)
-    assert "once without KVSTORE_JOIN" in refusal(machine, **member(machine, 1))
+    assert "set KVSTORE_PEERS instead" in refusal(machine, **member(machine, 1, "JOIN"))
     assert machine.cli("-p 6380 -a x get k").startswith("LOADING")
-    start_alone_and_grow(machine)
+    machine.start(LOGIN, **member(machine, 1))
+    await_three_voters(machine)
     assert machine.cli("-p 6380 -a x get k") == "v"
+
+
+def test_two_loaded_nodes_stop_with_advice(machine: Machine) -> None:
+    write_with_redis(machine, "v")
+    (machine.directory / "2").mkdir()
+    shutil.copy(machine.directory / "dump.rdb", machine.directory / "2")
+    first = machine.start(LOGIN, **member(machine, 1))
+    command = [*COMMAND, *f"{LOGIN} --dir 2 --port 6380".split()]
+    second = machine.spawn(command, **member(machine, 2))
+    assert [node.wait(HANG_SECONDS) for node in (first, second)] == [3, 3]
+    assert "Keep the data of one node" in machine.log()
+
+
+def test_node_that_lost_its_volume_tells_clients_why_it_waits(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KVSTORE_REPLACE_LOST_DISK_SECONDS", "86400")
+    start_others(machine)
+    first = machine.start(LOGIN, **member(machine, 1))
+    await_three_voters(machine)
+    for setting in ("PEERS", "JOIN"):
+        stop(first)
+        (machine.directory / setting).mkdir()
+        first = machine.start(f"{LOGIN} --dir {setting}", **member(machine, 1, setting))
+        replies = (machine.cli("-a x set k v") for _ in poll(HANG_SECONDS))
+        reply = next(reply for reply in replies if "has lost its disk" in reply)
+        assert reply.startswith("LOADING")
+        assert not [advice for advice in ("'peers'", "--id", "recover") if advice in reply]
 
 
 def test_node_never_returns_to_members_that_ran_beside_redis(machine: Machine) -> None:
@@ -140,7 +177,10 @@ def test_node_never_returns_to_members_that_ran_beside_redis(machine: Machine) -
     assert "has its own data" in refusal(machine)
     assert "must start with empty volumes" in refusal(machine, **member(machine, 1))
     shutil.rmtree(machine.directory / "kvcluster")
-    assert "must start with empty volumes" in refusal(machine, **member(machine, 1))
+    loaded = machine.start(LOGIN, **member(machine, 1))
+    machine.await_log("still has the data of another cluster")
+    assert machine.cli("-a x get k").startswith("LOADING")
+    stop(loaded)
     machine.start(LOGIN)
     assert machine.cli("-a x get k") == "new"
 
@@ -172,6 +212,6 @@ def test_restore_onto_a_used_volume_is_an_error(machine: Machine) -> None:
     assert "not empty" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
     shutil.rmtree(machine.directory / "kvcluster")
     assert "restored into" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
-    assert "cannot join" in refusal(machine, **member(machine, 1))
+    assert "cannot join" in refusal(machine, **member(machine, 1, "JOIN"))
     machine.start()
     assert machine.cli("get k") == "wanted"

@@ -66,6 +66,8 @@ std::string_view to_string(Check check) {
       return "recovery";
     case Check::kWipedNodeRejected:
       return "wiped node rejected";
+    case Check::kOneCluster:
+      return "one cluster";
     case Check::kLiveness:
       return "liveness";
     case Check::kConvergence:

@@ -57,6 +57,7 @@ enum class Check : std::uint8_t {
   kResend,              // a pipeline that receives LOADING can be resent without repeating a write
   kRecovery,            // a node can restart after any crash
   kWipedNodeRejected,   // a member with a wiped disk does not participate
+  kOneCluster,          // nodes that list each other never belong to different clusters
   kLiveness,            // a healed quorum elects a leader and commits in bounded time
   kConvergence,         // the nodes of a healed quorum reach the same state
   kStableTerm,          // a healed quorum holds no unnecessary elections

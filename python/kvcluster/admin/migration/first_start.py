@@ -29,10 +29,7 @@ Log: TypeAlias = Callable[[Literal["info", "warn"], str], object]
 _RECORD = "IMPORTED"
 _OWN_DUMPS = "dumps"  # See docs/internals/format.md.
 _CHECKSUM_BYTES = 8
-_ALONE = (
-    "start this node once without KVSTORE_JOIN and KVSTORE_PEERS. Any other nodes must start with "
-    "empty volumes"
-)
+_NEW_CLUSTER = "The other nodes must start with empty volumes"
 _PROGRESS_SECONDS = 5.0
 # Redis saves its dump last when it shuts down, so a dump that is this much newer is normal.
 _SHUTDOWN_SAVE_SECONDS = 10.0
@@ -57,6 +54,7 @@ def load_redis_files(
     maxmemory: int = 0,
     node: int = 1,
     in_cluster: bool = False,
+    joins: bool = False,
 ) -> None:
     """Creates `data_dir` from Redis's files, if there are any and the node has no data yet.
 
@@ -69,7 +67,8 @@ def load_redis_files(
         log: Receives the progress and the warnings.
         appendonly: None if the setting is not given. The newer kind of file is then loaded.
         node: The ID of the node that will use `data_dir`.
-        in_cluster: Whether the node has peers or joins a cluster. It cannot load files then.
+        in_cluster: Whether the node has peers or joins a cluster.
+        joins: Whether the node never forms a cluster. It cannot load files then.
 
     Raises:
         LoadFailed: The files cannot be loaded, or it is unclear which data is current.
@@ -93,10 +92,11 @@ def load_redis_files(
             if own := _own_data(data_dir):
                 _report_unused(found, dump, own, log, in_cluster=in_cluster)
                 return
-            if in_cluster:
+            if joins:
                 raise LoadFailed(
-                    f"found {_names(found)}, but only a single node can load Redis's files. To "
-                    f"load them, {_ALONE}. To join an existing cluster instead, move the files away"
+                    f"found {_names(found)}, but only a new cluster can start from Redis's files. "
+                    "To load them, set KVSTORE_PEERS instead of KVSTORE_JOIN on all nodes. "
+                    f"{_NEW_CLUSTER}. To join an existing cluster instead, move the files away"
                 )
             if (data_dir / "identity").exists():  # The node has only waited for a cluster.
                 shutil.rmtree(data_dir.rename(scratch))
@@ -231,7 +231,7 @@ def _report_unused(
     is_member = in_cluster or own.has_peers
     advice = (
         f"This node has its own data in {own.path}. To keep it, move {_names(found)} away. To load "
-        f"Redis's files instead, move {own.path} away" + (f", and {_ALONE}" if is_member else "")
+        f"Redis's files instead, move {own.path} away" + (f". {_NEW_CLUSTER}" if is_member else "")
     )
     if dump in found and not is_member and (own.path / _OWN_DUMPS).exists():
         raise LoadFailed(f"{dump} is not the dump that this node wrote last. {advice}")

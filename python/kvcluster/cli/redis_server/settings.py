@@ -108,7 +108,7 @@ class Refusal(NamedTuple):
     harmless: str | None = None  # The value that turns the feature off.
 
 
-_REPLICATION = "Nodes replicate with Raft. Join a cluster with KVSTORE_JOIN instead"
+_REPLICATION = "Nodes replicate with Raft. List the other nodes in KVSTORE_PEERS instead"
 _USERS = "Set requirepass, and create other users once with ACL SETUSER. Users are persistent"
 REFUSED = {
     "replicaof": Refusal(f"{_REPLICATION}, or copy a Redis with `kvcluster import`", "no one"),

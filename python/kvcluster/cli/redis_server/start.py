@@ -123,12 +123,8 @@ def _start(arguments: Sequence[str]) -> None:
         maxmemory=int(flags.get("max-data-bytes", 0)),
         node=int(_variable("ID") or 1),
         in_cluster=_has_peers(),
+        joins=bool(_variable("JOIN")),
     )
-    if _variable("JOIN") and _variable("ID") in ("", "1") and not data_dir.exists():
-        _warn(
-            "node 1 has no data, so it serves nothing until it has joined an existing cluster. If "
-            "there is none yet, start this node once without KVSTORE_JOIN"
-        )
 
     flags |= {"data-dir": str(data_dir)} | _secret_flags(values.get("requirepass"), flags["host"])
     if files["dbfilename"]:
