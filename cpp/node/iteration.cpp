@@ -16,6 +16,7 @@ namespace {
 // the next iteration.
 constexpr int kMaxBatches = 3;
 constexpr auto kHousekeepingInterval = std::chrono::milliseconds(250);
+constexpr auto kFinalDumpPollInterval = std::chrono::milliseconds(10);
 
 }  // namespace
 
@@ -149,14 +150,30 @@ Status Node::housekeeping(Instant now) {
   return runner_->checkpoints().maintain(now);
 }
 
+// A member of a larger cluster cannot know that no write will follow its dump.
+bool Node::needs_final_dump() const {
+  if (!options_.dump_at_stop || !runner_ || repair_.marker() || fence_recorded_) return false;
+  const std::vector<raft::Member>& members = replica()->core().configuration().members;
+  return members.size() == 1 && members.front().id == options_.store.node;
+}
+
 void Node::advance_shutdown() {
   if (const auto next_step = shutdown_->advance(replica(), busy_)) {
     next_deadline_ = std::min(next_deadline_, *next_step);
     return;
   }
+  Result<bool> dumped = true;
+  if (needs_final_dump()) {
+    if (auto& dumps = checkpoints()->dumps()) dumped = dumps->advance_final_dump();
+  }
+  if (dumped && !*dumped) {
+    next_deadline_ = std::min(next_deadline_, now() + kFinalDumpPollInterval);
+    return;
+  }
   // Record the final durable offset in the WAL. Recovery uses it to distinguish corruption at the
   // end of the log from a torn write.
   if (const Status marked = log_->maintain(); !marked) return fail(marked.error());
+  if (!dumped) fail(dumped.error());
   stopped_ = shutdown_completed_ = true;
 }
 

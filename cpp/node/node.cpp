@@ -275,7 +275,8 @@ void Node::guard(absl::FunctionRef<void()> work) {
     // The repair may block on the disk, so the clients are released first.
     ports_.clients.close_all();
     ports_.network.flush();
-    if (!runner_) fail({ErrorCode::kCorruption, corrupt.what()});
+    if (!runner_ || (shutdown_ && needs_final_dump()))
+      fail({ErrorCode::kCorruption, corrupt.what()});
     if (shutdown_) stop_now();  // the fault is found again after the restart
     const Status begun = stopped_ ? Status() : begin_repair(repair_marker_for(*replica()));
     if (!begun) fail(begun.error());

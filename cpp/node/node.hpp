@@ -53,6 +53,7 @@ class Node {
   void transfer_leadership(NodeId to);
   void set_limits(const kv::Limits& limits);
   void set_dump_interval(Duration interval) { options_.dump_interval = interval; }
+  void set_dump_at_stop(bool enabled) { options_.dump_at_stop = enabled; }
   // See replica::Replica. Errors: also kUnavailable if this node is not a member.
   [[nodiscard]] Result<raft::Configuration> change_members(const raft::MemberChange& change,
                                                            bool dry_run);
@@ -113,6 +114,7 @@ class Node {
   void log_overridden_settings();
   [[nodiscard]] Status housekeeping(Instant now);
   void advance_shutdown();
+  [[nodiscard]] bool needs_final_dump() const;
 
   Options options_;
   Ports ports_;

@@ -58,6 +58,10 @@ class Workers {
   }
   // Returns the time of the dump file, if it exists and this node wrote it.
   [[nodiscard]] virtual std::optional<WallMillis> dump_time() const { return std::nullopt; }
+  // Returns true if the dump file exists and this node did not write it.
+  [[nodiscard]] virtual bool has_foreign_dump() const { return false; }
+  // Creates --dump-link. An error is not fatal. Requires: no write will follow the dump.
+  [[nodiscard]] virtual Status link_dump() { return {}; }
 
   // Called before `batches` are written. Interrupts the preallocation of a spare segment.
   virtual void before_log_write(const std::vector<raft::PersistBatch>& batches) = 0;

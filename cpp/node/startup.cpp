@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cctype>
 #include <chrono>
 #include <string>
 #include <utility>
@@ -32,6 +33,16 @@ std::string format_utc(WallMillis wall) {
   return fmt::format("{}-{:02}-{:02} {:02}:{:02}:{:02} UTC", int{date.year()},
                      unsigned{date.month()}, unsigned{date.day()}, clock.hours().count(),
                      clock.minutes().count(), clock.seconds().count());
+}
+
+std::string shell_quoted(const std::string& word) {
+  const auto is_plain = [](char each) {
+    return std::isalnum(static_cast<unsigned char>(each)) != 0 || BytesView("/._-").contains(each);
+  };
+  if (std::ranges::all_of(word, is_plain)) return word;
+  std::string quoted = "'";
+  for (const char each : word) quoted += each == '\'' ? "'\\''" : std::string(1, each);
+  return quoted + "'";
 }
 
 bool same_ids(const std::vector<raft::Member>& a, const std::vector<raft::Member>& b) {
@@ -80,18 +91,19 @@ void log_store_opened(const storage::OpenedStore& opened, const storage::StoreOp
 }
 
 std::string recovery_advice(const Options& options, std::optional<WallMillis> dump_time) {
+  const std::string directory = shell_quoted(options.store.path);
+  const auto restore = [&](const std::string& file) {
+    return fmt::format("`kvcluster restore {} --replace --data-dir {} --id {}`", shell_quoted(file),
+                       directory, options.store.node.value());
+  };
   std::string advice = fmt::format(
-      "For a single node, `kvcluster recover {0}` shows which data can be saved. If the checkpoint "
-      "is damaged, move {0} away and restore a backup with `kvcluster restore BACKUP --data-dir "
-      "{0} --id {1}`",
-      options.store.path, options.store.node.value());
+      "For a single node, `kvcluster recover {}` shows which data can be saved. If the checkpoint "
+      "is damaged, restore a backup with {}",
+      directory, restore("BACKUP"));
   if (!dump_time) return advice;
-  return advice + fmt::format(
-                      ". This node also has the dump {0} from {1}. To use it instead, "
-                      "move {2} away and "
-                      "start the node. `kvcluster redis-server` then loads the dump. With kvstore, "
-                      "run `kvcluster import {0} --nodes HOST:PORT`",
-                      options.checkpoints.dump_file, format_utc(*dump_time), options.store.path);
+  const std::string& dump = options.checkpoints.dump_file;
+  return advice + fmt::format(". This node also has the dump {} from {}. To use it instead, run {}",
+                              dump, format_utc(*dump_time), restore(dump));
 }
 
 namespace {

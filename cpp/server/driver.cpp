@@ -54,7 +54,8 @@ Driver::Driver(settings::NodeOptions options, std::shared_ptr<NodeLog> log,
       clients_(*this, *log_, frontend::ClientIds(random.run_id)),
       membership_(io_, flush_queue_, options_, random, peer_tls_, *log_, clients_.presence()),
       workers_(
-          io_, options_.snapshot_chunk_bytes, {options_.dump_file, options_.data_dir},
+          io_, options_.snapshot_chunk_bytes,
+          {options_.dump_file, options_.data_dir, options_.dump_link},
           [this](const node::LogWritten& written) {
             node_.on_log_written(written);
             record_sync_latency();
@@ -104,6 +105,8 @@ Result<std::unique_ptr<Driver>> Driver::open(settings::NodeOptions options) {
   KV_TRY(kv::catch_corruption([&] { return driver->node_.open(); }));
   KV_TRY(driver->listen());
   driver->password_watcher_ = watch_password_file(driver->io_, *driver, *driver->log_);
+  // This comes last, so that Redis can still take over after a start that fails.
+  KV_TRY(driver->workers_.unlink_dump());
   return driver;
 }
 
@@ -195,6 +198,7 @@ void Driver::change_options(const settings::NodeOptions& options) {
            "CONFIG SET accepted an invalid log level");
   node_.set_limits(options_.limits);
   node_.set_dump_interval(options_.dump_interval);
+  node_.set_dump_at_stop(options_.needs_final_dump());
   clients_.options_changed();
   if (client_listener_) client_listener_->set_max_clients(options_.client_limits.max_connections);
 }

@@ -89,6 +89,7 @@ node::Options make_node_config(const settings::NodeOptions& options, std::uint64
                         .scrub_interval = options.scrub_interval,
                         .dump_file = options.dump_file};
   config.dump_interval = options.dump_interval;
+  config.dump_at_stop = options.needs_final_dump();
   config.quota = {.min_free_bytes = options.min_free_disk_bytes};
   config.event_classes = options.notify_keyspace_events;
   config.seed = seed;

@@ -136,6 +136,14 @@ struct NodeOptions {
   Duration scrub_interval = std::chrono::hours(24);  // zero disables it
   std::string dump_file;
   Duration dump_interval = std::chrono::hours(1);  // zero: only on request
+  bool dump_at_stop = false;
+  std::string dump_link;
+  // As in Redis, `save ""` turns the dump at a stop off. The link replaces Redis's append-only
+  // file, which does not depend on `save`.
+  [[nodiscard]] bool needs_final_dump() const {
+    return dump_at_stop && !dump_file.empty() &&
+           (dump_interval != Duration::zero() || !dump_link.empty());
+  }
   std::uint64_t max_data_bytes = 0;
   std::string maxmemory_policy = kv::EvictionSettings{}.policy;
   std::string eviction_databases = kv::EvictionSettings{}.databases;

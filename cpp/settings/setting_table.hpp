@@ -318,6 +318,14 @@ inline constexpr auto kRows<NodeOptions> = std::to_array<Row<NodeOptions>>({
      {"dump-interval-ms", "MS",
       "Pause between automatic writes of --dump-file while the data changes; 0 disables them",
       Details{.max = 31'536'000'000, .is_mutable = true}}},
+    {&NodeOptions::dump_at_stop,
+     {"dump-at-stop", "",
+      "Write --dump-file when the only member of a cluster stops. Needs --dump-link or a nonzero "
+      "--dump-interval-ms"}},
+    {&NodeOptions::dump_link,
+     {"dump-link", "FILE",
+      "Hard link to --dump-file, beside the manifest of a Redis append-only file. --dump-at-stop "
+      "creates it, and a start removes it"}},
     {&NodeOptions::max_data_bytes,
      {"max-data-bytes", "BYTES",
       "Data size quota. At the quota, keys are evicted or writes that add data fail with OOM; 0 "

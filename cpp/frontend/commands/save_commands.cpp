@@ -65,7 +65,7 @@ void run_bgsave(const CommandCall& call) {
   call.send(kv::Reply::simple("Background saving started"));
 }
 
-// Only SAVE has an effect, because every acknowledged write is already durable.
+// The options affect only the dump, because every acknowledged write is already durable.
 void run_shutdown(const CommandCall& call) {
   const Args options = call.args.subspan(1);
   const auto count = [options](BytesView option) {
@@ -84,6 +84,15 @@ void run_shutdown(const CommandCall& call) {
         "ERR SHUTDOWN works only on a single node. Stop a member of a cluster with SIGTERM");
   }
   if (count("save") > 0 && !call.options.dump_file.empty()) return dump_and_stop(call);
+  if (call.options.needs_final_dump()) {
+    if (count("nosave") > 0) {
+      settings::NodeOptions changed = call.options;
+      changed.dump_at_stop = false;
+      call.view.change_options(changed);
+    } else if (count("force") == 0 && !not_serving_error(call.view)) {
+      return dump_and_stop(call);  // scripts copy the file as soon as the connection closes
+    }
+  }
   call.client.close(CloseReason::kNodeStopping);  // as in Redis, success has no reply
   call.view.request_stop();
 }

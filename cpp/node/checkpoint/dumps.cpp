@@ -32,6 +32,38 @@ void Dumps::request_if_due(Instant now, Duration interval) {
     saves_.request(node_.state.applied(), std::nullopt);
 }
 
+Result<bool> Dumps::advance_final_dump() {
+  const Ports& ports = node_.ports;
+  if (!final_index_) {
+    ports.clients.close_all();
+    ports.clients.batch().clear();
+    // A node that has just started may not have applied all acknowledged writes yet.
+    final_index_ = node_.replica.core().last_index();
+  }
+  const SaveStatus& status = saves_.status();
+  if (node_.state.applied() < *final_index_ || status.pending > 0) return false;
+  if (ports.workers.has_foreign_dump()) {  // somebody wants a server to load that file
+    ports.log.warn("writing no dump at this stop, because another program has replaced the file",
+                   {{"event", "dump_skipped"}});
+    return true;
+  }
+  if (status.dumped_index < *final_index_ || !ports.workers.dump_time()) {
+    if (!std::exchange(final_dump_requested_, true)) {
+      ports.log.info("writing the dump before the stop", {{"event", "final_dump"}});
+      saves_.request(node_.state.applied(), std::nullopt);
+      return false;
+    }
+    return fail(ErrorCode::kIo,
+                "the dump is not current. The data directory has all writes. Before you go back "
+                "to Redis, remove the cause, and start and stop this node again");
+  }
+  if (const Status linked = ports.workers.link_dump(); !linked) {
+    ports.log.error("Redis can load the dump only with `appendonly no`: " + linked.error().context,
+                    {{"event", "dump_not_linked"}});
+  }
+  return true;
+}
+
 void Dumps::begin_if_requested() {
   if (running_ || saves_.status().pending == 0) return;
   running_ = exports_.begin(ExportTarget::kDumpFile);

@@ -1,8 +1,9 @@
-// Decides when the dump file is written: for SAVE and BGSAVE, and periodically. One dump runs at a
-// time. A request that the running dump does not cover waits for the next one.
+// Decides when the dump file is written: for SAVE and BGSAVE, periodically, and at a stop. One dump
+// runs at a time. A request that the running dump does not cover waits for the next one.
 #pragma once
 
 #include <memory>
+#include <optional>
 
 #include "node/checkpoint/exports.hpp"
 #include "node/checkpoint/saves.hpp"
@@ -21,6 +22,9 @@ class Dumps {
   // Requests a dump if `interval` has passed and entries were applied since the last dump. An
   // interval of zero never passes.
   void request_if_due(Instant now, Duration interval);
+  // Disconnects the clients, and dumps the whole log. Call it until it returns true or an error.
+  // Requires: the node is the only member, and accepts no more connections.
+  [[nodiscard]] Result<bool> advance_final_dump();
 
   [[nodiscard]] Saves& saves() { return saves_; }
 
@@ -32,6 +36,8 @@ class Dumps {
   std::shared_ptr<Export> running_;
   Index running_index_;  // the running dump includes at least this entry
   Instant started_at_;
+  std::optional<Index> final_index_;  // no later entry is acknowledged
+  bool final_dump_requested_ = false;
 };
 
 }  // namespace kvcluster::node

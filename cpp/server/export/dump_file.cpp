@@ -53,6 +53,10 @@ bool on_different_disks(const fs::path& first, const fs::path& second) {
          one.st_dev != other.st_dev;
 }
 
+Result<std::unique_ptr<storage::Disk>> open_parent(const fs::path& path) {
+  return storage::open_posix_disk(path.has_parent_path() ? path.parent_path() : ".");
+}
+
 }  // namespace
 
 std::optional<WallMillis> DumpFile::written_at() const {
@@ -61,13 +65,44 @@ std::optional<WallMillis> DumpFile::written_at() const {
   return static_cast<WallMillis>(info.st_mtime) * 1000;
 }
 
+bool DumpFile::is_foreign() const {
+  std::error_code ignored;
+  return fs::is_regular_file(path, ignored) && !written_at();
+}
+
 void DumpFile::remove_temporary() const {
   std::error_code ignored;
   fs::remove(temporary_path(*this), ignored);
 }
 
+Status DumpFile::create_link() const {
+  if (link.empty()) return {};
+  const auto directory = open_parent(link);
+  KV_TRY(directory);
+  const auto names = (*directory)->list("");
+  KV_TRY(names);
+  // Redis adds a file whenever it uses the directory.
+  if (names->size() != 1)
+    return fail(ErrorCode::kIo, (*directory)->path() + " must contain only the manifest");
+  std::error_code error;
+  fs::create_hard_link(path, link, error);
+  if (error) {
+    return fail(ErrorCode::kIo,
+                fmt::format("cannot create the hard link {}: {}", link.string(), error.message()));
+  }
+  return (*directory)->sync_directory("");
+}
+
+Status DumpFile::remove_link() const {
+  if (link.empty()) return {};
+  const auto directory = open_parent(link);
+  KV_TRY(directory);
+  KV_TRY((*directory)->remove(link.filename()));
+  return (*directory)->sync_directory("");
+}
+
 Status DumpWriter::open() {
-  auto directory = storage::open_posix_disk(dump_.path.parent_path());
+  auto directory = open_parent(dump_.path);
   if (!directory) return std::unexpected(std::move(directory).error());
   directory_ = std::move(*directory);
   if (on_different_disks(dump_.path.parent_path(), dump_.data_directory)) min_free_bytes_ = 0;

@@ -3,6 +3,7 @@
 // The file `dumps` in the data directory identifies the dumps that this node wrote
 // (docs/internals/format.md). The Redis entry point takes any other dump as an attempt to restore.
 // Invariant: no crash leaves a dump of this node that `dumps` does not list.
+// Invariant: the link (--dump-link) exists only while it has every acknowledged write.
 //
 // Thread-safety: at most one DumpWriter may exist for a path.
 #pragma once
@@ -23,11 +24,17 @@ namespace kvcluster::server {
 struct DumpFile {
   // Returns nullopt unless the file exists and this node wrote it.
   [[nodiscard]] std::optional<WallMillis> written_at() const;
+  // Returns true if the file exists and this node did not write it.
+  [[nodiscard]] bool is_foreign() const;
   // Removes an unfinished dump. A failure is left for the next dump to report.
   void remove_temporary() const;
+  // These two are durable, and do nothing if `link` is empty.
+  [[nodiscard]] Status create_link() const;
+  [[nodiscard]] Status remove_link() const;
 
   std::filesystem::path path;  // absolute
   std::filesystem::path data_directory;
+  std::filesystem::path link;
 };
 
 // Errors: kDiskFull, kIo, kNotFound. None of them is fatal for the node.

@@ -59,7 +59,7 @@ def verify_backup(
     >>> verify_backup("monday.kvbackup").keys  # doctest: +SKIP
     1200
     """
-    with _open(source, identities, progress) as read:
+    with open_backup(source, identities, progress) as read:
         return verify(read)
 
 
@@ -96,14 +96,15 @@ def restore_backup(
 
     >>> restore_backup("monday.kvbackup", "data/new/node-1")  # doctest: +SKIP
     """
-    with _open(source, identities, progress) as read:
+    with open_backup(source, identities, progress) as read:
         return restore(
             read, data_dir, node=node, min_revision=min_revision, resume_ttls=resume_ttls
         )
 
 
 @contextmanager
-def _open(source: Location, identities: Sequence[str], progress: Progress) -> Iterator[Read]:
+def open_backup(source: Location, identities: Sequence[str], progress: Progress) -> Iterator[Read]:
+    """Yields a function that reads the decrypted file."""
     if is_directory(source):
         source = newest_backup(source, identities)
     with reading(source) as read_stored, decrypting(read_stored, identities) as read:

@@ -71,7 +71,7 @@ def decrypting(read: Read, identities: Sequence[str]) -> Iterator[Read]:
         Corruption: The encrypted input is corrupt or truncated.
     """
     header = read(len(_MAGIC))
-    read = _prepend(header, read)
+    read = prepend(header, read)
     if header != _MAGIC:
         yield read
         return
@@ -141,7 +141,9 @@ def _pipe() -> tuple[IO[bytes], IO[bytes]]:
     return os.fdopen(read_end, "rb"), os.fdopen(write_end, "wb")
 
 
-def _prepend(header: bytes, read: Read) -> Read:
+def prepend(header: bytes, read: Read) -> Read:
+    """Returns a function that reads `header`, and then the rest."""
+
     def read_all(size: int) -> bytes:
         nonlocal header
         data, header = header[:size], header[size:]

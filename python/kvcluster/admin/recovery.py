@@ -15,6 +15,7 @@ from kvcluster._core.raft import MemberRole
 from kvcluster.admin.backup import BackupWriter
 from kvcluster.admin.encryption import encrypting
 from kvcluster.admin.member_probe import Finding, MemberProbe, Presence
+from kvcluster.admin.migration.redis_files import OWN_DUMPS, replace_file
 from kvcluster.admin.safe_path import check_no_links
 from kvcluster.admin.storage import Location, writing
 from kvcluster.client.directory import Address, parse_address
@@ -227,6 +228,10 @@ def recover(
     source = _replay(_open(newest.path, salvage=bool(newest.corruption)), omit)
     with new_directory(data_dir, newest.node if node is None else node, min_revision) as restore:
         source.write_to(restore.feed)
+        # The Redis entry point would otherwise take the node's dump for an attempt to restore.
+        lists = [each.path / OWN_DUMPS for each in directories]
+        if dumps := b"".join(file.read_bytes() for file in lists if file.exists()):
+            replace_file(Path(data_dir, OWN_DUMPS), dumps)
         restore.finish()
 
 

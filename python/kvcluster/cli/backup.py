@@ -6,12 +6,13 @@ import os
 import signal
 import sys
 import threading
-from contextlib import suppress
+from collections.abc import Callable
+from contextlib import nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
 from itertools import zip_longest
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich import filesize
@@ -20,6 +21,8 @@ from kvcluster import admin
 from kvcluster.admin.archive_catalog import Catalog, describe_gap, format_time, is_archive
 from kvcluster.admin.backup_series import NAME_FORMAT, backup_location, list_backups, prune_backups
 from kvcluster.admin.encryption import is_encrypted
+from kvcluster.admin.migration.handover import unused_path
+from kvcluster.admin.migration.redis_files import DATA_DIRECTORY
 from kvcluster.admin.safe_path import private_directory
 from kvcluster.admin.storage import is_directory, is_stream, join, locked, make_directory, reading
 from kvcluster.cli import show
@@ -46,6 +49,9 @@ from kvcluster.cli.units import duration_option
 from kvcluster.client.sync import Client
 from kvcluster.errors import KvError, StorageError
 from kvcluster.text.wording import format_count
+
+if TYPE_CHECKING:
+    from kvcluster.admin.migration.private_node import LoadedDirectory
 
 # The archiver reads no log while it waits for a leader that hangs.
 _ARCHIVER_TIMEOUT_SECONDS = 2.0
@@ -277,10 +283,23 @@ def restore(
     data_dir: Annotated[
         Path | None, typer.Option(metavar="DIR", help="Data directory of a single node.")
     ] = None,
+    replace: Annotated[
+        bool,
+        typer.Option(
+            "--replace",
+            help="Replace the data of a stopped node, and move the old data aside. FILE may also "
+            "be an RDB file or an append-only file.",
+        ),
+    ] = False,
     node: Annotated[
-        int,
-        typer.Option("--id", metavar="ID", help="Node ID for --data-dir.", callback=in_range(1)),
-    ] = 1,
+        int | None,
+        typer.Option(
+            "--id",
+            metavar="ID",
+            help="Node ID for --data-dir. [default: 1, or that of the replaced node]",
+            callback=in_range(1),
+        ),
+    ] = None,
     at: At = None,
     index: Annotated[
         int | None,
@@ -303,35 +322,58 @@ def restore(
 ) -> None:
     """Create a new cluster from a backup or an archive.
 
-    Writes the data directory of one node, and never overwrites data. Start that node, and any
+    Writes the data directory of one node, and never deletes data. Start that node, and any
     number of others with empty directories. They copy the data from it. If FILE is a directory of
     backups, the newest one is restored. They must all belong to one cluster.
     """
     if data_dir is not None and directory is not None:
         raise ValueError("--dir and --data-dir are mutually exclusive")
+    if replace:
+        if directory is not None:
+            raise ValueError("--replace needs --data-dir instead of --dir")
+        data_dir = (data_dir or _entry_point_data_dir()).absolute()
+        node = node or _node_id(data_dir)
+    node = node or 1
     if data_dir is None and node != 1:
         raise ValueError("--id needs --data-dir")
     if in_image() and data_dir is None and directory is None:  # The node would ignore the result.
-        raise ValueError("name the stopped node's directory, as in --data-dir /data/kvcluster")
+        raise ValueError("add --replace to replace the stopped node's data, or name a --data-dir")
+    from kvcluster.admin.migration.replacement import replacing, restore_any
+
     target = data_dir or _first_data_dir(directory or DEFAULT_DIRECTORY)
+    aside = unused_path(target.parent, "replaced")
+    from_file = restore_any if replace else admin.restore_backup
     from_archive = partial(admin.restore_archive, index=index, at=at)
-    run = from_archive if at or index or is_archive(file) else admin.restore_backup
+    run: Callable[..., admin.BackupInfo | LoadedDirectory] = (
+        from_archive if at or index or is_archive(file) else from_file
+    )
     keys = read_keys(identity)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Removes the unfinished directory.
-    with ProgressDisplay() as progress:
+    with (
+        ProgressDisplay() as progress,
+        replacing(target, aside) if replace else nullcontext(target) as new,
+    ):
         info = run(
             file,
-            target,
+            new,
             node=node,
             min_revision=min_revision,
             resume_ttls=resume_ttls,
             identities=keys,
             progress=progress,
         )
-    show.line(f"restored into {target}: {_describe(info)}")
-    if not resume_ttls:
-        show.note("Keys whose TTL has passed since then will expire. --resume-ttls keeps them.")
-    if data_dir is not None:
+    if isinstance(info, admin.BackupInfo):
+        show.line(f"restored into {target}: {_describe(info)}")
+        if not resume_ttls:
+            show.note("Keys whose TTL has passed since then will expire. --resume-ttls keeps them.")
+    else:
+        show.line(f"restored into {target}: {format_count(info.keys, 'key')}")
+        for warning in info.warnings:
+            show.note(f"warning: {warning}")
+    if replace:
+        show.line(f"Any previous data is in {aside}. Delete it when you no longer need it.")
+        show.line(f"Next, start node {node}. Any other nodes must start with empty directories.")
+    elif data_dir is not None:
         show.line(
             f"next: start node {node} on it and the others on empty directories, with --peers"
         )
@@ -339,6 +381,27 @@ def restore(
             show.line("With redis-server, start it without KVSTORE_JOIN, and then add the others")
     else:
         show.line(f"next: kvcluster up --dir {directory}" if directory else "next: kvcluster up")
+
+
+def _entry_point_data_dir() -> Path:
+    """Finds the data of `redis-server`, whose `dir` is usually the working directory."""
+    default = Path(DATA_DIRECTORY)
+    if (default / "LOCK").exists():
+        return default
+    if in_image():
+        locks = Path().glob(f"*/{DATA_DIRECTORY}/LOCK")
+        found = [lock.parent for lock in locks if not lock.parts[0].startswith("replaced")]
+        if len(found) <= 1:
+            return found[0] if found else default
+    raise ValueError("name the stopped node's directory, as in --data-dir /data/kvcluster")
+
+
+def _node_id(data_dir: Path) -> int | None:
+    if configured := os.environ.get("KVSTORE_ID"):
+        return int(configured)
+    with suppress(KvError, ValueError, OSError):  # The directory may be missing or damaged.
+        return admin.inspect_directory(data_dir).node
+    return None
 
 
 def _first_data_dir(directory: Path) -> Path:

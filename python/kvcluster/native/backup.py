@@ -146,7 +146,9 @@ def decompress(read: Read, chunk_bytes: int = READ_BYTES) -> Iterator[bytes]:
     while len(header) < len(_MAGIC) and (data := read(len(_MAGIC) - len(header))):
         header += data
     if header in (b"REDI", b"VALK"):
-        raise Corruption("the file is an RDB file instead of a backup. Use kvcluster import")
+        raise Corruption(
+            "the file is an RDB file instead of a backup. Use kvcluster import or restore --replace"
+        )
     if header != _MAGIC:
         raise Corruption("the file is not a kvcluster backup" if header else "the file is empty")
     file = _TerminatedFile(header, read)

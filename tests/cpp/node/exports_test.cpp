@@ -118,5 +118,84 @@ TEST_F(ExportsTest, RepairDoesNotReplaceDump) {
   EXPECT_EQ(started_after({}), 1U);
 }
 
+class FinalDumpTest : public ExportsTest {
+ protected:
+  FinalDumpTest() { first().dumped_at = 1; }
+  // Returns the number of dumps so far.
+  std::size_t stop() {
+    first()->set_dump_at_stop(true);
+    first()->stop();
+    run(seconds(5));
+    return first().exports.size();
+  }
+  void expect_stopped(int links) {
+    EXPECT_EQ(first()->phase(), Phase::kStopped);
+    EXPECT_EQ(first().dump_links, links);
+  }
+};
+
+TEST_F(FinalDumpTest, IncludesLogThatWasNotAppliedAtTheStop) {
+  call({"SET", "key", "value"});
+  const Index written = applied();
+  ASSERT_TRUE(first().start());
+  ASSERT_EQ(stop(), 1U);
+  EXPECT_EQ(first()->phase(), Phase::kStopping);
+  finish();
+  EXPECT_GE(scheduler().saves().status().dumped_index, written);
+  expect_stopped(1);
+}
+
+TEST_F(FinalDumpTest, FollowsRunningDumpThatLacksWrites) {
+  save();
+  call({"SET", "key", "value"});
+  stop();
+  finish();
+  EXPECT_EQ(first().dump_links, 0);
+  finish();
+  expect_stopped(1);
+}
+
+TEST_F(FinalDumpTest, ReusesCurrentDump) {
+  save();
+  finish();
+  EXPECT_EQ(stop(), 1U);
+  expect_stopped(1);
+}
+
+TEST_F(FinalDumpTest, RewritesDumpThatWasMovedAway) {
+  save();
+  finish();
+  first().dumped_at.reset();
+  EXPECT_EQ(stop(), 2U);
+}
+
+TEST_F(FinalDumpTest, FailureIsReported) {
+  stop();
+  finish(fail(ErrorCode::kDiskFull, "full"));
+  EXPECT_THAT(failure(), HasSubstr("not current"));
+  expect_stopped(0);
+}
+
+TEST_F(FinalDumpTest, CorruptionIsReported) {
+  stop();
+  finish(fail(ErrorCode::kCorruption, "bad record"));
+  EXPECT_THAT(failure(), HasSubstr("bad record"));
+  expect_stopped(0);
+}
+
+TEST_F(FinalDumpTest, LeavesForeignFile) {
+  first().dump_is_foreign = true;
+  EXPECT_EQ(stop(), 0U);
+  expect_stopped(0);
+}
+
+TEST_F(FinalDumpTest, IsNotWrittenInLargerCluster) {
+  create(3);
+  first().options.checkpoints.dump_file = "dump.rdb";
+  start();
+  EXPECT_EQ(stop(), 0U);
+  expect_stopped(0);
+}
+
 }  // namespace
 }  // namespace kvcluster::node

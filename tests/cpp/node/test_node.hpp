@@ -121,6 +121,8 @@ class TestNode final : Machine, Workers, Network, Observer {
   Status export_start;
   std::deque<Export> exports;  // one for each FakeExportWorker
   std::optional<WallMillis> dumped_at;
+  bool dump_is_foreign = false;
+  int dump_links = 0;
   std::vector<replica::Busy> busy_messages;
   std::optional<Peers> peers;
   std::optional<Node> node;
@@ -151,6 +153,11 @@ class TestNode final : Machine, Workers, Network, Observer {
     return std::make_unique<FakeExportWorker>(exports.emplace_back());
   }
   std::optional<WallMillis> dump_time() const override { return dumped_at; }
+  bool has_foreign_dump() const override { return dump_is_foreign; }
+  Status link_dump() override {
+    ++dump_links;
+    return {};
+  }
   void before_log_write(const std::vector<raft::PersistBatch>& /*batches*/) override {}
 
   bool send(NodeId to, replica::PeerMessage&& message) override {

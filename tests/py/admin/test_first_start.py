@@ -94,9 +94,10 @@ def test_files_are_loaded_once_and_moved(tmp_path: Path, monkeypatch: pytest.Mon
     write_dump(tmp_path)
     log = load(tmp_path)
     assert all(text in log for text in ("Importing: ", "Loaded 1 key ", "To go back to Redis"))
-    assert names(tmp_path) == ["imported", "node"]
+    assert names(tmp_path) == ["dump.rdb", "imported", "node"]
     assert (tmp_path / "imported/dump.rdb").read_bytes() == DUMP
-    assert (load(tmp_path), loaded_source(tmp_path)) == ("", b"dump")
+    assert load(tmp_path).endswith(f"because this node wrote it from {tmp_path}/node")
+    assert loaded_source(tmp_path) == b"dump"
 
 
 @pytest.mark.parametrize(
@@ -196,6 +197,8 @@ def test_data_above_maxmemory_is_loaded_with_a_warning(tmp_path: Path) -> None:
         (signal.SIGKILL, "os.rename.*loading"),
         (signal.SIGKILL, "os.rename.*appendonlydir"),
         (signal.SIGKILL, "os.rename.*dump"),
+        (signal.SIGKILL, "os.link.*incr"),
+        (signal.SIGKILL, "os.remove.*(?<!imported)/appendonlydir.*incr"),
         (signal.SIGKILL, "os.remove.*IMPORTED"),
     ],
 )
@@ -208,30 +211,27 @@ def test_an_interrupted_load_is_completed(tmp_path: Path, number: int, event: st
         assert (code, names(tmp_path)) == (0, ["appendonlydir", "dump.rdb"])
     else:
         assert code == -number
+    for name in ("dump.rdb", "appendonlydir/appendonly.aof.manifest"):
+        assert (tmp_path / name).exists(), "Redis would start empty"
     assert "To go back to Redis" in load(tmp_path)
-    assert names(tmp_path) == ["imported", "node"]
+    assert names(tmp_path) == ["appendonlydir", "dump.rdb", "imported", "node"]
     assert names(tmp_path / "imported") == ["appendonlydir", "dump.rdb"]
     assert loaded_source(tmp_path) == b"aof!"
 
 
-def test_files_beside_existing_data_warn_or_stop(tmp_path: Path) -> None:
+def test_files_beside_existing_data_stop_the_start(tmp_path: Path) -> None:
     write_dump(tmp_path)
     load(tmp_path)
     with started(tmp_path) as client:
         client.set("source", "ours")
-    write_dump(tmp_path)
-    with pytest.raises(LoadFailed, match="appeared after the first load"):
-        load(tmp_path)
-    (tmp_path / "imported").rename(tmp_path / "hidden")
-    assert "warn Not loading" in load(tmp_path)
-    (tmp_path / "hidden").rename(tmp_path / "imported")
-    write_dump(tmp_path, age=0)  # Redis has run since.
-    for _ in range(2):
-        with pytest.raises(LoadFailed, match="newer data than this node"):
+    (tmp_path / "node/dumps").unlink()  # Earlier releases wrote no dump after the load.
+    for age in (100, 0):
+        write_dump(tmp_path, age=age)
+        with pytest.raises(LoadFailed, match=r"`kvcluster restore \S+/dump.rdb --replace"):
             load(tmp_path)
     (tmp_path / "node").rename(tmp_path / "away")
     load(tmp_path)
-    assert names(tmp_path) == ["away", "imported", "imported-2", "node"]
+    assert names(tmp_path) == ["away", "dump.rdb", "imported", "imported-2", "node"]
 
 
 def list_dumps(directory: Path, *dumps: bytes) -> None:
@@ -248,7 +248,7 @@ def test_the_own_dump_is_left_alone(tmp_path: Path, listed: list[bytes]) -> None
     assert "warn" not in load(tmp_path) + load(tmp_path, in_cluster=True)
     assert (names(tmp_path), loaded_source(tmp_path)) == (["dump.rdb", "node"], b"ours")
     write_aof(tmp_path, age=-100)  # Redis has run since.
-    with pytest.raises(LoadFailed, match="appendonlydir with newer data"):
+    with pytest.raises(LoadFailed, match=r"has written to \S+/appendonlydir"):
         load(tmp_path)
 
 
@@ -258,9 +258,9 @@ def test_a_replaced_dump_stops_a_single_node(tmp_path: Path, other: bytes) -> No
         client.set("source", "ours")
     list_dumps(tmp_path, DUMP)
     write_dump(tmp_path, other)
-    with pytest.raises(LoadFailed, match="not the dump that this node wrote last"):
-        load(tmp_path)
-    assert "warn Not loading" in load(tmp_path, in_cluster=True)
+    for in_cluster in (False, True):  # A cluster that has shrunk keeps its settings.
+        with pytest.raises(LoadFailed, match="not the dump that this node wrote last"):
+            load(tmp_path, in_cluster=in_cluster)
     assert (tmp_path / "dump.rdb").read_bytes() == other
 
 
@@ -268,7 +268,7 @@ def test_a_node_without_writes_is_not_newer_than_any_file(tmp_path: Path) -> Non
     with started(tmp_path) as client:
         assert client.dbsize() == 0
     write_dump(tmp_path)
-    with pytest.raises(LoadFailed, match="would serve no keys"):
+    with pytest.raises(LoadFailed, match="has its own data"):
         load(tmp_path)
 
 

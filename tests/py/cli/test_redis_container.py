@@ -168,10 +168,9 @@ def test_restore_onto_a_used_volume_is_an_error(machine: Machine) -> None:
     stop(node)
     shutil.copyfile(machine.directory / "my.rdb", dump)
     assert "has its own data" in refusal(machine)
-    assert "--data-dir /data/kvcluster" in kvcluster(machine, "restore my.kvbackup")
+    assert "add --replace" in kvcluster(machine, "restore my.kvbackup")
     assert "not empty" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
-    shutil.rmtree(machine.directory / "kvcluster")
-    assert "restored into" in kvcluster(machine, "restore my.kvbackup --data-dir kvcluster")
+    assert "restored into" in kvcluster(machine, "restore my.kvbackup --replace")
     assert "cannot join" in refusal(machine, **member(machine, 1))
     machine.start()
     assert machine.cli("get k") == "wanted"

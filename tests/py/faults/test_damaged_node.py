@@ -90,7 +90,7 @@ def test_every_block_of_every_file(
                 assert count >= (intact if looks_torn else WRITTEN)
                 continue
             if file.name == "data.mdb":
-                advice = f"kvcluster restore BACKUP --data-dir {data_dir} --id 1"
+                advice = f"kvcluster restore BACKUP --replace --data-dir {data_dir} --id 1"
                 assert advice in (copy / "node-1.log").read_text()
                 with pytest.raises(Corruption, match="restore a backup"):
                     recovery.inspect_directory(data_dir)

@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from kvcluster.admin.migration.redis_files import LINK_NAME
 from kvcluster.testing.disk_faults import DiskFaults, When
-from tests.py.support.machine import Machine
+from tests.py.support.machine import COMMAND, Machine
+from tests.py.support.processes import HANG_SECONDS
 
 
 @pytest.mark.timeout(3600)
@@ -25,7 +27,7 @@ def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> 
         assert machine.cli("save") == "OK"
         other = dump.read_bytes()
         for step in itertools.count(1):
-            if previous == "other":  # A node that has never written a dump tolerates an old one.
+            if previous == "other":
                 for file in (*volume.glob("dump.rdb*"), volume / "kvcluster/dumps"):
                     file.unlink(missing_ok=True)
                 dump.write_bytes(other)
@@ -38,6 +40,9 @@ def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> 
                 break
             node.wait(30)
             faults.heal()
+            if previous == "other" and dump.exists() and dump.read_bytes() == other:
+                assert machine.spawn([*COMMAND, "--dir", "volume"]).wait(HANG_SECONDS) == 3
+                dump.rename(volume / "dump.rdb.away")
             node = machine.start("--dir volume", **faults.environment)
             files = [file.read_bytes() for file in sorted(volume.glob("dump.rdb*"))]
             assert files in ([old], [new] if previous == "own" else [new, old]), step
@@ -45,3 +50,26 @@ def test_node_starts_after_a_kill_at_any_step(tmp_path: Path, previous: str) -> 
         assert dump.read_bytes() == new
         about_dumps = re.compile(r"dump.* (it|dump\S*)$|dump.*directory")
         assert not list(filter(about_dumps.search, faults.sync_order_violations()))
+
+
+@pytest.mark.timeout(3600)
+def test_killed_stop_loses_nothing_and_leaves_no_stale_link(tmp_path: Path) -> None:
+    volume = tmp_path / "volume"
+    volume.mkdir()
+    link = volume / "appendonlydir" / LINK_NAME
+    with ExitStack() as cleanup:
+        faults = cleanup.enter_context(closing(DiskFaults(volume, tmp_path / "control")))
+        machine = Machine(tmp_path, cleanup)
+        for step in itertools.count(1):
+            node = machine.start("--dir volume --appendonly yes", **faults.environment)
+            assert machine.cli("incr writes") == str(step)
+            machine.cli("--rdb copy.rdb")  # It leaves no checkpoint for the stop to write.
+            faults.kill_at(step, when=When.TORN)
+            node.terminate()
+            code = node.wait(HANG_SECONDS)
+            faults.heal()
+            if code == 0 or link.exists():
+                assert link.read_bytes() == (tmp_path / "copy.rdb").read_bytes(), step
+            if code == 0:
+                break
+        assert step > 10, "expected the writes, syncs and renames of the dump and of its list"

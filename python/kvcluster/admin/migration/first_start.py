@@ -1,34 +1,26 @@
 """Loads the files of a Redis server at the first start of the Redis entry point.
 
-The load builds a data directory under a temporary name, and commits it with one rename. The new
-directory contains a record of the files that were loaded. These files then move to `imported/`, and
-the record is deleted. A crash before the rename therefore starts over, and a crash after it only
-repeats the move.
-
-The node later writes dumps under the same name as Redis. It lists them in its data directory, so
-that a start can distinguish them from a dump that somebody wants to restore.
+The load builds a data directory under a temporary name, and commits it with one rename. A crash
+before the rename starts over, and a crash after it only repeats the handover (handover.py). At a
+later start, a file that the node did not write may be data that somebody wants to restore.
 
 Every start imports this module, so it imports the slow modules only if there are files to load.
 """
 
-import fcntl
-import itertools
-import json
 import os
+import shlex
 import shutil
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Literal, NamedTuple, TypeAlias
+from typing import NamedTuple
 
-Log: TypeAlias = Callable[[Literal["info", "warn"], str], object]
-"""Receives a level and a message."""
+from kvcluster.admin.migration import handover
+from kvcluster.admin.migration.handover import Log
+from kvcluster.admin.migration.redis_files import RedisFiles, files_in, sync
 
-_RECORD = "IMPORTED"
-_OWN_DUMPS = "dumps"  # See docs/internals/format.md.
-_CHECKSUM_BYTES = 8
 _ALONE = (
     "start this node once without KVSTORE_JOIN and KVSTORE_PEERS. Any other nodes must start with "
     "empty volumes"
@@ -36,8 +28,6 @@ _ALONE = (
 _PROGRESS_SECONDS = 5.0
 # Redis saves its dump last when it shuts down, so a dump that is this much newer is normal.
 _SHUTDOWN_SAVE_SECONDS = 10.0
-# The size and the modification time of each file, by its path relative to Redis's directory.
-_Versions: TypeAlias = dict[str, list[int]]
 
 
 class LoadFailed(Exception):  # noqa: N818 - named like ImportFailed.
@@ -50,6 +40,7 @@ def load_redis_files(
     *,
     log: Log,
     appendonly: bool | None = None,
+    dumps: bool = True,
     dbfilename: str = "dump.rdb",
     appendfilename: str = "appendonly.aof",
     appenddirname: str = "appendonlydir",
@@ -57,7 +48,7 @@ def load_redis_files(
     maxmemory: int = 0,
     node: int = 1,
     in_cluster: bool = False,
-) -> None:
+) -> Path | None:
     """Creates `data_dir` from Redis's files, if there are any and the node has no data yet.
 
     Call it in the main thread before every start. SIGTERM and SIGINT end a load with `SystemExit`.
@@ -68,31 +59,36 @@ def load_redis_files(
         data_dir: The node's data directory. It must not be `directory` itself or a mount point.
         log: Receives the progress and the warnings.
         appendonly: None if the setting is not given. The newer kind of file is then loaded.
+        dumps: Whether the node writes its dump after a load.
         node: The ID of the node that will use `data_dir`.
         in_cluster: Whether the node has peers or joins a cluster. It cannot load files then.
+
+    Returns:
+        The value for --dump-link, if the node needs one.
 
     Raises:
         LoadFailed: The files cannot be loaded, or it is unclear which data is current.
     """
     dump, aof_directory = directory / dbfilename, directory / appenddirname
-    manifest = aof_directory / f"{appendfilename}.manifest"
     # An empty dbfilename is a way to turn Redis's dump off.
-    candidates = [directory / name for name in (dbfilename, appendfilename, appenddirname) if name]
-    scratch = data_dir.with_name(f"{data_dir.name}.loading")
+    files = RedisFiles(
+        directory, data_dir, dump if dbfilename else None, directory / appendfilename, aof_directory
+    )
+    manifest, scratch = files.manifest, handover.scratch_path(data_dir)
+    unfinished = (scratch, handover.restored_path(data_dir), data_dir / handover.RECORD)
+    busy = LoadFailed(f"another process is loading {directory}. Wait, or stop it")
     try:
-        if dbfilename and is_own_dump(dump, data_dir):
-            candidates.remove(dump)
+        if files.dump and files.is_own(dump):
             log("info", f"Not loading {dump}, because this node wrote it from {data_dir}")
-        if not (_present(candidates) or scratch.exists() or (data_dir / _RECORD).exists()):
-            return
-        with _locked(directory):
-            shutil.rmtree(scratch, ignore_errors=True)
-            _move_loaded_files(directory, data_dir, log)
-            if not (found := _present(candidates)) or (data_dir / _RECORD).exists():
-                return
-            if own := _own_data(data_dir):
-                _report_unused(found, dump, own, log, in_cluster=in_cluster)
-                return
+        if not (files.foreign() or any(map(Path.exists, unfinished))):
+            return _prepare_link(files, log, appendonly=appendonly)
+        with handover.locked(directory, busy):
+            handover.clean_up(data_dir)
+            if not (found := handover.complete(files, log, appendonly=appendonly, dumps=dumps)):
+                return _prepare_link(files, log, appendonly=appendonly)
+            if own := _own_data(data_dir, in_cluster=in_cluster):
+                _report_unused(found, files, own, log, appendonly=appendonly)
+                return _prepare_link(files, log, appendonly=appendonly)
             if in_cluster:
                 raise LoadFailed(
                     f"found {_names(found)}, but only a single node can load Redis's files. To "
@@ -105,31 +101,33 @@ def load_redis_files(
                     f"cannot load {_names(found)}, because {data_dir} contains other files. "
                     "Move that directory away, and start again"
                 )
-            aof = manifest if aof_directory in found else directory / appendfilename
-            source = _choose(dump, aof, log, appendonly=appendonly) if dump in found else aof
+            source = _choose(found, files, log, appendonly=appendonly)
             if source == manifest and not manifest.exists():
                 raise LoadFailed(
                     f"{manifest} is missing. Restore it, set appendfilename as in Redis, or move "
                     f"{aof_directory} away"
                 )
-            if source == aof and not appendonly:
+            if source != dump and not appendonly:
                 log(
                     "warn",
-                    f"{aof} may be stale. Redis ignores it, because appendonly is not yes",
+                    f"{source} may be stale. Redis ignores it, because appendonly is not yes",
                 )
             if source == dump and dump.stat().st_size == 0:
                 raise LoadFailed(f"{dump} is empty. Restore it, or move it away to start empty")
-            versions = _versions(directory, found)
+            versions = handover.versions_of(directory, found)
             with _stoppable(log), ExitStack() as cleanup:
                 cleanup.callback(shutil.rmtree, scratch, ignore_errors=True)
                 loaded = _load(source, scratch, node, maxmemory, log, torn_end=aof_load_truncated)
-                if _versions(directory, _present(candidates)) != versions:
+                if handover.versions_of(directory, files.foreign()) != versions:
                     raise LoadFailed(
                         f"{source} changed while it was loaded. Stop the Redis server that uses "
                         f"{directory}, and start again"
                     )
-                _commit(loaded, data_dir, directory, versions)
-            _move_loaded_files(directory, data_dir, log)
+                handover.write_record(loaded, handover.unused_path(directory, "imported"), versions)
+                loaded.rename(data_dir)
+                sync(data_dir.parent)
+            handover.complete(files, log, appendonly=appendonly, dumps=dumps)
+            return _prepare_link(files, log, appendonly=appendonly)
     except OSError as error:
         raise LoadFailed(
             f"cannot load Redis's files: {error.filename or directory}: {error.strerror}. Nothing "
@@ -137,15 +135,24 @@ def load_redis_files(
         ) from error
 
 
-def is_own_dump(dump: Path, data_dir: Path) -> bool:
-    """Returns whether `dump` is the current dump of the node that uses `data_dir`."""
-    try:
-        listed = (data_dir / _OWN_DUMPS).read_bytes().splitlines()
-        with dump.open("rb") as file:
-            size = file.seek(-_CHECKSUM_BYTES, os.SEEK_END) + _CHECKSUM_BYTES
-            return f"{size} {file.read().hex()}".encode() in listed
-    except OSError:  # The node can read its own dump, which is longer than a checksum.
-        return False
+def _prepare_link(files: RedisFiles, log: Log, *, appendonly: bool | None) -> Path | None:
+    """Returns the link that kvstore must maintain. Otherwise removes it, as it would go stale."""
+    if any(path != files.dump for path in files.foreign()):  # It could not move, which is logged.
+        return None
+    if appendonly:
+        try:
+            files.write_manifest()
+            return files.link
+        except OSError as error:  # A node on a full disk must start, so that keys can be deleted.
+            log(
+                "warn",
+                f"cannot write {files.manifest}: {error.strerror}. Redis would start empty with "
+                "`appendonly yes`. Remove the cause, and restart this node before you go back",
+            )
+    if files.link.exists():
+        files.link.unlink()
+        sync(files.aof_directory)
+    return None
 
 
 def _present(paths: list[Path]) -> list[Path]:
@@ -157,26 +164,17 @@ def _names(paths: list[Path]) -> str:
     return " and ".join(map(str, paths))
 
 
-def _files(path: Path) -> list[Path]:
-    return sorted(path.iterdir()) if path.is_dir() else [path]
-
-
-def _versions(directory: Path, paths: list[Path]) -> _Versions:
-    return {
-        os.path.relpath(file, directory): [file.stat().st_size, file.stat().st_mtime_ns]
-        for path in paths
-        for file in _files(path)
-    }
-
-
 def _written_at(*paths: Path) -> float:
-    return max(file.stat().st_mtime for path in paths for file in _files(path))
+    return max(file.stat().st_mtime for path in paths for file in files_in(path))
 
 
-def _choose(dump: Path, aof: Path, log: Log, *, appendonly: bool | None) -> Path:
-    """Chooses between the dump and the append-only file. The dump exists."""
-    aof_files = aof.parent if aof.suffix == ".manifest" else aof
-    if not aof_files.exists():
+def _choose(found: list[Path], files: RedisFiles, log: Log, *, appendonly: bool | None) -> Path:
+    """Chooses between the dump and the append-only file."""
+    dump, aof_files = files.dump, found[-1]
+    aof = files.manifest if aof_files == files.aof_directory else aof_files
+    if dump is None or dump not in found:
+        return aof
+    if aof == dump or files.is_own(aof):  # A node's manifest only stands for a dump.
         return dump
     lead_seconds = _written_at(aof_files) - _written_at(dump)
     if appendonly is False and lead_seconds > 0:
@@ -204,7 +202,7 @@ class _OwnData(NamedTuple):
     has_peers: bool
 
 
-def _own_data(data_dir: Path) -> _OwnData | None:
+def _own_data(data_dir: Path, *, in_cluster: bool) -> _OwnData | None:
     """Returns None unless the node has formed or joined a cluster, or holds a restored backup."""
     if not (data_dir / "identity").exists():
         return None
@@ -221,26 +219,28 @@ def _own_data(data_dir: Path) -> _OwnData | None:
             state.apply_log()
         return _OwnData(data_dir, state.key_count > 0, len(state.members.members) > 1)
     except KvError:  # kvstore reports or repairs what is wrong with the directory.
-        return _OwnData(data_dir, has_keys=True, has_peers=False)
+        return _OwnData(data_dir, has_keys=True, has_peers=in_cluster)
 
 
 def _report_unused(
-    found: list[Path], dump: Path, own: _OwnData, log: Log, *, in_cluster: bool
+    found: list[Path], files: RedisFiles, own: _OwnData, log: Log, *, appendonly: bool | None
 ) -> None:
-    """Stops the start if the files may be the data that the user wants. Otherwise warns."""
-    is_member = in_cluster or own.has_peers
+    """Stops the start, except for an old dump on a member of a larger cluster."""
+    source = _choose(found, files, lambda *_: None, appendonly=appendonly or None)
+    command = ["kvcluster", "restore", str(source), "--replace", "--data-dir", str(own.path)]
     advice = (
-        f"This node has its own data in {own.path}. To keep it, move {_names(found)} away. To load "
-        f"Redis's files instead, move {own.path} away" + (f", and {_ALONE}" if is_member else "")
+        f"This node has its own data in {own.path}. To keep it, move {_names(found)} away. To "
+        f"replace it, run `{shlex.join(command)}`"
+        + (". Any other nodes must start with empty volumes" if own.has_peers else "")
     )
-    if dump in found and not is_member and (own.path / _OWN_DUMPS).exists():
-        raise LoadFailed(f"{dump} is not the dump that this node wrote last. {advice}")
+    if source != files.dump:
+        raise LoadFailed(f"Redis or another program has written to {found[-1]}. {advice}")
+    if not own.has_peers or len(found) > 1:
+        raise LoadFailed(f"{source} is not the dump that this node wrote last. {advice}")
     if not own.has_keys:  # Every start writes to the log, so its age says nothing about the data.
         raise LoadFailed(f"found {_names(found)}, but this node would serve no keys. {advice}")
     if _written_at(*found) > _written_at(*_present([own.path / "identity", own.path / "wal"])):
         raise LoadFailed(f"found {_names(found)} with newer data than this node has. {advice}")
-    if not is_member and any(found[0].parent.glob("imported*")):  # `mv` keeps a file's age.
-        raise LoadFailed(f"{_names(found)} appeared after the first load. {advice}")
     log("warn", f"Not loading {_names(found)}, because the node's files are newer. {advice}")
 
 
@@ -281,66 +281,6 @@ def _load(
             "says. To keep all keys and accept writes, raise maxmemory",
         )
     return loaded.path
-
-
-def _commit(loaded: Path, data_dir: Path, directory: Path, versions: _Versions) -> None:
-    names = itertools.chain(["imported"], (f"imported-{number}" for number in itertools.count(2)))
-    target = next(name for name in names if not _present([directory / name]))
-    (loaded / _RECORD).write_text(json.dumps({"target": target, "files": versions}))
-    _sync(loaded / _RECORD, loaded)
-    loaded.rename(data_dir)
-    _sync(data_dir.parent)
-
-
-def _move_loaded_files(directory: Path, data_dir: Path, log: Log) -> None:
-    """Completes a committed load. A file that has changed since the load stays where it is."""
-    if not (data_dir / _RECORD).exists():
-        return
-    record = json.loads((data_dir / _RECORD).read_text())
-    target = directory / record["target"]
-    for path in _present(
-        [directory / name for name in {Path(f).parts[0] for f in record["files"]}]
-    ):
-        if _versions(directory, [path]).items() <= record["files"].items():
-            try:
-                target.mkdir(0o700, exist_ok=True)
-                path.rename(target / path.name)
-                _sync(target, directory)
-            except OSError as error:  # For example, the file is a mount point.
-                log("warn", f"{path} is loaded and now stale, but cannot move: {error.strerror}")
-                return
-    (data_dir / _RECORD).unlink()
-    _sync(data_dir)
-    if not _present([target]):
-        return
-    log(
-        "warn",
-        f"Moved Redis's files to {target}. They do not receive new writes. To go back to Redis "
-        f"with the old data, stop this node and move them to {directory}. To go back with the "
-        "current data, run SAVE, and start Redis once with `--appendonly no`",
-    )
-
-
-def _sync(*paths: Path) -> None:
-    for path in paths:
-        descriptor = os.open(path, os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
-
-
-@contextmanager
-def _locked(directory: Path) -> Iterator[None]:
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise LoadFailed(f"another process is loading {directory}. Wait, or stop it") from None
-        yield
-    finally:
-        os.close(descriptor)
 
 
 @contextmanager

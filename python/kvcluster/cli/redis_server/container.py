@@ -4,9 +4,9 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from kvcluster.admin.migration.redis_files import DATA_DIRECTORY
 from kvcluster.cli.redis_server.privileges import become
 
-DATA_DIRECTORY = "kvcluster"
 DEFAULT_PORT = "6379"
 
 

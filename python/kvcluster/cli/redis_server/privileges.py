@@ -4,6 +4,7 @@ import os
 import pwd
 import re
 import stat
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -32,8 +33,9 @@ def drop_privileges(directory: Path, names: Iterable[str], warn: Callable[[str],
                 info = os.fstat(parent)
                 if info.st_uid != uid and not info.st_mode & stat.S_IWOTH:  # /tmp stays as it is.
                     os.chown(".", uid, gid, dir_fd=parent)
-                for name in names:
-                    _take_over(name, parent, uid, gid)
+                links: Counter[tuple[int, int]] = Counter()
+                for name in set(names):
+                    _take_over(name, parent, uid, gid, links)
     except OSError as error:  # The user may have access anyway, for example over NFS.
         warn(f"cannot give {error.filename} to {user}: {error.strerror}")
     try:
@@ -83,7 +85,7 @@ def _open_without_links(relative: Path) -> Iterator[int]:
             os.close(descriptor)
 
 
-def _take_over(name: str, parent: int, uid: int, gid: int) -> None:
+def _take_over(name: str, parent: int, uid: int, gid: int, links: Counter[tuple[int, int]]) -> None:
     if not os.access(name, os.F_OK, dir_fd=parent, follow_symlinks=False):
         return
     is_directory = stat.S_ISDIR(os.lstat(name, dir_fd=parent).st_mode)
@@ -91,12 +93,14 @@ def _take_over(name: str, parent: int, uid: int, gid: int) -> None:
     if is_directory and os.access(name, os.R_OK | os.X_OK, dir_fd=parent):
         for _, directories, files, inner in os.fwalk(name, topdown=False, dir_fd=parent):
             for entry in (*directories, *files):
-                _give(entry, inner, uid, gid)
-    _give(name, parent, uid, gid)
+                _give(entry, inner, uid, gid, links)
+    _give(name, parent, uid, gid, links)
 
 
-def _give(name: str, parent: int, uid: int, gid: int) -> None:
-    """Skips a file with several hard links, because one of them may be anywhere."""
+def _give(name: str, parent: int, uid: int, gid: int, links: Counter[tuple[int, int]]) -> None:
+    """Skips a file until all its hard links were seen, because one of them may be anywhere."""
     info = os.lstat(name, dir_fd=parent)
-    if info.st_uid != uid and (stat.S_ISDIR(info.st_mode) or info.st_nlink == 1):
+    inode = info.st_dev, info.st_ino
+    links[inode] += 1
+    if info.st_uid != uid and (stat.S_ISDIR(info.st_mode) or info.st_nlink == links[inode]):
         os.chown(name, uid, gid, dir_fd=parent, follow_symlinks=False)

@@ -94,7 +94,7 @@ TRANSLATED = {
     "databases": Translation(_integer(1, 16), "databases"),
     "cluster-enabled": Translation(_switch, "cluster-enabled"),
 }
-# These are ignored, except that they select the files to load at the first start.
+# These select the files that the first start loads, and that the node leaves for Redis.
 FOR_LOADING = {
     "appendonly": Translation(_switch),
     "appendfilename": Translation(_file_name),
@@ -168,7 +168,6 @@ def interpret(directives: Iterable[Directive]) -> Settings:
             values[name] = _convert(directive, translation)
         else:
             _check_ignored(directive)
-        if name not in TRANSLATED:
             ignored[name] = None
     if messages := [
         f"{d.place}: {d.name} is not supported. {REFUSED[ALIASES.get(d.name, d.name)].advice}"

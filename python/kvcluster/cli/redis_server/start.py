@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import socket
 import sys
@@ -11,10 +12,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import kvcluster
-from kvcluster.admin.migration.first_start import LoadFailed, is_own_dump, load_redis_files
+from kvcluster.admin.migration.first_start import LoadFailed, load_redis_files
+from kvcluster.admin.migration.redis_files import DATA_DIRECTORY, is_own_dump
 from kvcluster.cli.escaping import printable
 from kvcluster.cli.redis_server import addresses, volume
-from kvcluster.cli.redis_server.container import DATA_DIRECTORY, DEFAULT_PORT, in_image, memory_file
+from kvcluster.cli.redis_server.container import DEFAULT_PORT, in_image, memory_file
 from kvcluster.cli.redis_server.privileges import drop_privileges
 from kvcluster.cli.redis_server.settings import TRANSLATED, interpret
 from kvcluster.cli.redis_server.syntax import Directive, parse_file, parse_options
@@ -78,7 +80,8 @@ def _start(arguments: Sequence[str]) -> None:
     values, ignored = interpret(_read_directives(arguments))
     if ignored:
         _log("info", f"ignoring these Redis settings: {', '.join(ignored)}")
-    if values.get("save") == "" and values.get("appendonly") != "yes":
+    is_persistent = values.get("save") != "" or values.get("appendonly") == "yes"
+    if not is_persistent:
         _warn(
             "these settings turn Redis's persistence off, but this node writes all data to disk "
             "and keeps it across restarts. Deleted values stay in its files for a while"
@@ -97,10 +100,16 @@ def _start(arguments: Sequence[str]) -> None:
     data_dir = directory / DATA_DIRECTORY
     files = {name: values.get(name, default) for name, default in _FILE_NAMES.items()}
     dump = directory / files["dbfilename"]
-    temporary = [f"{DATA_DIRECTORY}.loading"]
+    temporary = [f"{DATA_DIRECTORY}.loading", f"{DATA_DIRECTORY}.restored"]
     if files["dbfilename"]:
         temporary.append(f"{dump.name}.tmp")
-    own = [DATA_DIRECTORY, "imported", *temporary, *filter(None, files.values())]
+    aside = [
+        path.name
+        for name in ("imported", "replaced")
+        for path in directory.glob(f"{name}*")
+        if re.fullmatch(rf"{name}(-\d+)?", path.name)
+    ]
+    own = [DATA_DIRECTORY, *aside, *temporary, *filter(None, files.values())]
     drop_privileges(directory, own, _warn)
     if not os.access(data_dir if os.access(data_dir, os.F_OK) else directory, os.W_OK | os.X_OK):
         raise ValueError(
@@ -111,11 +120,12 @@ def _start(arguments: Sequence[str]) -> None:
     # Any other dump is moved aside and keeps its space.
     reusable = [*temporary, dump.name] if is_own_dump(dump, data_dir) else temporary
     flags |= _cache_flags(values, data_dir, [directory / name for name in reusable])
-    load_redis_files(
+    link = load_redis_files(
         directory,
         data_dir,
         log=_log,
         appendonly=values["appendonly"] == "yes" if "appendonly" in values else None,
+        dumps=is_persistent,
         dbfilename=files["dbfilename"],
         appendfilename=files["appendfilename"],
         appenddirname=files["appenddirname"],
@@ -133,6 +143,10 @@ def _start(arguments: Sequence[str]) -> None:
     flags |= {"data-dir": str(data_dir)} | _secret_flags(values.get("requirepass"), flags["host"])
     if files["dbfilename"]:
         flags["dump-file"] = str(dump)
+        if not _variable("DUMP_AT_STOP"):
+            flags["dump-at-stop"] = "yes"
+    if link:
+        flags["dump-link"] = str(link)
     # A signal stays pending until kvstore waits for it.
     signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
     words = [word for flag, value in flags.items() for word in _flag_words(flag, value)]
