@@ -78,7 +78,7 @@ void DumpFile::remove_temporary() const {
 Status DumpFile::create_link() const {
   if (link.empty()) return {};
   const auto directory = open_parent(link);
-  KV_TRY(directory);
+  if (!directory) return std::unexpected(directory.error());
   const auto names = (*directory)->list("");
   KV_TRY(names);
   // Redis adds a file whenever it uses the directory.
@@ -96,7 +96,7 @@ Status DumpFile::create_link() const {
 Status DumpFile::remove_link() const {
   if (link.empty()) return {};
   const auto directory = open_parent(link);
-  KV_TRY(directory);
+  if (!directory) return std::unexpected(directory.error());
   KV_TRY((*directory)->remove(link.filename()));
   return (*directory)->sync_directory("");
 }
